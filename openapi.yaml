@@ -1239,9 +1239,15 @@ paths:
         - name: unless_renewed
           in: query
           description: |
-            After a disconnect, wait 1.5 s, and keep the lease if it is renewed meanwhile, through any member. Renew it every
-            half second while the stream is silent, and for 7 s after it broke. A renewal in the first 0.2 s does not count.
-            An unreachable client counts as disconnected only after the TTL.
+            Keep the lease if it has been renewed, through any member, since the stream went silent. If the client's
+            host closes the connection, as after a kill, the lease is revoked 1.5 s later. Only a renewal in that time
+            keeps it, and none in the first 0.2 s. So renew once, about 0.7 s after the stream has ended. A reset is
+            like a close, but any renewal since the stream opened keeps the lease. If the connection times out, or this
+            member was paused, the lease is left to its TTL.
+
+            Keep a silent stream open, and go on renewing at your usual pace. A member that sends no
+            `Tenure-On-Disconnect` needs more: renew every half second while its stream is silent, and for 7 s after it
+            broke.
           schema: { type: boolean, default: false }
         - name: renew
           in: query
@@ -1266,6 +1272,9 @@ paths:
           description: The lease was renewed, and the stream follows.
           headers:
             Tenure-Client-Address: { $ref: '#/components/headers/Tenure-Client-Address' }
+            Tenure-On-Disconnect:
+              description: What the member does with the lease when this connection ends.
+              schema: { type: string, enum: [keep, revoke, revoke-unless-renewed] }
             Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
             Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
             Tenure-Leader: { $ref: '#/components/headers/Tenure-Leader' }
@@ -1740,6 +1749,7 @@ paths:
           example: 30s
         - $ref: '#/components/parameters/ClaimPutWait'
         - $ref: '#/components/parameters/ClaimPutToken'
+        - $ref: '#/components/parameters/ClaimPutOnce'
         - $ref: '#/components/parameters/ClaimPutOwner'
       requestBody:
         description: The fields, if they are not given as query parameters. `metadata` can only be given here.
@@ -2267,6 +2277,7 @@ paths:
           example: 30s
         - $ref: '#/components/parameters/ClaimPutWait'
         - $ref: '#/components/parameters/ClaimPutToken'
+        - $ref: '#/components/parameters/ClaimPutOnce'
         - $ref: '#/components/parameters/ClaimPutOwner'
         - name: limit
           in: query
@@ -2837,6 +2848,7 @@ paths:
           example: 15s
         - $ref: '#/components/parameters/ClaimPutWait'
         - $ref: '#/components/parameters/ClaimPutToken'
+        - $ref: '#/components/parameters/ClaimPutOnce'
         - $ref: '#/components/parameters/ClaimPutOwner'
         - name: value
           in: query
@@ -8334,8 +8346,19 @@ components:
     ClaimPutToken:
       name: token
       in: query
-      description: The token of the claim that you hold. The call then only renews that claim, and never creates one.
+      description: |
+        The token of the claim that you hold. The call then only renews that claim, and never creates one. With the
+        token here and not in the body, the call is among the last that a limit refuses.
       schema: { type: integer, format: int64, minimum: 1, maximum: 9007199254740991 }
+    ClaimPutOnce:
+      name: once
+      in: query
+      description: |
+        Do not create the claim again if one with this id has ended. The response is then 409 `claim-lost`, with
+        `parameter` set to `once`. Use it with an id that you choose anew for each acquisition, so that a request which
+        is delayed until after your release cannot take the lock again. The store remembers an ended claim until its
+        history is compacted.
+      schema: { type: boolean, default: false }
     ClaimPutOwner:
       name: owner
       in: query
@@ -12426,7 +12449,9 @@ components:
             - { $ref: '#/components/schemas/DurationOrSeconds' }
             - { type: 'null' }
         max_requests:
-          description: The maximum number of requests per second on each member. Further requests get 429.
+          description: |
+            The maximum number of requests per second on each member. Further requests get 429. Renewals, claims,
+            releases and logins are counted apart, with a higher bound while the namespace has leases.
           type: [integer, 'null']
           minimum: 1
         max_watches:
@@ -12458,7 +12483,9 @@ components:
             - { $ref: '#/components/schemas/DurationOrSeconds' }
             - { type: 'null' }
         max_requests:
-          description: The maximum number of requests per second on each member. Further requests get 429.
+          description: |
+            The maximum number of requests per second on each member. Further requests get 429. Renewals, claims,
+            releases and logins are counted apart, with a higher bound while the namespace has leases.
           type: [integer, 'null']
           minimum: 1
         max_watches:
@@ -12748,7 +12775,7 @@ components:
           format: date-time
         alarms:
           type: array
-          items: { type: string, enum: [storage-full, corrupt, clock-skew, slow-disk, snapshot-failed, certificate, namespace-stopped, backup-behind, split-restore, disk-low, wrong-cluster, memory-low, memory-full, values-damaged, autopilot-blocked, log-damaged, second-cluster] }
+          items: { type: string, enum: [storage-full, corrupt, clock-skew, slow-disk, snapshot-failed, certificate, namespace-stopped, backup-behind, split-restore, disk-low, wrong-cluster, memory-low, memory-full, values-damaged, autopilot-blocked, log-damaged, second-cluster, renewals-delayed] }
         autopilot:
           description: Autopilot's state. It is left out while autopilot is off.
           type: string
@@ -13198,6 +13225,7 @@ components:
         ttl: { $ref: '#/components/schemas/DurationOrSeconds' }
         wait: { $ref: '#/components/schemas/DurationOrSeconds' }
         token: { type: integer, format: int64, minimum: 1, maximum: 9007199254740991 }
+        once: { type: boolean, default: false }
         owner: { type: string, minLength: 1, maxLength: 256 }
         metadata: { type: object }
       additionalProperties: false
@@ -13208,6 +13236,7 @@ components:
         ttl: { $ref: '#/components/schemas/DurationOrSeconds' }
         wait: { $ref: '#/components/schemas/DurationOrSeconds' }
         token: { type: integer, format: int64, minimum: 1, maximum: 9007199254740991 }
+        once: { type: boolean, default: false }
         owner: { type: string, minLength: 1, maxLength: 256 }
         metadata: { type: object }
         limit: { type: integer, format: int64, minimum: 1 }
@@ -13219,6 +13248,7 @@ components:
       properties:
         wait: { $ref: '#/components/schemas/DurationOrSeconds' }
         token: { type: integer, format: int64, minimum: 1, maximum: 9007199254740991 }
+        once: { type: boolean, default: false }
         owner: { type: string, minLength: 1, maxLength: 256 }
         metadata: { type: object }
         value: { type: string, maxLength: 4096 }
@@ -13265,6 +13295,9 @@ components:
           type: integer
           format: int64
           minimum: 0
+        warning:
+          description: Present if the id is hexadecimal and other claims have it too. They then keep each other alive.
+          type: string
       additionalProperties: false
       if: { properties: { state: { const: held } } }
       then: { required: [token, fence] }
@@ -13273,7 +13306,8 @@ components:
       description: |
         A claim on a lock, semaphore or election. `token` is its fencing token; `position` 0 is first in the queue.
         `owner` and `metadata` are the name and the metadata of its lease. `remaining_ms` is absent if this member does
-        not know it. Only `electionProclaim` with `ttl` sends `id`, `fence` and `waited_ms`: see `ClaimStatus`.
+        not know it. Only `electionProclaim` with `ttl` sends `id`, `fence`, `waited_ms` and `warning`: see
+        `ClaimStatus`.
       type: object
       required: [name, kind, state, position, token, lease, ttl_ms]
       properties:
@@ -13293,6 +13327,7 @@ components:
         id: { type: string, minLength: 1 }
         fence: { type: string, minLength: 3 }
         waited_ms: { type: integer, format: int64, minimum: 0 }
+        warning: { type: string }
       additionalProperties: false
     LockState:
       type: object

@@ -351,6 +351,16 @@ groups:
             service registrations for longer than they should. Check whether the leader, {{ $labels.instance }}, is
             overloaded or has slow writes.
 
+      - alert: TenureRenewalsDelayed
+        expr: max by (job) (tenure_alarm{alarm="renewals-delayed"}) == 1
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: Members of {{ $labels.job }} delay or refuse the renewals of leases
+          description: >-
+            Leases get up to five minutes of extra time, so dead holders keep their locks and registrations for longer.
+            After that, live holders can lose theirs. Run `tenure doctor` and `tenure top` to find the load.
+
       - alert: TenureCorrupt
         expr: tenure_state_corrupt == 1
         labels: { severity: critical }

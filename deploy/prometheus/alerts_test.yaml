@@ -312,11 +312,13 @@ tests:
       - { series: 'tenure_lease_expiry_lateness_seconds_bucket{instance="n1", le="+Inf"}', values: 0+9x60 }
       - { series: 'tenure_lease_expiry_lateness_seconds_bucket{instance="n2", le="1.0"}', values: 0+9x60 }
       - { series: 'tenure_lease_expiry_lateness_seconds_bucket{instance="n2", le="+Inf"}', values: 0+9x60 }
+      - { series: 'tenure_alarm{job="tenure", instance="n1", alarm="renewals-delayed"}', values: 0 1 0x5 1x50 }
     promql_expr_test:
       - { eval_time: 5m, expr: *firing }
       - eval_time: 20m
         expr: *firing
         exp_samples:
+          - { labels: '{alertname="TenureRenewalsDelayed", severity="warning"}', value: 1 }
           - { labels: '{alertname="TenureWatchersBehind", severity="warning", instance="n1"}', value: 1 }
           - { labels: '{alertname="TenureLeasesLate", severity="warning", instance="n1"}', value: 1 }
 

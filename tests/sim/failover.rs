@@ -12,6 +12,7 @@ use super::world::{Report, World};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tenure::model::{Caller, Command, Proposal, Txn};
 use tenure::raft::MemberId;
@@ -21,6 +22,7 @@ use tenure::service::FEATURE_LEVEL_MAX;
 const WRITE_TIMEOUT: Duration = Duration::from_secs(20);
 const SETUP_TIMEOUT_US: u64 = 30_000_000;
 const DEAD_LEASE: i64 = 1;
+const TERMS_PER_TTL: u64 = 3;
 
 #[derive(Debug, Clone, Copy)]
 enum Nuisance {
@@ -227,18 +229,30 @@ impl Run {
     }
 
     fn expect_dead_lease_to_end(&mut self) {
-        const TERMS_PER_TTL: u64 = 3;
         let term_us = self.recovery_us().max(700_000);
         self.commit(Command::LeaseGrant { id: DEAD_LEASE, ttl_ms: TERMS_PER_TTL * term_us / 1000 });
-        for _ in 0..5 * TERMS_PER_TTL {
-            if let Some(home) = self.world.leader().and_then(|id| self.world.net().member_handles(id)) {
-                home.runtime.clone().spawn(async move { home.consensus.leader().transfer().await });
-            }
-            self.pass_time(term_us);
-            if self.list_handles().iter().all(|home| home.consensus.reader().view().lease(DEAD_LEASE).is_none()) {
+        if self.transfer_until_dead_lease_ends(term_us) {
+            return;
+        }
+        // On a slow network or disk, the other holders' renewals take over a second, and no lease ages meanwhile.
+        let has_delays = |home: &MemberHandles| home.service.health().status().alarms.contains(&"renewals-delayed");
+        if self.list_handles().iter().any(has_delays) {
+            self.world.is_stopping.store(true, Ordering::Relaxed);
+            if self.transfer_until_dead_lease_ends(term_us) {
                 return;
             }
         }
         self.world.record_violation("leases: changes of leader kept a dead holder's lease for five TTLs".to_owned());
+    }
+
+    /// Returns false if the lease has outlived five TTLs.
+    fn transfer_until_dead_lease_ends(&mut self, term_us: u64) -> bool {
+        (0..5 * TERMS_PER_TTL).any(|_| {
+            if let Some(home) = self.world.leader().and_then(|id| self.world.net().member_handles(id)) {
+                home.runtime.clone().spawn(async move { home.consensus.leader().transfer().await });
+            }
+            self.pass_time(term_us);
+            self.list_handles().iter().all(|home| home.consensus.reader().view().lease(DEAD_LEASE).is_none())
+        })
     }
 }

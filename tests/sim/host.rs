@@ -393,6 +393,7 @@ impl Host {
             },
         );
         tasks.spawn_until_stop("lessor", lessor::run(lessor, consensus.clone(), metrics, Default::default()));
+        tasks.spawn_until_stop("delayed renewals", tenure::internal::report_delays(service.clone()));
         let backups = swarm.backups.as_ref().and_then(|setup| {
             start_backup_tasks(setup.build_target(id, self.generation), &service, &consensus, &tasks)
         });

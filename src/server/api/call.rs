@@ -213,7 +213,7 @@ impl Call {
         let is_owed = self.admission.is_some()
             || self.operation.effect.is_write()
             || self.operation.is_public()
-            || self.operation.is_essential;
+            || self.operation.priority.is_essential();
         let admission =
             if is_owed { self.force_charge_response(text.len()) } else { self.reserve_response_budget(text.len())? };
         let mut response = Response::new(Body::from_bytes(text).with_admission(Some(admission)));

@@ -16,6 +16,7 @@ use super::etcd::{self, Etcd};
 use super::headers::find_header;
 use super::long_request::LongRequest;
 use super::operation::{Effect, OperationDef};
+use super::priority::{asks_to_wait, choose_priority};
 use super::relay::{self, Continuation, Destination, Relay, Relayed, RepeatableRequest, Reroute, Route};
 use super::request_id::{self, X_REQUEST_ID};
 use super::rest::codec::message;
@@ -25,7 +26,7 @@ use crate::model::group::GroupId;
 use crate::model::limits::CONNECTIONS_MAX;
 use crate::model::{AuthRefusal, Failure, Rejection};
 use crate::net::relay::{RelayHandler, RelayTransport};
-use crate::net::{OverCapacity, Unprotected};
+use crate::net::{OverCapacity, Unprotected, set_low_priority};
 use crate::service::audit::{Ending, Request as Told, Trail};
 use crate::service::{Header, Priority, Service};
 use axum::Router;
@@ -268,8 +269,11 @@ fn handle_rest_request(api: Arc<RestApi>, found: RouteMatch, mut request: Reques
     if !is_relayed {
         Continuation::remove_from(request.headers_mut());
     }
-    OverCapacity::waive_for_essential(&mut request, |request| is_essential(operation, request.uri()));
-    let admit = || LongRequest::admit(&api.state.service, choose_long_priority(operation, request.uri()));
+    let priority = choose_priority(operation, request.uri());
+    if priority.is_essential() {
+        OverCapacity::waive(&mut request);
+    }
+    let admit = || LongRequest::admit(&api.state.service, priority);
     let long = match is_long(operation, request.uri()).then(admit).transpose() {
         Ok(long) => long,
         Err(failure) => {
@@ -320,31 +324,6 @@ fn may_last_long(operation: Operation, uri: &Uri) -> bool {
     is_long(operation, uri) || operation.def().waits_for_claim
 }
 
-fn asks_to_wait(uri: &Uri) -> bool {
-    let waits =
-        |pair: &str| pair.strip_prefix("wait=").is_some_and(|wait| wait.bytes().any(|b| matches!(b, b'1'..=b'9')));
-    uri.query().is_some_and(|query| query.split('&').any(waits))
-}
-
-/// Whether an overloaded member refuses this request last.
-fn is_essential(operation: Operation, uri: &Uri) -> bool {
-    let has_param = |wanted: &str| uri.query().is_some_and(|query| query.split('&').any(|pair| pair == wanted));
-    match operation {
-        Operation::KvPut => has_param("renew") || has_param("renew=true"),
-        Operation::LeaseHold if has_param("renew=false") => false,
-        _ => operation.def().is_essential && !asks_to_wait(uri),
-    }
-}
-
-fn choose_long_priority(operation: Operation, uri: &Uri) -> Priority {
-    match operation {
-        _ if is_essential(operation, uri) => Priority::Essential,
-        // A claim that waits keeps its place in the queue only by repeating this request.
-        Operation::LockClaimPut | Operation::SemaphoreClaimPut | Operation::ElectionProclaim => Priority::Write,
-        _ => Priority::Bulk,
-    }
-}
-
 fn has_wait_param(uri: &Uri) -> bool {
     uri.query().is_some_and(|query| query.split('&').any(|pair| pair.starts_with("wait=")))
 }
@@ -392,6 +371,9 @@ async fn answer_rest_request(api: Arc<RestApi>, found: RouteMatch, request: Requ
     let waits = has_wait_param(request.uri());
     let (parts, body) = request.into_parts();
     let RouteDecision { operation, next } = precheck_request(&parts, found, state);
+    if let Some(operation) = operation.filter(|operation| !operation.def().is_public()) {
+        set_low_priority(choose_priority(operation, &parts.uri) == Priority::Bulk);
+    }
     if let (NextStep::Run { operation, rest }, Some(relay)) = (&next, &api.relay)
         && state.service.groups().has_others()
         && let Some(destination) =
@@ -545,6 +527,7 @@ async fn identify_caller(
     let check = AccessCheck {
         protocol: Protocol::Rest,
         required_access: right,
+        priority: choose_priority(operation, uri),
         namespace: named,
         headers,
         extensions,

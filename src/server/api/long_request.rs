@@ -16,7 +16,11 @@ pub(super) struct LongRequest(Admission);
 
 impl LongRequest {
     pub(super) fn admit(service: &Service, priority: Priority) -> Result<Self, Failure> {
-        service.memory().admit_long_request(priority, LONG_REQUEST_BYTES).map(Self)
+        let admitted = service.memory().admit_long_request(priority, LONG_REQUEST_BYTES);
+        if admitted.is_err() && priority == Priority::Renewal {
+            service.delays().overload_signal().notify_one();
+        }
+        admitted.map(Self)
     }
 
     /// Keeps counting the request until the response's stream has ended.

@@ -19,6 +19,7 @@ mod json;
 mod long_request;
 mod operation;
 mod ops;
+mod priority;
 mod receive;
 mod relay;
 mod request_id;

@@ -4,7 +4,7 @@
 
 use super::access::check::{RequiredAccess, RunsOn, Scope};
 use super::access::recheck::Recheck;
-use crate::service::Admits;
+use crate::service::{Admits, Priority};
 use crate::telemetry::totals::RequestTotals;
 
 /// One operation of the HTTP API.
@@ -65,9 +65,8 @@ pub(crate) struct OperationDef {
     /// The operation only watches the cluster. It does not count as traffic, and its successful calls are not among the
     /// recent audit lines unless it is always audited.
     pub(crate) is_monitoring: bool,
-    /// The operation renews or releases something, or `doctor` needs it. An overloaded member refuses it last, unless the
-    /// request waits.
-    pub(crate) is_essential: bool,
+    /// How late a limit refuses the operation. `api::priority` adjusts it for a request's parameters.
+    pub(crate) priority: Priority,
     /// The operation may wait for a claim. Unlike other writes, it is abandoned if the caller's token is revoked.
     pub(crate) waits_for_claim: bool,
     /// The operation changes something outside the replicated state, so its errors say `applied` like those of a write.
@@ -101,7 +100,7 @@ impl OperationDef {
             audit_name: route.operation_id,
             is_always_audited: administers,
             is_monitoring: false,
-            is_essential: false,
+            priority: Priority::Bulk,
             waits_for_claim: false,
             has_side_effect: false,
         }

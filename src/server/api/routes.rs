@@ -16,6 +16,7 @@ use super::rest::{
 };
 use crate::model::ClaimKind::{Election, Lock, Semaphore};
 use crate::service::Admits;
+use crate::service::Priority::{Essential, Login, Renewal, Upkeep};
 use axum::Router;
 use axum::extract::{Request, State};
 use axum::response::Response;
@@ -66,7 +67,7 @@ operations! {
     KvHead HEAD "/v1/kv/{key}" "kvHead": Reads, Users, Namespace, audit_name = "kvGet" => kv::get inline;
     KvPut PUT "/v1/kv/{key}" "kvPut": Writes, Users, Namespace => kv::put inline;
     KvPatch PATCH "/v1/kv/{key}" "kvPatch": Writes, Users, Namespace => kv::patch;
-    KvDelete DELETE "/v1/kv/{key}" "kvDelete": Writes, Users, Namespace, is_essential = true => kv::delete;
+    KvDelete DELETE "/v1/kv/{key}" "kvDelete": Writes, Users, Namespace, priority = Upkeep => kv::delete;
     KvList GET "/v1/kv" "kvList": Reads, Users, Namespace, audit_name = "kvGet" => list::get;
     KvDeleteRange DELETE "/v1/kv" "kvDeleteRange": Writes, Users, Namespace, audit_name = "kvDelete" => list::delete;
     Txn POST "/v1/txn" "txn": Writes, Users, Namespace => txn::post;
@@ -83,17 +84,18 @@ operations! {
     CounterGet GET "/v1/counters/{key}" "counterGet": Reads, Users, Namespace => counters::get;
     CounterAdd POST "/v1/counters/{key}" "counterAdd": Writes, Users, Namespace => counters::add;
     TtlGet GET "/v1/ttl/{key}" "ttlGet": Reads, Users, Namespace => ttl::get;
-    TtlPut PUT "/v1/ttl/{key}" "ttlPut": Writes, Users, Namespace, is_essential = true => ttl::put;
+    TtlPut PUT "/v1/ttl/{key}" "ttlPut": Writes, Users, Namespace, priority = Renewal => ttl::put;
     TtlDelete DELETE "/v1/ttl/{key}" "ttlDelete": Writes, Users, Namespace => ttl::delete;
 
     LeaseGrant POST "/v1/leases" "leaseGrant": Writes, Users, Namespace => leases::grant;
     LeaseList GET "/v1/leases" "leaseList": Reads, Users, Namespace => leases::list;
     LeaseGet GET "/v1/leases/{id}" "leaseGet": Reads, Users, Namespace => leases::get;
-    LeaseRevoke DELETE "/v1/leases/{id}" "leaseRevoke": Writes, Users, Namespace, is_essential = true => leases::revoke;
+    LeaseRevoke DELETE "/v1/leases/{id}" "leaseRevoke":
+        Writes, Users, Namespace, priority = Essential => leases::revoke;
     LeaseKeepalive POST "/v1/leases/{id}/keepalive" "leaseKeepalive":
-        WritesUnfenced, Users, Namespace, is_essential = true => leases::keep_alive;
+        WritesUnfenced, Users, Namespace, priority = Renewal => leases::keep_alive;
     LeaseHold POST "/v1/leases/{id}/hold" "leaseHold":
-        WritesUnfenced, Users, Namespace, is_essential = true => hold::hold_lease;
+        WritesUnfenced, Users, Namespace, priority = Renewal => hold::hold_lease;
 
     RateGet GET "/v1/ratelimits/{key}" "rateGet": Reads, Users, Namespace => ratelimits::get;
     RateTake POST "/v1/ratelimits/{key}" "rateTake": Writes, Users, Namespace => ratelimits::take_permits;
@@ -109,9 +111,9 @@ operations! {
     LockClaimGet GET "/v1/locks/{name}/claims/{lease}" "lockClaimGet":
         Reads, Users, Namespace => claims::get_claim(Lock);
     LockClaimPut PUT "/v1/locks/{name}/claims/{lease}" "lockClaimPut":
-        WritesUnfenced, Users, Namespace, waits_for_claim = true, is_essential = true => claims::put_claim(Lock);
+        WritesUnfenced, Users, Namespace, waits_for_claim = true, priority = Essential => claims::put_claim(Lock);
     LockRelease DELETE "/v1/locks/{name}/claims/{lease}" "lockRelease":
-        Writes, Users, Namespace, is_essential = true => claims::release(Lock);
+        Writes, Users, Namespace, priority = Essential => claims::release(Lock);
 
     SemaphoreList GET "/v1/semaphores" "semaphoreList": Reads, Users, Namespace => claims::list_queues(Semaphore);
     SemaphoreGet GET "/v1/semaphores/{name}" "semaphoreGet": Reads, Users, Namespace => claims::get_queue(Semaphore);
@@ -124,9 +126,9 @@ operations! {
     SemaphoreClaimGet GET "/v1/semaphores/{name}/claims/{lease}" "semaphoreClaimGet":
         Reads, Users, Namespace => claims::get_claim(Semaphore);
     SemaphoreClaimPut PUT "/v1/semaphores/{name}/claims/{lease}" "semaphoreClaimPut":
-        WritesUnfenced, Users, Namespace, waits_for_claim = true, is_essential = true => claims::put_claim(Semaphore);
+        WritesUnfenced, Users, Namespace, waits_for_claim = true, priority = Essential => claims::put_claim(Semaphore);
     SemaphoreRelease DELETE "/v1/semaphores/{name}/claims/{lease}" "semaphoreRelease":
-        Writes, Users, Namespace, is_essential = true => claims::release(Semaphore);
+        Writes, Users, Namespace, priority = Essential => claims::release(Semaphore);
 
     ElectionList GET "/v1/elections" "electionList": Reads, Users, Namespace => claims::list_queues(Election);
     ElectionGet GET "/v1/elections/{name}" "electionGet": Reads, Users, Namespace => claims::get_or_wait_for_leader;
@@ -138,9 +140,9 @@ operations! {
     ElectionClaimGet GET "/v1/elections/{name}/claims/{lease}" "electionClaimGet":
         Reads, Users, Namespace => claims::get_claim(Election);
     ElectionProclaim PUT "/v1/elections/{name}/claims/{lease}" "electionProclaim":
-        Writes, Users, Namespace, waits_for_claim = true, is_essential = true => claims::put_or_proclaim;
+        Writes, Users, Namespace, waits_for_claim = true, priority = Essential => claims::put_or_proclaim;
     ElectionResign DELETE "/v1/elections/{name}/claims/{lease}" "electionResign":
-        Writes, Users, Namespace, is_essential = true => claims::release(Election);
+        Writes, Users, Namespace, priority = Essential => claims::release(Election);
 
     KvImport POST "/v1/import" "kvImport": Writes, Users, Namespace => import::post;
     Compact POST "/v1/compact" "compact": Writes, Users, Namespace, is_always_audited = true => maintenance::compact;
@@ -148,14 +150,14 @@ operations! {
     EraseGet GET "/v1/erase" "eraseGet": Reads, Root, Cluster, is_monitoring = true => erasure::get_status;
 
     ClusterGet GET "/v1/cluster" "clusterGet":
-        Reads, Users, Cluster, is_monitoring = true, is_essential = true => members::get;
+        Reads, Users, Cluster, is_monitoring = true, priority = Upkeep => members::get;
     // The handler refuses a namespace's users, because the statuses describe `default`.
     ClusterStatusGet GET "/v1/cluster/status" "clusterStatusGet":
         Reads, Users, Cluster, is_monitoring = true => reports::get_statuses;
     ClusterMetricsGet GET "/v1/cluster/metrics" "clusterMetricsGet":
         Reads, Anybody, Cluster, is_monitoring = true => reports::get_samples;
     MemberList GET "/v1/cluster/members" "memberList":
-        Reads, Users, Cluster, is_essential = true => members::list_members;
+        Reads, Users, Cluster, priority = Upkeep => members::list_members;
     MemberAdd POST "/v1/cluster/members" "memberAdd": WritesUnfenced, Operators, Cluster => members::add_member;
     MemberGet GET "/v1/cluster/members/{id}" "memberGet": Reads, Users, Cluster => members::get_member;
     MemberPatch PATCH "/v1/cluster/members/{id}" "memberPatch": WritesUnfenced, Operators, Cluster => members::patch_member;
@@ -176,7 +178,7 @@ operations! {
     AutopilotPatch PATCH "/v1/autopilot" "autopilotPatch": WritesUnfenced, Operators, Cluster => autopilot::patch;
 
     GroupList GET "/v1/groups" "groupList":
-        Reads, Users, Cluster, is_monitoring = true, is_essential = true => groups::list;
+        Reads, Users, Cluster, is_monitoring = true, priority = Upkeep => groups::list;
     GroupAdd POST "/v1/groups" "groupAdd": WritesUnfenced, Operators, Cluster => groups::add;
     GroupGet GET "/v1/groups/{id}" "groupGet": Reads, Users, Cluster, is_monitoring = true => groups::get;
     GroupPatch PATCH "/v1/groups/{id}" "groupPatch": WritesUnfenced, Operators, Cluster => groups::patch;
@@ -189,14 +191,14 @@ operations! {
     AuthPut PUT "/v1/auth" "authPut": WritesUnfenced, Root, Namespace => auth::set_enabled;
     AuthWays GET "/v1/auth/login" "authWays": Reads, Anybody, Namespace => auth::list_login_methods;
     AuthLogin POST "/v1/auth/login" "authLogin":
-        WritesUnfenced, Anybody, Namespace, is_always_audited = true, is_essential = true => auth::login;
+        WritesUnfenced, Anybody, Namespace, is_always_audited = true, priority = Login => auth::login;
     AuthOidc POST "/v1/auth/oidc" "authOidc":
         Reads, Anybody, Namespace, is_always_audited = true, has_side_effect = true => oidc::start_or_poll_sign_in;
     AuthLogout POST "/v1/auth/logout" "authLogout":
         WritesUnfenced, Users, Namespace, is_always_audited = true => auth::logout;
     AuthWhoami GET "/v1/auth/whoami" "authWhoami": Reads, Users, Namespace => auth::whoami;
     AuthCheck POST "/v1/auth/check" "authCheck": Reads, Users, Namespace => auth::check_permission;
-    AuthWho POST "/v1/auth/who" "authWho": Reads, Users, Namespace, is_essential = true => auth::list_who_has_access;
+    AuthWho POST "/v1/auth/who" "authWho": Reads, Users, Namespace, priority = Upkeep => auth::list_who_has_access;
 
     // Users may see their own record and roles, and change their own password. The auth tables decide that.
     UserList GET "/v1/users" "userList": Reads, Root, Namespace => accounts::list_users;
@@ -230,18 +232,18 @@ operations! {
         WritesUnfenced, Root, Cluster => namespaces::move_to_group;
 
     StatusGet GET "/v1/status" "statusGet":
-        Reads, Users, Namespace, is_monitoring = true, is_essential = true, runs_on = RunsOn::OwnStatus
+        Reads, Users, Namespace, is_monitoring = true, priority = Upkeep, runs_on = RunsOn::OwnStatus
         => maintenance::get_status;
     // Needs root, because it reveals every user's keys.
     TopGet GET "/v1/top" "topGet": Reads, RootHere, Cluster, is_monitoring = true => top::get;
     AuditList GET "/v1/audit" "auditList": Reads, RootHere, Namespace, is_monitoring = true => reports::list_audit_lines;
     // Needs the right of `configGet`, because findings quote settings.
     DoctorGet GET "/v1/doctor" "doctorGet":
-        Reads, OperatorsHere, Cluster, is_on_call_duty = true, is_monitoring = true, is_essential = true
+        Reads, OperatorsHere, Cluster, is_on_call_duty = true, is_monitoring = true, priority = Upkeep
         => reports::examine_cluster;
     HashGet GET "/v1/hash" "hashGet": Reads, OperatorsHere, Namespace, is_on_call_duty = true => maintenance::get_state_hash;
     ConfigGet GET "/v1/config" "configGet":
-        Reads, OperatorsHere, Cluster, is_on_call_duty = true, is_essential = true => maintenance::get_config;
+        Reads, OperatorsHere, Cluster, is_on_call_duty = true, priority = Upkeep => maintenance::get_config;
     LogLevelPut PUT "/v1/log-level" "logLevelPut":
         Reads, OperatorsHere, Cluster, is_on_call_duty = true, has_side_effect = true => maintenance::set_log_level;
     SnapshotGet GET "/v1/snapshot" "snapshotGet":

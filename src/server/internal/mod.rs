@@ -55,6 +55,11 @@ pub fn run_member(
     node::run_with_settings(settings, Box::new(reread))
 }
 
+/// Tells all members when this one keeps renewals waiting. Runs until stopped.
+pub async fn report_delays(service: Service) {
+    service::delays::report_delays(service).await;
+}
+
 /// Like `node::restore::inspect`, and also describes each namespace.
 ///
 /// # Errors

@@ -7,7 +7,7 @@
 use super::authority::AuthorityRewriter;
 use super::counters::{Counters, Load};
 use super::drain::Drain;
-use super::ping::{ClientProbe, PingWriter, Pings};
+use super::ping::{ClientProbe, PingWriter, Pings, StreamEnd};
 use super::upgrade::Takeover;
 use hyper::StatusCode;
 use hyper::body::{Body, Frame, SizeHint};
@@ -30,6 +30,10 @@ const H2_PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n";
 #[derive(Debug, Clone, Copy)]
 pub struct AckTimeout(pub Duration);
 
+/// A response extension that keeps its connection in use although it says "unavailable".
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct KeepConnection;
+
 /// A request extension: the client's IP address.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Client(pub IpAddr);
@@ -40,12 +44,9 @@ pub struct Client(pub IpAddr);
 pub struct OverCapacity;
 
 impl OverCapacity {
-    /// Takes the mark off an essential request, if the port's reserve has room for it.
-    pub(crate) fn waive_for_essential<B>(
-        request: &mut hyper::Request<B>,
-        is_essential: impl FnOnce(&hyper::Request<B>) -> bool,
-    ) {
-        if request.extensions().get() == Some(&Load::OnReserve) && is_essential(request) {
+    /// Takes the mark off a request, if the port's reserve has room for it. Call it only for essential requests.
+    pub(crate) fn waive<B>(request: &mut hyper::Request<B>) {
+        if request.extensions().get() == Some(&Load::OnReserve) {
             request.extensions_mut().remove::<Self>();
         }
     }
@@ -157,11 +158,10 @@ impl Activity {
         self.ack_timeout_ms.store(u32::try_from(within.as_millis()).unwrap_or(u32::MAX), Relaxed);
     }
 
-    /// Lets a response's probe ping this connection, if it speaks HTTP/2.
+    /// Lets a response's probe see how this connection ends, and ping it if it speaks HTTP/2.
     pub(super) fn attach_probe(&self, probe: &ClientProbe) {
-        if !self.is_http1() {
-            probe.attach_to(&self.pings);
-        }
+        self.pings.set_http2(!self.is_http1());
+        probe.attach_to(&self.pings);
     }
 
     /// Counts a request as in flight until the guard is dropped.
@@ -192,6 +192,8 @@ pub(super) struct InFlight {
 
 impl Drop for InFlight {
     fn drop(&mut self) {
+        // On HTTP/1, the same task reads the next request, which may be a renewal.
+        super::turns::set_low_priority(false);
         self.activity.mark_used();
         self.activity.counters.end_request();
         if self.activity.in_flight.fetch_sub(1, Relaxed) == 1 {
@@ -307,9 +309,19 @@ impl<S> Socket<S> {
     fn record_write<T>(&mut self, result: &Poll<io::Result<T>>) {
         self.has_written = true;
         self.activity.write_blocked.store(result.is_pending(), Relaxed);
+        if matches!(result, Poll::Ready(Err(_))) {
+            // The kernel reports a reset or a timeout only once. A later read would look like a close.
+            self.activity.pings.record_end(StreamEnd::Broken);
+        }
         if result.is_ready() {
             self.activity.io_count.fetch_add(1, Relaxed);
         }
+    }
+}
+
+impl<S> Drop for Socket<S> {
+    fn drop(&mut self) {
+        self.activity.pings.record_end(StreamEnd::Broken);
     }
 }
 
@@ -317,6 +329,12 @@ impl<S: AsyncRead + Unpin> AsyncRead for Socket<S> {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         let before = buf.filled().len();
         let result = Pin::new(&mut self.inner).poll_read(cx, buf);
+        match &result {
+            Poll::Ready(Ok(())) if buf.filled().len() > before || buf.remaining() == 0 => {}
+            Poll::Ready(Ok(())) => self.activity.pings.record_end(StreamEnd::ClosedByClient),
+            Poll::Ready(Err(error)) => self.activity.pings.record_end(StreamEnd::from_error(error)),
+            Poll::Pending => {}
+        }
         if matches!(result, Poll::Ready(Ok(()))) && buf.filled().len() > before {
             self.record_read(&buf.filled()[before..]);
             if self.preface.is_none() && !self.activity.is_http2.load(Relaxed) {

@@ -98,7 +98,8 @@ impl Slots {
     ) -> Option<Slot> {
         self.resize();
         self.evict_idle();
-        let counted = tokio::time::timeout(within, Arc::clone(&self.free).acquire_owned()).await.ok()?.ok()?;
+        let counted = tokio::time::timeout(within, Arc::clone(&self.free).acquire_owned()).await;
+        let counted = counted.inspect_err(|_| self.port.share.overload.notify_one()).ok()?.ok()?;
         self.port.arrivals.fetch_add(1, Relaxed);
         let mut table = self.table.lock();
         let address = Arc::clone(table.addresses.entry(client).or_default());

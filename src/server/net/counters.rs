@@ -3,6 +3,7 @@
 use crate::model::limits::OPEN_REQUESTS_MAX;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed};
+use tokio::sync::Notify;
 
 /// One slot in this many is reserved for new connections, and another for addresses other than the busiest.
 const RESERVE_DIVISOR: usize = 16;
@@ -17,11 +18,13 @@ pub(crate) struct PortShare {
     pub(crate) requests: usize,
     /// How many more of each it may have at the moment.
     pub(crate) extra: Arc<AtomicUsize>,
+    /// Notified when the port turns away or holds up even essential requests, whichever address they come from.
+    pub(crate) overload: Arc<Notify>,
 }
 
 impl Default for PortShare {
     fn default() -> Self {
-        Self { connections: usize::MAX, requests: OPEN_REQUESTS_MAX, extra: Arc::default() }
+        Self { connections: usize::MAX, requests: OPEN_REQUESTS_MAX, extra: Arc::default(), overload: Arc::default() }
     }
 }
 
@@ -93,6 +96,9 @@ impl Counters {
             busy_max,
             reserved / ESSENTIAL_SLOTS_DIVISOR,
         );
+        if all == Load::Full {
+            self.port.share.overload.notify_one();
+        }
         let own_max = busy_max.saturating_sub(reserved).max(1);
         all.max(Load::from_count(
             self.address.busy.load(Relaxed).saturating_sub(1),

@@ -4,8 +4,9 @@
 //! messages, the cluster would lose its leader, and the clients would answer that with still more connections.
 //! This module must not know sockets or certificates.
 
+use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::{Mutex, Semaphore};
+use tokio::sync::{Mutex, Notify, Semaphore};
 
 const HANDSHAKES_PER_TURN: usize = 4;
 /// A client that has waited for this long may give up before its handshake ends. In strict order of arrival, an overloaded
@@ -17,11 +18,13 @@ pub(super) struct HandshakeQueue {
     turns: Semaphore,
     /// Only the holder of this competes with the newer handshakes for a turn.
     overdue: Mutex<()>,
+    overload: Arc<Notify>,
 }
 
 impl HandshakeQueue {
-    pub(super) fn new() -> Self {
-        Self { turns: Semaphore::new(HANDSHAKES_PER_TURN), overdue: Mutex::new(()) }
+    /// Notifies `overload` whenever a handshake is overdue.
+    pub(super) fn new(overload: Arc<Notify>) -> Self {
+        Self { turns: Semaphore::new(HANDSHAKES_PER_TURN), overdue: Mutex::new(()), overload }
     }
 
     /// A turn ends when this returns, so a slow client holds up nobody.
@@ -29,6 +32,7 @@ impl HandshakeQueue {
         let _turn = match tokio::time::timeout(OVERDUE_AFTER, self.turns.acquire()).await {
             Ok(turn) => turn,
             Err(_) => {
+                self.overload.notify_one();
                 let _first = self.overdue.lock().await;
                 self.turns.acquire().await
             }
@@ -42,11 +46,10 @@ impl HandshakeQueue {
 mod tests {
     use super::*;
     use crate::env::TaskSet;
-    use std::sync::Arc;
 
     #[tokio::test(start_paused = true)]
     async fn new_handshake_overtakes_the_overdue_ones_and_all_get_a_turn() {
-        let (queue, tasks) = (Arc::new(HandshakeQueue::new()), TaskSet::new());
+        let (queue, tasks) = (Arc::new(HandshakeQueue::new(Arc::default())), TaskSet::new());
         let busy = queue.turns.acquire_many(HANDSHAKES_PER_TURN.try_into().unwrap()).await;
         let served = Arc::new(parking_lot::Mutex::new(0));
         for _ in 0..100 {

@@ -1,6 +1,8 @@
 //! The accept loop and the life of each connection's task.
 
-use super::connection::{AckTimeout, Activity, Client, InFlightBody, OverCapacity, SilenceTracker, Socket, TickLimits};
+use super::connection::{
+    AckTimeout, Activity, Client, InFlightBody, KeepConnection, OverCapacity, SilenceTracker, Socket, TickLimits,
+};
 use super::connection_slots::{Slot, Slots};
 use super::counters::{Load, PortShare};
 use super::handshake::{Encrypted, Unprotected, negotiate_tls};
@@ -198,6 +200,7 @@ impl Listener {
         B: Body<Data = hyper::body::Bytes> + Unpin + Send + 'static,
         B::Error: Into<Box<dyn Error + Send + Sync>>,
     {
+        let overload = Arc::clone(&self.share.overload);
         let places = Slots::new(limits.connections_max, self.share);
         let (builder, cut) = (build_http_server(&limits, self.is_for_peers), CancellationToken::new());
         let shared = Arc::new(Shared {
@@ -205,7 +208,7 @@ impl Listener {
             limits,
             tls: self.tls,
             log_throttle: LogThrottle::default(),
-            handshakes: HandshakeQueue::new(),
+            handshakes: HandshakeQueue::new(overload),
             force_close: cut,
         });
         let introductions = Arc::new(Semaphore::new(PENDING_PROXIED_MAX as usize));
@@ -428,7 +431,7 @@ async fn serve_connection<H, F, B>(
         let activity = Arc::clone(activity);
         async move {
             let mut answer = answer.await;
-            if is_unavailable(&answer) {
+            if is_unavailable(&answer) && answer.extensions().get::<KeepConnection>().is_none() {
                 activity.retire();
             }
             if activity.needs_close_header(answer.status()) {

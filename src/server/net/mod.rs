@@ -25,6 +25,7 @@ mod upgrade;
 
 #[doc(hidden)]
 pub use crate::compat::renamed::net::*;
+pub(crate) use connection::KeepConnection;
 pub use connection::{AckTimeout, Client, OverCapacity};
 pub(crate) use counters::PortShare;
 pub use handshake::{Encrypted, ServerName, Unprotected};
@@ -32,10 +33,10 @@ pub(crate) use hangup::Hangup;
 pub use limits::Limits;
 pub use listen::{Listener, Port};
 pub use log_throttle::LogThrottle;
-pub(crate) use ping::ClientProbe;
+pub(crate) use ping::{ClientProbe, StreamEnd};
 pub use proxies::Proxies;
 pub use tenure_dial::{DialTimeouts, Security, Wire, root_cause};
-pub(crate) use turns::run_in_turns;
+pub(crate) use turns::{run_in_turns, set_low_priority, watch_backlog};
 pub(crate) use upgrade::{UpgradeReply, Upgraded, accept_upgrade, is_upgrade_request, request_upgrade};
 
 /// A connection wrapped for hyper.

@@ -1,5 +1,5 @@
 //! Asks an HTTP/2 client whether it is still running. The kernel of a stopped process goes on acknowledging data, but
-//! only the process itself answers a PING frame.
+//! only the process itself answers a PING frame. A probe also tells how a connection of either version has ended.
 //!
 //! hyper can only ping all connections at one fixed interval, so the socket writes this frame itself. Invariant: it is
 //! written between two of hyper's frames. That holds right after hyper has flushed, and until its next write. This
@@ -31,7 +31,7 @@ struct ProbeState {
 impl ClientProbe {
     /// Waits until the client shows that it is running. Returns at once on HTTP/1, which has no way to ask.
     pub(crate) async fn wait_for_client(&self) {
-        let Some(pings) = self.0.pings.get() else { return };
+        let Some(pings) = self.0.pings.get().filter(|pings| pings.is_http2.load(Acquire)) else { return };
         let heard = pings.heard.notified();
         pings.is_awaited.store(true, Release);
         pings.is_due.store(true, Release);
@@ -47,6 +47,18 @@ impl ClientProbe {
 
     pub(crate) fn is_cut_off(&self) -> bool {
         self.0.is_cut_off.load(Acquire)
+    }
+
+    /// For a stream that was dropped, returns how it has ended.
+    pub(crate) fn find_ending(&self) -> StreamEnd {
+        let Some(pings) = self.0.pings.get().filter(|_| !self.is_cut_off()) else { return StreamEnd::Broken };
+        // Only HTTP/2 lets a client end a stream without its connection.
+        let of_stream = if pings.is_http2.load(Acquire) { StreamEnd::ClosedByClient } else { StreamEnd::Broken };
+        pings.ending.get().copied().unwrap_or(of_stream)
+    }
+
+    pub(crate) fn is_http2(&self) -> bool {
+        self.0.pings.get().is_some_and(|pings| pings.is_http2.load(Acquire))
     }
 
     pub(crate) fn share_connection_of(&self, other: &Self) {
@@ -65,9 +77,40 @@ pub(super) struct Pings {
     is_awaited: AtomicBool,
     connection: AtomicWaker,
     heard: Notify,
+    is_http2: AtomicBool,
+    ending: OnceLock<StreamEnd>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum StreamEnd {
+    ClosedByClient,
+    /// By the client's host, or by something in the network.
+    Reset,
+    /// It has timed out, or this member has closed it.
+    Broken,
+}
+
+impl StreamEnd {
+    pub(super) fn from_error(error: &io::Error) -> Self {
+        match error.kind() {
+            // A killed process does not end its TLS session first.
+            io::ErrorKind::UnexpectedEof => Self::ClosedByClient,
+            io::ErrorKind::ConnectionReset => Self::Reset,
+            _ => Self::Broken,
+        }
+    }
 }
 
 impl Pings {
+    pub(super) fn set_http2(&self, is_http2: bool) {
+        self.is_http2.store(is_http2, Release);
+    }
+
+    /// Only the first call counts.
+    pub(super) fn record_end(&self, ending: StreamEnd) {
+        self.ending.get_or_init(|| ending);
+    }
+
     /// Wakes the waiting probes. Any bytes count as an answer, because only a running client sends them.
     pub(super) fn record_read(&self) {
         if self.is_awaited.load(Acquire) && self.is_awaited.swap(false, AcqRel) {
@@ -117,8 +160,9 @@ mod tests {
     #[tokio::test]
     async fn probe_sends_one_whole_frame_and_waits_for_the_next_read() {
         let (probe, pings) = (ClientProbe::default(), Arc::new(Pings::default()));
-        assert!(probe.wait_for_client().now_or_never().is_some(), "HTTP/1 is not asked");
         probe.attach_to(&pings);
+        assert!(probe.wait_for_client().now_or_never().is_some(), "HTTP/1 is not asked");
+        pings.set_http2(true);
         pings.record_read();
         let mut waiting = Box::pin(probe.wait_for_client());
         assert!((&mut waiting).now_or_never().is_none(), "an earlier read is no answer");

@@ -7,8 +7,11 @@
 //! A turn is the permission for a few polls. Several tasks handle each HTTP/2 message, one after the other. If each of them
 //! waited here, the message would leave the processor's cache at every step. So a task uses one poll of its turn, and
 //! passes the rest to the first idle client task that it wakes.
-//! This module must not know what the tasks do.
+//!
+//! Only one batch of low-priority tasks waits in that order, and the rest wait behind them. So a renewal does not wait
+//! for thousands of reads and watches. This module must not know what the tasks do.
 
+use crate::env::start_aligned_interval;
 use hyper::rt::Executor;
 use hyper_util::rt::TokioExecutor;
 use std::cell::Cell;
@@ -17,23 +20,50 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, AtomicUsize, Ordering};
 use std::task::{Context, Poll, Wake, Waker};
-use tokio::sync::Semaphore;
+use std::time::Duration;
+use tokio::sync::{Notify, Semaphore};
 
 /// One batch makes at most `TURNS_PER_BATCH * POLLS_PER_TURN` polls of client tasks. Raft may have to wait for them all.
 const TURNS_PER_BATCH: usize = 48;
 /// A request on an open watch stream takes four polls. The connection's task reads it, the watch's task answers it, the
 /// stream's task encodes the answer, and the connection's task sends that.
 const POLLS_PER_TURN: u8 = 4;
+/// A request waits for several turns. If each takes this long, its client soon gives up.
+const BACKLOG_MAX: Duration = Duration::from_millis(500);
+const BACKLOG_CHECK_INTERVAL: Duration = Duration::from_millis(250);
 
 struct Turns {
     free: Semaphore,
+    /// A low-priority task needs one of these to wait for a turn.
+    low_priority_places: Semaphore,
     taken: AtomicUsize,
 }
 
 thread_local! {
-    static TURNS: Arc<Turns> = Arc::new(Turns { free: Semaphore::new(TURNS_PER_BATCH), taken: AtomicUsize::new(0) });
+    static TURNS: Arc<Turns> = Arc::new(Turns {
+        free: Semaphore::new(TURNS_PER_BATCH),
+        low_priority_places: Semaphore::new(TURNS_PER_BATCH),
+        taken: AtomicUsize::new(0),
+    });
     /// How many polls of the running task's turn are left for a task that it wakes.
     static SPARE_POLLS: Cell<u8> = const { Cell::new(0) };
+    static HAS_LOW_PRIORITY: Cell<bool> = const { Cell::new(false) };
+}
+
+/// Sets the priority of the running client task, for its later turns. It is normal again when the task's request ends.
+pub(crate) fn set_low_priority(is_low: bool) {
+    HAS_LOW_PRIORITY.set(is_low);
+}
+
+/// Notifies `overload` while even the tasks with normal priority wait long for their turns. Runs until stopped.
+pub(crate) async fn watch_backlog(overload: Arc<Notify>) {
+    let mut checks = start_aligned_interval(BACKLOG_CHECK_INTERVAL);
+    loop {
+        checks.tick().await;
+        if tokio::time::timeout(BACKLOG_MAX, wait_for_turn(false)).await.is_err() {
+            overload.notify_one();
+        }
+    }
 }
 
 /// Admits the next batch when it is dropped, so that a cancelled task cannot block the others.
@@ -45,11 +75,12 @@ impl Drop for LastTurn<'_> {
     }
 }
 
-async fn wait_for_turn() {
+async fn wait_for_turn(has_low_priority: bool) {
     let turns = TURNS.with(Arc::clone);
     // This is cheaper than `acquire`. It overtakes no other task, because no turn is free while tasks wait.
     let has_turn = turns.free.forget_permits(1) == 1;
     if !has_turn {
+        let _place = if has_low_priority { turns.low_priority_places.acquire().await.ok() } else { None };
         let Ok(turn) = turns.free.acquire().await else { return };
         turn.forget();
     }
@@ -92,16 +123,19 @@ pub(crate) fn run_in_turns(mut task: Pin<Box<dyn Future<Output = ()> + Send>>) -
     async move {
         let turn = Arc::new(TurnWaker { task: poll_fn(|cx| Poll::Ready(cx.waker().clone())).await, polls });
         let waker = Waker::from(Arc::clone(&turn));
+        let mut has_low_priority = false;
         loop {
             let mut polls = turn.polls.load(Ordering::Relaxed);
             if polls == 0 {
                 polls = POLLS_PER_TURN;
                 turn.polls.store(polls, Ordering::Relaxed);
-                wait_for_turn().await;
+                wait_for_turn(has_low_priority).await;
             }
             SPARE_POLLS.set(polls - 1);
+            HAS_LOW_PRIORITY.set(has_low_priority);
             let has_ended = task.as_mut().poll(&mut Context::from_waker(&waker)).is_ready();
             SPARE_POLLS.set(0);
+            has_low_priority = HAS_LOW_PRIORITY.get();
             if has_ended {
                 return;
             }
@@ -138,7 +172,6 @@ impl<F: Future<Output = ()> + Send + 'static> Executor<F> for StreamExecutor {
 mod tests {
     use super::*;
     use crate::env::TaskSet;
-    use std::time::Duration;
 
     const CLIENTS: usize = 10_000;
     const PAUSE: Duration = Duration::from_secs(1);
@@ -176,6 +209,37 @@ mod tests {
     async fn woken_task_continues_the_turn_until_it_is_used_up() {
         assert!(count_chains_begun_before_one_ends(POLLS_PER_TURN).await < CLIENTS / 10);
         assert_eq!(count_chains_begun_before_one_ends(POLLS_PER_TURN + 1).await, CLIENTS);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn client_task_overtakes_those_with_low_priority() {
+        let (tasks, served) = (TaskSet::new(), Arc::new(AtomicUsize::new(0)));
+        let (sender, mut served_first) = tokio::sync::mpsc::channel(1);
+        for number in 0..=CLIENTS {
+            let (served, sender) = (Arc::clone(&served), sender.clone());
+            let client = async move {
+                set_low_priority(number != CLIENTS / 2);
+                tokio::time::sleep(PAUSE).await;
+                let before = served.fetch_add(1, Ordering::Relaxed);
+                if number == CLIENTS / 2 {
+                    sender.try_send(before).unwrap();
+                }
+            };
+            tasks.spawn("client", run_in_turns(Box::pin(client)));
+        }
+        assert!(served_first.recv().await.unwrap() < CLIENTS / 10);
+        assert!(tasks.stop(PAUSE).await);
+        assert_eq!(served.load(Ordering::Relaxed), CLIENTS + 1);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn backlog_is_reported_only_while_no_turn_comes() {
+        let (tasks, overload) = (TaskSet::new(), Arc::new(Notify::new()));
+        tasks.spawn_until_stop("watch", watch_backlog(Arc::clone(&overload)));
+        assert!(tokio::time::timeout(2 * PAUSE, overload.notified()).await.is_err());
+        TURNS.with(|turns| turns.free.forget_permits(TURNS_PER_BATCH));
+        assert!(tokio::time::timeout(PAUSE, overload.notified()).await.is_ok());
+        assert!(tasks.stop(PAUSE).await);
     }
 
     #[tokio::test(start_paused = true)]

@@ -3,7 +3,7 @@
 use crate::raft::Consensus;
 use crate::service::{
     AUTOPILOT_BLOCKED, BACKUP, CERTIFICATE, DISK_LOW, LOG_DAMAGED, MEMORY_FULL, MEMORY_LOW, NAMESPACE_STOPPED,
-    SECOND_CLUSTER, SNAPSHOT_FAILED, SPLIT_RESTORE, Service, VALUES_DAMAGED, WRONG_CLUSTER,
+    RENEWALS_DELAYED, SECOND_CLUSTER, SNAPSHOT_FAILED, SPLIT_RESTORE, Service, VALUES_DAMAGED, WRONG_CLUSTER,
 };
 use crate::telemetry::Metrics;
 use crate::telemetry::member::{MemberSample, ReplicationStatus};
@@ -11,7 +11,7 @@ use crate::telemetry::recent::Reading;
 use crate::telemetry::totals::DurationSum;
 
 /// Every alarm that `Status::alarms` can contain.
-const ALARMS: [&str; 16] = [
+const ALARMS: [&str; 17] = [
     "storage-full",
     "corrupt",
     "slow-disk",
@@ -28,6 +28,7 @@ const ALARMS: [&str; 16] = [
     LOG_DAMAGED,
     VALUES_DAMAGED,
     AUTOPILOT_BLOCKED,
+    RENEWALS_DELAYED,
 ];
 
 pub(super) fn collect_for_metrics(service: &Service, consensus: &Consensus) -> MemberSample {
@@ -60,6 +61,7 @@ pub(super) fn read_totals(metrics: &Metrics, service: &Service, consensus: &Cons
     Reading {
         leader_changes: metrics.leader_changes.get(),
         refusals: logs.clone().map(|(_, of)| of.admission_refused.get()).sum(),
+        mass_expired_leases: service.health().count_mass_expired_leases(),
         flushes: logs.map(|(group, of)| (group, DurationSum::from_histogram(&of.wal_fsync))).collect(),
         round_trips: round_trips.collect(),
     }

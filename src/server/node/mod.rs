@@ -149,7 +149,10 @@ async fn serve(config: Settings, reread: ReadSettings, logs: LogControl) -> Resu
 
     let listener = listener.with_disconnect_token(background.disconnect);
     let (shares, extra) = (config.shares, service.memory().extra_slots());
-    let listener = listener.with_share(PortShare { connections: shares.connections, requests: shares.requests, extra });
+    let overload = Arc::clone(service.delays().overload_signal());
+    tasks.spawn_until_stop("backlog watch", crate::net::watch_backlog(Arc::clone(&overload)));
+    let share = PortShare { connections: shares.connections, requests: shares.requests, extra, overload };
+    let listener = listener.with_share(share);
     let result = serve_until_stopped(&node, listener, handlers, &raft.groups).await;
     if matches!(result, Err(NodeError::Removed))
         && service.autopilot().is_leaving()

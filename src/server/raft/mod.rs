@@ -46,6 +46,7 @@ pub use handle::replica::State;
 pub use handle::restore::{Restores, Staged};
 pub use handle::roster::Roster;
 pub use handle::storage::Storage;
+pub(crate) use link::Outages;
 pub(crate) use log::salvage::{copy_readable_log, has_had_entries, open_log};
 pub use protocol::incarnation::Incarnation;
 pub use protocol::message::{About, Change, MemberState};

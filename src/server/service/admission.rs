@@ -14,26 +14,36 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use tokio::sync::Notify;
 
-/// The order in which reservations are refused. The later ones may exceed a budget's limit by a reserve.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+/// The order in which work is refused, by every limit. The later ones may exceed a limit by a reserve.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Priority {
-    /// Reads of many keys, and new watch streams and waits.
+    /// Reads of many keys, and new watch streams and waits. Every request has this priority unless it has a reason for
+    /// more.
     Bulk,
-    /// Reads of one key, and watches on a stream that is already open.
+    /// The responses to reads of one key, and watches on a stream that is already open.
     Ordinary,
-    /// The replies to writes, and claims that wait in a queue.
+    /// The replies to writes, and claims that wait in a queue or are held over a connection.
     Write,
-    /// The bodies of requests, and streams that renew a lease.
+    /// What `doctor` asks, and deletes over REST. These free a member that is full, but no lease depends on them.
+    Upkeep,
+    /// Releases, claims that do not wait, and the bodies of requests.
     Essential,
+    Login,
+    /// Renewals of leases and claims.
+    Renewal,
 }
 
 impl Priority {
+    pub(crate) fn is_essential(self) -> bool {
+        self >= Self::Upkeep
+    }
+
     pub(super) fn add_reserve(self, limit: u64) -> u64 {
         limit.saturating_add(match self {
             Self::Bulk => 0,
             Self::Ordinary => limit / 8,
             Self::Write => limit / 8 * 2,
-            Self::Essential => limit / 8 * 3,
+            Self::Upkeep | Self::Essential | Self::Login | Self::Renewal => limit / 8 * 3,
         })
     }
 }

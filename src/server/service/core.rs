@@ -346,8 +346,8 @@ impl Core {
         self.wait_for_revision_until(revision, within, self.shutdown_token().cancelled()).await
     }
 
-    /// Waits for the revision that a request has just written. Giving up makes the request's outcome unknown, so this
-    /// goes on briefly during a shutdown.
+    /// Waits for the revision at which a request has just written or renewed. Giving up makes the request's outcome
+    /// unknown, so this goes on briefly during a shutdown.
     pub(super) async fn wait_for_own_write(&self, revision: Revision, within: Duration) -> Result<(), Failure> {
         let stopped = async {
             self.shutdown_token().cancelled().await;

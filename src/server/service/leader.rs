@@ -54,6 +54,7 @@ pub(super) fn register_handlers(service: &Service) {
                 | Question::Erase(_)
                 | Question::TakeLeadership { .. }
                 | Question::Voters { .. }
+                | Question::RenewalsDelayed { .. }
                 | Question::Replica { .. } => Err(Fault::Invariant("that is asked of every member".to_owned()).into()),
                 Question::AutopilotStatus => {
                     Ok(codec::encode(&service.autopilot().describe_as_leader().await?)?.into())
@@ -86,6 +87,10 @@ pub(super) fn register_handlers(service: &Service) {
             }
             Question::MemoryRoom { member, room } => {
                 service.inspect(|service| service.disk().record_member_report(Resource::Memory, member, room));
+                Ok(Bytes::new())
+            }
+            Question::RenewalsDelayed { namespaces } => {
+                service.inspect(|service| service.delays().apply_report(namespaces.as_deref()));
                 Ok(Bytes::new())
             }
             Question::TakeLeadership { group } => {

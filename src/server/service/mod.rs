@@ -17,6 +17,7 @@ pub(crate) mod backup;
 pub mod claims;
 pub(crate) mod cluster;
 mod core;
+pub(crate) mod delays;
 pub(crate) mod erasure;
 #[doc(hidden)]
 pub mod groups;
@@ -63,8 +64,8 @@ pub(crate) use namespaces::request_limit::CountedRequest;
 pub(crate) use namespaces::{LimitsAndHosts, NamespaceDetails};
 pub use observe::certificates::{CERTIFICATE, CertificateEnd, Certificates};
 pub(crate) use observe::health::{
-    AUTOPILOT_BLOCKED, DISK_LOW, LOG_DAMAGED, MEMORY_FULL, MEMORY_LOW, SECOND_CLUSTER, SPLIT_RESTORE, VALUES_DAMAGED,
-    WRONG_CLUSTER,
+    AUTOPILOT_BLOCKED, DISK_LOW, LOG_DAMAGED, MEMORY_FULL, MEMORY_LOW, RENEWALS_DELAYED, SECOND_CLUSTER, SPLIT_RESTORE,
+    VALUES_DAMAGED, WRONG_CLUSTER,
 };
 pub use observe::health::{BACKUP, NAMESPACE_STOPPED, SLOW_DISK, SNAPSHOT_FAILED};
 pub use observe::top;
@@ -87,6 +88,7 @@ use backup::BackupState;
 use backup::continuous::ContinuousBackupState;
 use cluster::capacity::DiskState;
 use cluster::memory::MemoryState;
+use delays::DelayState;
 use erasure::ErasureState;
 use groups::LocalGroups;
 use leases::renewals::Renewals;
@@ -171,6 +173,8 @@ topics! {
     pub groups => Groups(service) { groups: Arc<LocalGroups> };
     /// Tracks this member's use of memory, and hands out its shares.
     pub(crate) memory => Memory(service) { memory: Arc<MemoryState> };
+    /// Reports that renewals are delayed on this member.
+    pub(crate) delays => Delays(service) { delays: Arc<DelayState> };
     /// Looks up and manages namespaces.
     pub namespace_table => NamespaceTable(service) { shares: Shares };
     /// Lists and changes the members of the cluster.
@@ -235,6 +239,7 @@ impl Service {
             backups: Arc::default(),
             cluster: None,
             continuous_backup: Arc::default(),
+            delays: Arc::default(),
             disk: Arc::default(),
             erasure: Arc::default(),
             groups: Arc::default(),
@@ -264,6 +269,7 @@ impl Service {
             backups: Arc::clone(&member.backups),
             cluster: Some(self.default_namespace_handle()),
             continuous_backup: Arc::clone(&member.continuous_backup),
+            delays: Arc::clone(&member.delays),
             disk: Arc::clone(&member.disk),
             erasure: Arc::clone(&member.erasure),
             groups: Arc::clone(&member.groups),

@@ -58,6 +58,8 @@ pub(super) enum Question {
     TakeLeadership { group: GroupId },
     /// Asks any member for the newest voters in its log of a group. The answer is an `Option<Vec<VoterSet>>`.
     Voters { group: GroupId },
+    /// Tells all members that this one keeps renewals waiting: in these namespaces, which are sorted, or else in all.
+    RenewalsDelayed { namespaces: Option<Vec<NamespaceId>> },
 }
 
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]

@@ -22,6 +22,7 @@ const DURATIONS_MIN: f64 = 3.0;
 pub(crate) struct Reading {
     pub(crate) leader_changes: u64,
     pub(crate) refusals: u64,
+    pub(crate) mass_expired_leases: u64,
     /// By group.
     pub(crate) flushes: BTreeMap<u64, DurationSum>,
     /// By the peer's name.
@@ -42,6 +43,11 @@ where
 
         let refusals = now.refusals.saturating_sub(history.back().map_or(0, |oldest| oldest.refusals));
         encode_gauge(encoder, "tenure_recent_refusals", "Requests shed in the last ten minutes", refusals)?;
+
+        let expired =
+            now.mass_expired_leases.saturating_sub(history.back().map_or(0, |oldest| oldest.mass_expired_leases));
+        let help = "Leases that expired together with many others in the last ten minutes";
+        encode_gauge(encoder, "tenure_recent_mass_expired_leases", help, expired)?;
 
         let flushes = now.flushes.iter().map(|(group, sum)| {
             compute_latest_mean(*sum, history.iter().map(|then| then.flushes.get(group).copied().unwrap_or_default()))

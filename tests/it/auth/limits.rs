@@ -2,10 +2,16 @@
 
 use super::{Credentials, MemberClient, b64, start_node};
 use crate::support::Node;
+use crate::support::grpc::connect_channel;
+use crate::support::grpc::etcd::LeaseRevokeRequest;
+use crate::support::grpc::etcd::lease_client::LeaseClient;
+use crate::support::grpc::etcd::watch_client::WatchClient;
 use crate::support::run::run_tenure;
 use serde_json::{Value, json};
+use std::collections::BTreeSet;
 use std::os::unix::fs::PermissionsExt as _;
 use std::time::Instant;
+use tonic::Code;
 
 const ROOT: [&str; 2] = ["--user", "root:rootpw"];
 const BOSS: Credentials = Credentials::Basic("boss", "pw");
@@ -97,6 +103,52 @@ async fn request_limit_counts_every_way_in_but_no_refusal() {
         let (served, most) = count_answers(&door, &who, request, status).await;
         assert!(served <= most, "{request:?}: {served}");
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn reader_that_uses_up_the_request_limit_stops_no_renewal_login_or_release() {
+    let (node, door, _) = start_with_team().await;
+    let send = async |method, target: &str| door.send_for_status(&BOSS, method, &format!("{target}ns=team"), "").await;
+    assert_eq!(send("POST", "/v1/leases?id=a1&ttl=1h&").await, 201);
+    run_as_root(&node, "ns set team --max-requests 1", 0);
+    for _ in 0..10 {
+        while send("GET", "/v1/kv/k?").await != 429 {}
+        while send("DELETE", "/v1/kv/k?").await != 429 {}
+        assert_eq!(send("POST", "/v1/leases/a1/keepalive?").await, 200);
+        assert_eq!(send("PUT", "/v1/locks/job/claims/me?wait=1s&").await, 200);
+        assert_eq!(send("DELETE", "/v1/locks/job/claims/me?").await, 200);
+        let login = r#"{"user":"boss","password":"pw"}"#;
+        assert_eq!(door.send_for_status(&Credentials::Anonymous, "POST", "/v1/auth/login?ns=team", login).await, 200);
+    }
+    let writes = (0..10).map(async |key| send("PUT", &format!("/v1/kv/{key}?ttl=1h&renew&")).await);
+    assert!(futures_util::future::join_all(writes).await.contains(&429), "a write passed for a renewal");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn request_limit_refuses_with_a_status_that_etcd_clients_retry() {
+    let (node, door) = start_node(&[]).await;
+    assert_eq!(
+        door.send_for_status(&Credentials::Anonymous, "POST", "/v1/namespaces", r#"{"name":"team","max_requests":1}"#)
+            .await,
+        201
+    );
+    let channel = connect_channel(node.address()).await;
+    fn in_team<T>(message: T) -> tonic::Request<T> {
+        let mut request = tonic::Request::new(message);
+        request.metadata_mut().insert("tenure-namespace", "team".parse().unwrap());
+        request
+    }
+    let (mut leases, mut watches) = (LeaseClient::new(channel.clone()), WatchClient::new(channel));
+    let mut codes = BTreeSet::new();
+    for _ in 0..5 {
+        let revoked = leases.lease_revoke(in_team(LeaseRevokeRequest { id: 7 })).await;
+        codes.insert(("revoke", revoked.unwrap_err().code() as i32));
+        let opened = watches.watch(in_team(futures_util::stream::empty())).await;
+        codes.insert(("watch", opened.map_or_else(|status| status.code(), |_| Code::Ok) as i32));
+    }
+    let expected =
+        [("revoke", Code::NotFound), ("revoke", Code::Unavailable), ("watch", Code::Ok), ("watch", Code::Unavailable)];
+    assert_eq!(codes, expected.map(|(call, code)| (call, code as i32)).into());
 }
 
 fn list_findings(node: &Node, check: &str) -> Vec<Value> {

@@ -790,6 +790,8 @@ fn a_snapshot_is_saved_inspected_and_restored() {
         .stdout_json();
     let bumped = restored["revision"].as_i64().unwrap();
     assert!(bumped >= revision + 1_000_000_000, "{restored}");
+    let again = shell.run(&["snapshot", "restore", "b.snap", "--data-dir", "again", "-o", "json"]).assert_success();
+    assert!(again.stdout_json()["revision"].as_i64().unwrap() > bumped + 1_000, "tokens would repeat");
 
     shell.put("app/a", "4");
     shell.run(&["snapshot", "restore", "b.snap"]).assert_exit_code(2);

@@ -6,6 +6,7 @@ use crate::support::members::Cluster;
 use crate::support::rest_client::{Api, INVALID_PARAMETER, KINDS, TIMEOUT, pick, start_node};
 use serde_json::{Value, json};
 use std::time::{Duration, Instant};
+use tenure_test_support::proxy::LinkRule;
 
 const CLAIM_LOST: (u16, &str) = (409, "claim-lost");
 
@@ -316,5 +317,52 @@ async fn wait_with_an_idempotency_key_is_repeated_after_a_disconnect() {
         api.expect_status(200, &release(&claim), "").await;
         keyed.expect_status(404, &request, "").await;
         api.wait_until_unclaimed(kind, "job").await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn once_keeps_a_late_request_from_creating_a_released_claim() {
+    let (_node, api) = start_node().await;
+    for (kind, options) in KINDS {
+        let path = format!("/v1/{kind}s/job/claims/me");
+        let put = format!("PUT {path}?ttl=1m{options}&once");
+        let held = api.expect_status(200, &put, "").await;
+        assert_eq!(api.expect_status(200, &put, "").await, held);
+        api.expect_status(200, &format!("DELETE {path}"), "").await;
+        assert_eq!(api.expect_problem(CLAIM_LOST, &put, "").await["parameter"], "once");
+        api.expect_status(200, put.trim_end_matches("&once"), "").await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
+async fn proposal_that_a_link_has_held_back_does_not_create_a_released_claim() {
+    let cluster = Cluster::start_with_proxies(3, &[]).await;
+    cluster.wait_for_feature_level().await;
+    let leader = cluster.wait_for_leader().await;
+    let (api, cut_off) = (cluster.client(leader), (leader + 1) % 3);
+    let (slow, put) = (cluster.client(cut_off), "PUT /v1/locks/job/claims/me?ttl=10m");
+    slow.expect_status(201, "PUT /v1/kv/connected", "").await;
+    cluster.net().set_link_rule(&[(cut_off, leader)], LinkRule::Hold);
+    assert!(tokio::time::timeout(Duration::from_millis(200), slow.send(put, "")).await.is_err());
+    api.expect_status(200, put, "").await;
+    api.expect_status(200, "DELETE /v1/locks/job/claims/me", "").await;
+    cluster.net().heal();
+    slow.expect_status(201, "PUT /v1/kv/after", "").await;
+    api.wait_for_ttl("1s").await;
+    assert_eq!(api.get("/v1/locks/job").await["held"], false);
+    slow.expect_status(200, put, "").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn response_warns_if_a_hexadecimal_id_makes_claims_share_a_lease() {
+    let (_node, api) = start_node().await;
+    api.expect_status(201, "POST /v1/leases?id=a1&ttl=1m", "").await;
+    for (id, warns) in [("db1", true), ("web1", false), ("a1", false)] {
+        let put = async |lock| api.expect_status(200, &format!("PUT /v1/locks/{lock}-{id}/claims/{id}"), "").await;
+        assert!(put("nightly").await.get("warning").is_none());
+        for lock in ["service", "nightly"] {
+            assert_eq!(put(lock).await.get("warning").is_some(), warns, "{id}");
+        }
     }
 }

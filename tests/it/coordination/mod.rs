@@ -7,5 +7,5 @@ pub(crate) mod guards;
 mod holds;
 mod leases;
 mod locks;
-mod outages;
+pub(crate) mod outages;
 mod rust_client;

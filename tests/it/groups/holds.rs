@@ -2,6 +2,7 @@
 
 use super::{LineStream, RELAY, RelayPair};
 use crate::cli::wrappers::start_blackhole_proxy;
+use crate::coordination::outages::{hold_and_renew, reset_connection};
 use crate::support::check_duration;
 use crate::support::rest_client::{Api, TIMEOUT};
 use http_body_util::Empty;
@@ -80,4 +81,15 @@ async fn check_silent_client(group: u64) {
     // The connection stays open, and the kernel goes on acknowledging what the relay sends.
     is_cut.store(true, Ordering::SeqCst);
     holder.wait_until_unclaimed("lock", "l").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
+async fn relay_tells_the_holder_of_a_close_but_not_of_a_reset() {
+    let pair = RelayPair::start(&[], &[]).await;
+    let address = pair.cluster.client_address(RELAY);
+    reset_connection(hold_and_renew(&pair.holder, &address, "a1?ns=team").await);
+    drop(hold_and_renew(&pair.holder, &address, "a2?ns=team").await);
+    pair.holder.wait_until_missing("/v1/leases/a2?ns=team").await;
+    pair.holder.expect_status(200, "GET /v1/leases/a1?ns=team", "").await;
 }

@@ -69,7 +69,7 @@ pub(crate) struct NamespaceSet {
     /// How long to keep previous versions of keys, or `none` to use the members' --auto-compact setting
     #[arg(long, value_name = "DURATION", value_parser = limit_parser(parse::duration))]
     pub(crate) max_history: Option<Limit<Duration>>,
-    /// Maximum requests per second on each member, or `none` for no limit
+    /// Maximum requests per second on each member, or `none`; renewals, claims and logins are counted apart
     #[arg(long, value_name = "COUNT", value_parser = limit_parser(parse_count))]
     pub(crate) max_requests: Option<Limit<u64>>,
     /// Maximum number of open watches on each member, or `none` for no limit

@@ -18,7 +18,7 @@ use crate::model::{AuthRefusal, Caller, Failure, Need, Rejection};
 use crate::service::audit::Trail;
 use crate::service::auth::jwt::Bearer;
 use crate::service::auth::{AuthMode, LOCAL_WAIT_MAX};
-use crate::service::{Admits, CountedRequest, Sender, Service};
+use crate::service::{Admits, CountedRequest, Priority, Sender, Service};
 use hyper::header::HeaderMap;
 use hyper::http::Extensions;
 use std::time::Duration;
@@ -69,6 +69,7 @@ pub(in crate::api) enum Protocol {
 pub(in crate::api) struct AccessCheck<'a> {
     pub(in crate::api) protocol: Protocol,
     pub(in crate::api) required_access: RequiredAccess,
+    pub(in crate::api) priority: Priority,
     /// The namespace that the request names, whether it exists or not.
     pub(in crate::api) namespace: Option<&'a str>,
     pub(in crate::api) headers: &'a HeaderMap,
@@ -160,7 +161,7 @@ impl AccessCheck<'_> {
                 if let Some(meant) =
                     login.find_claimed_namespace(named.or(home), shown).filter(|_| failure.is_access_denied())
                 {
-                    count_request(&meant, || Sender::Unidentified(from), false)?;
+                    count_request(&meant, || Sender::Unidentified(from), None)?;
                 }
                 return Err(IdentifyError::Entry(failure));
             }
@@ -179,7 +180,7 @@ impl AccessCheck<'_> {
             .then(|| service.namespace_table().find_caller_namespace(&caller));
         let authority = home.as_ref().unwrap_or(service);
         let permission = self.authorize(authority, &caller).await;
-        let counted = count_request(&entered, || Sender::from(&caller), permission.is_ok())?;
+        let counted = count_request(&entered, || Sender::from(&caller), permission.is_ok().then_some(self.priority))?;
         Ok(IdentifiedCaller {
             access_recheck: AccessRecheck::new(authority, &caller, self.required_access),
             caller,
@@ -219,8 +220,8 @@ impl AccessCheck<'_> {
 fn count_request(
     service: &Service,
     sender: impl FnOnce() -> Sender,
-    is_admitted: bool,
+    admitted_as: Option<Priority>,
 ) -> Result<CountedRequest, IdentifyError> {
-    let counted = service.namespace_table().count_request(sender, is_admitted);
+    let counted = service.namespace_table().count_request(sender, admitted_as);
     counted.map_err(|rejection| IdentifyError::Throttled(service.clone(), rejection))
 }

@@ -120,6 +120,17 @@ pub(super) fn make_login_retryable(headers: &mut HeaderMap) {
     }
 }
 
+/// Replaces "too many requests", which ends a watch of etcd's client for good, with a status that it retries. Returns
+/// whether it did.
+pub(super) fn make_refusal_retryable(headers: &mut HeaderMap) -> bool {
+    let is_refusal =
+        Status::from_header_map(headers).is_some_and(|status| (status.code(), status.message()) == TOO_MANY_REQUESTS);
+    if is_refusal {
+        headers.extend(status_to_trailers(&etcd_error_to_status(OVERLOADED)));
+    }
+    is_refusal
+}
+
 pub(super) fn failure_to_status(failure: &Failure) -> Status {
     match failure {
         Failure::Rejected(rejection) => rejection_to_status(rejection),

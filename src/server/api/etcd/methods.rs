@@ -7,12 +7,14 @@ use crate::api::access::recheck::Recheck;
 use crate::api::operation::TrafficKind;
 use crate::api::routes::Operation;
 use crate::service::Admits::{self, Anybody, Backups, Operators, OperatorsHere, Root, RootHere, Users};
+use crate::service::Priority;
 
 pub(super) const RANGE: &str = "/etcdserverpb.KV/Range";
 pub(super) const PUT: &str = "/etcdserverpb.KV/Put";
 pub(super) const TXN: &str = "/etcdserverpb.KV/Txn";
 pub(super) const WATCH: &str = "/etcdserverpb.Watch/Watch";
 pub(super) const KEEP_ALIVE: &str = "/etcdserverpb.Lease/LeaseKeepAlive";
+pub(super) const REVOKE: &str = "/etcdserverpb.Lease/LeaseRevoke";
 pub(super) const LOCK: &str = "/v3lockpb.Lock/Lock";
 pub(super) const OBSERVE: &str = "/v3electionpb.Election/Observe";
 pub(super) const CAMPAIGN: &str = "/v3electionpb.Election/Campaign";
@@ -28,8 +30,8 @@ pub(super) struct MethodDef {
     pub(super) audit_name: Option<&'static str>,
     /// See `OperationDef::is_always_audited`.
     pub(super) is_always_audited: bool,
-    /// See `OperationDef::is_essential`.
-    pub(super) is_essential: bool,
+    /// See `OperationDef::priority`.
+    pub(super) priority: Priority,
     /// The value of the metrics label `grpc_type`.
     pub(super) grpc_type: &'static str,
     /// How the samples count the method.
@@ -43,12 +45,16 @@ pub(super) static METHODS: &[MethodDef] = &[
     define_method(RANGE, Users).inherit_from_rest(Operation::KvGet),
     define_method("/etcdserverpb.KV/RangeStream", Users).inherit_from_rest(Operation::KvGet).with_server_streaming(),
     define_method(PUT, Users).inherit_from_rest(Operation::KvPut),
-    define_method("/etcdserverpb.KV/DeleteRange", Users).inherit_from_rest(Operation::KvDelete),
+    // etcd's clients release a lock with this.
+    MethodDef {
+        priority: Priority::Essential,
+        ..define_method("/etcdserverpb.KV/DeleteRange", Users).inherit_from_rest(Operation::KvDelete)
+    },
     define_method(TXN, Users).inherit_from_rest(Operation::Txn),
     define_method("/etcdserverpb.KV/Compact", Users).inherit_from_rest(Operation::Compact),
     define_method(WATCH, Users).inherit_from_rest(Operation::WatchGet).with_bidi_streaming(),
     define_method("/etcdserverpb.Lease/LeaseGrant", Users).inherit_from_rest(Operation::LeaseGrant),
-    define_method("/etcdserverpb.Lease/LeaseRevoke", Users).inherit_from_rest(Operation::LeaseRevoke),
+    define_method(REVOKE, Users).inherit_from_rest(Operation::LeaseRevoke),
     define_method(KEEP_ALIVE, Users).inherit_from_rest(Operation::LeaseKeepalive).with_bidi_streaming(),
     define_method("/etcdserverpb.Lease/LeaseTimeToLive", Users).inherit_from_rest(Operation::LeaseGet),
     define_method("/etcdserverpb.Lease/LeaseLeases", Users).inherit_from_rest(Operation::LeaseList),
@@ -110,7 +116,7 @@ const fn define_method(path: &'static str, admits: Admits) -> MethodDef {
         required_access: right,
         audit_name: None,
         is_always_audited: false,
-        is_essential: false,
+        priority: Priority::Bulk,
         grpc_type: "unary",
         traffic_kind: None,
     }
@@ -143,7 +149,7 @@ impl MethodDef {
         Self {
             audit_name: Some(def.audit_name),
             is_always_audited: def.is_always_audited,
-            is_essential: def.is_essential,
+            priority: def.priority,
             traffic_kind,
             ..self
         }

@@ -57,7 +57,8 @@ use hyper::body::{Body as _, Frame};
 use hyper::header::CONTENT_TYPE;
 use hyper::{StatusCode, Version, http};
 use methods::{
-    AUTHENTICATE, CAMPAIGN, HEALTH_CHECK, KEEP_ALIVE, LOCK, OBSERVE, RANGE, UNKNOWN_METHOD_ACCESS, WATCH, find_method,
+    AUTHENTICATE, CAMPAIGN, HEALTH_CHECK, KEEP_ALIVE, LOCK, OBSERVE, RANGE, REVOKE, UNKNOWN_METHOD_ACCESS, WATCH,
+    find_method,
 };
 use pb::etcdserverpb as etcd;
 use std::convert::Infallible;
@@ -145,12 +146,18 @@ impl Etcd {
         if request.method() != http::Method::POST {
             return post_required_response();
         }
-        OverCapacity::waive_for_essential(&mut request, is_essential);
-        let long_request = match self.admit_if_long(&request) {
+        let priority = find_priority(request.uri().path());
+        crate::net::set_low_priority(priority == Priority::Bulk && request.uri().path() != HEALTH_CHECK);
+        if priority.is_essential() {
+            OverCapacity::waive(&mut request);
+        }
+        let admit = || LongRequest::admit(&self.handler.service, priority);
+        let long_request = match is_long(request.uri().path()).then(admit).transpose() {
             Ok(admitted) => admitted,
             Err(failure) => return status_response(refusal_to_status(&request, &failure)),
         };
         let is_relayed = request.extensions().get::<Relayed>().is_some();
+        let is_refusal_to_retry = !is_relayed && is_retried_by_client(&request);
         if !is_relayed {
             Continuation::remove_from(request.headers_mut());
         }
@@ -167,18 +174,14 @@ impl Etcd {
         if is_login_to_retry {
             errors::make_login_retryable(response.headers_mut());
         }
+        if is_refusal_to_retry && errors::make_refusal_retryable(response.headers_mut()) {
+            // A new connection would meet the same limit, and cost a handshake.
+            response.extensions_mut().insert(crate::net::KeepConnection);
+        }
         match long_request {
             Some(admitted) => admitted.attach_to(response),
             None => response,
         }
-    }
-
-    fn admit_if_long(&self, request: &Request) -> Result<Option<LongRequest>, Failure> {
-        if !is_long(request.uri().path()) {
-            return Ok(None);
-        }
-        let priority = if is_essential(request) { Priority::Essential } else { Priority::Bulk };
-        LongRequest::admit(&self.handler.service, priority).map(Some)
     }
 
     async fn call_and_follow_moves(self: &Arc<Self>, request: Request, access: RequiredAccess) -> Response {
@@ -242,6 +245,7 @@ impl Etcd {
         let check = AccessCheck {
             protocol: Protocol::Etcd,
             required_access: right,
+            priority: find_priority(path),
             namespace: named,
             headers,
             extensions,
@@ -268,6 +272,10 @@ impl Etcd {
             }
             Err(IdentifyError::MalformedCredentials(refusal)) => refusal.into(),
             Err(IdentifyError::Entry(failure)) => failure,
+            Err(IdentifyError::Throttled(_, rejection)) if path == WATCH && extensions.get::<ByGateway>().is_none() => {
+                // A refusal on the stream would end the client's watch for good.
+                return Err(failure_to_status(&rejection.into()));
+            }
             Err(IdentifyError::Throttled(_, rejection)) => rejection.into(),
         };
         if let Some(trail) = trail {
@@ -399,16 +407,22 @@ fn is_long(path: &str) -> bool {
     matches!(path, LOCK | CAMPAIGN | OBSERVE | WATCH | KEEP_ALIVE)
 }
 
-fn is_essential(request: &Request) -> bool {
-    find_method(request.uri().path()).is_some_and(|method| method.is_essential)
+fn find_priority(path: &str) -> Priority {
+    find_method(path).map_or(Priority::Bulk, |method| method.priority)
+}
+
+/// Whether a client needs this call to keep its leases and watches, and repeats it by itself after `Unavailable`.
+fn is_retried_by_client(request: &Request) -> bool {
+    matches!(request.uri().path(), WATCH | KEEP_ALIVE | OBSERVE | REVOKE | AUTHENTICATE)
+        && request.extensions().get::<ByGateway>().is_none()
 }
 
 /// Returns the status for a call that the member has no room to open. If gRPC clients repeat such a call by themselves, it
 /// is the status that makes them do so. `net` also retires a connection that gets this status, and the first request
 /// of a new one has room.
 fn refusal_to_status(request: &Request, failure: &Failure) -> Status {
-    let is_repeated = matches!(request.uri().path(), WATCH | KEEP_ALIVE | OBSERVE | RANGE)
-        && request.extensions().get::<ByGateway>().is_none();
+    let is_grpc_range = request.uri().path() == RANGE && request.extensions().get::<ByGateway>().is_none();
+    let is_repeated = is_grpc_range || is_retried_by_client(request);
     if is_repeated { etcd_error_to_status(errors::OVERLOADED) } else { failure_to_status(failure) }
 }
 

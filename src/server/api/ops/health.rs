@@ -8,7 +8,7 @@ use crate::api::json::Writer;
 use crate::api::rest::codec::query::{AllowedParams, Query};
 use crate::service::{
     AUTOPILOT_BLOCKED, BACKUP, CERTIFICATE, Check, DISK_LOW, MEMORY_FULL, MEMORY_LOW, NAMESPACE_STOPPED,
-    SECOND_CLUSTER, SNAPSHOT_FAILED, SPLIT_RESTORE, VALUES_DAMAGED, WRONG_CLUSTER,
+    RENEWALS_DELAYED, SECOND_CLUSTER, SNAPSHOT_FAILED, SPLIT_RESTORE, VALUES_DAMAGED, WRONG_CLUSTER,
 };
 use hyper::StatusCode;
 use std::time::Duration;
@@ -139,6 +139,7 @@ pub(crate) async fn health(call: &mut Call) -> Outcome {
             VALUES_DAMAGED,
             WRONG_CLUSTER,
             AUTOPILOT_BLOCKED,
+            RENEWALS_DELAYED,
         ]
         .contains(*alarm)
             && !is_elsewhere(alarm)

@@ -24,7 +24,7 @@ const LENGTH_BYTES: usize = size_of::<u32>();
 /// Far more than the client port accepts, and what a request takes along when it follows a move.
 const HEAD_BYTES_MAX: usize = (1 << 20) + crate::net::relay::CONTINUATION_BYTES_MAX;
 
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) struct RequestHead {
     pub(super) group: GroupId,
     pub(super) method: String,
@@ -52,7 +52,7 @@ pub(super) struct ResponseHead {
     pub(super) reroute: Option<Reroute>,
 }
 
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) struct Headers(Vec<(String, Bytes)>);
 
 impl Headers {

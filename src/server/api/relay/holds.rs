@@ -8,15 +8,47 @@
 use crate::env::TaskSet;
 use crate::net::ClientProbe;
 use axum::body::Body;
+use futures_util::future::BoxFuture;
 use futures_util::{FutureExt, StreamExt, stream};
 use http_body_util::{BodyStream, StreamBody};
 use hyper::body::Frame;
 use std::io;
-use std::task::Poll;
+use std::task::{Poll, ready};
 use std::time::Duration;
 
 /// How long the relaying member has to show that it is still there after a stream was dropped.
 const RELAY_PING_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// On the relaying member, runs `on_drop` if the stream is dropped before its end.
+pub(super) fn run_if_dropped(body: Body, tasks: TaskSet, on_drop: BoxFuture<'static, ()>) -> Body {
+    let (mut lines, mut guard) = (BodyStream::new(body), RunOnDrop { work: Some(on_drop), tasks });
+    Body::new(StreamBody::new(stream::poll_fn(move |cx| {
+        let next = ready!(lines.poll_next_unpin(cx));
+        if !next.as_ref().is_some_and(|frame| frame.as_ref().is_ok_and(Frame::is_data)) {
+            guard.cancel();
+        }
+        Poll::Ready(next)
+    })))
+}
+
+struct RunOnDrop {
+    work: Option<BoxFuture<'static, ()>>,
+    tasks: TaskSet,
+}
+
+impl RunOnDrop {
+    fn cancel(&mut self) {
+        self.work = None;
+    }
+}
+
+impl Drop for RunOnDrop {
+    fn drop(&mut self) {
+        if let Some(work) = self.work.take() {
+            self.tasks.spawn_until_stop("close of a relayed hold", work);
+        }
+    }
+}
 
 /// A response extension: the TTL of the lease that the stream renews for its client.
 #[derive(Debug, Clone, Copy)]

@@ -5,6 +5,7 @@
 //! what the relay says about the client is believed only on the peer port. It must not know how members are reached.
 
 mod continuation;
+pub(super) mod disconnect;
 mod envelope;
 mod holder;
 mod holds;

@@ -5,8 +5,11 @@
 //!
 //! This module must not know how members connect to each other.
 
+use super::disconnect::{
+    TENURE_CLIENT_CLOSED, TENURE_ON_DISCONNECT, UNLESS_RENEWED, WATCHING_ACK_TIMEOUT, wait_for_ending,
+};
 use super::envelope::{self, Headers, RequestHead, ResponseHead};
-use super::holds::end_when_client_is_silent;
+use super::holds::{end_when_client_is_silent, run_if_dropped};
 use super::route::Destination;
 use crate::api::State;
 use crate::api::access::credentials::{client_ip, find_certified_name};
@@ -14,14 +17,14 @@ use crate::api::etcd::ByGateway;
 use crate::model::group::GroupId;
 use crate::model::{Failure, Outcome, Why};
 use crate::net::relay::{RelayBody, RelayError, RelayTransport};
-use crate::net::{AckTimeout, ClientProbe, Encrypted};
+use crate::net::{AckTimeout, ClientProbe, Encrypted, StreamEnd};
 use axum::BoxError;
 use axum::body::Body;
 use axum::response::Response;
 use http_body_util::BodyExt;
-use hyper::StatusCode;
-use hyper::header::EXPECT;
+use hyper::header::{CONTENT_LENGTH, EXPECT, HeaderValue};
 use hyper::http::request::Parts;
+use hyper::{StatusCode, Version};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -64,6 +67,9 @@ impl Relay {
             is_from_gateway: parts.extensions.get::<ByGateway>().is_some(),
         };
 
+        // Only the hold of a lease needs its head again.
+        let hold_head = (may_last_long && parts.uri.path().starts_with("/v1/leases/")).then(|| head.clone());
+
         let has_client_failed = Arc::new(AtomicBool::new(false));
         let flag = Arc::clone(&has_client_failed);
         let body = Body::new(body.map_err(move |error| {
@@ -82,7 +88,10 @@ impl Relay {
                     if should_try_another {
                         self.end_turn(group, turn);
                     }
-                    return Ok(response);
+                    return Ok(match hold_head {
+                        Some(head) => self.pass_on_close(state, *holder, head, parts, response),
+                        None => response,
+                    });
                 }
                 Err(RelayError::NotSent { why, body }) => (why, body.ok_or(Outcome::NotProposed)),
                 // The holder may have applied the request, so sending it to another could apply it twice.
@@ -98,6 +107,41 @@ impl Relay {
             request = unsent.map_err(|outcome| Failure::Unavailable { why: Why::NoLeader, outcome })?;
         }
         Err(Failure::not_proposed(Why::NoLeader))
+    }
+
+    /// The holder cannot see how the client's connection ends, so it keeps a lease that is held with `unless_renewed`.
+    /// If the client closes the stream, this tells the holder with a second request.
+    fn pass_on_close(
+        &self,
+        state: &State,
+        holder: u64,
+        head: RequestHead,
+        mut parts: Parts,
+        mut response: Response,
+    ) -> Response {
+        if response.headers().get(TENURE_ON_DISCONNECT).is_none_or(|action| action != UNLESS_RENEWED) {
+            return response;
+        }
+        // `open_response` gives a probe only to a stream that renews the lease.
+        let renews = response.extensions().get::<ClientProbe>().is_some();
+        if !renews && parts.version < Version::HTTP_2 {
+            response.extensions_mut().insert(AckTimeout(WATCHING_ACK_TIMEOUT));
+        }
+        let client = response.extensions_mut().get_or_insert_default::<ClientProbe>().clone();
+        let uri = parts.uri.path().to_owned();
+        parts.headers.remove(CONTENT_LENGTH);
+        parts.headers.insert(TENURE_CLIENT_CLOSED, HeaderValue::from_static("true"));
+        let head = RequestHead { uri, headers: Headers::from_map(&parts.headers), ..head };
+        let (service, transport) = (state.service.clone(), Arc::clone(&self.transport));
+        let tell_holder = async move {
+            if wait_for_ending(&client, &service).await == StreamEnd::ClosedByClient
+                && let Ok(request) = envelope::seal(head, Body::empty())
+                && let Ok(response) = transport.send(holder, request, false).await
+            {
+                open_response(response).await.ok();
+            }
+        };
+        response.map(|body| run_if_dropped(body, state.tasks.clone(), Box::pin(tell_holder)))
     }
 
     /// Moves on to the next holder, unless another request has done that already.

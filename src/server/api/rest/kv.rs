@@ -19,7 +19,7 @@ use crate::api::receive;
 use crate::model::limits::WAIT_MAX_MS;
 use crate::model::log::{Op, OpReply, Reply, Txn, TxnReply};
 use crate::model::{Failure, Fault, KeyRange, KeyValue, LeaseChoice, PutOp, RangeOp, Revision, Why};
-use crate::service::{Answer, Context, Header, ReadOptions, WaitOp};
+use crate::service::{Answer, Context, Header, Priority, ReadOptions, Sender, WaitOp};
 use bytes::Bytes;
 use hyper::header::{
     CACHE_CONTROL, CONTENT_LENGTH, CONTENT_SECURITY_POLICY, CONTENT_TYPE, ETAG, HeaderMap, HeaderName, HeaderValue,
@@ -231,10 +231,13 @@ pub(crate) async fn put(call: &mut Call) -> Outcome {
     let idempotency = idempotency::from_request(call, &query, &value, &write.context.caller)?;
     let lease = lease_choice_from_query(call, &query)?;
     let put = PutOp { key, value, content_type, lease, prev_kv: write.prev_kv, ignore_value: false };
-    if query.get_flag("renew")?
-        && let Some(renewed) = Box::pin(write.renew_if_unchanged(call, &put)).await?
-    {
-        return Ok(renewed);
+    if query.get_flag("renew")? {
+        if let Some(renewed) = Box::pin(write.renew_if_unchanged(call, &put)).await? {
+            return Ok(renewed);
+        }
+        // The request was counted as a renewal, but turns out to be a write.
+        let counted = call.service.namespace_table().count_request(|| Sender::from(&call.caller), Some(Priority::Bulk));
+        counted.map_err(crate::model::Failure::from)?;
     }
     write.run(call, Op::Put(put), idempotency).await
 }

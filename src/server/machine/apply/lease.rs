@@ -10,7 +10,7 @@ use crate::machine::error::MachineError;
 use crate::machine::state::leases::{self, LEASE_BYTES, Lease, label_bytes};
 use crate::machine::writer::Machine;
 use crate::model::failure::TooMany;
-use crate::model::log::{OpReply, Reply};
+use crate::model::log::{OpReply, ReleasedAfter, Reply};
 use crate::model::{
     DeleteReason, LeaseChoice, LeaseId, LeaseLabel, LeaseRemaining, LeaseStart, Rejection, RevisionEvents,
 };
@@ -25,9 +25,17 @@ impl OpenTxn<'_> {
         id: LeaseId,
         ttl_ms: u64,
         label: &LeaseLabel,
+        unless: Option<&ReleasedAfter>,
     ) -> Result<OpReply, MachineError> {
-        if self.machine.root.leases.contains(id) {
+        let root = &self.machine.root;
+        if root.leases.contains(id) {
             return Err(Rejection::LeaseExists(id).into());
+        }
+        // Members trim the index at different times, but all keep the deletions after the compacted revision.
+        if let Some(ReleasedAfter { key, after }) = unless
+            && (*after < root.numbers.compacted || root.find_deletion(key) > Some(*after))
+        {
+            return Err(Rejection::LeaseNotFound(id).into());
         }
         let label = Some(label).filter(|label| **label != LeaseLabel::default()).cloned().map(Arc::new);
         self.machine.start_lease(id, ttl_ms, label, true);

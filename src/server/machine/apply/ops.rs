@@ -30,7 +30,7 @@ impl OpenTxn<'_> {
                 self.add_to_counter(key, *by, *initial, &bounds, *lease, operation)
             }
             Op::RateTake { key, rate, cost, lease } => self.take_rate_permits(key, *rate, *cost, *lease),
-            Op::Session { id, ttl_ms, label } => self.grant_session_lease(*id, *ttl_ms, label),
+            Op::Session { id, ttl_ms, label, unless } => self.grant_session_lease(*id, *ttl_ms, label, unless.as_ref()),
             Op::Txn(_) | Op::Range(_) => Err(MachineError::invariant("not a write")),
         }
     }

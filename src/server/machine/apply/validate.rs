@@ -286,7 +286,7 @@ fn validate_op(op: &Op) -> Result<(), Rejection> {
             require_nonempty_key(key)?;
             validate_lease_choice(*lease)
         }
-        Op::Session { id, ttl_ms, label } => {
+        Op::Session { id, ttl_ms, label, .. } => {
             validate_lease_id_and_ttl(*id, *ttl_ms)?;
             validate_lease_label(label)
         }

@@ -326,6 +326,20 @@ impl Machines {
         self.update_store(namespace, |machine| machine.trim_index(compacted))
     }
 
+    /// Returns the highest revision that a namespace has, or that a deleted one had.
+    pub(crate) fn find_highest_revision(&self) -> Revision {
+        let revisions = self.stores.values().map(|store| store.machine.root.numbers.revision);
+        revisions.fold(self.cluster.namespaces.revision_floor(), Ord::max)
+    }
+
+    /// Raises every store's revision to at least this one. A new history must start next.
+    pub(crate) fn skip_to_revision(&mut self, revision: Revision) {
+        self.raise_revision_floor(revision);
+        for id in self.readers.ids() {
+            self.update_store(id, |Machine { root, .. }| root.numbers.revision = root.numbers.revision.max(revision));
+        }
+    }
+
     /// Calls `Machine::start_new_history` on every store, and returns the revision of `default`.
     ///
     /// # Errors

@@ -514,6 +514,11 @@ impl View {
         leases.map(|(id, lease)| LeaseInfo::from_lease(id, lease)).collect()
     }
 
+    /// Whether a key is deleted, and has existed since the compacted revision.
+    pub(crate) fn was_deleted(&self, key: &[u8]) -> bool {
+        self.root.find_deletion(key) > Some(self.root.numbers.compacted)
+    }
+
     /// How many keys are attached to a lease, counted up to `limit`.
     #[must_use]
     pub fn count_attached_keys(&self, id: LeaseId, limit: usize) -> usize {

@@ -195,6 +195,11 @@ impl Root {
         }
     }
 
+    /// Returns the revision that deleted a key, if it is deleted and the index still has it.
+    pub(crate) fn find_deletion(&self, key: &[u8]) -> Option<Revision> {
+        self.index.get(key).filter(|key| !key.head.is_live()).map(|key| key.head.main)
+    }
+
     pub(crate) fn state_hash(&self) -> u128 {
         let numbers = self.numbers;
         let scalars = [

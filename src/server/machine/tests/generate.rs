@@ -1,6 +1,6 @@
 //! Generates random proposals over a few keys, so that they collide.
 
-use crate::model::log::{Command, Op, Proposal, Txn};
+use crate::model::log::{Command, Op, Proposal, ReleasedAfter, Txn};
 use crate::model::{
     Caller, ClaimKind, ClaimName, Compare, CompareOp, CompareTarget, DeleteReason, Fence, Idempotency, KeyRange,
     LeaseChoice, LeaseLabel, LeaseRemaining, LeaseStart, PutOp, RangeOp, RangeSort, Rate, Revision, SortOrder,
@@ -157,6 +157,9 @@ fn random_op(dice: &mut TestRng, current: Revision, depth: u32) -> Op {
             id: random_lease_id(dice),
             ttl_ms: 900 + dice.below(5) * 100,
             label: dice.pick(&[LeaseLabel::default(), LeaseLabel { name: Some("me".into()), metadata: None }]),
+            unless: dice
+                .one_in(2)
+                .then(|| ReleasedAfter { key: random_key(dice), after: dice.random_revision(current) }),
         },
         16 => {
             let burst = 1 + dice.below(4);

@@ -3,7 +3,7 @@
 
 use crate::machine::validate_command;
 use crate::model::failure::Holder;
-use crate::model::log::{Command, Op, OpReply, Proposal, Reply, Txn, TxnReply};
+use crate::model::log::{Command, Op, OpReply, Proposal, ReleasedAfter, Reply, Txn, TxnReply};
 use crate::model::{
     Caller, Compare, CompareOp, CompareTarget, DeleteReason, EventKind, Fence, HistoryItem, KeyRange, KeyValue,
     LeaseChoice, LeaseId, LeaseLabel, LeaseRemaining, LeaseStart, RangeOp, RangeReply, RangeSort, Rejection, Revision,
@@ -601,12 +601,21 @@ impl OpenTxn<'_> {
         if found.is_empty() { one(None) } else { found.into_iter().all(|kv| one(Some(kv))) }
     }
 
+    fn has_released(&self, model: &Model, ReleasedAfter { key, after }: &ReleasedAfter) -> bool {
+        let committed = model.events.range(after + 1..).flat_map(|(_, events)| events);
+        let mut later = committed.chain(self.events.iter().filter(|_| self.main > *after));
+        *after < model.compacted || (!self.state.keys.contains_key(key) && later.any(|event| event.kv.key == *key))
+    }
+
     fn apply_op(&mut self, model: &Model, op: &Op, operation: u32) -> Result<OpReply, Rejection> {
         match op {
             Op::Txn(txn) => self.run_txn(model, txn, Some(operation)).map(OpReply::Txn),
             Op::Range(range) => model.read_range(&self.state, range).map(OpReply::Range),
             Op::Session { id, .. } if self.state.leases.contains_key(id) => Err(Rejection::LeaseExists(*id)),
-            Op::Session { id, ttl_ms, label } => {
+            Op::Session { id, unless: Some(release), .. } if self.has_released(model, release) => {
+                Err(Rejection::LeaseNotFound(*id))
+            }
+            Op::Session { id, ttl_ms, label, .. } => {
                 self.state.start_lease(*id, *ttl_ms, true, label.clone());
                 self.grew = true;
                 Ok(OpReply::Session { lease: *id })

@@ -80,7 +80,7 @@ fn lease_is_usable_by_its_owner_and_by_writers_of_all_its_keys() {
 fn session_and_implicit_leases_belong_to_their_creator() {
     let mut rig = raise_to_owners_level(new_rig_with_ann_and_eve());
     let (ann, eve) = (user_caller("ann"), user_caller("eve"));
-    let session = Op::Session { id: 5, ttl_ms: 9_000, label: LeaseLabel::default() };
+    let session = Op::Session { id: 5, ttl_ms: 9_000, label: LeaseLabel::default(), unless: None };
     apply_as(&mut rig, &ann, txn_command(vec![session, put_op_with_lease("b1", "v", LeaseChoice::Attach(5))])).unwrap();
     let implicit = LeaseChoice::Implicit { id: 6, ttl_ms: 9_000 };
     apply_as(&mut rig, &ann, txn_command(vec![put_op_with_lease("b2", "v", implicit)])).unwrap();

@@ -7,7 +7,7 @@ pub(crate) mod memory_shares;
 pub use crate::compat::renamed::model_limits::*;
 /// Revisions stay below 2^53 so that JSON parsers keep them exact. A larger one in a request is refused.
 pub const REVISION_MAX: i64 = (1 << 53) - 1;
-/// How far the revision of a restored store jumps if nobody knows how far the lost history got.
+/// How far the revision of a restored store jumps if nobody knows how far the lost history got, and no clock can help.
 pub(crate) const LOST_REVISIONS: i64 = 1_000_000_000;
 /// How far an import or a restore may raise the revision. It leaves room for more writes than a store will ever see.
 pub const REVISION_JUMP_MAX: i64 = 1 << 51;

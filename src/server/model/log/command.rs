@@ -1,6 +1,6 @@
 //! Commands, the proposal that carries a command, and the batch of proposals that forms one log entry.
 
-use super::{AuthCommand, NamespaceCommand, NamespaceLimits, Txn};
+use super::{AuthCommand, NamespaceCommand, NamespaceLimits, Op, Txn};
 use crate::model::codec::Since;
 use crate::model::group::moves::MoveId;
 use crate::model::group::{GroupCommand, GroupId};
@@ -245,6 +245,19 @@ impl Command {
         matches!(command, Self::Txn(_) | Self::Revert(_) | Self::Reverts(_) | Self::LeaseRevoke { .. })
     }
 
+    /// Whether the command renews or releases something, or logs a user in. A full queue refuses these last.
+    pub(crate) fn is_essential(&self) -> bool {
+        match self {
+            Self::In { command, .. }
+            | Self::Fenced { command, .. }
+            | Self::Annotated { command, .. }
+            | Self::Checked { command, .. } => command.is_essential(),
+            Self::Txn(txn) => matches!(txn.success[..], [Op::Delete { .. }]) && txn.failure.is_empty(),
+            Self::Auth(command) => matches!(command, AuthCommand::TokenIssue { .. } | AuthCommand::TokensRenew { .. }),
+            _ => matches!(self, Self::LeaseRenew { .. } | Self::LeaseRevoke { .. } | Self::TtlSet { .. }),
+        }
+    }
+
     /// Returns the reverts that the command consists of, if any.
     pub(crate) fn list_reverts(&self) -> &[Revert] {
         match self {
@@ -290,7 +303,6 @@ impl Command {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::log::Op;
     use crate::model::{KeyRange, RangeOp};
 
     #[test]

@@ -18,4 +18,4 @@ pub(crate) use command::{Batch, Command, LeasePolicy, Proposal, Restore, Restore
 pub(crate) use encoding::join_proposals;
 pub(crate) use namespace::{NamespaceCommand, NamespaceLimits};
 pub(crate) use reply::{OpReply, Outcome, Reply, TxnReply};
-pub(crate) use txn::{Op, Txn};
+pub(crate) use txn::{Op, ReleasedAfter, Txn};

@@ -1,6 +1,7 @@
 //! Transactions and their operations.
 
-use crate::model::{Compare, KeyRange, LeaseChoice, LeaseId, LeaseLabel, PutOp, RangeOp, Rate};
+use crate::model::codec::Since;
+use crate::model::{Compare, KeyRange, LeaseChoice, LeaseId, LeaseLabel, PutOp, RangeOp, Rate, Revision};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
@@ -53,7 +54,18 @@ pub(crate) enum Op {
         id: LeaseId,
         ttl_ms: u64,
         label: LeaseLabel,
+        /// Rejects the transaction with `LeaseNotFound` if this release has happened.
+        #[serde(with = "Since::<8>")]
+        unless: Option<ReleasedAfter>,
     },
+}
+
+/// A deletion of a claim's key after the revision that its proposer has seen. If that revision is compacted, the
+/// deletion cannot be ruled out, and counts as having happened.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub(crate) struct ReleasedAfter {
+    pub(crate) key: Bytes,
+    pub(crate) after: Revision,
 }
 
 impl Txn {

@@ -7,6 +7,7 @@ use super::suites::{Versions, restrict_cipher_suites};
 use super::{CertificateInfo, TlsError, crypto_provider, parse_certificate};
 use rustls::client::danger::HandshakeSignatureValid;
 use rustls::client::verify_server_name;
+use rustls::crypto::ring::Ticketer;
 use rustls::pki_types::{CertificateDer, CertificateRevocationListDer, ServerName, UnixTime};
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::server::{NoServerSessionStorage, ParsedCertificate, WebPkiClientVerifier};
@@ -108,9 +109,14 @@ impl LoadedTls {
         }
         .with_cert_resolver(Arc::new(SingleCertAndKey::from(Arc::clone(&shown))));
         config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
-        // A client that resumes a session presents no certificate, so a revoked one would get in.
+        // The client keeps its session in a ticket, so sessions take no memory here.
         config.session_storage = Arc::new(NoServerSessionStorage {});
-        config.send_tls13_tickets = 0;
+        if verifier.is_some() {
+            // A client that resumes a session presents no certificate, so an expired or revoked one would get in.
+            config.send_tls13_tickets = 0;
+        } else {
+            config.ticketer = Ticketer::new().map_err(|error| TlsError::new(format!("cannot set up TLS: {error}")))?;
+        }
         Ok(Self { config: Arc::new(config), certified_key: shown, verifier, own, client_authorities, outgoing: None })
     }
 

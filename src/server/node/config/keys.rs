@@ -276,7 +276,7 @@ pub const KEYS: &[KeyDef] = &[
         "password-retry-delay",
         "DURATION",
         "0s",
-        "After a wrong password, delay the next attempt for that user from that address by this long",
+        "After a wrong password, delay the next guess for that user from that address by this long",
     ),
     key(
         "oidc-issuer",

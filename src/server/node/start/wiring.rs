@@ -168,6 +168,7 @@ pub(in crate::node) fn start_background_tasks(
     let watch = disk_watch::run(service.clone(), metrics.clone(), tasks.clone(), in_effect);
     tasks.spawn_until_stop("disk watch", watch);
     tasks.spawn_until_stop("disk room", service::cluster::capacity::run(service.clone()));
+    tasks.spawn_until_stop("delayed renewals", service::delays::report_delays(service.clone()));
     let (auditing, reopen) = (TaskSet::new(), Arc::new(Notify::new()));
     if let Some(output) = files.audit_log {
         auditing.spawn("audit log", audit_writer::run(audit.clone(), output, reopen.clone(), auditing.clone()));

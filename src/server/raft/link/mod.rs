@@ -89,10 +89,13 @@ pub(crate) struct ClusterClocks {
     pub(crate) is_alone_for_good: Box<dyn Fn() -> bool + Send + Sync>,
 }
 
-/// The times in which this member was paused, or led without being able to serve. Moments are monotonic.
+/// Times in which leases could not be renewed, such as when this member was paused or led without being able to serve.
+/// Moments are monotonic.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct Outages {
     checked_at: Option<Duration>,
+    /// When this member last resumed after a pause.
+    pub(crate) resumed_at: Option<Duration>,
     pub(crate) last_end: Duration,
     pub(crate) total: Duration,
 }
@@ -101,9 +104,16 @@ impl Outages {
     /// A gap of more than `timeout` between two checks means that the process was paused.
     pub(crate) fn record_check(&mut self, now: Duration, is_unable: bool, timeout: Duration) {
         let gap = now.saturating_sub(self.checked_at.replace(now).unwrap_or(now));
-        if is_unable || gap > timeout {
-            (self.last_end, self.total) = (now, self.total + gap);
+        if gap > timeout {
+            self.resumed_at = Some(now);
         }
+        if is_unable || gap > timeout {
+            self.add(now, gap);
+        }
+    }
+
+    pub(crate) fn add(&mut self, end: Duration, length: Duration) {
+        (self.last_end, self.total) = (self.last_end.max(end), self.total + length);
     }
 }
 

@@ -2,7 +2,8 @@
 //!
 //! Both halves share one lock that records whether the proposal has been handed to Raft. So a timeout in the queue is
 //! always reported as "not proposed", and a later timeout never is. Invariants: the result is delivered exactly once;
-//! dropping one half never leaves the other without a result; a caller that goes away cancels nothing.
+//! dropping one half never leaves the other without a result; a proposal whose caller has gone is not handed to
+//! Raft, unless it is marked to outlive it.
 
 use crate::model::log;
 use crate::model::{Failure, Outcome, Why};
@@ -27,7 +28,11 @@ enum State {
 
 /// The batcher's half.
 #[derive(Debug)]
-pub(crate) struct Ticket(Option<Arc<Mutex<State>>>);
+pub(crate) struct Ticket {
+    state: Option<Arc<Mutex<State>>>,
+    /// Propose it even if the caller has gone.
+    pub(crate) outlives_caller: bool,
+}
 
 /// The caller's half.
 #[derive(Debug)]
@@ -35,13 +40,18 @@ pub(crate) struct ResultReceiver(Arc<Mutex<State>>);
 
 pub(crate) fn result_channel() -> (Ticket, ResultReceiver) {
     let state = Arc::new(Mutex::new(State::Queued(None)));
-    (Ticket(Some(state.clone())), ResultReceiver(state))
+    (Ticket { state: Some(state.clone()), outlives_caller: false }, ResultReceiver(state))
 }
 
 impl Ticket {
-    /// Marks the proposal as handed to Raft. Returns `false` if its caller has already given up.
+    /// Marks the proposal as handed to Raft. Returns `false` if its caller has given up or gone away.
     pub(crate) fn mark_proposed(&self) -> bool {
-        let Some(state) = &self.0 else { return false };
+        // A client that has gone may have done this through another member, and undone it since. A late request for a
+        // lock would bring back a released claim.
+        let Some(state) = self.state.as_ref().filter(|state| self.outlives_caller || Arc::strong_count(state) > 1)
+        else {
+            return false;
+        };
         let mut state = state.lock();
         match &mut *state {
             State::Queued(waker) => {
@@ -56,7 +66,7 @@ impl Ticket {
 
     /// Marks the proposal as queued again, because Raft refused it before appending it.
     pub(crate) fn mark_queued(&self) {
-        let Some(state) = &self.0 else { return };
+        let Some(state) = &self.state else { return };
         let mut state = state.lock();
         if let State::Proposed(waker) = &mut *state {
             *state = State::Queued(waker.take());
@@ -68,7 +78,7 @@ impl Ticket {
     }
 
     fn complete_with(&mut self, answer: impl FnOnce(Outcome) -> ProposalResult) {
-        let Some(shared) = self.0.take() else { return };
+        let Some(shared) = self.state.take() else { return };
         let mut state = shared.lock();
         let (waker, outcome) = match &mut *state {
             State::Queued(waker) => (waker.take(), Outcome::NotProposed),
@@ -140,6 +150,17 @@ mod tests {
         let (ticket, waiting) = result_channel();
         assert_eq!(unwrap_unavailable(waiting.give_up(Why::Timeout)), (Why::Timeout, Outcome::NotProposed));
         assert!(!ticket.mark_proposed(), "it must not be proposed any more");
+    }
+
+    #[test]
+    fn proposal_is_not_retried_after_its_caller_has_gone() {
+        let (mut ticket, waiting) = result_channel();
+        assert!(ticket.mark_proposed());
+        drop(waiting);
+        ticket.mark_queued();
+        assert!(!ticket.mark_proposed());
+        ticket.outlives_caller = true;
+        assert!(ticket.mark_proposed());
     }
 
     #[test]

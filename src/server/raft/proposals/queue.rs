@@ -20,6 +20,8 @@ use tokio::sync::Notify;
 /// CPU time per put than 0, with three members and 64 clients. On an idle member, the yields take on the order of ten
 /// microseconds.
 const BATCHING_YIELDS: usize = 16;
+/// How many renewals, releases and logins a full queue still takes.
+const ESSENTIAL_RESERVE: usize = limits::PROPOSAL_QUEUE_MAX / 4;
 
 #[derive(Debug, Default)]
 pub(crate) struct Queue {
@@ -81,7 +83,7 @@ impl State {
 }
 
 impl Queue {
-    pub(crate) fn push(&self, item: QueuedProposal) -> Result<(), Why> {
+    pub(crate) fn push(&self, item: QueuedProposal, is_essential: bool) -> Result<(), Why> {
         let mut state = self.state.lock();
         // Nothing takes batches any more, so the proposal would wait until its deadline.
         if state.closed {
@@ -89,7 +91,8 @@ impl Queue {
         }
         // A namespace with few queued proposals is admitted even if others have filled the queue.
         let has_much = state.waiting.namespace_len(item.namespace) >= limits::PROPOSAL_QUEUE_SHARE_MIN;
-        if has_much && state.waiting.len() >= limits::PROPOSAL_QUEUE_MAX {
+        let reserve = if is_essential { ESSENTIAL_RESERVE } else { 0 };
+        if has_much && state.waiting.len() >= limits::PROPOSAL_QUEUE_MAX + reserve {
             return Err(Why::Overloaded);
         }
 
@@ -212,7 +215,7 @@ mod tests {
 
     fn push_proposal(queue: &Queue, bytes: usize) -> ResultReceiver {
         let (item, waiting) = build_proposal(bytes);
-        queue.push(item).unwrap();
+        queue.push(item, false).unwrap();
         waiting
     }
 
@@ -308,10 +311,12 @@ mod tests {
     fn push_is_rejected_when_the_queue_is_full_or_closed() {
         let queue = Arc::new(Queue::default());
         let waiting: Vec<_> = (0..limits::PROPOSAL_QUEUE_MAX).map(|_| push_proposal(&queue, 1)).collect();
-        let full = queue.push(build_proposal(0).0);
+        let full = queue.push(build_proposal(0).0, false);
         assert_eq!(full, Err(Why::Overloaded));
+        let essential = (0..2 * ESSENTIAL_RESERVE).filter(|_| queue.push(build_proposal(0).0, true).is_ok());
+        assert_eq!(essential.count(), ESSENTIAL_RESERVE);
         queue.close();
-        let closed = queue.push(build_proposal(0).0);
+        let closed = queue.push(build_proposal(0).0, true);
         assert_eq!(closed, Err(Why::ShuttingDown));
         for waiting in waiting {
             let answer = waiting.now_or_never().unwrap();

@@ -5,6 +5,7 @@
 
 use super::guests::{GuestChanges, sort_and_dedup};
 use super::password::Attempt;
+use super::password_checker::Purpose;
 use super::{Password, names, reject_auth};
 use crate::machine::{
     AUTH_FEATURE_LEVEL, Credentials, FEATURE_LEVEL_0_3, OWNERS_FEATURE_LEVEL, UserInfo, UserResources,
@@ -205,7 +206,7 @@ impl Accounts<'_> {
         match self
             .service
             .passwords()
-            .throttle_attempt(name, from, Box::pin(self.service.passwords().identify(attempt)))
+            .throttle_attempt(attempt, Purpose::Change, Box::pin(self.service.passwords().identify(attempt)))
             .await
         {
             // A 401 would make clients think that their login has expired.

@@ -6,14 +6,17 @@
 
 use super::jwt::{Bearer, TokenNamespace};
 use super::password::{Attempt, Password};
+use super::password_checker::Purpose;
 use super::tokens::{TOKEN_PREFIX, Token, issued_ttl_ms};
 use super::{AUTHENTICATE_TIMEOUT, JwtConfig, PresentedCredentials, jwt, reject_auth};
 use crate::machine::OWNERS_FEATURE_LEVEL;
 use crate::model::group::{GROUP_0, GroupId};
 use crate::model::log::{AuthCommand, Command};
+use crate::model::namespace::DEFAULT_ID;
 use crate::model::{AuthRefusal, Caller, Failure, Need, Rejection, TokenHash, Why, to_millis};
 use crate::service::audit::{AuthMethod, Trail};
-use crate::service::{Answer, Context, Login, Sender, Service};
+use crate::service::delays::Wait;
+use crate::service::{Answer, Context, Login, Priority, Sender, Service};
 use std::net::IpAddr;
 use std::time::Duration;
 
@@ -48,7 +51,7 @@ impl Login<'_> {
         from: Option<IpAddr>,
     ) -> Result<(Bearer, Service), Failure> {
         let (bearer, service) = self.identify_and_route(named, None, shown, from).await?;
-        let counted = service.namespace_table().count_request(|| Sender::from(&bearer.caller), true);
+        let counted = service.namespace_table().count_request(|| Sender::from(&bearer.caller), Some(Priority::Bulk));
         counted.map_err(|_| Failure::not_proposed(Why::Overloaded))?;
         Ok((bearer, service))
     }
@@ -190,19 +193,31 @@ impl Login<'_> {
                 let attempt = Attempt { namespace: self.core.namespace.id, user, password, from };
                 let root =
                     self.service.auth().is_enforced_by_cluster().then(|| self.service.default_namespace_handle());
+                let other = root.as_ref().or(home);
                 let checked = async {
-                    match (self.service.passwords().identify(attempt).await, root.as_ref().or(home)) {
+                    let wait = self.service.delays().begin_wait();
+                    let found = match (self.service.passwords().identify(attempt).await, other) {
                         (Err(Failure::Rejected(Rejection::Auth(AuthRefusal::Failed))), Some(other)) => {
                             other.passwords().identify(Attempt { namespace: other.core.namespace.id, ..attempt }).await
                         }
                         (found, _) => found,
-                    }
+                    };
+                    found.inspect(|caller| self.end_login_wait(wait, caller))
                 };
-                unlimited(self.service.passwords().throttle_attempt(user, from, Box::pin(checked)).await?)
+                let purpose = Purpose::Login(other.map(|other| other.core.namespace.id));
+                unlimited(self.service.passwords().throttle_attempt(attempt, purpose, Box::pin(checked)).await?)
             }
         };
         self.service.tokens().queue_login_record(&bearer.caller);
         Ok(bearer)
+    }
+
+    /// A slow login holds up the caller's renewals. That counts for its account's namespace, because anybody can name
+    /// another. The wait must not include `password-retry-delay`, which callers can bring upon themselves.
+    fn end_login_wait(self, wait: Wait, caller: &Caller) {
+        if let Some(account) = caller.account() {
+            self.service.delays().end_wait(wait, account.namespace);
+        }
     }
 
     /// In another group, waits for group 0 if a cluster user's token may have been revoked or may have expired there.
@@ -304,10 +319,15 @@ impl Login<'_> {
             self.service.namespace().into_iter().for_each(|namespace| trail.record_namespace(namespace));
         }
         let attempt = Attempt { namespace: self.core.namespace.id, user: &name, password: password.text(), from };
-        let issue = Box::pin(self.issue_token(context, self.service, attempt, ttl));
-        let issued = self.service.passwords().throttle_attempt(&name, from, issue).await;
+        let issue = Box::pin(async {
+            let wait = self.service.delays().begin_wait();
+            let issued = self.issue_token(context, self.service, attempt, ttl).await;
+            issued.inspect(|(caller, _)| self.end_login_wait(wait, caller))
+        });
+        let purpose = Purpose::Login(self.service.auth().is_enforced_by_cluster().then_some(DEFAULT_ID));
+        let issued = self.service.passwords().throttle_attempt(attempt, purpose, issue).await;
         if issued.as_ref().is_err_and(Failure::is_access_denied) {
-            self.service.namespace_table().count_request(|| Sender::Unidentified(from), false)?;
+            self.service.namespace_table().count_request(|| Sender::Unidentified(from), None)?;
         }
         let (caller, answer) = issued?;
         self.service.tokens().queue_login_record(&caller);
@@ -345,7 +365,7 @@ impl Login<'_> {
             };
             // The access check lets logins pass, because it cannot tell whose they are.
             let is_admitted = named.core.view().require_access(&caller, &Need::Grant).is_ok();
-            named.namespace_table().count_request(|| Sender::from(&caller), is_admitted)?;
+            named.namespace_table().count_request(|| Sender::from(&caller), is_admitted.then_some(Priority::Login))?;
             if let (None, Some(own)) = (ttl, &self.service.auth().state.jwt_config.own) {
                 let token = own.issue(&caller, self.core.parts().clock.wall_ms());
                 let token = token.map_err(|problem| Rejection::invalid("auth-token", problem))?;

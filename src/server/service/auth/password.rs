@@ -1,14 +1,16 @@
 //! Hashes and verifies passwords on the blocking pool, with a bounded number running and waiting.
 //!
-//! Invariants: no single user or client takes all queue slots; a check takes just as long for an unknown user; a
-//! result, right or wrong, is cached only under a keyed hash of the password together with the stored hash, so a
-//! password change invalidates it; nothing here prints or keeps a password.
+//! Invariants: no single user or client takes all queue slots; identical checks share one hash and one slot; a check
+//! takes just as long for an unknown user; a result, right or wrong, is cached only under a keyed hash of the password
+//! together with the stored hash, so a password change invalidates it; nothing here prints or keeps a password.
 
 use super::password_queue::{KeyedHash, QueueSlots};
 use crate::env::{Clock, Entropy, TaskSet};
 use crate::model::{Failure, NamespaceId, PasswordHash, Rejection, Why, limits};
 use argon2::password_hash::SaltString;
 use argon2::{Argon2, PasswordHasher, PasswordVerifier};
+use futures_util::FutureExt;
+use futures_util::future::{BoxFuture, Shared, WeakShared};
 use parking_lot::Mutex;
 use sha2::{Digest, Sha256};
 use std::collections::BTreeMap;
@@ -50,6 +52,7 @@ pub(super) struct Attempt<'a> {
 
 /// A cache of recent password checks: the result, and when it expires.
 type ResultCache = BTreeMap<KeyedHash, (bool, Duration)>;
+type Check = BoxFuture<'static, Result<bool, Failure>>;
 
 pub(super) struct Passwords {
     tasks: TaskSet,
@@ -61,6 +64,7 @@ pub(super) struct Passwords {
     /// A random key for keyed hashes, private to this process.
     key: [u8; 32],
     cache: Arc<Mutex<ResultCache>>,
+    pending: Mutex<BTreeMap<KeyedHash, WeakShared<Check>>>,
 }
 
 impl fmt::Debug for Passwords {
@@ -88,21 +92,27 @@ impl Passwords {
             queue_permits: Arc::new(Semaphore::new(limits::AUTH_HASHES_WAITING_MAX + limits::AUTH_HASHES_AT_ONCE)),
             slots: QueueSlots::default(),
             cache: Arc::default(),
+            pending: Mutex::default(),
         }
     }
 
     /// Queues `work` for the blocking pool. It keeps its slot until it has finished, even if the caller stops waiting.
-    async fn run_queued<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> Result<T, Failure> {
+    fn enqueue<T: Send + 'static>(
+        &self,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> Result<BoxFuture<'static, Result<T, Failure>>, Failure> {
         let place = self.queue_permits.clone().try_acquire_owned();
         let place = place.map_err(|_| Failure::not_proposed(Why::Overloaded))?;
-        let turn = self.running_permits.clone().acquire_owned().await;
-        let turn = turn.map_err(|_| Failure::not_proposed(Why::ShuttingDown))?;
-        let done = self.tasks.run_blocking(move || {
-            let done = work();
-            drop((turn, place));
-            done
-        });
-        done.await.ok_or_else(|| Failure::Fault("hashing a password panicked".to_owned()))
+        let (running_permits, tasks) = (self.running_permits.clone(), self.tasks.clone());
+        Ok(Box::pin(async move {
+            let turn = running_permits.acquire_owned().await.map_err(|_| Failure::not_proposed(Why::ShuttingDown))?;
+            let done = tasks.run_blocking(move || {
+                let done = work();
+                drop((turn, place));
+                done
+            });
+            done.await.ok_or_else(|| Failure::Fault("hashing a password panicked".to_owned()))
+        }))
     }
 
     pub(super) async fn hash(&self, Password(password): Password) -> Result<PasswordHash, Failure> {
@@ -111,7 +121,7 @@ impl Passwords {
             return Err(Rejection::invalid("password", problem).into());
         }
         let salt: [u8; 16] = random_bytes(&*self.entropy);
-        let hashed = self.run_queued(move || hash(&password, &salt)).await?;
+        let hashed = self.enqueue(move || hash(&password, &salt))?.await?;
         hashed.map(PasswordHash::new).ok_or_else(|| Failure::Fault("a password could not be hashed".to_owned()))
     }
 
@@ -124,13 +134,28 @@ impl Passwords {
         attempt: Attempt<'_>,
         stored: Option<&PasswordHash>,
     ) -> Result<bool, Failure> {
-        let Attempt { namespace, user, password, from } = attempt;
+        let Attempt { user, password, .. } = attempt;
         if password.len() > limits::AUTH_PASSWORD_BYTES_MAX {
             return Ok(false);
         }
         let cache_key = self.keyed_hash(&[user, stored.map_or("", PasswordHash::as_str), password]);
         if let Some(right) = find_cached_result(&mut self.cache.lock(), &cache_key, self.clock.monotonic()) {
             return Ok(right);
+        }
+        self.join_or_start_check(cache_key, attempt, stored)?.await
+    }
+
+    fn join_or_start_check(
+        &self,
+        cache_key: KeyedHash,
+        Attempt { namespace, user, password, from }: Attempt<'_>,
+        stored: Option<&PasswordHash>,
+    ) -> Result<Shared<Check>, Failure> {
+        let mut pending = self.pending.lock();
+        if let Some(check) =
+            pending.get(&cache_key).and_then(WeakShared::upgrade).filter(|check| check.peek().is_none())
+        {
+            return Ok(check);
         }
         let place = self
             .slots
@@ -140,7 +165,7 @@ impl Passwords {
         let salt: [u8; 16] = random_bytes(&*self.entropy);
         let (found, clock) = (Arc::clone(&self.cache), Arc::clone(&self.clock));
         let compare = move || {
-            // If many requests present the same password at once, only the first is hashed.
+            // An identical check may have ended since the look at the cache.
             let known = find_cached_result(&mut found.lock(), &cache_key, clock.monotonic());
             let right = known.unwrap_or_else(|| {
                 let right = match stored {
@@ -157,10 +182,15 @@ impl Passwords {
             drop(place);
             right
         };
-        self.run_queued(compare).await
+        let check = self.enqueue(compare)?.shared();
+        pending.retain(|_, other| other.upgrade().is_some());
+        pending.extend(check.downgrade().map(|weak| (cache_key, weak)));
+        // The check keeps its place if its requests time out, so that their retries find the result.
+        self.tasks.spawn_until_stop("password check", check.clone().map(drop));
+        Ok(check)
     }
 
-    fn keyed_hash(&self, parts: &[&str]) -> KeyedHash {
+    pub(super) fn keyed_hash(&self, parts: &[&str]) -> KeyedHash {
         let mut digest = Sha256::new().chain_update(self.key);
         for part in parts {
             digest.update(part.len().to_le_bytes());
@@ -170,8 +200,7 @@ impl Passwords {
     }
 }
 
-/// A right password stays cached while it is in use. If it expired under a fleet, the requests that arrive during the next
-/// hash would overflow the queue.
+/// A right password stays cached while it is in use, so that a fleet does not wait for a hash once a minute.
 fn find_cached_result(found: &mut ResultCache, cache_key: &KeyedHash, now: Duration) -> Option<bool> {
     let (right, until) = found.get_mut(cache_key).filter(|(_, until)| *until > now)?;
     if *right {
@@ -267,6 +296,20 @@ mod tests {
             passwords.verify_attempt(attempt_from_host(1, "ann", "one"), Some(&hashed)).await.unwrap(),
             "no place is kept"
         );
+    }
+
+    #[tokio::test]
+    async fn crowd_with_one_password_shares_a_check_that_outlives_its_first_request() {
+        let passwords = build_passwords(&Arc::new(ManualClock::new(0)));
+        let hashed = passwords.hash(Password::new("one".into())).await.unwrap();
+        let turn = passwords.running_permits.clone().acquire_owned().await;
+        let verify = || passwords.verify_attempt(attempt_from_host(1, "ann", "one"), Some(&hashed));
+        let (mut first, mut crowd) = (Box::pin(verify()), pin!(join_all((0..500).map(|_| verify()))));
+        assert!(poll!(&mut first).is_pending() && poll!(&mut crowd).is_pending());
+        assert_eq!(passwords.queue_permits.available_permits(), limits::AUTH_HASHES_WAITING_MAX);
+        drop((first, turn));
+        assert!(crowd.await.into_iter().all(|right| right.unwrap()));
+        assert!(passwords.slots.are_all_free());
     }
 
     #[tokio::test]

@@ -4,10 +4,17 @@ use super::password::{Attempt, Password, Passwords};
 use super::policy::PasswordPolicy;
 use super::{AUTHENTICATE_TIMEOUT, reject_auth};
 use crate::machine::Credentials;
-use crate::model::{AuthRefusal, Caller, Failure, PasswordHash, Rejection};
+use crate::model::{AuthRefusal, Caller, Failure, NamespaceId, PasswordHash, Rejection};
 use crate::service::{Context, Parts, PasswordChecker};
-use std::net::IpAddr;
 use std::sync::OnceLock;
+
+/// What a password is checked for. That it has worked for one purpose lets it skip no delay for another.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Purpose {
+    /// The password may also be tried in this other namespace.
+    Login(Option<NamespaceId>),
+    Change,
+}
 
 #[derive(Debug)]
 pub(in crate::service) struct PasswordState {
@@ -28,16 +35,20 @@ impl PasswordChecker<'_> {
         self.state.policy.get_or_init(|| policy);
     }
 
+    /// Runs `check` under `password-retry-delay`.
     pub(super) async fn throttle_attempt<T>(
         self,
-        user: &str,
-        from: Option<IpAddr>,
-        attempt: impl Future<Output = Result<T, Failure>>,
+        Attempt { namespace, user, password, from }: Attempt<'_>,
+        purpose: Purpose,
+        check: impl Future<Output = Result<T, Failure>>,
     ) -> Result<T, Failure> {
-        match self.state.policy.get() {
-            Some(policy) => policy.throttle_attempt(user, from, attempt).await,
-            None => attempt.await,
-        }
+        let Some(policy) = self.state.policy.get().filter(|policy| policy.has_delay()) else { return check.await };
+        let scope = match purpose {
+            Purpose::Login(other) => format!("{namespace} {other:?}"),
+            Purpose::Change => namespace.to_string(),
+        };
+        let password = self.state.passwords.keyed_hash(&[&scope, password]);
+        policy.throttle_attempt(user, from, password, check).await
     }
 
     /// Checks a password. If that fails, checks again after a read barrier in case this member lags behind.

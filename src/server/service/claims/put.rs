@@ -3,17 +3,22 @@
 //!
 //! Invariants: a call that names a token never creates a claim, so a holder always learns that it has lost one. Every
 //! answer follows a grant or a renewal of the lease that began after the call did. A disconnect or a timeout leaves the
-//! claim in the queue until its lease expires. This module must not know how ids are written in requests.
+//! claim in the queue until its lease expires. If a claim and its lease end while a proposal is delayed between
+//! members, only a call that is still open creates them again. This module must not know how ids are written in
+//! requests.
 
 use super::acquire::{ClaimProposal, Submitted, missing_claim_error};
 use super::queue_position::{Confirmed, QueuedClaim};
 use super::{Claim, ClaimRequest, Session, txns};
-use crate::model::{Failure, LeaseId, Rejection, Revision, to_millis};
+use crate::machine::FEATURE_LEVEL_0_7;
+use crate::model::{Caller, Failure, HIDDEN_PREFIX, LeaseId, Rejection, Revision, to_millis};
 use crate::service::{Answer, Claims, Context, mark_outcome_unknown};
 use std::time::Duration;
 
 /// How many times to try if the lease keeps appearing or ending between the look and the write.
-const ENQUEUE_ATTEMPTS: u32 = 3;
+const ENQUEUE_ATTEMPTS: u32 = 4;
+/// How many of a lease's keys each call examines for other claims.
+const SHARED_KEYS_EXAMINED: usize = 64;
 
 #[derive(Debug, Clone)]
 pub(crate) struct ClaimPut {
@@ -27,6 +32,8 @@ pub(crate) struct ClaimPut {
     /// The token of the claim that the client believes it holds.
     pub(crate) token: Option<Revision>,
     pub(crate) wait: Duration,
+    /// The client never uses this id again, so a call that finds the claim ended is a delayed one.
+    pub(crate) is_once: bool,
 }
 
 #[derive(Debug, Clone)]
@@ -37,18 +44,21 @@ pub(crate) struct ClaimPutResult {
 }
 
 impl Claims<'_> {
-    /// Creates, finds or renews a claim, and waits at most `put.wait` until it is held.
+    /// Creates, finds or renews a claim, and waits at most `put.wait` until it is held. Returns `None` if
+    /// `put.is_once` forbids creating it again.
     ///
     /// # Errors
     /// `LeaseNotFound` or `ClaimNotFound` if the claim with `put.token` has ended, or if the claim ended during the
     /// wait.
-    pub(crate) async fn put(self, context: &Context, put: ClaimPut) -> Result<Answer<ClaimPutResult>, Failure> {
+    pub(crate) async fn put(self, context: &Context, put: ClaimPut) -> Result<Option<Answer<ClaimPutResult>>, Failure> {
         context.trail.iter().for_each(|trail| trail.mark_polling());
         if let Some(token) = put.token {
-            return self.renew_held(context, &put, token).await;
+            return self.renew_held(context, &put, token).await.map(Some);
         }
         let began = self.core.parts().clock.monotonic();
-        let Submitted { mut queued, claim, header, .. } = self.enqueue_or_renew(context, &put).await?;
+        let Some(Submitted { mut queued, claim, header, .. }) = self.enqueue_or_renew(context, &put).await? else {
+            return Ok(None);
+        };
         let claim = claim.ok_or_else(missing_claim_error)?;
         let (header, claim, waited) = if claim.held || put.wait.is_zero() {
             (header, claim, Duration::ZERO)
@@ -62,20 +72,41 @@ impl Claims<'_> {
             }
         };
         queued.keep_after_drop();
-        Ok(Answer::new(header, ClaimPutResult { claim, waited_ms: to_millis(waited) }))
+        Ok(Some(Answer::new(header, ClaimPutResult { claim, waited_ms: to_millis(waited) })))
     }
 
-    async fn enqueue_or_renew(self, context: &Context, put: &ClaimPut) -> Result<Submitted, Failure> {
+    async fn enqueue_or_renew(self, context: &Context, put: &ClaimPut) -> Result<Option<Submitted>, Failure> {
         // A transaction cannot compare whether a lease exists. Apply rejects a wrong guess, and it is then reversed.
         let mut has_lease = self.core.view().lease(put.lease).is_some();
-        for _ in 0..ENQUEUE_ATTEMPTS {
-            match self.try_enqueue_or_renew(context, put, has_lease).await {
+        for attempt in 1..=ENQUEUE_ATTEMPTS {
+            let seen = {
+                let view = self.core.view();
+                if put.is_once && view.was_deleted(&put.request.of.claim_key(put.lease)) {
+                    return Ok(None);
+                }
+                // The last attempt has no condition, so that frequent compactions cannot fail every attempt.
+                (view.feature_level() >= FEATURE_LEVEL_0_7 && attempt < ENQUEUE_ATTEMPTS).then(|| view.revision())
+            };
+            match self.try_enqueue_or_renew(context, put, has_lease, seen).await {
                 Err(Failure::Rejected(Rejection::LeaseExists(_) | Rejection::ClaimNotFound { .. })) => has_lease = true,
-                Err(Failure::Rejected(Rejection::LeaseNotFound(_))) => has_lease = false,
-                settled => return settled,
+                Err(Failure::Rejected(Rejection::LeaseNotFound(_))) => {
+                    // This member may not have applied the release yet. If the client has gone, no attempt follows.
+                    self.core.read_barrier(context).await?;
+                    has_lease = false;
+                }
+                settled => return settled.map(Some),
             }
         }
         Err(Rejection::LeaseNotFound(put.lease).into())
+    }
+
+    /// Whether a lease that was made for one claim now serves several, so that renewing one of them renews all.
+    pub(crate) fn is_lease_shared_by_claims(self, lease: LeaseId) -> bool {
+        let view = self.core.view();
+        let keys = || view.lease_keys(&Caller::System, lease, SHARED_KEYS_EXAMINED);
+        view.lease(lease).is_some_and(|lease| lease.implicit)
+            && view.count_attached_keys(lease, 2) > 1
+            && keys().iter().filter(|key| key.starts_with(HIDDEN_PREFIX)).count() > 1
     }
 
     async fn try_enqueue_or_renew(
@@ -83,13 +114,14 @@ impl Claims<'_> {
         context: &Context,
         put: &ClaimPut,
         has_lease: bool,
+        seen: Option<Revision>,
     ) -> Result<Submitted, Failure> {
         let (lease, mut request) = (put.lease, put.request.clone());
         if has_lease {
             request.session = Session::Lease(lease);
             self.service.lease().ttl_ms(lease).map_or(Ok(()), |ttl_ms| put.check_ttl(ttl_ms))?;
         }
-        let txn = txns::enqueue_with_id(&request, lease, put.has_value);
+        let txn = txns::enqueue_with_id(&request, lease, put.has_value, seen);
         let proposal = ClaimProposal { txn, lease, only_if_free: false, is_repeatable: true, idempotency: None };
         let mut done = self.propose_claim(context, &request, proposal).await?;
         let claim = done.claim.as_ref().ok_or_else(missing_claim_error)?;
@@ -146,7 +178,8 @@ impl ClaimPut {
             return Ok(());
         }
         let problem = format!(
-            "the claim with this ID has a lease with a TTL of {actual_ms} ms: give that TTL, or choose another ID"
+            "this ID belongs to a lease with a TTL of {actual_ms} ms: give that TTL, or choose another ID. Claims with \
+             the same hexadecimal ID share one lease"
         );
         Err(Rejection::invalid("ttl", problem))
     }

@@ -220,7 +220,7 @@ impl QueuedClaim {
     pub(super) async fn renew_and_read(&self, timeout: Duration) -> Result<(Header, Claim), Failure> {
         let renewed = self.service.lease().keep_alive(&self.context_with_timeout(timeout), self.lease).await?;
         // A renewal also acts as a barrier once this member has caught up with it.
-        self.service.core.wait_for_revision(renewed.header.revision, timeout).await?;
+        self.service.core.wait_for_own_write(renewed.header.revision, timeout).await?;
         self.read_current()
     }
 

@@ -1,7 +1,7 @@
 //! Pure functions that build the transaction for each claim operation, and read its reply.
 
 use super::{ClaimRequest, Session};
-use crate::model::log::{Op, OpReply, Txn, TxnReply};
+use crate::model::log::{Op, OpReply, ReleasedAfter, Txn, TxnReply};
 use crate::model::{
     ClaimKind, ClaimName, Compare, CompareOp, CompareTarget, Fence, KeyRange, LeaseChoice, LeaseId, PutOp, RangeOp,
     Revision,
@@ -40,24 +40,39 @@ fn build_claim_put(request: &ClaimRequest, lease: LeaseId, content_type: Option<
 }
 
 /// Returns `put`, after the grant of its lease if the request asks for a new one.
-fn prepend_grant(request: &ClaimRequest, lease: LeaseId, put: Op) -> Vec<Op> {
+fn prepend_grant(request: &ClaimRequest, lease: LeaseId, put: Op, unless: Option<ReleasedAfter>) -> Vec<Op> {
     match &request.session {
-        Session::New { ttl_ms, label } => vec![Op::Session { id: lease, ttl_ms: *ttl_ms, label: label.clone() }, put],
+        Session::New { ttl_ms, label } => {
+            vec![Op::Session { id: lease, ttl_ms: *ttl_ms, label: label.clone(), unless }, put]
+        }
         Session::Lease(_) => vec![put],
     }
 }
 
 /// Queues a claim if the lease has none. An existing candidate updates its value, as with etcd's `Campaign`.
 pub(super) fn enqueue(request: &ClaimRequest, lease: LeaseId) -> Txn {
-    build_enqueue(request, lease, build_claim_put(request, lease, None), request.of.kind == ClaimKind::Election)
+    build_enqueue(request, lease, build_claim_put(request, lease, None), request.of.kind == ClaimKind::Election, None)
 }
 
-/// Like `enqueue`, for a claim that has an id. An existing candidate keeps its value unless `updates_value` is set.
-pub(super) fn enqueue_with_id(request: &ClaimRequest, lease: LeaseId, updates_value: bool) -> Txn {
-    build_enqueue(request, lease, build_claim_put(request, lease, Some(CLAIM_WITH_ID)), updates_value)
+/// Like `enqueue`, for a claim that has an id. An existing candidate keeps its value unless `updates_value` is set. The
+/// claim gets no new lease if it was released after the revision `seen`.
+pub(super) fn enqueue_with_id(
+    request: &ClaimRequest,
+    lease: LeaseId,
+    updates_value: bool,
+    seen: Option<Revision>,
+) -> Txn {
+    let unless = seen.map(|after| ReleasedAfter { key: request.of.claim_key(lease), after });
+    build_enqueue(request, lease, build_claim_put(request, lease, Some(CLAIM_WITH_ID)), updates_value, unless)
 }
 
-fn build_enqueue(request: &ClaimRequest, lease: LeaseId, put: Op, updates_value: bool) -> Txn {
+fn build_enqueue(
+    request: &ClaimRequest,
+    lease: LeaseId,
+    put: Op,
+    updates_value: bool,
+    unless: Option<ReleasedAfter>,
+) -> Txn {
     let key = request.of.claim_key(lease);
     let update = updates_value.then(|| Txn {
         compares: vec![build_compare(&key, CompareOp::NotEqual, CompareTarget::Value(encode_claim_value(request)))],
@@ -66,7 +81,7 @@ fn build_enqueue(request: &ClaimRequest, lease: LeaseId, put: Op, updates_value:
     });
     let txn = Txn {
         compares: vec![build_compare(&key, CompareOp::Equal, CompareTarget::CreateRevision(0))],
-        success: prepend_grant(request, lease, put),
+        success: prepend_grant(request, lease, put, unless),
         failure: update.into_iter().map(|update| Op::Txn(Box::new(update))).collect(),
     };
     if request.of.kind == ClaimKind::Semaphore { wrap_with_limit_check(request, txn) } else { txn }
@@ -96,7 +111,7 @@ fn wrap_with_limit_check(request: &ClaimRequest, queue: Txn) -> Txn {
 pub(super) fn claim_if_free(request: &ClaimRequest, lease: LeaseId) -> Txn {
     let nobody =
         Compare { range: request.of.claims_range(), op: CompareOp::Equal, target: CompareTarget::CreateRevision(0) };
-    let success = prepend_grant(request, lease, build_claim_put(request, lease, None));
+    let success = prepend_grant(request, lease, build_claim_put(request, lease, None), None);
     Txn { compares: vec![nobody], success, failure: Vec::new() }
 }
 

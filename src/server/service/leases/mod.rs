@@ -121,6 +121,14 @@ impl Leases<'_> {
     /// # Errors
     /// `LeaseNotFound` if the lease has ended. Its keys are gone too.
     pub async fn keep_alive(self, context: &Context, id: LeaseId) -> Result<Answer<u64>, Failure> {
+        tokio::select! {
+            biased;
+            renewed = self.route_renewal(context, id) => renewed,
+            never = self.service.delays().record_while_waiting() => match never {},
+        }
+    }
+
+    async fn route_renewal(self, context: &Context, id: LeaseId) -> Result<Answer<u64>, Failure> {
         if self.core.parts().consensus.leader().watch_term().borrow().is_none() {
             return self.state.forward_to_leader(self.service, context, id).await;
         }
@@ -282,17 +290,22 @@ impl Leases<'_> {
         Ok(Answer::new(header, body))
     }
 
-    /// Waits until the end of `period`, which counts from now. Returns true only if the lease was certainly not renewed
-    /// during it. The barrier, the short timeout and the lack of refusals show that the cluster could have served a
-    /// renewal.
-    pub(crate) async fn stays_unrenewed(self, id: LeaseId, period: std::ops::Range<Duration>) -> bool {
-        let (clock, context) = (&self.core.parts().clock, Context::system(period.end / 2));
-        let start = clock.monotonic() + period.start;
+    /// Waits for `wait`, and returns true only if the lease has certainly not been renewed after the moment that
+    /// `start` returns. The barrier, the short timeout and the lack of refusals show that the cluster could have served
+    /// a renewal. After an outage or a delay, every lease looks renewed.
+    pub(crate) async fn stays_unrenewed(
+        self,
+        id: LeaseId,
+        start: impl Future<Output = Option<Duration>>,
+        wait: Duration,
+    ) -> bool {
+        let (clock, context) = (&self.core.parts().clock, Context::system(wait / 2));
         // A lease that is revoked and granted again with the same id has another generation.
         let find_generation = || self.core.view().lease(id).map(|lease| lease.generation);
         let count_refusals = || self.core.parts().metrics.admission_refused.get();
-        let (generation, refusals) = (find_generation(), count_refusals());
-        let (barrier, ()) = tokio::join!(self.core.read_barrier(&context), tokio::time::sleep(period.end));
+        let (generation, refusals, waited) = (find_generation(), count_refusals(), tokio::time::sleep(wait));
+        let Some(start) = start.await else { return false };
+        let (barrier, ()) = tokio::join!(self.core.read_barrier(&context), waited);
         let described = self.describe(&context, ReadOptions::default(), id, None).await;
         barrier.and(described).is_ok_and(|Answer { body: lease, .. }| {
             let since_renewal = Duration::from_millis(lease.ttl_ms.saturating_sub(lease.remaining_ms));
@@ -300,6 +313,12 @@ impl Leases<'_> {
                 && find_generation() == generation
                 && count_refusals() == refusals
         })
+    }
+
+    pub(crate) fn was_paused_within(self, time: Duration) -> bool {
+        let parts = self.core.parts();
+        let resumed_at = parts.consensus.leader().check_outages().resumed_at;
+        resumed_at.is_some_and(|resumed_at| resumed_at + time > parts.clock.monotonic())
     }
 
     /// Lists the leases that the caller may see, ordered by id.
@@ -362,7 +381,9 @@ impl Leases<'_> {
 
     /// Returns a lease's remaining time, which is the whole TTL right after an election. `None` on a follower.
     fn local_remaining_ms(self, id: LeaseId, ttl_ms: u64) -> Option<u64> {
-        match self.core.parts().lessor.remaining_ms(self.core.namespace.id, id) {
+        let (parts, namespace) = (self.core.parts(), self.core.namespace.id);
+        let Some(lease) = self.core.view().lease(id) else { return self.core.is_leader().then_some(0) };
+        match parts.lessor.remaining_ms(namespace, &lease, parts.consensus.leader().check_outages()) {
             // The time does not run while the namespace moves.
             LessorReply::Known(None) if self.core.view().is_closed() => Some(ttl_ms),
             LessorReply::Known(left_ms) => Some(left_ms.unwrap_or(0).min(ttl_ms)),

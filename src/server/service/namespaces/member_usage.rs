@@ -2,11 +2,11 @@
 //!
 //! Invariant: the counts are local to this member, and are forgotten when it stops or the namespace is deleted.
 
-use super::request_budget::RequestBudget;
+use super::request_limit::RequestBudgets;
 use crate::model::NamespaceId;
 use crate::service::claims::queue_orders::QueueOrders;
 use crate::service::rules::scope_locks::ScopeLocks;
-use parking_lot::{Mutex, RwLock};
+use parking_lot::RwLock;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
@@ -17,7 +17,7 @@ pub(in crate::service) struct NamespaceShare {
     pub(in crate::service) watch_buffer_bytes: Arc<AtomicU64>,
     /// Held by the first of the namespace's watches that wait for buffer space. The others queue behind it.
     pub(in crate::service) buffer_wait_lock: tokio::sync::Mutex<()>,
-    pub(in crate::service) requests: Mutex<RequestBudget>,
+    pub(in crate::service) requests: RequestBudgets,
     pub(in crate::service) queue_orders: QueueOrders,
     pub(in crate::service) scope_locks: ScopeLocks,
     /// Held while a write is validated, so that one namespace's schemas cannot take more than one core.

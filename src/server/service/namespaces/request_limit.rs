@@ -1,42 +1,76 @@
 //! A namespace's limit of requests per second on this member.
 //!
 //! Invariant: only requests that pass the checks of credentials and rights use up the namespace's budget. Each sender also
-//! has a budget of the same size for all its requests, which bounds the refused ones. It must not know any protocol.
+//! has a budget of the same size for all its requests, which bounds the refused ones. Each kind of request
+//! that leases depend on has budgets of its own, so that no other kind can crowd it out. It must not know any protocol.
 
 use super::member_usage::NamespaceShare;
-use super::request_budget::{Exhausted, SECOND_MS, Sender};
+use super::request_budget::{Exhausted, RequestBudget, SECOND_MS, Sender};
 use crate::model::{NamespaceId, Rejection, RejectionKind, to_millis};
-use crate::service::NamespaceTable;
+use crate::service::{NamespaceTable, Priority};
+use parking_lot::Mutex;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// How long a namespace counts as being at its limit after a refusal.
 const REFUSAL_MEMORY_MS: u64 = 60_000;
+/// How far the separate budgets exceed the limit of a namespace that has any leases.
+const RESERVE_MIN: u64 = 100;
+/// The holder of a lease with the shortest TTL renews it this often each second.
+const RENEWALS_PER_LEASE: u64 = 3;
+
+/// A namespace's budgets. The ordinary one is that of `Bulk`.
+pub(in crate::service) type RequestBudgets = Mutex<BTreeMap<Priority, RequestBudget>>;
+
+/// Returns the budget that a request of this priority uses, and how far that exceeds the namespace's limit.
+fn choose_budget(priority: Priority, leases: u64) -> (Priority, u64) {
+    match priority {
+        Priority::Bulk | Priority::Ordinary | Priority::Upkeep => (Priority::Bulk, 0),
+        _ if leases == 0 => (priority, 0),
+        Priority::Essential | Priority::Login => (priority, RESERVE_MIN),
+        Priority::Write | Priority::Renewal => (priority, RESERVE_MIN + RENEWALS_PER_LEASE * leases),
+    }
+}
 
 /// A request that has used a part of its namespace's budget, if that has one.
 #[derive(Debug, Default)]
-pub(crate) struct CountedRequest(Option<Arc<NamespaceShare>>);
+pub(crate) struct CountedRequest(Option<(Arc<NamespaceShare>, Priority)>);
 
 impl CountedRequest {
     /// Gives that part back. Call it if the request turns out to lack a right.
     pub(crate) fn refund(self) {
-        self.0.inspect(|share| share.requests.lock().refund());
+        self.0.inspect(|(share, budget)| share.requests.lock().entry(*budget).or_default().refund());
     }
 }
 
 impl NamespaceTable<'_> {
-    /// Counts a request in this handle's namespace. One that is not admitted counts only for its sender.
+    /// Counts a request in this handle's namespace. One that is not admitted has no priority, and counts only for its
+    /// sender. So a reserve gives nobody more guesses at a password.
     ///
     /// # Errors
     /// `TooManyRequests`.
     pub(crate) fn count_request(
         self,
         sender: impl FnOnce() -> Sender,
-        is_admitted: bool,
+        admitted_as: Option<Priority>,
     ) -> Result<CountedRequest, Rejection> {
-        let Some(limit) = self.core.view().namespace_limits().requests else { return Ok(CountedRequest::default()) };
+        let view = self.core.view();
+        let Some(limit) = view.namespace_limits().requests else { return Ok(CountedRequest::default()) };
         let (share, name) = (&self.core.namespace.share, &self.core.namespace.name);
-        let problem = match share.requests.lock().try_take(sender(), is_admitted, limit, self.read_bucket_clock()) {
-            Ok(()) => return Ok(CountedRequest(is_admitted.then(|| Arc::clone(share)))),
+        let (budget, reserve) = choose_budget(admitted_as.unwrap_or(Priority::Bulk), view.stats().leases);
+        let (limit, now_ms) = (limit.saturating_add(reserve), self.read_bucket_clock());
+        let taken =
+            share.requests.lock().entry(budget).or_default().try_take(sender(), admitted_as.is_some(), limit, now_ms);
+        let problem = match taken {
+            Ok(()) => return Ok(CountedRequest(admitted_as.map(|_| (Arc::clone(share), budget)))),
+            Err(_) if reserve > 0 => {
+                if matches!(budget, Priority::Login | Priority::Renewal) {
+                    self.service.delays().record_in_namespace();
+                }
+                format!(
+                    "namespace {name} has reached its limit of {limit} requests of this kind per second on this member"
+                )
+            }
             Err(Exhausted::Namespace) => {
                 format!("namespace {name} has reached its limit of {limit} requests per second on this member")
             }
@@ -50,7 +84,9 @@ impl NamespaceTable<'_> {
 
     /// Whether a namespace of this handle's group has lately had a request refused for its limit.
     pub(in crate::service) fn is_at_request_limit(self, namespace: NamespaceId) -> bool {
-        let refused_at_ms = self.state.get(namespace).and_then(|share| share.requests.lock().refused_at_ms);
+        let share = self.state.get(namespace);
+        let refused_at_ms =
+            share.and_then(|share| share.requests.lock().values().filter_map(|budget| budget.refused_at_ms).max());
         refused_at_ms.is_some_and(|at_ms| self.read_bucket_clock().saturating_sub(at_ms) < REFUSAL_MEMORY_MS)
     }
 

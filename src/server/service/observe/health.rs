@@ -49,6 +49,8 @@ pub(crate) const LOG_DAMAGED: &str = "log-damaged";
 pub(crate) const AUTOPILOT_BLOCKED: &str = "autopilot-blocked";
 /// This store runs where another cluster expects one of its members.
 pub(crate) const WRONG_CLUSTER: &str = "wrong-cluster";
+/// A member has lately kept renewals waiting, so leases get extra time.
+pub(crate) const RENEWALS_DELAYED: &str = "renewals-delayed";
 const NEAR_LIMIT_PERCENT: u64 = 80;
 /// Bounds the series in the metrics.
 const NAMESPACE_SERIES_MAX: usize = 100;
@@ -245,6 +247,10 @@ impl<'a> Health<'a> {
         near.into_iter().take(NAMESPACE_SERIES_MAX).map(to_sample).collect()
     }
 
+    pub(crate) fn count_mass_expired_leases(self) -> u64 {
+        self.list_replicas().iter().map(|replica| replica.core.parts().lessor.count_mass_expired()).sum()
+    }
+
     fn list_damage_reports(self) -> Vec<DamageReport> {
         self.list_replicas().iter().map(|replica| replica.core.parts().consensus.repairs().report()).collect()
     }
@@ -352,6 +358,10 @@ impl<'a> Health<'a> {
         }
         if !self.service.autopilot().list_blockers().is_empty() {
             alarms.push(AUTOPILOT_BLOCKED);
+        }
+        let namespace = (!self.core.is_default()).then_some(self.core.namespace.id);
+        if replicas.iter().any(|replica| replica.core.parts().lessor.has_delay_alarm(namespace)) {
+            alarms.push(RENEWALS_DELAYED);
         }
         let is_stopped = if self.core.is_default() {
             !self.list_stopped_namespaces().is_empty()

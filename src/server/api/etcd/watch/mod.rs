@@ -120,7 +120,10 @@ impl GrpcHandler {
         });
         let session =
             Session { shared: side, caller, address: client_ip(request.extensions()), trail, new_watches: follow };
-        let serving = Box::pin(serve_watch_stream(session, request, followed));
+        let serving = Box::pin(async move {
+            crate::net::set_low_priority(true);
+            serve_watch_stream(session, request, followed).await;
+        });
         self.state.tasks.spawn("etcd watch stream", crate::net::run_in_turns(serving));
         Ok(())
     }

@@ -16,7 +16,12 @@ pub(super) fn write_claim(json: &mut Writer, claim: &Claim) {
 }
 
 /// Writes the response to `PUT …/claims/{id}`. A waiting claim shows no token, so that nobody takes it for held.
-pub(super) fn write_claim_status(json: &mut Writer, id: &str, ClaimPutResult { claim, waited_ms }: &ClaimPutResult) {
+pub(super) fn write_claim_status(
+    json: &mut Writer,
+    id: &str,
+    ClaimPutResult { claim, waited_ms }: &ClaimPutResult,
+    warning: Option<&str>,
+) {
     json.begin_object();
     json.write_string("id", id);
     write_claim_fields(json, claim, claim.held.then_some(claim.token));
@@ -24,6 +29,9 @@ pub(super) fn write_claim_status(json: &mut Writer, id: &str, ClaimPutResult { c
         json.write_string("fence", &Fence { of: claim.of.clone(), token: claim.token }.to_header_value());
     }
     json.write_u64("waited_ms", *waited_ms);
+    if let Some(warning) = warning {
+        json.write_string("warning", warning);
+    }
     json.end_object();
 }
 

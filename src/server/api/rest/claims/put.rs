@@ -19,7 +19,7 @@ use crate::model::{ClaimKind, ClaimName, Failure, Rejection, Revision};
 use crate::service::claims::ClaimPut;
 use hyper::StatusCode;
 
-const PUT_PARAMS: &[&str] = &["ttl", "wait", "owner", "token"];
+const PUT_PARAMS: &[&str] = &["ttl", "wait", "owner", "token", "once"];
 const LOCK: AllowedParams = AllowedParams { allowed: &[PUT_PARAMS, NAMESPACE, ALWAYS] };
 const SEMAPHORE: AllowedParams = AllowedParams { allowed: &[PUT_PARAMS, &["limit", "permits"], NAMESPACE, ALWAYS] };
 const ELECTION: AllowedParams = AllowedParams { allowed: &[PUT_PARAMS, &["value"], NAMESPACE, ALWAYS] };
@@ -54,6 +54,7 @@ pub(crate) async fn put_claim(call: &mut Call, kind: ClaimKind) -> Outcome {
         )
         .with_hint("omit it until you hold the claim"));
     }
+    let is_once = scalars.take_flag("once")?;
     let mut params = ClaimParams::parse(scalars, json, kind)?;
     if is_raw_value && !body.is_empty() && params.value.replace(validate_election_value(body.clone())?).is_some() {
         return Err(Problem::invalid_parameter("value", "give `value` in the query or as the body, not both"));
@@ -67,18 +68,29 @@ pub(crate) async fn put_claim(call: &mut Call, kind: ClaimKind) -> Outcome {
         tokio::task::yield_now().await;
     }
     let continuation = call.continuation();
-    let put = ClaimPut { request, lease, ttl_ms, has_value, token, wait: continuation.remaining_wait(wait) };
-    let mut answer = call.service.claim().put(&context, put).await.map_err(|failure| match failure {
+    let put = ClaimPut { request, lease, ttl_ms, has_value, token, wait: continuation.remaining_wait(wait), is_once };
+    let answer = call.service.claim().put(&context, put).await.map_err(|failure| match failure {
         Failure::Rejected(Rejection::LeaseNotFound(_) | Rejection::ClaimNotFound { .. }) => {
             claim_lost_error(&name, token)
         }
         Failure::Unavailable { .. } if call.service.has_moved() => Problem::from(failure).with_repeat(),
         other => other.into(),
     })?;
+    let mut answer = answer.ok_or_else(|| {
+        let detail = format!("a claim with this id on {name} has already ended, and `once` forbids another");
+        let problem = Problem::new(Code::ClaimLost, detail).with_string_field(name.kind.singular(), &name.name);
+        problem.with_string_field("parameter", "once").with_hint("to queue again, choose a new id or omit `once`")
+    })?;
     answer.body.waited_ms += continuation.elapsed_ms;
     let status = if answer.body.claim.held { StatusCode::OK } else { StatusCode::ACCEPTED };
     let mut json = Writer::with_capacity(256);
-    encode::write_claim_status(&mut json, &id, &answer.body);
+    let warning = call.service.claim().is_lease_shared_by_claims(lease).then(|| {
+        format!(
+            "the id {id} is hexadecimal, so it is the id of a lease, which other claims with this id use too. None of \
+             them expires while another is renewed. To keep them apart, use an id such as host-{id}"
+        )
+    });
+    encode::write_claim_status(&mut json, &id, &answer.body, warning.as_deref());
     call.json_response(status, Some(answer.header), json)
 }
 

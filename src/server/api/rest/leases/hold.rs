@@ -4,7 +4,9 @@
 //! the stream ended. If the client disconnects, its lease is revoked unless it opted out. A member that shuts down
 //! revokes nothing, so the client can continue on another member. An HTTP/2 client must answer a ping before each
 //! renewal. With `renew=false` the client renews by itself, and the stream only ties the lease to the connection.
-//! With `unless_renewed`, it can keep the lease after a disconnect by renewing it.
+//!
+//! With `unless_renewed`, a stream cannot end a lease that was renewed since the stream went silent. How the stream has
+//! ended says when that was (`find_silence_start`).
 
 use super::lease_id_from_path;
 use crate::api::body::Body;
@@ -12,17 +14,25 @@ use crate::api::call::{ALWAYS, Call, NAMESPACE, Outcome};
 use crate::api::errors::problem::Problem;
 use crate::api::json::Writer;
 use crate::api::receive;
-use crate::api::relay::{HoldTtl, Progress, ResumePoint};
+use crate::api::relay::disconnect::{
+    RENEWAL_IN_FLIGHT, TENURE_CLIENT_CLOSED, TENURE_ON_DISCONNECT, UNLESS_RENEWED, WATCHING_ACK_TIMEOUT,
+    wait_for_ending,
+};
+use crate::api::relay::{HoldTtl, Progress, Relayed, ResumePoint};
 use crate::api::rest::codec::fields::QueryOrBodyParams;
 use crate::api::rest::codec::query::AllowedParams;
 use crate::api::rest::codec::streaming::{NDJSON, reply_with_stream};
 use crate::env::{Clock, TaskSet};
 use crate::model::limits::HOLD_TIMEOUT_S;
 use crate::model::{Failure, LeaseId, Rejection};
-use crate::net::{AckTimeout, ClientProbe};
+use crate::net::{AckTimeout, ClientProbe, StreamEnd};
 use crate::service::{Context, ReadOptions, Service};
 use bytes::Bytes;
+use futures_util::FutureExt;
 use futures_util::stream::unfold;
+use hyper::header::HeaderValue;
+use hyper::{StatusCode, Version};
+use std::future::ready;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
@@ -36,10 +46,8 @@ const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(5);
 const RETRY_DELAY: Duration = Duration::from_millis(200);
 const RENEW_INTERVAL_MIN: Duration = Duration::from_millis(100);
 const REVOKE_TIMEOUT: Duration = Duration::from_secs(10);
-/// With `unless_renewed`, how long a client has to show that it is alive.
+/// With `unless_renewed`, how long a renewal may take that is on its way when the stream ends.
 const DISCONNECT_GRACE: Duration = Duration::from_millis(1500);
-/// A renewal this soon after a disconnect may have been sent before the client died.
-const RENEWAL_IN_FLIGHT: Duration = Duration::from_millis(200);
 /// The kernel refuses a timeout of more than 24 days.
 const ACK_TIMEOUT_MAX: Duration = Duration::from_secs(24 * 3600);
 
@@ -48,6 +56,14 @@ pub(crate) async fn hold_lease(call: &mut Call) -> Outcome {
     let id = lease_id_from_path(call)?;
     call.require_content_type(&["application/json"])?;
     let mut context = call.build_context(&query)?;
+    let is_relayed = call.parts.extensions.get::<Relayed>().is_some();
+    if is_relayed && call.parts.headers.contains_key(TENURE_CLIENT_CLOSED) {
+        let silence_start = ready(Some(call.state.clock.monotonic() + RENEWAL_IN_FLIGHT));
+        let revoke =
+            revoke_unless_renewed(call.service.clone(), context.for_follow_up(REVOKE_TIMEOUT), id, silence_start);
+        call.state.tasks.spawn("revoke of a held lease", revoke);
+        return call.json_response(StatusCode::OK, None, Writer::default());
+    }
     let body = receive::read_whole_body(call).await?;
     let mut scalars = QueryOrBodyParams::new(&query, &body)?;
     let revoke = scalars.take_flag_or("revoke_on_disconnect", true)?;
@@ -80,7 +96,11 @@ pub(crate) async fn hold_lease(call: &mut Call) -> Outcome {
             id,
             revoke,
             unless_renewed,
+            is_relayed,
             probe: probe.clone(),
+            clock: Arc::clone(&clock),
+            opened_at: now,
+            last_line_at: None,
         },
         clock,
         context,
@@ -98,10 +118,19 @@ pub(crate) async fn hold_lease(call: &mut Call) -> Outcome {
         Some((Ok::<_, io::Error>(line), held))
     });
     let mut reply = reply_with_stream(answer.header, Body::from_stream(lines).with_admission(Some(admission)), NDJSON);
-    let ack_timeout =
-        if unless_renewed { ttl.min(ACK_TIMEOUT_MAX) } else { ttl.min(Duration::from_secs(HOLD_TIMEOUT_S)) };
+    let ack_timeout = ttl.min(match unless_renewed {
+        true if !renews && call.parts.version < Version::HTTP_2 => WATCHING_ACK_TIMEOUT,
+        true => ACK_TIMEOUT_MAX,
+        false => Duration::from_secs(HOLD_TIMEOUT_S),
+    });
     reply.response.extensions_mut().insert(AckTimeout(ack_timeout));
     reply.response.extensions_mut().insert(probe);
+    let on_disconnect = match (revoke, unless_renewed) {
+        (false, _) => "keep",
+        (true, false) => "revoke",
+        (true, true) => UNLESS_RENEWED,
+    };
+    reply.response.headers_mut().insert(TENURE_ON_DISCONNECT, HeaderValue::from_static(on_disconnect));
     if call.service.namespace().is_some() {
         reply.response.extensions_mut().insert(resume_point);
     }
@@ -141,7 +170,8 @@ impl LeaseHoldStream {
             return None;
         }
         let line = line.unwrap_or_else(|| self.end_with_code("shutting-down"));
-        self.heartbeat_at = self.clock.monotonic() + HEARTBEAT_INTERVAL;
+        let now = self.clock.monotonic();
+        (self.guard.last_line_at, self.heartbeat_at) = (Some(now), now + HEARTBEAT_INTERVAL);
         Some(line)
     }
 
@@ -228,27 +258,70 @@ struct RevokeOnDrop {
     id: LeaseId,
     revoke: bool,
     unless_renewed: bool,
+    /// The probe sees only a relaying member. If the client closes the stream, that member says so with another
+    /// request.
+    is_relayed: bool,
     probe: ClientProbe,
+    clock: Arc<dyn Clock>,
+    opened_at: Duration,
+    /// When the last line was sent. The first does not count, because it answers a request that has just got through.
+    last_line_at: Option<Duration>,
+}
+
+impl RevokeOnDrop {
+    /// Returns the moment after which a renewal shows that the client has outlived its stream. `None` if the end of the
+    /// stream says nothing about the client.
+    ///
+    /// | The stream | Silent since | Why |
+    /// |---|---|---|
+    /// | was closed | now | the client's host does that when the process dies |
+    /// | was reset soon after a line | unknown | a firewall may have answered, without the client noticing |
+    /// | was reset at another time | it opened | a killed process had unread lines, or the network did it |
+    /// | timed out, or this member was paused | unknown | the client may have moved on long ago |
+    fn find_silence_start(&self) -> impl Future<Output = Option<Duration>> + use<> {
+        let (probe, service, opened_at, now) =
+            (self.probe.clone(), self.service.clone(), self.opened_at, self.clock.monotonic());
+        let may_be_response = self.last_line_at.is_some_and(|sent_at| now <= sent_at + WATCHING_ACK_TIMEOUT);
+        async move {
+            match wait_for_ending(&probe, &service).await {
+                StreamEnd::ClosedByClient => Some(now + RENEWAL_IN_FLIGHT),
+                StreamEnd::Reset if !may_be_response => Some(opened_at + RENEWAL_IN_FLIGHT),
+                StreamEnd::Reset | StreamEnd::Broken => None,
+            }
+        }
+    }
 }
 
 impl Drop for RevokeOnDrop {
     fn drop(&mut self) {
-        if !self.revoke || self.service.stopping().is_cancelled() || self.probe.is_cut_off() {
+        let knows_nothing = self.probe.is_cut_off() || (self.unless_renewed && self.is_relayed);
+        if !self.revoke || self.service.stopping().is_cancelled() || knows_nothing {
             return;
         }
         let (service, id, context) = (self.service.clone(), self.id, self.context.clone());
-        let unless_renewed = self.unless_renewed;
-        self.tasks.spawn("revoke of a held lease", async move {
-            if unless_renewed {
-                let is_silent = service.lease().stays_unrenewed(id, RENEWAL_IN_FLIGHT..DISCONNECT_GRACE);
-                if service.stopping().run_until_cancelled(is_silent).await != Some(true) {
-                    return;
-                }
-            }
-            match service.lease().revoke(&context, id, None).await {
-                Ok(_) | Err(Failure::Rejected(Rejection::LeaseNotFound(_))) => {}
-                Err(failure) => tracing::debug!(%failure, "could not revoke a held lease; it will expire"),
-            }
-        });
+        let revoke = match self.unless_renewed {
+            true => revoke_unless_renewed(service, context, id, self.find_silence_start()).boxed(),
+            false => revoke_lease(service, context, id).boxed(),
+        };
+        self.tasks.spawn("revoke of a held lease", revoke);
+    }
+}
+
+async fn revoke_unless_renewed(
+    service: Service,
+    context: Context,
+    id: LeaseId,
+    silence_start: impl Future<Output = Option<Duration>>,
+) {
+    let is_abandoned = service.lease().stays_unrenewed(id, silence_start, DISCONNECT_GRACE);
+    if service.stopping().run_until_cancelled(is_abandoned).await == Some(true) {
+        revoke_lease(service, context, id).await;
+    }
+}
+
+async fn revoke_lease(service: Service, context: Context, id: LeaseId) {
+    match service.lease().revoke(&context, id, None).await {
+        Ok(_) | Err(Failure::Rejected(Rejection::LeaseNotFound(_))) => {}
+        Err(failure) => tracing::debug!(%failure, "could not revoke a held lease; it will expire"),
     }
 }

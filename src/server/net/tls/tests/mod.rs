@@ -9,6 +9,7 @@ use bytes::Bytes;
 use futures_util::FutureExt;
 use http_body_util::Full;
 use hyper::{Request, Response};
+use rustls::HandshakeKind;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -393,4 +394,22 @@ fn new_revocation_list_keeps_earlier_entries() {
             .to_string()
             .contains("issued by")
     );
+}
+
+#[tokio::test]
+async fn session_is_resumed_only_on_a_port_that_asks_for_no_certificate() {
+    let office = TestCa::new("office");
+    for (files, second) in
+        [(office.issue_server_files(), HandshakeKind::Resumed), (office.issue_mutual_tls_files(), HandshakeKind::Full)]
+    {
+        let server = TestServer::start(&files, false).await;
+        let client = ClientTls::load(&office.issue_client_files(&office, "ann", DAY)).unwrap();
+        for expected in [HandshakeKind::Full, second] {
+            let mut wire = server.connect(Security::Tls(client.to_http1())).await.unwrap();
+            send_request(&mut wire).await.unwrap();
+            let Wire::Tls(stream) = wire else { panic!("no TLS was spoken") };
+            assert_eq!(stream.get_ref().1.handshake_kind(), Some(expected));
+        }
+        server.stop().await;
+    }
 }

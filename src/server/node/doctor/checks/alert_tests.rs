@@ -85,6 +85,7 @@ fn cause_fault(all: &mut ClusterFacts, alert: &str, is_critical: bool) -> &'stat
         "Corrupt" => (raise_alarm(all, "corrupt"), "corrupt"),
         "WrongCluster" => (all.members[1].other_cluster = Some("c2".to_owned()), "wrong-cluster"),
         "SecondCluster" => (raise_alarm(all, "second-cluster"), "second-cluster"),
+        "RenewalsDelayed" => (raise_alarm(all, "renewals-delayed"), "renewals-delayed"),
         "SplitRestore" => (raise_alarm(all, "split-restore"), "split-restore"),
         "NamespaceStopped" => (raise_alarm(all, "namespace-stopped"), "namespace-stopped"),
         "BackupBehind" => (raise_alarm(all, "backup-behind"), "backup-behind"),

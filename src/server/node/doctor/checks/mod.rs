@@ -7,6 +7,7 @@ mod connectivity;
 mod damage;
 mod groups;
 mod latency;
+mod leases;
 mod maintenance;
 mod resources;
 #[cfg(test)]
@@ -58,6 +59,8 @@ const CHECKS: &[Check] = &[
     resources::check_watch_lag,
     resources::check_open_file_limit,
     resources::check_rejected_requests,
+    leases::check_delayed_renewals,
+    leases::check_mass_expiry,
     connectivity::check_leader_changes,
     maintenance::check_settings_match,
     maintenance::check_secrets_match,

@@ -5,8 +5,8 @@
 //! follower forwards the batch to the leader, which never forwards it again.
 //!
 //! Invariants: a proposal is reported as not proposed, or retried, only if Raft refused it before appending or it was
-//! never sent; a queued proposal whose deadline has passed is dropped, not proposed; a caller that goes away cancels
-//! nothing it has proposed.
+//! never sent; a queued proposal is dropped, not proposed, if its deadline has passed, or if its caller has gone and it
+//! is not essential.
 
 use crate::env::{Clock, TaskSet};
 use crate::model::log::{Command, Proposal, join_proposals};
@@ -156,10 +156,12 @@ impl Batcher {
         forwarded: bool,
     ) -> Result<ResultReceiver, Failure> {
         let deadline = self.clock.monotonic().saturating_add(timeout);
-        let (ticket, waiting) = result_channel();
+        let (mut ticket, waiting) = result_channel();
+        // A process that exits during an election still wants its lock released.
+        ticket.outlives_caller = command.is_essential();
         let (namespace, is_long) = (command.namespace(), (self.is_long)(command));
         let queued = QueuedProposal { encoded, deadline, ticket, forwarded, namespace, is_long };
-        self.queue.push(queued).map_err(Failure::not_proposed)?;
+        self.queue.push(queued, command.is_essential()).map_err(Failure::not_proposed)?;
         Ok(waiting)
     }
 

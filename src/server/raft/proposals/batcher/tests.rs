@@ -388,17 +388,14 @@ async fn discarded_or_lost_write_has_unknown_outcome() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn dropped_caller_does_not_cancel_its_proposal() {
+async fn only_a_release_is_proposed_after_its_caller_has_gone() {
     let bench = Fixture::new();
-    {
-        let proposal = build_quota_proposal(1);
-        let proposing = bench.batcher.propose(&proposal, LEVEL, LONG);
-        tokio::pin!(proposing);
-        assert!(futures_util::poll!(&mut proposing).is_pending());
+    let command = Command::LeaseRevoke { id: 1, reason: crate::model::DeleteReason::LeaseRevoked };
+    let release = Proposal { command, ..build_quota_proposal(0) };
+    for proposal in [&build_quota_proposal(1), &release] {
+        assert!(futures_util::poll!(Box::pin(bench.batcher.propose(proposal, LEVEL, LONG))).is_pending());
     }
-    let write = bench.log.next_write().await;
-    assert_eq!(write.0.proposals, [build_quota_proposal(1)]);
-    commit_write(write);
+    assert_eq!(bench.log.next_write().await.0.proposals, [release]);
     assert!(bench.tasks.stop(LONG).await);
 }
 

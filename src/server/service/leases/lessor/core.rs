@@ -10,7 +10,7 @@ use std::cmp::Reverse;
 use std::collections::{BinaryHeap, HashMap};
 use std::time::Duration;
 
-/// A deadline in ms, packed with four flags in the low bits.
+/// A deadline in ms, packed with five flags in the low bits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct Entry(u64);
 
@@ -22,7 +22,9 @@ const CHECKPOINTED: u64 = 2;
 const EXTENDED: u64 = 4;
 /// The lease was loaded when this term began, and has not been renewed since.
 const INHERITED: u64 = 8;
-const FLAG_BITS: u32 = 4;
+/// The lease has been renewed in this term, so it has a holder.
+const RENEWED: u64 = 16;
+const FLAG_BITS: u32 = 5;
 
 impl Entry {
     fn from_deadline(deadline_ms: u64) -> Self {
@@ -31,6 +33,10 @@ impl Entry {
 
     fn deadline_ms(self) -> u64 {
         self.0 >> FLAG_BITS
+    }
+
+    fn flags(self) -> u64 {
+        self.0 & ((1 << FLAG_BITS) - 1)
     }
 
     fn has_flag(self, flag: u64) -> bool {
@@ -61,6 +67,7 @@ pub(crate) enum Renewal {
 pub(crate) struct DueLease {
     pub(crate) id: LeaseId,
     pub(crate) deadline_ms: u64,
+    pub(crate) was_renewed: bool,
 }
 
 #[derive(Debug, Default)]
@@ -125,16 +132,26 @@ impl Deadlines {
     /// Gives a lease `left_ms` from the `end` of an outage, as a new leader would. Until it is renewed, later outages add
     /// only the time that was `lost`, or frequent short ones would keep a dead holder's lease for ever.
     pub(super) fn extend_lease(&mut self, id: LeaseId, left_ms: u64, end: Duration, lost: Duration) {
-        let Some(entry) = self.entries.get_mut(&id) else { return };
+        let Some(deadline_ms) = self.find_extended_deadline_ms(id, left_ms, end, lost) else { return };
+        // The flags stay, because a checkpoint may be on its way into the log.
+        let extend = |entry: &mut Entry| entry.0 = Entry::from_deadline(deadline_ms).0 | entry.flags() | EXTENDED;
+        self.entries.entry(id).and_modify(extend);
+    }
+
+    /// Returns the deadline that `extend_lease` would set, if that is later than the current one.
+    pub(super) fn find_extended_deadline_ms(
+        &self,
+        id: LeaseId,
+        left_ms: u64,
+        end: Duration,
+        lost: Duration,
+    ) -> Option<u64> {
+        let entry = self.entries.get(&id).filter(|_| !lost.is_zero())?;
         let mut deadline_ms = ceil_ms(end).saturating_add(left_ms);
         if entry.has_flag(EXTENDED) {
             deadline_ms = deadline_ms.min(entry.deadline_ms().saturating_add(ceil_ms(lost)));
         }
-        if deadline_ms > entry.deadline_ms() {
-            // The flags stay, because a checkpoint may be on its way into the log.
-            entry.0 =
-                Entry::from_deadline(deadline_ms).0 | (entry.0 & (EXPIRING | CHECKPOINTED | INHERITED)) | EXTENDED;
-        }
+        (deadline_ms > entry.deadline_ms()).then_some(deadline_ms)
     }
 
     pub(crate) fn remove_lease(&mut self, id: LeaseId) {
@@ -150,11 +167,10 @@ impl Deadlines {
         if entry.has_flag(CHECKPOINTED) {
             return Renewal::MustLog;
         }
-        let renewed = Entry::from_deadline(ceil_ms(now).saturating_add(ttl_ms));
+        let deadline_ms = ceil_ms(now).saturating_add(ttl_ms);
         // A TTL that was shortened meanwhile must not cut short what an earlier renewal promised.
-        if renewed.deadline_ms() > entry.deadline_ms() {
-            *entry = renewed;
-        }
+        *entry = Entry::from_deadline(deadline_ms.max(entry.deadline_ms()));
+        entry.set_flag(RENEWED);
         Renewal::Renewed
     }
 
@@ -203,7 +219,7 @@ impl Deadlines {
             let Some(Reverse((_, id))) = self.queue.pop() else { break };
             if let Some(entry) = self.entries.get_mut(&id) {
                 entry.set_flag(EXPIRING);
-                due.push(DueLease { id, deadline_ms: entry.deadline_ms() });
+                due.push(DueLease { id, deadline_ms: entry.deadline_ms(), was_renewed: entry.has_flag(RENEWED) });
             }
         }
         due

@@ -7,10 +7,11 @@
 
 use super::checkpoints::CheckpointPlan;
 use super::core::{Deadlines, DueLease};
+use super::mass_expiry::{Burst, WINDOW};
 use super::{CHUNK_LEASES, DeadlinesByNamespace, Lessor, LessorReply, count_leases};
 use crate::machine::{FEATURE_LEVEL_0_6, View};
 use crate::model::log::{Command, Outcome, Proposal, Reply};
-use crate::model::namespace::DEFAULT_ID;
+use crate::model::namespace::{DEFAULT_ID, DEFAULT_NAME};
 use crate::model::{
     Caller, Failure, LeaseId, LeaseRemaining, LeaseStart, NamespaceId, Outcome as Fate, Rejection, Why, limits,
 };
@@ -140,8 +141,7 @@ impl Driver {
             Err(_) => return Err(Failure::not_proposed(Why::Timeout)),
         }
         self.consensus.reads().wait_for_namespace(namespace, ATTEMPT_TIMEOUT).await?;
-        let outages = self.consensus.leader().check_outages();
-        self.lessor.extend_after_outage(namespace, &view, outages.last_end, outages.total);
+        self.lessor.extend_after_outage(namespace, &view, self.consensus.leader().check_outages());
         Ok(Some(view))
     }
 
@@ -184,6 +184,7 @@ impl Driver {
                 Ok(outcome) => {
                     self.lessor.finish_expiry(namespace, due);
                     self.record_expiry_metrics(&outcome, due);
+                    self.warn_of_mass_expiry(namespace, view, due);
                     if self.audit.is_on() {
                         self.audit_expired_leases(namespace, view, due);
                     }
@@ -209,6 +210,25 @@ impl Driver {
         for due in due {
             let late = now.saturating_sub(Duration::from_millis(due.deadline_ms));
             self.metrics.lease_lateness.observe(late.as_secs_f64());
+        }
+    }
+
+    fn warn_of_mass_expiry(&self, namespace: NamespaceId, before: &View, due: &[DueLease]) {
+        // A key whose TTL nobody has renewed is meant to expire.
+        let is_plain_ttl = |id| before.lease(id).is_none_or(|lease| lease.implicit && lease.label.is_none());
+        let held = due.iter().filter(|due| due.was_renewed || !is_plain_ttl(due.id)).count() as u64;
+        if held == 0 {
+            return;
+        }
+        let burst = self.lessor.mass_expiries.lock().record(namespace, held, before.stats().leases, self.now());
+        if let Some(Burst { expired, leases_before, .. }) = burst {
+            let name = self.consensus.reader().view().name_of_namespace(namespace);
+            tracing::warn!(
+                namespace = name.as_deref().unwrap_or(DEFAULT_NAME),
+                "many leases have expired at once: so far {expired} of {leases_before}, within {} s. Check whether \
+                 their holders can reach the cluster and log in",
+                WINDOW.as_secs()
+            );
         }
     }
 

@@ -2,14 +2,16 @@
 //!
 //! The state machine knows which leases exist. Their remaining time is known only here, by the leader's monotonic
 //! clock. Invariants: a new leader gives every lease its whole TTL, or the remainder in its checkpoint, never what a
-//! former leader counted, and so does a leader that could not serve for a while;
+//! former leader counted, and so does a leader after an outage, which includes any member delaying renewals;
 //! lease changes arrive through `apply_changes` in log order, before any client is answered; a
 //! renewal is stored only here, so the caller must confirm leadership first (`Leases::keep_alive`). On a follower the
-//! lessor sleeps and holds nothing.
+//! lessor sleeps and holds no deadlines.
 
 mod checkpoints;
 mod core;
 mod driver;
+mod extra_time;
+mod mass_expiry;
 #[cfg(test)]
 mod tests;
 
@@ -17,9 +19,12 @@ pub use driver::run;
 
 pub(in crate::service) use self::core::Renewal;
 use self::core::{Deadlines, DueLease};
+use self::extra_time::{DelayAccounts, DelayNews, EXTRA_TIME_MAX};
+use self::mass_expiry::MassExpiries;
 use crate::env::Clock;
 use crate::machine::{LeaseChange, LeaseInfo, Readers, View};
-use crate::model::{LeaseId, NamespaceId, limits, to_millis};
+use crate::model::{NamespaceId, limits, to_millis};
+use crate::raft::Outages;
 use crate::storage::mutant::PlantedBug;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
@@ -69,6 +74,9 @@ pub struct Lessor {
     wakes_at_ms: AtomicU64,
     /// A counter that wakes renewals waiting for an expiry or a change of leadership to settle.
     settled: watch::Sender<u64>,
+    /// Followers keep these too, so that a new leader knows of a delay and of what is left of its cap.
+    delays: Mutex<DelayAccounts>,
+    mass_expiries: Mutex<MassExpiries>,
     clock: Arc<dyn Clock>,
 }
 
@@ -90,6 +98,8 @@ impl Lessor {
             wake: Notify::new(),
             wakes_at_ms: AtomicU64::new(u64::MAX),
             settled: watch::Sender::new(0),
+            delays: Mutex::default(),
+            mass_expiries: Mutex::default(),
             clock,
         }
     }
@@ -123,6 +133,7 @@ impl Lessor {
 
     /// Drops the leases of namespaces that no longer exist.
     pub fn follow(&self, readers: &Readers) {
+        self.delays.lock().retain(|namespace| readers.get(namespace).is_some());
         if let State::Leading { cores, .. } = &mut *self.state.lock() {
             cores.retain(|namespace, _| readers.get(*namespace).is_some());
         }
@@ -153,9 +164,50 @@ impl Lessor {
         })
     }
 
-    /// Returns a lease's remaining time. `Known(None)` means that there is no such lease.
-    pub(in crate::service) fn remaining_ms(&self, namespace: NamespaceId, id: LeaseId) -> LessorReply<Option<u64>> {
-        self.with_deadlines(namespace, |core, now| core.remaining_ms(id, now))
+    /// Returns a lease's remaining time, with what it has yet to get for the member's `outages` and for delays.
+    /// `Known(None)` means that there is no such lease.
+    pub(in crate::service) fn remaining_ms(
+        &self,
+        namespace: NamespaceId,
+        lease: &LeaseInfo,
+        outages: Outages,
+    ) -> LessorReply<Option<u64>> {
+        let Outages { last_end, total, .. } = self.delays.lock().add_to(namespace, outages);
+        self.with_deadlines(namespace, |core, now| {
+            let lost = total.saturating_sub(core.outage_total);
+            let extended_ms = core.find_extended_deadline_ms(lease.id, find_logged_ms(lease), last_end, lost);
+            let extended_ms = extended_ms.map(|deadline_ms| deadline_ms.saturating_sub(to_millis(now)));
+            core.remaining_ms(lease.id, now).max(extended_ms)
+        })
+    }
+
+    /// Records that a member has just kept renewals of these namespaces waiting.
+    pub(in crate::service) fn record_delay(&self, namespaces: &[NamespaceId]) {
+        let (now, mut delays) = (self.clock.monotonic(), self.delays.lock());
+        let news = namespaces.iter().filter_map(|namespace| delays.record(*namespace, now)).max();
+        drop(delays);
+        let (minutes, namespace_count) = (EXTRA_TIME_MAX.as_secs() / 60, namespaces.len());
+        match news.filter(|_| !matches!(*self.state.lock(), State::NotLeader)) {
+            Some(DelayNews::Begun) => tracing::warn!(
+                namespace_count,
+                "a member delays or refuses renewals: leases do not expire meanwhile, for up to {minutes} minutes"
+            ),
+            Some(DelayNews::CapReached) => tracing::warn!(
+                namespace_count,
+                "renewals have been delayed for {minutes} minutes: leases expire again, even those of live holders"
+            ),
+            None => {}
+        }
+    }
+
+    /// Whether renewals were delayed lately in this namespace, or else in any.
+    pub(in crate::service) fn has_delay_alarm(&self, namespace: Option<NamespaceId>) -> bool {
+        self.delays.lock().has_alarm(namespace, self.clock.monotonic())
+    }
+
+    /// Returns how many leases have expired together with many others while this member led.
+    pub(in crate::service) fn count_mass_expired(&self) -> u64 {
+        self.mass_expiries.lock().total
     }
 
     /// Returns a receiver that is notified when an expiry attempt has finished, or the lessor has started or stopped
@@ -185,20 +237,22 @@ impl Lessor {
         core
     }
 
-    /// Makes up for the outages since the last call. The last one ended at `end`, and all so far have lasted `total`.
-    fn extend_after_outage(&self, namespace: NamespaceId, view: &View, end: Duration, total: Duration) {
-        let before = self.with_deadlines(namespace, |core, _| std::mem::replace(&mut core.outage_total, total));
-        if let LessorReply::Known(before) = before
-            && before < total
+    /// Makes up for the member's `outages`, and for the namespace's delays, since the last call. Only the driver calls
+    /// this.
+    fn extend_after_outage(&self, namespace: NamespaceId, view: &View, outages: Outages) {
+        let Outages { last_end, total, .. } = self.delays.lock().add_to(namespace, outages);
+        if let LessorReply::Known(lost) =
+            self.with_deadlines(namespace, |core, _| total.saturating_sub(core.outage_total))
+            && !lost.is_zero()
         {
             for chunk in iter_lease_chunks(view) {
                 self.with_deadlines(namespace, |core, _| {
-                    chunk
-                        .iter()
-                        .for_each(|lease| core.extend_lease(lease.id, find_logged_ms(lease), end, total - before));
+                    chunk.iter().for_each(|lease| core.extend_lease(lease.id, find_logged_ms(lease), last_end, lost));
                 });
             }
         }
+        // This comes last, because `remaining_ms` adds the lost time itself for as long as the total is behind.
+        self.with_deadlines(namespace, |core, _| core.outage_total = total);
     }
 
     /// Replays the journal and starts leading. Returns false if the journal overflowed, and the leases must be loaded
