@@ -8,6 +8,9 @@ use rustls::{ClientConfig, ConfigBuilder, RootCertStore, WantsVerifier};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+/// rustls keeps eight sessions for each host, so this covers sixteen members.
+const SESSIONS_MAX: usize = 128;
+
 /// The files of a client's TLS configuration.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ClientFiles {
@@ -64,7 +67,7 @@ impl ClientTls {
             (None, Some(key)) => return Err(TlsError::for_file(key, "a private key requires its certificate")),
         };
         config.alpn_protocols = vec![b"h2".to_vec()];
-        config.resumption = Resumption::disabled();
+        config.resumption = Resumption::in_memory_sessions(SESSIONS_MAX);
         Ok(Self(Arc::new(config)))
     }
 

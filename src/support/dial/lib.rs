@@ -2,8 +2,8 @@
 //! directly: the server re-exports it in `net` and `net::tls`.
 //!
 //! Invariants: one crypto provider (ring, extended by `curves`) is used for everything; an unusable file is reported with
-//! its path and the cause; every handshake verifies certificates, because sessions are never resumed. It must not know
-//! HTTP, or anything about the product.
+//! its path and the cause; a session is resumed only with the configuration that verified its certificates. It must not
+//! know HTTP, or anything about the product.
 
 mod address;
 mod algorithms;

@@ -10,6 +10,7 @@ import { formatInteger, fromJsonField, toText } from './internal/encoding.js';
 import { Failure, isTransient, problemOf, toPublicError } from './internal/failure.js';
 import {
   abortable,
+  addJitter,
   ignore,
   Notifier,
   now,
@@ -310,7 +311,7 @@ export class Watch implements AsyncIterable<Revision>, AsyncDisposable {
   async #reconnect(): Promise<Stream> {
     const [connection, pause] = [this.#replaceConnection(), this.#pause];
     this.#pause = Math.min(pause * 2, PAUSE_MAX_MS);
-    await sleep(pause, connection.signal);
+    await sleep(addJitter(pause), connection.signal);
     return this.#connect(connection);
   }
 

@@ -95,6 +95,8 @@ class Claim:
         # The id of the claim, which is also that of its lease.
         self._lease = f"{secrets.randbits(63) or 1:016x}"
         self._is_held = self._has_joined = False
+        # Requests carry `once`, so that one which is delayed until after the release does not create the claim again.
+        self._once: str | None = "true"
         self._safe_until = self._next_renewal = now()
         self.token, self.deadline = 0, Deadline()
         # Whether a leader's function runs under the claim. Its job notifies when that ends.
@@ -288,7 +290,15 @@ class Claim:
         return Held(f"{plan.kind} {plan.name!r} is still held{by} after {plan.wait} s", owner)
 
     async def _put(self, request: Request, patience: Patience) -> None:
-        answer = await self._transport.send(replace(request, is_like_read=True), patience)
+        request = replace(request, is_like_read=True)
+        try:
+            answer = await self._transport.send(request, patience)
+        except Failure as failure:
+            if not failure.refuses_parameter("once"):
+                raise
+            # The claim has expired while this process stood still, or the member is of release 0.6.0 or earlier.
+            self._once = None
+            answer = await self._transport.send(request.with_query(once=None), patience)
         self._record_status(answer.json, answer.sent)
 
     def _record_status(self, status: Json, sent: float) -> None:
@@ -311,7 +321,7 @@ class Claim:
 
     def _wait_request(self, wait: float) -> Request:
         request = replace(self._with_terms(self._request("PUT")), wait=wait)
-        return request.with_query(owner=self._owner, value=self.plan.value, wait=format_duration(wait))
+        return request.with_query(owner=self._owner, value=self.plan.value, wait=format_duration(wait), once=self._once)
 
 
 def is_from_old_member(failure: Failure) -> bool:

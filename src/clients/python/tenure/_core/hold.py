@@ -1,7 +1,9 @@
 """Renews one lease, and can tie it to this process. It must not know which keys are attached.
 
 A member revokes the lease when an *armed* stream closes and no renewal follows. Only a direct connection is armed,
-because a proxy that restarts closes the stream and also keeps the renewals out.
+because a proxy that restarts closes the stream and also keeps the renewals out. When an armed stream ends, this
+renews once. Members of release 0.6.0 also revoke when the stream breaks or goes silent, so with those it renews
+rapidly.
 
 Invariants: only a member's word that the lease is gone ends the holding. An armed stream is never closed while the
 lease is wanted, even before its answer: its member could notice that much later, between two ordinary renewals.
@@ -18,13 +20,15 @@ from .engine import log
 from .http.failure import Failure
 from .http.request import Request
 from .http.transport import HEDGE_DELAY, Patience, Stream, Transport
-from .timing import Signal, now, race, sleep_until, time_limit
+from .timing import Signal, add_jitter, now, race, sleep_until, time_limit
 
 # A member sends a line every five seconds.
 SILENCE_MAX = 6.0
-# A member waits 1.5 seconds for a renewal after it has lost an armed stream.
+# A member that sees an armed stream close expects a renewal between 0.2 and 1.5 seconds later. Jitter stays within
+# that.
+RENEWAL_AFTER_CLOSE = 0.7
 RAPID_INTERVAL, RAPID_TIMEOUT = 0.4, 2.0
-# A member may notice a broken stream only when it sends its next line.
+# A member of release 0.6.0 may notice a broken stream only when it sends its next line.
 RAPID_PERIOD = 7.0
 RETRY_DELAY, RETRY_DELAY_MAX = 0.2, 2.0
 
@@ -39,6 +43,7 @@ class Holder:
         # When the armed stream was last heard, and when one last broke.
         self._heard_at, self._broke_at = math.inf, -math.inf
         self._breaks = Signal()
+        self._member_needs_rapid = False
 
     async def renew(self, patience: Patience) -> None:
         request = Request("POST", f"/v1/leases/{self.lease}/keepalive", is_like_read=True)
@@ -63,14 +68,18 @@ class Holder:
         await race(self.keep_renewing(), self._keep_stream_open(), self._renew_rapidly())
 
     def _needs_rapid_renewals(self) -> bool:
-        return now() > self._heard_at + SILENCE_MAX or now() < self._broke_at + RAPID_PERIOD
+        is_silent = now() > self._heard_at + SILENCE_MAX
+        return (self._member_needs_rapid and is_silent) or now() < self._broke_at + RAPID_PERIOD
 
     async def _renew_rapidly(self) -> None:
         while await self._breaks.wait_async(self._needs_rapid_renewals):
             began = now()
-            with contextlib.suppress(Failure):
-                await self.renew(Patience(RAPID_INTERVAL, began + RAPID_TIMEOUT))
+            await self._renew_once()
             await sleep_until(began + RAPID_INTERVAL)
+
+    async def _renew_once(self) -> None:
+        with contextlib.suppress(Failure):
+            await self.renew(Patience(RAPID_INTERVAL, now() + RAPID_TIMEOUT))
 
     async def _keep_stream_open(self) -> None:
         pause = RETRY_DELAY
@@ -83,10 +92,14 @@ class Holder:
             except (Failure, asyncio.TimeoutError) as error:
                 if isinstance(error, Failure) and error.is_gone:
                     return
-            if self._is_armed():
-                self._heard_at, self._broke_at = math.inf, now()
+            if self._is_armed() and self._member_needs_rapid:
+                self._broke_at = now()
                 self._breaks.notify()
-            await asyncio.sleep(pause)
+            elif self._is_armed():
+                await asyncio.sleep(add_jitter(RENEWAL_AFTER_CLOSE))
+                await self._renew_once()
+            self._heard_at = math.inf
+            await asyncio.sleep(add_jitter(pause))
             pause = min(pause * 2, RETRY_DELAY_MAX)
 
     def _is_armed(self) -> bool:
@@ -99,7 +112,7 @@ class Holder:
             if stream.client_address and not stream.is_direct():
                 return stream
             stream.close()
-            self._heard_at = now()
+            self._heard_at, self._member_needs_rapid = now(), not stream.on_disconnect
             # A member before 0.6.0 names no address, and revokes as soon as the stream closes.
             armed = request.with_query(unless_renewed="true" if stream.client_address else None)
             return await self._transport.open_stream_at(stream.endpoint, armed)

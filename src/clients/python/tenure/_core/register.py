@@ -26,7 +26,7 @@ from .http.request import Request, key_request
 from .http.transport import ONE_ROUND, Patience, Transport, parse_object
 from .instance import PREFIX, split_address, split_name
 from .process_identity import describe_process, is_alive
-from .timing import Deadline, check_seconds, format_duration, now, race, time_limit
+from .timing import Deadline, add_jitter, check_seconds, format_duration, now, race, time_limit
 
 # A member that renews a lease notices within this time that the holder's host has vanished.
 DEAD_HOST_TIMEOUT = 15.0
@@ -221,7 +221,7 @@ class Registrar:
             if now() - began > RETRY_DELAY_MAX:
                 pause = RETRY_DELAY
             else:
-                await asyncio.sleep(pause)
+                await asyncio.sleep(add_jitter(pause))
                 pause = min(pause * 2, RETRY_DELAY_MAX)
 
     async def _keep_key(self, key: RegisteredKey) -> None:
@@ -247,7 +247,7 @@ class Registrar:
             except Failure as failure:
                 if failure.is_gone:
                     return
-                await asyncio.sleep(RETRY_DELAY_MAX)
+                await asyncio.sleep(add_jitter(RETRY_DELAY_MAX))
 
     async def _send(self, request: Request) -> Json:
         return (await self._transport.send(request, ONE_ROUND)).json

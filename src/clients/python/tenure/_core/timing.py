@@ -11,6 +11,7 @@ import contextlib
 import functools
 import math
 import os
+import random
 import sys
 import time
 import weakref
@@ -40,6 +41,11 @@ elif sys.platform == "darwin":
     now = functools.partial(time.clock_gettime, time.CLOCK_MONOTONIC)
 else:
     now = functools.partial(time.monotonic)
+
+
+def add_jitter(pause: float) -> float:
+    """Clients that lose a member together must not return together."""
+    return pause * random.SystemRandom().uniform(0.5, 1.5)
 
 
 def check_seconds(name: str, seconds: object, least: float) -> float:

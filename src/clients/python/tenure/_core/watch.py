@@ -22,7 +22,7 @@ from .freshness import Freshness
 from .http.failure import Failure, Kind
 from .http.request import Request
 from .http.transport import ONE_ROUND, Answer, Stream, Transport
-from .timing import Signal, now, race, time_limit
+from .timing import Signal, add_jitter, now, race, time_limit
 
 # A member sends a bookmark twice in this time.
 PROBE_INTERVAL = 2.0
@@ -142,7 +142,7 @@ class Follower:
                 if self._stream:
                     await self._read(self._stream, deliver)
                 else:
-                    await asyncio.sleep(self._pause)
+                    await asyncio.sleep(add_jitter(self._pause))
                     self._pause = min(self._pause * 2, PAUSE_MAX)
                     await self._connect()
             except asyncio.TimeoutError:

@@ -127,6 +127,8 @@ pub struct Claim {
     lease: String,
     has_joined: bool,
     is_held: bool,
+    /// Requests carry `once`, so that one which is delayed until after the release does not create the claim again.
+    sends_once: bool,
     token: i64,
     safe_until: Instant,
     next_renewal: Instant,
@@ -142,6 +144,7 @@ impl Claim {
             lease,
             has_joined: false,
             is_held: false,
+            sends_once: true,
             token: 0,
             safe_until: now,
             next_renewal: now,
@@ -293,7 +296,14 @@ impl Claim {
     async fn put(&mut self, mut request: Request, patience: Patience) -> Result<(), Error> {
         // As with a read, only the last answer counts, whatever became of earlier attempts.
         request.read_only = true;
-        let timed = self.client.send_repeatedly(&request, patience).await?;
+        let timed = match self.client.send_repeatedly(&request, patience).await {
+            // The claim has expired while this process stood still, or the member is of release 0.6.0 or earlier.
+            Err(error) if error.refuses_parameter("once") => {
+                self.sends_once = false;
+                self.client.send_repeatedly(&request.without_param("once"), patience).await?
+            }
+            timed => timed?,
+        };
         self.record_status(timed.answer.json()?, timed.sent);
         Ok(())
     }
@@ -347,7 +357,7 @@ impl Claim {
     fn wait_request(&self, wait: Duration) -> Request {
         let request = self.put_request().with("owner", self.plan.owner());
         let request = request.with_optional_param("value", self.plan.value.as_deref());
-        request.with("wait", format_api_duration(wait)).with_wait(wait)
+        request.with("wait", format_api_duration(wait)).with_wait(wait).flag("once", self.sends_once)
     }
 }
 

@@ -1,12 +1,14 @@
 //! Lease requests, and holding a lease. This process renews the lease by calls of its own, so the lease expires if the
 //! process stands still. On a direct connection it also keeps an *armed* stream open: when that closes and no renewal
 //! follows, the member revokes the lease. A stream through a proxy is not armed, because it also closes with the proxy.
+//! When an armed stream ends, this renews once. Members of release 0.6.0 also revoke when the stream breaks or goes
+//! silent, so with those it renews rapidly.
 //!
 //! Invariants: only a member's word that the lease has ended stops the renewals. An armed stream is never closed while
 //! the lease is wanted.
 
 use super::http::{Client, Entry, Error, Kind, Lines, Method, Patience, Request, Stream, format_api_duration};
-use crate::internal::time::{Instant, sleep_until, timeout_at};
+use crate::internal::time::{Instant, add_jitter, sleep_until, timeout_at};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use std::convert::Infallible;
@@ -26,9 +28,11 @@ const RENEW_TIMEOUT_MIN: Duration = Duration::from_secs(1);
 const ARM_TIMEOUT: Duration = Duration::from_secs(24 * 3600);
 /// A member sends a line at least every 5 seconds.
 const SILENCE_MAX: Duration = Duration::from_secs(6);
-/// A member that sees an armed stream close expects a renewal between 0.2 and 1.5 seconds later.
+/// A member that sees an armed stream close expects a renewal between 0.2 and 1.5 seconds later. Jitter stays within
+/// that.
+const RENEWAL_AFTER_CLOSE: Duration = Duration::from_millis(700);
 const RAPID_INTERVAL: Duration = Duration::from_millis(400);
-/// A member may notice a broken stream only when it sends its next line.
+/// A member of release 0.6.0 may notice a broken stream only when it sends its next line.
 const RAPID_PERIOD: Duration = Duration::from_secs(7);
 
 #[derive(Debug, Deserialize)]
@@ -80,9 +84,13 @@ pub struct HoldPlan<'a> {
     pub keep: bool,
 }
 
-struct HoldStream {
-    lines: Lines,
-    is_armed: bool,
+/// Whether a stream, or the request for one, can make a member revoke the lease.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Arming {
+    Unarmed,
+    Armed,
+    /// The member is of release 0.6.0 or earlier.
+    NeedsRapid,
 }
 
 impl HoldPlan<'_> {
@@ -122,18 +130,19 @@ impl HoldPlan<'_> {
         let mut backoff = Backoff::new(RETRY_DELAY, RETRY_DELAY_MAX);
         let (mut pause, mut rapid_until) = (Duration::ZERO, None);
         loop {
-            let mut was_armed = false;
+            let mut arming = Arming::Unarmed;
             let follow = async {
                 sleep(pause).await;
-                match self.open_stream(client).await {
+                match self.open_stream(client, &mut arming).await {
                     Ok(stream) => {
-                        was_armed = stream.is_armed;
                         backoff.reset();
-                        self.read_stream(client, stream, on_event).await
+                        self.read_stream(client, Lines::new(stream), arming, on_event).await
                     }
                     Err(error) => {
                         // Only the request for an armed stream counts as a write.
-                        was_armed = error.kind() == Kind::OutcomeUnknown;
+                        if error.kind() != Kind::OutcomeUnknown {
+                            arming = Arming::Unarmed;
+                        }
                         is_gone(&error)
                     }
                 }
@@ -151,10 +160,15 @@ impl HoldPlan<'_> {
             if has_ended {
                 return;
             }
-            if was_armed {
-                rapid_until = Some(Instant::now() + RAPID_PERIOD);
+            match arming {
+                Arming::Unarmed => {}
+                Arming::Armed => {
+                    sleep(add_jitter(RENEWAL_AFTER_CLOSE)).await;
+                    self.renew_once(client).await;
+                }
+                Arming::NeedsRapid => rapid_until = Some(Instant::now() + RAPID_PERIOD),
             }
-            pause = backoff.next_pause();
+            pause = add_jitter(backoff.next_pause());
         }
     }
 
@@ -165,40 +179,47 @@ impl HoldPlan<'_> {
         request
     }
 
-    async fn open_stream(self, client: &Client) -> Result<HoldStream, Error> {
+    /// Sets `arming` before it sends the request for an armed stream.
+    async fn open_stream(self, client: &Client, arming: &mut Arming) -> Result<Stream, Error> {
         let unarmed = match client.open_stream(&self.to_unarmed_request().with("renew", "false")).await {
             // A member of release 0.2.0 or earlier always renews by itself.
             Err(error) if error.refuses_parameter("renew") => {
-                let lines = Lines::new(client.open_stream(&self.to_request()).await?);
-                return Ok(HoldStream { lines, is_armed: !self.keep });
+                *arming = if self.keep { Arming::Unarmed } else { Arming::NeedsRapid };
+                return client.open_stream(&self.to_request()).await;
             }
             opened => opened?,
         };
         if self.keep || is_through_proxy(&unarmed) {
-            return Ok(HoldStream { lines: Lines::new(unarmed), is_armed: false });
+            return Ok(unarmed);
         }
+        *arming = if unarmed.header("tenure-on-disconnect").is_some() { Arming::Armed } else { Arming::NeedsRapid };
         let (endpoint, request) = (unarmed.endpoint(), self.to_request().with("renew", "false").with_wait(ARM_TIMEOUT));
-        let armed = match client.open_stream_at(endpoint, &request.clone().with("unless_renewed", "true")).await {
+        match client.open_stream_at(endpoint, &request.clone().with("unless_renewed", "true")).await {
             // A member of release 0.5.0 or earlier revokes the lease as soon as the stream closes.
             Err(error) if error.refuses_parameter("unless_renewed") => client.open_stream_at(endpoint, &request).await,
             opened => opened,
-        };
-        Ok(HoldStream { lines: Lines::new(armed?), is_armed: true })
+        }
     }
 
     /// Reads the stream to its end. Returns whether the lease has ended too.
-    async fn read_stream(self, client: &Client, mut stream: HoldStream, on_event: &impl Fn(HoldEvent)) -> bool {
+    async fn read_stream(
+        self,
+        client: &Client,
+        mut lines: Lines,
+        arming: Arming,
+        on_event: &impl Fn(HoldEvent),
+    ) -> bool {
         let mut is_silent = false;
         loop {
-            // The member may take a silent stream for closed at any moment, without our learning of it.
+            // An older member may take a silent stream for closed at any moment, without our learning of it.
             let read = tokio::select! {
-                read = timeout(SILENCE_MAX, stream.lines.next()) => read,
-                never = self.renew_rapidly(client), if is_silent => match never {},
+                read = timeout(SILENCE_MAX, lines.next()) => read,
+                never = self.renew_rapidly(client), if is_silent && arming == Arming::NeedsRapid => match never {},
             };
             is_silent = read.is_err();
             let line: Value = match read {
                 Ok(Ok(Some(line))) => serde_json::from_slice(&line).unwrap_or_default(),
-                Err(_) if stream.is_armed => continue,
+                Err(_) if arming != Arming::Unarmed => continue,
                 _ => return false,
             };
             match line["type"].as_str() {
@@ -209,11 +230,14 @@ impl HoldPlan<'_> {
         }
     }
 
+    async fn renew_once(self, client: &Client) {
+        Box::pin(client.send_repeatedly(&renew_request(self.id), Patience::for_timeout(RENEW_TIMEOUT_MIN))).await.ok();
+    }
+
     async fn renew_rapidly(self, client: &Client) -> Infallible {
-        let request = renew_request(self.id);
         loop {
             let next = Instant::now() + RAPID_INTERVAL;
-            Box::pin(client.send_repeatedly(&request, Patience::for_timeout(RENEW_TIMEOUT_MIN))).await.ok();
+            self.renew_once(client).await;
             sleep_until(next).await;
         }
     }

@@ -9,7 +9,7 @@ use super::http::{Answer, Body, Client, Entry, Error, Kind, Method, Patience, Re
 use super::instance::{Address, Instance, InstanceName};
 use super::lease::{HoldEvent, HoldPlan, grant_request, is_gone, revoke_best_effort};
 use super::process::Process;
-use crate::internal::time::Instant;
+use crate::internal::time::{Instant, add_jitter};
 use parking_lot::Mutex;
 use serde::Deserialize;
 use serde_json::Value;
@@ -328,7 +328,7 @@ impl Registrar {
                 Ok(answer) if answer.status() == 304 => {}
                 Ok(_) => return,
                 Err(error) if is_gone(&error) => return,
-                Err(_) => tokio::time::sleep(RETRY_DELAY_MAX).await,
+                Err(_) => tokio::time::sleep(add_jitter(RETRY_DELAY_MAX)).await,
             }
         }
     }
@@ -369,7 +369,7 @@ impl Registrar {
             if began.elapsed() > RETRY_DELAY_MAX {
                 backoff.reset();
             } else {
-                tokio::time::sleep(backoff.next_pause()).await;
+                tokio::time::sleep(add_jitter(backoff.next_pause())).await;
             }
         }
     }

@@ -51,6 +51,8 @@ export class Claim {
   /** The id of the claim, which is also that of its lease: 63 bits, and not zero. */
   #lease = ((BigInt(`0x${randomHex(8)}`) >> 1n) | 1n).toString(16).padStart(16, '0');
   #isHeld = false;
+  /** Requests carry `once`, so that one which is delayed until after the release does not create the claim again. */
+  #once: 'true' | undefined = 'true';
   #safeUntil = 0;
   #nextRenewal = 0;
   #deadline: Deadline | undefined;
@@ -223,7 +225,19 @@ export class Claim {
   }
 
   async #put(request: Request, signal: AbortSignal, patience: Patience): Promise<void> {
-    this.#recordStatus(await this.cluster.sendRepeatedly({ ...request, isRead: true }, signal, patience));
+    const send = (query: Query) =>
+      this.cluster.sendRepeatedly(
+        { ...request, query: { ...request.query, ...query }, isRead: true },
+        signal,
+        patience,
+      );
+    const answer = await send({}).catch((error: unknown) => {
+      if (problemOf(error)?.parameter !== 'once') throw error;
+      // The claim has expired while this process stood still, or the member is of release 0.6.0 or earlier.
+      this.#once = undefined;
+      return send({ once: undefined });
+    });
+    this.#recordStatus(answer);
   }
 
   #recordStatus(answer: Answer): void {
@@ -261,6 +275,7 @@ export class Claim {
   }
 
   #waitRequest(wait: number): Request {
-    return { ...this.request('PUT', { ...this.#terms(), ...this.#labels(), wait: formatDuration(wait) }), wait };
+    const query = { ...this.#terms(), ...this.#labels(), wait: formatDuration(wait), once: this.#once };
+    return { ...this.request('PUT', query), wait };
   }
 }

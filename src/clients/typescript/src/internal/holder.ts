@@ -1,7 +1,9 @@
 // Renews one lease, and can tie it to this process. It must not know which keys are attached.
 //
 // A member revokes the lease when an *armed* stream closes and no renewal follows. Only a direct connection is armed,
-// because a proxy that restarts closes the stream and also keeps the renewals out.
+// because a proxy that restarts closes the stream and also keeps the renewals out. When an armed stream ends, this
+// renews once. Members of release 0.6.0 also revoke when the stream breaks or goes silent, so with those it renews
+// rapidly.
 //
 // Invariants: only a member's word that the lease is gone ends the holding. An armed stream is never closed while the
 // lease is wanted, even before its answer: its member could notice that much later, between two ordinary renewals.
@@ -9,14 +11,15 @@
 import { type Cluster, ONE_ROUND, type Patience, type Stream } from './cluster.js';
 import { isGone, problemOf } from './failure.js';
 import type { Query, Request } from './request.js';
-import { abortable, ignore, Notifier, now, runTask, sleep } from './time.js';
+import { abortable, addJitter, ignore, Notifier, now, runTask, sleep } from './time.js';
 
 /** A member sends a line every five seconds. */
 const SILENCE_MAX_MS = 6000;
-/** A member waits 1.5 seconds for a renewal after it has lost an armed stream. */
+/** A member that sees an armed stream close expects a renewal 0.2 to 1.5 seconds later. Jitter stays within that. */
+const RENEWAL_AFTER_CLOSE_MS = 700;
 const RAPID_INTERVAL_MS = 400;
 const RAPID_TIMEOUT_MS = 2000;
-/** A member may notice a broken stream only when it sends its next line. */
+/** A member of release 0.6.0 may notice a broken stream only when it sends its next line. */
 const RAPID_PERIOD_MS = 7000;
 export const RETRY_DELAY_MS = 200;
 export const RETRY_DELAY_MAX_MS = 2000;
@@ -27,6 +30,7 @@ export class Holder {
   /** When the armed stream was last heard. It is infinite without one. */
   #heardAt = Infinity;
   #brokeAt = -Infinity;
+  #memberNeedsRapid = false;
   readonly #breaks = new Notifier();
 
   constructor(
@@ -70,14 +74,18 @@ export class Holder {
   async #renewRapidly(signal: AbortSignal): Promise<void> {
     while (!signal.aborted) {
       const began = now();
-      const silentAt = Math.min(this.#heardAt, began) + SILENCE_MAX_MS;
+      const silentAt = (this.#memberNeedsRapid ? Math.min(this.#heardAt, began) : began) + SILENCE_MAX_MS;
       if (began >= silentAt || began < this.#brokeAt + RAPID_PERIOD_MS) {
-        await this.renew(signal, { hedgeAfter: RAPID_INTERVAL_MS, until: began + RAPID_TIMEOUT_MS }).catch(ignore);
+        await this.#renewOnce(signal);
         await sleep(began + RAPID_INTERVAL_MS - now(), signal);
       } else {
         await runTask([signal], silentAt, (limit) => this.#breaks.wait(limit)).catch(ignore);
       }
     }
+  }
+
+  #renewOnce(signal: AbortSignal): Promise<void> {
+    return this.renew(signal, { hedgeAfter: RAPID_INTERVAL_MS, until: now() + RAPID_TIMEOUT_MS }).catch(ignore);
   }
 
   async #keepStreamOpen(parent: AbortSignal): Promise<void> {
@@ -88,12 +96,16 @@ export class Holder {
       } catch (error) {
         if (isGone(error)) return;
       }
-      if (this.#isArmed) {
-        [this.#heardAt, this.#brokeAt] = [Infinity, now()];
+      if (this.#isArmed && this.#memberNeedsRapid) {
+        this.#brokeAt = now();
         this.#breaks.notify();
+      } else if (this.#isArmed) {
+        await sleep(addJitter(RENEWAL_AFTER_CLOSE_MS), parent);
+        await this.#renewOnce(parent);
       }
+      this.#heardAt = Infinity;
       if (now() > began + RETRY_DELAY_MAX_MS) pause = RETRY_DELAY_MS;
-      await sleep(pause, parent);
+      await sleep(addJitter(pause), parent);
     }
   }
 
@@ -113,6 +125,7 @@ export class Holder {
         const stream = await this.#limitUnlessArmed(() => this.cluster.openStream(request, unarmed), unarmed);
         const address = stream.head.header('tenure-client-address');
         if (address && address !== stream.head.localAddress?.()) return this.#readEndCode(stream, unarmed);
+        this.#memberNeedsRapid = !stream.head.header('tenure-on-disconnect');
         return { endpoint: stream.endpoint, address };
       });
       if (typeof outcome === 'string') return outcome;

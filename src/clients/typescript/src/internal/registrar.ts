@@ -13,6 +13,7 @@ import { Holder, RETRY_DELAY_MAX_MS, RETRY_DELAY_MS } from './holder.js';
 import { platform } from './platform.js';
 import { asWrite, keyRequest, type Request, withJsonBody } from './request.js';
 import {
+  addJitter,
   beforeExpiry,
   Deadline,
   formatDuration,
@@ -240,7 +241,7 @@ export class Registrar {
         if ((await this.cluster.sendOnce(request, signal)).status !== 304) return;
       } catch (error) {
         if (isGone(error)) return;
-        await sleep(RETRY_DELAY_MAX_MS, signal);
+        await sleep(addJitter(RETRY_DELAY_MAX_MS), signal);
       }
     }
   }
@@ -262,7 +263,7 @@ export class Registrar {
       }
       // Retry at once after a long-lived attempt. Otherwise back off.
       const wasShort = now() - began <= RETRY_DELAY_MAX_MS;
-      if (wasShort) await sleep(pause, signal);
+      if (wasShort) await sleep(addJitter(pause), signal);
       pause = wasShort ? Math.min(pause * 2, RETRY_DELAY_MAX_MS) : RETRY_DELAY_MS;
     }
   }

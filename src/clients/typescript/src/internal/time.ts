@@ -135,6 +135,11 @@ export async function abortable<T>(promise: Promise<T>, signal: AbortSignal | un
   }
 }
 
+/** Clients that lose a member together must not return together. */
+export function addJitter(ms: number): number {
+  return ms * (0.5 + Math.random());
+}
+
 export async function sleep(ms: number, signal: AbortSignal | undefined): Promise<void> {
   let cancel: () => void = ignore;
   try {

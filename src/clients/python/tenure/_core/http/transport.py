@@ -104,6 +104,7 @@ class Stream:
         self.revision = int(revision) if revision.isdecimal() else None
         self.store = response.headers.get("Tenure-Store")
         self.client_address = response.headers.get("Tenure-Client-Address")
+        self.on_disconnect = response.headers.get("Tenure-On-Disconnect")
 
     def is_direct(self) -> bool:
         """Whether the member sees this very socket as its peer."""

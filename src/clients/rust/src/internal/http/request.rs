@@ -195,7 +195,7 @@ impl Request {
         if on { self.replace_param(name, None) } else { self }
     }
 
-    pub(super) fn without_param(mut self, name: &str) -> Self {
+    pub(crate) fn without_param(mut self, name: &str) -> Self {
         self.query.retain(|(known, _)| *known != name);
         self
     }

@@ -5,7 +5,7 @@
 //! silent gap. It does not notice a member that lags: `internal::follow` adds that.
 
 use super::{Client, Entry, Error, Kind, Lines, Problem, Request, Stream, TextOrBase64};
-use crate::internal::time::Instant;
+use crate::internal::time::{Instant, add_jitter};
 use bytes::Bytes;
 use futures_util::future::{BoxFuture, OptionFuture};
 use parking_lot::Mutex;
@@ -289,7 +289,7 @@ impl<'a> ReconnectingWatch<'a> {
     /// Tries to connect once. A timeout is not an error: the next try goes to another endpoint.
     pub(crate) async fn connect(&mut self) -> Result<(), Error> {
         if self.opening.is_none() {
-            let pause = (self.connection_count > 0).then(|| self.backoff.next_pause());
+            let pause = (self.connection_count > 0).then(|| add_jitter(self.backoff.next_pause()));
             self.requested_at = Instant::now() + pause.unwrap_or_default();
             let (client, request) = (Client::clone(&self.client), self.reconnect_request());
             self.opening = Some(Opening(Mutex::new(Box::pin(async move {
