@@ -3,15 +3,23 @@
 
 Each instance has its own client. It registers with a TTL of 15 s, and follows its configuration and a service of 20.
 Over REST the client is our Rust library, and over gRPC etcd's Go client. "-tls" adds TLS and a login with a password.
-The script measures the idle fleet, changes the configuration, and then kills the leader and changes it again.
-It fails if Tenure loses a lease, or if a change does not reach all instances. With --former, it also fails if the
-recovery from the kill takes more than 1.25 times as long as with that binary, plus 1 s.
+The script measures the idle fleet, changes the configuration, and then kills the leader and changes it again. The
+other members do not have the password of the leader's clients in their caches then.
+
+It fails if a watch ends, if a change does not reach all instances, or if a lease is lost. etcd's client gives
+a lease up after a TTL without an answer. Those are counted apart, and allowed with --throttle. With --former, the
+script also fails if the recovery from the kill takes more than 1.25 times as long as with that binary, plus 1 s.
+
+With --throttle, each member runs for only a tenth of the time, from the kill on, and a fifth of the instances die with
+the leader. The recovery then counts from the end of the throttling. The dead leases must end within two TTLs of it.
 
 Needs Linux, Go, an optimised binary, and a limit of 2.6 open files for each instance (`ulimit -Hn`).
 """
 
 # A driver is called with ENDPOINTS FIRST END [CA USER PASSWORD], starts the instances FIRST..END, and prints "ready".
 # It answers each line that names a value of `app/version` with the JSON list of the times at which its instances got it.
+# It answers "losses" with a JSON object: the number of `ended_watches`, and the numbers of the instances that
+# `gave_up`. The users are USER0 to USER2.
 
 import argparse
 import base64
@@ -19,6 +27,7 @@ import json
 import math
 import os
 import resource
+import signal
 import subprocess
 import sys
 import tempfile
@@ -38,7 +47,9 @@ from bench_server import Server, run_server
 from launcher import HTTP, ROOT, TARGET, Port, form_cluster
 
 KINDS = ["rest", "rest-tls", "grpc", "grpc-tls", "etcd"]
-COLUMNS = ["Instances", "Memory", "Idle cores", "Change reaches all", "After a kill", "Memory then", "Leases lost"]
+COLUMNS = ["Instances", "Memory", "Idle cores", "Change reaches all", "After a kill", "Memory then"]
+LOSS_COLUMNS = ["Watches ended", "Clients gave up", "Other leases lost"]
+THROTTLE_COLUMNS = ["Cores each", "Dead ones gone"]
 # Each driver gets its own port on every member. Otherwise it would run out of open files and local ports.
 DRIVERS = 5
 TTL_S = 15
@@ -48,6 +59,9 @@ CHANGE_TIMEOUT_S = 90
 RECOVERY_RATIO_MAX = 1.25
 # Election timeouts and the clients' retries are random.
 RECOVERY_NOISE_S = 1.0
+PASSWORD_CACHE_S = 60
+THROTTLE_PERIOD_S = 0.1
+THROTTLE_SHARE = 0.1
 PASSWORD = "only-for-this-benchmark"
 
 
@@ -84,7 +98,8 @@ class Cluster:
             list(threads.map(Server.start_and_wait, self.members))
         if self.ca:
             run_tenure("role add app --read app/ --read services/ --write services/")
-            run_tenure(f"user add app:{PASSWORD} --role app")
+            for number in range(len(self.members)):
+                run_tenure(f"user add app{number}:{PASSWORD} --role app")
             run_tenure(f"auth enable --user root:{PASSWORD}")
             self.headers["Authorization"] = self.call("auth/authenticate", name="root", password=PASSWORD)["token"]
 
@@ -108,14 +123,30 @@ class Cluster:
         put = {"request_put": {"key": key, "value": encode(str(version))}}
         self.call("kv/txn", compare=[{"key": key, "target": "VERSION", "version": version}], success=[put])
 
-    def list_leases(self) -> set[str]:
+    def list_leases(self) -> dict[int, str]:
+        """Returns each instance's lease, by the instance's number."""
         listed = self.call("kv/range", key=encode("services/"), range_end=encode("services0"))
-        return {entry["lease"] for entry in listed.get("kvs", [])}
+        return {int(base64.b64decode(one["key"]).split(b"/")[-1]): one["lease"] for one in listed.get("kvs", [])}
 
     def kill_leader(self) -> None:
         while (status := self.call("maintenance/status")).get("leader") != status["header"]["member_id"]:
             self.members.append(self.members.pop(0))
         self.members.pop(0).kill()
+
+    def throttle(self, seconds: float) -> float:
+        """Returns the cores that a member has used meanwhile, on average."""
+        cpu_before, began = self.read_cpu_seconds(), time.monotonic()
+        while time.monotonic() < began + seconds:
+            for sent, share in (signal.SIGSTOP, 1 - THROTTLE_SHARE), (signal.SIGCONT, THROTTLE_SHARE):
+                for member in self.members:
+                    os.kill(member.pid, sent)
+                time.sleep(THROTTLE_PERIOD_S * share)
+        return (self.read_cpu_seconds() - cpu_before) / seconds / len(self.members)
+
+    def wait_until_gone(self, numbers: range) -> None:
+        deadline = time.monotonic() + CHANGE_TIMEOUT_S
+        while any(number in numbers for number in self.list_leases()) and time.monotonic() < deadline:
+            time.sleep(1)
 
     def read_cpu_seconds(self) -> float:
         return sum(member.read_usage().cpu_seconds for member in self.members)
@@ -142,15 +173,25 @@ class Fleet:
             sys.exit("bench: a driver has ended")
         return lines
 
+    def ask(self, question: object) -> list[Any]:
+        for driver in self.drivers:
+            print(question, file=driver.stdin, flush=True)
+        return [json.loads(line) for line in self.read_lines()]
+
+    def freeze_last_driver(self) -> range:
+        """Its instances fall silent, as if their hosts had died. Returns their numbers."""
+        self.drivers.pop().send_signal(signal.SIGSTOP)
+        frozen = range(self.size * len(self.drivers) // DRIVERS, self.size)
+        self.size = frozen.start
+        return frozen
+
     def measure_change(self, version: int) -> float:
         """Returns the seconds until the last instance has it, or infinity."""
         began = time.time()
         self.cluster.set_version(version)
         while time.time() - began < CHANGE_TIMEOUT_S:
             time.sleep(1)
-            for driver in self.drivers:
-                print(version, file=driver.stdin, flush=True)
-            times: list[int] = [at for line in self.read_lines() for at in json.loads(line)]
+            times: list[int] = [at for answer in self.ask(version) for at in answer]
             if len(times) >= self.size:
                 return max(times) / 1e6 - began
         return math.inf
@@ -185,6 +226,7 @@ def print_row(asked: argparse.Namespace, tenure: str, kind: str, size: int) -> R
         cluster = Cluster(stack, asked, tenure, kind)
         cluster.set_version(0)
         fleet, leases = Fleet(stack, cluster, program, size), cluster.list_leases()
+        cold_at = time.monotonic() + PASSWORD_CACHE_S + 1
         time.sleep(TTL_S / 3)
         print_cell(cluster.format_largest_memory("VmRSS"))
         cpu_before = cluster.read_cpu_seconds()
@@ -193,16 +235,30 @@ def print_row(asked: argparse.Namespace, tenure: str, kind: str, size: int) -> R
         delays = [fleet.measure_change(version) for version in range(1, CHANGES + 1)]
         print_cell(f"{median(delays):.2f} s")
 
+        # etcd's client uses all members, but logs in only when it opens a stream. Ours sends its password with every
+        # request, so waiting would not help. Its driver gives the clients of each member a user of their own.
+        if kind == "grpc-tls":
+            time.sleep(max(0, cold_at - time.monotonic()))
+        dead = fleet.freeze_last_driver() if asked.throttle else range(0)
         cluster.kill_leader()
-        # The new leader gives each lease its whole TTL.
-        expired_at = time.monotonic() + TTL_S * 5 / 3
+        cores = cluster.throttle(asked.throttle) if asked.throttle else None
         delays.append(fleet.measure_change(CHANGES + 1))
         print_cell(f"{delays[-1]:.1f} s")
-        time.sleep(max(0, expired_at - time.monotonic()))
+        recovered = time.monotonic()
+        cluster.wait_until_gone(dead)
+        gone_s = time.monotonic() - recovered if dead else 0
+        # The new leader gives each lease its whole TTL, and more while renewals are delayed.
+        time.sleep(TTL_S * 5 / 3)
         print_cell(cluster.format_largest_memory("VmHWM"))
-        lost = size - len(leases & cluster.list_leases())
-        print(f"| {lost} |", flush=True)
-    return Row(lost == 0 and max(delays) < math.inf, delays[-1])
+        losses, kept = fleet.ask("losses"), cluster.list_leases()
+        ended = sum(loss["ended_watches"] for loss in losses)
+        gave_up = {number for loss in losses for number in loss["gave_up"]}
+        lost = sum(kept.get(number) != leases.get(number, "") for number in set(range(fleet.size)) - gave_up)
+        for cell in [ended, len(gave_up), lost, *([] if cores is None else [f"{cores:.2f}", f"{gone_s:.0f} s"])]:
+            print_cell(str(cell))
+        print("|", flush=True)
+    lost += 0 if asked.throttle else len(gave_up)
+    return Row(ended == lost == 0 and max(delays) < math.inf and gone_s <= 2 * TTL_S, delays[-1])
 
 
 def check_fleet(asked: argparse.Namespace, kind: str, size: int) -> list[str]:
@@ -221,7 +277,7 @@ def check_fleet(asked: argparse.Namespace, kind: str, size: int) -> list[str]:
         if is_slower(rows, former):
             problems.append(f"{size:,} {kind}: the fleet recovers more slowly than with the former binary")
     if not all(row.is_unharmed for row in rows):
-        problems.append(f"{size:,} {kind}: a lease was lost, or a change did not reach all instances")
+        problems.append(f"{size:,} {kind}: a lease was lost or kept too long, a watch ended, or a change got lost")
     return problems
 
 
@@ -238,10 +294,12 @@ def main() -> int:
     parser.add_argument("--kinds", nargs="+", choices=KINDS, default=KINDS[:-1])
     parser.add_argument("--instances", nargs="+", type=int, default=[1000, 10_000], metavar="COUNT")
     parser.add_argument("--memory-limit", default="1GiB", metavar="BYTES", help="for each member of Tenure")
+    parser.add_argument("--throttle", type=float, metavar="SECONDS", help="how long to throttle the members")
     asked = parser.parse_args()
     _, files_max = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (files_max, files_max))
-    print(f"| {' | '.join(COLUMNS)} |\n|---|{'---:|' * (len(COLUMNS) - 1)}")
+    columns = COLUMNS + LOSS_COLUMNS + (THROTTLE_COLUMNS if asked.throttle else [])
+    print(f"| {' | '.join(columns)} |\n|---|{'---:|' * (len(columns) - 1)}")
     problems = [one for kind in asked.kinds for size in asked.instances for one in check_fleet(asked, kind, size)]
     for problem in problems:
         print(f"FAILED {problem}", file=sys.stderr)

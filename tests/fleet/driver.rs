@@ -3,6 +3,7 @@
 
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::UNIX_EPOCH;
 use tenure_client::Tenure;
 
@@ -10,6 +11,7 @@ const SERVICE_SIZE: usize = 20;
 
 /// For each value of the configuration, the Unix times in microseconds at which instances got it.
 static ARRIVALS: Mutex<BTreeMap<u64, Vec<u128>>> = Mutex::new(BTreeMap::new());
+static ENDED_WATCHES: AtomicUsize = AtomicUsize::new(0);
 
 #[derive(serde::Deserialize)]
 struct Settings {
@@ -19,14 +21,20 @@ struct Settings {
 async fn start_instance(tenure: Tenure, number: usize) -> tenure_client::Result<()> {
     let service = format!("s{}", number / SERVICE_SIZE);
     let registration = tenure.register(format!("{service}/{number}"), "10.0.0.1:80").await?;
-    let instances = tenure.services(&service).await?;
+    let mut instances = tenure.services(&service).await?;
     let mut settings = tenure.config::<Settings>("app/").await?;
     tokio::spawn(async move {
-        let _kept = (registration, instances);
+        while instances.changed().await.is_ok() {}
+        ENDED_WATCHES.fetch_add(1, Ordering::Relaxed);
+    });
+    tokio::spawn(async move {
         while settings.changed().await.is_ok() {
             let now = UNIX_EPOCH.elapsed().unwrap_or_default().as_micros();
             ARRIVALS.lock().entry(settings.borrow_and_update().version).or_default().push(now);
         }
+        ENDED_WATCHES.fetch_add(1, Ordering::Relaxed);
+        let _kept = registration;
+        std::future::pending::<()>().await;
     });
     Ok(())
 }
@@ -40,14 +48,19 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
         endpoints.swap(1, 2 * (number % 2));
         let mut builder = Tenure::builder(&endpoints.join(","));
         if let [ca, user, password] = &args[4..] {
-            builder = builder.ca(ca).user(user, password);
+            // With a user for each first endpoint, the member that takes over has not seen the password lately.
+            let first = args[1].split(',').position(|endpoint| endpoint == endpoints[0]).unwrap_or_default();
+            builder = builder.ca(ca).user(&format!("{user}{first}"), password);
         }
         start_instance(builder.build()?, number).await?;
     }
     println!("ready");
-    for version in std::io::stdin().lines() {
-        let times = ARRIVALS.lock().get(&version?.parse()?).cloned();
-        println!("{:?}", times.unwrap_or_default());
+    for question in std::io::stdin().lines() {
+        match &*question? {
+            // This client never gives a lease up.
+            "losses" => println!(r#"{{"ended_watches":{},"gave_up":[]}}"#, ENDED_WATCHES.load(Ordering::Relaxed)),
+            version => println!("{:?}", ARRIVALS.lock().get(&version.parse()?).cloned().unwrap_or_default()),
+        }
     }
     Ok(())
 }

@@ -6,6 +6,7 @@ import (
 	"context"
 	"crypto/tls"
 	"crypto/x509"
+	"encoding/json"
 	"fmt"
 	"log"
 	"os"
@@ -23,11 +24,21 @@ const (
 	serviceSize = 20
 )
 
-// arrivals holds, for each value of the configuration, the Unix times in microseconds at which instances got it.
 var (
-	arrivals     = map[string][]int64{}
-	arrivalsLock sync.Mutex
+	// arrivals holds, for each value of the configuration, the Unix times in microseconds at which instances got it.
+	arrivals = map[string][]int64{}
+	losses   = struct {
+		EndedWatches int   `json:"ended_watches"`
+		GaveUp       []int `json:"gave_up"`
+	}{GaveUp: []int{}}
+	resultsLock sync.Mutex
 )
+
+func record(change func()) {
+	resultsLock.Lock()
+	defer resultsLock.Unlock()
+	change()
+}
 
 func must[T any](value T, err error) T {
 	if err != nil {
@@ -47,6 +58,7 @@ func follow(client *clientv3.Client, prefix string, onValue func(string)) {
 					onValue(string(event.Kv.Value))
 				}
 			}
+			record(func() { losses.EndedWatches++ })
 		}
 	}()
 }
@@ -58,14 +70,18 @@ func startInstance(config clientv3.Config, number int) {
 	must(client.Put(ctx, service+strconv.Itoa(number), `{"address":"10.0.0.1:80"}`, clientv3.WithLease(lease)))
 	renewals := must(client.KeepAlive(ctx, lease))
 	go func() {
+		answered := time.Now()
 		for range renewals {
+			answered = time.Now()
+		}
+		// The channel also closes when a member says that the lease has ended. The client's own deadline comes first.
+		if time.Since(answered) > (ttlSeconds-1)*time.Second {
+			record(func() { losses.GaveUp = append(losses.GaveUp, number) })
 		}
 	}()
 	follow(client, service, func(string) {})
 	follow(client, "app/", func(value string) {
-		arrivalsLock.Lock()
-		defer arrivalsLock.Unlock()
-		arrivals[value] = append(arrivals[value], time.Now().UnixMicro())
+		record(func() { arrivals[value] = append(arrivals[value], time.Now().UnixMicro()) })
 	})
 }
 
@@ -74,7 +90,7 @@ func main() {
 	if len(os.Args) > 4 {
 		config.TLS = &tls.Config{RootCAs: x509.NewCertPool()}
 		config.TLS.RootCAs.AppendCertsFromPEM(must(os.ReadFile(os.Args[4])))
-		config.Username, config.Password = os.Args[5], os.Args[6]
+		config.Username, config.Password = os.Args[5]+"0", os.Args[6]
 	}
 	for number := must(strconv.Atoi(os.Args[2])); number < must(strconv.Atoi(os.Args[3])); number++ {
 		config.Endpoints = append(config.Endpoints[1:], config.Endpoints[0])
@@ -82,9 +98,12 @@ func main() {
 	}
 	fmt.Println("ready")
 	for questions := bufio.NewScanner(os.Stdin); questions.Scan(); {
-		arrivalsLock.Lock()
-		times := arrivals[questions.Text()]
-		arrivalsLock.Unlock()
-		fmt.Println(strings.ReplaceAll(fmt.Sprint(times), " ", ","))
+		record(func() {
+			var answer any = losses
+			if questions.Text() != "losses" {
+				answer = append([]int64{}, arrivals[questions.Text()]...)
+			}
+			fmt.Println(string(must(json.Marshal(answer))))
+		})
 	}
 }
