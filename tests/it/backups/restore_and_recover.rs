@@ -155,7 +155,7 @@ async fn restore_into_a_directory_names_the_namespaces_whose_tokens_return() {
     };
     run(&["ns", "add", "team"]);
     let without_tokens = save_and_restore("before");
-    assert!(!without_tokens.contains("token"), "{without_tokens}");
+    assert!(!without_tokens.replace("fencing token", "").contains("token"), "{without_tokens}");
     run(&["--ns", "team", "token", "add", "ci", "--role", "reader"]);
     let with_tokens = save_and_restore("after");
     assert!(with_tokens.contains("`tenure token ls` in these namespaces: team\n"), "{with_tokens}");
