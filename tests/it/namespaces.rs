@@ -332,9 +332,12 @@ async fn namespace_token_grants_access_only_to_its_namespace() {
 #[tokio::test]
 #[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn namespace_is_backed_up_and_restored_independently() {
-    let cluster = Cluster::start(3, &[]).await;
-    // The leader's settings are part of each namespace's hash, so they must not arrive during the restore.
+    let cluster = Cluster::start(3, &["--quota-bytes", "3GiB"]).await;
+    // The leader's settings are part of each namespace's hash, so they must not arrive during the restore. They can
+    // come well after the feature level.
     cluster.wait_for_feature_level().await;
+    let has_settings = async || cluster.status(0).await["quota_bytes"] == 3_u64 << 30;
+    eventually("the leader's settings", Duration::from_secs(30), has_settings).await;
     let store = RestClient::new(member_url(&cluster, 0));
     for name in ["left", "right", "copy"] {
         store
