@@ -153,6 +153,7 @@ def main() -> int:
     clients = options.subject
     if options.old_clients:
         versions, clients = versions[-1:], versions[-1]
+        cases = [case for case in cases if case.suits_old_clients]
     return 0 if compare(versions, cases, options.subject, clients, options.stderr) else 1
 
 

@@ -31,6 +31,7 @@ class Case:
     topic: str
     title: str
     since: str = "0.0.0"
+    suits_old_clients: bool = True
     server_options: list[str] = field(default_factory=list)
     racing_operations: list[str] = field(default_factory=list)
     programs: list[str] = field(default_factory=list)
@@ -84,6 +85,8 @@ def read_cases() -> list[Case]:
                 raise Failure(f"{path.name} must begin with a line `=== TITLE`")
             elif line.startswith("since: "):
                 case.since = line.split()[1]
+            elif line == "old-clients: no":
+                case.suits_old_clients = False
             elif line.startswith("serve: "):
                 case.server_options = line.split()[1:]
             elif line.startswith("racing: "):
