@@ -28,7 +28,7 @@ pub(in crate::service) struct DelayState {
     namespaces: Mutex<BTreeSet<NamespaceId>>,
 }
 
-/// The start of a wait that may turn out to be a delay.
+/// When a renewal or a login began to wait. `end_wait` reports it if it has waited too long.
 #[derive(Debug, Clone, Copy)]
 pub(in crate::service) struct Wait {
     began: Duration,

@@ -11,8 +11,8 @@ pub(in crate::api) const TENURE_ON_DISCONNECT: HeaderName = HeaderName::from_sta
 pub(in crate::api) const UNLESS_RENEWED: &str = "revoke-unless-renewed";
 /// The request header with which a relaying member says that its client has closed a hold. Nothing is held then.
 pub(in crate::api) const TENURE_CLIENT_CLOSED: HeaderName = HeaderName::from_static("tenure-client-closed");
-/// The ack timeout of a stream that only watches its client, on a connection of its own. Once a line is lost, the
-/// stream breaks, so the network cannot hold a close back for long and deliver it later.
+/// How long the client's host may take to acknowledge a line of a hold with `renew=false` on HTTP/1. After that, the
+/// member drops the connection. So a close that the network has delayed for longer is never taken for a fresh one.
 pub(in crate::api) const WATCHING_ACK_TIMEOUT: Duration = Duration::from_secs(2);
 /// A renewal this soon after a close may have been sent before the client died.
 pub(in crate::api) const RENEWAL_IN_FLIGHT: Duration = Duration::from_millis(200);

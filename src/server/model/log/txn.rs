@@ -60,8 +60,8 @@ pub(crate) enum Op {
     },
 }
 
-/// A deletion of a claim's key after the revision that its proposer has seen. If that revision is compacted, the
-/// deletion cannot be ruled out, and counts as having happened.
+/// The condition that a claim was released while a request for it was on its way: its key was deleted after the
+/// revision that the proposing member had seen. If that revision is compacted, the condition counts as true.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub(crate) struct ReleasedAfter {
     pub(crate) key: Bytes,

@@ -59,7 +59,7 @@ pub struct Plan {
     /// Directories with different tokens never form one cluster.
     pub initial_cluster_token: String,
     pub keep_leases: bool,
-    /// The least that is added to the revision.
+    /// The restored store continues at least this far above the backup's revision.
     pub bump_revision: Revision,
     /// Whether to turn authentication on for a single namespace.
     pub(crate) may_enable_auth: bool,

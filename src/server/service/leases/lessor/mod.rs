@@ -251,7 +251,8 @@ impl Lessor {
                 });
             }
         }
-        // This comes last, because `remaining_ms` adds the lost time itself for as long as the total is behind.
+        // Until the new total is stored, `remaining_ms` works out the extension itself. So store it only after all
+        // leases are extended.
         self.with_deadlines(namespace, |core, _| core.outage_total = total);
     }
 
