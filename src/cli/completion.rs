@@ -13,7 +13,7 @@ use std::process::{Command, Stdio};
 const COMPLETE_VARIABLE: &str = "TENURE_COMPLETE";
 const KEYS_MAX: usize = 500;
 /// Options that select the members and credentials. They are passed on to the key lookup.
-const FORWARDED_OPTIONS: [&str; 11] = [
+const FORWARDED_OPTIONS: [&str; 12] = [
     "--endpoints",
     "--context",
     "--ns",
@@ -21,6 +21,7 @@ const FORWARDED_OPTIONS: [&str; 11] = [
     "--user",
     "--password-file",
     "--token",
+    "--token-file",
     "--ca",
     "--cacert",
     "--cert",

@@ -5,7 +5,6 @@ use crate::args::{
     SnapshotRestore,
 };
 use crate::commands::keys::copy::Action;
-use crate::companion::revoker;
 use crate::exit::CliError;
 use crate::model::namespace::DEFAULT_NAME;
 use crate::output::Printer;
@@ -13,7 +12,7 @@ use crate::output::{errors, hints};
 use crate::runtime::block_on;
 use crate::session::precedence;
 use crate::session::{Session, print_note};
-use crate::{args, bench, commands, completion, exit, server_flags, temp_dir, warden};
+use crate::{args, bench, commands, completion, exit, init, server_flags, temp_dir, warden};
 use clap::FromArgMatches as _;
 use std::process::ExitCode;
 
@@ -23,8 +22,8 @@ pub fn run() -> ExitCode {
     if let Some(arguments) = warden::arguments_if_warden() {
         return warden::run(&arguments);
     }
-    if let Some(code) = run_if_companion() {
-        return code;
+    if std::env::args_os().nth(1).is_some_and(|first| first == temp_dir::CLEANER_ARGUMENT) {
+        return block_on(async { temp_dir::run_cleaner() }).map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS);
     }
     completion::complete_if_requested(Cli::build_command);
     let arguments = server_flags::normalize_single_dash_flags(std::env::args_os());
@@ -52,21 +51,13 @@ pub fn run() -> ExitCode {
     }
 }
 
-/// If this process was started as a companion, does that work and returns the exit code.
-fn run_if_companion() -> Option<ExitCode> {
-    let outcome = match std::env::args_os().nth(1)?.to_str()? {
-        temp_dir::CLEANER_ARGUMENT => block_on(async { temp_dir::run_cleaner() }),
-        revoker::REVOKER_ARGUMENT => block_on(revoker::run_revoker()),
-        warden::WITNESS_ARGUMENT => block_on(warden::run_witness()),
-        _ => return None,
-    };
-    Some(if outcome.is_ok() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
-}
-
 fn dispatch(cli: Cli) -> Result<(), CliError> {
     let Cli { global, command } = cli;
     let mode = global.output.unwrap_or_default();
     let out = || Printer::new(global.color);
+    if !matches!(command, Command::Serve(_) | Command::Dev(_)) {
+        init::restore_stop_signals()?;
+    }
     match command {
         Command::Serve(flags) => commands::serve::run(flags),
         Command::Dev(dev) => commands::dev::run(&dev, &mut out()),
@@ -103,7 +94,13 @@ fn dispatch(cli: Cli) -> Result<(), CliError> {
         Command::Bench(bench) => bench::run(&bench, Session::open(&global)?),
         online => {
             let session = Session::open(&global)?;
-            block_on(run_client_command(online, session, &global))
+            block_on(async {
+                tokio::select! {
+                    biased;
+                    never = init::reap_orphans() => match never {},
+                    outcome = Box::pin(run_client_command(online, session, &global)) => outcome,
+                }
+            })
         }
     }
 }

@@ -1,18 +1,28 @@
 //! The signals that stop a command, or that a wrapper passes on to its child.
 //!
-//! Invariant: a wrapper installs no handler for a signal that it inherited as ignored, as under `nohup`. Its command
-//! therefore inherits the same.
+//! Invariants: SIGINT and SIGTERM end a process that is blocked, as by a full pipe. A wrapper installs no handler for a
+//! signal that it inherited as ignored, as under `nohup`. Its command therefore inherits the same.
 
 use super::exit::{CliError, SIGNALLED};
 use rustix::process::Signal;
-use std::sync::LazyLock;
+use signal_hook::iterator::SignalsInfo;
+use signal_hook::iterator::exfiltrator::WithRawSiginfo;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
 const STOP_SIGNALS: [Signal; 2] = [Signal::INT, Signal::TERM];
 const COMMON_SIGNALS: [Signal; 6] = [Signal::INT, Signal::TERM, Signal::HUP, Signal::QUIT, Signal::USR1, Signal::USR2];
 /// Any sleep will do: it makes the runtime deliver the signals that have already arrived.
 const SIGNAL_DELIVERY: Duration = Duration::from_millis(1);
+/// After SIGINT or SIGTERM, the process exits if its runtime does not run during this many checks in a row.
+const BLOCKED_CHECKS_MAX: u32 = 20;
+const BLOCKED_CHECK_INTERVAL: Duration = Duration::from_millis(100);
+/// Linux's `si_code` for a signal that no process has sent.
+const SI_KERNEL: i32 = 0x80;
 
+/// True until the command listens for signals.
+static IS_UNHANDLED: LazyLock<Arc<AtomicBool>> = LazyLock::new(|| Arc::new(AtomicBool::new(true)));
 /// The mask of the signals that were ignored before the first handler was installed.
 static IGNORED: LazyLock<u64> = LazyLock::new(|| read_ignored_mask().or_else(probe_ignored_mask).unwrap_or(0));
 
@@ -44,12 +54,25 @@ impl Signals {
         Self::listen_to(&STOP_SIGNALS, &STOP_SIGNALS)
     }
 
+    /// Like `listen`, for a process that must finish its work even after SIGTERM.
+    pub(crate) fn listen_as_companion() -> Result<Self, CliError> {
+        Self::install_handlers(&COMMON_SIGNALS, &[])
+    }
+
     fn listen_to(signals: &[Signal], even_if_ignored: &[Signal]) -> Result<Self, CliError> {
+        let listener = Self::install_handlers(signals, even_if_ignored)?;
+        if IS_UNHANDLED.swap(false, Ordering::SeqCst) {
+            exit_if_stopped_while_blocked().map_err(handler_error)?;
+        }
+        Ok(listener)
+    }
+
+    fn install_handlers(signals: &[Signal], even_if_ignored: &[Signal]) -> Result<Self, CliError> {
         use tokio::signal::unix::{SignalKind, signal};
         let wanted = signals.iter().filter(|sent| !is_ignored(**sent) || even_if_ignored.contains(sent));
         let listen = |sent: &Signal| Ok((signal(SignalKind::from_raw(sent.as_raw()))?, *sent));
         let streams = wanted.map(listen).collect::<std::io::Result<_>>();
-        Ok(Self { streams: streams.map_err(|error| CliError::io("signal handlers", &error))? })
+        Ok(Self { streams: streams.map_err(handler_error)? })
     }
 
     /// Returns a signal that has already arrived, if there is one.
@@ -75,9 +98,67 @@ impl Signals {
     }
 }
 
+fn handler_error(error: std::io::Error) -> CliError {
+    CliError::io("signal handlers", &error)
+}
+
+/// A write to a full pipe blocks the runtime's only thread, so that nothing there can receive the signal.
+fn exit_if_stopped_while_blocked() -> std::io::Result<()> {
+    let wanted = STOP_SIGNALS.into_iter().filter(|signal| !is_ignored(*signal));
+    let mut signals = signal_hook::iterator::Signals::new(wanted.map(Signal::as_raw))?;
+    let runtime = tokio::runtime::Handle::current();
+    let is_blocked = move || {
+        let has_run = Arc::new(AtomicBool::new(false));
+        let marker = Arc::clone(&has_run);
+        runtime.spawn(async move { marker.store(true, Ordering::Relaxed) });
+        (0..BLOCKED_CHECKS_MAX).all(|_| {
+            std::thread::sleep(BLOCKED_CHECK_INTERVAL);
+            !has_run.load(Ordering::Relaxed)
+        })
+    };
+    let watch = move || {
+        for signal in signals.forever() {
+            // A wrapped command may take Ctrl-C as input. After SIGTERM, the process may also block only later.
+            while signal == Signal::TERM.as_raw() && !is_blocked() {}
+            if signal == Signal::TERM.as_raw() || is_blocked() {
+                signal_hook::low_level::exit(i32::from(SIGNALLED) + signal);
+            }
+        }
+    };
+    std::thread::Builder::new().name("stop-signals".to_owned()).spawn(watch).map(drop)
+}
+
+/// Makes SIGINT and SIGTERM end the process, as long as the command does not listen for them.
+pub(crate) fn exit_on_stop_until_handled() -> Result<(), CliError> {
+    STOP_SIGNALS.into_iter().filter(|signal| !is_ignored(*signal)).try_for_each(|signal| {
+        let (code, condition) = (signal_exit_code(signal).into(), Arc::clone(&IS_UNHANDLED));
+        signal_hook::flag::register_conditional_shutdown(signal.as_raw(), code, condition)
+            .map(drop)
+            .map_err(handler_error)
+    })
+}
+
+/// Records who sends SIGINT and SIGQUIT. A terminal sends them to its whole foreground process group.
+#[derive(Debug)]
+pub(crate) struct TerminalKeys(SignalsInfo<WithRawSiginfo>);
+
+impl TerminalKeys {
+    pub(crate) fn record() -> std::io::Result<Self> {
+        let signals = [Signal::INT, Signal::QUIT].into_iter().filter(|signal| !is_ignored(*signal));
+        SignalsInfo::new(signals.map(Signal::as_raw)).map(Self)
+    }
+
+    /// Whether this signal has come from the terminal, and from nobody else, since the last call. Only Linux says so.
+    pub(crate) fn has_caused(&mut self, signal: Signal) -> bool {
+        let received = self.0.pending().filter(|info| info.si_signo == signal.as_raw());
+        let is_typed = received.map(|info| info.si_code == SI_KERNEL).reduce(|one, other| one && other);
+        cfg!(target_os = "linux") && is_typed == Some(true)
+    }
+}
+
 /// Keeps later children from inheriting this signal as ignored. It still has no effect on this process.
 pub(crate) fn enable_for_children(signal: Signal) -> Result<(), CliError> {
-    if is_ignored(signal) { Signals::listen_to(&[signal], &[signal]).map(drop) } else { Ok(()) }
+    if is_ignored(signal) { Signals::install_handlers(&[signal], &[signal]).map(drop) } else { Ok(()) }
 }
 
 fn is_ignored(signal: Signal) -> bool {

@@ -4,13 +4,14 @@
 //! that also works after SIGKILL, and cannot race with threads that are still writing. This module must not know what the
 //! files hold.
 
-use crate::companion;
 use crate::env::{Entropy as _, SystemEntropy};
 use crate::exit::CliError;
+use crate::signals::Signals;
+use crate::warden::current_binary_path;
 use std::os::unix::fs::DirBuilderExt as _;
 use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
-use std::process::Child;
+use std::process::{Child, Command, Stdio};
 
 pub(crate) const CLEANER_ARGUMENT: &str = "__clean-up";
 
@@ -52,15 +53,20 @@ fn build_path(name: &str) -> PathBuf {
     std::env::temp_dir().join(format!("tenure-{name}"))
 }
 
-/// The cleaner has its own process group, so that a signal to ours does not reach it.
+/// The cleaner has its own process group, so that a signal to ours does not reach it. It does not get our output, so
+/// that it keeps no pipeline waiting.
 fn start_cleaner(name: &str) -> std::io::Result<Child> {
-    companion::build_command("tenure-cleaner", CLEANER_ARGUMENT)?.arg(name).process_group(0).spawn()
+    let mut command = Command::new(current_binary_path()?);
+    command.arg0("tenure-cleaner").args([CLEANER_ARGUMENT, name]).process_group(0);
+    command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null()).spawn()
 }
 
-/// The companion's work.
+/// The cleaner's work.
 pub(crate) fn run_cleaner() -> Result<(), CliError> {
     let name = std::env::args_os().nth(2).and_then(|name| name.into_string().ok()).filter(|name| !name.contains('/'));
     let name = name.ok_or_else(|| CliError::other("expected the name of a temporary directory"))?;
-    companion::wait_for_parent_exit()?;
+    // systemd sends SIGTERM to all processes of a unit. The handlers stay installed.
+    Signals::listen_as_companion()?;
+    std::io::read_to_string(std::io::stdin()).map_err(|error| CliError::io("standard input", &error))?;
     std::fs::remove_dir_all(build_path(&name)).map_err(|error| CliError::io(&name, &error))
 }

@@ -118,6 +118,7 @@ const LIBRARY_LOCATIONS: &[(&str, &[&str])] = &[
     ("indicatif", &["src/cli/"]),
     ("owo_colors", &["src/cli/"]),
     ("anstream", &["src/cli/", "src/server/node/"]),
+    ("signal_hook", &["src/cli/signals.rs"]),
     ("similar", &["src/cli/"]),
     ("encoding_rs", &["src/cli/"]),
     ("granit_parser", &["src/server/schema/yaml.rs"]),

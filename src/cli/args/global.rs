@@ -49,7 +49,7 @@ pub(crate) struct Global {
     /// If you leave out PASSWORD, it is read from --password-file or a prompt.
     #[arg(long, global = true, value_name = "NAME[:PASSWORD]", env = "TENURE_USER", hide_env_values = true)]
     pub(crate) user: Option<Secret>,
-    /// Read the password for --user from this file
+    /// Read the password for --user from this file, and again whenever a member refuses it
     #[arg(long, global = true, value_name = "FILE", env = "TENURE_PASSWORD_FILE", hide_env_values = true)]
     pub(crate) password_file: Option<PathBuf>,
     /// Authenticate with this token instead of --user [default: the token saved by `tenure login`]
@@ -63,6 +63,9 @@ pub(crate) struct Global {
         allow_hyphen_values = true
     )]
     pub(crate) token: Option<Secret>,
+    /// Read the token from this file, and again whenever a member refuses it
+    #[arg(long, global = true, value_name = "FILE", env = "TENURE_TOKEN_FILE", hide_env_values = true)]
+    pub(crate) token_file: Option<PathBuf>,
     /// CA certificates to trust, in PEM format [default: the system's CA certificates]
     #[arg(long, global = true, alias = "cacert", value_name = "FILE", env = "TENURE_CA", hide_env_values = true)]
     pub(crate) ca: Option<PathBuf>,
@@ -115,6 +118,7 @@ impl Global {
             user: None,
             password_file: None,
             token: None,
+            token_file: None,
             ca: None,
             client_cert: None,
             client_key: None,
@@ -131,6 +135,7 @@ impl Global {
         self.user.take_if(|_| is_inherited("user"));
         self.password_file.take_if(|_| is_inherited("password_file"));
         self.token.take_if(|_| is_inherited("token"));
+        self.token_file.take_if(|_| is_inherited("token_file"));
         self.ca.take_if(|_| is_inherited("ca"));
         self.client_cert.take_if(|_| is_inherited("client_cert"));
         self.client_key.take_if(|_| is_inherited("client_key"));
@@ -140,6 +145,13 @@ impl Global {
     pub(super) fn resolve_credential_conflicts(&mut self, matches: &ArgMatches) {
         let typed = |name| matches.value_source(name) == Some(ValueSource::CommandLine);
         let (user, token, file) = (typed("user"), typed("token"), typed("password_file"));
+        if typed("token_file") {
+            self.user.take_if(|_| !user);
+            self.token.take_if(|_| !token);
+            self.password_file.take_if(|_| !file);
+        } else if self.user.is_some() || self.token.is_some() || self.password_file.is_some() {
+            self.token_file = None;
+        }
         if user && !token {
             self.token = None;
         }

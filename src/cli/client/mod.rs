@@ -23,5 +23,6 @@ pub use tenure_client::internal::http::{
     encode_component, encode_key_path,
 };
 pub(crate) use tenure_client::internal::http::{
-    attach_message, follow_tls_files, format_api_duration, is_redirect, without_namespace,
+    attach_message, follow_tls_files, format_api_duration, is_redirect, keep_serving, repeat_reads, should_retry,
+    without_namespace,
 };

@@ -21,7 +21,8 @@ use std::path::Path;
 use toml_edit::{Array, DocumentMut, Item, Table};
 
 /// The variables that take precedence over the current context.
-const OVERRIDING_VARIABLES: [&str; 4] = ["TENURE_ENDPOINTS", "TENURE_NAMESPACE", "TENURE_USER", "TENURE_TOKEN"];
+const OVERRIDING_VARIABLES: [&str; 5] =
+    ["TENURE_ENDPOINTS", "TENURE_NAMESPACE", "TENURE_USER", "TENURE_TOKEN", "TENURE_TOKEN_FILE"];
 
 pub(crate) fn run_context_command(
     command: &ContextCommand,
@@ -179,7 +180,10 @@ fn set_context(path: &Path, set: &ContextSet, global: &Global) -> Result<Change,
 
 /// Checks the typed options, and returns them under their names in the file.
 fn collect_settings(global: &Global, name: &str) -> Result<Vec<(&'static str, toml_edit::Value)>, CliError> {
-    if global.token.is_some() || global.user.as_ref().is_some_and(|user| user.0.contains(':')) {
+    if global.token.is_some()
+        || global.token_file.is_some()
+        || global.user.as_ref().is_some_and(|user| user.0.contains(':'))
+    {
         let hint = format!("use --password-file, or log in with `tenure --context {} login`", quote(name.as_bytes()));
         return Err(CliError::Usage("a context cannot hold a password or a token".to_owned()).with_hint(hint));
     }

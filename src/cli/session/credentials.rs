@@ -10,7 +10,7 @@ use rustix::termios::{LocalModes, OptionalActions, SpecialCodeIndex, Termios, tc
 use std::fs::File;
 use std::io::{Read as _, Write as _};
 use std::path::{Path, PathBuf};
-use tenure_client::internal::http::trim_file_password;
+use tenure_client::internal::http::{follow_password_file, read_token_file, trim_file_password};
 
 /// Input limit for a password. It is more than the server accepts.
 const PASSWORD_BYTES_MAX: u64 = 4 << 10;
@@ -29,6 +29,14 @@ pub(crate) fn resolve_credentials(
     context_file: Option<PathBuf>,
 ) -> Result<Credentials, CliError> {
     let ambiguous = |what: &str| Err(CliError::Usage(format!("{what} are both given: use only one")));
+    if let Some(file) = &global.token_file {
+        let has_others = global.token.is_some() || global.user.is_some() || global.password_file.is_some();
+        return if has_others {
+            ambiguous("--token-file and --user, --token or --password-file")
+        } else {
+            Ok(read_token_file(file)?)
+        };
+    }
     if let Some(token) = &global.token {
         return match (&global.user, &global.password_file) {
             (Some(_), _) => ambiguous("--user (TENURE_USER) and --token (TENURE_TOKEN)"),
@@ -54,7 +62,10 @@ pub(crate) fn resolve_credentials(
     }
     let Login { name, password, untrimmed } =
         read_login(user, file.as_deref(), "--password-file FILE, or as --user NAME:PASSWORD")?;
-    let credentials = Credentials::from_password(&name, &password)?;
+    let mut credentials = Credentials::from_password(&name, &password)?;
+    if let Some(file) = &file {
+        credentials = follow_password_file(credentials, file);
+    }
     Ok(match untrimmed {
         Some(untrimmed) => credentials.with_fallback(Credentials::from_password(&name, &untrimmed)?),
         None => credentials,

@@ -15,13 +15,14 @@ use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 
 /// Every variable that selects a cluster, a namespace or credentials.
-const VARIABLES: [&str; 9] = [
+const VARIABLES: [&str; 10] = [
     "TENURE_CONTEXT",
     "TENURE_ENDPOINTS",
     "TENURE_NAMESPACE",
     "TENURE_USER",
     "TENURE_PASSWORD_FILE",
     "TENURE_TOKEN",
+    "TENURE_TOKEN_FILE",
     "TENURE_CA",
     "TENURE_CERT",
     "TENURE_KEY_FILE",
@@ -66,6 +67,9 @@ impl ChildVariables {
         if let Some(token) = &global.token {
             return self.add("TENURE_TOKEN", Some(&token.0));
         }
+        if let Some(file) = &global.token_file {
+            return self.add("TENURE_TOKEN_FILE", file.is_file().then(|| make_absolute(file)));
+        }
         let (user, file) = match &global.user {
             Some(user) => (Some(&user.0), global.password_file.as_ref()),
             None => (context.user.as_ref(), global.password_file.as_ref().or(context.password_file.as_ref())),
@@ -97,8 +101,9 @@ impl Destination {
         let is_implied = |has_own_value: bool| typed_context.is_some() && !has_own_value;
         let to_text = |path: &PathBuf| make_absolute(path).to_string_lossy().into_owned();
         let ca = files.authorities.as_ref().map(to_text);
-        let [cert, key, password_file] =
-            [&global.client_cert, &global.client_key, &global.password_file].map(|path| path.as_ref().map(to_text));
+        let [cert, key, password_file, token_file] =
+            [&global.client_cert, &global.client_key, &global.password_file, &global.token_file]
+                .map(|path| path.as_ref().map(to_text));
         // In NAME:PASSWORD, the two may have been swapped, so neither is repeated.
         let typed_user = global.user.as_ref().filter(|user| std::env::var("TENURE_USER").as_ref() != Ok(&user.0));
         let user = typed_user.map(|user| user.0.clone()).filter(|user| !user.contains(':'));
@@ -110,6 +115,7 @@ impl Destination {
             ("key", key.as_ref()),
             ("user", user.as_ref()),
             ("password-file", password_file.as_ref().filter(|file| user.is_some() && Path::new(file).is_file())),
+            ("token-file", token_file.as_ref().filter(|file| Path::new(file).is_file())),
         ];
         let cluster_options = options.iter().filter_map(|(name, value)| Some(format_option(name, (*value)?))).collect();
 

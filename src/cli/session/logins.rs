@@ -17,6 +17,7 @@ use std::fs::File;
 use std::io::ErrorKind;
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
+use tenure_client::internal::http::follow_saved_login;
 use tenure_dial::internal::replace_file;
 
 type Logins = BTreeMap<String, Login>;
@@ -107,12 +108,22 @@ fn find_shared_login(logins: &Logins, of: LoginScope<'_>) -> Option<Login> {
 
 /// Returns the stored credentials, renewed if necessary. A namespace without a login falls back to the cluster's.
 pub(crate) fn load_credentials(wanted: LoginScope<'_>) -> Result<Credentials, CliError> {
-    let Some(path) = logins_file_path() else { return Ok(Credentials::default()) };
-    let (logins, of_cluster) = (load(&path)?, LoginScope { namespace: None, ..wanted });
-    let found = [wanted, of_cluster].into_iter().find_map(|of| Some((of, find_shared_login(&logins, of)?)));
-    let Some((of, login)) = found else { return Ok(Credentials::default()) };
-    let login = if login.needs_renewal() { renew_under_lock(&path, of)? } else { login };
-    Ok(Credentials::from_token(login.token())?)
+    for scope in [wanted, LoginScope { namespace: None, ..wanted }] {
+        let Some(first) = read_credentials(scope)? else { continue };
+        // After a refusal, there is no fallback. Otherwise a logout would give a running command the cluster's login.
+        let (endpoints, namespace) = (scope.endpoints.to_vec(), scope.namespace.map(str::to_owned));
+        return Ok(follow_saved_login(first, move || {
+            read_credentials(LoginScope { endpoints: &endpoints, namespace: namespace.as_deref() }).ok()?
+        }));
+    }
+    Ok(Credentials::default())
+}
+
+fn read_credentials(scope: LoginScope<'_>) -> Result<Option<Credentials>, CliError> {
+    let Some(path) = logins_file_path() else { return Ok(None) };
+    let Some(login) = find_shared_login(&load(&path)?, scope) else { return Ok(None) };
+    let login = if login.needs_renewal() { renew_under_lock(&path, scope)? } else { login };
+    Ok(Some(Credentials::from_token(login.token())?))
 }
 
 /// Returns the namespaces that have a login for these endpoints.

@@ -18,7 +18,9 @@ use crate::node::config::parse;
 use destination::{Destination, make_absolute, qualify_commands};
 use serde::de::DeserializeOwned;
 use std::io::Write as _;
+use std::path::PathBuf;
 use std::time::Duration;
+use tenure_client::internal::http::redirect_warnings;
 use tenure_dial::internal::Backoff;
 
 const DEFAULT_ENDPOINT: &str = "127.0.0.1:2379";
@@ -35,6 +37,8 @@ pub(crate) struct Session {
     verbose: bool,
     /// The TLS files, for printing curl lines.
     tls_files: ClientFiles,
+    /// The file that the password or token came from.
+    credentials_file: Option<PathBuf>,
 }
 
 impl Session {
@@ -68,6 +72,8 @@ impl Session {
         let endpoints = Endpoint::parse_all(named.iter().map(|endpoint| endpoint.trim()), &files)?;
         let namespace = global.namespace.clone().or(context.namespace.clone()).filter(|name| !name.is_empty());
         Destination::new(global, &context, &endpoints, &files, namespace.as_deref()).install();
+        let credentials_file = global.token_file.clone().or(global.password_file.clone());
+        let credentials_file = credentials_file.filter(|_| credentials.is_none());
         let credentials = match credentials {
             Some(credentials) => credentials,
             None => match credentials::resolve_credentials(global, context.user.as_deref(), context.password_file)? {
@@ -86,14 +92,16 @@ impl Session {
             credentials,
             namespace,
         };
+        let client = attach_message(follow_tls_files(Client::new(options)?, &files), global.message.as_deref());
         Ok(Self {
-            client: attach_message(follow_tls_files(Client::new(options)?, &files), global.message.as_deref()),
+            client: redirect_warnings(client, |message| print_note(&format!("warning: {message}"))),
             out: Printer::new(global.color),
             mode: global.output.or(context.output).unwrap_or_default(),
             timeout: timeout.unwrap_or(DEFAULT_TIMEOUT),
             curl: global.curl,
             verbose: global.verbose,
             tls_files: files,
+            credentials_file,
         })
     }
 
@@ -178,7 +186,13 @@ impl Session {
                 print_note(&format!("{}: {}{id}", attempt.endpoint, attempt.outcome));
             }
         }
-        outcome.map_err(|error| self.add_namespace_hint(error))
+        outcome.map_err(|error| match (&error, &self.credentials_file) {
+            // The usual hint is to log in, but the file would take precedence.
+            (CliError::Client(cause), Some(file)) if cause.has_code("unauthenticated") => {
+                error.with_hint(format!("check the credentials in {}", file.display()))
+            }
+            _ => self.add_namespace_hint(error),
+        })
     }
 
     /// Adds a hint to a denial if the user is logged in to a namespace, since that login applies only with `--ns`.

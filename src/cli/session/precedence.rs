@@ -39,6 +39,7 @@ pub(crate) fn override_environment(global: &mut Global, matches: &ArgMatches) {
     global.token.take_if(|_| overrides("token", "TENURE_TOKEN", has_user, false));
     for (file, id, variable, is_in_context, own) in [
         (&mut global.password_file, "password_file", "TENURE_PASSWORD_FILE", has_user, &context.password_file),
+        (&mut global.token_file, "token_file", "TENURE_TOKEN_FILE", has_user, &None),
         (&mut global.ca, "ca", "TENURE_CA", context.ca.is_some(), &context.ca),
         (&mut global.client_cert, "client_cert", "TENURE_CERT", has_cert, &context.cert),
         (&mut global.client_key, "client_key", "TENURE_KEY_FILE", has_cert, &context.key),

@@ -5,41 +5,44 @@
 //! whose other end only this process has. So it acts in time even if this process is paused, and notices its exit even
 //! after SIGKILL. The warden is transparent: the command has the same terminal, process group and files as without it.
 //!
-//! Invariant: an interrupted command counts as ended only when its whole process tree has. A command is interrupted if
-//! a signal killed it, or if a signal reached the wrapper or the warden while it ran. Only Linux guarantees that
-//! every process of the tree is found; see `tracker`.
+//! Invariants:
+//! - A signal is never lost. The command gets a signal to the wrapper alone once, and on Linux also Ctrl-C. It gets a
+//!   signal to the whole process group twice, because that looks the same to the wrapper.
+//! - An interrupted command counts as ended only when its whole process tree has. A command is interrupted if a signal
+//!   killed it, or if a signal reached the wrapper or the warden while it ran. Only Linux guarantees that every process
+//!   of the tree is found; see `tracker`.
 
 mod process;
 mod protocol;
+mod revoker;
 mod tracker;
 mod tree;
-mod witness;
 
 use super::exit::{CliError, WRAPPER_FAILED, status_to_exit_code};
-use super::signals::Signals;
-use crate::companion::{self, current_binary_path};
+use super::signals::{Signals, TerminalKeys};
 use crate::session::destination;
-use protocol::{Channel, NEW_GROUP, Order, Report, WARDEN_ARGUMENT, WARDEN_PROCESS_NAME};
+use protocol::{Channel, Order, Report, WARDEN_ARGUMENT, WARDEN_PROCESS_NAME};
 use rustix::net::{SendAncillaryBuffer, SendAncillaryMessage, SendFlags, sendmsg};
-use rustix::process::{Signal, getpgrp};
+use rustix::process::Signal;
 use std::ffi::OsString;
 use std::io::IoSlice;
 use std::mem::MaybeUninit;
 use std::os::fd::{AsFd as _, BorrowedFd, OwnedFd};
 use std::os::unix::net::UnixStream;
 use std::os::unix::process::ExitStatusExt as _;
+use std::path::{Path, PathBuf};
 use std::process::ExitStatus;
 use std::time::Duration;
 use tokio::process::{Child, Command};
 
 pub(crate) use process::{arguments_if_warden, run};
-pub(crate) use witness::{WITNESS_ARGUMENT, run_witness};
+pub(crate) use revoker::Revoker;
 
 /// The deadline for a command that depends only on this process: a hundred years, which still fits as a number of
 /// milliseconds.
 pub(crate) const NO_DEADLINE: Duration = Duration::from_secs(100 * 31_557_600);
 
-/// A command and its warden. If this is dropped, the warden stops the command.
+/// A command and its warden. Once this and its `Revoker` are dropped, the warden stops the command.
 #[derive(Debug)]
 pub(crate) struct WrappedCommand {
     warden: Child,
@@ -49,7 +52,7 @@ pub(crate) struct WrappedCommand {
     /// Signals since the start, if the command shares our process group. Those sent to the group bypass the warden.
     signals: Option<Signals>,
     /// Present if the command shares our process group.
-    witness: Option<Child>,
+    terminal_keys: Option<TerminalKeys>,
 }
 
 /// How a command ended.
@@ -96,13 +99,21 @@ impl WrappedCommand {
         grace: Duration,
         gone_by: Duration,
     ) -> std::io::Result<Self> {
+        Self::prepare(words, environment, grace).inspect(|command| command.set_deadline(gone_by))
+    }
+
+    /// Like `start`, but starts only the warden. The first `set_deadline` starts the command.
+    pub(crate) fn prepare(
+        words: &[OsString],
+        environment: &[(&str, String)],
+        grace: Duration,
+    ) -> std::io::Result<Self> {
         let signals = Some(Signals::listen().map_err(std::io::Error::other)?);
-        let mut warden = build_warden_command(words, getpgrp().as_raw_pid(), grace)?;
+        let mut warden = build_warden_command(words, false, grace)?;
         warden.envs(environment.iter().map(|(name, value)| (*name, value)));
-        let (to_witness, theirs) = UnixStream::pair()?;
-        let witness = companion::build_command("signal-witness", WITNESS_ARGUMENT)?;
-        let witness = Some(Command::from(witness).stdin(OwnedFd::from(theirs)).spawn()?);
-        Ok(Self { signals, witness, ..Self::spawn(warden, &[std::io::stdin().as_fd(), to_witness.as_fd()], gone_by)? })
+        let prepared = Self::spawn(warden, std::io::stdin().as_fd())?;
+        // From here on, Ctrl-C reaches either the command, or the warden, which forwards it.
+        Ok(Self { signals, terminal_keys: Some(TerminalKeys::record()?), ..prepared })
     }
 
     /// Starts a command in a new process group, which gets forwarded signals as a whole, and waits until it runs.
@@ -114,14 +125,15 @@ impl WrappedCommand {
         grace: Duration,
     ) -> Result<Self, CliError> {
         let failed = |error| CliError::io("start the command", &error);
-        let mut warden = build_warden_command(words, NEW_GROUP, grace).map_err(failed)?;
+        let mut warden = build_warden_command(words, true, grace).map_err(failed)?;
         for (name, value) in environment {
             match value {
                 Some(value) => warden.env(name, value),
                 None => warden.env_remove(name),
             };
         }
-        let mut command = Self::spawn(warden, &[stdin.as_fd()], NO_DEADLINE).map_err(failed)?;
+        let mut command = Self::spawn(warden, stdin.as_fd()).map_err(failed)?;
+        command.set_deadline(NO_DEADLINE);
         command.last_report = command.channel.receive().await;
         if let Some(Report::NotStarted { .. }) = command.last_report {
             command.wait_for_exit().await?;
@@ -129,20 +141,15 @@ impl WrappedCommand {
         Ok(command)
     }
 
-    /// `fds` are the command's standard input, and the socket to the witness if there is one.
-    fn spawn(mut warden: Command, fds: &[BorrowedFd<'_>], gone_by: Duration) -> std::io::Result<Self> {
+    fn spawn(mut warden: Command, stdin: BorrowedFd<'_>) -> std::io::Result<Self> {
         let (socket, theirs) = UnixStream::pair()?;
-        // The warden gets its own process group, so that signals from the terminal or to the command's group do not
-        // reach it.
-        let warden = warden.process_group(NEW_GROUP).stdin(OwnedFd::from(theirs)).spawn()?;
+        let warden = warden.stdin(OwnedFd::from(theirs)).spawn()?;
         // The warden's standard input is the socket, so the command's standard input is passed over it.
-        let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(2))];
+        let (mut space, fds) = ([MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))], [stdin]);
         let mut beside = SendAncillaryBuffer::new(&mut space);
-        beside.push(SendAncillaryMessage::ScmRights(fds));
+        beside.push(SendAncillaryMessage::ScmRights(&fds));
         sendmsg(&socket, &[IoSlice::new(b"\n")], &mut beside, SendFlags::empty())?;
-        let started = Self { warden, channel: Channel::new(socket)?, last_report: None, signals: None, witness: None };
-        started.set_deadline(gone_by);
-        Ok(started)
+        Ok(Self { warden, channel: Channel::new(socket)?, last_report: None, signals: None, terminal_keys: None })
     }
 
     /// Sets the command's deadline, in `host_time`. The warden enforces the last one it received.
@@ -150,13 +157,15 @@ impl WrappedCommand {
         self.channel.send(&Order::GoneBy(at));
     }
 
-    /// Asks the warden to forward a signal to the command, unless the command has received it too.
-    pub(crate) fn forward_signal(&self, signal: Signal) {
+    /// Asks the warden to forward a signal to the command, unless the terminal has sent it there too.
+    pub(crate) fn forward_signal(&mut self, signal: Signal) {
         self.forward_signal_after(signal, Duration::ZERO);
     }
 
-    pub(crate) fn forward_signal_after(&self, signal: Signal, delay: Duration) {
-        self.channel.send(&Order::Signal { number: signal.as_raw(), delay });
+    /// Only one signal at a time can be delayed.
+    pub(crate) fn forward_signal_after(&mut self, signal: Signal, delay: Duration) {
+        let is_from_terminal = self.terminal_keys.as_mut().is_some_and(|keys| keys.has_caused(signal));
+        self.channel.send(&Order::Signal { number: signal.as_raw(), delay, is_from_terminal });
     }
 
     /// Sends `signal` to the whole process tree, and SIGKILL after the grace period.
@@ -194,27 +203,25 @@ impl WrappedCommand {
     /// Waits for the command to exit. May be cancelled and called again until it has returned.
     pub(crate) async fn wait_for_exit(&mut self) -> Result<CommandEnd, CliError> {
         loop {
-            if let Some(Report::LeftProcesses) = self.last_report {
-                let order =
-                    if self.was_interrupted().await { Order::Stop(Signal::TERM.as_raw()) } else { Order::Detach };
-                self.channel.send(&order);
-                self.last_report = None;
+            match &self.last_report {
+                Some(Report::Exited(status)) => return Ok(CommandEnd::Exited(ExitStatus::from_raw(*status))),
+                Some(Report::Stopped) => return Ok(CommandEnd::Stopped),
+                Some(Report::NotStarted { message, code }) => return Err(CliError::new(*code, message)),
+                Some(Report::LeftProcesses) => {
+                    let order =
+                        if self.was_interrupted().await { Order::Stop(Signal::TERM.as_raw()) } else { Order::Detach };
+                    self.channel.send(&order);
+                    self.last_report = Some(Report::Started);
+                }
+                Some(Report::Started) | None => {}
             }
             let Some(report) = self.channel.receive().await else { break };
             self.last_report = Some(report);
         }
-        let status = self.warden.wait().await.map_err(|error| CliError::io("wait for the command", &error))?;
-        if let Some(witness) = &mut self.witness {
-            witness.kill().await.ok();
-        }
-        match self.last_report.take() {
-            Some(Report::Exited(status)) => Ok(CommandEnd::Exited(ExitStatus::from_raw(status))),
-            Some(Report::Stopped) => Ok(CommandEnd::Stopped),
-            Some(Report::NotStarted { message, code }) => Err(CliError::new(code, message)),
-            // A warden dies of other signals only before it starts the command.
-            None if status.signal() != Some(Signal::KILL.as_raw()) => Ok(CommandEnd::Exited(status)),
-            None | Some(Report::Started | Report::LeftProcesses) => Ok(CommandEnd::WardenKilled),
-        }
+        // A warden dies of other signals than SIGKILL only before it starts the command. There is no status if
+        // `init::reap_orphans` was first.
+        let status = self.warden.wait().await.ok().filter(|status| status.signal() != Some(Signal::KILL.as_raw()));
+        Ok(status.filter(|_| self.last_report.is_none()).map_or(CommandEnd::WardenKilled, CommandEnd::Exited))
     }
 
     async fn was_interrupted(&mut self) -> bool {
@@ -223,14 +230,25 @@ impl WrappedCommand {
     }
 }
 
-fn build_warden_command(words: &[OsString], group: i32, grace: Duration) -> std::io::Result<Command> {
+/// `leads_group` gives the command a process group of its own.
+fn build_warden_command(words: &[OsString], leads_group: bool, grace: Duration) -> std::io::Result<Command> {
     let mut command = Command::new(current_binary_path()?);
     command
         .arg0(WARDEN_PROCESS_NAME)
         .arg(WARDEN_ARGUMENT)
-        .arg(group.to_string())
+        .arg(leads_group.to_string())
         .arg(grace.as_millis().to_string())
         .args(words);
+    if leads_group {
+        // Signals from the terminal or to our group must not reach the warden either.
+        command.process_group(0);
+    }
     destination::pass_to_child(command.as_std_mut());
     Ok(command)
+}
+
+/// Returns a path to the running binary, even if its file has been replaced since.
+pub(crate) fn current_binary_path() -> std::io::Result<PathBuf> {
+    let running = Path::new("/proc/self/exe");
+    if running.exists() { Ok(running.to_owned()) } else { std::env::current_exe() }
 }

@@ -1,21 +1,23 @@
 //! The warden: a second instance of this program that is the parent of one command. It starts the command, forwards
-//! signals and exits with it. It stops the command when the deadline passes or the wrapper is gone.
+//! signals and exits with it. It stops the command when the deadline passes or the wrapper is gone, and in the second
+//! case also revokes the wrapper's lease. A wrapper without a command uses it only for that.
 //!
 //! Users do not run it. A special first argument selects it before normal argument parsing, so it appears in neither
 //! help nor completions.
 
-use super::protocol::{Channel, NEW_GROUP, Order, Report, WARDEN_ARGUMENT};
+use super::protocol::{Channel, Order, Report, Revocation, WARDEN_ARGUMENT};
+use super::revoker::{REVOKE_TIMEOUT, revoke_lease};
 use super::tracker::Tracker;
 use super::tree;
-use super::witness::{Received, Witness};
 use crate::env::host_time;
 use crate::exit::{CliError, USAGE};
 use crate::session::print_note;
 use crate::signals::Signals;
-use futures_util::StreamExt as _;
 use rustix::io::{FdFlags, fcntl_setfd};
 use rustix::net::{RecvAncillaryBuffer, RecvAncillaryMessage, RecvFlags, recvmsg};
-use rustix::process::{Pid, Signal, WaitOptions, kill_process, kill_process_group, setpgid, setsid, wait};
+use rustix::process::{
+    Pid, Signal, WaitOptions, kill_process, kill_process_group, setpgid, setsid, test_kill_process_group, wait,
+};
 use std::ffi::OsString;
 use std::io::{ErrorKind, IoSliceMut};
 use std::mem::MaybeUninit;
@@ -26,12 +28,9 @@ use std::process::{Command, ExitCode, ExitStatus};
 use std::str::FromStr;
 use std::time::Duration;
 use tokio::signal::unix::{SignalKind, signal};
-use tokio::sync::mpsc;
 
 /// Timers stop while the machine is suspended, so the warden looks at the clock this often.
 const WAKE_INTERVAL: Duration = Duration::from_millis(250);
-/// Further signals are dropped while this many wait to be forwarded.
-const QUEUED_SIGNALS_MAX: usize = 256;
 
 /// Returns the warden's arguments if this process was started as a warden.
 pub(crate) fn arguments_if_warden() -> Option<Vec<OsString>> {
@@ -51,16 +50,13 @@ pub(crate) fn run(arguments: &[OsString]) -> ExitCode {
 }
 
 async fn run_warden(arguments: &[OsString]) -> std::io::Result<()> {
-    let (Some(group), Some(grace_ms), Some(program)) =
-        (parse_argument(arguments, 0), parse_argument(arguments, 1), arguments.get(2))
+    let (Some(leads_group), Some(grace_ms)) = (parse_argument::<bool>(arguments, 0), parse_argument(arguments, 1))
     else {
         return Err(ErrorKind::InvalidInput.into());
     };
     let grace = Duration::from_millis(grace_ms);
     let socket = UnixStream::from(std::io::stdin().as_fd().try_clone_to_owned()?);
-    let mut fds = receive_fds(&socket)?.into_iter();
-    let stdin = fds.next().ok_or(ErrorKind::InvalidInput)?;
-    let witness = Witness::connect(fds.next().map(|socket| Channel::new(socket.into())).transpose()?).await;
+    let stdin = receive_fd(&socket)?;
     #[cfg(target_os = "linux")]
     {
         let name = std::ffi::CString::new(super::protocol::WARDEN_PROCESS_NAME)?;
@@ -69,71 +65,102 @@ async fn run_warden(arguments: &[OsString]) -> std::io::Result<()> {
         rustix::process::set_child_subreaper(Some(rustix::process::getpid())).ok();
     }
     // From here on, only SIGKILL can end the warden before the command has exited.
-    let signals = Signals::listen().map_err(std::io::Error::other)?;
-    let children = signal(SignalKind::child())?;
-    let mut channel = Channel::new(socket)?;
-    let mut command = Command::new(program);
-    command.args(&arguments[3..]).stdin(stdin).process_group(group);
-    let report = match channel.receive().await {
-        Some(Order::GoneBy(gone_by)) if host_time() + grace < gone_by => match command.spawn() {
-            Ok(child) => {
-                leave_session(group);
-                channel.send(&Report::Started);
-                let (command, leads_group) = (Pid::from_child(&child), group == NEW_GROUP);
-                let tracker = cfg!(not(target_os = "linux")).then(|| Tracker::new(leads_group.then_some(command)));
-                let warden = Warden {
-                    command,
-                    shared_group: Pid::from_raw(group),
-                    grace,
-                    signals,
-                    child_signals: children,
-                    status: None,
-                    tracker,
-                };
-                warden.supervise(&mut channel, witness, gone_by).await
+    let signals = Signals::listen_as_companion().map_err(std::io::Error::other)?;
+    let child_signals = signal(SignalKind::child())?;
+    let mut wrapper = Wrapper { channel: Channel::new(socket)?, revocation: None };
+    let report = match (wrapper.wait_for_start().await, &arguments[2..]) {
+        (Some(gone_by), [program, rest @ ..]) if host_time() + grace < gone_by => {
+            match start_command(Command::new(program).args(rest).stdin(stdin), leads_group) {
+                Ok(command) => {
+                    wrapper.channel.send(&Report::Started);
+                    let tracker = cfg!(not(target_os = "linux")).then(|| Tracker::new(leads_group.then_some(command)));
+                    let warden = Warden { command, leads_group, grace, signals, child_signals, status: None, tracker };
+                    warden.supervise(&mut wrapper, gone_by).await
+                }
+                Err(error) => {
+                    let error = CliError::from_spawn_error(program, &error);
+                    Report::NotStarted { message: error.to_string(), code: error.exit_code() }
+                }
             }
-            Err(error) => {
-                let error = CliError::from_spawn_error(program, &error);
-                Report::NotStarted { message: error.to_string(), code: error.exit_code() }
-            }
-        },
+        }
         _ => Report::Stopped,
     };
-    channel.send(&report);
+    wrapper.channel.send(&report);
+    // The wrapper may yet be killed, or has just been killed together with the command.
+    while wrapper.revocation.is_some() && wrapper.receive_order().await.is_some() {}
+    wrapper.revoke_lease().await;
     Ok(())
 }
 
-/// The system discards Ctrl-Z for a process group that no shell could resume. It would take the warden for such a
-/// shell, as long as that is in the same session. It would then also send SIGHUP to a paused wrapper when the command
-/// ends.
-fn leave_session(command_group: i32) {
-    let Some(group) = Pid::from_raw(command_group) else { return };
-    // The leader of a process group cannot start a session, so join the command's group for a moment.
-    if setpgid(None, Some(group)).and_then(|()| setsid()).is_err() {
+fn start_command(command: &mut Command, leads_group: bool) -> std::io::Result<Pid> {
+    if leads_group {
+        return Ok(Pid::from_child(&command.process_group(0).spawn()?));
+    }
+    // The command inherits the wrapper's process group from us. It could not join it by id after `unshare --pid`.
+    let child = command.spawn()?;
+    // We then leave the group, so that its signals do not reach us, and the session too. Otherwise the system would
+    // take us for a shell that can resume the group: it would obey Ctrl-Z, and send SIGHUP to a paused wrapper.
+    if setsid().is_err() {
         setpgid(None, None).ok();
     }
+    Ok(Pid::from_child(&child))
 }
 
 fn parse_argument<T: FromStr>(arguments: &[OsString], at: usize) -> Option<T> {
     arguments.get(at)?.to_str()?.parse().ok()
 }
 
-/// Receives the file descriptors that `WrappedCommand::spawn` sends.
-fn receive_fds(socket: &UnixStream) -> std::io::Result<Vec<OwnedFd>> {
-    let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(2))];
+/// Receives the command's standard input, which `WrappedCommand::spawn` sends.
+fn receive_fd(socket: &UnixStream) -> std::io::Result<OwnedFd> {
+    let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))];
     let mut beside = RecvAncillaryBuffer::new(&mut space);
     recvmsg(socket, &mut [IoSliceMut::new(&mut [0])], &mut beside, RecvFlags::empty())?;
-    let fds = beside.drain().filter_map(|message| match message {
-        RecvAncillaryMessage::ScmRights(fds) => Some(fds),
+    let fd = beside.drain().find_map(|message| match message {
+        RecvAncillaryMessage::ScmRights(mut fds) => fds.next(),
         _ => None,
     });
-    Ok(fds.flatten().map(|fd| fcntl_setfd(&fd, FdFlags::CLOEXEC).map(|()| fd)).collect::<Result<_, _>>()?)
+    let fd = fd.ok_or(ErrorKind::InvalidInput)?;
+    fcntl_setfd(&fd, FdFlags::CLOEXEC)?;
+    Ok(fd)
+}
+
+/// The warden's view of the process that has started it.
+struct Wrapper {
+    channel: Channel,
+    revocation: Option<Revocation>,
+}
+
+impl Wrapper {
+    /// Returns `None` once the wrapper is gone. Cancel safe.
+    async fn receive_order(&mut self) -> Option<Order> {
+        let order = self.channel.receive().await?;
+        if let Order::Revoke(revocation) = &order {
+            self.revocation.clone_from(revocation);
+        }
+        Some(order)
+    }
+
+    /// Returns the command's first deadline.
+    async fn wait_for_start(&mut self) -> Option<Duration> {
+        loop {
+            if let Order::GoneBy(at) = self.receive_order().await? {
+                return Some(at);
+            }
+        }
+    }
+
+    /// If this fails, the lease expires with its TTL.
+    async fn revoke_lease(&mut self) {
+        if let Some(revocation) = &self.revocation.take() {
+            tokio::time::timeout(REVOKE_TIMEOUT, Box::pin(revoke_lease(revocation))).await.ok();
+        }
+    }
 }
 
 struct Warden {
     command: Pid,
-    /// The wrapper's process group, or `None` if the command leads its own.
-    shared_group: Option<Pid>,
+    /// Whether the command was started in a process group of its own, and not in the wrapper's.
+    leads_group: bool,
     grace: Duration,
     signals: Signals,
     child_signals: tokio::signal::unix::Signal,
@@ -146,9 +173,8 @@ struct Warden {
 impl Warden {
     /// Returns when the whole process tree has ended. The exception is a command that exits without an interruption:
     /// a daemon that it started runs on.
-    async fn supervise(mut self, channel: &mut Channel, witness: Witness, mut gone_by: Duration) -> Report {
-        let (queue, received) = mpsc::channel(QUEUED_SIGNALS_MAX);
-        let mut due_signals = std::pin::pin!(witness.filter_signals(received, self.command, self.shared_group));
+    async fn supervise(mut self, wrapper: &mut Wrapper, mut gone_by: Duration) -> Report {
+        let (mut delayed_signal, mut delay_timer) = (None, std::pin::pin!(tokio::time::sleep(Duration::ZERO)));
         let (mut is_interrupted, mut is_wrapper_gone) = (false, false);
         let stop_with = loop {
             if self.status.is_some_and(|status| is_interrupted || status.signal().is_some()) {
@@ -159,24 +185,32 @@ impl Warden {
                 biased;
                 signal = self.signals.next() => {
                     is_interrupted = true;
-                    queue.try_send(Received { signal, is_from_wrapper: false, delay: Duration::ZERO }).ok();
+                    self.forward_signal(signal);
                 }
-                Some(signal) = due_signals.next() => self.forward_signal(signal),
+                () = &mut delay_timer, if delayed_signal.is_some() => {
+                    delayed_signal.take().inspect(|signal| self.forward_signal(*signal));
+                }
                 _ = self.child_signals.recv(), if self.status.is_none() => {
                     if !self.reap_children() {
                         return self.final_report();
                     }
                     if self.status.is_some() {
-                        channel.send(&Report::LeftProcesses);
+                        wrapper.channel.send(&Report::LeftProcesses);
                     }
                 }
-                order = channel.receive() => match order {
+                order = wrapper.receive_order() => match order {
                     Some(Order::GoneBy(at)) => gone_by = at,
-                    Some(Order::Signal { number, delay }) => {
-                        queue.try_send(Received { signal: to_signal(number), is_from_wrapper: true, delay }).ok();
+                    // The command has it too, unless it has started a process group of its own.
+                    Some(Order::Signal { is_from_terminal: true, .. })
+                        if test_kill_process_group(self.command).is_err() => {}
+                    Some(Order::Signal { number, delay: Duration::ZERO, .. }) => self.forward_signal(to_signal(number)),
+                    Some(Order::Signal { number, delay, .. }) => {
+                        delayed_signal = Some(to_signal(number));
+                        delay_timer.set(tokio::time::sleep(delay));
                     }
                     Some(Order::Stop(signal)) => break to_signal(signal),
                     Some(Order::Detach) => return self.final_report(),
+                    Some(Order::Revoke(_)) => {}
                     None => {
                         is_wrapper_gone = true;
                         break Signal::TERM;
@@ -187,16 +221,27 @@ impl Warden {
                 },
             }
         };
-        let kill_at = gone_by.min(host_time() + self.grace);
-        if let Some(tracker) = &self.tracker {
-            tracker.stop(stop_with, kill_at).await;
+        let mut stopping = std::pin::pin!(self.stop_tree(stop_with, gone_by.min(host_time() + self.grace)));
+        tokio::select! {
+            biased;
+            // An instance must not get traffic during the grace period.
+            () = async { while wrapper.receive_order().await.is_some() {} } => {
+                tokio::join!(stopping, wrapper.revoke_lease());
+            }
+            () = &mut stopping => {}
         }
-        // After a tracker, this only reaps the command, unless `ps` has failed.
-        tree::stop_descendants(|signal| self.signal_command(signal), stop_with, kill_at).await;
         if is_wrapper_gone {
             print_note("tenure was killed, so the command that it was running was stopped");
         }
         self.final_report()
+    }
+
+    async fn stop_tree(&self, first: Signal, kill_at: Duration) {
+        if let Some(tracker) = &self.tracker {
+            tracker.stop(first, kill_at).await;
+        }
+        // After a tracker, this only reaps the command, unless `ps` has failed.
+        tree::stop_descendants(|signal| self.signal_command(signal), first, kill_at).await;
     }
 
     fn forward_signal(&self, signal: Signal) {
@@ -210,7 +255,7 @@ impl Warden {
     fn signal_command(&self, signal: Signal) {
         // Once the command is reaped, its id may belong to another process.
         if self.status.is_none() {
-            let kill = if self.shared_group.is_none() { kill_process_group } else { kill_process };
+            let kill = if self.leads_group { kill_process_group } else { kill_process };
             kill(self.command, signal).ok();
         }
     }

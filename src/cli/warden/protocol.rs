@@ -14,20 +14,29 @@ use tokio::io::{AsyncBufReadExt as _, BufReader, Lines};
 pub(super) const WARDEN_PROCESS_NAME: &str = "command-guard";
 /// The first argument that starts a warden. It is not a command that users would type.
 pub(super) const WARDEN_ARGUMENT: &str = "__guard";
-/// The process group id that asks for a new group.
-pub(super) const NEW_GROUP: i32 = 0;
 
 /// A message from the wrapper to the warden.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Serialize, Deserialize)]
 pub(super) enum Order {
-    /// The command must have ended by this `host_time`.
+    /// The command must have ended by this `host_time`. The first of these starts it.
     GoneBy(Duration),
-    /// Forward this signal after the delay, unless the command has received it too.
-    Signal { number: i32, delay: Duration },
+    /// Forward this signal after the delay. One from the terminal has reached the wrapper's whole process group.
+    Signal { number: i32, delay: Duration, is_from_terminal: bool },
     /// Stop the whole process tree, first with this signal.
     Stop(i32),
     /// The command was not interrupted, so the processes that it left may run on.
     Detach,
+    /// What to revoke if the wrapper is killed. It replaces the last such order.
+    Revoke(Option<Revocation>),
+}
+
+/// A lease, and how to reach its cluster.
+#[derive(Clone, Serialize, Deserialize)]
+pub(super) struct Revocation {
+    pub(super) endpoints: Vec<String>,
+    pub(super) namespace: Option<String>,
+    pub(super) authorization: Option<String>,
+    pub(super) lease: String,
 }
 
 /// A message from the warden to the wrapper.
@@ -47,7 +56,7 @@ pub(super) enum Report {
 
 #[derive(Debug)]
 pub(super) struct Channel {
-    socket: UnixStream,
+    pub(super) socket: UnixStream,
     lines: Lines<BufReader<tokio::net::UnixStream>>,
 }
 
@@ -58,15 +67,19 @@ impl Channel {
         Ok(Self { socket, lines })
     }
 
-    /// Errors are ignored: if the other end is gone, `receive` says so.
     pub(super) fn send(&self, message: &impl Serialize) {
-        if let Ok(line) = serde_json::to_string(message) {
-            (&self.socket).write_all((line + "\n").as_bytes()).ok();
-        }
+        send_message(&self.socket, message);
     }
 
     /// Returns `None` once the other end is gone. Cancel safe.
     pub(super) async fn receive<T: DeserializeOwned>(&mut self) -> Option<T> {
         serde_json::from_str(&self.lines.next_line().await.ok()??).ok()
+    }
+}
+
+/// Errors are ignored: if the other end is gone, `Channel::receive` says so.
+pub(super) fn send_message(mut socket: &UnixStream, message: &impl Serialize) {
+    if let Ok(line) = serde_json::to_string(message) {
+        socket.write_all((line + "\n").as_bytes()).ok();
     }
 }

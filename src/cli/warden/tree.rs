@@ -42,11 +42,7 @@ pub(super) async fn stop_descendants(signal_command: impl Fn(Signal), first: Sig
 
 /// Returns all descendants of this process, or `None` if processes or their ids cannot be listed here.
 fn list_descendants() -> Option<Vec<Pid>> {
-    let own = std::fs::read_link("/proc/self").ok()?;
-    // A `/proc` mounted from outside a container has different process ids.
-    if own.to_str()?.parse().ok() != Some(std::process::id()) {
-        return None;
-    }
+    let own = Pid::from_raw(std::fs::read_link("/proc/self").ok()?.to_str()?.parse().ok()?)?;
     let entries = std::fs::read_dir("/proc").ok()?;
     let all = entries.flatten().filter_map(|entry| {
         let pid = entry.file_name().to_str()?.parse().ok()?;
@@ -54,7 +50,18 @@ fn list_descendants() -> Option<Vec<Pid>> {
         let stat = std::fs::read(entry.path().join("stat")).ok()?;
         Some(Process { pid: Pid::from_raw(pid)?, parent: parse_parent_pid(&String::from_utf8_lossy(&stat))? })
     });
-    Some(find_descendants(&all.collect::<Vec<_>>(), getpid()))
+    let descendants = find_descendants(&all.collect::<Vec<_>>(), own);
+    // A `/proc` from outside our PID namespace, as after `unshare --pid`, has other ids than we use.
+    let Some(own_ids) = read_namespace_ids(own) else { return (own == getpid()).then_some(descendants) };
+    Some(descendants.into_iter().filter_map(|pid| read_namespace_ids(pid)?.get(own_ids.len() - 1).copied()).collect())
+}
+
+/// Returns a process's id in each PID namespace, from that of `/proc` inwards.
+fn read_namespace_ids(pid: Pid) -> Option<Vec<Pid>> {
+    let status = std::fs::read(format!("/proc/{pid}/status")).ok()?;
+    let status = String::from_utf8_lossy(&status);
+    let ids = status.lines().find_map(|line| line.strip_prefix("NSpid:"))?;
+    ids.trim().split('\t').map(|id| Pid::from_raw(id.parse().ok()?)).collect()
 }
 
 /// Parses the parent id from a `/proc/…/stat` line, `pid (name) state parent`. The name may contain anything.

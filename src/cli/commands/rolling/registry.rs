@@ -4,9 +4,9 @@
 use super::record::{Record, View};
 use super::status::{ProcessId, Registration, Status};
 use crate::client::{Client, Entry, Error, Lines, Method, Request};
-use crate::companion::revoker::Revoker;
 use crate::env::{Entropy, SystemEntropy};
 use crate::session::print_note;
+use crate::warden::Revoker;
 use serde_json::json;
 use std::cell::{Cell, RefCell};
 use std::convert::Infallible;
@@ -68,7 +68,7 @@ fn format_instance_name(suffix: &str) -> String {
 impl Registry {
     pub(super) fn new(client: Client, service: String, ttl: Duration, label: &'static str) -> Self {
         let name = RefCell::new(InstanceName { service, instance: format_instance_name("") });
-        let (revoker, (lease, is_refused, wanted, answered)) = (Revoker::start(&client), Default::default());
+        let (revoker, (lease, is_refused, wanted, answered)) = (Revoker::start(&client, None), Default::default());
         let process = (SystemEntropy.next_u64() >> ProcessId::BITS) as ProcessId;
         Self { client, name, process, ttl, label, revoker, lease, is_refused, wanted, answered }
     }

@@ -3,6 +3,7 @@
 use super::record::{Failure, View};
 use super::registry::fetch_view;
 use super::status::{Peer, State};
+use crate::client::should_retry;
 use crate::client::{Client, Method, Request, quote};
 use crate::commands::keys::follow::{Followed, find_last_change};
 use crate::commands::keys::pages::Pager;
@@ -34,7 +35,9 @@ pub(in crate::commands) async fn wait_for_rollout(
     let wait = async {
         let revision = loop {
             match find_revision(session, change).await {
-                Err(CliError::Client(error)) if error.is_transient() => tokio::time::sleep(POLL_INTERVAL).await,
+                Err(CliError::Client(error)) if error.is_transient() || should_retry(&session.client, &error) => {
+                    tokio::time::sleep(POLL_INTERVAL).await
+                }
                 found => break found?,
             }
         };
@@ -71,7 +74,7 @@ async fn follow(client: &Client, service: &str, revision: i64, progress: &mut St
     let mut last_without_doubt = host_time();
     loop {
         let view = match fetch_view(client, service).await {
-            Err(error) if error.is_transient() => {
+            Err(error) if error.is_transient() || should_retry(client, &error) => {
                 report(progress, format!("cannot read the instances: {error}"));
                 tokio::time::sleep(POLL_INTERVAL).await;
                 last_without_doubt = host_time();

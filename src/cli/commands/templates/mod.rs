@@ -11,6 +11,7 @@ mod target;
 use super::keys::follow::RETRY_DELAY;
 use super::rolling::{Beginning, Change, Fleet, Program, Setback, Source, Version};
 use crate::args::{Delivery, Render};
+use crate::client::{keep_serving, repeat_reads};
 use crate::exit::CliError;
 use crate::session::{Session, print_note};
 use crate::signals::{Signals, signal_exit_code};
@@ -26,6 +27,7 @@ pub(crate) async fn render(session: &mut Session, args: &Render) -> Result<(), C
     // Waiting would not help with a mistyped path.
     std::fs::metadata(&args.template).map_err(|error| CliError::io(&args.template.display().to_string(), &error))?;
     session.reject_curl("render")?;
+    keep_serving(&mut session.client);
     deliver(session, &Template { path: &args.template, services: &[], label: "render" }, &args.delivery).await
 }
 
@@ -39,6 +41,7 @@ pub(super) async fn render_services(
 }
 
 async fn deliver(session: &mut Session, template: &Template<'_>, args: &Delivery) -> Result<(), CliError> {
+    repeat_reads(&mut session.client);
     let fleet = Fleet::new(&args.rollout, template.label, &session.client)?;
     let mut renderer = Renderer::new(session, template, args);
     let Some(file) = &args.to else {
@@ -107,7 +110,9 @@ impl Updater<'_> {
         loop {
             let update = async { self.target.write(self.renderer.render().await?.as_bytes()).await };
             match update.await {
-                Err(CliError::Client(error)) if !error.is_transient() && !self.template.services.is_empty() => {
+                Err(CliError::Client(error))
+                    if !self.template.services.is_empty() && !self.renderer.should_retry(&error) =>
+                {
                     return error.into();
                 }
                 updated => self.report(updated.err().as_ref()),

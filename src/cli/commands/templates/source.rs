@@ -5,7 +5,7 @@
 
 use super::jinja::{self, KeyData, Lookup, Rendering};
 use crate::args::Delivery;
-use crate::client::{Entry, Method, Request};
+use crate::client::{Entry, Error, Method, Request, should_retry};
 use crate::commands::configuration::stored_schemas::fetch_prefix_schema;
 use crate::commands::keys::follow::{Followed, LastChange, find_last_change, wait_for_changes_to_settle};
 use crate::commands::keys::pages::Pager;
@@ -71,6 +71,10 @@ impl<'a> Renderer<'a> {
             print_note(&format!("{}: {note}", self.template.label));
         }
         rendered.map_err(|error| hide_values(error, &self.reading.secret_values))
+    }
+
+    pub(super) fn should_retry(&self, error: &Error) -> bool {
+        error.is_transient() || should_retry(&self.session.client, error)
     }
 
     /// Renders the present template with the keys as they were at a revision.

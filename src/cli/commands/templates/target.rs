@@ -146,7 +146,8 @@ impl<'a> Target<'a> {
 /// group if that is the one. In either group, its warden stops its whole process tree.
 async fn start_command(words: &[OsString]) -> Result<WrappedCommand, CliError> {
     let null = File::open("/dev/null").map_err(|error| CliError::io("/dev/null", &error))?;
-    if !File::open("/dev/tty").is_ok_and(|terminal| tcgetpgrp(terminal) == Ok(getpgrp())) {
+    // After `unshare --pid`, our group has no id. Then `tcgetpgrp` fails, and `getpgrp` must not be called.
+    if !File::open("/dev/tty").is_ok_and(|terminal| tcgetpgrp(terminal).map_or(true, |group| group == getpgrp())) {
         return WrappedCommand::start_in_new_group(words, std::iter::empty(), null.into(), GRACE).await;
     }
     let start = || {

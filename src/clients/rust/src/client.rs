@@ -134,7 +134,8 @@ impl std::fmt::Debug for Builder {
 impl Builder {
     /// Reads the variables that the `tenure` command reads: `TENURE_ENDPOINTS` (default `127.0.0.1:2379`),
     /// `TENURE_NAMESPACE`, `TENURE_TOKEN`, `TENURE_USER` (`NAME:PASSWORD`, or `NAME` with `TENURE_PASSWORD_FILE`),
-    /// `TENURE_CA`, `TENURE_CERT` and `TENURE_KEY_FILE`. An empty variable counts as unset.
+    /// `TENURE_TOKEN_FILE` if none of these is set, `TENURE_CA`, `TENURE_CERT` and `TENURE_KEY_FILE`. An empty variable
+    /// counts as unset. The file of a password or token is read again whenever a member refuses it.
     ///
     /// # Errors
     /// [`Error::Invalid`] if the variables contradict each other, or the password file cannot be read.
@@ -157,11 +158,17 @@ impl Builder {
         let user = variable("TENURE_USER");
         let inline = user.as_deref().and_then(|user| user.split_once(':'));
         match (variable("TENURE_TOKEN"), &user, inline, path("TENURE_PASSWORD_FILE")) {
-            (None, None, _, None) => Ok(builder),
+            (None, None, _, None) => Ok(match path("TENURE_TOKEN_FILE") {
+                Some(file) => Self { credentials: http::read_token_file(&file), ..builder },
+                None => builder,
+            }),
             (Some(token), None, _, None) => Ok(builder.token(&token)),
             (None, _, Some((name, password)), None) => Ok(builder.user(name, password)),
             (None, Some(name), None, Some(file)) => match std::fs::read_to_string(&file) {
-                Ok(text) => Ok(builder.user(name, http::trim_file_password(&text))),
+                Ok(text) => {
+                    let first = Credentials::from_password(name, http::trim_file_password(&text));
+                    Ok(Self { credentials: first.map(|first| http::follow_password_file(first, &file)), ..builder })
+                }
                 Err(error) => Err(Error::invalid(format!("TENURE_PASSWORD_FILE: {}: {error}", file.display()))),
             },
             _ => Err(Error::invalid(

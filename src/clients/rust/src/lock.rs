@@ -4,8 +4,9 @@
 //! Invariant: a claim that counts as lost is no longer renewed, but it is released only when its scope ends. The work
 //! may still be running until then.
 
-use crate::internal::claim::{AcquireError, Claim, ClaimKind, ClaimPlan};
-use crate::internal::http::{Body, Method};
+use crate::internal::claim::{AcquireError, Claim, ClaimKind, ClaimPlan, REFUSAL_PAUSE};
+use crate::internal::http::{Body, Method, should_retry_refusal};
+use crate::internal::time::add_jitter;
 use crate::scope::{Deadline, before_expiry, runtime_gone, spawn};
 use crate::{Error, Holder, Result, Tenure};
 use futures_util::future::BoxFuture;
@@ -90,6 +91,8 @@ impl Tenure {
 pub struct LockBuilder {
     tenure: Tenure,
     plan: ClaimPlan,
+    /// Whether an error that a candidate outlasts is reported as `Unavailable`, which makes it stand again.
+    is_campaigning: bool,
 }
 
 impl LockBuilder {
@@ -105,7 +108,7 @@ impl LockBuilder {
             only_try: false,
             wait: None,
         };
-        Self { tenure: tenure.clone(), plan }
+        Self { tenure: tenure.clone(), plan, is_campaigning: false }
     }
 
     /// Waits at most this long, and then fails with [`Error::Held`]. Zero only tries. The default is no limit.
@@ -143,14 +146,19 @@ impl IntoFuture for LockBuilder {
         Box::pin(async move {
             let claim = Claim::new(self.tenure.http.clone(), self.plan)?;
             let (acquired, outcome) = oneshot::channel();
-            spawn(keep_claim(self.tenure, claim, acquired));
+            spawn(keep_claim(self.tenure, claim, self.is_campaigning, acquired));
             outcome.await.map_err(runtime_gone)?
         })
     }
 }
 
 /// The background task: acquires the claim, renews it while its `Lock` exists, and releases it.
-async fn keep_claim(tenure: Tenure, mut claim: Claim, mut acquired: oneshot::Sender<Result<Lock>>) {
+async fn keep_claim(
+    tenure: Tenure,
+    mut claim: Claim,
+    is_campaigning: bool,
+    mut acquired: oneshot::Sender<Result<Lock>>,
+) {
     let timeout = Some(tenure.timeout);
     let outcome = tokio::select! {
         outcome = Box::pin(claim.acquire(timeout)) => outcome,
@@ -170,7 +178,12 @@ async fn keep_claim(tenure: Tenure, mut claim: Claim, mut acquired: oneshot::Sen
             return;
         }
         Err(AcquireError::Failed(error)) => {
-            let error = match error.into() {
+            let stands_again = is_campaigning && claim.can_stand_again(&error);
+            if stands_again && !error.is_transient() {
+                tokio::time::sleep(add_jitter(REFUSAL_PAUSE)).await;
+            }
+            let error = match Error::from(error) {
+                error if stands_again => Error::unavailable(error.to_string()),
                 // A claim that may exist is withdrawn below, or expires.
                 Error::OutcomeUnknown(cause) => Error::Unavailable(cause),
                 error => error,
@@ -218,7 +231,7 @@ async fn keep_claim(tenure: Tenure, mut claim: Claim, mut acquired: oneshot::Sen
 /// Waits out an outage if necessary. The claim gets its whole TTL again afterwards, and would keep everybody waiting.
 async fn withdraw_claim(claim: &Claim) {
     while claim.release(None).await.is_err_and(|error| error.is_transient()) && claim.has_joined() {
-        tokio::time::sleep(CAMPAIGN_PAUSE).await;
+        tokio::time::sleep(add_jitter(CAMPAIGN_PAUSE)).await;
     }
 }
 
@@ -361,10 +374,11 @@ impl ElectBuilder {
     /// # assert!(tokens[0] < tokens[1]);
     /// # Ok(()) });
     /// ```
-    pub async fn run<T, F>(self, mut lead: impl FnMut(Leadership) -> F) -> Result<T>
+    pub async fn run<T, F>(mut self, mut lead: impl FnMut(Leadership) -> F) -> Result<T>
     where
         F: Future<Output = Result<T>>,
     {
+        self.0.is_campaigning = true;
         loop {
             // A candidate that was made through a lost lock could never write.
             self.0.tenure.fence_header()?;
@@ -380,7 +394,13 @@ impl ElectBuilder {
             match outcome {
                 Err(error @ (Error::Fenced | Error::Unavailable(_) | Error::OutcomeUnknown(_))) => {
                     tracing::warn!(election = self.0.plan.name, %error, "standing again");
-                    tokio::time::sleep(CAMPAIGN_PAUSE).await;
+                    tokio::time::sleep(add_jitter(CAMPAIGN_PAUSE)).await;
+                }
+                // A call of the leader can meet a new password or a new store before a renewal does.
+                Err(Error::Denied(cause) | Error::Other(cause))
+                    if should_retry_refusal(&self.0.tenure.http, cause.code().unwrap_or_default(), &cause) =>
+                {
+                    tokio::time::sleep(add_jitter(REFUSAL_PAUSE)).await;
                 }
                 outcome => return outcome,
             }

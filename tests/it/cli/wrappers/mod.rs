@@ -316,6 +316,32 @@ async fn wrapped_command_gets_terminal_input_and_job_control() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn command_on_a_terminal_gets_ctrl_c_and_a_sigint_to_its_wrapper_once() {
+    if is_skipped_unless_linux("Ctrl-C", "util-linux's script") || is_skipped_without("script", "Ctrl-C") {
+        return;
+    }
+    let bench = Fixture::start().await;
+    // With `setsid`, the terminal's signal does not reach the command.
+    for prefix in ["env", "setsid"] {
+        let (log, mut terminal) = (bench.file_path(prefix), Command::new("script"));
+        let job = "trap 'echo INT >>$LOG' INT; echo $WRAPPER >$LOG; while [ -e $LOG ]; do sleep 0.1 & wait $!; done; :";
+        let line = format!(r#"WRAPPER=$$ exec "$TENURE" lock l -- {prefix} sh -c "$JOB""#);
+        terminal.args(["-qec", &line, "/dev/null"]).env("TENURE", binary()).env("JOB", job);
+        terminal.env("TENURE_ENDPOINTS", bench.node.address()).env("LOG", &log);
+        let mut terminal = terminal.stdin(Stdio::piped()).stdout(Stdio::null()).spawn().unwrap();
+        wait_for_line_count(&log, 1).await;
+        terminal.stdin.as_ref().unwrap().write_all(b"\x03").unwrap();
+        wait_for_line_count(&log, 2).await;
+        tokio::time::sleep(Duration::from_millis(200)).await;
+        assert_eq!(read_lines(&log).len(), 2, "{prefix}");
+        kill_process(Pid::from_raw(read_lines(&log)[0].parse().unwrap()).unwrap(), Signal::INT).unwrap();
+        wait_for_line_count(&log, 3).await;
+        std::fs::remove_file(&log).unwrap();
+        assert!(tokio::task::spawn_blocking(move || terminal.wait().unwrap()).await.unwrap().success());
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn ctrl_z_is_discarded_on_a_terminal_without_a_shell() {
     if is_skipped_unless_linux("Ctrl-Z", "util-linux's script") || is_skipped_without("script", "Ctrl-Z") {
         return;

@@ -2,9 +2,11 @@
 
 use super::{Fixture, TIMEOUT, send_signal, spawn_cli_at, wait_for_exit};
 use crate::support::eventually;
-use rustix::process::Signal;
-use std::process::Child;
+use rustix::process::{Pid, Signal, kill_process_group};
+use std::os::unix::process::CommandExt as _;
+use std::process::{Child, Command, Stdio};
 use std::time::Duration;
+use tenure_test_support::process::binary;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 
@@ -81,6 +83,27 @@ async fn leases_outlast_their_proxy_but_not_their_process() {
     drop(holders);
     eventually("all are removed", TIMEOUT, async || list().await["items"][1].is_null()).await;
     assert_eq!(list().await["items"][0]["key"], "services/rolling.app/@rollout");
+}
+
+/// Behind a proxy, only the warden can know of the kill. It may see its command end before the wrapper does.
+#[tokio::test(flavor = "multi_thread")]
+async fn instances_go_when_their_whole_process_group_is_killed() {
+    let bench = Fixture::start().await;
+    let proxy = Proxy::start(bench.node.address().to_owned()).await;
+    let start = |name: &str| {
+        let mut command = Command::new(binary());
+        command.args(["--endpoints", &proxy.address, "register", name, "--ttl", "10m"]);
+        command.args(["--", "sh", "-c", "sleep 0.5; echo up; exec sleep 100"]);
+        KillOnDrop(command.process_group(0).stdout(Stdio::piped()).spawn().unwrap())
+    };
+    let count = async || bench.get_json("/v1/kv?prefix=services/&count_only").await["count"].take();
+    let mut instances = ["web/1", "web/2", "web/3", "web/4"].map(start);
+    eventually("all are registered", TIMEOUT, async || count().await == 4).await;
+    for KillOnDrop(instance) in &mut instances {
+        super::read_first_line(instance).await;
+        kill_process_group(Pid::from_child(instance), Signal::KILL).unwrap();
+    }
+    eventually("all are removed", TIMEOUT, async || count().await == 0).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

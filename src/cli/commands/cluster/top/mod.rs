@@ -6,7 +6,7 @@ mod sum;
 use super::doctor::members::{self, DiscoveredCluster, MemberEndpoint, describe_unless_denied};
 use crate::args::Top;
 use crate::client::replies::GroupList;
-use crate::client::{Endpoint, Kind, Method, Request, format_api_duration, without_namespace};
+use crate::client::{Endpoint, Kind, Method, Request, format_api_duration, should_retry, without_namespace};
 use crate::commands::access::tokens::try_get;
 use crate::exit::{self, CliError};
 use crate::output::Mode;
@@ -36,7 +36,7 @@ pub(crate) async fn top(session: &mut Session, args: &Top) -> Result<(), CliErro
     let (mut has_reported, mut is_current) = (false, false);
     loop {
         let report = match Box::pin(collect_report(session, args)).await {
-            Err(error) if has_reported && error.exit_code() == exit::UNAVAILABLE => {
+            Err(error) if has_reported && is_outage(session, &error) => {
                 if std::mem::take(&mut is_current) {
                     print_note(&format!("top: not current; still trying: {}", error.message()));
                 }
@@ -61,6 +61,11 @@ pub(crate) async fn top(session: &mut Session, args: &Top) -> Result<(), CliErro
         }
         session.out.flush()?;
     }
+}
+
+fn is_outage(session: &Session, error: &CliError) -> bool {
+    error.exit_code() == exit::UNAVAILABLE
+        || matches!(error, CliError::Client(error) if should_retry(&session.client, error))
 }
 
 fn build_top_request(args: &Top) -> Request {

@@ -14,11 +14,13 @@ use crate::output::{Mode, Printer};
 use crate::session::{Session, print_note};
 use crate::signals::{Signals, signal_exit_code};
 use crate::warden::{CommandEnd, WrappedCommand, map_to_wrapper_failure};
+use futures_util::FutureExt as _;
 use std::convert::Infallible;
 use std::ffi::OsString;
 use std::io::{IsTerminal as _, Write as _};
 use std::time::Duration;
 use tenure_client::internal::claim::{AcquireError, Claim, ClaimKind, ClaimPlan};
+use tenure_client::internal::time::add_jitter;
 use tenure_dial::internal::Backoff;
 
 /// How long to try to leave the queue.
@@ -165,13 +167,10 @@ async fn acquire_and_hold(session: &mut Session, plan: &HoldPlan, warning: Optio
         };
         match ended {
             Ok(HoldOutcome::Lost) if plan.should_reacquire => {
-                print_note(&format!("{} was lost; waiting to acquire it again", plan.claim));
+                print_note(&format!("{}; waiting to acquire it again", describe_loss(&held)));
                 lost = Some(held);
             }
-            Ok(HoldOutcome::Lost) => {
-                let message = format!("{} was lost", plan.claim);
-                return Err(CliError::new(WRAPPER_FAILED, message));
-            }
+            Ok(HoldOutcome::Lost) => return Err(CliError::new(WRAPPER_FAILED, describe_loss(&held))),
             // Do not release the claim, so that no other client starts before its TTL expires.
             Ok(HoldOutcome::WardenKilled) => {
                 let message = format!(
@@ -181,15 +180,20 @@ async fn acquire_and_hold(session: &mut Session, plan: &HoldPlan, warning: Optio
                 return Err(CliError::new(WRAPPER_FAILED, message));
             }
             Ok(HoldOutcome::Exited(code)) => {
-                release(&held).await;
+                release(&held, &mut signals).await;
                 return if code == 0 { Ok(()) } else { Err(CliError::SilentExit(code)) };
             }
             Err(error) => {
-                release(&held).await;
+                release(&held, &mut signals).await;
                 return Err(error);
             }
         }
     }
+}
+
+fn describe_loss(claim: &Claim) -> String {
+    let reason = claim.renewal_error().map(|error| format!(" ({error})")).unwrap_or_default();
+    format!("{} was lost{reason}", claim.plan())
 }
 
 fn print_acquired(out: &mut Printer, mode: Mode, plan: &HoldPlan, claim: &Claim) -> Result<(), CliError> {
@@ -213,8 +217,8 @@ fn print_acquired(out: &mut Printer, mode: Mode, plan: &HoldPlan, claim: &Claim)
     out.flush()
 }
 
-/// Like `Claim::acquire`, but once the cluster has been reached, only `--try` and `--wait` make it give up. A denial is
-/// retried too, because a cluster that is set up anew gets its users and namespaces after it has started.
+/// Like `Claim::acquire`, but once the cluster has been reached, no outage makes it give up without `--try` or
+/// `--wait`.
 async fn campaign(client: &Client, claim: &mut Claim, mut lost: Option<Claim>) -> Result<(), AcquireError> {
     let (plan, began) = (claim.plan().clone(), host_time());
     let (mut was_reached, mut reported) = (lost.is_some(), None);
@@ -247,7 +251,8 @@ async fn campaign(client: &Client, claim: &mut Claim, mut lost: Option<Claim>) -
         let waits_for_good = !plan.only_try && plan.wait.is_none();
         was_reached |=
             claim.has_joined() || (waits_for_good && error.problem().is_some_and(|problem| problem.retryable));
-        if !was_reached || error.has_code("leader-exists") {
+        // Unlike a library, this also waits while the store is full.
+        if !was_reached || !(error.is_transient() || claim.can_stand_again(&error)) {
             return Err(error.into());
         }
         if reported.replace(error.kind()) != Some(error.kind()) {
@@ -257,7 +262,7 @@ async fn campaign(client: &Client, claim: &mut Claim, mut lost: Option<Claim>) -
         if !error.is_transient() {
             lost = Some(std::mem::replace(claim, Claim::new(client.clone(), plan.clone())?));
         }
-        tokio::time::sleep(backoff.next_pause()).await;
+        tokio::time::sleep(add_jitter(backoff.next_pause())).await;
     }
 }
 
@@ -364,8 +369,12 @@ async fn wait_for_command_stop(plan: &HoldPlan, command: &mut WrappedCommand) ->
 }
 
 /// Releases the claim. If no member can be reached, it expires with its TTL.
-async fn release(claim: &Claim) {
-    release_within(claim, claim.plan().ttl).await;
+async fn release(claim: &Claim, signals: &mut Signals) {
+    tokio::select! {
+        () = release_within(claim, claim.plan().ttl) => {}
+        // The signal may be the one that has ended the command, so the release still gets a moment.
+        () = signals.next().then(|_| tokio::time::sleep(WITHDRAW_TIMEOUT)) => {}
+    }
 }
 
 async fn release_within(claim: &Claim, timeout: Duration) {

@@ -3,13 +3,14 @@
 mod run;
 
 use crate::args::{LeaseCommand, LeaseGet, LeaseGrant, LeaseHold, LeaseId, LeaseLs, LeaseRevoke, Ttl};
+use crate::client::should_retry;
 use crate::client::{Client, Kind, Method, Request, format_api_duration};
 use crate::commands::keys::write::{Summary, format_key_count, print_dry_run, print_response};
-use crate::companion::revoker::Revoker;
 use crate::exit::{self, CliError};
 use crate::output::units::format_duration_ms;
 use crate::output::{Mode, escape_bytes};
 use crate::session::{Session, print_note, with_idempotency_key};
+use crate::warden::{Revoker, WrappedCommand};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use std::cell::Cell;
@@ -219,7 +220,7 @@ async fn hold_lease(session: &mut Session, args: &LeaseHold) -> Result<(), CliEr
     }
     let client = session.client.clone();
     let lease = plan.check(&client).await?;
-    let _revoker = start_revoker(&client, plan);
+    let _revoker = start_revoker(&client, plan, None);
     let (ttl, (sender, mut events)) = (Duration::from_millis(lease.ttl_ms), mpsc::channel(QUEUED_EVENTS_MAX));
     let shows_heartbeats = mode == Mode::Ndjson && args.every.unwrap_or(ttl / 3) >= HEARTBEAT_INTERVAL;
     let print_until_denied = async {
@@ -227,7 +228,7 @@ async fn hold_lease(session: &mut Session, args: &LeaseHold) -> Result<(), CliEr
         print_renewal(session, mode, id, &lease)?;
         while let Some(event) = events.recv().await {
             match &event {
-                HoldEvent::Failed(error) if error.kind() == Kind::Denied => break,
+                HoldEvent::Failed(error) if error.kind() == Kind::Denied && !should_retry(&client, error) => break,
                 HoldEvent::Renewed { .. } => print_renewal(session, mode, id, &lease)?,
                 HoldEvent::Heartbeat if shows_heartbeats => print_hold_line(session, r#"{"type":"heartbeat"}"#)?,
                 HoldEvent::Failed(_) | HoldEvent::Heartbeat => {}
@@ -253,8 +254,8 @@ async fn hold_lease(session: &mut Session, args: &LeaseHold) -> Result<(), CliEr
     Err(CliError::new(exit_code, format!("lease {id} is no longer held: {why}")))
 }
 
-fn start_revoker(client: &Client, plan: HoldPlan<'_>) -> Option<Revoker> {
-    (!plan.keep).then(|| Revoker::start(client)).inspect(|revoker| revoker.set_lease(plan.id))
+fn start_revoker(client: &Client, plan: HoldPlan<'_>, command: Option<&WrappedCommand>) -> Option<Revoker> {
+    (!plan.keep).then(|| Revoker::start(client, command)).inspect(|revoker| revoker.set_lease(plan.id))
 }
 
 /// `id` is spelled as the user typed it.

@@ -5,7 +5,7 @@ use crate::args::{KeyValueArg, LeaseHold};
 use crate::client::{Client, Error, Method, Request, bytes_to_json_field};
 use crate::exit::CliError;
 use crate::session::{Session, print_note};
-use crate::signals::Signals;
+use crate::signals::{Signals, signal_exit_code};
 use crate::warden::{NO_DEADLINE, WrappedCommand, map_to_wrapper_failure};
 use serde_json::{Map, Value, json};
 use std::time::Duration;
@@ -22,23 +22,21 @@ pub(super) async fn run(session: &mut Session, args: &LeaseHold) -> Result<(), C
 
 async fn run_command_with_lease(client: &Client, args: &LeaseHold) -> Result<(), CliError> {
     let mut signals = Signals::listen()?;
-    let known: Lease = match &args.id {
-        Some(id) => client.send(&Request::new(Method::Get, lease_path(id, "")?)).await?.json()?,
-        None => client
-            .send(&args.fence.add_to_request(grant_request(args.ttl.unwrap_or(DEFAULT_TTL), None, None, None)))
-            .await?
-            .json()?,
+    let request = match &args.id {
+        Some(id) => Request::new(Method::Get, lease_path(id, "")?),
+        None => args.fence.add_to_request(grant_request(args.ttl.unwrap_or(DEFAULT_TTL), None, None, None)),
     };
+    let known: Lease = unless_signalled(&mut signals, client.send(&request)).await?.json()?;
     // Members refuse any other interval.
     let every = args.every.map(|every| every.min(Duration::from_millis(known.ttl_ms) / 2).max(EVERY_MIN));
     let plan = HoldPlan { id: &known.id, every, keep: args.keep };
-    let _revoker = start_revoker(client, plan);
+    let command = WrappedCommand::prepare(&args.command, &[("TENURE_LEASE", known.id.clone())], args.grace);
+    let _revoker = start_revoker(client, plan, command.as_ref().ok());
     let kept = LeaseKeeper { client, args, lease: &known };
     let outcome = async {
-        kept.put_keys().await?;
-        let environment = [("TENURE_LEASE", known.id.clone())];
-        let command = WrappedCommand::start(&args.command, &environment, args.grace, NO_DEADLINE);
         let mut command = command.map_err(|error| CliError::io("start the command", &error))?;
+        unless_signalled(&mut signals, kept.put_keys()).await?;
+        command.set_deadline(NO_DEADLINE);
         tokio::select! {
             end = command.wait_forwarding_signals(&mut signals) => end?.into_result(),
             never = kept.keep_alive_forever(plan) => match never {},
@@ -49,6 +47,17 @@ async fn run_command_with_lease(client: &Client, args: &LeaseHold) -> Result<(),
         revoke_best_effort(client, &known.id).await;
     }
     outcome
+}
+
+/// There is no command yet that could get the signal.
+async fn unless_signalled<T>(
+    signals: &mut Signals,
+    call: impl Future<Output = Result<T, Error>>,
+) -> Result<T, CliError> {
+    tokio::select! {
+        result = Box::pin(call) => Ok(result?),
+        signal = signals.next() => Err(CliError::SilentExit(signal_exit_code(signal))),
+    }
 }
 
 struct LeaseKeeper<'a> {

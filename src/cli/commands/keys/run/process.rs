@@ -85,7 +85,7 @@ impl Program<Environment> for Process<'_> {
                 biased;
                 signal = self.signals.next() => {
                     is_stopping |= is_stop_signal(signal);
-                    match &self.running {
+                    match &mut self.running {
                         Some((command, _)) => command.forward_signal(signal),
                         None if is_stopping => return Err(Setback::Stopped(CliError::SilentExit(signal_exit_code(signal)))),
                         None => {}

@@ -70,7 +70,7 @@ impl Running {
         }
     }
 
-    pub(super) fn send_signal(&self, signal: Signal) {
+    pub(super) fn send_signal(&mut self, signal: Signal) {
         self.child.forward_signal(signal);
     }
 

@@ -201,7 +201,7 @@ impl<'a> CoalescingRunner<'a> {
         self.delivered_position.clone_from(&self.position);
         match self.args.mode {
             RunMode::Signal(signal) => {
-                if let Some(child) = &self.child {
+                if let Some(child) = &mut self.child {
                     child.send_signal(signal);
                 }
             }

@@ -13,6 +13,7 @@ mod tests;
 mod zone;
 
 use crate::args::Dns;
+use crate::client::keep_serving;
 use crate::env::TaskSet;
 use crate::exit::CliError;
 use crate::session::{Session, print_note};
@@ -22,6 +23,7 @@ use zone::Zone;
 
 pub(crate) async fn serve_dns(session: &mut Session, args: &Dns) -> Result<(), CliError> {
     session.reject_curl("answering DNS queries")?;
+    keep_serving(&mut session.client);
     let zone = Arc::new(Zone::new(&args.domains, args.ttl).map_err(CliError::Usage)?);
     let (mut signals, tasks) = (Signals::listen_for_stop()?, TaskSet::new());
     let _stop_tasks = tasks.stopping().drop_guard_ref();

@@ -3,7 +3,7 @@
 //! Invariant: an outage changes nothing in the registry. This module must not know DNS.
 
 use super::registry::Registry;
-use crate::client::{Client, Error, Method, Request};
+use crate::client::{Client, Error, Method, Request, should_retry};
 use crate::commands::access::auth::WHOAMI;
 use crate::commands::keys::follow::RETRY_DELAY;
 use crate::env::{Clock as _, SystemClock};
@@ -71,6 +71,7 @@ pub(super) async fn follow_services(client: &Client, registry: &RwLock<Registry>
                 registry.write().confirm(&all, now);
                 source.report_contact(Err(error));
             }
+            Err(error) if should_retry(client, &error) => source.report_contact(Err(error)),
             Err(error) => return error,
             Ok(()) => {
                 print_note("dns: your rights have changed; listing the services again");

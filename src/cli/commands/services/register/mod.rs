@@ -6,12 +6,11 @@
 mod check;
 
 use crate::args::Register;
-use crate::companion::revoker::Revoker;
 use crate::exit::{CliError, HELD};
 use crate::model::quote;
 use crate::session::{Session, print_note};
 use crate::signals::{Signals, signal_exit_code};
-use crate::warden::{CommandEnd, NO_DEADLINE, WrappedCommand, map_to_wrapper_failure};
+use crate::warden::{CommandEnd, NO_DEADLINE, Revoker, WrappedCommand, map_to_wrapper_failure};
 use check::HealthCheck;
 use rustix::process::Signal;
 use std::collections::BTreeSet;
@@ -33,13 +32,16 @@ pub(crate) async fn register(session: &mut Session, args: &Register) -> Result<(
         fence: args.fence.header_value().map(str::to_owned),
         wait: args.wait.or(args.only_try.then_some(Duration::ZERO)),
     };
-    let (name, revoker) = (args.name.clone(), Revoker::start(&session.client));
+    let signals = Signals::listen_for_holder(!args.command.is_empty())?;
+    let command = (!args.command.is_empty()).then(|| WrappedCommand::prepare(&args.command, &[], args.grace));
+    let command = command.transpose().map_err(|error| CliError::io("start the command", &error))?;
+    let (name, revoker) = (args.name.clone(), Revoker::start(&session.client, command.as_ref()));
     let mut registrar = Registrar::new(session.client.clone(), plan, move |event| match event {
         Event::Granted(lease) => revoker.set_lease(lease),
         Event::Status(text) => print_note(&format!("register: {name} {text}")),
         Event::Present { .. } | Event::Absent => {}
     });
-    let outcome = run_while_registered(&mut registrar, args, check.as_ref()).await;
+    let outcome = run_while_registered(&mut registrar, args, check.as_ref(), command, signals).await;
     registrar.deregister().await;
     if args.command.is_empty() { outcome } else { map_to_wrapper_failure(outcome) }
 }
@@ -80,17 +82,16 @@ async fn run_while_registered(
     registrar: &mut Registrar,
     args: &Register,
     check: Option<&HealthCheck>,
+    mut command: Option<WrappedCommand>,
+    mut signals: Signals,
 ) -> Result<(), CliError> {
-    let mut signals = Signals::listen_for_holder(!args.command.is_empty())?;
     let here = tokio::select! {
         here = register_initially(registrar, check.is_some()) => here?,
         signal = signals.next() => return Err(CliError::SilentExit(signal_exit_code(signal))),
     };
     let (health, watched) = watch::channel(if check.is_some() { Health::Starting } else { Health::Passing });
-    let mut command = None;
-    if !args.command.is_empty() {
-        let started = WrappedCommand::start(&args.command, &[], args.grace, NO_DEADLINE);
-        command = Some(started.map_err(|error| CliError::io("start the command", &error))?);
+    if let Some(command) = &command {
+        command.set_deadline(NO_DEADLINE);
     }
     let mut kept = pin!(registrar.keep_registered(here, watched));
     let mut checked = pin!(async {
@@ -106,7 +107,7 @@ async fn run_while_registered(
             never = &mut checked => match never {},
             signal = signals.next() => signal,
         };
-        let Some(command) = &command else { return Err(CliError::SilentExit(signal_exit_code(signal))) };
+        let Some(command) = &mut command else { return Err(CliError::SilentExit(signal_exit_code(signal))) };
         // SIGQUIT is no request to stop: Java prints its threads and goes on.
         let is_stop = signal == Signal::TERM || signal == Signal::INT;
         let is_first_stop = is_stop && health.send_replace(Health::Leaving) != Health::Leaving;

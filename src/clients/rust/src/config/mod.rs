@@ -146,7 +146,8 @@ impl Source {
         loop {
             match self.next_value(&mut mirror).await {
                 Ok(value) => drop(sender.send_replace(value)),
-                Err(error @ Error::Denied(_)) => return error,
+                // Without a code, it is a proxy's refusal.
+                Err(Error::Denied(cause)) if cause.code().is_some() => return Error::Denied(cause),
                 // `Freshness` logs an outage, and only once.
                 Err(Error::Unavailable(_)) => {}
                 Err(error) => tracing::warn!(prefix = self.prefix, %error, "keeping the last good configuration"),

@@ -7,14 +7,18 @@
 //! Members of release 0.2.0 do not have the `PUT` that does all of this. They get the calls that it replaces.
 
 use super::host_name;
-use super::http::{Client, Error, Kind, Method, Patience, Request, encode_component, format_api_duration, random};
-use super::lease::{is_gone, renew_request};
-use crate::internal::time::{Instant, sleep_until};
+use super::http::{
+    Client, Error, Kind, Method, Patience, Request, encode_component, format_api_duration, random, should_retry,
+};
+use super::lease::renew_request;
+use crate::internal::time::{Instant, add_jitter, sleep_until};
 use serde::Deserialize;
 use std::time::Duration;
 
 /// How long the last request of a wait may be late.
 const WAIT_GRACE: Duration = Duration::from_secs(1);
+/// The pause after a refusal that may pass.
+pub(crate) const REFUSAL_PAUSE: Duration = Duration::from_secs(1);
 /// The longest wait of a single request.
 const WAIT_STEP_MAX: Duration = Duration::from_secs(60);
 
@@ -132,6 +136,7 @@ pub struct Claim {
     token: i64,
     safe_until: Instant,
     next_renewal: Instant,
+    renewal_error: Option<Error>,
 }
 
 impl Claim {
@@ -148,6 +153,7 @@ impl Claim {
             token: 0,
             safe_until: now,
             next_renewal: now,
+            renewal_error: None,
         })
     }
 
@@ -223,6 +229,9 @@ impl Claim {
                     let renewed = self.put(self.wait_request(Duration::ZERO), Patience::ONE_ROUND).await;
                     renewed.map_err(|_| error)?;
                 }
+                Err(error) if !is_lost(&error) && should_retry(&self.client, &error) => {
+                    tokio::time::sleep(add_jitter(REFUSAL_PAUSE.min(step / 2))).await;
+                }
                 waited => waited?,
             }
         }
@@ -241,12 +250,26 @@ impl Claim {
             if Instant::now() >= self.safe_until {
                 return false;
             }
-            match self.renew(self.patience_until(self.safe_until)).await {
-                Ok(()) => return true,
-                Err(error) if is_gone(&error) || error.has_code("claim-lost") => return false,
-                Err(_) => self.next_renewal = Instant::now() + self.plan.ttl / 10,
+            self.renewal_error = self.renew(self.patience_until(self.safe_until)).await.err();
+            match &self.renewal_error {
+                None => return true,
+                Some(error) if is_lost(error) => return false,
+                Some(_) => self.next_renewal = Instant::now() + self.plan.ttl / 10,
             }
         }
+    }
+
+    /// Returns why the last renewal has failed, if it has.
+    #[must_use]
+    pub fn renewal_error(&self) -> Option<&Error> {
+        self.renewal_error.as_ref()
+    }
+
+    /// Whether a candidate stands again after `acquire` has failed with this error.
+    #[must_use]
+    pub fn can_stand_again(&self, error: &Error) -> bool {
+        ["claim-lost", "claim-not-found", "lease-not-found"].iter().any(|code| error.has_code(code))
+            || should_retry(&self.client, error)
     }
 
     /// Leaves the queue, or gives up the held claim. If that fails, the claim expires with its TTL.
@@ -359,6 +382,10 @@ impl Claim {
         let request = request.with_optional_param("value", self.plan.value.as_deref());
         request.with("wait", format_api_duration(wait)).with_wait(wait).flag("once", self.sends_once)
     }
+}
+
+fn is_lost(error: &Error) -> bool {
+    error.kind() == Kind::NotFound || error.has_code("claim-lost")
 }
 
 /// Whether the member lacks the `PUT` of a claim. For an election it has one that takes none of its parameters.

@@ -143,7 +143,7 @@ impl HoldPlan<'_> {
                         if error.kind() != Kind::OutcomeUnknown {
                             arming = Arming::Unarmed;
                         }
-                        is_gone(&error)
+                        error.kind() == Kind::NotFound
                     }
                 }
             };
@@ -193,10 +193,12 @@ impl HoldPlan<'_> {
             return Ok(unarmed);
         }
         *arming = if unarmed.header("tenure-on-disconnect").is_some() { Arming::Armed } else { Arming::NeedsRapid };
-        let (endpoint, request) = (unarmed.endpoint(), self.to_request().with("renew", "false").with_wait(ARM_TIMEOUT));
-        match client.open_stream_at(endpoint, &request.clone().with("unless_renewed", "true")).await {
+        let request = self.to_request().with("renew", "false").with_wait(ARM_TIMEOUT);
+        match client.open_stream_beside(&unarmed, &request.clone().with("unless_renewed", "true")).await {
             // A member of release 0.5.0 or earlier revokes the lease as soon as the stream closes.
-            Err(error) if error.refuses_parameter("unless_renewed") => client.open_stream_at(endpoint, &request).await,
+            Err(error) if error.refuses_parameter("unless_renewed") => {
+                client.open_stream_beside(&unarmed, &request).await
+            }
             opened => opened,
         }
     }
@@ -251,12 +253,6 @@ fn is_through_proxy(stream: &Stream) -> bool {
     })
 }
 
-/// Whether a member says that something does not exist. A proxy that has lost its routes also responds with 404,
-/// but without a problem code.
-pub(super) fn is_gone(error: &Error) -> bool {
-    error.kind() == Kind::NotFound && !error.has_code("")
-}
-
 pub(crate) fn renew_request(id: &str) -> Request {
     Request::new(Method::Post, format!("{LEASES}/{id}/keepalive"))
 }
@@ -278,10 +274,10 @@ pub(crate) async fn keep_renewing(
                 on_event(HoldEvent::Renewed { sent });
                 sent + interval
             }
-            Err(error) if is_gone(&error) => return,
+            Err(error) if error.kind() == Kind::NotFound => return,
             Err(error) => {
                 on_event(HoldEvent::Failed(error));
-                Instant::now() + RETRY_DELAY_MAX.min(interval / 4)
+                Instant::now() + add_jitter(RETRY_DELAY_MAX.min(interval / 4))
             }
         };
     }

@@ -7,7 +7,7 @@
 use super::host_name;
 use super::http::{Answer, Body, Client, Entry, Error, Kind, Method, Patience, Request};
 use super::instance::{Address, Instance, InstanceName};
-use super::lease::{HoldEvent, HoldPlan, grant_request, is_gone, revoke_best_effort};
+use super::lease::{HoldEvent, HoldPlan, grant_request, revoke_best_effort};
 use super::process::Process;
 use crate::internal::time::{Instant, add_jitter};
 use parking_lot::Mutex;
@@ -327,7 +327,7 @@ impl Registrar {
             match self.client.send(&request).await {
                 Ok(answer) if answer.status() == 304 => {}
                 Ok(_) => return,
-                Err(error) if is_gone(&error) => return,
+                Err(error) if error.kind() == Kind::NotFound => return,
                 Err(_) => tokio::time::sleep(add_jitter(RETRY_DELAY_MAX)).await,
             }
         }
@@ -408,7 +408,7 @@ impl Registrar {
                 Health::Passing => return,
                 Health::Starting => {}
                 Health::Failing(why) => self.report_status(format!("is not registered because its check fails: {why}")),
-                Health::Leaving => self.report_status("was deregistered: it was asked to stop".to_owned()),
+                Health::Leaving => self.report_status("is leaving: it was asked to stop".to_owned()),
             }
             if health.changed().await.is_err() {
                 std::future::pending::<()>().await;

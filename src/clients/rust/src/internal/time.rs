@@ -10,7 +10,8 @@ const WAKE_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Returns between half and one and a half of `pause`, so that clients which lose a member together do not return
 /// together.
-pub(crate) fn add_jitter(pause: Duration) -> Duration {
+#[must_use]
+pub fn add_jitter(pause: Duration) -> Duration {
     getrandom::u32().map_or(pause, |random| pause.mul_f64(0.5 + f64::from(random) / f64::from(u32::MAX)))
 }
 

@@ -2,15 +2,23 @@
 //!
 //! Invariant: secrets leave the process only in requests. `Debug` and errors do not show them.
 
-use super::Error;
+use super::{Error, run_detached};
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use futures_util::future::BoxFuture;
+use parking_lot::Mutex;
 use reqwest::header::HeaderValue;
 use std::fmt;
+use std::io::Read as _;
 use std::panic::AssertUnwindSafe;
+use std::path::Path;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
+
+/// More than any token that a member accepts.
+const FILE_BYTES_MAX: u64 = 64 << 10;
+/// Renewing a saved login can take a request to an identity provider.
+const READ_AGAIN_TIMEOUT: Duration = Duration::from_secs(5);
 
 #[derive(Clone, Default)]
 pub struct Credentials {
@@ -18,8 +26,20 @@ pub struct Credentials {
     header: Option<HeaderValue>,
     namespace: Option<String>,
     fallback: Option<Arc<Fallback>>,
-    /// The wrapper keeps this released type `UnwindSafe`.
+    /// The wrappers keep this released type `UnwindSafe`.
     token_source: Option<Arc<AssertUnwindSafe<TokenSource>>>,
+    origin: Option<Arc<AssertUnwindSafe<Origin>>>,
+}
+
+/// Where the credentials came from. They are read there again when a member refuses them, and no sooner. So a new
+/// password can be put into its file before it is valid.
+struct Origin {
+    read: Box<dyn Fn() -> Option<Credentials> + Send + Sync>,
+    is_file: bool,
+    /// What the last reading has found, if that differs from the first.
+    replacement: Mutex<Option<HeaderValue>>,
+    /// Held during a reading, so that one which hangs occupies only one thread.
+    turn: Arc<tokio::sync::Mutex<()>>,
 }
 
 type TokenSource = Box<dyn Fn() -> BoxFuture<'static, Result<String, String>> + Send + Sync>;
@@ -104,28 +124,98 @@ impl Credentials {
         self.token_source.is_some()
     }
 
+    /// Whether waiting can help after a refusal. A revoked token stays revoked.
+    pub(super) fn may_be_accepted_later(&self) -> bool {
+        self.user.is_some() || self.has_token_source() || self.origin.as_ref().is_some_and(|origin| origin.is_file)
+    }
+
+    fn with_origin(self, is_file: bool, read: impl Fn() -> Option<Self> + Send + Sync + 'static) -> Self {
+        let origin = Origin { read: Box::new(read), is_file, replacement: Mutex::default(), turn: Arc::default() };
+        Self { origin: Some(Arc::new(AssertUnwindSafe(origin))), ..self }
+    }
+
+    /// Only a regular file can be read twice. Reading a pipe again would block.
+    fn with_file(self, path: &Path, parse: impl Fn(&str) -> Result<Self, Error> + Send + Sync + 'static) -> Self {
+        let Some(path) = std::path::absolute(path).ok().filter(|path| path.is_file()) else { return self };
+        // The file is empty for a moment while it is written.
+        self.with_origin(true, move || parse(&read_file(&path).ok().filter(|text| !text.trim().is_empty())?).ok())
+    }
+
+    /// Keeps the present credentials if their origin has no usable ones.
+    pub(super) async fn read_again(&self) {
+        let Some(origin) = self.origin.clone() else { return };
+        let (turns, first) = (Arc::clone(&origin.turn), self.header.clone());
+        let reading = async {
+            let turn = Arc::clone(&turns).lock_owned().await;
+            run_detached(move || {
+                if let Some(header) = (origin.read)().map(|found| found.header) {
+                    *origin.replacement.lock() = header.filter(|header| Some(header) != first.as_ref());
+                }
+                drop(turn);
+            })
+            .ok();
+            drop(turns.lock().await);
+        };
+        tokio::time::timeout(READ_AGAIN_TIMEOUT, reading).await.ok();
+    }
+
     pub(super) async fn fetch_authorization(&self, timeout: Duration) -> Result<Option<HeaderValue>, String> {
-        let Some(source) = &self.token_source else { return Ok(self.authorization_header().cloned()) };
+        let Some(source) = &self.token_source else { return Ok(self.authorization_header()) };
         let token = tokio::time::timeout(timeout, (source.0)()).await.unwrap_or_else(|_| Err("timed out".to_owned()));
         let fresh = token.and_then(|token| Self::from_token(token.trim()).map_err(|error| error.to_string()));
         Ok(fresh.map_err(|why| format!("the token function failed: {why}"))?.header)
     }
 
-    fn authorization_header(&self) -> Option<&HeaderValue> {
+    pub(super) fn authorization_header(&self) -> Option<HeaderValue> {
+        let replacement = self.origin.as_ref().and_then(|origin| origin.replacement.lock().clone());
+        replacement.or_else(|| self.first_header().cloned())
+    }
+
+    fn first_header(&self) -> Option<&HeaderValue> {
         let fallback = self.fallback.as_ref().filter(|fallback| fallback.is_needed.get() == Some(&true));
         fallback.map(|fallback| &fallback.header).or(self.header.as_ref())
     }
 
-    /// Returns the value of the `Authorization` header, for callers that build their own requests.
+    /// Returns the value of the `Authorization` header, for callers that build their own requests. It does not change
+    /// when the credentials are read again.
     #[must_use]
     pub fn authorization(&self) -> Option<&str> {
-        self.authorization_header().and_then(|header| header.to_str().ok())
+        self.first_header().and_then(|header| header.to_str().ok())
     }
 
     #[must_use]
     pub fn user(&self) -> Option<&str> {
         self.user.as_deref()
     }
+}
+
+/// Makes a refusal read the password from this file again.
+#[must_use]
+pub fn follow_password_file(credentials: Credentials, path: &Path) -> Credentials {
+    let user = credentials.user.clone().unwrap_or_default();
+    credentials.with_file(path, move |text| Credentials::from_password(&user, trim_file_password(text)))
+}
+
+/// Makes a refusal call `read`, on a thread that may block.
+#[must_use]
+pub fn follow_saved_login(
+    credentials: Credentials,
+    read: impl Fn() -> Option<Credentials> + Send + Sync + 'static,
+) -> Credentials {
+    credentials.with_origin(false, read)
+}
+
+/// Reads a token from this file, now and after each refusal.
+pub fn read_token_file(path: &Path) -> Result<Credentials, Error> {
+    let parse = |text: &str| Credentials::from_token(text.trim_start_matches('\u{feff}').trim());
+    let token = read_file(path)
+        .map_err(|error| error.to_string())
+        .and_then(|text| parse(&text).map_err(|error| error.to_string()));
+    Ok(token.map_err(|why| Error::Usage(format!("token file {}: {why}", path.display())))?.with_file(path, parse))
+}
+
+fn read_file(path: &Path) -> std::io::Result<String> {
+    std::io::read_to_string(std::fs::File::open(path)?.take(FILE_BYTES_MAX))
 }
 
 /// Strips a byte-order mark and trailing blank lines. Spaces at the end of the password's own line are kept.
@@ -157,6 +247,21 @@ mod tests {
         assert!(!format!("{token:?}{:?}", token.authorization_header()).contains("abc"));
         assert_eq!(Credentials::default().authorization(), None);
         assert_eq!(Credentials::from_user_name("a b").authorization(), None);
+    }
+
+    #[tokio::test]
+    async fn file_is_read_again_unless_it_is_empty_or_gone() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, "\u{feff}first\r\n").unwrap();
+        let token = read_token_file(file.path()).unwrap();
+        for (text, expected) in [("second\n", "second"), ("", "second"), ("a b", "second"), ("first", "first")] {
+            std::fs::write(&file, text).unwrap();
+            token.read_again().await;
+            assert_eq!(token.authorization_header().unwrap(), format!("Bearer {expected}"), "{text:?}");
+        }
+        drop(file);
+        token.read_again().await;
+        assert_eq!(token.authorization_header().unwrap(), "Bearer first");
     }
 
     #[test]

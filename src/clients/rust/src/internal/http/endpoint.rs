@@ -72,6 +72,10 @@ impl Endpoint {
         &self.base
     }
 
+    pub(super) fn host(&self) -> &str {
+        self.authority.rsplit_once(':').map_or(&self.authority, |(host, _)| host)
+    }
+
     /// Returns `HOST:PORT`.
     #[must_use]
     pub fn authority(&self) -> &str {

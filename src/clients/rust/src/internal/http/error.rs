@@ -138,6 +138,19 @@ impl Error {
         self.problem().and_then(|problem| problem.more.get("parameter")).is_some_and(|parameter| parameter == name)
     }
 
+    /// Whether something other than a member has answered, such as a proxy. That does not include the refusal of a
+    /// request that is too large, because it would be the same at any time.
+    pub(super) fn is_foreign(&self) -> bool {
+        match self {
+            Self::Refused(problem) => problem.code.is_empty() && !matches!(problem.status, 413 | 414 | 431),
+            _ => matches!(self, Self::NotTenure { .. }),
+        }
+    }
+
+    pub(crate) fn refuses_credentials(&self) -> bool {
+        self.has_code("unauthenticated")
+    }
+
     /// Whether the same request may succeed later.
     #[must_use]
     pub fn is_transient(&self) -> bool {

@@ -19,21 +19,26 @@ mod request;
 mod transport;
 mod watch;
 
-pub use credentials::{Credentials, trim_file_password};
+pub use credentials::{Credentials, follow_password_file, follow_saved_login, read_token_file, trim_file_password};
 pub use endpoint::Endpoint;
 pub use entry::{Entry, TextOrBase64, bytes_to_json_field};
 pub use error::{Applied, Error, Kind, Problem, is_redirect};
 pub use key::{encode_component, encode_key_path};
 pub use lines::Lines;
 pub use request::{Body, Method, Request};
-pub(crate) use transport::Patience;
 pub use transport::{
     Answer, Attempt, Client, Options, Stream, Upload, attach_message, follow_tls_files, format_api_duration,
-    without_namespace,
+    keep_serving, redirect_warnings, repeat_reads, should_retry, without_namespace,
 };
+pub(crate) use transport::{Patience, should_retry_refusal};
 pub use watch::{ReconnectingWatch, WatchEvent, WatchUpdate};
 
 /// Returns a number from the system's random source, which forked processes do not share.
 pub(crate) fn random() -> Result<u64, Error> {
     getrandom::u64().map_err(|error| Error::Local { context: "random numbers".to_owned(), message: error.to_string() })
+}
+
+/// Runs a blocking call on a thread of its own. tokio's threads would delay the program's exit until it returns.
+fn run_detached(call: impl FnOnce() + Send + 'static) -> std::io::Result<()> {
+    std::thread::Builder::new().name("tenure-blocking".to_owned()).spawn(call).map(drop)
 }

@@ -4,7 +4,7 @@
 //! were compacted in the meantime, or another store answers, the result is an error or an explicit `Reset`, never a
 //! silent gap. It does not notice a member that lags: `internal::follow` adds that.
 
-use super::{Client, Entry, Error, Kind, Lines, Problem, Request, Stream, TextOrBase64};
+use super::{Client, Entry, Error, Lines, Problem, Request, Stream, TextOrBase64, should_retry};
 use crate::internal::time::{Instant, add_jitter};
 use bytes::Bytes;
 use futures_util::future::{BoxFuture, OptionFuture};
@@ -118,6 +118,8 @@ pub struct ReconnectingWatch<'a> {
     pending_reset: Option<i64>,
     opening: Option<Opening>,
     lines: Option<Lines>,
+    /// Whether the last stream came from a member. If one of its lines is invalid, it would send the same again.
+    is_from_member: bool,
     /// The stream did not start before this moment. The times in its bookmarks count from here.
     requested_at: Instant,
     /// When the revision of the last bookmark was current. Members up to 0.5.0 do not say.
@@ -147,6 +149,7 @@ impl<'a> ReconnectingWatch<'a> {
             pending_reset: None,
             opening: None,
             lines: None,
+            is_from_member: false,
             requested_at: Instant::now(),
             confirmed_at: None,
             partial: Vec::new(),
@@ -269,6 +272,7 @@ impl<'a> ReconnectingWatch<'a> {
                     self.reset_connection();
                     continue;
                 }
+                Ok(Err(error @ Error::NotTenure { .. })) => return Err(error),
                 Ok(Err(error)) => {
                     self.handle_error(error)?;
                     continue;
@@ -279,9 +283,15 @@ impl<'a> ReconnectingWatch<'a> {
                     continue;
                 }
             };
-            self.backoff.reset();
-            if let Some(followed) = self.process_line(line)? {
-                return Ok(followed);
+            match self.process_line(line) {
+                Ok(update) => {
+                    self.backoff.reset();
+                    if let Some(update) = update {
+                        return Ok(update);
+                    }
+                }
+                Err(error) if self.is_from_member => return Err(error),
+                Err(error) => self.handle_error(error)?,
             }
         }
     }
@@ -313,6 +323,7 @@ impl<'a> ReconnectingWatch<'a> {
                 if !self.request.has_param("initial") {
                     self.after = self.after.or(start);
                 }
+                self.is_from_member = stream.header("tenure-served-by").is_some();
                 self.lines = Some(Lines::new(stream));
             }
             Some(Err(error)) if self.connection_count == 0 => return Err(error),
@@ -334,13 +345,7 @@ impl<'a> ReconnectingWatch<'a> {
 
     fn handle_error(&mut self, error: Error) -> Result<(), Error> {
         self.reset_connection();
-        let passing = match (&error, error.kind()) {
-            (Error::Refused(problem), _) if problem.retryable => true,
-            // The token function may soon supply a valid token.
-            (Error::Refused(problem), _) if problem.status == 401 => self.client.credentials().has_token_source(),
-            (_, kind) => kind == Kind::Unavailable,
-        };
-        if !passing {
+        if !should_retry(&self.client, &error) {
             return Err(error);
         }
         self.disconnect_error = Some(error);

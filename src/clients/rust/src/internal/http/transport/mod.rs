@@ -1,17 +1,21 @@
-//! Sends requests, and decides when to fail over to another endpoint.
+//! Sends requests, and decides when to fail over to another address.
 
 mod hang;
+mod names;
 mod pool;
 mod repeat;
+mod retry;
 
-use super::{Applied, Body, Credentials, Endpoint, Error, Kind, Method, Problem, Request};
+use super::{Applied, Body, Credentials, Endpoint, Error, Kind, Method, Problem, Request, run_detached};
 use crate::internal::time::Instant;
 use bytes::Bytes;
 use hang::{HangDetector, wait_unless_hung};
 use hyper_util::client::legacy::connect::HttpInfo;
+use names::Names;
 use parking_lot::Mutex;
 use pool::Pool;
 use reqwest::header::{AUTHORIZATION, HeaderMap};
+use retry::RetryState;
 use serde::de::DeserializeOwned;
 use std::collections::VecDeque;
 use std::io::Read;
@@ -25,6 +29,9 @@ use tokio::io::AsyncRead;
 use tokio_util::io::ReaderStream;
 
 pub(crate) use repeat::Patience;
+pub use repeat::repeat_reads;
+pub(crate) use retry::should_retry_refusal;
+pub use retry::{keep_serving, redirect_warnings, should_retry};
 
 /// Names the namespace of the caller's account, in a request that is about the cluster.
 const USER_NAMESPACE_HEADER: &str = "tenure-user-namespace";
@@ -62,13 +69,27 @@ pub struct Attempt {
     pub request_id: Option<String>,
 }
 
+/// One address of an endpoint. Failover goes through all routes.
+#[derive(Debug, Clone, Copy)]
+struct Route<'a> {
+    endpoint: &'a Endpoint,
+    /// The position among the addresses of the endpoint's name.
+    address_index: usize,
+}
+
 /// Clones share their connections and their choice of endpoint.
 #[derive(Debug, Clone)]
 pub struct Client {
     pool: Arc<Mutex<Pool>>,
+    names: Names,
     options: Arc<Options>,
-    /// The index of the endpoint to try first, normally the last one that responded.
+    /// The index of the route to try first, normally the last one that responded.
     current: Arc<AtomicUsize>,
+    retries: Arc<Mutex<RetryState>>,
+    /// See `keep_serving`, `repeat_reads` and `redirect_warnings`.
+    is_serving: bool,
+    repeats_reads: bool,
+    warn: fn(&str),
     attempts: Arc<Mutex<VecDeque<Attempt>>>,
     /// The value of `Tenure-Message` for every request that may write.
     message_header: Option<Arc<str>>,
@@ -102,11 +123,16 @@ impl Client {
             Some(tls) => tls.clone(),
             None => ClientTls::with_no_roots().map_err(|error| Error::from_local_error("TLS", &error))?,
         };
-        let pool = Pool::new(&tls, options.timeout.min(CONNECT_TIMEOUT_MAX))?;
+        let names = Names::default();
         Ok(Self {
-            pool: Arc::new(Mutex::new(pool)),
+            pool: Arc::new(Mutex::new(Pool::new(names.clone(), tls, options.timeout.min(CONNECT_TIMEOUT_MAX)))),
+            names,
             options: Arc::new(options),
             current: Arc::default(),
+            retries: Arc::default(),
+            is_serving: false,
+            repeats_reads: false,
+            warn: |message| tracing::warn!("{message}"),
             attempts: Arc::default(),
             message_header: None,
         })
@@ -124,8 +150,25 @@ impl Client {
 
     /// Starts later requests at the next endpoint, because the current one is not responding.
     pub fn switch_to_next_endpoint(&self) {
-        let next = (self.current.load(Ordering::Relaxed) + 1) % self.options.endpoints.len();
-        self.current.store(next, Ordering::Relaxed);
+        self.prefer_route(self.current.load(Ordering::Relaxed) + 1);
+    }
+
+    /// Each address of a name counts as an endpoint. So this changes when a name is looked up.
+    fn count_routes(&self) -> usize {
+        self.endpoints().iter().map(|endpoint| self.names.count_addresses(endpoint)).sum()
+    }
+
+    /// Returns the route with this index, which wraps around.
+    fn find_route(&self, index: usize) -> Route<'_> {
+        let routes = self.endpoints().iter().flat_map(|endpoint| {
+            (0..self.names.count_addresses(endpoint)).map(move |address_index| Route { endpoint, address_index })
+        });
+        let routes: Vec<_> = routes.collect();
+        routes[index % routes.len()]
+    }
+
+    fn prefer_route(&self, index: usize) {
+        self.current.store(index % self.count_routes(), Ordering::Relaxed);
     }
 
     /// Returns the attempts since the last call, or the newest of them if there were many.
@@ -164,6 +207,9 @@ impl Client {
 
     /// Sends a request and reads the whole response. A redirect or a status of 400 or more is an error.
     pub async fn send(&self, request: &Request) -> Result<Answer, Error> {
+        if self.repeats_reads && request.read_only {
+            return Box::pin(self.send_read(request)).await;
+        }
         let stream = self.open_stream(request).await?;
         stream.read_whole_body(self.request_timeout(request)).await
     }
@@ -171,8 +217,8 @@ impl Client {
     /// Like `send`, but only to this endpoint.
     pub async fn send_to(&self, endpoint: &Endpoint, request: &Request) -> Result<Answer, Error> {
         let request = self.prepare_request(request);
-        let body = load_body(&request.body)?.map(reqwest::Body::from);
-        let stream = self.send_and_record_attempt(endpoint, &request, body).await?;
+        let route = Route { endpoint, address_index: 0 };
+        let stream = self.send_with_fallbacks(route, &request, load_body(&request.body)?).await?;
         stream.read_whole_body(self.request_timeout(&request)).await
     }
 
@@ -181,56 +227,65 @@ impl Client {
         let request = self.prepare_request(request);
         let body = load_body(&request.body)?;
         let first = self.current.load(Ordering::Relaxed);
-        let count = self.options.endpoints.len();
         let (mut failure, mut uncertain) = (None, None);
-        for index in (0..count).map(|step| (first + step) % count) {
-            match self.send_with_legacy_fallback(&self.options.endpoints[index], &request, body.clone()).await {
+        for index in (first..).take_while(|index| index - first < self.count_routes()) {
+            match self.send_with_fallbacks(self.find_route(index), &request, body.clone()).await {
                 Ok(stream) => {
-                    self.current.store(index, Ordering::Relaxed);
+                    self.prefer_route(index);
                     return Ok(stream);
                 }
                 Err(error @ Error::Lost { .. }) => {
                     // A proxy accepts connections while its member is down, so later requests must start elsewhere.
-                    self.current.store((index + 1) % count, Ordering::Relaxed);
+                    self.prefer_route(index + 1);
                     uncertain = Some(error);
                     if !request.is_idempotent() {
                         break;
                     }
                 }
-                Err(error) if error.can_fail_over(request.read_only) => {
+                Err(error) if error.can_fail_over(request.read_only) || (request.read_only && error.is_foreign()) => {
                     failure = Some(error.or_more_informative(failure));
                 }
-                Err(error) if error.is_result_of_write() => return Err(error),
-                Err(error) => return Err(uncertain.unwrap_or(error)),
+                Err(error) => {
+                    self.prefer_route(index + usize::from(error.is_foreign()));
+                    return Err(uncertain.filter(|_| !error.is_result_of_write()).unwrap_or(error));
+                }
             }
         }
         Err(uncertain.or(failure).unwrap_or_else(|| Error::Usage("no endpoint is configured".to_owned())))
     }
 
-    /// Like `open_stream`, but only at the endpoint that `Stream::endpoint` has named.
-    pub(crate) async fn open_stream_at(&self, endpoint: &str, request: &Request) -> Result<Stream, Error> {
-        let known = self.endpoints().iter().find(|known| known.to_string() == endpoint);
-        let known = known.ok_or_else(|| Error::Usage(format!("{endpoint} is not among the endpoints")))?;
-        self.send_with_legacy_fallback(known, &self.prepare_request(request), load_body(&request.body)?).await
+    /// Like `open_stream`, but only at the address that `other` came from.
+    pub(crate) async fn open_stream_beside(&self, other: &Stream, request: &Request) -> Result<Stream, Error> {
+        let endpoint = self.endpoints().iter().find(|known| known.base_url() == other.endpoint());
+        let endpoint = endpoint.ok_or_else(|| Error::Usage(format!("{} is not an endpoint", other.endpoint())))?;
+        let route = Route { endpoint, address_index: other.address_index };
+        self.send_with_fallbacks(route, &self.prepare_request(request), load_body(&request.body)?).await
     }
 
-    async fn send_with_legacy_fallback(
+    /// Sends the request again if the credentials have been replaced, or if the member needs its older form.
+    async fn send_with_fallbacks(
         &self,
-        endpoint: &Endpoint,
+        route: Route<'_>,
         request: &Request,
         body: Option<Bytes>,
     ) -> Result<Stream, Error> {
-        let fallback = match self.send_and_record_attempt(endpoint, request, body.clone().map(Into::into)).await {
+        let (credentials, body) = (self.credentials(), || body.clone().map(Into::into));
+        let sent_with = credentials.authorization_header();
+        let again = match self.send_and_record_attempt(route, request, body()).await {
             Ok(stream) => return Ok(stream),
+            Err(error) if error.refuses_credentials() => {
+                Box::pin(credentials.read_again()).await;
+                (credentials.authorization_header() != sent_with).then(|| request.clone()).ok_or(error)?
+            }
             Err(error) => request.fallback_for_old_member(&error).ok_or(error)?,
         };
-        self.send_and_record_attempt(endpoint, &fallback, body.map(Into::into)).await
+        self.send_and_record_attempt(route, &again, body()).await
     }
 
     /// Sends a body that can be read only once to the endpoint that responded last.
     pub async fn upload(&self, request: &Request, body: Upload) -> Result<Answer, Error> {
-        let endpoint = &self.options.endpoints[self.current.load(Ordering::Relaxed)];
-        let stream = self.send_and_record_attempt(endpoint, &self.prepare_request(request), Some(body.0)).await?;
+        let route = self.find_route(self.current.load(Ordering::Relaxed));
+        let stream = self.send_and_record_attempt(route, &self.prepare_request(request), Some(body.0)).await?;
         stream.read_whole_body(self.request_timeout(request)).await
     }
 
@@ -240,16 +295,17 @@ impl Client {
 
     async fn send_and_record_attempt(
         &self,
-        endpoint: &Endpoint,
+        route: Route<'_>,
         request: &Request,
         body: Option<reqwest::Body>,
     ) -> Result<Stream, Error> {
-        Box::pin(self.probe_fallback_password(endpoint)).await;
+        Box::pin(self.probe_fallback_password_at(route)).await;
         let sent = Instant::now();
-        let outcome = self.send_and_check_status(endpoint, request, body).await;
+        let outcome = self.send_and_check_status(route, request, body).await;
         if outcome.as_ref().is_err_and(Error::is_member_failure) {
-            self.pool.lock().discard_connections(sent);
+            self.pool.lock().discard_connections(route, sent);
         }
+        self.retries.lock().record(&outcome);
         let (text, request_id) = match &outcome {
             Ok(stream) => (format!("status {}", stream.head.status), stream.header("x-request-id").map(str::to_owned)),
             // A schema's refusal quotes values, and only the caller knows whether it has copied them from secrets.
@@ -263,15 +319,19 @@ impl Client {
         if attempts.len() == ATTEMPTS_MAX {
             attempts.pop_front();
         }
-        attempts.push_back(Attempt { endpoint: endpoint.to_string(), outcome: text, request_id });
+        attempts.push_back(Attempt { endpoint: route.endpoint.to_string(), outcome: text, request_id });
         outcome
     }
 
     /// Finds out which of two passwords is valid. This runs before the real request, whose body may be readable only
     /// once.
     pub async fn probe_fallback_password(&self, endpoint: &Endpoint) {
+        self.probe_fallback_password_at(Route { endpoint, address_index: 0 }).await;
+    }
+
+    async fn probe_fallback_password_at(&self, route: Route<'_>) {
         let Some(fallback) = self.options.credentials.find_undecided_fallback() else { return };
-        let answer = self.send_raw(endpoint, &self.add_namespace(&Request::new(Method::Get, "/v1/status")), None).await;
+        let answer = self.send_raw(route, &self.add_namespace(&Request::new(Method::Get, "/v1/status")), None).await;
         if let Ok(status @ (200 | 401 | 403)) = answer.map(|stream| stream.head.status) {
             fallback.is_needed.get_or_init(|| status == 401);
         }
@@ -279,14 +339,14 @@ impl Client {
 
     /// Sends a request to a server that is not Tenure, reads the whole response, and returns its status.
     pub async fn fetch_http_status(&self, request: &Request) -> Result<u16, Error> {
-        let stream = self.send_raw(&self.options.endpoints[0], request, None).await?;
+        let stream = self.send_raw(self.find_route(0), request, None).await?;
         Ok(stream.read_whole_body(self.request_timeout(request)).await?.status())
     }
 
     /// Sends a request and reads the response headers, whatever the status.
     async fn send_raw(
         &self,
-        endpoint: &Endpoint,
+        route: Route<'_>,
         request: &Request,
         body: Option<reqwest::Body>,
     ) -> Result<Stream, Error> {
@@ -297,11 +357,15 @@ impl Client {
             Method::Patch => reqwest::Method::PATCH,
             Method::Delete => reqwest::Method::DELETE,
         };
+        let Route { endpoint, address_index } = route;
+        // Nothing has been sent, and the name server or the token function may work again in a moment.
+        let unreachable = |message| Error::Unreachable { endpoint: endpoint.to_string(), message };
+        // A timeout that the user has set also limits the look-up.
+        let limit = if self.options.send_timeout { self.options.timeout } else { Duration::MAX };
+        Box::pin(self.names.wait_until_known(endpoint, limit)).await.map_err(unreachable)?;
         let authorization = Box::pin(self.options.credentials.fetch_authorization(self.options.timeout)).await;
-        // Nothing has been sent, and the token function may work again in a moment.
-        let authorization =
-            authorization.map_err(|message| Error::Unreachable { endpoint: endpoint.to_string(), message })?;
-        let http = self.pool.lock().current();
+        let authorization = authorization.map_err(unreachable)?;
+        let http = self.pool.lock().find_http_client(route)?;
         let mut builder = http.request(method, format!("{}{}", endpoint.base_url(), request.path_and_query()));
         for (name, value) in &request.headers {
             builder = builder.header(*name, value);
@@ -333,23 +397,34 @@ impl Client {
             endpoint: endpoint.to_string(),
         };
         let is_download = response.content_length().is_some() || head.header("tenure-count").is_some();
-        Ok(Stream { head, response, read_only: request.read_only, detector: detector.filter(|_| is_download) })
+        Ok(Stream {
+            head,
+            response,
+            address_index,
+            read_only: request.read_only,
+            detector: detector.filter(|_| is_download),
+        })
     }
 
     async fn send_and_check_status(
         &self,
-        endpoint: &Endpoint,
+        route: Route<'_>,
         request: &Request,
         body: Option<reqwest::Body>,
     ) -> Result<Stream, Error> {
-        let stream = self.send_raw(endpoint, request, body).await?;
+        let (stream, endpoint) = (self.send_raw(route, request, body).await?, || route.endpoint.to_string());
+        // A member sends `Tenure-Served-By`, except before it has joined a cluster. Then it sends a retryable problem.
+        let names_member = stream.header("tenure-served-by").is_some();
         match stream.head.status {
+            ..300 if !names_member && stream.header("content-type").is_some_and(|it| it.starts_with("text/html")) => {
+                return Err(Error::NotTenure { endpoint: endpoint(), message: "it sent a web page".to_owned() });
+            }
             ..300 => return Ok(stream),
             304 if request.headers.iter().any(|(name, _)| name.eq_ignore_ascii_case("if-none-match")) => {
                 return Ok(stream);
             }
             status @ 300..400 => {
-                return Err(Error::from_redirect(endpoint.to_string(), status, stream.find_redirect_address()));
+                return Err(Error::from_redirect(endpoint(), status, stream.find_redirect_address()));
             }
             _ => {}
         }
@@ -357,12 +432,19 @@ impl Client {
         let (head, status) = (stream.head.clone(), stream.head.status);
         let body = stream.read_whole_body(Some(DEADLINE_GRACE)).await.map(|answer| answer.body).unwrap_or_default();
         let mut problem = Problem::decode(status, &body);
-        // A member sends `Tenure-Served-By`, except before it has joined a cluster. Then it sends a retryable problem.
-        let is_from_member = head.header("tenure-served-by").is_some() || problem.retryable;
-        if matches!(status, 502..=504) && !is_from_member {
+        // nginx can turn a 502 into a 404 after it has passed the request on, so a write's outcome is unknown here too.
+        let is_outage =
+            (status == 404 && problem.code.is_empty()) || (matches!(status, 502..=504) && !problem.retryable);
+        if is_outage && !names_member {
             return Err(
                 head.truncated_response_error(request.read_only, format!("a proxy responded with status {status}"))
             );
+        }
+        if problem.code.is_empty() && !names_member {
+            let text = problem.detail.filter(|text| !text.starts_with('<')).map(|text| format!(": {text:.200}"));
+            let text = text.unwrap_or_default();
+            problem.detail =
+                Some(format!("{} responded with status {status}, but not as a member does{text}", endpoint()));
         }
         if request.read_only {
             problem.applied = Some(Applied::No);
@@ -462,6 +544,8 @@ impl ResponseHead {
 pub struct Stream {
     head: ResponseHead,
     response: reqwest::Response,
+    /// With the endpoint, it identifies the route.
+    address_index: usize,
     read_only: bool,
     /// Only for a download. Other streams are silent between their events.
     detector: Option<Box<HangDetector>>,

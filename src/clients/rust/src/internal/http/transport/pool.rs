@@ -1,17 +1,26 @@
-//! The pool of connections. It is replaced when the TLS files are renewed, and when its connections may lead to a
-//! member that cannot serve. It must not know what is sent.
+//! The connections to each address. They are replaced when the TLS files are renewed, and when they may lead to a
+//! member that cannot serve. This module must not know what is sent.
 
-use super::Error;
+use super::names::{Names, Resolver};
+use super::{Error, Route};
 use crate::internal::time::Instant;
+use std::collections::HashMap;
 use std::time::{Duration, SystemTime};
 use tenure_dial::{ClientFiles, ClientTls};
 
 const FILE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
+#[derive(Debug, Default)]
+struct Connections {
+    http: Option<reqwest::Client>,
+    discarded_at: Option<Instant>,
+}
+
 #[derive(Debug)]
 pub(super) struct Pool {
-    http: reqwest::Client,
-    built_at: Instant,
+    /// The key is an endpoint's URL and the number of its address.
+    routes: HashMap<(String, usize), Connections>,
+    names: Names,
     tls: ClientTls,
     connect_timeout: Duration,
     files: ClientFiles,
@@ -20,19 +29,21 @@ pub(super) struct Pool {
 }
 
 impl Pool {
-    pub(super) fn new(tls: &ClientTls, connect_timeout: Duration) -> Result<Self, Error> {
-        let (http, files) = (build_http_client(tls, connect_timeout)?, ClientFiles::default());
-        let (tls, now) = (tls.clone(), Instant::now());
-        Ok(Self { http, built_at: now, tls, connect_timeout, files, file_versions: Vec::new(), checked_at: now })
+    pub(super) fn new(names: Names, tls: ClientTls, connect_timeout: Duration) -> Self {
+        let (routes, files, file_versions) = Default::default();
+        Self { routes, names, tls, connect_timeout, files, file_versions, checked_at: Instant::now() }
+    }
+
+    fn find_connections(&mut self, route: Route<'_>) -> &mut Connections {
+        self.routes.entry((route.endpoint.to_string(), route.address_index)).or_default()
     }
 
     /// Makes later requests use new connections, so that a load balancer can choose another member. Running requests go
-    /// on. `sent` is when the failed request began, so requests that fail together replace the pool only once.
-    pub(super) fn discard_connections(&mut self, sent: Instant) {
-        if self.built_at <= sent
-            && let Ok(http) = build_http_client(&self.tls, self.connect_timeout)
-        {
-            (self.http, self.built_at) = (http, Instant::now());
+    /// on. `sent` is when the failed request began, so requests that fail together replace the connections only once.
+    pub(super) fn discard_connections(&mut self, route: Route<'_>, sent: Instant) {
+        let connections = self.find_connections(route);
+        if connections.discarded_at <= Some(sent) {
+            *connections = Connections { http: None, discarded_at: Some(Instant::now()) };
         }
     }
 
@@ -40,7 +51,11 @@ impl Pool {
         (self.file_versions, self.files) = (read_file_versions(&files), files);
     }
 
-    pub(super) fn current(&mut self) -> reqwest::Client {
+    pub(super) fn has_certificate(&self) -> bool {
+        self.files.certificate.is_some()
+    }
+
+    pub(super) fn find_http_client(&mut self, route: Route<'_>) -> Result<reqwest::Client, Error> {
         if !self.file_versions.is_empty() && self.checked_at.elapsed() >= FILE_CHECK_INTERVAL {
             self.checked_at = Instant::now();
             let before = std::mem::replace(&mut self.file_versions, read_file_versions(&self.files));
@@ -48,15 +63,26 @@ impl Pool {
                 self.reload();
             }
         }
-        self.http.clone()
+        if let Some(http) = &self.find_connections(route).http {
+            return Ok(http.clone());
+        }
+        let http = reqwest::Client::builder()
+            .user_agent(concat!("tenure/", env!("CARGO_PKG_VERSION")))
+            .connect_timeout(self.connect_timeout)
+            .dns_resolver(Resolver { names: self.names.clone(), first: route.address_index })
+            .redirect(reqwest::redirect::Policy::none())
+            .no_proxy()
+            .tls_backend_preconfigured(self.tls.to_http1().config())
+            .build()
+            .map_err(|error| Error::from_local_error("HTTP client", &error))?;
+        Ok(self.find_connections(route).http.insert(http).clone())
     }
 
     /// This fails if only the certificate or only its key is new yet. The other one then causes another reload.
     fn reload(&mut self) {
-        let tls = ClientTls::load(&self.files).map_err(|error| Error::from_local_error("TLS", &error));
-        match tls.and_then(|tls| Ok((build_http_client(&tls, self.connect_timeout)?, tls))) {
-            Ok(loaded) => {
-                (self.http, self.tls) = loaded;
+        match ClientTls::load(&self.files) {
+            Ok(tls) => {
+                (self.routes, self.tls) = (HashMap::new(), tls);
                 tracing::info!("loaded the renewed TLS files");
             }
             Err(error) => tracing::warn!(%error, "cannot load the changed TLS files; keeping the previous ones"),
@@ -67,15 +93,4 @@ impl Pool {
 fn read_file_versions(files: &ClientFiles) -> Vec<Option<(SystemTime, u64)>> {
     let read = |path| std::fs::metadata(path).and_then(|file| Ok((file.modified()?, file.len()))).ok();
     [&files.authorities, &files.certificate, &files.key].into_iter().flatten().map(read).collect()
-}
-
-fn build_http_client(tls: &ClientTls, connect_timeout: Duration) -> Result<reqwest::Client, Error> {
-    reqwest::Client::builder()
-        .user_agent(concat!("tenure/", env!("CARGO_PKG_VERSION")))
-        .connect_timeout(connect_timeout)
-        .redirect(reqwest::redirect::Policy::none())
-        .no_proxy()
-        .tls_backend_preconfigured(tls.to_http1().config())
-        .build()
-        .map_err(|error| Error::from_local_error("HTTP client", &error))
 }

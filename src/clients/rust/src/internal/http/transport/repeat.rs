@@ -5,11 +5,11 @@
 //!
 //! Invariant: a write is reported as not applied only if no attempt may have applied it.
 
-use super::{Answer, Client, Error, Kind, Request, load_body};
-use crate::internal::time::{Instant, sleep_until};
+use super::{Answer, Client, DEADLINE_GRACE, Error, Kind, Request, load_body};
+use crate::internal::time::{Instant, add_jitter, sleep_until};
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tenure_dial::internal::Backoff;
 
@@ -26,7 +26,7 @@ const ASSUMED_MEMBERS: usize = 3;
 pub(crate) struct Patience {
     /// How long an attempt may take, on top of the request's `wait`, before the next one starts.
     pub(crate) hedge_after: Duration,
-    /// When to give up. `None` tries each endpoint once, and a single endpoint twice if it is silent.
+    /// When to give up. `None` tries each address once, apart from hedging.
     pub(crate) until: Option<Instant>,
 }
 
@@ -45,16 +45,30 @@ pub(crate) struct TimedAnswer {
     pub(crate) sent: Instant,
 }
 
+/// Makes `send` repeat a read by itself, for a program that reads many keys in a row. Otherwise one hung member behind
+/// a load balancer would make it start over with the first.
+pub fn repeat_reads(client: &mut Client) {
+    client.repeats_reads = true;
+}
+
 impl Client {
+    /// Keeps trying until the timeout, once a member has served this client.
+    pub(super) async fn send_read(&self, request: &Request) -> Result<Answer, Error> {
+        let until = self.retries.lock().was_served.then(|| Instant::now() + self.options.timeout + DEADLINE_GRACE);
+        Ok(self.send_repeatedly(request, Patience { until, ..Patience::ONE_ROUND }).await?.answer)
+    }
+
     /// Sends a read, or a write that has the same effect however often it arrives.
     pub(crate) async fn send_repeatedly(&self, request: &Request, patience: Patience) -> Result<TimedAnswer, Error> {
         let request = &self.prepare_request(request);
         let body = &load_body(&request.body)?;
+        let is_downloading = &AtomicBool::new(false);
         let attempt = |index: usize| async move {
             let sent = Instant::now();
             let outcome = async {
-                let endpoint = &self.options.endpoints[index];
-                let stream = self.send_with_legacy_fallback(endpoint, request, body.clone()).await?;
+                let stream = self.send_with_fallbacks(self.find_route(index), request, body.clone()).await?;
+                // Such reads can be large. On a slow link, a second download would only delay the first.
+                is_downloading.store(self.repeats_reads && request.read_only, Ordering::Relaxed);
                 Ok::<_, Error>(TimedAnswer {
                     answer: stream.read_whole_body(self.request_timeout(request)).await?,
                     sent,
@@ -62,15 +76,16 @@ impl Client {
             };
             (index, outcome.await)
         };
-        let (first, count) = (self.current.load(Ordering::Relaxed), self.options.endpoints.len());
+        let first = self.current.load(Ordering::Relaxed);
         let mut running = FuturesUnordered::new();
         let (mut started, mut last_start, mut next_start) = (0, Instant::now(), Instant::now());
         let mut backoff = Backoff::new(ROUND_PAUSE, patience.hedge_after);
         let (mut failure, mut uncertain) = (None, None);
         loop {
+            let count = self.count_routes();
             let may_retry = match patience.until {
                 Some(until) => next_start + RETRY_TIME_MIN < until,
-                None => started == 1 && !running.is_empty(),
+                None => started < ASSUMED_MEMBERS && !running.is_empty(),
             };
             let may_start = running.len() <= count.max(ASSUMED_MEMBERS) && (started < count || may_retry);
             if !may_start && running.is_empty() && patience.until.is_none() {
@@ -81,11 +96,16 @@ impl Client {
                 Some(ended) = running.next() => ended,
                 () = sleep_until(patience.until.unwrap_or(next_start)), if patience.until.is_some() => break,
                 () = sleep_until(next_start), if may_start => {
-                    if started >= count && !running.is_empty() {
-                        self.pool.lock().discard_connections(last_start);
+                    if is_downloading.load(Ordering::Relaxed) && !running.is_empty() {
+                        next_start = Instant::now() + patience.hedge_after;
+                        continue;
+                    }
+                    if started >= self.count_routes() && !running.is_empty() {
+                        let route = self.find_route(first + started);
+                        self.pool.lock().discard_connections(route, last_start);
                     }
                     last_start = Instant::now();
-                    running.push(attempt((first + started) % count));
+                    running.push(attempt(first + started));
                     started += 1;
                     next_start = last_start + request.wait + patience.hedge_after;
                     continue;
@@ -93,7 +113,7 @@ impl Client {
             };
             match outcome {
                 Ok(answer) => {
-                    self.current.store(index, Ordering::Relaxed);
+                    self.prefer_route(index);
                     return Ok(answer);
                 }
                 Err(error) if error.kind() == Kind::OutcomeUnknown => uncertain = Some(error),
@@ -101,7 +121,7 @@ impl Client {
                     failure = Some(error.or_more_informative(failure));
                 }
                 Err(error) => {
-                    self.current.store(index, Ordering::Relaxed);
+                    self.prefer_route(index + usize::from(error.is_foreign()));
                     if request.read_only || error.is_result_of_write() {
                         return Err(error);
                     }
@@ -109,12 +129,13 @@ impl Client {
                     break;
                 }
             }
+            is_downloading.store(false, Ordering::Relaxed);
             next_start = Instant::now();
-            if started % count == 0 {
-                next_start += backoff.next_pause();
+            if started % self.count_routes() == 0 {
+                next_start += add_jitter(backoff.next_pause());
             }
         }
-        let endpoint = || self.options.endpoints[first].to_string();
+        let endpoint = || self.find_route(first).endpoint.to_string();
         if !request.read_only && !running.is_empty() {
             uncertain.get_or_insert_with(|| Error::Lost { endpoint: endpoint(), message: "timed out".to_owned() });
         }

@@ -131,6 +131,7 @@ async fn a_write_that_may_have_happened_is_never_sent_again() {
         MockAction::HangUp,
         MockAction::StaySilent,
         MockAction::Respond("HTTP/1.1 502 x\r\ncontent-length: 0\r\n\r\n"),
+        MockAction::Respond("HTTP/1.1 404 x\r\ncontent-length: 0\r\n\r\n"),
     ] {
         let (first, second) = (MockMember::start(&[act]), MockMember::start(&[OK]));
         let client = build_client(&[&first.endpoint, &second.endpoint], Duration::from_millis(200));
@@ -142,7 +143,8 @@ async fn a_write_that_may_have_happened_is_never_sent_again() {
 
 #[tokio::test]
 async fn read_fails_over_after_any_transient_failure() {
-    for act in [NO_LEADER, MockAction::HangUp, MockAction::StaySilent] {
+    let forbidden_by_proxy = MockAction::Respond("HTTP/1.1 403 x\r\ncontent-length: 0\r\n\r\n");
+    for act in [NO_LEADER, MockAction::HangUp, MockAction::StaySilent, forbidden_by_proxy] {
         let (first, second) = (MockMember::start(&[act]), MockMember::start(&[OK]));
         let client = build_client(&[&first.endpoint, &second.endpoint], Duration::from_millis(200));
         assert_eq!(&client.send(&get_request()).await.unwrap().body[..], b"yes");

@@ -1,0 +1,82 @@
+//! Decides what a running client does about a failed request. It must not know what the client is doing.
+//!
+//! | What came back | What happens |
+//! |---|---|
+//! | nothing, or an answer that is not Tenure's | the request is repeated, at the next address |
+//! | Tenure says to retry | the same, after a pause with jitter |
+//! | Tenure refuses the credentials, or lacks the namespace | the same for a while, except with a fixed token |
+//! | any other refusal | the client ends with that error |
+//!
+//! Until a member has served the client, only outages are retried. So wrong settings fail at once.
+
+use super::{Client, Error, Kind};
+use crate::internal::time::Instant;
+use std::fmt::Display;
+use std::time::Duration;
+
+/// Enough to update a password's file, or to add the users and namespaces of a new store.
+const REFUSAL_PATIENCE: Duration = Duration::from_secs(30);
+
+/// How the members have treated a client.
+#[derive(Debug, Default)]
+pub(super) struct RetryState {
+    pub(super) was_served: bool,
+    /// The first refusal since the last request that was served.
+    refused_at: Option<Instant>,
+    has_warned: bool,
+}
+
+impl RetryState {
+    pub(super) fn record<T>(&mut self, outcome: &Result<T, Error>) {
+        match outcome {
+            Ok(_) => *self = Self { was_served: true, ..Self::default() },
+            Err(error) if error.refuses_credentials() || error.has_code("namespace-not-found") => {
+                self.refused_at.get_or_insert_with(Instant::now);
+            }
+            Err(_) => {}
+        }
+    }
+}
+
+/// Whether a running client repeats the request that has failed with this error.
+#[must_use]
+pub fn should_retry(client: &Client, error: &Error) -> bool {
+    match error.problem() {
+        _ if matches!(error.kind(), Kind::Unavailable | Kind::OutcomeUnknown) => true,
+        _ if error.is_foreign() => client.retries.lock().was_served,
+        Some(problem) => problem.retryable || should_retry_refusal(client, &problem.code, error),
+        None => false,
+    }
+}
+
+/// Whether the members refuse this very client with this code, and that may still pass. It warns the first time.
+pub(crate) fn should_retry_refusal(client: &Client, code: &str, error: &dyn Display) -> bool {
+    let credentials = client.credentials();
+    let is_replaceable =
+        credentials.may_be_accepted_later() || (credentials.is_anonymous() && client.pool.lock().has_certificate());
+    let has_no_limit = match code {
+        "unauthenticated" if is_replaceable => client.is_serving || credentials.has_token_source(),
+        "namespace-not-found" => false,
+        _ => return false,
+    };
+    let mut state = client.retries.lock();
+    // Only a refused request sets `refused_at`. So an open stream that is told of its namespace's removal ends at once.
+    let Some(refused_at) = state.refused_at.filter(|_| state.was_served) else { return false };
+    let has_time = refused_at.elapsed() < REFUSAL_PATIENCE;
+    if has_time && !has_no_limit && !std::mem::replace(&mut state.has_warned, true) {
+        drop(state);
+        (client.warn)(&format!("{error}; retrying for {} s", REFUSAL_PATIENCE.as_secs()));
+    }
+    has_time || has_no_limit
+}
+
+/// Makes the client retry a refused password for ever, because its program serves others.
+pub fn keep_serving(client: &mut Client) {
+    client.is_serving = true;
+}
+
+/// Passes the warnings of `should_retry` to this function, instead of logging them.
+#[must_use]
+pub fn redirect_warnings(client: Client, warn: fn(&str)) -> Client {
+    Client { warn, ..client }
+}
