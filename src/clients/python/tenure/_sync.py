@@ -293,7 +293,8 @@ class Tenure(Root, Client):
 
     Without `endpoints`, the settings that you leave out come from the variables of the `tenure` command:
     `TENURE_ENDPOINTS` (default `127.0.0.1:2379`), `TENURE_NAMESPACE`, `TENURE_TOKEN`, `TENURE_USER`,
-    `TENURE_PASSWORD_FILE`, `TENURE_CA`, `TENURE_CERT` and `TENURE_KEY_FILE`.
+    `TENURE_PASSWORD_FILE`, `TENURE_TOKEN_FILE`, `TENURE_CA`, `TENURE_CERT` and `TENURE_KEY_FILE`. The file of a
+    password or token is read again whenever a member refuses it.
     """
 
     def close(self) -> None:
@@ -480,19 +481,21 @@ class Candidate:
         holder of a `Lock` does. To give up the leadership, return from `lead`.
         """
         check_blocking_function("lead", lead)
-        return self._run(lead, self.acquire)
+        return self._run(lead, lambda: Leadership(self._client, start(self._client._engine, self._plan.campaign)))
 
     def _run(self, lead: Callable[[Leadership], T], acquire: Callable[[], Leadership]) -> T:
         while True:
             # A candidate that was made through a lost lock could never write.
             self._client._context.check_fences()
+            claim = None
             try:
                 with acquire() as me:
-                    me._claim.is_in_use = True
+                    claim = me._claim
+                    claim.is_in_use = True
                     me.check()
                     return refuse_coroutine("lead", lead(me))
             except TenureError as error:
-                pause = self._plan.choose_campaign_pause(error)
+                pause = self._plan.choose_campaign_pause(error, claim)
             time.sleep(pause)
 
     def __call__(self, lead: Callable[[Leadership], T]) -> Campaign[T]:
@@ -522,7 +525,7 @@ class Campaign(Generic[T]):
 
     def _acquire(self) -> Leadership:
         if not self._is_stopped:
-            self._job = start(self._client._engine, self._plan.keep, lambda: self._is_stopped)
+            self._job = start(self._client._engine, self._plan.campaign, lambda: self._is_stopped)
             if not self._is_stopped:
                 return Leadership(self._client, self._job)
             finish(self._job)

@@ -609,13 +609,15 @@ class Candidate(Opening[Leadership]):
         while True:
             # A candidate that was made through a lost lock could never write.
             self._client._context.check_fences()
+            claim = None
             try:
-                me = await self.acquire()
-                me._claim.is_in_use = True
+                me = Leadership(self._client, await _start(self._client._engine, self._plan.campaign))
+                claim = me._claim
+                claim.is_in_use = True
                 async with me:
                     return await await_if_needed(lead(me))
             except TenureError as error:
-                pause = self._plan.choose_campaign_pause(error)
+                pause = self._plan.choose_campaign_pause(error, claim)
             await asyncio.sleep(pause)
 
     def __call__(self, lead: Callable[[Leadership], Awaitable[T]]) -> Campaign[T]:

@@ -5,7 +5,7 @@ import type { Entry } from './entry.js';
 import { Conflict, Fenced, Invalid, OutcomeUnknown, TenureError, Unavailable } from './errors.js';
 import { type Instance, servicesSource } from './instance.js';
 import { checkCallback } from './internal/callbacks.js';
-import { Claim, type ClaimKind, type ClaimOptions } from './internal/claim.js';
+import { Claim, type ClaimKind, type ClaimOptions, REFUSAL_PAUSE_MS } from './internal/claim.js';
 import { type Answer, Cluster, parseAnswer } from './internal/cluster.js';
 import { formatInteger, percentEncode, toBytes, toJsonField, toText } from './internal/encoding.js';
 import { problemOf } from './internal/failure.js';
@@ -13,7 +13,16 @@ import { formatSchema } from './internal/json-schema.js';
 import { Registrar } from './internal/registrar.js';
 import { asWrite, keyRequest, namedRequest, type Request, withJsonBody } from './internal/request.js';
 import { addEnvironment, readVariable } from './internal/settings.js';
-import { type Deadline, formatDuration, ignore, now, parseDuration, parseTtl, sleep } from './internal/time.js';
+import {
+  addJitter,
+  type Deadline,
+  formatDuration,
+  ignore,
+  now,
+  parseDuration,
+  parseTtl,
+  sleep,
+} from './internal/time.js';
 import {
   type ApplyResult,
   decodeEntry,
@@ -48,9 +57,6 @@ import { Watch } from './watch.js';
 
 /** The pause before a candidate stands again. */
 const CAMPAIGN_PAUSE_MS = 200;
-const REFUSAL_PAUSE_MS = 2000;
-/** What a candidate is told when its claim is deleted, or while its store is restored or set up anew. */
-const PASSING_REFUSALS = ['claim-not-found', 'lease-not-found', 'namespace-not-found'];
 /** The limit of the random pause after a conflict in `update`. It doubles up to the maximum. */
 const BACKOFF_FIRST_MS = 10;
 const BACKOFF_MAX_MS = 500;
@@ -355,14 +361,11 @@ export abstract class Client {
 
   async #campaign<T>(name: string, options: ElectOptions, lead: Work<Leadership, T>): Promise<T> {
     let lastOutage: string | undefined;
-    // Every refusal ends the campaign until a member has accepted a claim, so that wrong settings fail.
-    let passing: string[] = [];
     let previous: Claim | undefined;
     const onQueued = (claim: Claim) => {
       // A previous claim that survived an outage has its whole TTL again, and would keep everyone from leading.
       void previous?.release().catch(ignore);
       previous = claim;
-      passing = this.#cluster.hasFixedToken ? PASSING_REFUSALS : [...PASSING_REFUSALS, 'unauthenticated'];
     };
     for (;;) {
       // A candidate that was made through a lost lock could never write.
@@ -374,8 +377,9 @@ export abstract class Client {
       } catch (error) {
         if (!(error instanceof TenureError)) throw error;
         const isOutage = [Fenced, Unavailable, OutcomeUnknown].some((kind) => error instanceof kind);
-        if (!isOutage && !passing.includes(error.code ?? '')) throw error;
-        const pause = isOutage ? CAMPAIGN_PAUSE_MS : REFUSAL_PAUSE_MS;
+        // A call of the leader can meet a new password or a new store before a renewal does.
+        if (!isOutage && !this.#cluster.retries.shouldRetryRefusal(error.code, error.message)) throw error;
+        const pause = addJitter(isOutage ? CAMPAIGN_PAUSE_MS : REFUSAL_PAUSE_MS);
         await this.#cluster.call(options.signal, (signal) => sleep(pause, signal));
         // Redirects fail at once, so the same error can come several times a second.
         if (error.message !== lastOutage) this.#cluster.warn(`standing again in election '${name}'`, error);
@@ -521,7 +525,8 @@ export class Tenure extends Client implements AsyncDisposable {
   /**
    * Creates a client from the variables that the `tenure` command reads: `TENURE_ENDPOINTS` (default `127.0.0.1:2379`),
    * `TENURE_NAMESPACE`, `TENURE_TOKEN`, `TENURE_USER` (`NAME:PASSWORD`, or `NAME` with `TENURE_PASSWORD_FILE`),
-   * `TENURE_CA`, `TENURE_CERT` and `TENURE_KEY_FILE`. `settings` take precedence.
+   * `TENURE_TOKEN_FILE` if none of these is set, `TENURE_CA`, `TENURE_CERT` and `TENURE_KEY_FILE`. `settings` take
+   * precedence. The file of a password or token is read again whenever a member refuses it.
    */
   static fromEnv(settings: Settings = {}): Tenure {
     return new Tenure(readVariable('ENDPOINTS') ?? '127.0.0.1', addEnvironment(settings));

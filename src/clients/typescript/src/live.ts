@@ -109,7 +109,8 @@ export class Live<T> implements AsyncIterable<T>, AsyncDisposable {
         } catch (error) {
           if (task.signal.aborted) return;
           const needsToken = cluster.hasTokenFunction && error instanceof Denied && error.code === 'unauthenticated';
-          if (error instanceof Denied && !needsToken) live.#failure = error;
+          // Without a code, it is a proxy's refusal.
+          if (error instanceof Denied && error.code && !needsToken) live.#failure = error;
           // `freshness` reports an outage once, however many attempts fail.
           if (!(error instanceof Unavailable) && !needsToken) {
             cluster.warn(

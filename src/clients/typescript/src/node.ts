@@ -6,6 +6,7 @@ import * as https from 'node:https';
 import type { Socket } from 'node:net';
 import { createSecureContext } from 'node:tls';
 import { describeError } from './internal/encoding.js';
+import { Host } from './internal/names.js';
 import { host } from './internal/operating-system.js';
 import { type Incoming, NotSent, type Outgoing, platform, type Tls, type Transport } from './internal/platform.js';
 import { ignore, now, onAbort, schedule } from './internal/time.js';
@@ -16,14 +17,6 @@ const CONNECT_TIMEOUT_MS = 2000;
 /** Shorter than the idle timeouts of members and of the usual proxies. */
 const IDLE_TIMEOUT_MS = 30_000;
 
-const socketEndpoints = new WeakMap<Socket, string>();
-
-function closeIdleConnections(agent: http.Agent, endpoint: string): void {
-  for (const socket of Object.values(agent.freeSockets).flat()) {
-    if (socket && socketEndpoints.get(socket) === endpoint) socket.destroy();
-  }
-}
-
 function formatLocalAddress({ localAddress = '', localPort = 0 }: Socket): string {
   const ip = localAddress.replace(/^::ffff:|%.*/g, '');
   return `${ip.includes(':') ? `[${ip}]` : ip}:${localPort}`;
@@ -31,7 +24,7 @@ function formatLocalAddress({ localAddress = '', localPort = 0 }: Socket): strin
 
 function send(agent: http.Agent, isTls: boolean, outgoing: Outgoing): Promise<Incoming> {
   const { endpoint, target: path, method, headers, body, signal } = outgoing;
-  if (outgoing.needsNewConnection) closeIdleConnections(agent, endpoint);
+  if (outgoing.needsNewConnection) for (const socket of Object.values(agent.freeSockets).flat()) socket?.destroy();
   return new Promise((resolve, reject) => {
     const request = (isTls ? https : http).request(endpoint, { path, method, headers, agent });
     const cancelTimer = schedule(now() + CONNECT_TIMEOUT_MS, () => request.destroy(new Error('connecting timed out')));
@@ -42,7 +35,6 @@ function send(agent: http.Agent, isTls: boolean, outgoing: Outgoing): Promise<In
     };
     const stopListening = onAbort(signal, () => request.destroy());
     request.on('socket', (socket) => {
-      socketEndpoints.set(socket, endpoint);
       if (isTls ? request.reusedSocket : !socket.connecting) markConnected();
       else socket.once(isTls ? 'secureConnect' : 'connect', markConnected);
     });
@@ -70,19 +62,27 @@ function send(agent: http.Agent, isTls: boolean, outgoing: Outgoing): Promise<In
 }
 
 function createTransport(tls: Tls): Transport {
-  const options = { keepAlive: true, timeout: IDLE_TIMEOUT_MS };
-  const plain = new http.Agent(options);
-  const secure = new https.Agent(
-    tls.ca || tls.cert ? { ...options, secureContext: createSecureContext(tls) } : options,
-  );
+  const trust = tls.ca || tls.cert ? { secureContext: createSecureContext(tls) } : {};
+  const agents = new Map<string, http.Agent>();
   return {
-    send: (request) =>
-      request.endpoint.startsWith('https:') ? send(secure, true, request) : send(plain, false, request),
-    close() {
-      plain.destroy();
-      secure.destroy();
+    async send(request) {
+      const { endpoint, addressIndex } = request;
+      const [name, route, isTls] = [
+        Host.fromEndpoint(endpoint),
+        `${endpoint} ${addressIndex}`,
+        endpoint.startsWith('https:'),
+      ];
+      await name.waitUntilKnown(request.signal);
+      const options = { keepAlive: true, timeout: IDLE_TIMEOUT_MS, lookup: name.resolver(addressIndex) };
+      const agent = agents.get(route) ?? (isTls ? new https.Agent({ ...options, ...trust }) : new http.Agent(options));
+      agents.set(route, agent);
+      return send(agent, isTls, request);
     },
+    close: () => agents.forEach((agent) => agent.destroy()),
   };
 }
 
-Object.assign(platform, host, { createTransport });
+Object.assign(platform, host, {
+  createTransport,
+  countAddresses: (endpoint: string) => Host.fromEndpoint(endpoint).countAddresses(),
+});

@@ -294,11 +294,9 @@ export class Watch implements AsyncIterable<Revision>, AsyncDisposable {
           const revision = this.#process(line);
           if (revision) return revision;
         } catch (error) {
-          // A restore ends the streams of all users, and only a new one tells whether the credentials still work. A token
-          // function may take a while to supply another token.
-          const canLogIn = this.#stream !== undefined || this.#cluster.hasTokenFunction;
-          const canRetry =
-            (canLogIn && problemOf(error)?.status === 401) || isTransient(error) || problemOf(error)?.retryable;
+          // A restore ends the streams of all users, and only a new one tells whether the credentials still work.
+          const wasLoggedOut = this.#stream !== undefined && problemOf(error)?.status === 401;
+          const canRetry = wasLoggedOut || isTransient(error) || this.#cluster.retries.shouldRetry(error);
           if (!this.#connection?.signal.aborted && !canRetry) throw error;
           this.#stream = undefined;
         }

@@ -25,7 +25,7 @@ from .engine import Job, log
 from .http.failure import Failure, Kind
 from .http.request import Request, named_request
 from .http.transport import HEDGE_DELAY, ONE_ROUND, Patience, Transport
-from .timing import Deadline, cancel, check_seconds, format_duration, now, sleep_until
+from .timing import Deadline, add_jitter, cancel, check_seconds, format_duration, now, sleep_until
 
 # How long the last request of a wait may be late.
 WAIT_GRACE = 1.0
@@ -36,10 +36,8 @@ GIVE_UP_TIMEOUT = 2.0
 WITHDRAW_PAUSE = 0.1
 # How long a leader's function gets to return when the client closes. The release must still fit into `CLOSE_TIMEOUT`.
 WORK_STOP_TIMEOUT = 3.0
-# The pause before a candidate stands again, and the one after a member has refused it.
-CAMPAIGN_PAUSE, REFUSAL_PAUSE = 0.2, 2.0
-# What a candidate is told when its claim is deleted, or while its store is restored or set up anew.
-PASSING_REFUSALS = ("claim-not-found", "lease-not-found", "namespace-not-found")
+# The pause before a candidate stands again, and the one after a refusal that may pass.
+CAMPAIGN_PAUSE, REFUSAL_PAUSE = 0.2, 1.0
 FENCE_PREFIXES = {"lock": "", "semaphore": "sem:", "election": "election:"}
 
 
@@ -58,8 +56,6 @@ class ClaimPlan:
     limit: int | None = None
     permits: int | None = None
     value: str | None = None
-    # The codes that do not end a campaign. It is empty until a member has accepted a claim, so wrong settings fail.
-    passing_refusals: set[str] = field(default_factory=set, compare=False)
     # Claims that an outage kept from being released. They get their whole TTL again, and would block the next one.
     unreleased: set[Claim] = field(default_factory=set, compare=False, repr=False)
 
@@ -73,15 +69,27 @@ class ClaimPlan:
     def request(self, method: str, rest: str = "") -> Request:
         return named_request(method, f"/v1/{self.kind}s", self.name, rest)
 
-    def choose_campaign_pause(self, error: TenureError) -> float:
+    def choose_campaign_pause(self, error: TenureError, claim: Claim | None) -> float:
         """Returns how long a candidate waits before it stands again. Raises the error if it ends the campaign."""
         if isinstance(error, (Fenced, Unavailable, OutcomeUnknown)):
             log.info("standing again in the election %r: %s", self.name, error)
-            return CAMPAIGN_PAUSE
-        if error.code not in self.passing_refusals:
-            raise error
-        log.warning("standing again in the election %r: %s", self.name, error)
-        return REFUSAL_PAUSE
+            return add_jitter(CAMPAIGN_PAUSE)
+        # A call of the leader can meet a new password or a new store before a renewal does.
+        if claim and claim.retries.should_retry_refusal(error):
+            return add_jitter(REFUSAL_PAUSE)
+        raise error
+
+    async def campaign(self, transport: Transport, job: Job[Claim]) -> None:
+        """Like `keep`, but it raises `Unavailable` for each failure that a candidate outlasts."""
+        try:
+            await self.keep(transport, job)
+        except Failure as failure:
+            is_deleted = failure.code in ("claim-not-found", "lease-not-found")
+            if job.is_ready() or not (is_deleted or transport.retries.should_retry(failure)):
+                raise
+            if not failure.is_transient:
+                await asyncio.sleep(add_jitter(REFUSAL_PAUSE))
+            raise Unavailable(str(failure)) from None
 
     async def keep(self, transport: Transport, job: Job[Claim]) -> None:
         """Owns the claim from before it is sent until it is released, which stopping the job does."""
@@ -90,7 +98,7 @@ class ClaimPlan:
 
 class Claim:
     def __init__(self, plan: ClaimPlan, transport: Transport) -> None:
-        self.plan, self._transport = plan, transport
+        self.plan, self._transport, self.retries = plan, transport, transport.retries
         self._owner = plan.owner or f"{socket.gethostname()}:{os.getpid()}"
         # The id of the claim, which is also that of its lease.
         self._lease = f"{secrets.randbits(63) or 1:016x}"
@@ -147,9 +155,6 @@ class Claim:
         for earlier in list(plan.unreleased):
             plan.unreleased.discard(earlier)
             await earlier._withdraw(self._transport.patience(GIVE_UP_TIMEOUT))
-        plan.passing_refusals.update(PASSING_REFUSALS)
-        if not self._transport.authorization.is_fixed_token:
-            plan.passing_refusals.add("unauthenticated")
         while not self._is_held:
             if (left := until - now()) < 0.001:
                 return False
@@ -159,7 +164,10 @@ class Claim:
                 await self._wait(step, self._patience_until(now() + min(plan.ttl, left + WAIT_GRACE)))
             except Failure as failure:
                 if not failure.is_transient:
-                    raise
+                    if failure.kind is Kind.NOT_FOUND or not self.retries.should_retry(failure):
+                        raise
+                    await asyncio.sleep(add_jitter(min(REFUSAL_PAUSE, step / 2)))
+                    continue
                 if until <= now():
                     return False
                 # In a rolling restart, every member may cut the wait short although the cluster serves all along.
@@ -243,7 +251,7 @@ class Claim:
                 await self._renew(self._patience_until(self._safe_until))
                 return True
             except Failure as failure:
-                if failure.is_gone or failure.code == "claim-lost":
+                if failure.kind is Kind.NOT_FOUND or failure.code == "claim-lost":
                     return False
                 self._next_renewal = now() + self.plan.ttl / 10
 

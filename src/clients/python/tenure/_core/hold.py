@@ -17,7 +17,7 @@ import math
 from typing import Callable
 
 from .engine import log
-from .http.failure import Failure
+from .http.failure import Failure, Kind
 from .http.request import Request
 from .http.transport import HEDGE_DELAY, Patience, Stream, Transport
 from .timing import Signal, add_jitter, now, race, sleep_until, time_limit
@@ -58,10 +58,10 @@ class Holder:
             try:
                 await self.renew(Patience(min(HEDGE_DELAY, self._ttl / 10), now() + self._ttl))
             except Failure as failure:
-                if failure.is_gone:
+                if failure.kind is Kind.NOT_FOUND:
                     return
                 log.info("cannot renew the lease %s for now: %s", self.lease, failure)
-                await asyncio.sleep(min(self._ttl / 10, RETRY_DELAY_MAX))
+                await asyncio.sleep(add_jitter(min(self._ttl / 10, RETRY_DELAY_MAX)))
 
     async def tie_to_process(self) -> None:
         """Like `keep_renewing`, but a member also revokes the lease if it can tell that this process has died."""
@@ -90,7 +90,7 @@ class Holder:
                     if await self._read_end_code(stream) == "lease-not-found":
                         return
             except (Failure, asyncio.TimeoutError) as error:
-                if isinstance(error, Failure) and error.is_gone:
+                if isinstance(error, Failure) and error.kind is Kind.NOT_FOUND:
                     return
             if self._is_armed() and self._member_needs_rapid:
                 self._broke_at = now()
@@ -115,7 +115,7 @@ class Holder:
             self._heard_at, self._member_needs_rapid = now(), not stream.on_disconnect
             # A member before 0.6.0 names no address, and revokes as soon as the stream closes.
             armed = request.with_query(unless_renewed="true" if stream.client_address else None)
-            return await self._transport.open_stream_at(stream.endpoint, armed)
+            return await self._transport.open_stream_at(stream.route, armed)
         except Failure as failure:
             if failure.refuses_parameter("renew"):
                 # A member of release 0.2.0 always renews by itself.

@@ -53,7 +53,9 @@ async def follow_prefix(
             except Failure as failure:
                 if not job.is_ready():
                     raise
-                if failure.kind is Kind.DENIED and not transport.authorization.can_recover_from(failure):
+                # After a start from a file, no member may have served this client yet.
+                needs_token = failure.code == "unauthenticated" and transport.retries.has_token_function
+                if failure.kind is Kind.DENIED and not failure.is_foreign and not needs_token:
                     log.error("the keys below %r are no longer followed: %s", prefix.decode(errors="replace"), failure)
                     raise
                 freshness.record_outage(failure)

@@ -245,7 +245,7 @@ class Registrar:
                 if (await self._transport.send_once(request)).status != 304:
                     return
             except Failure as failure:
-                if failure.is_gone:
+                if failure.kind is Kind.NOT_FOUND:
                     return
                 await asyncio.sleep(add_jitter(RETRY_DELAY_MAX))
 

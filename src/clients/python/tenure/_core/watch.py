@@ -151,9 +151,8 @@ class Follower:
             except Failure as failure:
                 # A restore ends the streams of all users. Only a new one tells whether the credentials still work.
                 was_logged_out = self._stream is not None and failure.status == 401
-                can_renew = was_logged_out or self._transport.authorization.can_recover_from(failure)
                 self._disconnect()
-                if not failure.is_transient and not failure.problem.get("retryable") and not can_renew:
+                if not (was_logged_out or failure.is_transient or self._transport.retries.should_retry(failure)):
                     raise
 
     async def _read(self, stream: Stream, deliver: Deliver) -> None:

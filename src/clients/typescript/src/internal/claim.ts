@@ -7,12 +7,13 @@
 import { Held, Unavailable } from '../errors.js';
 import type { ElectOptions, SemaphoreOptions } from '../options.js';
 import { type Answer, type Cluster, ONE_ROUND, parseAnswer, type Patience, patienceFor } from './cluster.js';
-import { percentEncode, randomHex, toBytes } from './encoding.js';
-import { hasKind, isGone, isTransient, problemOf, toPublicError } from './failure.js';
+import { describeError, percentEncode, randomHex, toBytes } from './encoding.js';
+import { hasKind, isTransient, problemOf, toPublicError } from './failure.js';
 import { platform } from './platform.js';
 import { namedRequest, type Query, type Request } from './request.js';
 import {
   abortable,
+  addJitter,
   beforeExpiry,
   Deadline,
   formatDuration,
@@ -30,6 +31,8 @@ const WAIT_GRACE_MS = 1000;
 const WAIT_STEP_MAX_MS = 60_000;
 /** How long each call may take between the end of a wait and its error. */
 const GIVE_UP_MS = 2000;
+/** The pause after a refusal that may pass. */
+export const REFUSAL_PAUSE_MS = 1000;
 const FENCE_PREFIXES = { lock: '', semaphore: 'sem:', election: 'election:' };
 
 export type ClaimKind = keyof typeof FENCE_PREFIXES;
@@ -64,7 +67,8 @@ export class Claim {
     private readonly kind: ClaimKind,
     private readonly name: string,
     private readonly options: ClaimOptions,
-    private readonly onQueued: (claim: Claim) => void = ignore,
+    /** Only a candidate that stands again has this. It is told of each failure that it outlasts as `Unavailable`. */
+    private readonly onQueued?: (claim: Claim) => void,
   ) {
     this.#ttl = parseTtl(options.ttl);
     this.#wait = parseDuration('wait', options.wait ?? Infinity);
@@ -86,6 +90,12 @@ export class Claim {
       signal.throwIfAborted();
     } catch (error) {
       await this.#withdraw(signal.aborted ? undefined : ONE_ROUND);
+      const isDeleted = ['claim-not-found', 'lease-not-found'].includes(problemOf(error)?.code ?? '');
+      const isCandidate = this.onQueued !== undefined;
+      if (isCandidate && (isDeleted || this.cluster.retries.shouldRetry(error))) {
+        if (!isTransient(error)) await sleep(addJitter(REFUSAL_PAUSE_MS), signal);
+        throw new Unavailable(describeError(error));
+      }
       // A claim that may still exist expires.
       throw hasKind(error, 'unknown') ? new Unavailable(error.message) : error;
     }
@@ -154,7 +164,7 @@ export class Claim {
       await this.#delete(ONE_ROUND).catch(ignore);
       await this.#createByPost();
     }
-    this.onQueued(this);
+    this.onQueued?.(this);
     while (!this.#isHeld) {
       const left = until - now();
       if (left < 1) return false;
@@ -169,7 +179,11 @@ export class Claim {
           this.#recordStatus({ ...(await this.cluster.sendRepeatedly(request, signal, patience)), sent });
         });
       } catch (error) {
-        if (!isTransient(error)) throw error;
+        if (!isTransient(error)) {
+          if (hasKind(error, 'not-found') || !this.cluster.retries.shouldRetry(error)) throw error;
+          await sleep(addJitter(Math.min(REFUSAL_PAUSE_MS, step / 2)), signal);
+          continue;
+        }
         if (now() >= until) return false;
         // In a rolling restart, every member may cut the wait short although the cluster serves all along.
         await this.#put(this.#waitRequest(0), signal, ONE_ROUND).catch(() => {
@@ -199,7 +213,7 @@ export class Claim {
         try {
           await this.#renew(deadline.signal, this.#patienceUntil(this.#safeUntil));
         } catch (error) {
-          if (isGone(error) || problemOf(error)?.code === 'claim-lost') return;
+          if (hasKind(error, 'not-found') || problemOf(error)?.code === 'claim-lost') return;
           this.#nextRenewal = now() + this.#ttl / 10;
         }
       } while (deadline.extend(beforeExpiry(this.#safeUntil, this.#ttl)));

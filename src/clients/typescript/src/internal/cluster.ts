@@ -9,10 +9,11 @@ import { callListener, checkCallback, refuseCallback } from './callbacks.js';
 import { describeError, isObject, parseJson } from './encoding.js';
 import { decodeProblem, Failure, problemOf, Redirected, toPublicError } from './failure.js';
 import { type CallName, OptionChecker } from './known-options.js';
-import { type Incoming, NotSent, type Transport } from './platform.js';
+import { type Incoming, NotSent, platform, type Transport } from './platform.js';
 import { formatTarget, type Request } from './request.js';
-import { type Authorization, parseAuthorization, parseEndpoints, parseTimeout } from './settings.js';
-import { abortable, ignore, Notifier, now, runTask, schedule, Task, TIMED_OUT } from './time.js';
+import { RetryState } from './retry.js';
+import { type Authorization, credentialFiles, parseAuthorization, parseEndpoints, parseTimeout } from './settings.js';
+import { abortable, addJitter, ignore, Notifier, now, runTask, schedule, Task, TIMED_OUT } from './time.js';
 import { createTransport } from './tls.js';
 
 const HEDGE_DELAY_MS = 1000;
@@ -25,10 +26,19 @@ const GRACE_MS = 1000;
 /** The longest answer or line: the largest request (64 MiB) with every byte escaped. */
 const TEXT_LENGTH_MAX = 385 << 20;
 
+/** One address of an endpoint. Failover goes through all routes. */
+export interface Route {
+  endpoint: string;
+  /** The position among the addresses of the endpoint's name. */
+  addressIndex: number;
+}
+
+const formatRoute = ({ endpoint, addressIndex }: Route) => `${endpoint} ${addressIndex}`;
+
 export interface Patience {
   /** How long an attempt may take, on top of the request's `wait`, before the next one starts. */
   hedgeAfter: number;
-  /** When to give up. Without it, each endpoint is tried once, apart from hedging. */
+  /** When to give up. Without it, each route is tried once, apart from hedging. */
   until?: number;
 }
 
@@ -47,7 +57,7 @@ export interface Answer {
 
 export function parseAnswer({ text }: { text: string }): unknown {
   const json = parseJson(text);
-  if (!isObject(json)) throw new Failure('other', 'the endpoint does not answer as a Tenure member: expected JSON');
+  if (!isObject(json)) throw Failure.fromForeignAnswer('expected JSON');
   return json;
 }
 
@@ -69,7 +79,7 @@ export class Stream {
   #unfinished = '';
 
   constructor(
-    readonly endpoint: string,
+    readonly route: Route,
     readonly head: Incoming,
     private readonly fail: (why: string) => Failure,
   ) {}
@@ -92,7 +102,13 @@ export class Stream {
       this.#unfinished = this.#lines.pop() ?? '';
       this.#lines.reverse();
     }
-    const line = parseAnswer({ text }) as { type?: string; status?: number; problem?: { status?: number } };
+    const json = parseJson(text);
+    if (!isObject(json)) {
+      const failure = Failure.fromForeignAnswer('expected JSON');
+      // A member would send the same line again, so that is no outage.
+      throw this.head.header('tenure-served-by') ? new Failure('other', failure.message) : failure;
+    }
+    const line = json as { type?: string; status?: number; problem?: { status?: number } };
     if (line.type !== 'problem') return line;
     const problem = line.problem ?? line;
     throw Failure.fromProblem(decodeProblem(problem.status ?? 500, JSON.stringify(problem)));
@@ -133,8 +149,10 @@ class Failures {
 
 export class Cluster {
   readonly timeout: number;
+  readonly retries: RetryState;
   readonly #endpoints: string[];
-  readonly #authorization: Authorization;
+  #authorization: Authorization;
+  readonly #readCredentialsFile: (() => Settings | undefined) | undefined;
   readonly #namespace: string | undefined;
   readonly #onWarning: (message: string) => void;
   readonly #transport: Transport;
@@ -143,15 +161,19 @@ export class Cluster {
   readonly #background = new Set<Promise<unknown>>();
   readonly #warnedEndpoints = new Set<string>();
   /** Their next request gets a new connection, so that a load balancer can choose another member. */
-  readonly #suspectEndpoints = new Set<string>();
+  readonly #suspectRoutes = new Set<string>();
   #closed: Promise<void> | undefined;
-  /** The endpoint to try first, normally the last one that responded. */
+  /** The index of the route to try first, normally the last one that responded. */
   #current = 0;
 
   constructor(endpoints: string | readonly string[], settings: Settings) {
     this.timeout = parseTimeout(settings);
     this.#endpoints = parseEndpoints(endpoints, settings);
     this.#authorization = parseAuthorization(settings);
+    this.#readCredentialsFile = credentialFiles.get(settings);
+    const login = settings.user ?? (settings.token ? undefined : (settings.certificate ?? settings.tls?.cert));
+    const patience = this.hasTokenFunction ? 'unlimited' : (login ?? this.#readCredentialsFile) ? 'limited' : 'none';
+    this.retries = new RetryState(patience, (message) => this.report(message));
     this.#namespace = settings.namespace;
     this.#onWarning = settings.onWarning ?? ((message) => console.warn(`tenure: ${message}`));
     checkCallback('onWarning', this.#onWarning);
@@ -167,10 +189,6 @@ export class Cluster {
 
   get hasTokenFunction(): boolean {
     return typeof this.#authorization === 'function';
-  }
-
-  get hasFixedToken(): boolean {
-    return typeof this.#authorization === 'string' && this.#authorization.startsWith('Bearer ');
   }
 
   /** `extra` is the argument after the options, for calls that a program might expect to take a callback there. */
@@ -214,8 +232,8 @@ export class Cluster {
   }
 
   switchToNextEndpoint(): void {
-    this.#suspectEndpoints.add(this.#endpoint(this.#current));
-    this.#current = (this.#current + 1) % this.#endpoints.length;
+    this.#suspectRoutes.add(formatRoute(this.#route(this.#current)));
+    this.#preferRoute(this.#current + 1);
   }
 
   /**
@@ -229,19 +247,19 @@ export class Cluster {
   ): Promise<Answer> {
     signal?.throwIfAborted();
     const { hedgeAfter, until } = patience;
-    const [first, count] = [this.#current, this.#endpoints.length];
+    const first = this.#current;
     const [task, changes, failures] = [new Task([signal], until), new Notifier(), new Failures()];
     const ended: { index: number; answer?: Answer; error?: unknown }[] = [];
     const redirecting = new Set<number>();
     let [started, running, nextStart, pause] = [0, 0, 0, ROUND_PAUSE_MS];
     try {
       for (;;) {
-        const outcome = ended.shift();
+        const [outcome, count] = [ended.shift(), this.#listRoutes().length];
         if (outcome) {
           running -= 1;
           const { index, answer, error } = outcome;
           if (answer || (error instanceof Failure && error.kind !== 'unknown' && !error.canFailOver))
-            this.#current = index;
+            this.#preferRoute(index + Number(error instanceof Failure && error.isForeign));
           if (answer) return answer;
           if (!failures.record(error, request)) break;
           if (error instanceof Redirected) {
@@ -253,7 +271,7 @@ export class Cluster {
           }
           nextStart = now();
           if (started % count === 0) {
-            nextStart += pause;
+            nextStart += addJitter(pause);
             pause = Math.min(pause * 2, Math.max(hedgeAfter, ROUND_PAUSE_MS));
           }
           continue;
@@ -263,10 +281,10 @@ export class Cluster {
         if (task.signal.aborted || now() >= (until ?? Infinity) || (!mayStart && running === 0)) break;
         if (mayStart && now() >= nextStart) {
           const index = (first + started++) % count;
-          if (running > 0 && started > count) this.#suspectEndpoints.add(this.#endpoint(index));
+          if (running > 0 && started > count) this.#suspectRoutes.add(formatRoute(this.#route(index)));
           running += 1;
           nextStart = now() + (request.wait ?? 0) + hedgeAfter;
-          void this.#exchange(index, request, task.signal)
+          void this.#exchange(this.#route(index), request, task.signal)
             .then(
               (answer) => ended.push({ index, answer }),
               (error: unknown) => ended.push({ index, error }),
@@ -292,68 +310,100 @@ export class Cluster {
       throw new OutcomeUnknown('the write was cancelled, and may have happened', { cause: signal.reason });
     }
     signal?.throwIfAborted();
-    throw uncertain ?? failures.definite ?? Failure.fromNoAnswer(this.#endpoint(first), true, 'timed out');
+    throw uncertain ?? failures.definite ?? Failure.fromNoAnswer(this.#route(first).endpoint, true, 'timed out');
   }
 
   /** Tries each endpoint in turn, but never sends a write that may have arrived again. */
   sendOnce(request: Request, signal: AbortSignal | undefined): Promise<Answer> {
-    return this.#failOver(request, signal, (index) => this.#exchange(index, request, signal));
+    return this.#failOver(request, signal, (route) => this.#exchange(route, request, signal));
   }
 
-  /** Like `sendOnce`, for a response without an end, or only at `endpoint`. The caller must abort the signal. */
-  openStream(request: Request, signal: AbortSignal, endpoint?: string): Promise<Stream> {
-    const open = (index: number) => this.#open(index, { ...request, wait: Infinity }, signal);
-    return endpoint ? open(this.#endpoints.indexOf(endpoint)) : this.#failOver(request, signal, open);
+  /** Like `sendOnce`, for a response without an end, or only at `route`. The caller must abort the signal. */
+  openStream(request: Request, signal: AbortSignal, route?: Route): Promise<Stream> {
+    const open = (at: Route) => this.#open(at, { ...request, wait: Infinity }, signal);
+    return route ? open(route) : this.#failOver(request, signal, open);
   }
 
   async #failOver<T>(
     request: Request,
     signal: AbortSignal | undefined,
-    attempt: (index: number) => Promise<T>,
+    attempt: (route: Route) => Promise<T>,
   ): Promise<T> {
-    const [first, count, failures] = [this.#current, this.#endpoints.length, new Failures()];
-    for (let step = 0; step < count; step++) {
-      const index = (first + step) % count;
+    const [first, failures] = [this.#current, new Failures()];
+    for (let index = first; index < first + this.#listRoutes().length; index++) {
       try {
-        const result = await attempt(index);
-        this.#current = index;
+        const result = await attempt(this.#route(index));
+        this.#preferRoute(index);
         return result;
       } catch (error) {
         signal?.throwIfAborted();
-        if (!failures.record(error, request)) break;
-        if (failures.uncertain) {
-          // A proxy accepts connections while its member is down, so later requests must start elsewhere.
-          this.#current = (index + 1) % count;
-          break;
-        }
+        // A proxy accepts connections while its member is down, so later requests must start elsewhere.
+        if (error instanceof Failure && (error.kind === 'unknown' || error.isForeign)) this.#preferRoute(index + 1);
+        if (!failures.record(error, request) || failures.uncertain) break;
       }
     }
     throw failures.uncertain ?? failures.definite ?? TIMED_OUT;
   }
 
-  #endpoint(index: number): string {
-    return this.#endpoints[index] ?? '';
+  /** Each address of a name counts as an endpoint. So this changes when a name is looked up. */
+  #listRoutes(): Route[] {
+    return this.#endpoints.flatMap((endpoint) =>
+      Array.from({ length: platform.countAddresses(endpoint) }, (_, addressIndex) => ({ endpoint, addressIndex })),
+    );
   }
 
-  #exchange(index: number, request: Request, parent: AbortSignal | undefined): Promise<Answer> {
+  /** The index wraps around. */
+  #route(index: number): Route {
+    const routes = this.#listRoutes();
+    return routes[index % routes.length] ?? { endpoint: '', addressIndex: 0 };
+  }
+
+  #preferRoute(index: number): void {
+    this.#current = index % this.#listRoutes().length;
+  }
+
+  #exchange(route: Route, request: Request, parent: AbortSignal | undefined): Promise<Answer> {
     const sent = now();
     return runTask([parent], sent + this.timeout + (request.wait ?? 0) + GRACE_MS, async (signal) => {
-      const stream = await this.#open(index, request, signal);
+      const stream = await this.#open(route, request, signal);
       return { status: stream.head.status, text: await stream.readAll(), sent };
     });
   }
 
-  async #open(index: number, request: Request, signal: AbortSignal): Promise<Stream> {
+  /** Sends the request again if the credentials have been replaced, or if the member needs its older form. */
+  async #open(route: Route, request: Request, signal: AbortSignal): Promise<Stream> {
+    const sentWith = this.#authorization;
     try {
-      return await this.#openAndCheckStatus(this.#endpoint(index), request, signal);
+      const stream = await this.#openAndCheckStatus(route, request, signal);
+      this.retries.recordSuccess();
+      return stream;
     } catch (error) {
-      if (!request.legacyPath || problemOf(error)?.parameter !== 'name_encoding') throw error;
-      const legacy = { ...request, path: request.legacyPath, query: { ...request.query, name_encoding: undefined } };
-      return this.#openAndCheckStatus(this.#endpoint(index), legacy, signal);
+      const { code, parameter } = problemOf(error) ?? {};
+      this.retries.recordRefusal(code);
+      if (code === 'unauthenticated' && this.#readCredentialsAgain() !== sentWith)
+        return this.#open(route, request, signal);
+      const { legacyPath, ...rest } = request;
+      if (!legacyPath || parameter !== 'name_encoding') throw error;
+      return this.#open(
+        route,
+        { ...rest, path: legacyPath, query: { ...rest.query, name_encoding: undefined } },
+        signal,
+      );
     }
   }
 
-  async #openAndCheckStatus(endpoint: string, request: Request, signal: AbortSignal): Promise<Stream> {
+  /** It is called after a refusal, and no sooner. So a new password can be put into its file before it is valid. */
+  #readCredentialsAgain(): Authorization {
+    try {
+      this.#authorization = parseAuthorization(this.#readCredentialsFile?.() ?? {}) ?? this.#authorization;
+    } catch {
+      // The file is gone or unusable. The member's refusal is reported.
+    }
+    return this.#authorization;
+  }
+
+  async #openAndCheckStatus(route: Route, request: Request, signal: AbortSignal): Promise<Stream> {
+    const { endpoint } = route;
     const authorization =
       typeof this.#authorization === 'function'
         ? await fetchAuthorization(this.#authorization, signal)
@@ -367,21 +417,26 @@ export class Cluster {
     let head: Incoming;
     try {
       head = await this.#transport.send({
-        endpoint,
+        ...route,
         target,
         method,
         headers,
         body,
         signal,
         isLong: Boolean(request.wait),
-        needsNewConnection: this.#suspectEndpoints.delete(endpoint),
+        needsNewConnection: this.#suspectRoutes.delete(formatRoute(route)),
       });
     } catch (error) {
       if (error instanceof NotSent) throw new Failure('unavailable', `cannot reach ${endpoint}: ${error.message}`);
       throw fail(describeError(error));
     }
-    const stream = new Stream(endpoint, head, fail);
-    if (head.status === 503) this.#suspectEndpoints.add(endpoint);
+    const stream = new Stream(route, head, fail);
+    if (head.status === 503) this.#suspectRoutes.add(formatRoute(route));
+    // A member sends `Tenure-Served-By`, except before it has joined a cluster. Then it sends a retryable problem.
+    const namesMember = Boolean(head.header('tenure-served-by'));
+    if (head.status === 200 && !namesMember && head.header('content-type')?.startsWith('text/html')) {
+      throw Failure.fromForeignAnswer('it has sent a web page');
+    }
     if ((head.status >= 200 && head.status < 300) || (head.status === 304 && 'if-none-match' in headers)) return stream;
     // The status already gives the outcome. A truncated body only loses the explanation.
     const text = await runTask([], now() + GRACE_MS, (limit) => abortable(stream.readAll(), limit)).catch(() => '');
@@ -393,8 +448,9 @@ export class Cluster {
       throw failure;
     }
     const problem = decodeProblem(head.status, text);
-    // A member sends `Tenure-Served-By`, except before it has joined a cluster. Then it sends a retryable problem.
-    if (head.status >= 502 && head.status <= 504 && !head.header('tenure-served-by') && !problem.retryable) {
+    // nginx can turn a 502 into a 404 after it has passed the request on, so a write's outcome is unknown there too.
+    const isOutage = head.status === 404 ? !problem.code : [502, 503, 504].includes(head.status) && !problem.retryable;
+    if (isOutage && !namesMember) {
       throw fail(`a proxy answered with status ${head.status}`);
     }
     if (!isRead(request)) throw Failure.fromProblem(problem);

@@ -65,11 +65,20 @@ export class Failure extends Error {
     return new Failure(classify(problem), problem.detail ?? problem.title ?? problem.code, problem);
   }
 
+  static fromForeignAnswer(why: string): Failure {
+    return new Failure('other', `the endpoint does not answer as a Tenure member: ${why}`, { status: 200, code: '' });
+  }
+
   static fromNoAnswer(endpoint: string, isRead: boolean, why: string): Failure {
     const message = `no response from ${endpoint}: ${why}`;
     return isRead
       ? new Failure('unavailable', message)
       : new Failure('unknown', `${message}; the write may have happened`);
+  }
+
+  /** Whether something other than a member has answered. A request that is too large would be refused at any time. */
+  get isForeign(): boolean {
+    return this.problem?.code === '' && ![413, 414, 431].includes(this.problem.status);
   }
 
   get isResultOfWrite(): boolean {
@@ -119,11 +128,6 @@ export function hasKind(error: unknown, kind: Kind): error is Failure {
 
 export function problemOf(error: unknown): Problem | undefined {
   return error instanceof Failure ? error.problem : undefined;
-}
-
-/** Whether a member says that the thing does not exist. A proxy that has lost its routes also answers 404. */
-export function isGone(error: unknown): boolean {
-  return hasKind(error, 'not-found') && Boolean(error.problem?.code);
 }
 
 /** Whether the same request may succeed later. */

@@ -8,8 +8,8 @@
 // Invariants: only a member's word that the lease is gone ends the holding. An armed stream is never closed while the
 // lease is wanted, even before its answer: its member could notice that much later, between two ordinary renewals.
 
-import { type Cluster, ONE_ROUND, type Patience, type Stream } from './cluster.js';
-import { isGone, problemOf } from './failure.js';
+import { type Cluster, ONE_ROUND, type Patience, type Route, type Stream } from './cluster.js';
+import { hasKind, problemOf } from './failure.js';
 import type { Query, Request } from './request.js';
 import { abortable, addJitter, ignore, Notifier, now, runTask, sleep } from './time.js';
 
@@ -57,9 +57,9 @@ export class Holder {
         await this.renew(signal, { hedgeAfter, until: now() + this.ttl });
       } catch (error) {
         signal.throwIfAborted();
-        if (isGone(error)) return;
+        if (hasKind(error, 'not-found')) return;
         this.onFailure(error);
-        await sleep(Math.min(this.ttl / 10, RETRY_DELAY_MAX_MS), signal);
+        await sleep(addJitter(Math.min(this.ttl / 10, RETRY_DELAY_MAX_MS)), signal);
       }
     }
   }
@@ -94,7 +94,7 @@ export class Holder {
       try {
         if ((await runTask([parent], Infinity, (signal) => this.#holdStream(signal))) === 'lease-not-found') return;
       } catch (error) {
-        if (isGone(error)) return;
+        if (hasKind(error, 'not-found')) return;
       }
       if (this.#isArmed && this.#memberNeedsRapid) {
         this.#brokeAt = now();
@@ -115,9 +115,9 @@ export class Holder {
 
   /** Returns the code with which the member has ended the stream. */
   async #holdStream(signal: AbortSignal): Promise<string> {
-    const holdArmed = async (query: Query, endpoint?: string) => {
+    const holdArmed = async (query: Query, route?: Route) => {
       this.#heardAt = now();
-      return this.#readEndCode(await this.cluster.openStream(this.#request('hold', query), signal, endpoint), signal);
+      return this.#readEndCode(await this.cluster.openStream(this.#request('hold', query), signal, route), signal);
     };
     try {
       const outcome = await runTask([signal], Infinity, async (unarmed) => {
@@ -126,11 +126,11 @@ export class Holder {
         const address = stream.head.header('tenure-client-address');
         if (address && address !== stream.head.localAddress?.()) return this.#readEndCode(stream, unarmed);
         this.#memberNeedsRapid = !stream.head.header('tenure-on-disconnect');
-        return { endpoint: stream.endpoint, address };
+        return { route: stream.route, address };
       });
       if (typeof outcome === 'string') return outcome;
       // A member before 0.6.0 names no address, and revokes as soon as the stream closes.
-      return await holdArmed({ renew: 'false', unless_renewed: outcome.address && 'true' }, outcome.endpoint);
+      return await holdArmed({ renew: 'false', unless_renewed: outcome.address && 'true' }, outcome.route);
     } catch (error) {
       const refused = problemOf(error)?.parameter;
       if (refused === 'unless_renewed') return holdArmed({ renew: 'false' });

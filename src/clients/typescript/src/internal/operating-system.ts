@@ -1,8 +1,9 @@
 // Files, variables and processes in Node and Deno. Browsers and their bundlers never load this.
 
-import { readFileSync, readlinkSync } from 'node:fs';
+import { readFileSync, readlinkSync, statSync } from 'node:fs';
 import { open, rename, rm } from 'node:fs/promises';
 import { hostname } from 'node:os';
+import { resolve } from 'node:path';
 import process from 'node:process';
 import { isObject, randomHex } from './encoding.js';
 import type { Platform } from './platform.js';
@@ -57,8 +58,9 @@ async function replaceFile(path: string, text: string): Promise<void> {
 
 const hostName = () => tryRead(hostname) ?? 'localhost';
 
-export const host: Omit<Platform, 'createTransport'> = {
+export const host: Omit<Platform, 'createTransport' | 'countAddresses'> = {
   variable: (name) => process.env[name],
+  findRegularFile: (path) => (statSync(path).isFile() ? resolve(path) : undefined),
   readFile: (path) => readFileSync(path, 'utf8'),
   replaceFile,
   hasFiles: true,

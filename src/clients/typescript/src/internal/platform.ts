@@ -10,6 +10,8 @@ export class NotSent extends Error {}
 export interface Outgoing {
   /** `SCHEME://HOST:PORT`. */
   endpoint: string;
+  /** The position among the addresses of the endpoint's name. */
+  addressIndex: number;
   target: string;
   method: string;
   headers: Record<string, string>;
@@ -45,8 +47,12 @@ export interface Tls {
 
 export interface Platform {
   createTransport(tls: Tls): Transport;
+  /** Returns how many addresses of the endpoint a request can choose from. `fetch` offers no choice. */
+  countAddresses(endpoint: string): number;
   variable(name: string): string | undefined;
   readFile(path: string): string;
+  /** Returns `undefined` for a pipe, which cannot be read twice, and otherwise the path from any directory. */
+  findRegularFile(path: string): string | undefined;
   /** Replaces a file as a whole, with one that only its owner can read. */
   replaceFile(path: string, text: string): Promise<void>;
   hasFiles: boolean;
@@ -104,8 +110,10 @@ const pageHost = () => (globalThis as { location?: { hostname: string } }).locat
 
 export const platform: Platform = {
   createTransport: () => ({ send: sendFromBrowser, close: () => undefined }),
+  countAddresses: () => 1,
   variable: () => undefined,
   readFile: refuseFiles,
+  findRegularFile: refuseFiles,
   replaceFile: refuseFiles,
   hasFiles: false,
   hostName: pageHost,

@@ -8,7 +8,7 @@ import { decodeInstance, instanceKey, parseAddress } from '../instance.js';
 import type { JsonEntry } from '../keys.js';
 import type { RegisterOptions } from '../options.js';
 import { type Cluster, ONE_ROUND, parseAnswer } from './cluster.js';
-import { hasKind, isGone, isTransient, problemOf, Redirected } from './failure.js';
+import { hasKind, isTransient, problemOf, Redirected } from './failure.js';
 import { Holder, RETRY_DELAY_MAX_MS, RETRY_DELAY_MS } from './holder.js';
 import { platform } from './platform.js';
 import { asWrite, keyRequest, type Request, withJsonBody } from './request.js';
@@ -240,7 +240,7 @@ export class Registrar {
       try {
         if ((await this.cluster.sendOnce(request, signal)).status !== 304) return;
       } catch (error) {
-        if (isGone(error)) return;
+        if (hasKind(error, 'not-found')) return;
         await sleep(addJitter(RETRY_DELAY_MAX_MS), signal);
       }
     }

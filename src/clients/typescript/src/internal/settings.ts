@@ -80,14 +80,33 @@ export function readVariable(name: string): string | undefined {
   return value === '' ? undefined : value;
 }
 
-function readCredentials(): Settings {
-  const [token, user, file] = ['TOKEN', 'USER', 'PASSWORD_FILE'].map(readVariable);
-  if (!user && !file) return { token };
+/** Reads the credentials of these settings again. It is no setting, because only the environment names such files. */
+export const credentialFiles = new WeakMap<Settings, () => Settings | undefined>();
+
+function readCredentials(): { first: Settings; readAgain?: () => Settings | undefined } {
+  const [token, user, passwordFile, tokenFile] = ['TOKEN', 'USER', 'PASSWORD_FILE', 'TOKEN_FILE'].map(readVariable);
+  const followFile = (variable: string, path: string, parse: (text: string) => Settings) => {
+    const [first, file] = [parse(readFile(variable, path)), platform.findRegularFile(path)];
+    if (!file) return { first };
+    const readAgain = () => {
+      const text = readFile(variable, file);
+      // The file is empty for a moment while it is written.
+      return text.trim() ? parse(text) : undefined;
+    };
+    return { first, readAgain };
+  };
+  if (!user && !passwordFile) {
+    if (token || !tokenFile) return { first: { token } };
+    return followFile('TENURE_TOKEN_FILE', tokenFile, (text) => ({ token: text.trim() }));
+  }
   const colon = user?.indexOf(':') ?? -1;
-  if (!token && user && colon >= 0 && !file) return { user: user.slice(0, colon), password: user.slice(colon + 1) };
-  if (!token && user && colon < 0 && file) {
+  if (!token && user && colon >= 0 && !passwordFile) {
+    return { first: { user: user.slice(0, colon), password: user.slice(colon + 1) } };
+  }
+  if (!token && user && colon < 0 && passwordFile) {
     // Spaces at the end of the password's own line are kept.
-    return { user, password: readFile('TENURE_PASSWORD_FILE', file).replace(/^\uFEFF|[\r\n]\s*$/g, '') };
+    const parse = (text: string) => ({ user, password: text.replace(/^\uFEFF|[\r\n]\s*$/g, '') });
+    return followFile('TENURE_PASSWORD_FILE', passwordFile, parse);
   }
   throw new Invalid(
     'set only one of: TENURE_TOKEN; TENURE_USER=NAME:PASSWORD; TENURE_USER=NAME with TENURE_PASSWORD_FILE',
@@ -95,9 +114,10 @@ function readCredentials(): Settings {
 }
 
 export function addEnvironment(settings: Settings): Settings {
-  return {
+  const credentials = (settings.token ?? settings.user) === undefined ? readCredentials() : undefined;
+  const completed = {
     ...settings,
-    ...((settings.token ?? settings.user) === undefined && readCredentials()),
+    ...credentials?.first,
     namespace: settings.namespace ?? readVariable('NAMESPACE'),
     ...(!settings.tls && {
       ca: settings.ca ?? readVariable('CA'),
@@ -105,4 +125,6 @@ export function addEnvironment(settings: Settings): Settings {
       key: settings.key ?? readVariable('KEY_FILE'),
     }),
   };
+  if (credentials?.readAgain) credentialFiles.set(completed, credentials.readAgain);
+  return completed;
 }

@@ -9,25 +9,25 @@ from ..._errors import Invalid
 from ..callbacks import refuse_coroutine
 from ..loop import run_blocking
 from .failure import Failure, Kind
-from .settings import Token, format_bearer
+from .settings import Settings, Token, format_bearer
 
 
 class Authorization:
-    def __init__(self, source: Token | None) -> None:
-        """`source` is the header's value, or the program's function that supplies tokens."""
-        self._source = source
+    def __init__(self, settings: Settings) -> None:
+        # The header's value, or the program's function that supplies tokens.
+        self.source, self._read_again = settings.authorization, settings.read_again
         self._asking: asyncio.Future[str] | None = None
+        self._reading: asyncio.Future[Token | None] | None = None
 
-    def can_recover_from(self, failure: Failure) -> bool:
-        """Whether a token was refused that the program's function may yet replace."""
-        return failure.status == 401 and callable(self._source)
-
-    @property
-    def is_fixed_token(self) -> bool:
-        return isinstance(self._source, str) and self._source.startswith("Bearer ")
+    async def read_again(self) -> None:
+        """Call it only after a refusal, so that a new password can be put into its file before it is valid."""
+        if self._read_again:
+            if self._reading is None or self._reading.done():
+                self._reading = asyncio.ensure_future(run_blocking(self._read_again))
+            self.source = await asyncio.shield(self._reading) or self.source
 
     async def headers(self) -> dict[str, str]:
-        if not callable(source := self._source):
+        if not callable(source := self.source):
             return {"Authorization": source} if source else {}
         # Requests share a call that is in progress, so a function that hangs occupies only one thread.
         if self._asking is None or self._asking.done():

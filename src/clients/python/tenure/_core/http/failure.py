@@ -44,6 +44,9 @@ KIND_BY_STATUS = {
 class Failure(Exception):
     """`problem` is the member's problem document. It is empty if no member has refused the request."""
 
+    # Whether something other than a member has answered, such as a proxy.
+    is_foreign = False
+
     def __init__(self, kind: Kind, message: str, problem: Json | None = None) -> None:
         super().__init__(message)
         self.kind, self.problem = kind, problem or {}
@@ -55,6 +58,12 @@ class Failure(Exception):
         if is_read:
             return Failure(Kind.UNAVAILABLE, f"no response from {endpoint}: {why}")
         return Failure(Kind.OUTCOME_UNKNOWN, f"no response from {endpoint}: {why}; the write may have happened")
+
+    @staticmethod
+    def from_foreign_answer(endpoint: str, why: str) -> Failure:
+        failure = Failure(Kind.OTHER, f"{endpoint} does not answer as a Tenure member: {why}")
+        failure.is_foreign = True
+        return failure
 
     @staticmethod
     def from_problem(problem: Json, is_read: bool) -> Failure:
@@ -80,11 +89,6 @@ class Failure(Exception):
     @property
     def is_transient(self) -> bool:
         return self.kind in (Kind.UNAVAILABLE, Kind.OUTCOME_UNKNOWN) or self.status >= 500
-
-    @property
-    def is_gone(self) -> bool:
-        """Whether a member says that the thing does not exist. A proxy that has lost its routes also answers 404."""
-        return self.kind is Kind.NOT_FOUND and bool(self.code)
 
     @property
     def is_result_of_write(self) -> bool:

@@ -6,6 +6,7 @@ Invariant: secrets leave the process only in requests. `repr` and errors do not 
 from __future__ import annotations
 
 import base64
+import contextlib
 import os
 import re
 import ssl
@@ -37,6 +38,8 @@ class Settings:
     namespace: str | None
     tls: ssl.SSLContext | TlsFiles | None
     authorization: Token | None = field(repr=False)
+    # Reads the `authorization` from its file again.
+    read_again: Callable[[], Token | None] | None = field(repr=False)
 
 
 def load_settings(
@@ -56,6 +59,7 @@ def load_settings(
         raise Invalid("`tls` must be an ssl.SSLContext, and cannot be combined with `ca`, `cert` or `key`")
     if check_seconds("timeout", timeout, 0.001) > TIMEOUT_MAX:
         raise Invalid(f"`timeout` must be at most {TIMEOUT_MAX} seconds")
+    read_again = None
     # The environment describes one cluster. Its credentials must not go to another one that the program names.
     if endpoints is None:
         endpoints = read_variable("TENURE_ENDPOINTS") or "127.0.0.1"
@@ -64,7 +68,13 @@ def load_settings(
         if cert is None and key is None:
             cert, key = read_variable("TENURE_CERT"), read_variable("TENURE_KEY_FILE")
         if user is None and password is None and token is None:
-            user, password, token = read_variable("TENURE_USER"), read_password_file(), read_variable("TENURE_TOKEN")
+            user, token = read_variable("TENURE_USER"), read_variable("TENURE_TOKEN")
+            is_token = not (user or token or read_variable("TENURE_PASSWORD_FILE"))
+            if path := read_variable("TENURE_TOKEN_FILE" if is_token else "TENURE_PASSWORD_FILE"):
+                file = CredentialsFile(Path(path).absolute(), is_token, user)
+                password, token = (None, file.read_secret()) if is_token else (file.read_secret(), token)
+                # Reading a pipe again would block.
+                read_again = file.read_again if file.path.is_file() else None
     texts = endpoints.split(",") if isinstance(endpoints, str) else list(endpoints)
     # A password may contain a comma, so this comes before any error that quotes an endpoint.
     if any("@" in text for text in texts):
@@ -77,24 +87,35 @@ def load_settings(
     if tls is None and any(url.startswith("https:") for url in urls):
         # The program may change its directory before the files are renewed.
         files = TlsFiles(*(str(Path(os.fsdecode(file)).absolute()) if file else None for file in (ca, cert, key)))
-    return Settings(urls, timeout, namespace, tls or files, build_authorization(user, password, token))
+    return Settings(urls, timeout, namespace, tls or files, build_authorization(user, password, token), read_again)
 
 
 def read_variable(name: str) -> str | None:
     return os.environ.get(name) or None
 
 
-def read_password_file() -> str | None:
-    """Strips a byte-order mark and trailing blank lines. Spaces at the end of the password's own line are kept."""
-    file = read_variable("TENURE_PASSWORD_FILE")
-    if file is None:
+@dataclass(frozen=True)
+class CredentialsFile:
+    path: Path
+    is_token: bool
+    user: str | None
+
+    def read_secret(self) -> str:
+        """Strips a byte-order mark and trailing blank lines. Spaces at the end of a password's own line are kept."""
+        try:
+            text = self.path.read_text(encoding="utf-8-sig")
+        except (OSError, UnicodeDecodeError) as error:
+            variable = "TENURE_TOKEN_FILE" if self.is_token else "TENURE_PASSWORD_FILE"
+            raise Invalid(f"{variable}: {self.path}: {getattr(error, 'strerror', 'it is not UTF-8')}") from None
+        end = text.find("\n", len(text.rstrip()))
+        return text.strip() if self.is_token else text if end < 0 else text[:end]
+
+    def read_again(self) -> Token | None:
+        """Returns `None` if the file is unusable. It is empty for a moment while it is written."""
+        with contextlib.suppress(Invalid):
+            if secret := self.read_secret():
+                return format_bearer(secret) if self.is_token else build_authorization(self.user, secret, None)
         return None
-    try:
-        text = Path(file).read_text(encoding="utf-8-sig")
-    except (OSError, UnicodeDecodeError) as error:
-        raise Invalid(f"TENURE_PASSWORD_FILE: {file}: {getattr(error, 'strerror', 'it is not UTF-8')}") from None
-    end = text.find("\n", len(text.rstrip()))
-    return text if end < 0 else text[:end]
 
 
 def parse_endpoint(text: str, default_scheme: str) -> str:

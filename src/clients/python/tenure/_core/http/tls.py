@@ -14,7 +14,7 @@ log = logging.getLogger("tenure")
 
 class TlsFiles:
     def __init__(self, ca: str | None, cert: str | None, key: str | None) -> None:
-        self._files = (ca, cert, key)
+        self._files, self.has_certificate = (ca, cert, key), bool(cert)
         self._versions = self._read_versions()
         self._context = load_tls(*self._files)
 

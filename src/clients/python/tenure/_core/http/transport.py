@@ -1,4 +1,4 @@
-"""Sends requests, and decides when to fail over. Only this module and its pool know the HTTP library.
+"""Sends requests, and decides when to fail over. Only this package knows the HTTP library.
 
 A slow attempt is not cancelled. Another one starts beside it, and the first answer wins. So a paused member costs only
 a short delay, and a cluster that is slow everywhere still gets its time.
@@ -16,23 +16,29 @@ import json
 import logging
 import math
 import socket
-from collections.abc import Iterator
+from collections.abc import Awaitable, Iterator
 from dataclasses import dataclass, replace
-from typing import Any, Callable
+from typing import Any, Callable, NamedTuple, TypeVar
 
 import aiohttp
 from yarl import URL
 
 from ..._values import Json
 from ..native import get_original
-from ..timing import cancel, now, time_limit
+from ..timing import add_jitter, cancel, now, time_limit
 from .authorization import Authorization
 from .failure import Failure, Kind, Redirected
+from .names import Host, Resolver
 from .pool import Pool
 from .request import Request
+from .retry import RetryState
 from .settings import Settings
 from .tls import TlsFiles
 
+T = TypeVar("T")
+
+# A member sends this header, except before it has joined a cluster. Then it sends a retryable problem.
+SERVED_BY = "Tenure-Served-By"
 HEDGE_DELAY = 1.0
 # One endpoint may be a load balancer, so a slow request is hedged as if there were at least this many.
 MEMBERS_ASSUMED = 3
@@ -50,11 +56,21 @@ INLINE_BYTES_MAX = 1 << 20
 LINE_BYTES_MAX = 385 << 20
 
 
+class Route(NamedTuple):
+    """One address of an endpoint. Failover goes through all routes."""
+
+    endpoint: str
+    # The position among the addresses of the endpoint's name.
+    address_index: int
+    # The position among the endpoints, of which two may be the same.
+    place: int = 0
+
+
 @dataclass(frozen=True)
 class Patience:
     # How long an attempt may take, on top of the request's `wait`, before the next one starts.
     hedge_after: float = HEDGE_DELAY
-    # When to give up. Infinity tries each endpoint once, apart from hedging.
+    # When to give up. Infinity tries each route once, apart from hedging.
     until: float = math.inf
 
 
@@ -80,7 +96,7 @@ def parse_object(raw: bytes | bytearray) -> Json | None:
 def parse_answer(endpoint: str, raw: bytes | bytearray) -> Json:
     parsed = parse_object(raw)
     if parsed is None:
-        raise Failure(Kind.OTHER, f"{endpoint} does not answer as a Tenure member: the answer is not the expected JSON")
+        raise Failure.from_foreign_answer(endpoint, "the answer is not the expected JSON")
     return parsed
 
 
@@ -98,8 +114,8 @@ def classifying_errors(endpoint: str, is_read: bool) -> Iterator[None]:
 class Stream:
     """An answer of one JSON object per line."""
 
-    def __init__(self, endpoint: str, response: aiohttp.ClientResponse) -> None:
-        self.endpoint, self._response, self._buffer = endpoint, response, bytearray()
+    def __init__(self, route: Route, response: aiohttp.ClientResponse) -> None:
+        self.route, self.endpoint, self._response, self._buffer = route, route.endpoint, response, bytearray()
         revision = response.headers.get("Tenure-Revision", "")
         self.revision = int(revision) if revision.isdecimal() else None
         self.store = response.headers.get("Tenure-Store")
@@ -129,7 +145,11 @@ class Stream:
             if not chunk:
                 raise Failure.from_silence(self.endpoint, True, "the stream has ended")
             self._buffer += chunk
-        line = parse_answer(self.endpoint, self._buffer[:end])
+        if (line := parse_object(self._buffer[:end])) is None:
+            failure = Failure.from_foreign_answer(self.endpoint, "a line is not the expected JSON")
+            # A member would send the same line again.
+            failure.is_foreign = SERVED_BY not in self._response.headers
+            raise failure
         del self._buffer[: end + 1]
         if line.get("type") == "problem":
             raise Failure.from_problem(line.get("problem", line), True)
@@ -150,50 +170,96 @@ class Transport:
                 created.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPIDLE, KEEPALIVE_IDLE)
             return created
 
-        self.timeout, self._settings, self._endpoints = settings.timeout, settings, settings.endpoints
-        # The index of the endpoint to try first, normally the last one that answered.
-        self.current = 0
+        self.timeout, self._settings, self._create_socket = settings.timeout, settings, create_socket
+        self._hosts = {endpoint: Host(URL(endpoint, encoded=True).raw_host or "") for endpoint in settings.endpoints}
+        # The route to try first, normally the last one that answered.
+        self.current = Route(settings.endpoints[0], 0)
         self._warned_endpoints: set[str] = set()
-        self.authorization = Authorization(settings.authorization)
-        self._pool = Pool(limit=0, socket_factory=create_socket, resolver=aiohttp.ThreadedResolver())
-        self._session = aiohttp.ClientSession(
-            connector=self._pool,
-            skip_auto_headers=("Content-Type", "Accept-Encoding"),
-            cookie_jar=aiohttp.DummyCookieJar(),
-            timeout=aiohttp.ClientTimeout(connect=min(self.timeout, CONNECT_TIMEOUT)),
-            trust_env=False,
-        )
+        self._authorization, self.retries = Authorization(settings), RetryState(settings)
+        self._sessions: dict[Route, aiohttp.ClientSession] = {}
 
     async def close(self) -> None:
-        await self._session.close()
+        await asyncio.gather(*(session.close() for session in self._sessions.values()))
+        await asyncio.gather(*(host.close() for host in self._hosts.values()))
 
-    def leave(self, index: int) -> None:
-        """Starts later requests elsewhere, unless another endpoint has answered since."""
-        self._pool.retire(self._endpoints[index])
-        if self.current == index:
-            self.current = (index + 1) % len(self._endpoints)
+    def _find_session(self, route: Route) -> aiohttp.ClientSession:
+        if route not in self._sessions:
+            resolver = Resolver(self._hosts[route.endpoint], route.address_index)
+            self._sessions[route] = aiohttp.ClientSession(
+                connector=Pool(limit=0, socket_factory=self._create_socket, resolver=resolver, use_dns_cache=False),
+                skip_auto_headers=("Content-Type", "Accept-Encoding"),
+                cookie_jar=aiohttp.DummyCookieJar(),
+                timeout=aiohttp.ClientTimeout(connect=min(self.timeout, CONNECT_TIMEOUT)),
+                trust_env=False,
+            )
+        return self._sessions[route]
+
+    def _retire_connections(self, route: Route) -> None:
+        if isinstance(pool := self._find_session(route).connector, Pool):
+            pool.retire()
+
+    def _round(self, first: Route) -> list[Route]:
+        """Each address of a name counts as an endpoint. So this changes when a name is looked up."""
+        routes = [
+            Route(endpoint, address, place)
+            for place, endpoint in enumerate(self._settings.endpoints)
+            for address in range(self._hosts[endpoint].count_addresses())
+        ]
+        start = routes.index(first) if first in routes else 0
+        return routes[start:] + routes[:start]
+
+    def leave(self, route: Route) -> None:
+        """Starts later requests elsewhere, unless another route has answered since."""
+        self._retire_connections(route)
+        if self.current == route:
+            self.current = [*self._round(route), route][1]
 
     def patience(self, timeout: float | None = None) -> Patience:
         timeout = timeout or self.timeout
         return Patience(min(HEDGE_DELAY, timeout / 4), now() + timeout)
 
-    async def _open(self, endpoint: str, request: Request) -> aiohttp.ClientResponse:
+    async def _open(self, route: Route, request: Request) -> aiohttp.ClientResponse:
+        """Sends the request again if the credentials have been replaced, or if the member needs its older form."""
+        sent_with = self._authorization.source
+        try:
+            response = await self._open_and_check_status(route, request)
+        except Failure as failure:
+            self.retries.record(failure)
+            if failure.code == "unauthenticated":
+                await self._authorization.read_again()
+                if self._authorization.source != sent_with:
+                    return await self._open(route, request)
+            elif request.legacy_path and failure.refuses_parameter("name_encoding"):
+                legacy = replace(request.with_query(name_encoding=None), path=request.legacy_path, legacy_path=None)
+                return await self._open(route, legacy)
+            raise
+        self.retries.record(None)
+        return response
+
+    async def _open_and_check_status(self, route: Route, request: Request) -> aiohttp.ClientResponse:
         async def send_once(sent: aiohttp.ClientRequest, send: aiohttp.ClientHandlerType) -> aiohttp.ClientResponse:
             # aiohttp repeats a PUT or DELETE after a broken connection, and reports only the second error. That would
             # hide an attempt that may have been applied. It does not repeat after an error that it does not know.
             with classifying_errors(endpoint, request.is_read):
                 return await send(sent)
 
-        tls = self._settings.tls
-        response = await self._session.request(
+        endpoint, tls = route.endpoint, self._settings.tls
+        try:
+            await self._hosts[endpoint].wait_until_known()
+        except OSError as error:
+            raise Failure(Kind.UNAVAILABLE, f"cannot reach {endpoint}: {error}") from None
+        response = await self._find_session(route).request(
             request.method,
             URL(endpoint + request.with_query(ns=self._settings.namespace).target(), encoded=True),
-            headers={**request.headers, **await self.authorization.headers()},
+            headers={**request.headers, **await self._authorization.headers()},
             ssl=tls.current_context() if isinstance(tls, TlsFiles) else tls or True,
             data=io.BytesIO(request.body) if request.body and len(request.body) > INLINE_BYTES_MAX else request.body,
             allow_redirects=False,
             middlewares=(send_once,),
         )
+        if response.status < 300 and response.content_type == "text/html" and SERVED_BY not in response.headers:
+            response.close()
+            raise Failure.from_foreign_answer(endpoint, "it has sent a web page")
         if response.status < 300 or (response.status == 304 and "If-None-Match" in request.headers):
             return response
         if response.status < 400:
@@ -205,103 +271,99 @@ class Transport:
                 logging.getLogger("tenure").warning("%s", message)
             raise Redirected(message)
         if response.status == 503:
-            self._pool.retire(endpoint)
-        failure = await read_refusal(endpoint, request, response)
-        if request.legacy_path and failure.refuses_parameter("name_encoding"):
-            legacy = replace(request.with_query(name_encoding=None), path=request.legacy_path, legacy_path=None)
-            return await self._open(endpoint, legacy)
-        raise failure
+            self._retire_connections(route)
+        raise await read_refusal(endpoint, request, response)
 
-    async def _attempt(self, index: int, request: Request) -> Answer:
-        endpoint, sent = self._endpoints[index], now()
-        with classifying_errors(endpoint, request.is_read):
-            async with time_limit(self.timeout + request.wait + GRACE), await self._open(endpoint, request) as response:
+    async def _attempt(self, route: Route, request: Request) -> Answer:
+        sent = now()
+        with classifying_errors(route.endpoint, request.is_read):
+            async with time_limit(self.timeout + request.wait + GRACE), await self._open(route, request) as response:
                 body = await response.read()
         if response.status in (204, 304):
             return Answer(response.status, {}, sent)
-        return Answer(response.status, parse_answer(endpoint, body), sent)
+        return Answer(response.status, parse_answer(route.endpoint, body), sent)
 
-    def _round(self) -> list[int]:
-        return [(self.current + step) % len(self._endpoints) for step in range(len(self._endpoints))]
+    async def _fail_over(self, attempt: Callable[[Route], Awaitable[T]]) -> T:
+        """Tries the next route only if the request has certainly had no effect."""
+        first, failure, tried = self.current, None, 0
+        while tried < len(order := self._round(first)):
+            route, tried = order[tried], tried + 1
+            try:
+                result = await attempt(route)
+            except Failure as error:
+                if error.kind is Kind.OUTCOME_UNKNOWN or error.is_foreign:
+                    self.current = route
+                    self.leave(route)
+                if not error.can_fail_over:
+                    raise
+                failure = more_telling(failure, error)
+            else:
+                self.current = route
+                return result
+        assert failure
+        raise failure
 
     async def send_once(self, request: Request) -> Answer:
-        """Tries the next endpoint only if the request has certainly had no effect."""
-        failure = None
-        for index in self._round():
-            try:
-                answer = await self._attempt(index, request)
-            except Failure as error:
-                if error.kind is Kind.OUTCOME_UNKNOWN:
-                    self.leave(index)
-                if not error.can_fail_over:
-                    raise
-                failure = more_telling(failure, error)
-            else:
-                self.current = index
-                return answer
-        assert failure
-        raise failure
+        return await self._fail_over(lambda route: self._attempt(route, request))
 
-    async def open_stream_at(self, endpoint: str, request: Request) -> Stream:
-        return Stream(endpoint, await self._open(endpoint, request))
+    async def open_stream_at(self, route: Route, request: Request) -> Stream:
+        return Stream(route, await self._open(route, request))
 
     async def open_stream(self, request: Request, timeout: float | None) -> Stream:
-        """Tries each endpoint once. It gives up after one has been silent for `timeout`, and leaves that one."""
-        failure = None
-        for index in self._round():
-            endpoint = self._endpoints[index]
-            try:
-                async with time_limit(timeout):
-                    stream = await self.open_stream_at(endpoint, request)
-            except asyncio.TimeoutError:
-                self.leave(index)
-                raise Failure.from_silence(endpoint, True, "timed out") from None
-            except Failure as error:
-                if not error.can_fail_over:
-                    raise
-                failure = more_telling(failure, error)
-            else:
-                self.current = index
-                return stream
-        assert failure
-        raise failure
+        """Tries each route once. It gives up after one has been silent for `timeout`, and leaves that one."""
+        tried = self.current
+
+        async def attempt(route: Route) -> Stream:
+            nonlocal tried
+            tried = route
+            async with time_limit(timeout):
+                return await self.open_stream_at(route, request)
+
+        try:
+            return await self._fail_over(attempt)
+        except asyncio.TimeoutError:
+            self.leave(tried)
+            raise Failure.from_silence(tried.endpoint, True, "timed out") from None
 
     async def send(self, request: Request, patience: Patience | None = None) -> Answer:
         """Sends a read, or a write that has the same effect however often it arrives, until a member answers."""
-        patience, order = patience or self.patience(), self._round()
-        running: dict[asyncio.Task[Answer], int] = {}
+        patience, first = patience or self.patience(), self.current
+        running: dict[asyncio.Task[Answer], Route] = {}
         started, next_start, pause = 0, now(), ROUND_PAUSE
         failure: Failure | None = None
         uncertain: Failure | None = None
-        redirecting: set[int] = set()
+        redirecting: set[Route] = set()
         try:
             while True:
+                order = self._round(first)
                 if ended := next((task for task in running if task.done()), None):
-                    index = running.pop(ended)
+                    route = running.pop(ended)
                     error = ended.exception()
                     if not isinstance(error, Failure):
-                        self.current = index
+                        self.current = route
                         return ended.result()
                     if isinstance(error, Redirected):
-                        redirecting.add(index)
+                        redirecting.add(route)
                         # A write with an unknown outcome is repeated, because a member may still tell its result.
                         if len(redirecting) == len(order) and not running and not uncertain:
                             error.is_from_all = True
                             raise error
                     else:
-                        redirecting.discard(index)
+                        redirecting.discard(route)
                     if error.kind is Kind.OUTCOME_UNKNOWN:
                         uncertain = error
                     elif error.can_fail_over:
                         failure = more_telling(failure, error)
                     else:
-                        self.current, failure = index, error
+                        self.current, failure = route, error
+                        if error.is_foreign:
+                            self.leave(route)
                         if request.is_read or error.is_result_of_write:
                             raise error
                         break
                     next_start = now()
                     if started % len(order) == 0:
-                        next_start += pause
+                        next_start += add_jitter(pause)
                         pause = min(pause * 2, max(patience.hedge_after, ROUND_PAUSE))
                     continue
                 may_retry = max(next_start, now()) + RETRY_TIME_MIN < patience.until < math.inf
@@ -311,10 +373,10 @@ class Transport:
                 if now() >= patience.until or not (may_start or running or patience.until < math.inf):
                     break
                 if may_start and now() >= next_start:
-                    index = order[started % len(order)]
-                    if index in running.values():
-                        self._pool.retire(self._endpoints[index])
-                    running[asyncio.ensure_future(self._attempt(index, request))] = index
+                    route = order[started % len(order)]
+                    if route in running.values():
+                        self._retire_connections(route)
+                    running[asyncio.ensure_future(self._attempt(route, request))] = route
                     started, next_start = started + 1, now() + request.wait + patience.hedge_after
                 left = min(patience.until, next_start if may_start else now() + HEDGE_DELAY) - now()
                 if running:
@@ -325,7 +387,7 @@ class Transport:
             for task in running:
                 cancel(task)
             await asyncio.gather(*running, return_exceptions=True)
-        endpoint = self._endpoints[order[0]]
+        endpoint = first.endpoint
         if running and not request.is_read:
             uncertain = uncertain or Failure.from_silence(endpoint, False, "timed out")
         raise uncertain or failure or Failure.from_silence(endpoint, True, "timed out")
@@ -360,10 +422,15 @@ async def read_refusal(endpoint: str, request: Request, response: aiohttp.Client
         async with response, time_limit(GRACE):
             body = await response.read()
     problem = parse_object(body) or {}
-    if not problem.get("code"):
+    is_foreign = not (problem.get("code") and isinstance(problem["code"], str))
+    if is_foreign:
         # The answer may be a proxy's, so the outcome of a write is unknown.
         problem = {"detail": f"HTTP status {status} from {endpoint}", "applied": "unknown" if status >= 500 else None}
-    # A member sends `Tenure-Served-By`, except before it has joined a cluster. Then it sends a retryable problem.
-    if status in (502, 503, 504) and "Tenure-Served-By" not in response.headers and not problem.get("retryable"):
+    # nginx can turn a 502 into a 404 after it has passed the request on, so a write's outcome is unknown there too.
+    is_outage = (status == 404 and is_foreign) or (status in (502, 503, 504) and not problem.get("retryable"))
+    if is_outage and SERVED_BY not in response.headers:
         return Failure.from_silence(endpoint, request.is_read, f"a proxy answered with status {status}")
-    return Failure.from_problem({**problem, "status": status}, request.is_read)
+    failure = Failure.from_problem({**problem, "status": status}, request.is_read)
+    # A request that is too large would be refused at any time.
+    failure.is_foreign = is_foreign and status not in (413, 414, 431)
+    return failure
