@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# The Rust client's scenarios and examples, on three members with injected faults.
+# The scenarios of the Rust client and the command line, on three members with injected faults.
 
 prepare() {
     require_program python3 python3
@@ -7,5 +7,5 @@ prepare() {
 }
 
 check() {
-    tests/system/scenarios.py
+    tests/system/scenarios.py && tests/system/scenarios.py --cli 'retry-*' --jobs 8
 }

@@ -25,11 +25,14 @@ sys.dont_write_bytecode = True
 from launcher import BINARY, ROOT, ProcessGroup
 from scenario.cluster import Cluster, ScenarioError
 from scenario.moving import MovingCluster, choose_cluster
+from scenario.names import NAMESPACES, can_create_namespaces, set_up_namespaces, start_name_servers
 from scenario.steps import Programs, Steps
 
 SCENARIOS = ROOT / "tests/clients"
 # How many clusters may start at once. Starting takes most of the CPU time, which running scenarios need for renewals.
 STARTS_MAX = 2
+# This variable is set where the script has started itself for one scenario that needs name servers.
+IN_NAMESPACES = "SCENARIO_IN_NAMESPACES"
 
 
 @dataclass
@@ -38,20 +41,37 @@ class Outcome:
     moves: int
 
 
+async def run_in_namespaces(path: Path, programs: Programs) -> Outcome:
+    if not can_create_namespaces():
+        print(f"SKIPPED {path.stem}: it needs `{shlex.join(NAMESPACES)}`", flush=True)
+        return Outcome(True, 0)
+    command = [*NAMESPACES, sys.executable, __file__, str(path), "--driver", shlex.join(programs.driver)]
+    process = await asyncio.create_subprocess_exec(*command, env={**os.environ, IN_NAMESPACES: "1"})
+    return Outcome(await process.wait() == 0, 0)
+
+
 async def run_scenario(
     path: Path, programs: Programs, group: ProcessGroup, starts: asyncio.Semaphore, is_moving: bool
 ) -> Outcome:
     """Also prints the outcome."""
     scenario = tomllib.loads(path.read_text())
+    # The steps that manage users know only the default namespace.
+    if is_moving and (scenario.get("by_name") or any("admin" in step for step in scenario["steps"])):
+        return Outcome(True, 0)
+    if scenario.get("by_name") and IN_NAMESPACES not in os.environ:
+        return await run_in_namespaces(path, programs)
     can_isolate = any("isolate" in step for step in scenario["steps"])
     cluster_type = choose_cluster(scenario["steps"]) if is_moving else Cluster
     began, failure, cluster = time.monotonic(), "", None
     directory = Path(tempfile.mkdtemp(prefix=f"tenure-{path.stem}-"))
+    if scenario.get("by_name"):
+        set_up_namespaces(directory)
+    name_servers = await start_name_servers() if scenario.get("by_name") else []
     try:
         with contextlib.closing(cluster_type(BINARY, group, directory, can_isolate)) as cluster:
             async with starts:
                 await cluster.start(scenario.get("leader"))
-            await Steps(cluster, programs).run(scenario["steps"])
+            await Steps(cluster, programs, name_servers).run(scenario["steps"])
     except (ScenarioError, OSError) as error:
         failure = f"\n    {error}\n    The logs are in {directory}"
     finally:
@@ -92,6 +112,13 @@ def main() -> int:
         help="starts the driver",
     )
     parser.add_argument(
+        "--cli",
+        action="store_const",
+        dest="driver",
+        const=[sys.executable, str(ROOT / "tests/system/scenario/cli_driver.py"), str(BINARY)],
+        help="test the command line, which can run the scenarios retry-*",
+    )
+    parser.add_argument(
         "--example",
         type=parse_command,
         default=f"{examples}/{{}}",
@@ -122,7 +149,8 @@ def main() -> int:
     except KeyboardInterrupt:
         return 130
     failures = sum(not outcome.has_passed for outcome in outcomes)
-    print(f"{len(paths) - failures} of {len(paths)} scenarios passed in {time.monotonic() - began:.0f} s")
+    if IN_NAMESPACES not in os.environ:
+        print(f"{len(paths) - failures} of {len(paths)} scenarios passed in {time.monotonic() - began:.0f} s")
     # A short scenario may end before its first move, so only the whole run needs one.
     if options.moving and not any(outcome.moves for outcome in outcomes):
         print("FAILED: the namespace never moved")

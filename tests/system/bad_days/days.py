@@ -11,10 +11,12 @@ from scenario.proxies import Fault
 
 from bad_days.checks import FAIL_OVER_WITHIN, NOTICE_HUNG_GROUP_WITHIN, NOTICE_WITHIN, Checks
 from bad_days.commands import TTL, Loss
-from bad_days.store import NAMESPACE, PASSWORD, TOOLS, USER, Store
+from bad_days.store import FILE_USER, NAMESPACE, PASSWORD, PASSWORD_FILE, TOOLS, USER, Store
 
 BEYOND_TTL = TTL + 2
 OUTAGE = 30
+# How long an operator takes between two steps. Each client retries within that time.
+SET_UP_PAUSE = 6
 # A member revokes the lease of a closed connection within this time, if it does so at all.
 DISCONNECT_DELAY = 2
 
@@ -112,7 +114,7 @@ async def write_obsolete_key(store: Store, checks: Checks) -> None:
 
 
 async def replace_store(store: Store, checks: Checks, is_ahead: bool = False) -> None:
-    """The new store opens once it has its users, because clients rightly give up on a wrong password."""
+    """Clients reach the new store before it has their namespace and users, unless it must first get ahead."""
 
     async def raise_revision(target: int) -> None:
         while await read_revision() < target:
@@ -128,13 +130,13 @@ async def replace_store(store: Store, checks: Checks, is_ahead: bool = False) ->
     await store.erase()
     outage_ends = time.monotonic() + (0 if is_ahead else BEYOND_TTL)
     await checks.expect_noticed(can_fail_over=False)
-    store.is_open = False
-    await store.set_up()
+    await asyncio.sleep(outage_ends - time.monotonic())
+    store.is_open = not is_ahead
+    await store.set_up(pause=SET_UP_PAUSE * store.is_open)
     await checks.publish()
     if is_ahead:
         await raise_revision(revision + 10)
-    await asyncio.sleep(outage_ends - time.monotonic())
-    await store.restart(is_open=True)
+        await store.restart(is_open=True)
 
 
 async def restart_members_in_turn(store: Store, checks: Checks) -> None:
@@ -176,6 +178,14 @@ async def move_namespace(store: Store, checks: Checks) -> None:
 async def end_logins(store: Store, _: Checks) -> None:
     """A login does not expire while it is in use. Setting the same password again ends it."""
     await store.administer(f"--ns {NAMESPACE} user passwd {USER}:{PASSWORD}")
+    await store.administer(f"--ns {NAMESPACE} user passwd {FILE_USER}:{store.read(PASSWORD_FILE)}")
+
+
+async def rotate_password(store: Store, _: Checks) -> None:
+    """The file changes first, as the manual advises."""
+    rotated = f"{store.read(PASSWORD_FILE)}-rotated"
+    (store.directory / PASSWORD_FILE).write_text(rotated)
+    await store.administer(f"--ns {NAMESPACE} user passwd {FILE_USER}:{rotated}")
 
 
 async def kill_clients(_: Store, checks: Checks) -> None:
@@ -227,6 +237,7 @@ ALL_DAYS = [
     Day("compaction", compact_history, Loss.LOCKS | Loss.HISTORY),
     Day("move", move_namespace),
     Day("ended-logins", end_logins),
+    Day("rotated-password", rotate_password),
     Day("new-store-ahead", partial(replace_store, is_ahead=True), Loss.EVERYTHING),
     Day("cut-off-leader", partial(cut_off_member, leader="n1"), isolates=True),
     # This one leaves no fleet, so it stays last.

@@ -18,7 +18,7 @@ from launcher import HOST, ROOT, Port
 from bad_days.browser import CHROMIUM, serve_page
 from bad_days.commands import COMMANDS, ONLY_ROUTE, TTL, Command, Loss
 from bad_days.dns import keep_asking
-from bad_days.store import PASSWORD, TOOLS, USER, Store, format_endpoints, read_recipe
+from bad_days.store import FILE_USER, PASSWORD, PASSWORD_FILE, TOOLS, USER, Store, format_endpoints, read_recipe
 
 EVENTS = "events"
 # The TTL in the manual's Go and Java services.
@@ -105,7 +105,8 @@ class Fleet:
             command,
             output or f"{name}.out",
             TENURE_ENDPOINTS=format_endpoints(self.routes[route]),
-            TENURE_USER=f"{USER}:{PASSWORD}",
+            TENURE_USER=FILE_USER,
+            TENURE_PASSWORD_FILE=PASSWORD_FILE,
             ETCD_USER=USER,
             ETCD_PASSWORD=PASSWORD,
             SSL_CERT_FILE=self.store.ca,

@@ -16,6 +16,8 @@ TOOLS = TARGET / "ci"
 NAMESPACE = "team"
 USER = "app"
 PASSWORD = "a-long-password"
+# The commands and the libraries log in as this user, with a password that is in a file and can be rotated.
+FILE_USER, PASSWORD_FILE = "rotated", "password"
 
 
 def read_recipe(page: str, language: str) -> str:
@@ -44,6 +46,7 @@ class Store(Cluster):
         self.is_open = True
         self.ca = str(directory / "tls/ca.crt")
         self.commands_run = 0
+        (directory / PASSWORD_FILE).write_text(PASSWORD)
 
     def close(self) -> None:
         super().close()
@@ -95,14 +98,18 @@ class Store(Cluster):
             raise ScenarioError(f"`tenure {arguments}` has failed: {self.read(f'{name}.log')[-500:]}")
         return self.read(f"{name}.out").strip()
 
-    async def set_up(self) -> None:
+    async def set_up(self, pause: float = 0) -> None:
+        """Pauses before the namespace exists, and before its users do."""
         if not self.tls:
             await self.administer("cert init")
             await self.administer(f"cert issue --server member --san {HOST}")
             self.tls = ssl.create_default_context(cafile=self.ca)
         await self.start(None)
+        await asyncio.sleep(pause)
         await self.administer(f"namespace add {NAMESPACE}")
         await self.administer("auth enable")
+        await asyncio.sleep(pause)
+        await self.administer(f"--ns {NAMESPACE} user add {FILE_USER}:{self.read(PASSWORD_FILE)} --role root")
         await self.administer(f"--ns {NAMESPACE} user add {USER}:{PASSWORD} --role root")
         await self.call("PUT /v1/kv/app/workers", "1")
 

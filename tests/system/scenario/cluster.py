@@ -66,6 +66,8 @@ class Cluster:
         self.processes: dict[str, subprocess.Popen[bytes]] = {}
         self.paused: set[str] = set()
         self.tls: ssl.SSLContext | None = None
+        # The header with which this script logs in, once a scenario manages users.
+        self.authorization = ""
 
     async def start(self, leader: str | None) -> None:
         """Waits until all members know a leader, which is `leader` if one is given."""
@@ -112,7 +114,7 @@ class Cluster:
         await self.update_listeners()
         endpoints = ",".join(str(proxy.port) for proxy in self.networks[name].proxies.values())
         errors = self.directory / f"{name}.log"
-        self.processes[name] = self.group.spawn(command, output, errors, TENURE_ENDPOINTS=endpoints, **variables)
+        self.processes[name] = self.group.spawn(command, output, errors, **{"TENURE_ENDPOINTS": endpoints, **variables})
 
     async def update_listeners(self) -> None:
         for network in list(self.networks.values()):
@@ -153,7 +155,9 @@ class Cluster:
     async def send_to(self, member: str, request: str, body: str = "", headers: str = "") -> Answer:
         """Sends a request such as `GET /v1/status` directly, not through a proxy. HTTP/1.0 avoids chunked responses."""
         content = body.encode()
-        head = f"{request} HTTP/1.0\r\nHost: {HOST}\r\nContent-Length: {len(content)}\r\n{headers}\r\n"
+        head = (
+            f"{request} HTTP/1.0\r\nHost: {HOST}\r\nContent-Length: {len(content)}\r\n{self.authorization}{headers}\r\n"
+        )
         try:
             async with asyncio.timeout(REQUEST_TIMEOUT):
                 reader, writer = await asyncio.open_connection(HOST, self.client_ports[member].number, ssl=self.tls)

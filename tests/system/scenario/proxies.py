@@ -20,8 +20,9 @@ POLL_INTERVAL = 0.02
 PEER_HOLD_MAX = 5.0
 REQUEST_LINE = re.compile(rb"([A-Z]+ /\S*) HTTP/1\.1\r\n")
 STATUS_LINE = re.compile(rb"HTTP/1\.1 (\d{3})")
-CONNECTION_FAULTS = ("refuse", "stall")
+CONNECTION_FAULTS = ("refuse", "stall", "answer")
 REQUEST_FAULTS = ("delay", "drop-answer", "withhold-answer")
+THROTTLED = '{"code":"throttled","title":"Throttled","status":429,"applied":"no","retryable":true}'
 # From sock_diag(7), which also defines the layout of the messages.
 NETLINK_SOCK_DIAG = 4
 SOCK_DIAG_BY_FAMILY = 20
@@ -43,22 +44,35 @@ async def forward(reader: asyncio.StreamReader, writer: asyncio.StreamWriter, in
         await inspect(b"")
 
 
+def format_answer(status: int) -> bytes:
+    """429 is Tenure's request to retry. Any other status comes with a web page, as from a proxy."""
+    kind, body = ("application/problem+json", THROTTLED) if status == 429 else ("text/html", "<h1>Sorry</h1>\n")
+    head = f"HTTP/1.1 {status} X\r\nContent-Type: {kind}\r\nContent-Length: {len(body)}\r\nConnection: close"
+    return f"{head}\r\n\r\n{body}".encode()
+
+
 class Proxy:
     """Forwards connections to `target`. `make_filters` maps the caller's port to a filter for each direction."""
 
     def __init__(self, target: Port, make_filters: Callable[[int], tuple[Filter, Filter]]) -> None:
         self.port, self.target, self.make_filters = Port(), target, make_filters
+        self.host = HOST
         self.server: asyncio.Server | None = None
+        # While it is active, the proxy answers each request itself.
+        self.answering: Fault | None = None
         self.connections: set[asyncio.Task[None]] = set()
 
     async def listen(self) -> None:
-        self.server = self.server or await asyncio.start_server(self.accept, HOST, self.port.number)
+        self.server = self.server or await asyncio.start_server(self.accept, self.host, self.port.number)
 
     def refuse(self) -> None:
         """Stops listening, and breaks the open connections."""
         if self.server:
             self.server.close()
         self.server = None
+        self.break_connections()
+
+    def break_connections(self) -> None:
         for connection in self.connections:
             connection.cancel()
 
@@ -75,6 +89,14 @@ class Proxy:
             connection.cancel()
 
     async def relay(self, caller_reader: asyncio.StreamReader, caller: asyncio.StreamWriter) -> None:
+        if fault := self.answering:
+            with contextlib.suppress(OSError):
+                await caller_reader.read(1 << 16)
+                fault.hits += 1
+                caller.write(format_answer(fault.status))
+                # Closing the connection while a body arrives would reset it.
+                await caller_reader.read()
+            return
         try:
             member_reader, member = await asyncio.open_connection(HOST, self.target.number)
         except OSError:
@@ -100,6 +122,7 @@ class Fault:
     members: list[str]
     request: str = ""
     times: float = float("inf")
+    status: int = 0
     hits: int = 0
     is_healed: bool = False
 
@@ -127,12 +150,23 @@ class ClientNetwork:
         self.faults: list[Fault] = []
         self.exchanges: list[Exchange] = []
 
+    def share_one_port(self, addresses: list[str]) -> Port:
+        """Moves the proxies to these addresses, so that one name can stand for all members."""
+        port = Port()
+        for proxy, address in zip(self.proxies.values(), addresses, strict=True):
+            proxy.port.close()
+            proxy.host, proxy.port = address, port
+        return port
+
     def active_faults(self, member: str, *kinds: str) -> list[Fault]:
         return [one for one in self.faults if one.kind in kinds and member in one.members and not one.is_healed]
 
     async def update_listeners(self, dead_members: set[str]) -> None:
         """Refuses connections to a dead member, as its own port would."""
         for member, proxy in self.proxies.items():
+            before, proxy.answering = proxy.answering, next(iter(self.active_faults(member, "answer")), None)
+            if proxy.answering and proxy.answering is not before:
+                proxy.break_connections()
             if member in dead_members or self.active_faults(member, "refuse"):
                 proxy.refuse()
             else:

@@ -1,6 +1,7 @@
 """The steps of a scenario, which `tests/clients/README.md` defines. It must not know the language of a client."""
 
 import asyncio
+import base64
 import fcntl
 import itertools
 import json
@@ -14,11 +15,13 @@ from typing import Any
 
 from scenario.cluster import MEMBERS, PATIENCE, RETRY_DELAY, Cluster, Json, ScenarioError, poll
 from scenario.moving import MovingCluster
+from scenario.names import ADDRESSES, NAME, NameServer
 from scenario.proxies import CONNECTION_FAULTS, REQUEST_FAULTS, Fault
 
 EXAMPLE_LINES_MAX = 25
 # The default timeout of a driver's client, in seconds. It leaves room for a busy machine.
 CLIENT_TIMEOUT = 30
+ROOT_LOGIN = "root:a-long-password"
 
 
 @dataclass(frozen=True)
@@ -41,8 +44,8 @@ def read_whole_lines(path: Path) -> list[str]:
 class Steps:
     """Runs one scenario. The step `{ NAME = ARGUMENT, OPTION = … }` is the method `step_NAME`."""
 
-    def __init__(self, cluster: Cluster, programs: Programs) -> None:
-        self.cluster, self.programs = cluster, programs
+    def __init__(self, cluster: Cluster, programs: Programs, name_servers: list[NameServer]) -> None:
+        self.cluster, self.programs, self.name_servers = cluster, programs, name_servers
         # All drivers append to this one file, so it has their events in the order in which they happened.
         self.event_file = cluster.directory / "events.ndjson"
         self.event_file.touch()
@@ -92,11 +95,15 @@ class Steps:
 
     # Drivers
 
-    async def step_client(self, name: str, timeout: int = CLIENT_TIMEOUT, only: str = "") -> None:
-        network = self.cluster.add_network(name)
+    async def step_client(
+        self, name: str, timeout: int = CLIENT_TIMEOUT, only: str = "", variables: Json | None = None
+    ) -> None:
+        network, variables = self.cluster.add_network(name), {"SCENARIO_TIMEOUT": str(timeout), **(variables or {})}
+        if self.name_servers:
+            variables["TENURE_ENDPOINTS"] = f"{NAME}:{network.share_one_port(ADDRESSES).number}"
         if only:
             network.faults.append(Fault("refuse", [member for member in MEMBERS if member != only]))
-        await self.cluster.start_program(name, self.programs.driver, self.event_file, SCENARIO_TIMEOUT=str(timeout))
+        await self.cluster.start_program(name, self.programs.driver, self.event_file, **variables)
         # A slow start must not count against the first call. The driver is ready once it has read this space.
         stdin = self.cluster.processes[name].stdin
         assert stdin
@@ -189,11 +196,17 @@ class Steps:
         self.cluster.networks[client].faults.append(Fault(kind, members, **selection))
         await self.cluster.update_listeners()
 
-    async def step_hit(self, client: str) -> None:
+    async def step_hit(self, client: str, at_most: float = float("inf")) -> None:
         async for _ in poll():
-            if self.cluster.networks[client].faults[-1].hits:
+            if (hits := self.cluster.networks[client].faults[-1].hits) > at_most:
+                raise ScenarioError(f"{hits} requests have met the fault")
+            if hits:
                 return
         raise ScenarioError("no traffic has met the fault")
+
+    async def step_silence(self, count: int) -> None:
+        for server in self.name_servers[:count]:
+            server.is_silent = True
 
     async def step_heal(self, clients: str | list[str]) -> None:
         for client in as_list(clients):
@@ -229,6 +242,21 @@ class Steps:
         if answer.status >= 400:
             raise ScenarioError(f"got {answer}")
         self.require(gives or {}, answer.body)
+
+    async def step_admin(self, arguments: str, output: str = "admin.out") -> None:
+        directory, member = self.cluster.directory, self.cluster.client_ports[self.cluster.healthy_members()[0]]
+        self.cluster.authorization = f"Authorization: Basic {base64.b64encode(ROOT_LOGIN.encode()).decode()}\r\n"
+        command = [str(self.cluster.binary), f"--endpoints={member}", f"--user={ROOT_LOGIN}", "--timeout=30s"]
+        await self.step_write(output, "")
+        process = self.cluster.group.spawn(
+            command + arguments.split(), directory / output, directory / "admin.log", XDG_CONFIG_HOME=str(directory)
+        )
+        await asyncio.to_thread(process.communicate)
+        if process.returncode:
+            raise ScenarioError((directory / "admin.log").read_text()[-500:])
+
+    async def step_write(self, file: str, text: str) -> None:
+        (self.cluster.directory / file).write_text(text)
 
     async def step_until(self, request: str, gives: Json) -> None:
         for member in self.cluster.healthy_members():

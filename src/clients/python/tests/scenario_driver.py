@@ -37,6 +37,7 @@ class Call:
         self.fields: Fields = json.loads(line)
         self.id, self.name = self.fields.pop("id"), self.fields.pop("call")
         self.scope: Any = SCOPES[self.fields.pop("via")] if "via" in self.fields else None
+        self.fails: bool = self.fields.pop("fails", False)
         self.reported: Fields | None = None
 
     def emit(self, event: str, **fields: object) -> None:
@@ -78,6 +79,8 @@ class Call:
 async def execute_async(t: aio.Tenure, call: Call) -> None:
     async def work(scope: object) -> None:
         with call.working(scope):
+            if call.fails:
+                await aio.Tenure(namespace="missing").put("key", "value")
             await asyncio.Event().wait()
 
     with call.reporting_errors():
@@ -118,6 +121,8 @@ def execute_sync(t: tenure.Tenure, call: Call) -> None:
     def work(scope: tenure.Lock | tenure.Registration) -> None:
         scope.check()
         with call.working(scope):
+            if call.fails:
+                tenure.Tenure(namespace="missing").put("key", "value")
             scope.lost()
         raise tenure.Fenced
 

@@ -7,7 +7,8 @@ import { createInterface } from 'node:readline';
 import { Conflict, Held, type Live, Lock, type Registration, Tenure, TenureError } from '@tenure/client';
 
 type Texts = Record<'id' | 'call' | 'key' | 'value' | 'name' | 'owner' | 'address' | 'prefix' | 'file', string>;
-type Call = Texts & { amount: number; ttl: number; initial: boolean; cas?: number; wait?: number; via?: string };
+type Optional = Partial<{ cas: number; wait: number; via: string; fails: boolean }>;
+type Call = Texts & Optional & { amount: number; ttl: number; initial: boolean };
 
 const t = Tenure.fromEnv({ timeout: `${process.env.SCENARIO_TIMEOUT}s` });
 const scopes = new Map<string | undefined, Lock | Registration>();
@@ -24,6 +25,12 @@ async function work(id: string, scope: Lock | Registration): Promise<object> {
   if (!signal.aborted) await once(signal, 'abort');
   emit(id, 'cancelled');
   return {};
+}
+
+async function fail(id: string): Promise<object> {
+  emit(id, 'held');
+  const elsewhere = Tenure.fromEnv({ namespace: 'missing' });
+  return { revision: await elsewhere.put('key', 'value').finally(() => emit(id, 'cancelled')) };
 }
 
 async function follow<T>(id: string, live: Live<T>, toFields: (value: T) => object): Promise<object> {
@@ -62,7 +69,7 @@ async function execute(call: Call): Promise<object> {
       await (scopes.get(call.via) as Lock).release();
       return {};
     case 'elect':
-      return t.elect(name, { ttl, value }, (me) => work(id, me));
+      return t.elect(name, { ttl, value }, (me) => (call.fails ? fail(id) : work(id, me)));
     case 'register':
       for (const me = await t.register(name, call.address, { ttl }); ;) {
         await work(id, me);

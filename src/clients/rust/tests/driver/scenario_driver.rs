@@ -29,7 +29,7 @@ enum Call {
     Delete { key: String },
     Add { key: String, amount: i64 },
     Lock { name: String, ttl: u64, owner: String, wait: Option<u64> },
-    Elect { name: String, ttl: u64, value: String },
+    Elect { name: String, ttl: u64, value: String, fails: Option<bool> },
     Register { name: String, ttl: u64, address: String },
     Release { via: String },
     Watch { prefix: String, initial: bool },
@@ -119,7 +119,16 @@ impl Task {
                 let lock = builder.await?;
                 lock.run(self.work(Scope::Claim(lock.clone()))).await?
             }
-            Call::Elect { name, ttl, value } => {
+            Call::Elect { name, fails: Some(true), .. } => {
+                let elsewhere = &Builder::from_env()?.namespace("missing").build()?;
+                let lead = |_| async move {
+                    let _guard = CancelGuard(self);
+                    self.emit("held", json!({}));
+                    elsewhere.put("key", "value").await
+                };
+                json!(t.elect(name).run(lead).await?)
+            }
+            Call::Elect { name, ttl, value, .. } => {
                 let candidate = t.elect(name).ttl(Duration::from_secs(ttl)).value(value);
                 candidate.run(|me| self.work(Scope::Claim(Lock::clone(&me)))).await?
             }
