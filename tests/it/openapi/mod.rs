@@ -781,11 +781,12 @@ async fn check_watch_operation(run: &mut ContractChecker) {
     let answer = run.call_and_check("watch", &polled, NO_HEADERS, "", 200).await.json();
     assert_eq!(answer["events"].as_array().map(Vec::len), Some(3), "{answer}");
     for manner in ["initial", "after=0&prev", "after=0&values=false", "initial&values=false&prefix=a/&key=watched"] {
-        let target = format!("/v1/watch?{manner}&timeout=50ms");
-        let lines = run.call_and_check("watch", &target, NO_HEADERS, "", 200).await;
+        let target = format!("/v1/watch?{manner}");
+        let lines = coordination::read_response_until(run, "watch", &target, NO_HEADERS, "}\n").await;
         assert_eq!(lines.media_type(), Some("application/x-ndjson"));
         assert!(lines.body.starts_with(b"{\"type\":\"put\""), "{target}: {}", String::from_utf8_lossy(&lines.body));
-        let events = run.call_and_check("watch", &target, &[("accept", "text/event-stream")], "", 200).await;
+        let sse: Headers<'_> = &[("accept", "text/event-stream")];
+        let events = coordination::read_response_until(run, "watch", &target, sse, "}\n\n").await;
         assert_eq!(events.media_type(), Some("text/event-stream"));
         assert!(events.body.starts_with(b"retry: 1000\n\nevent: put\n"), "{target}");
     }

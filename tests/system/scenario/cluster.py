@@ -170,7 +170,7 @@ class Cluster:
 
     async def send(self, request: str, body: str = "") -> Answer:
         """Retries a request until a member serves it. Deletes and key writes are applied only once."""
-        is_write = request.startswith(("PUT /v1/kv", "DELETE", "POST /v1/txn"))
+        is_write = request.startswith(("PUT /v1/kv", "DELETE", "POST /v1/txn")) and " /v1/tokens/" not in request
         headers = f"Idempotency-Key: {uuid.uuid4()}\r\n" if is_write else ""
         if request.startswith("POST /v1/txn"):
             headers += "Content-Type: application/json\r\n"
