@@ -124,8 +124,52 @@ fn corrected_template_is_rolled_out_and_a_new_host_gets_the_last_good_file() {
         start 1; start 2; fleet state=fell-back 1; fleet state=held 1
         echo '{{ key("shop/db/pool") }}' >t; sleep 15; fleet state=current 2
         $TENURE put shop/db/pool typo; fleet state=held 1
-        start 3; fleet state=held 2
-        [ "$(cat out? | xargs)" = '20 20 20' ]"#;
+        echo packaged default >out4
+        start 3; start 4; fleet "revision=2 state=held" 3
+        [ "$(cat out? | xargs)" = '20 20 20 20' ]"#;
+    shell.run_script(&format!("{FLEET}{script}")).assert_success();
+}
+
+#[test]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
+fn deploy_and_crash_loop_do_not_keep_a_change_out() {
+    let (_node, shell) = start_shop();
+    write_file(&shell, "app", "echo $DB_POOL >>started; while [ ! -e gone-$DB_POOL ]; do sleep 0.1; done; exit 1");
+    let script = r#"
+        start() {
+            $TENURE run --prefix shop/ --restart --rolling shop --settle 2s --debounce 1ms -- sh app >>log 2>&1 &
+            pids=$!
+        }
+        start; fleet state=current 1
+        $TENURE put shop/db/pool 30; fleet state=changing 1
+        kill $pids; wait $pids; start
+        $TENURE discover rolling.shop --rollout shop/ --wait 30s || exit 1
+        touch gone-30; wait $pids
+        $TENURE put shop/db/pool 40; start
+        $TENURE discover rolling.shop --rollout shop/ --wait 30s || exit 2
+        [ "$(uniq started | xargs)" = '20 30 40' ]"#;
+    shell.run_script(&format!("{FLEET}{script}")).assert_success();
+}
+
+#[test]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
+fn restored_value_that_fails_is_not_in_effect() {
+    let (_node, shell) = start_shop();
+    write_file(&shell, "app", "[ ! -e revoked-$PW ] && exec sleep 1000");
+    let script = r#"
+        $TENURE put secrets/pw old; $TENURE snapshot save saved; $TENURE put secrets/pw new
+        for n in 1 2; do
+            $TENURE run --prefix shop/ --prefix secrets/ --restart --rolling shop --settle 1s -- sh app >log$n 2>&1 &
+            pids="$pids $!"
+        done
+        fleet state=current 2
+        touch revoked-old; $TENURE snapshot restore saved --confirm tenure
+        $TENURE discover rolling.shop --rollout secrets/ --wait 30s 2>said; [ $? = 10 ] || exit 1
+        grep -q 'a restore' said || exit 2
+        fleet state=fell-back 1; fleet state=held 1
+        ! $TENURE get --prefix services/ | grep -e old -e new -e pw || exit 3
+        $TENURE put secrets/pw newer
+        $TENURE discover rolling.shop --rollout secrets/ --wait 30s"#;
     shell.run_script(&format!("{FLEET}{script}")).assert_success();
 }
 
@@ -239,7 +283,8 @@ async fn wait_for_a_turn(api: &Api, instances: &[Child]) -> usize {
     }
 }
 
-/// Starts the instances that have exited again, as a supervisor would, until all hold back and serve `pool`.
+/// Starts the instances that have exited again, as a supervisor would, until all leave the change alone and serve
+/// `pool`.
 async fn restart_until_held(
     api: &Api,
     instances: &mut [Child],
@@ -248,7 +293,8 @@ async fn restart_until_held(
     start: impl Fn(u16) -> Child,
 ) {
     let supervise = async {
-        while list_states(api).await.iter().filter(|(_, state)| state == "held").count() < ports.len() {
+        let is_behind = |(_, state): &&(u32, String)| state == "held" || state == "fell-back";
+        while list_states(api).await.iter().filter(is_behind).count() < ports.len() {
             for (instance, port) in instances.iter_mut().zip(ports) {
                 if instance.try_wait().unwrap().is_some() && fetch(*port).await.is_none() {
                     *instance = start(*port);

@@ -5,7 +5,7 @@
 //! turn. An outcome is stored before the turn ends. A program that does not work waits for the store only briefly.
 
 use super::planner::{Plan, Planner};
-use super::record::{Failure, View};
+use super::record::{Cause, Failure, View};
 use super::registry::{fetch_view, is_outage};
 use super::status::State;
 use super::turn::Turn;
@@ -142,12 +142,27 @@ impl<'a, V: Clone + PartialEq> Instance<'a, V> {
         loop {
             let is_in_turn = *has_turn.borrow_and_update();
             self.read(source).await;
+            if self.planner.borrow().lacks_replacement() {
+                self.read_replacement(source).await;
+            }
             self.is_turn_ready.set(is_in_turn);
             self.replan.notify_one();
             tokio::select! {
                 () = source.wait_for_change() => {}
                 _ = has_turn.changed() => self.is_turn_ready.set(false),
+                // A restore ends the registration, so the next one must not say that the keys are as they were.
+                () = self.fleet.registry.lost.notified() => {
+                    self.planner.borrow_mut().set_newest(None);
+                    self.fleet.registry.publish(self.plan().status);
+                }
             }
+        }
+    }
+
+    async fn read_replacement(&self, source: &mut impl Source<V>) {
+        let view = self.fleet.try_fetch_view().await;
+        if let Some(good) = self.fleet.read_good_before(source, &view, None).await {
+            self.planner.borrow_mut().set_replacement(good);
         }
     }
 
@@ -208,7 +223,7 @@ impl<'a, V: Clone + PartialEq> Instance<'a, V> {
 
     async fn plan_with_store(&self) -> Option<Version<V>> {
         let patience = if self.planner.borrow().is_healthy() { self.fleet.args.ttl } else { STORE_PATIENCE };
-        let Ok(Ok(Plan { start, wants_turn, status, held_by, record })) = timeout(patience, self.store_plan()).await
+        let Ok(Ok(Plan { start, wants_turn, held_by, is_idle, .. })) = timeout(patience, self.store_plan()).await
         else {
             // The reader of the keys reports an outage.
             self.next_fetch.set(host_time() + POLL_INTERVAL);
@@ -223,16 +238,18 @@ impl<'a, V: Clone + PartialEq> Instance<'a, V> {
             self.fleet.note("waiting with the change until more of the other instances are healthy");
         }
         if self.held_by.replace(held_by.clone()) != held_by
-            && let Some(Failure { instance, candidate, why, .. }) = held_by
+            && let Some(Failure { instance, candidate, why, cause }) = held_by
         {
             let revision = describe_revision(candidate.change.revision);
-            self.fleet.note(&format!("not taking {revision}, because it failed on {instance}: {why}"));
+            self.fleet.note(&match cause {
+                Cause::Caught | Cause::Died => format!("not taking {revision}, because it failed on {instance}: {why}"),
+                Cause::Vanished | Cause::Stopped => {
+                    format!("not taking {revision} for now, because its turn on {instance} had no result: {why}")
+                }
+            });
         }
-        self.next_fetch.set(match status.state {
-            _ if waits_for_others => host_time() + POLL_INTERVAL,
-            State::Current if record.is_good(status.change) => Duration::MAX,
-            _ => host_time().saturating_add(self.fleet.args.ttl),
-        });
+        let pause = if waits_for_others { POLL_INTERVAL } else { self.fleet.args.ttl };
+        self.next_fetch.set(if is_idle { Duration::MAX } else { host_time().saturating_add(pause) });
         start
     }
 
@@ -263,8 +280,8 @@ impl<'a, V: Clone + PartialEq> Instance<'a, V> {
                     continue;
                 }
             }
-            self.planner.borrow_mut().on_saved(&plan.record);
             self.view.borrow_mut().record.clone_from(&plan.record);
+            self.planner.borrow_mut().on_saved(&self.view.borrow(), host_time());
             // The program, the keys or the turn may have changed meanwhile.
             let latest = self.plan();
             if latest.status == status && latest.start == plan.start {

@@ -1,8 +1,8 @@
 //! `--rolling`: the instances of a service take a change in turns, and fall back if it leaves them unhealthy.
 //!
 //! The fleet shares a semaphore (`turn`), a registration for each instance (`status`), and one durable `record` of what
-//! was tried. The `planner` decides from those, and `instance` carries that out. This module must not know whether a
-//! version is an environment or a file.
+//! was tried. The `planner` decides from those, and `instance` carries that out. For whoever `wait`s, `verdict`
+//! decides. This module must not know whether a `version` is an environment or a file.
 
 mod instance;
 #[cfg(test)]
@@ -12,32 +12,27 @@ mod record;
 mod registry;
 mod status;
 mod turn;
+mod verdict;
+mod version;
 pub(super) mod wait;
 
 use super::health_probe::HealthProbe;
 use crate::args;
-use crate::client::Client;
+use crate::client::{Client, Error};
 use crate::exit::CliError;
 use crate::session::print_note;
 use instance::{Instance, STORE_PATIENCE};
 use planner::{Planner, Rules};
-pub(super) use record::Change;
-use record::View;
+use record::{Candidate, View};
 use registry::{Registry, fetch_view};
 use sha2::{Digest, Sha256};
 use std::time::Duration;
 use tokio::time::timeout;
+pub(super) use version::{Change, KeyRevisions, Origin, Version};
 
 const SERVICE_PREFIX: &str = "rolling.";
 const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 const TTL_MIN: Duration = Duration::from_secs(1);
-
-/// A configuration.
-#[derive(Debug, Clone, PartialEq)]
-pub(super) struct Version<V> {
-    pub(super) value: V,
-    pub(super) change: Change,
-}
 
 /// Returns a `Change::source`.
 pub(super) fn hash_source(bytes: &[u8]) -> u32 {
@@ -66,6 +61,9 @@ impl Setback {
 
 /// Where versions come from.
 pub(super) trait Source<V> {
+    /// Returns its `Change::source`, as of the last read.
+    fn hash(&self) -> u32;
+
     /// Returns the newest version. If there is none, as in an outage, the source reports why.
     async fn read(&mut self) -> Option<Version<V>>;
 
@@ -137,7 +135,7 @@ impl<'a> Fleet<'a> {
             let planner = match beginning {
                 Beginning::Running(current) => Planner::running(rules, process, current),
                 Beginning::Starting { newest, cached } => {
-                    let fallback = self.read_good_before(source, &view, newest.change).await.or(cached);
+                    let fallback = self.read_good_before(source, &view, Some(newest.change)).await.or(cached);
                     Planner::starting(rules, process, newest, fallback)
                 }
             };
@@ -151,16 +149,16 @@ impl<'a> Fleet<'a> {
 
     /// For a new instance that cannot fall back: returns the last good version if it should start with that. `newest` is
     /// `None` if the newest keys make no version.
-    pub(super) async fn find_safer_start<V>(
+    pub(super) async fn find_safer_start<V: PartialEq>(
         &self,
         source: &mut impl Source<V>,
-        source_hash: u32,
-        newest: Option<Change>,
+        newest: Option<&Version<V>>,
     ) -> Option<Version<V>> {
-        // Keys that make no version are newer than any that did.
-        let (view, unusable) = (self.try_fetch_view().await, Change { revision: Some(i64::MAX), source: source_hash });
-        let good = self.read_good_before(source, &view, newest.unwrap_or(unusable)).await?;
-        newest.is_none_or(|newest| view.should_start_with(good.change, newest)).then_some(good)
+        let view = self.try_fetch_view().await;
+        let good = self.read_good_before(source, &view, newest.map(|newest| newest.change)).await?;
+        let Some(newest) = newest else { return Some(good) };
+        let candidate = Candidate { change: newest.change, is_source_proven: true, key_count: newest.count_keys() };
+        view.should_start_with(good.change, candidate, false).then_some(good)
     }
 
     async fn try_fetch_view(&self) -> View {
@@ -168,24 +166,25 @@ impl<'a> Fleet<'a> {
         fetched.ok().and_then(Result::ok).unwrap_or_default().0
     }
 
-    /// Reads the last good version from the history, if that is older than `newest`.
+    /// Reads the last good version from the history, if that is older than `newest`. With `None`, it need not be.
     async fn read_good_before<V>(
         &self,
         source: &mut impl Source<V>,
         view: &View,
-        newest: Change,
+        newest: Option<Change>,
     ) -> Option<Version<V>> {
-        let good = view.find_good_revision(newest.source).filter(|good| Some(*good) < newest.revision)?;
+        let is_older = |good: &i64| newest.is_none_or(|newest| Some(*good) < newest.revision);
+        let good = view.find_good_revision(source.hash()).filter(is_older)?;
         let mut read = source.read_at(good).await;
         // Keys that have not changed for long are the same at the oldest revision that is left.
         if let Err(CliError::Client(error)) = &read
-            && let Some(oldest) = error.problem().and_then(|problem| problem.more.get("compacted_revision")?.as_i64())
+            && let Some(oldest) = find_compacted_revision(error)
         {
             read = source.read_at(oldest).await;
         }
         let problem = match read {
-            Ok(Version { value, change }) if change.revision <= Some(good) => {
-                return Some(Version { value, change: Change { revision: Some(good), ..change } });
+            Ok(read) if read.change.revision <= Some(good) => {
+                return Some(Version { change: Change { revision: Some(good), ..read.change }, ..read });
             }
             Ok(_) => "it is compacted, and only --cache can still have it".to_owned(),
             Err(error) => error.message(),
@@ -197,6 +196,10 @@ impl<'a> Fleet<'a> {
     fn note(&self, text: &str) {
         print_note(&format!("{}: {text}", self.label));
     }
+}
+
+fn find_compacted_revision(error: &Error) -> Option<i64> {
+    error.problem()?.more.get("compacted_revision")?.as_i64()
 }
 
 fn describe_revision(revision: Option<i64>) -> String {

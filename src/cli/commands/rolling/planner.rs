@@ -4,9 +4,9 @@
 //! failed. A program that does not work gets each version that might, again and again. This module must not know the
 //! store, a process or a clock.
 
-use super::Version;
-use super::record::{Attempt, Candidate, Failure, Outcome, Record, View};
+use super::record::{Attempt, Candidate, Failure, Outcome, Record, STOPPED, View};
 use super::status::{ProcessId, State, Status};
+use super::version::{Change, Version};
 use std::time::Duration;
 use tenure_dial::internal::Backoff;
 
@@ -16,6 +16,11 @@ const RETRY_DELAY_MAX: Duration = Duration::from_secs(30);
 const PATIENCE_FACTOR_MAX: u32 = 16;
 /// A version that has run for this long replaces the last good one here, even if its rollout never ends.
 const TRUSTED_AFTER: Duration = Duration::from_secs(3600);
+/// A version that works for this long while the record stays the same is not to blame for a vanished instance.
+const ACQUITTED_AFTER: Duration = Duration::from_secs(600);
+/// A healthy instance tries a change again after this pause, times four for each point of doubt. For a vanished
+/// instance, that must be longer than `ACQUITTED_AFTER`, so that only one instance is at risk.
+const DOUBT_PAUSE: Backoff = Backoff::new(Duration::from_secs(10), Duration::from_secs(24 * 3600));
 /// A program that had settled is unhealthy after this many failed checks in a row.
 const FAILED_CHECKS_MAX: u32 = 3;
 
@@ -50,6 +55,8 @@ pub(super) struct Plan<V> {
     pub(super) wants_turn: Option<bool>,
     pub(super) status: Status,
     pub(super) held_by: Option<Failure>,
+    /// Whether nothing that the others do matters until something happens here.
+    pub(super) is_idle: bool,
 }
 
 #[derive(Debug)]
@@ -79,6 +86,12 @@ pub(super) struct Planner<V> {
     /// What the program is trying, or has passed while that is still rolling out.
     candidate: Option<Candidate>,
     unsaved: Vec<(Candidate, Outcome)>,
+    /// An unsaved outcome of the last good version, which is no candidate.
+    unsaved_relapse: Option<(Candidate, Outcome)>,
+    /// The fleet's last good version, while the program has a file of unknown origin, such as its package's default.
+    replacement: Option<Version<V>>,
+    /// The record as it was last stored, and since when it has been like that.
+    last_record: Option<(Record, Duration)>,
 }
 
 impl<V: Clone + PartialEq> Planner<V> {
@@ -108,6 +121,9 @@ impl<V: Clone + PartialEq> Planner<V> {
             rejected: None,
             candidate: None,
             unsaved: Vec::new(),
+            unsaved_relapse: None,
+            replacement: None,
+            last_record: None,
         };
         planner.set_newest(Some(newest));
         planner
@@ -131,14 +147,10 @@ impl<V: Clone + PartialEq> Planner<V> {
         self.is_blocked = newest.is_none();
         let Some(newest) = newest else { return };
         // Other keys or another template may give the same result.
-        for known in
-            self.worked.iter_mut().take(1).chain([&mut self.running]).filter(|known| known.value == newest.value)
-        {
-            known.change = newest.change;
-        }
+        self.label_equal_versions(&newest);
         // The values are the same, so their check holds for the new revision.
         if let Some(candidate) = self.candidate.as_mut().filter(|own| own.change != self.running.change) {
-            candidate.change = self.running.change;
+            (candidate.change, candidate.key_count) = (self.running.change, self.running.count_keys());
             if self.is_healthy() {
                 self.add_outcome(Outcome::Passed);
             }
@@ -147,10 +159,33 @@ impl<V: Clone + PartialEq> Planner<V> {
         self.newest = newest;
     }
 
+    fn label_equal_versions(&mut self, read: &Version<V>) {
+        let known = self.worked.iter_mut().take(1).chain([&mut self.running]);
+        known.filter(|known| known.value == read.value).for_each(|known| known.clone_from(read));
+    }
+
+    /// Whether the program has only a file that was there before the command.
+    fn has_unknown_version(&self) -> bool {
+        self.worked[0].change == Change::default()
+    }
+
+    pub(super) fn lacks_replacement(&self) -> bool {
+        self.has_unknown_version() && self.replacement.is_none()
+    }
+
+    /// Gives such a program the fleet's last good version, for as long as it cannot have the newest.
+    pub(super) fn set_replacement(&mut self, good: Version<V>) {
+        if self.has_unknown_version() {
+            self.label_equal_versions(&good);
+        }
+        self.replacement = Some(good);
+    }
+
     fn to_candidate(&self, version: &Version<V>) -> Candidate {
         Candidate {
             change: version.change,
             is_source_proven: self.worked.iter().all(|known| known.change.source == version.change.source),
+            key_count: version.count_keys(),
         }
     }
 
@@ -164,6 +199,8 @@ impl<V: Clone + PartialEq> Planner<V> {
         if let Some(candidate) = self.candidate {
             self.unsaved.retain(|(other, _)| other.change != candidate.change);
             self.unsaved.push((candidate, outcome));
+        } else {
+            self.unsaved_relapse = Some((self.to_candidate(&self.running), outcome));
         }
     }
 
@@ -175,9 +212,11 @@ impl<V: Clone + PartialEq> Planner<V> {
 
     pub(super) fn on_start(&mut self, version: Version<V>, now: Duration) {
         self.trust_if_long_running(now);
+        self.replacement.take_if(|good| good.value == version.value);
         self.is_broken_anyway |= self.condition == Condition::Unhealthy && self.candidate.is_none();
         if let Condition::Starting(Some(why)) = &self.condition
             && version.value == self.worked[0].value
+            && self.candidate.is_some()
         {
             self.add_outcome(Outcome::Failed(format!("it was undone while {why}")));
         }
@@ -259,38 +298,64 @@ impl<V: Clone + PartialEq> Planner<V> {
         (self.condition, self.failures) = (condition, self.failures.saturating_add(1));
     }
 
-    /// Records that the user has stopped the command. A liveness probe stops it in the same way, so that is clean only if
-    /// the check was not failing.
+    /// Records that the command is stopped. If the program has not settled, that is neither a failure nor a pass.
     pub(super) fn on_stop(&mut self) {
-        if let Condition::Starting(Some(why)) = &self.condition {
-            self.add_outcome(Outcome::Failed(format!("it was stopped while {why}")));
+        let state = match &self.condition {
+            Condition::Starting(Some(why)) => why,
+            Condition::Starting(None) | Condition::PassingSince(_) => "the program was starting",
+            _ => return,
+        };
+        // A retry that is cut short must not replace the failure that came before it.
+        if self.rejected.as_ref().is_none_or(|(rejected, _)| *rejected != self.running) {
+            self.add_outcome(Outcome::Failed(format!("{STOPPED} {state}")));
         }
     }
 
     /// Returns the record that an instance leaves behind: its failures, and nothing that would count as vanished.
     pub(super) fn plan_departure(&self, view: &View) -> Record {
-        let mut record = self.update_record(view, None);
-        record
-            .attempts
-            .retain(|attempt| attempt.process != self.process || attempt.has_failed() && !self.is_broken_anyway);
+        let mut record = self.update_record(view, None, Duration::ZERO);
+        let is_kept =
+            |own: &Attempt| own.has_failed() && (!self.is_broken_anyway || view.record.is_good(own.candidate.change));
+        record.attempts.retain(|attempt| attempt.process != self.process || is_kept(attempt));
         record
     }
 
-    /// Call it once a plan's record is stored.
-    pub(super) fn on_saved(&mut self, record: &Record) {
+    /// Call it once a plan's record is stored, with the view that has that record.
+    pub(super) fn on_saved(&mut self, view: &View, now: Duration) {
+        let record = &view.record;
         let is_stored = |(candidate, outcome): &(Candidate, Outcome)| {
             let mut own = record.attempts.iter().filter(|attempt| attempt.process == self.process);
-            record.is_good(candidate.change) || own.any(|own| (&own.candidate, &own.outcome) == (candidate, outcome))
+            (*outcome == Outcome::Passed && view.is_rolled_out(candidate.change))
+                || own.any(|own| (&own.candidate, &own.outcome) == (candidate, outcome))
         };
         // A check may have added an outcome meanwhile. Those before it in the list are saved or superseded.
         let pending = self.unsaved.pop().filter(|last| !is_stored(last) && Some(last.0) == self.candidate);
-        self.unsaved = Vec::from_iter(pending);
-        if self.is_healthy() && record.is_good(self.running.change) {
+        (self.unsaved, self.unsaved_relapse) = (Vec::from_iter(pending), None);
+        if self.is_healthy() && view.is_rolled_out(self.running.change) {
             self.candidate = None;
         }
-        if record.is_good(self.worked[0].change) {
+        if view.is_rolled_out(self.worked[0].change) {
             self.worked.truncate(1);
         }
+        if self.last_record.as_ref().is_none_or(|(last, _)| last != record) {
+            self.last_record = Some((record.clone(), now));
+        }
+    }
+
+    /// Returns how long the program has been healthy without any news in the record.
+    fn measure_quiet_time(&self, view: &View, now: Duration) -> Duration {
+        let unchanged = self.last_record.as_ref().filter(|(last, _)| *last == view.record && self.is_healthy());
+        unchanged.map_or(Duration::ZERO, |(_, since)| now.saturating_sub(self.since.max(*since)))
+    }
+
+    /// Whether this instance takes up an attempt that has ended without a result, and that no new instance has
+    /// continued.
+    fn may_resume(&self, view: &View, candidate: Candidate, now: Duration) -> bool {
+        let is_own = |attempt: &Attempt| attempt.process == self.process && attempt.candidate == candidate;
+        let has_begun =
+            view.record.attempts.iter().any(|attempt| is_own(attempt) && attempt.outcome == Outcome::Trying);
+        let is_due = |doubt| has_begun || self.measure_quiet_time(view, now) >= DOUBT_PAUSE.pause_after(2 * doubt);
+        view.measure_doubt(candidate).is_some_and(is_due)
     }
 
     /// The versions that an unhealthy program gets in turn.
@@ -301,18 +366,24 @@ impl<V: Clone + PartialEq> Planner<V> {
     /// `has_turn` says whether this instance holds a turn.
     pub(super) fn plan(&self, view: &View, has_turn: bool, now: Duration) -> Plan<V> {
         let is_new = !self.is_blocked && self.newest.value != self.running.value && self.rejected.is_none();
-        let held_by = view.find_failure(self.to_candidate(&self.newest)).filter(|_| is_new);
+        let newest = self.to_candidate(&self.newest);
+        let held_by = view.find_failure(newest).filter(|_| is_new && !self.may_resume(view, newest, now));
         let untried = (is_new && held_by.is_none()).then_some(&self.newest);
-        let wanted = untried.or((self.has_drifted && !self.is_blocked).then_some(&self.running));
+        let replacement = self
+            .replacement
+            .as_ref()
+            .filter(|good| self.has_unknown_version() && view.measure_doubt(self.to_candidate(good)).is_some());
+        let wanted = untried.or(replacement).or((self.has_drifted && !self.is_blocked).then_some(&self.running));
 
         let start = match &self.condition {
             Condition::Healthy { .. } => {
                 wanted.filter(|_| has_turn && view.count_others_down(self.process) < self.rules.at_once)
             }
-            Condition::NotStarted if view.should_start_with(self.worked[0].change, self.newest.change) => {
-                Some(&self.worked[0])
+            Condition::NotStarted => {
+                let has_room = view.count_other_attempts(newest, self.process) < self.rules.at_once;
+                let is_early = view.should_start_with(self.worked[0].change, newest, has_room);
+                Some(if is_early { &self.worked[0] } else { &self.newest })
             }
-            Condition::NotStarted => Some(&self.newest),
             Condition::Unhealthy => wanted,
             Condition::Starting(Some(_)) => untried.filter(|_| self.may_interrupt(view, now)),
             Condition::Starting(None) | Condition::PassingSince(_) => None,
@@ -333,15 +404,20 @@ impl<V: Clone + PartialEq> Planner<V> {
         let orphaned = held_by.clone().filter(|_| has_old_release && !is_reported);
         let why = orphaned.map(|failure| format!("on {}, {}", failure.instance, failure.why));
         let failure = why.or(self.rejected.clone().map(|(_, why)| why)).map(|why| (self.newest.change.revision, why));
-        let is_unhealthy = self.condition == Condition::Unhealthy;
+        let (worked, is_unhealthy) = (&self.worked[0], self.condition == Condition::Unhealthy);
+        let divergence = worked.find_divergence(Some(&self.newest).filter(|_| !self.is_blocked));
+        let record = self.update_record(view, start, self.measure_quiet_time(view, now));
+        let is_settled =
+            record.is_good(worked.change) && record.attempts.iter().all(|it| it.candidate.change != worked.change);
 
         Plan {
-            record: self.update_record(view, start),
+            record,
             start: start.cloned(),
             // Ending a turn before the program works again would let the next instance fail in the same way.
             wants_turn: self.is_healthy().then_some(wanted.is_some()),
-            status: Status { state, change: self.worked[0].change, is_unhealthy, failure },
+            status: Status { state, change: worked.change, divergence, is_unhealthy, failure },
             held_by,
+            is_idle: state == State::Current && is_settled,
         }
     }
 
@@ -382,14 +458,24 @@ impl<V: Clone + PartialEq> Planner<V> {
         (now.saturating_sub(self.since) >= pause.unwrap_or_default()).then_some(next)
     }
 
-    fn update_record(&self, view: &View, start: Option<&Version<V>>) -> Record {
+    fn update_record(&self, view: &View, start: Option<&Version<V>>, quiet_time: Duration) -> Record {
         let is_trying = matches!(self.condition, Condition::Starting(_) | Condition::PassingSince(_));
         let trying = start.map_or(self.candidate.filter(|_| is_trying), |next| self.find_candidate(next));
         let mut next = view.clone();
         let is_stale = |own: &Attempt| own.outcome == Outcome::Trying && Some(own.candidate) != trying;
         next.record.attempts.retain(|attempt| attempt.process != self.process || !is_stale(attempt));
-        for (candidate, outcome) in self.unsaved.iter().cloned().chain(trying.map(|own| (own, Outcome::Trying))) {
+        let is_news =
+            |(good, outcome): &&(Candidate, Outcome)| *outcome != Outcome::Passed && view.is_relapse_news(good.change);
+        let outcomes = self.unsaved_relapse.iter().filter(is_news).chain(&self.unsaved).cloned();
+        for (candidate, outcome) in outcomes.chain(trying.map(|own| (own, Outcome::Trying))) {
             next.record.add(Attempt { instance: self.name.clone(), process: self.process, candidate, outcome });
+        }
+        // A pass gives the answer that the stopped attempts have left open.
+        for (passed, _) in self.unsaved_relapse.iter().chain(&self.unsaved).filter(|it| it.1 == Outcome::Passed) {
+            next.record.attempts.retain(|attempt| !attempt.was_stopped() || attempt.candidate.change != passed.change);
+        }
+        if quiet_time >= ACQUITTED_AFTER {
+            next.acquit(self.running.change);
         }
 
         let own = self.candidate.unwrap_or_else(|| self.to_candidate(&self.running));

@@ -1,9 +1,11 @@
 //! The durable record of a service's rollouts, and what follows from it together with the registered instances.
 //!
-//! Invariant: the record has no configuration values, nor a hash of them. This module must not know the store, a clock,
-//! or what an instance does next.
+//! Invariants: the record has no configuration values, nor a hash of them. It has no outcome that 0.6.0 does not know,
+//! because that release would then discard all of it. This module must not know the store, a clock, or what an instance
+//! does next.
 
 use super::status::{Peer, ProcessId, State};
+use super::version::Change;
 use serde::{Deserialize, Serialize};
 
 /// How many good changes, passed attempts and failed attempts are kept, each. It bounds the record in a large fleet.
@@ -11,15 +13,12 @@ const KEPT_MAX: usize = 16;
 /// The source of an instance of 0.5.0, and of a file that was there before the command.
 const UNKNOWN_SOURCE: u32 = 0;
 const VANISHED: &str = "the instance has vanished";
-
-/// How the instances know a version without its values.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(in crate::commands) struct Change {
-    /// The last revision that changed one of its keys.
-    pub(in crate::commands) revision: Option<i64>,
-    /// A hash of the template or of the prefixes, which need not be the same on all instances.
-    pub(in crate::commands) source: u32,
-}
+/// How the reason begins if an instance was stopped before its program had settled.
+pub(super) const STOPPED: &str = "it was stopped while";
+/// With this much doubt, new instances leave a change alone too. A stop counts 1, and a vanished instance all of it.
+const HALTING_DOUBT: u32 = 3;
+/// After this many failures of the last good version, a new instance prefers even a change that has failed.
+const RELAPSES_MAX: usize = 2;
 
 /// A change that an instance takes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -28,13 +27,18 @@ pub(super) struct Candidate {
     pub(super) change: Change,
     /// Whether the instance has worked with this source before, so that only the keys can be at fault.
     pub(super) is_source_proven: bool,
+    /// Once a delete is compacted, only this tells the version from the one before it. Releases up to 0.6.0 drop it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) key_count: Option<usize>,
 }
 
 impl Candidate {
     /// Whether what has happened with this one says anything about the other.
     fn is_like(self, other: Self) -> bool {
         let is_same_source = [other.change.source, UNKNOWN_SOURCE].contains(&self.change.source);
+        let has_other_keys = self.key_count.zip(other.key_count).is_some_and(|(own, other)| own != other);
         self.change.revision == other.change.revision
+            && !(is_same_source && has_other_keys)
             && (is_same_source || self.is_source_proven && other.is_source_proven)
     }
 }
@@ -44,9 +48,9 @@ impl Candidate {
 pub(super) enum Outcome {
     Trying,
     Passed,
-    /// It never became healthy.
+    /// It never became healthy, or was stopped first.
     Failed(String),
-    /// It passed, and broke down before the rollout was over.
+    /// It passed, and broke down later.
     Died(String),
 }
 
@@ -64,11 +68,16 @@ impl Attempt {
     pub(super) fn has_failed(&self) -> bool {
         matches!(self.outcome, Outcome::Failed(_) | Outcome::Died(_))
     }
+
+    pub(super) fn was_stopped(&self) -> bool {
+        matches!(&self.outcome, Outcome::Failed(why) if why.starts_with(STOPPED))
+    }
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Record {
-    /// For each source, the last change that reached all instances. The newest is last, as in `attempts`.
+    /// For each source, the last change that reached all instances. A later failure in `attempts` withdraws that
+    /// evidence. In both lists, the newest is last.
     good: Vec<Change>,
     pub(super) attempts: Vec<Attempt>,
 }
@@ -101,9 +110,12 @@ impl Record {
     /// Ends the rollout of a change. The failures of other changes stay, for whoever asks what became of those.
     fn set_good(&mut self, change: Change) {
         // Never lower the good revision. A new instance reports an older one if compaction hides the latest delete.
-        if self.find_good(change.source).is_none_or(|good| good.revision < change.revision) {
+        let former = self.find_good(change.source);
+        if former.is_none_or(|good| good.revision < change.revision) {
             self.good.retain(|good| good.source != change.source);
             self.good.push(change);
+            // The former change did reach all instances, whatever became of it later.
+            self.attempts.retain(|own| !own.has_failed() || Some(own.candidate.change) != former);
             // These keys work, so an earlier template was at fault.
             self.attempts.retain(|own| !own.has_failed() || own.candidate.change.revision != change.revision);
             self.good.drain(..self.good.len().saturating_sub(KEPT_MAX));
@@ -116,14 +128,24 @@ impl Record {
     }
 }
 
+/// Why an attempt has not passed, the strongest evidence first.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Cause {
+    /// The instance has caught the fault in time. Such a fault may be the instance's own.
+    Caught,
+    Died,
+    /// The last two are no evidence. The change may have exhausted the memory, or a host may have failed.
+    Vanished,
+    /// A liveness probe stops a program in the same way as a deploy.
+    Stopped,
+}
+
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Failure {
     pub(super) instance: String,
     pub(super) candidate: Candidate,
     pub(super) why: String,
-    pub(super) has_vanished: bool,
-    /// Whether the instance has caught the fault in time. Such a fault may be the instance's own.
-    was_caught: bool,
+    pub(super) cause: Cause,
 }
 
 /// The record and the instances at one revision.
@@ -140,47 +162,97 @@ impl View {
 
     /// Records a change as good, and closes the attempts whose instances have not come back by now.
     pub(super) fn finish_rollout(&mut self, change: Change) {
-        let is_gone = |attempt: &Attempt| self.peers.iter().all(|peer| peer.process != Some(attempt.process));
-        let vanished =
-            self.record.attempts.iter().filter(|attempt| attempt.outcome == Outcome::Trying && is_gone(attempt));
-        for attempt in Vec::from_iter(vanished.cloned()) {
+        let is_open = |attempt: &&Attempt| attempt.outcome == Outcome::Trying && self.has_vanished(attempt);
+        for attempt in Vec::from_iter(self.record.attempts.iter().filter(is_open).cloned()) {
             self.record.add(Attempt { outcome: Outcome::Died(VANISHED.to_owned()), ..attempt });
         }
         self.record.set_good(change);
     }
 
-    /// A vanished attempt is not written down as failed at once, because its instance may only be cut off.
-    pub(super) fn list_failures(&self) -> impl Iterator<Item = Failure> {
-        let recorded = self.record.attempts.iter().filter_map(|Attempt { instance, process, candidate, outcome }| {
-            let (why, was_caught) = match (outcome, self.find_peer(*process)) {
-                (Outcome::Failed(why), _) => (why.as_str(), true),
-                _ if self.record.is_good(candidate.change) => return None,
-                (Outcome::Died(why), _) => (why.as_str(), false),
-                (_, None) => (VANISHED, false),
-                _ => return None,
+    /// Forgets the failures of a change that has worked for a long time. A change that has never reached all instances
+    /// keeps those that are evidence.
+    pub(super) fn acquit(&mut self, change: Change) {
+        let mut attempts = self.record.attempts.clone();
+        attempts.retain(|attempt| {
+            let is_over = self.has_vanished(attempt) || (attempt.has_failed() && self.record.is_good(change));
+            attempt.candidate.change != change || !is_over
+        });
+        self.record.attempts = attempts;
+    }
+
+    /// That is not written down at once, because the instance may only be cut off.
+    fn has_vanished(&self, attempt: &Attempt) -> bool {
+        match &attempt.outcome {
+            Outcome::Trying | Outcome::Passed => self.find_peer(attempt.process).is_none(),
+            Outcome::Failed(why) | Outcome::Died(why) => why == VANISHED,
+        }
+    }
+
+    /// The newest is last.
+    pub(super) fn list_failures(&self) -> impl DoubleEndedIterator<Item = Failure> {
+        let recorded = self.record.attempts.iter().filter_map(|attempt| {
+            let (why, cause) = match &attempt.outcome {
+                _ if self.has_vanished(attempt) => (VANISHED, Cause::Vanished),
+                Outcome::Failed(why) if attempt.was_stopped() => (why.as_str(), Cause::Stopped),
+                Outcome::Failed(why) => (why.as_str(), Cause::Caught),
+                Outcome::Died(why) => (why.as_str(), Cause::Died),
+                Outcome::Trying | Outcome::Passed => return None,
             };
             Some(Failure {
-                instance: instance.clone(),
-                candidate: *candidate,
+                instance: attempt.instance.clone(),
+                candidate: attempt.candidate,
                 why: why.to_owned(),
-                has_vanished: why == VANISHED,
-                was_caught,
+                cause,
             })
         });
-        // 0.5.0 keeps no record, and neither does an instance whose writes to it are refused.
-        let has_attempt = |peer: &Peer| self.record.attempts.iter().any(|own| Some(own.process) == peer.process);
-        let unrecorded = self.peers.iter().filter(move |peer| !has_attempt(peer)).filter_map(|peer| {
+        // 0.5.0 keeps no record, nor does an instance whose writes to it are refused. And a restore takes attempts
+        // away.
+        let unrecorded = self.peers.iter().filter_map(|peer| {
             let (revision, why) = peer.status.find_own_failure()?;
-            let candidate = Candidate { change: Change { revision, source: UNKNOWN_SOURCE }, is_source_proven: true };
-            Some(Failure { instance: peer.name.clone(), candidate, why, has_vanished: false, was_caught: true })
+            let mut own = self.record.attempts.iter().filter(|own| Some(own.process) == peer.process);
+            if own.any(|own| own.candidate.change.revision == revision) {
+                return None;
+            }
+            let change = Change { revision, source: UNKNOWN_SOURCE };
+            let candidate = Candidate { change, is_source_proven: true, key_count: None };
+            Some(Failure { instance: peer.name.clone(), candidate, why, cause: Cause::Caught })
         });
         recorded.chain(unrecorded)
     }
 
+    /// Returns the failures that keep further instances from a change.
+    fn list_obstacles(&self, candidate: Candidate) -> impl Iterator<Item = Failure> {
+        self.list_failures().filter(move |failure| {
+            let may_be_local = matches!(failure.cause, Cause::Caught | Cause::Stopped);
+            failure.candidate.is_like(candidate) && !(may_be_local && self.is_proven(candidate))
+        })
+    }
+
     /// Returns why no further instance should take a change, if there is a reason.
     pub(super) fn find_failure(&self, candidate: Candidate) -> Option<Failure> {
-        let mut failures = self.list_failures().filter(|failure| failure.candidate.is_like(candidate));
-        failures.find(|failure| !failure.was_caught || !self.is_proven(candidate))
+        self.list_obstacles(candidate).min_by_key(|failure| failure.cause)
+    }
+
+    /// Adds up the attempts that ended without a result. Returns `None` if there is evidence against the change.
+    pub(super) fn measure_doubt(&self, candidate: Candidate) -> Option<u32> {
+        let weigh = |failure: Failure| match failure.cause {
+            Cause::Caught | Cause::Died => None,
+            Cause::Vanished => Some(HALTING_DOUBT),
+            Cause::Stopped => Some(1),
+        };
+        self.list_obstacles(candidate).map(weigh).sum()
+    }
+
+    /// Whether even a new instance, which has nothing to lose, leaves the change alone.
+    pub(super) fn is_halted(&self, candidate: Candidate) -> bool {
+        self.measure_doubt(candidate).is_none_or(|doubt| doubt >= HALTING_DOUBT)
+    }
+
+    /// Whether a further failure of the last good version would tell the others anything. If a database fails, the
+    /// whole fleet must not compete for the record.
+    pub(super) fn is_relapse_news(&self, change: Change) -> bool {
+        let known = self.list_failures().rev().take_while(|failure| failure.candidate.change == change).count();
+        self.record.is_good(change) && known < RELAPSES_MAX
     }
 
     /// Whether a healthy instance runs the change, and has passed its check with it.
@@ -203,14 +275,22 @@ impl View {
         others.filter(|peer| !peer.status.is_serving() || is_trying(peer)).count() as u64
     }
 
-    /// Counts the other instances that are trying a change which has failed, and has not worked anywhere since.
+    /// Counts the other instances that are trying a change.
+    pub(super) fn count_other_attempts(&self, candidate: Candidate, own: ProcessId) -> u64 {
+        let is_running = |attempt: &&Attempt| attempt.outcome == Outcome::Trying && !self.has_vanished(attempt);
+        let others = self.record.attempts.iter().filter(is_running).filter(|attempt| attempt.process != own);
+        others.filter(|attempt| attempt.candidate.is_like(candidate)).count() as u64
+    }
+
+    /// Like `count_other_attempts`, but only for a change which has failed, and has not worked anywhere since.
     pub(super) fn count_other_retries(&self, candidate: Candidate, own: ProcessId) -> u64 {
-        let is_retry = |attempt: &&Attempt| {
-            let is_other = attempt.process != own && self.find_peer(attempt.process).is_some();
-            is_other && attempt.outcome == Outcome::Trying && attempt.candidate.is_like(candidate)
-        };
         let is_bad = self.find_failure(candidate).is_some() && !self.is_proven(candidate);
-        if is_bad { self.record.attempts.iter().filter(is_retry).count() as u64 } else { 0 }
+        if is_bad { self.count_other_attempts(candidate, own) } else { 0 }
+    }
+
+    /// The record alone does not show that, because a restore brings back an earlier one.
+    pub(super) fn is_rolled_out(&self, change: Change) -> bool {
+        self.record.is_good(change) && self.has_reached_all(change)
     }
 
     /// Whether every instance that is going to take a change has it. One may not have noticed the change yet.
@@ -229,11 +309,20 @@ impl View {
         self.record.find_good(source).or_else(|| Some(held()?.status.change))?.revision
     }
 
-    /// Whether a new instance should start with `earlier`, because `change` has failed or is still rolling out.
-    pub(super) fn should_start_with(&self, earlier: Change, change: Change) -> bool {
+    /// Whether a new instance should start with the `earlier` version. It is down anyway, so with `has_room` it tries
+    /// the newest without a turn. Otherwise instances that restart all the time would keep the others from taking a
+    /// fix.
+    pub(super) fn should_start_with(&self, earlier: Change, newest: Candidate, has_room: bool) -> bool {
+        let since_newest = self.list_failures().rev().take_while(|failure| !failure.candidate.is_like(newest));
+        let relapses = Vec::from_iter(since_newest.filter(|failure| failure.candidate.change == earlier));
+        if self.record.is_good(newest.change) {
+            return false;
+        }
+        if self.is_halted(newest) {
+            return relapses.len() < RELAPSES_MAX;
+        }
+        let is_withdrawn = relapses.iter().any(|failure| failure.cause <= Cause::Died);
         let is_behind = |peer: &Peer| peer.status.is_serving() && peer.status.change == earlier;
-        !self.record.is_good(change)
-            && (self.find_failure(Candidate { change, is_source_proven: true }).is_some()
-                || self.peers.iter().any(is_behind))
+        !has_room && !is_withdrawn && (self.peers.iter().any(is_behind) || self.find_failure(newest).is_some())
     }
 }

@@ -14,7 +14,7 @@ use std::time::Duration;
 use tenure_client::internal::host_name;
 use tenure_client::internal::instance::{InstanceName, ROLLOUT_RECORD, SERVICES_PREFIX};
 use tenure_client::internal::lease::{HoldPlan, Lease, grant_request, revoke_best_effort};
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
 
 const RETRY_DELAY: Duration = Duration::from_millis(500);
 const HOST_NAME_CHARS_MAX: usize = 100;
@@ -58,6 +58,8 @@ pub(super) struct Registry {
     wanted: watch::Sender<Option<Status>>,
     /// The last status that the store has taken or refused. A role without the right to register still takes turns.
     pub(super) answered: watch::Sender<Option<Status>>,
+    /// Signals that the registration has ended, before it is made again.
+    pub(super) lost: Notify,
 }
 
 fn format_instance_name(suffix: &str) -> String {
@@ -68,9 +70,10 @@ fn format_instance_name(suffix: &str) -> String {
 impl Registry {
     pub(super) fn new(client: Client, service: String, ttl: Duration, label: &'static str) -> Self {
         let name = RefCell::new(InstanceName { service, instance: format_instance_name("") });
-        let (revoker, (lease, is_refused, wanted, answered)) = (Revoker::start(&client, None), Default::default());
+        let (revoker, (lease, is_refused, wanted, answered, lost)) =
+            (Revoker::start(&client, None), Default::default());
         let process = (SystemEntropy.next_u64() >> ProcessId::BITS) as ProcessId;
-        Self { client, name, process, ttl, label, revoker, lease, is_refused, wanted, answered }
+        Self { client, name, process, ttl, label, revoker, lease, is_refused, wanted, answered, lost }
     }
 
     pub(super) fn name(&self) -> InstanceName {
@@ -108,7 +111,9 @@ impl Registry {
             if let Some(error) = refusal.as_ref().filter(|_| !std::mem::replace(&mut is_reported, true)) {
                 print_note(&format!("{}: cannot register as {}: {error}", self.label, self.name()));
             }
-            self.is_refused.set(refusal.is_some());
+            if !self.is_refused.replace(refusal.is_some()) && self.answered.borrow().is_some() {
+                self.lost.notify_one();
+            }
             let status = refusal.and_then(|_| self.wanted.borrow().clone());
             self.answered.send_if_modified(|answered| std::mem::replace(answered, status.clone()) != status);
             self.deregister().await;

@@ -2,7 +2,7 @@
 //!
 //! Invariant: a status has no configuration values, nor a hash of them. This module must not know what a state leads to.
 
-use super::record::Change;
+use super::version::{Change, Divergence};
 use serde::{Deserialize, Serialize};
 
 /// A random number. A restarted container has the same host name and process id as before.
@@ -20,7 +20,7 @@ pub(super) enum State {
     FellBack,
     /// Neither version works, and it keeps trying both.
     Failing,
-    /// It leaves the newest version alone, because that has failed on another instance.
+    /// It leaves the newest version alone, because that has failed or was interrupted on another instance.
     Held,
     /// The newest keys cannot be read, or make no version.
     Blocked,
@@ -31,6 +31,8 @@ pub(super) struct Status {
     pub(super) state: State,
     /// The last version that worked, or else the one that the program was started with.
     pub(super) change: Change,
+    /// What separates that version from the newest. Releases up to 0.6.0 do not report it.
+    pub(super) divergence: Option<Divergence>,
     /// Whether the check has begun to fail after the program had settled.
     pub(super) is_unhealthy: bool,
     /// The revision that has failed, and why.
@@ -41,6 +43,11 @@ impl Status {
     pub(super) fn is_serving(&self) -> bool {
         !self.is_unhealthy
             && !matches!(self.state, State::Starting | State::Changing | State::FallingBack | State::Failing)
+    }
+
+    /// Whether a restore has taken its version out of the history.
+    pub(super) fn has_abandoned_version(&self) -> bool {
+        self.change.revision.is_some() && self.divergence.as_ref().is_some_and(|divergence| divergence.after == 0)
     }
 
     /// Returns the revision that this instance itself has tried in vain, and why.
@@ -71,6 +78,8 @@ pub(super) struct Registration {
     process: Option<ProcessId>,
     #[serde(default)]
     source: u32,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    divergence: Option<Divergence>,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -90,18 +99,20 @@ impl Registration {
     pub(super) fn new(
         node: String,
         process: ProcessId,
-        Status { state, change, is_unhealthy, failure }: Status,
+        Status { state, change, divergence, is_unhealthy, failure }: Status,
     ) -> Self {
         let (failed, why) = failure.unzip();
         let [failed, revision] = [failed.flatten(), change.revision].map(|revision| Some(revision?.to_string()));
         let meta = Meta { failed, health: is_unhealthy.then(|| "failing".to_owned()), revision, state, why };
-        Self { node, meta, process: Some(process), source: change.source }
+        Self { node, meta, process: Some(process), source: change.source, divergence }
     }
 
     pub(super) fn into_peer(self, name: String) -> Peer {
         let Meta { failed, health, revision, state, why } = self.meta;
         let [failed, revision] = [failed, revision].map(|text| text?.parse().ok());
         let (change, failure) = (Change { revision, source: self.source }, why.map(|why| (failed, why)));
-        Peer { name, process: self.process, status: Status { state, change, is_unhealthy: health.is_some(), failure } }
+        let Self { process, divergence, .. } = self;
+        let status = Status { state, change, divergence, is_unhealthy: health.is_some(), failure };
+        Peer { name, process, status }
     }
 }

@@ -1,10 +1,10 @@
 //! `discover --rollout`: waits until a change has reached every instance, or has failed. It only reads.
 
-use super::record::{Failure, View};
+use super::record::{Cause, Failure, View};
 use super::registry::fetch_view;
 use super::status::{Peer, State};
-use crate::client::should_retry;
-use crate::client::{Client, Method, Request, quote};
+use super::verdict::{Question, Verdict, judge};
+use crate::client::{Client, Error, Method, Request, quote, should_retry};
 use crate::commands::keys::follow::{Followed, find_last_change};
 use crate::commands::keys::pages::Pager;
 use crate::commands::listing::format_count;
@@ -33,15 +33,15 @@ pub(in crate::commands) async fn wait_for_rollout(
     };
     let mut progress = "no member has responded".to_owned();
     let wait = async {
-        let revision = loop {
-            match find_revision(session, change).await {
+        let question = loop {
+            match build_question(session, change).await {
                 Err(CliError::Client(error)) if error.is_transient() || should_retry(&session.client, &error) => {
                     tokio::time::sleep(POLL_INTERVAL).await
                 }
                 found => break found?,
             }
         };
-        follow(&session.client, service, revision, &mut progress).await
+        follow(&session.client, service, question, &mut progress).await
     };
     let outcome = tokio::time::timeout(limit, wait).await;
     outcome.unwrap_or_else(|_| {
@@ -50,12 +50,23 @@ pub(in crate::commands) async fn wait_for_rollout(
     })
 }
 
-async fn find_revision(session: &mut Session, change: &str) -> Result<i64, CliError> {
+async fn build_question<'a>(session: &mut Session, change: &'a str) -> Result<Question<'a>, CliError> {
     match change.parse() {
-        Ok(revision @ 1..) => Ok(revision),
+        Ok(revision @ 1..) => Ok(Question { revision, prefix: None, compacted_revision: 0 }),
         Ok(_) => Err(CliError::Usage("--rollout: revisions begin at 1".to_owned())),
-        Err(_) => find_last_revision(session, change).await,
+        Err(_) => Ok(Question {
+            revision: find_last_revision(session, change).await?,
+            prefix: Some(change),
+            compacted_revision: fetch_compacted_revision(&session.client, change).await?,
+        }),
     }
+}
+
+/// A read is the only request that needs no further right.
+async fn fetch_compacted_revision(client: &Client, prefix: &str) -> Result<i64, Error> {
+    let oldest =
+        Request::new(Method::Get, "/v1/kv").with("prefix", prefix).with("revision", "1").flag("count_only", true);
+    client.send(&oldest).await.map(|_| 0).or_else(|error| super::find_compacted_revision(&error).ok_or(error))
 }
 
 async fn find_last_revision(session: &mut Session, prefix: &str) -> Result<i64, CliError> {
@@ -69,9 +80,8 @@ async fn find_last_revision(session: &mut Session, prefix: &str) -> Result<i64, 
     })
 }
 
-async fn follow(client: &Client, service: &str, revision: i64, progress: &mut String) -> Result<(), CliError> {
-    let has_change = |peer: &&Peer| peer.status.is_serving() && peer.status.change.revision >= Some(revision);
-    let mut last_without_doubt = host_time();
+async fn follow(client: &Client, service: &str, question: Question<'_>, progress: &mut String) -> Result<(), CliError> {
+    let (revision, mut last_without_doubt) = (question.revision, host_time());
     loop {
         let view = match fetch_view(client, service).await {
             Err(error) if error.is_transient() || should_retry(client, &error) => {
@@ -82,12 +92,11 @@ async fn follow(client: &Client, service: &str, revision: i64, progress: &mut St
             }
             fetched => fetched?.0,
         };
-        let (done, rest): (Vec<_>, Vec<_>) = view.peers.iter().partition(has_change);
-        let failure = find_failure(&view, &rest, revision);
-        let blocked = rest.iter().find(|peer| peer.status.state == State::Blocked);
+        let Verdict { behind, failure, has_succeeded } = judge(&view, question);
+        let blocked = behind.iter().find(|peer| peer.status.state == State::Blocked);
         let has_lasted = host_time().saturating_sub(last_without_doubt) > DOUBT_PATIENCE;
         match (&failure, blocked) {
-            (Some(Failure { instance, candidate, why, has_vanished, .. }), _) if !has_vanished || has_lasted => {
+            (Some(Failure { instance, candidate, why, cause }), _) if *cause != Cause::Vanished || has_lasted => {
                 return Err(build_failure(client, &view, candidate.change.revision.unwrap_or(revision), instance, why));
             }
             (_, Some(peer)) if has_lasted => {
@@ -104,12 +113,13 @@ async fn follow(client: &Client, service: &str, revision: i64, progress: &mut St
         }
 
         let all = format_count(view.peers.len() as u64, "instance", "instances");
+        let done = view.peers.len() - behind.len();
         let text = match view.peers.len() {
             0 => format!("{service} has no instances: check the name and --ns"),
-            _ => format!("revision {revision} is in effect on {} of {all}{}", done.len(), describe_states(&rest)),
+            _ => format!("revision {revision} is in effect on {done} of {all}{}", describe_states(&behind)),
         };
         report(progress, text);
-        if rest.is_empty() && !done.is_empty() && failure.is_none() {
+        if has_succeeded {
             return Ok(());
         }
         tokio::time::sleep(POLL_INTERVAL).await;
@@ -123,24 +133,16 @@ fn report(progress: &mut String, now: String) {
     }
 }
 
-/// A later revision's failure counts too if it keeps this one from the instances in `rest`.
-fn find_failure(view: &View, rest: &[&Peer], revision: i64) -> Option<Failure> {
-    let is_stuck = rest.iter().any(|peer| matches!(peer.status.state, State::Held | State::FellBack | State::Failing));
-    let counts = |Failure { candidate, .. }: &Failure| {
-        let failed = candidate.change;
-        let latest = view.record.attempts.iter().rfind(|attempt| attempt.candidate.change.revision == failed.revision);
-        let is_template_replaced =
-            !candidate.is_source_proven && latest.is_some_and(|latest| latest.candidate.change != failed);
-        (failed.revision == Some(revision) || failed.revision > Some(revision) && is_stuck) && !is_template_replaced
-    };
-    view.list_failures().filter(counts).min_by_key(|failure| failure.has_vanished)
-}
-
 fn build_failure(client: &Client, view: &View, revision: i64, instance: &str, why: &str) -> CliError {
     let namespace = client.namespace().map(|name| format!(" --ns {name}")).unwrap_or_default();
     let message = escape_bytes(format!("revision {revision} has failed on {instance}: {why}").as_bytes());
     let oldest_in_use = view.peers.iter().filter_map(|peer| peer.status.change.revision).min();
     let failed = view.list_failures().filter_map(|failure| failure.candidate.change.revision);
+    // An undo would change the restored keys, and would not bring back the ones that the instances have.
+    if view.peers.iter().any(|peer| peer.status.has_abandoned_version()) {
+        return CliError::new(UNHEALTHY, message)
+            .with_hint("a restore has brought these values back: write ones that work".to_owned());
+    }
     let advice = match failed.filter(|failed| Some(*failed) > oldest_in_use).min() {
         None if oldest_in_use > Some(revision) => {
             return CliError::new(UNHEALTHY, message + "; a later one is in effect");

@@ -131,11 +131,11 @@ impl Updater<'_> {
     async fn find_first_version(&mut self, fleet: &Fleet<'_>) -> Version<Vec<u8>> {
         loop {
             if let Some(value) = self.target.read_last_good() {
-                return Version { value, change: Change::default() };
+                return Version { value, change: Change::default(), origin: None };
             }
             // Without a file, the program is not serving yet, so the first one takes no turn.
-            let (newest, source) = (self.read().await, self.renderer.source);
-            let safer = fleet.find_safer_start(self, source, newest.as_ref().map(|newest| newest.change)).await;
+            let newest = self.read().await;
+            let safer = fleet.find_safer_start(self, newest.as_ref()).await;
             if let Some(first) = safer.or(newest) {
                 let written = self.target.write(&first.value).await;
                 self.report(written.as_ref().err());
@@ -149,10 +149,14 @@ impl Updater<'_> {
 }
 
 impl Source<Vec<u8>> for Updater<'_> {
+    fn hash(&self) -> u32 {
+        self.renderer.source
+    }
+
     async fn read(&mut self) -> Option<Version<Vec<u8>>> {
         let read = async {
-            let value = self.renderer.render().await?.into_bytes();
-            Ok(Version { value, change: self.renderer.find_last_change().await? })
+            let text = self.renderer.render().await?;
+            self.renderer.label(text).await
         };
         let read: Result<_, CliError> = read.await;
         self.report(read.as_ref().err());

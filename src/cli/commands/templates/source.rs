@@ -11,7 +11,7 @@ use crate::commands::keys::follow::{Followed, LastChange, find_last_change, wait
 use crate::commands::keys::pages::Pager;
 use crate::commands::listing::format_count;
 use crate::commands::masking::{hide_values, mark_secrets};
-use crate::commands::rolling::{Change, Version, hash_source};
+use crate::commands::rolling::{Change, KeyRevisions, Origin, Version, hash_source};
 use crate::exit::CliError;
 use crate::formats::nested::{Nested, is_folder_marker, read_document, require_text};
 use crate::formats::prefix_schema::PrefixSchema;
@@ -42,8 +42,7 @@ struct Reading {
     secret_values: Vec<String>,
     /// Warnings, and why entries of a service are no instances. Each is printed when it is new.
     notes: BTreeSet<String>,
-    /// The highest revision among the keys.
-    last_write: Option<i64>,
+    keys: KeyRevisions,
     /// `None` if a read failed.
     revision: Option<i64>,
 }
@@ -82,7 +81,7 @@ impl<'a> Renderer<'a> {
         let mut past = Renderer::new(self.session, self.template, self.args);
         past.reading.revision = Some(revision);
         let text = past.read_until_rendered().await.map_err(|error| hide_values(error, &past.reading.secret_values))?;
-        Ok(Version { value: text.into_bytes(), change: past.find_last_change().await? })
+        past.label(text).await
     }
 
     async fn read_until_rendered(&mut self) -> Result<String, CliError> {
@@ -134,7 +133,7 @@ impl<'a> Renderer<'a> {
         // From here on, a failure lasts until the keys change, so they must be watched.
         self.reading.revision = revision.or(Some(page.revision));
         self.reading.targets.insert((parameter, name));
-        self.reading.last_write = self.reading.last_write.max(page.items.iter().map(|entry| entry.mod_revision).max());
+        self.reading.keys.extend(page.items.iter().map(|entry| (entry.key_bytes(), entry.mod_revision)));
         let secrets = page.items.iter().filter(|entry| page.secret_keys.contains(&entry.key_bytes()));
         self.reading.secret_values.extend(secrets.filter_map(|entry| entry.value.clone()));
         let value = match (&lookup, page.items.first()) {
@@ -206,15 +205,17 @@ impl<'a> Renderer<'a> {
         vec![Followed { parameter: "prefix", name: common.unwrap_or_default() }]
     }
 
-    /// Returns the last change to what the last rendering has read.
-    pub(super) async fn find_last_change(&mut self) -> Result<Change, CliError> {
+    /// Finds out where the text of the last rendering stands in the history.
+    pub(super) async fn label(&mut self, text: String) -> Result<Version<Vec<u8>>, CliError> {
         let mut in_history = None;
         if let Some(revision) = self.reading.revision {
             let found = find_last_change(&self.session.client, &self.list_targets(), revision).await;
             in_history = found.inspect_err(|_| self.reading.revision = None)?;
         }
-        let revision = self.last_change.update(self.reading.last_write, in_history, self.reading.revision);
-        Ok(Change { revision, source: self.source })
+        let keys = std::mem::take(&mut self.reading.keys);
+        let revision = self.last_change.update(keys.values().copied().max(), in_history, self.reading.revision);
+        let origin = self.reading.revision.map(|store_revision| Origin { store_revision, keys: keys.into() });
+        Ok(Version { value: text.into_bytes(), change: Change { revision, source: self.source }, origin })
     }
 
     /// Returns the error if an outage ends the wait.

@@ -27,7 +27,10 @@ impl<'a> Cache<'a> {
         }
     }
 
-    pub(super) fn save(&self, Version { value: environment, change }: &Version<Environment>) -> Result<(), CliError> {
+    pub(super) fn save(
+        &self,
+        Version { value: environment, change, .. }: &Version<Environment>,
+    ) -> Result<(), CliError> {
         let text = json!({ "options": self.options, "revision": change.revision, "variables": environment.variables() })
             .to_string() + "\n";
         let there = std::fs::read(self.path).unwrap_or_default();
@@ -57,6 +60,10 @@ impl<'a> Cache<'a> {
         }
         let value =
             serde_json::from_value(saved["variables"].clone()).map(Environment::from_variables).map_err(damaged)?;
-        Ok(Version { value, change: Change { revision: saved["revision"].as_i64(), source: self.source } })
+        Ok(Version {
+            value,
+            change: Change { revision: saved["revision"].as_i64(), source: self.source },
+            origin: None,
+        })
     }
 }

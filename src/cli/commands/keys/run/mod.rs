@@ -11,7 +11,9 @@ use super::follow::{Followed, LastChange, find_last_change, wait_for_changes_to_
 use super::pages::Pager;
 use crate::args::RunArgs;
 use crate::client::{Method, Request, keep_serving, repeat_reads};
-use crate::commands::rolling::{Beginning, Change, Fleet, Program as _, Source, Version, hash_source};
+use crate::commands::rolling::{
+    Beginning, Change, Fleet, KeyRevisions, Origin, Program as _, Source, Version, hash_source,
+};
 use crate::exit::{CliError, OUTCOME_UNKNOWN, UNAVAILABLE, WRAPPER_FAILED};
 use crate::formats::nested::is_folder_marker;
 use crate::session::{Session, print_note};
@@ -75,10 +77,10 @@ impl<'a> Keys<'a> {
     /// Falls back to the cache in an outage. With `--rolling`, it falls back to the last good revision or the cache if the
     /// keys make no valid environment. A refusal is neither: the cache must not get around it.
     async fn read_or_load(&mut self, fleet: Option<&Fleet<'_>>) -> Result<Version<Environment>, CliError> {
-        let (read, source) = (self.try_read(None).await, hash_prefixes(self.args));
+        let read = self.try_read(None).await;
         let is_bad_change = |error: &CliError| fleet.is_some() && !matches!(error, CliError::Client(_));
         if let Some((error, fleet)) = read.as_ref().err().filter(|error| is_bad_change(error)).zip(fleet)
-            && let Some(good) = Box::pin(fleet.find_safer_start(self, source, None)).await
+            && let Some(good) = Box::pin(fleet.find_safer_start(self, None)).await
         {
             print_note(&format!("run: {}; starting with the last revision that worked", error.message()));
             return Ok(good);
@@ -109,7 +111,7 @@ impl<'a> Keys<'a> {
 
     /// Reads all prefixes at one revision, by default the newest.
     async fn try_read(&mut self, mut revision: Option<i64>) -> Result<Version<Environment>, CliError> {
-        let (mut environment, mut last_write, mut in_history) = (Environment::default(), None, None);
+        let (mut environment, mut keys, mut in_history) = (Environment::default(), KeyRevisions::new(), None);
         self.revision = None;
         for prefix in &self.args.prefixes {
             let request = Request::new(Method::Get, "/v1/kv").with("prefix", &prefix.0);
@@ -117,7 +119,7 @@ impl<'a> Keys<'a> {
             let mut layer = environment.add_layer(&prefix.0, self.args.keep_case);
             while let Some(page) = pager.next_page(self.session).await? {
                 revision = revision.or(Some(page.revision));
-                last_write = last_write.max(page.items.iter().map(|entry| entry.mod_revision).max());
+                keys.extend(page.items.iter().map(|entry| (entry.key_bytes(), entry.mod_revision)));
                 let mut settings = page.items.iter().filter(|entry| !is_folder_marker(entry));
                 if let Err(error) = settings.try_for_each(|entry| layer.add(entry)) {
                     self.revision = revision;
@@ -133,8 +135,9 @@ impl<'a> Keys<'a> {
         if self.args.fail_if_empty {
             environment.require_keys_in_every_prefix()?;
         }
-        let revision = self.last_change.update(last_write, in_history, revision);
-        Ok(Version { value: environment, change: Change { revision, source: hash_prefixes(self.args) } })
+        let last_change = self.last_change.update(keys.values().copied().max(), in_history, revision);
+        let origin = revision.map(|store_revision| Origin { store_revision, keys: keys.into() });
+        Ok(Version { value: environment, change: Change { revision: last_change, source: self.hash() }, origin })
     }
 
     /// Waits until the keys make a valid environment that differs from `current`. Without `--restart`, it never returns.
@@ -152,6 +155,10 @@ impl<'a> Keys<'a> {
 }
 
 impl Source<Environment> for Keys<'_> {
+    fn hash(&self) -> u32 {
+        hash_prefixes(self.args)
+    }
+
     async fn read(&mut self) -> Option<Version<Environment>> {
         let read = self.try_read(None).await;
         self.report(read.as_ref().err().map(CliError::message));

@@ -1,0 +1,85 @@
+//! A configuration, and where it stands in the store's history. This module must not know what is done with it.
+
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
+
+/// How the instances know a version without its values.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(in crate::commands) struct Change {
+    /// The last revision that changed one of its keys. A restore brings earlier ones back.
+    pub(in crate::commands) revision: Option<i64>,
+    /// A hash of the template or of the prefixes, which need not be the same on all instances.
+    pub(in crate::commands) source: u32,
+}
+
+/// The `mod_revision` of each key.
+pub(in crate::commands) type KeyRevisions = BTreeMap<Vec<u8>, i64>;
+
+/// The last read that has found a version.
+#[derive(Debug, Clone)]
+pub(in crate::commands) struct Origin {
+    pub(in crate::commands) store_revision: i64,
+    pub(in crate::commands) keys: Rc<KeyRevisions>,
+}
+
+/// A delete or a restore between a version and the newest one. Unlike a write, it leaves no trace once it is compacted.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Divergence {
+    /// It has happened after this revision. With 0, keys have gone back, so the version is no longer part of the
+    /// history.
+    pub(super) after: i64,
+    /// All keys that it has changed are below this. It names no key, because that may be a secret's.
+    pub(super) folder: String,
+}
+
+#[derive(Debug, Clone)]
+pub(in crate::commands) struct Version<V> {
+    pub(in crate::commands) value: V,
+    pub(in crate::commands) change: Change,
+    /// `None` for a cached version, and for a file that was there before the command.
+    pub(in crate::commands) origin: Option<Origin>,
+}
+
+/// Two reads of the same version are equal.
+impl<V: PartialEq> PartialEq for Version<V> {
+    fn eq(&self, other: &Self) -> bool {
+        self.value == other.value && self.change == other.change
+    }
+}
+
+impl<V: PartialEq> Version<V> {
+    pub(super) fn count_keys(&self) -> Option<usize> {
+        self.origin.as_ref().map(|origin| origin.keys.len())
+    }
+
+    /// Returns `None` if only writes lie between this version and the newest.
+    pub(super) fn find_divergence(&self, newest: Option<&Self>) -> Option<Divergence> {
+        let until = self.origin.as_ref().map(|own| own.store_revision).or(self.change.revision).unwrap_or_default();
+        let anywhere =
+            |has_gone_back| Divergence { after: if has_gone_back { 0 } else { until }, folder: String::new() };
+        let Some(newest) = newest else { return Some(anywhere(false)) };
+        if newest.value == self.value {
+            return None;
+        }
+        let (Some(own), Some(read)) = (&self.origin, &newest.origin) else {
+            return Some(anywhere(newest.change.revision < self.change.revision));
+        };
+        if read.store_revision < until {
+            return Some(anywhere(true));
+        }
+        let is_unexplained = |key: &&Vec<u8>| match read.keys.get(*key) {
+            Some(now) => *now <= until && own.keys.get(*key) != Some(now),
+            None => true,
+        };
+        let keys = BTreeSet::from_iter(own.keys.keys().chain(read.keys.keys()).filter(is_unexplained));
+        let has_gone_back = keys.iter().any(|key| own.keys.contains_key(*key) && read.keys.contains_key(*key));
+        Some(Divergence { folder: find_common_folder(keys.first()?, keys.last()?), ..anywhere(has_gone_back) })
+    }
+}
+
+fn find_common_folder(one: &[u8], other: &[u8]) -> String {
+    let common = &one[..one.iter().zip(other).take_while(|(mine, theirs)| mine == theirs).count()];
+    let text = common.utf8_chunks().next().map_or("", |chunk| chunk.valid());
+    text[..text.rfind('/').map_or(0, |at| at + 1)].to_owned()
+}
