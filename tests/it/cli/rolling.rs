@@ -174,6 +174,22 @@ fn restored_value_that_fails_is_not_in_effect() {
 }
 
 #[test]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
+fn good_file_that_fails_on_one_host_is_tried_there_once() {
+    let (_node, shell) = start_shop();
+    let script = r#"
+        start() {
+            $TENURE render t --to out$1 --rolling shop --settle 1ms -- sh -c "$2" >log$1 2>&1 &
+            pids="$pids $!"
+        }
+        echo '{{ key("shop/db/pool") }}' >t; echo default >out2
+        start 1 true; fleet state=current 1
+        start 2 'cat out2 >>seen; grep -q default out2'; fleet state=fell-back 1
+        sleep 3; [ "$(xargs <seen)" = '20 default' ]"#;
+    shell.run_script(&format!("{FLEET}{script}")).assert_success();
+}
+
+#[test]
 fn render_puts_the_last_good_file_back() {
     let (_node, shell) = start_shop();
     write_file(&shell, "t.j2", "{{ key('shop/db/pool') }}\n");

@@ -36,6 +36,8 @@ pub(super) struct Instance<'a, V> {
     has_turn: watch::Sender<bool>,
     /// Whether the newest version was read during the present turn.
     is_turn_ready: Cell<bool>,
+    /// The good revision that `read_replacement` has dealt with.
+    replacement_revision: Cell<Option<i64>>,
     /// What was last said, so that it is said once.
     held_by: RefCell<Option<Failure>>,
     has_noted_wait: Cell<bool>,
@@ -53,6 +55,7 @@ impl<'a, V: Clone + PartialEq> Instance<'a, V> {
             wants_turn: watch::Sender::default(),
             has_turn: watch::Sender::default(),
             is_turn_ready: Cell::default(),
+            replacement_revision: Cell::default(),
             held_by: RefCell::default(),
             has_noted_wait: Cell::default(),
             has_noted_refusal: Cell::default(),
@@ -142,7 +145,7 @@ impl<'a, V: Clone + PartialEq> Instance<'a, V> {
         loop {
             let is_in_turn = *has_turn.borrow_and_update();
             self.read(source).await;
-            if self.planner.borrow().lacks_replacement() {
+            if self.planner.borrow().has_unknown_version() {
                 self.read_replacement(source).await;
             }
             self.is_turn_ready.set(is_in_turn);
@@ -159,8 +162,13 @@ impl<'a, V: Clone + PartialEq> Instance<'a, V> {
         }
     }
 
+    /// Each good version is offered once, because it may fail on this host.
     async fn read_replacement(&self, source: &mut impl Source<V>) {
         let view = self.fleet.try_fetch_view().await;
+        let revision = view.find_good_revision(source.source_hash());
+        if revision.is_none() || self.replacement_revision.replace(revision) == revision {
+            return;
+        }
         if let Some(good) = self.fleet.read_good_before(source, &view, None).await {
             self.planner.borrow_mut().set_replacement(good);
         }

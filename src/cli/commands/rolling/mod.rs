@@ -62,7 +62,7 @@ impl Setback {
 /// Where versions come from.
 pub(super) trait Source<V> {
     /// Returns its `Change::source`, as of the last read.
-    fn hash(&self) -> u32;
+    fn source_hash(&self) -> u32;
 
     /// Returns the newest version. If there is none, as in an outage, the source reports why.
     async fn read(&mut self) -> Option<Version<V>>;
@@ -158,7 +158,9 @@ impl<'a> Fleet<'a> {
         let good = self.read_good_before(source, &view, newest.map(|newest| newest.change)).await?;
         let Some(newest) = newest else { return Some(good) };
         let candidate = Candidate { change: newest.change, is_source_proven: true, key_count: newest.count_keys() };
-        view.should_start_with(good.change, candidate, false).then_some(good)
+        // It could not fall back, so it leaves the attempt to the others.
+        let has_room = false;
+        view.should_start_with(good.change, candidate, has_room).then_some(good)
     }
 
     async fn try_fetch_view(&self) -> View {
@@ -166,7 +168,7 @@ impl<'a> Fleet<'a> {
         fetched.ok().and_then(Result::ok).unwrap_or_default().0
     }
 
-    /// Reads the last good version from the history, if that is older than `newest`. With `None`, it need not be.
+    /// Reads the last good version from the history, if that is older than `newest`. Without `newest`, any will do.
     async fn read_good_before<V>(
         &self,
         source: &mut impl Source<V>,
@@ -174,7 +176,7 @@ impl<'a> Fleet<'a> {
         newest: Option<Change>,
     ) -> Option<Version<V>> {
         let is_older = |good: &i64| newest.is_none_or(|newest| Some(*good) < newest.revision);
-        let good = view.find_good_revision(source.hash()).filter(is_older)?;
+        let good = view.find_good_revision(source.source_hash()).filter(is_older)?;
         let mut read = source.read_at(good).await;
         // Keys that have not changed for long are the same at the oldest revision that is left.
         if let Err(CliError::Client(error)) = &read
@@ -186,7 +188,7 @@ impl<'a> Fleet<'a> {
             Ok(read) if read.change.revision <= Some(good) => {
                 return Some(Version { change: Change { revision: Some(good), ..read.change }, ..read });
             }
-            Ok(_) => "it is compacted, and only --cache can still have it".to_owned(),
+            Ok(_) => "it is compacted".to_owned(),
             Err(error) => error.message(),
         };
         self.note(&format!("cannot read revision {good}, the last that worked: {problem}"));

@@ -19,7 +19,7 @@ const TTL: Duration = Duration::from_secs(4);
 /// A liveness probe stops a program that has hung for this long, which is before the planner would give up.
 const LIVENESS_LIMIT: Duration = Duration::from_secs(7);
 const FAULT_TICKS: u32 = 120;
-/// After a kill, the longest pause before a retry is a day. The clock jumps while every program is healthy.
+/// After a kill, the longest pause before a retry is an hour. The clock jumps while every program is healthy.
 const HEALING_TICKS: u32 = 1500;
 const IDLE_JUMP: Duration = Duration::from_secs(200);
 /// The first two are in one prefix, and only the second is ever deleted.

@@ -17,10 +17,9 @@ const PATIENCE_FACTOR_MAX: u32 = 16;
 /// A version that has run for this long replaces the last good one here, even if its rollout never ends.
 const TRUSTED_AFTER: Duration = Duration::from_secs(3600);
 /// A version that works for this long while the record stays the same is not to blame for a vanished instance.
-const ACQUITTED_AFTER: Duration = Duration::from_secs(600);
-/// A healthy instance tries a change again after this pause, times four for each point of doubt. For a vanished
-/// instance, that must be longer than `ACQUITTED_AFTER`, so that only one instance is at risk.
-const DOUBT_PAUSE: Backoff = Backoff::new(Duration::from_secs(10), Duration::from_secs(24 * 3600));
+const FORGOTTEN_AFTER: Duration = Duration::from_secs(600);
+/// See `choose_pause_before_resuming`.
+const RESUME_PAUSE: Backoff = Backoff::new(Duration::from_secs(10), Duration::from_secs(3600));
 /// A program that had settled is unhealthy after this many failed checks in a row.
 const FAILED_CHECKS_MAX: u32 = 3;
 
@@ -87,11 +86,18 @@ pub(super) struct Planner<V> {
     candidate: Option<Candidate>,
     unsaved: Vec<(Candidate, Outcome)>,
     /// An unsaved outcome of the last good version, which is no candidate.
-    unsaved_relapse: Option<(Candidate, Outcome)>,
+    unsaved_for_good: Option<(Candidate, Outcome)>,
     /// The fleet's last good version, while the program has a file of unknown origin, such as its package's default.
     replacement: Option<Version<V>>,
     /// The record as it was last stored, and since when it has been like that.
     last_record: Option<(Record, Duration)>,
+}
+
+/// Each point of `View::measure_doubt` makes the pause four times as long. After a kill it is 640 s. That must be more
+/// than `FORGOTTEN_AFTER`, so that an instance which already runs the change can clear it before another is put at
+/// risk.
+fn choose_pause_before_resuming(doubt: u32) -> Duration {
+    RESUME_PAUSE.pause_after(2 * doubt)
 }
 
 impl<V: Clone + PartialEq> Planner<V> {
@@ -121,7 +127,7 @@ impl<V: Clone + PartialEq> Planner<V> {
             rejected: None,
             candidate: None,
             unsaved: Vec::new(),
-            unsaved_relapse: None,
+            unsaved_for_good: None,
             replacement: None,
             last_record: None,
         };
@@ -165,12 +171,8 @@ impl<V: Clone + PartialEq> Planner<V> {
     }
 
     /// Whether the program has only a file that was there before the command.
-    fn has_unknown_version(&self) -> bool {
+    pub(super) fn has_unknown_version(&self) -> bool {
         self.worked[0].change == Change::default()
-    }
-
-    pub(super) fn lacks_replacement(&self) -> bool {
-        self.has_unknown_version() && self.replacement.is_none()
     }
 
     /// Gives such a program the fleet's last good version, for as long as it cannot have the newest.
@@ -200,7 +202,7 @@ impl<V: Clone + PartialEq> Planner<V> {
             self.unsaved.retain(|(other, _)| other.change != candidate.change);
             self.unsaved.push((candidate, outcome));
         } else {
-            self.unsaved_relapse = Some((self.to_candidate(&self.running), outcome));
+            self.unsaved_for_good = Some((self.to_candidate(&self.running), outcome));
         }
     }
 
@@ -330,7 +332,7 @@ impl<V: Clone + PartialEq> Planner<V> {
         };
         // A check may have added an outcome meanwhile. Those before it in the list are saved or superseded.
         let pending = self.unsaved.pop().filter(|last| !is_stored(last) && Some(last.0) == self.candidate);
-        (self.unsaved, self.unsaved_relapse) = (Vec::from_iter(pending), None);
+        (self.unsaved, self.unsaved_for_good) = (Vec::from_iter(pending), None);
         if self.is_healthy() && view.is_rolled_out(self.running.change) {
             self.candidate = None;
         }
@@ -354,7 +356,7 @@ impl<V: Clone + PartialEq> Planner<V> {
         let is_own = |attempt: &Attempt| attempt.process == self.process && attempt.candidate == candidate;
         let has_begun =
             view.record.attempts.iter().any(|attempt| is_own(attempt) && attempt.outcome == Outcome::Trying);
-        let is_due = |doubt| has_begun || self.measure_quiet_time(view, now) >= DOUBT_PAUSE.pause_after(2 * doubt);
+        let is_due = |doubt| has_begun || self.measure_quiet_time(view, now) >= choose_pause_before_resuming(doubt);
         view.measure_doubt(candidate).is_some_and(is_due)
     }
 
@@ -367,7 +369,9 @@ impl<V: Clone + PartialEq> Planner<V> {
     pub(super) fn plan(&self, view: &View, has_turn: bool, now: Duration) -> Plan<V> {
         let is_new = !self.is_blocked && self.newest.value != self.running.value && self.rejected.is_none();
         let newest = self.to_candidate(&self.newest);
-        let held_by = view.find_failure(newest).filter(|_| is_new && !self.may_resume(view, newest, now));
+        let has_nothing_better = self.has_unknown_version() && view.record.is_good(newest.change);
+        let may_be_held = is_new && !has_nothing_better && !self.may_resume(view, newest, now);
+        let held_by = view.find_failure(newest).filter(|_| may_be_held);
         let untried = (is_new && held_by.is_none()).then_some(&self.newest);
         let replacement = self
             .replacement
@@ -407,7 +411,7 @@ impl<V: Clone + PartialEq> Planner<V> {
         let (worked, is_unhealthy) = (&self.worked[0], self.condition == Condition::Unhealthy);
         let divergence = worked.find_divergence(Some(&self.newest).filter(|_| !self.is_blocked));
         let record = self.update_record(view, start, self.measure_quiet_time(view, now));
-        let is_settled =
+        let is_rollout_over =
             record.is_good(worked.change) && record.attempts.iter().all(|it| it.candidate.change != worked.change);
 
         Plan {
@@ -417,7 +421,7 @@ impl<V: Clone + PartialEq> Planner<V> {
             wants_turn: self.is_healthy().then_some(wanted.is_some()),
             status: Status { state, change: worked.change, divergence, is_unhealthy, failure },
             held_by,
-            is_idle: state == State::Current && is_settled,
+            is_idle: state == State::Current && is_rollout_over,
         }
     }
 
@@ -464,18 +468,20 @@ impl<V: Clone + PartialEq> Planner<V> {
         let mut next = view.clone();
         let is_stale = |own: &Attempt| own.outcome == Outcome::Trying && Some(own.candidate) != trying;
         next.record.attempts.retain(|attempt| attempt.process != self.process || !is_stale(attempt));
-        let is_news =
-            |(good, outcome): &&(Candidate, Outcome)| *outcome != Outcome::Passed && view.is_relapse_news(good.change);
-        let outcomes = self.unsaved_relapse.iter().filter(is_news).chain(&self.unsaved).cloned();
+        let is_news = |(good, outcome): &&(Candidate, Outcome)| {
+            *outcome != Outcome::Passed && view.needs_failure_of_good(good.change)
+        };
+        let outcomes = self.unsaved_for_good.iter().filter(is_news).chain(&self.unsaved).cloned();
         for (candidate, outcome) in outcomes.chain(trying.map(|own| (own, Outcome::Trying))) {
             next.record.add(Attempt { instance: self.name.clone(), process: self.process, candidate, outcome });
         }
-        // A pass gives the answer that the stopped attempts have left open.
-        for (passed, _) in self.unsaved_relapse.iter().chain(&self.unsaved).filter(|it| it.1 == Outcome::Passed) {
-            next.record.attempts.retain(|attempt| !attempt.was_stopped() || attempt.candidate.change != passed.change);
+        // A pass gives the answer that the stopped attempts have left open, and ends this instance's own failure.
+        for (passed, _) in self.unsaved_for_good.iter().chain(&self.unsaved).filter(|it| it.1 == Outcome::Passed) {
+            let is_over = |it: &Attempt| it.was_stopped() || (it.has_failed() && it.process == self.process);
+            next.record.attempts.retain(|attempt| !is_over(attempt) || attempt.candidate.change != passed.change);
         }
-        if quiet_time >= ACQUITTED_AFTER {
-            next.acquit(self.running.change);
+        if quiet_time >= FORGOTTEN_AFTER {
+            next.forget_failures(self.running.change);
         }
 
         let own = self.candidate.unwrap_or_else(|| self.to_candidate(&self.running));

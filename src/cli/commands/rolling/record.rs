@@ -18,7 +18,7 @@ pub(super) const STOPPED: &str = "it was stopped while";
 /// With this much doubt, new instances leave a change alone too. A stop counts 1, and a vanished instance all of it.
 const HALTING_DOUBT: u32 = 3;
 /// After this many failures of the last good version, a new instance prefers even a change that has failed.
-const RELAPSES_MAX: usize = 2;
+const GOOD_FAILURES_MAX: usize = 2;
 
 /// A change that an instance takes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -128,13 +128,13 @@ impl Record {
     }
 }
 
-/// Why an attempt has not passed, the strongest evidence first.
+/// Why an attempt has not passed. The order counts: the strongest evidence is first, and what follows `Died` is none.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Cause {
     /// The instance has caught the fault in time. Such a fault may be the instance's own.
     Caught,
     Died,
-    /// The last two are no evidence. The change may have exhausted the memory, or a host may have failed.
+    /// The change may have exhausted the memory, or a host may have failed.
     Vanished,
     /// A liveness probe stops a program in the same way as a deploy.
     Stopped,
@@ -171,7 +171,7 @@ impl View {
 
     /// Forgets the failures of a change that has worked for a long time. A change that has never reached all instances
     /// keeps those that are evidence.
-    pub(super) fn acquit(&mut self, change: Change) {
+    pub(super) fn forget_failures(&mut self, change: Change) {
         let mut attempts = self.record.attempts.clone();
         attempts.retain(|attempt| {
             let is_over = self.has_vanished(attempt) || (attempt.has_failed() && self.record.is_good(change));
@@ -180,7 +180,7 @@ impl View {
         self.record.attempts = attempts;
     }
 
-    /// That is not written down at once, because the instance may only be cut off.
+    /// Whether the attempt's instance is gone. This is not stored at once, because it may only be cut off.
     fn has_vanished(&self, attempt: &Attempt) -> bool {
         match &attempt.outcome {
             Outcome::Trying | Outcome::Passed => self.find_peer(attempt.process).is_none(),
@@ -250,9 +250,9 @@ impl View {
 
     /// Whether a further failure of the last good version would tell the others anything. If a database fails, the
     /// whole fleet must not compete for the record.
-    pub(super) fn is_relapse_news(&self, change: Change) -> bool {
+    pub(super) fn needs_failure_of_good(&self, change: Change) -> bool {
         let known = self.list_failures().rev().take_while(|failure| failure.candidate.change == change).count();
-        self.record.is_good(change) && known < RELAPSES_MAX
+        self.record.is_good(change) && known < GOOD_FAILURES_MAX
     }
 
     /// Whether a healthy instance runs the change, and has passed its check with it.
@@ -279,7 +279,10 @@ impl View {
     pub(super) fn count_other_attempts(&self, candidate: Candidate, own: ProcessId) -> u64 {
         let is_running = |attempt: &&Attempt| attempt.outcome == Outcome::Trying && !self.has_vanished(attempt);
         let others = self.record.attempts.iter().filter(is_running).filter(|attempt| attempt.process != own);
-        others.filter(|attempt| attempt.candidate.is_like(candidate)).count() as u64
+        // 0.5.0 records no attempts.
+        let unrecorded =
+            self.peers.iter().filter(|peer| peer.process.is_none() && peer.status.state == State::Changing);
+        (others.filter(|attempt| attempt.candidate.is_like(candidate)).count() + unrecorded.count()) as u64
     }
 
     /// Like `count_other_attempts`, but only for a change which has failed, and has not worked anywhere since.
@@ -288,7 +291,8 @@ impl View {
         if is_bad { self.count_other_attempts(candidate, own) } else { 0 }
     }
 
-    /// The record alone does not show that, because a restore brings back an earlier one.
+    /// Whether all instances have a change. The record alone does not show it, because a restore brings back an old
+    /// one.
     pub(super) fn is_rolled_out(&self, change: Change) -> bool {
         self.record.is_good(change) && self.has_reached_all(change)
     }
@@ -314,14 +318,14 @@ impl View {
     /// fix.
     pub(super) fn should_start_with(&self, earlier: Change, newest: Candidate, has_room: bool) -> bool {
         let since_newest = self.list_failures().rev().take_while(|failure| !failure.candidate.is_like(newest));
-        let relapses = Vec::from_iter(since_newest.filter(|failure| failure.candidate.change == earlier));
+        let own_failures = Vec::from_iter(since_newest.filter(|failure| failure.candidate.change == earlier));
         if self.record.is_good(newest.change) {
             return false;
         }
         if self.is_halted(newest) {
-            return relapses.len() < RELAPSES_MAX;
+            return own_failures.len() < GOOD_FAILURES_MAX;
         }
-        let is_withdrawn = relapses.iter().any(|failure| failure.cause <= Cause::Died);
+        let is_withdrawn = own_failures.iter().any(|failure| failure.cause <= Cause::Died);
         let is_behind = |peer: &Peer| peer.status.is_serving() && peer.status.change == earlier;
         !has_room && !is_withdrawn && (self.peers.iter().any(is_behind) || self.find_failure(newest).is_some())
     }

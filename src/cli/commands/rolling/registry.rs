@@ -111,7 +111,9 @@ impl Registry {
             if let Some(error) = refusal.as_ref().filter(|_| !std::mem::replace(&mut is_reported, true)) {
                 print_note(&format!("{}: cannot register as {}: {error}", self.label, self.name()));
             }
-            if !self.is_refused.replace(refusal.is_some()) && self.answered.borrow().is_some() {
+            let was_registered = !self.is_refused.get() && self.answered.borrow().is_some();
+            self.is_refused.set(refusal.is_some());
+            if was_registered {
                 self.lost.notify_one();
             }
             let status = refusal.and_then(|_| self.wanted.borrow().clone());

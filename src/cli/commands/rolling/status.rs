@@ -47,7 +47,7 @@ impl Status {
 
     /// Whether a restore has taken its version out of the history.
     pub(super) fn has_abandoned_version(&self) -> bool {
-        self.change.revision.is_some() && self.divergence.as_ref().is_some_and(|divergence| divergence.after == 0)
+        self.divergence.as_ref().is_some_and(|divergence| divergence.after.is_none())
     }
 
     /// Returns the revision that this instance itself has tried in vain, and why.

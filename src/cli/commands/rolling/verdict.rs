@@ -19,7 +19,7 @@ impl Question<'_> {
     fn is_met_by(self, Peer { status, .. }: &Peer) -> bool {
         let may_lack_values = |Divergence { after, folder }: &Divergence| {
             let overlaps = |prefix: &str| prefix.starts_with(folder) || folder.starts_with(prefix);
-            *after < self.compacted_revision.max(1) && self.prefix.is_none_or(overlaps)
+            after.is_none_or(|after| after < self.compacted_revision) && self.prefix.is_none_or(overlaps)
         };
         status.is_serving()
             && status.change.revision >= Some(self.revision)

@@ -26,10 +26,10 @@ pub(in crate::commands) struct Origin {
 /// A delete or a restore between a version and the newest one. Unlike a write, it leaves no trace once it is compacted.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Divergence {
-    /// It has happened after this revision. With 0, keys have gone back, so the version is no longer part of the
-    /// history.
-    pub(super) after: i64,
-    /// All keys that it has changed are below this. It names no key, because that may be a secret's.
+    /// The last revision at which the store is known to have had the version. It is `None` if keys have gone back, so
+    /// that the version is no longer part of the history.
+    pub(super) after: Option<i64>,
+    /// The folder of all keys that differ. A key's own name could be a secret's.
     pub(super) folder: String,
 }
 
@@ -57,7 +57,7 @@ impl<V: PartialEq> Version<V> {
     pub(super) fn find_divergence(&self, newest: Option<&Self>) -> Option<Divergence> {
         let until = self.origin.as_ref().map(|own| own.store_revision).or(self.change.revision).unwrap_or_default();
         let anywhere =
-            |has_gone_back| Divergence { after: if has_gone_back { 0 } else { until }, folder: String::new() };
+            |has_gone_back: bool| Divergence { after: (!has_gone_back).then_some(until), folder: String::new() };
         let Some(newest) = newest else { return Some(anywhere(false)) };
         if newest.value == self.value {
             return None;

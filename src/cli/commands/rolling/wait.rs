@@ -18,7 +18,7 @@ use std::time::Duration;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// An instance can also be blocked or unregistered for a moment, as after an outage.
-const DOUBT_PATIENCE: Duration = Duration::from_secs(10);
+const OUTAGE_PATIENCE: Duration = Duration::from_secs(10);
 
 /// `change` is a revision, or a prefix whose last change is meant.
 pub(in crate::commands) async fn wait_for_rollout(
@@ -62,7 +62,7 @@ async fn build_question<'a>(session: &mut Session, change: &'a str) -> Result<Qu
     }
 }
 
-/// A read is the only request that needs no further right.
+/// Reads at revision 1, because the error names the compacted revision, and a read needs no further right.
 async fn fetch_compacted_revision(client: &Client, prefix: &str) -> Result<i64, Error> {
     let oldest =
         Request::new(Method::Get, "/v1/kv").with("prefix", prefix).with("revision", "1").flag("count_only", true);
@@ -94,7 +94,7 @@ async fn follow(client: &Client, service: &str, question: Question<'_>, progress
         };
         let Verdict { behind, failure, has_succeeded } = judge(&view, question);
         let blocked = behind.iter().find(|peer| peer.status.state == State::Blocked);
-        let has_lasted = host_time().saturating_sub(last_without_doubt) > DOUBT_PATIENCE;
+        let has_lasted = host_time().saturating_sub(last_without_doubt) > OUTAGE_PATIENCE;
         match (&failure, blocked) {
             (Some(Failure { instance, candidate, why, cause }), _) if *cause != Cause::Vanished || has_lasted => {
                 return Err(build_failure(client, &view, candidate.change.revision.unwrap_or(revision), instance, why));
@@ -141,7 +141,7 @@ fn build_failure(client: &Client, view: &View, revision: i64, instance: &str, wh
     // An undo would change the restored keys, and would not bring back the ones that the instances have.
     if view.peers.iter().any(|peer| peer.status.has_abandoned_version()) {
         return CliError::new(UNHEALTHY, message)
-            .with_hint("a restore has brought these values back: write ones that work".to_owned());
+            .with_hint("the instances still have values from before a restore: write ones that work".to_owned());
     }
     let advice = match failed.filter(|failed| Some(*failed) > oldest_in_use).min() {
         None if oldest_in_use > Some(revision) => {

@@ -149,14 +149,14 @@ impl Updater<'_> {
 }
 
 impl Source<Vec<u8>> for Updater<'_> {
-    fn hash(&self) -> u32 {
+    fn source_hash(&self) -> u32 {
         self.renderer.source
     }
 
     async fn read(&mut self) -> Option<Version<Vec<u8>>> {
         let read = async {
             let text = self.renderer.render().await?;
-            self.renderer.label(text).await
+            self.renderer.build_version(text).await
         };
         let read: Result<_, CliError> = read.await;
         self.report(read.as_ref().err());

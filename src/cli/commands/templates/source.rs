@@ -81,7 +81,7 @@ impl<'a> Renderer<'a> {
         let mut past = Renderer::new(self.session, self.template, self.args);
         past.reading.revision = Some(revision);
         let text = past.read_until_rendered().await.map_err(|error| hide_values(error, &past.reading.secret_values))?;
-        past.label(text).await
+        past.build_version(text).await
     }
 
     async fn read_until_rendered(&mut self) -> Result<String, CliError> {
@@ -206,7 +206,7 @@ impl<'a> Renderer<'a> {
     }
 
     /// Finds out where the text of the last rendering stands in the history.
-    pub(super) async fn label(&mut self, text: String) -> Result<Version<Vec<u8>>, CliError> {
+    pub(super) async fn build_version(&mut self, text: String) -> Result<Version<Vec<u8>>, CliError> {
         let mut in_history = None;
         if let Some(revision) = self.reading.revision {
             let found = find_last_change(&self.session.client, &self.list_targets(), revision).await;

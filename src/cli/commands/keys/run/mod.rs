@@ -137,7 +137,7 @@ impl<'a> Keys<'a> {
         }
         let last_change = self.last_change.update(keys.values().copied().max(), in_history, revision);
         let origin = revision.map(|store_revision| Origin { store_revision, keys: keys.into() });
-        Ok(Version { value: environment, change: Change { revision: last_change, source: self.hash() }, origin })
+        Ok(Version { value: environment, change: Change { revision: last_change, source: self.source_hash() }, origin })
     }
 
     /// Waits until the keys make a valid environment that differs from `current`. Without `--restart`, it never returns.
@@ -155,7 +155,7 @@ impl<'a> Keys<'a> {
 }
 
 impl Source<Environment> for Keys<'_> {
-    fn hash(&self) -> u32 {
+    fn source_hash(&self) -> u32 {
         hash_prefixes(self.args)
     }
 
