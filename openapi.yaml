@@ -333,6 +333,7 @@ paths:
             X-Request-Id: { $ref: '#/components/headers/X-Request-Id' }
             ETag: { $ref: '#/components/headers/ETag' }
             Tenure-Read-Revision: { $ref: '#/components/headers/Tenure-Read-Revision' }
+            Tenure-Oldest-Revision: { $ref: '#/components/headers/Tenure-Oldest-Revision' }
             Tenure-Create-Revision: { $ref: '#/components/headers/Tenure-Create-Revision' }
             Tenure-Version: { $ref: '#/components/headers/Tenure-Version' }
             Tenure-Lease: { $ref: '#/components/headers/Tenure-Lease' }
@@ -407,6 +408,7 @@ paths:
             X-Request-Id: { $ref: '#/components/headers/X-Request-Id' }
             ETag: { $ref: '#/components/headers/ETag' }
             Tenure-Read-Revision: { $ref: '#/components/headers/Tenure-Read-Revision' }
+            Tenure-Oldest-Revision: { $ref: '#/components/headers/Tenure-Oldest-Revision' }
             Tenure-Create-Revision: { $ref: '#/components/headers/Tenure-Create-Revision' }
             Tenure-Version: { $ref: '#/components/headers/Tenure-Version' }
             Tenure-Lease: { $ref: '#/components/headers/Tenure-Lease' }
@@ -8209,7 +8211,7 @@ components:
       description: |
         Read at this revision or time. 0, like omitting it, means the latest revision. A time before the retained
         history selects the oldest available revision. `Tenure-Read-Revision`, or a list's `revision`, reports the
-        revision used.
+        revision used, and `Tenure-Oldest-Revision` warns that it may be later.
       schema: { type: integer, format: int64, minimum: 0, maximum: 9007199254740991 }
     At:
       name: at
@@ -8481,6 +8483,11 @@ components:
     Tenure-Staleness-Ms:
       description: On stale reads, the time since this member last confirmed that it was up to date.
       schema: { type: integer, format: int64, minimum: 0 }
+    Tenure-Oldest-Revision:
+      description: |
+        The request has a time before the retained history, so this revision was used, which may be later. Any
+        operation that reads at a time can send it, also with an error such as 404.
+      schema: { type: integer, format: int64, minimum: 1 }
     Tenure-Wait-Ms:
       description: On blocking reads, the wait limit that was used.
       schema: { type: integer, format: int64, minimum: 0, maximum: 600000 }
@@ -10382,6 +10389,7 @@ components:
         ETag: { $ref: '#/components/headers/ETag' }
         Cache-Control: { $ref: '#/components/headers/Cache-Control' }
         Tenure-Read-Revision: { $ref: '#/components/headers/Tenure-Read-Revision' }
+        Tenure-Oldest-Revision: { $ref: '#/components/headers/Tenure-Oldest-Revision' }
         Tenure-Create-Revision: { $ref: '#/components/headers/Tenure-Create-Revision' }
         Tenure-Version: { $ref: '#/components/headers/Tenure-Version' }
         Tenure-Lease: { $ref: '#/components/headers/Tenure-Lease' }

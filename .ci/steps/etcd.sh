@@ -42,5 +42,6 @@ try_three_members() {
     trap 'scripts/cluster.sh down' EXIT
     scripts/cluster.sh up 3
     tests/system/etcd-clients.sh "127.0.0.1:$((CLIENT_PORT + 100))"
+    tests/interop/etcd/txn_lines.py "$TENURE_BIN" "127.0.0.1:$((CLIENT_PORT + 100))"
     tests/system/etcd-member.sh "127.0.0.1:$((CLIENT_PORT + 100))"
 }

@@ -251,6 +251,7 @@ pub(crate) struct NamespaceMember {
 pub(crate) struct BackupStatus {
     pub(crate) location: Option<String>,
     pub(crate) timeline: Option<u32>,
+    pub(crate) warning: Option<String>,
 }
 
 /// The reply of `/v1/schemas`. It has `secret` only if the request names a key.

@@ -117,8 +117,9 @@ impl<'t> EnvReader<'t> {
                 "the name could end at `:` or at `=`; put a space after the colon, or remove the colon from the name",
             );
         }
+        let is_quoted = matches!(self.chars.clone().find(|c| !BLANKS.contains(c)), Some('\'' | '"' | '`'));
         let value = self.parse_value()?;
-        self.converted.pairs.push(Pair::new(self.entry_line, name, value));
+        self.converted.add_untyped(Pair::new(self.entry_line, name, value), is_quoted);
         Ok(())
     }
 

@@ -31,7 +31,8 @@ pub(super) fn parse_ini(text: &str, separator: &str) -> Result<Converted, String
             let key = format!("{section}{name}");
             key_bytes += key.len() as u64;
             check_key_length(line, key.as_bytes()).and_then(|()| check_total_key_bytes(line, key_bytes))?;
-            converted.pairs.push(Pair::new(line, key, value));
+            let is_quoted = ['"', '\''].iter().any(|quote| text.contains(&format!("{quote}{value}{quote}")));
+            converted.add_untyped(Pair::new(line, key, value), is_quoted);
             entry_indent = indent;
         }
     }

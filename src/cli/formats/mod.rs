@@ -13,6 +13,7 @@ mod json;
 mod json_comments;
 mod line_numbers;
 pub(crate) mod nested;
+pub(crate) mod numbers;
 pub(crate) mod prefix_schema;
 mod profiles;
 mod properties;

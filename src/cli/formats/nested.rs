@@ -39,6 +39,15 @@ pub(crate) fn read_document(entries: &[Entry], prefix: &[u8], schema: &PrefixSch
     Ok(schema.read(name_entries(entries, prefix)?.into_iter()).json)
 }
 
+/// Returns the settings of a key that is named like a YAML or TOML file, or null if it is no map of them.
+pub(crate) fn parse_stored_file(entry: &Entry) -> Option<Value> {
+    let extension = entry.key.as_deref()?.rsplit_once('.')?.1.to_ascii_lowercase();
+    let content_type = matches!(&*extension, "yaml" | "yml" | "toml").then(|| format!("application/{extension}"))?;
+    let file = Entry { content_type: Some(content_type), ..entry.clone() };
+    let settings = PrefixSchema::default().read([("file", &file)].into_iter()).json["file"].take();
+    Some(if settings.is_object() { settings } else { Value::Null })
+}
+
 impl<'a> Nested<'a> {
     pub(crate) fn from_entries(entries: &'a [Entry], prefix: &[u8], schema: &PrefixSchema) -> Result<Self, CliError> {
         let named = name_entries(entries, prefix)?;
@@ -140,7 +149,7 @@ pub(crate) fn require_text(entry: &Entry) -> Result<&str, CliError> {
     entry.value.as_deref().ok_or_else(problem)
 }
 
-fn is_json(entry: &Entry) -> bool {
+pub(crate) fn is_json(entry: &Entry) -> bool {
     entry.content_type.as_deref() == Some("application/json")
 }
 

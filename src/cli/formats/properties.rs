@@ -62,7 +62,7 @@ fn read_documents(text: &str, layout: Layout<'_>) -> Result<Vec<Document>, Strin
         let pair = Pair::new(at + 1, list.unwrap_or(&name).replace('.', layout.separator), value);
         match current.pairs.last_mut().filter(|last| list.is_some() && last.key == pair.key) {
             Some(last) => last.value.extend([b",", &pair.value[..]].concat()),
-            None => current.pairs.push(pair),
+            None => current.add_untyped(pair, false),
         }
     }
     documents.push(Document::new(first_line, current.keep_last_values(), layout));

@@ -34,7 +34,7 @@ const COMMAND_OPENINGS: [&str; 4] = ["`", ": ", "| ", "$ "];
 const LOCAL_COMMANDS: [&str; 9] =
     ["serve", "dev", "cert", "context", "completion", "man", "version", "openapi", "recover"];
 /// Commands that act on the whole cluster, whatever the namespace.
-const CLUSTER_COMMANDS: [&str; 9] =
+pub(super) const CLUSTER_COMMANDS: [&str; 9] =
     ["namespace", "ns", "member", "leader", "group", "doctor", "top", "config", "backup"];
 
 static DESTINATION: OnceLock<Destination> = OnceLock::new();

@@ -3,6 +3,7 @@
 //! It must not know the format of the client's configuration file.
 
 use super::context;
+use super::destination::CLUSTER_COMMANDS;
 use super::print_note;
 use crate::args::{Global, Secret};
 use crate::model::namespace::DEFAULT_NAME;
@@ -15,6 +16,17 @@ use clap::parser::ValueSource;
 /// they are dropped even if the context has none. A context without endpoints overrides only what it sets.
 pub(crate) fn override_environment(global: &mut Global, matches: &ArgMatches) {
     global.is_namespace_typed = matches.value_source("namespace") == Some(ValueSource::CommandLine);
+    // Advice about the whole cluster has `--ns ''` on purpose.
+    let is_about_cluster = |name| CLUSTER_COMMANDS.contains(&name) || matches!(name, "snapshot" | "restore");
+    if global.is_namespace_typed
+        && global.namespace.as_deref() == Some("")
+        && !matches.subcommand_name().is_some_and(is_about_cluster)
+    {
+        print_note(
+            "warning: --ns is empty, so this uses the namespace default, or that of your token. If you mean that, \
+             give its name",
+        );
+    }
     global.is_context_typed = matches.value_source("context") == Some(ValueSource::CommandLine);
     let Some(name) = global.context.clone().filter(|_| global.is_context_typed) else { return };
     // A command that needs the context reports this error when it opens its session.

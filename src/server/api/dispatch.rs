@@ -43,7 +43,7 @@ use std::io;
 use std::ops::ControlFlow;
 use std::panic::AssertUnwindSafe;
 use std::pin::pin;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use sync_wrapper::SyncWrapper;
 use tower::ServiceExt;
 
@@ -51,6 +51,7 @@ const TENURE_REVISION: HeaderName = HeaderName::from_static("tenure-revision");
 const TENURE_SERVED_BY: HeaderName = HeaderName::from_static("tenure-served-by");
 const TENURE_LEADER: HeaderName = HeaderName::from_static("tenure-leader");
 const TENURE_TERM: HeaderName = HeaderName::from_static("tenure-term");
+const TENURE_OLDEST_REVISION: HeaderName = HeaderName::from_static("tenure-oldest-revision");
 const TENURE_STALENESS_MS: HeaderName = HeaderName::from_static("tenure-staleness-ms");
 /// Paths that a member still serves when it is out of service, for supervisors and for `doctor`.
 const OUT_OF_SERVICE_PATHS: [&str; 6] = ["/livez", "/metrics", "/version", "/v1/status", "/v1/cluster", "/v1/config"];
@@ -405,6 +406,7 @@ async fn answer_rest_request(api: Arc<RestApi>, found: RouteMatch, request: Requ
                     admission: None,
                     pretty: false,
                     dry_run: None,
+                    oldest_revision: OnceLock::new(),
                 };
                 let response = run_operation(operation, call, permission, &token, &access_recheck).await;
                 if matches!(response.status(), StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN) {
@@ -655,7 +657,7 @@ async fn run_operation(
                 .with_applied(Applied::Unknown))
         }
     };
-    match outcome {
+    let mut response = match outcome {
         Ok(Reply { header, mut response }) => {
             let header = header.unwrap_or_else(|| service.header());
             add_member_headers(response.headers_mut(), &header);
@@ -671,7 +673,11 @@ async fn run_operation(
             }
             error_response(&service, problem, &request_id, mutates, call.pretty)
         }
+    };
+    if let Some(revision) = call.oldest_revision.get() {
+        response.headers_mut().insert(TENURE_OLDEST_REVISION, (*revision).into());
     }
+    response
 }
 
 /// A restore, or a change of the account, refuses the user's requests that are under way. A password or a certificate may

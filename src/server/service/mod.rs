@@ -52,6 +52,7 @@ pub(crate) use cluster::memory_pools::ReplyEncoding;
 pub use cluster::replicated;
 pub use kv::compactor;
 pub use kv::dry_run::{DryRun, DryRunEffects, DryRunKey, KeyChange};
+pub(crate) use kv::history::ResolvedPoint;
 pub use kv::history::{Point, RevertOp, RevertPlan, RevertReply};
 pub(crate) use kv::plans::{ApplyOp, ChangePlan, PlannedChange, TypedValue};
 pub use kv::ratelimits::RateState;

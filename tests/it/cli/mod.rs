@@ -17,6 +17,7 @@ mod rolling;
 mod round_trips;
 mod rules;
 mod services;
+mod silent_results;
 mod usability;
 mod watch;
 pub(crate) mod wrappers;

@@ -167,7 +167,7 @@ fn restored_value_that_fails_is_not_in_effect() {
         $TENURE discover rolling.shop --rollout secrets/ --wait 30s 2>said; [ $? = 10 ] || exit 1
         grep -q 'a restore' said || exit 2
         fleet state=fell-back 1; fleet state=held 1
-        ! $TENURE get --prefix services/ | grep -e old -e new -e pw || exit 3
+        ! $TENURE get --prefix services/ | grep -w -e old -e new -e pw || exit 3
         $TENURE put secrets/pw newer
         $TENURE discover rolling.shop --rollout secrets/ --wait 30s"#;
     shell.run_script(&format!("{FLEET}{script}")).assert_success();

@@ -108,6 +108,27 @@ async fn value_leaves_every_kind_of_file_and_all_else_stays() {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "heavy: `.ci/run test-heavy` runs it"]
+async fn incomplete_erasure_is_reported_after_a_restart_until_one_succeeds() {
+    let mut cluster = Cluster::start(3, &[]).await;
+    cluster.wait_for_leader().await;
+    let is_reported = |cluster: &Cluster| run(cluster, 0, &["doctor"]).stdout.contains("erasure is incomplete");
+    cluster.kill(2);
+    cluster.wait_for_leader().await;
+    run(&cluster, 0, &["compact", "--erase"]).assert_exit_code(10);
+    cluster.kill(0);
+    cluster.restart(0).await;
+    cluster.restart(2).await;
+    cluster.wait_for_leader().await;
+    assert!(is_reported(&cluster));
+    run(&cluster, 1, &["compact", "--erase"]).assert_exit_code(0);
+    cluster.kill(0);
+    cluster.restart(0).await;
+    cluster.wait_for_leader().await;
+    assert!(!is_reported(&cluster));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn value_leaves_the_value_files_although_a_member_needs_the_log() {
     let mut cluster = Cluster::start(3, &["--snapshot-bytes=64KiB"]).await;
     let leader = cluster.wait_for_leader().await;

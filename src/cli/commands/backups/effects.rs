@@ -1,19 +1,21 @@
-//! Says which namespaces and tokens a restore into the running cluster affects, and makes its dry run.
+//! Says which namespaces, tokens, passwords and guards a restore into the running cluster affects, and makes its dry
+//! run.
 //!
-//! Invariants: nothing here changes the cluster. The announcement neither loads the backup nor fails, so it cannot keep a
-//! damaged cluster from being restored.
+//! Invariants: nothing here changes the cluster. The announcement never fails, so it cannot keep a damaged cluster from
+//! being restored. It loads the backup only to compare guards.
 
 use super::outcome::{restore_error_to_cli, warn_about_missing_namespaces};
 use super::restore_groups::{index_groups_by_namespace, is_confirmed};
 use crate::args::RestoreTarget;
-use crate::client::replies::{AuthStatus, Caller, TokenList};
-use crate::client::{Method, Request};
+use crate::client::replies::{AuthStatus, Caller, Items, TokenList, UserList};
+use crate::client::{Entry, Method, Request, quote};
 use crate::commands::access::auth::WHOAMI;
-use crate::commands::access::tokens::try_fetch;
+use crate::commands::access::tokens::{try_fetch, try_get};
 use crate::exit::{CONDITION_FAILED, CliError, NOT_FOUND};
 use crate::internal::{CLUSTER_NAME, NamespaceContents, inspect_snapshot};
+use crate::model::guard::{GUARD_PREFIX, Guard};
 use crate::model::namespace::DEFAULT_NAME;
-use crate::output::Mode;
+use crate::output::{Mode, escape_bytes};
 use crate::session::{Session, print_note};
 use serde::Serialize;
 use serde_json::{Map, Value, json};
@@ -21,7 +23,7 @@ use std::path::Path;
 use std::time::Duration;
 use tokio::time::timeout;
 
-/// How long listing the namespaces, or all their tokens, may delay a restore.
+/// How long listing the namespaces, or all that they would lose, may delay a restore.
 const LISTING_TIMEOUT: Duration = Duration::from_secs(5);
 
 #[derive(PartialEq, Eq)]
@@ -33,15 +35,42 @@ enum Scope {
 }
 
 /// What a restore does to one namespace.
-#[derive(Serialize)]
+#[derive(Default, Serialize)]
 struct Effect {
     name: String,
     action: &'static str,
     /// The names of the tokens. `None` if they could not be listed.
     revoked_tokens: Option<Vec<String>>,
+    /// The users who have a password. No API shows whether the backup has another one.
+    #[serde(skip)]
+    users: Vec<String>,
+    #[serde(skip)]
+    guards: Vec<Guard>,
 }
 
 impl Effect {
+    fn warn_about_losses(&self, backup: &[NamespaceContents]) {
+        let name = &self.name;
+        if !self.users.is_empty() {
+            print_note(&format!(
+                "warning: in the namespace {name}, the passwords of {} become those in the backup. If you have changed \
+                 one since, set it again with `tenure --ns {name} user passwd`",
+                escape_bytes(self.users.join(", ").as_bytes())
+            ));
+        }
+        // The snapshot of a single namespace calls it `default`.
+        let saved = backup.iter().find(|saved| saved.name == *name || backup.len() == 1);
+        for Guard { prefix, claim } in self.guards.iter().filter(|own| !saved.is_some_and(|it| it.guards.contains(own)))
+        {
+            print_note(&format!(
+                "warning: the backup lacks a guard. To set it again, run `tenure --ns {name} guard {} --{} {}`",
+                quote(prefix),
+                claim.kind.singular(),
+                quote(claim.name.as_bytes())
+            ));
+        }
+    }
+
     fn describe(&self) -> String {
         let tokens = match self.revoked_tokens.as_deref() {
             None => " and revoke all its tokens".to_owned(),
@@ -91,18 +120,24 @@ impl Scope {
 
     async fn plan_replacements(&self, session: &Session, names: Vec<String>) -> Vec<Effect> {
         let mut effects: Vec<_> =
-            names.into_iter().map(|name| Effect { name, action: "replace", revoked_tokens: None }).collect();
+            names.into_iter().map(|name| Effect { name, action: "replace", ..Effect::default() }).collect();
         // A lost group cannot answer.
         if matches!(self, Self::Cluster | Self::Namespace(_)) {
-            let add_tokens = async {
+            let add_details = async {
                 for effect in &mut effects {
-                    let request = Request::new(Method::Get, "/v1/tokens").with_namespace(&effect.name);
-                    let listed = try_fetch::<TokenList>(session, &request).await;
+                    let get = |path| Request::new(Method::Get, path).with_namespace(&effect.name);
+                    let users = try_fetch::<UserList>(session, &get("/v1/users")).await.map(|list| list.users);
+                    effect.users = users.into_iter().flatten().filter(|it| it.has_password).map(|it| it.name).collect();
+                    let guards = try_fetch::<Items<Entry>>(session, &get("/v1/kv").with("prefix", GUARD_PREFIX)).await;
+                    let guards = guards.into_iter().flat_map(|page| page.items);
+                    effect.guards =
+                        guards.filter_map(|it| Guard::from_entry(&it.key_bytes(), &it.value_bytes())).collect();
+                    let listed = try_fetch::<TokenList>(session, &get("/v1/tokens")).await;
                     effect.revoked_tokens =
                         listed.map(|list| list.tokens.into_iter().map(|token| token.name).collect());
                 }
             };
-            timeout(LISTING_TIMEOUT, add_tokens).await.ok();
+            timeout(LISTING_TIMEOUT, add_details).await.ok();
         }
         effects
     }
@@ -147,23 +182,31 @@ pub(super) async fn require_only_default(
     Err(CliError::new(CONDITION_FAILED, message.to_owned()).with_hint(hint.to_owned()))
 }
 
-pub(super) async fn announce_restore(session: &Session, target: &RestoreTarget) {
+pub(super) async fn announce_restore(session: &Session, file: &Path, target: &RestoreTarget) {
     let scope = Scope::fetch(session, target).await.unwrap_or(Scope::Cluster);
     if scope.require_confirmation(session, target).await.is_err() {
         return;
     }
-    if scope == Scope::Cluster {
+    let is_for_people = session.mode == Mode::Human;
+    if scope == Scope::Cluster && is_for_people {
         print_note(
             "this restores the whole cluster: it ends all logins, creates any namespace that only the backup has, and \
              deletes any that the backup lacks",
         );
     }
     let Ok(Ok(names)) = timeout(LISTING_TIMEOUT, scope.fetch_namespaces(session)).await else { return };
-    for mut effect in scope.plan_replacements(session, names).await {
+    let effects = scope.plan_replacements(session, names).await;
+    let has_guards = effects.iter().any(|effect| !effect.guards.is_empty());
+    // The member reports a file that cannot be read.
+    let Ok(backup) = (if has_guards { read_namespaces(file) } else { Ok(Vec::new()) }) else { return };
+    for mut effect in effects {
         if scope == Scope::Cluster && effect.name != DEFAULT_NAME {
             effect.action = "replace or delete";
         }
-        print_note(&format!("about to {}", effect.describe()));
+        if is_for_people {
+            print_note(&format!("about to {}", effect.describe()));
+        }
+        effect.warn_about_losses(&backup);
     }
 }
 
@@ -182,6 +225,7 @@ pub(super) async fn print_dry_run(
     if names.is_empty() {
         return Err(CliError::new(NOT_FOUND, "that group has no namespaces".to_owned()));
     }
+    require_readable_by_members(session, &backup).await?;
     let mut effects = scope.plan_replacements(session, names).await;
     let find_store = |name: &str| backup.iter().find(|saved| saved.name == name).and_then(|saved| saved.store);
     if scope == Scope::Cluster {
@@ -199,11 +243,27 @@ pub(super) async fn print_dry_run(
             return Err(CliError::other(format!("the backup lacks the namespace {}", lacking.name)));
         }
     }
+    effects.iter().filter(|effect| effect.action == "replace").for_each(|effect| effect.warn_about_losses(&backup));
     if session.mode != Mode::Human {
         fields.extend([("dry_run".to_owned(), true.into()), ("namespaces".to_owned(), json!(effects))]);
         return session.out.print_json(&Value::Object(fields));
     }
     effects.iter().try_for_each(|effect| session.out.print_line(format!("would {}", effect.describe())))
+}
+
+async fn require_readable_by_members(session: &Session, backup: &[NamespaceContents]) -> Result<(), CliError> {
+    let level = backup.iter().filter_map(|saved| Some(u64::from(saved.store?.feature_level))).max();
+    // A user of one namespace may not ask this.
+    let status: Value = try_get(session, "/v1/status").await.unwrap_or_default();
+    let is_below = |field: &str| status[field].as_u64().is_some_and(|known| Some(known) < level);
+    if is_below("feature_level_max") {
+        let error = CliError::other("the backup is from a newer release than the members run, so they would refuse it");
+        return Err(error.with_hint("upgrade them first, or restore it with --data-dir".to_owned()));
+    }
+    if is_below("feature_level") {
+        print_note("warning: the backup is from a newer release than some members run. Upgrade them first");
+    }
+    Ok(())
 }
 
 /// Works out which namespaces a restore of the whole cluster deletes, creates or cannot restore.
@@ -216,7 +276,12 @@ fn match_with_backup(effects: &mut Vec<Effect>, backup: &[NamespaceContents]) {
         if store.is_none() {
             missing.push(name.clone());
         } else if effects.iter().all(|effect| effect.name != *name) {
-            effects.push(Effect { name: name.clone(), action: "create", revoked_tokens: Some(Vec::new()) });
+            effects.push(Effect {
+                name: name.clone(),
+                action: "create",
+                revoked_tokens: Some(Vec::new()),
+                ..Effect::default()
+            });
         }
     }
     effects.retain(|effect| !missing.contains(&effect.name));

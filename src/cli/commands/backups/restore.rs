@@ -129,7 +129,14 @@ fn add_fields(mut object: Value, fields: Map<String, Value>) -> Value {
 pub(crate) async fn restore_to_data_dir(args: &Restore, global: &Global, out: &mut Printer) -> Result<(), CliError> {
     let mode = global.output.unwrap_or_default().require_one_of(Mode::BASIC)?;
     let Some(dir) = &args.target.data_dir else { return Err(CliError::Usage("--data-dir is required".to_owned())) };
-    let (plan, wanted) = (build_restore_plan(&args.target)?, choose_backup(args, global).await?);
+    let (plan, mut wanted) = (build_restore_plan(&args.target)?, choose_backup(args, global).await?);
+    if !global.is_namespace_typed {
+        // As for the other restores, an inherited `default` means the whole cluster.
+        wanted.namespace.take_if(|name| name == DEFAULT_NAME);
+        if let Some(name) = wanted.namespace.as_ref().filter(|name| !name.is_empty()) {
+            print_note(&format!("warning: TENURE_NAMESPACE is set, so only the namespace {name} is restored"));
+        }
+    }
     let trial = create_dry_run_dir(&args.target)?;
     let dir = trial.as_ref().map_or(dir.as_path(), TempDir::path);
     let restored = show_progress(&wanted, wanted.write_data_dir(dir, plan, &TaskSet::new())).await;

@@ -159,7 +159,7 @@ pub(crate) fn inspect_snapshot(args: &SnapshotInspect, mode: Mode, out: &mut Pri
     out.flush()
 }
 
-fn namespace_to_json(NamespaceContents { name, group, store }: &NamespaceContents) -> Value {
+fn namespace_to_json(NamespaceContents { name, group, store, .. }: &NamespaceContents) -> Value {
     let Some(store) = store else { return json!({ "name": name, "group": group, "missing": true }) };
     json!({
         "name": name,
@@ -175,7 +175,7 @@ fn namespace_to_json(NamespaceContents { name, group, store }: &NamespaceContent
     })
 }
 
-fn describe_namespace(NamespaceContents { name, group, store }: &NamespaceContents) -> String {
+fn describe_namespace(NamespaceContents { name, group, store, .. }: &NamespaceContents) -> String {
     let place = if *group == 0 { name.clone() } else { format!("{name} (group {group})") };
     let Some(store) = store else { return format!("{place}: its data is missing") };
     let internal::StoreContents { revision, keys, leases, users, roles, .. } = store;
@@ -213,8 +213,8 @@ pub(crate) async fn restore_running_cluster(
     if target.dry_run {
         return Box::pin(print_dry_run(session, file, target, fields)).await;
     }
-    if mode == Mode::Human && !session.is_curl_mode() {
-        Box::pin(announce_restore(session, target)).await;
+    if !session.is_curl_mode() {
+        Box::pin(announce_restore(session, file, target)).await;
     }
     if let Some(group) = target.lost_group {
         return restore_lost_group(session, file, group, target).await;

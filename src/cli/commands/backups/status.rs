@@ -44,7 +44,11 @@ pub(crate) async fn show_own_backup_status(session: &mut Session, args: &OwnBack
     let answer = session.send(&Request::new(Method::Get, "/v1/backups")).await.map_err(suggest_naming_location)?;
     let status: BackupStatus = answer.json()?;
     let from = choose_location(args, &status)?;
-    show_backup_status(from, args.backup_key_file.as_deref(), session.mode, &mut session.out).await
+    let shown = show_backup_status(from, args.backup_key_file.as_deref(), session.mode, &mut session.out).await;
+    if let Some(warning) = &status.warning {
+        print_note(&format!("warning: the newest writes may not be in the backup: {warning}. See `tenure doctor`"));
+    }
+    shown
 }
 
 pub(crate) async fn show_backup_status(

@@ -3,6 +3,7 @@
 //!
 //! This module must not know what the keys are used for.
 
+use super::known_keys::KnownKeys;
 use crate::client::replies::Items;
 use crate::client::{Client, Error, Method, Request, WatchUpdate};
 use crate::session::print_note;
@@ -28,11 +29,17 @@ pub(in crate::commands) struct Feed {
     /// The command's name, which begins each message.
     label: &'static str,
     is_current: bool,
+    known_keys: Option<KnownKeys>,
 }
 
 impl Feed {
     pub(in crate::commands) fn new(label: &'static str, follower: Follower) -> Self {
-        Self { follower: Box::new(follower), label, is_current: true }
+        Self { follower: Box::new(follower), label, is_current: true, known_keys: None }
+    }
+
+    /// Ends the listing after a reset with a delete for each key that it lacks, in place of `Synced`.
+    pub(super) fn report_vanished_keys(&mut self) {
+        self.known_keys = Some(KnownKeys::default());
     }
 
     pub(in crate::commands) fn position(&self) -> Option<Position> {
@@ -66,7 +73,8 @@ impl Feed {
                  as of revision {revision}"
             ));
         }
-        Ok(update)
+        let deletes = self.known_keys.as_mut().and_then(|keys| keys.follow(&update));
+        Ok(deletes.map_or(update, WatchUpdate::Events))
     }
 }
 

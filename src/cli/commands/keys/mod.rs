@@ -3,6 +3,7 @@
 pub(crate) mod copy;
 pub(crate) mod edit;
 pub(super) mod follow;
+mod known_keys;
 pub(super) mod pages;
 pub(crate) mod read;
 pub(crate) mod run;

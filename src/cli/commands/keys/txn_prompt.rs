@@ -2,7 +2,7 @@
 
 use crate::client::bytes_to_json_field;
 use crate::exit::CliError;
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
 use std::io::{BufRead, Write};
 
 /// Reads compares, then operations for success and for failure; an empty line ends each part.
@@ -40,10 +40,10 @@ fn parse_compare(line: &str) -> Result<Value, String> {
     const EXPECTED: &str =
         "expected TARGET(\"KEY\") OP \"VALUE\" with target value, mod, create or version and =, !=, < or >";
     let (target, rest) = line.split_once('(').ok_or(EXPECTED)?;
-    let (key, rest) = split_first_word(rest.trim_start()).ok_or(EXPECTED)?;
+    let (key, rest) = split_first_word(rest.trim_start(), Place::Condition).ok_or(EXPECTED)?;
     let rest = rest.trim_start().strip_prefix(')').ok_or(EXPECTED)?.trim_start();
     let operator = ["!=", "=", "<", ">"].into_iter().find(|operator| rest.starts_with(operator)).ok_or(EXPECTED)?;
-    let (operand, rest) = split_first_word(rest[operator.len()..].trim_start()).ok_or(EXPECTED)?;
+    let (operand, rest) = split_first_word(rest[operator.len()..].trim_start(), Place::Condition).ok_or(EXPECTED)?;
     if !rest.trim().is_empty() {
         return Err(EXPECTED.to_owned());
     }
@@ -53,15 +53,25 @@ fn parse_compare(line: &str) -> Result<Value, String> {
         "<" => "lt",
         _ => "gt",
     };
-    let number = || operand.parse::<i64>().map(Value::from).map_err(|_| format!("{operand:?} is not a number"));
+    let text = String::from_utf8_lossy(&operand);
+    let number = || text.parse::<i64>().map(Value::from).map_err(|_| format!("{text:?} is not a number"));
     let (member, operand) = match target.trim() {
-        "value" | "val" => ("value", Value::from(operand.clone())),
-        "mod" | "modified" => ("revision", number()?),
-        "create" | "c" => ("create_revision", number()?),
-        "version" | "ver" => ("version", number()?),
+        "value" | "val" => {
+            let (member, text) = bytes_to_json_field("value", &operand);
+            (member, text.into())
+        }
+        "mod" | "modified" => ("revision".to_owned(), number()?),
+        "create" | "c" => ("create_revision".to_owned(), number()?),
+        "version" | "ver" => ("version".to_owned(), number()?),
         _ => return Err(EXPECTED.to_owned()),
     };
-    Ok(json!({ "key": key, member: { relation: operand } }))
+    let mut compare = to_json_object(&[("key", &key)]);
+    compare[member] = json!({ relation: operand });
+    Ok(compare)
+}
+
+fn to_json_object(fields: &[(&str, &[u8])]) -> Value {
+    fields.iter().map(|(name, bytes)| bytes_to_json_field(name, bytes)).collect()
 }
 
 /// Parses `put KEY VALUE`, `get KEY [--prefix]` or `del KEY [--prefix]`.
@@ -69,49 +79,70 @@ fn parse_operation(line: &str) -> Result<Value, String> {
     let mut words = Vec::new();
     let mut rest = line.trim();
     while !rest.is_empty() {
-        let (next, after) = split_first_word(rest).ok_or("a quotation mark is not closed")?;
+        let (next, after) = split_first_word(rest, Place::Operation)
+            .ok_or("a quotation mark is not closed, or an escape is cut short")?;
         words.push(next);
-        rest = after.trim_start();
+        rest = after.trim_ascii_start();
     }
-    let words: Vec<&str> = words.iter().map(String::as_str).collect();
-    match words.as_slice() {
-        ["put", key, value] => {
-            let mut put = Map::new();
-            for (name, bytes) in [("key", key), ("value", value)] {
-                let (name, text) = bytes_to_json_field(name, bytes.as_bytes());
-                put.insert(name, text.into());
-            }
-            Ok(json!({ "put": put }))
-        }
-        ["get", key] => Ok(json!({ "get": { "key": key } })),
-        ["del", key] => Ok(json!({ "delete": { "key": key } })),
-        ["get", prefix, "--prefix"] | ["get", "--prefix", prefix] => Ok(json!({ "list": { "prefix": prefix } })),
-        ["del", prefix, "--prefix"] | ["del", "--prefix", prefix] => Ok(json!({ "delete": { "prefix": prefix } })),
-        _ => Err("expected put KEY VALUE, get KEY [--prefix] or del KEY [--prefix]".to_owned()),
-    }
+    let words: Vec<&[u8]> = words.iter().map(Vec::as_slice).collect();
+    let (operation, fields) = match words[..] {
+        [b"put", key, value] => ("put", vec![("key", key), ("value", value)]),
+        [b"get", key] => ("get", vec![("key", key)]),
+        [b"del", key] => ("delete", vec![("key", key)]),
+        [b"get", prefix, b"--prefix"] | [b"get", b"--prefix", prefix] => ("list", vec![("prefix", prefix)]),
+        [b"del", prefix, b"--prefix"] | [b"del", b"--prefix", prefix] => ("delete", vec![("prefix", prefix)]),
+        _ => return Err("expected put KEY VALUE, get KEY [--prefix] or del KEY [--prefix]".to_owned()),
+    };
+    Ok(json!({ operation: to_json_object(&fields) }))
 }
 
-/// Returns the first word and the rest of the text. A word in double quotes may have backslash escapes for a quote, a
-/// backslash, a newline and a tab. A bare word ends at white space or `)`.
-fn split_first_word(text: &str) -> Option<(String, &str)> {
-    let Some(quoted) = text.strip_prefix('"') else {
-        let end = text.find(|c: char| c.is_whitespace() || c == ')').unwrap_or(text.len());
-        return (end > 0).then(|| (text[..end].to_owned(), &text[end..]));
-    };
-    let mut word = String::new();
-    let mut chars = quoted.char_indices();
-    while let Some((at, c)) = chars.next() {
-        match c {
-            '"' => return Some((word, &quoted[at + 1..])),
-            '\\' => word.push(match chars.next()?.1 {
-                'n' => '\n',
-                't' => '\t',
-                other => other,
-            }),
-            other => word.push(other),
+#[derive(Clone, Copy, PartialEq)]
+enum Place {
+    Condition,
+    Operation,
+}
+
+/// Returns the first word and the rest of the text. Double quotes enclose Go's escapes, and single quotes none. In a
+/// condition, backquotes work like single ones, and a bare word also ends at `)`.
+fn split_first_word(text: &str, place: Place) -> Option<(Vec<u8>, &str)> {
+    let (word, rest) = match text.chars().next()? {
+        '"' => return unescape_until_quote(&text[1..]),
+        '\'' => text[1..].split_once('\'')?,
+        '`' if place == Place::Condition => text[1..].split_once('`')?,
+        _ => {
+            let end = text.find(|c: char| c.is_ascii_whitespace() || (c == ')' && place == Place::Condition));
+            Some(text.split_at(end.unwrap_or(text.len()))).filter(|(word, _)| !word.is_empty())?
         }
+    };
+    Some((word.into(), rest))
+}
+
+fn unescape_until_quote(mut rest: &str) -> Option<(Vec<u8>, &str)> {
+    let mut word = Vec::new();
+    loop {
+        let (plain, special) = rest.split_at(rest.find(['"', '\\'])?);
+        word.extend(plain.as_bytes());
+        let Some(escape) = special.strip_prefix('\\') else { return Some((word, &special[1..])) };
+        let read_number = |start: usize, end: usize, base| {
+            let digits = escape.get(start..end).filter(|digits| !digits.starts_with('+'))?;
+            u32::from_str_radix(digits, base).ok()
+        };
+        let to_byte = |number: u32| Some(vec![u8::try_from(number).ok()?]);
+        let to_text = |number| Some(char::from_u32(number)?.to_string().into_bytes());
+        let (bytes, length) = match escape.chars().next()? {
+            'x' => (read_number(1, 3, 16).and_then(to_byte)?, 3),
+            '0'..='7' => (read_number(0, 3, 8).and_then(to_byte)?, 3),
+            'u' => (read_number(1, 5, 16).and_then(to_text)?, 5),
+            'U' => (read_number(1, 9, 16).and_then(to_text)?, 9),
+            // etcdctl refuses an escape that it does not know.
+            other => {
+                let control = "abfnrtv".find(other).map(|at| vec![b"\x07\x08\x0c\n\r\t\x0b"[at]]);
+                (control.unwrap_or_else(|| other.to_string().into_bytes()), other.len_utf8())
+            }
+        };
+        word.extend(bytes);
+        rest = &escape[length..];
     }
-    None
 }
 
 #[cfg(test)]
@@ -130,6 +161,19 @@ mod tests {
                 "else": [{"put": {"key": "key1", "value": "created-key1"}}, {"delete": {"key": "key2"}}],
             })
         );
+    }
+
+    /// `tests/interop/etcd/txn_lines.py` compares many more lines with etcdctl itself.
+    #[test]
+    fn words_are_unquoted_as_etcdctl_does() {
+        for (typed, stored) in [
+            (r#"'{"a": "\n"}'"#, json!({ "key": "k", "value": r#"{"a": "\n"}"# })),
+            (r#""caf\u00e9\r\101\x41\$""#, json!({ "key": "k", "value": "café\rAA$" })),
+            (r#""\xff""#, json!({ "key": "k", "value_base64": "/w==" })),
+            ("f(x)`'\u{a0}y", json!({ "key": "k", "value": "f(x)`'\u{a0}y" })),
+        ] {
+            assert_eq!(parse_operation(&format!("put k {typed}")).unwrap()["put"], stored, "{typed}");
+        }
     }
 
     #[test]

@@ -59,12 +59,23 @@ pub(crate) async fn put(session: &mut Session, args: &Put) -> Result<(), CliErro
     if args.value.is_none() && std::io::stdin().is_terminal() {
         print_note("reading the value from standard input; press Ctrl-D to finish");
     }
+    let stdin = std::io::stdin();
+    let lacks_value =
+        args.value.is_none() && !stdin.is_terminal() && stdin.lock().fill_buf().is_ok_and(<[u8]>::is_empty);
     let answer =
         session.send(&request).await.map_err(|error| explain_failed_precondition(error, &args.key.0, args.cas))?;
     if args.trial.dry_run {
         return print_dry_run(session, mode, &answer);
     }
     print_response(session, mode, &answer, summarize_put)?;
+    if lacks_value {
+        session.out.flush()?;
+        print_note(&format!(
+            "warning: the key is now empty, because there was no value and no standard input. To take that back, run \
+             `tenure undo {}`. If you mean it, give '' as the value. One that begins with a dash goes after --",
+            answer.json::<PutResult>()?.revision
+        ));
+    }
     if mode == Mode::Human
         && args.content_type.is_none()
         && let Some(dropped) = find_former_content_type(session, &args.key.0, &answer).await

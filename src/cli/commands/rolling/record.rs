@@ -291,10 +291,11 @@ impl View {
         if is_bad { self.count_other_attempts(candidate, own) } else { 0 }
     }
 
-    /// Whether all instances have a change. The record alone does not show it, because a restore brings back an old
-    /// one.
+    /// Whether a change has reached all instances. The record alone does not show it, because a restore brings back an
+    /// old one. The instances that have yet to follow the restore then report a divergence.
     pub(super) fn is_rolled_out(&self, change: Change) -> bool {
-        self.record.is_good(change) && self.has_reached_all(change)
+        let agrees = |Peer { status, .. }: &Peer| status.change == change || status.divergence.is_none();
+        self.record.is_good(change) && self.peers.iter().all(agrees)
     }
 
     /// Whether every instance that is going to take a change has it. One may not have noticed the change yet.

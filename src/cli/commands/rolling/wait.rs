@@ -115,7 +115,7 @@ async fn follow(client: &Client, service: &str, question: Question<'_>, progress
         let all = format_count(view.peers.len() as u64, "instance", "instances");
         let done = view.peers.len() - behind.len();
         let text = match view.peers.len() {
-            0 => format!("{service} has no instances: check the name and --ns"),
+            0 => format!("{service} has no instances: check the name and --ns, and whether they keep exiting"),
             _ => format!("revision {revision} is in effect on {done} of {all}{}", describe_states(&behind)),
         };
         report(progress, text);

@@ -3,7 +3,7 @@
 //! Invariant: nothing is put beside the file, because a program may load its whole directory. The copy is private.
 //! This module must not know how a program is reloaded.
 
-use super::replace::find_hidden_sibling;
+use super::replace::{find_hidden_sibling, read_regular_file};
 use crate::commands::transfer::export::AtomicFile;
 use crate::exit::CliError;
 use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine as _};
@@ -53,7 +53,7 @@ impl<'a> PendingReload<'a> {
         if self.find_copies().next().is_some() {
             return Ok(());
         }
-        self.save_copy(&std::fs::read(self.file).unwrap_or_default())
+        self.save_copy(&read_regular_file(self.file).unwrap_or_default())
     }
 
     /// Does nothing on a file system without extended attributes.

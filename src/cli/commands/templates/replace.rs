@@ -26,6 +26,16 @@ pub(super) fn find_hidden_sibling(path: &Path, before: &str, after: &str) -> Pat
     path.with_file_name(name.join(OsStr::new("")))
 }
 
+/// Whether a path is a pipe, a device or a directory.
+pub(super) fn is_special(path: &Path) -> bool {
+    std::fs::metadata(path).is_ok_and(|there| !there.is_file())
+}
+
+/// Reading a pipe would wait for ever.
+pub(super) fn read_regular_file(path: &Path) -> Option<Vec<u8>> {
+    if is_special(path) { None } else { std::fs::read(path).ok() }
+}
+
 /// New contents that do not have their name yet.
 pub(super) struct NewFile<'a> {
     path: PathBuf,
@@ -40,7 +50,8 @@ pub(super) struct NewFile<'a> {
 
 impl<'a> NewFile<'a> {
     pub(super) fn create(path: &Path, contents: &'a [u8], args: &Delivery) -> Result<Self, CliError> {
-        let path = follow_links(path);
+        // The links of /dev/stdout end in a name such as `pipe:[1]`, which is no path.
+        let path = if is_special(path) { path.to_owned() } else { follow_links(path) };
         let former = std::fs::metadata(&path).ok();
         let is_in_place = args.in_place && former.as_ref().is_some_and(Metadata::is_file);
         // Many programs choose their parser by the extension, so the name keeps its end.

@@ -13,7 +13,8 @@ use crate::commands::listing::format_count;
 use crate::commands::masking::{hide_values, mark_secrets};
 use crate::commands::rolling::{Change, KeyRevisions, Origin, Version, hash_source};
 use crate::exit::CliError;
-use crate::formats::nested::{Nested, is_folder_marker, read_document, require_text};
+use crate::formats::nested::{Nested, is_folder_marker, is_json, parse_stored_file, read_document, require_text};
+use crate::formats::numbers::keep_digits;
 use crate::formats::prefix_schema::PrefixSchema;
 use crate::output::escape_bytes;
 use crate::session::{Session, print_note};
@@ -114,7 +115,7 @@ impl<'a> Renderer<'a> {
 
     async fn read(&mut self, lookup: Lookup) -> Result<(), CliError> {
         let (parameter, name) = match &lookup {
-            Lookup::Key(key) => ("key", key.clone()),
+            Lookup::Key(key) | Lookup::StoredFile(key) => ("key", key.clone()),
             Lookup::Tree(prefix) | Lookup::Config(prefix) => ("prefix", prefix.clone()),
             Lookup::Service(service) => ("prefix", format!("{SERVICES_PREFIX}{service}/")),
             Lookup::ServiceNames => ("prefix", SERVICES_PREFIX.to_owned()),
@@ -136,6 +137,12 @@ impl<'a> Renderer<'a> {
         self.reading.keys.extend(page.items.iter().map(|entry| (entry.key_bytes(), entry.mod_revision)));
         let secrets = page.items.iter().filter(|entry| page.secret_keys.contains(&entry.key_bytes()));
         self.reading.secret_values.extend(secrets.filter_map(|entry| entry.value.clone()));
+        if matches!(lookup, Lookup::Tree(_) | Lookup::Config(_)) {
+            let is_parsed = |entry: &&mut Entry| matches!(lookup, Lookup::Config(_)) || is_json(entry);
+            for entry in page.items.iter_mut().filter(is_parsed) {
+                self.reading.notes.extend(keep_digits(entry));
+            }
+        }
         let value = match (&lookup, page.items.first()) {
             (Lookup::Service(service), _) => {
                 let instances = self.parse_instances(&page.items);
@@ -143,12 +150,19 @@ impl<'a> Renderer<'a> {
             }
             (Lookup::ServiceNames, _) => Some(self.add_all_services(&page.items)?),
             (_, None) => None,
-            (Lookup::Key(_), Some(entry)) => Some(require_text(entry)?.into()),
+            (Lookup::Key(_) | Lookup::StoredFile(_), Some(entry)) => Some(require_text(entry)?.into()),
             (Lookup::Tree(prefix), _) => {
                 page.items.retain(|entry| !is_folder_marker(entry));
                 Some(Nested::from_entries(&page.items, prefix.as_bytes(), &schema)?.to_data()?)
             }
-            (Lookup::Config(prefix), _) => Some(read_document(&page.items, prefix.as_bytes(), &schema)?),
+            (Lookup::Config(prefix), _) => {
+                for (entry, settings) in page.items.iter().filter_map(|entry| Some((entry, parse_stored_file(entry)?)))
+                {
+                    let (key, file) = (escape_bytes(&entry.key_bytes()), serde_json::json!([entry.value, settings]));
+                    self.reading.data.insert(Lookup::StoredFile(key), Some(file));
+                }
+                Some(read_document(&page.items, prefix.as_bytes(), &schema)?)
+            }
         };
         self.reading.data.insert(lookup, value);
         Ok(())

@@ -4,7 +4,7 @@
 //! former contents. So a reload that is due, and what to fall back to, outlast this process.
 
 use super::pending::PendingReload;
-use super::replace::NewFile;
+use super::replace::{NewFile, is_special, read_regular_file};
 use crate::args::Delivery;
 use crate::exit::CliError;
 use crate::output::units::format_duration_ms;
@@ -14,7 +14,7 @@ use crate::warden::{NO_DEADLINE, WrappedCommand};
 use rustix::process::{Pid, Signal, getpgrp, kill_process, test_kill_process};
 use rustix::stdio::dup2_stdin;
 use rustix::termios::tcgetpgrp;
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::ffi::OsString;
 use std::fs::File;
 use std::os::fd::AsFd as _;
@@ -33,16 +33,18 @@ pub(super) struct Target<'a> {
     label: &'static str,
     pending: PendingReload<'a>,
     is_reload_due: Cell<bool>,
+    /// What was last written, if the path is a pipe or a device.
+    sent: RefCell<Option<Vec<u8>>>,
 }
 
 impl<'a> Target<'a> {
     pub(super) fn new(path: &'a Path, args: &'a Delivery, label: &'static str) -> Self {
         let pending = PendingReload::load(path);
-        Self { path, args, label, is_reload_due: Cell::new(pending.is_due()), pending }
+        Self { path, args, label, is_reload_due: Cell::new(pending.is_due()), pending, sent: RefCell::default() }
     }
 
     fn has_contents(&self, contents: &[u8]) -> bool {
-        std::fs::read(self.path).is_ok_and(|there| there == contents)
+        read_regular_file(self.path).as_ref().or(self.sent.borrow().as_ref()).is_some_and(|there| there == contents)
     }
 
     pub(super) fn is_in_effect(&self, contents: &[u8]) -> bool {
@@ -50,10 +52,7 @@ impl<'a> Target<'a> {
     }
 
     pub(super) fn read_last_good(&self) -> Option<Vec<u8>> {
-        [self.pending.read_former(), std::fs::read(self.path).ok()]
-            .into_iter()
-            .flatten()
-            .find(|bytes| !bytes.is_empty())
+        [self.pending.read_former(), read_regular_file(self.path)].into_iter().flatten().find(|bytes| !bytes.is_empty())
     }
 
     /// Writes the file if it differs and passes `--check`.
@@ -78,6 +77,7 @@ impl<'a> Target<'a> {
             ));
         }
         new_file.commit(self.label)?;
+        self.sent.replace(is_special(self.path).then(|| contents.to_vec()));
         if has_reader {
             self.pending.set_due_attribute();
         }
@@ -115,7 +115,17 @@ impl<'a> Target<'a> {
         };
         let shown = path.display().to_string();
         let text = crate::env::read_small_text(path).map_err(|error| CliError::io(&shown, &error))?;
-        let pid = text.trim().parse().ok().filter(|pid| *pid > 0).and_then(Pid::from_raw);
+        // PostgreSQL writes further lines.
+        let pid = text
+            .trim()
+            .lines()
+            .next()
+            .unwrap_or_default()
+            .trim_end()
+            .parse()
+            .ok()
+            .filter(|pid| *pid > 0)
+            .and_then(Pid::from_raw);
         let pid = pid.ok_or_else(|| CliError::other(format!("{shown} does not contain a process ID")))?;
         send(pid).map_err(|error| CliError::io(&shown, &error.into()))
     }

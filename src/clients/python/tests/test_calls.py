@@ -156,7 +156,9 @@ def test_config_keeps_the_last_good_value(t: Tenure, schema: Any, tmp_path: Path
         t.config(prefix, schema)
     assert "s3cret" not in str(invalid.value)
     assert t.config(prefix, schema, file=file).value == config.value
-    assert json.loads(file.read_text()) == {"db/password": "123", "ratio": "1", "tags": '["a"]'}
+    saved = json.loads(file.read_text())
+    assert json.loads(saved.pop("//")) == {"//": f"default:{prefix}"}
+    assert saved == {"db/password": "123", "ratio": "1", "tags": '["a"]'}
     assert file.stat().st_mode & 0o777 == 0o600 and list(tmp_path.iterdir()) == [file]
 
 

@@ -13,7 +13,7 @@ import pytest
 from conftest import Member
 from pydantic import AliasChoices, BaseModel, Field, HttpUrl, IPvAnyAddress, SecretStr, StrictInt, create_model
 
-from tenure import Tenure, TenureError
+from tenure import Op, Tenure, TenureError
 
 
 @dataclass
@@ -113,8 +113,9 @@ def test_document(member: Member, t: Tenure, tmp_path: Path, case: Any) -> None:
     assert json.dumps(t.config(prefix, dict, file=file).value, sort_keys=True) == expected
     model = make_model("Settings", [(name, Any) for name in case["document"]])
     assert json.dumps(t.config(prefix, model).value.model_dump(), sort_keys=True) == expected
-    # No key is there, so the program starts from its file.
-    assert json.dumps(t.config("nowhere/", model, file=file).value.model_dump(), sort_keys=True) == expected
+    # Without the keys, the program starts from its file.
+    t.txn(then=[Op.delete(prefix + name) for name in case["keys"]])
+    assert json.dumps(t.config(prefix, model, file=file).value.model_dump(), sort_keys=True) == expected
 
 
 @pytest.mark.parametrize("make", [make_dataclass, make_model])

@@ -16,6 +16,8 @@ import type { ConfigOptions } from './options.js';
 const DEPTH_MAX = 32;
 /** The saved copy has the content types under this name, which earlier releases skip. */
 const TYPES_NAME = '//';
+/** Among the types, this name has the namespace and the prefix. Releases up to 0.6.0 neither write nor read it. */
+const ORIGIN_NAME = '//';
 
 /** A [Standard Schema](https://standardschema.dev), such as one from zod, Valibot or ArkType. */
 export interface StandardSchema<T> {
@@ -161,14 +163,15 @@ export function configSource<T>(
   if (file !== undefined && !storage && !platform.hasFiles) {
     throw new Invalid('this runtime has no files: pass `storage: localStorage` with `file`');
   }
+  const origin = `${cluster.namespace?.length ? cluster.namespace : 'default'}:${prefix}`;
   return {
     prefix,
     async convert(values, types) {
       const value = await parse(prefix, parser, values, types);
       if (file === undefined) return value;
       try {
-        const typed = types.size > 0 ? { [TYPES_NAME]: JSON.stringify(Object.fromEntries(types)) } : {};
-        const text = JSON.stringify({ ...Object.fromEntries(values), ...typed }, null, 2);
+        const typed = JSON.stringify({ ...Object.fromEntries(types), [ORIGIN_NAME]: origin });
+        const text = JSON.stringify({ ...Object.fromEntries(values), [TYPES_NAME]: typed }, null, 2);
         if (storage) storage.setItem(file, text);
         else await platform.replaceFile(file, text);
       } catch (error) {
@@ -183,6 +186,11 @@ export function configSource<T>(
         if (!isObject(saved) || Object.values(saved).some((text) => typeof text !== 'string')) return undefined;
         const { [TYPES_NAME]: typed = '{}', ...texts } = saved as Record<string, string>;
         const types = new Map(Object.entries(JSON.parse(typed) as Record<string, string>));
+        const savedFor = types.get(ORIGIN_NAME) ?? origin;
+        if (savedFor !== origin) {
+          cluster.warn(`not using ${file}`, new Invalid(`it is for another namespace or prefix: ${savedFor}`));
+          return undefined;
+        }
         return { value: await parse(prefix, parser, new Map(Object.entries(texts)), types) };
       } catch {
         // The caller reports why the cluster's values could not be used.

@@ -296,17 +296,17 @@ test('the keys of a prefix are the document that the manual defines', async () =
     }));
     const request = { method: 'POST', headers: { 'content-type': 'application/json' } };
     assert.ok(
-      (await fetch(`http://${member.endpoint}/v1/apply`, { ...request, body: JSON.stringify({ prefix, items }) })).ok,
+      (await fetch(`http://${member.endpoint}/v1/apply`, { ...request, body: JSON.stringify({ prefix, items, allow_empty: true }) })).ok,
     );
   };
   const saved = { file: join(member.directory, 'saved.json') };
   const copy = (tree: object) =>
     Object.keys(tree).length > 0 ? (JSON.parse(JSON.stringify(tree)) as object) : assert.fail();
   for (const { keys, document } of cases) {
-    await store('document/', keys);
-    // No key is below the second prefix, so the program starts from its file.
-    for (const prefix of ['document/', 'nowhere/']) {
-      await using config = await client.config(prefix, copy, saved);
+    // Without the keys, the program starts from its file.
+    for (const stored of [keys, {}]) {
+      await store('document/', stored);
+      await using config = await client.config('document/', copy, saved);
       assert.deepEqual(config.value, document);
     }
   }

@@ -66,22 +66,19 @@ struct LogBounds {
 }
 
 impl LogBounds {
-    async fn from_query(
-        service: &Service,
-        query: &Query,
-        context: &Context,
-        read: ReadOptions,
-    ) -> Result<Self, Problem> {
+    async fn from_query(call: &Call, query: &Query, context: &Context, read: ReadOptions) -> Result<Self, Problem> {
         let before = match (query.get_revision_or_time("before")?, query.get_revision_or_time("until")?) {
             (Some(_), Some(_)) => return Err(Problem::invalid_parameter("until", "give either `until` or `before`")),
             (None, None) => None,
             (Some(Point::Revision(revision)), None) => Some(revision),
             (Some(point), None) | (None, Some(point)) => {
-                Some(service.past().find_first_revision_after(context, read, point).await?)
+                Some(call.service.past().find_first_revision_after(call.resolve_point(context, read, point).await?))
             }
         };
         let oldest = match query.get_revision_or_time("since")? {
-            Some(point) => Some(service.past().find_first_revision_after(context, read, point).await?),
+            Some(point) => {
+                Some(call.service.past().find_first_revision_after(call.resolve_point(context, read, point).await?))
+            }
             None => None,
         };
         Ok(Self { before: before.map(|revision| (revision, 0)), oldest })
@@ -111,7 +108,7 @@ pub(crate) async fn list_change_log(call: &mut Call) -> Outcome {
     let filter = hash_query_params(&query, &names);
     let LogBounds { before, oldest } = match query.get_string("cursor")? {
         Some(text) => LogBounds::from_cursor(&Cursor::decode(text, filter)?)?,
-        None => Box::pin(LogBounds::from_query(&call.service, &query, &context, read)).await?,
+        None => Box::pin(LogBounds::from_query(call, &query, &context, read)).await?,
     };
     let op = ChangesOp { range, before, limit, keys_only };
     let answer = match oldest {

@@ -20,7 +20,7 @@ use crate::model::namespace::DEFAULT_ID;
 use crate::model::namespace::NamespaceColor;
 use crate::model::{
     Access, AuthRefusal, BuiltinRole, Caller, ChangesOp, ChangesPage, DiffOp, DiffPage, EventPage, Failure, Fault,
-    HistoryOp, HistoryPage, KeyPattern, KeyRange, KeyValue, LeaseId, LeaseLabel, ListOp, ListPage, LogPosition,
+    Guard, HistoryOp, HistoryPage, KeyPattern, KeyRange, KeyValue, LeaseId, LeaseLabel, ListOp, ListPage, LogPosition,
     NamedTokenId, NamespaceId, Need, PasswordHash, Permission, ROOT, RangeOp, RangeReply, Rejection, Revision,
     TokenHash,
 };
@@ -451,6 +451,19 @@ impl View {
     /// A fault of the store.
     pub fn revision_at(&self, at_ms: u64) -> Result<Revision, Fault> {
         self.read_source().revision_at_time(at_ms)
+    }
+
+    pub(crate) fn list_guards(&self) -> Result<Vec<Guard>, Fault> {
+        self.read_source().find_guards(&KeyRange::all())
+    }
+
+    /// Whether the oldest retained revision may have been written after a log time.
+    pub(crate) fn is_before_history(&self, at_ms: u64) -> bool {
+        let (current, compacted) = (self.root.numbers.revision, self.root.numbers.compacted);
+        let written_ms = self.find_revision_time(compacted).ok().flatten();
+        let may_be_earlier =
+            || self.now_ms() > at_ms && self.root.timeline.revision_at_time(at_ms, current) < Some(compacted);
+        compacted > 1 && written_ms.map_or_else(may_be_earlier, |written_ms| written_ms > at_ms)
     }
 
     /// Returns the log time at which a revision was created, or `None` if that time is not stored.

@@ -7,11 +7,11 @@ use crate::backup::remove_scratch_dir;
 use crate::model::Fault;
 use crate::model::group::{GROUP_0, GroupId};
 use crate::node::recovery::{backup_reader, backups};
-use crate::service::erasure::{LooseFiles, OtherReplica};
+use crate::service::erasure::{Duty, LooseFiles, OtherReplica};
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
-use tenure_dial::internal::sync_dir;
+use tenure_dial::internal::{create_temp_file, sync_dir};
 
 #[derive(Debug)]
 pub(in crate::node) struct DataDirFiles {
@@ -25,6 +25,14 @@ impl DataDirFiles {
         if group == GROUP_0 { self.root.clone() } else { self.root.join(GROUPS_DIR).join(group.to_string()) }
     }
 
+    /// The file is empty, and exists while the duty is unfinished.
+    fn marker_path(&self, duty: Duty) -> PathBuf {
+        self.root.join(match duty {
+            Duty::OwnFiles => "erasing",
+            Duty::AllMembers => "erasing-all",
+        })
+    }
+
     fn find_group_of_lost_replica(&self, path: &Path) -> Option<GroupId> {
         let (group, _) = path.file_name()?.to_str()?.split_once(".lost.")?;
         // Deleting a link would leave the data where it is.
@@ -33,6 +41,22 @@ impl DataDirFiles {
 }
 
 impl LooseFiles for DataDirFiles {
+    fn set_unfinished(&self, duty: Duty, is_unfinished: bool) -> Result<(), Fault> {
+        let path = self.marker_path(duty);
+        let changed = match (self.is_unfinished(duty), is_unfinished) {
+            (false, true) => create_temp_file(&path, 0o600).map(drop),
+            (true, false) => fs::remove_file(&path),
+            _ => return Ok(()),
+        };
+        changed
+            .and_then(|()| sync_dir(&self.root))
+            .map_err(|error| Fault::io(format!("change {}", path.display()), &error))
+    }
+
+    fn is_unfinished(&self, duty: Duty) -> bool {
+        self.marker_path(duty).exists()
+    }
+
     fn list_engines(&self, group: GroupId) -> Result<Vec<PathBuf>, Fault> {
         list_dir(&self.replica_dir(group).join("state"))
     }

@@ -8,7 +8,7 @@ use crate::env::TaskSet;
 use crate::machine::{Machines, View};
 use crate::model::group::GroupId;
 use crate::model::namespace::{DEFAULT_ID, DEFAULT_NAME};
-use crate::model::{Caller, NamespaceId, Revision};
+use crate::model::{Caller, Guard, NamespaceId, Revision};
 use crate::storage::realdisk::RealDisk;
 use crate::storage::snapshot::verify_file;
 use std::path::Path;
@@ -20,6 +20,7 @@ pub struct NamespaceContents {
     pub group: GroupId,
     /// `None` if the state lists the namespace without its data.
     pub store: Option<StoreContents>,
+    pub guards: Vec<Guard>,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -32,6 +33,7 @@ pub struct StoreContents {
     pub users: usize,
     pub roles: usize,
     pub is_auth_enabled: bool,
+    pub feature_level: u32,
 }
 
 fn list_ids(machines: &Machines) -> Vec<(String, NamespaceId)> {
@@ -58,11 +60,13 @@ fn list_contents(machines: &Machines) -> Vec<NamespaceContents> {
         users: view.users(&Caller::System).map_or(0, |users| users.len()),
         roles: view.roles(&Caller::System).map_or(0, |roles| roles.len()),
         is_auth_enabled: view.auth_status().0,
+        feature_level: machines.reader().view().feature_level(),
     };
     let each = list_ids(machines).into_iter().map(|(name, id)| NamespaceContents {
         name,
         group: table.placements.get(&id).map_or(table.own_group, |placement| placement.group),
         store: view_store(machines, id).map(describe),
+        guards: view_store(machines, id).and_then(|view| view.list_guards().ok()).unwrap_or_default(),
     });
     each.collect()
 }

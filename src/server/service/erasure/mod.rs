@@ -1,8 +1,8 @@
 //! Erases compacted history and deleted namespaces from the files of all members.
 //!
 //! The member that is asked sends every member an order, and each then works by itself (`job`). Invariants: an erasure
-//! covers all that an earlier one did. A member remembers only its newest order, and none across a restart, so it never
-//! vouches for files that it has not checked. It must not know where the files are.
+//! covers all that an earlier one did. A member remembers only its newest order. After a restart it knows only whether
+//! that was unfinished, so it never vouches for files that it has not checked. It must not know where the files are.
 
 mod job;
 
@@ -18,7 +18,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::fmt::Debug;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -39,6 +39,18 @@ pub(crate) trait LooseFiles: Debug + Send + Sync {
     fn list_other_replicas(&self, groups: &[GroupId]) -> Result<Vec<OtherReplica>, Fault>;
 
     fn remove_lost_replica(&self, path: &Path) -> Result<(), Fault>;
+
+    fn set_unfinished(&self, duty: Duty, is_unfinished: bool) -> Result<(), Fault>;
+
+    fn is_unfinished(&self, duty: Duty) -> bool;
+}
+
+/// What a member has to see through, even if it restarts.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Duty {
+    OwnFiles,
+    /// Only the member that has started an erasure knows of those that have missed it.
+    AllMembers,
 }
 
 #[derive(Debug)]
@@ -114,12 +126,26 @@ pub(super) struct ErasureState {
     report: Mutex<EraseReport>,
     /// The id of the newest erasure that was started here and that some member has not completed.
     incomplete_id: AtomicU64,
+    /// The id of the newest erasure that was started here.
+    started_id: AtomicU64,
+    was_unfinished_at_start: AtomicBool,
 }
 
 impl Erasure<'_> {
     /// Only the first call counts.
     pub(crate) fn set_files(self, files: Arc<dyn LooseFiles>) {
+        let is_unfinished = files.is_unfinished(Duty::OwnFiles) || files.is_unfinished(Duty::AllMembers);
+        self.state.was_unfinished_at_start.store(is_unfinished, Ordering::Relaxed);
         self.state.files.get_or_init(|| files);
+    }
+
+    /// A full disk must not keep the erasure from being tried.
+    async fn set_unfinished(self, duty: Duty, is_unfinished: bool) {
+        let Some(files) = self.state.files.get().cloned() else { return };
+        let stored = self.core.parts().tasks.run_blocking(move || files.set_unfinished(duty, is_unfinished)).await;
+        if let Some(Err(error)) = stored {
+            tracing::warn!(%error, "cannot record the state of the erasure");
+        }
     }
 
     /// Has every member begin to erase.
@@ -130,6 +156,8 @@ impl Erasure<'_> {
         self.core.read_barrier(context).await?;
         let (id, table) = (self.core.view().applied().map_or(0, |at| at.index), self.core.group_table());
         let order = EraseOrder { id, table_version: table.last_version, replicas_issued: table.replicas_issued };
+        self.state.started_id.fetch_max(id, Ordering::Relaxed);
+        self.set_unfinished(Duty::AllMembers, true).await;
         let status = self.ask_members(Some(order)).await;
         self.core.parts().tasks.spawn_until_stop("erasure", record_outcome(self.service.clone(), id));
         Ok(status)
@@ -139,7 +167,8 @@ impl Erasure<'_> {
     pub(crate) fn is_incomplete(self) -> bool {
         let report = self.state.report.lock();
         let is_newest = |order: EraseOrder| order.id == self.state.incomplete_id.load(Ordering::Relaxed);
-        report.progress.state() == EraseState::Incomplete || report.order.is_some_and(is_newest)
+        let was_unfinished = || self.state.was_unfinished_at_start.load(Ordering::Relaxed);
+        report.progress.state() == EraseState::Incomplete || report.order.map_or_else(was_unfinished, is_newest)
     }
 
     pub(crate) async fn fetch_status(self, context: &Context) -> Result<EraseStatus, Failure> {
@@ -195,15 +224,23 @@ async fn record_outcome(service: Service, id: u64) {
                 service.erasure().state.incomplete_id.fetch_max(id, Ordering::Relaxed);
                 return;
             }
-            _ => return,
+            EraseState::Done => return service.erasure().set_unfinished(Duty::AllMembers, false).await,
+            EraseState::Running => return,
         }
     }
 }
 
 async fn carry_out_orders(service: Service, files: Arc<dyn LooseFiles>, mut order: EraseOrder) {
     loop {
+        let erasure = service.erasure();
+        erasure.set_unfinished(Duty::OwnFiles, true).await;
+        // The member that has started this erasure takes over, because it covers all earlier ones.
+        if order.id > erasure.state.started_id.load(Ordering::Relaxed) {
+            erasure.set_unfinished(Duty::AllMembers, false).await;
+        }
         let problems = Box::pin(job::Job { service: &service, files: &files, order }.run()).await;
         if problems.is_empty() {
+            erasure.set_unfinished(Duty::OwnFiles, false).await;
             tracing::info!(id = order.id, "erased the compacted history from this member's files");
         } else {
             tracing::warn!(id = order.id, "failed to erase the compacted history: {}", problems.join("; "));

@@ -22,10 +22,12 @@ pub enum Point {
     Ago(Duration),
 }
 
-struct ResolvedPoint {
-    revision: Revision,
+pub(crate) struct ResolvedPoint {
+    pub(crate) revision: Revision,
     /// The time in ms since 1970, if the point was given as a time.
     at_ms: Option<u64>,
+    /// Whether the revision is only the oldest that is left, and may be later than the time.
+    pub(crate) is_before_history: bool,
 }
 
 /// A request to revert a range of keys to an earlier revision.
@@ -99,21 +101,20 @@ impl Past<'_> {
     }
 
     /// Returns the revision that divides history at a point: it and all later ones were written after the point.
-    pub(crate) async fn find_first_revision_after(
+    pub(crate) fn find_first_revision_after(self, ResolvedPoint { revision, at_ms, .. }: ResolvedPoint) -> Revision {
+        // A time before the retained history resolves to a revision that was written after it.
+        let is_later = at_ms.is_some_and(|at_ms| self.find_time(revision).is_some_and(|written| written > at_ms));
+        if is_later { revision } else { revision.saturating_add(1) }
+    }
+
+    pub(crate) async fn resolve_point(
         self,
         context: &Context,
         read: ReadOptions,
         point: Point,
-    ) -> Result<Revision, Failure> {
-        let ResolvedPoint { revision, at_ms } = self.resolve_point(context, read, point).await?;
-        // A time before the retained history resolves to a revision that was written after it.
-        let is_later = at_ms.is_some_and(|at_ms| self.find_time(revision).is_some_and(|written| written > at_ms));
-        Ok(if is_later { revision } else { revision.saturating_add(1) })
-    }
-
-    async fn resolve_point(self, context: &Context, read: ReadOptions, point: Point) -> Result<ResolvedPoint, Failure> {
+    ) -> Result<ResolvedPoint, Failure> {
         let (at_ms, ago_ms) = match point {
-            Point::Revision(revision) => return Ok(ResolvedPoint { revision, at_ms: None }),
+            Point::Revision(revision) => return Ok(ResolvedPoint { revision, at_ms: None, is_before_history: false }),
             Point::At(at_ms) => (Some(at_ms), 0),
             Point::Ago(ago) => (None, to_millis(ago)),
         };
@@ -121,7 +122,9 @@ impl Past<'_> {
         // Log time stands still while nothing is written, and never goes back if the wall clock does.
         let now_ms = view.now_ms().max(self.core.parts().clock.wall_ms());
         let at_ms = at_ms.unwrap_or_else(|| now_ms.saturating_sub(ago_ms));
-        Ok(ResolvedPoint { revision: view.revision_at(at_ms)?, at_ms: Some(at_ms) })
+        let revision = view.revision_at(at_ms)?;
+        let is_before_history = revision <= view.compacted_revision() && view.is_before_history(at_ms);
+        Ok(ResolvedPoint { revision, at_ms: Some(at_ms), is_before_history })
     }
 
     /// Returns when a revision was written, if that is known.

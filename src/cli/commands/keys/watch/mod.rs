@@ -41,6 +41,9 @@ pub(crate) async fn watch(session: &mut Session, args: &Watch) -> Result<(), Cli
         None => Follower::from_request(session.client.clone(), request, target, after),
     };
     let mut follow = Feed::new("watch", follower);
+    if args.initial && (args.types.is_empty() || args.types.iter().any(|kind| kind.name() == "delete")) {
+        follow.report_vanished_keys();
+    }
     let ended = if args.command.is_empty() {
         show::print_events(&mut follow, &mut session.out, mode, &mut checkpoint, &mut Signals::listen_for_stop()?).await
     } else {

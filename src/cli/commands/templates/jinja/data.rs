@@ -6,7 +6,7 @@ use super::Pass;
 use super::mask::Mask;
 use super::missing::{Optional, list_members};
 use minijinja::value::{Enumerator, Object, Rest, Serde, Value};
-use minijinja::{Error, ErrorKind};
+use minijinja::{Error, ErrorKind, State};
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -20,7 +20,13 @@ pub(in crate::commands::templates) enum Lookup {
     Service(String),
     /// The names of all services that have an instance.
     ServiceNames,
+    /// A key of a `Config` that holds a YAML or TOML file: a list of its text and its settings, or null if it has none.
+    /// It comes with the `Config`, and no template asks for it.
+    StoredFile(String),
 }
+
+/// The name of a variable that no template can write. It maps the text of each stored file to its key and its settings.
+pub(super) const STORED_FILES: &str = "stored files";
 
 /// The results of lookups. `None` means that no key was found.
 pub(in crate::commands::templates) type KeyData = BTreeMap<Lookup, Option<serde_json::Value>>;
@@ -47,6 +53,10 @@ impl Reader {
             let json = mask.map_or_else(|| json.clone(), |mask| mask.apply_to_json(json));
             match lookup {
                 Lookup::Tree(prefix) | Lookup::Config(prefix) => Folder::convert(json, prefix, &misses),
+                Lookup::StoredFile(key) => {
+                    let settings = Folder::convert(json[1].clone(), &format!("{key}/"), &misses);
+                    Value::from(vec![Value::from(json[0].as_str()), Value::from(key.as_str()), settings])
+                }
                 Lookup::Service(_) if pass == Pass::Check => convert_instances(json, 0),
                 Lookup::Key(_) | Lookup::Service(_) | Lookup::ServiceNames => Value::from(Serde(json)),
             }
@@ -75,7 +85,10 @@ impl Reader {
                 Err(Error::new(ErrorKind::InvalidOperation, problem + advice))
             })
         };
+        let files = self.found.iter().filter(|(lookup, _)| matches!(lookup, Lookup::StoredFile(_)));
+        let files = files.filter_map(|(_, file)| Some((file.as_ref()?.get_item_by_index(0).ok()?, file.clone()?)));
         Value::from_pairs([
+            (STORED_FILES, Value::from_pairs(files)),
             ("key", function(Lookup::Key)),
             ("tree", function(Lookup::Tree)),
             ("config", function(Lookup::Config)),
@@ -109,6 +122,33 @@ impl Reader {
                 .any(|end| expression.ends_with(end))
         };
         misses.iter().rev().find(is_named).cloned()
+    }
+}
+
+/// A stored file is text, so that it can be printed. This returns its settings, and any other value unchanged.
+pub(super) fn open_stored_file(state: &State<'_, '_>, value: &Value) -> Result<Value, Error> {
+    let files = value.as_str().and_then(|_| state.lookup(STORED_FILES));
+    let file = files.and_then(|files| files.get_item(value).ok()).unwrap_or_default();
+    match &list_members(&file)[..] {
+        [_, key, settings] if settings.is_none() => {
+            let problem = format!("the file in {key} is not valid, or is not a map of settings");
+            Err(Error::new(ErrorKind::InvalidOperation, problem))
+        }
+        [_, _, settings] => Ok(settings.clone()),
+        _ => Ok(value.clone()),
+    }
+}
+
+/// Returns what `in` should search for an item. `services` and an `Optional` have a value for every name.
+pub(super) fn narrow_container(container: &Value, item: &Value) -> Value {
+    match container.downcast_object_ref::<Services>() {
+        Some(Services(reader)) if item.as_str().is_some() => {
+            let instances = container.get_item(item).unwrap_or_default();
+            // A loop also gives a service without instances if `discover` has named it.
+            let is_listed = instances.is_true() || (!reader.services.is_empty() && !instances.is_undefined());
+            is_listed.then(|| item.clone()).into_iter().collect()
+        }
+        _ => Optional::remove_wrapper(container),
     }
 }
 

@@ -4,11 +4,20 @@
 //! is printed. This module must not know where values come from.
 
 use super::Pass;
+use super::data::{narrow_container, open_stored_file};
 use super::mask::Mask;
 use super::missing::{Optional, list_members, require_defined, require_itself_defined};
 use minijinja::value::{Kwargs, Rest, Serde, Value, ValueKind, ValueOrKwargs};
-use minijinja::{Environment, Error, State, filters, tests};
+use minijinja::{AutoEscape, Environment, Error, State, UndefinedBehavior, filters, tests};
 use minijinja_contrib::pycompat::unknown_method_callback;
+use std::sync::LazyLock;
+
+/// Our wrappers replace the built-in filters, so they call the originals here.
+static BUILTINS: LazyLock<Environment<'static>> = LazyLock::new(|| {
+    let mut builtins = Environment::new();
+    builtins.set_undefined_behavior(UndefinedBehavior::SemiStrict);
+    builtins
+});
 
 /// What a filter does with its input.
 #[derive(Clone, Copy, PartialEq)]
@@ -46,10 +55,12 @@ pub(super) fn add_filters(environment: &mut Environment<'_>, pass: Pass, mask: O
         }
     }
     environment.add_test("in", |state: &State<'_, '_>, value: &Value, container: &Value| {
-        tests::is_in(state, value, &Optional::remove_wrapper(container))
+        tests::is_in(state, value, &narrow_container(container, value))
     });
     let mask = mask.cloned();
     environment.set_unknown_method_callback(move |state, value, method, arguments| {
+        let is_of_map = matches!(method, "get" | "items" | "keys" | "values");
+        let value = &if is_of_map { open_stored_file(state, value)? } else { value.clone() };
         let is_text = value.kind() == ValueKind::String;
         if is_text && pass == Pass::Check {
             arguments.iter().try_for_each(|argument| require_defined(state, argument))?;
@@ -103,10 +114,14 @@ fn call_filter(state: &mut State<'_, '_>, name: &str, arguments: &[Value]) -> Re
         "quote" => Value::from_function(quote).call(state, arguments),
         // It calls other filters by their names, and must find ours.
         "map" => Value::from_function(filters::map).call(state, arguments),
+        // They call tests by their names, and must find ours.
+        "select" => Value::from_function(filters::select).call(state, arguments),
+        "reject" => Value::from_function(filters::reject).call(state, arguments),
+        "selectattr" => Value::from_function(filters::selectattr).call(state, arguments),
+        "rejectattr" => Value::from_function(filters::rejectattr).call(state, arguments),
+        _ if matches!(state.auto_escape(), AutoEscape::None) => BUILTINS.empty_state().apply_filter(name, arguments),
         _ => {
-            // Our wrappers replace the built-in filters, so call the original in a new environment.
-            let (mut builtins, auto_escape) = (Environment::new(), state.auto_escape().clone());
-            builtins.set_undefined_behavior(state.undefined_behavior());
+            let (mut builtins, auto_escape) = (BUILTINS.clone(), state.auto_escape().clone());
             builtins.set_auto_escape_callback(move |_| auto_escape.clone());
             builtins.template_from_str("")?.new_state().apply_filter(name, arguments)
         }

@@ -27,10 +27,6 @@ impl Mask {
         Self { special: special.into_iter().collect() }
     }
 
-    pub(super) fn is_empty(&self) -> bool {
-        self.special.is_empty()
-    }
-
     pub(super) fn has_special_chars(&self, text: &str) -> bool {
         text.chars().any(|c| self.special.binary_search(&c).is_ok())
     }

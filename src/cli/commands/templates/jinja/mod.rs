@@ -3,10 +3,10 @@
 //! Invariant: stored text reaches the file only as data. Anything but a plain word is printed only if the template
 //! says how to escape it. Otherwise a quote or a semicolon in it could inject directives.
 //!
-//! minijinja cannot track where a string came from, so the template is first rendered with the special characters in
-//! stored text masked. Filters such as `quote` take the mask off. The real rendering may print such a character only in a
-//! string that the masked one printed too, because then the template wrote it or asked for it.
-//! After those two renderings, the other kinds of `Pass` look for missing keys and for a reason to warn.
+//! minijinja cannot track where a string came from. So if the template prints a special character that stored text has
+//! too, it is rendered again with those characters masked in stored text. Filters such as `quote` take the mask off.
+//! The string is allowed only if the masked rendering prints it too, because then the template wrote it or asked for
+//! it. The other kinds of `Pass` look for missing keys and for a reason to warn.
 
 mod data;
 mod filters;
@@ -21,7 +21,6 @@ use data::Reader;
 use filters::{add_filters, spell_as_safe_text};
 use mask::Mask;
 use minijinja::syntax::SyntaxConfig;
-use minijinja::value::Value;
 use minijinja::{AutoEscape, Environment, Error, ErrorKind, UndefinedBehavior, escape_formatter};
 use missing::require_defined;
 use operators::{add_operand_filters, run_template};
@@ -54,10 +53,21 @@ enum Pass {
 pub(super) fn render(name: &str, source: &str, data: &KeyData, services: &[String]) -> Rendering {
     let input = Input { name, source, data, services };
     let reader = Reader::new(data, services, Pass::Write, None);
-    let rendered = input.render_as_data(reader.to_context());
+    let (mask, suspects) = (Mask::new(data.values().flatten()), Arc::new(Mutex::new(BTreeSet::new())));
+    let recorder = Arc::clone(&suspects);
+    let mut rendered = input.write(&reader, &mask, move |text| {
+        recorder.lock().insert(text);
+        true
+    });
     let needed = reader.take_needed();
     if !needed.is_empty() {
         return Rendering::Needs(needed);
+    }
+    let suspects = std::mem::take(&mut *suspects.lock());
+    let intended = if suspects.is_empty() { Ok(BTreeSet::new()) } else { input.render_masked(&mask) };
+    if !intended.as_ref().is_ok_and(|intended| intended.is_superset(&suspects)) {
+        // This fails, and says where.
+        rendered = intended.and_then(|intended| input.write(&reader, &mask, move |text| intended.contains(&text)));
     }
     let checker = Reader::new(data, services, Pass::Check, None);
     // An undefined value without a name, as from `[] | first`, counts only if a key is missing.
@@ -93,14 +103,18 @@ impl Input<'_> {
         run_template(&environment, self.source, reader.to_context())
     }
 
-    fn render_as_data(&self, context: Value) -> Result<String, Error> {
-        let mask = Mask::new(self.data.values().flatten());
-        let intended = if mask.is_empty() { BTreeSet::new() } else { self.render_masked(&mask)? };
-        let mut environment = new_environment(Pass::Write, None)?;
+    /// `allows` is asked about each string with special characters that is printed without escaping.
+    fn write(
+        &self,
+        reader: &Arc<Reader>,
+        mask: &Mask,
+        allows: impl Fn(String) -> bool + Send + Sync + 'static,
+    ) -> Result<String, Error> {
+        let (mut environment, mask) = (new_environment(Pass::Write, None)?, mask.clone());
         environment.set_formatter(move |out, state, value| {
             let text = value.to_string();
             let is_escaped = value.is_safe() || !matches!(state.auto_escape(), AutoEscape::None);
-            if !is_escaped && mask.has_special_chars(&text) && !intended.contains(&text) {
+            if !is_escaped && mask.has_special_chars(&text) && !allows(text) {
                 // The text may be made from a secret, so it is not quoted.
                 let problem =
                     "a value needs quoting: add `| quote`, `| tojson` for JSON, or `| safe` to insert it unchanged";
@@ -108,7 +122,7 @@ impl Input<'_> {
             }
             escape_formatter(out, state, &spell_as_safe_text(value))
         });
-        run_template(&environment, self.source, context)
+        run_template(&environment, self.source, reader.to_context())
     }
 
     /// Renders with masked text, and returns the strings that the template's expressions printed.
@@ -154,7 +168,7 @@ fn new_environment<'a>(pass: Pass, mask: Option<&Mask>) -> Result<Environment<'a
     environment.set_debug(true);
     environment.set_undefined_behavior(UndefinedBehavior::SemiStrict);
     add_filters(&mut environment, pass, mask);
-    add_operand_filters(&mut environment, pass);
+    add_operand_filters(&mut environment, pass, mask);
     Ok(environment)
 }
 
@@ -381,6 +395,66 @@ mod tests {
             ("('True' if app.on) ~ app.on", false),
         ] {
             assert_eq!(evaluate(expression).unwrap().starts_with("t:1: "), is_warned, "{expression}");
+        }
+    }
+
+    #[test]
+    fn text_is_ordered_against_a_number_as_a_number() {
+        for (expression, text) in [
+            (
+                "['3' > 5, 5 > '3', '0' > 0, ' 10\\n' >= 9.5, 1 < '2.5' < 3, '3' > '10'] | join(',')",
+                "false,true,false,true,true,true",
+            ),
+            (
+                "['3' is gt(5), '3' is lessthan(5), '5' == 5, i.meta.weight is gt(0)] | join(',')",
+                "false,true,false,false",
+            ),
+            ("[{'n': '0'}, {'n': '7'}, {}] | selectattr('n', '>', 0) | map(attribute='n') | join", "7"),
+        ] {
+            assert_eq!(evaluate(expression).as_deref(), Ok(text), "{expression}");
+        }
+        assert!(evaluate("app.note > 5").unwrap_err().contains("not a number"));
+        assert!(evaluate("app.gone is gt(5)").unwrap_err().contains("\"app/gone\" does not exist"));
+    }
+
+    #[test]
+    fn service_is_in_services_if_a_loop_would_give_it() {
+        let source =
+            "{{ ['web' in services, 'api' in services, 'api' is in(services), 'api' not in services] | tojson }}";
+        let data =
+            [("web", json!([{}])), ("api", json!([]))].map(|(name, it)| (Lookup::Service(name.into()), Some(it)));
+        assert_eq!(render_with(source, data.into(), &[]).as_deref(), Ok("[true, false, false, true]"));
+        assert_eq!(
+            render_with_test_instances("{{ 'api' in services }} {{ 'db' in services }}").as_deref(),
+            Ok("true false")
+        );
+    }
+
+    #[test]
+    fn stored_file_is_text_and_has_its_settings() {
+        let text = "tls: true\nnote: a;b\n";
+        let with_file = |source: &str| {
+            let data = [
+                (Lookup::Config("app/".into()), json!({"a.yaml": text, "bad.yaml": "["})),
+                (Lookup::StoredFile("app/a.yaml".into()), json!([text, {"tls": true, "note": "a;b"}])),
+                (Lookup::StoredFile("app/bad.yaml".into()), json!(["[", null])),
+            ];
+            let source = format!("{{% set c = config('app/')['a.yaml'] %}}{source}");
+            render_with(&source, data.map(|(lookup, json)| (lookup, Some(json))).into(), &[])
+        };
+        for (source, expected) in [
+            ("{{ c | safe }}", text),
+            ("{{ c.tls }} {{ c['tls'] }} {{ c[0] }} {{ c.get('x', 1) }} {{ c.items() | length }}", "true true t 1 2"),
+            ("{% macro m(x) %}{{ x.note | quote }}{% endmacro %}{{ m(c) }}", "\"a;b\""),
+        ] {
+            assert_eq!(with_file(source).as_deref(), Ok(expected), "{source}");
+        }
+        for (source, problem) in [
+            ("{{ c.note }}", "needs quoting"),
+            ("{{ c.pool }}", "\"app/a.yaml/pool\" does not exist"),
+            ("{% if config('app/')['bad.yaml'].tls %}{% endif %}", "app/bad.yaml is not valid"),
+        ] {
+            assert!(with_file(source).is_err_and(|error| error.contains(problem)), "{:?}", with_file(source));
         }
     }
 

@@ -37,6 +37,8 @@ Source = Callable[[Freshness, Transport, Job[T]], Awaitable[None]]
 RETRY_DELAY = 1.0
 # The file has the content types under this name, which earlier releases skip.
 TYPES_NAME = "//"
+# Among the types, this name has the namespace and the prefix. Releases up to 0.6.0 neither write nor read it.
+ORIGIN_NAME = "//"
 # How long the first read in a forked child waits for the current value.
 CATCH_UP_TIMEOUT = 2.0
 
@@ -111,6 +113,7 @@ class ConfigSource(Generic[T]):
     async def follow(self, freshness: Freshness, transport: Transport, job: Job[T]) -> None:
         values: dict[str, str] = {}
         types: dict[str, str] = {}
+        origin = f"{transport.namespace or 'default'}:{self._raw_prefix.decode(errors='replace')}"
 
         async def deliver(revision: Revision) -> None:
             if revision.is_snapshot:
@@ -127,7 +130,7 @@ class ConfigSource(Generic[T]):
                     types[name] = change._content_type
             try:
                 # The program's validators and the disk must not delay renewals.
-                read = functools.partial(self._read_and_save, dict(values), dict(types))
+                read = functools.partial(self._read_and_save, origin, dict(values), dict(types))
                 publish_if_new(job, await run_blocking(read))
                 freshness.is_rejecting = False
             except Invalid as error:
@@ -135,36 +138,39 @@ class ConfigSource(Generic[T]):
                 if job.is_ready():
                     log.warning("keeping the last good configuration: %s", error)
                 else:
-                    await self._start_from_file(job, error)
+                    await self._start_from_file(job, origin, error)
 
         try:
             await follow_prefix(freshness, transport, self._raw_prefix, deliver, job)
         except Failure as failure:
             if failure.kind is not Kind.UNAVAILABLE:
                 raise
-            await self._start_from_file(job, failure)
+            await self._start_from_file(job, origin, failure)
             await follow_prefix(freshness, transport, self._raw_prefix, deliver, job)
 
-    async def _start_from_file(self, job: Job[T], error: Exception) -> None:
-        saved = await run_blocking(self._load)
+    async def _start_from_file(self, job: Job[T], origin: str, error: Exception) -> None:
+        saved = await run_blocking(functools.partial(self._load, origin))
         if saved is None:
             raise error
         log.warning("starting from the last known good configuration in %s: %s", self._file, error)
         job.publish(saved)
 
-    def _load(self) -> T | None:
+    def _load(self, origin: str) -> T | None:
         with contextlib.suppress(OSError, Invalid):
             values = parse_object(self._file.read_bytes()) if self._file else None
             if values is not None and all(isinstance(text, str) for text in values.values()):
                 types = parse_object(values.pop(TYPES_NAME, "{}").encode()) or {}
+                if (saved_for := types.pop(ORIGIN_NAME, origin)) != origin:
+                    log.warning("not using %s, which is for another namespace or prefix: %s", self._file, saved_for)
+                    return None
                 return read_tree(self._schema, self._prefix, values, {name: str(kind) for name, kind in types.items()})
         return None
 
-    def _read_and_save(self, values: dict[str, str], types: dict[str, str]) -> T:
+    def _read_and_save(self, origin: str, values: dict[str, str], types: dict[str, str]) -> T:
         value = read_tree(self._schema, self._prefix, values, types)
         if self._file:
             try:
-                save(self._file, {**values, TYPES_NAME: json.dumps(types)} if types else values)
+                save(self._file, {**values, TYPES_NAME: json.dumps({**types, ORIGIN_NAME: origin})})
             except OSError as error:
                 log.warning("cannot save the configuration in %s: %s", self._file, error)
         return value

@@ -27,6 +27,8 @@ const RETRY_DELAY: Duration = Duration::from_secs(1);
 type Values = BTreeMap<String, Stored>;
 /// The file has the content types under this name, which earlier releases skip.
 const TYPES_NAME: &str = "//";
+/// Among the types, this name has the namespace and the prefix. Releases up to 0.6.0 neither write nor read it.
+const ORIGIN_NAME: &str = "//";
 
 impl Tenure {
     /// Reads the keys below a prefix into your type, and keeps the result up to date until you drop it.
@@ -115,6 +117,10 @@ struct Mirror {
 }
 
 impl Source {
+    fn origin(&self) -> String {
+        format!("{}:{}", self.tenure.http.namespace().filter(|name| !name.is_empty()).unwrap_or("default"), self.prefix)
+    }
+
     async fn start<T: DeserializeOwned + Send + Sync + 'static>(self) -> Result<Live<T>> {
         let (mut mirror, began) = (None, Instant::now());
         // An open watch waits out every outage, even one that begins before its snapshot is complete.
@@ -123,7 +129,9 @@ impl Source {
         let first = tokio::time::timeout(timeout, self.next_value::<T>(&mut mirror)).await;
         let first = match first.unwrap_or_else(|_| Err(timed_out())) {
             Err(error @ (Error::Unavailable(_) | Error::Invalid(_))) => {
-                let Some(saved) = self.file.as_deref().and_then(load) else { return Err(error) };
+                let Some(saved) = self.file.as_deref().and_then(|file| load(file, &self.origin())) else {
+                    return Err(error);
+                };
                 tracing::warn!(prefix = self.prefix, %error, "starting from the last known good configuration");
                 saved
             }
@@ -172,7 +180,7 @@ impl Source {
         self.freshness.set_rejecting(value.is_err());
         let value = value.map_err(|why| Error::invalid(format!("{}{why}", self.prefix)))?;
         if let Some(file) = &self.file
-            && let Err(error) = save(file, values)
+            && let Err(error) = save(file, &self.origin(), values)
         {
             tracing::warn!(file = %file.display(), %error, "cannot save the configuration");
         }
@@ -195,10 +203,14 @@ impl Source {
     }
 }
 
-fn load<T: DeserializeOwned>(file: &Path) -> Option<T> {
+fn load<T: DeserializeOwned>(file: &Path, origin: &str) -> Option<T> {
     let mut texts: BTreeMap<String, String> = serde_json::from_slice(&std::fs::read(file).ok()?).ok()?;
     let types = texts.remove(TYPES_NAME).and_then(|types| serde_json::from_str(&types).ok());
     let mut types: BTreeMap<String, String> = types.unwrap_or_default();
+    if let Some(saved_for) = types.remove(ORIGIN_NAME).filter(|saved_for| saved_for != origin) {
+        tracing::warn!(file = %file.display(), saved_for, "not using the configuration of another namespace or prefix");
+        return None;
+    }
     let add_type = |(name, text): (String, String)| {
         let content_type = types.remove(&name);
         (name, Stored { text, content_type })
@@ -206,15 +218,12 @@ fn load<T: DeserializeOwned>(file: &Path) -> Option<T> {
     tree::deserialize(&texts.into_iter().map(add_type).collect()).ok()
 }
 
-fn save(file: &Path, values: &Values) -> std::io::Result<()> {
+fn save(file: &Path, origin: &str, values: &Values) -> std::io::Result<()> {
     let mut texts: BTreeMap<&str, String> =
         values.iter().map(|(name, stored)| (&**name, stored.text.clone())).collect();
-    let types = values.iter().filter_map(|(name, stored)| Some((name, stored.content_type.as_ref()?)));
-    // Earlier releases would not skip the types beside a key that holds the whole configuration.
-    let types: BTreeMap<_, _> = types.filter(|(name, _)| !name.is_empty()).collect();
-    if !types.is_empty() {
-        texts.insert(TYPES_NAME, serde_json::to_string(&types)?);
-    }
+    let types = values.iter().filter_map(|(name, stored)| Some((&**name, stored.content_type.as_deref()?)));
+    let types: BTreeMap<_, _> = types.filter(|(name, _)| !name.is_empty()).chain([(ORIGIN_NAME, origin)]).collect();
+    texts.insert(TYPES_NAME, serde_json::to_string(&types)?);
     // Several processes may share the file.
     let temporary = file.with_added_extension(format!("{:x}", random().map_err(std::io::Error::other)?));
     replace_file(file, &temporary, 0o600, &serde_json::to_vec_pretty(&texts)?)

@@ -153,7 +153,7 @@ export class Cluster {
   readonly #endpoints: string[];
   #authorization: Authorization;
   readonly #readCredentialsFile: (() => Settings | undefined) | undefined;
-  readonly #namespace: string | undefined;
+  readonly namespace: string | undefined;
   readonly #onWarning: (message: string) => void;
   readonly #transport: Transport;
   readonly #options: OptionChecker;
@@ -174,7 +174,7 @@ export class Cluster {
     const login = settings.user ?? (settings.token ? undefined : (settings.certificate ?? settings.tls?.cert));
     const patience = this.hasTokenFunction ? 'unlimited' : (login ?? this.#readCredentialsFile) ? 'limited' : 'none';
     this.retries = new RetryState(patience, (message) => this.report(message));
-    this.#namespace = settings.namespace;
+    this.namespace = settings.namespace;
     this.#onWarning = settings.onWarning ?? ((message) => console.warn(`tenure: ${message}`));
     checkCallback('onWarning', this.#onWarning);
     this.#options = new OptionChecker(settings.namespace, (message) => this.report(message));
@@ -410,7 +410,7 @@ export class Cluster {
         : this.#authorization;
     if (signal.aborted) throw new Failure('unavailable', `cannot reach ${endpoint}: timed out`);
     const { method, body } = request;
-    const target = formatTarget(request.path, { ...request.query, ns: this.#namespace });
+    const target = formatTarget(request.path, { ...request.query, ns: this.namespace });
     const headers = { ...request.headers, ...(authorization && { authorization }) };
     const fail = (why: string) =>
       Failure.fromNoAnswer(endpoint, isRead(request), signal.reason === TIMED_OUT ? 'timed out' : why);

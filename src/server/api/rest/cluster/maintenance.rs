@@ -50,7 +50,7 @@ pub(crate) async fn compact(call: &mut Call) -> Outcome {
     scalars.reject_unknown_fields()?;
     let target = match targets {
         (Some(point), None, None) => {
-            CompactTarget::Revision(call.resolve_revision(&context, ReadOptions::default(), Some(point)).await?)
+            CompactTarget::Revision(call.service.past().find_revision(&context, ReadOptions::default(), point).await?)
         }
         (None, Some(revisions), None) => CompactTarget::KeepRevisions(revisions),
         (None, None, Some(age)) => CompactTarget::KeepAge(age),

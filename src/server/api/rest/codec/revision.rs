@@ -7,7 +7,7 @@ use crate::api::json::Writer;
 use crate::env::{format_timestamp, parse_timestamp};
 use crate::model::Revision;
 use crate::model::limits::REVISION_MAX;
-use crate::service::{Context, Point, ReadOptions};
+use crate::service::{Context, Point, ReadOptions, ResolvedPoint};
 
 /// Parses a revision (`812`), a time (`2026-12-17T09:00Z`) or an age (`2h`, meaning two hours ago).
 pub(crate) fn parse_revision_or_time(text: &str) -> Option<Point> {
@@ -56,8 +56,22 @@ impl Call {
             None => Ok(0),
             Some(Point::Revision(revision)) => Ok(revision),
             // Boxed, so that the many requests without a time do not pay for this future's size.
-            Some(time) => Ok(Box::pin(self.service.past().find_revision(context, read, time)).await?),
+            Some(time) => Ok(Box::pin(self.resolve_point(context, read, time)).await?.revision),
         }
+    }
+
+    /// Makes the response say so if the point is a time before the history.
+    pub(crate) async fn resolve_point(
+        &self,
+        context: &Context,
+        read: ReadOptions,
+        point: Point,
+    ) -> Result<ResolvedPoint, Problem> {
+        let resolved = self.service.past().resolve_point(context, read, point).await?;
+        if resolved.is_before_history {
+            self.oldest_revision.get_or_init(|| resolved.revision);
+        }
+        Ok(resolved)
     }
 
     /// Writes a revision as an object, with its time if that is known.

@@ -78,7 +78,7 @@ pub(crate) async fn grant(call: &mut Call) -> Outcome {
     let answer = call.service.lease().grant(&context, grant, idempotency).await?;
     let mut json = Writer::with_capacity(160);
     write_lease(&mut json, &answer.body);
-    let location = format!("/v1/leases/{:016x}", answer.body.id);
+    let location = call.link_in_namespace(&format!("/v1/leases/{:016x}", answer.body.id));
     let mut answered = call.json_response(StatusCode::CREATED, Some(answer.header), json)?;
     let headers = answered.response.headers_mut();
     if let Ok(location) = HeaderValue::try_from(location) {

@@ -171,6 +171,7 @@ class Transport:
             return created
 
         self.timeout, self._settings, self._create_socket = settings.timeout, settings, create_socket
+        self.namespace = settings.namespace
         self._hosts = {endpoint: Host(URL(endpoint, encoded=True).raw_host or "") for endpoint in settings.endpoints}
         # The route to try first, normally the last one that answered.
         self.current = Route(settings.endpoints[0], 0)

@@ -413,6 +413,12 @@ impl Client {
         body: Option<reqwest::Body>,
     ) -> Result<Stream, Error> {
         let (stream, endpoint) = (self.send_raw(route, request, body).await?, || route.endpoint.to_string());
+        if let Some(revision) = stream.header("tenure-oldest-revision").filter(|_| request.read_only) {
+            (self.warn)(&format!(
+                "the history before revision {revision} is compacted, so that revision is used, and it may be later than \
+                 the time that you gave. Only a backup has older values"
+            ));
+        }
         // A member sends `Tenure-Served-By`, except before it has joined a cluster. Then it sends a retryable problem.
         let names_member = stream.header("tenure-served-by").is_some();
         match stream.head.status {

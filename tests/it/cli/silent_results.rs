@@ -1,0 +1,51 @@
+//! Commands that succeed with something else than was meant must say so.
+
+use super::configuration::{start_shop, write_file};
+use super::delivery::WAIT_FOR;
+
+#[test]
+fn empty_arguments_and_a_time_before_the_history_get_a_warning() {
+    let (_node, shell) = start_shop();
+    let script = r#"
+        warns() { word=$1; shift; $TENURE "$@" </dev/null 2>&1 | grep -q "^warning: .*$word"; }
+        warns empty put a && warns empty put a -march=native && ! warns empty put a '' || exit 1
+        echo piped | $TENURE put a 2>said; [ ! -s said ] && [ "$($TENURE get a)" = piped ] || exit 2
+        warns default --ns '' get a && ! warns default --ns '' member ls || exit 3
+        ! warns compacted get a --at 1h || exit 4
+        $TENURE del a; $TENURE put b 1; $TENURE compact --keep-revisions 0
+        warns compacted get a --at 1h && warns compacted ls --at 1h && warns compacted log --since 1h || exit 5
+        sleep 0.1; ! warns compacted get b --at 1ms"#;
+    shell.run_script(script).assert_success();
+}
+
+#[test]
+fn restore_names_what_it_takes_back_and_a_watch_what_has_vanished() {
+    let (_node, shell) = start_shop();
+    let script = r#"
+        $TENURE guard kept/ --lock deploy; $TENURE user add ann:secret; $TENURE snapshot save saved
+        $TENURE guard later/ --lock deploy; $TENURE put shop/extra 1
+        $TENURE watch --prefix shop/ --initial >events & trap "kill $!" EXIT
+        wait_for shop/extra events
+        for trial in --dry-run ''; do
+            $TENURE snapshot restore saved --confirm tenure $trial 2>said
+            grep -q 'guard later/ --lock deploy' said && ! grep -q kept/ said && grep -q 'passwords of ann' said || exit 1
+        done
+        wait_for 'delete shop/extra (reset)' events
+        [ "$(grep -c delete events)" = 1 ]"#;
+    shell.run_script(&format!("{WAIT_FOR}{script}")).assert_success();
+}
+
+#[test]
+fn template_gets_the_values_as_they_were_written() {
+    let (_node, shell) = start_shop();
+    write_file(&shell, "a.env", "PYTHON=\"3.10\"\nPORT=\"80\"\nACCOUNT=40817810099910004312\n");
+    let source = "{% set c = config('app/') %}{{ c.PYTHON }} {{ c.PORT + 1 }} {{ c.ACCOUNT }} {{ c['b.yaml'].tls }}";
+    write_file(&shell, "t", source);
+    let script = r#"
+        mkdir dir; echo 'tls: true' >dir/b.yaml; $TENURE apply a.env dir --prefix app/ --yes
+        [ "$($TENURE render t --to /dev/stdout --once | cat)" = '3.10 81 40817810099910004312 true' ] || exit 1
+        sleep 1000 & printf '%s\n/var/lib/postgresql\n' $! >pid
+        $TENURE render t --to out --once --signal TERM --pid-file pid || exit 2
+        wait $!; [ $? = 143 ]"#;
+    shell.run_script(script).assert_success();
+}
