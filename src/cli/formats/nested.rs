@@ -39,13 +39,16 @@ pub(crate) fn read_document(entries: &[Entry], prefix: &[u8], schema: &PrefixSch
     Ok(schema.read(name_entries(entries, prefix)?.into_iter()).json)
 }
 
-/// Returns the settings of a key that is named like a YAML or TOML file, or null if it is no map of them.
+/// Returns the settings of a key that is named like a YAML or TOML file, or null if it is not valid.
+/// A list or an empty file has none.
 pub(crate) fn parse_stored_file(entry: &Entry) -> Option<Value> {
     let extension = entry.key.as_deref()?.rsplit_once('.')?.1.to_ascii_lowercase();
     let content_type = matches!(&*extension, "yaml" | "yml" | "toml").then(|| format!("application/{extension}"))?;
     let file = Entry { content_type: Some(content_type), ..entry.clone() };
     let settings = PrefixSchema::default().read([("file", &file)].into_iter()).json["file"].take();
-    Some(if settings.is_object() { settings } else { Value::Null })
+    // A file that cannot be parsed comes back as its text.
+    let is_invalid = settings.as_str().is_some_and(|text| Some(text) == entry.value.as_deref());
+    if is_invalid { Some(Value::Null) } else { Some(settings).filter(Value::is_object) }
 }
 
 impl<'a> Nested<'a> {

@@ -7,7 +7,7 @@ use crate::output::escape_bytes;
 use serde_json::Number;
 
 const RESPELLED_NOTE: &str = "a value such as 3.10 or 8812e03 is read as a number, so a template writes it as 3.1 or \
-    8812000.0. If it is text, put it in quotes, or declare it as a string in a schema";
+    8812000.0. If it is text, declare it as a string in a schema, or in an .env or INI file put it in quotes";
 
 impl Converted {
     /// Adds an entry of a format that has only text. A value that comes back as it was written stays without a type,
@@ -39,8 +39,9 @@ fn loses_digits(word: &str) -> bool {
 }
 
 /// Turns each whole number of more than 64 bits into a string, because a template would round it. A template may well
-/// calculate with a long fraction, so that only gets the warning that is returned.
-pub(crate) fn keep_digits(entry: &mut Entry) -> Option<String> {
+/// calculate with a long fraction, so that only gets the warning that is returned. `is_parsed` says whether the
+/// template would get anything but the text.
+pub(crate) fn keep_digits(entry: &mut Entry, is_parsed: impl FnOnce(&Entry) -> bool) -> Option<String> {
     let json = entry.value.as_deref().filter(|text| serde_json::from_str::<serde::de::IgnoredAny>(text).is_ok())?;
     let (mut kept, mut rest, mut is_rounded) = (String::new(), json, false);
     while let Some(start) = rest.find(|c: char| c == '"' || c == '-' || c.is_ascii_digit()) {
@@ -53,7 +54,11 @@ pub(crate) fn keep_digits(entry: &mut Entry) -> Option<String> {
         rest = &from_word[word.len()..];
     }
     kept.push_str(rest);
-    if kept.len() > json.len() {
+    let has_changed = kept.len() > json.len();
+    if !(has_changed || is_rounded) || !is_parsed(entry) {
+        return None;
+    }
+    if has_changed {
         (entry.value, entry.content_type) = (Some(kept), Some("application/json".to_owned()));
     }
     let key = escape_bytes(&entry.key_bytes());
@@ -92,7 +97,8 @@ mod tests {
         entry.content_type = entry.content_type.or(converted.pairs[0].content_type.map(str::to_owned));
         let (mut entries, schema) = ([entry], PrefixSchema::default());
         let tree = Nested::from_entries(&entries, b"", &schema).unwrap().to_json_text().unwrap();
-        let has_warned = keep_digits(&mut entries[0]).is_some() || converted.notes.contains_key(RESPELLED_NOTE);
+        let has_warned = keep_digits(&mut entries[0], |entry| schema.is_parsed(entry, b"")).is_some()
+            || converted.notes.contains_key(RESPELLED_NOTE);
         let printed = match read_document(&entries, b"", &schema).unwrap()["v"].take() {
             Value::String(text) => text,
             other => other.to_string(),
@@ -129,6 +135,8 @@ mod tests {
                 }
             }
         }
+        let payload = r#"{"id": 40817810099910004312}"#;
+        assert_eq!(store_and_read(&format!("v: '{payload}'"), Form::Yaml).0, payload);
         assert!(store_and_read("v: 3.14159265358979323846", Form::Yaml).2 && !store_and_read("v: 3.10", Form::Yaml).2);
     }
 }

@@ -16,15 +16,14 @@ use clap::parser::ValueSource;
 /// they are dropped even if the context has none. A context without endpoints overrides only what it sets.
 pub(crate) fn override_environment(global: &mut Global, matches: &ArgMatches) {
     global.is_namespace_typed = matches.value_source("namespace") == Some(ValueSource::CommandLine);
-    // Advice about the whole cluster has `--ns ''` on purpose.
-    let is_about_cluster = |name| CLUSTER_COMMANDS.contains(&name) || matches!(name, "snapshot" | "restore");
-    if global.is_namespace_typed
-        && global.namespace.as_deref() == Some("")
-        && !matches.subcommand_name().is_some_and(is_about_cluster)
-    {
+    // Our hints pass `--ns ''` to commands about the whole cluster, so those do not warn.
+    let is_about_cluster = matches.subcommand().is_some_and(|(name, rest)| {
+        CLUSTER_COMMANDS.contains(&name) || (name == "snapshot" && rest.subcommand_name() == Some("save"))
+    });
+    if global.is_namespace_typed && global.namespace.as_deref() == Some("") && !is_about_cluster {
         print_note(
-            "warning: --ns is empty, so this uses the namespace default, or that of your token. If you mean that, \
-             give its name",
+            "warning: --ns is empty, so it counts as not given, and also turns off TENURE_NAMESPACE. Most commands then \
+             use the namespace default, or that of your token. If you mean that, give its name",
         );
     }
     global.is_context_typed = matches.value_source("context") == Some(ValueSource::CommandLine);

@@ -28,7 +28,7 @@ fn restore_names_what_it_takes_back_and_a_watch_what_has_vanished() {
         wait_for shop/extra events
         for trial in --dry-run ''; do
             $TENURE snapshot restore saved --confirm tenure $trial 2>said
-            grep -q 'guard later/ --lock deploy' said && ! grep -q kept/ said && grep -q 'passwords of ann' said || exit 1
+            grep -q 'guard later/ --lock deploy' said && ! grep -q kept/ said && grep -q 'that of ann' said || exit 1
         done
         wait_for 'delete shop/extra (reset)' events
         [ "$(grep -c delete events)" = 1 ]"#;
@@ -44,6 +44,7 @@ fn template_gets_the_values_as_they_were_written() {
     let script = r#"
         mkdir dir; echo 'tls: true' >dir/b.yaml; $TENURE apply a.env dir --prefix app/ --yes
         [ "$($TENURE render t --to /dev/stdout --once | cat)" = '3.10 81 40817810099910004312 true' ] || exit 1
+        echo before >log; $TENURE render t --to /dev/stdout --once >>log; [ "$(wc -w <log)" -eq 5 ] || exit 3
         sleep 1000 & printf '%s\n/var/lib/postgresql\n' $! >pid
         $TENURE render t --to out --once --signal TERM --pid-file pid || exit 2
         wait $!; [ $? = 143 ]"#;

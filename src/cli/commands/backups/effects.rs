@@ -49,23 +49,24 @@ struct Effect {
 }
 
 impl Effect {
-    fn warn_about_losses(&self, backup: &[NamespaceContents]) {
+    fn warn_about_losses(&self, backup: Option<&[NamespaceContents]>) {
         let name = &self.name;
         if !self.users.is_empty() {
             print_note(&format!(
-                "warning: in the namespace {name}, the passwords of {} become those in the backup. If you have changed \
-                 one since, set it again with `tenure --ns {name} user passwd`",
-                escape_bytes(self.users.join(", ").as_bytes())
+                "warning: the namespace {name} gets the backup's users, even those removed since, and their passwords. If \
+                 you have changed that of {}, set it again with `tenure --ns {name} user passwd NAME`",
+                escape_bytes(self.users.join(" or ").as_bytes())
             ));
         }
+        let Some(backup) = backup else { return };
         // The snapshot of a single namespace calls it `default`.
         let saved = backup.iter().find(|saved| saved.name == *name || backup.len() == 1);
         for Guard { prefix, claim } in self.guards.iter().filter(|own| !saved.is_some_and(|it| it.guards.contains(own)))
         {
             print_note(&format!(
-                "warning: the backup lacks a guard. To set it again, run `tenure --ns {name} guard {} --{} {}`",
+                "warning: the backup lacks one of your guards. To set it again, run `tenure --ns {name} guard {} --{} {}`",
                 quote(prefix),
-                claim.kind.singular(),
+                claim.kind.singular().replace("semaphore", "sem"),
                 quote(claim.name.as_bytes())
             ));
         }
@@ -126,15 +127,15 @@ impl Scope {
             let add_details = async {
                 for effect in &mut effects {
                     let get = |path| Request::new(Method::Get, path).with_namespace(&effect.name);
+                    let listed = try_fetch::<TokenList>(session, &get("/v1/tokens")).await;
+                    effect.revoked_tokens =
+                        listed.map(|list| list.tokens.into_iter().map(|token| token.name).collect());
                     let users = try_fetch::<UserList>(session, &get("/v1/users")).await.map(|list| list.users);
                     effect.users = users.into_iter().flatten().filter(|it| it.has_password).map(|it| it.name).collect();
                     let guards = try_fetch::<Items<Entry>>(session, &get("/v1/kv").with("prefix", GUARD_PREFIX)).await;
                     let guards = guards.into_iter().flat_map(|page| page.items);
                     effect.guards =
                         guards.filter_map(|it| Guard::from_entry(&it.key_bytes(), &it.value_bytes())).collect();
-                    let listed = try_fetch::<TokenList>(session, &get("/v1/tokens")).await;
-                    effect.revoked_tokens =
-                        listed.map(|list| list.tokens.into_iter().map(|token| token.name).collect());
                 }
             };
             timeout(LISTING_TIMEOUT, add_details).await.ok();
@@ -195,19 +196,17 @@ pub(super) async fn announce_restore(session: &Session, file: &Path, target: &Re
         );
     }
     let Ok(Ok(names)) = timeout(LISTING_TIMEOUT, scope.fetch_namespaces(session)).await else { return };
-    let effects = scope.plan_replacements(session, names).await;
-    let has_guards = effects.iter().any(|effect| !effect.guards.is_empty());
-    // The member reports a file that cannot be read.
-    let Ok(backup) = (if has_guards { read_namespaces(file) } else { Ok(Vec::new()) }) else { return };
-    for mut effect in effects {
+    let mut effects = scope.plan_replacements(session, names).await;
+    for effect in effects.iter_mut().filter(|_| is_for_people) {
         if scope == Scope::Cluster && effect.name != DEFAULT_NAME {
             effect.action = "replace or delete";
         }
-        if is_for_people {
-            print_note(&format!("about to {}", effect.describe()));
-        }
-        effect.warn_about_losses(&backup);
+        print_note(&format!("about to {}", effect.describe()));
     }
+    let has_guards = effects.iter().any(|effect| !effect.guards.is_empty());
+    // A member may be able to read a backup that this release cannot.
+    let backup = has_guards.then(|| read_namespaces(file).ok()).flatten();
+    effects.iter().for_each(|effect| effect.warn_about_losses(backup.as_deref()));
 }
 
 /// `fields` are added to the JSON output.
@@ -243,7 +242,10 @@ pub(super) async fn print_dry_run(
             return Err(CliError::other(format!("the backup lacks the namespace {}", lacking.name)));
         }
     }
-    effects.iter().filter(|effect| effect.action == "replace").for_each(|effect| effect.warn_about_losses(&backup));
+    effects
+        .iter()
+        .filter(|effect| effect.action == "replace")
+        .for_each(|effect| effect.warn_about_losses(Some(&backup)));
     if session.mode != Mode::Human {
         fields.extend([("dry_run".to_owned(), true.into()), ("namespaces".to_owned(), json!(effects))]);
         return session.out.print_json(&Value::Object(fields));

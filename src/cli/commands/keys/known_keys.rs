@@ -6,7 +6,7 @@ use crate::client::{WatchEvent, WatchUpdate, bytes_to_json_field};
 use serde_json::json;
 use std::collections::BTreeSet;
 
-/// Nobody knows any more whether the key was deleted, has expired, or is missing from a backup.
+/// The reason in these deletes. We cannot tell whether a key was deleted, has expired, or is missing from a backup.
 const REASON: &str = "reset";
 
 #[derive(Default)]

@@ -80,7 +80,7 @@ fn parse_operation(line: &str) -> Result<Value, String> {
     let mut rest = line.trim();
     while !rest.is_empty() {
         let (next, after) = split_first_word(rest, Place::Operation)
-            .ok_or("a quotation mark is not closed, or an escape is cut short")?;
+            .ok_or("a quotation mark is not closed, or an escape is not valid")?;
         words.push(next);
         rest = after.trim_ascii_start();
     }

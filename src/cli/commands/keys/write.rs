@@ -72,7 +72,7 @@ pub(crate) async fn put(session: &mut Session, args: &Put) -> Result<(), CliErro
         session.out.flush()?;
         print_note(&format!(
             "warning: the key is now empty, because there was no value and no standard input. To take that back, run \
-             `tenure undo {}`. If you mean it, give '' as the value. One that begins with a dash goes after --",
+             `tenure undo {}`. If you mean it, give '' as the value. Put -- before a value that begins with a dash",
             answer.json::<PutResult>()?.revision
         ));
     }

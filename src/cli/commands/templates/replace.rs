@@ -26,9 +26,14 @@ pub(super) fn find_hidden_sibling(path: &Path, before: &str, after: &str) -> Pat
     path.with_file_name(name.join(OsStr::new("")))
 }
 
-/// Whether a path is a pipe, a device or a directory.
+/// It may be redirected to a file, which must then not be replaced.
+pub(super) fn is_stdout(path: &Path) -> bool {
+    ["/dev/stdout", "/dev/fd/1", "/proc/self/fd/1"].iter().any(|name| path == Path::new(name))
+}
+
+/// Whether a path is standard output, a pipe, a device or a directory.
 pub(super) fn is_special(path: &Path) -> bool {
-    std::fs::metadata(path).is_ok_and(|there| !there.is_file())
+    is_stdout(path) || std::fs::metadata(path).is_ok_and(|there| !there.is_file())
 }
 
 /// Reading a pipe would wait for ever.
@@ -50,7 +55,7 @@ pub(super) struct NewFile<'a> {
 
 impl<'a> NewFile<'a> {
     pub(super) fn create(path: &Path, contents: &'a [u8], args: &Delivery) -> Result<Self, CliError> {
-        // The links of /dev/stdout end in a name such as `pipe:[1]`, which is no path.
+        // The links of /dev/stderr end in a name such as `pipe:[1]`, which is no path.
         let path = if is_special(path) { path.to_owned() } else { follow_links(path) };
         let former = std::fs::metadata(&path).ok();
         let is_in_place = args.in_place && former.as_ref().is_some_and(Metadata::is_file);

@@ -137,11 +137,12 @@ impl<'a> Renderer<'a> {
         self.reading.keys.extend(page.items.iter().map(|entry| (entry.key_bytes(), entry.mod_revision)));
         let secrets = page.items.iter().filter(|entry| page.secret_keys.contains(&entry.key_bytes()));
         self.reading.secret_values.extend(secrets.filter_map(|entry| entry.value.clone()));
-        if matches!(lookup, Lookup::Tree(_) | Lookup::Config(_)) {
-            let is_parsed = |entry: &&mut Entry| matches!(lookup, Lookup::Config(_)) || is_json(entry);
-            for entry in page.items.iter_mut().filter(is_parsed) {
-                self.reading.notes.extend(keep_digits(entry));
-            }
+        for entry in &mut page.items {
+            self.reading.notes.extend(match &lookup {
+                Lookup::Config(prefix) => keep_digits(entry, |entry| schema.is_parsed(entry, prefix.as_bytes())),
+                Lookup::Tree(_) => keep_digits(entry, is_json),
+                _ => None,
+            });
         }
         let value = match (&lookup, page.items.first()) {
             (Lookup::Service(service), _) => {
@@ -158,7 +159,10 @@ impl<'a> Renderer<'a> {
             (Lookup::Config(prefix), _) => {
                 for (entry, settings) in page.items.iter().filter_map(|entry| Some((entry, parse_stored_file(entry)?)))
                 {
-                    let (key, file) = (escape_bytes(&entry.key_bytes()), serde_json::json!([entry.value, settings]));
+                    let (key, file) = (
+                        escape_bytes(&entry.key_bytes()),
+                        serde_json::json!({ "text": entry.value, "settings": settings }),
+                    );
                     self.reading.data.insert(Lookup::StoredFile(key), Some(file));
                 }
                 Some(read_document(&page.items, prefix.as_bytes(), &schema)?)

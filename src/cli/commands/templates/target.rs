@@ -4,7 +4,7 @@
 //! former contents. So a reload that is due, and what to fall back to, outlast this process.
 
 use super::pending::PendingReload;
-use super::replace::{NewFile, is_special, read_regular_file};
+use super::replace::{NewFile, is_special, is_stdout, read_regular_file};
 use crate::args::Delivery;
 use crate::exit::CliError;
 use crate::output::units::format_duration_ms;
@@ -17,6 +17,7 @@ use rustix::termios::tcgetpgrp;
 use std::cell::{Cell, RefCell};
 use std::ffi::OsString;
 use std::fs::File;
+use std::io::Write as _;
 use std::os::fd::AsFd as _;
 use std::path::Path;
 use std::time::Duration;
@@ -58,6 +59,13 @@ impl<'a> Target<'a> {
     /// Writes the file if it differs and passes `--check`.
     pub(super) async fn write(&self, contents: &[u8]) -> Result<(), CliError> {
         if self.has_contents(contents) {
+            return Ok(());
+        }
+        if is_stdout(self.path) && self.args.check.is_none() {
+            let mut stdout = std::io::stdout();
+            stdout.write_all(contents).and_then(|()| stdout.flush()).map_err(|error| CliError::io("stdout", &error))?;
+            self.sent.replace(Some(contents.to_vec()));
+            self.is_reload_due.set(true);
             return Ok(());
         }
         let mut new_file = NewFile::create(self.path, contents, self.args)?;

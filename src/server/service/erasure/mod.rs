@@ -40,6 +40,7 @@ pub(crate) trait LooseFiles: Debug + Send + Sync {
 
     fn remove_lost_replica(&self, path: &Path) -> Result<(), Fault>;
 
+    /// Creates or deletes the file that says that a duty is unfinished.
     fn set_unfinished(&self, duty: Duty, is_unfinished: bool) -> Result<(), Fault>;
 
     fn is_unfinished(&self, duty: Duty) -> bool;
@@ -126,8 +127,10 @@ pub(super) struct ErasureState {
     report: Mutex<EraseReport>,
     /// The id of the newest erasure that was started here and that some member has not completed.
     incomplete_id: AtomicU64,
-    /// The id of the newest erasure that was started here.
-    started_id: AtomicU64,
+    /// The id of the newest erasure that all members were seen to have completed.
+    done_id: AtomicU64,
+    /// The id of the newest erasure that was started here. Its lock also guards the file of `Duty::AllMembers`.
+    started_id: tokio::sync::Mutex<u64>,
     was_unfinished_at_start: AtomicBool,
 }
 
@@ -139,12 +142,26 @@ impl Erasure<'_> {
         self.state.files.get_or_init(|| files);
     }
 
-    /// A full disk must not keep the erasure from being tried.
+    /// Only logs a failure, so that a full disk does not stop the erasure.
     async fn set_unfinished(self, duty: Duty, is_unfinished: bool) {
         let Some(files) = self.state.files.get().cloned() else { return };
         let stored = self.core.parts().tasks.run_blocking(move || files.set_unfinished(duty, is_unfinished)).await;
         if let Some(Err(error)) = stored {
             tracing::warn!(%error, "cannot record the state of the erasure");
+        }
+    }
+
+    async fn begin_duty_for_all(self, id: u64) {
+        let mut started_id = self.state.started_id.lock().await;
+        *started_id = id.max(*started_id);
+        self.set_unfinished(Duty::AllMembers, true).await;
+    }
+
+    /// Does nothing if an erasure after `up_to_id` was started here.
+    async fn end_duty_for_all(self, up_to_id: u64) {
+        let started_id = self.state.started_id.lock().await;
+        if *started_id <= up_to_id {
+            self.set_unfinished(Duty::AllMembers, false).await;
         }
     }
 
@@ -156,8 +173,7 @@ impl Erasure<'_> {
         self.core.read_barrier(context).await?;
         let (id, table) = (self.core.view().applied().map_or(0, |at| at.index), self.core.group_table());
         let order = EraseOrder { id, table_version: table.last_version, replicas_issued: table.replicas_issued };
-        self.state.started_id.fetch_max(id, Ordering::Relaxed);
-        self.set_unfinished(Duty::AllMembers, true).await;
+        self.begin_duty_for_all(id).await;
         let status = self.ask_members(Some(order)).await;
         self.core.parts().tasks.spawn_until_stop("erasure", record_outcome(self.service.clone(), id));
         Ok(status)
@@ -176,7 +192,17 @@ impl Erasure<'_> {
         self.service.settings().ensure_feature_level(context, FEATURE_LEVEL_0_4).await?;
         // An outdated list of members could leave one out.
         self.core.read_barrier(context).await?;
-        Ok(self.ask_members(None).await)
+        Ok(self.poll_members().await)
+    }
+
+    /// Remembers a success at once. A member that restarts a moment later no longer vouches for it.
+    async fn poll_members(self) -> EraseStatus {
+        let status = self.ask_members(None).await;
+        if status.state() == EraseState::Done {
+            self.state.done_id.fetch_max(status.id, Ordering::Relaxed);
+            self.end_duty_for_all(status.id).await;
+        }
+        status
     }
 
     async fn ask_members(self, order: Option<EraseOrder>) -> EraseStatus {
@@ -217,15 +243,14 @@ impl Erasure<'_> {
 /// A member that is down or restarts does not know that it has missed the erasure, so this one has to.
 async fn record_outcome(service: Service, id: u64) {
     loop {
-        let status = service.erasure().ask_members(None).await;
+        let status = service.erasure().poll_members().await;
         match status.state() {
             EraseState::Running if status.id == id => tokio::time::sleep(OUTCOME_CHECK_INTERVAL).await,
-            EraseState::Incomplete => {
+            EraseState::Incomplete if service.erasure().state.done_id.load(Ordering::Relaxed) < id => {
                 service.erasure().state.incomplete_id.fetch_max(id, Ordering::Relaxed);
                 return;
             }
-            EraseState::Done => return service.erasure().set_unfinished(Duty::AllMembers, false).await,
-            EraseState::Running => return,
+            _ => return,
         }
     }
 }
@@ -235,9 +260,7 @@ async fn carry_out_orders(service: Service, files: Arc<dyn LooseFiles>, mut orde
         let erasure = service.erasure();
         erasure.set_unfinished(Duty::OwnFiles, true).await;
         // The member that has started this erasure takes over, because it covers all earlier ones.
-        if order.id > erasure.state.started_id.load(Ordering::Relaxed) {
-            erasure.set_unfinished(Duty::AllMembers, false).await;
-        }
+        erasure.end_duty_for_all(order.id.saturating_sub(1)).await;
         let problems = Box::pin(job::Job { service: &service, files: &files, order }.run()).await;
         if problems.is_empty() {
             erasure.set_unfinished(Duty::OwnFiles, false).await;

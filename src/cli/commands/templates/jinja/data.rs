@@ -20,12 +20,12 @@ pub(in crate::commands::templates) enum Lookup {
     Service(String),
     /// The names of all services that have an instance.
     ServiceNames,
-    /// A key of a `Config` that holds a YAML or TOML file: a list of its text and its settings, or null if it has none.
-    /// It comes with the `Config`, and no template asks for it.
+    /// A key of a `Config` that holds a YAML or TOML file. Its result has the file's `text`, and its `settings`, which
+    /// are null if it is not valid. It comes with the `Config`, and no template asks for it.
     StoredFile(String),
 }
 
-/// The name of a variable that no template can write. It maps the text of each stored file to its key and its settings.
+/// The name of a variable that no template can write. It maps the text of each stored file to its `key` and `settings`.
 pub(super) const STORED_FILES: &str = "stored files";
 
 /// The results of lookups. `None` means that no key was found.
@@ -54,8 +54,9 @@ impl Reader {
             match lookup {
                 Lookup::Tree(prefix) | Lookup::Config(prefix) => Folder::convert(json, prefix, &misses),
                 Lookup::StoredFile(key) => {
-                    let settings = Folder::convert(json[1].clone(), &format!("{key}/"), &misses);
-                    Value::from(vec![Value::from(json[0].as_str()), Value::from(key.as_str()), settings])
+                    let settings = Folder::convert(json["settings"].clone(), &format!("{key}/"), &misses);
+                    let text = Value::from(json["text"].as_str());
+                    Value::from_pairs([("text", text), ("key", key.as_str().into()), ("settings", settings)])
                 }
                 Lookup::Service(_) if pass == Pass::Check => convert_instances(json, 0),
                 Lookup::Key(_) | Lookup::Service(_) | Lookup::ServiceNames => Value::from(Serde(json)),
@@ -86,7 +87,7 @@ impl Reader {
             })
         };
         let files = self.found.iter().filter(|(lookup, _)| matches!(lookup, Lookup::StoredFile(_)));
-        let files = files.filter_map(|(_, file)| Some((file.as_ref()?.get_item_by_index(0).ok()?, file.clone()?)));
+        let files = files.filter_map(|(_, file)| Some((file.as_ref()?.get_attr("text").ok()?, file.clone()?)));
         Value::from_pairs([
             (STORED_FILES, Value::from_pairs(files)),
             ("key", function(Lookup::Key)),
@@ -128,18 +129,18 @@ impl Reader {
 /// A stored file is text, so that it can be printed. This returns its settings, and any other value unchanged.
 pub(super) fn open_stored_file(state: &State<'_, '_>, value: &Value) -> Result<Value, Error> {
     let files = value.as_str().and_then(|_| state.lookup(STORED_FILES));
-    let file = files.and_then(|files| files.get_item(value).ok()).unwrap_or_default();
-    match &list_members(&file)[..] {
-        [_, key, settings] if settings.is_none() => {
-            let problem = format!("the file in {key} is not valid, or is not a map of settings");
-            Err(Error::new(ErrorKind::InvalidOperation, problem))
-        }
-        [_, _, settings] => Ok(settings.clone()),
-        _ => Ok(value.clone()),
+    let Some(file) = files.and_then(|files| files.get_item(value).ok()).filter(|file| !file.is_undefined()) else {
+        return Ok(value.clone());
+    };
+    let (key, settings) = (file.get_attr("key")?, file.get_attr("settings")?);
+    if settings.is_none() {
+        return Err(Error::new(ErrorKind::InvalidOperation, format!("the file in {key} is not valid")));
     }
+    Ok(settings)
 }
 
 /// Returns what `in` should search for an item. `services` and an `Optional` have a value for every name.
+/// `==` and `!=` get the same operand, which does not change their result.
 pub(super) fn narrow_container(container: &Value, item: &Value) -> Value {
     match container.downcast_object_ref::<Services>() {
         Some(Services(reader)) if item.as_str().is_some() => {

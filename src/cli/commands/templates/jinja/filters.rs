@@ -8,7 +8,7 @@ use super::data::{narrow_container, open_stored_file};
 use super::mask::Mask;
 use super::missing::{Optional, list_members, require_defined, require_itself_defined};
 use minijinja::value::{Kwargs, Rest, Serde, Value, ValueKind, ValueOrKwargs};
-use minijinja::{AutoEscape, Environment, Error, State, UndefinedBehavior, filters, tests};
+use minijinja::{AutoEscape, Environment, Error, ErrorKind, State, UndefinedBehavior, filters, tests};
 use minijinja_contrib::pycompat::unknown_method_callback;
 use std::sync::LazyLock;
 
@@ -88,6 +88,13 @@ fn apply_filter(state: &mut State<'_, '_>, filter: &Filter, mut arguments: Vec<V
     if matches!(name, "join" | "sum") {
         resolve_attribute(name, &mut arguments);
     }
+    if let ("max" | "min", [items]) = (name, &arguments[..]) {
+        let has = |kind| list_members(items).iter().any(|item| item.kind() == kind);
+        if items.kind() != ValueKind::Map && has(ValueKind::String) && has(ValueKind::Number) {
+            let problem = format!("`{name}` cannot order text against a number; convert the text with `| int`");
+            return Err(Error::new(ErrorKind::InvalidOperation, problem));
+        }
+    }
     if pass == Pass::Check {
         arguments.iter().try_for_each(|argument| match role {
             Role::Defaults => Ok(()),
@@ -114,7 +121,7 @@ fn call_filter(state: &mut State<'_, '_>, name: &str, arguments: &[Value]) -> Re
         "quote" => Value::from_function(quote).call(state, arguments),
         // It calls other filters by their names, and must find ours.
         "map" => Value::from_function(filters::map).call(state, arguments),
-        // They call tests by their names, and must find ours.
+        // These four look tests up by their names, and must find ours.
         "select" => Value::from_function(filters::select).call(state, arguments),
         "reject" => Value::from_function(filters::reject).call(state, arguments),
         "selectattr" => Value::from_function(filters::selectattr).call(state, arguments),

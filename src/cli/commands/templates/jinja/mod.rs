@@ -66,7 +66,7 @@ pub(super) fn render(name: &str, source: &str, data: &KeyData, services: &[Strin
     let suspects = std::mem::take(&mut *suspects.lock());
     let intended = if suspects.is_empty() { Ok(BTreeSet::new()) } else { input.render_masked(&mask) };
     if !intended.as_ref().is_ok_and(|intended| intended.is_superset(&suspects)) {
-        // This fails, and says where.
+        // Render again with the guard on, so that the error has a line number.
         rendered = intended.and_then(|intended| input.write(&reader, &mask, move |text| intended.contains(&text)));
     }
     let checker = Reader::new(data, services, Pass::Check, None);
@@ -402,7 +402,7 @@ mod tests {
     fn text_is_ordered_against_a_number_as_a_number() {
         for (expression, text) in [
             (
-                "['3' > 5, 5 > '3', '0' > 0, ' 10\\n' >= 9.5, 1 < '2.5' < 3, '3' > '10'] | join(',')",
+                "['3' | e > 5, 5 > '3' | e, '0' | e > 0, ' 10' | e >= 9.5, 1 < '2.5' | e < 3, '3' | e > '10'] | join(',')",
                 "false,true,false,true,true,true",
             ),
             (
@@ -414,6 +414,7 @@ mod tests {
             assert_eq!(evaluate(expression).as_deref(), Ok(text), "{expression}");
         }
         assert!(evaluate("app.note > 5").unwrap_err().contains("not a number"));
+        assert!(evaluate("['10', 50] | max").unwrap_err().contains("`| int`"));
         assert!(evaluate("app.gone is gt(5)").unwrap_err().contains("\"app/gone\" does not exist"));
     }
 
@@ -436,8 +437,11 @@ mod tests {
         let with_file = |source: &str| {
             let data = [
                 (Lookup::Config("app/".into()), json!({"a.yaml": text, "bad.yaml": "["})),
-                (Lookup::StoredFile("app/a.yaml".into()), json!([text, {"tls": true, "note": "a;b"}])),
-                (Lookup::StoredFile("app/bad.yaml".into()), json!(["[", null])),
+                (
+                    Lookup::StoredFile("app/a.yaml".into()),
+                    json!({"text": text, "settings": {"tls": true, "note": "a;b"}}),
+                ),
+                (Lookup::StoredFile("app/bad.yaml".into()), json!({"text": "[", "settings": null})),
             ];
             let source = format!("{{% set c = config('app/')['a.yaml'] %}}{source}");
             render_with(&source, data.map(|(lookup, json)| (lookup, Some(json))).into(), &[])

@@ -222,7 +222,7 @@ fn save(file: &Path, origin: &str, values: &Values) -> std::io::Result<()> {
     let mut texts: BTreeMap<&str, String> =
         values.iter().map(|(name, stored)| (&**name, stored.text.clone())).collect();
     let types = values.iter().filter_map(|(name, stored)| Some((&**name, stored.content_type.as_deref()?)));
-    let types: BTreeMap<_, _> = types.filter(|(name, _)| !name.is_empty()).chain([(ORIGIN_NAME, origin)]).collect();
+    let types: BTreeMap<_, _> = types.chain([(ORIGIN_NAME, origin)]).collect();
     texts.insert(TYPES_NAME, serde_json::to_string(&types)?);
     // Several processes may share the file.
     let temporary = file.with_added_extension(format!("{:x}", random().map_err(std::io::Error::other)?));
