@@ -8535,7 +8535,7 @@ components:
     LeaseLocation:
       description: The path of the lease.
       required: true
-      schema: { type: string, pattern: '^/v1/leases/[0-9a-f]{16}$' }
+      schema: { type: string, pattern: '^/v1/leases/[0-9a-f]{16}(\?ns=.+)?$' }
     Content-Disposition:
       description: A file name for the download.
       required: true

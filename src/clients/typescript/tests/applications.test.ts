@@ -296,7 +296,12 @@ test('the keys of a prefix are the document that the manual defines', async () =
     }));
     const request = { method: 'POST', headers: { 'content-type': 'application/json' } };
     assert.ok(
-      (await fetch(`http://${member.endpoint}/v1/apply`, { ...request, body: JSON.stringify({ prefix, items, allow_empty: true }) })).ok,
+      (
+        await fetch(`http://${member.endpoint}/v1/apply`, {
+          ...request,
+          body: JSON.stringify({ prefix, items, allow_empty: true }),
+        })
+      ).ok,
     );
   };
   const saved = { file: join(member.directory, 'saved.json') };
