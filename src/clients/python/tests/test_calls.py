@@ -13,6 +13,9 @@ from conftest import PATIENCE, Member, wait_until
 
 import tenure
 from tenure import Compare, Conflict, Fenced, Held, Invalid, Leadership, Op, Tenure, aio
+from tenure._core.http.failure import Failure, Kind
+from tenure._core.http.retry import RetryState
+from tenure._core.http.settings import Settings as HttpSettings
 
 
 @pytest.mark.parametrize("key", [b"/a/../\xff", b"k/\xfe", b"..", b"a//b", b"a b+c%2F?#&", b"\0", "k/é".encode()])
@@ -180,3 +183,11 @@ def test_readme_and_tour_run(member: Member) -> None:
     assert re.fullmatch(
         r"held the lock with token \d+\nled the election\nsaw app/version change\nregistered web/1\n", tour
     )
+
+
+def test_refusal_is_retried_although_another_request_was_served_meanwhile() -> None:
+    retries = RetryState(HttpSettings([], 5, None, None, "Basic YTpi", None))
+    refusal = Failure(Kind.DENIED, "wrong password", {"code": "unauthenticated"})
+    for outcome in [None, refusal, None]:
+        retries.record(outcome)
+    assert retries.should_retry(refusal)

@@ -13,6 +13,8 @@ import { now } from './time.js';
 
 /** Enough to update a password's file, or to add the users and namespaces of a new store. */
 const REFUSAL_PATIENCE_MS = 30_000;
+/** One request can be served before the caller of a refused one has asked what to do. It asks within this time. */
+const RECOVERY_GRACE_MS = 5000;
 
 /** How long a refusal of the credentials is retried. A revoked token stays revoked, but a function can replace it. */
 export type CredentialsPatience = 'none' | 'limited' | 'unlimited';
@@ -22,6 +24,8 @@ export class RetryState {
   #wasServed = false;
   /** The first refusal since the last request that was served. */
   #refusedAt: number | undefined;
+  /** When a request was last served after refusals. */
+  #recoveredAt = -Infinity;
   #hasWarned = false;
 
   constructor(
@@ -30,6 +34,7 @@ export class RetryState {
   ) {}
 
   recordSuccess(): void {
+    if (this.#refusedAt !== undefined) this.#recoveredAt = now();
     [this.#wasServed, this.#refusedAt, this.#hasWarned] = [true, undefined, false];
   }
 
@@ -46,10 +51,11 @@ export class RetryState {
 
   /** Whether the members refuse this very client with this code, and that may still pass. It warns the first time. */
   shouldRetryRefusal(code: string | undefined, message: string): boolean {
-    // Only a refused request sets the time. So an open stream that is told of its namespace's removal ends at once.
-    if (!this.#wasServed || this.#refusedAt === undefined) return false;
     const patience = code === 'unauthenticated' ? this.patience : code === 'namespace-not-found' ? 'limited' : 'none';
-    if (patience !== 'limited') return patience === 'unlimited';
+    if (!this.#wasServed || patience === 'none') return false;
+    // Only a refused request sets the time. So an open stream that is told of its namespace's removal ends at once.
+    if (this.#refusedAt === undefined) return now() < this.#recoveredAt + RECOVERY_GRACE_MS;
+    if (patience === 'unlimited') return true;
     const hasTime = now() < this.#refusedAt + REFUSAL_PATIENCE_MS;
     if (hasTime && !this.#hasWarned) this.warn(`${message}; retrying for ${REFUSAL_PATIENCE_MS / 1000} s`);
     this.#hasWarned ||= hasTime;

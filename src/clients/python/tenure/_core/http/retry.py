@@ -12,6 +12,7 @@ Until a member has served the client, only outages are retried. So wrong setting
 from __future__ import annotations
 
 import logging
+import math
 
 from ..._errors import TenureError
 from ..timing import now
@@ -21,6 +22,8 @@ from .tls import TlsFiles
 
 # Enough to update a password's file, or to add the users and namespaces of a new store.
 REFUSAL_PATIENCE = 30
+# One request can be served before the caller of a refused one has asked what to do. It asks within this time.
+RECOVERY_GRACE = 5
 
 
 class RetryState:
@@ -36,9 +39,13 @@ class RetryState:
         self._was_served = self._has_warned = False
         # The first refusal since the last request that was served.
         self._refused_at: float | None = None
+        # When a request was last served after refusals.
+        self._recovered_at = -math.inf
 
     def record(self, failure: Failure | None) -> None:
         if not failure:
+            if self._refused_at:
+                self._recovered_at = now()
             self._was_served, self._refused_at, self._has_warned = True, None, False
         elif failure.code in ("unauthenticated", "namespace-not-found"):
             self._refused_at = self._refused_at or now()
@@ -54,8 +61,10 @@ class RetryState:
         refuses_credentials = error.code == "unauthenticated" and self._may_be_accepted_later
         # Only a refused request sets the time. So an open stream that is told of its namespace's removal ends at once.
         refused_at = self._refused_at
-        if not (refuses_credentials or error.code == "namespace-not-found") or not (self._was_served and refused_at):
+        if not (refuses_credentials or error.code == "namespace-not-found") or not self._was_served:
             return False
+        if not refused_at:
+            return now() < self._recovered_at + RECOVERY_GRACE
         if refuses_credentials and self.has_token_function:
             return True
         has_time = now() < refused_at + REFUSAL_PATIENCE

@@ -16,6 +16,8 @@ use std::time::Duration;
 
 /// Enough to update a password's file, or to add the users and namespaces of a new store.
 const REFUSAL_PATIENCE: Duration = Duration::from_secs(30);
+/// One request can be served before the caller of a refused one has asked what to do. It asks within this time.
+const RECOVERY_GRACE: Duration = Duration::from_secs(5);
 
 /// How the members have treated a client.
 #[derive(Debug, Default)]
@@ -23,13 +25,18 @@ pub(super) struct RetryState {
     pub(super) was_served: bool,
     /// The first refusal since the last request that was served.
     refused_at: Option<Instant>,
+    /// When a request was last served after refusals.
+    recovered_at: Option<Instant>,
     has_warned: bool,
 }
 
 impl RetryState {
     pub(super) fn record<T>(&mut self, outcome: &Result<T, Error>) {
         match outcome {
-            Ok(_) => *self = Self { was_served: true, ..Self::default() },
+            Ok(_) => {
+                let recovered_at = self.refused_at.map(|_| Instant::now()).or(self.recovered_at);
+                *self = Self { was_served: true, recovered_at, ..Self::default() };
+            }
             Err(error) if error.refuses_credentials() || error.has_code("namespace-not-found") => {
                 self.refused_at.get_or_insert_with(Instant::now);
             }
@@ -61,7 +68,9 @@ pub(crate) fn should_retry_refusal(client: &Client, code: &str, error: &dyn Disp
     };
     let mut state = client.retries.lock();
     // Only a refused request sets `refused_at`. So an open stream that is told of its namespace's removal ends at once.
-    let Some(refused_at) = state.refused_at.filter(|_| state.was_served) else { return false };
+    let Some(refused_at) = state.refused_at.filter(|_| state.was_served) else {
+        return state.recovered_at.is_some_and(|at| at.elapsed() < RECOVERY_GRACE);
+    };
     let has_time = refused_at.elapsed() < REFUSAL_PATIENCE;
     if has_time && !has_no_limit && !std::mem::replace(&mut state.has_warned, true) {
         drop(state);
