@@ -43,6 +43,7 @@ def archive(release: Release, program: Path, common: Content) -> bytes:
         "README.md": "README.md",
         "CHANGELOG.md": "CHANGELOG.md",
         "tenure.service": "deploy/systemd/tenure.service",
+        "tenure-dns.service": "deploy/systemd/tenure-dns.service",
     }.items():
         content.add(name, (release.root / source).read_bytes())
     for page in sorted(path for path in (release.root / "docs").rglob("*") if path.is_file()):

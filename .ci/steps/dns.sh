@@ -2,7 +2,7 @@
 # Real resolvers find a service. For changes to `tenure dns` or to what a registration stores.
 
 DNS_DIR=$TOOLS/dns
-PATH=$PATH:$DNS_DIR/usr/bin:$DNS_DIR/usr/sbin:$DNS_DIR
+PATH=$PATH:$DNS_DIR/usr/bin:$DNS_DIR/usr/sbin:$DNS_DIR/lib/systemd:$DNS_DIR
 
 prepare() {
     local program
@@ -10,6 +10,8 @@ prepare() {
         is_installed "$program" || unpack_packages "$DNS_DIR" bind9-dnsutils dnsmasq-base nginx haproxy prometheus || true
         require_program "$program"
     done
+    is_installed systemd-resolved || unpack_packages "$DNS_DIR" systemd-resolved libsystemd-shared dbus-daemon || true
+    require_program systemd-resolved
     require_program ip iproute2
     require_go
     go -C tests/interop/programs/go build -buildvcs=false -o "$DNS_DIR/go-resolve" ./resolve
@@ -20,5 +22,7 @@ check() {
     gofmt -d tests/interop/programs/go/resolve | diff /dev/null -
     go -C tests/interop/programs/go vet ./resolve
     unshare --net --mount true || skip_step 'the whole step' 'it needs root, to create namespaces'
-    LD_LIBRARY_PATH=$DNS_DIR/usr/lib/$(uname -m)-linux-gnu tests/system/dns-clients.sh
+    local libraries
+    libraries=$DNS_DIR/usr/lib/$(uname -m)-linux-gnu
+    LD_LIBRARY_PATH=$libraries:$libraries/systemd tests/system/dns-clients.sh
 }

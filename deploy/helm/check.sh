@@ -30,6 +30,7 @@ auth: { rootPasswordSecretName: tenure-root }
 backup: { to: s3://backups/tenure, keep: 30d, every: 12h, images: 3, credentialsSecretName: s3, keySecretName: age }
 jobs: { podAnnotations: { team: a }, podLabels: { sidecar.istio.io/inject: "false" } }
 clusterSecretName: tenure-cluster
+dns: { enabled: true, clusterIP: 10.96.0.53, extraArgs: [--max-addresses=8], user: dns, passwordSecretName: dns }
 service: { type: LoadBalancer, annotations: { internal: "true" } }
 serviceAccount: { create: true, annotations: { role: store } }
 networkPolicy: { clients: [{ namespaceSelector: {} }] }

@@ -27,9 +27,10 @@ def _files(release: Release, program: Path, common: Content) -> Content:
     files = Content().add("usr/bin/tenure", program.read_bytes(), mode=0o755)
     files.add(SETTINGS, (release.root / "deploy/debian/tenure.toml").read_bytes())
     # Drop the comment before [Unit], which explains how to install the unit by hand.
-    unit = (release.root / "deploy/systemd/tenure.service").read_text().partition("[Unit]")
-    service = f"{unit[1]}{unit[2]}".replace("/usr/local/bin/", "/usr/bin/")
-    files.add("usr/lib/systemd/system/tenure.service", service.encode())
+    for name in ("tenure.service", "tenure-dns.service"):
+        unit = (release.root / "deploy/systemd" / name).read_text().partition("[Unit]")
+        service = f"{unit[1]}{unit[2]}".replace("/usr/local/bin/", "/usr/bin/")
+        files.add(f"usr/lib/systemd/system/{name}", service.encode())
     for source, place in PLACES.items():
         files.add(place, common[source].content)
     for page, file in common.within("man").items():

@@ -54,6 +54,10 @@ impl Signals {
         Self::listen_to(&STOP_SIGNALS, &STOP_SIGNALS)
     }
 
+    pub(crate) fn listen_for_stop_and_hangup() -> Result<Self, CliError> {
+        Self::listen_to(&[Signal::INT, Signal::TERM, Signal::HUP], &STOP_SIGNALS)
+    }
+
     /// Like `listen`, for a process that must finish its work even after SIGTERM.
     pub(crate) fn listen_as_companion() -> Result<Self, CliError> {
         Self::install_handlers(&COMMON_SIGNALS, &[])

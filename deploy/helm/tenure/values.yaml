@@ -124,6 +124,17 @@ serviceAccount:
   name: ""
   annotations: {}
 
+# Runs `tenure dns` behind the Service NAME-dns. Every pod that reaches it sees all services that its user may read.
+dns:
+  enabled: false
+  replicas: 2
+  # A fixed address for the Service, to which CoreDNS can forward.
+  clusterIP: ""
+  extraArgs: []
+  # With authentication on: a user, and a Secret that holds the password under the key `password`.
+  user: ""
+  passwordSecretName: ""
+
 podDisruptionBudget:
   enabled: true
 

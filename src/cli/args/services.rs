@@ -139,6 +139,15 @@ pub(crate) struct Dns {
     /// How long clients may cache an answer, in whole seconds up to 24h
     #[arg(long, value_name = "DURATION", default_value = "0s", value_parser = parse::duration)]
     pub(crate) ttl: Duration,
+    /// Answer with at most this many A or AAAA records, chosen at random. Some resolvers fail above 29 [default: all]
+    #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u16).range(1..))]
+    pub(crate) max_addresses: Option<u16>,
+    /// Multiply the weights in SRV records by this, because HAProxy divides them by 256. Results are capped at 65535
+    #[arg(long, value_name = "COUNT", default_value = "1", value_parser = clap::value_parser!(u16).range(1..))]
+    pub(crate) weight_factor: u16,
+    /// Save the instances in this file, and answer from it if the cluster is unreachable at the start
+    #[arg(long, value_name = "FILE")]
+    pub(crate) cache: Option<PathBuf>,
 }
 
 fn parse_listen(text: &str) -> Result<SocketAddr, String> {

@@ -25,6 +25,11 @@ app.kubernetes.io/name: {{ .Chart.Name }}-job
 app.kubernetes.io/instance: {{ .Release.Name }}
 {{- end }}
 
+{{- define "tenure.dnsSelector" -}}
+app.kubernetes.io/name: {{ .Chart.Name }}-dns
+app.kubernetes.io/instance: {{ .Release.Name }}
+{{- end }}
+
 {{- define "tenure.image" -}}
 {{ .Values.image.repository }}{{ with .Values.image.tag }}:{{ . }}{{ end }}
 {{- end }}

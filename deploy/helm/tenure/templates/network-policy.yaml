@@ -25,6 +25,11 @@ spec:
             matchLabels:
               {{- include "tenure.jobSelector" . | nindent 14 }}
         {{- end }}
+        {{- if (.Values.dns).enabled }}
+        - podSelector:
+            matchLabels:
+              {{- include "tenure.dnsSelector" . | nindent 14 }}
+        {{- end }}
       ports:
         - { protocol: TCP, port: 2379 }
     {{- with .Values.networkPolicy.metrics }}

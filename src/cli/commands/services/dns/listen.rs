@@ -4,6 +4,7 @@
 //! must not know what a query says.
 
 use super::message::{Transport, respond};
+use super::udp::Socket;
 use super::zone::Zone;
 use crate::env::TaskSet;
 use std::collections::VecDeque;
@@ -12,7 +13,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-use tokio::net::{TcpListener, TcpStream, UdpSocket};
+use tokio::net::{TcpListener, TcpStream};
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
@@ -27,20 +28,20 @@ const RETRY_DELAY: Duration = Duration::from_millis(50);
 pub(super) async fn start(address: SocketAddr, zone: &Arc<Zone>, tasks: &TaskSet) -> io::Result<SocketAddr> {
     let tcp = TcpListener::bind(address).await?;
     let address = tcp.local_addr()?;
-    tasks.spawn_until_stop("dns over udp", serve_udp(UdpSocket::bind(address).await?, Arc::clone(zone)));
+    tasks.spawn_until_stop("dns over udp", serve_udp(Socket::bind(address).await?, Arc::clone(zone)));
     tasks.spawn_until_stop("dns over tcp", serve_tcp(tcp, Arc::clone(zone), tasks.clone()));
     Ok(address)
 }
 
-async fn serve_udp(socket: UdpSocket, zone: Arc<Zone>) {
+async fn serve_udp(socket: Socket, zone: Arc<Zone>) {
     let mut query = vec![0; QUERY_BYTES_MAX];
     loop {
-        let Ok((length, client)) = socket.recv_from(&mut query).await else {
+        let Ok(received) = socket.receive(&mut query).await else {
             sleep(RETRY_DELAY).await;
             continue;
         };
-        if let Some(response) = respond(&zone, &query[..length], Transport::Udp) {
-            socket.send_to(&response, client).await.ok();
+        if let Some(response) = respond(&zone, &query[..received.length], Transport::Udp, received.local_address) {
+            socket.reply(&received, &response).await.ok();
         }
     }
 }
@@ -81,7 +82,8 @@ async fn answer_next_query(stream: &mut TcpStream, zone: &Zone) -> io::Result<()
     }
     let mut query = vec![0; length];
     stream.read_exact(&mut query).await?;
-    let mut response = respond(zone, &query, Transport::Tcp).ok_or(io::ErrorKind::InvalidData)?;
+    let mut response =
+        respond(zone, &query, Transport::Tcp, stream.local_addr()?.ip()).ok_or(io::ErrorKind::InvalidData)?;
     let length = u16::try_from(response.len()).map_err(io::Error::other)?;
     response.splice(..0, length.to_be_bytes());
     stream.write_all(&response).await

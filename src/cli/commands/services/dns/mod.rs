@@ -1,8 +1,10 @@
 //! `dns`: answers DNS queries for the registered instances.
 //!
-//! `source` follows the store into the `registry`. `listen` receives a query, `zone` chooses its records from the registry,
-//! and `message` puts them into a response. Invariant: no query waits for the store, or causes a request to anybody.
+//! `source` follows the store into the `registry` and the `cache`. `listen` receives a query, `zone` chooses its
+//! records from the registry, and `message` puts them into a response. Invariant: no query waits for the store, or
+//! causes a request to anybody.
 
+mod cache;
 mod listen;
 mod message;
 mod records;
@@ -10,6 +12,7 @@ mod registry;
 mod source;
 #[cfg(test)]
 mod tests;
+mod udp;
 mod zone;
 
 use crate::args::Dns;
@@ -18,20 +21,32 @@ use crate::env::TaskSet;
 use crate::exit::CliError;
 use crate::session::{Session, print_note};
 use crate::signals::Signals;
+use cache::Cache;
+use rustix::process::Signal;
 use std::sync::Arc;
 use zone::Zone;
 
 pub(crate) async fn serve_dns(session: &mut Session, args: &Dns) -> Result<(), CliError> {
     session.reject_curl("answering DNS queries")?;
     keep_serving(&mut session.client);
-    let zone = Arc::new(Zone::new(&args.domains, args.ttl).map_err(CliError::Usage)?);
-    let (mut signals, tasks) = (Signals::listen_for_stop()?, TaskSet::new());
+    let zone = Arc::new(Zone::new(args).map_err(CliError::Usage)?);
+    let cache = args.cache.as_deref().map(|path| Cache::new(path, session.client.namespace())).transpose()?;
+    let (mut signals, tasks) = (Signals::listen_for_stop_and_hangup()?, TaskSet::new());
     let _stop_tasks = tasks.stopping().drop_guard_ref();
     let started = listen::start(args.listen, &zone, &tasks).await;
     let address = started.map_err(|error| CliError::io(&format!("cannot listen on {}", args.listen), &error))?;
     print_note(&format!("dns: answering for {} on {address}", args.domains.join(", ")));
+    let keep_saved = async {
+        match &cache {
+            Some(cache) => cache.keep_saved(&zone.registry, &tasks).await,
+            None => std::future::pending().await,
+        }
+    };
+    // There is nothing to reload, but logrotate and `systemctl reload` send SIGHUP anyway.
+    let stopped = async { while signals.next().await == Signal::HUP {} };
     tokio::select! {
-        error = Box::pin(source::follow_services(&session.client, &zone.registry)) => Err(error.into()),
-        _ = signals.next() => Ok(()),
+        error = Box::pin(source::follow_services(&session.client, &zone.registry, cache.as_ref())) => Err(error.into()),
+        never = keep_saved => match never {},
+        () = stopped => Ok(()),
     }
 }

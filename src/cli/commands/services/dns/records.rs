@@ -32,6 +32,7 @@ pub(super) struct InstanceRecords {
 pub(super) struct RecordBuilder {
     pub(super) domain: Name,
     pub(super) ttl: u32,
+    pub(super) weight_factor: u16,
 }
 
 impl RecordBuilder {
@@ -57,13 +58,13 @@ impl RecordBuilder {
                 warn(format!("ignoring a tag of {service} that is not a DNS name: {tag:?}"));
             }
         }
-        let encoded = self.encode(host, port, weight, tags);
+        let encoded = self.encode(host, port, weight.saturating_mul(self.weight_factor), tags);
         encoded.inspect_err(|_| warn(format!("leaving out a host of {service} that is not a DNS name: {host}"))).ok()
     }
 
     fn encode(&self, host: &str, port: u16, weight: u16, tags: Vec<String>) -> Result<InstanceRecords, ProtoError> {
         let (data, target) = if let Ok(address) = host.trim_matches(['[', ']']).parse::<IpAddr>() {
-            (RData::from(address), self.domain.prepend_label(ADDRESS_LABEL)?.prepend_label(format_address(address))?)
+            (RData::from(address), name_address(&self.domain, address)?)
         } else {
             let name = parse_name(host).ok_or("not a DNS name")?;
             (RData::CNAME(CNAME(name.clone())), name)
@@ -94,6 +95,10 @@ pub(super) fn parse_name(text: &str) -> Option<Name> {
         return None;
     }
     Name::from_labels(text.split('.').map(str::as_bytes)).ok()
+}
+
+pub(super) fn name_address(domain: &Name, address: IpAddr) -> Result<Name, ProtoError> {
+    domain.prepend_label(ADDRESS_LABEL)?.prepend_label(format_address(address))
 }
 
 fn format_address(address: IpAddr) -> String {

@@ -27,14 +27,25 @@ pub(super) struct Registry {
     prefixes: Option<BTreeMap<String, bool>>,
     services: BTreeMap<ServiceName, Service>,
     warnings: Mutex<BTreeSet<String>>,
+    /// Whether a member has sent a listing since the start.
+    pub(super) has_listing: bool,
+    /// Increases whenever `list_published` may have changed.
+    pub(super) version: u64,
 }
 
 #[derive(Debug, Default)]
 struct Service {
     /// By key.
-    live: BTreeMap<Vec<u8>, InstanceRecords>,
+    live: BTreeMap<Vec<u8>, Registered>,
     /// Those that have expired lately, and when. They are published while `live` is empty.
-    expired: BTreeMap<Vec<u8>, (Duration, InstanceRecords)>,
+    expired: BTreeMap<Vec<u8>, (Duration, Registered)>,
+}
+
+#[derive(Debug)]
+struct Registered {
+    /// The stored value, kept for the cache file.
+    value: String,
+    records: InstanceRecords,
 }
 
 /// Sorts the spellings of one DNS name together, with the one in lower case last.
@@ -60,7 +71,14 @@ fn is_under(key: &[u8], prefixes: &[String]) -> bool {
 
 impl Registry {
     pub(super) fn new(builder: RecordBuilder) -> Self {
-        Self { builder, prefixes: None, services: BTreeMap::new(), warnings: Mutex::default() }
+        Self {
+            builder,
+            prefixes: None,
+            services: BTreeMap::new(),
+            warnings: Mutex::default(),
+            has_listing: false,
+            version: 0,
+        }
     }
 
     /// Returns at least one instance, or the code that says why there is none. `name` must be in lower case.
@@ -72,16 +90,19 @@ impl Registry {
         for (hidden, _) in spellings {
             self.warn_once(&format!("leaving out the service {}: another differs only in letter case", hidden.exact));
         }
-        match service {
-            Some(Service { live, .. }) if !live.is_empty() => Ok(live.values().collect()),
-            Some(Service { expired, .. }) => Ok(expired.values().map(|(_, records)| records).collect()),
-            None => Err(self.explain_absence(name)),
-        }
+        let service = service.ok_or_else(|| self.explain_absence(name))?;
+        Ok(service.list_published().map(|(_, instance)| &instance.records).collect())
     }
 
-    /// Whether the store has answered since the start.
+    /// Returns the stored values, by their keys.
+    pub(super) fn list_published(&self) -> BTreeMap<String, String> {
+        let published = self.services.values().flat_map(Service::list_published);
+        published.map(|(key, instance)| (String::from_utf8_lossy(key).into_owned(), instance.value.clone())).collect()
+    }
+
+    /// Whether the store has answered since the start, or the cache has stood in for it.
     pub(super) fn has_started(&self) -> bool {
-        self.prefixes.is_some()
+        self.prefixes.is_some() || !self.services.is_empty()
     }
 
     pub(super) fn explain_absence(&self, name: &str) -> ResponseCode {
@@ -96,6 +117,7 @@ impl Registry {
 
     /// Stops publishing whatever lies outside these prefixes.
     pub(super) fn set_readable(&mut self, prefixes: &[String]) {
+        self.version += 1;
         let before = self.prefixes.take().unwrap_or_default();
         self.prefixes =
             Some(prefixes.iter().map(|prefix| (prefix.clone(), before.get(prefix) == Some(&true))).collect());
@@ -116,6 +138,7 @@ impl Registry {
             }
             let is_kept = service.expired.values().any(|(at, _)| now < *at + KEPT_FOR);
             if !is_kept {
+                self.version += 1;
                 print_note(&format!("dns: no instance of {name} has come back; dropping the expired ones"));
             }
             is_kept
@@ -125,11 +148,18 @@ impl Registry {
     /// Replaces everything under `prefixes`. An instance that is missing counts as expired: after a restore, all are
     /// missing until they have registered again.
     pub(super) fn replace(&mut self, prefixes: &[String], entries: &BTreeMap<Vec<u8>, Vec<u8>>, now: Duration) {
+        self.has_listing = true;
         entries.iter().for_each(|(key, value)| self.put(key, value));
         let known = self.services.values().flat_map(|service| service.live.keys());
         let missing: Vec<_> =
             known.filter(|key| is_under(key, prefixes) && !entries.contains_key(*key)).cloned().collect();
         missing.iter().for_each(|key| self.expire(key, now));
+    }
+
+    pub(super) fn put_if_readable(&mut self, key: &[u8], value: &[u8]) {
+        if self.prefixes.as_ref().is_none_or(|known| known.keys().any(|prefix| key.starts_with(prefix.as_bytes()))) {
+            self.put(key, value);
+        }
     }
 
     pub(super) fn put(&mut self, key: &[u8], value: &[u8]) {
@@ -147,12 +177,14 @@ impl Registry {
             print_note(&format!("dns: {} has registered; dropping the expired instances", escape_bytes(key)));
         }
         service.expired.remove(key);
-        service.live.insert(key.to_vec(), records);
+        service.live.insert(key.to_vec(), Registered { value: String::from_utf8_lossy(value).into_owned(), records });
+        self.version += 1;
     }
 
     /// Removes an instance that has deregistered. If it was the last, the service has most likely been shut down, so the
     /// expired ones go too.
     pub(super) fn remove(&mut self, key: &[u8]) {
+        self.version += 1;
         let name = ServiceName::from_key(key);
         let Some(service) = self.services.get_mut(&name) else { return };
         if service.live.remove(key).is_some() && service.live.is_empty() {
@@ -161,6 +193,7 @@ impl Registry {
     }
 
     pub(super) fn expire(&mut self, key: &[u8], now: Duration) {
+        self.version += 1;
         let name = ServiceName::from_key(key);
         let Some(service) = self.services.get_mut(&name) else { return };
         let Some((key, records)) = service.live.remove_entry(key) else { return };
@@ -187,6 +220,11 @@ impl Registry {
 }
 
 impl Service {
+    fn list_published(&self) -> impl Iterator<Item = (&Vec<u8>, &Registered)> {
+        let kept = self.live.is_empty().then_some(&self.expired).into_iter().flatten();
+        self.live.iter().chain(kept.map(|(key, (_, instance))| (key, instance)))
+    }
+
     fn forget_earlier_expiries(&mut self, now: Duration) {
         self.expired.retain(|_, (at, _)| now <= *at + EXPIRED_TOGETHER_WITHIN);
     }

@@ -2,6 +2,7 @@
 //!
 //! Invariant: an outage changes nothing in the registry. This module must not know DNS.
 
+use super::cache::Cache;
 use super::registry::Registry;
 use crate::client::{Client, Error, Method, Request, should_retry};
 use crate::commands::access::auth::WHOAMI;
@@ -56,11 +57,14 @@ struct Source<'a> {
     registry: &'a RwLock<Registry>,
     clock: SystemClock,
     is_in_outage: Cell<bool>,
+    /// `None` once it is loaded.
+    cache: Cell<Option<&'a Cache<'a>>>,
 }
 
 /// Returns only an error that a retry cannot fix, such as a revoked token.
-pub(super) async fn follow_services(client: &Client, registry: &RwLock<Registry>) -> Error {
-    let source = Source { client, registry, clock: SystemClock::new(), is_in_outage: Cell::new(false) };
+pub(super) async fn follow_services(client: &Client, registry: &RwLock<Registry>, cache: Option<&Cache<'_>>) -> Error {
+    let source =
+        Source { client, registry, clock: SystemClock::new(), is_in_outage: Cell::new(false), cache: Cell::new(cache) };
     loop {
         match source.follow_until_rights_change().await {
             Err(error) if error.is_transient() || error.has_code("forbidden") => source.report_contact(Err(error)),
@@ -142,12 +146,25 @@ impl Source<'_> {
                 if contact.is_ok() {
                     registry.confirm(prefixes, now);
                 }
+                // The fall-back to the cache takes this lock too.
+                drop(registry);
                 self.report_contact(contact);
             }
         }
     }
 
+    fn fall_back_to_cache(&self) {
+        let mut registry = self.registry.write();
+        if let Some(cache) = self.cache.take().filter(|_| !registry.has_listing) {
+            cache.load_into(&mut registry);
+        }
+    }
+
     fn report_contact(&self, contact: Result<(), Error>) {
+        // A refusal is no outage, and the cache must not get around it.
+        if contact.as_ref().is_err_and(Error::is_transient) {
+            self.fall_back_to_cache();
+        }
         match (self.is_in_outage.replace(contact.is_err()), contact) {
             (false, Err(error)) => print_note(&format!("dns: not current; answering with what is known: {error}")),
             (true, Ok(())) => print_note("dns: current again"),

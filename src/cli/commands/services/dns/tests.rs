@@ -3,12 +3,16 @@
 use super::message::{Transport, respond};
 use super::registry::{EXPIRED_TOGETHER_WITHIN, KEPT_FOR};
 use super::zone::Zone;
+use crate::args::{Cli, Command};
+use clap::Parser as _;
 use hickory_proto::op::{Edns, Message, MessageType, OpCode, Query, ResponseCode};
 use hickory_proto::rr::{Name, RData};
 use proptest::prelude::*;
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::{IpAddr, Ipv4Addr};
 use std::time::Duration;
 
+const OWN_ADDRESS: IpAddr = IpAddr::V4(Ipv4Addr::new(10, 0, 0, 53));
 const SECOND: Duration = Duration::from_secs(1);
 
 fn put(zone: &Zone, name: &str, value: &str) {
@@ -19,9 +23,19 @@ fn confirm(zone: &Zone, now: Duration) {
     zone.registry.write().confirm(&["services/".to_owned()], now);
 }
 
-/// The service `web` has `count` instances, from 10.0.0.0 on.
+fn parse_zone(options: &str) -> Zone {
+    let cli = Cli::try_parse_from(["tenure", "dns"].into_iter().chain(options.split_whitespace())).unwrap();
+    let Command::Dns(args) = cli.command else { unreachable!() };
+    Zone::new(&args).unwrap()
+}
+
 fn build_zone(count: u16) -> Zone {
-    let zone = Zone::new(&["tenure".to_owned(), "Consul.".to_owned()], 30 * SECOND).unwrap();
+    build_zone_with(count, "")
+}
+
+/// The service `web` has `count` instances, from 10.0.0.0 on.
+fn build_zone_with(count: u16, options: &str) -> Zone {
+    let zone = parse_zone(&format!("--domain tenure,Consul. --ttl 30s {options}"));
     (0..count).for_each(|n| put(&zone, &format!("web/{n}"), &format!("10.0.{}.{}:80", n / 256, n % 256)));
     confirm(&zone, Duration::ZERO);
     zone
@@ -35,7 +49,7 @@ fn build_query(question: &str) -> Message {
 }
 
 fn exchange(zone: &Zone, query: &Message) -> Message {
-    Message::from_vec(&respond(zone, &query.to_vec().unwrap(), Transport::Udp).unwrap()).unwrap()
+    Message::from_vec(&respond(zone, &query.to_vec().unwrap(), Transport::Udp, OWN_ADDRESS).unwrap()).unwrap()
 }
 
 /// Returns the sorted records, or else the response code.
@@ -67,7 +81,10 @@ fn names_select_instances() {
     put(&zone, "a.b/1", "10.0.0.9:80");
     put(&zone, "worker/1", "{}");
     for (questions, expected) in [
-        ("web.service.tenure A,wEb.SERVICE.Tenure A,web.service.consul A,web.service.dc1.consul A", "10.0.0.1"),
+        (
+            "web.service.tenure A,wEb.SERVICE.Tenure A,web.service.consul A,web.service.dc1.consul A,web.service.dc1.dc.consul A",
+            "10.0.0.1",
+        ),
         (
             "blue.web.service.tenure A,v1.4.web.service.tenure A,_web._tcp.service.tenure A,0A000001.addr.tenure A",
             "10.0.0.1",
@@ -81,13 +98,14 @@ fn names_select_instances() {
         ("_db._tcp.service.tenure SRV", "1 1 1 db.example., 1 1 2 db.example."),
         ("db.service.tenure A,db.service.tenure AAAA", "db.example."),
         ("named.web.service.tenure A", "named.example."),
+        ("tenure NS", "0a000035.addr.tenure."),
         ("tenure SOA", "tenure. tenure. 1 3600 600 86400 5"),
         (
             "web.service.tenure MX,web.service.tenure CNAME,blue.web.service.tenure AAAA,0a000001.addr.tenure AAAA",
             "NoError",
         ),
         (
-            "_db._tcp.tenure A,tenure A,service.tenure A,addr.tenure A,_tcp.service.tenure SRV,4.web.service.tenure A,dc1.consul A",
+            "_db._tcp.tenure A,tenure A,service.tenure A,addr.tenure A,_tcp.service.tenure SRV,4.web.service.tenure A,dc1.consul A,dc.consul A",
             "NoError",
         ),
         ("none.service.tenure A,red.web.service.tenure A,worker.service.tenure A,a.b.service.tenure A", "NXDomain"),
@@ -100,7 +118,7 @@ fn names_select_instances() {
 
 #[test]
 fn missing_list_or_right_is_not_nxdomain() {
-    let (zone, web) = (Zone::new(&["tenure".to_owned()], 5 * SECOND).unwrap(), ["services/web".to_owned()]);
+    let (zone, web) = (parse_zone("--ttl 5s"), ["services/web".to_owned()]);
     let ask_both = || [ask(&zone, "web2.service.tenure A"), ask(&zone, "db.service.tenure A")];
     assert_eq!(ask_both(), ["ServFail"; 2]);
     put(&zone, "db/1", "10.0.0.1:1");
@@ -147,7 +165,7 @@ fn response_is_complete_or_full_and_flagged() {
             ] {
                 let mut query = build_query(&format!("web.service.tenure {kind}"));
                 query.edns = offered.map(|bytes| Edns::new().set_max_payload(bytes).clone());
-                let bytes = respond(&zone, &query.to_vec().unwrap(), transport).unwrap();
+                let bytes = respond(&zone, &query.to_vec().unwrap(), transport, OWN_ADDRESS).unwrap();
                 let (response, room) = (Message::from_vec(&bytes).unwrap(), limit - bytes.len());
                 let is_partial = response.answers.len() < count.into();
                 assert_eq!(response.truncation, is_partial && transport == Transport::Udp);
@@ -167,6 +185,34 @@ fn response_is_complete_or_full_and_flagged() {
 }
 
 #[test]
+fn limited_answer_fits_the_smallest_datagram_and_weights_are_scaled() {
+    let zone = build_zone_with(250, "--max-addresses 8 --weight-factor 256");
+    let response = exchange(&zone, &build_query("web.service.tenure A"));
+    assert_eq!((response.answers.len(), response.truncation), (8, false));
+    assert!(exchange(&zone, &build_query("web.service.tenure SRV")).truncation, "a load balancer needs all instances");
+    put(&zone, "api/1", r#"{"address":"10.0.0.1:80","meta":{"weight":"99"}}"#);
+    put(&zone, "api/2", r#"{"address":"10.0.0.1:81","meta":{"weight":"300"}}"#);
+    assert_eq!(
+        ask(&zone, "api.service.tenure SRV"),
+        "1 25344 80 0a000001.addr.tenure., 1 65535 81 0a000001.addr.tenure."
+    );
+}
+
+#[test]
+fn alias_is_followed_within_the_zone() {
+    let zone = build_zone(1);
+    for (name, target) in [("db", "old"), ("old", "web"), ("lost", "none"), ("ping", "pong"), ("pong", "ping")] {
+        put(&zone, &format!("{name}/1"), &format!("{target}.service.tenure:80"));
+    }
+    let answers = exchange(&zone, &build_query("db.service.tenure A")).answers;
+    let chain = answers.iter().map(|record| format!("{} {}", record.name, record.data)).collect::<Vec<_>>().join(", ");
+    assert_eq!(chain.replace(".service.tenure.", ""), "db old, old web, web 10.0.0.0");
+    assert_eq!(ask(&zone, "db.service.tenure CNAME"), "old.service.tenure.");
+    assert_eq!(ask(&zone, "lost.service.tenure A"), "none.service.tenure.");
+    assert_eq!(ask(&zone, "ping.service.tenure A"), "ping.service.tenure., pong.service.tenure.");
+}
+
+#[test]
 fn every_instance_comes_first_sometimes() {
     let (zone, query) = (build_zone(3), build_query("web.service.tenure A"));
     let first: BTreeSet<_> = (0..200).map(|_| exchange(&zone, &query).answers[0].data.to_string()).collect();
@@ -176,7 +222,7 @@ fn every_instance_comes_first_sometimes() {
 #[test]
 fn unusual_queries_get_their_codes() {
     let (zone, mut query) = (build_zone(1), build_query("web.service.tenure A"));
-    assert_eq!(respond(&zone, &exchange(&zone, &query).to_vec().unwrap(), Transport::Udp), None);
+    assert_eq!(respond(&zone, &exchange(&zone, &query).to_vec().unwrap(), Transport::Udp, OWN_ADDRESS), None);
     query.metadata.op_code = OpCode::Update;
     assert_eq!(exchange(&zone, &query).response_code, ResponseCode::NotImp);
     query.set_edns(Edns::new().set_version(1).clone());
@@ -191,7 +237,7 @@ proptest! {
         let mut packet = build_query("_web._tcp.service.tenure SRV").set_edns(Edns::new()).to_vec().unwrap();
         changes.into_iter().for_each(|(at, byte)| packet[at] = byte);
         packet.truncate(length);
-        if let Some(response) = respond(&build_zone(2), &packet, Transport::Udp) {
+        if let Some(response) = respond(&build_zone(2), &packet, Transport::Udp, OWN_ADDRESS) {
             prop_assert_eq!(&Message::from_vec(&response).unwrap().id.to_be_bytes(), &packet[..2]);
         }
     }

@@ -4,13 +4,15 @@
 //! This module must not know the format or the size of a message.
 
 use super::records::{
-    ADDRESS_LABEL, InstanceRecords, RecordBody, RecordBuilder, encode_body, parse_address, parse_name,
+    ADDRESS_LABEL, InstanceRecords, RecordBody, RecordBuilder, encode_body, name_address, parse_address, parse_name,
 };
 use super::registry::Registry;
+use crate::args::Dns;
 use hickory_proto::op::{Query, ResponseCode};
-use hickory_proto::rr::rdata::SOA;
+use hickory_proto::rr::rdata::{NS, SOA};
 use hickory_proto::rr::{DNSClass, Name, RData, RecordType};
 use parking_lot::RwLock;
+use std::net::IpAddr;
 use std::time::Duration;
 
 const TTL_MAX: Duration = Duration::from_secs(24 * 3600);
@@ -24,6 +26,7 @@ pub(super) struct Zone {
     /// The longest comes first.
     domains: Vec<Name>,
     ttl: u32,
+    pub(super) addresses_max: usize,
     pub(super) soa: RecordBody,
     pub(super) registry: RwLock<Registry>,
 }
@@ -43,7 +46,7 @@ pub(super) enum Answer<'a> {
 
 impl Zone {
     /// The targets of SRV records are in the first domain.
-    pub(super) fn new(domains: &[String], ttl: Duration) -> Result<Self, String> {
+    pub(super) fn new(&Dns { ref domains, ttl, max_addresses, weight_factor, .. }: &Dns) -> Result<Self, String> {
         let seconds = u32::try_from(ttl.as_secs()).ok().filter(|_| ttl <= TTL_MAX && ttl.subsec_nanos() == 0);
         let ttl = seconds.ok_or("--ttl must be whole seconds, and at most 24h")?;
         let parse = |text: &String| {
@@ -57,13 +60,18 @@ impl Zone {
         if parse_name("consul").is_some_and(|consul| domains.contains(&consul)) {
             domains.extend(parse_name("dc1.consul"));
         }
+        // Consul also takes `dc1.dc.consul`.
+        let to_long_form =
+            |name: &Name| parse_name(&(name.to_ascii().strip_suffix(".consul.")?.to_owned() + ".dc.consul"));
+        domains.extend(Vec::from_iter(domains.iter().filter_map(to_long_form)));
         domains.sort_by_key(|domain| std::cmp::Reverse(domain.len()));
 
         // The serial number and the three intervals are for secondary servers, of which there are none.
         let negative_ttl = ttl.min(NEGATIVE_TTL_MAX);
         let soa = SOA::new(domain.clone(), domain.clone(), 1, 3600, 600, 86_400, negative_ttl);
         let soa = encode_body(RData::SOA(soa), negative_ttl).map_err(|error| error.to_string())?;
-        Ok(Self { domains, ttl, soa, registry: RwLock::new(Registry::new(RecordBuilder { domain, ttl })) })
+        let registry = RwLock::new(Registry::new(RecordBuilder { domain, ttl, weight_factor }));
+        Ok(Self { domains, ttl, addresses_max: max_addresses.map_or(usize::MAX, usize::from), soa, registry })
     }
 
     /// Returns the domain that the question is for, or `None` if it must be refused.
@@ -74,18 +82,24 @@ impl Zone {
         self.domains.iter().find(|domain| domain.zone_of(&question.name))
     }
 
+    /// `local_address` is where the client has reached this server.
     pub(super) fn look_up<'a>(
         &self,
         registry: &'a Registry,
         domain: &Name,
         question: &Query,
+        local_address: IpAddr,
     ) -> Result<Answer<'a>, ResponseCode> {
         let (name, wanted) = (question.name.to_lowercase(), question.query_type);
         let labels = name.iter().take(name.iter().len() - domain.iter().len()).map(str::from_utf8);
         let labels: Vec<&str> = labels.collect::<Result<_, _>>().map_err(|_| ResponseCode::NXDomain)?;
         match labels[..] {
             [] if wanted == RecordType::SOA => Ok(Answer::Single(self.soa.clone())),
-            [] | ["service" | ADDRESS_LABEL] => Ok(Answer::Empty),
+            [] if wanted == RecordType::NS => name_address(domain, local_address.to_canonical())
+                .and_then(|server| encode_body(RData::NS(NS(server)), self.ttl))
+                .map(Answer::Single)
+                .map_err(|_| ResponseCode::ServFail),
+            [] | ["service" | "dc" | ADDRESS_LABEL] => Ok(Answer::Empty),
             [address, ADDRESS_LABEL] => {
                 let data = RData::from(parse_address(address).ok_or(ResponseCode::NXDomain)?);
                 if wanted != data.record_type() && wanted != RecordType::ANY {

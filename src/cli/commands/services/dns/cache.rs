@@ -1,0 +1,95 @@
+//! The file from which `dns` answers if it starts during an outage.
+//!
+//! Invariants: the file is used only for the namespace that it was written for, and no other kind of file is replaced.
+//! This module must not know DNS.
+
+use super::registry::Registry;
+use crate::commands::transfer::export::AtomicFile;
+use crate::env::TaskSet;
+use crate::exit::CliError;
+use crate::model::namespace::DEFAULT_NAME;
+use crate::session::print_note;
+use parking_lot::RwLock;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::convert::Infallible;
+use std::path::Path;
+use std::time::Duration;
+
+const SAVE_INTERVAL: Duration = Duration::from_secs(1);
+
+#[derive(Serialize, Deserialize)]
+struct Contents {
+    namespace: String,
+    /// The stored values, by their keys.
+    instances: BTreeMap<String, String>,
+}
+
+pub(super) struct Cache<'a> {
+    path: &'a Path,
+    namespace: String,
+    /// What the file had at the start, or why that cannot be used.
+    saved: Result<Contents, String>,
+}
+
+impl<'a> Cache<'a> {
+    pub(super) fn new(path: &'a Path, namespace: Option<&str>) -> Result<Self, CliError> {
+        let namespace = namespace.unwrap_or(DEFAULT_NAME).to_owned();
+        let bytes = match std::fs::read(path) {
+            Err(error) if error.kind() == std::io::ErrorKind::NotFound => Vec::new(),
+            read => read.map_err(|error| CliError::io(&path.display().to_string(), &error))?,
+        };
+        let saved = match serde_json::from_slice::<Contents>(&bytes) {
+            _ if bytes.is_empty() => Err("nothing was saved in it yet".to_owned()),
+            Ok(saved) if saved.namespace == namespace => Ok(saved),
+            Ok(saved) => Err(format!("it was written for the namespace {}", saved.namespace)),
+            Err(_) => {
+                let path = path.display();
+                return Err(CliError::other(format!("{path} is another kind of file; remove it, or choose another")));
+            }
+        };
+        Ok(Self { path, namespace, saved })
+    }
+
+    pub(super) fn load_into(&self, registry: &mut Registry) {
+        let path = self.path.display();
+        match &self.saved {
+            Ok(saved) => {
+                saved
+                    .instances
+                    .iter()
+                    .for_each(|(key, value)| registry.put_if_readable(key.as_bytes(), value.as_bytes()));
+                print_note(&format!("dns: answering with the instances in {path} until a member responds"));
+            }
+            Err(why) => print_note(&format!("dns: cannot use {path}: {why}")),
+        }
+    }
+
+    pub(super) async fn keep_saved(&self, registry: &RwLock<Registry>, tasks: &TaskSet) -> Infallible {
+        let mut saved_version = None;
+        loop {
+            tokio::time::sleep(SAVE_INTERVAL).await;
+            let (version, instances) = {
+                let registry = registry.read();
+                if !registry.has_listing || saved_version == Some(registry.version) {
+                    continue;
+                }
+                (registry.version, registry.list_published())
+            };
+            let (path, contents) = (self.path.to_owned(), Contents { namespace: self.namespace.clone(), instances });
+            match tasks.run_blocking(move || save(&path, &contents)).await {
+                Some(Err(problem)) => registry.read().warn_once(&format!("cannot save the instances: {problem}")),
+                _ => saved_version = Some(version),
+            }
+        }
+    }
+}
+
+fn save(path: &Path, contents: &Contents) -> Result<(), String> {
+    let write = || {
+        let mut file = AtomicFile::create(path)?;
+        file.write_bytes(format!("{}\n", serde_json::json!(contents)).as_bytes())?;
+        file.commit()
+    };
+    write().map_err(|error: CliError| error.message())
+}
