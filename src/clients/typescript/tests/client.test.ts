@@ -584,7 +584,8 @@ test(
       },
       { endpoint: own.endpoint, script: '/index.js' },
     );
-    assert.deepEqual(seen, ['blue', 'blue', '{\n  "color": "blue"\n}', 'Unavailable', 1]);
+    const saved = JSON.stringify({ color: 'blue', '//': '{"//":"default:app/"}' }, null, 2);
+    assert.deepEqual(seen, ['blue', 'blue', saved, 'Unavailable', 1]);
     const redirected = page.evaluate(async (script) => {
       const { Tenure } = (await import(script)) as typeof tenure;
       return new Tenure(location.origin, { timeout: '60s' }).put('k', 'v');
