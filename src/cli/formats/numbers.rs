@@ -1,4 +1,6 @@
-//! Finds text that would come back changed if it were read as a number. This module must not know the files' syntax.
+//! Protects values that would change if they were parsed as numbers, such as `3.10` or an id with 20 digits.
+//!
+//! This module must not know the syntax of any file format but JSON.
 
 use super::converted::{Converted, Pair};
 use crate::client::Entry;

@@ -87,7 +87,8 @@ pub(super) struct Planner<V> {
     unsaved: Vec<(Candidate, Outcome)>,
     /// An unsaved outcome of the last good version, which is no candidate.
     unsaved_for_good: Option<(Candidate, Outcome)>,
-    /// The fleet's last good version, while the program has a file of unknown origin, such as its package's default.
+    /// The fleet's last good version. It is set only if `render` has found an existing file, such as a package's
+    /// default.
     replacement: Option<Version<V>>,
     /// The record as it was last stored, and since when it has been like that.
     last_record: Option<(Record, Duration)>,
@@ -322,7 +323,7 @@ impl<V: Clone + PartialEq> Planner<V> {
         record
     }
 
-    /// Call it once a plan's record is stored, with the view that has that record.
+    /// Forgets the outcomes that are now stored. `view` must contain the record that was just written.
     pub(super) fn on_saved(&mut self, view: &View, now: Duration) {
         let record = &view.record;
         let is_stored = |(candidate, outcome): &(Candidate, Outcome)| {

@@ -131,7 +131,7 @@ impl Record {
 /// Why an attempt has not passed. The order counts: the strongest evidence is first, and what follows `Died` is none.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Cause {
-    /// The instance has caught the fault in time. Such a fault may be the instance's own.
+    /// The program failed before it had settled. The cause may be this host, and not the change.
     Caught,
     Died,
     /// The change may have exhausted the memory, or a host may have failed.

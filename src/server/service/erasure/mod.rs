@@ -50,7 +50,7 @@ pub(crate) trait LooseFiles: Debug + Send + Sync {
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Duty {
     OwnFiles,
-    /// Only the member that has started an erasure knows of those that have missed it.
+    /// A member that is down misses the order, so the member that started the erasure must remember that.
     AllMembers,
 }
 

@@ -22,7 +22,7 @@ pub(super) struct Socket {
 pub(super) struct Received {
     pub(super) length: usize,
     client: SockaddrStorage,
-    /// The address that the client has sent it to.
+    /// The address of this host to which the client sent the datagram.
     pub(super) local_address: IpAddr,
 }
 

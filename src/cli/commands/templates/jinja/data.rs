@@ -145,7 +145,7 @@ pub(super) fn narrow_container(container: &Value, item: &Value) -> Value {
     match container.downcast_object_ref::<Services>() {
         Some(Services(reader)) if item.as_str().is_some() => {
             let instances = container.get_item(item).unwrap_or_default();
-            // A loop also gives a service without instances if `discover` has named it.
+            // A service that is named on the command line of `discover` is listed even without instances.
             let is_listed = instances.is_true() || (!reader.services.is_empty() && !instances.is_undefined());
             is_listed.then(|| item.clone()).into_iter().collect()
         }
