@@ -9,5 +9,4 @@ mod runtime;
 mod tests;
 pub(super) mod transport;
 pub(super) mod types;
-mod watch_channel;
 pub(super) mod wire;

@@ -1,7 +1,5 @@
-//! openraft's runtime for tokio, with two differences. Its random numbers come from `env`, so that a simulation can seed
-//! them, and it has a cheaper watch channel.
+//! openraft's runtime for tokio, except that its random numbers come from `env`, so that a simulation can seed them.
 
-use super::watch_channel::WatchChannel;
 use crate::env::simulation::{SmallRng, new_thread_rng};
 use openraft::impls::TokioRuntime;
 use openraft::{AsyncRuntime, OptionalSend};
@@ -19,7 +17,7 @@ impl AsyncRuntime for Runtime {
     type Timeout<R, T: Future<Output = R> + OptionalSend> = tokio::time::Timeout<T>;
     type ThreadLocalRng = SmallRng;
     type Mpsc = <TokioRuntime as AsyncRuntime>::Mpsc;
-    type Watch = WatchChannel;
+    type Watch = <TokioRuntime as AsyncRuntime>::Watch;
     type Oneshot = <TokioRuntime as AsyncRuntime>::Oneshot;
     type Mutex<T: OptionalSend + 'static> = <TokioRuntime as AsyncRuntime>::Mutex<T>;
 

@@ -7,7 +7,7 @@ use crate::model::group::autopilot::{AutopilotCommand, AutopilotMode, AutopilotP
 use crate::model::{Outcome as Known, Why, codec};
 use crate::raft::link::read_index::Requester;
 use crate::raft::protocol::message::{Call, Head, Purpose};
-use crate::raft::protocol::types::Types;
+use crate::raft::protocol::types::{Types, Vote};
 use crate::raft::protocol::wire;
 use crate::storage::mutant::Mutant;
 use futures_util::StreamExt;
@@ -15,7 +15,7 @@ use futures_util::future::BoxFuture;
 use futures_util::stream::BoxStream;
 use openraft::ChangeMembers;
 use openraft::async_runtime::watch::WatchReceiver;
-use openraft::raft::AppendEntriesRequest;
+use openraft::raft::{AppendEntriesRequest, TransferLeaderRequest, VoteRequest};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::Poll;
@@ -265,6 +265,26 @@ async fn writes_reach_every_member_and_survive_leader_loss() {
     assert!(matches!(write, Err(Failure::Unavailable { .. })), "{write:?}");
     cluster.net.partitioned.lock().clear();
     eventually("the old leader follows", LONG, async || cluster.nodes[&1].get("after").is_some()).await;
+    cluster.stop().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn live_learner_does_not_make_a_quorum() {
+    let cluster = Cluster::start(None).await;
+    let (leader, learner) = (&cluster.nodes[&1], &cluster.nodes[&3]);
+    leader.consensus.raft().change_membership(ChangeMembers::RemoveVoters([3].into()), true).await.unwrap();
+    leader.put("before", "v").await.unwrap();
+    eventually("the learner follows", LONG, async || learner.get("before").is_some()).await;
+    // Two of three members remain, but only one of two voters.
+    cluster.net.partitioned.lock().insert(2);
+    let write = leader.put("without", "v").await;
+    assert!(write.is_err(), "{write:?}");
+    for node in [leader, learner] {
+        assert!(node.consensus.read_barrier(LONG).await.is_err());
+        assert_eq!(node.get("without"), None);
+    }
+    cluster.net.partitioned.lock().clear();
+    eventually("writes resume", LONG, async || leader.put("after", "v").await.is_ok()).await;
     cluster.stop().await;
 }
 
@@ -648,6 +668,32 @@ async fn a_follower_reads_through_a_leader_of_an_older_release() {
     let follower = &cluster.nodes[&2];
     follower.consensus.read_barrier(LONG).await.unwrap();
     assert_eq!(follower.get("k").as_deref(), Some("v"));
+    cluster.stop().await;
+}
+
+/// `disable_leader_lease` relies on this, and openraft does not promise it.
+#[tokio::test(start_paused = true)]
+async fn openraft_drops_the_lease_of_a_leader_that_transfers_to_itself() {
+    let cluster = Cluster::start(None).await;
+    cluster.nodes[&1].put("before", "v").await.unwrap();
+    let follower = cluster.nodes[&2].consensus.raft();
+    let read_vote = async || follower.with_raft_state(|state| *state.vote_ref()).await.unwrap();
+    let leader = read_vote().await;
+    let build_request = || {
+        let last_log_id = cluster.nodes[&1].consensus.raft().metrics().borrow_watched().last_applied;
+        VoteRequest { vote: Vote::new(leader.leader_id.term + 1, 3), last_log_id, leadership_transfer_from: None }
+    };
+    tokio::time::sleep(Duration::from_secs(1)).await;
+    assert!(!follower.pre_vote(build_request()).await.unwrap().vote_granted);
+    assert!(!follower.vote(build_request()).await.unwrap().vote_granted);
+
+    drop(follower.handle_transfer_leader(TransferLeaderRequest::new(leader, 1, None)).await);
+    // The follower starts no election and goes on following. Neither entries nor heartbeats bring the lease back.
+    cluster.nodes[&1].put("after", "v").await.unwrap();
+    tokio::time::sleep(Duration::from_secs(10)).await;
+    assert_eq!((read_vote().await, cluster.nodes[&2].get("after")), (leader, Some("v".to_owned())));
+    assert!(follower.pre_vote(build_request()).await.unwrap().vote_granted);
+    assert!(follower.vote(build_request()).await.unwrap().vote_granted);
     cluster.stop().await;
 }
 
