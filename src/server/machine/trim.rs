@@ -67,17 +67,20 @@ impl Trimmed {
 
 impl Reader {
     /// Runs the part of a trim step that does not need the machine, examining about `budget` records. Data that a
-    /// reader or an image still holds is left for a later call, so call this again after `Rest` too.
+    /// reader or an image still holds is left for a later call, so call this again after `Rest` too. It also switches
+    /// the store to the blocks of a new snapshot.
     ///
     /// # Errors
     /// A fault of the block store.
     pub fn trim(&self, budget: usize) -> Result<TrimStep, Fault> {
         let root = self.published.newest();
+        let oldest_trimmed = self.published.min_trimmed_revision(&root.values);
+        root.values.store.adopt_offered_blocks(oldest_trimmed)?;
         if root.trimmed_revision < root.numbers.compacted {
             return root.find_trim_candidates(budget.max(1)).map(TrimStep::Index);
         }
         let upto = root.trimmed_revision;
-        if root.values.trimmed_revision() >= upto || self.published.min_trimmed_revision(&root.values) < upto {
+        if root.values.trimmed_revision() >= upto || oldest_trimmed < upto {
             return Ok(TrimStep::Rest);
         }
         // If this root does not need a record of those revisions, no later root does.

@@ -2,6 +2,7 @@
 
 mod deploy;
 mod etcd_flags;
+mod large_history;
 mod private_files;
 mod reload;
 mod systemd;

@@ -1,14 +1,16 @@
-//! A read-only engine that reads history blocks straight from the snapshot file that a machine was restored from, so
-//! that they need not be written again.
+//! A read-only engine that reads history blocks straight from a snapshot file, so that they need no other copy. That is
+//! the file that a machine was restored from, or one that it has just written.
 //!
 //! A block's number is the file offset of its length prefix. This module must not know what a block contains, or what
 //! happens to the file's name.
 
 use crate::machine::image::BLOCK_LENGTH_BYTES;
 use crate::model::{Fault, limits};
+use crate::storage::blocks::{BlockStore, CopiedHistory};
 use crate::storage::engine::{Engine, EngineBatch};
 use crate::storage::snapshot::SnapshotBytes;
 use bytes::Bytes;
+use std::cell::Cell;
 use std::sync::Arc;
 
 /// The size of one read. Most blocks fit into it.
@@ -37,6 +39,25 @@ impl BlockOffsets {
         let length = u64::try_from(block.len()).unwrap_or(u64::MAX);
         self.next = at.saturating_add(length).saturating_add(self.gap_bytes);
         at
+    }
+}
+
+/// Collects where the blocks of history are in a snapshot file, while that is written.
+pub(crate) struct BlockCopies<'a> {
+    /// The file offset of the image's next block. The writer of the file keeps it current.
+    pub(super) next_offset: &'a Cell<u64>,
+    pub(super) histories: Vec<(Arc<BlockStore>, CopiedHistory)>,
+}
+
+impl<'a> BlockCopies<'a> {
+    pub(crate) fn new(next_offset: &'a Cell<u64>) -> Self {
+        Self { next_offset, histories: Vec::new() }
+    }
+
+    /// Lets `store` and its siblings read from the published `file`. Call it while the images still exist, because
+    /// their pins keep the blocks as they were copied.
+    pub(crate) fn offer_to(self, store: &BlockStore, file: SnapshotBytes) -> Result<(), Fault> {
+        store.offer_snapshot_blocks(Arc::new(ImageFile(file)), self.histories)
     }
 }
 

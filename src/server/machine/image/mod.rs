@@ -12,6 +12,8 @@ pub(super) mod outline;
 mod records;
 pub(super) mod restore;
 
+pub(crate) use file::BlockCopies;
+
 use crate::machine::state::auth::PortableAuth;
 use crate::machine::state::idempotency;
 #[cfg(feature = "planted-bugs")]
@@ -23,7 +25,7 @@ use crate::machine::state::timeline::Timeline;
 use crate::machine::writer::Machine;
 use crate::model::group::GroupTable;
 use crate::model::{Fault, LeaseId, LeaseLabel, LogPosition, Revision, codec};
-use crate::storage::blocks::{BlockExport, BlockStore, Pin, Remains, Search};
+use crate::storage::blocks::{BlockExport, BlockStore, CopiedHistory, Pin, Remains, Search};
 #[cfg(feature = "planted-bugs")]
 use crate::storage::mutant::PlantedBug;
 use crate::storage::snapshot::{LOCAL_KIND, Reference};
@@ -189,13 +191,15 @@ impl Image {
         go_on: &dyn Fn() -> Result<(), Fault>,
         emit: &mut dyn FnMut(&[u8]) -> Result<(), Fault>,
     ) -> Result<(), Fault> {
-        self.write_with_references(None, go_on, emit)
+        self.write_snapshot(None, None, go_on, emit)
     }
 
-    /// Like `write_to`. With an `export`, it emits references to value files in place of the large blocks.
-    pub(in crate::machine) fn write_with_references(
+    /// Like `write_to`. With an `export`, it emits references to value files in place of the large blocks. The other
+    /// blocks are listed in `copies`.
+    pub(in crate::machine) fn write_snapshot(
         &self,
         export: Option<&mut BlockExport>,
+        copies: Option<&mut BlockCopies<'_>>,
         go_on: &dyn Fn() -> Result<(), Fault>,
         emit: &mut dyn FnMut(&[u8]) -> Result<(), Fault>,
     ) -> Result<(), Fault> {
@@ -255,7 +259,7 @@ impl Image {
                 idempotency::Portable::estimate_bytes,
                 emit,
             )?,
-            records: self.write_history(export, go_on, emit)?,
+            records: self.write_history(export, copies, go_on, emit)?,
             state_hash: root.state_hash(),
         };
         emit(&encode_image_block(END, &end)?)
@@ -265,12 +269,20 @@ impl Image {
     fn write_history(
         &self,
         export: Option<&mut BlockExport>,
+        copies: Option<&mut BlockCopies<'_>>,
         go_on: &dyn Fn() -> Result<(), Fault>,
         emit: &mut dyn FnMut(&[u8]) -> Result<(), Fault>,
     ) -> Result<u64, Fault> {
         let (root, store, is_local) = (&*self.root, self.block_store(), export.is_some());
         let lost = self.list_lost_records()?;
-        let WrittenRecords { count, outlined } = records::write_records(root, &lost, export, go_on, emit)?;
+        let next_offset = copies.as_ref().map(|copies| copies.next_offset);
+        let WrittenRecords { count, outlined, spans } =
+            records::write_records(root, &lost, export, next_offset, go_on, emit)?;
+        if let Some(copies) = copies {
+            let (Numbers { compacted, revision, .. }, gap_changes) = (root.numbers, self.gap_changes);
+            let copy = CopiedHistory { compacted, revision, gap_changes, spans };
+            copies.histories.push((Arc::clone(&root.values.store), copy));
+        }
         outline::write_referenced(LOCAL_KIND, root, (&outlined, &lost), go_on, emit)?;
         outline::write_lost(LOST, root, &lost, emit)?;
         if is_local && !lost.is_empty() {

@@ -9,30 +9,41 @@ use crate::machine::state::index::Direction;
 use crate::machine::state::root::Root;
 use crate::machine::state::scalars::{FEATURE_LEVEL_0_5, Numbers};
 use crate::model::{Fault, KeyRange, limits};
-use crate::storage::blocks::{BlockExport, LargeBlock, WalkedBlock, WalkedContent, next_place};
+use crate::storage::blocks::{
+    BlockExport, CopiedSpan, EncodedBlock, LargeBlock, WalkedBlock, WalkedContent, next_place,
+};
 use crate::storage::record::{Block, Place, Record, encode_block};
 use crate::storage::snapshot::Reference;
 use crate::storage::value_files::Extent;
+use bytes::Bytes;
+use std::cell::Cell;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
+
+/// How many of the store's blocks make one span. The store is locked while it replaces a span, and the last copied
+/// block of each is only partly full.
+const BLOCKS_PER_SPAN: usize = 64;
 
 pub(super) struct WrittenRecords {
     pub(super) count: u64,
     /// The spans of the referenced blocks that need outlines, in order.
     pub(super) outlined: Vec<RangeInclusive<Place>>,
+    pub(super) spans: Vec<CopiedSpan>,
 }
 
 /// Copies the block store's blocks into the image unchanged, except that unreadable records at or below the compacted
-/// revision are left out. With an `export`, it refers to large blocks instead.
+/// revision are left out. With an `export`, it refers to large blocks instead. With `next_offset`, the file offset of
+/// the next block to be emitted, it returns where the copies are.
 pub(super) fn write_records(
     root: &Root,
     lost: &LostRecords,
     mut export: Option<&mut BlockExport>,
+    next_offset: Option<&Cell<u64>>,
     go_on: &dyn Fn() -> Result<(), Fault>,
     emit: &mut dyn FnMut(&[u8]) -> Result<(), Fault>,
 ) -> Result<WrittenRecords, Fault> {
     let (Numbers { revision, compacted, feature_level, .. }, store) = (root.numbers, &root.values.store);
-    let mut out = BlockPacker::new(emit);
+    let mut out = BlockPacker::new(next_offset, emit);
     let mut retained = RetainedVersions { root, lost, go_on, places: None };
     let mut next = (0, 0);
     loop {
@@ -59,6 +70,11 @@ pub(super) fn write_records(
         let walked = store.first_block_from(next)?.filter(|block| block.first.0 <= revision);
         let Some(WalkedBlock { first, last, content }) = walked else { return out.finish() };
         next = next_place(last);
+        // This block may have grown since the image was taken. Its span then cannot be swapped, so keep that short.
+        if last.0 > revision || matches!(content, WalkedContent::Records(_)) {
+            out.end_span()?;
+        }
+        out.extend_span(first..=last.min((revision, u32::MAX)))?;
         match content {
             // Everything written after the compacted revision is still readable.
             WalkedContent::Encoded(block) if first.0 > compacted && last.0 <= revision => {
@@ -123,13 +139,50 @@ struct BlockPacker<'a> {
     extent_bytes: u64,
     count: u64,
     outlined: Vec<RangeInclusive<Place>>,
+    /// The file offset of the next emitted block. `None` unless the store will read from this snapshot.
+    next_offset: Option<&'a Cell<u64>>,
+    spans: Vec<CopiedSpan>,
+    /// How many of the store's blocks the last span has, or 0 once it has ended.
+    span_blocks: usize,
     emit: &'a mut dyn FnMut(&[u8]) -> Result<(), Fault>,
 }
 
 impl<'a> BlockPacker<'a> {
-    fn new(emit: &'a mut dyn FnMut(&[u8]) -> Result<(), Fault>) -> Self {
-        let (readable, extents, outlined) = Default::default();
-        Self { block: vec![RECORDS], readable, readable_bytes: 0, extents, extent_bytes: 0, count: 0, outlined, emit }
+    fn new(next_offset: Option<&'a Cell<u64>>, emit: &'a mut dyn FnMut(&[u8]) -> Result<(), Fault>) -> Self {
+        Self {
+            block: vec![RECORDS],
+            readable: Vec::new(),
+            readable_bytes: 0,
+            extents: Vec::new(),
+            extent_bytes: 0,
+            count: 0,
+            outlined: Vec::new(),
+            next_offset,
+            spans: Vec::new(),
+            span_blocks: 0,
+            emit,
+        }
+    }
+
+    /// Adds the places of the store's next block to the last span, or begins a new one.
+    fn extend_span(&mut self, places: RangeInclusive<Place>) -> Result<(), Fault> {
+        if self.next_offset.is_none() {
+            return Ok(());
+        }
+        if self.span_blocks == BLOCKS_PER_SPAN {
+            self.end_span()?;
+        }
+        match self.spans.last_mut().filter(|_| self.span_blocks > 0) {
+            Some(span) => span.places = *span.places.start()..=*places.end(),
+            None => self.spans.push(CopiedSpan { places, blocks: Vec::new() }),
+        }
+        self.span_blocks += 1;
+        Ok(())
+    }
+
+    /// Ends the span, so that no copied block crosses its boundary.
+    fn end_span(&mut self) -> Result<(), Fault> {
+        if std::mem::take(&mut self.span_blocks) > 0 { self.encode_buffered_records() } else { Ok(()) }
     }
 
     fn add_whole_block(&mut self, block: &Block) -> Result<(), Fault> {
@@ -153,6 +206,7 @@ impl<'a> BlockPacker<'a> {
     }
 
     fn add_reference(&mut self, extent: Extent, records: u64) -> Result<(), Fault> {
+        self.end_span()?;
         self.flush_records()?;
         self.count += records;
         self.outlined.extend(extent.span.map(|(first, last)| first..=last));
@@ -171,8 +225,13 @@ impl<'a> BlockPacker<'a> {
         self.append_block(&block)
     }
 
-    fn append_block(&mut self, block: &[u8]) -> Result<(), Fault> {
+    fn append_block(&mut self, block: &Bytes) -> Result<(), Fault> {
         let length = u32::try_from(block.len()).map_err(|_| Fault::Invariant("a block above 4 GiB".into()))?;
+        if let Some((next_offset, span)) = self.next_offset.zip(self.spans.last_mut()) {
+            let mut copy = EncodedBlock::new(Bytes::new()).with_stored_id(next_offset.get() + self.block.len() as u64);
+            Block::open(block.clone())?.for_each(|record| copy.count_record(&record))?;
+            span.blocks.push(copy);
+        }
         self.block.extend_from_slice(&length.to_le_bytes());
         self.block.extend_from_slice(block);
         if self.block.len() >= BLOCK_BYTES { self.flush_records() } else { Ok(()) }
@@ -198,6 +257,6 @@ impl<'a> BlockPacker<'a> {
     fn finish(mut self) -> Result<WrittenRecords, Fault> {
         self.flush_records()?;
         self.flush_references()?;
-        Ok(WrittenRecords { count: self.count, outlined: self.outlined })
+        Ok(WrittenRecords { count: self.count, outlined: self.outlined, spans: self.spans })
     }
 }

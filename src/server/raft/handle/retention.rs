@@ -1,7 +1,7 @@
 //! How long a large store keeps its log and its unused value files.
 //!
-//! A snapshot that refers to value files is cheap, so it comes often, and the log behind it is short. But sending it
-//! costs as much as the data. So the log is kept longer for a follower or a backup that still needs it.
+//! Snapshots come often, to save disk space, so the log behind them is short. But sending one costs as much as all the
+//! data. So the log is kept longer for a follower or a backup that still needs it.
 //!
 //! Invariant: this only ever delays a purge or asks for a snapshot, so it cannot lose data. It must not know files.
 
@@ -16,7 +16,8 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-/// The log is kept up to the size of the referenced values divided by this. Beyond that, a snapshot is cheaper to send.
+/// The log is kept until it reaches the size of a large snapshot, plus the size of its referenced values divided by
+/// this. Beyond that, a snapshot is cheaper to send.
 const KEPT_LOG_DIVISOR: u64 = 2;
 /// How often the unused value files are measured. Under load, the usual snapshots have freed them in the meantime.
 const RECLAIM_INTERVAL: Duration = Duration::from_secs(5);
@@ -26,12 +27,13 @@ const RECLAIM_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Returns the index up to which the log should be purged, given that two snapshots cover it up to `covered`.
 pub(super) fn limit_purge(replica: &Replica, wal: &Wal, covered: u64) -> u64 {
-    if wal.disk_bytes() >= replica.snapshots.referenced_bytes() / KEPT_LOG_DIVISOR {
+    let snapshots = &replica.snapshots;
+    if wal.disk_bytes() >= snapshots.large_file_bytes() + snapshots.referenced_bytes() / KEPT_LOG_DIVISOR {
         return covered;
     }
     let mut reached = Vec::from_iter(replica.backup_work.next_entry().map(|next| next.saturating_sub(1)));
     for (member, matched) in replica.link.raft.metrics().borrow_watched().replication.iter().flatten() {
-        reached.extend(matched.map(|id| id.index).max(replica.snapshots.find_sent_index(*member)));
+        reached.extend(matched.map(|id| id.index).max(snapshots.find_sent_index(*member)));
     }
     // One that needs purged entries gets a snapshot anyway.
     let purged = replica.link.log.purged_position().map_or(0, |at| at.index);

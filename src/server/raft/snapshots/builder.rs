@@ -1,7 +1,7 @@
 //! Writes a snapshot while entries continue to be applied.
 
 use crate::env::yield_if_background;
-use crate::machine::Images;
+use crate::machine::{BlockCopies, Images};
 use crate::model::{Fault, codec};
 use crate::raft::protocol::message::Meta;
 use crate::raft::protocol::types::{Types, to_log_id};
@@ -10,10 +10,12 @@ use crate::raft::snapshots::{BuiltBy, LocalSnapshot, Snapshots};
 use crate::raft::state::applier::Applier;
 use crate::raft::state::health::Event;
 use crate::raft::state::restored::decode_membership;
+use crate::storage::blocks::BlockExport;
 use crate::storage::mutant::PlantedBug;
-use crate::storage::snapshot::{SnapshotMeta, SnapshotSummary};
+use crate::storage::snapshot::{SnapshotId, SnapshotMeta, SnapshotSummary};
 use openraft::alias::SnapshotOf;
 use openraft::{RaftSnapshotBuilder, Snapshot};
+use std::cell::Cell;
 use std::io;
 use std::sync::Arc;
 
@@ -150,13 +152,32 @@ impl Snapshots {
             None => self.store.begin_snapshot(meta)?,
         };
 
-        let mut emit = |bytes: &[u8]| go_on().and_then(|()| writer.write_block(bytes));
-        image.write_with_references(export.as_mut(), &go_on, &mut emit)?;
+        let next_offset = Cell::new(writer.next_block_offset());
+        // A repair cannot replay the log past a restore, so the first snapshot after one is its only usable copy.
+        let large_store =
+            image.block_store().filter(|store| store.wants_snapshot_blocks() && !self.has_restore_after_newest());
+        let mut copies = large_store.map(|_| BlockCopies::new(&next_offset));
+        let mut emit = |bytes: &[u8]| {
+            go_on()?;
+            writer.write_block(bytes)?;
+            next_offset.set(writer.next_block_offset());
+            Ok(())
+        };
+        image.write_snapshot(export.as_mut(), copies.as_mut(), &go_on, &mut emit)?;
 
-        let Some(export) = export else { return writer.finish() };
         // The values must be durable before `finish` publishes the snapshot, or a crash could leave it referring to
         // data that is not on disk.
-        export.make_durable(&go_on)?;
-        writer.finish().inspect(|_| export.finish())
+        export.iter().try_for_each(|export| export.make_durable(&go_on))?;
+        let summary = writer.finish()?;
+        export.into_iter().for_each(BlockExport::finish);
+
+        if let Some((store, copies)) = large_store.zip(copies) {
+            let reader = self.store.read(SnapshotId::from_meta(&summary.meta));
+            // The snapshot is published, so it counts even if this fails.
+            if let Err(fault) = reader.and_then(|reader| copies.offer_to(store, reader.random_access_handle())) {
+                tracing::warn!(%fault, "failed to open the new snapshot, so the history also stays where it is");
+            }
+        }
+        Ok(summary)
     }
 }

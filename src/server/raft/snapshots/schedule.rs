@@ -14,10 +14,12 @@ use std::time::Duration;
 
 /// How long to wait before requesting a snapshot again, in case another one was being built.
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
+/// How long to wait for openraft to learn of a snapshot that has been written.
+const HANDOVER_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A snapshot is due when the log has grown by the last one's size, and the size of the values that it refers to, divided
 /// by these. Referenced values are not written again, but each costs a look at the index.
-const FILE_BYTES_DIVISOR: u64 = 2;
+const FILE_BYTES_DIVISOR: u64 = 4;
 const REFERENCED_BYTES_DIVISOR: u64 = 16;
 /// A snapshot is also due when applying the log would take a restart this long, and longer than the last snapshot took.
 const REPLAY_TIME_MIN: Duration = Duration::from_secs(2);
@@ -99,6 +101,12 @@ impl Snapshots {
         }
     }
 
+    /// Returns the size of the newest snapshot's file, or 0 if that is less than the least log between snapshots.
+    pub(crate) fn large_file_bytes(&self) -> u64 {
+        let file_bytes = self.current.lock().as_ref().map(|newest| newest.summary.file_bytes);
+        file_bytes.filter(|bytes| *bytes >= self.log_bytes_min).unwrap_or(0)
+    }
+
     /// Returns how many bytes of value files the newest snapshot refers to.
     pub(crate) fn referenced_bytes(&self) -> u64 {
         self.newest_id().map_or(0, |id| self.store.referenced_bytes(id))
@@ -131,7 +139,19 @@ impl Snapshots {
             if asked.is_err() {
                 return;
             }
+            if is_purge_due {
+                self.request_next_snapshot_if_due(&raft).await;
+            }
         }
+    }
+
+    /// openraft ignores requests while it builds a snapshot. If writes stop meanwhile, nothing else repeats the
+    /// request.
+    async fn request_next_snapshot_if_due(&self, raft: &RaftNode) {
+        let index = self.newest_id().map(|id| id.index);
+        let wait = raft.wait(Some(HANDOVER_TIMEOUT));
+        drop(wait.metrics(|metrics| metrics.snapshot.map(|id| id.index) >= index, "the newest snapshot").await);
+        self.request_snapshot_if_due();
     }
 
     /// Returns the index up to which the log may be purged, because two verified snapshots cover it.

@@ -64,6 +64,12 @@ impl Snapshots {
         self.staging().missing.send_replace(None);
     }
 
+    /// Whether a backup was restored, or a namespace moved in, after the newest snapshot.
+    pub(super) fn has_restore_after_newest(&self) -> bool {
+        let newest = self.newest_id().map(|id| id.index);
+        self.staging().activated.lock().values().any(|index| Some(*index) > newest)
+    }
+
     pub(crate) fn record_activation(&self, digest: Digest, index: u64) {
         self.staging().activated.lock().insert(digest, index);
         self.staging().awaited.lock().take_if(|(awaited, _)| *awaited == digest);

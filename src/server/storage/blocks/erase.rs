@@ -46,6 +46,8 @@ impl BlockStore {
             let mut state = self.shared.state.lock();
             let mut opened = state.open_history(self.number)?;
             let Some(from) = opened.history.erasure_cursor else { return Ok(EraseStep::Done) };
+            // Adopting the offered blocks later could bring erased records back.
+            opened.history.offer = None;
             // Apply waits when the queue is full, so leave most of it free.
             if opened.engines.pending_bytes > self.shared.options.pending_bytes_max / 4 {
                 return Ok(EraseStep::Busy);

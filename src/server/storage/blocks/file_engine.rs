@@ -1,6 +1,7 @@
 //! Lets a value file serve as an engine, and decides when such a file is full. This module must not know which blocks
 //! go to value files.
 
+use super::parse_engine_key;
 use crate::model::Fault;
 use crate::storage::engine::{Engine, EngineBatch};
 use crate::storage::value_files::{Slot, ValueFile, ValueFiles};
@@ -44,10 +45,6 @@ impl FileEngine {
     pub(super) fn set_slot(&self, id: u64, slot: Slot) {
         self.slots.write().insert(id, slot);
     }
-}
-
-fn parse_engine_key(key: &[u8]) -> Result<u64, Fault> {
-    key.try_into().map(u64::from_be_bytes).map_err(|_| Fault::Invariant("an engine key is not a block id".into()))
 }
 
 impl Engine for FileEngine {

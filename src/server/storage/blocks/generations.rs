@@ -3,8 +3,8 @@
 //!
 //! Engines grow with every write and never shrink, so dropping one is the only way to free space. An engine is dropped
 //! when its last block is gone. While the files together are too large for their content, the remaining blocks of the
-//! sparsest engine are copied to the newest, in small chunks between commits. A loaded snapshot file counts as an
-//! engine that was full from the start. Value files are a second sequence, with a budget of its own.
+//! sparsest engine are copied to the newest, in small chunks between commits. A snapshot file that blocks are read from
+//! counts as an engine that was full from the start. Value files are a second sequence, with a budget of its own.
 //!
 //! The block map records which engine holds each block, so readers need not know. A reader that still uses a replaced
 //! engine keeps it alive.

@@ -5,17 +5,19 @@
 //! the newest engine, several at a time. The tail and unwritten blocks are served from memory. An in-memory map records
 //! where each block is and how much of it is still live. Blocks never change. The space of a block that has left the
 //! map is freed when its whole engine is dropped (`generations`). Blocks with large values may be kept in value files
-//! instead (`large`), which a snapshot can refer to (`export`). A block that cannot be read fails that read and is
-//! queued for repair (`damage`). Its records count as missing until they are put back (`gaps`).
+//! instead (`large`), which a snapshot can refer to (`export`). A large store reads the other blocks from its newest
+//! snapshot (`adopt`). A block that cannot be read fails that read and is queued for repair (`damage`). Its records
+//! count as missing until they are put back (`gaps`).
 //!
 //! Invariants:
 //! - Records arrive in ascending order, and a batch becomes visible atomically.
-//! - Until a trim removes a record, a read returns it or fails. It is never silently absent.
+//! - Until a trim or an adopted snapshot removes a record, a read returns it or fails. It is never silently absent.
 //! - Only the write-behind thread writes to an engine.
 //!
 //! Nothing here is durable until an export makes it so. It must not know keys, leases, the rules of compaction or which
 //! engine is used.
 
+mod adopt;
 mod cache;
 mod damage;
 mod erase;
@@ -33,6 +35,7 @@ mod writer;
 
 #[doc(hidden)]
 pub use crate::compat::renamed::storage_blocks::*;
+pub(crate) use adopt::{CopiedHistory, CopiedSpan};
 pub(crate) use damage::CheckCursor;
 pub(crate) use erase::EraseStep;
 pub(crate) use export::{BlockExport, LargeBlock};
@@ -365,6 +368,10 @@ impl Drop for Pin {
 /// Returns a block's key in the engine. Keys sort in the order of the ids.
 fn engine_key(id: u64) -> bytes::Bytes {
     bytes::Bytes::copy_from_slice(&id.to_be_bytes())
+}
+
+fn parse_engine_key(key: &[u8]) -> Result<u64, Fault> {
+    key.try_into().map(u64::from_be_bytes).map_err(|_| Fault::Invariant("an engine key is not a block id".into()))
 }
 
 #[cfg(test)]

@@ -2,6 +2,7 @@
 //! histories share the engines and the write queue. This is plain data under one lock, and makes no engine calls.
 
 use super::BlockStats;
+use super::adopt::Offer;
 use super::file_engine::FileSettings;
 use super::generations::{BlockKey, Generations};
 use super::missing::Gaps;
@@ -101,7 +102,7 @@ pub struct EncodedBlock {
     bytes: Bytes,
     span: Option<(Place, Place)>,
     size: BlockTotals,
-    /// The block's id in the adopted engine, if it is stored there.
+    /// The block's id in the snapshot file that it is read from, if any.
     stored_id: Option<u64>,
     /// The block's place in a value file, if it is stored there. The wrapper keeps this public type unwind-safe.
     stored_slot: Option<AssertUnwindSafe<(Arc<ValueFile>, Slot)>>,
@@ -184,7 +185,7 @@ pub(super) struct Engines {
     pub(super) retired: Vec<Arc<dyn Engine>>,
     /// The number of the most recently created engine.
     last_engine_number: u64,
-    /// The number of the adopted read-only engine, if any.
+    /// The number of the engine that `adopt_engine` has added for a loaded snapshot, if any.
     adopted_engine: Option<u64>,
     pub(super) pending: BTreeMap<u64, Arc<SealedBlock>>,
     pub(super) pending_bytes: usize,
@@ -246,6 +247,8 @@ pub(super) struct History {
     /// Where the erasure continues, or `None` unless one is due.
     pub(super) erasure_cursor: Option<Place>,
     pub(super) gaps: Gaps,
+    /// Blocks in a new snapshot, which are waiting to replace those in the map.
+    pub(super) offer: Option<Offer>,
     totals: HistoryTotals,
 }
 
@@ -437,9 +440,10 @@ impl Engines {
         }
     }
 
-    fn allocate_block_id(&mut self) -> u64 {
-        self.next_id += 1;
-        self.next_id - 1
+    /// Returns the first of `count` new ids.
+    pub(super) fn allocate_block_ids(&mut self, count: u64) -> u64 {
+        self.next_id += count;
+        self.next_id - count
     }
 
     /// Allocates the number of a new engine.
@@ -499,7 +503,7 @@ impl HistoryHandle<'_> {
             }
             self.history.last = Some(last);
             if let Some(AssertUnwindSafe((file, slot))) = stored_slot {
-                let id = self.engines.allocate_block_id();
+                let id = self.engines.allocate_block_ids(1);
                 let engine = self.engines.adopt_slot(&file, id, slot);
                 self.insert_block_info(id, first, last, size, Some(engine));
                 self.engines.generations.add_block(engine, (self.number, first), size.bytes);
@@ -516,6 +520,13 @@ impl HistoryHandle<'_> {
             self.engines.queue.push_back(sealed);
         }
         Ok(())
+    }
+
+    /// Adds a block that is in the read-only engine `number`, whose ids begin at `first_id`.
+    pub(super) fn insert_snapshot_block(&mut self, block: &EncodedBlock, number: u64, first_id: u64) {
+        let EncodedBlock { span: Some((first, last)), size, stored_id: Some(offset), .. } = *block else { return };
+        self.insert_block_info(first_id + offset, first, last, size, Some(number));
+        self.engines.generations.add_adopted_block(number, (self.number, first), size.bytes, size.bytes);
     }
 
     /// Seals `records` into a block, and adds it to the map and the pending blocks. The caller queues it for the
@@ -536,7 +547,7 @@ impl HistoryHandle<'_> {
         content: SealedContent,
         weight: usize,
     ) -> Arc<SealedBlock> {
-        let id = self.engines.allocate_block_id();
+        let id = self.engines.allocate_block_ids(1);
         self.insert_block_info(id, first, last, size, None);
         let sealed = Arc::new(SealedBlock {
             id,
@@ -601,6 +612,7 @@ impl History {
             cursor: (Revision::MIN, 0),
             erasure_cursor: None,
             gaps: Gaps::default(),
+            offer: None,
             totals: HistoryTotals::default(),
         }
     }
@@ -650,8 +662,10 @@ impl History {
         insert_or_remove(&mut self.sparse, first, is_sparse && !is_empty);
     }
 
+    /// An offer counts as a pin.
     pub(super) fn highest_pinned_revision(&self) -> Option<Revision> {
-        self.pins.last_key_value().map(|(main, _)| *main)
+        let offered = self.offer.as_ref().map(|offer| offer.copy.revision);
+        self.pins.last_key_value().map(|(main, _)| *main).max(offered)
     }
 }
 

@@ -1,6 +1,8 @@
 //! Writes snapshot files: this member's own, block by block, or the raw bytes of another member's.
 
-use super::format::{Format, Hasher, encode_block_frame, encode_header, encode_trailer_counts, trailer_padding_len};
+use super::format::{
+    FRAME_BYTES, Format, Hasher, encode_block_frame, encode_header, encode_trailer_counts, trailer_padding_len,
+};
 use super::raw::RawSnapshot;
 use super::reader::SnapshotReader;
 use super::temporary::{Pacing, TemporaryFile};
@@ -43,6 +45,11 @@ impl SnapshotWriter {
         self.blocks += 1;
         self.payload_bytes += u64::try_from(bytes.len()).unwrap_or(u64::MAX);
         Ok(())
+    }
+
+    /// Returns the file offset that the next block's payload will have.
+    pub(crate) fn next_block_offset(&self) -> u64 {
+        self.file.position() + FRAME_BYTES as u64
     }
 
     /// Publishes the snapshot. On return it is durable and has been read back.

@@ -26,6 +26,7 @@ mod writer;
 mod check;
 mod cut;
 mod error;
+mod log_files;
 mod open;
 mod read;
 mod remains;
@@ -53,6 +54,10 @@ use std::time::Duration;
 use writer::Writer;
 
 const MEMBERS_FILE: &str = "MEMBERS";
+/// A log takes about two segments more disk than its entries, so it begins with short ones. Each segment takes a file
+/// descriptor, so a log that has many goes on with the full size.
+const SHORT_SEGMENT_BYTES: u32 = 16 << 20;
+const SHORT_SEGMENTS_MAX: usize = 32;
 
 /// One entry; its bytes are opaque to the log.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -98,6 +103,7 @@ pub enum Threading {
 #[derive(Clone)]
 pub struct WalOptions {
     pub dir: PathBuf,
+    /// The largest size of a segment.
     pub segment_bytes: u64,
     /// Maximum bytes of the newest entries kept in memory.
     pub cache_bytes: usize,
@@ -132,6 +138,12 @@ impl WalOptions {
     /// Clamps the segment size so that offsets fit in 32 bits, with room for one record past the segment's end.
     fn segment_bytes_clamped(&self) -> u32 {
         u32::try_from(self.segment_bytes.clamp(1 << 10, 1 << 30)).unwrap_or(1 << 30)
+    }
+
+    /// Returns the size of the next segment of a log that already has `segments` files.
+    fn choose_segment_bytes(&self, segments: usize) -> u32 {
+        let bytes = self.segment_bytes_clamped();
+        if segments < SHORT_SEGMENTS_MAX { bytes.min(SHORT_SEGMENT_BYTES) } else { bytes }
     }
 
     #[cfg(any(test, feature = "planted-bugs"))]
@@ -403,7 +415,8 @@ impl Wal {
     #[must_use]
     pub fn disk_bytes(&self) -> u64 {
         let state = self.inner.shared.state.lock();
-        (state.files.len() as u64 + u64::from(state.spare_ready)) * u64::from(state.segment_bytes)
+        let spare = state.spare_ready.then_some(state.segment_bytes);
+        state.files.values().map(|open| open.allocated).chain(spare).map(u64::from).sum()
     }
 
     /// Runs the writer on this thread until the queue is empty. Does nothing without `Threading::Pumped`.

@@ -173,6 +173,7 @@ impl ReplayedLog {
         }
 
         let mut state = State::new(index, tail, &options, self.files);
+        state.segment_bytes = options.choose_segment_bytes(state.files.len());
         (state.vote, state.committed) = (self.replay.vote, self.replay.committed);
         // Its vote stays, because it may be the newer one.
         let anchor = anchor.unwrap_or_else(|| Anchor { vote: state.vote.clone(), ..Anchor::default() });
@@ -215,7 +216,7 @@ fn open_segment(
     let file = disk.open(&options.dir.join(&name)).map_err(|error| fault(&error))?;
     let head = read_file_prefix(&*file, segment::HEADER_BYTES as u64).map_err(|error| fault(&error))?;
     let (header, seed) = decode_segment_header(number, &head)?;
-    Ok((header, OpenSegment { file, seed, previous_end: header.previous_end }))
+    Ok((header, OpenSegment { file, seed, previous_end: header.previous_end, allocated: header.allocated }))
 }
 
 /// Makes the end of the log durable and zeroes the torn bytes after it.

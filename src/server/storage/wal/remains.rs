@@ -8,10 +8,11 @@
 
 use super::anchor::{self, Anchor, LogEnd};
 use super::index::{EntryLocation, Position};
+use super::log_files::{self, LogFiles};
 use super::record::{self, Checkpoint, Kind};
 use super::recover::{decode_segment_header, find_later_durable_record, find_nonzero_end, saturating_offset};
 use super::state::OpenSegment;
-use super::{WalError, read, rewrite, segment};
+use super::{WalError, read, segment};
 use crate::model::Fault;
 use crate::storage::disk::{Disk, DiskFile, is_host_error, is_host_fault, read_fully};
 use bytes::Bytes;
@@ -56,22 +57,12 @@ pub(crate) struct Remains {
     files: BTreeMap<u32, OpenSegment>,
 }
 
-/// The files of one log.
-pub(super) struct LogFiles<'a> {
-    pub(super) segments: BTreeMap<u32, &'a str>,
-    /// The last segment, if another file's name shows it.
-    pub(super) last_segment: Option<u32>,
-    pub(super) anchor: Option<Anchor>,
-    /// Whether the log had an anchor, which is lost.
-    pub(super) lacks_anchor: bool,
-}
-
 impl Remains {
     /// # Errors
     /// If a file cannot be opened, or is not damaged but belongs to another log or release.
     pub(crate) fn read(disk: &dyn Disk, dir: &Path) -> Result<Self, WalError> {
         let (names, anchor) = (list_names(disk, dir)?, Anchor::read(disk, dir)?);
-        let segments = rewrite::list_current_segments(&names, anchor.as_ref());
+        let segments = log_files::list_current_segments(&names, anchor.as_ref());
         let (last_segment, lacks_anchor) =
             (segment::find_last_by_spare(&names), anchor::is_expected(&names) && anchor.is_none());
         Self::read_files(disk, dir, LogFiles { segments, last_segment, anchor, lacks_anchor })
@@ -84,7 +75,7 @@ impl Remains {
     pub(crate) fn read_set_aside(&self, disk: &dyn Disk, dir: &Path) -> Result<Vec<Self>, Fault> {
         let names = list_names(disk, dir)?;
         let mut logs = Vec::new();
-        for files in rewrite::list_set_aside(disk, dir, &names, self.first_segment())? {
+        for files in log_files::list_set_aside(disk, dir, &names, self.first_segment())? {
             match Self::read_files(disk, dir, files) {
                 Ok(log) => logs.push(log),
                 Err(WalError::Io(fault)) if is_host_fault(&fault) => return Err(fault),
@@ -116,7 +107,8 @@ impl Remains {
                 Err(WalError::DamagedHeader { .. }) => record::find_seed(&bytes).unwrap_or_default(),
                 header => header?.1,
             };
-            remains.files.insert(number, OpenSegment { file: file.clone(), seed, previous_end: 0 });
+            let allocated = saturating_offset(bytes.len());
+            remains.files.insert(number, OpenSegment { file: file.clone(), seed, previous_end: 0, allocated });
             let (end, last_crc) = remains.read_records(number, &bytes, seed);
 
             let is_end_intact = if number == remains.last_segment {

@@ -70,6 +70,7 @@ pub(super) struct OpenSegment {
     pub seed: u32,
     /// Where the records of the segment before it end.
     pub previous_end: u32,
+    pub allocated: u32,
 }
 
 #[derive(Debug)]
@@ -86,6 +87,8 @@ pub(super) struct State {
     pub committed: Option<Bytes>,
     pub committed_unsaved: bool,
     pub tail: Tail,
+    /// The size of the spare, and of every segment that is queued but has no file yet. It changes only while there is
+    /// neither, so that a file is as long as its header says.
     pub segment_bytes: u32,
     pub pieces: Vec<SegmentWrite>,
     /// Bytes queued or being written.

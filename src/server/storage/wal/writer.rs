@@ -317,8 +317,8 @@ impl Writer {
         self.written_to = written_to;
         let mut state = self.shared.state.lock();
         state.spare_ready = false;
-        let previous_end = state.written.offset;
-        state.files.insert(piece.segment, OpenSegment { file, seed: piece.seed, previous_end });
+        let (previous_end, allocated) = (state.written.offset, state.segment_bytes);
+        state.files.insert(piece.segment, OpenSegment { file, seed: piece.seed, previous_end, allocated });
         Ok(())
     }
 
@@ -345,7 +345,8 @@ impl Writer {
     fn allocate_spare_segment(&self, segment: u32) -> io::Result<Arc<dyn DiskFile>> {
         let path = self.spare_path(segment);
         let file = self.disk.create(&path)?;
-        if let Err(error) = file.allocate(u64::from(self.options.segment_bytes_clamped())) {
+        let bytes = self.shared.state.lock().segment_bytes;
+        if let Err(error) = file.allocate(u64::from(bytes)) {
             // Free the name for the next attempt. If this removal fails, that attempt fails too.
             drop(self.disk.remove(&path));
             return Err(error);
@@ -358,6 +359,12 @@ impl Writer {
     pub(super) fn ensure_spare_segment(&mut self) -> Result<(), Fault> {
         let Some((active, _)) = self.active_segment.as_ref().filter(|_| self.spare.is_none()) else { return Ok(()) };
         let next = active.saturating_add(1);
+        {
+            let mut state = self.shared.state.lock();
+            if state.tail.segment == *active {
+                state.segment_bytes = self.options.choose_segment_bytes(state.files.len());
+            }
+        }
         self.options.observer.started();
         let made = self.allocate_spare_segment(next);
         self.options.observer.finished(0);

@@ -1,12 +1,13 @@
 //! A machine that keeps large values in value files, and restarts from snapshots that refer to them, behaves like one
 //! that does neither.
 
+mod adopted_blocks;
 mod scratch;
 
 use super::against_model::{PrintSeedOnPanic, choose_seeds};
 use super::generate::TestRng;
 use super::support::{Rig, assert_verify_agrees_with_restore, new_block_store, put_op};
-use crate::machine::{FEATURE_LEVEL_0_5, Machine};
+use crate::machine::{BlockCopies, FEATURE_LEVEL_0_5, Image, Machine};
 use crate::model::log::Command;
 use crate::model::{KeyRange, RangeOp, Revision};
 use crate::storage::blocks::Search;
@@ -14,6 +15,7 @@ use crate::storage::disk::Disk;
 use crate::storage::simdisk::{SimDisk, Survivors};
 use crate::storage::snapshot::{SnapshotId, SnapshotMeta, SnapshotStore};
 use bytes::Bytes;
+use std::cell::Cell;
 use std::path::Path;
 use std::sync::Arc;
 use tenure_test_support::settings::short_or_long;
@@ -39,16 +41,27 @@ impl Member {
     }
 
     fn write_snapshot(&self) -> SnapshotId {
-        let (image, go_on) = (self.rig.machine.image(), || Ok(()));
+        self.write_image(&self.rig.machine.image(), false)
+    }
+
+    fn write_image(&self, image: &Image, offers_blocks: bool) -> SnapshotId {
+        let go_on = || Ok(());
         let (last, membership, extra) = (image.applied().unwrap(), Bytes::new(), Bytes::new());
         let meta = SnapshotMeta { cluster_id: 1, last, membership, revision: 1, created_wall_ms: 0, extra };
         let mut export = image.block_store().begin_export(self.snapshots.yield_hooks()).unwrap();
         let mut writer = self.snapshots.begin_snapshot_with_references(meta).unwrap();
-        image.write_with_references(export.as_mut(), &go_on, &mut |block| writer.write_block(block)).unwrap();
+        let next_offset = Cell::new(writer.next_block_offset());
+        let mut copies = offers_blocks.then(|| BlockCopies::new(&next_offset));
+        let mut emit = |block: &[u8]| writer.write_block(block).map(|()| next_offset.set(writer.next_block_offset()));
+        image.write_snapshot(export.as_mut(), copies.as_mut(), &go_on, &mut emit).unwrap();
         export.iter().for_each(|export| export.make_durable(&go_on).unwrap());
         let summary = writer.finish().unwrap();
         export.into_iter().for_each(|export| export.finish());
-        SnapshotId::from_meta(&summary.meta)
+        let id = SnapshotId::from_meta(&summary.meta);
+        if let Some(copies) = copies {
+            copies.offer_to(image.block_store(), self.snapshots.read(id).unwrap().random_access_handle()).unwrap();
+        }
+        id
     }
 
     /// Cuts the power, and loads the newest snapshot, whose history stays in its files.

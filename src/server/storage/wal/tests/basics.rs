@@ -4,7 +4,9 @@ use super::harness::*;
 use crate::storage::disk::Disk;
 use crate::storage::realdisk::RealDisk;
 use crate::storage::simdisk::{Operation, SimDisk, Survivors};
-use crate::storage::wal::{CompletionCallback, Threading, Wal, WalEntry, WalOptions};
+use crate::storage::wal::{
+    CompletionCallback, SHORT_SEGMENT_BYTES, SHORT_SEGMENTS_MAX, Threading, Wal, WalEntry, WalOptions, segment,
+};
 use bytes::Bytes;
 use parking_lot::Mutex;
 use std::path::Path;
@@ -333,4 +335,30 @@ fn last_handle_can_be_dropped_inside_a_callback() {
     );
     drop(wal);
     acked.recv().unwrap();
+}
+
+#[test]
+fn log_with_many_short_segments_goes_on_with_long_ones() {
+    let (temp, long) = (tempfile::tempdir().unwrap(), u64::from(SHORT_SEGMENT_BYTES) + 4096);
+    let options = WalOptions::new(temp.path().join("wal"), Arc::new(|fault| panic!("{fault}")));
+    let options = WalOptions { segment_bytes: long, threading: Threading::Pumped, ..options };
+    let (wal, _) = Wal::open(Arc::new(RealDisk), options).unwrap();
+    // Every third segment is queued before the one before it has a file.
+    for index in 1..=SHORT_SEGMENTS_MAX as u64 + 4 {
+        wal.append(vec![WalEntry { index, bytes: make_payload(index, 10) }], expect_success_callback());
+        wal.cut_segment().unwrap();
+        if index % 3 != 1 {
+            wal.run_writer_inline();
+        }
+    }
+    let lengths: Vec<u64> = (1..=u32::try_from(SHORT_SEGMENTS_MAX).unwrap() + 5)
+        .map(|number| std::fs::read(temp.path().join("wal").join(segment::file_name(number))).unwrap())
+        .map(|bytes| {
+            assert_eq!(segment::Header::decode(&bytes).unwrap().0.allocated as usize, bytes.len());
+            bytes.len() as u64
+        })
+        .collect();
+    assert_eq!(lengths[..SHORT_SEGMENTS_MAX], [u64::from(SHORT_SEGMENT_BYTES); SHORT_SEGMENTS_MAX]);
+    assert_eq!(lengths.last(), Some(&long));
+    assert_eq!(wal.disk_bytes(), lengths.iter().sum::<u64>() + long);
 }
