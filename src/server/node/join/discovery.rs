@@ -8,6 +8,7 @@ use crate::raft::MemberId;
 use futures_util::future::join_all;
 use std::collections::{BTreeMap, BTreeSet};
 
+#[derive(Default)]
 pub(super) struct Discovery {
     /// The other members that answered, ordered by name.
     pub(super) found: Vec<DiscoveredMember>,
