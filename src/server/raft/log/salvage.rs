@@ -7,6 +7,29 @@
 //!
 //! Invariants: a member never goes on with an older vote. A log that loses entries is left alone unless another voter
 //! can have them. This module must not know how the entries come back.
+//!
+//! # Why this is safe
+//!
+//! A committed entry reaches every later leader, because a member votes only for a log that is at least as up to date
+//! as its own. After a salvage, a candidate's log must reach both the member's `last` entry and `lost_up_to`
+//! (`Health::may_vote_for`). While it has such a bound, the member does not stand for election (`Health::may_lead`). So
+//! the later of the two must not be before any entry that the member has acknowledged and that is, or may become,
+//! committed. A bound that is too late costs only availability: the member refuses more votes, and does not serve.
+//!
+//! Both are an `Option<LogId>`. Ids are ordered by term, leader and index, as Raft orders logs in an election, and
+//! `None` comes before every id. In these two, `None` means "no entry": an empty log, or nothing lost. A number that
+//! damage hides becomes `u64::MAX` instead. The `max` of two bounds therefore covers the entries of both, and the `min`
+//! of two bounds on the same entries still covers them.
+//!
+//! 1. `find_former_end` returns a bound on the entries of one log. It is `None` only if the log had no index beyond the
+//!    committed entry that the new log starts from. Such entries either lead up to that one, or can never be committed.
+//! 2. `choose_entries` leaves out entries beyond that bound, because they were truncated. It keeps the bound unless the
+//!    remaining entries reach it (`find_loss`).
+//! 3. The stored vote has a bound on all older logs. `choose_best_log` takes the `max` of both bounds. It lowers the
+//!    stored one only by reading where those logs ended, and drops the result only if the kept entries reach it.
+//! 4. A log without its anchor may have lost its stored bound, which would then read as `None`. So `open_log` does not
+//!    salvage such a log. If it was set aside, neither it nor any older log lowers the bound.
+//! 5. `replace_log` writes the bound and the new log atomically, so a crash cannot leave the log without its bound.
 
 use crate::model::{Fault, LogPosition, codec};
 use crate::raft::log::store::next_index;
@@ -175,8 +198,7 @@ impl Kept<'_> {
 /// Chooses between the current log and the `older` ones that it has replaced, which are ordered newest first.
 ///
 /// Each log's vote records how far the logs before it may have gone. That is only an upper bound. It is replaced by the
-/// real end of the next older log, provided that this log and all newer ones still have their anchors. Invariant: the
-/// result's `lost_up_to`, or else its last entry, is not before any entry that this member has acknowledged.
+/// real end of the next older log, provided that this log and all newer ones still have their anchors.
 fn choose_best_log<'a>(
     current: &'a Remains,
     older: &'a [Remains],
@@ -193,6 +215,7 @@ fn choose_best_log<'a>(
     let find_recorded_loss = |log| Ok::<_, Fault>(find_vote(log)?.and_then(|stored| stored.lost_up_to).map(to_log_id));
     let mut best = choose(current)?;
     // `latest_end` is the furthest end of the logs read so far, and `unverified_loss` the bound on all older ones.
+    // After each round, the latest of these two and `best.last` covers every entry that a quorum may rely on.
     let (recorded_loss, mut latest_end) = (find_recorded_loss(current)?, best.lost_up_to);
     let (mut unverified_loss, mut have_all_anchors) = (recorded_loss, true);
     // Without a loss, the older logs are leftovers, whose entries a leader may have replaced since.
@@ -212,7 +235,12 @@ fn choose_best_log<'a>(
             break;
         }
     }
-    Ok(Kept { lost_up_to: latest_end.max(unverified_loss).filter(|end| Some(*end) > best.last), ..best })
+    Ok(Kept { lost_up_to: find_loss(latest_end.max(unverified_loss), best.last), ..best })
+}
+
+/// Returns `former_end`, unless a log that ends at `last` is at least as up to date.
+fn find_loss(former_end: Option<LogId>, last: Option<LogId>) -> Option<LogId> {
+    if former_end > last { former_end } else { None }
 }
 
 fn read_id(remains: &Remains, index: u64) -> Result<Option<LogId>, Fault> {
@@ -243,7 +271,7 @@ fn choose_entries(remains: &Remains, base: Option<LogId>, purged: Option<LogId>)
         // The log records the id of the last purged entry. The entry before the run is unreadable, so use an id we know.
         (id_at(run.start)?.min(base), id_at(run.end - 1)?)
     };
-    Ok(Kept { source: remains, purged, last, lost_up_to: former_end.filter(|end| Some(*end) > last) })
+    Ok(Kept { source: remains, purged, last, lost_up_to: find_loss(former_end, last) })
 }
 
 /// Returns the last entry of the log before the damage, or a position that is certainly not before it. Returns `None`
@@ -260,4 +288,20 @@ fn find_former_end(remains: &Remains, stored: Option<StoredVote>, first_needed: 
     let (term, node) = leader.map_or((0, MemberId::MAX), |leader| (leader.term, leader.node_id));
     let term = if remains.anchored_vote().is_some() { term } else { u64::MAX };
     Ok(Some(to_log_id(LogPosition { term, node, index })))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The order is openraft's, so an upgrade could change it.
+    #[test]
+    fn log_ids_have_the_order_that_the_safety_argument_needs() {
+        let id = |term, node, index| Some(to_log_id(LogPosition { term, node, index }));
+        let ascending =
+            [None, id(0, 0, 0), id(1, 1, 9), id(1, 1, UNKNOWN_INDEX), id(1, 2, 1), id(2, 1, 1), id(u64::MAX, 0, 0)];
+        for pair in ascending.windows(2) {
+            assert_eq!((find_loss(pair[1], pair[0]), find_loss(pair[0], pair[1])), (pair[1], None));
+        }
+    }
 }
