@@ -33,7 +33,6 @@ pub(crate) use groups::{
     plan_membership_step, take_membership_step,
 };
 pub use handle::consensus::{Consensus, Parts, StartError};
-pub(crate) use handle::disk_scrub::MendFiles;
 pub(crate) use handle::erase::{EraseError, Eraser};
 pub use handle::integrity::Integrity;
 pub use handle::leadership::Leadership;
@@ -41,7 +40,7 @@ pub use handle::membership::Membership;
 pub use handle::peers::Responder;
 pub use handle::questions::{LeaderHandler, MemberHandler, Questions};
 pub use handle::reads::Reads;
-pub(crate) use handle::repair::{DamageReport, LISTED_KEYS_MAX};
+pub(crate) use handle::repair::{DamageReport, LISTED_KEYS_MAX, MendFiles};
 pub use handle::replica::State;
 pub use handle::restore::{Restores, Staged};
 pub use handle::roster::Roster;

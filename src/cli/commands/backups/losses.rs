@@ -1,11 +1,11 @@
 //! Names the values that disk damage has destroyed, and the writes that `recover` cannot vouch for because of that.
 
-use super::outcome::print_warning;
 use crate::client::{bytes_to_json_field, quote};
 use crate::commands::listing::format_count;
 use crate::internal::{RecoveryOutcome, UncertainWrite, list_cuts_at_damage, list_lost_keys, list_uncertain_writes};
 use crate::model::KeyRange;
 use crate::node::restore::Source;
+use crate::session::print_warning;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 

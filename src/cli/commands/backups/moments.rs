@@ -1,12 +1,12 @@
 //! Tells the user which moment a restore gave for each namespace, and keeps a wrong one from replacing live data.
 
-use super::outcome::{describe_time, print_warning};
+use super::outcome::describe_time;
 use crate::client::{Method, Request};
 use crate::env::{Clock as _, SystemClock, format_timestamp};
 use crate::exit::CliError;
 use crate::internal::{Ending, RestoreSummary, RestoredNamespace};
 use crate::output::units::format_duration_ms;
-use crate::session::{Session, print_note};
+use crate::session::{Session, print_note, print_warning};
 use serde_json::{Map, Value, json};
 use std::collections::BTreeMap;
 

@@ -10,7 +10,7 @@ use crate::internal::{
 };
 use crate::node::restore::{LeftOut, Outcome, RestoreError, Source};
 use crate::output::{Mode, Printer};
-use crate::session::print_note;
+use crate::session::{print_note, print_warning};
 use serde_json::{Value, json};
 
 const CLOCK_ERROR_MAX_MS: u64 = 60_000;
@@ -139,8 +139,4 @@ fn warn_about_tokens(source: &Source) {
             namespaces.join(", ")
         ));
     }
-}
-
-pub(super) fn print_warning(text: &str) {
-    print_note(&format!("warning: {text}"));
 }

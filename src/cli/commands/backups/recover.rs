@@ -2,7 +2,7 @@
 //! it saves the survivor's replica of a lost group instead.
 
 use super::losses::{add_loss_fields, warn_about_lost_values};
-use super::outcome::{print_restore_outcome, print_warning};
+use super::outcome::print_restore_outcome;
 use crate::args::Recover;
 use crate::client::quote;
 use crate::commands::keys::write::format_key_count;
@@ -12,7 +12,7 @@ use crate::internal::{LeftOutGroup, list_cuts_at_damage, list_left_out_groups};
 use crate::node::recover::{recover_group, recover_member};
 use crate::node::restore::{Outcome, Plan, RestoreError, Source};
 use crate::output::{Mode, Printer};
-use crate::session::print_note;
+use crate::session::{print_note, print_warning};
 use crate::temp_dir::TempDir;
 use serde_json::json;
 

@@ -1,6 +1,6 @@
 //! `backup status`: the images in a backup location, and the periods that can be restored from it.
 
-use super::outcome::{describe_time, print_warning, restore_error_to_cli};
+use super::outcome::{describe_time, restore_error_to_cli};
 use crate::args::OwnBackups;
 use crate::client::replies::BackupStatus;
 use crate::client::{Method, Request};
@@ -11,7 +11,7 @@ use crate::internal::{ImageStatus, Period, Restorable, TimelineStatus, describe_
 use crate::node::backups::Place;
 use crate::output::units::{format_duration_ms, format_size};
 use crate::output::{Mode, Printer};
-use crate::session::{Session, print_note};
+use crate::session::{Session, print_note, print_warning};
 use serde_json::{Value, json};
 use std::path::Path;
 use std::time::Duration;

@@ -1,6 +1,5 @@
 //! Protects a namespace that becomes a cluster of its own, where its former cluster's authentication no longer applies.
 
-use super::restore::Source;
 use crate::machine::Machines;
 
 /// What a restore has done about a namespace that had no authentication of its own.
@@ -10,12 +9,10 @@ pub enum NamespaceAuth {
     LeftOff,
 }
 
-pub(super) fn protect_namespace(state: &mut Machines, source: &mut Source, may_enable_auth: bool) {
+/// Returns `None` unless `state` is a single namespace that had no authentication of its own.
+pub(super) fn protect_namespace(state: &mut Machines, may_enable_auth: bool) -> Option<NamespaceAuth> {
     if !state.is_extracted_namespace() || state.reader().view().auth_status().0 {
-        return;
+        return None;
     }
-    // Its tokens contain its former name, so the new cluster refuses them.
-    source.namespaces_with_tokens.clear();
-    let is_enabled = may_enable_auth && state.try_enable_auth();
-    source.namespace_auth = Some(if is_enabled { NamespaceAuth::TurnedOn } else { NamespaceAuth::LeftOff });
+    Some(if may_enable_auth && state.try_enable_auth() { NamespaceAuth::TurnedOn } else { NamespaceAuth::LeftOff })
 }

@@ -36,7 +36,8 @@ impl RestoreRequest {
         let (Rebuilt { mut machines, cluster, moment }, summary) = self.rebuild(&target.scratch_dir(), tasks).await?;
         let written = tasks.run_blocking(move || {
             let mut source = Source { moment, ..Source::new(cluster, &machines) };
-            protect_namespace(&mut machines, &mut source, plan.may_enable_auth && summary.is_cluster_auth_enabled);
+            let may_enable_auth = plan.may_enable_auth && summary.is_cluster_auth_enabled;
+            source.record_namespace_auth(protect_namespace(&mut machines, may_enable_auth));
             target.mark_restored(&machines, &source, &plan)?;
             Ok((target.write_state(machines, source, &plan)?, summary))
         });

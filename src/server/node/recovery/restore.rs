@@ -113,6 +113,14 @@ pub struct Source {
 }
 
 impl Source {
+    pub(super) fn record_namespace_auth(&mut self, auth: Option<NamespaceAuth>) {
+        self.namespace_auth = auth;
+        if auth.is_some() {
+            // The namespace's tokens contain its former name, so the new cluster refuses them.
+            self.namespaces_with_tokens.clear();
+        }
+    }
+
     pub(in crate::node) fn new(cluster_id: u64, state: &Machines) -> Self {
         let view = state.reader().view();
         let moment = RestorePoint { revision: view.revision(), at_ms: view.now_ms(), entries: 0 };
@@ -235,7 +243,7 @@ pub fn restore_file(file: &Path, data_dir: &Path, plan: &Plan) -> Result<Outcome
     }
     let mut source = Source { file_bytes: summary.file_bytes, ..Source::new(summary.meta.cluster_id, &state) };
     // A namespace's snapshot does not say whether its cluster had authentication on, so assume that it had.
-    protect_namespace(&mut state, &mut source, plan.may_enable_auth);
+    source.record_namespace_auth(protect_namespace(&mut state, plan.may_enable_auth));
     target.mark_restored(&state, &source, plan)?;
     target.write_state(state, source, plan)
 }

@@ -25,12 +25,6 @@ const STEP_BYTES: u64 = 1 << 20;
 const BYTES_PER_SECOND: u64 = 4 << 20;
 const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Small files whose content is in memory or in a second copy.
-pub(crate) trait MendFiles: std::fmt::Debug + Send + Sync {
-    /// Writes the damaged ones again, and returns how many there were.
-    fn mend(&self) -> u64;
-}
-
 pub(super) async fn run(repairs: Arc<Repairs>) {
     let (clock, mut pause, mut counted_segment) = (repairs.replica.clock(), FIRST_PAUSE, None);
     loop {

@@ -11,7 +11,6 @@ use crate::env::{block_in_place_if, start_aligned_interval};
 use crate::machine::{Copies, FEATURE_LEVEL_0_5, Losses, Repair};
 use crate::model::log::Proposal;
 use crate::model::{Fault, NamespaceId, Revision};
-use crate::raft::handle::disk_scrub::MendFiles;
 use crate::raft::handle::leadership::Leadership;
 use crate::raft::handle::replica::Replica;
 use crate::raft::handle::roster::Roster;
@@ -65,6 +64,12 @@ pub(crate) struct DamageReport {
     /// The wall time at which the last scrub ended.
     pub(crate) scrubbed_at_ms: Option<u64>,
     last_found: Option<Duration>,
+}
+
+/// Small files whose content is in memory or in a second copy.
+pub(crate) trait MendFiles: std::fmt::Debug + Send + Sync {
+    /// Writes the damaged ones again, and returns how many there were.
+    fn mend(&self) -> u64;
 }
 
 /// When the next searches are due.
