@@ -2,8 +2,8 @@
 # Prints the paths of the released binaries, separated by colons, for use as TENURE_RELEASED. With --last-optimised,
 # it prints only the last release, built with the profile `release`.
 #
-# They are kept in target/ci/released. A missing one is unpacked from ../shared/released/COMMIT if it is there, and is
-# otherwise built from the commit that tests/released/VERSION/commit names.
+# They are kept in target/ci/released. A missing one is built from the commit that tests/released/VERSION/commit
+# names.
 set -euo pipefail
 cd "$(dirname "$(readlink -f "$0")")/.."
 
@@ -35,15 +35,11 @@ mkdir -p "$released"
 paths=
 for folder in "${folders[@]}"; do
     version=$(basename "$folder") commit=$(cat "$folder/commit")
-    binary=$released/tenure-$version$suffix packed=../shared/released/${commit:0:7}/tenure-$(uname -m)-linux.zst
+    binary=$released/tenure-$version$suffix
     if [ ! -x "$binary" ]; then
-        if [ -e "$packed" ] && command -v zstd >/dev/null; then
-            zstd -dfq "$packed" -o "$binary.new"
-        else
-            echo "Building $version from ${commit:0:7}. This takes about ten minutes on two cores." >&2
-            build_commit "$commit" "$binary.new"
-        fi
-        chmod +x "$binary.new" && mv "$binary.new" "$binary"
+        echo "Building $version from ${commit:0:7}. This compiles a whole release, and takes a while." >&2
+        build_commit "$commit" "$binary.new"
+        mv "$binary.new" "$binary"
     fi
     paths+=${paths:+:}$binary
 done
