@@ -123,6 +123,8 @@ tags:
     description: Keys that hold a decimal 64-bit integer.
   - name: leases
     description: Expiry for one key, or for many keys that share a lease.
+  - name: services
+    description: Service discovery, as a view of the keys below `services/`.
   - name: ratelimits
     description: Rate limits shared by all clients.
   - name: locks
@@ -262,6 +264,7 @@ paths:
         '404': { $ref: '#/components/responses/LeaseNotFound' }
         '405': { $ref: '#/components/responses/MethodNotAllowed' }
         '408': { $ref: '#/components/responses/RequestTimeout' }
+        '409': { $ref: '#/components/responses/InMaintenance' }
         '412': { $ref: '#/components/responses/PreconditionFailed' }
         '413': { $ref: '#/components/responses/TooLarge' }
         '414': { $ref: '#/components/responses/KeyTooLong' }
@@ -3409,6 +3412,7 @@ paths:
         '404': { $ref: '#/components/responses/NamespaceNotFound' }
         '405': { $ref: '#/components/responses/MethodNotAllowed' }
         '408': { $ref: '#/components/responses/RequestTimeout' }
+        '409': { $ref: '#/components/responses/InMaintenance' }
         '410': { $ref: '#/components/responses/Compacted' }
         '412': { $ref: '#/components/responses/PreconditionFailed' }
         '413': { $ref: '#/components/responses/TooLarge' }
@@ -3484,6 +3488,7 @@ paths:
         '404': { $ref: '#/components/responses/NamespaceNotFound' }
         '405': { $ref: '#/components/responses/MethodNotAllowed' }
         '408': { $ref: '#/components/responses/RequestTimeout' }
+        '409': { $ref: '#/components/responses/InMaintenance' }
         '410': { $ref: '#/components/responses/Compacted' }
         '412': { $ref: '#/components/responses/PreconditionFailed' }
         '413': { $ref: '#/components/responses/TooLarge' }
@@ -3563,6 +3568,7 @@ paths:
         '404': { $ref: '#/components/responses/NamespaceNotFound' }
         '405': { $ref: '#/components/responses/MethodNotAllowed' }
         '408': { $ref: '#/components/responses/RequestTimeout' }
+        '409': { $ref: '#/components/responses/InMaintenance' }
         '410': { $ref: '#/components/responses/Compacted' }
         '412': { $ref: '#/components/responses/PreconditionFailed' }
         '413': { $ref: '#/components/responses/TooLarge' }
@@ -3981,6 +3987,383 @@ paths:
         '503': { $ref: '#/components/responses/Unavailable' }
         '504': { $ref: '#/components/responses/OutcomeUnknown' }
         '507': { $ref: '#/components/responses/StorageFull' }
+
+  /v1/services/{name}/{instance}:
+    parameters:
+      - $ref: '#/components/parameters/ServiceName'
+      - $ref: '#/components/parameters/ServiceInstanceName'
+      - $ref: '#/components/parameters/NamespaceParameter'
+      - $ref: '#/components/parameters/Timeout'
+      - $ref: '#/components/parameters/Pretty'
+      - $ref: '#/components/parameters/RequestId'
+    put:
+      operationId: instanceRegister
+      tags: [services]
+      summary: Register an instance, or renew it
+      description: |
+        Stores the key `services/NAME/INSTANCE` with a TTL. Repeat the request to stay registered: that makes no
+        revision and wakes no watcher. You need the rights to read and to write the key.
+
+        The name is taken if the key has another address, has no TTL, or belongs to a program that holds a lease for it,
+        such as `tenure register`.
+      x-curl: |
+        curl -X PUT 'localhost:2379/v1/services/api/1?ttl=15s' -d 10.0.0.7:8080   # → 201 {"name":"api","instance":"1",…"created":true…}
+        curl -X PUT 'localhost:2379/v1/services/api/1?ttl=15s' -d 10.0.0.7:8080   # → 200 {…"created":false…}
+        curl -X PUT 'localhost:2379/v1/services/api/1?ttl=15s' -d 10.0.0.8:8080   # → 409 {…"code":"name-taken"…}
+        curl -X PUT 'localhost:2379/v1/services/api/2?ttl=1h' --json '{"address":"10.0.0.8:8080","meta":{"tags":"blue"}}'   # → 201
+      parameters:
+        - name: ttl
+          in: query
+          required: true
+          description: How long the instance stays registered without another request, 1s to 8760h.
+          schema: { $ref: '#/components/schemas/Duration' }
+          example: 15s
+        - $ref: '#/components/parameters/DryRunParameter'
+        - $ref: '#/components/parameters/TenureFence'
+        - $ref: '#/components/parameters/TenureMessage'
+      requestBody:
+        description: The instance as JSON, or just its address.
+        required: true
+        content:
+          application/json:
+            schema: { $ref: '#/components/schemas/RegisterRequest' }
+            examples:
+              tagged: { value: { address: '10.0.0.8:8080', meta: { tags: blue } } }
+          text/plain:
+            schema: { type: string }
+      responses:
+        '200':
+          description: The instance was registered already, and its TTL has started again.
+          headers:
+            Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
+            Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
+            Tenure-Leader: { $ref: '#/components/headers/Tenure-Leader' }
+            Tenure-Term: { $ref: '#/components/headers/Tenure-Term' }
+            X-Request-Id: { $ref: '#/components/headers/X-Request-Id' }
+            Cache-Control: { $ref: '#/components/headers/Cache-Control' }
+          content:
+            application/json:
+              schema: { $ref: '#/components/schemas/RegisterResult' }
+              examples:
+                api: { value: { name: api, instance: '1', revision: 41, created: false, ttl_ms: 15000 } }
+            application/vnd.tenure.dry-run+json:
+              schema: { $ref: '#/components/schemas/DryRun' }
+        '201':
+          description: The instance is registered.
+          headers:
+            Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
+            Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
+            Tenure-Leader: { $ref: '#/components/headers/Tenure-Leader' }
+            Tenure-Term: { $ref: '#/components/headers/Tenure-Term' }
+            X-Request-Id: { $ref: '#/components/headers/X-Request-Id' }
+            Cache-Control: { $ref: '#/components/headers/Cache-Control' }
+          content:
+            application/json:
+              schema: { $ref: '#/components/schemas/RegisterResult' }
+              examples:
+                api: { value: { name: api, instance: '1', revision: 41, created: true, ttl_ms: 15000 } }
+        '400': { $ref: '#/components/responses/BadRequest' }
+        '401': { $ref: '#/components/responses/Unauthenticated' }
+        '403': { $ref: '#/components/responses/Forbidden' }
+        '404': { $ref: '#/components/responses/NamespaceNotFound' }
+        '405': { $ref: '#/components/responses/MethodNotAllowed' }
+        '408': { $ref: '#/components/responses/RequestTimeout' }
+        '409': { $ref: '#/components/responses/RegisterConflict' }
+        '412': { $ref: '#/components/responses/Fenced' }
+        '413': { $ref: '#/components/responses/TooLarge' }
+        '415': { $ref: '#/components/responses/UnsupportedMediaType' }
+        '422': { $ref: '#/components/responses/IdempotencyKeyReused' }
+        '428': { $ref: '#/components/responses/FenceRequired' }
+        '429': { $ref: '#/components/responses/Throttled' }
+        '431': { $ref: '#/components/responses/HeadTooLarge' }
+        '500': { $ref: '#/components/responses/Internal' }
+        '503': { $ref: '#/components/responses/Unavailable' }
+        '504': { $ref: '#/components/responses/OutcomeUnknown' }
+        '507': { $ref: '#/components/responses/StorageFull' }
+    delete:
+      operationId: instanceDeregister
+      tags: [services]
+      summary: Deregister an instance
+      description: A program that is still running registers again. To keep it out, use `maintenanceStart`.
+      x-curl: |
+        curl -X DELETE localhost:2379/v1/services/api/1   # → 200 {"deleted":…}
+      parameters:
+        - $ref: '#/components/parameters/DryRunParameter'
+        - $ref: '#/components/parameters/IdempotencyKey'
+        - $ref: '#/components/parameters/TenureFence'
+        - $ref: '#/components/parameters/TenureMessage'
+      responses:
+        '200':
+          description: The instance was removed, or was not registered.
+          headers:
+            Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
+            Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
+            Tenure-Leader: { $ref: '#/components/headers/Tenure-Leader' }
+            Tenure-Term: { $ref: '#/components/headers/Tenure-Term' }
+            X-Request-Id: { $ref: '#/components/headers/X-Request-Id' }
+            Idempotency-Replayed: { $ref: '#/components/headers/Idempotency-Replayed' }
+            Cache-Control: { $ref: '#/components/headers/Cache-Control' }
+          content:
+            application/json:
+              schema:
+                oneOf:
+                  - $ref: '#/components/schemas/DeleteResult'
+                  - $ref: '#/components/schemas/OutcomeOnly'
+              examples:
+                deleted: { value: { deleted: 1, revision: 43 } }
+            application/vnd.tenure.dry-run+json:
+              schema: { $ref: '#/components/schemas/DryRun' }
+        '400': { $ref: '#/components/responses/BadRequest' }
+        '401': { $ref: '#/components/responses/Unauthenticated' }
+        '403': { $ref: '#/components/responses/Forbidden' }
+        '404': { $ref: '#/components/responses/NamespaceNotFound' }
+        '405': { $ref: '#/components/responses/MethodNotAllowed' }
+        '412': { $ref: '#/components/responses/Fenced' }
+        '422': { $ref: '#/components/responses/IdempotencyKeyReused' }
+        '428': { $ref: '#/components/responses/FenceRequired' }
+        '429': { $ref: '#/components/responses/Throttled' }
+        '431': { $ref: '#/components/responses/HeadTooLarge' }
+        '500': { $ref: '#/components/responses/Internal' }
+        '503': { $ref: '#/components/responses/Unavailable' }
+        '504': { $ref: '#/components/responses/OutcomeUnknown' }
+
+  /v1/services/{name}/{instance}/maintenance:
+    parameters:
+      - $ref: '#/components/parameters/ServiceName'
+      - $ref: '#/components/parameters/ServiceInstanceName'
+      - $ref: '#/components/parameters/NamespaceParameter'
+      - $ref: '#/components/parameters/Timeout'
+      - $ref: '#/components/parameters/Pretty'
+      - $ref: '#/components/parameters/RequestId'
+    put:
+      operationId: maintenanceStart
+      tags: [services]
+      summary: Take an instance out
+      description: |
+        Removes the instance, and stores your reason in the key `_tenure/maintenance/NAME/INSTANCE`. While that key
+        exists, every write of the instance's key is refused with `in-maintenance`. You need the rights to read and
+        to write the instance's key. All members must run release 0.7.0 or later. An instance without a TTL is refused,
+        because nothing would register it again.
+      x-curl: |
+        curl -X PUT localhost:2379/v1/services/api/1/maintenance -d 'new disk'   # → 200 {"deleted":0,…}
+        curl -X PUT 'localhost:2379/v1/services/api/1?ttl=15s' -d 10.0.0.7:8080   # → 409 {…"code":"in-maintenance"…}
+      parameters:
+        - $ref: '#/components/parameters/DryRunParameter'
+        - $ref: '#/components/parameters/IdempotencyKey'
+        - $ref: '#/components/parameters/TenureFence'
+        - $ref: '#/components/parameters/TenureMessage'
+      requestBody:
+        description: The reason, as UTF-8 text of at most 1024 bytes.
+        required: false
+        content:
+          text/plain:
+            schema: { type: string }
+          application/octet-stream:
+            schema: { type: string, format: binary }
+      responses:
+        '200':
+          description: The instance is in maintenance. `deleted` is 0 if it was not registered.
+          headers:
+            Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
+            Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
+            Tenure-Leader: { $ref: '#/components/headers/Tenure-Leader' }
+            Tenure-Term: { $ref: '#/components/headers/Tenure-Term' }
+            X-Request-Id: { $ref: '#/components/headers/X-Request-Id' }
+            Idempotency-Replayed: { $ref: '#/components/headers/Idempotency-Replayed' }
+            Cache-Control: { $ref: '#/components/headers/Cache-Control' }
+          content:
+            application/json:
+              schema:
+                oneOf:
+                  - $ref: '#/components/schemas/DeleteResult'
+                  - $ref: '#/components/schemas/OutcomeOnly'
+              examples:
+                deleted: { value: { deleted: 1, revision: 43 } }
+            application/vnd.tenure.dry-run+json:
+              schema: { $ref: '#/components/schemas/DryRun' }
+        '400': { $ref: '#/components/responses/BadRequest' }
+        '401': { $ref: '#/components/responses/Unauthenticated' }
+        '403': { $ref: '#/components/responses/Forbidden' }
+        '404': { $ref: '#/components/responses/NamespaceNotFound' }
+        '405': { $ref: '#/components/responses/MethodNotAllowed' }
+        '408': { $ref: '#/components/responses/RequestTimeout' }
+        '412': { $ref: '#/components/responses/Fenced' }
+        '413': { $ref: '#/components/responses/TooLarge' }
+        '415': { $ref: '#/components/responses/UnsupportedMediaType' }
+        '422': { $ref: '#/components/responses/IdempotencyKeyReused' }
+        '428': { $ref: '#/components/responses/FenceRequired' }
+        '429': { $ref: '#/components/responses/Throttled' }
+        '431': { $ref: '#/components/responses/HeadTooLarge' }
+        '500': { $ref: '#/components/responses/Internal' }
+        '503': { $ref: '#/components/responses/Unavailable' }
+        '504': { $ref: '#/components/responses/OutcomeUnknown' }
+        '507': { $ref: '#/components/responses/StorageFull' }
+    delete:
+      operationId: maintenanceEnd
+      tags: [services]
+      summary: Let an instance register again
+      x-curl: |
+        curl -X DELETE localhost:2379/v1/services/api/1/maintenance   # → 200 {"deleted":1,…}
+      parameters:
+        - $ref: '#/components/parameters/DryRunParameter'
+        - $ref: '#/components/parameters/IdempotencyKey'
+        - $ref: '#/components/parameters/TenureFence'
+        - $ref: '#/components/parameters/TenureMessage'
+      responses:
+        '200':
+          description: The instance may register. `deleted` is 0 if it was not in maintenance.
+          headers:
+            Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
+            Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
+            Tenure-Leader: { $ref: '#/components/headers/Tenure-Leader' }
+            Tenure-Term: { $ref: '#/components/headers/Tenure-Term' }
+            X-Request-Id: { $ref: '#/components/headers/X-Request-Id' }
+            Idempotency-Replayed: { $ref: '#/components/headers/Idempotency-Replayed' }
+            Cache-Control: { $ref: '#/components/headers/Cache-Control' }
+          content:
+            application/json:
+              schema:
+                oneOf:
+                  - $ref: '#/components/schemas/DeleteResult'
+                  - $ref: '#/components/schemas/OutcomeOnly'
+              examples:
+                deleted: { value: { deleted: 1, revision: 43 } }
+            application/vnd.tenure.dry-run+json:
+              schema: { $ref: '#/components/schemas/DryRun' }
+        '400': { $ref: '#/components/responses/BadRequest' }
+        '401': { $ref: '#/components/responses/Unauthenticated' }
+        '403': { $ref: '#/components/responses/Forbidden' }
+        '404': { $ref: '#/components/responses/NamespaceNotFound' }
+        '405': { $ref: '#/components/responses/MethodNotAllowed' }
+        '412': { $ref: '#/components/responses/Fenced' }
+        '422': { $ref: '#/components/responses/IdempotencyKeyReused' }
+        '429': { $ref: '#/components/responses/Throttled' }
+        '431': { $ref: '#/components/responses/HeadTooLarge' }
+        '500': { $ref: '#/components/responses/Internal' }
+        '503': { $ref: '#/components/responses/Unavailable' }
+        '504': { $ref: '#/components/responses/OutcomeUnknown' }
+
+  /v1/services:
+    parameters:
+      - $ref: '#/components/parameters/NamespaceParameter'
+      - $ref: '#/components/parameters/Timeout'
+      - $ref: '#/components/parameters/Pretty'
+      - $ref: '#/components/parameters/RequestId'
+    get:
+      operationId: serviceList
+      tags: [services]
+      summary: List the services
+      description: Counts the instances of each service that has one. You need the right to read `services/`.
+      x-curl: |
+        curl localhost:2379/v1/services   # → 200 {"revision":…{"name":"api","instances":1}…}
+      parameters:
+        - $ref: '#/components/parameters/ServiceTag'
+        - $ref: '#/components/parameters/ServiceAbsent'
+        - $ref: '#/components/parameters/ServiceFormat'
+        - $ref: '#/components/parameters/ServiceAfter'
+        - $ref: '#/components/parameters/ServiceWait'
+        - $ref: '#/components/parameters/ServiceRevision'
+        - $ref: '#/components/parameters/TenureSecrets'
+        - $ref: '#/components/parameters/Consistency'
+        - $ref: '#/components/parameters/MaxStaleness'
+        - $ref: '#/components/parameters/MinRevision'
+      responses:
+        '200':
+          description: The services, or with `format=prometheus` the instances of all.
+          headers:
+            Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
+            Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
+            Tenure-Leader: { $ref: '#/components/headers/Tenure-Leader' }
+            Tenure-Term: { $ref: '#/components/headers/Tenure-Term' }
+            X-Request-Id: { $ref: '#/components/headers/X-Request-Id' }
+            Tenure-Staleness-Ms: { $ref: '#/components/headers/Tenure-Staleness-Ms' }
+            Cache-Control: { $ref: '#/components/headers/Cache-Control' }
+          content:
+            application/json:
+              schema:
+                oneOf:
+                  - $ref: '#/components/schemas/ServiceCounts'
+                  - $ref: '#/components/schemas/PrometheusTargets'
+              examples:
+                one: { value: { revision: 41, items: [{ name: api, instances: 2 }] } }
+        '400': { $ref: '#/components/responses/BadRequest' }
+        '401': { $ref: '#/components/responses/Unauthenticated' }
+        '403': { $ref: '#/components/responses/Forbidden' }
+        '404': { $ref: '#/components/responses/NamespaceNotFound' }
+        '405': { $ref: '#/components/responses/MethodNotAllowed' }
+        '406': { $ref: '#/components/responses/NotAcceptable' }
+        '410': { $ref: '#/components/responses/Compacted' }
+        '429': { $ref: '#/components/responses/Throttled' }
+        '431': { $ref: '#/components/responses/HeadTooLarge' }
+        '500': { $ref: '#/components/responses/Internal' }
+        '503': { $ref: '#/components/responses/Unavailable' }
+        '504': { $ref: '#/components/responses/ReadTimeout' }
+
+  /v1/services/{name}:
+    parameters:
+      - $ref: '#/components/parameters/ServiceName'
+      - $ref: '#/components/parameters/NamespaceParameter'
+      - $ref: '#/components/parameters/Timeout'
+      - $ref: '#/components/parameters/Pretty'
+      - $ref: '#/components/parameters/RequestId'
+    get:
+      operationId: serviceGet
+      tags: [services]
+      summary: List a service's instances
+      description: |
+        Returns all instances at one revision, as `tenure discover -o json` does. A service without instances has an
+        empty list. To follow it, pass the last response's `revision` as `after`. You need the right to read
+        `services/NAME/`.
+      x-curl: |
+        curl 'localhost:2379/v1/services/api?tag=blue'   # → 200 {"revision":…"address":"10.0.0.8:8080"…}
+        curl 'localhost:2379/v1/services/api?after=1&wait=30s'   # → 200
+        curl 'localhost:2379/v1/services/api?absent'   # → 200 {…"absent":[…"reason":"deregistered"…}
+        curl 'localhost:2379/v1/services/api?format=prometheus'   # → 200 [{"targets":["10.0.0.8:8080"],…}]
+      parameters:
+        - $ref: '#/components/parameters/ServiceTag'
+        - $ref: '#/components/parameters/ServiceAbsent'
+        - $ref: '#/components/parameters/ServiceFormat'
+        - $ref: '#/components/parameters/ServiceAfter'
+        - $ref: '#/components/parameters/ServiceWait'
+        - $ref: '#/components/parameters/ServiceRevision'
+        - $ref: '#/components/parameters/TenureSecrets'
+        - $ref: '#/components/parameters/Consistency'
+        - $ref: '#/components/parameters/MaxStaleness'
+        - $ref: '#/components/parameters/MinRevision'
+      responses:
+        '200':
+          description: The instances.
+          headers:
+            Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
+            Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
+            Tenure-Leader: { $ref: '#/components/headers/Tenure-Leader' }
+            Tenure-Term: { $ref: '#/components/headers/Tenure-Term' }
+            X-Request-Id: { $ref: '#/components/headers/X-Request-Id' }
+            Tenure-Staleness-Ms: { $ref: '#/components/headers/Tenure-Staleness-Ms' }
+            Cache-Control: { $ref: '#/components/headers/Cache-Control' }
+          content:
+            application/json:
+              schema:
+                oneOf:
+                  - $ref: '#/components/schemas/ServiceInstances'
+                  - $ref: '#/components/schemas/PrometheusTargets'
+              examples:
+                one:
+                  value:
+                    revision: 41
+                    items: [{ name: api, instance: '1', address: '10.0.0.7:8080', host: 10.0.0.7, port: 8080, meta: {} }]
+        '400': { $ref: '#/components/responses/BadRequest' }
+        '401': { $ref: '#/components/responses/Unauthenticated' }
+        '403': { $ref: '#/components/responses/Forbidden' }
+        '404': { $ref: '#/components/responses/NamespaceNotFound' }
+        '405': { $ref: '#/components/responses/MethodNotAllowed' }
+        '406': { $ref: '#/components/responses/NotAcceptable' }
+        '410': { $ref: '#/components/responses/Compacted' }
+        '429': { $ref: '#/components/responses/Throttled' }
+        '431': { $ref: '#/components/responses/HeadTooLarge' }
+        '500': { $ref: '#/components/responses/Internal' }
+        '503': { $ref: '#/components/responses/Unavailable' }
+        '504': { $ref: '#/components/responses/ReadTimeout' }
 
   /v1/ratelimits/{key}:
     parameters:
@@ -8179,6 +8562,54 @@ components:
       description: The namespace of your account. It is tried if the cluster does not know your password or certificate.
       schema: { type: string }
       example: team-b
+    ServiceName:
+      name: name
+      in: path
+      required: true
+      description: The service's name.
+      schema: { type: string, pattern: '^[A-Za-z0-9._:-]{1,200}$' }
+      example: api
+    ServiceInstanceName:
+      name: instance
+      in: path
+      required: true
+      description: The instance's name within its service.
+      schema: { type: string, pattern: '^[A-Za-z0-9._:-]{1,200}$' }
+      example: '1'
+    ServiceTag:
+      name: tag
+      in: query
+      description: |
+        Only instances that have this among the comma-separated `tags` of their `meta`, in any letter case. To require
+        several, repeat it or separate them with commas.
+      schema: { type: array, items: { type: string } }
+    ServiceAbsent:
+      name: absent
+      in: query
+      description: Also list the instances that are absent, with the reason.
+      schema: { type: boolean, default: false }
+    ServiceFormat:
+      name: format
+      in: query
+      description: '`prometheus` gives the form that `http_sd_configs` reads.'
+      schema: { type: string, enum: [json, prometheus], default: json }
+    ServiceAfter:
+      name: after
+      in: query
+      description: |
+        With `wait`: respond once an instance has changed after this revision, even one without the `tag`. If the
+        history does not have the revision, as after a compaction or a restore, the response comes at once.
+      schema: { $ref: '#/components/schemas/Revision' }
+    ServiceWait:
+      name: wait
+      in: query
+      description: How long to wait for a change after the revision `after`. You then get the list anyway.
+      schema: { $ref: '#/components/schemas/Duration' }
+    ServiceRevision:
+      name: revision
+      in: query
+      description: List them as they were at this revision.
+      schema: { $ref: '#/components/schemas/Revision' }
     NameEncoding:
       name: name_encoding
       in: query
@@ -9306,6 +9737,77 @@ components:
                 request_id: '01KABV7Y3N5T8W2M4P6R9S1D3F'
                 key: services/web/1
                 lease: '00000000000000a1'
+    RegisterConflict:
+      description: |
+        Another instance has the name, or an operator has taken the instance out.
+        `code` is `name-taken` or `in-maintenance`.
+      headers:
+        Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
+        Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
+        Tenure-Leader: { $ref: '#/components/headers/Tenure-Leader' }
+        Tenure-Term: { $ref: '#/components/headers/Tenure-Term' }
+        X-Request-Id: { $ref: '#/components/headers/X-Request-Id' }
+        X-Content-Type-Options: { $ref: '#/components/headers/X-Content-Type-Options' }
+      content:
+        application/problem+json:
+          schema: { $ref: '#/components/schemas/Problem' }
+          x-tenure-refinements:
+            - properties:
+                status: { const: 409 }
+                code: { enum: [name-taken, in-maintenance] }
+          examples:
+            name-taken:
+              value:
+                type: urn:tenure:problem:name-taken
+                code: name-taken
+                title: 'Name taken'
+                status: 409
+                detail: 'api/1 is already registered with another address'
+                applied: 'no'
+                retryable: false
+                revision: 42
+                request_id: '01KABV7Y3N5T8W2M4P6R9S1D3F'
+            in-maintenance:
+              value:
+                type: urn:tenure:problem:in-maintenance
+                code: in-maintenance
+                title: 'In maintenance'
+                status: 409
+                detail: 'services/api/1 is in maintenance'
+                applied: 'no'
+                retryable: false
+                revision: 42
+                request_id: '01KABV7Y3N5T8W2M4P6R9S1D3F'
+    InMaintenance:
+      description: |
+        The key is that of a service instance which an operator has taken out.
+        `code` is `in-maintenance`.
+      headers:
+        Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
+        Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
+        Tenure-Leader: { $ref: '#/components/headers/Tenure-Leader' }
+        Tenure-Term: { $ref: '#/components/headers/Tenure-Term' }
+        X-Request-Id: { $ref: '#/components/headers/X-Request-Id' }
+        X-Content-Type-Options: { $ref: '#/components/headers/X-Content-Type-Options' }
+      content:
+        application/problem+json:
+          schema: { $ref: '#/components/schemas/Problem' }
+          x-tenure-refinements:
+            - properties:
+                status: { const: 409 }
+                code: { enum: [in-maintenance] }
+          examples:
+            in-maintenance:
+              value:
+                type: urn:tenure:problem:in-maintenance
+                code: in-maintenance
+                title: 'In maintenance'
+                status: 409
+                detail: 'services/api/1 is in maintenance'
+                applied: 'no'
+                retryable: false
+                revision: 42
+                request_id: '01KABV7Y3N5T8W2M4P6R9S1D3F'
     NoSuchRoute:
       description: |
         There is nothing at this path.
@@ -9493,7 +9995,8 @@ components:
     CounterConflict:
       description: |
         The result is out of bounds or overflows 64 bits, or the stored value is not a decimal 64-bit integer.
-        `code` is `out-of-range`, `not-a-counter` or `overflow`. `out-of-range` always has `current`.
+        `code` is `out-of-range`, `not-a-counter` or `overflow`. `out-of-range` always has `current`. It is
+        `in-maintenance` for the key of a service instance that an operator has taken out.
       headers:
         Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
         Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
@@ -9507,7 +10010,7 @@ components:
           x-tenure-refinements:
             - properties:
                 status: { const: 409 }
-                code: { enum: [out-of-range, not-a-counter, overflow] }
+                code: { enum: [out-of-range, not-a-counter, overflow, in-maintenance] }
             - if: { properties: { code: { const: out-of-range } } }
               then: { required: [current] }
           examples:
@@ -9527,7 +10030,8 @@ components:
     KeyExists:
       description: |
         With `on_conflict=fail`, a line's key already exists. The batches before that line's batch have been imported.
-        `code` is `key-exists`. The problem always has `line`, `imported` and `skipped`.
+        `code` is `key-exists`, or `in-maintenance` for a service instance that an operator has taken out. The problem
+        always has `line`, `imported` and `skipped`.
       headers:
         Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
         Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
@@ -9541,7 +10045,7 @@ components:
           x-tenure-refinements:
             - properties:
                 status: { const: 409 }
-                code: { enum: [key-exists] }
+                code: { enum: [key-exists, in-maintenance] }
               required: [line, imported, skipped]
           examples:
             key-exists:
@@ -10724,6 +11228,11 @@ components:
         secret:
           description: With `key`, whether that key is secret.
           type: boolean
+        marked:
+          description: |
+            With `key`, whether a pattern or a schema marks that key. `secret` can be true without it, because a stored
+            value stays secret after its pattern is removed.
+          type: boolean
         items:
           type: array
           items: { $ref: '#/components/schemas/SchemaInfo' }
@@ -10908,6 +11417,116 @@ components:
         outcome_only: { type: boolean, enum: [true] }
       additionalProperties: false
 
+    RegisterRequest:
+      type: object
+      required: [address]
+      properties:
+        address:
+          description: '`[SCHEME://]HOST:PORT[/PATH]`. For http and https the port is optional.'
+          type: string
+        node:
+          description: The host that it runs on.
+          type: string
+        meta: { type: object }
+      additionalProperties: false
+    RegisterResult:
+      type: object
+      required: [name, instance, revision, created, ttl_ms]
+      properties:
+        name: { type: string }
+        instance: { type: string }
+        revision: { $ref: '#/components/schemas/Revision' }
+        created: { type: boolean }
+        ttl_ms: { type: integer, minimum: 1000 }
+      additionalProperties: false
+    ServiceInstance:
+      type: object
+      required: [name, instance, meta]
+      properties:
+        name: { type: string }
+        instance: { type: string }
+        address:
+          description: As it was registered. It is missing if the instance has none, or its value is masked.
+          type: string
+        host: { type: string }
+        port: { type: integer, minimum: 1, maximum: 65535 }
+        node: { type: string }
+        meta: { type: object }
+      additionalProperties: false
+    AbsentInstance:
+      type: object
+      required: [name, instance, meta, reason, ago_ms]
+      properties:
+        name: { type: string }
+        instance: { type: string }
+        address:
+          description: As it was registered. It is missing if the instance has none, or its value is masked.
+          type: string
+        host: { type: string }
+        port: { type: integer, minimum: 1, maximum: 65535 }
+        node: { type: string }
+        meta: { type: object }
+        reason:
+          description: An instance that has lost contact with the store may still be running.
+          type: string
+          enum: [deregistered, check-failed, maintenance, lost-contact]
+        message:
+          description: The check's message, the operator's reason, or the message of the deletion.
+          type: string
+        at: { type: string, format: date-time }
+        ago_ms: { type: integer, format: int64, minimum: 0 }
+        by: { type: string }
+        by_namespace: { $ref: '#/components/schemas/AuthorNamespace' }
+      additionalProperties: false
+    ServiceCount:
+      type: object
+      required: [name, instances]
+      properties:
+        name: { type: string }
+        instances: { type: integer, minimum: 1 }
+      additionalProperties: false
+    ServiceCounts:
+      type: object
+      required: [revision, items]
+      properties:
+        revision: { $ref: '#/components/schemas/Revision' }
+        items:
+          type: array
+          items: { $ref: '#/components/schemas/ServiceCount' }
+        absent:
+          description: With `absent`, those in maintenance or with a failing check, and those that left within a day.
+          type: array
+          items: { $ref: '#/components/schemas/AbsentInstance' }
+        more_absent:
+          description: With `absent`, whether there were too many to list.
+          type: boolean
+      additionalProperties: false
+    ServiceInstances:
+      type: object
+      required: [revision, items]
+      properties:
+        revision: { $ref: '#/components/schemas/Revision' }
+        items:
+          type: array
+          items: { $ref: '#/components/schemas/ServiceInstance' }
+        absent:
+          description: With `absent`, those in maintenance or with a failing check, and those that left within a day.
+          type: array
+          items: { $ref: '#/components/schemas/AbsentInstance' }
+        more_absent:
+          description: With `absent`, whether there were too many to list.
+          type: boolean
+      additionalProperties: false
+    PrometheusTargets:
+      type: array
+      items:
+        type: object
+        required: [targets, labels]
+        properties:
+          targets: { type: array, items: { type: string } }
+          labels: { type: object, additionalProperties: { type: string } }
+        additionalProperties: false
+
     DeleteResult:
       type: object
       required: [deleted, revision]
@@ -11078,6 +11697,11 @@ components:
           description: Why the key was deleted.
           type: string
           enum: [deleted, expired, lease_revoked]
+        message:
+          description: |
+            With `lease_revoked`, the revoke's message, if it has one. It begins with `lost-contact: ` if a member
+            revoked the lease because its connection broke, so that its holder may still be running.
+          type: string
         at:
           description: |
             The time of the change, by the store's clock, which never goes backward. Absent for changes stored by
@@ -13526,7 +14150,8 @@ components:
             disk-stalled, timeout, revision-not-reached, outcome-unknown, storage-full, fenced, cost-over-burst, rate-limited, lock-held, leader-exists, not-leader, limit-mismatch, claim-not-found,
             member-not-found, member-exists, change-in-progress, learner-behind, would-lose-quorum, not-a-voter, bad-snapshot, user-not-found, role-not-found, token-not-found, user-exists, role-exists,
             namespace-not-found, namespace-exists, limit-reached, root-needed, auth-off, claim-lost, fence-required,
-            group-not-found, member-holds-replica, move-undone, schema-violation, memory-full, cannot-drain, value-lost]
+            group-not-found, member-holds-replica, move-undone, schema-violation, memory-full, cannot-drain, value-lost,
+            name-taken, in-maintenance]
         title: { type: string, minLength: 1 }
         status: { type: integer, minimum: 400, maximum: 599 }
         detail: { type: string, minLength: 1 }

@@ -331,7 +331,7 @@ def main() -> int:
         parser.error(f"--only: the workloads are {', '.join(workload.name for workload in WORKLOADS)}")
     if asked.ratio_max and not asked.other:
         parser.error("--ratio-max needs two binaries")
-    for program in ("valgrind", "vgdb", "strace", "taskset", *binaries):
+    for program in ("valgrind", "vgdb", "taskset", *([] if asked.quick else ["strace"]), *binaries):
         if not shutil.which(program):
             parser.error(f"{program} is missing or cannot be run")
 

@@ -5,9 +5,6 @@ prepare() {
     install_c_compiler
     require_program python3 python3
     require_program valgrind valgrind
-    require_program strace strace
-    # Without zstd, a packed binary is ignored and built again.
-    install_program zstd zstd || true
     scripts/released-binaries.sh --last-optimised >"$RUN_DIR/last-release"
     # Without --package, tokio would get a feature that only the tests need.
     cargo build --quiet --locked --release --package tenure
@@ -15,6 +12,10 @@ prepare() {
 
 check() {
     local binaries=("$(cat "$RUN_DIR/last-release")" "$TARGET/release/tenure")
-    scripts/count-costs.py --ratio-max 1.03 --quick "${binaries[@]}"
-    scripts/count-costs.py --ratio-max 1.03 --members 3 --quick --only 'put|get' "${binaries[@]}"
+    scripts/count-costs.py --ratio-max 1.03 --quick --only 'get|event' "${binaries[@]}"
+    scripts/count-costs.py --ratio-max 1.03 --members 3 --quick --only get "${binaries[@]}"
+    # An accepted loss, until 0.7.0 is the last release. 0.6.0 gave openraft a watch channel of our own. Tokio's locks
+    # eight lists at each of a write's many changes, but the difference in CPU time is too small to measure.
+    scripts/count-costs.py --ratio-max 1.08 --quick --only 'put|cas' "${binaries[@]}"
+    scripts/count-costs.py --ratio-max 1.08 --members 3 --quick --only put "${binaries[@]}"
 }

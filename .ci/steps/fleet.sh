@@ -5,8 +5,6 @@ prepare() {
     install_c_compiler
     require_program python3 python3
     require_go
-    # Without zstd, a packed binary is ignored and built again.
-    install_program zstd zstd || true
     scripts/released-binaries.sh --last-optimised >"$RUN_DIR/fleet-release"
     cargo build --quiet --locked --release --package tenure
 }

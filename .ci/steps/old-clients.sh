@@ -6,8 +6,6 @@ prepare() {
     require_node_in_ci
     require_program script bsdutils
     build_binary
-    # Without zstd, packed binaries are ignored and built again.
-    install_program zstd zstd || true
     [ -n "${TENURE_RELEASED:-}" ] || scripts/released-binaries.sh >/dev/null
     tests/system/compare-behaviour.py --build "$(basename "$(printf '%s\n' tests/released/*/ | sort -V | tail -n 1)")"
 }

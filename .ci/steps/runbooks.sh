@@ -7,8 +7,6 @@ prepare() {
     require_program ip iproute2
     require_program unshare util-linux
     require_program age age
-    # Without zstd, a packed binary is ignored and built again.
-    install_program zstd zstd || true
     scripts/released-binaries.sh --last-optimised >"$RUN_DIR/former-release"
     build_binary
 }

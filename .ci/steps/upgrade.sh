@@ -3,8 +3,6 @@
 
 prepare() {
     build_tests
-    # Without zstd, packed binaries are ignored and built again.
-    install_program zstd zstd || true
     [ -n "${TENURE_RELEASED:-}" ] || scripts/released-binaries.sh >"$RUN_DIR/released-binaries"
 }
 

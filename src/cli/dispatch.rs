@@ -147,6 +147,7 @@ async fn run_client_command(command: Command, mut session: Session, global: &Glo
         Command::Doctor(doctor) => commands::cluster::doctor::doctor(&mut session, &doctor).await,
         Command::Top(top) => commands::cluster::top::top(&mut session, &top).await,
         Command::Register(register) => Box::pin(commands::services::register::register(&mut session, &register)).await,
+        Command::Maintenance(args) => commands::services::maintenance::change_maintenance(&mut session, &args).await,
         Command::Discover(discover) => Box::pin(commands::services::discover::discover(&mut session, &discover)).await,
         Command::Dns(dns) => Box::pin(commands::services::dns::serve_dns(&mut session, &dns)).await,
         Command::Health => commands::cluster::status::check_health(&mut session).await,

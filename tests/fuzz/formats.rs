@@ -15,7 +15,14 @@ mod profiles;
 #[path = "../../src/cli/formats/properties.rs"]
 mod properties;
 
-use converted::Converted;
+use converted::{Converted, Pair};
+
+impl Converted {
+    /// Stands in for the method of `numbers`, which needs the server's library and parses no syntax of its own.
+    fn add_untyped(&mut self, pair: Pair, _is_quoted: bool) {
+        self.pairs.push(pair);
+    }
+}
 
 pub(crate) mod client {
     pub(crate) fn bytes_to_json_field(_name: &str, _bytes: &[u8]) -> (String, String) {

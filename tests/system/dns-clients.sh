@@ -86,6 +86,26 @@ expect 200 count ask_glibc big.service.tenure
 expect 'SERVING,[127.0.0.2] 8080 200' go-resolve
 expect 127.0.0.9:80 "$tenure" discover go -o value
 
+# The manual's gRPC resolver survives a restart after a compaction, and a restore. Another member is its gRPC server.
+diff <(recipe go) <(sed -n '/^\/\/ serviceResolver/,$p' "${manual%/docs/*}/tests/interop/programs/go/resolve/recipe.go")
+start "$tenure" serve --data-dir target --listen-client 0.0.0.0:2479 --listen-peer 127.0.0.1:2480
+go-resolve follow >followed 2>>log &
+move_to() {
+    expect moved sh -c "'$tenure' put services/moving/1 '{\"Addr\":\"$1:2479\"}' >>log 2>&1 && echo moved"
+    expect "$1:2479" tail -n 1 followed
+}
+move_to 127.0.0.21
+for value in 1 2 3; do "$tenure" put other $value >>log; done
+"$tenure" compact --keep-revisions 1 >>log 2>&1
+kill "$store"
+wait "$store"
+start "$tenure" serve
+store=$!
+move_to 127.0.0.22
+"$tenure" snapshot save saved >>log 2>&1
+"$tenure" snapshot restore saved --confirm tenure >>log 2>&1
+move_to 127.0.0.23
+
 # From here on, it runs with the options of the recipes.
 kill "$dns"
 wait "$dns"
@@ -142,8 +162,9 @@ start haproxy -db -n 100 -f haproxy.cfg
 recipe jinja 3 >targets.j2
 "$tenure" discover web --template targets.j2 >targets.yml
 {
-    recipe yaml
-    for size in "${SIZES[@]}"; do recipe yaml | sed "1d; s/web/n$size/"; done
+    recipe yaml 2
+    for size in "${SIZES[@]}"; do recipe yaml 2 | sed "1d; s/web/n$size/"; done
+    for size in "${SIZES[@]}"; do recipe yaml | sed "1d; s/job_name: web/job_name: http$size/; s/web/n$size/"; done
     printf '  - {job_name: file, file_sd_configs: [files: [targets.yml]]}\nglobal: {scrape_interval: 2s}\n'
 } >prometheus.yml
 start prometheus --config.file prometheus.yml --storage.tsdb.path metrics
@@ -154,7 +175,7 @@ expect 5 count_canary
 for size in "${SIZES[@]}"; do
     expect "$size" count_distinct ask_haproxy "n$size"
     expect 200 curl -so /dev/null -w '%{http_code}' 127.0.0.1:$((10000 + size))
-    expect "$size" count_scraped "n$size"
+    for job in n http; do expect "$size" count_scraped "$job$size"; done
 done
 # With an incomplete answer, HAProxy would take the missing instances down.
 sleep 15

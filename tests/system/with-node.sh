@@ -61,9 +61,11 @@ stop() {
 trap stop EXIT
 trap 'exit 130' INT TERM
 
+# Another node may have the default peer port, and this one would then refuse to add members.
 # Words of TENURE_SERVE_ARGS are meant to be split.
 # shellcheck disable=SC2086
-"$bin" serve --data-dir "$work/data" --listen-client 127.0.0.1:0 ${TENURE_SERVE_ARGS:-} >"$log" 2>&1 &
+"$bin" serve --data-dir "$work/data" --listen-client 127.0.0.1:0 --listen-peer 127.0.0.1:0 \
+    ${TENURE_SERVE_ARGS:-} >"$log" 2>&1 &
 node=$!
 
 url=

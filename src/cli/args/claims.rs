@@ -14,9 +14,10 @@ tenure is killed. COMMAND gets these environment variables: TENURE_LOCK_NAME, TE
 TENURE_ELECTION_NAME; TENURE_FENCING_TOKEN; TENURE_LEASE; and TENURE_FENCE, which makes `tenure` commands write \
 only while the claim is held.
 
-Exit codes: that of COMMAND; 5 if another client holds the claim and you do not wait for it; 125 if the claim is \
-lost or the cluster is unreachable; 126 or 127 if COMMAND cannot be run. Without COMMAND, the usual exit codes \
-apply. Without --once, `elect` waits out every outage after it has reached the cluster.
+Exit codes: that of COMMAND; 3 if your claim is deleted while it waits; 5 if another client holds the claim and you \
+do not wait for it; 125 if the claim is lost or the cluster is unreachable; 126 or 127 if COMMAND cannot be run. \
+Without COMMAND, the usual exit codes apply. Without --once, `elect` stands again after a lost or deleted claim, and \
+waits out every outage after it has reached the cluster.
 
 COMMAND cannot be stopped in time if the host is paused, if the process that supervises it is killed too, or if it \
 runs as another user. In those cases your data is safe only if writes check the fencing token. On Linux without \

@@ -6,8 +6,9 @@ use crate::formats::{Documents, Form, parse_encoding};
 use crate::model::KeyPattern;
 use crate::session::fence::Fence;
 use clap::builder::NonEmptyStringValueParser;
-use clap::{ArgGroup, Args, Subcommand};
+use clap::{ArgGroup, ArgMatches, Args, Subcommand};
 use encoding_rs::Encoding;
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 const APPLY_HELP: &str = "\
@@ -19,12 +20,18 @@ Exit codes: 4 if somebody has changed the prefix since the plan was made, or if 
 
 #[derive(Debug, Args)]
 #[command(after_help = APPLY_HELP)]
-#[command(group = ArgGroup::new("origin").required(true).multiple(true).args(["sources", "from_ns", "from_context"]))]
+#[command(group = ArgGroup::new("origin").required(true).multiple(true).args(["sources", "files", "from_ns", "from_context"]))]
 pub(crate) struct Apply {
     /// Files in any format that `import` reads, or directories in which each file is a key. Later ones override earlier
     /// ones, and `-` reads standard input
     #[arg(value_name = "FILE|DIR")]
-    pub(crate) sources: Vec<PathBuf>,
+    sources: Vec<PathBuf>,
+    /// Like FILE|DIR, but takes the data of ConfigMaps and Secrets from Kubernetes manifests; may be repeated
+    #[arg(short = 'f', long = "file", value_name = "FILE|DIR")]
+    files: Vec<PathBuf>,
+    /// Both kinds of source, in the order in which they were typed.
+    #[arg(skip)]
+    pub(crate) ordered_sources: Vec<PathBuf>,
     /// The prefix to make equal to the sources, such as shop/
     #[arg(long, value_parser = raw_bytes_parser(), add = key_completer(), value_name = "PREFIX", required_unless_present = "all")]
     pub(crate) prefix: Option<RawBytes>,
@@ -61,6 +68,21 @@ pub(crate) struct Apply {
     pub(crate) check: bool,
     #[command(flatten)]
     pub(crate) approval: Approval,
+}
+
+impl Apply {
+    pub(super) fn order_sources(&mut self, matches: &ArgMatches) {
+        let mut by_position = BTreeMap::new();
+        for (name, paths) in [("sources", &self.sources), ("files", &self.files)] {
+            by_position.extend(matches.indices_of(name).into_iter().flatten().zip(paths.iter().cloned()));
+        }
+        self.ordered_sources = by_position.into_values().collect();
+    }
+
+    /// One `-f` counts for all sources, because the shell turns `-f *.yaml` into one option and several other words.
+    pub(crate) fn reads_manifests(&self) -> bool {
+        !self.files.is_empty()
+    }
 }
 
 #[derive(Debug, Args)]

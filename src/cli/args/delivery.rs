@@ -35,6 +35,9 @@ pub(crate) struct RunArgs {
     /// Keep the case of the keys' names, as TF_VAR_region and http_proxy need
     #[arg(long)]
     pub(crate) keep_case: bool,
+    /// Give each item of a list its own variable, such as HOSTS_0, as Spring needs
+    #[arg(long)]
+    pub(crate) indexed_lists: bool,
     /// Do not start or restart COMMAND if a prefix has no keys
     #[arg(long)]
     pub(crate) fail_if_empty: bool,
@@ -71,15 +74,21 @@ A value that is more than a plain word needs a filter: `| quote`, `| tojson`, or
 
 The --to file is replaced atomically, and only if its contents change. On any error, the last good file stays. After \
 each update, COMMAND is run or the signal is sent, with retries until that succeeds. With --rolling, a failure puts the \
-last good file back instead.";
+last good file back instead.
+
+With --prefix, --to is a directory, and all its files change at once. They have --mode, by default 644, but only you can \
+read secret ones. Other files in the directory stay. For --check, {} is the new directory, and --at-least counts keys.";
 
 #[derive(Debug, Args)]
 #[command(after_help = RENDER_HELP)]
 #[command(mut_arg("rolling", |arg| arg.requires("to")))]
 pub(crate) struct Render {
     /// The Jinja template
-    #[arg(value_name = "TEMPLATE")]
-    pub(crate) template: PathBuf,
+    #[arg(value_name = "TEMPLATE", required_unless_present = "prefix")]
+    pub(crate) template: Option<PathBuf>,
+    /// Use no template, and keep the directory --to equal to this prefix, with one file for each key
+    #[arg(long, value_name = "PREFIX", add = key_completer(), requires = "to", conflicts_with_all = ["template", "in_place"])]
+    pub(crate) prefix: Option<String>,
     #[command(flatten)]
     pub(crate) delivery: Delivery,
 }
@@ -92,7 +101,8 @@ pub(crate) struct Delivery {
     /// Write the --to file once and exit
     #[arg(long, requires = "to", conflicts_with = "rolling")]
     pub(crate) once: bool,
-    /// Permissions of the --to file if it is new, such as 644. An existing file keeps its own [default: 600]
+    /// Permissions of the --to file if it is new, such as 644. An existing file keeps its own. With `render --prefix`,
+    /// every file gets them unless its key is secret [default: 600, or 644 with --prefix]
     #[arg(long, value_name = "MODE", requires = "to", value_parser = parse_file_mode)]
     pub(crate) mode: Option<u32>,
     /// Overwrite the --to file instead of replacing it, as a file that is mounted into a container needs. This is not atomic
@@ -102,7 +112,8 @@ pub(crate) struct Delivery {
     /// {} stands for the path of the new file
     #[arg(long, value_name = "COMMAND", requires = "to", value_parser = parse_check_command)]
     pub(crate) check: Option<String>,
-    /// Do not update the --to file while a service has fewer than COUNT instances
+    /// Do not update the --to file while a service has fewer than COUNT instances. If a loss of contact causes that,
+    /// the instances that lost it together stay in the file
     #[arg(long, value_name = "COUNT", default_value = "0", requires = "to")]
     pub(crate) at_least: usize,
     /// Update the --to file once nothing has changed for this long, or after ten times as long if changes keep coming

@@ -2,6 +2,7 @@
 
 use super::shared::{Exclusions, RawBytes, ReadFrom, Retry, Trial, raw_bytes_parser};
 use crate::completion::key_completer;
+use crate::formats::manifest::parse_object_name;
 use crate::model::KeyPattern;
 use crate::node::config::parse;
 use crate::session::fence::Fence;
@@ -36,6 +37,12 @@ pub(crate) struct Get {
     /// With --prefix: print nested YAML, or JSON with -o json, which `tenure apply` reads back
     #[arg(long, requires = "prefix", conflicts_with_all = ["meta", "wait"])]
     pub(crate) tree: bool,
+    /// With --prefix: print a ConfigMap with this name for `kubectl apply`, and a Secret for the secret keys
+    #[arg(long, value_name = "NAME", value_parser = parse_object_name, requires = "prefix", conflicts_with_all = ["meta", "wait", "tree"])]
+    pub(crate) manifest: Option<String>,
+    /// With -o properties or -o env: give each item of a list its own line, such as hosts[0]=a, as Spring needs
+    #[arg(long, conflicts_with_all = ["tree", "manifest"])]
+    pub(crate) indexed_lists: bool,
     #[command(flatten)]
     pub(crate) exclusions: Exclusions,
 }

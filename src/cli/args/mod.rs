@@ -67,6 +67,9 @@ impl Cli {
         if matches!(self.command, Command::Context(ContextCommand::Set(_))) {
             self.global.drop_inherited_settings(matches);
         }
+        if let (Command::Apply(apply), Some((_, matches))) = (&mut self.command, matches.subcommand()) {
+            apply.order_sources(matches);
+        }
         // With --endpoints, the user asks for the settings of a running member.
         if let Command::Config(ConfigCommand::Show(show)) = &mut self.command {
             show.running |= matches.value_source("endpoints") == Some(ValueSource::CommandLine);
@@ -129,7 +132,7 @@ pub(crate) enum Command {
     Watch(Box<Watch>),
     /// Run a command with keys as its environment variables
     Run(Box<RunArgs>),
-    /// Render a template with keys, and keep the file up to date
+    /// Keep a file or a directory up to date from keys
     Render(Box<Render>),
     /// Make a prefix match files or another namespace, atomically
     Apply(Box<Apply>),
@@ -188,6 +191,8 @@ pub(crate) enum Command {
     Top(Top),
     /// Register a service instance for as long as it runs and is healthy
     Register(Box<Register>),
+    /// Take an instance out of its service, or put it back
+    Maintenance(Maintenance),
     /// List or watch a service's instances, or render them into a file
     Discover(Box<Discover>),
     /// Answer DNS queries for the registered services

@@ -16,7 +16,7 @@ const TOPICS: [(&str, &str); 10] = [
     ("History", "history log diff revert undelete compact"),
     ("Configuration", "apply undo run render schema secret import export"),
     ("Coordination", "lock elect sem lease guard ratelimit"),
-    ("Services", "register discover dns"),
+    ("Services", "register maintenance discover dns"),
     ("Cluster", "status health doctor top member leader namespace group autopilot config hash bench"),
     ("Access", "login logout whoami passwd can auth user role guest token cert"),
     ("Backups", "backup restore snapshot recover"),

@@ -1,4 +1,4 @@
-//! The arguments of `register`, `discover` and `dns`.
+//! The arguments of `register`, `maintenance`, `discover` and `dns`.
 
 use super::Delivery;
 use crate::node::config::parse;
@@ -79,6 +79,26 @@ fn parse_meta(text: &str) -> Result<(String, String), String> {
     }
 }
 
+const MAINTENANCE_HELP: &str = "\
+The instance is removed at once, and cannot register again until you end the maintenance, even if it is restarted. Its \
+program keeps running. `tenure discover --absent` shows the reason.";
+
+#[derive(Debug, Args)]
+#[command(after_help = MAINTENANCE_HELP)]
+pub(crate) struct Maintenance {
+    /// Service name and instance name, such as web/1
+    #[arg(value_name = "NAME/INSTANCE")]
+    pub(crate) name: InstanceName,
+    /// Why you take it out, such as 'replacing a disk'. Leave it out only with --end
+    #[arg(value_name = "REASON", required_unless_present = "end", conflicts_with = "end")]
+    pub(crate) reason: Option<String>,
+    /// End the maintenance, so that the instance can register again
+    #[arg(long)]
+    pub(crate) end: bool,
+    #[command(flatten)]
+    pub(crate) fence: Fence,
+}
+
 const DISCOVER_HELP: &str = "\
 Templates use Jinja syntax. `services` maps each service name to its instances. Each instance has `name`, \
 `instance`, `address`, `host`, `port`, `node` and `meta`. Instances without an address are left out:
@@ -99,6 +119,10 @@ pub(crate) struct Discover {
     /// Services whose instances to list, such as web [default: all services]
     #[arg(value_name = "NAME", value_parser = InstanceName::parse_service)]
     pub(crate) services: Vec<String>,
+    /// List the instances that are absent instead, with the reason: deregistered, check-failed, maintenance or
+    /// lost-contact. Those that have left are listed for a day
+    #[arg(long, conflicts_with_all = ["watch", "template", "awaited_change"])]
+    pub(crate) absent: bool,
     /// Keep running and print instances as they are added and removed
     #[arg(long, conflicts_with = "template")]
     pub(crate) watch: bool,

@@ -54,7 +54,7 @@ pub(crate) struct Watch {
 }
 
 const WATCH_HELP: &str = "\
-COMMAND gets TENURE_EVENT (put or delete), TENURE_KEY, TENURE_REVISION, TENURE_VALUE and TENURE_PREV_VALUE
+COMMAND gets TENURE_EVENT (put or delete), TENURE_KEY, TENURE_REVISION, TENURE_VALUE and TENURE_PREV_VALUE \
 as environment variables if they fit (no NUL, at most 100 kB), and the event as JSON on standard input.
 Modes:
   each         run COMMAND once for each change, one at a time (the default)

@@ -8,10 +8,12 @@ mod detect;
 mod documents;
 mod encoding;
 mod env;
+pub(crate) mod indexed;
 mod ini;
 mod json;
 mod json_comments;
 mod line_numbers;
+pub(crate) mod manifest;
 pub(crate) mod nested;
 pub(crate) mod numbers;
 pub(crate) mod prefix_schema;
@@ -57,7 +59,20 @@ fn reject_conflict_markers(text: &str) -> Result<(), String> {
     }
 }
 
+/// A Kubernetes manifest is converted like any other file, with a notice.
 fn convert_any(text: &str, form: Form, layout: Layout<'_>) -> Result<Converted, String> {
+    const NOTICE: &str = "this is a Kubernetes manifest, but its fields are taken as keys, and base64 is not decoded; \
+        `tenure apply -f FILE` takes its data instead";
+    let converted = convert_text(text, form, layout);
+    if !matches!(form, Form::Json | Form::Yaml) || !manifest::has_manifest_data(text) {
+        return converted;
+    }
+    let mut converted = converted.map_err(|why| format!("{why}. Note that {NOTICE}"))?;
+    converted.add_note(line_numbers::first_content_line(text), NOTICE);
+    Ok(converted)
+}
+
+fn convert_text(text: &str, form: Form, layout: Layout<'_>) -> Result<Converted, String> {
     let (separator, first_line) = (layout.separator, line_numbers::first_content_line(text));
     if matches!(form, Form::Env | Form::Ini | Form::Properties) {
         reject_conflict_markers(text)?;

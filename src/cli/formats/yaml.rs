@@ -5,7 +5,7 @@ use super::documents::{Document, Layout, combine};
 use super::tree::{check_total_key_bytes, flatten};
 use crate::internal::{YamlDocument, YamlReader};
 
-const COPIED_BYTES_MAX: usize = 32 << 20;
+pub(super) const COPIED_BYTES_MAX: usize = 32 << 20;
 
 pub(super) fn convert(text: &str, layout: Layout<'_>) -> Result<Converted, String> {
     let (mut reader, mut documents, mut key_bytes) = (YamlReader::new(text, COPIED_BYTES_MAX), Vec::new(), 0);

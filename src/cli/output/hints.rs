@@ -78,6 +78,7 @@ pub(crate) fn hint_for_problem(problem: &Problem) -> Option<String> {
         }
         "would-lose-quorum" => "bring the unreachable voters back first; `tenure member ls` shows them",
         "no-such-route" => "the member may be older than this program; `tenure status` shows its version",
+        "in-maintenance" => "`tenure discover --absent` says why, and `tenure maintenance NAME/INSTANCE --end` ends it",
         "auth-off" => "turn authentication on with `tenure auth enable`; until then, every request is allowed",
         "namespace-not-found" => "`tenure namespace ls` lists the namespaces",
         "member-not-found" => "`tenure member ls` lists the members",

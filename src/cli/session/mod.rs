@@ -94,7 +94,7 @@ impl Session {
         };
         let client = attach_message(follow_tls_files(Client::new(options)?, &files), global.message.as_deref());
         Ok(Self {
-            client: redirect_warnings(client, |message| print_note(&format!("warning: {message}"))),
+            client: redirect_warnings(client, print_warning),
             out: Printer::new(global.color),
             mode: global.output.or(context.output).unwrap_or_default(),
             timeout: timeout.unwrap_or(DEFAULT_TIMEOUT),
@@ -212,6 +212,10 @@ impl Session {
 /// Prints a line on stderr, ignoring write errors. Commands that it suggests get this cluster and namespace.
 pub(crate) fn print_note(text: &str) {
     writeln!(std::io::stderr(), "{}", escape_multiline(&qualify_commands(text))).ok();
+}
+
+pub(crate) fn print_warning(text: &str) {
+    print_note(&format!("warning: {text}"));
 }
 
 /// Adds the options that all reads share to the request.

@@ -7,7 +7,8 @@
 //!
 //! Invariants:
 //! - A signal is never lost. The command gets a signal to the wrapper alone once, and on Linux also Ctrl-C. It gets a
-//!   signal to the whole process group twice, because that looks the same to the wrapper.
+//!   signal to the whole process group twice, because that looks the same to the wrapper. A Ctrl-C at the very start
+//!   may also arrive twice: until the warden has left the group, it cannot tell whether the command got it.
 //! - An interrupted command counts as ended only when its whole process tree has. A command is interrupted if a signal
 //!   killed it, or if a signal reached the wrapper or the warden while it ran. Only Linux guarantees that every process
 //!   of the tree is found; see `tracker`.
@@ -112,7 +113,7 @@ impl WrappedCommand {
         let mut warden = build_warden_command(words, false, grace)?;
         warden.envs(environment.iter().map(|(name, value)| (*name, value)));
         let prepared = Self::spawn(warden, std::io::stdin().as_fd())?;
-        // From here on, Ctrl-C reaches either the command, or the warden, which forwards it.
+        // From here on, Ctrl-C reaches the command, or the warden, which forwards it.
         Ok(Self { signals, terminal_keys: Some(TerminalKeys::record()?), ..prepared })
     }
 

@@ -21,11 +21,14 @@ export class LeaseTimes {
    * @type {Map<string, { endsAt: number, ttlMs: number, dueAt: number }>}
    */
   #readings = new Map();
+  /** The leases that the last `read` has listed. @type {Lease[]} */
+  listed = [];
 
   /** Returns the remaining milliseconds of those leases for which they are known. @param {string[]} ids @param {AbortSignal} signal */
   async read(ids, signal) {
     /** @type {{ items: Lease[] }} */
     const { items } = ids.length > 0 ? await get("/v1/leases", { limit: LIST_MAX }, signal) : { items: [] };
+    this.listed = items;
     const times = new Map(items.map(({ id, remaining_ms }) => [id, remaining_ms]));
     const unlisted = new Set(ids.filter((id) => !times.has(id)));
     const now = Date.now();

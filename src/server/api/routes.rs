@@ -11,6 +11,7 @@ use super::ops::{self, health, metrics, openapi};
 use super::rest::access::{accounts, auth, guests, oidc};
 use super::rest::cluster::{autopilot, backups, erasure, groups, maintenance, members, namespaces, reports, top};
 use super::rest::leases::{self, hold};
+use super::rest::services::{catalog, registration};
 use super::rest::{
     apply, changes, claims, counters, history, import, kv, list, ratelimits, revert, schemas, ttl, txn, watch,
 };
@@ -96,6 +97,17 @@ operations! {
         WritesUnfenced, Users, Namespace, priority = Renewal => leases::keep_alive;
     LeaseHold POST "/v1/leases/{id}/hold" "leaseHold":
         WritesUnfenced, Users, Namespace, priority = Renewal => hold::hold_lease;
+
+    ServiceList GET "/v1/services" "serviceList": Reads, Users, Namespace => catalog::list_services;
+    ServiceGet GET "/v1/services/{name}" "serviceGet": Reads, Users, Namespace => catalog::list_instances;
+    InstanceRegister PUT "/v1/services/{name}/{instance}" "instanceRegister":
+        Writes, Users, Namespace, priority = Renewal => registration::register;
+    InstanceDeregister DELETE "/v1/services/{name}/{instance}" "instanceDeregister":
+        Writes, Users, Namespace, priority = Upkeep => registration::deregister;
+    MaintenanceStart PUT "/v1/services/{name}/{instance}/maintenance" "maintenanceStart":
+        Writes, Users, Namespace, priority = Upkeep => registration::start_maintenance;
+    MaintenanceEnd DELETE "/v1/services/{name}/{instance}/maintenance" "maintenanceEnd":
+        Writes, Users, Namespace, priority = Upkeep => registration::end_maintenance;
 
     RateGet GET "/v1/ratelimits/{key}" "rateGet": Reads, Users, Namespace => ratelimits::get;
     RateTake POST "/v1/ratelimits/{key}" "rateTake": Writes, Users, Namespace => ratelimits::take_permits;

@@ -50,6 +50,7 @@ pub use claims::etcd_queues::{QueueEntry, QueueObserver, QueueRequest};
 pub use cluster::join_tokens::Invitation;
 pub(crate) use cluster::memory_pools::ReplyEncoding;
 pub use cluster::replicated;
+pub(crate) use kv::absences::{Absence, AbsenceReason, Absences};
 pub use kv::compactor;
 pub use kv::dry_run::{DryRun, DryRunEffects, DryRunKey, KeyChange};
 pub(crate) use kv::history::ResolvedPoint;
@@ -320,6 +321,14 @@ impl Service {
     pub(crate) async fn with_message(&self, context: &Context, message: &str) -> Result<Self, Failure> {
         self.settings().ensure_feature_level(context, crate::machine::FEATURE_LEVEL_0_4).await?;
         Ok(Self { core: Arc::new(self.core.with_message(message)), state: Arc::clone(&self.state) })
+    }
+
+    /// Like `with_message`, but waits for no leader. Without the feature level, the message is left out.
+    pub(crate) fn with_message_if_supported(self, message: &str) -> Self {
+        if self.core.cluster_view().feature_level() < crate::machine::FEATURE_LEVEL_0_4 {
+            return self;
+        }
+        Self { core: Arc::new(self.core.with_message(message)), state: Arc::clone(&self.state) }
     }
 
     /// The name of this handle's namespace, or `None` for `default`.

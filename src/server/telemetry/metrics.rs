@@ -71,7 +71,8 @@ impl Metrics {
         let backup_failures = counter("backup_failures", "Times the backup could not go on and tried again");
         let audit_lost = counter("audit_lost", "Lines of the audit log that could not be written");
         let admission_refused = counter("admission_refused", "Requests refused by the byte budget");
-        let wal_stalls = counter("wal_stalls", "Times the log's disk did not answer for two election timeouts");
+        let wal_stalls =
+            counter("wal_stalls", "Times the log's disk hung for two election timeouts, or the state's disk for 10 s");
         let leases_expired = counter("leases_expired", "Leases that this member, leading, found run out and ended");
         let claim_handovers = counter("claim_handovers", "Claims that were waited for and came to hold");
         let lease_keepalives = counter("lease_keepalives", "Renewals of leases that were answered");
@@ -117,7 +118,7 @@ impl Metrics {
         registry.register_with_unit("peer_received", help, Unit::Bytes, peers.received_bytes.clone());
         registry.register("build", "The release that runs", super::build::new_info_metric());
         let wal_stall = Gauge::<f64, AtomicU64>::default();
-        let help = "How long the log's disk has not answered; 0 below two election timeouts";
+        let help = "How long a disk has hung, once that counts as a stall; otherwise 0";
         registry.register_with_unit("wal_stall", help, Unit::Seconds, wal_stall.clone());
         let mut seconds = |name: &str, help: &str| {
             let metric = Histogram::new(SECONDS);

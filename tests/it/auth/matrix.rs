@@ -55,8 +55,9 @@ impl Principal {
     }
 }
 
-/// The ranges that cover all of `m/` and the claims named `m/…`. Claims are stored in the hidden key space.
-const PREFIXES: [(&str, &str); 2] = [("m/", "m0"), ("_tenure/", "_tenure0")];
+/// The ranges that cover all of `m/`, the service `m` and the claims named `m/…`. Claims are stored in the hidden key
+/// space.
+const PREFIXES: [(&str, &str); 3] = [("m/", "m0"), ("services/m/", "services/m0"), ("_tenure/", "_tenure0")];
 
 /// Starts a member with authentication on. Also returns an expired token, which was issued for only one second.
 async fn start_with_expired_token() -> (Node, MemberClient, Credentials) {
@@ -167,6 +168,11 @@ pub(crate) fn sample_rest_request(operation: &str) -> (&'static str, &'static st
         "undo" => ("/v1/undo?prefix=m/&dry_run", ""),
         "counterGet" => ("/v1/counters/m/key", ""),
         "counterAdd" => ("/v1/counters/m/key?add=1", ""),
+        "serviceList" => ("/v1/services", ""),
+        "serviceGet" => ("/v1/services/m?absent", ""),
+        "instanceRegister" => ("/v1/services/m/1?ttl=1h", "h:1"),
+        "instanceDeregister" => ("/v1/services/m/1", ""),
+        "maintenanceStart" | "maintenanceEnd" => ("/v1/services/m/2/maintenance", ""),
         "ttlGet" => ("/v1/ttl/m/key", ""),
         "ttlPut" => ("/v1/ttl/m/key?ttl=60s", ""),
         "ttlDelete" => ("/v1/ttl/m/key", ""),

@@ -13,6 +13,7 @@ mod following;
 mod imports;
 mod limits;
 mod members;
+mod newcomers;
 mod rolling;
 mod round_trips;
 mod rules;

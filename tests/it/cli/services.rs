@@ -564,10 +564,77 @@ async fn dns_publishes_what_its_user_may_read_and_outlives_the_store() {
     wait_for_dns(address, 'b', refused).await;
     wait_for_dns(address, 'a', missing).await;
     run("put services/a/1 10.0.0.1:80 --ttl 1s");
-    dns.wait_for_output("all instances of a have expired").await;
+    dns.wait_for_output("all instances of a have lost contact").await;
     rig.node.stop().await;
     dns.wait_for_output("not current").await;
     wait_for_dns(address, 'a', found).await;
     dns.send_signal(Signal::TERM);
     assert_eq!(dns.wait_for_exit().await, 0);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn discover_says_why_an_instance_is_absent() {
+    let rig = Fixture::start().await;
+    let run = |arguments: &[&str]| run_tenure(rig.node.address(), arguments).assert_exit_code(0).stdout;
+    let wait_for = async |reason: &str, message: &str| {
+        let is_listed =
+            || run(&["discover", "--absent"]).lines().any(|line| line.contains(reason) && line.contains(message));
+        eventually(reason, TIMEOUT, async || is_listed()).await;
+    };
+    let (url, status) = start_health_server(503).await;
+    let url = url + "/health?deep";
+    let arguments = ["web/1", "h:1", "--check", &url, "--every", "100ms", "--check-timeout", "20s"];
+    let instance = rig.spawn_register(&arguments);
+    wait_for("check-failed", "503").await;
+    status.store(200, Ordering::SeqCst);
+    rig.wait_for_key("services/web/1").await;
+    assert_eq!(run(&["discover", "web", "--absent", "-o", "ndjson"]), "");
+
+    run(&["namespace", "add", "team"]);
+    run(&["--ns", "team", "maintenance", "web/1", "elsewhere"]);
+    assert!(run(&["--ns", "team", "discover", "--absent"]).contains("elsewhere"));
+    assert!(rig.client.read_key("services/web/1").await.is_some());
+    run(&["maintenance", "web/1", "new\ndisk"]);
+    instance.wait_for_output("it is in maintenance").await;
+    instance.send_signal(Signal::TERM);
+    instance.wait_for_exit().await;
+    let pid_file = rig.file_path("pid");
+    let instance = rig.spawn_register(&["web/1", "h:1", "--", "sh", "-c", &build_server_script(&pid_file)]);
+    wait_for_pid_file(&pid_file).await;
+    wait_for("maintenance", "new\\ndisk").await;
+    run(&["maintenance", "web/1", "--end"]);
+    rig.wait_for_key("services/web/1").await;
+    instance.send_signal(Signal::TERM);
+    wait_for("deregistered", "h:1").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn at_least_keeps_all_instances_that_lost_contact_together() {
+    let rig = Fixture::start().await;
+    let (template, file) = (rig.file_path("t"), rig.file_path("file"));
+    std::fs::write(&template, "{{ services.web | map(attribute='port') | join(' ') }}").unwrap();
+    for port in 1..=4 {
+        rig.put(&format!("services/web/{port}?ttl=1h"), &format!("h:{port}")).await;
+    }
+    let paths = [&template, &file].map(|path| path.to_str().unwrap());
+    let arguments = ["discover", "web", "--template", paths[0], "--to", paths[1], "--at-least", "1"];
+    let running = rig.spawn_command(&arguments);
+    let wait_for_file = async |ports: &str| {
+        eventually(ports, TIMEOUT, async || std::fs::read_to_string(&file).is_ok_and(|text| text == ports)).await;
+    };
+    wait_for_file("1 2 3 4").await;
+    rig.client.expect_status(200, "DELETE /v1/services/web/2", "").await;
+    for (expired, ports) in [(1, "3 4"), (3, "4"), (4, "1 3 4")] {
+        rig.client.expect_status(200, &format!("PUT /v1/ttl/services/web/{expired}?ttl=1s"), "").await;
+        wait_for_file(ports).await;
+    }
+    running.wait_for_output("keeping 3 instances of web that lost contact").await;
+    let (all, all_file) = (rig.file_path("all"), rig.file_path("all-file"));
+    std::fs::write(&all, "{% for name, list in services | items %}{{ name }} {{ list | length }}{% endfor %}").unwrap();
+    let _all =
+        rig.spawn_command(&["render", all.to_str().unwrap(), "--to", all_file.to_str().unwrap(), "--at-least", "1"]);
+    eventually("all", TIMEOUT, async || std::fs::read_to_string(&all_file).is_ok_and(|text| text == "web 3")).await;
+    run_tenure(rig.node.address(), &[&arguments[..], &["--once"]].concat()).assert_exit_code(1);
+    rig.put("services/web/3", "h:3").await;
+    wait_for_file("3").await;
 }

@@ -79,7 +79,7 @@ fn add_writes_nothing_if_it_cannot_tell_whether_the_name_exists() {
 fn usage_errors_suggest_only_what_the_command_uses() {
     let shell = Shell::new("127.0.0.1:1");
     let complain = |line: &str| shell.run_script(&format!("$TENURE {line}")).assert_exit_code(2).stderr;
-    assert!(complain("get k --endpoint a").contains("'--endpoints'"));
+    assert!(complain("get k --endpoint a").contains("tenure --endpoints a get k"));
     for line in ["serve --endpoint a", "dev --endpoint a", "cert init --endpoint a"] {
         assert!(!complain(line).contains("--endpoints"), "{line}");
     }

@@ -79,6 +79,7 @@ pub(super) async fn check_fenced_writes(run: &mut ContractChecker) {
             "kvImport" => "{\"key\":\"fenced\",\"value\":\"\"}\n",
             "txn" => r#"{"if":[{"key":"never","exists":true}],"then":[],"else":[{"put":{"key":"fenced","value":""}}]}"#,
             "electionProclaim" => r#"{"value":"v"}"#,
+            "instanceRegister" => "h:1",
             _ => "",
         };
         // Some plain targets would not be refused. For example, a compaction that keeps more revisions than exist does

@@ -15,6 +15,7 @@ mod guards;
 mod lenient;
 mod namespaces;
 mod rules;
+mod services;
 
 /// Statuses that need users, or a broken, overloaded or stopping server. Other tests and the fault scripts cover them.
 const STATUSES_TESTED_ELSEWHERE: &[u16] = &[401, 408, 429, 431, 500, 503, 504, 507];
@@ -321,6 +322,7 @@ fn is_mutating(operation: &Operation) -> bool {
         || matches!(operation.id.as_str(), "namespaceAdd" | "namespacePatch" | "namespaceDelete" | "namespaceMove")
         || matches!(operation.id.as_str(), "groupAdd" | "groupPatch" | "groupDelete" | "groupLeaderMove")
         || matches!(operation.id.as_str(), "autopilotPatch" | "memberDrain" | "memberDrainCancel")
+        || ["instance", "maintenance"].iter().any(|start| operation.id.starts_with(start))
         || coordination::is_claim_mutation(operation)
 }
 
@@ -332,11 +334,13 @@ fn build_minimal_target(operation: &Operation) -> String {
         .replace("groups/{id}", "groups/7")
         .replace("{id}", "7f")
         .replace("{name}", "plain")
+        .replace("{instance}", "1")
         .replace("{lease}", "7f");
     match operation.id.as_str() {
         "kvDeleteRange" => format!("{path}?prefix=plain"),
         "compact" => format!("{path}?keep_revisions=1000000"),
         "rateGet" | "rateTake" => format!("{path}?limit=100&per=1m"),
+        "instanceRegister" => format!("{path}?ttl=1h"),
         "watch" => format!("{path}?wait=10ms"),
         "logLevelPut" => format!("{path}?level=info"),
         _ => path,
@@ -360,10 +364,12 @@ async fn every_documented_response_occurs_and_matches_the_spec() {
     coordination::check_fenced_writes(&mut run).await;
     claims::check_all_operations(&mut run).await;
     guards::check_guarded_writes(&mut run).await;
+    services::check_all_operations(&mut run).await;
     rules::check_schemas_and_secrets(&mut run).await;
     lenient::check_lenient_requests(&mut run).await;
     check_cluster_operations(&mut run).await;
     check_maintenance_operations(&mut run).await;
+    services::check_compacted_revision(&mut run).await;
     check_health_and_metadata_endpoints(&mut run).await;
     check_errors_common_to_all_operations(&mut run).await;
     check_invalid_key_and_body_errors(&mut run).await;
@@ -925,6 +931,9 @@ async fn check_idempotency_key_reuse(run: &mut ContractChecker) {
         ("txn", "/v1/txn", "application/json", r#"{"then":[{"add":{"key":"once"}}]}"#, "/v1/txn?strict"),
         ("ttlPut", "/v1/ttl/page?ttl=1h", "application/json", "", "/v1/ttl/page?ttl=2h"),
         ("ttlDelete", "/v1/ttl/page", "text/plain", "", "/v1/ttl/other"),
+        ("instanceDeregister", "/v1/services/once/1", "text/plain", "", "/v1/services/once/2"),
+        ("maintenanceStart", "/v1/services/once/1/maintenance", "text/plain", "", "/v1/services/once/2/maintenance"),
+        ("maintenanceEnd", "/v1/services/once/1/maintenance", "text/plain", "", "/v1/services/once/2/maintenance"),
         ("leaseGrant", "/v1/leases?ttl=1h&id=c1", "application/json", "", "/v1/leases?ttl=2h&id=c1"),
         ("leaseRevoke", "/v1/leases/c1", "text/plain", "", "/v1/leases/c2"),
     ];

@@ -17,10 +17,10 @@ use tenure::storage::realdisk::RealDisk;
 use tenure::storage::wal::{Wal, WalOptions};
 use tenure_test_support::zeros::len_without_trailing_zeros;
 
-/// The size of a log segment on disk. The repository stores segments without their trailing zeros.
-const SEGMENT_BYTES: u64 = 64 << 20;
-/// The same for the groups other than 0.
-const GROUP_SEGMENT_BYTES: u64 = 16 << 20;
+/// Where a log segment's header has its size on disk. The repository stores segments without their trailing zeros.
+const SEGMENT_SIZE_FIELD: std::ops::Range<usize> = 16..20;
+/// A spare segment has no header.
+const SPARE_SEGMENT_BYTES: u64 = 16 << 20;
 /// Longer texts are compared by digest, to keep `contents.json` readable.
 const TEXT_BYTES_MAX: usize = 1_000;
 /// Server flags. Automatic compaction is off, so that history does not expire during the test.
@@ -35,9 +35,10 @@ pub(crate) type RecordedResponses = Map<String, Value>;
 
 /// Returns the file's size on disk if it is a log segment.
 fn find_segment_bytes(path: &Path) -> Option<u64> {
-    let is_segment = [".wal", ".wal.spare"].iter().any(|end| path.to_string_lossy().ends_with(end));
-    let is_in_group = path.ancestors().nth(3).is_some_and(|dir| dir.ends_with("group"));
-    is_segment.then_some(if is_in_group { GROUP_SEGMENT_BYTES } else { SEGMENT_BYTES })
+    let name = path.to_string_lossy();
+    let read_size = || u32::from_le_bytes(std::fs::read(path).unwrap()[SEGMENT_SIZE_FIELD].try_into().unwrap());
+    let segment_bytes = path.extension().is_some_and(|extension| extension == "wal").then(|| read_size().into());
+    segment_bytes.or(name.ends_with(".wal.spare").then_some(SPARE_SEGMENT_BYTES))
 }
 
 /// Copies a data directory, calling `copy` for each file. Skips the files that every start recreates.

@@ -8,6 +8,7 @@ mod generated_requests;
 mod history;
 mod schemas;
 mod secrets;
+mod services;
 mod slow_readers;
 
 use crate::support::{Node, TempDataDir};

@@ -61,6 +61,7 @@ fn list_targets(operation: &Operation) -> Vec<String> {
         QUERIES.split_whitespace().filter(|query| query.split('&').all(has_parameter)).chain([""]).collect();
     let keys = if operation.path.contains("{key}") { &SECRET_KEYS[..] } else { &[""] };
     let path = operation.path.replace("{name}", "s").replace("{id}", "1").replace("{lease}", "1");
+    let path = path.replace("{instance}", "1");
     keys.iter().flat_map(|key| queries.iter().map(|query| format!("{}?{query}", path.replace("{key}", key)))).collect()
 }
 

@@ -90,7 +90,7 @@ SERVERS = "serve dev"
 # A line with a colon has a command and its subcommands.
 SHORT_LIVED = """
 apply can compact completion cp del diff doctor edit export get guard hash health history import incr log login logout
-man mv openapi passwd patch put ratelimit recover restore revert ttl txn undelete undo version whoami
+maintenance man mv openapi passwd patch put ratelimit recover restore revert ttl txn undelete undo version whoami
 auth: can-i disable enable reset-root status
 autopilot: off on pause plan resume status
 backup: status verify

@@ -21,7 +21,8 @@ pub(crate) fn check_files(args: &SchemaCheck, mode: Mode, out: &mut Printer) -> 
         return Err(CliError::Usage("--prefix must end in a slash, as in shop/".to_owned()));
     }
     let schema = read_schema(&args.schema)?.schema;
-    let sources = merge_files(Layer::new(), &args.sources, &args.format, &prefix, |_, _| Ok(()))?;
+    let reads_manifests = false;
+    let sources = merge_files(Layer::new(), &args.sources, reads_manifests, &args.format, &prefix, |_, _| Ok(()))?;
     let entries: Vec<_> = sources.keys.into_iter().map(|(key, entry)| to_key_value(key, &entry)).collect();
     // The cluster's secret patterns are not known here, so any value could be secret.
     let violations = if args.sources.is_empty() {

@@ -2,6 +2,7 @@
 
 pub(crate) mod check;
 mod layers;
+mod manifests;
 mod plan;
 pub(crate) mod rules;
 mod sources;
@@ -12,7 +13,8 @@ use crate::client::{Answer, Entry, Method, Request, quote};
 use crate::commands::exclusions::warn_about_secrets;
 use crate::commands::history::changes::Done;
 use crate::commands::keys::copy::{build_item, with_bytes};
-use crate::commands::keys::write::{Summary, print_response};
+use crate::commands::keys::write::{Summary, format_key_count, print_response};
+use crate::commands::listing::format_count;
 use crate::commands::masking::{hide_copied_values, warn_about_unmarked_copy};
 use crate::exit::{CONDITION_FAILED, CliError, DENIED, OUTCOME_UNKNOWN};
 use crate::formats::prefix_schema::PrefixSchema;
@@ -45,6 +47,9 @@ pub(crate) async fn apply(session: &mut Session, args: &Apply, global: &Global) 
         )));
     }
     let sources = sources::read_sources(session, args, global, prefix).await?;
+    if !sources.manifest_secrets.is_empty() {
+        session.reject_curl("apply with a Secret")?;
+    }
     let mut body = build_apply(args, prefix, &sources.keys);
     let schema = args.schema.as_deref().map(sources::read_schema).transpose()?.map(|file| {
         body["schema"] = file.text.into();
@@ -59,7 +64,9 @@ pub(crate) async fn apply(session: &mut Session, args: &Apply, global: &Global) 
     if session.is_curl_mode() {
         return session.print_if_curl(&if is_preview { trial } else { request.with_json_body(&body) }).map(drop);
     }
-    let hide = |error| CliError::from(if sources.secret_keys.is_empty() { error } else { hide_copied_values(error) });
+    let keys_to_mask = (!approval.secrets.reveal).then_some(&sources.manifest_secrets);
+    let has_secrets = !sources.secret_keys.is_empty() || keys_to_mask.is_some_and(|keys| !keys.is_empty());
+    let hide = |error| CliError::from(if has_secrets { hide_copied_values(error) } else { error });
     let mut answer = match session.client.send(&trial).await.map_err(hide) {
         // A pipeline that shows plans in pull requests should need neither the right to write nor a guard's lock.
         Err(error) if approval.dry_run && (error.exit_code() == DENIED || needs_fence(&error)) => {
@@ -82,26 +89,30 @@ pub(crate) async fn apply(session: &mut Session, args: &Apply, global: &Global) 
     }
     let secrets = approval.secrets.find_touched_secrets(session, &trial, &answer).await?;
     plan::describe_promotion(&mut answer, &sources)?;
+    keys_to_mask.map_or(Ok(()), |keys| plan::mask_keys(&mut answer, keys))?;
     let plan = show_plan(session, mode, &answer, is_preview)?;
     warn_about_plan(args, prefix, &plan);
     warn_about_secrets("this deletes", secrets.deleted.into_iter());
+    let unmarked = manifests::find_unmarked(session, prefix, &sources.manifest_secrets).await?;
+    if !unmarked.is_empty() {
+        print_note(&format!("note: applying this marks {} as secret", format_key_count(unmarked.len() as u64)));
+    }
+    let has_changes = !plan.items.is_empty() || !unmarked.is_empty();
+    let count = if plan.items.is_empty() { unmarked.len() } else { plan.items.len() };
+    let changes = format_count(count as u64, "change", "changes");
     let mut place = if prefix.is_empty() { "all keys".to_owned() } else { escape_bytes(prefix) };
     place.extend(session.client.namespace().map(|name| format!(" in {name}")));
-    if mode == Mode::Human && (is_preview || plan.items.is_empty()) {
-        let changes = if plan.items.is_empty() {
-            "No changes".to_owned()
-        } else {
-            format!("Would make {}", plan.count_changes())
-        };
+    if mode == Mode::Human && (is_preview || !has_changes) {
+        let changes = if has_changes { format!("Would make {changes}") } else { "No changes".to_owned() };
         let (revision, rest) = (plan.unchanged_since, plan.describe_rest());
         session.out.print_line(format!("{changes} to {place}, as of revision {revision}.{rest}"))?;
         session.out.flush()?;
     }
-    if args.check && !(plan.items.is_empty() && plan.blocked_keys.is_empty()) {
+    if args.check && (has_changes || !plan.blocked_keys.is_empty()) {
         return Err(CliError::SilentExit(CONDITION_FAILED));
     }
-    if is_preview || (mode == Mode::Human && plan.items.is_empty()) {
-        if mode == Mode::Human && !plan.items.is_empty() {
+    if is_preview || (mode == Mode::Human && !has_changes) {
+        if mode == Mode::Human && has_changes {
             let (revision, preview) = (plan.unchanged_since, if args.check { "--check" } else { "--dry-run" });
             let source = sources.revision.map(|at| format!(" --from-revision {at}")).unwrap_or_default();
             print_note(&format!(
@@ -111,7 +122,10 @@ pub(crate) async fn apply(session: &mut Session, args: &Apply, global: &Global) 
         }
         return Ok(());
     }
-    plan.require_approval(approval, &format!("Apply {} to {place}?", plan.count_changes()))?;
+    if has_changes {
+        plan.ask_for_approval(approval, &format!("Apply {changes} to {place}?"))?;
+    }
+    manifests::mark_as_secret(session, approval, prefix, &unmarked).await?;
     if !is_repeatable(approval) {
         body["unchanged_since"] = plan.unchanged_since.into();
     }

@@ -15,6 +15,7 @@ use crate::session::print_note;
 use owo_colors::Style;
 use serde::Deserialize;
 use serde_json::Value;
+use std::collections::BTreeSet;
 
 /// A longer value is shown as a diff below its key.
 const INLINE_VALUE_BYTES_MAX: usize = 60;
@@ -71,6 +72,18 @@ pub(super) fn describe_promotion(answer: &mut Answer, sources: &Sources) -> Resu
             note_unmarked_copy(&key);
         }
     }
+    answer.body = json.to_string().into();
+    Ok(())
+}
+
+/// Masks keys that the member does not know to be secret yet.
+pub(super) fn mask_keys(answer: &mut Answer, keys: &BTreeSet<Vec<u8>>) -> Result<(), CliError> {
+    if keys.is_empty() {
+        return Ok(());
+    }
+    let (plan, mut json) = (answer.json::<Plan>()?, answer.json::<Value>()?);
+    let items = plan.items.iter().zip(json["items"].as_array_mut().into_iter().flatten());
+    items.filter(|(change, _)| keys.contains(&change.name.key_bytes())).for_each(|(_, item)| mask_change(item));
     answer.body = json.to_string().into();
     Ok(())
 }
@@ -174,7 +187,12 @@ impl Plan {
 
     /// Returns only if the plan may be carried out.
     pub(super) fn require_approval(&self, approval: &Approval, question: &str) -> Result<(), CliError> {
-        if approval.yes || self.items.is_empty() {
+        if self.items.is_empty() { Ok(()) } else { self.ask_for_approval(approval, question) }
+    }
+
+    /// Asks even if the plan itself is empty.
+    pub(super) fn ask_for_approval(&self, approval: &Approval, question: &str) -> Result<(), CliError> {
+        if approval.yes {
             return Ok(());
         }
         if !can_prompt() {

@@ -1,13 +1,15 @@
-//! Reads the sources of an apply: files, directories, and the same prefix in another namespace or cluster.
+//! Reads the sources of an apply: files, directories, manifests, and the same prefix in another namespace or cluster.
 //!
 //! Invariant: a source is read completely, or the apply fails, because a key that is missed would be deleted.
 
 use super::layers::{self, Layer, Setting};
+use super::manifests::ManifestKeys;
 use crate::args::{Apply, Global, SourceFormat};
 use crate::client::{Entry, Method, Request, bytes_to_json_field};
 use crate::commands::keys::pages::{Page, Pager};
 use crate::commands::keys::write::format_key_count;
 use crate::exit::CliError;
+use crate::formats::manifest::{Manifest, has_manifest_data, read_manifest};
 use crate::formats::{self, FILE_BYTES_MAX, Form, Layout, Pair};
 use crate::internal::Schema;
 use crate::model::limits::KEY_BYTES_MAX;
@@ -34,6 +36,8 @@ pub(super) struct Sources {
     pub(super) secret_keys: BTreeSet<Vec<u8>>,
     /// The revision at which that namespace or cluster was read.
     pub(super) revision: Option<i64>,
+    /// The keys that come from the Secrets of manifests.
+    pub(super) manifest_secrets: BTreeSet<Vec<u8>>,
     /// The paths that have a slash in one of their names.
     pub(super) paths_with_slashes: Vec<Vec<String>>,
 }
@@ -71,7 +75,8 @@ pub(super) async fn read_sources(
         promoted = page.items.into_iter().map(|entry| (entry.key_bytes(), entry.into())).collect();
         check(&shown, &promoted)?;
     }
-    Ok(Sources { secret_keys, revision, ..merge_files(promoted, &args.sources, &args.format, prefix, check)? })
+    let files = merge_files(promoted, &args.ordered_sources, args.reads_manifests(), &args.format, prefix, check)?;
+    Ok(Sources { secret_keys, revision, ..files })
 }
 
 fn show_path(path: &Path) -> String {
@@ -82,17 +87,29 @@ fn show_path(path: &Path) -> String {
 pub(super) fn merge_files(
     mut all: Layer,
     paths: &[PathBuf],
+    reads_manifests: bool,
     format: &SourceFormat,
     prefix: &[u8],
     check: impl Fn(&str, &Layer) -> Result<(), CliError>,
 ) -> Result<Sources, CliError> {
-    let mut unknown_profiles = None;
+    let (mut unknown_profiles, mut manifest_keys, mut empty_manifest) = (None, ManifestKeys::default(), None);
     for path in paths {
         let (shown, mut layer) = (show_path(path), Layer::new());
-        if path.is_dir() {
-            read_directory(path, prefix, 0, &mut layer)?;
-        } else {
-            layer = read_file(path, &shown, format, prefix, &mut unknown_profiles)?;
+        let contents = read_contents(path, reads_manifests, format)?;
+        let is_manifest = matches!(contents, Contents::Manifests(_));
+        match contents {
+            Contents::Directory => layer = read_directory(path, prefix)?,
+            Contents::File(file) => layer = convert_file(&file, &shown, format, prefix, &mut unknown_profiles)?,
+            Contents::Manifests(manifests) => {
+                for (shown, manifest) in manifests {
+                    layer.extend(manifest_keys.add_manifest(manifest, &shown, prefix)?);
+                }
+            }
+        }
+        // A manifest with only other kinds may stand beside those with data.
+        if is_manifest && layer.is_empty() {
+            empty_manifest = Some(shown);
+            continue;
         }
         check(&shown, &layer)?;
         for warning in layers::warn_about_empty_sections(&all, &layer, &format.separator) {
@@ -100,6 +117,8 @@ pub(super) fn merge_files(
         }
         layers::add_layer(&mut all, layer, &format.separator);
     }
+    // If no source has any key, that manifest is named as the empty one.
+    empty_manifest.map_or(Ok(()), |shown| check(&shown, &all))?;
     if let Some(problem) = unknown_profiles.and_then(|unknown| unknown.into_values().next()) {
         return Err(CliError::other(problem));
     }
@@ -109,7 +128,82 @@ pub(super) fn merge_files(
     }
     let paths_with_slashes = layers::list_names_with_slashes(&all, prefix, &format.separator);
     let keys = all.into_iter().map(|(key, setting)| (key, setting.entry)).collect();
-    Ok(Sources { keys, paths_with_slashes, ..Sources::default() })
+    Ok(Sources { keys, paths_with_slashes, manifest_secrets: manifest_keys.of_secrets, ..Sources::default() })
+}
+
+enum Contents {
+    /// Each of its files is a key.
+    Directory,
+    File(TextFile),
+    /// Each with its file's name.
+    Manifests(Vec<(String, Manifest)>),
+}
+
+struct TextFile {
+    text: String,
+    /// The format that the user or the file's name gives.
+    named_form: Option<Form>,
+}
+
+fn read_contents(path: &Path, reads_manifests: bool, format: &SourceFormat) -> Result<Contents, CliError> {
+    if path.is_dir() {
+        return if reads_manifests { read_manifests_in(path, format) } else { Ok(Contents::Directory) };
+    }
+    let file = read_text(path, format)?;
+    let manifest = if reads_manifests { parse_if_manifest(path, &file)? } else { None };
+    Ok(manifest.map_or(Contents::File(file), |manifest| Contents::Manifests(vec![(show_path(path), manifest)])))
+}
+
+fn parse_if_manifest(path: &Path, file: &TextFile) -> Result<Option<Manifest>, CliError> {
+    if !matches!(file.named_form, None | Some(Form::Yaml | Form::Json)) {
+        return Ok(None);
+    }
+    read_manifest(&file.text).transpose().map_err(|why| CliError::other(format!("{}: {why}", show_path(path))))
+}
+
+/// A directory without any manifest is an ordinary one.
+fn read_manifests_in(directory: &Path, format: &SourceFormat) -> Result<Contents, CliError> {
+    let (mut manifests, mut other, mut skipped) = (Vec::new(), None, Vec::new());
+    for file in list_files(directory, 0)? {
+        if file.file_stem().is_some_and(|name| name.eq_ignore_ascii_case("kustomization")) {
+            let hint = "pipe the output of `kubectl kustomize` into `tenure apply -f -`".to_owned();
+            return Err(CliError::other(format!("{} needs kustomize", file.display())).with_hint(hint));
+        }
+        if !has_manifest_extension(&file) {
+            skipped.push(file);
+        } else if let Some(manifest) = parse_if_manifest(&file, &read_text(&file, format)?)? {
+            manifests.push((show_path(&file), manifest));
+        } else {
+            other = Some(file);
+        }
+    }
+    let Some((first, _)) = manifests.first() else { return Ok(Contents::Directory) };
+    if let Some(other) = other {
+        let error = CliError::other(format!("{} is not a manifest, unlike {first}", other.display()));
+        return Err(error.with_hint("give each file its own -f".to_owned()));
+    }
+    for file in skipped {
+        print_note(&format!("{}: skipped, because it is not a manifest", file.display()));
+    }
+    Ok(Contents::Manifests(manifests))
+}
+
+/// In a directory, kubectl reads only these files.
+fn has_manifest_extension(file: &Path) -> bool {
+    file.extension().is_some_and(|end| ["yaml", "yml", "json"].iter().any(|known| end == *known))
+}
+
+fn read_text(path: &Path, format: &SourceFormat) -> Result<TextFile, CliError> {
+    let (shown, named_form) = (show_path(path), format.from.or_else(|| formats::detect_by_file_name(path)));
+    let warn = |text| print_note(&format!("warning: {shown}: {text}"));
+    let text = formats::decode_text(read_bytes(path, &shown)?, named_form, format.encoding, warn);
+    Ok(TextFile { text: text.map_err(|why| CliError::other(format!("{shown}: {why}")))?, named_form })
+}
+
+pub(super) fn to_entry(value: &[u8]) -> Entry {
+    let (field, text) = bytes_to_json_field("value", value);
+    let (value, value_base64) = if field == "value" { (Some(text), None) } else { (None, Some(text)) };
+    Entry { value, value_base64, ..Entry::default() }
 }
 
 /// Compiles the schema too, so that an error names the file.
@@ -145,8 +239,22 @@ async fn read_other_store(
     Ok(page)
 }
 
-/// Adds each file as a key with exactly its bytes. Names that begin with a dot, such as `.git`, are skipped.
-fn read_directory(directory: &Path, prefix: &[u8], depth: usize, keys: &mut Layer) -> Result<(), CliError> {
+/// Makes each file a key with exactly its bytes.
+fn read_directory(directory: &Path, prefix: &[u8]) -> Result<Layer, CliError> {
+    let read = |path: PathBuf| {
+        let name = path.strip_prefix(directory).unwrap_or(&path).as_os_str().as_encoded_bytes();
+        let bytes = read_bytes(&path, &show_path(&path))?;
+        if has_manifest_extension(&path) && str::from_utf8(&bytes).is_ok_and(has_manifest_data) {
+            let notice = "this Kubernetes manifest becomes one key; `tenure apply -f DIR` takes its data instead";
+            print_note(&format!("{}: {notice}", path.display()));
+        }
+        Ok(([prefix, name].concat(), to_entry(&bytes).into()))
+    };
+    list_files(directory, 0)?.into_iter().map(read).collect()
+}
+
+/// Lists the files of inner directories too. Names that begin with a dot, such as `.git`, are skipped.
+fn list_files(directory: &Path, depth: usize) -> Result<BTreeSet<PathBuf>, CliError> {
     let unreadable = |error| CliError::io(&directory.display().to_string(), &error);
     if depth > DIRECTORY_DEPTH_MAX {
         return Err(CliError::other(format!(
@@ -154,25 +262,23 @@ fn read_directory(directory: &Path, prefix: &[u8], depth: usize, keys: &mut Laye
             directory.display()
         )));
     }
+    let mut files = BTreeSet::new();
     for found in std::fs::read_dir(directory).map_err(unreadable)? {
         let found = found.map_err(unreadable)?;
-        let (path, name) = (found.path(), found.file_name().into_encoded_bytes());
-        let (key, shown) = ([prefix, &name].concat(), path.display().to_string());
-        if name.starts_with(b".") {
+        if found.file_name().as_encoded_bytes().starts_with(b".") {
             continue;
         }
-        let kind = std::fs::metadata(&path).map_err(|error| CliError::io(&shown, &error))?;
+        let path = found.path();
+        let kind = std::fs::metadata(&path).map_err(|error| CliError::io(&show_path(&path), &error))?;
         if kind.is_dir() {
-            read_directory(&path, &[&key, &b"/"[..]].concat(), depth + 1, keys)?;
+            files.extend(list_files(&path, depth + 1)?);
         } else if kind.is_file() {
-            let (field, text) = bytes_to_json_field("value", &read_bytes(&path, &shown)?);
-            let (value, value_base64) = if field == "value" { (Some(text), None) } else { (None, Some(text)) };
-            keys.insert(key, Entry { value, value_base64, ..Entry::default() }.into());
+            files.insert(path);
         } else {
-            return Err(CliError::other(format!("{shown} is neither a file nor a directory")));
+            return Err(CliError::other(format!("{} is neither a file nor a directory", path.display())));
         }
     }
-    Ok(())
+    Ok(files)
 }
 
 fn read_bytes(path: &Path, shown: &str) -> Result<Vec<u8>, CliError> {
@@ -191,21 +297,18 @@ fn read_bytes(path: &Path, shown: &str) -> Result<Vec<u8>, CliError> {
 }
 
 /// `unknown_profiles` keeps an error for each profile that no file has mentioned so far.
-fn read_file(
-    path: &Path,
+fn convert_file(
+    TextFile { text, named_form: named }: &TextFile,
     shown: &str,
     args: &SourceFormat,
     prefix: &[u8],
     unknown_profiles: &mut Option<BTreeMap<String, String>>,
 ) -> Result<Layer, CliError> {
     let refused = |why: String| CliError::other(format!("{shown}: {why}"));
-    let named = args.from.or_else(|| formats::detect_by_file_name(path));
-    let warn = |text| print_note(&format!("warning: {shown}: {text}"));
-    let text = formats::decode_text(read_bytes(path, shown)?, named, args.encoding, warn).map_err(refused)?;
     if text.trim().is_empty() {
         return Ok(Layer::new());
     }
-    let form = named.map_or_else(|| formats::detect_by_content(&text), Ok).map_err(refused)?;
+    let form = named.map_or_else(|| formats::detect_by_content(text), Ok).map_err(refused)?;
     let misread = |why: String| match named {
         Some(_) => refused(why),
         None => refused(why).with_hint("the format was guessed; set it with --from, as in --from yaml".to_owned()),
@@ -216,7 +319,7 @@ fn read_file(
         lines.map(|(line, number)| parse(line, number).map(Setting::from)).collect::<Result<_, _>>()?
     } else {
         let layout = Layout { separator: &args.separator, profiles: &args.profile, documents: args.documents };
-        let converted = formats::convert_layer(&text, form, layout).map_err(misread)?;
+        let converted = formats::convert_layer(text, form, layout).map_err(misread)?;
         converted.format_notes().for_each(|note| print_note(&format!("{shown}, {note}")));
         if let Some(unknown) = converted.unknown_profiles {
             let name_file = |(name, why): (&String, _)| (name.clone(), format!("{shown}: {why}"));

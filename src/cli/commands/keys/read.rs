@@ -13,6 +13,8 @@ use crate::commands::masking::mark_secrets;
 use crate::commands::{KeyOrPrefix, select_key_or_prefix};
 use crate::env::host_time;
 use crate::exit::{CliError, NOT_FOUND};
+use crate::formats::indexed::{IndexStyle, split_list};
+use crate::formats::manifest::write_manifest;
 use crate::formats::nested::{Nested, is_folder_marker};
 use crate::formats::render::{self, Pair};
 use crate::output::units::{format_duration_ms, format_size};
@@ -44,13 +46,17 @@ const WAIT_MARGIN: Duration = Duration::from_secs(1);
 const WAIT_STEP: Duration = Duration::from_secs(8);
 
 pub(crate) async fn get(session: &mut Session, args: &Get) -> Result<(), CliError> {
-    if !args.tree && !args.exclusions.exclude.is_empty() {
-        return Err(CliError::Usage("--exclude needs --tree".to_owned()));
+    let is_export = args.tree || args.manifest.is_some();
+    if !is_export && !args.exclusions.exclude.is_empty() {
+        return Err(CliError::Usage("--exclude needs --tree or --manifest".to_owned()));
+    }
+    if args.indexed_lists && !matches!(session.mode, Mode::Properties | Mode::Env) {
+        return Err(CliError::Usage("--indexed-lists needs -o properties or -o env".to_owned()));
     }
     match select_key_or_prefix(args.target.key.as_ref(), args.target.prefix.as_ref())? {
         KeyOrPrefix::Key(key) => get_key(session, args, key).await,
-        KeyOrPrefix::Prefix(prefix) if args.tree => get_tree(session, args, prefix).await,
-        KeyOrPrefix::Prefix(prefix) => get_prefix(session, &args.read, prefix).await,
+        KeyOrPrefix::Prefix(prefix) if is_export => export_configuration(session, args, prefix).await,
+        KeyOrPrefix::Prefix(prefix) => get_prefix(session, args, prefix).await,
     }
 }
 
@@ -87,10 +93,7 @@ async fn get_key(session: &mut Session, args: &Get, key: &[u8]) -> Result<(), Cl
         Mode::Json => session.out.print_raw_json(&answer.body),
         Mode::Ndjson => session.out.print_json_line(&answer.json::<Entry>()?),
         Mode::Human | Mode::Value => print_entry_metadata(session, &answer.json()?),
-        Mode::Env | Mode::Yaml | Mode::Properties => {
-            let entry: Entry = answer.json()?;
-            print_in_config_format(session, &[(entry.key_bytes(), entry.value_bytes())], b"")
-        }
+        Mode::Env | Mode::Yaml | Mode::Properties => print_in_config_format(session, args, &[answer.json()?], b""),
     }
 }
 
@@ -151,7 +154,8 @@ fn print_entry_metadata(session: &mut Session, entry: &Entry) -> Result<(), CliE
     Ok(())
 }
 
-async fn get_prefix(session: &mut Session, read: &ReadFrom, prefix: &[u8]) -> Result<(), CliError> {
+async fn get_prefix(session: &mut Session, args: &Get, prefix: &[u8]) -> Result<(), CliError> {
+    let read = &args.read;
     let request = with_read_options(Request::new(Method::Get, RANGE).with("prefix", prefix), read);
     if session.print_if_curl(&request)? {
         return Ok(());
@@ -185,14 +189,20 @@ async fn get_prefix(session: &mut Session, read: &ReadFrom, prefix: &[u8]) -> Re
         }
         Mode::Env | Mode::Yaml | Mode::Properties => {
             gathered.retain(|entry| session.mode != Mode::Env || !is_folder_marker(entry));
-            let pairs: Vec<Pair> = gathered.iter().map(|entry| (entry.key_bytes(), entry.value_bytes())).collect();
-            print_in_config_format(session, &pairs, prefix)
+            print_in_config_format(session, args, &gathered, prefix)
         }
     }
 }
 
-async fn get_tree(session: &mut Session, Get { read, exclusions, .. }: &Get, prefix: &[u8]) -> Result<(), CliError> {
-    let mode = session.mode.require_one_of(&[Mode::Human, Mode::Yaml, Mode::Json])?;
+/// Prints the prefix as a tree, or as a Kubernetes manifest.
+async fn export_configuration(session: &mut Session, args: &Get, prefix: &[u8]) -> Result<(), CliError> {
+    let Get { read, exclusions, manifest, .. } = args;
+    let modes: &[Mode] =
+        if manifest.is_some() { &[Mode::Human, Mode::Yaml] } else { &[Mode::Human, Mode::Yaml, Mode::Json] };
+    let mode = session.mode.require_one_of(modes)?;
+    if manifest.is_some() && prefix.last().is_some_and(u8::is_ascii_alphanumeric) {
+        return Err(CliError::Usage("with --manifest, --prefix must end in a separator, as in shop/".to_owned()));
+    }
     let request = with_read_options(Request::new(Method::Get, RANGE).with("prefix", prefix), read);
     if session.print_if_curl(&request)? {
         return Ok(());
@@ -201,6 +211,15 @@ async fn get_tree(session: &mut Session, Get { read, exclusions, .. }: &Get, pre
     note_resolved_revision(read, page.revision);
     exclusions.remove_entries(prefix, &mut page.items)?;
     page.drop_leased_items();
+    if let Some(name) = manifest {
+        page.items.retain(|entry| !is_folder_marker(entry));
+        let warn = |text: &str| print_note(&format!("warning: {text}"));
+        if page.items.is_empty() {
+            warn(&describe_empty_prefix(prefix));
+        }
+        let text = write_manifest(name, &page.items, prefix, &page.secret_keys, warn)?;
+        return session.out.print_value(text.as_bytes());
+    }
     let keys = page.items.iter().map(Entry::key_bytes);
     warn_about_secrets("the output contains", keys.filter(|key| page.secret_keys.contains(key)));
     let schema = fetch_prefix_schema(session, prefix, read.stale).await?;
@@ -209,7 +228,12 @@ async fn get_tree(session: &mut Session, Get { read, exclusions, .. }: &Get, pre
     session.out.print_value(text.as_bytes())
 }
 
-fn print_in_config_format(session: &mut Session, pairs: &[Pair], prefix: &[u8]) -> Result<(), CliError> {
+fn print_in_config_format(session: &mut Session, args: &Get, entries: &[Entry], prefix: &[u8]) -> Result<(), CliError> {
+    let style = if session.mode == Mode::Env { IndexStyle::Folder } else { IndexStyle::Brackets };
+    let pairs: &Vec<Pair> = &match args.indexed_lists {
+        true => entries.iter().flat_map(|entry| split_list(entry, style)).collect(),
+        false => entries.iter().map(|entry| (entry.key_bytes(), entry.value_bytes())).collect(),
+    };
     let text = match session.mode {
         Mode::Env => render::render_env(pairs, prefix)?,
         Mode::Properties => render::render_properties(pairs, prefix)?,
@@ -366,6 +390,11 @@ async fn print_listing(session: &mut Session, args: &Ls, mode: Mode, request: Re
         let prefix = args.prefix.as_ref().map_or(&b""[..], |prefix| &prefix.0);
         let text = if is_search(args) { "no key matches".to_owned() } else { describe_empty_prefix(prefix) };
         session.out.print_line(text)?;
+    }
+    if let Some(RawBytes(prefix)) = args.prefix.as_ref().filter(|prefix| is_empty && prefix.0.contains(&b'*')) {
+        let hint =
+            format!("hint: a prefix has no wildcards; `tenure ls --match {}` searches for a pattern", quote(prefix));
+        print_note(&hint);
     }
     let revision = listing.revision;
     note_resolved_revision(&args.read, revision);

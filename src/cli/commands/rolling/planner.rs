@@ -323,7 +323,8 @@ impl<V: Clone + PartialEq> Planner<V> {
         record
     }
 
-    /// Forgets the outcomes that are now stored. `view` must contain the record that was just written.
+    /// Called after this process has written the rollout's record, which `view` must contain. The results of its
+    /// attempts that are in that record need not be remembered here any more.
     pub(super) fn on_saved(&mut self, view: &View, now: Duration) {
         let record = &view.record;
         let is_stored = |(candidate, outcome): &(Candidate, Outcome)| {

@@ -1,6 +1,7 @@
 //! `discover`: shows the instances of a service as a list, as a stream of changes, or in a file rendered from a
 //! template.
 
+use super::absent::print_absent;
 use crate::args::Discover;
 use crate::commands::map_diff::{ChangeKind, Difference, diff_maps};
 use crate::commands::rolling::wait::wait_for_rollout;
@@ -16,6 +17,9 @@ use tenure_client::internal::instance::Instance;
 use tokio::sync::watch;
 
 pub(crate) async fn discover(session: &mut Session, args: &Discover) -> Result<(), CliError> {
+    if args.absent {
+        return print_absent(session, &args.services).await;
+    }
     let mode = session.mode.require_one_of(if args.watch { Mode::BASIC } else { Mode::WITH_VALUE })?;
     let requests = discover::build_list_requests(&args.services);
     if requests.iter().try_fold(false, |_, request| session.print_if_curl(request))? {

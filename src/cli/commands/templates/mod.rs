@@ -1,7 +1,10 @@
-//! `render` and `discover --template`: keep a file up to date from a template, and reload the program that reads it.
+//! `render` and `discover --template`: keep a file up to date from a template, or a directory from a prefix, and reload
+//! the program that reads it.
 //!
 //! Invariant: on any error the last good file stays, and the error is reported once.
 
+mod directory;
+mod file_set;
 mod jinja;
 mod pending;
 mod replace;
@@ -15,7 +18,7 @@ use crate::client::{keep_serving, repeat_reads};
 use crate::exit::CliError;
 use crate::session::{Session, print_note};
 use crate::signals::{Signals, signal_exit_code};
-use source::{Renderer, Template};
+use source::{Input, RenderJob, Renderer};
 use std::path::Path;
 use std::time::Duration;
 use target::{Target, listen_for_stop};
@@ -24,11 +27,18 @@ use tenure_dial::internal::Backoff;
 const RELOAD_DELAY_MAX: Duration = Duration::from_secs(60);
 
 pub(crate) async fn render(session: &mut Session, args: &Render) -> Result<(), CliError> {
-    // Waiting would not help with a mistyped path.
-    std::fs::metadata(&args.template).map_err(|error| CliError::io(&args.template.display().to_string(), &error))?;
+    let input = match (&args.template, args.prefix.as_deref().unwrap_or_default()) {
+        (Some(path), _) => {
+            // Waiting would not help with a mistyped path.
+            std::fs::metadata(path).map_err(|error| CliError::io(&path.display().to_string(), &error))?;
+            Input::Template(path)
+        }
+        (None, prefix) if prefix.ends_with('/') => Input::Prefix(prefix),
+        (None, _) => return Err(CliError::Usage("--prefix must end in a slash, as in shop/".to_owned())),
+    };
     session.reject_curl("render")?;
     keep_serving(&mut session.client);
-    deliver(session, &Template { path: &args.template, services: &[], label: "render" }, &args.delivery).await
+    deliver(session, &RenderJob { input, services: &[], label: "render" }, &args.delivery).await
 }
 
 pub(super) async fn render_services(
@@ -37,33 +47,42 @@ pub(super) async fn render_services(
     services: &[String],
     args: &Delivery,
 ) -> Result<(), CliError> {
-    deliver(session, &Template { path, services, label: "discover" }, args).await
+    deliver(session, &RenderJob { input: Input::Template(path), services, label: "discover" }, args).await
 }
 
-async fn deliver(session: &mut Session, template: &Template<'_>, args: &Delivery) -> Result<(), CliError> {
+async fn deliver(session: &mut Session, job: &RenderJob<'_>, args: &Delivery) -> Result<(), CliError> {
     repeat_reads(&mut session.client);
-    let fleet = Fleet::new(&args.rollout, template.label, &session.client)?;
-    let mut renderer = Renderer::new(session, template, args);
+    let fleet = Fleet::new(&args.rollout, job.label, &session.client)?;
+    let mut renderer = Renderer::new(session, job, args);
     let Some(file) = &args.to else {
         let text = renderer.render().await?;
-        return session.out.print_value(text.as_bytes());
+        return session.out.print_value(&text);
     };
-    if std::fs::canonicalize(file)
-        .is_ok_and(|file| std::fs::canonicalize(template.path).is_ok_and(|other| other == file))
-    {
-        return Err(CliError::Usage("--to names the template itself: choose another file".to_owned()));
+    let is_same_file = |path| {
+        std::fs::canonicalize(file).is_ok_and(|file| std::fs::canonicalize(path).is_ok_and(|other| other == file))
+    };
+    match job.input {
+        Input::Template(path) if is_same_file(path) => {
+            return Err(CliError::Usage("--to names the template itself: choose another file".to_owned()));
+        }
+        Input::Prefix(_) if file.exists() && !file.is_dir() => {
+            return Err(CliError::Usage("with --prefix, --to must be a directory".to_owned()));
+        }
+        _ => {}
     }
-    let target = Target::new(file, args, template.label);
+    let target = Target::new(file, matches!(job.input, Input::Prefix(_)), args, job.label);
     if args.once {
         let text = renderer.render().await?;
         let update = async {
-            target.write(text.as_bytes()).await?;
+            target.write(&text).await?;
             target.reload_if_due().await.inspect(|()| target.forget_former())
         };
         return Reloaded { target: &target, signals: listen_for_stop()? }.supervise(update).await?;
     }
+    // Mend the links that a killed run has left, even if no member responds. The first write reports a failure.
+    target.update_links().ok();
     let mut program = Reloaded { target: &target, signals: listen_for_stop()? };
-    let mut updater = Updater { renderer, template, target: &target, problem: None };
+    let mut updater = Updater { renderer, job, target: &target, problem: None };
     let Some(fleet) = fleet else {
         return Err(program.supervise(Box::pin(updater.keep_updated())).await?);
     };
@@ -79,7 +98,7 @@ enum Problem {
 
 struct Updater<'a> {
     renderer: Renderer<'a>,
-    template: &'a Template<'a>,
+    job: &'a RenderJob<'a>,
     target: &'a Target<'a>,
     /// What kept the last update from being made.
     problem: Option<Problem>,
@@ -91,7 +110,7 @@ impl Updater<'_> {
             CliError::Client(error) if error.is_transient() => Problem::Outage,
             error => Problem::Other(error.message()),
         });
-        let (label, file) = (self.template.label, self.target.path.display());
+        let (label, file) = (self.job.label, self.target.path.display());
         match (error, &self.problem) {
             _ if problem == self.problem => {}
             (Some(error), _) => {
@@ -108,17 +127,17 @@ impl Updater<'_> {
     async fn keep_updated(&mut self) -> CliError {
         let mut backoff = Backoff::new(RETRY_DELAY * 2, RELOAD_DELAY_MAX);
         loop {
-            let update = async { self.target.write(self.renderer.render().await?.as_bytes()).await };
+            let update = async { self.target.write(&self.renderer.render().await?).await };
             match update.await {
                 Err(CliError::Client(error))
-                    if !self.template.services.is_empty() && !self.renderer.should_retry(&error) =>
+                    if !self.job.services.is_empty() && !self.renderer.should_retry(&error) =>
                 {
                     return error.into();
                 }
                 updated => self.report(updated.err().as_ref()),
             }
             if let Err(error) = self.target.reload_if_due().await {
-                print_note(&format!("{}: {}; retrying", self.template.label, error.message()));
+                print_note(&format!("{}: {}; retrying", self.job.label, error.message()));
                 tokio::time::timeout(backoff.next_pause(), self.wait_for_change()).await.ok();
             } else {
                 self.target.forget_former();
@@ -155,6 +174,8 @@ impl Source<Vec<u8>> for Updater<'_> {
 
     async fn read(&mut self) -> Option<Version<Vec<u8>>> {
         let read = async {
+            // This also removes replaced files, for which a rollout may not write again.
+            self.target.update_links().ok();
             let text = self.renderer.render().await?;
             self.renderer.build_version(text).await
         };

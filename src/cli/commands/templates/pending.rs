@@ -3,7 +3,7 @@
 //! Invariant: nothing is put beside the file, because a program may load its whole directory. The copy is private.
 //! This module must not know how a program is reloaded.
 
-use super::replace::{find_hidden_sibling, read_regular_file};
+use super::replace::find_hidden_sibling;
 use crate::commands::transfer::export::AtomicFile;
 use crate::exit::CliError;
 use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine as _};
@@ -17,23 +17,23 @@ use std::path::{Path, PathBuf};
 /// An extended attribute of the file. It keeps the reload due if the copy is lost, as when a container is replaced.
 const DUE_ATTRIBUTE: &str = "user.tenure.reload-due";
 
-pub(super) struct PendingReload<'a> {
-    file: &'a Path,
+pub(super) struct PendingReload {
+    file: PathBuf,
     /// Where release 0.5.0 kept the copy.
     sibling: PathBuf,
 }
 
-impl<'a> PendingReload<'a> {
+impl PendingReload {
     /// Takes over a copy that release 0.5.0 has left. If that cannot be moved, it is used where it is.
-    pub(super) fn load(file: &'a Path) -> Self {
-        let pending = Self { file, sibling: find_hidden_sibling(file, "", ".before-reload") };
+    pub(super) fn load(file: PathBuf) -> Self {
+        let pending = Self { sibling: find_hidden_sibling(&file, "", ".before-reload"), file };
         if std::fs::read(&pending.sibling).is_ok_and(|former| pending.save_copy(&former).is_ok()) {
             pending.set_due_attribute();
             std::fs::remove_file(&pending.sibling).ok();
         }
         std::fs::remove_file(pending.sibling.with_added_extension("part")).ok();
         // A copy that has outlasted its file must not become the fallback of a new one.
-        if !file.exists() {
+        if !pending.file.exists() {
             pending.clear();
         }
         pending
@@ -49,22 +49,22 @@ impl<'a> PendingReload<'a> {
     }
 
     /// Keeps the file's contents, unless older ones are still kept.
-    pub(super) fn save_former(&self) -> Result<(), CliError> {
+    pub(super) fn save_former(&self, read: impl FnOnce() -> Option<Vec<u8>>) -> Result<(), CliError> {
         if self.find_copies().next().is_some() {
             return Ok(());
         }
-        self.save_copy(&read_regular_file(self.file).unwrap_or_default())
+        self.save_copy(&read().unwrap_or_default())
     }
 
     /// Does nothing on a file system without extended attributes.
     pub(super) fn set_due_attribute(&self) {
-        setxattr(self.file, DUE_ATTRIBUTE, b"1", XattrFlags::empty()).ok();
+        setxattr(&self.file, DUE_ATTRIBUTE, b"1", XattrFlags::empty()).ok();
     }
 
     /// If this fails, the next start merely reloads once more.
     pub(super) fn clear(&self) {
         if self.has_due_attribute() {
-            removexattr(self.file, DUE_ATTRIBUTE).ok();
+            removexattr(&self.file, DUE_ATTRIBUTE).ok();
         }
         for copy in self.find_copies() {
             std::fs::remove_file(copy).ok();
@@ -72,7 +72,7 @@ impl<'a> PendingReload<'a> {
     }
 
     fn has_due_attribute(&self) -> bool {
-        getxattr(self.file, DUE_ATTRIBUTE, &mut [0_u8][..]).is_ok()
+        getxattr(&self.file, DUE_ATTRIBUTE, &mut [0_u8][..]).is_ok()
     }
 
     fn find_copies(&self) -> impl Iterator<Item = PathBuf> {

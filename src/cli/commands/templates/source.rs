@@ -1,17 +1,19 @@
-//! Reads what a template asks for, and follows it.
+//! Reads what a template asks for, or a prefix, and follows it.
 //!
 //! The template says which keys it needs only while it is rendered, so it is rendered until it asks for no more.
 //! Invariant: all keys of one rendering are read at one revision. This module must not know where the text goes.
 
+use super::file_set::FileSet;
 use super::jinja::{self, KeyData, Lookup, Rendering};
 use crate::args::Delivery;
 use crate::client::{Entry, Error, Method, Request, should_retry};
 use crate::commands::configuration::stored_schemas::fetch_prefix_schema;
 use crate::commands::keys::follow::{Followed, LastChange, find_last_change, wait_for_changes_to_settle};
-use crate::commands::keys::pages::Pager;
+use crate::commands::keys::pages::{Page, Pager};
 use crate::commands::listing::format_count;
 use crate::commands::masking::{hide_values, mark_secrets};
 use crate::commands::rolling::{Change, KeyRevisions, Origin, Version, hash_source};
+use crate::commands::services::absent::fetch_stand_ins;
 use crate::exit::CliError;
 use crate::formats::nested::{Nested, is_folder_marker, is_json, parse_stored_file, read_document, require_text};
 use crate::formats::numbers::keep_digits;
@@ -26,8 +28,15 @@ use tenure_client::internal::instance::{Instance, ROLLOUT_RECORD, SERVICES_PREFI
 const WATCH_TARGETS_MAX: usize = 64;
 const LOOKUPS_MAX: usize = 10_000;
 
-pub(super) struct Template<'a> {
-    pub(super) path: &'a Path,
+#[derive(Clone, Copy)]
+pub(super) enum Input<'a> {
+    Template(&'a Path),
+    /// Each of its keys becomes a file.
+    Prefix(&'a str),
+}
+
+pub(super) struct RenderJob<'a> {
+    pub(super) input: Input<'a>,
     /// The services that `discover` has named. Without any, the template may ask for all.
     pub(super) services: &'a [String],
     /// The command's name, which begins each message.
@@ -48,9 +57,18 @@ struct Reading {
     revision: Option<i64>,
 }
 
+impl Reading {
+    /// From here on, a failure lasts until the keys change, so they must be watched.
+    fn record_page(&mut self, asked_revision: Option<i64>, target: (&'static str, String), page: &Page) {
+        self.revision = asked_revision.or(Some(page.revision));
+        self.targets.insert(target);
+        self.keys.extend(page.items.iter().map(|entry| (entry.key_bytes(), entry.mod_revision)));
+    }
+}
+
 pub(super) struct Renderer<'a> {
     session: &'a mut Session,
-    template: &'a Template<'a>,
+    job: &'a RenderJob<'a>,
     args: &'a Delivery,
     reading: Reading,
     last_change: LastChange,
@@ -59,16 +77,16 @@ pub(super) struct Renderer<'a> {
 }
 
 impl<'a> Renderer<'a> {
-    pub(super) fn new(session: &'a mut Session, template: &'a Template<'a>, args: &'a Delivery) -> Self {
-        Self { session, template, args, reading: Reading::default(), last_change: LastChange::default(), source: 0 }
+    pub(super) fn new(session: &'a mut Session, job: &'a RenderJob<'a>, args: &'a Delivery) -> Self {
+        Self { session, job, args, reading: Reading::default(), last_change: LastChange::default(), source: 0 }
     }
 
     /// The template is read on every call, so it can be edited at any time.
-    pub(super) async fn render(&mut self) -> Result<String, CliError> {
+    pub(super) async fn render(&mut self) -> Result<Vec<u8>, CliError> {
         let reported = std::mem::take(&mut self.reading).notes;
-        let rendered = self.read_until_rendered().await;
+        let rendered = self.build_contents().await;
         for note in self.reading.notes.difference(&reported) {
-            print_note(&format!("{}: {note}", self.template.label));
+            print_note(&format!("{}: {note}", self.job.label));
         }
         rendered.map_err(|error| hide_values(error, &self.reading.secret_values))
     }
@@ -79,14 +97,37 @@ impl<'a> Renderer<'a> {
 
     /// Renders the present template with the keys as they were at a revision.
     pub(super) async fn render_at(&mut self, revision: i64) -> Result<Version<Vec<u8>>, CliError> {
-        let mut past = Renderer::new(self.session, self.template, self.args);
+        let mut past = Renderer::new(self.session, self.job, self.args);
         past.reading.revision = Some(revision);
-        let text = past.read_until_rendered().await.map_err(|error| hide_values(error, &past.reading.secret_values))?;
+        let text = past.build_contents().await.map_err(|error| hide_values(error, &past.reading.secret_values))?;
         past.build_version(text).await
     }
 
-    async fn read_until_rendered(&mut self) -> Result<String, CliError> {
-        let Template { path, services, .. } = self.template;
+    async fn build_contents(&mut self) -> Result<Vec<u8>, CliError> {
+        match self.job.input {
+            Input::Template(path) => self.read_until_rendered(path).await.map(String::into_bytes),
+            Input::Prefix(prefix) => self.read_files(prefix).await.map(|files| files.encode()),
+        }
+    }
+
+    async fn read_files(&mut self, prefix: &str) -> Result<FileSet, CliError> {
+        self.source = hash_source(prefix.as_bytes());
+        let revision = self.reading.revision.take();
+        let request =
+            Request::new(Method::Get, "/v1/kv").with_optional_param("revision", revision).with("prefix", prefix);
+        let page = Pager::new(mark_secrets(request)).read_all(self.session).await?;
+        self.reading.record_page(revision, ("prefix", prefix.to_owned()), &page);
+        let files = FileSet::from_entries(&page.items, prefix, &page.secret_keys, self.args.mode)?;
+        if files.0.len() < self.args.at_least {
+            let count = format_count(files.0.len() as u64, "key", "keys");
+            return Err(CliError::other(format!("{prefix} has {count}, but needs at least {}", self.args.at_least)));
+        }
+        self.reading.notes.extend(files.0.is_empty().then(|| format!("warning: no key begins with {prefix}")));
+        Ok(files)
+    }
+
+    async fn read_until_rendered(&mut self, path: &Path) -> Result<String, CliError> {
+        let services = self.job.services;
         let name = path.display().to_string();
         let source = crate::env::read_small_text(path).map_err(|error| CliError::io(&name, &error))?;
         // An editor may have truncated the template, and not yet written it.
@@ -131,10 +172,7 @@ impl<'a> Renderer<'a> {
             Lookup::Config(prefix) => fetch_prefix_schema(self.session, prefix.as_bytes(), false).await?,
             _ => PrefixSchema::default(),
         };
-        // From here on, a failure lasts until the keys change, so they must be watched.
-        self.reading.revision = revision.or(Some(page.revision));
-        self.reading.targets.insert((parameter, name));
-        self.reading.keys.extend(page.items.iter().map(|entry| (entry.key_bytes(), entry.mod_revision)));
+        self.reading.record_page(revision, (parameter, name), &page);
         let secrets = page.items.iter().filter(|entry| page.secret_keys.contains(&entry.key_bytes()));
         self.reading.secret_values.extend(secrets.filter_map(|entry| entry.value.clone()));
         for entry in &mut page.items {
@@ -146,10 +184,13 @@ impl<'a> Renderer<'a> {
         }
         let value = match (&lookup, page.items.first()) {
             (Lookup::Service(service), _) => {
-                let instances = self.parse_instances(&page.items);
+                let mut instances = self.parse_instances(&page.items);
+                if instances.len() < self.args.at_least {
+                    self.add_stand_ins(Some(service), &mut instances).await?;
+                }
                 Some(self.require_enough(service, &instances)?)
             }
-            (Lookup::ServiceNames, _) => Some(self.add_all_services(&page.items)?),
+            (Lookup::ServiceNames, _) => Some(self.add_all_services(&page.items).await?),
             (_, None) => None,
             (Lookup::Key(_) | Lookup::StoredFile(_), Some(entry)) => Some(require_text(entry)?.into()),
             (Lookup::Tree(prefix), _) => {
@@ -173,9 +214,11 @@ impl<'a> Renderer<'a> {
     }
 
     /// Returns the names of the services, and keeps their instances so that they need no read of their own.
-    fn add_all_services(&mut self, entries: &[Entry]) -> Result<serde_json::Value, CliError> {
+    async fn add_all_services(&mut self, entries: &[Entry]) -> Result<serde_json::Value, CliError> {
         let mut names = BTreeSet::new();
-        for instances in self.parse_instances(entries).chunk_by(|one, next| one.name == next.name) {
+        let mut instances = self.parse_instances(entries);
+        self.add_stand_ins(None, &mut instances).await?;
+        for instances in instances.chunk_by(|one, next| one.name == next.name) {
             let name = &instances[0].name;
             let list = self.require_enough(name, instances)?;
             self.reading.data.insert(Lookup::Service(name.clone()), Some(list));
@@ -202,6 +245,30 @@ impl<'a> Renderer<'a> {
         instances
     }
 
+    /// Gives a service with too few instances those that lost contact together, if that makes enough. Otherwise the
+    /// file would stay as it was just before the last of them expired, and that one would get all traffic.
+    async fn add_stand_ins(&mut self, service: Option<&str>, instances: &mut Vec<Instance>) -> Result<(), CliError> {
+        let at_least = self.args.at_least;
+        if self.args.once || at_least == 0 {
+            return Ok(());
+        }
+        // An error leaves the revision unset, so that the caller retries without waiting for a change.
+        let revision = self.reading.revision.take();
+        let stand_ins = fetch_stand_ins(&self.session.client, service, revision).await?;
+        self.reading.revision = revision;
+        for lost in stand_ins.chunk_by(|one, next| one.name == next.name) {
+            let name = &lost[0].name;
+            let registered = instances.iter().filter(|instance| instance.name == *name).count();
+            if registered < at_least && registered + lost.len() >= at_least {
+                let count = format_count(lost.len() as u64, "instance", "instances");
+                self.reading.notes.insert(format!("warning: keeping {count} of {name} that lost contact"));
+                instances.extend_from_slice(lost);
+            }
+        }
+        instances.sort_by_cached_key(|instance| format!("{}/{}", instance.name, instance.instance));
+        Ok(())
+    }
+
     fn require_enough(&self, service: &str, instances: &[Instance]) -> Result<serde_json::Value, CliError> {
         if instances.len() < self.args.at_least {
             let count = format_count(instances.len() as u64, "instance", "instances");
@@ -224,7 +291,7 @@ impl<'a> Renderer<'a> {
     }
 
     /// Finds out where the text of the last rendering stands in the history.
-    pub(super) async fn build_version(&mut self, text: String) -> Result<Version<Vec<u8>>, CliError> {
+    pub(super) async fn build_version(&mut self, text: Vec<u8>) -> Result<Version<Vec<u8>>, CliError> {
         let mut in_history = None;
         if let Some(revision) = self.reading.revision {
             let found = find_last_change(&self.session.client, &self.list_targets(), revision).await;
@@ -233,7 +300,7 @@ impl<'a> Renderer<'a> {
         let keys = std::mem::take(&mut self.reading.keys);
         let revision = self.last_change.update(keys.values().copied().max(), in_history, self.reading.revision);
         let origin = self.reading.revision.map(|store_revision| Origin { store_revision, keys: keys.into() });
-        Ok(Version { value: text.into_bytes(), change: Change { revision, source: self.source }, origin })
+        Ok(Version { value: text, change: Change { revision, source: self.source }, origin })
     }
 
     /// Returns the error if an outage ends the wait.

@@ -1,8 +1,10 @@
-//! Puts a rendered text into its file, and tells a program about it.
+//! Puts a rendered text into its file, or a set of files into their directory, and tells a program about it.
 //!
 //! Invariant: from before the file is changed until the program has taken the change, `PendingReload` holds the
 //! former contents. So a reload that is due, and what to fall back to, outlast this process.
 
+use super::directory::{CURRENT_LINK, Directory};
+use super::file_set::FileSet;
 use super::pending::PendingReload;
 use super::replace::{NewFile, is_special, is_stdout, read_regular_file};
 use crate::args::Delivery;
@@ -19,7 +21,7 @@ use std::ffi::OsString;
 use std::fs::File;
 use std::io::Write as _;
 use std::os::fd::AsFd as _;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 use tokio::time::timeout;
 
@@ -32,20 +34,31 @@ pub(super) struct Target<'a> {
     pub(super) path: &'a Path,
     args: &'a Delivery,
     label: &'static str,
-    pending: PendingReload<'a>,
+    /// Set if the path is a directory. Its contents are then an encoded `FileSet`.
+    directory: Option<Directory<'a>>,
+    pending: PendingReload,
     is_reload_due: Cell<bool>,
     /// What was last written, if the path is a pipe or a device.
     sent: RefCell<Option<Vec<u8>>>,
 }
 
 impl<'a> Target<'a> {
-    pub(super) fn new(path: &'a Path, args: &'a Delivery, label: &'static str) -> Self {
-        let pending = PendingReload::load(path);
-        Self { path, args, label, is_reload_due: Cell::new(pending.is_due()), pending, sent: RefCell::default() }
+    pub(super) fn new(path: &'a Path, is_directory: bool, args: &'a Delivery, label: &'static str) -> Self {
+        // The link is what is replaced in a directory, so it takes the place of the file.
+        let pending = PendingReload::load(if is_directory { path.join(CURRENT_LINK) } else { path.to_owned() });
+        let (directory, is_reload_due) = (is_directory.then(|| Directory::new(path)), Cell::new(pending.is_due()));
+        Self { path, args, label, directory, is_reload_due, pending, sent: RefCell::default() }
+    }
+
+    fn read_current(&self) -> Option<Vec<u8>> {
+        match &self.directory {
+            Some(directory) => directory.read_current().map(|files| files.encode()),
+            None => read_regular_file(self.path),
+        }
     }
 
     fn has_contents(&self, contents: &[u8]) -> bool {
-        read_regular_file(self.path).as_ref().or(self.sent.borrow().as_ref()).is_some_and(|there| there == contents)
+        self.read_current().as_ref().or(self.sent.borrow().as_ref()).is_some_and(|there| there == contents)
     }
 
     pub(super) fn is_in_effect(&self, contents: &[u8]) -> bool {
@@ -53,14 +66,34 @@ impl<'a> Target<'a> {
     }
 
     pub(super) fn read_last_good(&self) -> Option<Vec<u8>> {
-        [self.pending.read_former(), read_regular_file(self.path)].into_iter().flatten().find(|bytes| !bytes.is_empty())
+        [self.pending.read_former(), self.read_current()].into_iter().flatten().find(|bytes| !bytes.is_empty())
     }
 
-    /// Writes the file if it differs and passes `--check`.
+    /// Writes the contents if they differ and pass `--check`.
     pub(super) async fn write(&self, contents: &[u8]) -> Result<(), CliError> {
-        if self.has_contents(contents) {
-            return Ok(());
+        let is_same = self.has_contents(contents);
+        let Some(directory) = &self.directory else {
+            return if is_same { Ok(()) } else { self.write_file(contents).await };
+        };
+        if !is_same {
+            let files =
+                FileSet::decode(contents).ok_or_else(|| CliError::other("the saved copy of the files is damaged"))?;
+            let generation = directory.stage(&files)?;
+            self.run_check(|| Ok(generation.path.clone())).await?;
+            self.replace(|| generation.commit())?;
         }
+        self.update_links()
+    }
+
+    /// A new link makes a reload due, because the program could not see that file before.
+    pub(super) fn update_links(&self) -> Result<(), CliError> {
+        if self.directory.as_ref().map_or(Ok(false), Directory::update_links)? {
+            self.is_reload_due.set(true);
+        }
+        Ok(())
+    }
+
+    async fn write_file(&self, contents: &[u8]) -> Result<(), CliError> {
         if is_stdout(self.path) && self.args.check.is_none() {
             let mut stdout = std::io::stdout();
             stdout.write_all(contents).and_then(|()| stdout.flush()).map_err(|error| CliError::io("stdout", &error))?;
@@ -69,23 +102,31 @@ impl<'a> Target<'a> {
             return Ok(());
         }
         let mut new_file = NewFile::create(self.path, contents, self.args)?;
-        if let Some(check) = &self.args.check {
-            // The path is an argument, so the shell never interprets it.
-            let (script, candidate) = (check.replace("{}", "\"$1\""), new_file.find_path()?);
-            self.run_command(&["sh".into(), "-c".into(), script.into(), "sh".into(), candidate.into()], "the check")
-                .await?;
-        }
+        self.run_check(|| new_file.find_path()).await?;
+        self.replace(|| new_file.commit(self.label))?;
+        self.sent.replace(is_special(self.path).then(|| contents.to_vec()));
+        Ok(())
+    }
+
+    async fn run_check(&self, find_candidate: impl FnOnce() -> Result<PathBuf, CliError>) -> Result<(), CliError> {
+        let Some(check) = &self.args.check else { return Ok(()) };
+        // The path is an argument, so the shell never interprets it.
+        let (script, candidate) = (check.replace("{}", "\"$1\""), find_candidate()?);
+        self.run_command(&["sh".into(), "-c".into(), script.into(), "sh".into(), candidate.into()], "the check").await
+    }
+
+    /// Saves the former contents, commits the new ones, and makes a reload due.
+    fn replace(&self, commit: impl FnOnce() -> Result<(), CliError>) -> Result<(), CliError> {
         let has_reader =
             self.args.signal.is_some() || !self.args.command.is_empty() || self.args.rollout.rolling.is_some();
-        if has_reader && let Err(error) = self.pending.save_former() {
+        if has_reader && let Err(error) = self.pending.save_former(|| self.read_current()) {
             print_note(&format!(
                 "{}: warning: a failed reload may be forgotten on exit: {}",
                 self.label,
                 error.message()
             ));
         }
-        new_file.commit(self.label)?;
-        self.sent.replace(is_special(self.path).then(|| contents.to_vec()));
+        commit()?;
         if has_reader {
             self.pending.set_due_attribute();
         }

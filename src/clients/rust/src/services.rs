@@ -84,7 +84,8 @@ fn log_notice(notice: Notice<'_>) {
     }
 }
 
-/// The options of a registration. Await it to get the [`Registration`] once others can see the instance.
+/// The options of a registration. Await it to get the [`Registration`] once others can see the instance, or
+/// at once if an operator has put the instance into maintenance.
 #[derive(Debug)]
 #[must_use = "nothing is registered until you await it"]
 pub struct RegisterBuilder {
@@ -121,6 +122,7 @@ impl RegisterBuilder {
             address: Some(address.parse().map_err(|why| Error::invalid(format!("address of {name}: {why}")))?),
             meta,
             ttl,
+            has_check: false,
             fence: tenure.fence_header()?,
             wait,
         };

@@ -398,7 +398,10 @@ export abstract class Client {
     });
   }
 
-  /** Registers an instance of a service, such as `web/1` at `http://10.0.0.7:8080`. */
+  /**
+   * Registers an instance of a service, such as `web/1` at `http://10.0.0.7:8080`. If an operator has put the instance
+   * into maintenance, the registration begins with a gap.
+   */
   register(name: string, address: string, options: RegisterOptions = {}): Promise<Registration> {
     return this.#cluster.call(options.signal, async (signal) => {
       this.#cluster.checkOptions('register', options, arguments[3]);

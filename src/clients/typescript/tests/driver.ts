@@ -72,8 +72,8 @@ async function execute(call: Call): Promise<object> {
       return t.elect(name, { ttl, value }, (me) => (call.fails ? fail(id) : work(id, me)));
     case 'register':
       for (const me = await t.register(name, call.address, { ttl }); ;) {
-        await work(id, me);
         await me.registered();
+        await work(id, me);
       }
     case 'watch': {
       const watch = await t.watch(call.prefix, { initial: call.initial }).open();

@@ -56,7 +56,7 @@ function Continuous({ backups: { location, encrypted, warning, restorable, timel
         ${restorable && `since ${time(restorable.from)}`}
       <//>
       <${Stat} icon="archive" label="Last full image" value=${newest ? html`<${Ago} at=${newest.at} />` : "None yet"}>${newest && size(newest.bytes)}<//>
-      <${Stat} icon=${encrypted ? "lock" : "lock-open"} label="Location" value=${encrypted ? "Encrypted" : "Unencrypted"}><code>${location}</code><//>
+      <${Stat} icon=${encrypted ? "lock" : "lock-open"} label="Location" value=${encrypted ? "Encrypted" : "Not encrypted"}><code>${location}</code><//>
     </div>
     ${(periods.length > 1 || differing.length > 0) && html`<${Card} title="Restorable periods" icon="calendar" about="You cannot restore to a time inside a gap." flush>
       <${Table} label="Restorable periods" rows=${spans} rowKey=${(/** @type {Span} */ span) => `${span.subject} ${span.from} ${span.isGap}`} columns=${SPAN_COLUMNS} />

@@ -1,4 +1,4 @@
-// The instances that have left recently, with when and why.
+// The instances that are absent or have left recently, with when and why.
 import { shorten, time } from "../../core/format.js";
 import { html } from "../../core/html.js";
 import { linkTo } from "../../core/route.js";
@@ -11,13 +11,19 @@ import { RECENT_HOURS } from "./registry.js";
 /** @typedef {import("./model.js").Departure} Departure */
 
 const DEPARTURES_SHOWN = 10;
+const MESSAGE_SHOWN = 240;
 
 /** @param {Departure} departure */
-export function explainDeparture({ reason, by }) {
+export function explainDeparture({ reason, by, message = "" }) {
   if (!reason) return "It may have left earlier: the history does not record when or why";
-  if (reason === "expired") return "Its lease expired: it stopped renewing";
-  if (reason === "lease_revoked") return "Its lease was revoked: it stopped, failed its check, or was removed";
-  return by ? `Its key was deleted by ${by}` : "Its key was deleted";
+  const [, tag, rest] = /^(lost-contact|check-failed): (.*)$/s.exec(message) ?? [];
+  const withDetail = (/** @type {string} */ text, detail = message) => (detail ? `${text}: ${shorten(detail, MESSAGE_SHOWN)}` : text);
+  if (reason === "maintenance") return withDetail(by ? `In maintenance, started by ${by}` : "In maintenance");
+  if (reason === "check-failed") return withDetail("It failed its check");
+  if (tag === "check-failed") return withDetail("It failed its check", rest);
+  if (reason === "expired") return "It lost contact: its lease expired";
+  if (reason === "lease_revoked") return tag ? withDetail("It lost contact", rest) : withDetail("It deregistered");
+  return withDetail(by ? `Its key was deleted by ${by}` : "Its key was deleted");
 }
 
 /** @param {{ services: import("./model.js").Service[], completeSince?: string }} props */
@@ -35,16 +41,16 @@ export function Departures({ services, completeSince }) {
       </span>`,
     },
     { title: "Address", cell: ({ address, secret }) => (secret ? html`<${Mask} />` : address && html`<code>${shorten(address)}</code>`) },
-    { title: "Left", cell: ({ at }) => at && html`<${Ago} at=${at} />` },
+    { title: "Since", cell: ({ at }) => at && html`<${Ago} at=${at} />` },
     { title: "Reason", cell: explainDeparture },
   ];
   const about = isCut
     ? `Since ${time(completeSince)}. There were too many changes to look further back.`
     : `In the last ${RECENT_HOURS} hours, as far as the history goes back.`;
-  return html`<${Card} flush class="departures" icon="log-out" title="Left recently" about=${about}>
+  return html`<${Card} flush class="departures" icon="log-out" title="Absent or left recently" about=${about}>
     ${departures.length === 0 ? html`<p class="none dim">No instance has left since then.</p>` : html`
       <${Bounded} rows=${departures} step=${DEPARTURES_SHOWN} noun="departures">${(/** @type {Departure[]} */ shown) =>
-        html`<${Table} label="Left recently" columns=${columns} rows=${shown} rowKey=${(/** @type {Departure} */ { key }) => key} />`}<//>
+        html`<${Table} label="Absent or left recently" columns=${columns} rows=${shown} rowKey=${(/** @type {Departure} */ { key }) => key} />`}<//>
     `}
   <//>`;
 }

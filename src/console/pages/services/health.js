@@ -7,12 +7,12 @@ import { Badge } from "../../parts/figures.js";
 
 /** @type {Record<Health, { title: string, tone?: import("../../parts/figures.js").Tone, meaning: string }>} */
 export const HEALTH = {
-  healthy: { title: "Healthy", tone: "good", meaning: "Lease renewed in time" },
+  healthy: { title: "Healthy", tone: "good", meaning: "Passes its check, or its rollout" },
   overdue: { title: "Overdue", tone: "warn", meaning: "Under a third of the lease is left" },
   failing: { title: "Failing", tone: "bad", meaning: "Its program exits, or fails its check" },
   changing: { title: "Changing", meaning: "Its program is starting, and has not settled yet" },
   behind: { title: "Behind", tone: "warn", meaning: "It keeps an older configuration, because the newest does not work" },
-  unchecked: { title: "Unchecked", meaning: "No lease, so a failure goes unnoticed" },
+  unchecked: { title: "Unchecked", meaning: "Reports no check, so a failure may go unnoticed" },
 };
 
 const HEALTHS = /** @type {Health[]} */ (Object.keys(HEALTH));

@@ -3,13 +3,14 @@ import { isOverdue } from "../../core/lease-times.js";
 
 /**
  * @typedef {import("../../core/entries.js").Entry} Entry
- * @typedef {"healthy" | "overdue" | "unchecked" | "failing" | "changing" | "behind"} Health `healthy`: its lease lives, and is
- *   not known to be overdue. The last three are for instances of `--rolling`.
+ * @typedef {"healthy" | "overdue" | "unchecked" | "failing" | "changing" | "behind"} Health `healthy`: it has a check, and its
+ *   lease is not known to be overdue. The last three are for instances of `--rolling`.
  * @typedef {{ key: string, service: string, name: string, address?: string, node?: string, meta: Record<string, unknown>,
  *   flaw?: string, secret?: boolean }} Registration `flaw` says why `tenure discover` skips it. A secret one has only its names.
  * @typedef {Registration & { lease?: string, ttlMs?: number, since: import("../../parts/leases.js").Since | null }} Registered
  * @typedef {Registered & { health: Health, remainingMs?: number }} Instance
- * @typedef {Registration & { revision: number, at?: string, reason?: "deleted" | "expired" | "lease_revoked", by?: string }} Departure
+ * @typedef {Registration & { revision: number, at?: string, by?: string, message?: string,
+ *   reason?: "deleted" | "expired" | "lease_revoked" | "check-failed" | "maintenance" }} Departure
  *   Without a `reason` it is not in the history, and `at` is when the page noticed it.
  * @typedef {{ name: string, instances: Instance[], departures: Departure[], counts: Record<Health, number> }} Service
  */
@@ -67,16 +68,31 @@ export function parseRegistration({ key = "", value, secret }) {
 /** An instance of `--rolling` keeps its lease while its program is down. @param {Registration} registration @returns {Health | undefined} */
 function judgeRollingInstance({ service, meta }) {
   if (!service.startsWith("rolling.")) return undefined;
-  return meta.health === "failing" ? "failing" : HEALTH_OF_STATE.get(meta.state);
+  return meta.health === "failing" ? "failing" : (HEALTH_OF_STATE.get(meta.state) ?? "healthy");
+}
+
+/**
+ * Lets the reason why an instance stays out replace that of its last departure. Returns the newest first.
+ * @param {Departure[]} departures @param {Departure[]} absences @param {Registered[]} registered
+ */
+export function mergeAbsences(departures, absences, registered) {
+  const byKey = new Map(departures.map((departure) => [departure.key, departure]));
+  const present = new Set(registered.map(({ key }) => key));
+  for (const absence of absences.filter(({ key }) => !present.has(key))) {
+    const { reason, message, revision, at, by } = absence;
+    byKey.set(absence.key, { ...(byKey.get(absence.key) ?? absence), reason, message, revision, at, by });
+  }
+  return [...byKey.values()].sort((a, b) => b.revision - a.revision);
 }
 
 /**
  * Groups instances by service. A service without instances stays while one of its departures is known.
  * Such services come first.
  * @param {Registered[]} registered @param {Departure[]} departures @param {Map<string, number>} [remainingTimes]
+ * @param {Set<string>} [checkedLeases] The leases of instances that have a health check.
  * @returns {Service[]}
  */
-export function groupServices(registered, departures, remainingTimes) {
+export function groupServices(registered, departures, remainingTimes, checkedLeases) {
   /** @type {Map<string, Service>} */
   const services = new Map();
   const serviceNamed = (/** @type {string} */ name) => {
@@ -87,7 +103,8 @@ export function groupServices(registered, departures, remainingTimes) {
   for (const instance of registered.toSorted((a, b) => compareNames(a.name, b.name))) {
     const remainingMs = instance.lease === undefined ? undefined : remainingTimes?.get(instance.lease);
     const isLate = remainingMs !== undefined && isOverdue(remainingMs, instance.ttlMs ?? 0);
-    const health = instance.lease === undefined ? "unchecked" : isLate ? "overdue" : (judgeRollingInstance(instance) ?? "healthy");
+    const isChecked = instance.lease !== undefined && checkedLeases?.has(instance.lease);
+    const health = isLate ? "overdue" : (judgeRollingInstance(instance) ?? (isChecked ? "healthy" : "unchecked"));
     const service = serviceNamed(instance.service);
     service.instances.push({ ...instance, health, remainingMs });
     service.counts[health]++;

@@ -37,7 +37,7 @@ export default function Services({ rest: name }) {
 /** What the page leaves out. @param {{ catalog: Catalog }} props */
 const Footnotes = ({ catalog: { strayKeys, untimed } }) => html`
   ${untimed > 0 && html`<p class="dim small">
-    For ${plural(untimed, "instance")}, this page knows only that the lease has not expired. They count as healthy, even if a renewal is overdue.
+    For ${plural(untimed, "instance")}, this page knows only that the lease has not expired. A renewal may be overdue.
   </p>`}
   ${strayKeys > 0 && html`<p class="dim small">
     Keys in <a href=${folderLink(ROOT)}>${ROOT}</a> that are not named <code>${ROOT}NAME/INSTANCE</code> are left out: ${count(strayKeys)}.

@@ -7,7 +7,7 @@ import { parseRegistration } from "./model.js";
  * @typedef {import("../../core/entries.js").Entry} Entry
  * @typedef {{ prefix: string } | { start: string, end: string }} Range
  * @typedef {{ key?: string, type: "put" | "delete", revision: number, value?: string, secret?: boolean, at?: string, by?: string,
- *   reason?: Departure["reason"] }} LoggedChange
+ *   message?: string, reason?: Departure["reason"] }} LoggedChange
  * @typedef {{ items: LoggedChange[], more: boolean, next?: string }} LogPage
  */
 
@@ -93,12 +93,12 @@ export class Registry {
   /** @param {LoggedChange[]} changes */
   #recordDepartures(changes) {
     const values = new Map(this.#entries.map(({ key, value, secret }) => [key, { value, secret }]));
-    for (const { key, type, value, secret, revision, at, by, reason } of changes.toReversed()) {
+    for (const { key, type, value, secret, revision, at, by, reason, message } of changes.toReversed()) {
       if (type === "put") values.set(key, { value, secret });
       const registration = type === "delete" && parseRegistration({ key, ...values.get(key) });
       if (!registration) continue;
       this.#departures.delete(registration.key);
-      this.#departures.set(registration.key, { ...registration, revision, at, by, reason });
+      this.#departures.set(registration.key, { ...registration, revision, at, by, reason, message });
     }
     for (const [key, { at }] of this.#departures) {
       const isRecent = at !== undefined && Date.now() - Date.parse(at) < RECENT_HOURS * 3_600_000;

@@ -6,7 +6,8 @@ import { LeaseTimes } from "../../core/lease-times.js";
 import { readableParts } from "../../core/rights.js";
 import { identity } from "../../core/session.js";
 import { useStore } from "../../core/store.js";
-import { ROOT, groupServices } from "./model.js";
+import { Absences } from "./absences.js";
+import { ROOT, groupServices, mergeAbsences } from "./model.js";
 import { Registry } from "./registry.js";
 
 /**
@@ -42,24 +43,28 @@ export function useServices(name) {
   const readTimes = async (/** @type {AbortSignal} */ signal) => {
     const ids = leases.current;
     const remaining = await leaseTimes.read(ids, signal);
-    return { remaining, untimed: ids.filter((id) => !remaining.has(id)).length };
+    const checked = new Set(leaseTimes.listed.filter(({ metadata }) => metadata?.checked === true).map(({ id }) => id));
+    return { remaining, checked, untimed: ids.filter((id) => !remaining.has(id)).length };
   };
   const times = useLoaded(readTimes, [registries, hasLeases], { every: LEASES_EVERY_MS });
+  const absences = useMemo(() => new Absences(), [registries]);
+  const absent = useLoaded((signal) => absences.load(ranges, signal), [absences], { every: LEASES_EVERY_MS });
   /** @type {Catalog | undefined} */
   const data = useMemo(() => {
     const parts = state.data;
     if (!parts) return undefined;
-    const departures = parts.flatMap((part) => part.departures).sort((a, b) => b.revision - a.revision);
+    const instances = parts.flatMap((part) => part.instances);
+    const departures = mergeAbsences(parts.flatMap((part) => part.departures), absent.data ?? [], instances);
     return {
-      services: groupServices(parts.flatMap((part) => part.instances), departures, times.data?.remaining),
+      services: groupServices(instances, departures, times.data?.remaining, times.data?.checked),
       strayKeys: parts.reduce((sum, part) => sum + part.strayKeys, 0),
       more: parts.some((part) => part.more),
       completeSince: parts.flatMap((part) => part.completeSince ?? []).sort().at(-1),
       untimed: times.data?.untimed ?? 0,
     };
-  }, [state.data, times.data]);
+  }, [state.data, times.data, absent.data]);
   useOutageAnnouncements(data?.services);
-  return { state: { data, error: state.error ?? times.error, reload: state.reload }, prefix, ranges };
+  return { state: { data, error: state.error ?? times.error ?? absent.error, reload: state.reload }, prefix, ranges };
 }
 
 /** Tells screen readers when a service loses its last instance. @param {import("./model.js").Service[] | undefined} services */

@@ -26,7 +26,9 @@ test("an instance is listed while it passes its check, and its service stays aft
   assert.match(await row(page, "Instances", address).innerText(), /Healthy.*version=1\.4\s+\d+ s/s);
   server.close();
   await page.getByText("web has no instances").waitFor();
-  await row(page, "Left recently", address).getByText("failed its check").waitFor();
+  await row(page, "Left recently", address).getByText(/failed its check: .*refused/i).waitFor();
+  await suite.api("PUT", "/v1/services/web/1/maintenance", "new disk");
+  await row(page, "Left recently", address).getByText("In maintenance, started by root: new disk").waitFor();
   await page.getByRole("link", { name: "All services" }).click();
   await row(page, "Services", "web").getByText("No instances").waitFor();
 });
@@ -49,7 +51,7 @@ test("other ways to register are shown as text, and the page catches up after a 
   await page.getByRole("link", { name: "All services" }).click();
   await page.getByLabel("Search services").fill("RACK-4");
   await row(page, "Services", "web").waitFor({ state: "detached" });
-  await row(page, "Services", "db").getByText("1 unchecked").waitFor();
+  await row(page, "Services", "db").getByText("2 unchecked").waitFor();
   await checkAccessibility(page);
 });
 
@@ -72,7 +74,7 @@ test("an instance that stops renewing is overdue, and leaves when its lease expi
     await row(page, "Instances", "late:80").getByText("Overdue").waitFor({ timeout: 8000 });
     return true;
   }, 90_000);
-  await row(page, "Left recently", "late:80").getByText("Its lease expired").waitFor();
+  await row(page, "Left recently", "late:80").getByText("It lost contact").waitFor();
 });
 
 test("hundreds of instances take few requests, and a compacted history is not guessed at", async () => {
@@ -106,7 +108,7 @@ test("a namespace's user sees the one service that she may read, and which right
   await suite.api("PUT", "/v1/roles/web?ns=team", { rules: [{ actions: ["read"], prefix: "services/web/" }, { actions: ["read"], key: "services/one/1" }] });
   await suite.api("POST", "/v1/users?ns=team", { name: "tina", password: "tinapw", roles: ["web"] });
   const page = await suite.open("services", { user: "tina", userNs: "team" });
-  await row(page, "Services", "web:80").getByText("1 healthy").waitFor();
+  await row(page, "Services", "web:80").getByText("1 unchecked").waitFor();
   await suite.api("PUT", "/v1/kv/services/one/1?ns=team", "one:80");
   await row(page, "Services", "one:80").waitFor();
   assert.doesNotMatch(await page.locator("main").innerText(), /secret|not have permission/);

@@ -20,11 +20,11 @@ test("what discovery skips has a flaw", () => {
   assert.ok(parse("a:1", "services/web/a/b").flaw);
 });
 
-test("health follows the lease, and a service without instances comes first", () => {
+test("health follows the lease and the check, and a service without instances comes first", () => {
   const instance = (name, lease) => ({ ...parse("a:1", `services/api/${name}`), lease, ttlMs: lease && 15_000 });
   const instances = [instance("10", "late"), instance("2", "fresh"), instance("3", "unasked"), instance("4")];
-  const [web, api] = groupServices(instances, [parse("a:1")], new Map([["late", 4000], ["fresh", 7000]]));
+  const [web, api] = groupServices(instances, [parse("a:1")], new Map([["late", 4000], ["fresh", 7000]]), new Set(["late", "fresh"]));
   assert.deepEqual([web.name, web.instances.length, web.departures.length], ["web", 0, 1]);
-  assert.deepEqual(api.instances.map(({ name, health }) => `${name} ${health}`), ["2 healthy", "3 healthy", "4 unchecked", "10 overdue"]);
-  assert.deepEqual(api.counts, { healthy: 2, overdue: 1, unchecked: 1, failing: 0, changing: 0, behind: 0 });
+  assert.deepEqual(api.instances.map(({ name, health }) => `${name} ${health}`), ["2 healthy", "3 unchecked", "4 unchecked", "10 overdue"]);
+  assert.deepEqual(api.counts, { healthy: 1, overdue: 1, unchecked: 2, failing: 0, changing: 0, behind: 0 });
 });

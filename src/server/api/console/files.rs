@@ -135,6 +135,7 @@ embed! {
     "pages/overview/cards.js",
     "pages/overview/page.css",
     "pages/overview/page.js",
+    "pages/services/absences.js",
     "pages/services/departures.js",
     "pages/services/detail.js",
     "pages/services/health.js",

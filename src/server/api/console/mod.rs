@@ -160,6 +160,15 @@ mod tests {
     }
 
     #[test]
+    fn no_file_of_the_console_may_be_framed() {
+        for file in &*FILES {
+            let response = file_response(file, &HeaderMap::new());
+            let policy = response.headers()[CONTENT_SECURITY_POLICY].to_str().unwrap();
+            assert!(policy.split(';').any(|directive| directive.trim() == "frame-ancestors 'none'"), "{}", file.name);
+        }
+    }
+
+    #[test]
     fn only_clients_that_accept_gzip_get_it() {
         for (accepted, is_compressed) in
             [("gzip, deflate, br", true), ("br, gzip", true), ("gzip;q=0", false), ("", false)]

@@ -99,6 +99,8 @@ codes! {
     SchemaViolation,
     MemoryFull,
     ValueLost,
+    InMaintenance,
+    NameTaken,
 }
 
 /// Whether a failed write may have been applied.
@@ -272,6 +274,10 @@ impl Code {
             Self::SchemaViolation => new_code_info(422, "schema-violation", "Schema violation"),
             Self::MemoryFull => new_code_info(507, "memory-full", "Memory full")
                 .with_hint("give the members that `tenure doctor` names more memory, or delete keys and compact"),
+            Self::InMaintenance => new_code_info(409, "in-maintenance", "In maintenance")
+                .with_hint("GET /v1/services?absent says why; DELETE /v1/services/NAME/INSTANCE/maintenance ends it"),
+            Self::NameTaken => new_code_info(409, "name-taken", "Name taken")
+                .with_hint("give each instance its own name; if the other one is gone, DELETE it first"),
             Self::ValueLost => new_code_info(500, "value-lost", "Value lost").with_hint(
                 "no member has a good copy. If that is the key's current value, write it again, delete the key, or ask \
                  `tenure doctor`. An older version goes with the next compaction",
@@ -461,6 +467,7 @@ fn classify_rejection(rejection: &Rejection, members: &mut Writer) -> Code {
             }
             Some(RejectionKind::TooManyRequests) => Code::Throttled,
             Some(RejectionKind::ValueLost) => Code::ValueLost,
+            Some(RejectionKind::InMaintenance) => Code::InMaintenance,
             None => {
                 members.write_string("parameter", field);
                 Code::InvalidParameter
@@ -582,6 +589,8 @@ mod tests {
 422 schema-violation
 507 memory-full
 500 value-lost
+409 in-maintenance
+409 name-taken
 ";
 
     #[test]

@@ -188,6 +188,7 @@ fn rejection_to_status(rejection: &Rejection) -> Status {
             Some(RejectionKind::MemoryFull) => NO_SPACE,
             Some(RejectionKind::TooLargeForMemory) => return Status::resource_exhausted(to_message(problem)),
             Some(RejectionKind::ValueLost) => return Status::data_loss(to_message(problem)),
+            Some(RejectionKind::InMaintenance) => return Status::failed_precondition(to_message(problem)),
             Some(RejectionKind::FenceRequired) => {
                 let advice = "write in a transaction that compares the create revision of the holder's key";
                 return Status::failed_precondition(format!("etcdserver: {problem}: {advice}"));

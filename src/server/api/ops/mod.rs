@@ -40,7 +40,7 @@ pub(crate) async fn version(call: &mut Call) -> Outcome {
     call.json_response(StatusCode::OK, None, json)
 }
 
-/// Serves a twenty-line cheat sheet for somebody who has just found this port.
+/// Serves a cheat sheet for somebody who has just found this port.
 pub(crate) async fn serve_cheat_sheet(call: &mut Call) -> Outcome {
     call.parse_query(&BASIC_PARAMS)?;
     let status = call.state.service.health().status();
@@ -67,6 +67,11 @@ create   curl -X PUT '{address}/v1/kv/job?cas=0' -d mine
 cas      curl -X PUT -H 'If-Match: \"{revision}\"' {address}/v1/kv/job -d next
 wait     curl -H 'If-None-Match: \"{revision}\"' '{address}/v1/kv/job?wait=60s'
 delete   curl -X DELETE {address}/v1/kv/hello
+watch    curl -N '{address}/v1/watch?prefix=app/'
+lease    curl -X POST '{address}/v1/leases?ttl=15s'
+lock     curl -X POST '{address}/v1/locks/deploy?ttl=30s&wait=10s'
+register curl -X PUT '{address}/v1/services/web/1?ttl=15s' -d 10.0.0.7:8080
+discover curl {address}/v1/services/web
 count    curl -X POST '{address}/v1/counters/hits?add=1'
 history  curl '{address}/v1/history/hello?limit=5'
 txn      curl --json '{{\"if\":[{{\"key\":\"a\",\"exists\":false}}],\"then\":[{{\"put\":{{\"key\":\"a\",\"value\":\"1\"}}}}]}}' {address}/v1/txn

@@ -228,7 +228,8 @@ impl Import {
         let (lines, puts): (Vec<u64>, Vec<PutOp>) = batch.puts.into_iter().unzip();
         let keys: Vec<Bytes> = puts.iter().map(|put| put.key.clone()).collect();
         let began = call.state.clock.monotonic();
-        let answer = call.service.kv().run_txn(&self.context, build_batch_txn(self.on_conflict, puts), None).await?;
+        let answer = call.service.kv().run_txn(&self.context, build_batch_txn(self.on_conflict, puts), None).await;
+        let answer = answer.map_err(|failure| add_line_to_maintenance_error(failure.into(), &lines, &keys))?;
         reader.extend_deadline(call.state.clock.monotonic().saturating_sub(began));
         let Reply::Txn(reply) = answer.body else { return Err(unexpected_reply_error("another command's reply")) };
         self.header = Some(answer.header);
@@ -249,6 +250,15 @@ impl Import {
 
 fn was_skipped(result: &OpReply) -> bool {
     matches!(result, OpReply::Txn(TxnReply { succeeded: false, .. }))
+}
+
+/// Every 409 of an import names a line. This rejection has its key only at the start of its text.
+fn add_line_to_maintenance_error(problem: Problem, lines: &[u64], keys: &[Bytes]) -> Problem {
+    let is_named = |key: &Bytes| problem.detail().starts_with(&format!("{} is in ", String::from_utf8_lossy(key)));
+    match keys.iter().position(is_named).filter(|_| problem.code() == Code::InMaintenance) {
+        Some(at) => problem.with_u64_field("line", lines[at]),
+        None => problem,
+    }
 }
 
 fn build_batch_txn(on_conflict: OnConflict, puts: Vec<PutOp>) -> Txn {

@@ -16,6 +16,7 @@ pub(crate) mod list;
 pub(crate) mod ratelimits;
 pub(crate) mod revert;
 pub(crate) mod schemas;
+pub(crate) mod services;
 pub(crate) mod ttl;
 pub(crate) mod txn;
 pub(crate) mod watch;

@@ -21,8 +21,9 @@ pub(crate) async fn list(call: &mut Call) -> Outcome {
     let mut json = Writer::with_capacity(256);
     json.begin_object();
     json.write_i64("revision", answer.header.revision);
-    if let Some(is_secret) = answer.body.is_secret {
+    if let Some((is_secret, is_marked)) = answer.body.is_secret.zip(answer.body.is_marked) {
         json.write_bool("secret", is_secret);
+        json.write_bool("marked", is_marked);
     }
     json.write_field_name("items");
     json.begin_array();

@@ -4,9 +4,10 @@ use super::txn_in_progress::{OpenTxn, SupersededVersion};
 use crate::machine::error::MachineError;
 use crate::machine::read::iter_live_keys;
 use crate::machine::state::index::{Direction, Head, History, KeyRecord, ValueSlot};
-use crate::machine::state::scalars::logical_bytes;
+use crate::machine::state::scalars::{FEATURE_LEVEL_0_7, logical_bytes};
 use crate::machine::state::{hash, leases};
-use crate::model::{DeleteReason, KeyRange, KeyValue, LeaseChoice, LeaseId, Rejection};
+use crate::model::key::services::to_maintenance_key;
+use crate::model::{DeleteReason, KeyRange, KeyValue, LeaseChoice, LeaseId, Rejection, RejectionKind};
 use crate::storage::record::{Record, RecordKind};
 use bytes::Bytes;
 use std::sync::Arc;
@@ -38,7 +39,20 @@ pub(super) struct DeleteResult {
 }
 
 impl OpenTxn<'_> {
+    /// Keeps an instance in maintenance from registering, whichever client or release it uses.
+    fn reject_if_in_maintenance(&self, key: &[u8]) -> Result<(), Rejection> {
+        let Some(maintenance_key) = to_maintenance_key(key) else { return Ok(()) };
+        let root = &self.machine.root;
+        if root.numbers.feature_level < FEATURE_LEVEL_0_7
+            || !root.index.get(&maintenance_key).is_some_and(|found| found.head.is_live())
+        {
+            return Ok(());
+        }
+        Err(RejectionKind::InMaintenance.with_problem(format!("{} is in maintenance", String::from_utf8_lossy(key))))
+    }
+
     pub(super) fn write_key(&mut self, write: KeyWrite<'_>) -> Result<WriteResult, MachineError> {
+        self.reject_if_in_maintenance(write.key)?;
         let (main, sub) = (self.main, self.next_sub_revision()?);
         let old = write.old;
         let live = old.map(|old| &old.head).filter(|head| head.is_live());

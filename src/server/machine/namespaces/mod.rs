@@ -25,7 +25,7 @@ pub use readers::Readers;
 
 use super::image::restore::RestoredMachines;
 use super::image::restore::verify::{Spill, Verified};
-use super::image::{Image, NAMESPACE, encode_image_block};
+use super::image::{BlockCopies, Image, NAMESPACE, encode_image_block};
 use super::read::Reader;
 use super::state::cluster::ClusterState;
 use super::state::hash::{ItemHasher, ItemKind};
@@ -408,13 +408,15 @@ impl Images {
         go_on: &dyn Fn() -> Result<(), Fault>,
         emit: &mut dyn FnMut(&[u8]) -> Result<(), Fault>,
     ) -> Result<(), Fault> {
-        self.write_with_references(None, go_on, emit)
+        self.write_snapshot(None, None, go_on, emit)
     }
 
-    /// Like `write_to`. With an `export`, it emits references to value files in place of the large blocks.
-    pub(crate) fn write_with_references(
+    /// Like `write_to`. With an `export`, it emits references to value files in place of the large blocks. The other
+    /// blocks are listed in `copies`.
+    pub(crate) fn write_snapshot(
         &self,
         mut export: Option<&mut BlockExport>,
+        mut copies: Option<&mut BlockCopies<'_>>,
         go_on: &dyn Fn() -> Result<(), Fault>,
         emit: &mut dyn FnMut(&[u8]) -> Result<(), Fault>,
     ) -> Result<(), Fault> {
@@ -422,7 +424,7 @@ impl Images {
             if *id != DEFAULT_ID {
                 emit(&encode_image_block(NAMESPACE, id)?)?;
             }
-            image.write_with_references(export.as_deref_mut(), go_on, emit)?;
+            image.write_snapshot(export.as_deref_mut(), copies.as_deref_mut(), go_on, emit)?;
         }
         Ok(())
     }

@@ -7,17 +7,19 @@ use super::iter_live_keys;
 use crate::machine::state::auth::User;
 use crate::machine::state::index::Direction;
 use crate::machine::state::root::Root;
-use crate::machine::state::scalars::{FEATURE_LEVEL_0_3, FEATURE_LEVEL_0_4};
+use crate::machine::state::scalars::{FEATURE_LEVEL_0_3, FEATURE_LEVEL_0_4, FEATURE_LEVEL_0_7};
 use crate::model::auth::qualified_names::is_same_owner;
 use crate::model::guard::GUARD_PREFIX;
 use crate::model::key::REVISION_KEY;
 use crate::model::key::rules::{SCHEMA_PREFIX, SECRET_PREFIX, find_ruled_range};
+use crate::model::key::services::to_instance_range;
 use crate::model::log::Op;
 use crate::model::{
     ClaimKind, ClaimName, Compare, CompareOp, CompareTarget, HIDDEN_PREFIX, KeyRange, LeaseChoice, LeaseId, Need, PutOp,
 };
 use bytes::Bytes;
 use std::borrow::Cow;
+use tenure_dial::internal::service_names::MAINTENANCE_PREFIX;
 
 /// A right that is enough for some of the requests that a wider one allows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -55,8 +57,18 @@ impl UserRights<'_> {
         if user.roles.iter().filter_map(|role| root.auth.builtin_role(role)).any(|role| role.allows(need)) {
             return true;
         }
-        let reads = |range: &KeyRange| root.auth.can_read(user, range) || self.can_take_claims(range);
-        let writes = |range: &KeyRange| root.auth.can_write(user, range);
+        // A right to an instance covers the keys that say why it is absent.
+        let find_instances =
+            |range: &KeyRange| to_instance_range(range).filter(|_| root.numbers.feature_level >= FEATURE_LEVEL_0_7);
+        let reads = |range: &KeyRange| {
+            root.auth.can_read(user, range)
+                || self.can_take_claims(range)
+                || find_instances(range).is_some_and(|instances| root.auth.can_read(user, &instances))
+        };
+        let writes = |range: &KeyRange| {
+            root.auth.can_write(user, range)
+                || find_instances(range).is_some_and(|instances| root.auth.can_write(user, &instances))
+        };
         // If a lease has an owner and no keys, only the owner has a right to it.
         let on_lease = |id: LeaseId, may: &dyn Fn(&KeyRange) -> bool| {
             let mut keys = root.attached.keys(id).peekable();
@@ -76,10 +88,12 @@ impl UserRights<'_> {
                 writes(range) && root.auth.can_write_all_keys(user)
             }
             // A guard decides who may write below its prefix, so only those who may write there can change it.
-            // The same goes for a rule, which also needs the right to read, because a schema could probe the values.
+            // The same goes for an instance's maintenance, and for a rule. A rule also needs the right to read, because
+            // a schema could probe the values.
             Need::Write(range) => {
                 writes(range)
                     && self.list_guarded_prefixes(range).iter().all(writes)
+                    && self.list_maintained_instances(range).iter().all(writes)
                     && self.list_ruled_ranges(range).iter().all(|ruled| writes(ruled) && self.can_read_ruled(ruled))
             }
             Need::Lease(id) => on_lease(*id, &writes),
@@ -104,6 +118,20 @@ impl UserRights<'_> {
         let guards = KeyRange::prefix(GUARD_PREFIX);
         let guards = iter_live_keys(self.root, &guards, Direction::Forward, self.root.numbers.revision, 0);
         guards.filter(|guard| range.contains(&guard.key.key)).filter_map(|guard| to_prefix(&guard.key.key)).collect()
+    }
+
+    /// Returns the instances whose maintenance a write to `range` can start or end.
+    fn list_maintained_instances(&self, range: &KeyRange) -> Vec<KeyRange> {
+        if !range.start.starts_with(HIDDEN_PREFIX) || self.root.numbers.feature_level < FEATURE_LEVEL_0_7 {
+            return Vec::new();
+        }
+        let maintenance = KeyRange::prefix(MAINTENANCE_PREFIX);
+        if let Some(key) = range.single_key() {
+            return to_instance_range(range).filter(|_| maintenance.contains(key)).into_iter().collect();
+        }
+        let keys = iter_live_keys(self.root, &maintenance, Direction::Forward, self.root.numbers.revision, 0);
+        let keys = keys.map(|found| found.key.key.clone()).filter(|key| range.contains(key));
+        keys.filter_map(|key| to_instance_range(&KeyRange::key(key))).collect()
     }
 
     /// Returns the keys that the schemas and secret marks in `range` are about.

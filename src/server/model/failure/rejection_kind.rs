@@ -27,9 +27,11 @@ pub(crate) enum RejectionKind {
     CannotDrain,
     /// The request needs a value of which no member has a good copy.
     ValueLost,
+    /// An operator has taken the service instance out.
+    InMaintenance,
 }
 
-const RESERVED_FIELDS: [(RejectionKind, &str); 12] = [
+const RESERVED_FIELDS: [(RejectionKind, &str); 13] = [
     (RejectionKind::FenceRequired, "Tenure-Fence"),
     (RejectionKind::GroupNotFound, "group_id"),
     (RejectionKind::NamespaceClosed, "moving_namespace"),
@@ -42,6 +44,7 @@ const RESERVED_FIELDS: [(RejectionKind, &str); 12] = [
     (RejectionKind::TooLargeForMemory, "too large for the memory"),
     (RejectionKind::CannotDrain, "the drain is refused"),
     (RejectionKind::ValueLost, "a value is lost"),
+    (RejectionKind::InMaintenance, "in maintenance"),
 ];
 
 impl RejectionKind {

@@ -2,6 +2,7 @@
 //! permissions.
 
 pub(crate) mod rules;
+pub(crate) mod services;
 pub(crate) mod spelling;
 
 use bytes::Bytes;

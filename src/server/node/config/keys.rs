@@ -198,9 +198,9 @@ pub const KEYS: &[KeyDef] = &[
         "snapshot-bytes",
         "BYTES",
         "64MiB",
-        "Take a snapshot when the log has grown by this much, or by half the last snapshot's size if that is more. \
-         Members add different margins to this, so that they do not all take one at once. They also take one when \
-         a restart would need long to apply the log",
+        "Take a snapshot when the log has grown by this much, or by a quarter of the last snapshot's size if that is \
+         more. Members add different margins to this, so that they do not all take one at once. They also take one \
+         when a restart would need long to apply the log",
     ),
     reloadable_key(
         "memory-limit",

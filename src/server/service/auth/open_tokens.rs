@@ -6,7 +6,7 @@
 
 use super::PresentedCredentials;
 use super::jwt;
-use crate::machine::TokenLife;
+use crate::machine::{TokenInfo, TokenLife};
 use crate::model::{Caller, Need, TokenHash};
 use crate::service::{Service, Tokens};
 use parking_lot::Mutex;
@@ -56,16 +56,30 @@ impl OpenToken {
     }
 
     fn is_missing(&self) -> bool {
+        matches!(self.look_up(), Lookup::Missing)
+    }
+
+    fn look_up(&self) -> Lookup {
         let view = self.home.core.view();
         let Some(token) = view.token(&self.hash) else {
             let has_expired = self.idle_end_ms.load(Ordering::Relaxed) <= view.now_ms();
-            return !has_expired && view.auth_status().0 && self.home.core.ensure_exists().is_ok();
+            let is_missing = !has_expired && view.auth_status().0 && self.home.core.ensure_exists().is_ok();
+            return if is_missing { Lookup::Missing } else { Lookup::Lapsed };
         };
         if let TokenLife::Renewed { ends_ms, .. } = token.life {
             self.idle_end_ms.store(ends_ms, Ordering::Relaxed);
         }
-        false
+        Lookup::Found(token)
     }
+}
+
+/// What the store says about an open token.
+enum Lookup {
+    Found(TokenInfo),
+    /// It was revoked, or its account has changed.
+    Missing,
+    /// It has expired, authentication is off, or its namespace has left this store. None of these ends a request.
+    Lapsed,
 }
 
 impl Tokens<'_> {
@@ -109,13 +123,14 @@ pub(super) async fn check_open_tokens(service: &Service) {
         };
         let (mut shortest_ttl_ms, mut needs_second_check) = (u64::MAX, false);
         for open in &open {
-            let is_missing = open.is_missing();
+            let lookup = open.look_up();
+            let is_missing = matches!(lookup, Lookup::Missing);
             let was_missing = open.was_missing.swap(is_missing, Ordering::Relaxed);
             needs_second_check |= is_missing && !was_missing;
             if is_missing && was_missing {
                 open.revoked.cancel();
             }
-            if let Some(token) = open.home.core.view().token(&open.hash) {
+            if let Lookup::Found(token) = lookup {
                 open.home.tokens().record_use(open.hash, &token);
                 if let TokenLife::Renewed { ttl_ms, .. } = token.life {
                     shortest_ttl_ms = shortest_ttl_ms.min(ttl_ms);

@@ -186,7 +186,10 @@ impl Tokens<'_> {
             }
         };
         let Some(token) = found else { return reject_auth(AuthRefusal::InvalidToken) };
-        let named_end = self.core.view().find_named_token(&hash).and_then(|named| named.ends_ms);
+        let named_end = match token.life {
+            TokenLife::Named { .. } => self.core.view().find_named_token(&hash).and_then(|named| named.ends_ms),
+            TokenLife::Renewed { .. } => None,
+        };
         let ends_ms = match named_end {
             Some(ends_ms) => Some(self.check_expiry(ends_ms).await?),
             None => None,

@@ -52,8 +52,8 @@ impl Membership<'_> {
     }
 
     /// Waits until the membership has the peer URL and the key that a join command needs. The only member of a restored
-    /// or recovered cluster records them just after it starts.
-    pub(crate) async fn wait_until_joinable(self) -> Result<(), Failure> {
+    /// or recovered cluster records them just after it starts. Returns false if there is still no peer URL.
+    pub(crate) async fn wait_for_peer_url(self) -> bool {
         let list = || self.core.cluster().roster().list();
         let is_incomplete = |member: &Member| member.peer_url.is_empty() || member.incarnation.key_hash().is_none();
         let announced = async {
@@ -63,10 +63,7 @@ impl Membership<'_> {
         };
         // If this member has not announced its key in time, the join command is printed without `--join-token`.
         drop(tokio::time::timeout(ANNOUNCE_TIMEOUT, announced).await);
-        if list().values().all(|member| member.peer_url.is_empty()) {
-            return Err(Failure::not_proposed(Why::NotReady));
-        }
-        Ok(())
+        list().values().any(|member| !member.peer_url.is_empty())
     }
 
     /// Adds a learner that will join.

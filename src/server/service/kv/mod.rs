@@ -1,5 +1,6 @@
 //! Keys and transactions. A read waits for a barrier unless it may be stale, and then uses one immutable view.
 
+pub(super) mod absences;
 pub mod compactor;
 pub(super) mod dry_run;
 mod exclusions;

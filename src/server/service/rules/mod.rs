@@ -31,6 +31,8 @@ pub(crate) struct SchemaList {
     pub(crate) items: Vec<SchemaInfo>,
     /// Set if a key was asked for.
     pub(crate) is_secret: Option<bool>,
+    /// Whether the key's next value will be secret. The present one stays secret when its rule is removed.
+    pub(crate) is_marked: Option<bool>,
 }
 
 impl Rules<'_> {
@@ -48,6 +50,7 @@ impl Rules<'_> {
             None => view.list_scopes().iter().filter(|scope| check_read(scope.to_schema_key()).is_ok()).collect(),
         };
         let is_secret = key.map(|key| self.find_secrets().contains(key));
+        let is_marked = key.map(|key| self.find_secrets().contains_version(key, Revision::MAX));
         let mut items = Vec::new();
         for scope in scopes {
             let Some(stored) = view.read_schema(scope)? else { continue };
@@ -56,6 +59,6 @@ impl Rules<'_> {
             field.iter_mut().filter(|_| is_secret == Some(true)).for_each(|field| field.default = None);
             items.push(SchemaInfo { scope: scope.clone(), revision: stored.mod_revision, field });
         }
-        Ok(Answer::new(header, SchemaList { items, is_secret }))
+        Ok(Answer::new(header, SchemaList { items, is_secret, is_marked }))
     }
 }

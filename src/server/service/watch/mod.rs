@@ -17,7 +17,8 @@ use super::{
 use crate::machine::View;
 use crate::model::limits::memory_shares::WATCH_BYTES;
 use crate::model::{
-    Caller, Event, Failure, KeyRange, KeyValue, ListOp, Rejection, Revision, RevisionEvents, Why, codec, key, limits,
+    Caller, DeleteReason, Event, EventKind, Failure, KeyRange, KeyValue, ListOp, Rejection, Revision, RevisionEvents,
+    Why, codec, key, limits,
 };
 use crate::storage::mutant::PlantedBug;
 use crate::telemetry::watch::WatchLag;
@@ -356,6 +357,13 @@ impl WatchStream {
     /// Whether more entries of the initial state follow those that were returned.
     pub(crate) fn has_more_to_list(&self) -> bool {
         self.listing.as_ref().is_some_and(|listing| !listing.ranges.is_empty())
+    }
+
+    /// Returns why a lease was revoked, if the change is such a revoke and has a message. Other changes skip the
+    /// lookup.
+    pub(crate) fn find_revoke_message(&self, change: &Change) -> Option<Arc<str>> {
+        let is_revoke = change.events.events.first()?.kind == EventKind::Delete(DeleteReason::LeaseRevoked);
+        is_revoke.then(|| self.service.past().find_message(change.events.revision))?
     }
 
     /// Returns the revision after which another stream can continue this one. The initial state cannot be continued

@@ -6,6 +6,7 @@ mod atomic_file;
 mod backoff;
 #[cfg(feature = "program")]
 mod resolved;
+pub mod service_names;
 mod tls_problem;
 
 pub use atomic_file::{create_temp_file, flush_and_rename, replace_file, sync_dir};

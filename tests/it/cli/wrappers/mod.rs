@@ -6,7 +6,7 @@ mod process_trees;
 mod signals;
 
 use crate::support::{Node, eventually, http_client};
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::{Pid, Signal, getpgid, kill_process};
 use serde_json::Value;
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::path::{Path, PathBuf};
@@ -101,8 +101,10 @@ fn send_signal(child: &Child, signal: Signal) {
 
 /// Waits for the exit, and returns the exit code, stdout and stderr.
 async fn wait_for_exit(child: Child) -> (i32, String, String) {
-    let output = tokio::task::spawn_blocking(move || child.wait_with_output().unwrap());
-    let output = tokio::time::timeout(TIMEOUT, output).await.expect("it ends").unwrap();
+    let pid = Pid::from_child(&child);
+    let output = tokio::time::timeout(TIMEOUT, tokio::task::spawn_blocking(move || child.wait_with_output().unwrap()));
+    // Without the kill, the failed test would wait for the blocked thread forever.
+    let output = output.await.inspect_err(|_| _ = kill_process(pid, Signal::KILL)).expect("it ends").unwrap();
     let text = |bytes: Vec<u8>| String::from_utf8_lossy(&bytes).into_owned();
     (output.status.code().unwrap_or(-1), text(output.stdout), text(output.stderr))
 }
@@ -324,17 +326,22 @@ async fn command_on_a_terminal_gets_ctrl_c_and_a_sigint_to_its_wrapper_once() {
     // With `setsid`, the terminal's signal does not reach the command.
     for prefix in ["env", "setsid"] {
         let (log, mut terminal) = (bench.file_path(prefix), Command::new("script"));
-        let job = "trap 'echo INT >>$LOG' INT; echo $WRAPPER >$LOG; while [ -e $LOG ]; do sleep 0.1 & wait $!; done; :";
+        let job = "trap 'echo INT >>$LOG' INT; echo $WRAPPER $PPID >$LOG; \
+                   while [ -e $LOG ]; do sleep 0.1 & wait $!; done; :";
         let line = format!(r#"WRAPPER=$$ exec "$TENURE" lock l -- {prefix} sh -c "$JOB""#);
         terminal.args(["-qec", &line, "/dev/null"]).env("TENURE", binary()).env("JOB", job);
         terminal.env("TENURE_ENDPOINTS", bench.node.address()).env("LOG", &log);
         let mut terminal = terminal.stdin(Stdio::piped()).stdout(Stdio::null()).spawn().unwrap();
         wait_for_line_count(&log, 1).await;
+        let to_pid = |text: &str| Pid::from_raw(text.parse().unwrap()).unwrap();
+        let (wrapper, warden) = read_lines(&log)[0].split_once(' ').map(|(a, b)| (to_pid(a), to_pid(b))).unwrap();
+        // The command may get this far before the warden runs again. Until then, Ctrl-C reaches both.
+        eventually("the warden has left the group", TIMEOUT, async || getpgid(Some(warden)) == Ok(warden)).await;
         terminal.stdin.as_ref().unwrap().write_all(b"\x03").unwrap();
         wait_for_line_count(&log, 2).await;
         tokio::time::sleep(Duration::from_millis(200)).await;
         assert_eq!(read_lines(&log).len(), 2, "{prefix}");
-        kill_process(Pid::from_raw(read_lines(&log)[0].parse().unwrap()).unwrap(), Signal::INT).unwrap();
+        kill_process(wrapper, Signal::INT).unwrap();
         wait_for_line_count(&log, 3).await;
         std::fs::remove_file(&log).unwrap();
         assert!(tokio::task::spawn_blocking(move || terminal.wait().unwrap()).await.unwrap().success());

@@ -1,4 +1,5 @@
-//! Holders and candidates outlast a broken connection, and a killed holder does not.
+//! Holders and candidates outlast a broken connection, and a killed holder does not. Lock waiters, and watches that
+//! have never connected, exit in a long outage.
 
 use super::{Fixture, TIMEOUT, send_signal, spawn_cli_at, wait_for_exit};
 use crate::support::eventually;
@@ -52,6 +53,17 @@ impl Drop for KillOnDrop {
     fn drop(&mut self) {
         self.0.kill().and_then(|()| self.0.wait()).ok();
     }
+}
+
+/// Waits until the only lock waiter has renewed its claim. By then, it has received its first response.
+async fn wait_until_waiter_has_renewed(bench: &Fixture) {
+    let url = format!("{}/metrics", bench.node.url());
+    let has_renewed = async || {
+        let metrics = bench.http.get(&url).send().await.unwrap().text().await.unwrap();
+        let series = r#"tenure_http_requests_total{operation="lockClaimPut",status="2xx"} "#;
+        metrics.lines().find_map(|line| line.strip_prefix(series)?.parse::<u64>().ok()) >= Some(3)
+    };
+    eventually("the waiter has renewed its claim", TIMEOUT, has_renewed).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -124,5 +136,41 @@ async fn candidates_go_on_standing_after_a_deleted_claim_and_an_outage() {
     for KillOnDrop(candidate) in &mut candidates {
         send_signal(candidate, Signal::TERM);
         assert_eq!(candidate.wait().unwrap().code(), Some(143));
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn long_outage_ends_lock_waiters_and_watches_that_start_during_it() {
+    let bench = Fixture::start().await;
+    assert_eq!(bench.post("/v1/locks/l?ttl=10m").await.0, 200);
+    let proxy = Proxy::start(bench.node.address().to_owned()).await;
+    let spawn = |line: &str| spawn_cli_at(&proxy.address, &line.split(' ').collect::<Vec<_>>());
+    // If the outage began before its first response, this waiter would exit with 8 (outcome unknown).
+    let without_command = spawn("lock l --ttl 6s");
+    wait_until_waiter_has_renewed(&bench).await;
+    let waiters = [("lock", 7, without_command), ("lock with a command", 125, spawn("lock l --ttl 6s -- true"))];
+    bench.wait_for_lock_waiters("l", 2).await;
+    proxy.is_down.send_replace(true);
+    let watches = ["watch app/a", "ls app/ --watch"].map(|line| (line, 7, spawn(line)));
+    for (line, expected, child) in waiters.into_iter().chain(watches) {
+        let (code, _, said) = wait_for_exit(child).await;
+        assert_eq!(code, expected, "{line}: {said}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn lock_waiter_and_lease_holder_exit_with_3_when_their_lease_is_gone() {
+    let bench = Fixture::start().await;
+    assert_eq!(bench.post("/v1/locks/l?ttl=10m").await.0, 200);
+    let waiter = bench.spawn_cli(&["lock", "l", "--ttl", "12s"]);
+    bench.wait_for_lock_waiters("l", 1).await;
+    let lease = bench.get_json("/v1/locks/l").await["waiters"][0]["lease"].take();
+    let lease = lease.as_str().unwrap();
+    let mut holder = bench.spawn_cli(&["lease", "hold", lease]);
+    super::read_first_line(&mut holder).await;
+    assert_eq!(wait_for_exit(bench.spawn_cli(&["lease", "revoke", lease])).await.0, 0);
+    for (name, child) in [("lock", waiter), ("lease hold", holder)] {
+        let (code, _, said) = wait_for_exit(child).await;
+        assert_eq!(code, 3, "{name}: {said}");
     }
 }

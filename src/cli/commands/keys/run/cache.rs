@@ -20,11 +20,12 @@ pub(super) struct Cache<'a> {
 impl<'a> Cache<'a> {
     pub(super) fn new(path: &'a Path, namespace: Option<&str>, args: &RunArgs) -> Self {
         let prefixes: Vec<_> = args.prefixes.iter().map(|prefix| escape_bytes(&prefix.0)).collect();
-        Self {
-            path,
-            source: super::hash_prefixes(args),
-            options: json!({ "namespace": namespace, "prefixes": prefixes, "keep_case": args.keep_case }),
+        let mut options = json!({ "namespace": namespace, "prefixes": prefixes, "keep_case": args.keep_case });
+        // Files of earlier releases lack this option, and must still match.
+        if args.indexed_lists {
+            options["indexed_lists"] = true.into();
         }
+        Self { path, source: super::hash_prefixes(args), options }
     }
 
     pub(super) fn save(
@@ -56,7 +57,9 @@ impl<'a> Cache<'a> {
         let damaged = |error: serde_json::Error| CliError::other(format!("{shown} is damaged: {error}"));
         let saved: Value = serde_json::from_slice(&bytes).map_err(damaged)?;
         if saved["options"] != self.options {
-            return Err(CliError::other(format!("{shown} was written with another --ns, --prefix or --keep-case")));
+            return Err(CliError::other(format!(
+                "{shown} was written with another --ns, --prefix, --keep-case or --indexed-lists"
+            )));
         }
         let value =
             serde_json::from_value(saved["variables"].clone()).map(Environment::from_variables).map_err(damaged)?;

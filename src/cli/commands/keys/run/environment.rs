@@ -6,6 +6,7 @@
 use crate::client::Entry;
 use crate::commands::map_diff::diff_maps;
 use crate::exit::CliError;
+use crate::formats::indexed::{IndexStyle, split_list};
 use crate::formats::render::env_name_in_own_case;
 use crate::output::escape_bytes;
 use std::collections::{BTreeMap, BTreeSet};
@@ -24,6 +25,14 @@ pub(super) struct Environment {
     bytes: usize,
     /// The prefixes under which no key was found.
     empty_prefixes: BTreeSet<Vec<u8>>,
+    /// With `--indexed-lists`, the variables that stand for each setting: `HOSTS_0` and `HOSTS_1` for `HOSTS`.
+    names_by_setting: BTreeMap<String, Vec<String>>,
+}
+
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct Naming {
+    pub(super) keeps_case: bool,
+    pub(super) indexes_lists: bool,
 }
 
 /// Adds the keys of one prefix. They override those of earlier prefixes, but not each other.
@@ -31,7 +40,7 @@ pub(super) struct Environment {
 pub(super) struct Layer<'a> {
     environment: &'a mut Environment,
     prefix: &'a [u8],
-    keeps_case: bool,
+    naming: Naming,
     keys_by_name: BTreeMap<String, Vec<u8>>,
 }
 
@@ -55,9 +64,9 @@ impl Environment {
         problem.map_or(Ok(()), |problem| Err(CliError::other(problem)))
     }
 
-    pub(super) fn add_layer<'a>(&'a mut self, prefix: &'a [u8], keeps_case: bool) -> Layer<'a> {
+    pub(super) fn add_layer<'a>(&'a mut self, prefix: &'a [u8], naming: Naming) -> Layer<'a> {
         self.empty_prefixes.insert(prefix.to_vec());
-        Layer { environment: self, prefix, keeps_case, keys_by_name: BTreeMap::new() }
+        Layer { environment: self, prefix, naming, keys_by_name: BTreeMap::new() }
     }
 
     pub(super) fn to_pairs(&self) -> Vec<(&str, String)> {
@@ -86,15 +95,34 @@ impl Environment {
 
 impl Layer<'_> {
     pub(super) fn add(&mut self, entry: &Entry) -> Result<(), CliError> {
-        let key = entry.key_bytes();
+        if !self.naming.indexes_lists {
+            return self.add_variable(entry.key_bytes(), entry.value_bytes()).map(drop);
+        }
+        // A list replaces that of an earlier prefix as a whole, even if it is shorter.
+        let setting = self.to_name(&entry.key_bytes()).unwrap_or_default();
+        let Environment { variables, bytes, names_by_setting, .. } = &mut *self.environment;
+        let earlier = names_by_setting.remove(&setting).into_iter().flatten();
+        for name in earlier.filter(|name| !self.keys_by_name.contains_key(name)) {
+            *bytes -= variables.remove(&name).map_or(0, |value| name.len() + VARIABLE_OVERHEAD_BYTES + value.len());
+        }
+        let names = split_list(entry, IndexStyle::Folder).into_iter().map(|(key, value)| self.add_variable(key, value));
+        let names = names.collect::<Result<_, _>>()?;
+        self.environment.names_by_setting.insert(setting, names);
+        Ok(())
+    }
+
+    fn to_name(&self, key: &[u8]) -> Option<String> {
+        let name = env_name_in_own_case(key, self.prefix)?;
+        Some(if self.naming.keeps_case { name } else { name.to_ascii_uppercase() })
+    }
+
+    /// Returns the variable's name.
+    fn add_variable(&mut self, key: Vec<u8>, value: Vec<u8>) -> Result<String, CliError> {
         let refuse = |problem: &str| Err(CliError::other(format!("{}: {problem}", escape_bytes(&key))));
-        let Some(mut name) = env_name_in_own_case(&key, self.prefix) else {
+        let Some(name) = self.to_name(&key) else {
             return refuse("the key cannot be converted to a variable name, so rename it");
         };
-        if !self.keeps_case {
-            name.make_ascii_uppercase();
-        }
-        let Some(value) = String::from_utf8(entry.value_bytes()).ok().filter(|value| !value.contains('\0')) else {
+        let Some(value) = String::from_utf8(value).ok().filter(|value| !value.contains('\0')) else {
             return refuse("the value is not text, so store it as base64 or under another prefix");
         };
         if value.len() > VALUE_BYTES_MAX {
@@ -107,15 +135,15 @@ impl Layer<'_> {
         if let Some(other) = self.keys_by_name.insert(name.clone(), key.clone()) {
             return refuse(&format!("{} maps to the same name, {name}, so rename one of them", escape_bytes(&other)));
         }
-        let Environment { variables, bytes, empty_prefixes } = &mut *self.environment;
+        let Environment { variables, bytes, empty_prefixes, .. } = &mut *self.environment;
         empty_prefixes.remove(self.prefix);
         let overhead = name.len() + VARIABLE_OVERHEAD_BYTES;
         *bytes += overhead + value.len();
-        *bytes -= variables.insert(name, value).map_or(0, |replaced| overhead + replaced.len());
+        *bytes -= variables.insert(name.clone(), value).map_or(0, |replaced| overhead + replaced.len());
         if *bytes > TOTAL_BYTES_MAX {
             return refuse(&format!("the environment would exceed {TOTAL_BYTES_MAX} bytes, so use a longer --prefix"));
         }
-        Ok(())
+        Ok(name)
     }
 }
 
@@ -126,7 +154,7 @@ mod tests {
     fn build(prefixes: &[&str], pairs: &[(&str, &str)]) -> Result<Environment, CliError> {
         let mut environment = Environment::default();
         for prefix in prefixes {
-            let mut layer = environment.add_layer(prefix.as_bytes(), false);
+            let mut layer = environment.add_layer(prefix.as_bytes(), Naming::default());
             for (key, value) in pairs.iter().filter(|(key, _)| key.starts_with(prefix)) {
                 layer.add(&Entry {
                     key: Some((*key).to_owned()),

@@ -18,7 +18,7 @@ use crate::exit::{CliError, OUTCOME_UNKNOWN, UNAVAILABLE, WRAPPER_FAILED};
 use crate::formats::nested::is_folder_marker;
 use crate::session::{Session, print_note};
 use cache::Cache;
-use environment::Environment;
+use environment::{Environment, Naming};
 use process::Process;
 
 pub(crate) async fn run(session: &mut Session, args: &RunArgs) -> Result<(), CliError> {
@@ -116,7 +116,8 @@ impl<'a> Keys<'a> {
         for prefix in &self.args.prefixes {
             let request = Request::new(Method::Get, "/v1/kv").with("prefix", &prefix.0);
             let mut pager = Pager::new(request.with_optional_param("revision", revision));
-            let mut layer = environment.add_layer(&prefix.0, self.args.keep_case);
+            let naming = Naming { keeps_case: self.args.keep_case, indexes_lists: self.args.indexed_lists };
+            let mut layer = environment.add_layer(&prefix.0, naming);
             while let Some(page) = pager.next_page(self.session).await? {
                 revision = revision.or(Some(page.revision));
                 keys.extend(page.items.iter().map(|entry| (entry.key_bytes(), entry.mod_revision)));

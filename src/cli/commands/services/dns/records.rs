@@ -74,7 +74,7 @@ impl RecordBuilder {
     }
 }
 
-/// Programs that write the key themselves may use numbers and lists, where `--meta` has text.
+/// Turns a value of an instance's `meta` into text. A list's items are joined with commas.
 fn format_meta(value: &Value) -> String {
     match value {
         Value::String(text) => text.clone(),

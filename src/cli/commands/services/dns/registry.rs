@@ -1,9 +1,10 @@
-//! The instances that are published, and those that are kept although they have expired.
+//! The instances that are published, and those that are kept although they have lost contact.
 //!
 //! Invariant: a service is reported as missing only if a confirmed list would have included it. This module must not know
 //! queries, the store or a clock.
 
 use super::records::{InstanceRecords, RecordBuilder};
+use crate::commands::services::lost::{KEPT_FOR, LostInstances};
 use crate::output::escape_bytes;
 use crate::session::print_note;
 use hickory_proto::op::ResponseCode;
@@ -13,10 +14,6 @@ use std::time::Duration;
 use tenure_client::Instance;
 use tenure_client::internal::instance::{ROLLOUT_RECORD, SERVICES_PREFIX};
 
-/// Instances that are cut off at one moment expire over a third of their TTL. This covers a TTL of a minute.
-pub(super) const EXPIRED_TOGETHER_WITHIN: Duration = Duration::from_secs(20);
-/// How long they are kept if that leaves their service without an instance.
-pub(super) const KEPT_FOR: Duration = Duration::from_secs(300);
 const WARNINGS_REMEMBERED_MAX: usize = 10_000;
 const WARNING_CHARS_MAX: usize = 400;
 
@@ -37,8 +34,8 @@ pub(super) struct Registry {
 struct Service {
     /// By key.
     live: BTreeMap<Vec<u8>, Registered>,
-    /// Those that have expired lately, and when. They are published while `live` is empty.
-    expired: BTreeMap<Vec<u8>, (Duration, Registered)>,
+    /// Instances that have lost contact. They are published while `live` is empty.
+    lost: LostInstances<Registered>,
 }
 
 #[derive(Debug)]
@@ -121,10 +118,10 @@ impl Registry {
         let before = self.prefixes.take().unwrap_or_default();
         self.prefixes =
             Some(prefixes.iter().map(|prefix| (prefix.clone(), before.get(prefix) == Some(&true))).collect());
-        self.services.retain(|_, Service { live, expired }| {
+        self.services.retain(|_, Service { live, lost }| {
             live.retain(|key, _| is_under(key, prefixes));
-            expired.retain(|key, _| is_under(key, prefixes));
-            !live.is_empty() || !expired.is_empty()
+            lost.retain(|key| is_under(key, prefixes));
+            !live.is_empty() || !lost.is_empty()
         });
     }
 
@@ -133,19 +130,19 @@ impl Registry {
         self.prefixes.get_or_insert_default().extend(prefixes.iter().map(|prefix| (prefix.clone(), true)));
         self.services.retain(|ServiceName { exact: name, .. }, service| {
             if !service.live.is_empty() {
-                service.forget_earlier_expiries(now);
+                service.lost.forget_earlier_losses(now);
                 return true;
             }
-            let is_kept = service.expired.values().any(|(at, _)| now < *at + KEPT_FOR);
+            let is_kept = service.lost.are_usable(now);
             if !is_kept {
                 self.version += 1;
-                print_note(&format!("dns: no instance of {name} has come back; dropping the expired ones"));
+                print_note(&format!("dns: no instance of {name} has come back; dropping those that lost contact"));
             }
             is_kept
         });
     }
 
-    /// Replaces everything under `prefixes`. An instance that is missing counts as expired: after a restore, all are
+    /// Replaces everything under `prefixes`. An instance that is missing counts as lost: after a restore, all are
     /// missing until they have registered again.
     pub(super) fn replace(&mut self, prefixes: &[String], entries: &BTreeMap<Vec<u8>, Vec<u8>>, now: Duration) {
         self.has_listing = true;
@@ -153,7 +150,7 @@ impl Registry {
         let known = self.services.values().flat_map(|service| service.live.keys());
         let missing: Vec<_> =
             known.filter(|key| is_under(key, prefixes) && !entries.contains_key(*key)).cloned().collect();
-        missing.iter().for_each(|key| self.expire(key, now));
+        missing.iter().for_each(|key| self.record_loss(key, now));
     }
 
     pub(super) fn put_if_readable(&mut self, key: &[u8], value: &[u8]) {
@@ -173,16 +170,16 @@ impl Registry {
         };
         let Some(records) = records else { return self.remove(key) };
         let service = self.services.entry(ServiceName::from_key(key)).or_default();
-        if service.live.is_empty() && !service.expired.is_empty() {
-            print_note(&format!("dns: {} has registered; dropping the expired instances", escape_bytes(key)));
+        if service.live.is_empty() && !service.lost.is_empty() {
+            print_note(&format!("dns: {} has registered; dropping the instances that lost contact", escape_bytes(key)));
         }
-        service.expired.remove(key);
+        service.lost.remove(key);
         service.live.insert(key.to_vec(), Registered { value: String::from_utf8_lossy(value).into_owned(), records });
         self.version += 1;
     }
 
     /// Removes an instance that has deregistered. If it was the last, the service has most likely been shut down, so the
-    /// expired ones go too.
+    /// lost ones go too.
     pub(super) fn remove(&mut self, key: &[u8]) {
         self.version += 1;
         let name = ServiceName::from_key(key);
@@ -192,17 +189,17 @@ impl Registry {
         }
     }
 
-    pub(super) fn expire(&mut self, key: &[u8], now: Duration) {
+    pub(super) fn record_loss(&mut self, key: &[u8], now: Duration) {
         self.version += 1;
         let name = ServiceName::from_key(key);
         let Some(service) = self.services.get_mut(&name) else { return };
         let Some((key, records)) = service.live.remove_entry(key) else { return };
-        service.expired.insert(key, (now, records));
+        service.lost.record_loss(key, records, now);
         if service.live.is_empty() {
-            service.forget_earlier_expiries(now);
-            let (name, count, minutes) = (name.exact, service.expired.len(), KEPT_FOR.as_secs() / 60);
+            service.lost.forget_earlier_losses(now);
+            let (name, count, minutes) = (name.exact, service.lost.iter().len(), KEPT_FOR.as_secs() / 60);
             print_note(&format!(
-                "dns: all instances of {name} have expired or vanished; answering with the last {count} for \
+                "dns: all instances of {name} have lost contact or vanished; answering with the last {count} for \
                  {minutes} minutes, or until one registers"
             ));
         }
@@ -221,11 +218,7 @@ impl Registry {
 
 impl Service {
     fn list_published(&self) -> impl Iterator<Item = (&Vec<u8>, &Registered)> {
-        let kept = self.live.is_empty().then_some(&self.expired).into_iter().flatten();
-        self.live.iter().chain(kept.map(|(key, (_, instance))| (key, instance)))
-    }
-
-    fn forget_earlier_expiries(&mut self, now: Duration) {
-        self.expired.retain(|_, (at, _)| now <= *at + EXPIRED_TOGETHER_WITHIN);
+        let kept = self.live.is_empty().then(|| self.lost.iter()).into_iter().flatten();
+        self.live.iter().chain(kept)
     }
 }

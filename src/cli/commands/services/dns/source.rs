@@ -18,7 +18,8 @@ use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::time::Duration;
 use tenure_client::internal::follow::{Follower, Step};
-use tenure_client::internal::instance::SERVICES_PREFIX;
+use tenure_client::internal::http::WatchEvent;
+use tenure_dial::internal::service_names::{LOST_CONTACT_TAG, SERVICES_PREFIX};
 use tokio::time::sleep;
 
 /// How often a user who may read only some services looks for new rights. A lost right ends the watch at once.
@@ -86,6 +87,12 @@ pub(super) async fn follow_services(client: &Client, registry: &RwLock<Registry>
     }
 }
 
+/// Whether the instance that a deletion has removed may still be running.
+fn is_loss_of_contact(deletion: &WatchEvent) -> bool {
+    let line: serde_json::Value = serde_json::from_slice(&deletion.line).unwrap_or_default();
+    line["reason"] == "expired" || line["message"].as_str().is_some_and(|text| text.starts_with(LOST_CONTACT_TAG))
+}
+
 impl Source<'_> {
     async fn follow_until_rights_change(&self) -> Result<(), Error> {
         // Try all services first. If that is forbidden, follow the readable prefixes.
@@ -137,9 +144,9 @@ impl Source<'_> {
             Step::Listing(_, entries) => {
                 registry.replace(prefixes, &entries.into_iter().map(|entry| (entry.key, entry.value)).collect(), now);
             }
-            Step::Changes(_, events) => events.iter().for_each(|event| match event.reason.as_deref() {
+            Step::Changes(_, events) => events.iter().for_each(|event| match event {
                 _ if event.is_put => registry.put(&event.key, &event.value),
-                Some("expired") => registry.expire(&event.key, now),
+                _ if is_loss_of_contact(event) => registry.record_loss(&event.key, now),
                 _ => registry.remove(&event.key),
             }),
             Step::Probed(contact) => {

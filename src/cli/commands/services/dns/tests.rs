@@ -1,7 +1,8 @@
 //! Tests from the bytes of a query to those of its response, which hickory decodes.
 
 use super::message::{Transport, respond};
-use super::registry::{EXPIRED_TOGETHER_WITHIN, KEPT_FOR};
+use crate::commands::services::lost::{KEPT_FOR, LOST_TOGETHER_WITHIN};
+
 use super::zone::Zone;
 use crate::args::{Cli, Command};
 use clap::Parser as _;
@@ -130,8 +131,8 @@ fn missing_list_or_right_is_not_nxdomain() {
 
 #[test]
 fn instances_are_kept_only_if_all_expire_together() {
-    let (zone, end) = (build_zone(4), EXPIRED_TOGETHER_WITHIN + 2 * SECOND);
-    let expire = |number: u8, now| zone.registry.write().expire(format!("services/web/{number}").as_bytes(), now);
+    let (zone, end) = (build_zone(4), LOST_TOGETHER_WITHIN + 2 * SECOND);
+    let expire = |number: u8, now| zone.registry.write().record_loss(format!("services/web/{number}").as_bytes(), now);
     let list = || ask(&zone, "web.service.tenure A");
     expire(0, SECOND);
     expire(1, 2 * SECOND);

@@ -29,6 +29,7 @@ pub(crate) async fn register(session: &mut Session, args: &Register) -> Result<(
         address: args.address.clone(),
         meta: args.meta.clone(),
         ttl: args.ttl,
+        has_check: check.is_some(),
         fence: args.fence.header_value().map(str::to_owned),
         wait: args.wait.or(args.only_try.then_some(Duration::ZERO)),
     };
@@ -61,7 +62,7 @@ fn warn_about_mistakes(args: &Register) {
 }
 
 /// Registers the instance, or with `only_look` only checks that the name is free and returns `None`. Also returns `None`
-/// if no member is available.
+/// if no member is available, or during maintenance.
 async fn register_initially(registrar: &mut Registrar, only_look: bool) -> Result<Option<RegisteredKey>, CliError> {
     let refused = |message, hint| Err(CliError::Failed { message, hint: Some(hint), code: HELD });
     match registrar.register(only_look).await {

@@ -24,7 +24,7 @@ from .hold import RETRY_DELAY, RETRY_DELAY_MAX, Holder
 from .http.failure import Failure, Kind, Redirected
 from .http.request import Request, key_request
 from .http.transport import ONE_ROUND, Patience, Transport, parse_object
-from .instance import PREFIX, split_address, split_name
+from .instance import MAINTENANCE_PREFIX, PREFIX, split_address, split_name
 from .process_identity import describe_process, is_alive
 from .timing import Deadline, add_jitter, check_seconds, format_duration, now, race, time_limit
 
@@ -102,7 +102,8 @@ class Registrar:
             # After attempts with an unknown outcome, the key may be attached to any of them.
             await asyncio.gather(*map(self._revoke, self._own_leases))
 
-    async def _register(self) -> RegisteredKey:
+    async def _register(self) -> RegisteredKey | None:
+        """Returns `None` during maintenance, so that the service can start."""
         began = now()
         failing_since = None
         while True:
@@ -118,6 +119,8 @@ class Registrar:
                     await self._wait_for_name(taken.entry, began)
                     failing_since = None
             except Failure as failure:
+                if failure.code == "in-maintenance":
+                    return None
                 if isinstance(failure, Redirected) and failure.is_from_all:
                     raise
                 failing_since = failing_since or attempted
@@ -150,7 +153,7 @@ class Registrar:
         if left <= 0:
             node = (parse_object(decode_field("value", entry)) or {}).get("node")
             raise Held(f"{self._name} is already registered" + (f" by {node}" if node else ""), node)
-        await race(self._wait_for_key_change(entry["mod_revision"]), asyncio.sleep(left))
+        await race(self._wait_for_key_change(self._key, entry["mod_revision"]), asyncio.sleep(left))
 
     async def _check_name_holder(self, entry: Json) -> tuple[float, bool | None]:
         """Returns its TTL and whether its process is alive. The lease of a dead process is revoked."""
@@ -212,9 +215,11 @@ class Registrar:
                 log.warning("%s is not registered: another instance has the name", self._name)
                 with contextlib.suppress(Failure):
                     if not taken.entry.get("lease") or (await self._check_name_holder(taken.entry))[1] is not False:
-                        await self._wait_for_key_change(taken.entry["mod_revision"])
+                        await self._wait_for_key_change(self._key, taken.entry["mod_revision"])
             except Failure as failure:
                 log.info("%s has to be registered again: %s", self._name, failure)
+                if failure.code == "in-maintenance":
+                    await self._wait_out_maintenance()
             key = None
             self._begin_gap()
             # Retry at once after a long-lived attempt. Otherwise back off.
@@ -227,7 +232,7 @@ class Registrar:
     async def _keep_key(self, key: RegisteredKey) -> None:
         """Writes the key again, with the same lease, whenever somebody has changed or deleted it."""
         while True:
-            await self._wait_for_key_change(key.revision)
+            await self._wait_for_key_change(self._key, key.revision)
             self._begin_gap()
             while self._create_revision is None:
                 await asyncio.sleep(RETRY_DELAY)
@@ -237,8 +242,18 @@ class Registrar:
                     if not failure.is_transient:
                         raise
 
-    async def _wait_for_key_change(self, revision: int) -> None:
-        request = key_request("GET", self._key).with_query(wait=format_duration(LONG_POLL_WAIT), format="json")
+    async def _wait_out_maintenance(self) -> None:
+        """Waits until the maintenance may have ended. The caller then tries to register again."""
+        self._begin_gap()
+        await self._revoke(self._own_leases[-1])
+        key = MAINTENANCE_PREFIX + self._name
+        with contextlib.suppress(Failure):
+            entry = await self._send(key_request("GET", key).with_query(format="json"))
+            log.warning("%s is not registered: it is in maintenance", self._name)
+            await self._wait_for_key_change(key, entry["mod_revision"])
+
+    async def _wait_for_key_change(self, key: str, revision: int) -> None:
+        request = key_request("GET", key).with_query(wait=format_duration(LONG_POLL_WAIT), format="json")
         request = replace(request, headers={"If-None-Match": f'"{revision}"'}, wait=LONG_POLL_WAIT)
         while True:
             try:

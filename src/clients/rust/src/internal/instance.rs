@@ -1,140 +1,13 @@
-//! A service instance: its name and address, and how they are stored, as the key `services/NAME/INSTANCE` with a JSON
-//! value.
-//!
-//! Invariant: names and addresses are plain words, whoever wrote them. They cannot end a line, a string or a directive
-//! in the configuration files that templates render from them.
+//! How a service instance is stored: as the key `services/NAME/INSTANCE` with a JSON value.
 
 use serde::Serialize;
 use serde_json::{Map, Value};
-use std::str::FromStr;
+pub use tenure_dial::internal::service_names::{
+    ALLOWED_NAME_CHARS, Address, InstanceName, RESOLVER_FIELD, SERVICES_PREFIX, is_plain_word,
+};
 
-/// The key prefix of all services.
-pub const SERVICES_PREFIX: &str = "services/";
 /// The last part of the key in which `--rolling` keeps its record. No instance can have this name.
 pub const ROLLOUT_RECORD: &str = "@rollout";
-/// The field in which the gRPC resolver of etcd's Go client has `HOST:PORT`.
-const RESOLVER_FIELD: &str = "Addr";
-const NAME_BYTES_MAX: usize = 200;
-
-/// Checks that the text has no characters with a special meaning in a configuration file.
-pub fn is_plain_word(text: &str) -> bool {
-    !text.is_empty() && text.chars().all(|c| c.is_alphanumeric() || "-._~:/?[]@+,=%&".contains(c))
-}
-
-fn is_valid_name(text: &str) -> bool {
-    let plain = |c: char| c.is_ascii_alphanumeric() || "-._:".contains(c);
-    // `.` and `..` have a special meaning in paths.
-    !text.is_empty() && text.len() <= NAME_BYTES_MAX && text.chars().all(plain) && text != "." && text != ".."
-}
-
-const ALLOWED_NAME_CHARS: &str = "letters, digits and -._:";
-
-/// A service name and an instance name, such as `web/1`.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub struct InstanceName {
-    pub service: String,
-    pub instance: String,
-}
-
-impl InstanceName {
-    /// Parses a service name without an instance: `web` or `web/`.
-    pub fn parse_service(text: &str) -> Result<String, String> {
-        let name = text.strip_suffix('/').unwrap_or(text);
-        if is_valid_name(name) {
-            Ok(name.to_owned())
-        } else {
-            Err(format!("a service name consists of {ALLOWED_NAME_CHARS}, such as web"))
-        }
-    }
-
-    pub fn store_key(&self) -> String {
-        format!("{SERVICES_PREFIX}{self}")
-    }
-
-    fn from_key(key: &[u8]) -> Option<Self> {
-        std::str::from_utf8(key).ok()?.strip_prefix(SERVICES_PREFIX)?.parse().ok()
-    }
-}
-
-impl FromStr for InstanceName {
-    type Err = String;
-
-    fn from_str(text: &str) -> Result<Self, String> {
-        match text.split_once('/') {
-            Some((service, instance)) if is_valid_name(service) && is_valid_name(instance) => {
-                Ok(Self { service: service.to_owned(), instance: instance.to_owned() })
-            }
-            _ => Err(format!("expected NAME/INSTANCE, such as web/1, each of {ALLOWED_NAME_CHARS}")),
-        }
-    }
-}
-
-impl std::fmt::Display for InstanceName {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "{}/{}", self.service, self.instance)
-    }
-}
-
-/// An address of the form `[SCHEME://]HOST:PORT[/PATH]`. For http and https the port is optional.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Address {
-    text: String,
-    pub scheme: Option<String>,
-    /// The host. An IPv6 address includes its brackets.
-    pub host: String,
-    pub port: u16,
-    /// The path with its leading slash, and the query.
-    pub path: String,
-}
-
-impl FromStr for Address {
-    type Err = String;
-
-    fn from_str(text: &str) -> Result<Self, String> {
-        if !is_plain_word(text) {
-            return Err("expected [SCHEME://]HOST:PORT, without spaces, quotes or similar characters".to_owned());
-        }
-        let (scheme, rest) = match text.split_once("://") {
-            Some((scheme, rest)) => (Some(scheme), rest),
-            None => (None, text),
-        };
-        let (authority, path) = rest.split_at(rest.find(['/', '?']).unwrap_or(rest.len()));
-        let (host, port) = match authority.rsplit_once(':') {
-            // A colon within brackets is part of the host.
-            Some((host, port)) if !port.ends_with(']') => (host, Some(port)),
-            _ => (authority, None),
-        };
-        let port = match (port, scheme) {
-            (Some(port), _) => {
-                port.parse().ok().filter(|port| *port > 0).ok_or(format!("{port:?} is not a valid port"))?
-            }
-            (None, Some("http")) => 80,
-            (None, Some("https")) => 443,
-            (None, _) => return Err("expected [SCHEME://]HOST:PORT: the port is missing".to_owned()),
-        };
-        let inside = host.strip_prefix('[').and_then(|host| host.strip_suffix(']'));
-        let is_host = match inside {
-            Some(inside) => inside.parse::<std::net::Ipv6Addr>().is_ok(),
-            None => !host.is_empty() && host.chars().all(|c| c.is_alphanumeric() || "-._".contains(c)),
-        };
-        if !is_host {
-            return Err(format!("{host:?} is not a valid host; put an IPv6 address in brackets, such as [::1]:8080"));
-        }
-        Ok(Self {
-            text: text.to_owned(),
-            scheme: scheme.map(str::to_owned),
-            host: host.to_owned(),
-            port,
-            path: path.to_owned(),
-        })
-    }
-}
-
-impl std::fmt::Display for Address {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str(&self.text)
-    }
-}
 
 /// A registered instance of a service.
 #[derive(Debug, Clone, PartialEq, Serialize)]
@@ -209,7 +82,7 @@ impl Instance {
             instance: name.instance,
             host: address.as_ref().map(|address| address.host.clone()),
             port: address.as_ref().map(|address| address.port),
-            address: address.map(|address| address.text),
+            address: address.map(|address| address.to_string()),
             node,
             meta,
         })

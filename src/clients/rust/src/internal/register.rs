@@ -5,9 +5,11 @@
 //! process that is known to be dead.
 
 use super::host_name;
-use super::http::{Answer, Body, Client, Entry, Error, Kind, Method, Patience, Request};
+use super::http::{
+    Answer, Body, Client, Entry, Error, Kind, Method, Patience, Request, attach_message, format_api_duration,
+};
 use super::instance::{Address, Instance, InstanceName};
-use super::lease::{HoldEvent, HoldPlan, grant_request, revoke_best_effort};
+use super::lease::{HoldEvent, HoldPlan, grant_request, revoke, revoke_best_effort};
 use super::process::Process;
 use crate::internal::time::{Instant, add_jitter};
 use parking_lot::Mutex;
@@ -18,6 +20,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tenure_dial::internal::Backoff;
+use tenure_dial::internal::service_names::CHECK_FAILED_TAG;
 use tokio::sync::watch;
 
 /// A member that renews a lease notices within this time that the holder's host has vanished.
@@ -30,6 +33,8 @@ const RETRY_DELAY: Duration = Duration::from_millis(200);
 const RETRY_DELAY_MAX: Duration = Duration::from_secs(2);
 /// How many of our own leases to remember, since the key may still be attached to one of them.
 const OWN_LEASES_MAX: usize = 16;
+/// A write's message may have 1,024 bytes.
+const CHECK_MESSAGE_CHARS_MAX: usize = 240;
 
 #[derive(Debug, Clone)]
 pub struct RegisterPlan {
@@ -37,6 +42,8 @@ pub struct RegisterPlan {
     pub address: Option<Address>,
     pub meta: Vec<(String, String)>,
     pub ttl: Duration,
+    /// Whether a health check decides if the instance is registered. Its lease says so, for the console.
+    pub has_check: bool,
     /// The value of `Tenure-Fence` for the writes.
     pub fence: Option<String>,
     /// How long to wait if another instance has the name. The default is as long as a crashed one can keep it.
@@ -92,6 +99,8 @@ pub struct Registrar {
     own_leases: Vec<String>,
     /// The last status reported, so that it is not repeated.
     last_message: String,
+    /// Whether the store may still say that the check fails.
+    has_recorded_failure: bool,
 }
 
 /// A successful registration: the key exists and is attached to one of our leases.
@@ -106,6 +115,7 @@ pub struct RegisteredKey {
 enum WriteError {
     /// Another instance has the name.
     NameTaken(Entry),
+    InMaintenance,
     Failed(Error),
 }
 
@@ -138,7 +148,16 @@ impl Registrar {
     pub fn new(client: Client, plan: RegisterPlan, on_event: impl Fn(Event<'_>) + Send + Sync + 'static) -> Self {
         let value = Arc::new(Mutex::new(Instance::encode_value(plan.address.as_ref(), &host_name(), &plan.meta)));
         let (key, on_event) = (plan.name.store_key(), Box::new(on_event));
-        Self { client, plan, on_event, key, value, own_leases: Vec::new(), last_message: String::new() }
+        Self {
+            client,
+            plan,
+            on_event,
+            key,
+            value,
+            own_leases: Vec::new(),
+            last_message: String::new(),
+            has_recorded_failure: false,
+        }
     }
 
     fn report_status(&mut self, text: String) {
@@ -148,7 +167,8 @@ impl Registrar {
         }
     }
 
-    /// Registers the instance, or with `only_look` only checks that the name is free and returns `None`.
+    /// Registers the instance, or with `only_look` only checks that the name is free and returns `None`. It also
+    /// returns `None` during maintenance, so that the service can start.
     pub async fn register(&mut self, only_look: bool) -> Result<Option<RegisteredKey>, RegisterError> {
         let began = Instant::now();
         loop {
@@ -170,6 +190,7 @@ impl Registrar {
                     self.wait_for_name_release(&entry, began).await?;
                     continue;
                 }
+                Ok(Err(WriteError::InMaintenance)) => return Ok(None),
                 Ok(Err(WriteError::Failed(error))) => (error.to_string(), error),
                 Err(_) => {
                     let timed_out =
@@ -195,9 +216,12 @@ impl Registrar {
 
     /// Returns the entry at our key, unless there is none or it is ours.
     async fn fetch_foreign_entry(&self) -> Result<Option<Entry>, Error> {
-        let request = Request::for_key(Method::Get, "/v1/kv/", self.key.as_bytes()).with("format", "json");
-        match self.read(&request).await {
-            Ok(answer) => answer.json().map(|entry| Some(entry).filter(|entry| !self.owns_entry(entry))),
+        Ok(self.fetch_entry(&self.key).await?.filter(|entry| !self.owns_entry(entry)))
+    }
+
+    async fn fetch_entry(&self, key: &str) -> Result<Option<Entry>, Error> {
+        match self.read(&Request::for_key(Method::Get, "/v1/kv/", key.as_bytes()).with("format", "json")).await {
+            Ok(answer) => answer.json().map(Some),
             Err(error) if error.kind() == Kind::NotFound => Ok(None),
             Err(error) => Err(error),
         }
@@ -224,7 +248,9 @@ impl Registrar {
         let other = match self.check_name_holder(entry).await {
             Ok(Some(NameHolder { is_alive: Some(false), .. })) => {
                 // Its lease is revoked by now, unless we have no right to do that.
-                tokio::time::timeout(RETRY_DELAY_MAX, self.wait_for_key_change(entry.mod_revision)).await.ok();
+                tokio::time::timeout(RETRY_DELAY_MAX, self.wait_for_key_change(&self.key, entry.mod_revision))
+                    .await
+                    .ok();
                 return Ok(());
             }
             Ok(Some(other)) => other,
@@ -259,13 +285,16 @@ impl Registrar {
             patience.as_secs()
         ));
         // If this times out, the next attempt reports it.
-        tokio::time::timeout(left, self.wait_for_key_change(entry.mod_revision)).await.ok();
+        tokio::time::timeout(left, self.wait_for_key_change(&self.key, entry.mod_revision)).await.ok();
         Ok(())
     }
 
     /// Grants a new lease and writes the key with it.
     async fn grant_lease_and_put_key(&mut self) -> Result<RegisteredKey, WriteError> {
-        let metadata = Process::current().and_then(|process| serde_json::to_value(process).ok());
+        let mut metadata = Process::current().and_then(|process| serde_json::to_value(process).ok());
+        if self.plan.has_check {
+            metadata.get_or_insert_default()["checked"] = true.into();
+        }
         let request = grant_request(self.plan.ttl, Some(&self.key), None, metadata);
         let sent = Instant::now();
         let Lease { id: lease, .. } = self.write(request).await?.json()?;
@@ -291,6 +320,11 @@ impl Registrar {
                 }
                 Err(error) => error,
             };
+            if error.has_code("in-maintenance") {
+                (self.on_event)(Event::Absent);
+                revoke_best_effort(&self.client, &lease).await;
+                return Err(WriteError::InMaintenance);
+            }
             // A schema may allow only the fields of earlier releases.
             if error.has_code("schema-violation")
                 && let Some(shorter) = Instance::remove_resolver_field(&value)
@@ -317,9 +351,18 @@ impl Registrar {
         }
     }
 
+    /// Waits until the maintenance may have ended. The caller then tries to register again.
+    async fn wait_out_maintenance(&mut self) {
+        let key = self.plan.name.maintenance_key();
+        if let Ok(Some(entry)) = self.fetch_entry(&key).await {
+            self.report_status("is not registered: it is in maintenance".to_owned());
+            self.wait_for_key_change(&key, entry.mod_revision).await;
+        }
+    }
+
     /// Waits until the key is changed or deleted after this revision.
-    async fn wait_for_key_change(&self, revision: i64) {
-        let request = Request::for_key(Method::Get, "/v1/kv/", self.key.as_bytes())
+    async fn wait_for_key_change(&self, key: &str, revision: i64) {
+        let request = Request::for_key(Method::Get, "/v1/kv/", key.as_bytes())
             .with("wait", format!("{}s", LONG_POLL_WAIT.as_secs()))
             .header("If-None-Match", format!("\"{revision}\""))
             .with_wait(LONG_POLL_WAIT);
@@ -360,9 +403,10 @@ impl Registrar {
                         Ok(Some(NameHolder { is_alive: Some(false), .. }))
                     ) {
                         self.report_status("is not registered: another instance has the name".to_owned());
-                        self.wait_for_key_change(entry.mod_revision).await;
+                        self.wait_for_key_change(&self.key, entry.mod_revision).await;
                     }
                 }
+                Err(WriteError::InMaintenance) => self.wait_out_maintenance().await,
                 Err(WriteError::Failed(error)) => self.report_status(format!("cannot be registered for now: {error}")),
             }
             // Retry at once after a long-lived attempt. Otherwise back off.
@@ -392,8 +436,8 @@ impl Registrar {
         };
         tokio::select! {
             () = plan.hold(&self.client, ttl, report) => {}
-            () = self.wait_for_key_change(key.revision) => {}
-            () = wait_until_unhealthy(health) => revoke_best_effort(&self.client, &key.lease).await,
+            () = self.wait_for_key_change(&self.key, key.revision) => {}
+            health = wait_until_unhealthy(health) => self.revoke_with_reason(&key.lease, &health).await,
         }
         if is_failing.into_inner() {
             self.last_message.clear();
@@ -401,23 +445,68 @@ impl Registrar {
         (self.on_event)(Event::Absent);
     }
 
+    async fn revoke_with_reason(&self, lease: &str, health: &Health) {
+        if let Health::Failing(why) = health {
+            let message = format!("{CHECK_FAILED_TAG}{why:.CHECK_MESSAGE_CHARS_MAX$}");
+            let client = attach_message(self.client.clone(), Some(&message));
+            // A cluster that still has a member of release 0.3.0 refuses a message.
+            if let Ok(Ok(())) = tokio::time::timeout(RETRY_DELAY_MAX, revoke(&client, lease, None)).await {
+                return;
+            }
+        }
+        revoke_best_effort(&self.client, lease).await;
+    }
+
     async fn wait_until_healthy(&mut self, health: &mut watch::Receiver<Health>) {
         loop {
             let now = health.borrow_and_update().clone();
-            match now {
-                Health::Passing => return,
+            match &now {
+                Health::Passing => return self.remove_failure_record().await,
                 Health::Starting => {}
-                Health::Failing(why) => self.report_status(format!("is not registered because its check fails: {why}")),
+                Health::Failing(why) => {
+                    self.report_status(format!("is not registered because its check fails: {why}"));
+                    self.has_recorded_failure = true;
+                }
                 Health::Leaving => self.report_status("is leaving: it was asked to stop".to_owned()),
             }
-            if health.changed().await.is_err() {
-                std::future::pending::<()>().await;
+            let record = async {
+                if let Health::Failing(why) = &now {
+                    self.keep_failure_recorded(why).await;
+                }
+                std::future::pending::<Infallible>().await
+            };
+            tokio::select! {
+                Ok(()) = health.changed() => {}
+                never = Box::pin(record) => match never {},
             }
         }
     }
 
+    /// Tells readers why the instance is absent, even if it has never registered. The key expires if this process dies.
+    /// Returns if the cluster refuses it, as one of release 0.6.0 does for a role that covers only the service.
+    async fn keep_failure_recorded(&self, why: &str) {
+        let request = Request::for_key(Method::Put, "/v1/kv/", self.plan.name.failure_key().as_bytes())
+            .with("ttl", format_api_duration(self.plan.ttl))
+            .flag("renew", true)
+            .body(Body::Inline(format!("{why:.CHECK_MESSAGE_CHARS_MAX$}").into()));
+        loop {
+            match self.client.send_repeatedly(&request, Patience::ONE_ROUND).await {
+                Err(error) if !error.is_transient() => return,
+                _ => tokio::time::sleep(self.plan.ttl / 3).await,
+            }
+        }
+    }
+
+    async fn remove_failure_record(&mut self) {
+        if std::mem::take(&mut self.has_recorded_failure) {
+            let request = Request::for_key(Method::Delete, "/v1/kv/", self.plan.name.failure_key().as_bytes());
+            tokio::time::timeout(RETRY_DELAY_MAX, self.client.send(&request)).await.ok();
+        }
+    }
+
     /// Removes the key. If no member can be reached, it expires with its TTL.
-    pub async fn deregister(&self) {
+    pub async fn deregister(&mut self) {
+        self.remove_failure_record().await;
         // The key is attached to the newest lease, or else to the one before it.
         for lease in self.own_leases.iter().rev().take(2) {
             revoke_best_effort(&self.client, lease).await;
@@ -425,8 +514,10 @@ impl Registrar {
     }
 }
 
-async fn wait_until_unhealthy(health: &mut watch::Receiver<Health>) {
-    if health.wait_for(|health| *health != Health::Passing).await.is_err() {
-        std::future::pending::<()>().await;
+async fn wait_until_unhealthy(health: &mut watch::Receiver<Health>) -> Health {
+    let unhealthy = health.wait_for(|health| *health != Health::Passing).await.map(|health| health.clone());
+    match unhealthy {
+        Ok(health) => health,
+        Err(_) => std::future::pending().await,
     }
 }

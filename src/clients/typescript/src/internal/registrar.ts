@@ -34,6 +34,8 @@ const LONG_POLL_MS = 10_000;
 const REVOKE_TIMEOUT_MS = 2000;
 /** How many of our leases to remember, since the key may still be attached to one of them. */
 const OWN_LEASES_MAX = 16;
+/** An instance cannot register while it has a key here. */
+const MAINTENANCE_PREFIX = '_tenure/maintenance/';
 
 /** A period in which the instance is registered without a gap. */
 export interface Presence {
@@ -94,7 +96,8 @@ export class Registrar {
     await Promise.all(this.#ownLeases.map((lease) => this.#revoke(lease)));
   }
 
-  async #register(signal: AbortSignal): Promise<RegisteredKey> {
+  /** Returns nothing during maintenance, so that the service can start. */
+  async #register(signal: AbortSignal): Promise<RegisteredKey | undefined> {
     const began = now();
     let lastWaitEnded = began;
     for (;;) {
@@ -105,6 +108,7 @@ export class Registrar {
         await this.#waitForName(result, began, signal);
         lastWaitEnded = now();
       } catch (error) {
+        if (isInMaintenance(error)) return undefined;
         if (error instanceof Redirected && error.isFromAll) throw error;
         if (!isTransient(error) || now() - lastWaitEnded >= this.cluster.timeout) throw error;
         await sleep(RETRY_DELAY_MS, signal);
@@ -163,7 +167,7 @@ export class Registrar {
       throw new Held(`${this.name} is already registered${node ? ` by ${node}` : ''}`, node);
     }
     const until = holder.isAlive === false ? now() + RETRY_DELAY_MAX_MS : limit;
-    await runTask([signal], until, (task) => this.#waitForChange(entry.mod_revision, task)).catch(ignore);
+    await runTask([signal], until, (task) => this.#waitForChange(this.key, entry.mod_revision, task)).catch(ignore);
   }
 
   /** Grants a new lease and writes the key with it. Returns the other instance's entry if the name is taken. */
@@ -232,9 +236,17 @@ export class Registrar {
     this.changes.notify();
   }
 
+  /** Waits until the maintenance may have ended. The caller then tries to register again. */
+  async #waitOutMaintenance(signal: AbortSignal): Promise<void> {
+    await Promise.all(this.#ownLeases.slice(-1).map((lease) => this.#revoke(lease)));
+    const key = `${MAINTENANCE_PREFIX}${this.name}`;
+    const entry = (await this.#send(keyRequest('GET', '/v1/kv/', key, { format: 'json' }), signal)) as JsonEntry;
+    await this.#waitForChange(key, entry.mod_revision, signal);
+  }
+
   /** Waits until the key is changed or deleted after this revision. */
-  async #waitForChange(revision: number, signal: AbortSignal): Promise<void> {
-    const poll = keyRequest('GET', '/v1/kv/', this.key, { wait: formatDuration(LONG_POLL_MS) });
+  async #waitForChange(key: string, revision: number, signal: AbortSignal): Promise<void> {
+    const poll = keyRequest('GET', '/v1/kv/', key, { wait: formatDuration(LONG_POLL_MS) });
     const request = { ...poll, headers: { 'if-none-match': `"${revision}"` }, wait: LONG_POLL_MS };
     for (;;) {
       try {
@@ -246,20 +258,21 @@ export class Registrar {
     }
   }
 
-  async #keepRegistered(first: RegisteredKey, signal: AbortSignal): Promise<never> {
+  async #keepRegistered(first: RegisteredKey | undefined, signal: AbortSignal): Promise<never> {
     let pause = RETRY_DELAY_MS;
-    for (let key: RegisteredKey | undefined = first; ; key = undefined) {
+    for (let key = first; ; key = undefined) {
       const began = now();
       try {
         const result = key ?? (await this.#grantAndPut(signal));
         const other = 'holder' in result ? await this.#hold(result, signal) : result;
         if (other && (!other.lease || (await this.#checkHolder(other.lease, signal)).isAlive !== false)) {
           this.cluster.warn(`${this.name} is not registered`, 'another instance has the name');
-          await this.#waitForChange(other.mod_revision, signal);
+          await this.#waitForChange(this.key, other.mod_revision, signal);
         }
       } catch (error) {
         signal.throwIfAborted();
         if (problemOf(error)?.code !== 'lease-not-found') this.#warnOnce(error);
+        if (isInMaintenance(error)) await this.#waitOutMaintenance(signal).catch(ignore);
       }
       // Retry at once after a long-lived attempt. Otherwise back off.
       const wasShort = now() - began <= RETRY_DELAY_MAX_MS;
@@ -278,7 +291,7 @@ export class Registrar {
   /** Writes the key again, with the same lease, whenever somebody has changed or deleted it. */
   async #keepKey({ holder, revision }: RegisteredKey, signal: AbortSignal): Promise<JsonEntry> {
     for (;;) {
-      await this.#waitForChange(revision, signal);
+      await this.#waitForChange(this.key, revision, signal);
       this.#beginGap();
       while (this.#createRevision === undefined) {
         await sleep(RETRY_DELAY_MS, signal);
@@ -292,6 +305,10 @@ export class Registrar {
       }
     }
   }
+}
+
+function isInMaintenance(error: unknown): boolean {
+  return problemOf(error)?.code === 'in-maintenance';
 }
 
 function readNode(entry: JsonEntry): string | undefined {

@@ -3,6 +3,7 @@
 use crate::api::address::is_host_and_port;
 use crate::api::call::{ALWAYS, Call, Outcome};
 use crate::api::errors::problem::Problem;
+use crate::api::errors::status::Code;
 use crate::api::json::Writer;
 use crate::api::receive;
 use crate::api::rest::codec::fields::QueryOrBodyParams;
@@ -87,7 +88,12 @@ pub(crate) async fn add_member(call: &mut Call) -> Outcome {
     let mut scalars = QueryOrBodyParams::new(&query, &body)?;
     let new = parse_new_member(call, &mut scalars, None)?;
     scalars.reject_unknown_fields()?;
-    call.service.membership().wait_until_joinable().await?;
+    if !call.service.membership().wait_for_peer_url().await {
+        return Err(Problem::new(Code::NotReady, "this member has no peer URL, so a new member could not reach it")
+            .with_hint(
+                "its peer port may have been in use at its start. Restart it with a free `--listen-peer` address",
+            ));
+    }
     let answer = call.service.membership().add(&context, new).await?;
     let join = format_join_command(call, &answer.body, false);
     let location = format!("/v1/cluster/members/{:016x}", answer.body.id);

@@ -36,6 +36,7 @@ use std::future::ready;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
+use tenure_dial::internal::service_names::LOST_CONTACT_TAG;
 
 const HOLD: AllowedParams =
     AllowedParams { allowed: &[&["revoke_on_disconnect", "unless_renewed", "every", "renew"], NAMESPACE, ALWAYS] };
@@ -59,8 +60,8 @@ pub(crate) async fn hold_lease(call: &mut Call) -> Outcome {
     let is_relayed = call.parts.extensions.get::<Relayed>().is_some();
     if is_relayed && call.parts.headers.contains_key(TENURE_CLIENT_CLOSED) {
         let silence_start = ready(Some(call.state.clock.monotonic() + RENEWAL_IN_FLIGHT));
-        let revoke =
-            revoke_unless_renewed(call.service.clone(), context.for_follow_up(REVOKE_TIMEOUT), id, silence_start);
+        let (service, context) = (call.service.clone(), context.for_follow_up(REVOKE_TIMEOUT));
+        let revoke = revoke_unless_renewed(service, context, id, silence_start, || StreamEnd::ClosedByClient);
         call.state.tasks.spawn("revoke of a held lease", revoke);
         return call.json_response(StatusCode::OK, None, Writer::default());
     }
@@ -299,9 +300,15 @@ impl Drop for RevokeOnDrop {
             return;
         }
         let (service, id, context) = (self.service.clone(), self.id, self.context.clone());
+        let probe = self.probe.clone();
         let revoke = match self.unless_renewed {
-            true => revoke_unless_renewed(service, context, id, self.find_silence_start()).boxed(),
-            false => revoke_lease(service, context, id).boxed(),
+            true => revoke_unless_renewed(service, context, id, self.find_silence_start(), move || probe.find_ending())
+                .boxed(),
+            false => async move {
+                let ending = wait_for_ending(&probe, &service).await;
+                revoke_lease(service, context, id, ending).await
+            }
+            .boxed(),
         };
         self.tasks.spawn("revoke of a held lease", revoke);
     }
@@ -312,14 +319,22 @@ async fn revoke_unless_renewed(
     context: Context,
     id: LeaseId,
     silence_start: impl Future<Output = Option<Duration>>,
+    find_ending: impl FnOnce() -> StreamEnd,
 ) {
     let is_abandoned = service.lease().stays_unrenewed(id, silence_start, DISCONNECT_GRACE);
     if service.stopping().run_until_cancelled(is_abandoned).await == Some(true) {
-        revoke_lease(service, context, id).await;
+        revoke_lease(service, context, id, find_ending()).await;
     }
 }
 
-async fn revoke_lease(service: Service, context: Context, id: LeaseId) {
+/// Unless the client has closed the stream, it may still be running. The revoke's message tells readers so.
+async fn revoke_lease(service: Service, context: Context, id: LeaseId, ending: StreamEnd) {
+    let service = match ending {
+        StreamEnd::ClosedByClient => service,
+        StreamEnd::Reset | StreamEnd::Broken => {
+            service.with_message_if_supported(&format!("{LOST_CONTACT_TAG}the connection that held the lease broke"))
+        }
+    };
     match service.lease().revoke(&context, id, None).await {
         Ok(_) | Err(Failure::Rejected(Rejection::LeaseNotFound(_))) => {}
         Err(failure) => tracing::debug!(%failure, "could not revoke a held lease; it will expire"),

@@ -87,14 +87,14 @@ impl EventWriter {
         }
     }
 
-    pub(super) fn write_change(&mut self, change: &Change, shape: EventOptions) {
+    pub(super) fn write_change(&mut self, change: &Change, message: Option<&str>, shape: EventOptions) {
         let revision = change.events.revision;
         let count = change.events.events.len();
         for (at, event) in change.events.events.iter().enumerate() {
             let partial = at + 1 < count;
             let previous = change.previous.get(at).and_then(Option::as_ref);
             self.write_line(event_type_name(event), (!partial).then_some(revision), |json| {
-                write_event_fields(json, change, event, previous, shape);
+                write_event_fields(json, change, event, previous, message, shape);
                 if partial {
                     json.write_bool("partial", true);
                 }
@@ -121,12 +121,12 @@ pub(super) fn write_initial_item(json: &mut Writer, kv: &KeyValue, shape: EventO
 }
 
 /// Writes the events of one revision as array items.
-pub(super) fn write_change_items(json: &mut Writer, change: &Change, shape: EventOptions) {
+pub(super) fn write_change_items(json: &mut Writer, change: &Change, message: Option<&str>, shape: EventOptions) {
     let count = change.events.events.len();
     for (at, event) in change.events.events.iter().enumerate() {
         json.begin_object();
         json.write_string("type", event_type_name(event));
-        write_event_fields(json, change, event, change.previous.get(at).and_then(Option::as_ref), shape);
+        write_event_fields(json, change, event, change.previous.get(at).and_then(Option::as_ref), message, shape);
         if at + 1 < count {
             json.write_bool("partial", true);
         }
@@ -146,6 +146,7 @@ fn write_event_fields(
     change: &Change,
     event: &Event,
     previous: Option<&KeyValue>,
+    message: Option<&str>,
     shape: EventOptions,
 ) {
     match event.kind {
@@ -157,6 +158,9 @@ fn write_event_fields(
         }
     }
     response::write_time_and_author(json, &change.events.stamp);
+    if let Some(message) = message {
+        json.write_string("message", message);
+    }
     if let Some(previous) = previous.filter(|_| shape.prev) {
         json.write_field_name("previous");
         response::write_entry(json, previous, ValueDisplay::from_keys_only(!shape.values));
@@ -226,7 +230,7 @@ mod tests {
     #[test]
     fn event_lines_match_the_documented_format() {
         assert_eq!(
-            encode_to_string(Format::Ndjson, |lines| lines.write_change(&sample_change(), ALL)),
+            encode_to_string(Format::Ndjson, |lines| lines.write_change(&sample_change(), None, ALL)),
             concat!(
                 r#"{"type":"put","revision":44,"key":"a","value_base64":"/w==","version":2,"create_revision":7,"#,
                 r#""created":false,"at":"1970-01-01T00:00:01.000Z","by":"ann","previous":{"key":"a","value":"1","create_revision":7,"mod_revision":7,"version":1},"#,
@@ -254,7 +258,7 @@ mod tests {
     #[test]
     fn only_resumable_events_have_an_id() {
         let ids = |text: String| text.matches("\nid: ").count();
-        let sse = encode_to_string(Format::Sse, |lines| lines.write_change(&sample_change(), ALL));
+        let sse = encode_to_string(Format::Sse, |lines| lines.write_change(&sample_change(), None, ALL));
         assert!(sse.starts_with("event: put\ndata: {"), "{sse}");
         assert!(sse.contains("}\n\nevent: delete\nid: 44\ndata: {"), "{sse}");
         assert!(sse.ends_with("}\n\n") && ids(sse.clone()) == 1, "{sse}");

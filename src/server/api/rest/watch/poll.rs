@@ -116,7 +116,8 @@ async fn collect_available_events(
                         gathered.more = true;
                         return Ok(());
                     }
-                    write_change_items(&mut gathered.json, &change, shape);
+                    let message = stream.find_revoke_message(&change);
+                    write_change_items(&mut gathered.json, &change, message.as_deref(), shape);
                     gathered.events += u64::try_from(change.events.events.len()).unwrap_or(u64::MAX);
                     gathered.revision = Some(change.events.revision);
                 }

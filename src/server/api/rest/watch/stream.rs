@@ -190,7 +190,9 @@ impl OpenWatch {
         let mut lines = EventWriter::new(format, 256);
         match step {
             WatchStep::Listed(entries) => lines.write_initial_entries(&entries, shape, self.stream.has_more_to_list()),
-            WatchStep::Changes(changes) => changes.iter().for_each(|change| lines.write_change(change, shape)),
+            WatchStep::Changes(changes) => changes.iter().for_each(|change| {
+                lines.write_change(change, self.stream.find_revoke_message(change).as_deref(), shape);
+            }),
             WatchStep::Synced(revision) => lines.write_marker("synced", revision),
             WatchStep::Progress(revision) => lines.write_bookmark(revision, self.stream.find_confirmed_time(revision)),
             WatchStep::Reset(revision) => lines.write_marker("reset", revision),

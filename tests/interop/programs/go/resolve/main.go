@@ -1,4 +1,5 @@
-// Finds services for tests/system/dns-clients.sh, with Go's DNS resolver and with etcd's gRPC resolver.
+// Finds services for tests/system/dns-clients.sh, with Go's DNS resolver and with etcd's gRPC resolver. With the
+// argument `follow`, it uses the manual's gRPC resolver instead, which is in recipe.go.
 package main
 
 import (
@@ -6,6 +7,7 @@ import (
 	"fmt"
 	"log"
 	"net"
+	"os"
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -14,6 +16,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 	health "google.golang.org/grpc/health/grpc_health_v1"
+	"google.golang.org/grpc/peer"
 )
 
 func must[T any](value T, err error) T {
@@ -23,7 +26,24 @@ func must[T any](value T, err error) T {
 	return value
 }
 
+// follow calls the service `moving` forever, and prints the address that has answered.
+func follow() {
+	resolvers := grpc.WithResolvers(serviceResolver{client: must(clientv3.NewFromURL("127.0.0.1:2379"))})
+	plaintext := grpc.WithTransportCredentials(insecure.NewCredentials())
+	connection := must(grpc.NewClient("tenure:///moving", resolvers, plaintext, grpc.WithAuthority("localhost")))
+	for range time.Tick(100 * time.Millisecond) {
+		var server peer.Peer
+		_, err := health.NewHealthClient(connection).Check(context.Background(), &health.HealthCheckRequest{}, grpc.Peer(&server))
+		if err == nil {
+			fmt.Println(server.Addr)
+		}
+	}
+}
+
 func main() {
+	if len(os.Args) > 1 && os.Args[1] == "follow" {
+		follow()
+	}
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 	defer cancel()
 	dns := net.Resolver{PreferGo: true, Dial: func(_ context.Context, network, _ string) (net.Conn, error) {

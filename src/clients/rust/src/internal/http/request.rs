@@ -44,6 +44,7 @@ const NAMESPACED_ROUTES: &[&str] = &[
     "ttl",
     "leases",
     "ratelimits",
+    "services",
     "locks",
     "semaphores",
     "elections",

@@ -2,10 +2,14 @@
 //! options that are of use.
 //!
 //! Clap treats an option from the environment as typed: it lists the option in the usage line as if it were required,
-//! and no longer answers a bare command with its help. This module must not know individual commands or options.
+//! and no longer answers a bare command with its help. Only `habits` may know individual commands and options.
+
+mod habits;
+mod translate;
 
 use super::{Cli, detach_env_vars, ineffective};
 use crate::exit::USAGE;
+use crate::output::escape_multiline;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{ArgMatches, Command};
 use std::collections::BTreeSet;
@@ -18,9 +22,28 @@ pub(crate) fn print_parse_error(error: clap::Error, arguments: &[OsString]) -> u
     // If printing fails, there is nowhere to report that.
     match find_help_for_missing_command(&error, arguments) {
         Some(help) => write!(anstream::stderr(), "{}", help.render().ansi()).ok(),
-        None => with_useful_suggestions(with_typed_usage(error, arguments), arguments).print().ok(),
+        None => {
+            let error = with_useful_suggestions(with_typed_usage(error, arguments), arguments);
+            with_translation(error, arguments).print().ok()
+        }
     };
     code
+}
+
+/// If the arguments would work in another tool, replaces clap's suggestions by the command that does the same here.
+fn with_translation(mut error: clap::Error, arguments: &[OsString]) -> clap::Error {
+    let words: Option<Vec<String>> = arguments.iter().skip(1).map(|word| word.to_str().map(str::to_owned)).collect();
+    // `lock stauts job` is valid up to `job`, so its error has another kind, with the suggestion `status`.
+    let is_mistyped_verb =
+        error.kind() != ErrorKind::InvalidSubcommand && error.get(ContextKind::SuggestedSubcommand).is_some();
+    if let Some(line) = words.filter(|_| error.use_stderr() && !is_mistyped_verb).and_then(translate::translate) {
+        for suggestion in [ContextKind::SuggestedArg, ContextKind::SuggestedSubcommand, ContextKind::Usage] {
+            error.remove(suggestion);
+        }
+        let tip = format!("in Tenure, that is: {}", escape_multiline(&line));
+        error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![tip.into()]));
+    }
+    error
 }
 
 fn find_help_for_missing_command(error: &clap::Error, arguments: &[OsString]) -> Option<clap::Error> {

@@ -1,0 +1,55 @@
+//! Which instances `dns` and `--at-least` go on using although they have lost contact with the store.
+//!
+//! A network fault is more likely than many instances failing at once. So if a loss of contact leaves a service with
+//! too few instances, those that lost it together stay in use for a while. An instance that has left for any other
+//! reason never does. Each caller knows whether the last departure was such a loss. This module must not know a clock,
+//! or who asks.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+/// Instances that are cut off at one moment expire over a third of their TTL. This covers a TTL of a minute.
+pub(in crate::commands) const LOST_TOGETHER_WITHIN: Duration = Duration::from_secs(20);
+/// How long they stay in use after the last loss.
+pub(in crate::commands) const KEPT_FOR: Duration = Duration::from_secs(300);
+
+/// The instances of one service that have lost contact together, by key.
+#[derive(Debug)]
+pub(in crate::commands) struct LostInstances<T>(BTreeMap<Vec<u8>, (Duration, T)>);
+
+impl<T> Default for LostInstances<T> {
+    fn default() -> Self {
+        Self(BTreeMap::new())
+    }
+}
+
+impl<T> LostInstances<T> {
+    pub(in crate::commands) fn record_loss(&mut self, key: Vec<u8>, instance: T, at: Duration) {
+        self.0.insert(key, (at, instance));
+    }
+
+    /// Forgets those that were lost too long before `now` to belong to the same fault as a loss at that time.
+    pub(in crate::commands) fn forget_earlier_losses(&mut self, now: Duration) {
+        self.0.retain(|_, (at, _)| now <= *at + LOST_TOGETHER_WITHIN);
+    }
+
+    pub(in crate::commands) fn are_usable(&self, now: Duration) -> bool {
+        self.0.values().any(|(at, _)| now < *at + KEPT_FOR)
+    }
+
+    pub(in crate::commands) fn retain(&mut self, is_wanted: impl Fn(&[u8]) -> bool) {
+        self.0.retain(|key, _| is_wanted(key));
+    }
+
+    pub(in crate::commands) fn remove(&mut self, key: &[u8]) {
+        self.0.remove(key);
+    }
+
+    pub(in crate::commands) fn iter(&self) -> impl ExactSizeIterator<Item = (&Vec<u8>, &T)> {
+        self.0.iter().map(|(key, (_, instance))| (key, instance))
+    }
+
+    pub(in crate::commands) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+}

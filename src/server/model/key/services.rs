@@ -1,0 +1,40 @@
+//! The keys that say why a service instance is absent. They are hidden, because whoever reads `services/` must find
+//! only instances that should get traffic. This module must not know what their values mean.
+
+use super::KeyRange;
+use tenure_dial::internal::service_names::{FAILING_PREFIX, MAINTENANCE_PREFIX, SERVICES_PREFIX};
+
+/// Returns the key that keeps the instance with this key from registering.
+pub(crate) fn to_maintenance_key(instance_key: &[u8]) -> Option<Vec<u8>> {
+    Some([MAINTENANCE_PREFIX.as_bytes(), instance_key.strip_prefix(SERVICES_PREFIX.as_bytes())?].concat())
+}
+
+/// Returns the keys of the instances that `range` is about, if it has nothing but keys of maintenance or of failures.
+pub(crate) fn to_instance_range(range: &KeyRange) -> Option<KeyRange> {
+    let prefix =
+        [MAINTENANCE_PREFIX, FAILING_PREFIX].into_iter().find(|one| range.start.starts_with(one.as_bytes()))?;
+    let to_instance_key =
+        |key: &[u8]| Some([SERVICES_PREFIX.as_bytes(), key.strip_prefix(prefix.as_bytes())?].concat().into());
+    let end = match range.end == KeyRange::prefix(prefix).end {
+        true => KeyRange::prefix(SERVICES_PREFIX).end,
+        false => Some(to_instance_key(range.end.as_ref()?)?),
+    };
+    Some(KeyRange { start: to_instance_key(&range.start)?, end })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn range_maps_to_instances_only_if_it_stays_within_one_prefix() {
+        let prefix = |text: &'static str| KeyRange::prefix(text);
+        assert_eq!(to_instance_range(&prefix("_tenure/failing/")), Some(prefix("services/")));
+        assert_eq!(to_instance_range(&prefix("_tenure/maintenance/web/")), Some(prefix("services/web/")));
+        assert_eq!(to_instance_range(&KeyRange::key("_tenure/failing/web/1")), Some(KeyRange::key("services/web/1")));
+        for end in [None, Some("_tenure/failing1".into()), Some("_tenure/maintenance/a".into())] {
+            assert_eq!(to_instance_range(&KeyRange { start: "_tenure/failing/web/".into(), end }), None);
+        }
+        assert_eq!(to_instance_range(&prefix("_tenure/")), None);
+    }
+}

@@ -1,0 +1,182 @@
+//! Finds the service instances that are absent, and why.
+//!
+//! A reason comes from whoever knew it: an operator's key, the key of an instance whose check fails, or else the
+//! deletion in the history. This module must not know what an instance's value means.
+
+use super::history::STALE_READ;
+use crate::machine::{FEATURE_LEVEL_0_7, View};
+use crate::model::limits::{HISTORY_PAGE_MAX, LIST_PAGE_BYTES_MAX};
+use crate::model::{
+    Caller, Changed, ChangesOp, DeleteReason, Failure, HistoryItem, HistoryOp, KeyRange, KeyValue, ListOp, Revision,
+    Stamp,
+};
+use crate::service::{Context, Kv, Past};
+use bytes::Bytes;
+use std::collections::{BTreeMap, BTreeSet};
+use tenure_dial::internal::service_names::{
+    CHECK_FAILED_TAG, FAILING_PREFIX, LOST_CONTACT_TAG, MAINTENANCE_PREFIX, SERVICES_PREFIX,
+};
+
+/// An instance that has left is listed for this long. Maintenance and failures are listed while they last.
+const LISTED_FOR_MS: u64 = 24 * 3600 * 1000;
+/// The most instances to list from each of the three sources.
+const ABSENCES_MAX: usize = 1000;
+const HISTORY_PAGES_MAX: usize = 5;
+const MESSAGE_CHARS_MAX: usize = 1024;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum AbsenceReason {
+    Deregistered,
+    CheckFailed,
+    Maintenance,
+    LostContact,
+}
+
+#[derive(Debug)]
+pub(crate) struct Absence {
+    pub(crate) reason: AbsenceReason,
+    pub(crate) message: String,
+    /// When the reason was recorded, and by whom.
+    pub(crate) stamp: Stamp,
+    /// What the instance last registered, if the history has that.
+    pub(crate) last_entry: Option<KeyValue>,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Absences {
+    /// By the instance's key.
+    pub(crate) items: BTreeMap<Bytes, Absence>,
+    /// Whether a limit has cut the list short.
+    pub(crate) has_more: bool,
+    /// The time to compare the stamps with.
+    pub(crate) now_ms: u64,
+}
+
+impl Kv<'_> {
+    /// Fails while the cluster has a member that would let an instance in maintenance register.
+    pub(crate) async fn ensure_maintenance_is_enforced(self, context: &Context) -> Result<(), Failure> {
+        self.service.settings().ensure_feature_level(context, FEATURE_LEVEL_0_7).await
+    }
+}
+
+impl Past<'_> {
+    /// Lists the instances that are absent at a revision which this member has reached. `scope` is empty for all
+    /// services, or has the form `web/`.
+    pub(crate) async fn list_absences(
+        self,
+        context: &Context,
+        scope: &str,
+        revision: Revision,
+    ) -> Result<Absences, Failure> {
+        let wall_ms = self.core.parts().clock.wall_ms();
+        let search = |view: &View| -> Result<Absences, Failure> {
+            let found = Absences { now_ms: view.now_ms().max(wall_ms), ..Absences::default() };
+            let mut search = Search { view, caller: &context.caller, scope, revision, found, bytes: 0 };
+            search.add_departures()?;
+            search.add_recorded(FAILING_PREFIX, AbsenceReason::CheckFailed)?;
+            search.add_recorded(MAINTENANCE_PREFIX, AbsenceReason::Maintenance)?;
+            Ok(search.found)
+        };
+        Ok(self.core.read(context, STALE_READ, search).await?.body)
+    }
+}
+
+struct Search<'a> {
+    view: &'a View,
+    caller: &'a Caller,
+    scope: &'a str,
+    revision: Revision,
+    found: Absences,
+    /// The size of the values that have been read.
+    bytes: usize,
+}
+
+impl Search<'_> {
+    /// Adds the instances whose key was deleted in the last day, and has not come back.
+    fn add_departures(&mut self) -> Result<(), Failure> {
+        let range = KeyRange::prefix(format!("{SERVICES_PREFIX}{}", self.scope));
+        let mut op =
+            ChangesOp { range, before: Some((self.revision + 1, 0)), limit: HISTORY_PAGE_MAX, keys_only: true };
+        let mut seen = BTreeSet::new();
+        for _ in 0..HISTORY_PAGES_MAX {
+            let page = self.view.changes(self.caller, &op)?;
+            for Changed { key, item } in page.items {
+                let (HistoryItem::Put(_, stamp) | HistoryItem::Delete { stamp, .. }) = &item;
+                if stamp.at_ms.saturating_add(LISTED_FOR_MS) < self.found.now_ms {
+                    return Ok(());
+                }
+                let (true, HistoryItem::Delete { revision, reason, stamp }) = (seen.insert(key.clone()), item) else {
+                    continue;
+                };
+                if self.found.items.len() == ABSENCES_MAX {
+                    self.found.has_more = true;
+                    return Ok(());
+                }
+                let message = self.view.find_message(revision).unwrap_or_default();
+                let (reason, message) = explain_deletion(reason, &message);
+                self.insert(key, reason, message, stamp)?;
+            }
+            let Some(next) = page.next else { return Ok(()) };
+            op.before = Some(next);
+        }
+        self.found.has_more = true;
+        Ok(())
+    }
+
+    /// Adds the instances that have a key below `prefix`. That takes precedence over the reasons found so far.
+    fn add_recorded(&mut self, prefix: &str, reason: AbsenceReason) -> Result<(), Failure> {
+        let op = ListOp::at_latest_revision(KeyRange::prefix(format!("{prefix}{}", self.scope)), ABSENCES_MAX as u64);
+        let page = match self.view.list(self.caller, &ListOp { revision: self.revision, keys_only: true, ..op }) {
+            // Below feature level 8, a right to the instances does not cover these keys.
+            Err(failure) if failure.is_access_denied() => return Ok(()),
+            page => page?,
+        };
+        self.found.has_more |= page.next.is_some();
+        for record in page.items {
+            let key = Bytes::from([SERVICES_PREFIX.as_bytes(), &record.key[prefix.len()..]].concat());
+            if !self.is_registered(&key)?
+                && let Some((record, stamp)) = self.find_last_put(&record.key)?
+            {
+                self.insert(key, reason, &String::from_utf8_lossy(&record.value), stamp)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn insert(&mut self, key: Bytes, reason: AbsenceReason, message: &str, stamp: Stamp) -> Result<(), Failure> {
+        if self.bytes > LIST_PAGE_BYTES_MAX {
+            self.found.has_more = true;
+            return Ok(());
+        }
+        let last_entry = self.find_last_put(&key)?.map(|(entry, _)| entry);
+        self.bytes += message.len() + last_entry.as_ref().map_or(0, |entry| entry.value.len());
+        let message = message.chars().take(MESSAGE_CHARS_MAX).collect();
+        self.found.items.insert(key, Absence { reason, message, stamp, last_entry });
+        Ok(())
+    }
+
+    fn is_registered(&self, key: &Bytes) -> Result<bool, Failure> {
+        let op = ListOp::at_latest_revision(KeyRange::key(key.clone()), 1);
+        Ok(!self.view.list(self.caller, &ListOp { revision: self.revision, keys_only: true, ..op })?.items.is_empty())
+    }
+
+    /// Returns a key's version at the revision, or the one before its deletion.
+    fn find_last_put(&self, key: &Bytes) -> Result<Option<(KeyValue, Stamp)>, Failure> {
+        let op = HistoryOp { key: key.clone(), limit: 2, before: Some(self.revision + 1), keys_only: false };
+        let versions = self.view.history(self.caller, &op)?.unwrap_or_default().items;
+        Ok(versions.into_iter().find_map(|version| match version {
+            HistoryItem::Put(entry, stamp) => Some((entry, stamp)),
+            HistoryItem::Delete { .. } => None,
+        }))
+    }
+}
+
+/// Returns the reason, and the message without its tag.
+fn explain_deletion(reason: DeleteReason, message: &str) -> (AbsenceReason, &str) {
+    match (reason, message.strip_prefix(LOST_CONTACT_TAG), message.strip_prefix(CHECK_FAILED_TAG)) {
+        (DeleteReason::Expired, ..) => (AbsenceReason::LostContact, "its lease expired"),
+        (DeleteReason::LeaseRevoked, Some(rest), _) => (AbsenceReason::LostContact, rest),
+        (.., Some(rest)) => (AbsenceReason::CheckFailed, rest),
+        _ => (AbsenceReason::Deregistered, message),
+    }
+}

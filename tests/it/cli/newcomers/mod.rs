@@ -1,0 +1,6 @@
+//! What users of Kubernetes, Spring, etcd, Consul and Redis expect to work.
+
+mod directory;
+mod guesses;
+mod lists;
+mod manifests;
