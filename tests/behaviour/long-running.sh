@@ -42,16 +42,20 @@ create_users() {
 # which finds their process ids in `pids`. Then it prints for each command whether it worked, and its exit code if it
 # has ended.
 disturb() {
-    local action=$1 name deadline=$((SECONDS + PATIENCE))
+    local action=$1 batch name deadline
     local -A pids
     cd ../long && rm -f ./*.{out,stdout,log} || return
-    for name in $NAMES; do
-        # A shell's background jobs ignore SIGINT. The commands must not find root's saved login.
-        eval "exec env --default-signal HOME=$PWD tenure ${*:2} ${LONG_RUNNING[$name]}" >"$name.stdout" 2>"$name.log" &
-        pids[$name]=$!
-    done
-    for name in $NAMES; do
-        until has_worked "$name" || ! is_running "${pids[$name]}" || ((SECONDS > deadline)); do sleep 0.1; done
+    # `register` starts its command if it has no answer within 5 s. On a busy machine, the others' logins take that long.
+    for batch in "$(grep -ow register <<<"$NAMES")" "${NAMES/register/}"; do
+        deadline=$((SECONDS + PATIENCE))
+        for name in $batch; do
+            # A shell's background jobs ignore SIGINT. The commands must not find root's saved login.
+            eval "exec env --default-signal HOME=$PWD tenure ${*:2} ${LONG_RUNNING[$name]}" >"$name.stdout" 2>"$name.log" &
+            pids[$name]=$!
+        done
+        for name in $batch; do
+            until has_worked "$name" || ! is_running "${pids[$name]}" || ((SECONDS > deadline)); do sleep 0.1; done
+        done
     done
     if [ -n "$action" ]; then
         eval "$action" >/dev/null
