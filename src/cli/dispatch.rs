@@ -11,7 +11,7 @@ use crate::output::Printer;
 use crate::output::{errors, hints};
 use crate::runtime::block_on;
 use crate::session::precedence;
-use crate::session::{Session, print_note};
+use crate::session::{Session, print_warning};
 use crate::{args, bench, commands, completion, exit, init, server_flags, temp_dir, warden};
 use clap::FromArgMatches as _;
 use std::process::ExitCode;
@@ -31,7 +31,7 @@ pub fn run() -> ExitCode {
     let parsed = definition.try_get_matches_from_mut(&arguments).and_then(|matches| {
         let mut cli = Cli::from_arg_matches(&matches)?;
         for warning in args::describe_ineffective_options(&definition, &matches) {
-            print_note(&format!("warning: {warning}"));
+            print_warning(&warning);
         }
         hints::set_command_options(args::list_command_options(&definition, &matches));
         cli.apply_precedence_rules(&matches);

@@ -7,7 +7,7 @@ use crate::client::{Entry, quote};
 use crate::exit::CliError;
 use crate::model::KeyPattern;
 use crate::output::escape_bytes;
-use crate::session::print_note;
+use crate::session::print_warning;
 
 /// A warning names at most this many keys.
 const NAMED_KEYS_MAX: usize = 20;
@@ -30,7 +30,7 @@ impl Exclusions {
     pub(super) fn warn_about_unused(&self, prefix: &[u8], unused: &[String]) {
         let is_unused = |typed: &&String| expand(typed, prefix).iter().all(|pattern| unused.contains(pattern));
         for typed in self.exclude.iter().filter(is_unused) {
-            print_note(&format!("warning: --exclude {typed} matches no key"));
+            print_warning(&format!("--exclude {typed} matches no key"));
         }
     }
 
@@ -52,9 +52,9 @@ pub(super) fn warn_about_secrets(effect: &str, keys: impl Iterator<Item = Vec<u8
     let keys: Vec<_> = keys.collect();
     for key in keys.iter().take(NAMED_KEYS_MAX) {
         let (shown, typed) = (escape_bytes(key), quote(key));
-        print_note(&format!("warning: {effect} the secret {shown}; to leave it out, add --exclude {typed}"));
+        print_warning(&format!("{effect} the secret {shown}; to leave it out, add --exclude {typed}"));
     }
     if keys.len() > NAMED_KEYS_MAX {
-        print_note(&format!("warning: {effect} {} secrets in all", keys.len()));
+        print_warning(&format!("{effect} {} secrets in all", keys.len()));
     }
 }

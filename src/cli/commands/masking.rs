@@ -10,7 +10,7 @@ use crate::client::{Answer, Entry, Error, Method, Problem, Request, quote};
 use crate::exit::CliError;
 use crate::internal::Violations;
 use crate::output::{Printer, escape_bytes};
-use crate::session::{Session, print_note};
+use crate::session::{Session, print_warning};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
@@ -162,8 +162,8 @@ pub(super) async fn warn_about_unmarked_copy(session: &mut Session, copies: impl
 }
 
 pub(super) fn note_unmarked_copy(key: &[u8]) {
-    print_note(&format!(
-        "warning: {} is not secret, but its source is; mark it as secret with `tenure secret add {}`",
+    print_warning(&format!(
+        "{} is not secret, but its source is; mark it as secret with `tenure secret add {}`",
         escape_bytes(key),
         quote(key)
     ));

@@ -4,7 +4,7 @@
 
 use super::context;
 use super::destination::CLUSTER_COMMANDS;
-use super::print_note;
+use super::{print_note, print_warning};
 use crate::args::{Global, Secret};
 use crate::model::namespace::DEFAULT_NAME;
 use clap::ArgMatches;
@@ -21,8 +21,8 @@ pub(crate) fn override_environment(global: &mut Global, matches: &ArgMatches) {
         CLUSTER_COMMANDS.contains(&name) || (name == "snapshot" && rest.subcommand_name() == Some("save"))
     });
     if global.is_namespace_typed && global.namespace.as_deref() == Some("") && !is_about_cluster {
-        print_note(
-            "warning: --ns is empty, so it counts as not given, and also turns off TENURE_NAMESPACE. Most commands then \
+        print_warning(
+            "--ns is empty, so it counts as not given, and also turns off TENURE_NAMESPACE. Most commands then \
              use the namespace default, or that of your token. If you mean that, give its name",
         );
     }

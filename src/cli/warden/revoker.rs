@@ -6,7 +6,7 @@ use super::{WrappedCommand, build_warden_command};
 use crate::client::{Client, Credentials, Endpoint, Error, Options};
 use crate::net::tls::ClientFiles;
 use crate::session::credentials::read_login;
-use crate::session::print_note;
+use crate::session::print_warning;
 use std::os::fd::AsFd as _;
 use std::os::unix::net::UnixStream;
 use std::path::PathBuf;
@@ -36,7 +36,7 @@ impl Revoker {
         };
         let warden = command.map_or_else(start_warden, |command| command.channel.socket.try_clone());
         if let Err(error) = &warden {
-            print_note(&format!("warning: cannot start the process that revokes the lease after a kill: {error}"));
+            print_warning(&format!("cannot start the process that revokes the lease after a kill: {error}"));
         }
         Self { client: client.clone(), warden: warden.ok() }
     }

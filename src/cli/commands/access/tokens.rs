@@ -7,7 +7,7 @@ use crate::commands::listing::{fetch_and_print_list, format_optional};
 use crate::exit::CliError;
 use crate::internal::locate_token;
 use crate::output::Mode;
-use crate::session::{Session, print_note};
+use crate::session::{Session, print_note, print_warning};
 use serde::Deserialize;
 use serde::de::{DeserializeOwned, IgnoredAny};
 use serde_json::{Value, json};
@@ -177,8 +177,8 @@ pub(super) async fn warn_about_operator_role(session: &Session, roles: &[String]
     let is_granted =
         roles.iter().any(|role| role == "operator") && session.client.namespace().is_none_or(|name| name == "default");
     if is_granted && try_get::<Role>(session, "/v1/roles/operator").await.is_none_or(|role| role.builtin) {
-        print_note(
-            "warning: the role operator is as powerful as root: its users can add their own member, and use it to \
+        print_warning(
+            "the role operator is as powerful as root: its users can add their own member, and use it to \
              read all data or reset root's password. The role on-call cannot do that",
         );
     }

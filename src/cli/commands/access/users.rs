@@ -13,7 +13,7 @@ use crate::client::{Kind, Method, Request, quote};
 use crate::commands::listing::{fetch_and_print_list, format_optional, join_cells};
 use crate::exit::CliError;
 use crate::session::credentials::{Login, ask_current_password, read_new_login};
-use crate::session::{Session, print_note};
+use crate::session::{Session, print_note, print_warning};
 use serde_json::json;
 
 const PASSWORD_OPTIONS_HINT: &str = "--new-password-file FILE, or as NAME:PASSWORD";
@@ -75,7 +75,7 @@ fn describe_new_password(name: &str) -> String {
 
 fn warn_if_empty_password(name: &str, password: &str) {
     if password.is_empty() {
-        print_note(&format!("warning: the password was empty, so {name} has no password and cannot log in with one"));
+        print_warning(&format!("the password was empty, so {name} has no password and cannot log in with one"));
     }
 }
 

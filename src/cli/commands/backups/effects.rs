@@ -16,7 +16,7 @@ use crate::internal::{CLUSTER_NAME, NamespaceContents, inspect_snapshot};
 use crate::model::guard::{GUARD_PREFIX, Guard};
 use crate::model::namespace::DEFAULT_NAME;
 use crate::output::{Mode, escape_bytes};
-use crate::session::{Session, print_note};
+use crate::session::{Session, print_note, print_warning};
 use serde::Serialize;
 use serde_json::{Map, Value, json};
 use std::path::Path;
@@ -52,8 +52,8 @@ impl Effect {
     fn warn_about_losses(&self, backup: Option<&[NamespaceContents]>) {
         let name = &self.name;
         if !self.users.is_empty() {
-            print_note(&format!(
-                "warning: the namespace {name} gets the backup's users, even those removed since, and their passwords. If \
+            print_warning(&format!(
+                "the namespace {name} gets the backup's users, even those removed since, and their passwords. If \
                  you have changed that of {}, set it again with `tenure --ns {name} user passwd NAME`",
                 escape_bytes(self.users.join(" or ").as_bytes())
             ));
@@ -63,8 +63,8 @@ impl Effect {
         let saved = backup.iter().find(|saved| saved.name == *name || backup.len() == 1);
         for Guard { prefix, claim } in self.guards.iter().filter(|own| !saved.is_some_and(|it| it.guards.contains(own)))
         {
-            print_note(&format!(
-                "warning: the backup lacks one of your guards. To set it again, run `tenure --ns {name} guard {} --{} {}`",
+            print_warning(&format!(
+                "the backup lacks one of your guards. To set it again, run `tenure --ns {name} guard {} --{} {}`",
                 quote(prefix),
                 claim.kind.singular().replace("semaphore", "sem"),
                 quote(claim.name.as_bytes())
@@ -263,7 +263,7 @@ async fn require_readable_by_members(session: &Session, backup: &[NamespaceConte
         return Err(error.with_hint("upgrade them first, or restore it with --data-dir".to_owned()));
     }
     if is_below("feature_level") {
-        print_note("warning: the backup is from a newer release than some members run. Upgrade them first");
+        print_warning("the backup is from a newer release than some members run. Upgrade them first");
     }
     Ok(())
 }

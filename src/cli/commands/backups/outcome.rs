@@ -122,8 +122,8 @@ pub(super) fn restore_error_to_cli(error: RestoreError) -> CliError {
 
 pub(super) fn warn_about_missing_namespaces(names: &[String]) {
     if !names.is_empty() {
-        print_note(&format!(
-            "warning: the data of these namespaces is missing, so they were not restored: {}. Restore each with \
+        print_warning(&format!(
+            "the data of these namespaces is missing, so they were not restored: {}. Restore each with \
              --ns from another backup, or from a member of its group with `tenure recover --group`",
             names.join(", ")
         ));

@@ -58,9 +58,7 @@ pub(crate) fn recover(args: &Recover, mode: Mode, out: &mut Printer) -> Result<(
         left_out.is_empty() && source.missing_namespaces.is_empty() && list_cuts_at_damage(source).is_empty();
     let when =
         if is_complete { "once the new cluster is running" } else { "only once you have all the data that you need" };
-    print_note(&format!(
-        "warning: do not restart the old members with their old data. Delete their data directories {when}"
-    ));
+    print_warning(&format!("do not restart the old members with their old data. Delete their data directories {when}"));
     print_note(&format!(
         "next, run `tenure serve --name {} --data-dir {}` with your other settings, and then add members with --join",
         quote(args.name.as_bytes()),
@@ -136,8 +134,8 @@ fn warn_about_left_out_groups(args: &Recover, source: &Source) {
 
 fn warn_if_stopped_early(source: &Source) {
     if let Some(index) = source.stopped_at {
-        print_note(&format!(
-            "warning: log entry {index} restored a backup that never reached this member, so this is the state before \
+        print_warning(&format!(
+            "log entry {index} restored a backup that never reached this member, so this is the state before \
              that restore. Prefer another member, or that backup"
         ));
     }

@@ -20,7 +20,7 @@ use crate::node::backups::{Place, list_cluster_ids};
 use crate::node::restore::Outcome;
 use crate::output::progress::Progress;
 use crate::output::{Mode, Printer, escape_bytes};
-use crate::session::{Session, print_note};
+use crate::session::{Session, print_note, print_warning};
 use crate::temp_dir::TempDir;
 use serde_json::{Map, Value, json};
 use std::sync::atomic::Ordering;
@@ -63,10 +63,7 @@ async fn choose_backup(args: &Restore, global: &Global) -> Result<RestoreRequest
         Some(when) => crate::env::parse_timestamp(&when.to_string()),
     };
     if let Some(at_ms) = at_ms.filter(|at_ms| *at_ms > SystemClock::new().wall_ms()) {
-        print_note(&format!(
-            "warning: --at {} is in the future, so the latest state is restored",
-            format_timestamp(at_ms)
-        ));
+        print_warning(&format!("--at {} is in the future, so the latest state is restored", format_timestamp(at_ms)));
     }
     let place = open_location(&args.backups.from)?;
     Ok(RestoreRequest {
@@ -134,7 +131,7 @@ pub(crate) async fn restore_to_data_dir(args: &Restore, global: &Global, out: &m
         // As for the other restores, an inherited `default` means the whole cluster.
         wanted.namespace.take_if(|name| name == DEFAULT_NAME);
         if let Some(name) = wanted.namespace.as_ref().filter(|name| !name.is_empty()) {
-            print_note(&format!("warning: TENURE_NAMESPACE is set, so only the namespace {name} is restored"));
+            print_warning(&format!("TENURE_NAMESPACE is set, so only the namespace {name} is restored"));
         }
     }
     let trial = create_dry_run_dir(&args.target)?;

@@ -14,7 +14,7 @@ use crate::model::limits::TXN_OPS_MAX;
 use crate::node::backups::{KeyAction, KeyContent};
 use crate::output::escape_bytes;
 use crate::session::fence::Fence;
-use crate::session::{Session, print_note};
+use crate::session::{Session, print_warning};
 use serde_json::{Map, Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use tenure_client::TxnResult;
@@ -161,7 +161,7 @@ pub(super) async fn restore_prefix(
         if can_apply && try_apply(session, prefix, items).await? {
             return Ok(done);
         }
-        print_note(&format!("warning: this restore does not fit into one apply, so it is made in {batches} steps"));
+        print_warning(&format!("this restore does not fit into one apply, so it is made in {batches} steps"));
     }
     send_changes(session, &changes).await.map(|()| done)
 }

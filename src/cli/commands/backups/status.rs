@@ -46,7 +46,7 @@ pub(crate) async fn show_own_backup_status(session: &mut Session, args: &OwnBack
     let from = choose_location(args, &status)?;
     let shown = show_backup_status(from, args.backup_key_file.as_deref(), session.mode, &mut session.out).await;
     if let Some(warning) = &status.warning {
-        print_note(&format!("warning: the newest writes may not be in the backup: {warning}. See `tenure doctor`"));
+        print_warning(&format!("the newest writes may not be in the backup: {warning}. See `tenure doctor`"));
     }
     shown
 }

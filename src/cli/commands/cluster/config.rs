@@ -7,7 +7,7 @@ use crate::exit::CliError;
 use crate::internal::Settings;
 use crate::output::{Mode, Printer};
 use crate::server_flags::ServerFlags;
-use crate::session::{Session, print_note};
+use crate::session::{Session, print_warning};
 use serde::Deserialize;
 use serde_json::json;
 
@@ -28,7 +28,7 @@ struct RunningSetting {
 pub(crate) fn check_file(args: &ConfigCheck, out: &mut Printer) -> Result<(), CliError> {
     let checked = Settings::from_config(&ServerFlags::load_config_file(&args.file)?)?;
     let warnings = [checked.warnings.clone(), checked.find_likely_mistakes()].concat();
-    warnings.iter().for_each(|warning| print_note(&format!("warning: {warning}")));
+    warnings.iter().for_each(|warning| print_warning(warning));
     if args.strict && !warnings.is_empty() {
         return Err(CliError::other(format!("{}: --strict allows no warnings", args.file.display())));
     }
@@ -40,7 +40,7 @@ pub(crate) fn check_file(args: &ConfigCheck, out: &mut Printer) -> Result<(), Cl
 pub(crate) fn show_local(flags: ServerFlags, mode: Mode, out: &mut Printer) -> Result<(), CliError> {
     let mode = mode.require_one_of(Mode::BASIC)?;
     let checked = Settings::from_config(&flags.into_config()?)?;
-    checked.warnings.iter().for_each(|warning| print_note(&format!("warning: {warning}")));
+    checked.warnings.iter().for_each(|warning| print_warning(warning));
     match mode {
         Mode::Human => {
             let row = |shown: &crate::node::config::ShownSetting| {

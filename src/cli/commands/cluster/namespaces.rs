@@ -8,7 +8,7 @@ use crate::commands::access::tokens::{json_request, resource_path, send_and_repo
 use crate::commands::listing::{fetch_or_print_items, format_optional, join_cells};
 use crate::exit::{CONDITION_FAILED, CliError, OUTCOME_UNKNOWN};
 use crate::output::units::format_size;
-use crate::session::{Session, print_note};
+use crate::session::{Session, print_note, print_warning};
 use serde_json::{Value, json};
 use std::convert::Infallible;
 use std::time::Duration;
@@ -135,7 +135,7 @@ fn warn_if_stopped(session: &mut Session, namespace: &Namespace) -> Result<(), C
     if namespace.stopped {
         session.out.flush()?;
         let name = &namespace.name;
-        print_note(&format!("warning: namespace {name} is damaged, and is read-only until you restore it"));
+        print_warning(&format!("namespace {name} is damaged, and is read-only until you restore it"));
     }
     Ok(())
 }

@@ -10,7 +10,7 @@ use crate::exit::{CliError, OTHER};
 use crate::formats::prefix_schema::{PrefixSchema, to_key_value};
 use crate::internal::Violations;
 use crate::output::{Mode, Printer};
-use crate::session::print_note;
+use crate::session::print_warning;
 use bytes::Bytes;
 use serde_json::json;
 
@@ -31,7 +31,7 @@ pub(crate) fn check_files(args: &SchemaCheck, mode: Mode, out: &mut Printer) -> 
         schema.check(&prefix, &entries, &mut |_| args.reveal)
     };
     if let Some(warning) = warn_about_slashes(&sources.paths_with_slashes, &PrefixSchema::new(schema, String::new())) {
-        print_note(&format!("warning: {warning}"));
+        print_warning(&warning);
     }
     let mut report = json!(violations);
     report["valid"] = violations.is_empty().into();

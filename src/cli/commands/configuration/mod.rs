@@ -20,7 +20,7 @@ use crate::exit::{CONDITION_FAILED, CliError, DENIED, OUTCOME_UNKNOWN};
 use crate::formats::prefix_schema::PrefixSchema;
 use crate::internal::is_type_hint;
 use crate::output::{Mode, escape_bytes};
-use crate::session::{Session, print_note, with_idempotency_key};
+use crate::session::{Session, print_note, print_warning, with_idempotency_key};
 use plan::Plan;
 use serde_json::{Value, json};
 
@@ -35,7 +35,7 @@ pub(crate) async fn apply(session: &mut Session, args: &Apply, global: &Global) 
     if args.from_ns.is_some() || args.from_context.is_some() {
         session.reject_curl("apply with --from-ns or --from-context")?;
         if args.unchanged_since.is_some() && args.from_revision.is_none() {
-            print_note("warning: the source may have changed since the review; add the plan's --from-revision");
+            print_warning("the source may have changed since the review; add the plan's --from-revision");
         }
     } else if args.from_revision.is_some() {
         return Err(CliError::Usage("--from-revision needs --from-ns or --from-context".to_owned()));
@@ -73,7 +73,7 @@ pub(crate) async fn apply(session: &mut Session, args: &Apply, global: &Global) 
             trial = trial.flag("plan_only", true);
             let answer = session.client.send(&trial).await.map_err(hide)?;
             if needs_fence(&error) {
-                print_note(&format!("warning: applying this plan would be refused: {}", error.message()));
+                print_warning(&format!("applying this plan would be refused: {}", error.message()));
             }
             answer
         }
@@ -148,7 +148,7 @@ async fn warn_about_slashes(
         None => stored_schemas::fetch_prefix_schema(session, prefix, false).await?,
     };
     if let Some(warning) = layers::warn_about_slashes(&sources.paths_with_slashes, &schema) {
-        print_note(&format!("warning: {warning}"));
+        print_warning(&warning);
     }
     Ok(())
 }
@@ -192,7 +192,7 @@ fn needs_fence(error: &CliError) -> bool {
 fn warn_about_plan(args: &Apply, prefix: &[u8], plan: &Plan) {
     for key in &plan.blocked_keys {
         let key = escape_bytes(key.as_bytes());
-        print_note(&format!("warning: {key} differs from the sources, but is skipped because it has a TTL or a lease"));
+        print_warning(&format!("{key} differs from the sources, but is skipped because it has a TTL or a lease"));
     }
     args.exclusions.warn_about_unused(prefix, &plan.unused_exclude);
 }

@@ -13,7 +13,7 @@ use crate::exit::{CliError, NOT_FOUND};
 use crate::internal::{SCHEMA_PREFIX, SECRET_PREFIX, find_pattern_range};
 use crate::model::KeyPattern;
 use crate::output::{Mode, escape_bytes};
-use crate::session::{Session, print_note};
+use crate::session::{Session, print_note, print_warning};
 use serde_json::{Value, json};
 
 const KV: &str = "/v1/kv/";
@@ -72,7 +72,7 @@ async fn set_schema(session: &mut Session, args: &SchemaSet) -> Result<(), CliEr
     })?;
     let folder = Request::new(Method::Get, "/v1/kv").with("prefix", [scope, &b"/"[..]].concat());
     if !scope.ends_with(b"/") && has_any_key(session, folder).await == Some(true) {
-        print_note(&format!("warning: this schema covers only the key {shown}; for the keys below it, use {shown}/"));
+        print_warning(&format!("this schema covers only the key {shown}; for the keys below it, use {shown}/"));
     }
     Ok(())
 }

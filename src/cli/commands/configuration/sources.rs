@@ -14,7 +14,7 @@ use crate::formats::{self, FILE_BYTES_MAX, Form, Layout, Pair};
 use crate::internal::Schema;
 use crate::model::limits::KEY_BYTES_MAX;
 use crate::output::escape_bytes;
-use crate::session::{Session, print_note};
+use crate::session::{Session, print_note, print_warning};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::Value;
@@ -113,7 +113,7 @@ pub(super) fn merge_files(
         }
         check(&shown, &layer)?;
         for warning in layers::warn_about_empty_sections(&all, &layer, &format.separator) {
-            print_note(&format!("warning: {shown}: {warning}"));
+            print_warning(&format!("{shown}: {warning}"));
         }
         layers::add_layer(&mut all, layer, &format.separator);
     }
@@ -124,7 +124,7 @@ pub(super) fn merge_files(
     }
     let warnings = [layers::warn_about_dotted_names, layers::warn_about_hidden_keys];
     for warning in warnings.into_iter().flat_map(|warn| warn(&all, &format.separator)) {
-        print_note(&format!("warning: {warning}"));
+        print_warning(&warning);
     }
     let paths_with_slashes = layers::list_names_with_slashes(&all, prefix, &format.separator);
     let keys = all.into_iter().map(|(key, setting)| (key, setting.entry)).collect();
@@ -195,7 +195,7 @@ fn has_manifest_extension(file: &Path) -> bool {
 
 fn read_text(path: &Path, format: &SourceFormat) -> Result<TextFile, CliError> {
     let (shown, named_form) = (show_path(path), format.from.or_else(|| formats::detect_by_file_name(path)));
-    let warn = |text| print_note(&format!("warning: {shown}: {text}"));
+    let warn = |text| print_warning(&format!("{shown}: {text}"));
     let text = formats::decode_text(read_bytes(path, &shown)?, named_form, format.encoding, warn);
     Ok(TextFile { text: text.map_err(|why| CliError::other(format!("{shown}: {why}")))?, named_form })
 }
@@ -215,7 +215,7 @@ pub(super) fn read_schema(path: &Path) -> Result<SchemaFile, CliError> {
         .map_err(refused)?
         .replace("\r\n", "\n");
     let schema = Schema::compile(text.as_bytes()).map_err(refused)?;
-    schema.list_warnings().for_each(|warning| print_note(&format!("warning: {shown}: {warning}")));
+    schema.list_warnings().for_each(|warning| print_warning(&format!("{shown}: {warning}")));
     Ok(SchemaFile { text, schema })
 }
 
@@ -341,10 +341,7 @@ fn convert_file(
     let is_export = form.is_export();
     let has_prefix = is_export && settings.iter().all(|setting| setting.entry.key_bytes().starts_with(prefix));
     if is_export && !has_prefix {
-        print_note(&format!(
-            "warning: {shown} has keys outside {0}, so {0} is added to all its keys",
-            escape_bytes(prefix)
-        ));
+        print_warning(&format!("{shown} has keys outside {0}, so {0} is added to all its keys", escape_bytes(prefix)));
     }
     let prefix = if has_prefix { b"" } else { prefix };
     Ok(settings.into_iter().map(|setting| ([prefix, &setting.entry.key_bytes()].concat(), setting)).collect())

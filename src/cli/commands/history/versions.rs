@@ -7,7 +7,7 @@ use crate::commands::masking::{MASK, print_masked_diff};
 use crate::exit::{CliError, NOT_FOUND};
 use crate::output::units::format_size;
 use crate::output::{Mode, Printer, escape_bytes};
-use crate::session::{Session, print_note};
+use crate::session::{Session, print_note, print_warning};
 use owo_colors::Style;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -114,7 +114,7 @@ pub(crate) async fn show_history(session: &mut Session, args: &History) -> Resul
         let request = request.clone().with("limit", rest.min(PAGE_MAX).to_string()).with("before", before.to_string());
         page = match session.send(&request).await {
             Err(CliError::Client(error)) if error.has_code("value-lost") => {
-                print_note(&format!("warning: the history ends early: {error}"));
+                print_warning(&format!("the history ends early: {error}"));
                 break;
             }
             answer => answer?.json()?,

@@ -8,7 +8,7 @@ use crate::exit::CliError;
 use crate::internal::{Tree, YamlReader, is_type_hint};
 use crate::output::{Mode, escape_bytes};
 use crate::session::destination;
-use crate::session::{Session, print_note};
+use crate::session::{Session, print_note, print_warning};
 use bytes::Bytes;
 use std::ffi::OsString;
 use std::fs::OpenOptions;
@@ -163,7 +163,7 @@ fn choose_content_type<'a>(base: &'a OriginalValue, text: &[u8]) -> Option<&'a s
     }
     let document = YamlReader::new(str::from_utf8(text).ok()?, YAML_COPIED_BYTES_MAX).read_document().ok()??;
     matches!(document.tree, Tree::List(_) | Tree::Map(_)).then(|| {
-        print_note("warning: templates and schemas read this value as a YAML map or list. For text, use `tenure put`");
+        print_warning("templates and schemas read this value as a YAML map or list. For text, use `tenure put`");
         content_type
     })
 }

@@ -19,7 +19,7 @@ use crate::formats::nested::{Nested, is_folder_marker};
 use crate::formats::render::{self, Pair};
 use crate::output::units::{format_duration_ms, format_size};
 use crate::output::{Mode, escape_bytes};
-use crate::session::{Session, print_note, with_read_options};
+use crate::session::{Session, print_note, print_warning, with_read_options};
 use owo_colors::Style;
 use serde::Serialize;
 use serde_json::json;
@@ -213,11 +213,10 @@ async fn export_configuration(session: &mut Session, args: &Get, prefix: &[u8]) 
     page.drop_leased_items();
     if let Some(name) = manifest {
         page.items.retain(|entry| !is_folder_marker(entry));
-        let warn = |text: &str| print_note(&format!("warning: {text}"));
         if page.items.is_empty() {
-            warn(&describe_empty_prefix(prefix));
+            print_warning(&describe_empty_prefix(prefix));
         }
-        let text = write_manifest(name, &page.items, prefix, &page.secret_keys, warn)?;
+        let text = write_manifest(name, &page.items, prefix, &page.secret_keys, print_warning)?;
         return session.out.print_value(text.as_bytes());
     }
     let keys = page.items.iter().map(Entry::key_bytes);

@@ -10,7 +10,7 @@ use crate::commands::masking::{hide_secret_counter, mask_secrets};
 use crate::commands::{KeyOrPrefix, select_key_or_prefix};
 use crate::exit::{self, CliError};
 use crate::output::{Mode, escape_bytes};
-use crate::session::{Session, print_note, with_idempotency_key};
+use crate::session::{Session, print_note, print_warning, with_idempotency_key};
 use serde::Deserialize;
 use serde_json::Value;
 use std::ffi::OsStr;
@@ -70,8 +70,8 @@ pub(crate) async fn put(session: &mut Session, args: &Put) -> Result<(), CliErro
     print_response(session, mode, &answer, summarize_put)?;
     if lacks_value {
         session.out.flush()?;
-        print_note(&format!(
-            "warning: the key is now empty, because there was no value and no standard input. To take that back, run \
+        print_warning(&format!(
+            "the key is now empty, because there was no value and no standard input. To take that back, run \
              `tenure undo {}`. If you mean it, give '' as the value. Put -- before a value that begins with a dash",
             answer.json::<PutResult>()?.revision
         ));
@@ -81,8 +81,8 @@ pub(crate) async fn put(session: &mut Session, args: &Put) -> Result<(), CliErro
         && let Some(dropped) = find_former_content_type(session, &args.key.0, &answer).await
     {
         session.out.flush()?;
-        print_note(&format!(
-            "warning: the key has lost its content type, so programs may read it differently. To keep it, put it \
+        print_warning(&format!(
+            "the key has lost its content type, so programs may read it differently. To keep it, put it \
              again with --content-type {}",
             client::quote(dropped.as_bytes())
         ));

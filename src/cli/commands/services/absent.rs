@@ -7,7 +7,7 @@ use crate::commands::listing::format_optional;
 use crate::exit::CliError;
 use crate::output::units::format_duration_ms;
 use crate::output::{Mode, escape_bytes};
-use crate::session::{Session, print_note};
+use crate::session::{Session, print_warning};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use std::time::Duration;
@@ -51,7 +51,7 @@ pub(super) async fn print_absent(session: &mut Session, services: &[String]) -> 
         (revision, has_more) = (Some(list.revision), has_more || list.more_absent);
     }
     if has_more {
-        print_note("warning: too many instances have come and gone to list all; `tenure log services/` has the rest");
+        print_warning("too many instances have come and gone to list all; `tenure log services/` has the rest");
     }
     match mode {
         _ if session.is_curl_mode() => Ok(()),

@@ -10,7 +10,7 @@ use crate::commands::access::tokens::{send_and_report, try_get};
 use crate::commands::cluster::groups::fetch_groups;
 use crate::commands::keys::write::{ask_confirmation, can_prompt};
 use crate::exit::{self, CliError};
-use crate::session::{Session, print_note};
+use crate::session::{Session, print_note, print_warning};
 
 pub(super) async fn remove_member(session: &mut Session, args: &MemberRemove) -> Result<(), CliError> {
     let MemberRemove { member, force, yes } = args;
@@ -37,8 +37,8 @@ async fn warn_about_lost_groups(session: &Session, member: &str) -> bool {
         let names: Vec<String> = inside.map(|namespace| namespace.name).collect();
         // An operator may not have the right to list them.
         let names = if names.is_empty() { group.namespaces.to_string() } else { names.join(", ") };
-        print_note(&format!(
-            "warning: without {member}, group {} loses its quorum. Its namespaces ({names}) are lost until you restore \
+        print_warning(&format!(
+            "without {member}, group {} loses its quorum. Its namespaces ({names}) are lost until you restore \
              them",
             group.id
         ));

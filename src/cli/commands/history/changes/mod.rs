@@ -18,7 +18,7 @@ use crate::exit::{self, CliError};
 use crate::output::units::format_duration_ms;
 use crate::output::{Mode, escape_bytes};
 use crate::parse_time::RevisionOrTime;
-use crate::session::{Session, print_note, with_idempotency_key};
+use crate::session::{Session, print_note, print_warning, with_idempotency_key};
 use owo_colors::Style;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -342,8 +342,8 @@ pub(crate) async fn revert(session: &mut Session, args: &Revert) -> Result<(), C
         session.out.flush()?;
     }
     if planned.to.at.as_deref().is_some_and(|at| args.to.is_time_before(at)) {
-        print_note(&format!(
-            "warning: the history does not reach back to {}. Its oldest state is {}, which may already have the change \
+        print_warning(&format!(
+            "the history does not reach back to {}. Its oldest state is {}, which may already have the change \
              that you want to revert. `tenure restore --prefix` gets older values from a backup",
             args.to,
             planned.to.describe_with_time()

@@ -8,7 +8,7 @@ mod check;
 use crate::args::Register;
 use crate::exit::{CliError, HELD};
 use crate::model::quote;
-use crate::session::{Session, print_note};
+use crate::session::{Session, print_note, print_warning};
 use crate::signals::{Signals, signal_exit_code};
 use crate::warden::{CommandEnd, NO_DEADLINE, Revoker, WrappedCommand, map_to_wrapper_failure};
 use check::HealthCheck;
@@ -50,14 +50,12 @@ pub(crate) async fn register(session: &mut Session, args: &Register) -> Result<(
 fn warn_about_mistakes(args: &Register) {
     let host = args.address.as_ref().map_or("", |address| &address.host);
     if host.trim_matches(['[', ']']).parse::<IpAddr>().is_ok_and(|address| address.is_unspecified()) {
-        print_note(&format!("warning: other hosts cannot connect to {host}; register this host's own address instead"));
+        print_warning(&format!("other hosts cannot connect to {host}; register this host's own address instead"));
     }
     let mut seen = BTreeSet::new();
     let repeated: BTreeSet<_> = args.meta.iter().map(|(name, _)| name).filter(|name| !seen.insert(*name)).collect();
     for name in repeated {
-        print_note(&format!(
-            "warning: --meta {name} is repeated, and only the last counts; for a list, use {name}=a,b"
-        ));
+        print_warning(&format!("--meta {name} is repeated, and only the last counts; for a list, use {name}=a,b"));
     }
 }
 

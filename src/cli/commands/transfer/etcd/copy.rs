@@ -9,7 +9,7 @@ use crate::exit::CliError;
 use crate::model::key::REVISION_KEY;
 use crate::node::restore::REVISION_BUMP;
 use crate::output::progress::Progress;
-use crate::session::print_note;
+use crate::session::print_warning;
 use bytes::Bytes;
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -68,8 +68,8 @@ impl EtcdImport {
             }
             tokio::time::sleep(RAISE_PAUSE).await;
         }
-        print_note(&format!(
-            "warning: the revision could not be raised above etcd's ({why}). After the cut-over, restart every client \
+        print_warning(&format!(
+            "the revision could not be raised above etcd's ({why}). After the cut-over, restart every client \
              that watches, or it will miss changes"
         ));
         Ok(())

@@ -10,7 +10,7 @@ use crate::commands::listing::format_count;
 use crate::exit::CliError;
 use crate::formats::{self, FILE_BYTES_MAX, Form, Layout, Pair};
 use crate::output::{Mode, escape_bytes};
-use crate::session::{Session, print_note};
+use crate::session::{Session, print_note, print_warning};
 use bytes::Bytes;
 use clap::ValueEnum as _;
 use serde::Deserialize;
@@ -92,7 +92,7 @@ pub(crate) async fn import(session: &mut Session, args: &Import) -> Result<(), C
     }
     let PreparedUpload { form, upload, pairs, ndjson } = read_input().await?;
     if args.format.separator != "/" && (form.is_export() || form == Form::Env) {
-        print_note(&format!("warning: --separator has no effect on the format {}", form_name(form)));
+        print_warning(&format!("--separator has no effect on the format {}", form_name(form)));
     }
     if let (Some(prefix), Some(first), false) = (&args.prefix, pairs.first(), form.is_export()) {
         warn_if_prefix_is_glued(&prefix.0, &first.key, &args.format.separator);
@@ -127,9 +127,7 @@ pub(crate) async fn import(session: &mut Session, args: &Import) -> Result<(), C
 fn warn_if_prefix_is_glued(prefix: &[u8], name: &[u8], separator: &str) {
     let (prefix, name) = (escape_bytes(prefix), escape_bytes(name));
     if prefix.ends_with(char::is_alphanumeric) && !name.starts_with(separator) {
-        print_note(&format!(
-            "warning: this makes keys like {prefix}{name}; for a folder, use --prefix {prefix}{separator}"
-        ));
+        print_warning(&format!("this makes keys like {prefix}{name}; for a folder, use --prefix {prefix}{separator}"));
     }
 }
 
@@ -172,7 +170,7 @@ async fn prepare_upload(
     if is_streamable {
         return Ok(PreparedUpload::from_lines(Form::Ndjson, bytes, Vec::new()));
     }
-    let warn = |text| print_note(&format!("warning: {shown}: {text}"));
+    let warn = |text| print_warning(&format!("{shown}: {text}"));
     let text = formats::decode_text(bytes, named, args.format.encoding, warn).map_err(refused)?;
     let form = named.map_or_else(|| formats::detect_by_content(&text), Ok).map_err(refused)?;
     if form == Form::Ndjson {
