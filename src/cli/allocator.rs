@@ -1,7 +1,7 @@
 //! Adapts the allocator, mimalloc, to a member that runs for a long time and may have a memory limit.
 //!
 //! It uses only what mimalloc reads from the environment and does by itself, because calling it would take unsafe code.
-//! This module must not know what the memory is used for.
+//! `.cargo/config.toml` has the settings that are compiled in. This module must not know what the memory is used for.
 
 use crate::exit::CliError;
 use crate::internal::has_tight_address_limit;

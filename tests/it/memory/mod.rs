@@ -252,6 +252,9 @@ async fn member_survives_ten_times_its_connections_and_requests() {
     member.refuse("streams", 100_000, stall_over_grpc(address, 40, 250, &one_watch)).await;
     let many_watches = call_watch(encode_watch("quiet/", 0).repeat(1_500).into());
     member.survive("watches on streams", 100_000, stall_over_grpc(address, 55, 1, &many_watches)).await;
+    // What each load leaves must not add up, as it would if idle workers kept their pages.
+    let kept = read_used_bytes(member.pid) / MIB;
+    assert!(kept < 128, "VIOLATION: {kept} MiB stay in use after the clients have gone");
     let unfinished = Call { path: "/etcdserverpb.KV/Put", body: Bytes::from_static(b"\0\0\0\0\x09"), ends: false };
     member.refuse("open requests", 100_000, stall_over_grpc(address, 144, 250, &unfinished)).await;
 
