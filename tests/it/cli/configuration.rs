@@ -55,6 +55,8 @@ fn apply_shows_a_plan_and_carries_out_exactly_that() {
     run(&shell, "put shop/db/pool 99 --ttl 1h", 0);
     assert!(apply("--check --exclude db/host", 4).contains("shop/db/pool differs from the sources"));
     run(&shell, "apply base.yaml --prefix shop --yes", 2);
+    run(&shell, "compact 5", 0);
+    assert!(apply("--yes --exclude db/pool --unchanged-since 3", 9).contains("make a new one with --dry-run"));
 
     write_file(&shell, "empty.yaml", "");
     assert!(run(&shell, "apply base.yaml empty.yaml --prefix shop/ --yes", 1).contains("--allow-empty"));

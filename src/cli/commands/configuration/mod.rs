@@ -16,7 +16,7 @@ use crate::commands::keys::copy::{build_item, with_bytes};
 use crate::commands::keys::write::{Summary, format_key_count, print_response};
 use crate::commands::listing::format_count;
 use crate::commands::masking::{hide_copied_values, warn_about_unmarked_copy};
-use crate::exit::{CONDITION_FAILED, CliError, DENIED, OUTCOME_UNKNOWN};
+use crate::exit::{COMPACTED, CONDITION_FAILED, CliError, DENIED, OUTCOME_UNKNOWN};
 use crate::formats::prefix_schema::PrefixSchema;
 use crate::internal::is_type_hint;
 use crate::output::{Mode, escape_bytes};
@@ -246,6 +246,7 @@ fn explain_failed_apply(error: CliError) -> CliError {
         return error.with_hint(format!("`tenure log {look}` shows that change; then make a new plan"));
     }
     match error.exit_code() {
+        COMPACTED => error.with_hint("the plan is too old to be checked; make a new one with --dry-run".to_owned()),
         OUTCOME_UNKNOWN => error.with_hint("either all changes were applied or none: --check shows which".to_owned()),
         _ => error,
     }
