@@ -31,6 +31,7 @@ pub use tasks::{reload, rescue};
 
 use crate::api;
 use crate::env::{TaskSet, set_timer_grid};
+use crate::model::limits::memory_shares::MemoryShares;
 use crate::net::{Limits, Listener, PortShare};
 use crate::raft::Groups;
 use crate::telemetry::{self, LogControl, Metrics, Registry};
@@ -72,19 +73,21 @@ pub(crate) fn run_with_settings(config: Settings, reread: ReadSettings) -> Resul
     }
     data_dir::permissions::make_new_files_private();
     start::open_files::raise_limit();
+    let config = config.fit_into_memory();
+    let cores = std::thread::available_parallelism().map_or(1, usize::from);
     let runtime = tokio::runtime::Builder::new_multi_thread()
-        .worker_threads(choose_worker_count(std::env::var_os("TOKIO_WORKER_THREADS").as_deref()))
+        .worker_threads(choose_worker_count(std::env::var_os("TOKIO_WORKER_THREADS").as_deref(), cores, &config.shares))
         .enable_all()
         .thread_name("tenure")
         .build()
         .map_err(io_error("start the runtime".to_owned(), ""))?;
-    let result = runtime.block_on(serve(config.fit_into_memory(), reread, logs));
+    let result = runtime.block_on(serve(config, reread, logs));
     runtime.shutdown_timeout(Duration::from_secs(1));
     result
 }
 
 /// Returns the number in `TOKIO_WORKER_THREADS`, or the default. Tokio itself would panic on a bad value.
-fn choose_worker_count(variable: Option<&std::ffi::OsStr>) -> usize {
+fn choose_worker_count(variable: Option<&std::ffi::OsStr>, cores: usize, shares: &MemoryShares) -> usize {
     const WORKERS_MAX: usize = 512;
     if let Some(text) = variable.filter(|text| !text.is_empty()) {
         match text.to_str().and_then(|text| text.parse().ok()) {
@@ -95,8 +98,8 @@ fn choose_worker_count(variable: Option<&std::ffi::OsStr>) -> usize {
         }
     }
     // Leave one core to the log writer and the kernel. On two cores, one worker uses 20 to 25 percent less CPU time per
-    // put than two workers, which keep waking each other.
-    std::thread::available_parallelism().map_or(1, |cores| cores.get() - 1).max(1)
+    // put than two workers, which keep waking each other. Each worker also needs memory of its own.
+    (cores - 1).min(shares.workers_max).max(1)
 }
 
 /// The results of the stages are dropped in reverse order, so `node` releases the data directory's lock last.
@@ -228,4 +231,19 @@ async fn serve_until_stopped(
         _ = interrupt.recv() => tracing::warn!("interrupted again: stopped with unfinished work"),
     }
     if removed { Err(NodeError::Removed) } else { Ok(()) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn memory_limit_lowers_only_the_default_number_of_workers() {
+        let choose = |variable: Option<&str>, cores, limit_mib: u64| {
+            choose_worker_count(variable.map(AsRef::as_ref), cores, &MemoryShares::for_limit(limit_mib << 20))
+        };
+        assert_eq!([64, 256, 1024, 65_536].map(|limit_mib| choose(None, 32, limit_mib)), [1, 2, 8, 31]);
+        assert_eq!(choose(None, 1, 65_536), 1);
+        assert_eq!(choose(Some("16"), 32, 256), 16);
+    }
 }

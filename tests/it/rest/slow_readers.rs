@@ -71,6 +71,19 @@ async fn gateway_write_is_charged_to_the_budget_only_once() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn page_of_masked_secrets_is_served_while_the_budget_is_full() {
+    let node = Node::start_with(&TempDataDir::new(), &["--admission-bytes", "2MiB"]).await;
+    assert_eq!(node.put_raw("/v1/kv/_tenure/secrets/big/*", b"").status, 201);
+    // As JSON, this value is six times as large, which is more than the kernel buffers.
+    assert_eq!(node.put_raw("/v1/kv/big/0", &vec![1; VALUE_BYTES]).status, 201);
+    let request = |header| format!("GET /v1/kv?prefix=big/ HTTP/1.1\r\nHost: localhost\r\n{header}\r\n");
+    let (status, _stalled) = start_slow_http_read(&node, &request("")).await;
+    assert_eq!(status, 200);
+    assert_eq!(start_slow_http_read(&node, &request("")).await.0, 429);
+    assert_eq!(start_slow_http_read(&node, &request("Tenure-Secrets: mask\r\n")).await.0, 200);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 #[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn memory_buffered_for_slow_readers_is_bounded_in_every_api() {
     let node = Node::start_with(&TempDataDir::new(), &["--admission-bytes", ADMISSION_BUDGET]).await;

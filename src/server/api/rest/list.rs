@@ -215,8 +215,15 @@ pub(crate) async fn get(call: &mut Call) -> Outcome {
     };
     let page = answer.body;
     let next = listing.next_cursor(&page);
+    let policy = SecretPolicy::from_request(call)?;
+    // The JSON takes more memory than the values, so do not build it for a page that will be refused anyway. With masks,
+    // it may be far smaller.
+    let least_bytes = if policy.masks() { 0 } else { page.items.iter().map(|kv| kv.value.len()).sum() };
+    let early_reservation = call.reserve_response_budget(least_bytes)?;
     let mut json = Writer::with_capacity(1024 + response::estimate_json_size(&page.items));
-    write_page(&mut json, &listing.op, &page, next.as_deref(), &call.service, &SecretPolicy::from_request(call)?);
+    write_page(&mut json, &listing.op, &page, next.as_deref(), &call.service, &policy);
+    // Otherwise the page would count twice.
+    drop((page, early_reservation));
     let mut answered = call.json_response(StatusCode::OK, Some(answer.header), json)?;
     add_next_page_link(call, next.as_deref(), &mut answered);
     Ok(answered)

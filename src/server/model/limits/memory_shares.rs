@@ -20,6 +20,8 @@ pub(crate) const SCHEMA_CHECK_BYTES: usize = 4 * limits::CHECKED_BYTES_MAX;
 
 const RECORDING_BYTES_MAX: u64 = 64 * MIB;
 const SCHEMA_CACHE_BYTES_MAX: u64 = 128 * MIB;
+/// Each worker may be building a page that no budget counts yet. With its JSON, it usually takes a tenth of this.
+const LIMIT_BYTES_PER_WORKER: u64 = 128 * MIB;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct MemoryShares {
@@ -28,6 +30,8 @@ pub(crate) struct MemoryShares {
     pub(crate) admission_bytes: u64,
     /// How far `admission-bytes` may grow by borrowing. It is 0 if the operator has set the size.
     pub(crate) admission_ceiling_bytes: u64,
+    /// The most worker threads to start, unless the operator has chosen their number.
+    pub(crate) workers_max: usize,
     pub(crate) connections: usize,
     /// Open requests on all connections.
     pub(crate) requests: usize,
@@ -84,6 +88,7 @@ impl MemoryShares {
             value_cache_bytes: part(8).min(limits::VALUE_CACHE_BYTES_DEFAULT),
             admission_bytes: part(8).min(limits::ADMISSION_BYTES_DEFAULT),
             admission_ceiling_bytes: 0,
+            workers_max: to_usize(limit_bytes / LIMIT_BYTES_PER_WORKER),
             connections: (to_usize(part(8)) / CONNECTION_BYTES).min(limits::CONNECTIONS_MAX),
             requests: (to_usize(part(6)) / REQUEST_BYTES).min(limits::OPEN_REQUESTS_MAX),
             long_request_bytes: part(8),

@@ -43,6 +43,10 @@ impl SecretPolicy {
         self.display != ValueDisplay::Shown
     }
 
+    pub(in crate::api::rest) fn masks(&self) -> bool {
+        self.display == ValueDisplay::Masked
+    }
+
     /// Call it after the read, so that the rules are at least as new as the values.
     pub(in crate::api::rest) fn build_filter(&self, service: &Service) -> SecretFilter<'_> {
         let is_needed = self.is_requested() || self.trail.is_some();
