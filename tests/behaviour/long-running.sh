@@ -46,7 +46,7 @@ disturb() {
     local -A pids
     cd ../long && rm -f ./*.{out,stdout,log} || return
     # `register` starts its command if it has no answer within 5 s. On a busy machine, the others' logins take that long.
-    for batch in "$(grep -ow register <<<"$NAMES")" "${NAMES/register/}"; do
+    for batch in "$(tr ' ' '\n' <<<"$NAMES" | grep -x register)" "$(tr ' ' '\n' <<<"$NAMES" | grep -vx register)"; do
         deadline=$((SECONDS + PATIENCE))
         for name in $batch; do
             # A shell's background jobs ignore SIGINT. The commands must not find root's saved login.
