@@ -77,8 +77,14 @@ async fn page_of_masked_secrets_is_served_while_the_budget_is_full() {
     // As JSON, this value is six times as large, which is more than the kernel buffers.
     assert_eq!(node.put_raw("/v1/kv/big/0", &vec![1; VALUE_BYTES]).status, 201);
     let request = |header| format!("GET /v1/kv?prefix=big/ HTTP/1.1\r\nHost: localhost\r\n{header}\r\n");
-    let (status, _stalled) = start_slow_http_read(&node, &request("")).await;
-    assert_eq!(status, 200);
+    // A write's share is released just after its response, so the first reader may be refused.
+    let mut readers = Vec::new();
+    eventually("a reader holds the budget", TIMEOUT, async || {
+        let (status, reader) = start_slow_http_read(&node, &request("")).await;
+        readers.push(reader);
+        status == 200
+    })
+    .await;
     assert_eq!(start_slow_http_read(&node, &request("")).await.0, 429);
     assert_eq!(start_slow_http_read(&node, &request("Tenure-Secrets: mask\r\n")).await.0, 200);
 }
