@@ -196,7 +196,7 @@ mod tests {
     use super::*;
     use std::collections::BTreeSet;
 
-    /// `tests/it/cli/newcomers` runs each guess of that file, and the command that it is told.
+    /// `tests/it/cli/newcomers` runs each guess in `guesses.txt`, and then the command that the hint suggests.
     #[test]
     fn every_row_has_a_guess_in_the_tests() {
         let mut unused: BTreeSet<_> = HABITS.iter().map(|(pattern, _)| *pattern).collect();

@@ -67,7 +67,7 @@ pub(crate) fn write_manifest(
 
 #[derive(Default)]
 struct Object {
-    /// The lines of each field that has any.
+    /// The YAML lines below `data` and below `binaryData`. A field without keys is absent.
     sections: BTreeMap<&'static str, String>,
     data_bytes: usize,
 }

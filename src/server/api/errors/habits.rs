@@ -85,7 +85,7 @@ mod tests {
         assert_eq!(translate(&Method::PUT, "/v2/keys/a", "prevExist=false"), None);
     }
 
-    /// `tests/it/cli/newcomers` sends each request of that file, and the one that it is told.
+    /// `tests/it/cli/newcomers` sends each request in `requests.txt`, and then the request that the hint suggests.
     #[test]
     fn every_row_has_a_request_in_the_tests() {
         let requests = include_str!("../../../../tests/it/cli/newcomers/requests.txt");

@@ -55,7 +55,7 @@ impl<'a> BlockCopies<'a> {
     }
 
     /// Lets `store` and its siblings read from the published `file`. Call it while the images still exist, because
-    /// their pins keep the blocks as they were copied.
+    /// they pin the copied blocks, which keeps the store from changing them.
     pub(crate) fn offer_to(self, store: &BlockStore, file: SnapshotBytes) -> Result<(), Fault> {
         store.offer_snapshot_blocks(Arc::new(ImageFile(file)), self.histories)
     }

@@ -164,7 +164,8 @@ impl<'a> BlockPacker<'a> {
         }
     }
 
-    /// Adds the places of the store's next block to the last span, or begins a new one.
+    /// Adds the store's next block, which has the records at `places`, to the last span. A span is a run of adjacent
+    /// blocks that the store replaces at once. If the last one is full or has ended, this begins a new one.
     fn extend_span(&mut self, places: RangeInclusive<Place>) -> Result<(), Fault> {
         if self.next_offset.is_none() {
             return Ok(());

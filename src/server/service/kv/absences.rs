@@ -127,7 +127,7 @@ impl Search<'_> {
     fn add_recorded(&mut self, prefix: &str, reason: AbsenceReason) -> Result<(), Failure> {
         let op = ListOp::at_latest_revision(KeyRange::prefix(format!("{prefix}{}", self.scope)), ABSENCES_MAX as u64);
         let page = match self.view.list(self.caller, &ListOp { revision: self.revision, keys_only: true, ..op }) {
-            // Below feature level 8, a right to the instances does not cover these keys.
+            // Below feature level 8, the right to read `services/` does not include the keys below `prefix`.
             Err(failure) if failure.is_access_denied() => return Ok(()),
             page => page?,
         };
@@ -171,7 +171,7 @@ impl Search<'_> {
     }
 }
 
-/// Returns the reason, and the message without its tag.
+/// Returns why the instance is absent, and the deletion's message without `LOST_CONTACT_TAG` or `CHECK_FAILED_TAG`.
 fn explain_deletion(reason: DeleteReason, message: &str) -> (AbsenceReason, &str) {
     match (reason, message.strip_prefix(LOST_CONTACT_TAG), message.strip_prefix(CHECK_FAILED_TAG)) {
         (DeleteReason::Expired, ..) => (AbsenceReason::LostContact, "its lease expired"),

@@ -18,9 +18,10 @@ use crate::node::join::server::JoinHandler;
 const NEVER_STARTED_HINT: &str =
     "If this lasts and the cluster has never served, stop its members, empty their data directories, and start again";
 
-/// The state of a member that has no log yet. A founder can change it from `Free` to `Adopted` at any moment. It
-/// follows from the saved identity, except that a restart forgets a call from the cluster, so `Settled` can become
-/// `Adopted` again.
+/// The state of a member that has no log yet. A founder can change it from `Free` to `Adopted` at any moment.
+///
+/// The state is derived from the saved identity, and from whether the cluster has contacted this member. That contact
+/// is not saved, so a restart can turn `Settled` back into `Adopted`.
 #[derive(Debug, Clone, Copy)]
 enum State {
     /// It belongs to no cluster.
@@ -230,7 +231,7 @@ mod tests {
         assert!(matches!(step(adopted, &[member(1, 7, false), member(3, 8, false)]), Step::Wait(_)));
         assert!(matches!(step(adopted, &[member(1, 0, false)]), Step::Leave));
         assert!(matches!(step(adopted, &[member(3, 8, true)]), Step::JoinRunningCluster));
-        // Its own cluster runs, although the founder has lost its data and another cluster runs too.
+        // Member 4 runs the adopted cluster, so this member starts, even beside an empty founder and another cluster.
         assert!(matches!(step(adopted, &[member(1, 0, false), member(3, 8, true), member(4, 7, true)]), Step::Start));
     }
 
