@@ -6,8 +6,8 @@ bytes, system calls and context switches. With two binaries, it also prints the 
 
 One client sends one request at a time, so every batch has the same size. Each workload runs once briefly and once for
 longer. The difference leaves out what connecting costs, and what an idle member does in that time is subtracted. That
-is done five times, and the median counts. For instructions it is taken for each function, which leaves out a member's
-periodic work, such as hashing, even if some of that falls into every round.
+is done five times, and the median counts. For instructions it is taken for each function of each member, which leaves out
+their periodic work, even if some of that falls into every round.
 
 Needs Linux, valgrind, strace and optimised binaries. Allocations are counted only in a binary with symbols, and copied
 bytes only in one that is linked dynamically. System calls and context switches depend on timing, and need a quiet machine.
@@ -47,7 +47,9 @@ INSTRUCTIONS, ALLOCATIONS, COPIED, SYSTEM_CALLS, SWITCHES = UNITS = (
     "system calls",
     "context switches",
 )
-IDLE_S = 6
+# Most of a member's timers fire every second, and its sampler of metrics every five. Each count lasts a multiple of this
+# time, so that it contains a known number of them.
+PERIOD_S = 5
 ROUNDS = 5
 # Slow timers keep the heartbeats few, and let no election start although valgrind slows the members down.
 TIMERS = ["--heartbeat", "1s", "--election-timeout", "5s..6s"]
@@ -57,11 +59,14 @@ DHAT = ["valgrind", "--tool=dhat", "--mode=copy", "--num-callers=1", "--dhat-out
 STRACE = ["strace", "--daemonize", "--follow-forks", "--quiet=all", "--signal=none", "--output=trace"]
 # Rust reaches mimalloc through these functions.
 ALLOCATING_CALL = re.compile(r"^cfn=mi_(?:malloc|zalloc|realloc)_aligned\ncalls=(\d+)", re.MULTILINE)
+# No request uses ring's SHA-256, but writing and scrubbing a snapshot do. With three members, that can fall into most
+# rounds, and take more instructions than their puts.
+SNAPSHOT_HASH = re.compile(r"ring_core_\w+_sha256_block")
 CALL_LINES = re.compile(r"^calls=.*\n.*", re.MULTILINE)
 COST_LINE = re.compile(r"^[\d+*-]\S* (\d+)", re.MULTILINE)
 
 Costs = dict[str, float]
-# Totals by unit and function. The function is empty where it is not known.
+# Totals by unit and function. A function's name begins with its member's, and is empty if it is not known.
 Counts = Counter[tuple[str, str]]
 
 
@@ -183,7 +188,8 @@ class Cluster:
                 text = dump.read_text(errors="replace")
                 dump.unlink()
                 for function, instructions in parse_own_costs(text):
-                    self.dumped[INSTRUCTIONS, function] += instructions
+                    if not SNAPSHOT_HASH.match(function):
+                        self.dumped[INSTRUCTIONS, f"{folder.name} {function}"] += instructions
                 self.dumped[ALLOCATIONS, ""] += sum(map(int, ALLOCATING_CALL.findall(text)))
         return self.dumped.copy()
 
@@ -241,8 +247,7 @@ def measure(cluster: Cluster, workloads: list[Workload], read: Callable[[], Coun
         begun, before = time.monotonic(), read()
         for work in works:
             operations = work()
-            # Most of a member's timers fire once a second. Only whole seconds contain a known number of them.
-            seconds = math.ceil(time.monotonic() - begun)
+            seconds = math.ceil((time.monotonic() - begun) / PERIOD_S) * PERIOD_S
             begun += seconds
             time.sleep(max(0, begun - time.monotonic()))
             after = read()
@@ -251,7 +256,7 @@ def measure(cluster: Cluster, workloads: list[Workload], read: Callable[[], Coun
         return samples
 
     def wait_idle() -> int:
-        time.sleep(IDLE_S)
+        time.sleep(PERIOD_S / 2)
         return 0
 
     # valgrind translates code when it first runs, and the member sets some things up on first use.
