@@ -71,6 +71,8 @@ impl RunningCommand {
         super::wrappers::enable_signals_for_children();
         let mut command = Command::new(binary());
         command.args(["--endpoints", endpoints]).args(arguments);
+        // A `render` that is killed during a reload would leave its copy of the file in the developer's home.
+        command.env("XDG_STATE_HOME", said.with_extension("state"));
         let log = std::fs::File::options().create(true).append(true).open(said).unwrap();
         let out = log.try_clone().unwrap();
         let child = command.stdin(Stdio::null()).stdout(out).stderr(log).spawn().unwrap();
@@ -570,6 +572,30 @@ async fn dns_publishes_what_its_user_may_read_and_outlives_the_store() {
     wait_for_dns(address, 'a', found).await;
     dns.send_signal(Signal::TERM);
     assert_eq!(dns.wait_for_exit().await, 0);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn dns_waits_for_its_permission_and_status_watch_for_its_user() {
+    let rig = Fixture::start().await;
+    let run = |line: &str| {
+        let words: Vec<_> = line.split(' ').chain(["--user", "root:password"]).collect();
+        run_tenure(rig.node.address(), &words).assert_exit_code(0);
+    };
+    run_tenure(rig.node.address(), &["user", "add", "root:password", "--role", "root"]).assert_exit_code(0);
+    rig.client.expect_status(200, "PUT /v1/auth", r#"{"enabled":true}"#).await;
+    ["role add dns", "user add dns:password --role dns", "put services/a/1 10.0.0.1:80"].into_iter().for_each(run);
+
+    let dns = rig.spawn_command(&["dns", "--listen", "127.0.0.1:0", "--user", "dns:password"]);
+    dns.wait_for_output("your role needs --read services/").await;
+    run("role grant dns --read services/");
+    let output = dns.read_output();
+    let address = output.split_whitespace().find(|word| word.starts_with("127.0.0.1:")).unwrap();
+    wait_for_dns(address, 'a', (0, 1)).await;
+
+    let status = rig.spawn_command(&["status", "--watch", "--user", "late:password"]);
+    status.wait_for_output("authentication failed").await;
+    run("user add late:password --role root");
+    status.wait_for_output("leader").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
