@@ -47,8 +47,8 @@ INSTRUCTIONS, ALLOCATIONS, COPIED, SYSTEM_CALLS, SWITCHES = UNITS = (
     "system calls",
     "context switches",
 )
-# Most of a member's timers fire every second, and its sampler of metrics every five. Each count lasts a multiple of this
-# time, so that it contains a known number of them.
+# A member does background work every second, and samples its metrics every five seconds. Each measurement lasts a
+# multiple of this period, so that the same background work is in every period and can be subtracted.
 PERIOD_S = 5
 ROUNDS = 5
 # Slow timers keep the heartbeats few, and let no election start although valgrind slows the members down.
@@ -59,14 +59,14 @@ DHAT = ["valgrind", "--tool=dhat", "--mode=copy", "--num-callers=1", "--dhat-out
 STRACE = ["strace", "--daemonize", "--follow-forks", "--quiet=all", "--signal=none", "--output=trace"]
 # Rust reaches mimalloc through these functions.
 ALLOCATING_CALL = re.compile(r"^cfn=mi_(?:malloc|zalloc|realloc)_aligned\ncalls=(\d+)", re.MULTILINE)
-# No request uses ring's SHA-256, but writing and scrubbing a snapshot do. With three members, that can fall into most
-# rounds, and take more instructions than their puts.
+# A member hashes a snapshot when it writes or scrubs it. On three members that happens too often for the median to
+# remove it, so the hash function is not counted. None of the workloads calls it.
 SNAPSHOT_HASH = re.compile(r"ring_core_\w+_sha256_block")
 CALL_LINES = re.compile(r"^calls=.*\n.*", re.MULTILINE)
 COST_LINE = re.compile(r"^[\d+*-]\S* (\d+)", re.MULTILINE)
 
 Costs = dict[str, float]
-# Totals by unit and function. A function's name begins with its member's, and is empty if it is not known.
+# Totals by unit and source. The source is "MEMBER FUNCTION" for instructions, and empty for the other units.
 Counts = Counter[tuple[str, str]]
 
 
@@ -256,6 +256,7 @@ def measure(cluster: Cluster, workloads: list[Workload], read: Callable[[], Coun
         return samples
 
     def wait_idle() -> int:
+        # `take_samples` rounds this up to one period.
         time.sleep(PERIOD_S / 2)
         return 0
 

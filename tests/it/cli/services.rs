@@ -42,6 +42,16 @@ impl Fixture {
         RunningCommand::start(self.node.address(), arguments, &self.file_path(&format!("said-{}", arguments[0])))
     }
 
+    async fn enable_authentication(&self) {
+        run_tenure(self.node.address(), &["user", "add", "root:password", "--role", "root"]).assert_exit_code(0);
+        self.client.expect_status(200, "PUT /v1/auth", r#"{"enabled":true}"#).await;
+    }
+
+    fn run_as_root(&self, line: &str) {
+        let words: Vec<_> = line.split(' ').chain(["--user", "root:password"]).collect();
+        run_tenure(self.node.address(), &words).assert_exit_code(0);
+    }
+
     fn spawn_register(&self, arguments: &[&str]) -> RunningCommand {
         self.spawn_command(&[&["register", "--ttl", LONG_TTL], arguments].concat())
     }
@@ -71,7 +81,7 @@ impl RunningCommand {
         super::wrappers::enable_signals_for_children();
         let mut command = Command::new(binary());
         command.args(["--endpoints", endpoints]).args(arguments);
-        // A `render` that is killed during a reload would leave its copy of the file in the developer's home.
+        // `discover --to` backs its file up here during a reload. The default is in the developer's home directory.
         command.env("XDG_STATE_HOME", said.with_extension("state"));
         let log = std::fs::File::options().create(true).append(true).open(said).unwrap();
         let out = log.try_clone().unwrap();
@@ -547,12 +557,8 @@ async fn wait_for_dns(address: &str, service: char, expected: (u8, u8)) {
 async fn dns_publishes_what_its_user_may_read_and_outlives_the_store() {
     let (found, missing, refused) = ((0, 1), (3, 0), (5, 0));
     let mut rig = Fixture::start().await;
-    let run = |line: &str| {
-        let words: Vec<_> = line.split(' ').chain(["--user", "root:password"]).collect();
-        run_tenure(rig.node.address(), &words).assert_exit_code(0);
-    };
-    run_tenure(rig.node.address(), &["user", "add", "root:password", "--role", "root"]).assert_exit_code(0);
-    rig.client.expect_status(200, "PUT /v1/auth", r#"{"enabled":true}"#).await;
+    rig.enable_authentication().await;
+    let run = |line: &str| rig.run_as_root(line);
     ["role add dns --read services/", "role grant dns --read services/a/"].into_iter().for_each(run);
     ["user add dns:password --role dns", "put services/b/1 10.0.0.2:80"].into_iter().for_each(run);
     let dns = rig.spawn_command(&["dns", "--listen", "127.0.0.1:0", "--user", "dns:password"]);
@@ -575,14 +581,10 @@ async fn dns_publishes_what_its_user_may_read_and_outlives_the_store() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn dns_waits_for_its_permission_and_status_watch_for_its_user() {
+async fn dns_and_status_watch_keep_trying_until_they_are_given_access() {
     let rig = Fixture::start().await;
-    let run = |line: &str| {
-        let words: Vec<_> = line.split(' ').chain(["--user", "root:password"]).collect();
-        run_tenure(rig.node.address(), &words).assert_exit_code(0);
-    };
-    run_tenure(rig.node.address(), &["user", "add", "root:password", "--role", "root"]).assert_exit_code(0);
-    rig.client.expect_status(200, "PUT /v1/auth", r#"{"enabled":true}"#).await;
+    rig.enable_authentication().await;
+    let run = |line: &str| rig.run_as_root(line);
     ["role add dns", "user add dns:password --role dns", "put services/a/1 10.0.0.1:80"].into_iter().for_each(run);
 
     let dns = rig.spawn_command(&["dns", "--listen", "127.0.0.1:0", "--user", "dns:password"]);
