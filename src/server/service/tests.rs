@@ -1,13 +1,13 @@
 //! A test cluster of three members with the full command core, over an in-memory transport.
 
-use crate::env::{Clock, SeededEntropy, SystemClock, TaskSet};
+use crate::env::{Clock, SeededEntropy, TaskSet};
 use crate::machine::{Changes, Readers};
 use crate::model::log::Op;
 use crate::model::{Caller, EventPage, Fault, KeyRange, LeaseChoice, NamespaceId, PutOp, Revision};
 use crate::net::tls::MemberKey;
 use crate::raft::Publisher;
-use crate::raft::tests::LONG;
 use crate::raft::tests::cluster::Cluster;
+use crate::raft::tests::{LONG, RuntimeClock};
 use crate::service::audit::Audit;
 use crate::service::auth::JwtConfig;
 use crate::service::leases::lessor;
@@ -71,7 +71,8 @@ pub(super) struct ServiceCluster {
 
 impl ServiceCluster {
     pub(super) async fn start() -> Self {
-        let clock: Arc<dyn Clock> = Arc::new(SystemClock::new());
+        // Raft reports the end of an outage as a monotonic time, so the lessors must use the same clock.
+        let clock: Arc<dyn Clock> = Arc::new(RuntimeClock::new());
         let tasks = TaskSet::new();
         let metrics = Metrics::new(&mut Registry::default());
         let hub = || Hub::new(Arc::new(NoHistory), HubOptions::default(), tasks.clone(), metrics.clone());

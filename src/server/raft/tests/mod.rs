@@ -26,11 +26,12 @@ use crate::storage::wal::{Recovered, Threading, Wal, WalOptions};
 use crate::telemetry::metrics::Metrics;
 use bytes::Bytes;
 use parking_lot::Mutex;
-use paused_time::{BlockStores, DiskDriver, RuntimeClock};
+use paused_time::{BlockStores, DiskDriver};
 use prometheus_client::registry::Registry;
 use std::sync::Arc;
 use std::time::Duration;
 
+pub(crate) use paused_time::RuntimeClock;
 pub(crate) use tenure_test_support::wait::eventually;
 
 pub(crate) const LONG: Duration = Duration::from_secs(30);

@@ -21,10 +21,10 @@ static ORIGIN: LazyLock<(Instant, u64)> = LazyLock::new(|| {
 
 /// The clock of the test's runtime, on whichever thread it is read.
 #[derive(Debug)]
-pub(super) struct RuntimeClock(Handle);
+pub(crate) struct RuntimeClock(Handle);
 
 impl RuntimeClock {
-    pub(super) fn new() -> Self {
+    pub(crate) fn new() -> Self {
         Self(Handle::current())
     }
 }
