@@ -199,9 +199,9 @@ class Fleet:
 
 def build_driver(kind: str) -> Path:
     if kind.startswith("rest"):
-        options = "--quiet --locked --release --package tenure-fleet"
+        options = "--quiet --locked --release --package tenure-fleet --example fleet-driver"
         subprocess.run(["cargo", "build", *options.split()], cwd=ROOT, check=True)
-        return TARGET / "release/fleet-driver"
+        return TARGET / "release/examples/fleet-driver"
     command = ["go", "build", "-buildvcs=false", "-o", str(TARGET / "go-fleet-driver"), "./fleet"]
     subprocess.run(command, cwd=ROOT / "tests/interop/programs/go", check=True)
     return TARGET / "go-fleet-driver"

@@ -10,7 +10,7 @@ prepare() {
 }
 
 check() {
-    cargo clippy --locked --quiet --package tenure-fleet -- -D warnings
+    cargo clippy --locked --quiet --package tenure-fleet --examples -- -D warnings
     gofmt -d tests/interop/programs/go/fleet | diff /dev/null -
     go -C tests/interop/programs/go vet ./fleet
     # The last release ignores this variable.

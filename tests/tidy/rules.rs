@@ -692,6 +692,19 @@ fn check_local_paths(sources: &[Source]) -> Vec<String> {
     complaints
 }
 
+/// `cargo install --git URL` refuses a repository in which two packages have a binary, even outside the workspace.
+/// The root package is exempt, because its paths have no folder before `Cargo.toml` or `src`.
+fn check_no_second_binary(sources: &[Source]) -> Vec<String> {
+    let adds_binary = |Source { path, text, .. }: &&Source| {
+        let is_declared = path.ends_with("/Cargo.toml") && text.lines().any(|line| line.trim().starts_with("[[bin]]"));
+        is_declared || path.ends_with("/src/main.rs") || path.contains("/src/bin/")
+    };
+    let found = sources.iter().filter(adds_binary);
+    found
+        .map(|source| format!("{}: a second binary breaks `cargo install --git`; use an example", source.path))
+        .collect()
+}
+
 /// Returns the lines of a Markdown page that are outside code blocks, with their line numbers.
 fn lines_outside_code_blocks(text: &str) -> impl Iterator<Item = (usize, &str)> {
     let mut code = false;
@@ -941,6 +954,7 @@ fn sources_follow_all_structure_rules() {
         ("names work on every file system", check_names_differ_beyond_case),
         ("nothing is left unfinished", check_unfinished_markers),
         ("no paths of one machine", check_local_paths),
+        ("only the root package has a binary", check_no_second_binary),
         ("links lead somewhere", check_markdown_links),
         ("metric names follow the convention", check_metric_names),
         ("metrics carry the product's name", check_metric_prefix),
@@ -1197,6 +1211,15 @@ mod self_tests {
         let names = |names: &[&str]| names.iter().map(|name| (*name).to_owned()).collect::<Vec<_>>();
         assert_eq!(check_top_level_entries(&names(&["src", "notes.txt", "lib", ".ci"])).len(), 2);
         assert!(check_top_level_entries(&names(&["src", ".gitignore", "deploy"])).is_empty());
+    }
+
+    #[test]
+    fn second_binary_is_detected() {
+        assert_rule_flags_only_bad_input(
+            check_no_second_binary,
+            &[("tests/a/Cargo.toml", "[[bin]]"), ("tests/a/src/main.rs", ""), ("tests/a/src/bin/b.rs", "")],
+            &[("Cargo.toml", "[[bin]]"), ("tests/a/Cargo.toml", "[[example]]"), ("tests/it/main.rs", "")],
+        );
     }
 
     #[test]
