@@ -693,7 +693,7 @@ fn check_local_paths(sources: &[Source]) -> Vec<String> {
 }
 
 /// `cargo install --git URL` refuses a repository in which two packages have a binary, even outside the workspace.
-/// The root package is exempt, because its paths have no folder before `Cargo.toml` or `src`.
+/// Only the root package may have one. The patterns below start with a slash, so they do not match its files.
 fn check_no_second_binary(sources: &[Source]) -> Vec<String> {
     let adds_binary = |Source { path, text, .. }: &&Source| {
         let is_declared = path.ends_with("/Cargo.toml") && text.lines().any(|line| line.trim().starts_with("[[bin]]"));
