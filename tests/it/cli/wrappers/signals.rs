@@ -72,9 +72,14 @@ async fn sigterm_to_the_wrapper_and_its_warden_reaches_the_command() {
     let (log, mut command) = (bench.file_path("log"), Command::new(binary()));
     command.args(["--endpoints", bench.node.address(), "lock", "l", "--", "sh", "-c", "echo >$0; exec sleep 100"]);
     // Whatever systemd has started inherits this, and it says nothing about who else gets a signal.
-    let child = command.arg(&log).env("INVOCATION_ID", "1").spawn().unwrap();
+    let child = command.arg(&log).env("INVOCATION_ID", "1").process_group(0).spawn().unwrap();
     wait_for_line_count(&log, 1).await;
-    [child.id(), list_children(child.id())[0]].into_iter().for_each(|pid| kill(pid, Signal::TERM));
+    let warden = list_children(child.id())[0];
+    // Pause the warden, or it may exit after the first signal, and sending the second fails.
+    kill(warden, Signal::STOP);
+    send_signal(&child, Signal::TERM);
+    kill(warden, Signal::TERM);
+    kill(warden, Signal::CONT);
     assert_eq!(wait_for_exit(child).await.0, 143);
 }
 
