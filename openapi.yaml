@@ -83,6 +83,10 @@ info:
     `idempotency-key-reused`. If the original response was larger than 4 KiB, only its outcome and revision are
     replayed.
 
+    The operations that honour the header list it among their parameters. Imports, registrations and many
+    administrative calls, such as changes to members and groups, refuse it with 400. Some calls that are safe to
+    repeat ignore it.
+
     ## Parameters
     A flag without a value is true. Durations are `500ms`, `30s`, `5m`, `24h`, or a number of seconds. Times in
     responses are RFC 3339 in UTC.
