@@ -14,7 +14,7 @@ use futures_util::future::join_all;
 use std::time::Duration;
 
 const MIB: u64 = 1 << 20;
-/// Several times the speed in `docs/figures.md`, to allow for faster machines.
+/// About ten times the speed of the larger move in `docs/figures.md`, to allow for faster machines.
 const COPY_BYTES_PER_SECOND_MAX: u64 = 250 * MIB;
 /// A key's name and index entry. Values are not counted, because their cache is bounded.
 const MEMORY_BYTES_PER_KEY: u64 = 200;
