@@ -6,6 +6,7 @@
 use super::lookup::look_up_and_dial;
 use crate::env::{Clock, Entropy};
 use crate::net::{DialTimeouts, HyperWire, Security, Wire, root_cause};
+use crate::raft::REDIAL_PAUSE_MAX;
 use parking_lot::Mutex;
 use std::fmt;
 use std::io;
@@ -18,7 +19,7 @@ use tonic::codegen::Service;
 use tonic::codegen::http::Uri;
 use tonic::transport::{Channel, Endpoint};
 
-const BACKOFF: Backoff = Backoff::new(Duration::from_millis(20), Duration::from_millis(500));
+const BACKOFF: Backoff = Backoff::new(Duration::from_millis(20), REDIAL_PAUSE_MAX);
 /// The HTTP/2 flow-control windows, per stream and per connection.
 const STREAM_WINDOW: u32 = 1 << 20;
 const CONNECTION_WINDOW: u32 = 4 << 20;

@@ -49,6 +49,7 @@ pub(crate) use link::Outages;
 pub(crate) use log::salvage::{copy_readable_log, has_had_entries, open_log};
 pub use protocol::incarnation::Incarnation;
 pub use protocol::message::{About, Change, MemberState};
+pub(crate) use protocol::transport::REDIAL_PAUSE_MAX;
 pub use protocol::transport::{Lane, NoPeers, Peer, Transport, TransportError};
 pub use protocol::types::{Member, MemberId};
 pub use settings::{DiskStall, Options};

@@ -196,7 +196,10 @@ async fn followers_finish_under_writes_when_the_leader_crashes() {
     .await;
     assert_erased(&cluster, &others);
     cluster.restart(leader).await;
-    assert_eq!(get_with_retries(&api, "/v1/erase").await["members"][leader]["state"], "incomplete");
+    let read_state = async || get_with_retries(&api, "/v1/erase").await["members"][leader]["state"].clone();
+    // The polls above have made the follower pause between its dials.
+    eventually("the former leader answers", TIMEOUT, async || read_state().await != "unreachable").await;
+    assert_eq!(read_state().await, "incomplete");
     erase(&cluster, leader, &[]).assert_exit_code(0);
     assert_erased(&cluster, &[0, 1, 2]);
     cluster.assert_same_state_hash(&[0, 1, 2]).await;

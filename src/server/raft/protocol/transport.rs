@@ -8,6 +8,9 @@ use std::fmt::Debug;
 use std::time::Duration;
 use thiserror::Error;
 
+/// The longest pause after a failed dial. During it, calls on that lane fail as `Unreachable` even if the peer is back.
+pub(crate) const REDIAL_PAUSE_MAX: Duration = Duration::from_millis(500);
+
 /// A class of traffic. Lanes are separate so that a large append or a snapshot never delays a heartbeat or a vote.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Lane {

@@ -6,6 +6,7 @@
 use super::samples::{Sample, SampleHistory};
 use crate::model::backup_policy::BackupPolicy;
 use crate::model::{Failure, Fault, Why, codec};
+use crate::raft::REDIAL_PAUSE_MAX;
 use crate::service::backup::idle_groups::GroupProgress;
 use crate::service::questions::{Question, ReportRequest};
 use crate::service::{Context, Reports, Service};
@@ -160,7 +161,8 @@ impl Reports<'_> {
         self.ask_every_member(&Question::Report(request)).await
     }
 
-    /// Returns the answers in the order of the members' names.
+    /// Returns the answers sorted by the members' names. An order to erase is tried twice, because no later poll would
+    /// make up for it.
     pub(in crate::service) async fn ask_every_member<T: DeserializeOwned>(
         self,
         question: &Question,
@@ -168,7 +170,14 @@ impl Reports<'_> {
         let mut members = self.service.membership().list();
         members.sort_by(|a, b| a.name.cmp(&b.name));
         let asked = members.into_iter().map(|member| async move {
-            MemberAnswer { report: self.ask(member.id, question).await, name: member.name }
+            let mut report = self.ask(member.id, question).await;
+            // A member that has just come back is unreachable until the pause between dials ends. It ignores an order
+            // that it already has.
+            if matches!((question, &report), (Question::Erase(Some(_)), Err(NoReport::Unreachable))) {
+                tokio::time::sleep(REDIAL_PAUSE_MAX).await;
+                report = self.ask(member.id, question).await;
+            }
+            MemberAnswer { report, name: member.name }
         });
         join_all(asked).await
     }
@@ -209,5 +218,34 @@ impl Reports<'_> {
             }
         };
         Ok(report?.into())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::service::questions::EraseOrder;
+    use crate::service::tests::ServiceCluster;
+
+    #[tokio::test(start_paused = true)]
+    async fn order_to_erase_outlasts_the_pause_between_dials() {
+        let members = ServiceCluster::start().await;
+        let partitioned = &members.cluster.net.partitioned;
+        let is_reached = async |order, outage| {
+            let question = Question::Erase(order);
+            partitioned.lock().insert(3);
+            let (answers, ()) = tokio::join!(members.services[&1].reports().ask_every_member::<()>(&question), async {
+                tokio::time::sleep(outage).await;
+                partitioned.lock().clear();
+            });
+            let [_, _, third] = &answers[..] else { panic!("{answers:?}") };
+            third.report != Err(NoReport::Unreachable)
+        };
+        let order = Some(EraseOrder { id: 1, table_version: 0, replicas_issued: 0 });
+        let (margin, pause) = (Duration::from_millis(10), REDIAL_PAUSE_MAX);
+        assert!(is_reached(order, pause - margin).await);
+        assert!(!is_reached(order, pause + margin).await, "a member that is down holds up the erasure no longer");
+        assert!(!is_reached(None, margin).await, "a poll does not wait");
+        members.stop().await;
     }
 }
