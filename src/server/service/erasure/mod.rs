@@ -21,6 +21,7 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
+use tokio_util::sync::CancellationToken;
 
 const OUTCOME_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -174,9 +175,11 @@ impl Erasure<'_> {
         let (id, table) = (self.core.view().applied().map_or(0, |at| at.index), self.core.group_table());
         let order = EraseOrder { id, table_version: table.last_version, replicas_issued: table.replicas_issued };
         self.begin_duty_for_all(id).await;
-        let status = self.ask_members(Some(order)).await;
-        self.core.parts().tasks.spawn_until_stop("erasure", record_outcome(self.service.clone(), id));
-        Ok(status)
+        // The outcome is recorded once the asking has ended, even if it ends because the client has left.
+        let asked = CancellationToken::new();
+        let _asking = asked.clone().drop_guard();
+        self.core.parts().tasks.spawn_until_stop("erasure", record_outcome(self.service.clone(), id, asked));
+        Ok(self.ask_members(Some(order)).await)
     }
 
     /// Whether the newest erasure has left data behind: on this member, or on any if it was started here.
@@ -241,7 +244,8 @@ impl Erasure<'_> {
 }
 
 /// A member that is down or restarts does not know that it has missed the erasure, so this one has to.
-async fn record_outcome(service: Service, id: u64) {
+async fn record_outcome(service: Service, id: u64, asked: CancellationToken) {
+    asked.cancelled().await;
     loop {
         let status = service.erasure().poll_members().await;
         match status.state() {
@@ -274,5 +278,27 @@ async fn carry_out_orders(service: Service, files: Arc<dyn LooseFiles>, mut orde
             return;
         };
         order = newer;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::raft::REDIAL_PAUSE_MAX;
+    use crate::raft::tests::LONG;
+    use crate::service::tests::{ServiceCluster, anonymous_context};
+
+    #[tokio::test(start_paused = true)]
+    async fn incomplete_erasure_is_recorded_although_its_client_has_left() {
+        let members = ServiceCluster::start().await;
+        let erasure = members.services[&1].erasure();
+        let raise = Command::RaiseFeatureLevel { level: FEATURE_LEVEL_0_4 };
+        erasure.core.propose(&Context::system(LONG), raise, None).await.unwrap();
+        members.cluster.net.partitioned.lock().insert(3);
+        let started = tokio::time::timeout(REDIAL_PAUSE_MAX / 2, erasure.start(&anonymous_context(LONG))).await;
+        assert!(started.is_err(), "it still waits for the third member");
+        tokio::time::sleep(OUTCOME_CHECK_INTERVAL).await;
+        assert_ne!(erasure.state.incomplete_id.load(Ordering::Relaxed), 0);
+        members.stop().await;
     }
 }
