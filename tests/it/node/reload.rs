@@ -1,7 +1,9 @@
 //! SIGHUP applies the settings that can change at run time, and logs those that cannot. An invalid file changes
 //! nothing.
 
+use crate::support::members::Cluster;
 use crate::support::{Node, TempDataDir, eventually, http_client};
+use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -47,6 +49,12 @@ impl Member {
         settings.map(|one| (text(&one["name"]), (text(&one["value"]), text(&one["source"])))).collect()
     }
 
+    /// The quota is replicated, so it is in force only once the leader's proposal has been applied.
+    async fn wait_for_quota(&self, bytes: u64) {
+        let is_in_force = async || self.get_json("/v1/status").await["quota_bytes"] == bytes;
+        eventually(&format!("the quota is {bytes} bytes"), TIMEOUT, is_in_force).await;
+    }
+
     async fn wait_for_log_line(&self, words: &[&str]) {
         let said = async || self.node.log().iter().any(|line| words.iter().all(|word| line.contains(word)));
         eventually(&format!("the log says {words:?}"), TIMEOUT, said).await;
@@ -76,7 +84,7 @@ async fn sighup_applies_live_settings_and_logs_those_needing_a_restart() {
         assert_eq!(settings[name], (changed[name].to_owned(), "file".to_owned()), "{name}");
     }
     member.wait_for_log_line(&["setting changed", "quota-bytes", "1GiB", "3GiB"]).await;
-    assert_eq!(member.get_json("/v1/status").await["quota_bytes"], 3_u64 << 30);
+    member.wait_for_quota(3 << 30).await;
     let level = http_client().put(format!("{}/v1/log-level?level=info", member.node.url()));
     let level: Value = level.send().await.unwrap().json().await.unwrap();
     assert_eq!(level["previous"], "debug,openraft=error");
@@ -101,6 +109,7 @@ async fn sighup_applies_live_settings_and_logs_those_needing_a_restart() {
 #[tokio::test(flavor = "multi_thread")]
 async fn reloading_an_invalid_config_file_changes_nothing() {
     let member = Member::start("quota-bytes = \"1GiB\"\n").await;
+    member.wait_for_quota(1 << 30).await;
     let before = member.fetch_settings().await;
     for (wrong, names) in [
         ("quota-bytes = \"3GiB\"\nlog-level = \"loud\"\n", "log-level"),
@@ -118,4 +127,17 @@ async fn reloading_an_invalid_config_file_changes_nothing() {
     assert_eq!(member.get_json("/v1/status").await["quota_bytes"], 1_u64 << 30);
     member.reload_config("quota-bytes = \"3GiB\"\n");
     member.wait_for_log_line(&["setting changed", "3GiB"]).await;
+}
+
+/// A reload proposes nothing itself. If it did, a follower's quota would be in force until the leader undid it.
+#[tokio::test(flavor = "multi_thread")]
+async fn member_without_a_quorum_reloads_its_quota() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let mut cluster = Cluster::start(2, &["--config", file.path().to_str().unwrap()]).await;
+    cluster.kill(1);
+    std::fs::write(file.path(), "quota-bytes = \"3GiB\"\n").unwrap();
+    kill_process(Pid::from_raw(cluster.pid(0).try_into().unwrap()).unwrap(), Signal::HUP).unwrap();
+    eventually("the reload ends", 2 * TIMEOUT, async || cluster.log(0).contains("settings reloaded")).await;
+    let log = cluster.log(0);
+    assert!(log.lines().any(|line| line.contains("setting changed") && line.contains("3GiB")), "{log}");
 }

@@ -6,17 +6,13 @@
 pub use crate::compat::node::Reread;
 use crate::node::config::{self, ConfigError, KEYS, KeyDef, Settings, ShownSetting};
 use crate::raft::DiskStall;
+use crate::service::Service;
 use crate::service::compactor::AutoCompact;
-use crate::service::{Context, Service};
 use crate::telemetry::LogControl;
 use std::fmt;
 use std::sync::Arc;
-use std::time::Duration;
 use tokio::signal::unix::Signal;
 use tokio::sync::{Notify, watch};
-
-/// Timeout for changing the replicated quota.
-const QUOTA_CHANGE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Reads the settings again from the same sources as at startup.
 pub(crate) type ReadSettings = Box<dyn Fn() -> Result<Settings, ConfigError> + Send + Sync>;
@@ -29,6 +25,8 @@ pub(in crate::node) struct Targets {
     pub(in crate::node) logs: LogControl,
     pub(in crate::node) service: Service,
     pub(in crate::node) disk: DiskStall,
+    /// Wakes the task that proposes the replicated settings while this member leads.
+    pub(in crate::node) replicate_now: Arc<Notify>,
     /// Wakes the tasks that reopen their own files: certificates and the audit log.
     pub(in crate::node) reopen_signals: Vec<Arc<Notify>>,
 }
@@ -44,7 +42,7 @@ pub(in crate::node) async fn reload_on_sighup(mut hangup: Signal, reread: ReadSe
     while hangup.recv().await.is_some() {
         parts.reopen_signals.iter().for_each(|one| one.notify_one());
         match reread() {
-            Ok(new) => parts.apply_settings(new).await,
+            Ok(new) => parts.apply_settings(new),
             Err(error) => {
                 for problem in error.problems {
                     tracing::error!(problem, "SIGHUP: the settings are invalid, so nothing has changed");
@@ -55,7 +53,7 @@ pub(in crate::node) async fn reload_on_sighup(mut hangup: Signal, reread: ReadSe
 }
 
 impl Targets {
-    async fn apply_settings(&self, new: Settings) {
+    fn apply_settings(&self, new: Settings) {
         for warning in &new.warnings {
             tracing::warn!("{warning}");
         }
@@ -75,7 +73,7 @@ impl Targets {
                     );
                     continue;
                 }
-                if let Err(problem) = self.apply_setting(key.name, &mut now, &new).await {
+                if let Err(problem) = self.apply_setting(key.name, &mut now, &new) {
                     tracing::warn!(setting = key.name, from, to = to.value, problem, "could not apply the setting");
                     continue;
                 }
@@ -84,23 +82,21 @@ impl Targets {
             }
             now.shown.iter_mut().filter(|shown| shown.name == key.name).for_each(|shown| *shown = to.clone());
         }
-        tracing::info!(changes, "SIGHUP: settings reloaded");
         self.shown.send_replace(settings_to_json(&now));
         self.settings.send_replace(now);
+        self.replicate_now.notify_one();
+        // This comes last, so that whoever has read it finds the new values in `/v1/config`.
+        tracing::info!(changes, "SIGHUP: settings reloaded");
     }
 
-    async fn apply_setting(&self, name: &str, now: &mut Settings, new: &Settings) -> Result<(), String> {
+    fn apply_setting(&self, name: &str, now: &mut Settings, new: &Settings) -> Result<(), String> {
         match name {
             "log-level" => {
                 self.logs.set(&new.log_level).map_err(|error| error.to_string())?;
                 now.log_level.clone_from(&new.log_level);
             }
-            "quota-bytes" => {
-                let context = Context::system(QUOTA_CHANGE_TIMEOUT);
-                let set = self.service.settings().set_quota(&context, new.quota_bytes).await;
-                set.map_err(|failure| failure.to_string())?;
-                now.quota_bytes = new.quota_bytes;
-            }
+            // Only the leader's task proposes a quota. It would undo a proposal from here.
+            "quota-bytes" => now.quota_bytes = new.quota_bytes,
             "auto-compact" => {
                 self.auto_compact.send_replace(to_compaction_policy(new));
                 now.auto_compact = new.auto_compact;

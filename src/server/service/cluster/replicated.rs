@@ -10,7 +10,9 @@ use crate::machine::{
 use crate::model::log::Command;
 use crate::model::{Failure, Rejection};
 use crate::service::{ClusterSettings, Context, Service};
+use std::sync::Arc;
 use std::time::Duration;
+use tokio::sync::Notify;
 
 /// How often the leader compares the replicated settings with its own.
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
@@ -38,15 +40,24 @@ pub struct Replicated {
 
 /// Runs until stopped, and reads the current settings at each check.
 pub async fn run(service: Service, settings: impl Fn() -> Replicated) {
-    run_with_txn_limit(service, settings, None).await;
+    run_with_txn_limit(service, settings, None, Arc::default()).await;
 }
 
-/// `Replicated` is a released type, so it cannot carry the limit on a transaction's operations.
-pub(crate) async fn run_with_txn_limit(service: Service, settings: impl Fn() -> Replicated, txn_ops: Option<usize>) {
+/// `Replicated` is a released type, so it cannot carry the limit on a transaction's operations. `check_now`
+/// starts a check before the interval has passed.
+pub(crate) async fn run_with_txn_limit(
+    service: Service,
+    settings: impl Fn() -> Replicated,
+    txn_ops: Option<usize>,
+    check_now: Arc<Notify>,
+) {
     let mut looks = tokio::time::interval(CHECK_INTERVAL);
     let mut until_asked = 0;
     loop {
-        looks.tick().await;
+        tokio::select! {
+            _ = looks.tick() => {}
+            () = check_now.notified() => {}
+        }
         if !service.core.is_leader() {
             until_asked = 0;
             continue;
