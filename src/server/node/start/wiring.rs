@@ -138,10 +138,10 @@ pub(in crate::node) fn start_background_tasks(
         let value_bytes_max = u64::try_from(settings.max_request_bytes).unwrap_or(u64::MAX);
         Replicated { quota_bytes: settings.quota_bytes, value_bytes_max }
     };
-    let replicate_now = Arc::new(Notify::new());
+    let settings_changed = Arc::new(Notify::new());
     tasks.spawn_until_stop(
         "replicated settings",
-        replicated::run_with_txn_limit(service.clone(), wanted, Some(config.txn_ops_max), replicate_now.clone()),
+        replicated::run_with_txn_limit(service.clone(), wanted, Some(config.txn_ops_max), settings_changed.clone()),
     );
     compactor::set_min_age(&service, config.auto_compact_min_age);
     tasks.spawn_until_stop("automatic compaction", compactor::run(service.clone(), auto_compact.subscribe()));
@@ -197,7 +197,7 @@ pub(in crate::node) fn start_background_tasks(
         logs,
         service,
         disk: disk.clone(),
-        replicate_now,
+        settings_changed,
         reopen_signals: rereads,
     };
     BackgroundTasks { disconnect, audit_tasks: auditing, reload }

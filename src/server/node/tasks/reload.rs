@@ -26,7 +26,7 @@ pub(in crate::node) struct Targets {
     pub(in crate::node) service: Service,
     pub(in crate::node) disk: DiskStall,
     /// Wakes the task that proposes the replicated settings while this member leads.
-    pub(in crate::node) replicate_now: Arc<Notify>,
+    pub(in crate::node) settings_changed: Arc<Notify>,
     /// Wakes the tasks that reopen their own files: certificates and the audit log.
     pub(in crate::node) reopen_signals: Vec<Arc<Notify>>,
 }
@@ -84,7 +84,7 @@ impl Targets {
         }
         self.shown.send_replace(settings_to_json(&now));
         self.settings.send_replace(now);
-        self.replicate_now.notify_one();
+        self.settings_changed.notify_one();
         // This comes last, so that whoever has read it finds the new values in `/v1/config`.
         tracing::info!(changes, "SIGHUP: settings reloaded");
     }
@@ -95,7 +95,7 @@ impl Targets {
                 self.logs.set(&new.log_level).map_err(|error| error.to_string())?;
                 now.log_level.clone_from(&new.log_level);
             }
-            // Only the leader's task proposes a quota. It would undo a proposal from here.
+            // The leader proposes its own quota, and would overwrite one that is proposed here.
             "quota-bytes" => now.quota_bytes = new.quota_bytes,
             "auto-compact" => {
                 self.auto_compact.send_replace(to_compaction_policy(new));

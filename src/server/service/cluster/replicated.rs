@@ -43,20 +43,20 @@ pub async fn run(service: Service, settings: impl Fn() -> Replicated) {
     run_with_txn_limit(service, settings, None, Arc::default()).await;
 }
 
-/// `Replicated` is a released type, so it cannot carry the limit on a transaction's operations. `check_now`
-/// starts a check before the interval has passed.
+/// `Replicated` is a released type, so it cannot carry the limit on a transaction's operations.
+/// `settings_changed` starts a check before the interval has passed.
 pub(crate) async fn run_with_txn_limit(
     service: Service,
     settings: impl Fn() -> Replicated,
     txn_ops: Option<usize>,
-    check_now: Arc<Notify>,
+    settings_changed: Arc<Notify>,
 ) {
     let mut looks = tokio::time::interval(CHECK_INTERVAL);
     let mut until_asked = 0;
     loop {
         tokio::select! {
             _ = looks.tick() => {}
-            () = check_now.notified() => {}
+            () = settings_changed.notified() => {}
         }
         if !service.core.is_leader() {
             until_asked = 0;

@@ -175,10 +175,10 @@ impl Erasure<'_> {
         let (id, table) = (self.core.view().applied().map_or(0, |at| at.index), self.core.group_table());
         let order = EraseOrder { id, table_version: table.last_version, replicas_issued: table.replicas_issued };
         self.begin_duty_for_all(id).await;
-        // The outcome is recorded once the asking has ended, even if it ends because the client has left.
-        let asked = CancellationToken::new();
-        let _asking = asked.clone().drop_guard();
-        self.core.parts().tasks.spawn_until_stop("erasure", record_outcome(self.service.clone(), id, asked));
+        // The guard also reports the end of this call if the client leaves, which drops it.
+        let call_ended = CancellationToken::new();
+        let _guard = call_ended.clone().drop_guard();
+        self.core.parts().tasks.spawn_until_stop("erasure", record_outcome(self.service.clone(), id, call_ended));
         Ok(self.ask_members(Some(order)).await)
     }
 
@@ -244,8 +244,9 @@ impl Erasure<'_> {
 }
 
 /// A member that is down or restarts does not know that it has missed the erasure, so this one has to.
-async fn record_outcome(service: Service, id: u64, asked: CancellationToken) {
-    asked.cancelled().await;
+async fn record_outcome(service: Service, id: u64, call_ended: CancellationToken) {
+    // An earlier poll would find members that the order has yet to reach.
+    call_ended.cancelled().await;
     loop {
         let status = service.erasure().poll_members().await;
         match status.state() {

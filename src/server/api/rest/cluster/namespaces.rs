@@ -283,11 +283,8 @@ pub(crate) async fn delete(call: &mut Call) -> Outcome {
     let context = call.build_context(&query)?;
     if query.get_string("confirm")? != Some(&*name) {
         let info = call.service.namespace_table().get_details(&context, parse_read_options(&query)?, &name).await?.body;
-        // The count is also 0 if no replica of the namespace's group has answered.
-        let keys = match info.usage.keys {
-            0 => "all its keys".to_owned(),
-            count => format!("its {count} keys"),
-        };
+        let keys =
+            if info.is_available() { format!("its {} keys", info.usage.keys) } else { "all its keys".to_owned() };
         let detail = format!("this permanently deletes the namespace {name} and {keys}");
         let hint = format!("to proceed, add confirm={name} to the query");
         return Err(Problem::new(Code::PreconditionFailed, detail).with_hint(hint));
