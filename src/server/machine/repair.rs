@@ -40,7 +40,8 @@ pub(crate) struct Copies {
     pub(crate) answered: usize,
     /// The copies, as a block.
     block: Option<Bytes>,
-    /// The positions that this store has no copy of, and will not get from its own files.
+    /// The positions that this store has no copy of, and will not get from its own files. A record from an uncommitted
+    /// entry does not count as a copy here, because the asker may reject it.
     pub(crate) lacking: Vec<Place>,
 }
 
@@ -48,6 +49,25 @@ impl Copies {
     /// Returns the answer of a member that has no such store.
     pub(crate) fn without_store(places: &[Place], is_final: bool) -> Self {
         Self { answered: places.len(), lacking: if is_final { places.to_vec() } else { Vec::new() }, ..Self::default() }
+    }
+
+    /// Answers with records from log entries that may never be committed. They must be in order. The asker takes one only
+    /// if it matches a hash in its index.
+    pub(crate) fn from_uncommitted(places: &[Place], records: &[Arc<Record>]) -> Result<Self, Fault> {
+        let (mut lacking, mut found, mut bytes) = (Vec::new(), Vec::new(), 0);
+        for &place in places {
+            if bytes >= COPIES_BYTES_MAX {
+                break;
+            }
+            lacking.push(place);
+            if let Ok(at) = records.binary_search_by_key(&place, |record| record.place()) {
+                bytes += records[at].approximate_size();
+                found.push(Arc::clone(&records[at]));
+            }
+        }
+        let block = (!found.is_empty()).then(|| encode_block(&found)).transpose()?;
+        // With this revision and compaction, `accept_copies` finds no common history, also in 0.5.0 and 0.6.0.
+        Ok(Self { revision: 0, compacted: Revision::MAX, answered: lacking.len(), block, lacking })
     }
 }
 
@@ -70,6 +90,21 @@ impl Reader {
 impl Repair {
     fn store(&self) -> &BlockStore {
         &self.root.values.store
+    }
+
+    pub(crate) fn revision(&self) -> Revision {
+        self.root.numbers.revision
+    }
+
+    /// Returns the puts after `revision` that can be read, in order.
+    pub(crate) fn list_puts_after(&self, mut revision: Revision) -> Result<Vec<Arc<Record>>, Fault> {
+        let mut puts = Vec::new();
+        loop {
+            let records = self.store().walk_present(revision + 1, usize::MAX)?;
+            let Some(last) = records.last() else { return Ok(puts) };
+            revision = last.main;
+            puts.extend(records.into_iter().filter(|record| record.kind == RecordKind::Put).map(Arc::new));
+        }
     }
 
     pub(super) fn find_live_index(&self, namespace: NamespaceId) -> Index {

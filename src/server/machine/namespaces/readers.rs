@@ -67,13 +67,17 @@ impl Readers {
 
     /// Returns the stores that have damaged blocks or missing records.
     pub(crate) fn list_repairs(&self) -> Vec<(NamespaceId, Repair)> {
+        self.begin_repairs(Repair::is_needed)
+    }
+
+    pub(crate) fn begin_repairs(&self, is_wanted: impl Fn(&Repair) -> bool) -> Vec<(NamespaceId, Repair)> {
         let all = self.all();
         let begin = |reader: &Reader| {
             let mut repair = reader.begin_repair();
             repair.group = Arc::clone(&all);
             repair
         };
-        all.iter().map(|(id, reader)| (*id, begin(reader))).filter(|(_, repair)| repair.is_needed()).collect()
+        all.iter().map(|(id, reader)| (*id, begin(reader))).filter(|(_, repair)| is_wanted(repair)).collect()
     }
 
     /// Returns the keys whose current value is lost, each after the name of its namespace.

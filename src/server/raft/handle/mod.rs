@@ -22,3 +22,4 @@ mod retention;
 pub(super) mod roster;
 pub(super) mod storage;
 mod unblock;
+mod uncommitted;

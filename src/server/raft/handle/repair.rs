@@ -14,6 +14,7 @@ use crate::model::{Fault, NamespaceId, Revision};
 use crate::raft::handle::leadership::Leadership;
 use crate::raft::handle::replica::Replica;
 use crate::raft::handle::roster::Roster;
+use crate::raft::handle::uncommitted::{UncommittedRecords, find_revision};
 use crate::raft::protocol::message::Call;
 use crate::raft::protocol::transport::{Lane, Peer};
 use crate::raft::protocol::types::MemberId;
@@ -95,6 +96,7 @@ pub(crate) struct Repairs {
     pub(super) report: Mutex<DamageReport>,
     /// The members that are asking for a snapshot to start from, and when they last did.
     stateless: Mutex<BTreeMap<MemberId, Duration>>,
+    uncommitted: Arc<UncommittedRecords>,
     has_missing_records: AtomicBool,
     pub(super) scrub_wakeup: Notify,
     /// Set while a transfer waits for the scrub to find the damage that it has met.
@@ -117,6 +119,7 @@ impl Repairs {
             served: watch::Sender::new(0),
             report: Mutex::new(report),
             stateless: Mutex::default(),
+            uncommitted: Arc::default(),
             has_missing_records: AtomicBool::new(false),
             scrub_wakeup: Notify::new(),
             is_scrub_urgent: AtomicBool::new(false),
@@ -181,7 +184,7 @@ impl Repairs {
     }
 
     /// Answers `Call::FindCopies`.
-    pub(super) async fn find_copies(&self, namespace: NamespaceId, places: Vec<Place>) -> Option<Copies> {
+    pub(super) async fn find_copies(&self, namespace: NamespaceId, mut places: Vec<Place>) -> Option<Copies> {
         let (link, state) = (&self.replica.link, self.replica.state());
         // The asker has no hash to check an older version against, so it would accept a diverged copy.
         if !self.replica.health.get().is_state_trusted() {
@@ -191,8 +194,17 @@ impl Repairs {
         // A member that is still applying its log may yet get the records. If it reported them as lacking, the asker
         // could mark them as lost too early. One that needs a snapshot must report them, because it gets no snapshot
         // while the asker waits for its answer.
-        let is_final = state.applied >= state.committed && !link.applier.has_long_command()
-            || link.applier.blockage.find_stuck().is_some_and(|stuck| stuck.fault.is_value_lost());
+        let is_idle = state.applied >= state.committed && !link.applier.has_long_command();
+        let is_final = is_idle || link.applier.blockage.find_stuck().is_some_and(|stuck| stuck.fault.is_value_lost());
+
+        if is_idle && self.wal.last_index() > state.applied {
+            let revision = find_revision(&self.replica, namespace);
+            match places.partition_point(|(main, _)| *main <= revision) {
+                0 => return self.find_uncommitted_copies(namespace, places).await,
+                // The asker calls again for the others.
+                applied_count => places.truncate(applied_count),
+            }
+        }
 
         let Some(reader) = link.applier.readers().get(namespace) else {
             return Some(Copies::without_store(&places, is_final));
@@ -203,6 +215,13 @@ impl Repairs {
             self.request_round();
         }
         copies
+    }
+
+    async fn find_uncommitted_copies(&self, namespace: NamespaceId, places: Vec<Place>) -> Option<Copies> {
+        let (replica, uncommitted) = (Arc::clone(&self.replica), Arc::clone(&self.uncommitted));
+        let files = replica.snapshots.own_files(self.wal.clone());
+        let find = move || uncommitted.find_copies(&replica, &files, namespace, &places);
+        self.replica.snapshots.run_blocking(find).await.ok().flatten()
     }
 
     pub(super) async fn run_repair_loop(self: Arc<Self>) {
@@ -223,6 +242,7 @@ impl Repairs {
                 tracing::warn!(%fault, "failed to repair damaged data, will retry");
             }
             self.update_report().await;
+            self.uncommitted.forget_if_applied(&self.replica);
             if has_round || is_requested {
                 applier.blockage.allow_retry();
                 self.served.send_replace(number);

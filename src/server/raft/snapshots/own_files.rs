@@ -1,20 +1,22 @@
-//! Gets back what a member's own snapshots and log still have: records that are missing from its state, or the whole
-//! state of a stopped member.
+//! Gets back what a member's own snapshots and log still have: records that are missing from its state, those of its
+//! uncommitted entries, or the whole state of a stopped member.
 //!
 //! A record is read from a snapshot, or else rebuilt by applying the log to that snapshot in a scratch store. Invariant:
 //! the files are only read. This module must not know other members.
 
 use crate::machine::recovery::{Recovery, UncertainWrite};
 use crate::machine::{self, Machines, Repair};
-use crate::model::{Fault, NamespaceId};
+use crate::model::{Fault, LogPosition, NamespaceId};
 use crate::raft::protocol::entry;
 use crate::raft::snapshots::seed::{Replayed, RestoreEntry, replay_entry_with, replay_until_restore};
 use crate::raft::snapshots::{Snapshots, load_newest};
 use crate::raft::state::restored::{MachineFactory, NewStore, Restored};
 use crate::storage::blocks::Search;
+use crate::storage::record::Record;
 use crate::storage::snapshot::{SnapshotId, SnapshotStore};
 use crate::storage::wal::{Wal, WalEntry};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 const RECOVERY_SEARCHES_MAX: usize = 3;
 
@@ -22,6 +24,15 @@ pub(crate) struct OwnFiles {
     wal: Wal,
     snapshots: SnapshotStore,
     factory: MachineFactory,
+}
+
+/// What the stores would get from the log entries that are not known to be committed.
+#[derive(Debug, Default)]
+pub(crate) struct UncommittedPuts {
+    /// The records of each store are in order.
+    pub(crate) by_store: BTreeMap<NamespaceId, Vec<Arc<Record>>>,
+    /// Whether some may be absent because of an error that can pass.
+    pub(crate) has_met_read_error: bool,
 }
 
 /// The state at the end of a stopped member's log.
@@ -77,11 +88,8 @@ impl OwnFiles {
         applied: u64,
         is_stopping: &dyn Fn() -> bool,
     ) -> Result<bool, Fault> {
-        // A log that was never purged can rebuild the records from an empty state, without any snapshot.
-        let mut bases = if self.wal.purged().is_none() { vec![None] } else { Vec::new() };
-        bases.extend(self.snapshots.list_ids()?.into_iter().rev().map(Some));
         let mut is_conclusive = true;
-        for base in bases {
+        for base in self.list_bases()? {
             if !has_open_search(repairs) || is_stopping() {
                 break;
             }
@@ -106,7 +114,51 @@ impl OwnFiles {
         Ok(!has_open_search(repairs))
     }
 
-    /// Searches the snapshot `base` and the log after it. Without a `base`, it replays the log on an empty state.
+    /// Applies the whole log to a scratch copy of `stores`, which have reached `applied`. If no snapshot allows that, it
+    /// returns the puts of the replay that got furthest.
+    pub(crate) fn list_uncommitted_puts(
+        &self,
+        stores: &[(NamespaceId, Repair)],
+        applied: Option<LogPosition>,
+        is_stopping: &dyn Fn() -> bool,
+    ) -> UncommittedPuts {
+        let (mut puts, mut reached) = (UncommittedPuts::default(), applied.map(|at| at.index));
+        let Some((_, live)) = stores.first() else { return puts };
+        let revisions: BTreeMap<_, _> = stores.iter().map(|(id, store)| (*id, store.revision())).collect();
+        let list_new_puts = |(id, store): (NamespaceId, Repair)| {
+            store.list_puts_after(revisions.get(&id).copied().unwrap_or(0)).map(|records| (id, records))
+        };
+        let Ok(bases) = self.list_bases() else { return UncommittedPuts { has_met_read_error: true, ..puts } };
+        for base in bases {
+            let replayed = self.load_base(base, live).and_then(|mut scratch| {
+                let replayed = self.replay(&mut scratch, live, u64::MAX, is_stopping);
+                let last = scratch.applied().map(|at| at.index);
+                if last > reached {
+                    let stores = scratch.readers().begin_repairs(|_| true);
+                    puts.by_store = stores.into_iter().map(list_new_puts).collect::<Result<_, _>>()?;
+                    reached = last;
+                }
+                replayed
+            });
+            if reached >= self.wal.last_index() || is_stopping() {
+                return UncommittedPuts { has_met_read_error: false, ..puts };
+            }
+            if let Err(fault) = replayed {
+                tracing::debug!(%fault, ?base, "could not apply the whole log to a snapshot");
+                puts.has_met_read_error |= matches!(fault, Fault::Io { .. });
+            }
+        }
+        puts
+    }
+
+    /// Returns the states from which a replay can begin. First comes `None` for the empty state, if the log was never
+    /// purged. The snapshots follow from the newest on.
+    fn list_bases(&self) -> Result<Vec<Option<SnapshotId>>, Fault> {
+        let snapshots = self.snapshots.list_ids()?.into_iter().rev().map(Some);
+        Ok(self.wal.purged().is_none().then_some(None).into_iter().chain(snapshots).collect())
+    }
+
+    /// Searches the snapshot `base` and the log after it.
     fn search_from(
         &self,
         base: Option<SnapshotId>,
@@ -115,32 +167,47 @@ impl OwnFiles {
         is_stopping: &dyn Fn() -> bool,
     ) -> Result<(), Fault> {
         let Some((_, live)) = repairs.first() else { return Ok(()) };
-        let mut scratch = match base {
-            Some(id) => {
-                let records = self.load_scratch(id, None)?;
-                copy_records(&records, repairs)?;
-                if !can_replay_help(&records, repairs) {
-                    return Ok(());
-                }
-                drop(records);
-                self.load_scratch(id, Some(live))?
+        if let Some(id) = base {
+            let records = self.load_scratch(id, None)?;
+            copy_records(&records, repairs)?;
+            if !can_replay_help(&records, repairs) {
+                return Ok(());
             }
-            None => Machines::new_scratch((self.factory.new_store)()?, &self.factory.machine),
-        };
+        }
+        let mut scratch = self.load_base(base, live)?;
+        // Later entries may be uncommitted, so their records must not pass for this member's history.
+        let replayed = self.replay(&mut scratch, live, applied, is_stopping);
+
+        // What was applied before a fault is still right.
+        copy_records(&scratch, repairs)?;
+        replayed
+    }
+
+    /// Applies the log up to entry `last` to scratch stores. It also stops at an entry that restores a backup.
+    fn replay(
+        &self,
+        scratch: &mut Machines,
+        live: &Repair,
+        last: u64,
+        is_stopping: &dyn Fn() -> bool,
+    ) -> Result<(), Fault> {
         let voided = self.snapshots.list_voided()?;
-        let replayed = replay_until_restore(&self.wal, &mut scratch, |scratch, logged| {
-            // Later entries may be uncommitted, so their records must not be used for a repair.
-            if logged.index > applied || is_stopping() {
+        let replayed = replay_until_restore(&self.wal, scratch, |scratch, logged| {
+            if logged.index > last || is_stopping() {
                 return Ok(Replayed::Later);
             }
             replay_entry_with(scratch, &entry::without_voided(logged, &voided)?, None, |scratch, at, batch| {
                 scratch.apply_to_scratch(at, batch, live)
             })
         });
-
-        // What was applied before a fault is still right.
-        copy_records(&scratch, repairs)?;
         replayed.map(drop)
+    }
+
+    fn load_base(&self, base: Option<SnapshotId>, live: &Repair) -> Result<Machines, Fault> {
+        match base {
+            Some(id) => self.load_scratch(id, Some(live)),
+            None => Ok(Machines::new_scratch((self.factory.new_store)()?, &self.factory.machine)),
+        }
     }
 
     fn load_scratch(&self, id: SnapshotId, live: Option<&Repair>) -> Result<Machines, Fault> {

@@ -44,7 +44,7 @@ pub(crate) struct Net {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Direction {
+pub(super) enum Direction {
     Request { from: MemberId, to: MemberId },
     Response { from: MemberId, to: MemberId },
 }
@@ -54,11 +54,11 @@ impl Net {
         drop(self.held.subscribe().wait_for(|held| !held.contains(&way)).await);
     }
 
-    fn hold_messages(&self, way: Direction) {
+    pub(super) fn hold_messages(&self, way: Direction) {
         self.held.send_modify(|held| held.extend([way]));
     }
 
-    fn release_messages(&self, way: Direction) {
+    pub(super) fn release_messages(&self, way: Direction) {
         self.held.send_modify(|held| held.retain(|other| *other != way));
     }
 

@@ -1,13 +1,14 @@
 //! Members whose value files and snapshots are damaged: what they repair, from where, and what happens without a copy.
 
-use super::cluster::Cluster;
+use super::cluster::{Cluster, Direction};
 use super::long_commands::create_namespace;
 use super::value_files::{DIR, VALUE_BYTES, build_value, list_files, try_start};
 use super::*;
-use crate::machine::FEATURE_LEVEL_0_5;
 use crate::machine::recovery::RecoveryOutcome::{Applied, LeftOut, NotApplied};
+use crate::machine::{Copies, FEATURE_LEVEL_0_5};
 use crate::model::{Compare, CompareOp, CompareTarget, HistoryOp, KeyRange, Revision, Why, limits};
 use crate::storage::disk::Disk;
+use crate::storage::record::Record;
 use std::path::Path;
 
 fn key_of(number: usize) -> Bytes {
@@ -395,6 +396,76 @@ async fn members_repair_each_other_and_wait_for_the_one_that_may_have_the_last_c
         node.assert_values(2..41);
     }
     cluster.stop().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn last_copy_is_found_in_an_entry_that_its_member_does_not_know_to_be_committed() {
+    let mut cluster = prepare_cluster().await;
+    let leader = cluster.wait_for_leader_among(&[1, 2, 3]).await;
+    let (other, behind) = (leader % 3 + 1, (leader + 1) % 3 + 1);
+    let last_of = |id| cluster.nodes[&id].consensus.state().last_log;
+    cluster.nodes[&leader].put("before", "v").await.unwrap();
+    let applied = || cluster.nodes[&leader].consensus.state().applied;
+    eventually("all have the same log", LONG, async || (1..=3).all(|id| last_of(id) == applied())).await;
+    let before = applied();
+    let answers = [other, behind].map(|from| Direction::Response { from, to: leader });
+    answers.into_iter().for_each(|way| cluster.net.hold_messages(way));
+    let cut_off_before_the_commit = async {
+        eventually("the entry arrives", LONG, async || last_of(behind) > before).await;
+        cluster.net.partitioned.lock().insert(behind);
+        answers.into_iter().for_each(|way| cluster.net.release_messages(way));
+    };
+    tokio::join!(cluster.nodes[&leader].put_values(41..42), cut_off_before_the_commit);
+    assert_eq!(cluster.nodes[&behind].get("k041"), None);
+    cluster.stop_member(behind).await;
+    cluster.net.partitioned.lock().clear();
+
+    // The value 42 never reaches that member, and the value 5 is one that it has applied.
+    cluster.nodes[&leader].put_values(42..43).await;
+    // After a restart, the leader no longer keeps its log for that member.
+    cluster.stop_member(leader).await;
+    cluster.start_member(leader).await;
+    for node in cluster.nodes.values() {
+        eventually("it serves", LONG, async || node.put("after", "v").await.is_ok()).await;
+        node.put_values_and_snapshot(43..44).await;
+        node.age_values().await;
+    }
+    for id in [other, leader] {
+        cluster.stop_member(id).await;
+        [5, 41, 42].into_iter().for_each(|number| damage_value(&cluster.disks[&id], number));
+    }
+    for id in [leader, other, behind] {
+        cluster.start_member(id).await;
+    }
+    for node in cluster.nodes.values() {
+        node.wait_until_lost(42, 0).await;
+        node.assert_values(0..42);
+    }
+    cluster.stop().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn record_from_an_uncommitted_entry_is_taken_only_if_it_matches_a_hash() {
+    let mut originals = Vec::new();
+    let disk = prepare_disk(async |node| {
+        let store = node.consensus.link().applier.block_store();
+        originals.extend([5, 9].map(|revision| store.get(revision, 0).unwrap().unwrap()));
+        node.put("k003", "newer").await.unwrap();
+    })
+    .await;
+    [3, 7].into_iter().for_each(|number| damage_value(&disk, number));
+    let node = try_start(&disk).await.unwrap();
+    node.wait_until_lost(3, 21).await;
+    node.wait_until_lost(7, 0).await;
+    let offer = |records: &[Arc<Record>]| {
+        let copies = Copies::from_uncommitted(&[(5, 0), (9, 0)], records).unwrap();
+        node.consensus.reader().begin_repair().accept_copies(&copies).unwrap();
+        (node.read(3, 21).is_ok(), node.read(7, 0).is_ok())
+    };
+    let change = |record: &Arc<Record>| Arc::new(Record { value: "never committed".into(), ..Record::clone(record) });
+    assert_eq!(offer(&originals.iter().map(change).collect::<Vec<_>>()), (false, false));
+    assert_eq!(offer(&originals), (false, true), "only a current value has a hash");
+    node.stop().await;
 }
 
 #[tokio::test(start_paused = true)]
