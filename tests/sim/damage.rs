@@ -225,6 +225,8 @@ pub(crate) fn run_seed(seed: u64) -> Report {
     let archivist = world.new_client("archivist");
     world.spawn_client(Box::pin(archivist.write_archive()));
     world.run_until("the archive is written", SETUP_TIMEOUT_US, World::have_clients_ended);
+    // A quorum is not enough: the member that is to keep the good copy of a value must have got it.
+    world.run_until("all members have the archive", SETUP_TIMEOUT_US, |world| world.have_members_same_revision());
     world.start_clients();
     for name in ["a0", "a1"] {
         let client = world.new_client(name);

@@ -497,6 +497,10 @@ impl World {
         each.windows(2).all(|two| two[0] == two[1]) && each.iter().flatten().all(|(_, _, leases)| *leases == 0)
     }
 
+    pub(crate) fn have_members_same_revision(&self) -> bool {
+        self.member_views().windows(2).all(|two| two[0].1.revision() == two[1].1.revision())
+    }
+
     fn member_views(&self) -> Vec<(MemberId, tenure::machine::View)> {
         let members = self.members_known_to_leader();
         let of = |id: MemberId| Some((id, self.hosts.get(&id)?.process.as_ref()?.consensus.reader().view()));
