@@ -51,8 +51,8 @@ impl Copies {
         Self { answered: places.len(), lacking: if is_final { places.to_vec() } else { Vec::new() }, ..Self::default() }
     }
 
-    /// Answers with records from log entries that may never be committed. They must be in order. The asker takes one only
-    /// if it matches a hash in its index.
+    /// Answers with records from log entries that may never be committed. `records` must be sorted by position. The
+    /// asker takes a record only if it matches a hash in its index.
     pub(crate) fn from_uncommitted(places: &[Place], records: &[Arc<Record>]) -> Result<Self, Fault> {
         let (mut lacking, mut found, mut bytes) = (Vec::new(), Vec::new(), 0);
         for &place in places {
@@ -66,7 +66,7 @@ impl Copies {
             }
         }
         let block = (!found.is_empty()).then(|| encode_block(&found)).transpose()?;
-        // With this revision and compaction, `accept_copies` finds no common history, also in 0.5.0 and 0.6.0.
+        // These numbers make `accept_copies` reject each record that no hash confirms, also in 0.5.0 and 0.6.0.
         Ok(Self { revision: 0, compacted: Revision::MAX, answered: lacking.len(), block, lacking })
     }
 }
@@ -96,7 +96,7 @@ impl Repair {
         self.root.numbers.revision
     }
 
-    /// Returns the puts after `revision` that can be read, in order.
+    /// Returns the puts after `revision`, oldest first. It leaves out records that are missing because of damage.
     pub(crate) fn list_puts_after(&self, mut revision: Revision) -> Result<Vec<Arc<Record>>, Fault> {
         let mut puts = Vec::new();
         loop {

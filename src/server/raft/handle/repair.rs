@@ -201,7 +201,7 @@ impl Repairs {
             let revision = find_revision(&self.replica, namespace);
             match places.partition_point(|(main, _)| *main <= revision) {
                 0 => return self.find_uncommitted_copies(namespace, places).await,
-                // The asker calls again for the others.
+                // Answer only for the applied positions. The asker then calls again for the later ones.
                 applied_count => places.truncate(applied_count),
             }
         }

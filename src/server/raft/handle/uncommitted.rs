@@ -3,7 +3,7 @@
 //! If this member is far behind, those entries may have been committed long ago. They may then hold the last copy of a
 //! value, and the snapshot that this member needs will replace them.
 //!
-//! Invariant: the live state does not change. This module must not know how a copy is verified.
+//! Invariant: this member's own stores are only read. This module must not know how a copy is verified.
 
 use crate::machine::Copies;
 use crate::model::{Fault, LogPosition, NamespaceId, Revision};

@@ -26,12 +26,12 @@ pub(crate) struct OwnFiles {
     factory: MachineFactory,
 }
 
-/// What the stores would get from the log entries that are not known to be committed.
+/// The puts in the log entries that this member does not know to be committed.
 #[derive(Debug, Default)]
 pub(crate) struct UncommittedPuts {
-    /// The records of each store are in order.
+    /// Each namespace's puts, sorted by revision and by position within it.
     pub(crate) by_store: BTreeMap<NamespaceId, Vec<Arc<Record>>>,
-    /// Whether some may be absent because of an error that can pass.
+    /// Whether a read error cut the replay short. A later replay may then find more puts.
     pub(crate) has_met_read_error: bool,
 }
 
@@ -114,8 +114,8 @@ impl OwnFiles {
         Ok(!has_open_search(repairs))
     }
 
-    /// Applies the whole log to a scratch copy of `stores`, which have reached `applied`. If no snapshot allows that, it
-    /// returns the puts of the replay that got furthest.
+    /// Returns the puts after the entry `applied`, which the live `stores` have reached. It replays the log in scratch
+    /// stores, on each snapshot in turn. If no replay reaches the log's end, the one that got furthest counts.
     pub(crate) fn list_uncommitted_puts(
         &self,
         stores: &[(NamespaceId, Repair)],
@@ -158,7 +158,7 @@ impl OwnFiles {
         Ok(self.wal.purged().is_none().then_some(None).into_iter().chain(snapshots).collect())
     }
 
-    /// Searches the snapshot `base` and the log after it.
+    /// Looks for the missing records in the snapshot `base`, if there is one, and in the log after it.
     fn search_from(
         &self,
         base: Option<SnapshotId>,
