@@ -488,8 +488,9 @@ impl SimTransport {
         way.send(serve);
         let (way, ended) = (Arc::new(way), broken.child_token());
         let open = ResponseStream { way: way.clone(), ended: ended.clone(), responses: at_home };
+        let sender = RequestSender { way, up };
         spawn_in_order(&Handle::current(), async move {
-            let mut requests = requests;
+            let (mut requests, RequestSender { way, up }) = (requests, &sender);
             while let Some(Some(request)) = ended.run_until_cancelled(requests.next()).await {
                 if matches!(way.net.0.lock().firewalls.get(&(way.from, way.to)), Some(Firewall::All | Firewall::Reject))
                 {
@@ -499,7 +500,6 @@ impl SimTransport {
                 let up = up.clone();
                 way.send(move || drop(up.send(request)));
             }
-            way.send(move || drop(up));
         });
         stream::unfold(Some(DropInOrder::new(open)), |open| async move {
             let mut open = open?;
@@ -511,6 +511,19 @@ impl SimTransport {
             }
         })
         .boxed()
+    }
+}
+
+/// Dropping it ends a stream's requests. The peer learns that after the link's delay, also if the caller was killed.
+struct RequestSender {
+    way: Arc<StreamDirection>,
+    up: mpsc::UnboundedSender<Bytes>,
+}
+
+impl Drop for RequestSender {
+    fn drop(&mut self) {
+        let last_sender = self.up.clone();
+        self.way.send(move || drop(last_sender));
     }
 }
 
