@@ -15,6 +15,7 @@ mod moves;
 mod readers;
 pub(crate) mod recovery;
 mod scratch;
+mod skipped;
 
 pub use detached::DetachedEntry;
 pub(crate) use detached::{FinishedEntry, must_wait_for};
@@ -315,6 +316,8 @@ impl Machines {
             }
         }
         self.publish_readers();
+        // The entries that the image skips may have changed rights.
+        self.readers.record_account_change();
     }
 
     /// Removes unreadable versions from a namespace's index.

@@ -59,7 +59,7 @@ impl Readers {
         self.all.load().len() > 1
     }
 
-    /// Increases whenever a command changes the users or roles of a namespace.
+    /// Increases whenever a command changes the users or roles of a namespace, or a snapshot may have.
     #[must_use]
     pub fn account_change_count(&self) -> u64 {
         self.account_changes.load(Ordering::Acquire)

@@ -6,7 +6,9 @@
 //! know what a command means.
 
 use crate::env::{Clock, block_in_place_if};
-use crate::machine::{Changes, DetachedEntry, EntryResult, Machine, Machines, Reader, Readers, must_wait_for};
+use crate::machine::{
+    Changes, DetachedEntry, EntryResult, LeaseChange, Machine, Machines, Reader, Readers, must_wait_for,
+};
 use crate::model::log::{Batch, Command, Op, Outcome, RestoreKind};
 use crate::model::{Fault, LogPosition, NamespaceId, Revision};
 use crate::raft::log::flushed::FlushTracker;
@@ -137,7 +139,10 @@ impl Applier {
         let ApplierOptions { flush_tracker, tail, health, voided, mutant, publisher, clock, metrics, fatal } = options;
         let readers = machine.readers();
         let progress = measure_applied_progress(&machine, &readers);
-        notify_replaced(&*publisher, &readers);
+        for (namespace, reader) in readers.all().iter() {
+            // The lessor loads the leases itself when this member becomes the leader.
+            publisher.notify(&describe_replacement(*namespace, reader, Vec::new()));
+        }
         let hashes = HashHistory::default();
         hashes.reset(machine.applied(), machine.state_hash());
         Self {
@@ -356,11 +361,16 @@ impl Applier {
     fn replace_state_locked(&self, mut current: MutexGuard<'_, Machines>, restored: Restored) {
         let Restored { machine, store } = restored;
         self.store.store(store);
-        let former = self.readers.ids();
+        let lease_changes = current.list_lease_changes_until(&machine);
         current.install(machine);
         self.hash_history.reset(current.applied(), current.state_hash());
-        notify_replaced(&*self.publisher, &self.readers);
-        former.into_iter().for_each(|id| self.notify_if_deleted(id));
+        // This must come before the progress, or the lessor could expire a restarted lease at its old deadline.
+        for (namespace, leases) in lease_changes {
+            match self.readers.get(namespace) {
+                Some(reader) => self.publisher.notify(&describe_replacement(namespace, &reader, leases)),
+                None => self.publisher.remove_namespace(namespace, &self.readers),
+            }
+        }
         self.tail.reset();
         self.update_progress(&current);
         self.blockage.reset();
@@ -554,8 +564,6 @@ fn measure_applied_progress(machine: &Machines, readers: &Readers) -> Progress {
     }
 }
 
-fn notify_replaced(publisher: &dyn Publisher, readers: &Readers) {
-    for (namespace, reader) in readers.all().iter() {
-        publisher.notify(&Changes { replaced_at: Some(reader.view().revision()), ..Changes::empty(*namespace) });
-    }
+fn describe_replacement(namespace: NamespaceId, reader: &Reader, leases: Vec<LeaseChange>) -> Changes {
+    Changes { leases, replaced_at: Some(reader.view().revision()), ..Changes::empty(namespace) }
 }

@@ -210,9 +210,13 @@ impl Cluster {
     }
 
     pub(super) async fn start_member(&mut self, id: MemberId) {
+        self.start_member_with(id, Arc::new(NoopPublisher)).await;
+    }
+
+    pub(super) async fn start_member_with(&mut self, id: MemberId, publisher: Arc<dyn Publisher>) {
         let wire = Arc::new(MemoryTransport { net: self.net.clone(), from: id });
         let options = Options { mutant: None, snapshot_log_bytes: LOG_BYTES, ..Options::new(id) };
-        let node = Node::start_with(&self.disks[&id], options, wire, Arc::new(NoopPublisher)).await.unwrap();
+        let node = Node::start_with(&self.disks[&id], options, wire, publisher).await.unwrap();
         self.net.members.lock().insert(id, node.consensus.clone());
         self.nodes.insert(id, node);
     }

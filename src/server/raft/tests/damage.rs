@@ -1,12 +1,17 @@
 //! Members whose value files and snapshots are damaged: what they repair, from where, and what happens without a copy.
 
 use super::cluster::{Cluster, Direction};
-use super::long_commands::create_namespace;
+use super::long_commands::{build_system_proposal, create_namespace};
 use super::value_files::{DIR, VALUE_BYTES, build_value, list_files, try_start};
 use super::*;
 use crate::machine::recovery::RecoveryOutcome::{Applied, LeftOut, NotApplied};
-use crate::machine::{Copies, FEATURE_LEVEL_0_5};
-use crate::model::{Compare, CompareOp, CompareTarget, HistoryOp, KeyRange, Revision, Why, limits};
+use crate::machine::{Changes, Copies, FEATURE_LEVEL_0_5, LeaseChange, Readers};
+use crate::model::log::{Batch, NamespaceCommand};
+use crate::model::namespace::DEFAULT_ID;
+use crate::model::{
+    Compare, CompareOp, CompareTarget, DeleteReason, HistoryOp, KeyRange, NamespaceId, Revision, Why, limits,
+};
+use crate::raft::protocol::types::LogBatch;
 use crate::storage::disk::Disk;
 use crate::storage::record::Record;
 use std::path::Path;
@@ -495,16 +500,78 @@ async fn member_is_rebuilt_if_the_others_have_let_go_of_the_value_that_it_needs(
     let leader = &cluster.nodes[&cluster.wait_for_leader_among(&[1, 2]).await];
     leader.run(delete_if_unchanged(7)).await.unwrap();
     leader.put_values(41..43).await;
-    leader.run(Command::Compact { revision: leader.consensus.reader().view().revision() }).await.unwrap();
-    for node in cluster.nodes.values() {
-        let store = node.consensus.link().applier.block_store();
-        eventually("the value is trimmed", LONG, async || store.get(9, 0).unwrap().is_none()).await;
-    }
+    let_go_of_value_7(&cluster, leader).await;
     cluster.start_member(3).await;
     let node = &cluster.nodes[&3];
     eventually("it serves", LONG, async || node.put("after", "v").await.is_ok()).await;
     assert_eq!(node.get("k007"), None);
     node.assert_values(8..43);
+    cluster.stop().await;
+}
+
+async fn let_go_of_value_7(cluster: &Cluster, leader: &Node) {
+    leader.run(Command::Compact { revision: leader.consensus.reader().view().revision() }).await.unwrap();
+    for node in cluster.nodes.values() {
+        let store = node.consensus.link().applier.block_store();
+        eventually("the value is trimmed", LONG, async || store.get(9, 0).unwrap().is_none()).await;
+    }
+}
+
+/// Records what a member reports when its state is replaced.
+#[derive(Debug, Default)]
+struct Replacements {
+    leases: Mutex<Vec<(NamespaceId, LeaseChange)>>,
+    removed: Mutex<Vec<NamespaceId>>,
+}
+
+impl Publisher for Replacements {
+    fn notify(&self, changes: &Changes) {
+        if changes.replaced_at.is_some() {
+            self.leases.lock().extend(changes.leases.iter().map(|change| (changes.namespace, *change)));
+        }
+    }
+
+    fn remove_namespace(&self, namespace: NamespaceId, _: &Readers) {
+        self.removed.lock().push(namespace);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn rebuilt_member_reports_what_the_interrupted_and_the_skipped_entries_did_to_leases() {
+    let ([untouched, revoked, restarted, interrupted, granted], ttl_ms) = ([1, 2, 3, 4, 5], 5_000);
+    let grant = |id| Command::LeaseGrant { id, ttl_ms };
+    let revoke = |id| Command::LeaseRevoke { id, reason: DeleteReason::LeaseRevoked };
+    let mut cluster = prepare_cluster().await;
+    for id in [untouched, revoked, restarted] {
+        cluster.nodes[&1].run(grant(id)).await.unwrap();
+    }
+    let deleted = create_namespace(&cluster.nodes[&1], "deleted").await;
+    cluster.stop_member(3).await;
+    damage_value(&cluster.disks[&3], 7);
+
+    let leader = &cluster.nodes[&cluster.wait_for_leader_among(&[1, 2]).await];
+    leader.put("leader", "is ready").await.unwrap();
+    let delete_namespace = Command::Namespace(NamespaceCommand::Delete { id: deleted });
+    let proposals = [grant(interrupted), delete_namespace, delete_if_unchanged(7)].map(build_system_proposal).into();
+    let bytes = Batch { proposed_at_ms: 0, wall_ms: 0, proposals }.encode(FEATURE_LEVEL_0_5).unwrap().into();
+    leader.consensus.raft().client_write(LogBatch { bytes }).await.unwrap();
+    let created = create_namespace(leader, "created").await;
+    for command in [revoke(revoked), revoke(restarted), grant(restarted), grant(granted).in_namespace(created)] {
+        leader.run(command).await.unwrap();
+    }
+    leader.put_values(41..43).await;
+    let_go_of_value_7(&cluster, leader).await;
+
+    let replacements = Arc::new(Replacements::default());
+    cluster.start_member_with(3, replacements.clone()).await;
+    let node = &cluster.nodes[&3];
+    eventually("it serves", LONG, async || node.put("after", "v").await.is_ok()).await;
+    let started = |namespace, id| (namespace, LeaseChange::Started { id, ttl_ms });
+    let ended = (DEFAULT_ID, LeaseChange::Ended { id: revoked });
+    let expected = [started(DEFAULT_ID, interrupted), ended, started(DEFAULT_ID, restarted), started(created, granted)];
+    assert_eq!(*replacements.leases.lock(), expected);
+    assert_eq!(*replacements.removed.lock(), [deleted]);
+    assert!(node.consensus.readers().account_change_count() > 0, "streams do not check their rights again");
     cluster.stop().await;
 }
 

@@ -27,7 +27,7 @@ impl Publisher for BlockingPublisher {
     }
 }
 
-fn build_system_proposal(command: Command) -> Proposal {
+pub(super) fn build_system_proposal(command: Command) -> Proposal {
     Proposal { caller: Caller::System, idempotency: None, command }
 }
 

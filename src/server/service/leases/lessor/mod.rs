@@ -3,9 +3,9 @@
 //! The state machine knows which leases exist. Their remaining time is known only here, by the leader's monotonic
 //! clock. Invariants: a new leader gives every lease its whole TTL, or the remainder in its checkpoint, never what a
 //! former leader counted, and so does a leader after an outage, which includes any member delaying renewals;
-//! lease changes arrive through `apply_changes` in log order, before any client is answered; a
-//! renewal is stored only here, so the caller must confirm leadership first (`Leases::keep_alive`). On a follower the
-//! lessor sleeps and holds no deadlines.
+//! lease changes arrive through `apply_changes` in log order, before any client is answered, also those
+//! of entries that a snapshot skips; a renewal is stored only here, so the caller must confirm leadership first
+//! (`Leases::keep_alive`). On a follower the lessor sleeps and holds no deadlines.
 
 mod checkpoints;
 mod core;

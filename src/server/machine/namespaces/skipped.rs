@@ -1,0 +1,47 @@
+//! Works out what the entries that a snapshot skips would have told the lessor. A member can go on leading while a
+//! peer's snapshot replaces its state, and its lease deadlines must then follow.
+//!
+//! Invariant: a lease that those entries did not touch gets no change, so it keeps its deadline.
+
+use super::Machines;
+use crate::machine::state::leases::{Lease, Leases};
+use crate::machine::writer::{LeaseChange, Machine};
+use crate::model::{LeaseId, NamespaceId};
+use std::collections::BTreeMap;
+
+impl Machines {
+    /// Returns the lease changes that lead to `restored`. It has a list for each namespace that exists before or after.
+    pub(crate) fn list_lease_changes_until(&self, restored: &Self) -> BTreeMap<NamespaceId, Vec<LeaseChange>> {
+        // Nobody has been told of what an interrupted entry has deleted.
+        let deleted = self.interrupted.iter().flat_map(|done| &done.retired).map(|(id, _)| *id);
+        let before = self.readers.ids().into_iter().chain(deleted).map(|id| (id, Vec::new()));
+        let after = restored.stores.iter().map(|(id, store)| (*id, list_changes(self.get(*id), &store.machine)));
+        let mut changes: BTreeMap<_, _> = before.collect();
+        changes.extend(after);
+        changes
+    }
+}
+
+/// `former` is `None` for a new namespace.
+fn list_changes(former: Option<&Machine>, restored: &Machine) -> Vec<LeaseChange> {
+    let (before, after) = (former.and_then(get_timed_leases), get_timed_leases(restored));
+    let has_ended = |id: &LeaseId| after.is_none_or(|leases| !leases.contains(*id));
+    // In a state that has diverged, the same generation may have another TTL.
+    let has_started = |(id, new): &(LeaseId, Lease)| {
+        let old = before.and_then(|leases| leases.get(*id));
+        old.is_none_or(|old| (old.generation, old.ttl_ms) != (new.generation, new.ttl_ms))
+    };
+    let ended = before.into_iter().flat_map(Leases::ids).filter(has_ended);
+    let started = after.into_iter().flat_map(Leases::iter).filter(has_started);
+
+    // The changes of an interrupted entry are in `before` already, but have not been reported.
+    let mut changes = former.map(|machine| machine.lease_changes.clone()).unwrap_or_default();
+    changes.extend(ended.map(|id| LeaseChange::Ended { id }));
+    changes.extend(started.map(|(id, lease)| LeaseChange::Started { id, ttl_ms: lease.ttl_ms }));
+    changes
+}
+
+/// Returns `None` for a closed store, whose leases have no deadlines.
+fn get_timed_leases(Machine { root, .. }: &Machine) -> Option<&Leases> {
+    (!root.is_closed).then_some(&root.leases)
+}
