@@ -18,10 +18,12 @@ use tracing_subscriber::util::{SubscriberInitExt, TryInitError};
 use tracing_subscriber::{Layer, Registry, reload};
 
 /// Libraries that log more at info and debug than an operator wants.
-const QUIET_LIBRARIES: [(&str, LevelFilter); 8] = [
+const QUIET_LIBRARIES: [(&str, LevelFilter); 9] = [
     ("openraft", LevelFilter::ERROR),
     // It logs the errors that it returns to us, such as for each call that arrives during shutdown.
     ("openraft::raft", LevelFilter::OFF),
+    // The worker logs an error when we cancel apply at shutdown. We report real failures ourselves.
+    ("openraft::core::sm::worker", LevelFilter::OFF),
     ("sled", LevelFilter::WARN),
     ("hyper", LevelFilter::INFO),
     ("h2", LevelFilter::INFO),

@@ -10,9 +10,10 @@ use crate::model::{LeaseId, NamespaceId};
 use std::collections::BTreeMap;
 
 impl Machines {
-    /// Returns the lease changes that lead to `restored`. It has a list for each namespace that exists before or after.
-    pub(crate) fn list_lease_changes_until(&self, restored: &Self) -> BTreeMap<NamespaceId, Vec<LeaseChange>> {
-        // Nobody has been told of what an interrupted entry has deleted.
+    /// Returns the lease changes that lead to `restored`. Each namespace that exists before or after has a list, even an
+    /// empty one, so the caller also learns which namespaces to reset or to remove.
+    pub(crate) fn diff_leases(&self, restored: &Self) -> BTreeMap<NamespaceId, Vec<LeaseChange>> {
+        // Namespaces that an interrupted entry deleted have not been reported yet.
         let deleted = self.interrupted.iter().flat_map(|done| &done.retired).map(|(id, _)| *id);
         let before = self.readers.ids().into_iter().chain(deleted).map(|id| (id, Vec::new()));
         let after = restored.stores.iter().map(|(id, store)| (*id, list_changes(self.get(*id), &store.machine)));

@@ -11,7 +11,7 @@ use crate::raft::snapshots::stored::SnapshotHandle;
 use crate::raft::state::applier::{Applier, Step};
 use crate::raft::state::restored::decode_membership;
 use crate::storage::mutant::PlantedBug;
-use futures_util::{Stream, StreamExt};
+use futures_util::{Stream, StreamExt, TryFutureExt};
 use openraft::EntryPayload;
 use openraft::alias::{SnapshotMetaOf, SnapshotOf};
 use openraft::storage::{ApplyResponder, EntryResponder, RaftStateMachine};
@@ -28,71 +28,17 @@ pub(crate) struct StateMachine {
 }
 
 impl StateMachine {
-    fn apply_entry(&self, at: &LogId, payload: &Payload) -> Result<Step, Fault> {
-        let at = to_position(at);
-        // A planted bug must be caught by the test that is meant for it, and not here.
-        debug_assert!(
-            at.index < self.applier.flush_tracker.first_unflushed() || self.applier.planted_bug().is_some(),
-            "the state must not run ahead of the flushed log"
-        );
-        match payload {
-            EntryPayload::Normal(batch) => self.applier.apply_batch(at, &batch.bytes),
-            EntryPayload::Blank => self.applier.apply_raft_entry(at, None),
-            EntryPayload::Membership(membership) => self.applier.apply_raft_entry(at, Some(wire::encode(membership)?)),
-        }
+    /// Cancels `work` at its next wait once Raft has shut down. It could otherwise wait for ever. Blocking work that it
+    /// has started keeps running.
+    async fn run_until_stopped(&self, work: impl Future<Output = io::Result<()>>) -> io::Result<()> {
+        let result = self.applier.stopped.run_until_cancelled(work).await;
+        result.unwrap_or_else(|| Err(io::Error::other("this replica has stopped")))
     }
 
-    /// Applies one namespace's long command on another thread, so that entries of other namespaces can be applied
-    /// meanwhile.
-    fn spawn_long_command(&self, mut away: Box<DetachedEntry>, responder: Option<ApplyResponder<Types>>) {
-        let (applier, tasks) = (self.applier.clone(), self.snapshots.tasks.clone());
-        tasks.clone().spawn("long command", async move {
-            loop {
-                let of = applier.clone();
-                let apply = move || of.apply_long_command(away).map_err(|fault| of.report_fatal(fault));
-                away = match tasks.run_blocking(apply).await {
-                    Some(Ok(Step::LongCommand(stuck))) => stuck,
-                    Some(Ok(Step::Done(outcomes))) => return respond(responder, outcomes),
-                    // After a fault or a panic, its handler has already ended the process.
-                    _ => return,
-                };
-                if wait_for_repair(&applier, &tasks, away.index()).await.is_err() {
-                    return;
-                }
-            }
-        });
-    }
-
-    fn read_applied_state(&self) -> Result<(Option<LogId>, StoredMembership), Fault> {
-        let machine = self.applier.lock_machines();
-        Ok((machine.applied().map(to_log_id), decode_membership(&machine)?))
-    }
-}
-
-fn respond(responder: Option<ApplyResponder<Types>>, outcomes: Outcomes) {
-    if let Some(responder) = responder {
-        responder.send(outcomes);
-    }
-}
-
-/// Waits until the entry at `index` should be tried again. Fails if the member stops first.
-async fn wait_for_repair(applier: &Applier, tasks: &TaskSet, index: u64) -> io::Result<()> {
-    let admitted = tasks.stopping().run_until_cancelled(applier.blockage.wait_for_admission(index)).await;
-    admitted.ok_or_else(|| io::Error::other("this member stopped while it waited for a damaged value"))
-}
-
-impl RaftStateMachine<Types> for StateMachine {
-    type SnapshotData = SnapshotHandle;
-    type SnapshotBuilder = Builder;
-
-    async fn applied_state(&mut self) -> Result<(Option<LogId>, StoredMembership), io::Error> {
-        self.read_applied_state().map_err(|fault| self.applier.report_fatal(fault))
-    }
-
-    async fn apply<S>(&mut self, mut entries: S) -> Result<(), io::Error>
-    where
-        S: Stream<Item = Result<EntryResponder<Types>, io::Error>> + Unpin + Send,
-    {
+    async fn apply_entries(
+        &self,
+        mut entries: impl Stream<Item = io::Result<EntryResponder<Types>>> + Unpin,
+    ) -> io::Result<()> {
         while let Some(next) = entries.next().await {
             let (entry, responder) = next?;
             if self.applier.planted_bug() == Some(PlantedBug::AppliedAheadOfData) {
@@ -140,9 +86,79 @@ impl RaftStateMachine<Types> for StateMachine {
         Ok(())
     }
 
+    fn apply_entry(&self, at: &LogId, payload: &Payload) -> Result<Step, Fault> {
+        let at = to_position(at);
+        // A planted bug must be caught by the test that is meant for it, and not here.
+        debug_assert!(
+            at.index < self.applier.flush_tracker.first_unflushed() || self.applier.planted_bug().is_some(),
+            "the state must not run ahead of the flushed log"
+        );
+        match payload {
+            EntryPayload::Normal(batch) => self.applier.apply_batch(at, &batch.bytes),
+            EntryPayload::Blank => self.applier.apply_raft_entry(at, None),
+            EntryPayload::Membership(membership) => self.applier.apply_raft_entry(at, Some(wire::encode(membership)?)),
+        }
+    }
+
+    /// Applies one namespace's long command on another thread, so that entries of other namespaces can be applied
+    /// meanwhile.
+    fn spawn_long_command(&self, mut away: Box<DetachedEntry>, responder: Option<ApplyResponder<Types>>) {
+        let (applier, tasks) = (self.applier.clone(), self.snapshots.tasks.clone());
+        tasks.clone().spawn("long command", async move {
+            loop {
+                let of = applier.clone();
+                let apply = move || of.apply_long_command(away).map_err(|fault| of.report_fatal(fault));
+                away = match tasks.run_blocking(apply).await {
+                    Some(Ok(Step::LongCommand(stuck))) => stuck,
+                    Some(Ok(Step::Done(outcomes))) => return respond(responder, outcomes),
+                    // A fault or a panic has already been reported.
+                    _ => return,
+                };
+                if wait_for_repair(&applier, &tasks, away.index()).await.is_err() {
+                    return;
+                }
+            }
+        });
+    }
+
+    fn read_applied_state(&self) -> Result<(Option<LogId>, StoredMembership), Fault> {
+        let machine = self.applier.lock_machines();
+        Ok((machine.applied().map(to_log_id), decode_membership(&machine)?))
+    }
+}
+
+fn respond(responder: Option<ApplyResponder<Types>>, outcomes: Outcomes) {
+    if let Some(responder) = responder {
+        responder.send(outcomes);
+    }
+}
+
+/// Waits until the entry at `index` should be tried again. Fails if the member stops first.
+async fn wait_for_repair(applier: &Applier, tasks: &TaskSet, index: u64) -> io::Result<()> {
+    let admitted = tasks.stopping().run_until_cancelled(applier.blockage.wait_for_admission(index)).await;
+    admitted.ok_or_else(|| io::Error::other("this member stopped while it waited for a damaged value"))
+}
+
+impl RaftStateMachine<Types> for StateMachine {
+    type SnapshotData = SnapshotHandle;
+    type SnapshotBuilder = Builder;
+
+    async fn applied_state(&mut self) -> Result<(Option<LogId>, StoredMembership), io::Error> {
+        self.read_applied_state().map_err(|fault| self.applier.report_fatal(fault))
+    }
+
+    async fn apply<S>(&mut self, entries: S) -> Result<(), io::Error>
+    where
+        S: Stream<Item = Result<EntryResponder<Types>, io::Error>> + Unpin + Send,
+    {
+        self.run_until_stopped(self.apply_entries(entries)).await
+    }
+
     async fn get_snapshot_builder(&mut self) -> Builder {
         // A long command has its namespace's store out of the machine, so a snapshot taken now would lack it.
-        self.applier.wait_for_long_commands().await;
+        if self.applier.stopped.run_until_cancelled(self.applier.wait_for_long_commands()).await.is_none() {
+            return self.snapshots.new_noop_builder(&self.applier);
+        }
         match self.snapshots.new_builder(&self.applier) {
             Ok(builder) => builder,
             Err(fault) => {
@@ -179,7 +195,8 @@ impl RaftStateMachine<Types> for StateMachine {
             tracing::info!(at, "caught up from a snapshot");
             Ok(())
         };
-        self.snapshots.install(import, prepare, replace_state).await.map_err(|fault| applier.report_fatal(fault))
+        let install = self.snapshots.install(import, prepare, replace_state);
+        self.run_until_stopped(install.map_err(|fault| applier.report_fatal(fault))).await
     }
 
     async fn get_current_snapshot(&mut self) -> Result<Option<SnapshotOf<Types, SnapshotHandle>>, io::Error> {

@@ -30,6 +30,7 @@ use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use tokio::sync::watch;
+use tokio_util::sync::CancellationToken;
 
 /// Receives the changes that apply makes, for the watch hubs and the lessor.
 pub trait Publisher: Debug + Send + Sync + 'static {
@@ -113,6 +114,8 @@ pub(crate) struct Applier {
     clock: Arc<dyn Clock>,
     metrics: Metrics,
     fatal: Fatal,
+    /// Cancelled once Raft has shut down. openraft leaves the task that applies running.
+    pub(crate) stopped: CancellationToken,
 }
 
 impl Debug for Applier {
@@ -164,6 +167,7 @@ impl Applier {
             clock,
             metrics,
             fatal,
+            stopped: CancellationToken::new(),
         }
     }
 
@@ -361,7 +365,7 @@ impl Applier {
     fn replace_state_locked(&self, mut current: MutexGuard<'_, Machines>, restored: Restored) {
         let Restored { machine, store } = restored;
         self.store.store(store);
-        let lease_changes = current.list_lease_changes_until(&machine);
+        let lease_changes = current.diff_leases(&machine);
         current.install(machine);
         self.hash_history.reset(current.applied(), current.state_hash());
         // This must come before the progress, or the lessor could expire a restarted lease at its old deadline.
@@ -377,9 +381,14 @@ impl Applier {
     }
 
     /// Reports a fault to the `fatal` handler, which normally ends the process. The returned error stops Raft in any
-    /// case.
+    /// case. Once Raft has shut down, the fault is only logged.
     pub(crate) fn report_fatal(&self, fault: Fault) -> io::Error {
-        (self.fatal)(&fault);
+        // A removed replica's block store is closed while apply may still run. That must not end the member.
+        if self.stopped.is_cancelled() {
+            tracing::warn!(%fault, "work of a replica that has stopped has failed");
+        } else {
+            (self.fatal)(&fault);
+        }
         to_io_error(fault)
     }
 

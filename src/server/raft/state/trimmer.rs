@@ -55,7 +55,7 @@ pub(crate) async fn run(applier: Arc<Applier>, clock: Arc<dyn Clock>, tasks: Tas
                 Ok::<_, std::io::Error>((namespace, step, held))
             }
         };
-        // After a fault or a panic, its handler has already ended the process, so stop trimming.
+        // A fault or a panic has already been reported, so stop trimming.
         let Some(Ok((namespace, step, held))) = tasks.run_blocking(step).await else { return };
         after = namespace;
 

@@ -84,6 +84,24 @@ async fn proposal_after_shutdown_fails_as_shutting_down() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn replica_that_stops_with_entries_left_to_apply_drops_them_without_a_fault() {
+    let node = Node::bootstrap(&SimDisk::new()).await;
+    node.pause_applying();
+    assert!(node.consensus.submit(&build_put_proposal("k", "v"), Duration::from_secs(1)).await.is_err());
+    assert!(node.consensus.state().committed > node.consensus.state().applied);
+    node.consensus.shutdown().await;
+    node.consensus.storage().close_history().await;
+
+    node.resume_applying();
+    tokio::time::sleep(LONG).await;
+    drop(node.consensus.link().applier.report_fatal(Fault::Invariant("of work that was still running".into())));
+    assert_eq!(*node.faults.lock(), Vec::<String>::new());
+    let applier = Arc::downgrade(&node.consensus.link().applier);
+    node.stop().await;
+    eventually("its state is freed", LONG, async || applier.upgrade().is_none()).await;
+}
+
+#[tokio::test(start_paused = true)]
 async fn acknowledged_writes_survive_a_power_cut() {
     for seed in 0..6u64 {
         let disk = SimDisk::new();

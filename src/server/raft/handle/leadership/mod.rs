@@ -283,7 +283,8 @@ pub(super) async fn monitor_raft_state(replica: Arc<Replica>, lead: watch::Sende
         }
     }
 
-    if !replica.is_shutting_down() {
+    // An entry that waits for a repair ends Raft as soon as the tasks are told to stop.
+    if !replica.is_shutting_down() && !replica.tasks.stopping().is_cancelled() {
         let why = link.raft.metrics().borrow_watched().running_state.clone();
         let why = why.map_or_else(|error| error.to_string(), |()| "for no known reason".into());
         fatal(&Fault::Invariant(format!("raft has ended: {why}")));
