@@ -1,7 +1,8 @@
 //! Works out what the entries that a snapshot skips would have told the lessor. A member can go on leading while a
 //! peer's snapshot replaces its state, and its lease deadlines must then follow.
 //!
-//! Invariant: a lease that those entries did not touch gets no change, so it keeps its deadline.
+//! Invariant: a lease that those entries did not touch gets no change, so it keeps its deadline. This module must not
+//! know the deadlines, or where the snapshot came from.
 
 use super::Machines;
 use crate::machine::state::leases::{Lease, Leases};

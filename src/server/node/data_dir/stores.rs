@@ -8,6 +8,7 @@ use crate::node::error::{NodeError, io_error};
 use crate::node::fatal;
 use crate::node::tasks::disk_watch;
 use crate::raft::{DiskStall, NewStore, open_log};
+use crate::storage::Fatal;
 use crate::storage::blocks::{BlockOptions, BlockStore, Rotation};
 use crate::storage::engine::Engine;
 use crate::storage::realdisk::RealDisk;
@@ -60,7 +61,7 @@ pub(in crate::node) fn open(
         scope.spawn(|| drop(snapshots.newest_loadable()));
         open_log(disk, options, &snapshots)
     })?;
-    let new_store = build_store_factory(data, buffers, clock, metrics, stall.clone())?;
+    let new_store = build_store_factory(data, buffers, clock, metrics, stall.clone(), snapshots.clone())?;
     Ok(Stores { wal, recovered, snapshots, new_store })
 }
 
@@ -85,10 +86,11 @@ fn build_store_factory(
     clock: &Arc<dyn Clock>,
     metrics: &Metrics,
     stall: DiskStall,
+    snapshots: SnapshotStore,
 ) -> Result<NewStore, NodeError> {
-    let fatal = fatal::build_fault_handler();
+    let watching = fatal::build_fault_handler();
+    let fatal = ignore_faults_once_closed(snapshots, Arc::clone(&watching));
     let factory = SledFactory::new(data.state())?.with_cache_bytes(buffers.engine_cache_bytes);
-    let watching = Arc::clone(&fatal);
     let on_hang: HangHandler = Arc::new(move |hung_for| stall.report_engine_hang(hung_for));
     let engine = move || -> Result<Arc<dyn Engine>, Fault> {
         Ok(Arc::new(WatchdogEngine::with_hang_handler(factory.create_engine()?, watching.clone(), on_hang.clone())?))
@@ -109,6 +111,18 @@ fn build_store_factory(
         };
         Ok(Arc::new(BlockStore::new(engine()?, options)?))
     }))
+}
+
+/// A removed replica may have block stores besides the one that served, such as one that a snapshot has replaced. They
+/// fail once its directory is deleted, and that must not end the member. Only a removal closes the snapshot store.
+fn ignore_faults_once_closed(snapshots: SnapshotStore, fatal: Fatal) -> Fatal {
+    Arc::new(move |fault| {
+        if snapshots.is_closed() {
+            tracing::warn!(%fault, "ignoring a storage fault, because its replica was removed");
+        } else {
+            fatal(fault);
+        }
+    })
 }
 
 /// Times the log's writes and syncs: `storage` itself has no clock.
@@ -134,5 +148,48 @@ impl Observer for LogWriteTimer {
             self.metrics.wal_fsync.observe(self.clock.monotonic().saturating_sub(begun).as_secs_f64());
         }
         self.metrics.wal_bytes.inc_by(u64::try_from(bytes).unwrap_or(u64::MAX));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::env::SystemClock;
+    use crate::model::Stamp;
+    use crate::model::limits::BLOCK_BYTES_TARGET;
+    use crate::model::limits::memory_shares::MemoryShares;
+    use crate::storage::record::{Record, RecordKind};
+    use crate::telemetry::Registry;
+
+    /// If this fails, the fault handler ends the test's process with exit code 74.
+    #[test]
+    fn block_store_of_a_removed_replica_fails_without_ending_the_process() {
+        let root = tempfile::tempdir().unwrap();
+        let data = DataDir::open(&root.path().join("1")).unwrap();
+        let clock: Arc<dyn Clock> = Arc::new(SystemClock::new());
+        let stall = DiskStall::new(clock.clone(), Duration::from_secs(1), None);
+        let (buffers, metrics) = (MemoryShares::default().other_groups, Metrics::new(&mut Registry::default()));
+        let stores = open(&data, buffers, &clock, &metrics, &stall).unwrap();
+        let blocks = (stores.new_store)().unwrap();
+        stores.wal.close();
+        stores.snapshots.close();
+        std::fs::remove_dir_all(&data.root).unwrap();
+
+        let build_record = |main| Record {
+            main,
+            sub: 0,
+            kind: RecordKind::Put,
+            create_revision: 2,
+            version: main - 1,
+            lease: 0,
+            content_type: None,
+            key: "k".into(),
+            value: vec![1; BLOCK_BYTES_TARGET].into(),
+            stamp: Stamp::default(),
+        };
+        blocks.append((2..6).map(build_record).map(Arc::new).collect()).unwrap();
+        assert!(blocks.wait_until_idle().is_err());
+        // This waits for the thread that reports the fault.
+        blocks.close();
     }
 }

@@ -479,7 +479,7 @@ impl Consensus {
         // Set this first, or `monitor_raft_state` would take the end of Raft for a fatal fault.
         self.0.replica.shutting_down.store(true, Ordering::SeqCst);
         drop(self.0.replica.link.raft.shutdown().await);
-        // Any earlier, this would end Raft with a storage error.
+        // Cancel apply only now. A Raft that is still running would take the cancellation for a storage error.
         self.0.replica.link.applier.stopped.cancel();
         self.0.replica.request_tasks.stop(TASK_STOP_TIMEOUT).await;
         let wal = self.0.wal.clone();

@@ -123,10 +123,16 @@ impl Storage {
         });
     }
 
-    /// Stops writing history to the engine, so that the directory can be deleted. Raft must have shut down.
-    pub(crate) async fn close_history(&self) {
-        let store = self.replica.link.applier.block_store();
-        self.replica.tasks.run_blocking(move || store.close()).await;
+    /// Closes the serving block store and the snapshot store, so that the directory can be deleted. Raft must have shut
+    /// down.
+    pub(crate) async fn close_stores(&self) {
+        let (blocks, snapshots) = (self.replica.link.applier.block_store(), self.replica.snapshots.store().clone());
+        let close = move || {
+            // Close the block store first, because it writes value files to the snapshots' directory.
+            blocks.close();
+            snapshots.close();
+        };
+        self.replica.tasks.run_blocking(close).await;
     }
 
     /// Why this member could not write its last snapshot. Its log grows until it can.

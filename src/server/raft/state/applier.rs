@@ -1,9 +1,9 @@
 //! Applies the committed log to the state machine. No other code does.
 //!
 //! For each entry it waits until this disk holds it, applies it, notifies the watchers and responds to the proposers.
-//! Invariants: state never runs ahead of the log on this disk; entries are applied once and in order; a fault ends
-//! the process through the `fatal` handler, except that a damaged value makes its entry wait (`blockage`). It must not
-//! know what a command means.
+//! Invariants: state never runs ahead of the log on this disk; entries are applied once and in order; while Raft
+//! runs, a fault ends the process through the `fatal` handler, except that a damaged value makes its entry wait
+//! (`blockage`). It must not know what a command means.
 
 use crate::env::{Clock, block_in_place_if};
 use crate::machine::{
@@ -114,7 +114,7 @@ pub(crate) struct Applier {
     clock: Arc<dyn Clock>,
     metrics: Metrics,
     fatal: Fatal,
-    /// Cancelled once Raft has shut down. openraft leaves the task that applies running.
+    /// Cancelled once Raft has shut down. openraft's shutdown does not stop its worker, which would go on applying.
     pub(crate) stopped: CancellationToken,
 }
 
@@ -385,7 +385,7 @@ impl Applier {
     pub(crate) fn report_fatal(&self, fault: Fault) -> io::Error {
         // A removed replica's block store is closed while apply may still run. That must not end the member.
         if self.stopped.is_cancelled() {
-            tracing::warn!(%fault, "work of a replica that has stopped has failed");
+            tracing::warn!(%fault, "ignoring a storage fault, because its replica has already stopped");
         } else {
             (self.fatal)(&fault);
         }

@@ -90,7 +90,7 @@ async fn replica_that_stops_with_entries_left_to_apply_drops_them_without_a_faul
     assert!(node.consensus.submit(&build_put_proposal("k", "v"), Duration::from_secs(1)).await.is_err());
     assert!(node.consensus.state().committed > node.consensus.state().applied);
     node.consensus.shutdown().await;
-    node.consensus.storage().close_history().await;
+    node.consensus.storage().close_stores().await;
 
     node.resume_applying();
     tokio::time::sleep(LONG).await;
@@ -99,6 +99,24 @@ async fn replica_that_stops_with_entries_left_to_apply_drops_them_without_a_faul
     let applier = Arc::downgrade(&node.consensus.link().applier);
     node.stop().await;
     eventually("its state is freed", LONG, async || applier.upgrade().is_none()).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn removed_replica_leaves_the_files_of_the_next_one_alone() {
+    let (disk, dir) = (SimDisk::new(), Path::new("/data/snapshot"));
+    let node = Node::bootstrap(&disk).await;
+    let old_store = node.consensus.snapshots().store().clone();
+    let still_loading = old_store.import().unwrap();
+    let old_names = disk.list(dir).unwrap();
+    node.consensus.shutdown().await;
+    node.consensus.storage().close_stores().await;
+    node.stop().await;
+
+    let _arriving = SnapshotStore::open(Arc::new(disk.clone()), dir).unwrap().import().unwrap();
+    assert_eq!(disk.list(dir).unwrap(), old_names, "the next replica uses the same name");
+    drop(still_loading);
+    assert!(old_store.import().is_err());
+    assert_eq!(disk.list(dir).unwrap(), old_names);
 }
 
 #[tokio::test(start_paused = true)]

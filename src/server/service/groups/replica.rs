@@ -158,14 +158,15 @@ impl RunningReplica {
         self.tasks().stop(STOP_TIMEOUT).await;
     }
 
-    /// Stops the replica while the member runs on. Afterwards nothing writes to its files.
+    /// Stops the replica while the member runs on. Afterwards its directory can be deleted and used again, even if
+    /// blocking work, such as loading a snapshot, is still running.
     pub(super) async fn stop(self) {
         self.tasks().stopping().cancel();
         self.consensus().shutdown().await;
         self.transport.close();
         self.wait_for_tasks().await;
         self.service.health().set_backup_alarm(None);
-        self.consensus().storage().close_history().await;
+        self.consensus().storage().close_stores().await;
     }
 }
 

@@ -110,7 +110,7 @@ impl Supervisor {
         };
         removed?;
 
-        // The replica stops first, so that nothing writes to its files while they are deleted.
+        // The replica stops first, or it would take the loss of its files for a storage fault.
         self.service.groups().state.running.write().remove(&group);
         self.groups.remove(group, id);
         running.stop().await;

@@ -4,6 +4,7 @@
 
 use super::{STAGED_SUFFIX, SnapshotId, SnapshotStore, TEMPORARY_SUFFIX};
 use crate::model::Fault;
+use crate::storage::disk::Disk;
 use crate::storage::value_files::parse_file_name;
 use std::path::PathBuf;
 

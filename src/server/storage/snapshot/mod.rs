@@ -14,6 +14,7 @@
 
 mod assembly;
 mod check;
+mod closable_disk;
 mod format;
 mod leftovers;
 mod raw;
@@ -35,6 +36,7 @@ use super::disk::{Disk, DiskFile, is_host_fault, remove_incrementally};
 use super::value_files::ValueFiles;
 use crate::model::{Fault, LogPosition, Revision};
 use bytes::Bytes;
+use closable_disk::ClosableDisk;
 use format::Format;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
@@ -137,7 +139,7 @@ pub struct SnapshotStore {
 
 #[derive(Debug)]
 struct Inner {
-    disk: Arc<dyn Disk>,
+    disk: Arc<ClosableDisk>,
     dir: PathBuf,
     yield_hooks: YieldHooks,
     value_files: Arc<ValueFiles>,
@@ -250,9 +252,20 @@ impl SnapshotStore {
     }
 
     fn find_files(disk: Arc<dyn Disk>, dir: PathBuf, yield_hooks: YieldHooks) -> Result<Self, Fault> {
-        let value_files = ValueFiles::find(Arc::clone(&disk), dir.clone())?;
+        let disk = Arc::new(ClosableDisk::new(disk));
+        let value_files = ValueFiles::find(disk.clone(), dir.clone())?;
         let (has_failed_read, state) = Default::default();
         Ok(Self { inner: Arc::new(Inner { disk, dir, yield_hooks, value_files, has_failed_read, state }) })
+    }
+
+    /// Makes every later use of a path fail, on all handles, so that the directory can be deleted and created again.
+    /// Open files stay usable. It blocks until the running calls to the disk have returned.
+    pub(crate) fn close(&self) {
+        self.inner.disk.close();
+    }
+
+    pub(crate) fn is_closed(&self) -> bool {
+        self.inner.disk.is_closed()
     }
 
     /// Starts writing a snapshot. Dropping the writer before it is finished leaves nothing behind.

@@ -2,7 +2,7 @@
 
 use super::{Inner, SnapshotMeta, SnapshotSummary};
 use crate::model::Fault;
-use crate::storage::disk::{DiskFile, SYNC_STEP_BYTES};
+use crate::storage::disk::{Disk, DiskFile, SYNC_STEP_BYTES};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
