@@ -2,7 +2,7 @@
 //! carries.
 
 use std::collections::HashMap;
-use std::sync::Mutex;
+use std::sync::{Condvar, Mutex};
 use std::time::Instant;
 
 /// The index of each socket's process, by the socket's port and its peer's.
@@ -11,18 +11,39 @@ type Owners = HashMap<(u16, u16), usize>;
 /// Reading the tables takes many milliseconds, so lookups that wait at the same time share one reading. With one reading
 /// each, a burst of connections would time out, be opened again, and never let up.
 #[derive(Debug, Default)]
-pub struct SocketOwners(Mutex<Option<(Instant, Owners)>>);
+pub struct SocketOwners {
+    /// Not locked during a reading. Otherwise a new lookup could begin the next one while others, which the last one has
+    /// already answered, still wait for the lock.
+    readings: Mutex<Readings>,
+    reading_ended: Condvar,
+}
+
+#[derive(Debug, Default)]
+struct Readings {
+    is_running: bool,
+    /// When the last finished reading began, and what it found.
+    last_begun_at: Option<Instant>,
+    last_owners: Owners,
+}
 
 impl SocketOwners {
     /// Returns the index of the process that owns the socket from `port` to `peer_port`. The table is read in pieces, so
     /// a socket can be missed while others open and close. Retry if you need an answer.
     pub fn find(&self, port: u16, peer_port: u16, processes: &[Option<u32>]) -> Option<usize> {
         let asked_at = Instant::now();
-        let mut last = self.0.lock().unwrap();
-        last.take_if(|(read_at, _)| *read_at < asked_at);
-        let read = if cfg!(target_os = "linux") { read_from_proc } else { read_with_lsof };
-        let (_, owners) = last.get_or_insert_with(|| (Instant::now(), read(processes).unwrap_or_default()));
-        owners.get(&(port, peer_port)).copied()
+        let is_stale = |readings: &Readings| readings.last_begun_at.is_none_or(|begun_at| begun_at < asked_at);
+        let must_wait = |readings: &mut Readings| readings.is_running && is_stale(readings);
+        let mut readings = self.reading_ended.wait_while(self.readings.lock().unwrap(), must_wait).unwrap();
+        if is_stale(&readings) {
+            readings.is_running = true;
+            drop(readings);
+            let read = if cfg!(target_os = "linux") { read_from_proc } else { read_with_lsof };
+            let (last_begun_at, last_owners) = (Some(Instant::now()), read(processes).unwrap_or_default());
+            readings = self.readings.lock().unwrap();
+            *readings = Readings { is_running: false, last_begun_at, last_owners };
+            self.reading_ended.notify_all();
+        }
+        readings.last_owners.get(&(port, peer_port)).copied()
     }
 }
 
