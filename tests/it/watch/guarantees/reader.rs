@@ -187,8 +187,10 @@ impl Reader {
             }
         } else {
             self.checker.start_connection(false);
+            // A start in the future is no event's id, and would be refused as one.
+            let is_reached = position <= self.shared.record.lock().unwrap().last_revision();
             if self.starts_from_now {
-            } else if self.uses_sse && self.connections_opened > 0 {
+            } else if self.uses_sse && self.connections_opened > 0 && is_reached {
                 headers = format!("Last-Event-ID: {position}\r\n");
             } else {
                 target += &format!("&after={position}");
