@@ -12,8 +12,8 @@ type Owners = HashMap<(u16, u16), usize>;
 /// each, a burst of connections would time out, be opened again, and never let up.
 #[derive(Debug, Default)]
 pub struct SocketOwners {
-    /// Not locked during a reading. Otherwise a new lookup could begin the next one while others, which the last one has
-    /// already answered, still wait for the lock.
+    /// This lock is released while the tables are read. If it were held, new lookups could keep taking it, and starve
+    /// the older ones that only need to fetch their answer.
     readings: Mutex<Readings>,
     reading_ended: Condvar,
 }
@@ -21,7 +21,7 @@ pub struct SocketOwners {
 #[derive(Debug, Default)]
 struct Readings {
     is_running: bool,
-    /// When the last finished reading began, and what it found.
+    /// The start time of the reading that found `last_owners`.
     last_begun_at: Option<Instant>,
     last_owners: Owners,
 }

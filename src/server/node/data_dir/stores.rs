@@ -113,8 +113,10 @@ fn build_store_factory(
     }))
 }
 
-/// A removed replica may have block stores besides the one that served, such as one that a snapshot has replaced. They
-/// fail once its directory is deleted, and that must not end the member. Only a removal closes the snapshot store.
+/// Wraps `fatal` so that it only logs once `snapshots` is closed, which happens only when the replica is removed.
+///
+/// A removal closes just the state machine's current block store. Others may still be open, such as one that a snapshot
+/// has replaced. They fail once the directory is deleted, and that must not end the member.
 fn ignore_faults_once_closed(snapshots: SnapshotStore, fatal: Fatal) -> Fatal {
     Arc::new(move |fault| {
         if snapshots.is_closed() {
@@ -189,7 +191,7 @@ mod tests {
         };
         blocks.append((2..6).map(build_record).map(Arc::new).collect()).unwrap();
         assert!(blocks.wait_until_idle().is_err());
-        // This waits for the thread that reports the fault.
+        // `close` joins the writer thread, so the fault handler has run before the test ends.
         blocks.close();
     }
 }

@@ -123,8 +123,8 @@ impl Storage {
         });
     }
 
-    /// Closes the serving block store and the snapshot store, so that the directory can be deleted. Raft must have shut
-    /// down.
+    /// Closes the state machine's block store and the snapshot store, so that the replica's directory can be deleted.
+    /// Raft must have shut down.
     pub(crate) async fn close_stores(&self) {
         let (blocks, snapshots) = (self.replica.link.applier.block_store(), self.replica.snapshots.store().clone());
         let close = move || {

@@ -258,8 +258,8 @@ impl SnapshotStore {
         Ok(Self { inner: Arc::new(Inner { disk, dir, yield_hooks, value_files, has_failed_read, state }) })
     }
 
-    /// Makes every later use of a path fail, on all handles, so that the directory can be deleted and created again.
-    /// Open files stay usable. It blocks until the running calls to the disk have returned.
+    /// Stops this store and its clones from opening, creating, renaming or removing files, so that another store can
+    /// reuse the directory's path. Files that are already open stay usable. This waits for disk calls in progress.
     pub(crate) fn close(&self) {
         self.inner.disk.close();
     }

@@ -187,7 +187,7 @@ impl Reader {
             }
         } else {
             self.checker.start_connection(false);
-            // A start in the future is no event's id, and would be refused as one.
+            // Some readers start at a future revision. The server accepts that as `after`, but not as `Last-Event-ID`.
             let is_reached = position <= self.shared.record.lock().unwrap().last_revision();
             if self.starts_from_now {
             } else if self.uses_sse && self.connections_opened > 0 && is_reached {
