@@ -8,7 +8,7 @@
 SEMVER_VERSION=0.51.0
 SEMVER_DIR=$TOOLS/cargo-semver-checks-$SEMVER_VERSION
 # 0.1.0 was a single crate. Its `cli` and `client` moved to a crate of their own in 0.2.0.
-RELEASES=(0.2.0 0.3.0 0.4.0 0.5.0 0.6.0)
+RELEASES=(0.2.0 0.3.0 0.4.0 0.5.0 0.6.0 0.7.0)
 
 # document_libraries SOURCES DIR: writes one JSON file for each library of the sources to DIR.
 document_libraries() {

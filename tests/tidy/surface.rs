@@ -10,7 +10,7 @@ use std::ops::Range;
 use std::process::Command;
 
 /// The release whose public items are recorded in `RELEASED_ITEMS`.
-const RELEASE_DIR: &str = "tests/released/0.6.0";
+const RELEASE_DIR: &str = "tests/released/0.7.0";
 const RELEASED_ITEMS: &str = "public-items.txt";
 
 const SERVER: &str = "tenure";

@@ -147,6 +147,7 @@ mod tests {
             ("autopilot-status", Question::AutopilotStatus),
             ("take-leadership", Question::TakeLeadership { group: 1 }),
             ("voters", Question::Voters { group: 1 }),
+            ("renewals-delayed", Question::RenewalsDelayed { namespaces: Some(vec![4]) }),
         ] {
             check_message(&format!("question-{name}"), &question);
         }

@@ -97,6 +97,9 @@ const SAMPLE_DATA_REQUESTS: &[&str] = &[
     "PUT /v1/kv/_tenure/secrets/@/*password*",
     "PUT /v1/kv/@/db-password hunter#",
     r#"PUT /v1/guests/@?ns=@ {"roles":["root"]}"#,
+    "PUT /v1/services/@/1?ttl=300d 10.0.0.7:8080",
+    "PUT /v1/services/@/2?ttl=300d 10.0.0.8:8080",
+    "PUT /v1/services/@/2/maintenance new disk",
     "POST /v1/compact?keep_revisions=30",
 ];
 

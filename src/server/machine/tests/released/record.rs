@@ -119,6 +119,7 @@ fn random_write(dice: &mut TestRng, namespace: NamespaceId, view: &View) -> Prop
         *auth_revision = view.root.auth.revision();
     }
     let rule = dice.pick(&["_tenure/schemas/d/", "_tenure/secrets/a*", "_tenure/guards/e/"]);
+    let service_key = dice.pick(&["services/web/1", "_tenure/maintenance/web/1", "_tenure/failing/web/1"]);
     let command = match dice.below(40) {
         0 => txn_command(vec![put_op(rule, "true")]),
         1 => txn_command(vec![delete_op(rule)]),
@@ -127,6 +128,8 @@ fn random_write(dice: &mut TestRng, namespace: NamespaceId, view: &View) -> Prop
             let changes = vec![Reverted { key: random_key(dice), value: Some(("1".into(), None)) }];
             Command::Reverts(vec![Revert { range: KeyRange::all(), seen, leased: dice.one_in(2), changes }])
         }
+        4 => txn_command(vec![put_op(service_key, "1")]),
+        5 => txn_command(vec![delete_op(service_key)]),
         _ => proposal.command,
     };
     proposal.command = command.with_message(dice.one_in(5).then_some("why"));
@@ -146,6 +149,7 @@ fn random_auth_command(dice: &mut TestRng) -> AuthCommand {
         AuthCommand::RoleAdd { name: "app".into() },
         grant_role(user, role),
         grant_permission("app", Access::ReadWrite, range),
+        grant_permission("app", Access::ReadWrite, KeyRange::prefix("services/")),
         AuthCommand::RecordLogin { user: user.into() },
         AuthCommand::Enable,
         AuthCommand::Disable,
