@@ -52,7 +52,8 @@ pub use read::{
 };
 pub(crate) use repair::{Copies, Losses, Repair};
 pub(crate) use state::scalars::{
-    FEATURE_LEVEL_0_3, FEATURE_LEVEL_0_4, FEATURE_LEVEL_0_5, FEATURE_LEVEL_0_6, FEATURE_LEVEL_0_7, FEATURE_LEVEL_MAX,
+    FEATURE_LEVEL_0_3, FEATURE_LEVEL_0_4, FEATURE_LEVEL_0_5, FEATURE_LEVEL_0_6, FEATURE_LEVEL_0_7, FEATURE_LEVEL_0_8,
+    FEATURE_LEVEL_MAX,
 };
 pub use state::{AUTH_FEATURE_LEVEL, OWNERS_FEATURE_LEVEL};
 pub use trim::{TrimStep, Trimmed};

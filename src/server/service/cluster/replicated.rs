@@ -4,8 +4,8 @@
 //! Invariant: a feature is never proposed below the level that introduced it.
 
 use crate::machine::{
-    FEATURE_LEVEL_0_3, FEATURE_LEVEL_0_4, FEATURE_LEVEL_0_5, FEATURE_LEVEL_0_6, FEATURE_LEVEL_0_7, FEATURE_LEVEL_MAX,
-    OWNERS_FEATURE_LEVEL,
+    FEATURE_LEVEL_0_3, FEATURE_LEVEL_0_4, FEATURE_LEVEL_0_5, FEATURE_LEVEL_0_6, FEATURE_LEVEL_0_7, FEATURE_LEVEL_0_8,
+    FEATURE_LEVEL_MAX, OWNERS_FEATURE_LEVEL,
 };
 use crate::model::log::Command;
 use crate::model::{Failure, Rejection};
@@ -22,7 +22,8 @@ const PROPOSE_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a member may take to report its release.
 const DESCRIBE_TIMEOUT: Duration = Duration::from_millis(500);
 /// Each level with the first release that supports it, newest first.
-const LEVELS: [(u32, [u64; 3]); 6] = [
+const LEVELS: [(u32, [u64; 3]); 7] = [
+    (FEATURE_LEVEL_0_8, [0, 8, 0]),
     (FEATURE_LEVEL_0_7, [0, 7, 0]),
     (FEATURE_LEVEL_0_6, [0, 6, 0]),
     (FEATURE_LEVEL_0_5, [0, 5, 0]),
