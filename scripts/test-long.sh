@@ -9,8 +9,7 @@ usage: scripts/test-long.sh [unit|it|faults|chaos|sim|upgrade]...
 Runs the slow tests and the long forms of these suites, or of all six. A failing suite does not stop the others.
 
   TENURE_SIM_SECONDS   how long each simulation goes on with fresh seeds (45)
-  TENURE_RELEASED      released binaries to upgrade a cluster from, separated by colons. scripts/released-binaries.sh
-                       provides them
+  TENURE_RELEASED      the last release's binary, to upgrade a cluster from. scripts/released-binaries.sh provides it
 HELP
 }
 

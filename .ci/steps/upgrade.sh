@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# Rolling upgrades, and mixed-version clusters under faults. For changes to stored data or to messages between members.
+# Upgrades from the last release, and mixed clusters under faults. For changes to stored data or to members' messages.
 
 prepare() {
     build_tests

@@ -192,9 +192,7 @@ fn run_campaign(name: &str, fleet: Fleet, enough: Targets) {
     let pace = Duration::from_millis(env_number("TENURE_CHAOS_PACE_MS").unwrap_or(10));
     let load = Load::start(&fleet.view, clients, pace, seed);
     let witness = Observers::start(&fleet.view);
-    // 0.1.0 has no namespaces.
-    let tenant =
-        (!fleet.is_mixed() || fleet.get_json(0, "/v1/namespaces").is_some()).then(|| Tenant::start(&fleet.view));
+    let tenant = Tenant::start(&fleet.view);
     let mut campaign = Campaign {
         fleet,
         load,
@@ -211,7 +209,7 @@ fn run_campaign(name: &str, fleet: Fleet, enough: Targets) {
     let Campaign { mut fleet, load, witness, tallies, windows, mut failures, begun, .. } = campaign;
     let ran = begun.elapsed();
     let journal = load.stop();
-    let beside = tenant.map_or(Ok(0), Tenant::stop).unwrap_or_else(|why| {
+    let beside = tenant.stop().unwrap_or_else(|why| {
         failures.push(why);
         0
     });

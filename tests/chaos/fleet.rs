@@ -221,10 +221,10 @@ impl Fleet {
     pub(crate) fn launch(&mut self, slot: usize) {
         assert!(self.members[slot].process.is_none(), "{} runs already", self.name(slot));
         let binary = self.released.as_ref().filter(|_| slot.is_multiple_of(2)).unwrap_or(&self.binary);
-        let (command, is_released) = (self.build_command(&self.members[slot], binary), *binary != binary_path());
+        let command = self.build_command(&self.members[slot], binary);
         self.proxy(slot).open_port();
         let member = &mut self.members[slot];
-        self.net.set_member_pid(member.number, Some(member.spawn(command, is_released)));
+        self.net.set_member_pid(member.number, Some(member.spawn(command)));
         self.last_generation += 1;
         *self.view.slots[slot].0.lock().unwrap() = member.client;
         self.view.slots[slot].1.store(self.last_generation, Ordering::SeqCst);
@@ -339,7 +339,7 @@ impl Fleet {
         let mut newcomer = self.allocate_member();
         newcomer.arguments = vec!["--join".to_owned(), seeds.join(",")];
         let command = self.build_command(&newcomer, &self.binary);
-        self.net.set_member_pid(newcomer.number, Some(newcomer.spawn(command, self.binary != binary_path())));
+        self.net.set_member_pid(newcomer.number, Some(newcomer.spawn(command)));
         self.promote_new_and_remove_old(slot, &newcomer)?;
         let mut old = std::mem::replace(&mut self.members[slot], newcomer);
         self.last_generation += 1;
@@ -435,8 +435,7 @@ impl Fleet {
 
     /// Counts the snapshots installed by all members, past and present.
     pub(crate) fn snapshots_installed(&self) -> usize {
-        // The second is the message of 0.1.0 and 0.2.0.
-        self.count_in_logs("caught up from a snapshot") + self.count_in_logs("brought up to the others by a snapshot")
+        self.count_in_logs("caught up from a snapshot")
     }
 
     /// Counts how often `text` appears in the output of all members, past and present.

@@ -1,11 +1,11 @@
-//! A rolling upgrade: three members of a released version are replaced with this version one by one, under load and on
+//! A rolling upgrade: three members of the last release are replaced with this version one by one, under load and on
 //! the same data. Clients must not notice. The campaign's checkers verify every response and every watch, a retried
 //! request is applied exactly once, a renewed lease does not expire, and no member's state ever diverges.
 //!
 //! An upgrade may also stop halfway, so clusters of two versions get the short forms of the campaign and of the moves,
 //! and send each other snapshots.
 //!
-//! `TENURE_RELEASED` lists the released binaries, separated by colons. The tests run with each of them.
+//! `TENURE_RELEASED` is the path of the last release's binary.
 
 use super::fleet::{Fleet, View};
 use super::load::Load;
@@ -13,7 +13,6 @@ use super::verdict::{check_final_state, find_violations};
 use super::witness::Observers;
 use super::{campaign, choose_seed, eventually_blocking, lock_test_machine, moves};
 use std::path::PathBuf;
-use std::process::Command;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
@@ -30,8 +29,6 @@ const RECOVERY_TIMEOUT: Duration = Duration::from_secs(30);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(4);
 /// The longest that a client may wait for a response while it tries one member after another.
 const ANSWERED_WITHIN: Duration = Duration::from_secs(15);
-/// The feature level that introduced namespaces and TLS between members.
-const NAMESPACES_LEVEL: u64 = 3;
 
 /// A client's loop. It keeps retrying until it is told to stop.
 type ClientLoop = fn(&View, &Load, &AtomicBool) -> Vec<Op>;
@@ -125,30 +122,25 @@ fn create_namespace(fleet: &Fleet, slot: usize, name: &str) -> Option<u16> {
 #[test]
 #[ignore = "slow: scripts/test-long.sh runs it"]
 fn rolling_upgrade_from_a_release_does_not_affect_clients() {
-    run_with_each_release(upgrade_from);
+    run_with_last_release(upgrade_from);
 }
 
 #[test]
 #[ignore = "slow: scripts/test-long.sh runs it"]
 fn faults_break_no_promise_in_a_cluster_of_two_versions() {
-    run_with_each_release(campaign::run_with_release);
+    run_with_last_release(campaign::run_with_release);
 }
 
 #[test]
 #[ignore = "slow: scripts/test-long.sh runs it"]
 fn namespaces_move_between_groups_of_two_versions() {
-    run_with_each_release(|released| {
-        let has_groups = Command::new(&released).args(["group", "--help"]).output().unwrap().status.success();
-        if has_groups {
-            moves::run_with_release(released);
-        }
-    });
+    run_with_last_release(moves::run_with_release);
 }
 
 #[test]
 #[ignore = "slow: scripts/test-long.sh runs it"]
 fn each_version_installs_a_snapshot_of_the_other() {
-    run_with_each_release(|released| {
+    run_with_last_release(|released| {
         let mut fleet = Fleet::start_mixed(released, 3, &["--snapshot-bytes=16KiB"], false);
         let mut keys = 20;
         // Slot 0 runs the release, and slot 1 this version.
@@ -173,12 +165,12 @@ fn each_version_installs_a_snapshot_of_the_other() {
     });
 }
 
-fn run_with_each_release(test: fn(PathBuf)) {
+fn run_with_last_release(test: fn(PathBuf)) {
     let Some(released) = std::env::var_os("TENURE_RELEASED") else {
         return super::report_skipped("the upgrade", "TENURE_RELEASED names no released binary");
     };
     let _machine = lock_test_machine();
-    std::env::split_paths(&released).for_each(test);
+    test(released.into());
 }
 
 fn upgrade_from(released: PathBuf) {
@@ -193,9 +185,7 @@ fn upgrade_from(released: PathBuf) {
     ];
     assert_writes_continue(&load, "with the released version");
     let status = eventually_blocking("a member tells its status", RECOVERY_TIMEOUT, || fleet.get_json(0, "/v1/status"));
-    // 0.1.0 does not report its level.
-    let released_level = status["feature_level_max"].as_u64().unwrap_or(NAMESPACES_LEVEL - 1);
-    let is_before_namespaces = released_level < NAMESPACES_LEVEL;
+    let released_level = status["feature_level_max"].as_u64().expect("a feature level");
 
     fleet.binary = binary_path();
     let leader = fleet.wait_for_leader().0;
@@ -208,8 +198,7 @@ fn upgrade_from(released: PathBuf) {
         if slot == first {
             // Transfer leadership, so that each version leads the other for a while.
             fleet.make_leader("/v1/cluster/leader", first);
-            let expected = if is_before_namespaces { 400 } else { 201 };
-            assert_eq!(create_namespace(&fleet, first, "during"), Some(expected), "at feature level {released_level}");
+            assert_eq!(create_namespace(&fleet, first, "during"), Some(201), "at feature level {released_level}");
             assert_writes_continue(&load, "with a newer leader");
             let level =
                 eventually_blocking("the feature level is known", RECOVERY_TIMEOUT, || feature_level(&fleet, first));
@@ -220,11 +209,6 @@ fn upgrade_from(released: PathBuf) {
     eventually_blocking("there can be namespaces", RECOVERY_TIMEOUT, || {
         (create_namespace(&fleet, first, "after")? == 201).then_some(())
     });
-    if is_before_namespaces {
-        eventually_blocking("all are known by their keys, and speak TLS", RECOVERY_TIMEOUT, || {
-            (fleet.count_in_logs("the other members now identify this member by its key") == 3).then_some(())
-        });
-    }
     assert_writes_continue(&load, "with all replaced");
 
     stopping.store(true, Ordering::SeqCst);

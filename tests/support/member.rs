@@ -78,15 +78,13 @@ impl Member {
         command
     }
 
-    /// Starts its process without waiting for it, and returns the process id. `is_released` says that the
-    /// command runs an earlier release.
-    pub fn spawn(&mut self, mut command: Command, is_released: bool) -> u32 {
+    /// Starts its process without waiting for it, and returns the process id.
+    pub fn spawn(&mut self, mut command: Command) -> u32 {
         // n3 has one worker thread, as on two cores.
         if self.number == 3 {
             command.env(WORKERS_VARIABLE, "1");
         }
-        let spawn = if is_released { ServerProcess::spawn_released } else { ServerProcess::spawn };
-        let process = spawn(command, &self.log_path(), Some(self.client));
+        let process = ServerProcess::spawn(command, &self.log_path(), Some(self.client));
         self.process.insert(process).pid()
     }
 

@@ -133,7 +133,7 @@ impl Cluster {
     pub fn launch(&mut self, at: usize) {
         let mut command = self.members[at].build_command(&binary_path());
         command.args(self.extra_arguments.get(&at).into_iter().flatten()).args(&self.settings);
-        self.net.set_member_pid(at, Some(self.members[at].spawn(command, false)));
+        self.net.set_member_pid(at, Some(self.members[at].spawn(command)));
     }
 
     /// Starts a member with a shell command line. Its settings file holds its name, ports, data directory and `more`.
@@ -149,7 +149,7 @@ impl Cluster {
         command.args(["-c", &format!("exec {line}")]).current_dir(&member.dir).env("TENURE_CONFIG", "tenure.toml");
         command.env("PATH", binary_path().parent().unwrap());
         std::fs::write(member.log_path(), "").unwrap();
-        member.spawn(command, false);
+        member.spawn(command);
     }
 
     /// Waits until these members answer linearizable reads.

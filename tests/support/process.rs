@@ -65,11 +65,6 @@ impl ServerProcess {
         // The tests' process group is orphaned unless a shell started it. In that group, the kernel would send a paused
         // server SIGHUP and SIGCONT when another test's command exits. Ctrl-C does not reach a group of its own.
         command.process_group(0).args(["--end-with", &std::process::id().to_string()]);
-        Self::spawn_released(command, log_path, address)
-    }
-
-    /// Like `spawn`, for a release that may lack `--end-with`. It stays in the tests' process group.
-    pub fn spawn_released(mut command: Command, log_path: &Path, address: Option<SocketAddr>) -> Self {
         // On two cores, the default is a single worker, which hides the races that most users' machines have.
         if command.get_envs().all(|(name, _)| name != WORKERS_VARIABLE) {
             command.env(WORKERS_VARIABLE, std::env::var_os(WORKERS_VARIABLE).unwrap_or("4".into()));
