@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# The commands in the manual and in openapi.yaml, including those of released versions.
+# The commands in the manual and in openapi.yaml, also those in the last release's openapi.yaml.
 
 prepare() {
     require_program jq jq
@@ -7,9 +7,10 @@ prepare() {
 }
 
 check() {
-    local contracts code=0
+    local released contracts code=0
+    released=$(printf '%s\n' tests/released/*/openapi.yaml | sort -V | tail -n 1)
     # Both halves mostly wait, so they run side by side.
-    TENURE_PORTS=23 tests/system/smoke.sh openapi.yaml tests/released/*/openapi.yaml >"$RUN_DIR/smoke-contracts" 2>&1 &
+    TENURE_PORTS=23 tests/system/smoke.sh openapi.yaml "$released" >"$RUN_DIR/smoke-contracts" 2>&1 &
     contracts=$!
     tests/system/smoke.sh README.md docs/*.md || code=1
     wait "$contracts" || code=1

@@ -17,6 +17,8 @@ A line passes if it succeeds, and if a curl line is answered by a status below 4
     tenure …   # → exit 5 error: …     the exit code, and the output
     tenure …   # until Ctrl-C → …      runs beside the rest of its block, and is ended with it
 
+A line of a released openapi.yaml may fail if tests/released/accepted.txt has `curl: LINE-NUMBER`.
+
 A block that begins like ```yaml file=app.yaml is not run, but written to that file, with its ports and hosts changed as
 below. GitHub does not show the name, so give it in the text too.
 
@@ -148,8 +150,11 @@ serve() {
 tell() {
     local number=$1 command=$2 verdict=$3 expected=$4 out=$5
     total=$((total + 1))
+    if [[ $file == *tests/released/* ]] && grep -qx "curl: $number" "$root/tests/released/accepted.txt"; then
+        if [ "$verdict" = ok ]; then verdict='passes, so remove it from accepted.txt'; else verdict=accepted; fi
+    fi
     printf '%-24s %5s  %s\n' "$file" "$number" "$verdict: ${command:0:110}"
-    [ "$verdict" != ok ] || return 0
+    [[ $verdict != ok && $verdict != accepted ]] || return 0
     failed=$((failed + 1))
     [ -z "$expected" ] || printf '    expected %s\n' "$expected"
     printf '    answered %s\n' "${out:0:600}"

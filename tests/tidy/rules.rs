@@ -763,6 +763,26 @@ fn check_markdown_links(sources: &[Source]) -> Vec<String> {
     complaints
 }
 
+/// Each paragraph of a list of accepted differences must begin with `step: TITLE`. The changelog's newest section must
+/// have an item `- **TITLE**` among its upgrade steps.
+fn check_differences_have_upgrade_steps(sources: &[Source]) -> Vec<String> {
+    let changelog = sources.iter().find(|source| source.path == "CHANGELOG.md").map_or("", |source| &source.text);
+    let newest = changelog.split("\n## ").nth(1).unwrap_or_default();
+    let steps = newest.split("\n### ").find(|section| section.starts_with("Upgrade steps\n")).unwrap_or_default();
+    let mut complaints = Vec::new();
+    for list in sources.iter().filter(|source| source.path.ends_with("/accepted.txt")) {
+        for paragraph in list.text.split("\n\n") {
+            let Some(first) = paragraph.lines().find(|line| !line.is_empty() && !line.starts_with('#')) else {
+                continue;
+            };
+            if !first.strip_prefix("step: ").is_some_and(|title| steps.contains(&format!("\n- **{title}**"))) {
+                complaints.push(format!("{}: `{first}` names none of the newest upgrade steps", list.path));
+            }
+        }
+    }
+    complaints
+}
+
 fn check_top_level_entries(names: &[String]) -> Vec<String> {
     let allowed = |name: &&String| name.starts_with('.') || TOP_LEVEL.contains(&name.as_str());
     names.iter().filter(|name| !allowed(name)).map(|name| format!("{name}: not at the top level")).collect()
@@ -956,6 +976,7 @@ fn sources_follow_all_structure_rules() {
         ("no paths of one machine", check_local_paths),
         ("only the root package has a binary", check_no_second_binary),
         ("links lead somewhere", check_markdown_links),
+        ("accepted differences have upgrade steps in CHANGELOG.md", check_differences_have_upgrade_steps),
         ("metric names follow the convention", check_metric_names),
         ("metrics carry the product's name", check_metric_prefix),
         ("only re-exports name compat", surface::check_compat_is_only_reexported),
@@ -1273,5 +1294,17 @@ mod self_tests {
             assert_eq!(find_whole_words(&code, kept).len(), 1, "{kept} in {code:?}");
         }
         assert_eq!(code.len(), text.len());
+    }
+
+    #[test]
+    fn differences_without_an_upgrade_step_are_detected() {
+        let changelog =
+            "# Log\n## 2\n### Upgrade steps\n- **A.** Do.\n### New\n- **B.**\n## 1\n### Upgrade steps\n- **C.**";
+        let count = |list: &str| {
+            let sources = [Source::new("CHANGELOG.md", changelog), Source::new("tests/a/accepted.txt", list)];
+            check_differences_have_upgrade_steps(&sources).len()
+        };
+        assert_eq!(count("# Header\n\n# Why\nstep: A.\napi: x\n"), 0);
+        assert_eq!(count("step: B.\napi: x\n\nstep: C.\napi: y\n\n\napi: z\n"), 3);
     }
 }

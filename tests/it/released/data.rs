@@ -66,6 +66,14 @@ impl Release {
         all
     }
 
+    pub(crate) fn find_last() -> Self {
+        let parse_version = |release: &Self| -> Vec<u32> {
+            let name = release.0.file_name().unwrap().to_string_lossy();
+            name.split('.').map(|part| part.parse().unwrap()).collect()
+        };
+        Self::list_all().into_iter().max_by_key(parse_version).unwrap()
+    }
+
     pub(crate) fn file_path(&self, name: &str) -> PathBuf {
         self.0.join(name)
     }

@@ -1,6 +1,7 @@
-//! Every command and flag of a released version must still be accepted in the same form, with or without a value. They
+//! Every command and flag of the last release must still be accepted in the same form, with or without a value. They
 //! are read from the `--help` output.
 
+use crate::released::assert_differences_are_accepted;
 use crate::released::data::Release;
 use crate::support::binary_path;
 use std::collections::{BTreeMap, BTreeSet};
@@ -21,18 +22,18 @@ pub(crate) fn with_client_options(help: String, overview: &str) -> String {
 }
 
 pub(crate) fn read_overview(binary: &Path) -> String {
-    run_help(binary, "")
+    run_help(binary, "").expect("the program prints its help")
 }
 
-fn read_help_text(binary: &Path, command: &str) -> String {
+fn read_help_text(binary: &Path, command: &str) -> Option<String> {
     static OVERVIEW: OnceLock<String> = OnceLock::new();
-    with_client_options(run_help(binary, command), OVERVIEW.get_or_init(|| read_overview(binary)))
+    Some(with_client_options(run_help(binary, command)?, OVERVIEW.get_or_init(|| read_overview(binary))))
 }
 
-fn run_help(binary: &Path, command: &str) -> String {
+/// Returns `None` if there is no such command.
+fn run_help(binary: &Path, command: &str) -> Option<String> {
     let output = Command::new(binary).args(command.split_whitespace()).arg("--help").output().unwrap();
-    assert!(output.status.success(), "tenure {command} --help: {}", String::from_utf8_lossy(&output.stderr));
-    String::from_utf8(output.stdout).unwrap()
+    output.status.success().then(|| String::from_utf8(output.stdout).unwrap())
 }
 
 /// Returns the commands that a help text lists. `tenure --help` has them under several headings.
@@ -65,7 +66,7 @@ fn parse_value_marker(flag: &str) -> Option<char> {
 pub(crate) fn collect_all_flags(binary: &Path) -> FlagsByCommand {
     let (mut all, mut pending) = (FlagsByCommand::new(), vec![String::new()]);
     while let Some(command) = pending.pop() {
-        let help = read_help_text(binary, &command);
+        let help = read_help_text(binary, &command).unwrap_or_else(|| panic!("`tenure {command} --help` failed"));
         pending.extend(parse_subcommands(&help).map(|name| format!("{command} {name}").trim().to_owned()));
         all.insert(command, parse_flags(&help));
     }
@@ -94,18 +95,13 @@ fn find_removed_flags(released: &FlagsByCommand, current: &FlagsByCommand) -> Ve
 
 #[test]
 #[ignore = "heavy: `.ci/run test-heavy` runs it"]
-fn every_released_flag_is_still_accepted() {
-    let mut current = FlagsByCommand::new();
-    for release in Release::list_all() {
-        let released: FlagsByCommand = serde_json::from_str(&release.read_file("cli-flags.json")).unwrap();
-        assert!(released.len() > 50, "{released:?}");
-        // A released name may be an alias now, which the help does not list.
-        for command in released.keys() {
-            current.entry(command.clone()).or_insert_with(|| parse_flags(&read_help_text(&binary_path(), command)));
-        }
-        let lost = find_removed_flags(&released, &current);
-        assert!(lost.is_empty(), "{release:?}\n{}", lost.join("\n"));
-    }
+fn every_flag_of_the_last_release_is_still_accepted() {
+    let released: FlagsByCommand = serde_json::from_str(&Release::find_last().read_file("cli-flags.json")).unwrap();
+    assert!(released.len() > 50, "{released:?}");
+    // A released name may be an alias now, which the help does not list.
+    let read_flags = |command: &String| Some((command.clone(), parse_flags(&read_help_text(&binary_path(), command)?)));
+    let current = released.keys().filter_map(read_flags).collect();
+    assert_differences_are_accepted("flag", &find_removed_flags(&released, &current));
 }
 
 #[test]
