@@ -13,7 +13,7 @@ check() {
     cargo clippy --locked --quiet --package tenure-fleet --examples -- -D warnings
     gofmt -d tests/interop/programs/go/fleet | diff /dev/null -
     go -C tests/interop/programs/go vet ./fleet
-    # The last release ignores this variable.
+    # Both binaries run with their default number of worker threads.
     unset TOKIO_WORKER_THREADS
     scripts/bench-fleet.py "$TARGET/release/tenure" --former "$(cat "$RUN_DIR/fleet-release")" --instances 1000
 }

@@ -7,7 +7,7 @@ prepare() {
     require_program script bsdutils
     build_binary
     [ -n "${TENURE_RELEASED:-}" ] || scripts/released-binaries.sh >/dev/null
-    tests/system/compare-behaviour.py --build "$(basename "$(printf '%s\n' tests/released/*/ | sort -V | tail -n 1)")"
+    tests/system/compare-behaviour.py --build --old-clients
 }
 
 check() {

@@ -36,11 +36,10 @@ import yaml  # type: ignore[import-untyped,unused-ignore]
 
 sys.dont_write_bytecode = True
 
+from behaviour.formats import find_last_release
 from launcher import ROOT, build_worker_environment, get_shared_group
 
 CHART = ROOT / "deploy/helm/tenure"
-# The last release whose chart had neither autopilot nor a generated secret.
-FORMER_RELEASE = "0.3.0"
 ENTRYPOINT = "/usr/local/bin/tenure"
 NAME = "tenure"
 NAMESPACES = ["default", *(f"team-{letter}" for letter in "abcdef")]
@@ -606,24 +605,26 @@ def check_secure_cluster(cluster: Kubernetes) -> None:
 
 def check_upgrade(cluster: Kubernetes) -> None:
     """Only the chart is older here. The upgrade tests cover older binaries."""
-    commit = (ROOT / "tests/released" / FORMER_RELEASE / "commit").read_text().strip()
+    version = find_last_release()
+    commit = (ROOT / "tests/released" / version / "commit").read_text().strip()
     run("git", "-C", ROOT, "archive", "--output", cluster.directory / "former.tar", commit, "deploy/helm/tenure")
     run("tar", "-xf", cluster.directory / "former.tar", "-C", cluster.directory)
     former = cluster.directory / "deploy/helm/tenure"
-    report(f"install the chart of {FORMER_RELEASE}")
+    report(f"install the chart of {version}")
     cluster.upgrade(former, replicas=5)
+    secret = cluster.read_secret(f"{NAME}-cluster-secret")
     user = User(cluster)
     with user.writing():
-        expect_refusal(cluster, 7, "cannot also add members")
         report("upgrade to this chart")
         cluster.upgrade()
         user.check_writes()
-        require(user.read_autopilot()["state"] == "off", "the upgrade has turned autopilot on")
+        user.query("autopilot", "off")
         expect_refusal(cluster, 3, "autopilot")
         user.speed_up_autopilot()
         user.wait_until_settled()
         user.scale(3)
         user.delete_volume(f"{NAME}-2")
+    require(cluster.read_secret(f"{NAME}-cluster-secret") == secret, "the cluster secret has changed")
 
 
 def expect_refusal(cluster: Kubernetes, replicas: int, reason: str) -> None:

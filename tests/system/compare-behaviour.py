@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Runs the programs in tests/behaviour, and compares what they give with the recordings of the releases.
+"""Runs the programs in tests/behaviour, and compares what they give with the last release's recording.
 
 TENURE_BIN names the binary [default: target/debug/tenure]. See tests/behaviour/README.md.
 """
@@ -28,13 +28,12 @@ PARALLEL_CASES = 6
 def find_binary(version: str) -> Path:
     if version == CURRENT:
         return BINARY.resolve(strict=True)
-    paths = os.environ.get("TENURE_RELEASED") or subprocess.check_output(
+    path = os.environ.get("TENURE_RELEASED") or subprocess.check_output(
         ROOT / "scripts/released-binaries.sh", text=True
-    )
-    for path in paths.strip().split(":"):
-        if version in subprocess.check_output([path, "--version"], text=True).split():
-            return Path(path).resolve()
-    raise Failure(f"there is no released binary of {version}")
+    ).removesuffix("\n")
+    if version not in subprocess.check_output([path, "--version"], text=True).split():
+        raise Failure(f"{path} is not the binary of {version}")
+    return Path(path).resolve()
 
 
 def build_clients(version: str, cases: list[Case]) -> list[Case]:
@@ -67,8 +66,7 @@ def find_differences(version: str, recorded: Recording, actual: Recording) -> li
     ]
 
 
-def record(version: str, selected: list[Case], show_errors: bool) -> None:
-    cases = [case for case in selected if case.is_in_release(version)]
+def record(version: str, cases: list[Case], show_errors: bool) -> None:
     first = run_cases(cases, version, version, show_errors)
     if len(first) < len(cases):
         raise Failure("a recording needs all clients")
@@ -91,34 +89,30 @@ def read_complete_recording(version: str) -> Recording:
     return recording
 
 
-def compare(versions: list[str], cases: list[Case], server: str, clients: str, show_errors: bool) -> bool:
+def compare(version: str, cases: list[Case], clients: str, show_errors: bool) -> bool:
     accepted = formats.parse_accepted((SUITE / "accepted.txt").read_text(encoding="utf-8"))
-    recordings = {version: read_complete_recording(version) for version in versions}
-    cases = [case for case in cases if any(case.is_in_release(version) for version in versions)]
-    actual = run_cases(cases, server, clients, show_errors)
+    recording = read_complete_recording(version)
+    actual = run_cases(cases, CURRENT, clients, show_errors)
     if not actual:
         raise Failure("none of the selected cases could be compared")
-    found = [one for version in versions for one in find_differences(version, recordings[version], actual)]
     # Old clients see those accepted differences that come from the server, and may have some of their own.
-    suffix = "" if server == clients else "-clients"
-    found = [one if one in accepted else one._replace(version=one.version + suffix) for one in found]
+    this_run, other_run = (version, f"{version}-clients") if clients == CURRENT else (f"{version}-clients", version)
+    found = find_differences(version, recording, actual)
+    found = [one if one in accepted else one._replace(version=this_run) for one in found]
     unexpected = [one for one in found if one not in accepted]
 
     # An entry is judged unless it belongs to another run, so one with a misspelt case or version fails too.
     other_cases = {case.name for case in formats.read_cases()} - set(actual)
-    other_versions = {*formats.list_recorded_versions(), formats.find_last_release() + "-clients"}
-    other_versions -= {version + suffix for version in versions}
-    judged = [one for one in accepted if one.case not in other_cases and one.version not in other_versions]
-    unused = [one for one in judged if one not in found] if server == CURRENT else []
+    unused = [one for one in accepted if one.case not in other_cases and one.version != other_run and one not in found]
 
     if unexpected:
-        print("These results differ from a release. Fix the code, or give the reason in tests/behaviour/accepted.txt:")
+        print(f"These results differ from {version}. Fix the code, or add them to tests/behaviour/accepted.txt:")
         print(f"\n{formats.format_differences(unexpected)}\n")
     if unused:
         print("These differences no longer occur. Remove them from tests/behaviour/accepted.txt:")
         print(f"\n{formats.format_differences(unused)}\n")
     print(
-        f"compared {sum(len(results) - 1 for results in actual.values())} programs with {', '.join(versions)}: "
+        f"compared {sum(len(results) - 1 for results in actual.values())} programs with {version}: "
         f"{len(unexpected)} differences, {len(found) - len(unexpected)} accepted, {len(unused)} no longer needed"
     )
     return not unexpected and not unused
@@ -127,34 +121,27 @@ def compare(versions: list[str], cases: list[Case], server: str, clients: str, s
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("filter", nargs="?", default="", help="run only the cases that have this in `TOPIC: TITLE`")
-    parser.add_argument("--release", metavar="VERSION", help="use only the recording of this release")
     parser.add_argument("--stderr", action="store_true", help="show the programs' standard error")
+    parser.add_argument("--build", action="store_true", help="only build the clients that the run needs")
     mode = parser.add_mutually_exclusive_group()
-    mode.add_argument("--record", action="store_true", help="write the recordings, with the released binaries")
+    mode.add_argument("--record", action="store_true", help="write the recording, with the last release's binary")
     mode.add_argument("--old-clients", action="store_true", help="use the last release's command line and clients")
-    mode.add_argument("--subject", metavar="VERSION", default=CURRENT, help="test a release instead of TENURE_BIN")
-    mode.add_argument("--build", metavar="VERSION", help="only build the clients of a release, or `current`")
     options = parser.parse_args()
 
-    cases = [case for case in formats.read_cases() if options.filter in case.name]
+    version = formats.find_last_release()
+    cases = [case for case in formats.read_cases() if options.filter in case.name and case.is_in_release(version)]
     if not cases:
-        raise Failure(f"no case has {options.filter!r} in its name")
+        raise Failure(f"no case that {version} can run has {options.filter!r} in its name")
+    clients = version if options.record or options.old_clients else CURRENT
     if options.build:
-        build_clients(options.build, cases)
+        build_clients(clients, cases)
         return 0
-    # The last release counts even without a recording, so that nobody can forget to make one.
-    versions = sorted({*formats.list_recorded_versions(), formats.find_last_release()}, key=formats.parse_version)
-    if options.release:
-        versions = [options.release]
     if options.record:
-        for version in versions:
-            record(version, cases, options.stderr)
+        record(version, cases, options.stderr)
         return 0
-    clients = options.subject
     if options.old_clients:
-        versions, clients = versions[-1:], versions[-1]
         cases = [case for case in cases if case.suits_old_clients]
-    return 0 if compare(versions, cases, options.subject, clients, options.stderr) else 1
+    return 0 if compare(version, cases, clients, options.stderr) else 1
 
 
 if __name__ == "__main__":

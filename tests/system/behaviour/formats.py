@@ -98,10 +98,6 @@ def read_cases() -> list[Case]:
     return cases
 
 
-def list_recorded_versions() -> list[str]:
-    return sorted((path.parent.name for path in RELEASED.glob("*/behaviour.txt")), key=parse_version)
-
-
 def find_last_release() -> str:
     return max((path.parent.name for path in RELEASED.glob("*/commit")), key=parse_version)
 
@@ -131,29 +127,28 @@ def write_recording(version: str, recording: Recording) -> None:
 
 
 def parse_accepted(text: str) -> list[Difference]:
-    """Parses paragraphs that each have a reason, and then differences as `format_differences` prints them."""
+    """Parses paragraphs that each name an upgrade step, and then have differences as `format_differences` prints them.
+
+    `tests/tidy` checks that the changelog has the step.
+    """
     accepted = []
     for paragraph in re.split(r"\n{2,}", text.strip()):
         lines = [line for line in paragraph.split("\n") if not line.startswith("#")]
-        reason, *sections = re.split(r"(?m)^=== ", "\n".join(lines))
-        if (reason or sections) and not (re.match(r"reason: \S", reason) and sections):
-            raise Failure(f"accepted.txt: a paragraph needs `reason: TEXT`, and then a difference: {lines[0]}")
+        step, *sections = re.split(r"(?m)^=== ", "\n".join(lines))
+        if (step or sections) and not (re.fullmatch(r"step: .+\n", step) and sections):
+            raise Failure(f"accepted.txt: a paragraph needs `step: TITLE`, and then a difference: {lines[0]}")
         for section in sections:
             header, *programs = section.rstrip("\n").split("\n$ ")
-            versions, _, case = header.partition(" ")
+            version, _, case = header.partition(" ")
             for program in programs:
                 label, *changes = program.split("\n")
-                accepted += [Difference(version, case, label, tuple(changes)) for version in versions.split(",")]
+                accepted.append(Difference(version, case, label, tuple(changes)))
     return accepted
 
 
 def format_differences(differences: list[Difference]) -> str:
-    """Prints a difference once, even if several releases have it."""
-    versions: dict[Difference, list[str]] = {}
-    for difference in differences:
-        versions.setdefault(difference._replace(version=""), []).append(difference.version)
     sections: dict[str, list[str]] = {}
-    for difference, names in versions.items():
-        lines = sections.setdefault(f"=== {','.join(names)} {difference.case}", [])
+    for difference in differences:
+        lines = sections.setdefault(f"=== {difference.version} {difference.case}", [])
         lines += [f"$ {difference.program}", *difference.lines]
     return "\n".join(line for header, lines in sections.items() for line in [header, *lines])

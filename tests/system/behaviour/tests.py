@@ -32,8 +32,8 @@ class Comparison(unittest.TestCase):
         results = ["ax", "ay", "xab", "axb", "abx", "ba", "a", "b"]
         self.assertEqual(len({compare_lines(list("ab"), list(new)) for new in results}), len(results))
 
-    def test_a_printed_difference_is_accepted_only_with_a_reason(self) -> None:
-        differences = [Difference(version, "a: b", "true", ("+ 1: exit 1",)) for version in ("0.4.0", "0.5.0")]
+    def test_a_printed_difference_is_accepted_only_with_an_upgrade_step(self) -> None:
+        differences = [Difference(version, "a: b", "true", ("+ 1: exit 1",)) for version in ("1.0.0", "1.0.0-clients")]
         printed = format_differences(differences)
-        self.assertEqual(parse_accepted(f"# Header\n\nreason: Two\n  lines.\n{printed}\n"), differences)
+        self.assertEqual(parse_accepted(f"# Header\n\nstep: Do this.\n{printed}\n"), differences)
         self.assertRaises(Failure, parse_accepted, printed)
