@@ -12,10 +12,6 @@ prepare() {
 
 check() {
     local binaries=("$(cat "$RUN_DIR/last-release")" "$TARGET/release/tenure")
-    scripts/count-costs.py --ratio-max 1.03 --quick --only 'get|event' "${binaries[@]}"
-    scripts/count-costs.py --ratio-max 1.03 --members 3 --quick --only get "${binaries[@]}"
-    # An accepted loss, until 0.7.0 is the last release. 0.6.0 gave openraft a watch channel of our own. Tokio's locks
-    # eight lists at each of a write's many changes, but the difference in CPU time is too small to measure.
-    scripts/count-costs.py --ratio-max 1.08 --quick --only 'put|cas' "${binaries[@]}"
-    scripts/count-costs.py --ratio-max 1.08 --members 3 --quick --only put "${binaries[@]}"
+    scripts/count-costs.py --ratio-max 1.03 --quick --only 'get|event|put|cas' "${binaries[@]}"
+    scripts/count-costs.py --ratio-max 1.03 --members 3 --quick --only 'get|put' "${binaries[@]}"
 }
