@@ -325,7 +325,29 @@ async fn no_cluster_is_founded_while_the_only_join_address_is_down() {
         wait_for_log(&cluster, member, "waiting for the cluster that n4 is in").await;
     }
     cluster.kill(seed);
-    wait_for_log(&cluster, first, "waiting for a member that --join names").await;
+    wait_for_log(&cluster, first, &format!("waiting for {url}: a new cluster needs 1 of the 1")).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn added_members_that_are_no_majority_of_their_list_wait_for_the_running_cluster() {
+    let mut cluster = Cluster::start(2, &[]).await;
+    assert_eq!(cluster.client(0).put("k", "v").await, Outcome::Done);
+    cluster.stop().await;
+    let added = [(); 2].map(|()| cluster.allocate_member());
+    let all = [0, 1, 2, 3].map(|member| cluster.peer_url(member)).join(",");
+    for (member, expect) in added.into_iter().zip(["2", "1"]) {
+        cluster.set_member_arguments(member, &["--bootstrap-expect", expect, "--join", &all].map(String::from));
+        cluster.launch(member);
+    }
+    let mut silent = [0, 1].map(|member| cluster.peer_url(member));
+    silent.sort();
+    for member in added {
+        wait_for_log(&cluster, member, &format!("waiting for {}: a new cluster needs 3 of the 4", silent.join(", ")))
+            .await;
+    }
+    [0, 1].into_iter().for_each(|member| cluster.launch(member));
+    cluster.wait_until_ready(&added).await;
+    assert_eq!(cluster.client(3).read_key("k").await.as_deref(), Some("v"));
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -12,8 +12,8 @@ use std::collections::{BTreeMap, BTreeSet};
 pub(super) struct Discovery {
     /// The other members that answered, ordered by name.
     pub(super) found: Vec<DiscoveredMember>,
-    /// The members that answered at an address in `--join`. This member may be one of them.
-    pub(super) seeds: BTreeSet<MemberId>,
+    /// The member that answered at each address in `--join`. This member may be one of them.
+    pub(super) listed: BTreeMap<String, MemberId>,
 }
 
 /// The addresses in `--join` whose last answer was a refusal, with its reason. A cluster may run there. A refusal
@@ -36,16 +36,16 @@ pub(super) async fn discover_members(
     // Members pass on only cards without a cluster, and this member must be found until its cluster has started.
     let own = Card { cluster_id: 0, ..reception.own_card() };
     let (mut asked, mut found) = (BTreeSet::from([own.peer_url.clone()]), BTreeMap::new());
-    let mut seeds = BTreeSet::new();
+    let mut listed = BTreeMap::new();
     if join.contains(&own.peer_url) {
-        seeds.insert(own.node_id);
+        listed.insert(own.peer_url.clone(), own.node_id);
     }
     loop {
         let mut urls = list_known_urls(join, reception);
         urls.retain(|url| asked.insert(url.clone()));
         if urls.is_empty() {
             found.remove(&(own.name, own.node_id));
-            return Discovery { found: found.into_values().collect(), seeds };
+            return Discovery { found: found.into_values().collect(), listed };
         }
         let answers = join_all(urls.iter().map(|url| asker.fetch_card(url, &own))).await;
         for (url, answer) in urls.iter().zip(answers) {
@@ -61,7 +61,7 @@ pub(super) async fn discover_members(
                 }
             };
             refusals.remove(url);
-            seeds.extend(join.contains(url).then_some(member.card.node_id));
+            listed.extend(join.contains(url).then(|| (url.clone(), member.card.node_id)));
             others.into_iter().for_each(|other| reception.record_discovered_member(other));
             found.insert((member.card.name.clone(), member.card.node_id), member);
         }

@@ -1,7 +1,7 @@
 //! Raises an alarm when two clusters meet.
 //!
-//! With `--bootstrap-expect`, members form a cluster although addresses in their `--join` are silent. A cluster may be
-//! running there, behind a firewall. So they go on asking.
+//! With `--bootstrap-expect`, members form a cluster although a minority of the addresses in their `--join` are silent.
+//! A cluster may be running there, behind a firewall. So they go on asking.
 //!
 //! Invariants: the alarm needs another cluster's id, because a member that is still waiting, or one of this cluster with
 //! a newer secret, refuses requests too. Neither cluster stops serving, because only an operator knows which one to keep.

@@ -4,8 +4,11 @@
 //! Members that see different peers can each become a founder. So a founder looks at all members again after it has
 //! saved its id, and gives that id up for good if it sees another. Of two founders that can find each other, at least
 //! one does. An adopted member starts Raft only once its cluster has started, and is free again if its founder gives
-//! up, or if it finds another cluster running. No member founds a cluster while one in `--join` refuses it. Silent
-//! addresses cannot hold it back, so `second_cluster` goes on asking them. This module must not know what Raft does.
+//! up, or if it finds another cluster running. No member founds a cluster while one in `--join` refuses it.
+//!
+//! Invariant: a cluster's first members include a majority of the addresses in `--join`. A member belongs to one cluster
+//! only, so one list cannot found two. A minority of silent addresses may still hide a cluster that was founded with
+//! another list, so `second_cluster` goes on asking them. This module must not know what Raft does.
 
 use super::founding::{FormedCluster, RETRY_PAUSE, adopt_members, choose_cluster_id, join_as_learner};
 use crate::node::data_dir::identity::Identity;
@@ -14,9 +17,13 @@ use crate::node::join::client::{DiscoveredMember, FormingClient};
 use crate::node::join::discovery::{Discovery, Refusals, discover_members, list_known_urls};
 use crate::node::join::progress::WaitLogger;
 use crate::node::join::server::JoinHandler;
+use crate::raft::MemberId;
+use std::collections::BTreeSet;
 
 const NEVER_STARTED_HINT: &str =
     "If this lasts and the cluster has never served, stop its members, empty their data directories, and start again";
+const UNLISTED_MEMBERS: &str = "members that --join does not list. Those on other hosts count only if all have the same \
+     --cluster-secret-file, or --peer-tls-cert";
 
 /// The state of a member that has no log yet. A founder can change it from `Free` to `Adopted` at any moment.
 ///
@@ -68,6 +75,7 @@ enum Step {
 /// What a member was started with.
 struct BootstrapOptions<'a> {
     own_name: &'a str,
+    own_id: MemberId,
     member_count: usize,
     join: &'a [String],
 }
@@ -79,7 +87,7 @@ pub(super) async fn form_with_expected_count(
     asker: &FormingClient,
 ) -> Result<FormedCluster, NodeError> {
     let own_name = &reception.own_card().name;
-    let options = BootstrapOptions { own_name, member_count, join };
+    let options = BootstrapOptions { own_name, own_id: reception.identity().node_id, member_count, join };
     let (mut progress, mut refusals) = (WaitLogger::new(asker), Refusals::new());
     loop {
         let identity = reception.identity();
@@ -146,28 +154,43 @@ fn choose_step(state: State, others: Discovery, refusals: &Refusals, options: &B
 
 /// Chooses the step of a free member that has found no running cluster.
 fn choose_whether_to_found(others: Discovery, refusals: &Refusals, options: &BootstrapOptions<'_>) -> Step {
-    let (Discovery { mut found, seeds }, &BootstrapOptions { own_name, member_count, join }) = (others, options);
+    let (Discovery { mut found, listed }, &BootstrapOptions { own_name, own_id, member_count, join }) =
+        (others, options);
+    let addresses: BTreeSet<&str> = join.iter().map(String::as_str).collect();
+    let majority = addresses.len() / 2 + 1;
+    let silent = addresses.iter().copied().filter(|url| !listed.contains_key(*url)).collect::<Vec<_>>().join(", ");
     let cards = || found.iter().map(|found| &found.card);
     if let Some(why) = refusals.values().next() {
         Step::Wait(format!(
             "not creating a cluster, because a member in --join refuses this one, and may belong to a running \
              cluster: {why}. Correct the settings of either member, or remove that address from --join"
         ))
+    } else if listed.len() < majority {
+        Step::Wait(format!(
+            "waiting for {silent}: a new cluster needs {majority} of the {} addresses in --join, because one may be \
+             running at those that do not answer",
+            addresses.len()
+        ))
     } else if found.len() + 1 < member_count {
-        Step::Wait(format!("found {} of {member_count} members, waiting for the others", found.len() + 1))
+        let others = if silent.is_empty() { UNLISTED_MEMBERS } else { &silent };
+        Step::Wait(format!("found {} of {member_count} members, waiting for {others}", found.len() + 1))
     } else if cards().any(|card| card.name == own_name) {
         Step::FailForDuplicateName
     } else if let Some(card) = cards().find(|card| card.cluster_id != 0) {
         Step::Wait(format!("waiting for the cluster that {} is in to start. {NEVER_STARTED_HINT}", card.name))
     } else if let Some(card) = cards().find(|card| card.name.as_str() < own_name) {
         Step::Wait(format!("waiting for {} to create the cluster", card.name))
-    } else if seeds.is_empty() {
-        Step::Wait(format!("waiting for a member that --join names ({})", join.join(", ")))
     } else {
-        // Founders may not hear of each other, because a restarted member forgets whom it has met. Each takes the
-        // members in --join first, so that two founders who reach the same one cannot both succeed.
-        found.sort_by_key(|found| !seeds.contains(&found.card.node_id));
-        found.truncate(member_count - 1);
+        // Founders may not hear of each other, because a restarted member forgets whom it has met. Each takes a majority
+        // of the members in --join, even if that is more than it expects, so that two founders cannot both succeed.
+        let count_addresses = |id: MemberId| listed.values().filter(|listed| **listed == id).count();
+        found.sort_by_key(|found| count_addresses(found.card.node_id) == 0);
+        let (mut taken, mut covered) = (1, count_addresses(own_id));
+        found.retain(|found| {
+            let is_needed = taken < member_count || covered < majority;
+            (taken, covered) = (taken + 1, covered + count_addresses(found.card.node_id));
+            is_needed
+        });
         Step::TryToFound(found)
     }
 }
@@ -217,11 +240,37 @@ mod tests {
         DiscoveredMember { card, key: Some(id.into()) }
     }
 
-    /// Returns the step of `n2`, which expects three members. Only `n5` is in its `--join`.
+    /// Returns the step of `n2`, which expects `member_count` members and has those with the ids `join` in its `--join`.
+    fn step_with_list(state: State, found: &[DiscoveredMember], member_count: usize, join: &[u64]) -> Step {
+        let has_answered = |id: &u64| *id == 2 || found.iter().any(|found| found.card.node_id == *id);
+        let listed = join.iter().copied().filter(has_answered).map(|id| (format!("host{id}"), id)).collect();
+        let join: Vec<String> = join.iter().map(|id| format!("host{id}")).collect();
+        let options = BootstrapOptions { own_name: "n2", own_id: 2, member_count, join: &join };
+        choose_step(state, Discovery { found: found.to_vec(), listed }, &Refusals::new(), &options)
+    }
+
     fn step(state: State, found: &[DiscoveredMember]) -> Step {
-        let seeds = found.iter().map(|found| found.card.node_id).filter(|id| *id == 5).collect();
-        let options = BootstrapOptions { own_name: "n2", member_count: 3, join: &[] };
-        choose_step(state, Discovery { found: found.to_vec(), seeds }, &Refusals::new(), &options)
+        step_with_list(state, found, 3, &[5])
+    }
+
+    #[test]
+    fn founders_include_a_majority_of_the_listed_members() {
+        let choose = |found: &[u64], member_count, join: &[u64]| {
+            let found: Vec<_> = found.iter().map(|id| member(*id, 0, false)).collect();
+            match step_with_list(State::Free, &found, member_count, join) {
+                Step::TryToFound(others) => Ok(others.iter().map(|found| found.card.node_id).collect::<Vec<_>>()),
+                Step::Wait(reason) => Err(reason),
+                other => panic!("{other:?}"),
+            }
+        };
+        let six = [2, 3, 4, 7, 8, 9];
+        assert!(choose(&[3, 4], 3, &six).unwrap_err().starts_with("waiting for host7, host8, host9: "));
+        assert!(choose(&[3, 4, 5, 6], 3, &six).is_err(), "members that are not listed make no majority");
+        assert_eq!(choose(&[3, 4, 5, 7, 8], 3, &six), Ok(vec![3, 4, 7]));
+        assert_eq!(choose(&[3, 4, 7], 3, &[2, 3, 4, 7, 8]), Ok(vec![3, 4]));
+        assert_eq!(choose(&[3], 3, &[2, 3, 4]).unwrap_err(), "found 2 of 3 members, waiting for host4");
+        assert_eq!(choose(&[], 1, &[2]), Ok(vec![]));
+        assert!(choose(&[], 1, &[2, 3]).is_err());
     }
 
     #[test]
