@@ -266,7 +266,7 @@ impl Core {
             self.wait_for_revision(revision, context.timeout).await?;
         }
         if read.consistency != Consistency::Linearizable {
-            self.ensure_rights_are_current(context).await?;
+            self.ensure_rights_are_usable(context).await?;
         }
         let view = self.view();
         let header = Header { staleness_ms, ..self.header_at(view.revision()) };
@@ -281,10 +281,7 @@ impl Core {
             return Err(Failure::not_proposed(Why::NotReady));
         }
         self.ensure_not_diverged()?;
-        // A closed store may be older than its group's leader, because another group may be serving the namespace.
-        // So may a store that waits for a damaged value.
-        let keeps_up = self.is_open() && !self.parts().consensus.repairs().is_apply_blocked();
-        let age = state.millis_since_leader_heard.filter(|_| keeps_up);
+        let age = state.millis_since_leader_heard.filter(|_| self.keeps_up());
         match bound {
             Some(bound) if age.is_none_or(|age| age > to_millis(bound)) => match self.read_barrier(context).await {
                 Ok(()) => Ok(Some(0)),
@@ -294,16 +291,26 @@ impl Core {
         }
     }
 
-    /// Checks that this member's copy of the rights is current. Call this before answering without a leader. A member
-    /// that was paused or partitioned cannot know that by itself, so the leader must have confirmed it recently.
+    /// Call this before answering without a leader. An intact state holds both the data and the rights of one moment, so
+    /// it reveals nothing that the caller could not read then. For any other state, a leader must confirm the rights.
     ///
     /// # Errors
-    /// `TooStale` if authentication is on and no leader confirms the rights.
-    pub(super) async fn ensure_rights_are_current(&self, context: &Context) -> Result<(), Failure> {
+    /// `TooStale` if authentication is on, the state is not intact, and no leader confirms it.
+    pub(super) async fn ensure_rights_are_usable(&self, context: &Context) -> Result<(), Failure> {
         if context.caller == Caller::System || !self.view().auth_status().0 {
             return Ok(());
         }
+        let consensus = &self.parts().consensus;
+        if consensus.state().recovered && self.keeps_up() && consensus.integrity().divergence_status().may_serve() {
+            return Ok(());
+        }
         self.confirm_state(context).await.map_err(|failure| self.explain_unconfirmed(failure))
+    }
+
+    /// A closed store may be older than its group's leader, because another group may be serving the namespace. So may a
+    /// store that waits for a damaged value.
+    fn keeps_up(&self) -> bool {
+        self.is_open() && !self.parts().consensus.repairs().is_apply_blocked()
     }
 
     /// Call this when a read has waited in vain. A member that was cut off meanwhile cannot say that nothing has changed.

@@ -328,7 +328,7 @@ impl QueueObserver {
     /// This member is shutting down, or the read fails.
     pub async fn next(&mut self) -> Result<(Header, KeyValue), Failure> {
         if self.last_reported.is_none() {
-            self.service.core.ensure_rights_are_current(&self.context).await?;
+            self.service.core.ensure_rights_are_usable(&self.context).await?;
         }
         loop {
             let view = self.service.core.view();

@@ -303,7 +303,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn partitioned_member_soon_rejects_stale_reads_when_auth_is_on() {
+    async fn partitioned_member_judges_stale_reads_by_the_rights_in_its_state() {
         let members = ServiceCluster::start().await;
         let (first, third) = (&members.services[&1], &members.services[&3]);
         let cut_off = |cut: bool| {
@@ -318,15 +318,14 @@ mod tests {
         eventually("authentication is on there", LONG, async || third.auth().is_enabled()).await;
         assert!(third.core.read_view(&anonymous_context(LONG), STALE).await.is_ok());
         cut_off(true);
-        let refused = async {
-            loop {
-                match third.core.read_view(&short, STALE).await {
-                    Ok(_) => tokio::time::sleep(Duration::from_millis(10)).await,
-                    Err(failure) => return failure,
-                }
-            }
-        };
-        let refused = tokio::time::timeout(LONG, refused).await.unwrap();
+        let consensus = &members.cluster.nodes[&3].consensus;
+        eventually("it has lost its leader", LONG, async || consensus.state().leader.is_none()).await;
+        let (_, view) = third.core.read_view(&short, STALE).await.unwrap();
+        let (range, root) =
+            (RangeOp::at_latest_revision(KeyRange::all()), view.caller("root".into(), view.auth_status().1));
+        assert!(view.range(&root, &range).is_ok() && view.range(&short.caller, &range).is_err());
+        let bounded = ReadOptions { consistency: Consistency::Stale { max_staleness: Some(Duration::ZERO) }, ..STALE };
+        let refused = third.core.read_view(&short, bounded).await.map(drop).unwrap_err();
         assert!(matches!(refused, Failure::Unavailable { why: Why::TooStale, .. }), "{refused}");
         assert!(third.kv().hash_state(&short, None).await.is_ok(), "what tells of no key takes none");
         cut_off(false);

@@ -94,7 +94,7 @@ impl Watches<'_> {
             self.core.wait_for_revision(revision, context.timeout).await?;
         }
         request.targets.iter().for_each(|target| context.audit_read(target));
-        self.core.ensure_rights_are_current(context).await?;
+        self.core.ensure_rights_are_usable(context).await?;
         let is_from_other_store =
             request.on_compacted == OnCompacted::Resync && self.is_ahead_of_store(context, request.start).await?;
         // Subscribe before the first check, so that no change is missed.
