@@ -8664,9 +8664,8 @@ components:
       in: query
       description: |
         `linearizable` reflects every write that was acknowledged before this request was sent. `stale` (or
-        `serializable`, as etcd calls it) responds immediately from this member's applied state. With authentication on,
-        a member that has not heard from a majority for the longest election timeout returns 503 `too-stale` instead,
-        because its permissions may be out of date.
+        `serializable`, as etcd calls it) responds immediately from this member's applied state. That works
+        without a quorum too. The permissions are those of that state, so they may be as old as the data.
       schema: { type: string, enum: [linearizable, stale, serializable], default: linearizable }
       example: linearizable
     MaxStaleness:
@@ -9075,8 +9074,9 @@ components:
                 request_id: '01KABV7Y3N5T8W2M4P6R9S1D3F'
     Forbidden:
       description: |
-        The user lacks permission, or a browser sent the request from another site.
-        `code` is `forbidden` or `cross-site`.
+        The user lacks permission, or a browser sent the request from another site. Or the client is on another host,
+        and the member requires neither logins nor client certificates, and does not have `allow-open-access`.
+        `code` is `forbidden`, `cross-site` or `loopback-only`.
       headers:
         Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
         Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
@@ -9090,7 +9090,7 @@ components:
           x-tenure-refinements:
             - properties:
                 status: { const: 403 }
-                code: { enum: [forbidden, cross-site] }
+                code: { enum: [forbidden, cross-site, loopback-only] }
           examples:
             forbidden:
               value:
@@ -14148,7 +14148,7 @@ components:
           description: The stable name of the problem.
           type: string
           enum: [invalid-parameter, invalid-body, empty-key, key-too-long, range-required, bad-cursor, revision-in-future,
-            duplicate-key, bad-ttl, tls-required, unauthenticated, forbidden, cross-site, key-not-found, lease-not-found, no-such-route, method-not-allowed, not-acceptable, request-timeout, not-json,
+            duplicate-key, bad-ttl, tls-required, unauthenticated, forbidden, cross-site, loopback-only, key-not-found, lease-not-found, no-such-route, method-not-allowed, not-acceptable, request-timeout, not-json,
             not-a-counter, out-of-range, overflow, lease-exists, shared-lease, key-exists, compacted, precondition-failed, txn-not-succeeded, too-large,
             unsupported-media-type, idempotency-key-reused, throttled, internal, no-leader, too-stale, not-ready, shutting-down,
             disk-stalled, timeout, revision-not-reached, outcome-unknown, storage-full, fenced, cost-over-burst, rate-limited, lock-held, leader-exists, not-leader, limit-mismatch, claim-not-found,

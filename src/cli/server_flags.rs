@@ -36,7 +36,7 @@ const TOPICS: [(Option<&str>, &[&str]); 12] = [
     (Some("Memory and request limits"), &["memory", "value-cache", "admission", "max"]),
     (Some("TLS for clients"), &["tls"]),
     (Some("TLS between members"), &["peer-tls"]),
-    (Some("Passwords and tokens"), &["auth", "password"]),
+    (Some("Passwords and tokens"), &["initial-root-password-file", "allow-open-access", "auth", "password"]),
     (Some("Identity provider (OIDC)"), &["oidc"]),
     (Some("Audit log"), &["audit"]),
     (Some("Logs and metrics"), &["log", "listen-metrics", "etcd-metrics"]),

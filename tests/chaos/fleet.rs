@@ -51,7 +51,8 @@ pub(crate) struct Fleet {
     mounts: BTreeMap<usize, Mount>,
     pub(crate) view: Arc<View>,
     pub(crate) net: Net,
-    flags: Vec<String>,
+    /// The options that future launches use.
+    pub(crate) flags: Vec<String>,
     /// The binary that future launches use.
     pub(crate) binary: PathBuf,
     /// In a cluster of two versions, the binary that the members in even slots run instead.
@@ -73,8 +74,8 @@ impl Fleet {
     }
 
     /// Starts `count` members with another binary.
-    pub(crate) fn start_with_binary(binary: PathBuf, count: usize) -> Self {
-        Self::start_with_options(binary, count, &[], false, false)
+    pub(crate) fn start_with_binary(binary: PathBuf, count: usize, flags: &[&str]) -> Self {
+        Self::start_with_options(binary, count, flags, false, false)
     }
 
     /// Starts members of a released version, and upgrades those in odd slots to this version.

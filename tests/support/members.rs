@@ -189,6 +189,11 @@ impl Cluster {
         self.extra_arguments.insert(member, settings.to_vec());
     }
 
+    /// Replaces the options with which a member finds its cluster. Takes effect at its next start.
+    pub fn replace_forming_arguments(&mut self, member: usize, arguments: &[&str]) {
+        self.members[member].arguments = arguments.iter().map(|&text| text.to_owned()).collect();
+    }
+
     pub fn peer_url(&self, member: usize) -> String {
         format!("http://{}", self.members[member].peer)
     }

@@ -43,6 +43,10 @@ impl Proxies {
         Ok(Self(parts.map(network).collect::<Result<_, _>>()?))
     }
 
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
     pub(super) fn contains(&self, address: IpAddr) -> bool {
         self.0.iter().any(|network| network.contains(address))
     }

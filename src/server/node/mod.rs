@@ -40,7 +40,8 @@ use error::io_error;
 use futures_util::FutureExt;
 use ports::certificates::PortTls;
 use start::Node;
-use start::banner::{print_banner, warn_if_exposed};
+use start::banner::print_banner;
+use start::initial_access::settle_access;
 use std::sync::Arc;
 use std::time::Duration;
 use tasks::reload::ReadSettings;
@@ -112,7 +113,8 @@ async fn serve(config: Settings, reread: ReadSettings, logs: LogControl) -> Resu
     let mut registry = Registry::default();
     let node = start::open_data_dir(ports.config, Metrics::new(&mut registry))?;
     let Node { config, tasks, .. } = &node;
-    let files = start::open_configured_files(&node).await?;
+    let mut files = start::open_configured_files(&node).await?;
+    let root_password = files.root_password.take();
     let listener =
         ports.client.with_tls(files.tls.as_ref().map(PortTls::to_server_tls)).with_proxies(config.proxies.clone());
     let monitor = ports.monitor.with_tls(files.tls.as_ref().map(PortTls::to_server_tls));
@@ -138,8 +140,6 @@ async fn serve(config: Settings, reread: ReadSettings, logs: LogControl) -> Resu
         log_format(config).is_json(),
         node.clock.wall_ms(),
     );
-    let warning = warn_if_exposed(config, listener.address(), state.service.clone(), raft.consensus.clone());
-    tasks.spawn_until_stop("exposure warning", warning);
     tasks.spawn("supervisor", supervisor.report_ready_and_stopping(state.service.clone()));
     tasks.spawn_until_stop(
         "rescue",
@@ -156,7 +156,8 @@ async fn serve(config: Settings, reread: ReadSettings, logs: LogControl) -> Resu
     tasks.spawn_until_stop("backlog watch", crate::net::watch_backlog(Arc::clone(&overload)));
     let share = PortShare { connections: shares.connections, requests: shares.requests, extra, overload };
     let listener = listener.with_share(share);
-    let result = serve_until_stopped(&node, listener, handlers, &raft.groups).await;
+    let access = Box::pin(settle_access(config, root_password, &service, &raft.consensus));
+    let result = serve_until_stopped(&node, listener, handlers, &raft.groups, access).await;
     if matches!(result, Err(NodeError::Removed))
         && service.autopilot().is_leaving()
         && let Err(error) = data_dir::departure::mark_departed(&config.data_dir)
@@ -173,12 +174,14 @@ fn listen_for_signal(kind: SignalKind) -> Result<Signal, NodeError> {
     signal(kind).map_err(io_error("wait for signals".to_owned(), ""))
 }
 
-/// Serves until SIGTERM or SIGINT, then shuts down in order. A further SIGINT stops waiting for the shutdown.
+/// Serves until SIGTERM or SIGINT, or until `access` fails, then shuts down in order. A further SIGINT stops waiting
+/// for the shutdown.
 async fn serve_until_stopped(
     node: &Node,
     listener: Listener,
     handlers: api::Handlers,
     groups: &Groups,
+    access: impl Future<Output = Result<(), NodeError>>,
 ) -> Result<(), NodeError> {
     let (tasks, within) = (&node.tasks, node.config.shutdown_timeout);
     let (mut terminate, mut interrupt) =
@@ -198,13 +201,14 @@ async fn serve_until_stopped(
             tracing::warn!("closed connections whose requests did not finish in time");
         }
     });
-    let mut removed = false;
+    let mut result = Ok(());
     tokio::select! {
         () = &mut serving => {}
         () = groups.cluster().roster().wait_until_removed() => {
             tracing::error!("this member was removed from its cluster: shutting down");
-            removed = true;
+            result = Err(NodeError::Removed);
         }
+        Err(refusal) = access => result = Err(refusal),
         _ = terminate.recv() => tracing::info!("SIGTERM: shutting down"),
         _ = interrupt.recv() => tracing::info!("interrupted: shutting down"),
     }
@@ -230,7 +234,7 @@ async fn serve_until_stopped(
         },
         _ = interrupt.recv() => tracing::warn!("interrupted again: stopped with unfinished work"),
     }
-    if removed { Err(NodeError::Removed) } else { Ok(()) }
+    result
 }
 
 #[cfg(test)]

@@ -15,7 +15,7 @@ use crate::env::Clock;
 use crate::model::limits;
 use crate::net::relay::{RelayHandler, RelayReply, box_relay_body};
 use crate::net::tls::{Certificate, MemberTls, verify_endorsement};
-use crate::net::{LogThrottle, Unprotected, accept_upgrade, is_upgrade_request};
+use crate::net::{Client, LogThrottle, Unprotected, accept_upgrade, is_upgrade_request};
 use crate::raft::{Lane, PlantedBug, TransportError};
 use crate::telemetry::peers::PeerMetrics;
 use bytes::Bytes;
@@ -23,6 +23,7 @@ use futures_util::StreamExt;
 use futures_util::future::BoxFuture;
 use futures_util::stream::{self, BoxStream};
 use std::fmt::Debug;
+use std::net::IpAddr;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tonic::body::Body;
@@ -89,9 +90,10 @@ pub(super) fn add_endorsement_header(vouched: Option<&str>, metadata: &mut Metad
     }
 }
 
-/// Handles a `Meet` request. It gets the request and the hash of the caller's key (`None` without TLS), and returns the
-/// response or the reason for refusing.
-pub type MeetHandler = Arc<dyn Fn(Bytes, Option<u128>) -> BoxFuture<'static, Result<Bytes, String>> + Send + Sync>;
+/// Handles a `Meet` request. It gets the request, the hash of the caller's key (`None` without TLS) and the caller's
+/// address, and returns the response or the reason for refusing.
+pub type MeetHandler =
+    Arc<dyn Fn(Bytes, Option<u128>, Option<IpAddr>) -> BoxFuture<'static, Result<Bytes, String>> + Send + Sync>;
 
 /// The server side of the peer port. It is cheap to clone.
 #[derive(Clone)]
@@ -355,7 +357,8 @@ impl UnaryService<Bytes> for MeetService {
             Ok(key) => key,
             Err(HandshakeError(why)) => return Box::pin(std::future::ready(Err(Status::failed_precondition(why)))),
         };
-        let (answer, tls) = ((self.0.0.meet_handler)(request.into_inner(), key), self.0.0.tls.clone());
+        let address = request.extensions().get().map(|Client(address)| *address);
+        let (answer, tls) = ((self.0.0.meet_handler)(request.into_inner(), key, address), self.0.0.tls.clone());
         Box::pin(async move {
             let mut answer = answer.await.map(Response::new).map_err(Status::failed_precondition)?;
             add_endorsement_header(tls.endorsement().as_deref(), answer.metadata_mut());

@@ -105,7 +105,7 @@ impl TestServer {
     }
 
     async fn start_with(address: SocketAddr, tls: MemberTls) -> Self {
-        let meeting: MeetHandler = Arc::new(|question: Bytes, _| {
+        let meeting: MeetHandler = Arc::new(|question: Bytes, _, _| {
             Box::pin(async move { if question.is_empty() { Err("who?".to_owned()) } else { Ok(question) } })
         });
         let door = PeerServer::new(meeting, tls.clone(), Arc::new(SystemClock::new()), PeerMetrics::default());

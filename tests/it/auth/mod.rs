@@ -10,6 +10,7 @@ mod cli;
 mod flood;
 mod limits;
 pub(crate) mod matrix;
+mod open_access;
 mod signed;
 pub(crate) mod tls;
 mod unsettled;

@@ -129,15 +129,52 @@ async fn restored_and_empty_members_form_a_cluster_without_initial_cluster() {
 
 #[tokio::test]
 #[ignore = "heavy: `.ci/run test-heavy` runs it"]
-async fn separately_started_restored_members_raise_the_split_restore_alarm() {
+async fn restored_member_waits_for_a_majority_of_those_in_its_settings() {
     let mut cluster = start_back_up_and_wipe_cluster().await;
     for member in [0, 1] {
         restore_data_dir(&cluster, member, "new", "").assert_exit_code(0);
-        cluster.restart(member).await;
-        assert!(cluster.log(member).contains("starting without some of the members"));
+        cluster.launch(member);
+        wait_for_log(&cluster, member, "the cluster needs 2 of the 3 that are listed").await;
+        // This is longer than a founder waits for members that it could do without.
+        tokio::time::sleep(Duration::from_secs(4)).await;
+        assert_eq!(cluster.client(member).request("GET", "/readyz", "").await.status(), 503);
         cluster.kill(member);
     }
-    cluster.restart(0).await;
+    [0, 1].into_iter().for_each(|member| cluster.launch(member));
+    cluster.wait_until_ready(&[0, 1]).await;
+    cluster.launch(2);
+    assert_single_healthy_cluster(&mut cluster).await;
+}
+
+#[tokio::test]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
+async fn restored_members_that_find_each_other_through_join_form_one_cluster() {
+    let mut cluster = start_back_up_and_wipe_cluster().await;
+    let all = ALL_MEMBERS.map(|member| cluster.peer_url(member)).join(",");
+    for member in ALL_MEMBERS {
+        restore_data_dir(&cluster, member, "new", "").assert_exit_code(0);
+        cluster.replace_forming_arguments(member, &["--bootstrap-expect", "3", "--join", &all]);
+    }
+    cluster.launch(1);
+    wait_for_log(&cluster, 1, "the cluster needs 2 of the 3 that are listed").await;
+    [0, 2].into_iter().for_each(|member| cluster.launch(member));
+    cluster.wait_until_ready(&ALL_MEMBERS).await;
+    for member in ALL_MEMBERS {
+        assert_eq!(cluster.status(member).await["cluster_id"], cluster.status(0).await["cluster_id"]);
+        assert_eq!(cluster.client(member).read_key("color").await.as_deref(), Some("blue"));
+    }
+}
+
+#[tokio::test]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
+async fn restored_members_with_different_lists_raise_the_split_restore_alarm() {
+    let mut cluster = start_back_up_and_wipe_cluster().await;
+    for member in ALL_MEMBERS {
+        restore_data_dir(&cluster, member, "new", "").assert_exit_code(0);
+    }
+    [0, 2].into_iter().for_each(|member| cluster.launch(member));
+    cluster.wait_until_ready(&[0, 2]).await;
+    cluster.replace_forming_arguments(1, &[]);
     cluster.restart(1).await;
     for member in [0, 1] {
         let has_alarm = async || cluster.status(member).await["alarms"].to_string().contains("split-restore");
@@ -148,8 +185,8 @@ async fn separately_started_restored_members_raise_the_split_restore_alarm() {
 
     cluster.kill(1);
     cluster.delete_data_dir(1);
-    restore_data_dir(&cluster, 2, "new", "").assert_exit_code(0);
-    [1, 2].into_iter().for_each(|member| cluster.launch(member));
+    cluster.replace_forming_arguments(1, &["--join", &cluster.peer_url(0)]);
+    cluster.launch(1);
     assert_single_healthy_cluster(&mut cluster).await;
 }
 

@@ -3,9 +3,10 @@
 //! A page can send simple requests to any address without a preflight, and its own host name can resolve to 127.0.0.1.
 //! Browsers send headers that reveal a request's origin. curl and libraries send none of them and are not affected.
 
+use super::credentials::client_ip;
 use crate::api::errors::problem::Problem;
 use crate::api::errors::status::Code;
-use crate::api::{Body, Options};
+use crate::api::{Body, Options, State};
 use hyper::header::{
     ACCEPT_LANGUAGE, ACCESS_CONTROL_ALLOW_HEADERS, ACCESS_CONTROL_ALLOW_METHODS, ACCESS_CONTROL_ALLOW_ORIGIN,
     ACCESS_CONTROL_EXPOSE_HEADERS, ACCESS_CONTROL_MAX_AGE, ACCESS_CONTROL_REQUEST_METHOD, HeaderMap, HeaderName,
@@ -19,13 +20,17 @@ const SEC_FETCH_SITE: HeaderName = HeaderName::from_static("sec-fetch-site");
 const SEC_FETCH_MODE: HeaderName = HeaderName::from_static("sec-fetch-mode");
 
 /// Refuses cross-origin writes, and browser requests that could come from DNS rebinding.
-pub(crate) fn reject_cross_site(parts: &Parts, options: &Options) -> Result<(), Problem> {
+pub(crate) fn reject_cross_site(parts: &Parts, state: &State) -> Result<(), Problem> {
+    let is_local = || client_ip(&parts.extensions).is_some_and(|client| client.is_loopback());
+    let relies_on_loopback =
+        state.options.listen.ip().is_loopback() || (is_local() && state.service.auth().is_loopback_only());
+    check_origin(parts, &state.options, relies_on_loopback)
+}
+
+fn check_origin(parts: &Parts, options: &Options, relies_on_loopback: bool) -> Result<(), Problem> {
     // A plain HTTP navigation to a rebound name carries neither Origin nor Sec-Fetch-*, so any sign of a browser
     // counts.
-    if options.listen.ip().is_loopback()
-        && is_from_browser(&parts.headers)
-        && !host(parts).is_some_and(is_loopback_host)
-    {
+    if relies_on_loopback && is_from_browser(&parts.headers) && !host(parts).is_some_and(is_loopback_host) {
         return Err(Problem::new(
             Code::CrossSite,
             "to prevent DNS rebinding, a browser must use a loopback host name to reach this loopback address",
@@ -160,7 +165,12 @@ mod tests {
         for (name, value) in headers {
             request = request.header(*name, *value);
         }
-        reject_cross_site(&request.body(()).unwrap().into_parts().0, &test_options(listen)).is_ok()
+        check_origin(
+            &request.body(()).unwrap().into_parts().0,
+            &test_options(listen),
+            listen.parse::<std::net::SocketAddr>().unwrap().ip().is_loopback(),
+        )
+        .is_ok()
     }
 
     const LOOPBACK: &str = "127.0.0.1:2379";

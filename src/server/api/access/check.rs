@@ -7,6 +7,7 @@
 //! protocol formats a refusal.
 
 use super::credentials::{Credentials, client_ip};
+use super::other_hosts;
 use super::recheck::{AccessRecheck, Recheck};
 use super::resolve_namespace::is_non_default_namespace;
 use super::token_expiry::TokenLimits;
@@ -111,6 +112,8 @@ pub(in crate::api) enum IdentifyError {
     Namespace(Failure),
     MalformedCredentials(AuthRefusal),
     Entry(Failure),
+    /// The client is on another host, and the member is open.
+    LoopbackOnly,
     /// The request exceeds this namespace's limit per second.
     Throttled(Service, Rejection),
 }
@@ -152,6 +155,13 @@ impl AccessCheck<'_> {
         if runs_on == RunsOn::Leader && auth.mode() == AuthMode::Off {
             Box::pin(auth.catch_up_with_leader(self.choose_wait())).await.map_err(IdentifyError::Entry)?;
         }
+        let needs_authentication = other_hosts::needs_authentication(self.extensions, state);
+        if needs_authentication && !auth.is_enabled() {
+            let has_credentials = !matches!(credentials, Credentials::Nothing);
+            if !(has_credentials && Box::pin(auth.confirm_enabled()).await) {
+                return Err(IdentifyError::LoopbackOnly);
+            }
+        }
         let (Bearer { caller, ends_ms }, entered) = match login.identify_and_route(named, home, shown, from).await {
             Ok(found) => found,
             Err(failure) => {
@@ -180,6 +190,10 @@ impl AccessCheck<'_> {
             .then(|| service.namespace_table().find_caller_namespace(&caller));
         let authority = home.as_ref().unwrap_or(service);
         let permission = self.authorize(authority, &caller).await;
+        // Authentication may have been turned off during the checks above, which then admit anybody.
+        if needs_authentication && caller == Caller::Anonymous && permission.is_ok() {
+            return Err(IdentifyError::LoopbackOnly);
+        }
         let counted = count_request(&entered, || Sender::from(&caller), permission.is_ok().then_some(self.priority))?;
         Ok(IdentifiedCaller {
             access_recheck: AccessRecheck::new(authority, &caller, self.required_access),

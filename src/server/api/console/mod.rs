@@ -2,7 +2,7 @@
 
 mod files;
 
-use super::Options;
+use super::State;
 use super::access::browser::reject_cross_site;
 use super::errors::problem::Problem;
 use super::errors::problem::ProblemContext;
@@ -73,7 +73,7 @@ fn accepts_gzip(headers: &HeaderMap) -> bool {
 }
 
 /// Serves a console file, or hands the request back if it is not for the console.
-pub(super) fn try_serve_file(request: Request, options: &Options) -> ControlFlow<Response, Request> {
+pub(super) fn try_serve_file(request: Request, state: &State) -> ControlFlow<Response, Request> {
     let path = request.uri().path();
     if !matches!(*request.method(), Method::GET | Method::HEAD) {
         return Continue(request);
@@ -91,7 +91,7 @@ pub(super) fn try_serve_file(request: Request, options: &Options) -> ControlFlow
         return Continue(request);
     };
     let (parts, _) = request.into_parts();
-    Break(match reject_cross_site(&parts, options) {
+    Break(match reject_cross_site(&parts, state) {
         Ok(()) => file_response(file, &parts.headers),
         Err(problem) => problem_response(problem),
     })

@@ -9,7 +9,7 @@ use crate::api::State;
 use crate::api::access::check::{AccessCheck, IdentifiedCaller, IdentifyError, Protocol, Scope};
 use crate::api::access::credentials::client_ip;
 use crate::api::access::token_expiry::TokenLimits;
-use crate::api::access::{browser, resolve_namespace};
+use crate::api::access::{browser, other_hosts, resolve_namespace};
 use crate::api::call::Call;
 use crate::api::errors::limits;
 use crate::api::errors::problem::Problem;
@@ -158,6 +158,9 @@ async fn identify_caller(
         IdentifyError::Entry(failure) => {
             trail.inspect(|trail| trail.record_access_denial(&failure));
             limits::explain_login_failure(failure)
+        }
+        IdentifyError::LoopbackOnly => {
+            Problem::new(Code::LoopbackOnly, other_hosts::PROBLEM).with_hint(other_hosts::describe_ways_out(state))
         }
         IdentifyError::Throttled(service, rejection) => {
             limits::add_limit_details(Failure::from(rejection).into(), operation, &service)

@@ -159,7 +159,7 @@ fn dispatch_by_protocol(
     if etcd::is_gateway_path(request.uri().path()) {
         return Box::pin(serve_etcd_gateway(Arc::clone(state), Arc::clone(api), request));
     }
-    let request = match console::try_serve_file(request, &state.options) {
+    let request = match console::try_serve_file(request, state) {
         ControlFlow::Break(page) => return Box::pin(ready(page)),
         ControlFlow::Continue(request) => request,
     };
@@ -202,7 +202,7 @@ async fn serve_etcd_gateway(state: Arc<State>, api: Arc<EtcdApi>, request: Reque
     let started = state.clock.monotonic();
     let (parts, body) = request.into_parts();
     let origin = parts.headers.clone();
-    let mut answer = if let Err(problem) = browser::reject_cross_site(&parts, &state.options) {
+    let mut answer = if let Err(problem) = browser::reject_cross_site(&parts, &state) {
         let request_id = request_id::find_or_generate(&parts.headers, &state);
         error_response(&state.service, problem, &request_id, true, false).map(axum::body::Body::new)
     } else if let Some(preflight) = browser::preflight_response(&parts, &state.options) {

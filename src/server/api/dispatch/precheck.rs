@@ -32,7 +32,7 @@ pub(super) enum NextStep {
 pub(super) fn precheck_request(parts: &Parts, found: RouteMatch, state: &State) -> RouteDecision {
     let operation = if let RouteMatch::Operation { operation, .. } = found { Some(operation) } else { None };
     if !is_relayed(parts)
-        && let Err(problem) = browser::reject_cross_site(parts, &state.options)
+        && let Err(problem) = browser::reject_cross_site(parts, state)
     {
         return RouteDecision { operation, next: NextStep::Reject(problem) };
     }

@@ -33,6 +33,7 @@ codes! {
     TlsRequired,
     Forbidden,
     CrossSite,
+    LoopbackOnly,
     KeyNotFound,
     LeaseNotFound,
     NoSuchRoute,
@@ -158,6 +159,7 @@ impl Code {
             Self::Forbidden => new_code_info(403, "forbidden", "Forbidden"),
             Self::CrossSite => new_code_info(403, "cross-site", "Refused for a browser")
                 .with_hint("allow the page's origin with --cors-origin"),
+            Self::LoopbackOnly => new_code_info(403, "loopback-only", "Refused for another host"),
             Self::KeyNotFound => new_code_info(404, "key-not-found", "Key not found"),
             Self::LeaseNotFound => new_code_info(404, "lease-not-found", "Lease not found"),
             Self::NoSuchRoute => {
@@ -523,6 +525,7 @@ mod tests {
 400 tls-required
 403 forbidden
 403 cross-site
+403 loopback-only
 404 key-not-found
 404 lease-not-found
 404 no-such-route

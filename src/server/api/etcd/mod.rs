@@ -34,8 +34,8 @@ pub(super) use call_metrics::read_method_totals;
 use super::State;
 use super::access::check::{AccessCheck, IdentifiedCaller, IdentifyError, Protocol, RequiredAccess};
 use super::access::recheck::AccessRecheck;
-use super::access::resolve_namespace;
 use super::access::token_expiry::{TokenEnd, TokenLimits};
+use super::access::{other_hosts, resolve_namespace};
 use super::relay::{Continuation, Relay, Relayed, RepeatableRequest, resume_after_moves};
 use crate::api::headers::find_header;
 use crate::api::long_request::LongRequest;
@@ -272,6 +272,14 @@ impl Etcd {
             }
             Err(IdentifyError::MalformedCredentials(refusal)) => refusal.into(),
             Err(IdentifyError::Entry(failure)) => failure,
+            Err(IdentifyError::LoopbackOnly) => {
+                let message = format!(
+                    "etcdserver: {}: {}",
+                    other_hosts::PROBLEM,
+                    other_hosts::describe_ways_out(&self.handler.state)
+                );
+                return Err(Status::permission_denied(message));
+            }
             Err(IdentifyError::Throttled(_, rejection)) if path == WATCH && extensions.get::<ByGateway>().is_none() => {
                 // A refusal on the stream would end the client's watch for good.
                 return Err(failure_to_status(&rejection.into()));

@@ -7,12 +7,13 @@ use super::Relayed;
 use crate::api::State;
 use crate::api::access::check::{Protocol, RequiredAccess, Scope};
 use crate::api::access::credentials::{Credentials, find_certified_name};
-use crate::api::access::resolve_namespace;
+use crate::api::access::{other_hosts, resolve_namespace};
 use crate::model::group::GroupId;
 use crate::model::namespace::{DEFAULT_NAME, USER_NAMESPACE_HEADER};
 use crate::model::{AuthRefusal, Failure, Rejection};
 use crate::net::OverCapacity;
 use crate::service::Admits;
+use crate::service::auth::AuthMode;
 use hyper::http::request::Parts;
 use std::sync::Arc;
 
@@ -42,6 +43,13 @@ impl Route<'_> {
         if self.required_access.scope == Scope::Member
             || extensions.get::<Relayed>().is_some()
             || extensions.get::<OverCapacity>().is_some()
+        {
+            return None;
+        }
+        let is_public = self.required_access.admits == Admits::Anybody;
+        if !is_public
+            && other_hosts::needs_authentication(extensions, state)
+            && state.service.auth().mode() != AuthMode::On
         {
             return None;
         }

@@ -554,6 +554,11 @@ impl View {
         (self.authorizer().is_auth_enabled(), self.root.auth.revision())
     }
 
+    /// Whether this store has never had a key or an account, and has no namespaces.
+    pub(crate) fn is_unused(&self) -> bool {
+        self.revision() == 1 && self.root.auth.is_unchanged() && self.root.namespaces.iter().next().is_none()
+    }
+
     /// Looks up a login token or a named token. Returns `None` if it is unknown or has expired.
     #[must_use]
     pub fn token(&self, hash: &TokenHash) -> Option<TokenInfo> {

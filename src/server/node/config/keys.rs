@@ -136,7 +136,8 @@ pub const KEYS: &[KeyDef] = &[
         "bootstrap-expect",
         "COUNT",
         "0",
-        "Form a new cluster once this many members have found each other through --join; not for later members",
+        "Form a new cluster once this many members have found each other through --join, among them a majority of those \
+         that it lists; not for later members",
     ),
     key("join", "URL,…", "", "Peer URLs of members to form a cluster with, or of a cluster to join; may be repeated"),
     key(
@@ -256,6 +257,20 @@ pub const KEYS: &[KeyDef] = &[
         "DURATION",
         "10m",
         "How often to send progress notifications to etcd watches that request them",
+    ),
+    key(
+        "initial-root-password-file",
+        "FILE",
+        "",
+        "Turn on authentication in a new cluster before it serves anything, with the password in this file for the user \
+         root. It has no effect on a cluster that has been used",
+    ),
+    key(
+        "allow-open-access",
+        "true|false",
+        "false",
+        "Let other hosts read and change all data, and add members, while neither logins nor client certificates are \
+         required. Without it, such a member serves only its own host",
     ),
     key(
         "auth-token",

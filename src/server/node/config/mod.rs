@@ -170,6 +170,11 @@ impl Config {
             let others = etcd::list_other_peer_urls(text("initial-cluster"), text("name"));
             override_settings(&mut settings, vec![("join", others), ("initial-cluster", String::new())], Source::Flag);
         }
+        // Consent that an etcd flag implies gives way to a setting of the operator's own.
+        let is_undecided = settings.get("allow-open-access").is_some_and(|setting| setting.source == Source::Default);
+        if let Some(source) = etcd.find_consent_to_open_access().filter(|_| is_undecided) {
+            override_settings(&mut settings, vec![("allow-open-access", "true".to_owned())], source);
+        }
         warnings.extend(etcd.warnings);
         problems.extend(etcd.problems);
         if !problems.is_empty() {
@@ -403,6 +408,8 @@ impl SettingsParser<'_> {
             disk_stall_abort: self.parse_disk_stall_abort(),
             watch_progress_notify_interval: self
                 .parse_duration("watch-progress-notify-interval", Duration::from_millis(100)),
+            initial_root_password_file: self.optional_path("initial-root-password-file"),
+            allows_open_access: self.parse_setting("allow-open-access", parse::boolean, false),
             auth_token_ttl: self.parse_auth_token_ttl(),
             auth_token: self.parse_setting("auth-token", jwt::parse_auth_token, None),
             oidc: self.parse_oidc(),
@@ -509,7 +516,7 @@ impl SettingsParser<'_> {
             return if members.len() == 1 { Forming::Alone } else { Forming::Static(members) };
         }
         match (expect, join.is_empty()) {
-            (0, true) | (1, _) => Forming::Alone,
+            (0 | 1, true) => Forming::Alone,
             (0, false) => Forming::Join(join),
             (expect, false) => Forming::Expect { expect, join },
             (_, true) => {

@@ -26,6 +26,7 @@ impl Settings {
             named("tls-key").or_else(|| named("tls-cert")),
             named("peer-tls-key").or_else(|| named("peer-tls-cert")),
             named("cluster-secret-file"),
+            named("initial-root-password-file"),
             named("backup-key-file"),
             self.auth_token.as_ref().and_then(|token| Some(("auth-token", token.private.clone()?))),
         ];

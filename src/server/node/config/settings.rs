@@ -2,13 +2,14 @@
 
 use super::{
     AuditTarget, AutoCompact, Backup, Config, ConfigError, ElectionTimeout, Forming, LogFormat, MetricsAddress, Oidc,
-    OwnTokenFiles, Setting, SettingsParser, ShownSetting, Tls, list_defaults,
+    OwnTokenFiles, Setting, SettingsParser, ShownSetting, Tls, TlsMode, list_defaults,
 };
 use crate::model::limits::memory_shares::MemoryShares;
 use crate::net::Proxies;
-use crate::net::tls::{Naming, ServerFiles};
+use crate::net::tls::{ClientAuth, Naming, ServerFiles};
 use crate::service::Invitation;
 use crate::service::audit::AuditOptions;
+use crate::service::auth::{OpenAccess, OpenPolicy};
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -67,6 +68,8 @@ pub struct Settings {
     /// How long a disk write may stall before the process exits. `None` means no limit.
     pub(crate) disk_stall_abort: Option<Duration>,
     pub(crate) watch_progress_notify_interval: Duration,
+    pub(crate) initial_root_password_file: Option<PathBuf>,
+    pub(crate) allows_open_access: bool,
     pub(crate) auth_token_ttl: Duration,
     pub(crate) auth_token: Option<OwnTokenFiles>,
     pub(crate) oidc: Option<Oidc>,
@@ -102,6 +105,23 @@ impl Settings {
         let given = shown.iter().map(|shown| (shown.name, Setting { text: shown.value.clone(), source: shown.source }));
         let config = Config { settings: list_defaults().chain(given).collect(), file: None, warnings: Vec::new() };
         SettingsParser { config: &config, problems: Vec::new() }.parse_all()
+    }
+
+    pub(crate) fn to_open_policy(&self) -> OpenPolicy {
+        let requires_certificate =
+            |tls: &Tls| tls.mode == TlsMode::Require && tls.files.client_auth == ClientAuth::Required;
+        let access = match (self.tls.as_ref().is_some_and(requires_certificate), self.allows_open_access) {
+            (true, _) => OpenAccess::Certified,
+            (false, true) => OpenAccess::Anybody,
+            (false, false) => OpenAccess::Loopback,
+        };
+        let namespace_addresses = self.listen_namespace.iter().map(|(_, address)| address);
+        let mut addresses = self.listen_client_too.iter().chain([&self.listen_client]).chain(namespace_addresses);
+        OpenPolicy {
+            access,
+            is_exposed: addresses.any(|address| !address.ip().is_loopback()) || !self.proxies.is_empty(),
+            has_initial_root_password: self.initial_root_password_file.is_some(),
+        }
     }
 
     /// Replaces client port 0 with the port that was actually bound, also in the default advertised URL.

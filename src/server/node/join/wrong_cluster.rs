@@ -144,7 +144,7 @@ impl Detector {
         // store that looks like it was just created by accident stops.
         let is_still_alone = self.was_founded_alone_now && self.consensus.roster().list().len() <= 1;
         let is_very_new = self.was_formed_with_others_now && uptime < NEW_CLUSTER_TIME;
-        !(is_still_alone || is_very_new) || self.service.accounts().has_users()
+        !(is_still_alone || is_very_new) || self.service.accounts().has_added_users()
     }
 
     async fn stop_serving(&self, reason: String) {

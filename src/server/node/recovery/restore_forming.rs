@@ -4,12 +4,13 @@
 //! lowest name among those that wait founds the cluster: it announces that, and then asks the others once more. Of two
 //! members that can reach each other, at most one therefore becomes a founder.
 //!
-//! Invariant: after a restore with `--initial-cluster` all named members are voters from the start, and each binds
-//! itself to one cluster only, so at most one cluster can elect a leader. Without that flag a member starts alone if it
-//! must, and `watch_for_split` keeps asking. This module must not know what is on disk.
+//! Invariants: a cluster is founded only with a majority of the members that the restore or the settings list. All that
+//! are listed by name are voters from the start, and each binds itself to one cluster only, so at most one cluster can
+//! elect a leader. Members whose lists differ can still found two, so `watch_for_split` keeps asking. This module must not
+//! know what is on disk.
 
 use super::restore_marker::{Contact, Origin, Phase, RestoreMarker};
-use crate::node::config::Forming;
+use crate::node::config::{Forming, Settings};
 use crate::node::data_dir::identity::Identity;
 use crate::node::data_dir::member_key::Met;
 use crate::node::error::{NodeError, setting_error};
@@ -18,9 +19,12 @@ use crate::node::join::progress::WaitLogger;
 use crate::node::join::server::{Answer, JoinHandler, Question, Report, Stage, Told};
 use crate::raft::{Consensus, Member, MemberId};
 use crate::service::Service;
+use crate::service::auth::OpenAccess;
 use futures_util::future::join_all;
 use std::collections::BTreeMap;
+use std::net::Ipv4Addr;
 use std::time::Duration;
+use tenure_dial::Address;
 
 /// How long a founder waits for members that it could do without.
 const GRACE_PERIOD: Duration = Duration::from_secs(3);
@@ -99,6 +103,7 @@ struct FoundingRules<'a> {
     key: u128,
     /// Every member that answers has shown the cluster's secret, or a certificate of its authority.
     are_peers_verified: bool,
+    open_access: OpenAccess,
 }
 
 impl FoundingRules<'_> {
@@ -123,42 +128,71 @@ impl FoundingRules<'_> {
         let present: Vec<&Peer> = peers.iter().filter(|peer| self.find_reason_to_exclude(peer).is_none()).collect();
         let absent: Vec<String> =
             peers.iter().filter_map(|peer| self.find_reason_to_exclude(peer)).chain(failures.clone()).collect();
-        let has_majority = present.len() + 1 > self.origin.voters.len() / 2;
+        let listed_count = 1 + peers.len() + failures.len();
+        let majority = listed_count / 2 + 1;
+        let has_majority = present.len() + 1 >= majority;
         if has_majority && (absent.is_empty() || waited >= GRACE_PERIOD) {
             return Decision::FoundCluster(present);
         }
-        Decision::Wait(format!("restored from a backup, and waiting for other members: {}", absent.join("; ")))
+        let mut reason = format!(
+            "restored from a backup, and waiting for other members, because the cluster needs {majority} of the \
+             {listed_count} that are listed: {}",
+            absent.join("; ")
+        );
+        if self.origin.voters.is_empty() {
+            reason +=
+                ". To start this member alone, remove initial-cluster, join and bootstrap-expect from its settings";
+        }
+        Decision::Wait(reason)
     }
 
     /// Returns the reason why a peer cannot be one of the initial voters, if there is one.
     fn find_reason_to_exclude(&self, peer: &Peer) -> Option<String> {
         let Report { card, stage, label, .. } = &peer.report;
         let objection = match stage {
-            _ if peer.contact.name.as_ref() != Some(&card.name) => "is not listed at that address in --initial-cluster",
+            _ if peer.contact.name.as_ref().is_some_and(|listed| *listed != card.name) => {
+                "is not listed at that address in --initial-cluster"
+            }
+            _ if card.name == self.name => "has the same --name as this member",
             Stage::Waiting if peer.has_same_origin => return None,
             Stage::Waiting => &format!("was restored from another backup or with other options, from {label}"),
-            Stage::Empty if self.are_peers_verified || !self.origin.is_auth_enabled => return None,
+            Stage::Empty if peer.contact.name.is_some() && self.may_get_data(&peer.contact.url) => return None,
             Stage::Empty => {
-                "has no data, and the backup has authentication on: restore it too, or give all members \
-                 --cluster-secret-file or --peer-tls-cert"
+                "has no data, and no credential to get it: restore it too, or give all members the same \
+                 --initial-cluster, and --cluster-secret-file or --peer-tls-cert"
             }
             Stage::Starting | Stage::Serving | Stage::Other => "was not restored from this backup",
         };
         Some(format!("{} at {} {objection}", card.name, peer.contact.url))
     }
+
+    /// Whether an empty member at this URL could join the restored cluster.
+    fn may_get_data(&self, url: &str) -> bool {
+        let address = Address::parse(url).ok().and_then(|address| match address.host() {
+            "localhost" => Some(Ipv4Addr::LOCALHOST.into()),
+            host => host.trim_matches(['[', ']']).parse().ok(),
+        });
+        self.are_peers_verified || (!self.origin.is_auth_enabled && self.open_access.admits(address))
+    }
 }
 
 /// Waits until a restored member has founded or joined its cluster. Returns at once for any other member.
 pub(in crate::node) async fn found_or_join_restored_cluster(
-    forming: &Forming,
+    config: &Settings,
     reception: &JoinHandler,
     asker: &FormingClient,
 ) -> Result<(), NodeError> {
     let Some(mut marker) = reception.restore_marker().filter(RestoreMarker::is_undecided) else { return Ok(()) };
     let (name, tls) = (reception.own_card().name, &asker.settings.tls);
-    marker.awaited = list_contacts(&marker, forming, &name)?;
+    marker.awaited = list_contacts(&marker, &config.forming, &name)?;
     let are_peers_verified = asker.secret.is_some() || tls.is_by_authority;
-    let rules = FoundingRules { origin: &marker.origin, name: &name, key: tls.key().hash(), are_peers_verified };
+    let rules = FoundingRules {
+        origin: &marker.origin,
+        name: &name,
+        key: tls.key().hash(),
+        are_peers_verified,
+        open_access: config.to_open_policy().access,
+    };
     let (began, mut progress, mut is_founding) = (asker.clock.monotonic(), WaitLogger::new(asker), false);
     marker.phase = loop {
         let survey = survey_peers(&marker.awaited, reception, asker).await;
@@ -218,7 +252,7 @@ fn plan_founding(marker: &RestoreMarker, present: &[&Peer], reception: &JoinHand
             .iter()
             .map(|Peer { report, key, .. }| (report.card.restored_member_id(*key), report.card.to_member(Some(*key)))),
     );
-    for (name, url) in &marker.origin.voters {
+    for (name, url) in marker.awaited.iter().filter_map(|contact| Some((contact.name.as_ref()?, &contact.url))) {
         if voters.values().all(|voter| voter.name != *name) {
             let expected = Member { name: name.clone(), peer_url: url.clone(), ..Member::default() };
             voters.insert(Identity::fresh(&*asker.entropy).node_id, expected);
@@ -226,12 +260,6 @@ fn plan_founding(marker: &RestoreMarker, present: &[&Peer], reception: &JoinHand
     }
     let names = voters.values().map(|voter| voter.name.as_str()).collect::<Vec<_>>().join(", ");
     tracing::info!(backup = marker.origin.label, voters = names, "creating the restored cluster");
-    if voters.len() <= marker.awaited.len() {
-        tracing::warn!(
-            "starting without some of the members listed in the settings. If they were restored too and cannot reach \
-             this one, they form a second cluster. Restoring with --initial-cluster prevents this"
-        );
-    }
     Phase::Founding { founder: own.node_id, voters }
 }
 

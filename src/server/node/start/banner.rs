@@ -1,18 +1,13 @@
 //! The startup banner, printed to standard error before the log lines of normal operation.
 
 use crate::net::Listener;
-use crate::net::tls::{ClientAuth, format_unix_seconds};
+use crate::net::tls::format_unix_seconds;
 use crate::node::config::{Settings, TlsMode};
 use crate::raft::Consensus;
 use crate::service::Service;
-use crate::service::auth::AuthMode;
+use crate::service::auth::{AuthMode, OpenAccess};
 use crate::telemetry::build::{INSTALL_COMMAND, IS_OPTIMISED};
 use serde_json::json;
-use std::net::SocketAddr;
-use std::time::Duration;
-
-const CATCH_UP_WAIT: Duration = Duration::from_secs(60);
-const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
 #[expect(clippy::print_stderr, reason = "the one greeting of a server started by a person")]
 pub(in crate::node) fn print_banner(
@@ -37,7 +32,11 @@ pub(in crate::node) fn print_banner(
     let auth_status = match (auth, is_local) {
         (AuthMode::On, _) => "auth on",
         (AuthMode::Off, true) => "no auth",
-        (AuthMode::Off, false) => "NO AUTH",
+        (AuthMode::Off, false) => match config.to_open_policy().access {
+            OpenAccess::Loopback => "no auth, so this host only",
+            OpenAccess::Certified => "client certificates",
+            OpenAccess::Anybody => "NO AUTH",
+        },
         (AuthMode::Unknown, _) => "auth not known yet",
     };
     let place = if is_local { " (loopback)" } else { "" };
@@ -89,32 +88,4 @@ pub(in crate::node) fn print_banner(
         )
     };
     eprintln!("{greeting}");
-}
-
-/// Returns a task that warns if other hosts can connect without TLS or authentication. It first waits until this member
-/// has caught up, because only then does it know whether authentication is on.
-pub(in crate::node) fn warn_if_exposed(
-    config: &Settings,
-    address: SocketAddr,
-    service: Service,
-    consensus: Consensus,
-) -> impl Future<Output = ()> + use<> {
-    let requires_tls = config.tls.as_ref().is_some_and(|tls| tls.mode == TlsMode::Require);
-    let requires_certificate = config.tls.as_ref().is_some_and(|tls| tls.files.client_auth == ClientAuth::Required);
-    async move {
-        if address.ip().is_loopback() {
-            return;
-        }
-        while !consensus.wait_recovered(CATCH_UP_WAIT).await {
-            // The wait also fails, and at once, if Raft has stopped.
-            tokio::time::sleep(RETRY_PAUSE).await;
-        }
-        let missing = match (requires_tls, requires_certificate || service.auth().is_enabled()) {
-            (true, true) => return,
-            (true, false) => "without authentication: anyone who can connect can read and write everything",
-            (false, true) => "without TLS: passwords, tokens and values can be read in transit",
-            (false, false) => "without TLS or authentication: anyone who can connect can read and write everything",
-        };
-        tracing::warn!(%address, "accepting connections from other hosts {missing}");
-    }
 }

@@ -3,6 +3,7 @@
 
 pub(crate) mod backup_tasks;
 pub(super) mod banner;
+pub(super) mod initial_access;
 pub(super) mod open_files;
 pub(super) mod wiring;
 
@@ -36,7 +37,7 @@ use crate::net::{Listener, Port};
 use crate::peer::{self, PeerServer, PeerTransport, Settings as PeerSettings};
 use crate::raft::{Consensus, DiskStall, Groups, Incarnation, Options, Parts, has_had_entries};
 use crate::service::auth::jwt::OwnTokens;
-use crate::service::{Lessor, Watchers};
+use crate::service::{Lessor, Password, Watchers};
 use crate::storage::snapshot::SnapshotStore;
 use crate::telemetry::Metrics;
 use crate::watch::{Hub, HubOptions, Hubs, LateHistory};
@@ -109,6 +110,7 @@ pub(super) struct ConfiguredFiles {
     pub(super) own_tokens: Option<Arc<OwnTokens>>,
     pub(super) oidc_keys: Option<OidcKeyFetcher>,
     pub(super) backup_place: Option<Place>,
+    pub(super) root_password: Option<Password>,
 }
 
 pub(super) async fn open_configured_files(Node { config, clock, .. }: &Node) -> Result<ConfiguredFiles, NodeError> {
@@ -128,7 +130,8 @@ pub(super) async fn open_configured_files(Node { config, clock, .. }: &Node) -> 
     if let (Some(place), Some(file)) = (&backup_place, key_file) {
         check_key_file(file, place).await.map_err(|error| setting_error(format!("--backup-key-file {error}")))?;
     }
-    Ok(ConfiguredFiles { tls, audit_log, own_tokens, oidc_keys: lookup, backup_place })
+    let root_password = initial_access::read_root_password(config)?;
+    Ok(ConfiguredFiles { tls, audit_log, own_tokens, oidc_keys: lookup, backup_place, root_password })
 }
 
 /// What the data directory records about this member.
@@ -192,7 +195,15 @@ pub(super) fn open_peer_port(
     };
     let adoptable = !matches!(config.forming, Forming::Alone);
     let session = entropy.next_u64();
-    let pass = Credentials { key: key.clone(), secret, uses_peer_ca: is_by_authority, clock: clock.clone(), session };
+    let open_access = config.to_open_policy().access;
+    let pass = Credentials {
+        key: key.clone(),
+        secret,
+        uses_peer_ca: is_by_authority,
+        open_access,
+        clock: clock.clone(),
+        session,
+    };
     let restore = RestoreState::new(marker, matches!(config.forming, Forming::Static(_)));
     let reception = JoinHandler::new(data.clone(), id, at, pass, adoptable, restore, tasks.clone());
     let door = PeerServer::new(reception.to_peer_callback(), member_tls.clone(), clock.clone(), metrics.peers.clone());
@@ -217,7 +228,7 @@ pub(super) async fn wait_for_cluster(
     let Node { config, clock, metrics, tasks, disk, data, .. } = node;
     let PeerNetwork { reception, asker, .. } = peers;
     // This may change the log and the snapshots, so they are opened afterwards.
-    let settled = restore_forming::found_or_join_restored_cluster(&config.forming, reception, asker);
+    let settled = restore_forming::found_or_join_restored_cluster(config, reception, asker);
     supervisor.report_ready_if_slow(waiting::serve_while_forming(listener, tasks, settled)).await?;
     let stores = stores::open(data, config.shares.group_0, clock, metrics, disk).map_err(|error| match error {
         NodeError::Log(error) => NodeError::Log(suggest_recover(error, config)),

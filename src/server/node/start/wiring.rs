@@ -79,6 +79,7 @@ pub(in crate::node) fn start_service(
     );
     service.memory().set_shares(config.shares);
     service.passwords().set_policy(PasswordPolicy::new(config.password_min_length, config.password_retry_delay));
+    service.auth().set_open_policy(config.to_open_policy());
     service.ports().set_own_listeners(config.listen_namespace.clone());
     if let Some(reason) = out_of_service {
         service.health().take_out_of_service(reason);

@@ -6,7 +6,7 @@
 use super::guests::{GuestChanges, sort_and_dedup};
 use super::password::Attempt;
 use super::password_checker::Purpose;
-use super::{Password, names, reject_auth};
+use super::{OpenPolicy, Password, names, reject_auth};
 use crate::machine::{
     AUTH_FEATURE_LEVEL, Credentials, FEATURE_LEVEL_0_3, OWNERS_FEATURE_LEVEL, UserInfo, UserResources,
 };
@@ -45,16 +45,42 @@ impl Accounts<'_> {
         self.enable_auth(context).await.map(drop)
     }
 
-    /// # Errors
-    /// `Invalid` in a namespace while the cluster has authentication on.
-    pub async fn disable_auth(self, context: &Context) -> Result<Answer<i64>, Failure> {
-        if self.service.auth().is_enforced_by_cluster() {
-            self.core.view().require_access(&context.caller, &Need::Administer)?;
-            let problem =
-                "authentication cannot be disabled in a namespace while it is enabled for the cluster".to_owned();
-            return Err(Rejection::invalid("enabled", problem).into());
+    /// Creates root and turns authentication on, in one log entry. Does nothing if another member has done that, or if
+    /// the cluster has been used meanwhile.
+    pub(crate) async fn close_new_cluster(self, context: &Context, password: Password) -> Result<(), Failure> {
+        let password = Some(self.hash_password(context, ROOT, password).await?);
+        self.core.read_barrier(context).await?;
+        if !self.core.view().is_unused() {
+            return Ok(());
         }
-        self.propose_change(context, AuthCommand::Disable).await
+        let changes = vec![
+            AuthCommand::UserAdd { name: ROOT.to_owned(), password },
+            AuthCommand::UserGrant { user: ROOT.to_owned(), role: ROOT.to_owned() },
+            AuthCommand::Enable,
+        ];
+        match self.propose_changes(context, changes).await {
+            Ok(_) => tracing::info!("created the user root, and turned authentication on"),
+            Err(Failure::Rejected(Rejection::Auth(AuthRefusal::UserExists(_)))) => {}
+            Err(failure) => return Err(failure),
+        }
+        self.core.read_barrier(context).await
+    }
+
+    /// # Errors
+    /// `Invalid` in a namespace while the cluster has authentication on, and if it would lock out other hosts.
+    pub async fn disable_auth(self, context: &Context) -> Result<Answer<i64>, Failure> {
+        let auth = self.service.auth();
+        let locks_out_other_hosts = auth.open_policy().is_some_and(OpenPolicy::locks_out_other_hosts);
+        let problem = if auth.is_enforced_by_cluster() {
+            "authentication cannot be disabled in a namespace while it is enabled for the cluster"
+        } else if self.core.is_default() && auth.is_enabled() && locks_out_other_hosts {
+            "without authentication, this member would refuse all clients on other hosts. To let them read and change \
+             all data, first restart the members with --allow-open-access"
+        } else {
+            return self.propose_change(context, AuthCommand::Disable).await;
+        };
+        self.core.view().require_access(&context.caller, &Need::Administer)?;
+        Err(Rejection::invalid("enabled", problem.to_owned()).into())
     }
 
     pub async fn list_names(self, context: &Context) -> Result<Answer<Vec<String>>, Failure> {
@@ -77,13 +103,12 @@ impl Accounts<'_> {
         self.core.read(context, ReadOptions::default(), |view| view.user_roles(&context.caller, name)).await
     }
 
-    /// Whether any namespace has a user.
-    pub(crate) fn has_users(self) -> bool {
-        self.service
-            .namespace_table()
-            .list_handles()
-            .into_iter()
-            .any(|service| service.core.view().list_user_names().next().is_some())
+    /// Whether somebody has added a user to any namespace. A root that comes from the member's settings does not count.
+    pub(crate) fn has_added_users(self) -> bool {
+        let has_initial_root = self.service.auth().open_policy().is_some_and(|policy| policy.has_initial_root_password);
+        let namespaces = self.service.namespace_table().list_handles().into_iter();
+        namespaces.map(|service| service.core.view().list_user_names().count()).sum::<usize>()
+            > usize::from(has_initial_root)
     }
 
     pub(crate) fn last_login_ms(self, user: &str) -> Option<u64> {

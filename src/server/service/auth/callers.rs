@@ -177,7 +177,7 @@ impl Login<'_> {
                 unlimited(home.unwrap_or(self.service).login().identify_by_certificate(name).await?)
             }
             PresentedCredentials::Token(_) | PresentedCredentials::Password { .. }
-                if !self.confirm_auth_enabled().await =>
+                if !self.service.auth().confirm_enabled().await =>
             {
                 unlimited(Caller::Anonymous)
             }
@@ -265,15 +265,6 @@ impl Login<'_> {
                 .await?;
         }
         Ok(bearer)
-    }
-
-    /// Whether authentication is on, rechecked after a read barrier if it seems off. A request with credentials
-    /// suggests that it is on, and this member may not have applied that yet.
-    async fn confirm_auth_enabled(self) -> bool {
-        if !self.service.auth().is_enabled() && self.core.parts().consensus.state().leader.is_some() {
-            self.core.read_barrier(&Context::system(AUTHENTICATE_TIMEOUT)).await.ok();
-        }
-        self.service.auth().is_enabled()
     }
 
     /// Returns the user of this namespace that a certificate names: `NAME@NAMESPACE`, or `NAME` in `default`. A

@@ -10,6 +10,7 @@ mod callers;
 mod guests;
 pub mod jwt;
 mod names;
+mod open_access;
 mod open_tokens;
 mod password;
 mod password_checker;
@@ -22,6 +23,7 @@ pub(crate) mod tokens;
 
 #[doc(hidden)]
 pub use crate::compat::renamed::service_auth::*;
+pub(crate) use open_access::{Hold, OpenAccess, OpenPolicy};
 pub(crate) use open_tokens::OpenToken;
 pub use password::Password;
 pub(super) use password_checker::PasswordState;
@@ -39,6 +41,7 @@ use super::{Answer, Auth, Context, ReadOptions};
 use crate::machine::{NeedsRights, RequiredRights};
 use crate::model::{AuthRefusal, Caller, Failure, Need, Why};
 use jwt::{OwnTokens, Provider};
+use open_access::OpenState;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
@@ -108,7 +111,7 @@ pub struct AuthStatus {
 pub(crate) enum AuthMode {
     On,
     Off,
-    /// This member's state is new, or damage has set it back, and it has not caught up yet.
+    /// This member's state is new, or damage has set it back, and it has not caught up yet. Or it has a `Hold`.
     Unknown,
 }
 
@@ -125,11 +128,13 @@ pub(super) struct AuthState {
     pub(super) jwt_config: JwtConfig,
     /// Follows the state applied here. Streams check their rights again when it changes.
     changes: watch::Sender<RightsVersion>,
+    open: OpenState,
 }
 
 impl AuthState {
     pub(super) fn new(signed: JwtConfig) -> Self {
-        Self { jwt_config: signed, changes: watch::Sender::new((AuthStatus { enabled: false, auth_revision: 0 }, 0)) }
+        let changes = watch::Sender::new((AuthStatus { enabled: false, auth_revision: 0 }, 0));
+        Self { jwt_config: signed, changes, open: OpenState::default() }
     }
 }
 
@@ -172,7 +177,9 @@ impl<'a> Auth<'a> {
 
     /// A namespace in another group also depends on group 0, which has the cluster's users and tokens.
     pub(crate) fn is_mode_known(self) -> bool {
-        self.core.cluster().is_state_known() && self.core.parts().consensus.is_state_known()
+        self.core.cluster().is_state_known()
+            && self.core.parts().consensus.is_state_known()
+            && self.find_hold().is_none()
     }
 
     /// Waits until the mode is known.
@@ -181,10 +188,18 @@ impl<'a> Auth<'a> {
     /// `NotReady`.
     pub(crate) async fn wait_until_mode_is_known(self, timeout: Duration) -> Result<(), Failure> {
         let (cluster, own) = (self.core.cluster(), &self.core.parts().consensus);
-        let known =
-            async { tokio::join!(cluster.wait_until_state_is_known(timeout), own.wait_until_state_is_known(timeout)) };
+        let known = async {
+            let clock = &self.core.parts().clock;
+            let deadline = clock.monotonic().saturating_add(timeout);
+            let known =
+                tokio::join!(cluster.wait_until_state_is_known(timeout), own.wait_until_state_is_known(timeout));
+            while known == (true, true) && self.find_hold().is_some() && clock.monotonic() < deadline {
+                tokio::time::sleep(RETRY_PAUSE).await;
+            }
+            self.is_mode_known()
+        };
         match self.core.shutdown_token().run_until_cancelled(known).await {
-            Some((true, true)) => Ok(()),
+            Some(true) => Ok(()),
             _ => Err(Failure::not_proposed(Why::NotReady)),
         }
     }
@@ -208,6 +223,15 @@ impl<'a> Auth<'a> {
             }
             tokio::time::sleep(RETRY_PAUSE).await;
         }
+    }
+
+    /// Whether authentication is on, rechecked after a read barrier if it seems off. A request with credentials
+    /// suggests that it is on, and this member may not have applied that yet.
+    pub(crate) async fn confirm_enabled(self) -> bool {
+        if !self.is_enabled() && self.core.parts().consensus.state().leader.is_some() {
+            self.core.read_barrier(&Context::system(AUTHENTICATE_TIMEOUT)).await.ok();
+        }
+        self.is_enabled()
     }
 
     /// Whether the cluster has authentication on and this namespace is not `default`. The namespace cannot turn it off

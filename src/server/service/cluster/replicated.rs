@@ -9,6 +9,7 @@ use crate::machine::{
 };
 use crate::model::log::Command;
 use crate::model::{Failure, Rejection};
+use crate::service::auth::Hold;
 use crate::service::{ClusterSettings, Context, Service};
 use std::sync::Arc;
 use std::time::Duration;
@@ -59,7 +60,8 @@ pub(crate) async fn run_with_txn_limit(
             _ = looks.tick() => {}
             () = settings_changed.notified() => {}
         }
-        if !service.core.is_leader() {
+        // A member that is about to stop an upgrade must not complete it by raising the level.
+        if !service.core.is_leader() || service.auth().find_hold() == Some(Hold::Consent) {
             until_asked = 0;
             continue;
         }

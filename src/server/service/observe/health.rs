@@ -11,6 +11,7 @@ use crate::model::group::{GROUP_0, GroupId};
 use crate::model::namespace::DEFAULT_NAME;
 use crate::model::{Caller, NamespaceId, Revision, to_millis};
 use crate::raft::{DamageReport, DivergenceStatus, LISTED_KEYS_MAX};
+use crate::service::auth::Hold;
 use crate::service::cluster::capacity::Resource;
 use crate::service::{Certificates, Check, Context, Health, Service, Status};
 use crate::telemetry::damage::DamageSample;
@@ -179,13 +180,25 @@ impl<'a> Health<'a> {
             minor("backup", self.describe_backup_alarm()),
         ];
         checks.extend(self.find_damage_alarm().map(|alarm| minor(VALUES_DAMAGED, Some(alarm))));
-        checks.extend(self.explain_unknown_state().map(|why| minor("caught-up", Some(why.to_owned()))));
+        checks.extend(self.explain_lag().map(|why| minor("caught-up", Some(why.to_owned()))));
+        checks.extend(self.explain_hold().map(|why| vital("access", Err(why.to_owned()))));
         checks.extend(groups.flatten());
         checks
     }
 
     /// Says why this member does not know yet whether authentication is on. `None` if it knows.
     pub(crate) fn explain_unknown_state(self) -> Option<&'static str> {
+        self.explain_lag().or_else(|| self.explain_hold())
+    }
+
+    fn explain_hold(self) -> Option<&'static str> {
+        Some(match self.service.auth().find_hold()? {
+            Hold::RootPassword => "this cluster is new, and has not turned authentication on yet",
+            Hold::Consent => "this member needs authentication or --allow-open-access to serve its cluster's clients",
+        })
+    }
+
+    fn explain_lag(self) -> Option<&'static str> {
         let cluster = self.core.cluster();
         (!cluster.is_state_known()).then_some(if cluster.repairs().lacks_entries() {
             "this member has lost log entries to disk damage (alarm log-damaged), and waits for a leader that has them"

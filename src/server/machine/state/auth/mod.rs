@@ -138,6 +138,10 @@ impl AuthState {
         self.enabled
     }
 
+    pub(crate) fn is_unchanged(&self) -> bool {
+        self.revision == FIRST_REVISION
+    }
+
     pub(crate) fn revision(&self) -> i64 {
         self.revision
     }

@@ -8,7 +8,7 @@ mod tls;
 
 pub(super) use file::expand_config_file;
 
-use super::address::{CLIENT_PORT, PEER_PORT};
+use super::address::{CLIENT_PORT, PEER_PORT, listen_client};
 use super::{Source, parse};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -356,6 +356,14 @@ impl TranslatedFlags {
         }
     }
 
+    /// etcd serves every host that can reach an address in `listen-client-urls`. Returns the source of that flag if it
+    /// has such an address.
+    pub(super) fn find_consent_to_open_access(&self) -> Option<Source> {
+        let (urls, source) = self.raw_values.get("listen-client-urls")?;
+        let addresses = listen_client(&convert_listen_urls(urls).ok()?).ok()?;
+        addresses.iter().any(|address| !address.ip().is_loopback()).then_some(*source)
+    }
+
     /// Returns whether `initial-cluster` names an existing cluster that this member should join.
     pub(super) fn is_joining_existing(&self) -> bool {
         self.raw_values.get("initial-cluster-state").is_some_and(|(state, _)| state == "existing")
@@ -491,6 +499,24 @@ mod tests {
         assert_eq!((settings.auto_compact, settings.txn_ops_max), (AutoCompact::Off, 128));
         let settings = load("auto-compaction-mode=revision auto-compaction-retention=100");
         assert_eq!(settings.auto_compact_min_age, Duration::from_secs(300));
+    }
+
+    #[test]
+    fn listen_urls_beyond_loopback_consent_to_open_access() {
+        use crate::node::config::{Config, Layers, Settings};
+        let allows = |flags: &[(&str, &str)], env: &[(&str, &str)]| {
+            let [flags, env] =
+                [flags, env].map(|all| all.iter().map(|&(name, text)| (name.into(), text.into())).collect());
+            let config = Config::from_layers(Layers { flags, env, file: None }).unwrap();
+            Settings::from_config(&config).unwrap().allows_open_access
+        };
+        let (exposed, image) =
+            (("listen-client-urls", "http://0.0.0.0:2379"), ("TENURE_LISTEN_CLIENT", "0.0.0.0:2379"));
+        assert!(allows(&[exposed], &[]));
+        assert!(allows(&[], &[image, ("ETCD_LISTEN_CLIENT_URLS", "http://127.0.0.1:2379,http://192.0.2.1:2379")]));
+        assert!(!allows(&[], &[image, ("ETCD_LISTEN_CLIENT_URLS", "http://localhost:2379")]));
+        assert!(!allows(&[exposed], &[("TENURE_ALLOW_OPEN_ACCESS", "false")]));
+        assert!(!allows(&[], &[image]));
     }
 
     #[test]

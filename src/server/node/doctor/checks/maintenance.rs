@@ -127,7 +127,7 @@ fn check_certificate_expiry(
 
 /// Reports ports that other hosts can reach without authentication or TLS, and users with the role `operator`.
 pub(super) fn check_access_control(examined: &ClusterFacts) -> Vec<Finding> {
-    let (mut open, mut plain) = (Vec::new(), Vec::new());
+    let (mut open, mut loopback_only, mut plain) = (Vec::new(), Vec::new(), Vec::new());
     for (name, own) in examined.member_reports() {
         let listens = [own.setting("listen-client"), own.setting("listen-namespace")].join(",");
         if !listens.split(',').any(is_externally_reachable) {
@@ -135,9 +135,12 @@ pub(super) fn check_access_control(examined: &ClusterFacts) -> Vec<Finding> {
         }
         let speaks_tls = !own.setting("tls-cert").is_empty() || own.setting("tls-auto") == "true";
         let shows = own.setting("tls-client-auth");
-        let is_let_in = speaks_tls && !own.setting("tls-client-ca").is_empty() && matches!(shows, "" | "required");
+        let requires_tls = speaks_tls && matches!(own.setting("tls-mode"), "" | "require");
+        let is_let_in = requires_tls && !own.setting("tls-client-ca").is_empty() && matches!(shows, "" | "required");
         if !examined.has_authentication && !is_let_in {
-            open.push(name);
+            // A member of an earlier release lacks the setting, and serves everybody.
+            let is_protected = own.setting("allow-open-access") == "false";
+            if is_protected { &mut loopback_only } else { &mut open }.push(name);
         }
         if !speaks_tls && examined.has_authentication {
             plain.push(name);
@@ -152,6 +155,15 @@ pub(super) fn check_access_control(examined: &ClusterFacts) -> Vec<Finding> {
         let advice = "either require client certificates with --tls-client-ca, or enable authentication:";
         let finding = Finding::new(Level::Soon, "authentication", problem).with_members(open).with_advice(advice);
         findings.push(finding.with_command("tenure auth enable"));
+    }
+    if !loopback_only.is_empty() {
+        let problem = format!(
+            "authentication is off, so clients on other hosts are refused by {}",
+            join_with_and(&loopback_only)
+        );
+        let advice = "to let them read and change all data, set --allow-open-access. To let them log in, run:";
+        let finding = Finding::new(Level::Soon, "authentication", problem).with_members(loopback_only);
+        findings.push(finding.with_advice(advice).with_command("tenure auth enable"));
     }
     if !examined.operators.is_empty() {
         let names = join_with_and(&examined.operators);

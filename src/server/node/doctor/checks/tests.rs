@@ -366,10 +366,20 @@ fn certificate_backup_and_config_problems_are_reported() {
             |all| {
                 all.has_authentication = false;
                 set_setting(report_mut(all, 2), "listen-client", "127.0.0.1:2379,0.0.0.0:2379");
+                (1..=3).for_each(|at| set_setting(report_mut(all, at), "allow-open-access", "true"));
             },
             Level::Soon,
             "authentication",
             "anyone who can reach n2",
+        ),
+        (
+            |all| {
+                all.has_authentication = false;
+                set_setting(report_mut(all, 2), "listen-client", "0.0.0.0:2379");
+            },
+            Level::Soon,
+            "authentication",
+            "clients on other hosts are refused by n2",
         ),
         (
             |all| set_setting(report_mut(all, 3), "listen-namespace", "team=10.0.0.3:2381"),

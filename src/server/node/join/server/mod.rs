@@ -20,6 +20,7 @@ use crate::node::data_dir::member_key::Met;
 use crate::node::error::{NodeError, setting_error};
 use crate::peer::{Introduction, MeetHandler};
 use crate::raft::{Consensus, Incarnation, Member, MemberId};
+use crate::service::auth::{AuthMode, OpenAccess};
 use crate::service::autopilot::Readmission;
 use crate::service::{Invitation, Service};
 use bytes::Bytes;
@@ -27,6 +28,7 @@ use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fmt;
+use std::net::IpAddr;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -150,6 +152,7 @@ struct Requester {
     key: Option<u128>,
     /// Whether it proved that it has this member's cluster secret.
     has_proven_secret: bool,
+    address: Option<IpAddr>,
 }
 
 /// Handles requests to form or join a cluster. Cheap to clone.
@@ -195,6 +198,8 @@ pub(in crate::node) struct Credentials {
     pub(in crate::node) secret: Option<Secret>,
     /// Whether the peer port requires a certificate from the members' CA.
     pub(in crate::node) uses_peer_ca: bool,
+    /// Who may join without a credential while authentication is off.
+    pub(in crate::node) open_access: OpenAccess,
     pub(in crate::node) clock: Arc<dyn Clock>,
     /// A random number that identifies this process.
     pub(in crate::node) session: u64,
@@ -390,14 +395,19 @@ impl JoinHandler {
 
     pub(in crate::node) fn to_peer_callback(&self) -> MeetHandler {
         let this = self.clone();
-        Arc::new(move |question: Bytes, key| {
+        Arc::new(move |question: Bytes, key, address| {
             let this = this.clone();
-            Box::pin(async move { this.handle_request(&question, key).await })
+            Box::pin(async move { this.handle_request(&question, key, address).await })
         })
     }
 
     /// Decodes, authenticates and answers a request. Plaintext requests use the wire format of releases without TLS.
-    async fn handle_request(&self, question: &Bytes, key: Option<u128>) -> Result<Bytes, String> {
+    async fn handle_request(
+        &self,
+        question: &Bytes,
+        key: Option<u128>,
+        address: Option<IpAddr>,
+    ) -> Result<Bytes, String> {
         let Credentials { key: own, secret, .. } = &self.0.credentials;
         let failed = |fault: crate::model::Fault| fault.to_string();
         let Some(key) = key else {
@@ -410,7 +420,7 @@ impl JoinHandler {
                 );
             }
             let asked = Asked::new(codec::decode("peer's question", question).map_err(failed)?);
-            let told = self.dispatch_request(asked, Requester { key: None, has_proven_secret: false }).await?;
+            let told = self.dispatch_request(asked, Requester { key: None, has_proven_secret: false, address }).await?;
             return codec::encode(&told.answer).map(Bytes::from).map_err(failed);
         };
 
@@ -426,7 +436,8 @@ impl JoinHandler {
             return Err(add_cluster_to_refusal(refusal, &own));
         }
 
-        let mut told = self.dispatch_request(asked, Requester { key: Some(key), has_proven_secret: is_proven }).await?;
+        let mut told =
+            self.dispatch_request(asked, Requester { key: Some(key), has_proven_secret: is_proven, address }).await?;
         told.proof = secret.as_ref().and_then(|secret| secret.create_proof(own.hash(), key));
         codec::encode(&told).map(Bytes::from).map_err(failed)
     }
@@ -458,7 +469,8 @@ impl JoinHandler {
             Question::Describe(card) => {
                 self.note_if_in_other_cluster(&card);
                 // Otherwise, new members whose --join names only this one would never find each other.
-                if self.0.shares_cards && card.cluster_id == 0 {
+                // A member that is heard of only in this way may become a founding voter, so it needs what a join needs.
+                if self.0.shares_cards && card.cluster_id == 0 && self.may_join(visitor, false) {
                     self.record_discovered_member(card);
                 }
                 Ok(Told::new(Answer::Card { card: self.own_card(), others: self.discovered_members() }))
@@ -631,14 +643,21 @@ impl JoinHandler {
 
         // Authentication may have been turned on a moment ago.
         consensus.read_barrier(JOIN_TIMEOUT).await.map_err(|failure| failure.to_string())?;
-        let (is_auth_enabled, _) = consensus.reader().view().auth_status();
-        let Credentials { secret, uses_peer_ca: is_by_authority, .. } = &self.0.credentials;
-        if visitor.has_proven_secret || *is_by_authority || (secret.is_none() && !is_auth_enabled) {
+        // A new cluster may be about to turn it on, too.
+        let is_known_to_be_off = self.0.service.get().is_some_and(|service| service.auth().mode() == AuthMode::Off);
+        if self.may_join(visitor, !is_known_to_be_off) {
             return Ok(None);
         }
         Err("this cluster requires credentials to join: start the new member with the command that `tenure member \
              add` prints, with the cluster's --cluster-secret-file, or with --peer-tls-cert if all members have one"
             .to_owned())
+    }
+
+    /// Whether a caller without a token may have the cluster's data: it has a credential, or would be served as a client.
+    fn may_join(&self, visitor: Requester, requires_logins: bool) -> bool {
+        let Credentials { secret, uses_peer_ca, open_access, .. } = &self.0.credentials;
+        let is_open_to_caller = secret.is_none() && !requires_logins && open_access.admits(visitor.address);
+        visitor.has_proven_secret || *uses_peer_ca || is_open_to_caller
     }
 
     /// Builds what a new member needs until it has the membership: the members' keys, and an introduction for members

@@ -1,19 +1,41 @@
-//! A new member joins only one cluster, even if two founders ask it at the same time.
+//! Whom a member that has no cluster yet listens to.
 
 use super::*;
 use crate::env::{SystemClock, SystemEntropy};
 
-#[tokio::test]
-async fn only_one_of_two_simultaneous_founders_adopts_a_member() {
-    let dir = tempfile::tempdir().unwrap();
-    let data = Arc::new(DataDir::open(dir.path()).unwrap());
+fn build_new_member(dir: &std::path::Path, open_access: OpenAccess) -> JoinHandler {
+    let data = Arc::new(DataDir::open(dir).unwrap());
     let own = data.load_or_create_identity(&SystemEntropy).unwrap();
     let at = NameAndUrls { name: "n3".into(), peer_url: String::new(), client_url: String::new() };
     let key = Arc::new(MemberKey::from_pem(&MemberKey::generate_pem().unwrap()).unwrap());
-    let credentials =
-        Credentials { key, secret: None, uses_peer_ca: false, clock: Arc::new(SystemClock::new()), session: 1 };
-    let restore = RestoreState::new(None, false);
-    let handler = JoinHandler::new(data, own.clone(), at, credentials, true, restore, TaskSet::new());
+    let clock = Arc::new(SystemClock::new());
+    let credentials = Credentials { key, secret: None, uses_peer_ca: false, open_access, clock, session: 1 };
+    JoinHandler::new(data, own, at, credentials, true, RestoreState::new(None, false), TaskSet::new())
+}
+
+#[tokio::test]
+async fn member_that_introduces_itself_counts_only_if_it_could_join() {
+    for (open_access, address, has_proven_secret, counts) in [
+        (OpenAccess::Loopback, "127.0.0.1", false, true),
+        (OpenAccess::Loopback, "192.0.2.1", false, false),
+        (OpenAccess::Loopback, "192.0.2.1", true, true),
+        (OpenAccess::Anybody, "192.0.2.1", false, true),
+        (OpenAccess::Certified, "127.0.0.1", false, false),
+    ] {
+        let dir = tempfile::tempdir().unwrap();
+        let handler = build_new_member(dir.path(), open_access);
+        let card = Card { node_id: handler.identity().node_id ^ 1, ..handler.own_card() };
+        let visitor = Requester { key: Some(1), has_proven_secret, address: address.parse().ok() };
+        handler.dispatch_request(Asked::new(Question::Describe(card)), visitor).await.unwrap();
+        assert_eq!(handler.discovered_members().len(), usize::from(counts), "{open_access:?} {visitor:?}");
+    }
+}
+
+#[tokio::test]
+async fn only_one_of_two_simultaneous_founders_adopts_a_member() {
+    let dir = tempfile::tempdir().unwrap();
+    let handler = build_new_member(dir.path(), OpenAccess::Loopback);
+    let own = handler.identity();
 
     let adopt = |cluster_id| handler.handle_adopt(cluster_id, own.node_id, own.incarnation, "founder", Met::default());
     let (first, second) = tokio::join!(biased; adopt(1), adopt(2));

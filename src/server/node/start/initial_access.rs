@@ -1,0 +1,100 @@
+//! Settles who may use a member after its start: it turns authentication on in a new cluster, stops an upgrade that would
+//! lock clients out, and warns about what is left exposed. It must not know how requests are checked.
+
+use crate::model::limits::AUTH_PASSWORD_BYTES_MAX;
+use crate::node::config::{Settings, TlsMode};
+use crate::node::error::{NodeError, setting_error};
+use crate::raft::Consensus;
+use crate::service::auth::{Hold, OpenAccess};
+use crate::service::{Context, Password, Service};
+use std::time::Duration;
+
+const CATCH_UP_WAIT: Duration = Duration::from_secs(60);
+const PROPOSE_TIMEOUT: Duration = Duration::from_secs(10);
+const RETRY_PAUSE: Duration = Duration::from_millis(200);
+
+const UPGRADE_REFUSAL: &str = "this cluster requires neither logins nor client certificates, and this release would \
+     refuse its clients on other hosts. This member stops, so that an upgrade goes no further\nhint: run `tenure auth \
+     enable` through a member that still runs, or on this one with its previous release or with --listen-client \
+     127.0.0.1. To keep letting every host read and change all data, start the members with --allow-open-access, or \
+     TENURE_ALLOW_OPEN_ACCESS=true";
+
+/// Reads `initial-root-password-file` as clients read a password file, so that the same file logs root in.
+pub(super) fn read_root_password(config: &Settings) -> Result<Option<Password>, NodeError> {
+    let Some(path) = &config.initial_root_password_file else { return Ok(None) };
+    let wrong = |why: String| setting_error(format!("initial-root-password-file: {}: {why}", path.display()));
+    let text = crate::env::read_small_text(path).map_err(|error| wrong(error.to_string()))?;
+    let line = text.strip_suffix('\n').unwrap_or(&text);
+    let password = line.strip_suffix('\r').unwrap_or(line);
+    let min_length = config.password_min_length.max(1);
+    if password.chars().count() < min_length || password.len() > AUTH_PASSWORD_BYTES_MAX || password.contains('\n') {
+        return Err(wrong(format!(
+            "it must hold one line with a password of {min_length} to {AUTH_PASSWORD_BYTES_MAX} characters; create one \
+             with `openssl rand -hex 16`"
+        )));
+    }
+    Ok(Some(Password::new(password.to_owned())))
+}
+
+/// Waits until this member has caught up, because only then does it know whether authentication is on.
+///
+/// # Errors
+/// If the member must not serve with these settings.
+pub(in crate::node) async fn settle_access(
+    config: &Settings,
+    root_password: Option<Password>,
+    service: &Service,
+    consensus: &Consensus,
+) -> Result<(), NodeError> {
+    while !consensus.wait_recovered(CATCH_UP_WAIT).await {
+        // The wait also fails, and at once, if Raft has stopped.
+        tokio::time::sleep(RETRY_PAUSE).await;
+    }
+    let mut last_failure = None;
+    while let Some(hold) = service.auth().find_hold() {
+        let (Hold::RootPassword, Some(password)) = (hold, root_password.clone()) else {
+            return Err(setting_error(UPGRADE_REFUSAL.to_owned()));
+        };
+        // Every member with the file tries, so the cluster is closed even if its founder dies first.
+        let closed = service.accounts().close_new_cluster(&Context::system(PROPOSE_TIMEOUT), password).await;
+        if let Err(failure) = closed.map_err(|failure| failure.to_string()) {
+            if last_failure.as_ref() != Some(&failure) {
+                tracing::info!("waiting to turn authentication on in the new cluster: {failure}");
+            }
+            last_failure = Some(failure);
+            tokio::time::sleep(RETRY_PAUSE).await;
+        }
+    }
+    service.auth().release_holds();
+    warn_about_exposure(config, service.auth().is_enabled());
+    Ok(())
+}
+
+fn warn_about_exposure(config: &Settings, has_authentication: bool) {
+    let policy = config.to_open_policy();
+    if policy.has_initial_root_password && !has_authentication {
+        tracing::warn!(
+            "authentication is off, and initial-root-password-file has no effect on a cluster that has been used: run \
+             `tenure auth enable`"
+        );
+    }
+    if !policy.is_exposed {
+        return;
+    }
+    let requires_tls = config.tls.as_ref().is_some_and(|tls| tls.mode == TlsMode::Require);
+    let warning = match (has_authentication, policy.access, requires_tls) {
+        (false, OpenAccess::Loopback, _) => {
+            "refusing clients on other hosts until you run `tenure auth enable` on this one. To let them read and \
+             change all data instead, start with --allow-open-access"
+        }
+        (false, OpenAccess::Anybody, _) => {
+            "accepting connections from other hosts without authentication: anyone who can connect can read and write \
+             everything"
+        }
+        (_, _, false) => {
+            "accepting connections from other hosts without TLS: passwords, tokens and values can be read in transit"
+        }
+        (_, _, true) => return,
+    };
+    tracing::warn!(address = %config.listen_client, "{warning}");
+}

@@ -1,0 +1,123 @@
+//! Whom a member serves while authentication is off, and what it must settle after a start before it serves anybody.
+//!
+//! Invariant: a member that is held back does not know its `AuthMode`, so it admits nobody and is not ready. This module
+//! must not know how a hold is resolved, or how a protocol words a refusal.
+
+use super::AuthMode;
+use crate::machine::{FEATURE_LEVEL_0_7, OWNERS_FEATURE_LEVEL};
+use crate::service::Auth;
+use std::net::IpAddr;
+use std::sync::OnceLock;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+/// The callers that a member serves without a login.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum OpenAccess {
+    /// Callers at a loopback address, and clients with a certificate. This is the default.
+    Loopback,
+    /// The operator has consented with `allow-open-access`.
+    Anybody,
+    /// The client port requires a certificate, so the member is never open.
+    Certified,
+}
+
+impl OpenAccess {
+    /// Whether a caller at this address is served although it has no credential at all.
+    pub(crate) fn admits(self, address: Option<IpAddr>) -> bool {
+        match self {
+            Self::Loopback => address.is_some_and(|address| address.is_loopback()),
+            Self::Anybody => true,
+            Self::Certified => false,
+        }
+    }
+}
+
+/// A member's settings for the time in which authentication is off.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct OpenPolicy {
+    pub(crate) access: OpenAccess,
+    /// Whether clients on other hosts can connect, to a listener or through a load balancer.
+    pub(crate) is_exposed: bool,
+    pub(crate) has_initial_root_password: bool,
+}
+
+impl OpenPolicy {
+    /// Whether there may be clients that this member serves only while authentication is on.
+    pub(crate) fn locks_out_other_hosts(self) -> bool {
+        self.access == OpenAccess::Loopback && self.is_exposed
+    }
+}
+
+/// Why a member that has just started serves nobody.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Hold {
+    /// The cluster is new, and authentication has yet to be turned on with root's first password.
+    RootPassword,
+    /// The cluster is open, and its feature level is that of a release that served every host. If this member became
+    /// ready, a rolling upgrade would go on until all those clients were locked out.
+    Consent,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct OpenState {
+    /// Only group 0 has a policy.
+    policy: OnceLock<OpenPolicy>,
+    /// Cleared once nothing holds this member back, which spares requests a look at the state.
+    may_be_held: AtomicBool,
+}
+
+impl Auth<'_> {
+    /// Call this once, before any request. Call `release_holds` when this member has caught up and has no hold.
+    pub(crate) fn set_open_policy(self, policy: OpenPolicy) {
+        self.state.open.policy.get_or_init(|| policy);
+        self.state.open.may_be_held.store(true, Ordering::Release);
+    }
+
+    pub(crate) fn open_policy(self) -> Option<OpenPolicy> {
+        self.state.open.policy.get().copied()
+    }
+
+    /// Whether this member serves a client at this address only with a login or a certificate.
+    pub(crate) fn needs_credentials_from(self, address: IpAddr) -> bool {
+        self.open_policy().is_some_and(|policy| !policy.access.admits(Some(address)))
+    }
+
+    /// Whether this member now relies on its clients being on its own host.
+    pub(crate) fn is_loopback_only(self) -> bool {
+        self.open_policy().is_some_and(|policy| policy.access == OpenAccess::Loopback) && self.mode() == AuthMode::Off
+    }
+
+    pub(crate) fn find_hold(self) -> Option<Hold> {
+        if !self.state.open.may_be_held.load(Ordering::Acquire) {
+            return None;
+        }
+        let (policy, view) = (self.open_policy()?, self.core.table_view());
+        if view.auth_status().0 {
+            return None;
+        }
+        // A new cluster has a lower level until its members have reported their releases.
+        let is_being_upgraded = (OWNERS_FEATURE_LEVEL..=FEATURE_LEVEL_0_7).contains(&view.feature_level());
+        if is_being_upgraded && policy.locks_out_other_hosts() {
+            return Some(Hold::Consent);
+        }
+        (policy.has_initial_root_password && view.is_unused()).then_some(Hold::RootPassword)
+    }
+
+    pub(crate) fn release_holds(self) {
+        self.state.open.may_be_held.store(false, Ordering::Release);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_consent_admits_another_host_and_certificates_rule_out_everybody() {
+        let addresses = ["127.0.0.1", "127.8.0.1", "::1", "192.0.2.1", "2001:db8::1", "unknown"];
+        let admitted = |access: OpenAccess| addresses.map(|address| access.admits(address.parse().ok()));
+        assert_eq!(admitted(OpenAccess::Loopback), [true, true, true, false, false, false]);
+        assert_eq!(admitted(OpenAccess::Anybody), [true; 6]);
+        assert_eq!(admitted(OpenAccess::Certified), [false; 6]);
+    }
+}
