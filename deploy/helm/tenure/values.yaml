@@ -61,10 +61,16 @@ tls:
   # they present the members' certificate, which must then be valid for client authentication too.
   clientSecretName: ""
 
+# A new cluster starts with authentication on. The chart generates root's password, and keeps it in the Secret
+# NAME-root-password over upgrades and after `helm uninstall`. It generates none if you set one of these two values, or
+# install with tls.clientCertificates.
 auth:
-  # The name of a Secret that holds root's password under the key `password`. If you set it, a Job turns authentication
-  # on, and the Job that drains members logs in with it. If authentication is on already, the password is not changed.
+  # The name of your own Secret, which holds root's password under the key `password`. In a release that runs without
+  # authentication, a Job turns it on. If authentication is on already, the password is not changed.
   rootPasswordSecretName: ""
+  # While authentication is off, lets everyone who reaches the client port read and change everything. This does not
+  # turn authentication off.
+  allowOpenAccess: false
 
 backup:
   # Where the members write continuous backups: s3://bucket/path, gs://…, az://…, or a directory in one of the
@@ -96,9 +102,9 @@ metrics:
 # The name of a Secret that holds the cluster's shared secret under the key `secret`. Generate the value with
 # `openssl rand -hex 32`. Members use it to verify each other, and reject a member whose secret is missing or different.
 clusterSecretName: ""
-# Generates a cluster secret if clusterSecretName is empty. It is kept over upgrades and after `helm uninstall`. A tool
-# that renders the chart without access to the Kubernetes API would get a new one each time: set clusterSecretName then.
-# Without any cluster secret, a member cannot rejoin by itself after it has lost its volume.
+# Generates a cluster secret if clusterSecretName is empty. It is kept over upgrades and after `helm uninstall`.
+# Without any cluster secret, a new member needs another credential to join, unless the release is open, and a member
+# cannot rejoin by itself after it has lost its volume.
 generateClusterSecret: true
 
 podAnnotations: {}
@@ -131,7 +137,8 @@ dns:
   # A fixed address for the Service, to which CoreDNS can forward.
   clusterIP: ""
   extraArgs: []
-  # With authentication on: a user, and a Secret that holds the password under the key `password`.
+  # A user who may read services/, and a Secret that holds the password under the key `password`. You need both, unless
+  # the release is open or requires client certificates.
   user: ""
   passwordSecretName: ""
 

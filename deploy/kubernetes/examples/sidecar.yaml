@@ -1,5 +1,12 @@
 # nginx with its configuration from Tenure. A sidecar keeps a volume equal to the prefix shop/nginx/, and reloads nginx
 # after each change. The prefix needs the key nginx.conf, with the line `pid /tmp/nginx.pid;`.
+#
+# The sidecar logs in as the user shop. To create that user, and the Secret with its password:
+#
+#   openssl rand -hex 16 > shop.pw
+#   kubectl exec tenure-0 -- tenure role add shop --read shop/nginx/
+#   kubectl exec -i tenure-0 -- tenure user add shop --role shop --new-password-file /dev/stdin < shop.pw
+#   kubectl create secret generic shop-tenure --from-file=password=shop.pw
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -30,11 +37,14 @@ spec:
           imagePullPolicy: IfNotPresent
           args: [render, --prefix, shop/nginx/, --to, /etc/shop, --at-least, "1", --once]
           env: &environment
-            - { name: TENURE_ENDPOINTS, value: "tenure:2379" }
+            - { name: TENURE_ENDPOINTS, value: "http://tenure:2379" }
+            - { name: TENURE_USER, value: shop }
+            - { name: TENURE_PASSWORD_FILE, value: /etc/tenure/auth/password }
             # A reload that is still due is remembered here, so it outlasts a restart of the sidecar.
             - { name: XDG_STATE_HOME, value: /tmp/state }
           volumeMounts: &mounts
             - { name: files, mountPath: /etc/shop }
+            - { name: auth, mountPath: /etc/tenure/auth, readOnly: true }
             - { name: tmp, mountPath: /tmp }
       containers:
         - name: render
@@ -54,3 +64,4 @@ spec:
       volumes:
         - { name: files, emptyDir: { medium: Memory } }
         - { name: tmp, emptyDir: { medium: Memory } }
+        - { name: auth, secret: { secretName: shop-tenure, defaultMode: 0440 } }

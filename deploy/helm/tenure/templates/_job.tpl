@@ -8,7 +8,7 @@ A hook Job that runs one `tenure` command against the cluster. It takes a dict w
 {{- $name := include "tenure.name" . }}
 {{- $tls := .Values.tls.secretName }}
 {{- $clientSecret := and $tls .Values.tls.clientCertificates (.Values.tls.clientSecretName | default $tls) }}
-{{- $password := (.Values.auth).rootPasswordSecretName -}}
+{{- $password := include "tenure.rootPasswordSecret" . -}}
 apiVersion: batch/v1
 kind: Job
 metadata:

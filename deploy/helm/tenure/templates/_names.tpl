@@ -50,3 +50,28 @@ That is why the templates write (.Values.section).key, and why the next two trea
 {{- include "tenure.name" . }}-cluster-secret
 {{- end }}
 {{- end }}
+
+{{/*
+The name of the Secret with root's password. It is empty if the release is open or relies on client certificates alone.
+A release that requires certificates later keeps its generated password, because authentication stays on.
+*/}}
+{{- define "tenure.rootPasswordSecret" -}}
+{{- $generated := printf "%s-root-password" (include "tenure.name" .) }}
+{{- if (.Values.auth).rootPasswordSecretName }}
+{{- .Values.auth.rootPasswordSecretName }}
+{{- else if (.Values.auth).allowOpenAccess }}
+{{- else if or (not (include "tenure.requiresCertificates" .)) (lookup "v1" "Secret" .Release.Namespace $generated) }}
+{{- $generated }}
+{{- end }}
+{{- end }}
+
+{{- define "tenure.requiresCertificates" -}}
+{{ if and .Values.tls.secretName .Values.tls.clientCertificates }}true{{ end }}
+{{- end }}
+
+{{/* The members' pod template before this upgrade, as JSON. It is empty in a new release, and without the API. */}}
+{{- define "tenure.runningTemplate" -}}
+{{- with lookup "apps/v1" "StatefulSet" .Release.Namespace (include "tenure.name" .) }}
+{{- toJson .spec.template }}
+{{- end }}
+{{- end }}

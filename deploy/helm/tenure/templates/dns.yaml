@@ -6,6 +6,9 @@
 {{- if ne (empty $password) (empty .Values.dns.user) }}
 {{- fail "give both dns.user and dns.passwordSecretName, or neither" }}
 {{- end }}
+{{- if and (include "tenure.rootPasswordSecret" .) (not $password) (not $clientSecret) }}
+{{- fail "dns must log in: once the cluster runs, add a user who may read services/, and set dns.user and dns.passwordSecretName. See docs/helm.md#dns" }}
+{{- end }}
 {{- if and $clientSecret (not .Values.tls.clientSecretName) }}
 {{- fail "dns needs tls.clientSecretName, so that its pods do not get the members' key" }}
 {{- end -}}

@@ -3,7 +3,7 @@
 {{- range $n := until (int .Values.replicas) }}
 {{- $members = append $members (printf "http://%s-%d.%s-peer:2380" $name $n $name) }}
 {{- end }}
-# The settings that depend on the number of members. In the pod template, they would restart every member when it changes.
+# The settings that must not restart the members when they change, as they would in the pod template.
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -18,4 +18,10 @@ data:
   # This many members bootstrap the cluster together. Members that start later join it.
   TENURE_BOOTSTRAP_EXPECT: {{ len $members | quote }}
   TENURE_JOIN: {{ join "," $members }}
+  {{- end }}
+  {{- $running := include "tenure.runningTemplate" . }}
+  {{- $wasClosed := regexMatch "/etc/tenure/root-user/password|TENURE_TLS_CLIENT_CA" $running }}
+  {{- if and (.Values.auth).rootPasswordSecretName $running (not $wasClosed) }}
+  # A release that was open serves its clients until the Job turns authentication on. The next upgrade drops this.
+  TENURE_ALLOW_OPEN_ACCESS: "true"
   {{- end }}

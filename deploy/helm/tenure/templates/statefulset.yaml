@@ -1,6 +1,8 @@
 {{- $name := include "tenure.name" . }}
 {{- $tls := .Values.tls.secretName }}
 {{- $clusterSecret := include "tenure.clusterSecret" . }}
+{{- $password := include "tenure.rootPasswordSecret" . }}
+{{- $isPasswordGenerated := and $password (not (.Values.auth).rootPasswordSecretName) }}
 {{- $host := .Values.listenHost | default "[::]" }}
 {{- $backup := .Values.backup | default dict }}
 {{- $hasOwnTmp := false }}
@@ -9,6 +11,11 @@
 {{- end }}
 {{- range .Values.extraEnv }}
 {{- $hasOwnTmp = or $hasOwnTmp (eq .name "TMPDIR") }}
+{{- end }}
+{{- /* A password generated now would not be root's, and members without consent would refuse their clients. */}}
+{{- $running := include "tenure.runningTemplate" . }}
+{{- if and $isPasswordGenerated $running (not (contains (quote $password) $running)) }}
+{{- fail "this release has no generated root password, and members without authentication serve only their own pod. To keep serving clients that do not log in, set auth.allowOpenAccess=true. To turn authentication on, or if it is on already, set auth.rootPasswordSecretName. See docs/helm.md#open-releases" }}
 {{- end }}
 {{- /*
 Members without a cluster secret cannot admit a new pod that has one. They would never get it either, because a rolling
@@ -99,6 +106,10 @@ spec:
           imagePullPolicy: {{ .Values.image.pullPolicy }}
           args:
             - serve
+            {{- if $isPasswordGenerated }}
+            # An image that is too old for this setting refuses the flag. It would ignore a variable, and start open.
+            - --initial-root-password-file=/etc/tenure/root-user/password
+            {{- end }}
             {{- with .Values.extraArgs }}
             {{- toYaml . | nindent 12 }}
             {{- end }}
@@ -151,6 +162,21 @@ spec:
             {{- if $clusterSecret }}
             - name: TENURE_CLUSTER_SECRET_FILE
               value: /etc/tenure/cluster/secret
+            {{- end }}
+            {{- if (.Values.auth).rootPasswordSecretName }}
+            - name: TENURE_INITIAL_ROOT_PASSWORD_FILE
+              value: /etc/tenure/root-user/password
+            {{- end }}
+            {{- if $password }}
+            # Commands that you run with `kubectl exec` log in as root.
+            - name: TENURE_USER
+              value: root
+            - name: TENURE_PASSWORD_FILE
+              value: /etc/tenure/root-user/password
+            {{- end }}
+            {{- if (.Values.auth).allowOpenAccess }}
+            - name: TENURE_ALLOW_OPEN_ACCESS
+              value: "true"
             {{- end }}
             {{- if include "tenure.hasAutopilot" . }}
             # This takes effect only when the members create a new cluster.
@@ -207,13 +233,16 @@ spec:
             {{- if $clusterSecret }}
             - { name: cluster, mountPath: /etc/tenure/cluster, readOnly: true }
             {{- end }}
+            {{- if $password }}
+            - { name: root-password, mountPath: /etc/tenure/root-user, readOnly: true }
+            {{- end }}
             {{- if $backup.keySecretName }}
             - { name: backup-key, mountPath: /etc/tenure/backup, readOnly: true }
             {{- end }}
             {{- with .Values.extraVolumeMounts }}
             {{- toYaml . | nindent 12 }}
             {{- end }}
-      {{- if or $tls $clusterSecret $backup.keySecretName .Values.extraVolumes }}
+      {{- if or $tls $clusterSecret $password $backup.keySecretName .Values.extraVolumes }}
       volumes:
         {{- with $tls }}
         - name: tls
@@ -221,6 +250,10 @@ spec:
         {{- end }}
         {{- with $clusterSecret }}
         - name: cluster
+          secret: { secretName: {{ . | quote }}, defaultMode: 0440 }
+        {{- end }}
+        {{- with $password }}
+        - name: root-password
           secret: { secretName: {{ . | quote }}, defaultMode: 0440 }
         {{- end }}
         {{- with $backup.keySecretName }}
