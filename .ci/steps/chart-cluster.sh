@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# The chart's command lines in network namespaces: scaling, a lost volume, TLS, IPv6. For changes to it or to autopilot.
+# The chart's pods in network namespaces: defaults, upgrades, scaling, TLS, IPv6. For changes to it or to autopilot.
 
 prepare() {
     is_root || skip_step 'the whole step' 'creating network namespaces takes root'
@@ -8,6 +8,7 @@ prepare() {
     install_helm
     install_python_program PyYAML 6.0.3
     build_binary
+    [ -n "${TENURE_RELEASED:-}" ] || scripts/released-binaries.sh >/dev/null
 }
 
 check() {

@@ -6,7 +6,7 @@ restarts containers, and answers helm's `lookup`. Each container gets its render
 user, a root directory with only the binary, and a hosts file in place of DNS. Network policies are read, not enforced.
 
 Needs root, helm, PyYAML, `ip` and util-linux. All namespaces and mounts are private, and end with the script.
-TENURE_BIN names the binary. After a failure, the logs are kept.
+TENURE_BIN names the binary, and TENURE_RELEASED that of the last release. After a failure, the logs are kept.
 """
 
 import argparse
@@ -21,6 +21,7 @@ import re
 import shlex
 import shutil
 import signal
+import socket
 import ssl
 import subprocess
 import sys
@@ -44,6 +45,9 @@ ENTRYPOINT = "/usr/local/bin/tenure"
 NAME = "tenure"
 NAMESPACES = ["default", *(f"team-{letter}" for letter in "abcdef")]
 PASSWORD = "correct horse"
+GENERATED_PASSWORD = f"{NAME}-root-password"
+# The image with this tag has the last release's binary.
+FORMER_TAG = "former"
 # How long anything may take before the run counts as stuck.
 PATIENCE = 180.0
 # Five members of a debug build share one machine. With the default timeouts, other load on it causes constant elections.
@@ -116,6 +120,8 @@ class ApiHandler(http.server.BaseHTTPRequestHandler):
         if kind := {"/api/v1": "Secret", "/apis/apps/v1": "StatefulSet"}.get(path):
             resources = [{"name": f"{kind.lower()}s", "kind": kind, "namespaced": True}]
             found: Json | None = {"groupVersion": path.split("/", 2)[2], "resources": resources}
+        elif path.endswith("/statefulsets"):
+            found = {"apiVersion": "apps/v1", "kind": "StatefulSetList", "items": []}
         else:
             resource, _, name = path.partition("/namespaces/default/")[2].partition("/")
             kind = {"secrets": "Secret", "statefulsets": "StatefulSet"}.get(resource)
@@ -170,8 +176,8 @@ class Kubernetes:
     # Every pod gets new addresses, also when it replaces one of the same name.
     host_numbers = itertools.count(2)
 
-    def __init__(self, directory: Path, image: Path, families: list[int]) -> None:
-        self.directory, self.image, self.families = directory, image, families
+    def __init__(self, directory: Path, images: Path, families: list[int]) -> None:
+        self.directory, self.images, self.families = directory, images, families
         self.api = ApiServer()
         self.api.write_kubeconfig(directory / "kubeconfig")
         self.members: dict[str, Pod] = {}
@@ -184,33 +190,54 @@ class Kubernetes:
     def read_secret(self, name: str) -> dict[str, bytes]:
         return {key: base64.b64decode(text) for key, text in self.api.objects[f"Secret/{name}"]["data"].items()}
 
+    def render(self, chart: Path, values: Json, *, has_api: bool = True) -> list[Json]:
+        (self.directory / "values.json").write_text(json.dumps(values))
+        command = ["helm", "template", NAME, str(chart), "-f", f"{self.directory}/values.json"]
+        if has_api:
+            command += ["--dry-run=server", "--kubeconfig", f"{self.directory}/kubeconfig"]
+            command += ["--is-upgrade"] if f"StatefulSet/{NAME}" in self.api.objects else []
+        rendered = run(*command, env={"PATH": os.environ["PATH"], "HOME": str(self.directory)})
+        return [item for item in yaml.safe_load_all(rendered) if item]
+
     def upgrade(self, chart: Path = CHART, **changes: Any) -> None:
         """Does what `helm upgrade --install --wait` does, with the previous values and these changes."""
         values = self.values | changes
-        (self.directory / "values.json").write_text(json.dumps(values))
-        before = self.api.objects.get(f"StatefulSet/{NAME}")
-        command = ["helm", "template", NAME, str(chart), "--dry-run=server", "-f", f"{self.directory}/values.json"]
-        command += ["--kubeconfig", f"{self.directory}/kubeconfig", *(["--is-upgrade"] if before else [])]
-        rendered = run(*command, env={"PATH": os.environ["PATH"], "HOME": str(self.directory)})
-        objects = [item for item in yaml.safe_load_all(rendered) if item]
+        objects = self.render(chart, values)
+        event = "upgrade" if f"StatefulSet/{NAME}" in self.api.objects else "install"
         jobs = [item for item in objects if item["kind"] == "Job"]
-        self.run_hooks(jobs, "pre-upgrade" if before else "pre-install")
+        self.run_hooks(jobs, f"pre-{event}")
         self.values = values
+        self.apply(objects)
+        self.roll_out()
+        self.run_hooks(jobs, f"post-{event}")
+
+    def apply(self, objects: list[Json]) -> None:
+        """Stores the objects, and scales the StatefulSet. It waits for nothing."""
+        before = self.api.objects.get(f"StatefulSet/{NAME}")
         for item in objects:
-            if item not in jobs:
+            if item["kind"] != "Job":
                 self.api.store(item)
         spec = self.api.objects[f"StatefulSet/{NAME}"]["spec"]
         if before:
             changed = {key for key in {*spec, *before["spec"]} if before["spec"].get(key) != spec.get(key)}
             require(changed <= {"replicas", "template"}, f"an immutable field has changed among {sorted(changed)}")
-        names = [f"{NAME}-{ordinal}" for ordinal in range(spec["replicas"])]
+        self.scale(spec["replicas"])
+
+    def scale(self, replicas: int) -> None:
+        """Does what `kubectl scale` does."""
+        self.api.objects[f"StatefulSet/{NAME}"]["spec"]["replicas"] = replicas
+        names = [f"{NAME}-{ordinal}" for ordinal in range(replicas)]
         self.delete_pods(*(name for name in self.members if name not in names))
         self.create_missing_members()
-        self.run_hooks(jobs, "post-upgrade" if before else "post-install")
-        self.wait_until_ready()
-        for name in reversed(names):
-            if self.members[name].template != spec["template"]:
-                self.replace_pod(name)
+
+    def roll_out(self) -> None:
+        """Replaces the outdated pods, highest ordinal first. One that has exited is replaced without waiting."""
+        template = self.api.objects[f"StatefulSet/{NAME}"]["spec"]["template"]
+        outdated = [name for name, pod in sorted(self.members.items(), reverse=True) if pod.template != template]
+        if not (outdated and self.members[outdated[0]].has_exited()):
+            self.wait_until_ready()
+        for name in outdated:
+            self.replace_pod(name)
 
     def uninstall(self) -> None:
         self.delete_pods(*self.members)
@@ -248,7 +275,16 @@ class Kubernetes:
             if pod.process and pod.process.returncode == 0:
                 report(f"Job: tenure {shlex.join(pod.container['args'])}")
                 return
-        raise RunError(f"the Job {name} has failed:\n{(self.directory / f'{name}.log').read_text()}")
+        raise RunError(f"the Job {name} has failed:\n{self.read_log(name)}")
+
+    def start_dns(self) -> Pod:
+        """Starts one pod of the Deployment, after its init container."""
+        template = self.api.objects[f"Deployment/{NAME}-dns"]["spec"]["template"]
+        first = template | {"spec": template["spec"] | {"containers": template["spec"]["initContainers"]}}
+        self.run_job({"metadata": {"name": f"{NAME}-dns-init"}, "spec": {"backoffLimit": 1, "template": first}})
+        pod = self.create_pod(f"{NAME}-dns", template)
+        self.start_container(pod)
+        return pod
 
     def create_pod(self, name: str, template: Json) -> Pod:
         number = next(self.host_numbers)
@@ -264,7 +300,8 @@ class Kubernetes:
             run("ip", "netns", "exec", pod.sandbox, "sh", "-c", "echo 1 >/proc/sys/net/ipv6/conf/all/disable_ipv6")
         for link in ("lo", "eth0"):
             run("ip", "-n", pod.sandbox, "link", "set", link, "up")
-        shutil.copytree(self.image, self.directory / pod.sandbox, copy_function=os.link)
+        image = self.images / (pod.container["image"].partition(":")[2] or "latest")
+        shutil.copytree(image, self.directory / pod.sandbox, copy_function=os.link)
         self.write_hosts_file(pod)
         return pod
 
@@ -378,6 +415,9 @@ class Kubernetes:
         for probe in ("startupProbe", "livenessProbe", "readinessProbe"):
             self.wait_until_passed(probe)
 
+    def read_log(self, name: str) -> str:
+        return (self.directory / f"{name}.log").read_text()
+
     def wait_until_passed(self, probe: str) -> None:
         self.wait_until(f"all members pass the {probe}", lambda: all(p.passes(probe) for p in self.members.values()))
 
@@ -400,9 +440,22 @@ class User:
     tls: ssl.SSLContext | None = None
     acknowledged: dict[str, list[str]] = field(default_factory=lambda: {name: [] for name in NAMESPACES})
     failed: int = 0
+    # The failed writes that got 403.
+    refused: int = 0
 
     def tenure(self, *arguments: str) -> str:
         return self.cluster.exec(*arguments, "--timeout=30s", *self.options)
+
+    def log_in(self, secret: str) -> None:
+        """Makes the writer log in as root, with the password in that Secret."""
+        credentials = base64.b64encode(b"root:" + self.cluster.read_secret(secret)["password"]).decode()
+        self.headers = {"Authorization": f"Basic {credentials}"}
+
+    def expect_anonymous_status(self, *expected: int) -> None:
+        """Writes without credentials through every member. Like all the writer's requests, from another address."""
+        for pod in self.cluster.members.values():
+            status = self.put(pod.addresses[-1], "/v1/kv/anonymous", {})
+            require(status in expected, f"a write without credentials got the status {status} from {pod.name}")
 
     def query(self, *arguments: str) -> str:
         """Runs a command that is safe to repeat, and retries it, because a busy machine causes elections."""
@@ -432,10 +485,12 @@ class User:
             if not pods:
                 continue
             key, address = f"load/{number}", pods[number % len(pods)].addresses[-1]
-            if self.put(address, f"/v1/kv/{key}?ns={namespace}", self.headers) in (200, 201):
+            status = self.put(address, f"/v1/kv/{key}?ns={namespace}", self.headers)
+            if status in (200, 201):
                 self.acknowledged[namespace].append(key)
             else:
                 self.failed += 1
+                self.refused += status == 403
 
     @contextlib.contextmanager
     def writing(self) -> Iterator[None]:
@@ -517,10 +572,130 @@ def install(user: User, **values: Any) -> None:
         require(metrics and "tenure_raft_has_leader 1" in metrics, f"{pod.name} serves no metrics")
 
 
+def check_dns(user: User, values: Json) -> None:
+    report("find a service through DNS")
+    user.cluster.upgrade(dns={"enabled": True, **values})
+    user.query("put", "services/web/1", "10.1.2.3:80")
+    pod = user.cluster.start_dns()
+    query = bytes.fromhex("0001 0100 0001 0000 0000 0000") + b"\3web\7service\6tenure\0\0\1\0\1"
+
+    def is_resolved() -> bool:
+        with socket.socket(type=socket.SOCK_DGRAM) as client, contextlib.suppress(OSError):
+            client.settimeout(1)
+            client.sendto(query, (pod.addresses[0], 8600))
+            return socket.inet_aton("10.1.2.3") in client.recv(512)
+        return False
+
+    try:
+        user.cluster.wait_until("DNS has the service", is_resolved)
+    finally:
+        if pod.process:
+            pod.process.terminate()
+
+
+def check_defaults(cluster: Kubernetes) -> None:
+    """The default values give a cluster that never serves a stranger, and that its user can get into."""
+    user = User(cluster)
+    with expect_failure("rendering without the API", "auth.rootPasswordSecretName", "clusterSecretName"):
+        cluster.render(CHART, {}, has_api=False)
+    report("install, while a stranger keeps trying to write")
+    cluster.apply(cluster.render(CHART, cluster.values))
+
+    def is_ready_and_closed() -> bool:
+        user.expect_anonymous_status(0, 401, 403, 503)
+        return all(pod.passes("readinessProbe") for pod in cluster.members.values())
+
+    cluster.wait_until("all members are ready", is_ready_and_closed)
+    user.expect_anonymous_status(401)
+    user.log_in(GENERATED_PASSWORD)
+    with user.writing():
+        with expect_failure("DNS without a user", "dns.user"):
+            cluster.upgrade(dns={"enabled": True})
+        user.tenure("role", "add", "dns", "--read", "services/")
+        user.tenure("user", "add", f"dns:{PASSWORD}", "--role", "dns")
+        cluster.add_secret("dns", {"password": PASSWORD.encode()})
+        check_dns(user, {"user": "dns", "passwordSecretName": "dns"})
+
+        report("change root's password")
+        cluster.add_secret(GENERATED_PASSWORD, {"password": PASSWORD.encode()})
+        cluster.replace_pod(f"{NAME}-0")
+        user.tenure("auth", "reset-root")
+        user.log_in(GENERATED_PASSWORD)
+        user.check_writes()
+
+    report("add three pods that cannot reach the members")
+    processes = [pod.process for pod in cluster.members.values() if pod.process]
+    for process in processes:
+        process.send_signal(signal.SIGSTOP)
+    try:
+        cluster.scale(6)
+        time.sleep(30)
+        added = list(cluster.members.values())[3:]
+        require(not any(pod.passes("readinessProbe") for pod in added), "the new pods have formed a second cluster")
+    finally:
+        for process in processes:
+            process.send_signal(signal.SIGCONT)
+    cluster.wait_until_ready()
+    require(len(user.read_autopilot()["members"]) == 6, "the new pods have not joined")
+
+
+def check_open_release(cluster: Kubernetes) -> None:
+    user = User(cluster)
+    install(user, auth={"allowOpenAccess": True})
+    with user.writing():
+        check_dns(user, {})
+        cluster.values["dns"] = {}
+        user.scale(5)
+        user.scale(3)
+        with expect_failure("an upgrade that forgets the consent", "auth.allowOpenAccess"):
+            cluster.upgrade(auth={})
+        turn_on_authentication(user)
+
+
+def turn_on_authentication(user: User, **values: Any) -> None:
+    report("turn authentication on")
+    user.cluster.add_secret("root", {"password": PASSWORD.encode()})
+    user.log_in("root")
+    user.cluster.upgrade(auth={"rootPasswordSecretName": "root"}, **values)
+    user.expect_anonymous_status(401)
+    user.check_writes()
+    require(not user.refused, f"{user.refused} writes were refused because they came from another address")
+    user.cluster.upgrade()
+    require("ALLOW_OPEN_ACCESS" not in json.dumps(user.cluster.api.objects), "the consent outlasts the next upgrade")
+
+
+def check_static_manifest(cluster: Kubernetes) -> None:
+    cluster.add_secret("tenure-secrets", {"password": PASSWORD.encode(), "secret": os.urandom(32).hex().encode()})
+    objects = [item for item in yaml.safe_load_all((ROOT / "deploy/kubernetes/tenure.yaml").read_text()) if item]
+    objects[-1]["spec"]["template"]["spec"]["containers"][0]["args"] += SLOW_MACHINE_ARGS
+    report("apply the manifest")
+    cluster.apply(objects)
+    cluster.wait_until_ready()
+    user = User(cluster)
+    user.expect_anonymous_status(401)
+    user.log_in("tenure-secrets")
+    with user.writing():
+        report("add a member")
+        cluster.scale(4)
+        cluster.wait_until_ready()
+        user.query("member", "promote", f"{NAME}-3")
+        report("replace a member that has lost its volume")
+        cluster.delete_pods(f"{NAME}-2")
+        shutil.rmtree(cluster.directory / "volumes" / f"data-{NAME}-2")
+        # The first run only announces the replacement, and the second completes it.
+        with contextlib.suppress(RunError):
+            user.tenure("member", "replace", f"{NAME}-2", "--wait", "1s")
+        cluster.create_missing_members()
+        cluster.wait_until_ready()
+        user.query("member", "replace", f"{NAME}-2")
+        user.check_writes()
+
+
 def check_scaling(cluster: Kubernetes) -> None:
     user = User(cluster)
     install(user)
-    secret = cluster.read_secret(f"{NAME}-cluster-secret")
+    user.log_in(GENERATED_PASSWORD)
+    secrets = {name: cluster.read_secret(name) for name in (f"{NAME}-cluster-secret", GENERATED_PASSWORD)}
     with user.writing():
         user.scale(5)
         used = {item["group"] for item in json.loads(user.query("namespace", "ls", "-o", "json"))["namespaces"]}
@@ -534,13 +709,15 @@ def check_scaling(cluster: Kubernetes) -> None:
         cluster.upgrade()
         user.wait_until_settled()
         user.check_writes()
-    require(cluster.read_secret(f"{NAME}-cluster-secret") == secret, "the cluster secret has changed")
+    for name, content in secrets.items():
+        require(cluster.read_secret(name) == content, f"the Secret {name} has changed")
 
 
 def check_single_member(cluster: Kubernetes) -> None:
     user = User(cluster)
     install(user, replicas=1, podLabels={"topology.kubernetes.io/zone": "west"})
     require(cluster.members[f"{NAME}-0"].env["TENURE_ZONE"] == "west", "the member is not told its zone")
+    user.log_in(GENERATED_PASSWORD)
     with user.writing():
         user.scale(3)
         user.scale(1)
@@ -552,7 +729,7 @@ def check_single_member(cluster: Kubernetes) -> None:
 
 def create_secure_user(cluster: Kubernetes) -> User:
     """Creates the Secrets for TLS and authentication, and returns a user who has root's credentials."""
-    tls, binary = cluster.directory / "tls", cluster.image / ENTRYPOINT.lstrip("/")
+    tls, binary = cluster.directory / "tls", cluster.images / "latest" / ENTRYPOINT.lstrip("/")
     hosts = ",".join(f"{NAME}-{ordinal}.{NAME}-peer" for ordinal in range(5))
     run(binary, "cert", "issue", "--init", "--dir", tls, "--server", NAME, "--san", hosts)
     run(binary, "cert", "issue", "--dir", tls, "--client", "jobs")
@@ -565,8 +742,9 @@ def create_secure_user(cluster: Kubernetes) -> User:
     context.load_cert_chain(tls / "jobs.crt", tls / "jobs.key")
     options = ["--endpoints=https://localhost:2379", f"--user=root:{PASSWORD}"]
     options += ["--cert=/etc/tenure/tls/tls.crt", "--key=/etc/tenure/tls/tls.key"]
-    credentials = base64.b64encode(f"root:{PASSWORD}".encode()).decode()
-    return User(cluster, options, {"Authorization": f"Basic {credentials}"}, context)
+    user = User(cluster, options, tls=context)
+    user.log_in("root")
+    return user
 
 
 def check_secure_cluster(cluster: Kubernetes) -> None:
@@ -590,8 +768,7 @@ def check_secure_cluster(cluster: Kubernetes) -> None:
         extraVolumes=[{"name": "backups", "persistentVolumeClaim": {"claimName": "backups"}}],
         extraVolumeMounts=[{"name": "backups", "mountPath": "/backups"}],
     )
-    status = user.put(cluster.members[f"{NAME}-0"].addresses[0], "/v1/kv/open", {})
-    require(status == 401, f"a write without credentials got the status {status}")
+    user.expect_anonymous_status(401)
     with user.writing():
         user.scale(5)
         # From here on, the Jobs present their own certificate instead of the members'.
@@ -603,23 +780,45 @@ def check_secure_cluster(cluster: Kubernetes) -> None:
     require(any((cluster.directory / "volumes/backups").rglob("key.age")), "the backups are not encrypted")
 
 
-def check_upgrade(cluster: Kubernetes) -> None:
-    """Only the chart is older here. The upgrade tests cover older binaries."""
+def install_former_release(cluster: Kubernetes, **values: Any) -> Path:
+    """Installs the last release's chart and image, which are open by default, and returns that chart."""
     version = find_last_release()
+    report(f"install {version}")
+    binary = os.environ.get("TENURE_RELEASED") or run(ROOT / "scripts/released-binaries.sh").strip()
+    if not (cluster.images / FORMER_TAG).exists():
+        build_image(Path(binary), cluster.images / FORMER_TAG)
     commit = (ROOT / "tests/released" / version / "commit").read_text().strip()
     run("git", "-C", ROOT, "archive", "--output", cluster.directory / "former.tar", commit, "deploy/helm/tenure")
     run("tar", "-xf", cluster.directory / "former.tar", "-C", cluster.directory)
-    former = cluster.directory / "deploy/helm/tenure"
-    report(f"install the chart of {version}")
-    cluster.upgrade(former, replicas=5)
+    chart = cluster.directory / "deploy/helm/tenure"
+    cluster.upgrade(chart, image={"tag": FORMER_TAG}, **values)
+    return chart
+
+
+def check_upgrade(cluster: Kubernetes) -> None:
+    """An open release keeps serving its clients through upgrades without the consent, and through one with it."""
+    former = install_former_release(cluster, replicas=5)
     secret = cluster.read_secret(f"{NAME}-cluster-secret")
     user = User(cluster)
     with user.writing():
-        report("upgrade to this chart")
-        cluster.upgrade()
+        with expect_failure("an upgrade without new values", "auth.allowOpenAccess", "auth.rootPasswordSecretName"):
+            cluster.upgrade(image={})
+        others = {name: pod.process for name, pod in cluster.members.items() if name != f"{NAME}-4"}
+        with expect_failure("an upgrade of only the image", f"{NAME}-4 keeps exiting"):
+            cluster.upgrade(former, image={})
+        require("allow-open-access" in cluster.read_log(f"{NAME}-4"), "the first pod does not say how to go on")
+        require(all(cluster.members[name].process == others[name] for name in others), "another pod was replaced")
+        report("roll back")
+        cluster.upgrade(former, image={"tag": FORMER_TAG})
         user.check_writes()
+        report("upgrade with the consent")
+        cluster.upgrade(image={}, auth={"allowOpenAccess": True})
+        user.check_writes()
+        require(not user.refused, f"{user.refused} writes were refused because they came from another address")
         user.query("autopilot", "off")
-        expect_refusal(cluster, 3, "autopilot")
+        with expect_failure("scaling down without autopilot", "autopilot"):
+            cluster.upgrade(replicas=3)
+        require(len(cluster.members) == 5, "pods were deleted without a drain")
         user.speed_up_autopilot()
         user.wait_until_settled()
         user.scale(3)
@@ -627,15 +826,22 @@ def check_upgrade(cluster: Kubernetes) -> None:
     require(cluster.read_secret(f"{NAME}-cluster-secret") == secret, "the cluster secret has changed")
 
 
-def expect_refusal(cluster: Kubernetes, replicas: int, reason: str) -> None:
-    report(f"scaling to {replicas} must be refused")
-    before = cluster.members
+def check_closing_upgrade(cluster: Kubernetes) -> None:
+    install_former_release(cluster)
+    user = User(cluster)
+    with user.writing():
+        turn_on_authentication(user, image={})
+
+
+@contextlib.contextmanager
+def expect_failure(what: str, *reasons: str) -> Iterator[None]:
+    report(f"{what} must fail")
     try:
-        cluster.upgrade(replicas=replicas)
+        yield
     except RunError as error:
-        require(reason in str(error) and cluster.members == before, str(error))
+        require(all(reason in str(error) for reason in reasons), str(error))
     else:
-        raise RunError("it was not refused")
+        raise RunError(f"{what} has not failed")
 
 
 @dataclass(frozen=True)
@@ -645,18 +851,22 @@ class Scenario:
 
 
 SCENARIOS = {
+    "defaults": Scenario(check_defaults, [4]),
+    "open": Scenario(check_open_release, [4]),
+    "static": Scenario(check_static_manifest, [4]),
     "scaling": Scenario(check_scaling, [4]),
     "single": Scenario(check_single_member, [4, 6]),
     "secure": Scenario(check_secure_cluster, [6]),
     "upgrade": Scenario(check_upgrade, [4]),
+    "closing-upgrade": Scenario(check_closing_upgrade, [4]),
 }
 
 
-def run_scenario(name: str, directory: Path, image: Path) -> bool:
+def run_scenario(name: str, directory: Path, images: Path) -> bool:
     scenario = SCENARIOS[name]
     print(f"{name}, with {' and '.join(f'IPv{family}' for family in scenario.families)}", flush=True)
     directory.mkdir()
-    cluster = Kubernetes(directory, image, scenario.families)
+    cluster = Kubernetes(directory, images, scenario.families)
     try:
         scenario.check(cluster)
     except RunError as error:
@@ -682,8 +892,8 @@ def create_network() -> None:
 def run_scenarios(names: list[str], directory: Path) -> int:
     os.umask(0o022)
     create_network()
-    build_image(Path(os.environ.get("TENURE_BIN", ROOT / "target/debug/tenure")), directory / "image")
-    results = [run_scenario(name, directory / name, directory / "image") for name in names]
+    build_image(Path(os.environ.get("TENURE_BIN", ROOT / "target/debug/tenure")), directory / "images/latest")
+    results = [run_scenario(name, directory / name, directory / "images") for name in names]
     if all(results):
         return 0
     kept = Path(tempfile.mkdtemp(prefix="tenure-chart-logs."))
