@@ -1,21 +1,40 @@
-# A cluster of three members with TLS on one host. To start it and check that it works:
+# A cluster of three members with TLS and authentication on one host. Generate root's password and the cluster secret
+# once, and keep that file:
 #
-#   docker compose -f deploy/compose.yaml up -d
+#   (umask 077; set -C; printf 'TENURE_ROOT_PASSWORD=%s\nTENURE_CLUSTER_SECRET=%s\n' \
+#     "$(openssl rand -hex 16)" "$(openssl rand -hex 32)" > deploy/.env)
+#
+# To start the cluster and log in as root, with the password from deploy/.env:
+#
+#   docker compose -f deploy/compose.yaml up -d --build
 #   docker compose -f deploy/compose.yaml cp certificates:/var/lib/tenure/ca.crt .
-#   curl --cacert ca.crt https://localhost:2379/v1/cluster
+#   curl -u root --cacert ca.crt https://localhost:2379/v1/cluster
+#
+# The password is used only for a new cluster. To keep serving from volumes whose cluster has authentication off, add
+# TENURE_ALLOW_OPEN_ACCESS=true to deploy/.env.
 #
 # The `certificates` service creates a CA in the `tls` volume. The members mount that volume too, which is acceptable on
-# a single host. Authentication is off, so the client ports are published only on the host's loopback interface.
+# a single host. The client ports are published only on the host's loopback interface.
 #
 # To add Prometheus with the alert rules, and Grafana with the dashboard at http://localhost:3000:
 #
 #   docker compose -f deploy/compose.yaml --profile observability up -d
 name: tenure
+# These stop compose before it replaces any container.
+x-required:
+  - ${TENURE_ROOT_PASSWORD:?create deploy/.env as the top of deploy/compose.yaml says. If your cluster already runs
+    without authentication, also add TENURE_ALLOW_OPEN_ACCESS=true}
+  - ${TENURE_CLUSTER_SECRET:?create deploy/.env as the top of deploy/compose.yaml says}
 x-member: &member
   build:
     context: ..
     dockerfile: deploy/Dockerfile
   image: tenure
+  # An image that is too old for this setting refuses the flag. It would ignore a variable, and start open.
+  command: [serve, --initial-root-password-file, /run/secrets/root-password]
+  secrets:
+    - { source: root-password, uid: "65532", gid: "65532", mode: 0400 }
+    - { source: cluster-secret, uid: "65532", gid: "65532", mode: 0400 }
   restart: unless-stopped
   stop_grace_period: 30s
   networks: [tenure]
@@ -27,7 +46,11 @@ x-member: &member
     timeout: 5s
     start_period: 30s
 x-cluster: &cluster
-  TENURE_INITIAL_CLUSTER: tenure-1=http://tenure-1:2380,tenure-2=http://tenure-2:2380,tenure-3=http://tenure-3:2380
+  # The first three members form the cluster. One that you add or replace later joins it with the cluster secret.
+  TENURE_BOOTSTRAP_EXPECT: "3"
+  TENURE_JOIN: http://tenure-1:2380,http://tenure-2:2380,http://tenure-3:2380
+  TENURE_CLUSTER_SECRET_FILE: /run/secrets/cluster-secret
+  TENURE_ALLOW_OPEN_ACCESS: ${TENURE_ALLOW_OPEN_ACCESS:-false}
   TENURE_TLS_CERT: /etc/tenure/tls/members.crt
   TENURE_TLS_KEY: /etc/tenure/tls/members.key
   TENURE_LISTEN_METRICS: http://0.0.0.0:2381
@@ -46,6 +69,7 @@ services:
       <<: *cluster
       TENURE_NAME: tenure-1
       TENURE_ADVERTISE_CLIENT: https://tenure-1:2379
+      TENURE_ADVERTISE_PEER: http://tenure-1:2380
     ports: ["127.0.0.1:2379:2379"]
     volumes: ["tenure-1:/var/lib/tenure", "tls:/etc/tenure/tls:ro"]
   tenure-2:
@@ -54,6 +78,7 @@ services:
       <<: *cluster
       TENURE_NAME: tenure-2
       TENURE_ADVERTISE_CLIENT: https://tenure-2:2379
+      TENURE_ADVERTISE_PEER: http://tenure-2:2380
     ports: ["127.0.0.1:2479:2379"]
     volumes: ["tenure-2:/var/lib/tenure", "tls:/etc/tenure/tls:ro"]
   tenure-3:
@@ -62,6 +87,7 @@ services:
       <<: *cluster
       TENURE_NAME: tenure-3
       TENURE_ADVERTISE_CLIENT: https://tenure-3:2379
+      TENURE_ADVERTISE_PEER: http://tenure-3:2380
     ports: ["127.0.0.1:2579:2379"]
     volumes: ["tenure-3:/var/lib/tenure", "tls:/etc/tenure/tls:ro"]
   prometheus:
@@ -88,6 +114,9 @@ services:
       - ./grafana/provisioning/datasources/prometheus.yaml:/etc/grafana/provisioning/datasources/prometheus.yaml:ro
       - ./grafana/provisioning/dashboards/tenure.yaml:/etc/grafana/provisioning/dashboards/tenure.yaml:ro
       - ./grafana/tenure.json:/var/lib/grafana/dashboards/tenure.json:ro
+secrets:
+  root-password: { environment: TENURE_ROOT_PASSWORD }
+  cluster-secret: { environment: TENURE_CLUSTER_SECRET }
 networks:
   tenure: {}
 volumes:
