@@ -1,6 +1,9 @@
 # syntax=docker/dockerfile:1
 # Build the image from the root of the repository:
 #   docker build -f deploy/Dockerfile -t tenure .
+#
+# Without settings, the member serves only commands in its own container (`docker exec`), even if you publish its port.
+# To serve other clients, start it with a password for root: see docs/production.md#run-one-container.
 FROM rust:1-slim AS build
 RUN apt-get update && apt-get install -y --no-install-recommends musl-tools && rm -rf /var/lib/apt/lists/*
 WORKDIR /src

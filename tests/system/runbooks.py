@@ -37,6 +37,7 @@ GROUP_MEMBERS = {1: "n1,n2,n3", 2: "n4,n5,n6"}
 # A host that is not part of the cluster.
 SPARE_HOST = "10.0.0.8"
 SPARE_LOG = Path("spare.log")
+ROOT_PASSWORD = "s3cret"
 FROM_BACKUP = "--from backups --backup-key-file backups.key"
 
 
@@ -174,7 +175,7 @@ class Cluster:
         self.create_backup_location("backups")
         self.environment = {
             "HOME": str(Path.cwd()),
-            "TENURE_ENDPOINTS": ",".join(f"{host}:2379" for host in self.hosts.values()),
+            "TENURE_ENDPOINTS": ",".join(f"http://{host}:2379" for host in self.hosts.values()),
         }
         for name in self.hosts:
             Path(name).mkdir()
@@ -304,15 +305,18 @@ class Cluster:
             self.environment |= {"TENURE_CERT": f"{client}.crt", "TENURE_KEY_FILE": f"{client}.key"}
         self.writer.tls = context
 
-    def enable_authentication(self) -> None:
+    def populate_tenants(self) -> None:
         for tenant in self.tenants.values():
             tenant.populate()
         self.issue_tokens()
-        self.writer.await_writes()
-        self.tenure("auth enable --user root:s3cret")
-        self.environment["TENURE_USER"] = "root:s3cret"
+
+    def record_tenants(self) -> None:
         for tenant in self.tenants.values():
             tenant.record_state()
+
+    def enable_authentication(self) -> None:
+        self.tenure(f"auth enable --user root:{ROOT_PASSWORD}")
+        self.environment["TENURE_USER"] = f"root:{ROOT_PASSWORD}"
 
     def issue_tokens(self, *namespaces: str) -> None:
         for namespace in namespaces or self.writer.loads:
@@ -323,10 +327,20 @@ class Cluster:
     def set_up(self) -> None:
         self.issue_certificates()
         self.use_tls()
-        self.start_all()
+        if self.binary == self.former:
+            # That release has no setting for root's first password.
+            self.start_all()
+            self.enable_authentication()
+        else:
+            Path("root-password").touch(mode=0o600)
+            Path("root-password").write_text(f"{ROOT_PASSWORD}\n")
+            self.settings["initial-root-password-file"] = "../root-password"
+            self.start_all()
+            self.environment["TENURE_USER"] = f"root:{ROOT_PASSWORD}"
         self.create_namespaces()
+        self.populate_tenants()
+        self.record_tenants()
         self.writer.start()
-        self.enable_authentication()
         self.writer.await_writes()
 
     def mark_moment(self) -> datetime:
@@ -713,7 +727,7 @@ def way_back(cluster: Cluster) -> None:
 
 
 def turn_on_security(cluster: Cluster) -> None:
-    cluster.settings["advertise-client"] = "http://HOST:2379"
+    cluster.settings |= {"advertise-client": "http://HOST:2379", "allow-open-access": "true"}
     cluster.start_all()
     cluster.create_namespaces()
     cluster.writer.start()
@@ -726,7 +740,12 @@ def turn_on_security(cluster: Cluster) -> None:
     cluster.restart_in_turn()
     del cluster.settings["tls-mode"]
     cluster.restart_in_turn()
+    cluster.populate_tenants()
+    cluster.writer.await_writes()
     cluster.enable_authentication()
+    cluster.record_tenants()
+    del cluster.settings["allow-open-access"]
+    cluster.restart_in_turn()
     cluster.writer.await_writes()
     assert cluster.writer.failed == 0
 
