@@ -10,7 +10,7 @@ Tests the packages that scripts/package.py has written to DIR. Needs root.
 
   1. Verifies the checksums.
   2. Unpacks the archive and runs a member from it.
-  3. Runs the container image with podman and runc.
+  3. Runs the container image with podman and runc, and tries its defaults from another address.
   4. Installs, starts, upgrades and removes the Debian package in a temporary copy of this system (systemd-nspawn).
 HELP
 }
@@ -81,6 +81,9 @@ podman exec tenure-tried tenure health --endpoints "$url"
 podman stop --time 20 tenure-tried >/dev/null
 wait "$started" || fail 'the container did not end well'
 started=
+
+echo '== image, from another address'
+unshare --net --mount "$here/packages/remote-client.sh" "$image"
 
 echo '== Debian package'
 mkdir above work system

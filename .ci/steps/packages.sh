@@ -4,6 +4,7 @@
 prepare() {
     is_root || skip_step 'the whole step' 'installing a package takes root'
     require_program curl curl
+    require_program ip iproute2
     require_program musl-gcc musl-tools
     require_program podman podman
     require_program runc runc
