@@ -16,6 +16,8 @@ pub(super) const CLIENT_OPTIONS: &str = "Client options";
 #[command(next_help_heading = CLIENT_OPTIONS)]
 pub(crate) struct Global {
     /// Members to connect to, tried in order [default: 127.0.0.1:2379]
+    ///
+    /// Passwords and tokens go to another host only over TLS (https:// or --ca), or if you write http://.
     #[arg(
         long,
         global = true,

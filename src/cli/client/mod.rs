@@ -23,6 +23,6 @@ pub use tenure_client::internal::http::{
     encode_component, encode_key_path,
 };
 pub(crate) use tenure_client::internal::http::{
-    attach_message, follow_tls_files, format_api_duration, is_redirect, keep_serving, repeat_reads, should_retry,
-    without_namespace,
+    attach_message, check_credentials_allowed, follow_tls_files, format_api_duration, format_endpoint_argument,
+    is_local_host, is_redirect, keep_serving, repeat_reads, should_retry, without_namespace,
 };

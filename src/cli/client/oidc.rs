@@ -1,9 +1,9 @@
 //! The CLI's OpenID Connect client. It gets a token by the device flow, in which the user confirms a code in a browser,
 //! and refreshes the token before it expires.
 //!
-//! Invariant: tokens and device codes never appear in messages.
+//! Invariant: tokens and device codes never appear in messages, and never leave this host unencrypted.
 
-use super::{Error, encode_component};
+use super::{Error, encode_component, is_local_host};
 #[doc(hidden)]
 pub use crate::client::compat::client_oidc::*;
 use crate::net::root_cause;
@@ -122,7 +122,10 @@ impl Provider {
     /// The provider is unreachable, or its response is invalid.
     pub async fn discover(issuer: &str, client_id: &str) -> Result<Self, Error> {
         let tls = ClientTls::load(&ClientFiles::default()).map_err(|error| Error::from_local_error("TLS", &error))?;
-        let http = reqwest::Client::builder()
+        let builder = reqwest::Client::builder();
+        // A proxy would see the tokens of a provider that runs on this host without TLS.
+        let builder = if issuer.starts_with("http://") { builder.no_proxy() } else { builder };
+        let http = builder
             .user_agent(concat!("tenure/", env!("CARGO_PKG_VERSION")))
             .timeout(REQUEST_TIMEOUT)
             .redirect(reqwest::redirect::Policy::none())
@@ -211,6 +214,10 @@ impl Provider {
 
     /// Returns the response's status and body. A body that is not JSON, such as a proxy's error page, becomes null.
     async fn post_form(&self, url: &str, form: &[(&str, &str)]) -> Result<(StatusCode, Value), RequestError> {
+        if !is_safe_for_tokens(&self.issuer, url) {
+            let text = format!("refusing to exchange tokens with {url} unencrypted: the provider must use https://");
+            return Err(RequestError::Refused { code: String::new(), text });
+        }
         let pair = |(name, value): &(&str, &str)| format!("{name}={}", encode_component(value.as_bytes()));
         let body = form.iter().map(pair).collect::<Vec<_>>().join("&");
         let request = self.http.post(url).header("content-type", "application/x-www-form-urlencoded").body(body);
@@ -220,6 +227,13 @@ impl Provider {
         let body = answer.bytes().await.map_err(failed)?;
         Ok((status, serde_json::from_slice(&body).unwrap_or_default()))
     }
+}
+
+/// Whether tokens may be exchanged at a URL from the discovery document. A provider with TLS must use it everywhere.
+fn is_safe_for_tokens(issuer: &str, url: &str) -> bool {
+    reqwest::Url::parse(url).is_ok_and(|url| {
+        url.scheme() == "https" || (issuer.starts_with("http://") && url.host_str().is_some_and(is_local_host))
+    })
 }
 
 /// Calls `poll` at the pace that RFC 8628 asks for, until it gets tokens or a refusal, or the code expires.
@@ -269,6 +283,15 @@ pub fn parse_token_expiry(token: &str) -> Option<u64> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn tokens_are_exchanged_only_over_tls_or_on_this_host() {
+        assert!(is_safe_for_tokens("https://id.example", "https://id.example/token"));
+        assert!(is_safe_for_tokens("http://localhost:1", "http://[::1]:1/token"));
+        assert!(!is_safe_for_tokens("https://id.example", "http://id.example/token"));
+        assert!(!is_safe_for_tokens("https://id.example", "http://localhost/token"));
+        assert!(!is_safe_for_tokens("http://localhost:1", "http://id.example/token"));
+    }
     use serde_json::json;
 
     /// Answers each poll with the next status and error code, and with tokens once they run out. Returns the outcome

@@ -11,7 +11,8 @@ use super::args::{Global, ReadFrom, Retry};
 use super::exit::{CliError, DENIED};
 use super::output::{Mode, Printer, escape_multiline};
 use crate::client::{
-    Answer, Client, Credentials, Endpoint, Options, Request, Stream, attach_message, curl_line, follow_tls_files,
+    Answer, Client, Credentials, Endpoint, Options, Request, Stream, attach_message, check_credentials_allowed,
+    curl_line, follow_tls_files,
 };
 use crate::net::tls::ClientFiles;
 use crate::node::config::parse;
@@ -72,6 +73,10 @@ impl Session {
         let endpoints = Endpoint::parse_all(named.iter().map(|endpoint| endpoint.trim()), &files)?;
         let namespace = global.namespace.clone().or(context.namespace.clone()).filter(|name| !name.is_empty());
         Destination::new(global, &context, &endpoints, &files, namespace.as_deref()).install();
+        // The client would refuse too, but only after the prompt for the password.
+        if credentials.is_none() && (global.user.is_some() || context.user.is_some()) {
+            check_credentials_allowed(&endpoints, "--ca")?;
+        }
         let credentials_file = global.token_file.clone().or(global.password_file.clone());
         let credentials_file = credentials_file.filter(|_| credentials.is_none());
         let credentials = match credentials {
@@ -134,10 +139,12 @@ impl Session {
         }
     }
 
-    /// Refuses `--curl` where the line would show a password.
-    pub(crate) fn reject_curl_with_secrets(&self) -> Result<(), CliError> {
-        let problem = "the curl command would show the password; --curl cannot print it";
-        if self.curl { Err(CliError::Usage(problem.to_owned())) } else { Ok(()) }
+    /// Checks that a password may be put into a request's body. Call it before asking for the password.
+    pub(crate) fn check_password_allowed(&self) -> Result<(), CliError> {
+        if self.curl {
+            return Err(CliError::Usage("the curl command would show the password; --curl cannot print it".to_owned()));
+        }
+        Ok(check_credentials_allowed(self.client.endpoints(), "--ca")?)
     }
 
     pub(crate) async fn send(&mut self, request: &Request) -> Result<Answer, CliError> {

@@ -3,7 +3,7 @@
 
 use super::protocol::{Order, Revocation, send_message};
 use super::{WrappedCommand, build_warden_command};
-use crate::client::{Client, Credentials, Endpoint, Error, Options};
+use crate::client::{Client, Credentials, Endpoint, Error, Options, format_endpoint_argument};
 use crate::net::tls::ClientFiles;
 use crate::session::credentials::read_login;
 use crate::session::print_warning;
@@ -44,7 +44,7 @@ impl Revoker {
     /// Replaces the lease to revoke.
     pub(crate) fn set_lease(&self, id: &str) {
         self.send(Some(Revocation {
-            endpoints: self.client.endpoints().iter().map(Endpoint::to_string).collect(),
+            endpoints: self.client.endpoints().iter().map(format_endpoint_argument).map(str::to_owned).collect(),
             namespace: self.client.namespace().map(str::to_owned),
             authorization: self.client.credentials().authorization().map(str::to_owned),
             lease: id.to_owned(),

@@ -11,6 +11,7 @@ mod flood;
 mod limits;
 pub(crate) mod matrix;
 mod open_access;
+mod plain_text;
 mod signed;
 pub(crate) mod tls;
 mod unsettled;

@@ -57,7 +57,7 @@ fn claim_named_list_hints_at_ls() {
         let ran = shell.run(&[command, "list", "--curl"]).assert_success();
         assert!(
             ran.stdout_text().contains("/list")
-                && ran.stderr.contains(&format!("`tenure --endpoints http://127.0.0.1:1 {command} ls`"))
+                && ran.stderr.contains(&format!("`tenure --endpoints 127.0.0.1:1 {command} ls`"))
         );
     }
 }

@@ -53,6 +53,8 @@ impl Etcd {
 
     /// Adds a user. Returns false if it already exists.
     pub async fn add_user(&self, name: &str, password: String) -> Result<bool, EtcdError> {
+        crate::client::check_credentials_allowed(&self.endpoints, "--ca")
+            .map_err(|error| EtcdError::Usage(error.to_string()))?;
         let options = Some(UserAddOptions { no_password: false });
         let request = etcd::AuthUserAddRequest { name: name.to_owned(), password, options, ..Default::default() };
         to_was_created(ask!(self.user_add(request)))

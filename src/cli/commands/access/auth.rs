@@ -80,6 +80,7 @@ pub(crate) fn enable(global: &Global) -> Result<(), CliError> {
         let password = if comes_by_certificate {
             None
         } else {
+            session.check_password_allowed()?;
             let user = global.user.as_ref().map_or(ROOT, |user| &user.0);
             let credentials::Login { name, password, .. } =
                 read_new_login(user, global.password_file.as_deref(), PASSWORD_OPTIONS_HINT)?;
@@ -125,7 +126,7 @@ fn report_already_on(session: &mut Session) -> Result<(), CliError> {
 
 pub(crate) fn run_login(args: &Login, global: &Global) -> Result<(), CliError> {
     let mut session = Session::open_with_credentials(global, Credentials::default())?;
-    session.reject_curl_with_secrets()?;
+    session.check_password_allowed()?;
     if args.oidc {
         return block_on(log_in_with_oidc(&mut session, global));
     }

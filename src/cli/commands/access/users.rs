@@ -35,7 +35,7 @@ pub(crate) async fn run_user_command(session: &mut Session, command: &UserComman
         }
         UserCommand::Add(add) => add_user(session, add).await,
         UserCommand::Passwd(passwd) => {
-            session.reject_curl_with_secrets()?;
+            session.check_password_allowed()?;
             let Login { name, password, .. } =
                 read_new_login(&passwd.login.0, passwd.new_password_file.as_deref(), PASSWORD_OPTIONS_HINT)?;
             let request = user_request(Method::Patch, &name).with_json_body(&json!({"password": password}));
@@ -80,10 +80,10 @@ fn warn_if_empty_password(name: &str, password: &str) {
 }
 
 async fn add_user(session: &mut Session, add: &UserAdd) -> Result<(), CliError> {
-    session.reject_curl_with_secrets()?;
     let (name, password) = if add.no_password {
         (add.login.0.clone(), None)
     } else {
+        session.check_password_allowed()?;
         let login = read_new_login(&add.login.0, add.new_password_file.as_deref(), PASSWORD_OPTIONS_HINT)?;
         (login.name, Some(login.password))
     };
@@ -155,7 +155,7 @@ async fn end_leases_as_guest(session: &mut Session, namespace: &str, name: &str)
 }
 
 pub(crate) async fn change_own_password(session: &mut Session, args: &Passwd) -> Result<(), CliError> {
-    session.reject_curl_with_secrets()?;
+    session.check_password_allowed()?;
     let me: Caller = session.send(&Request::new(Method::Get, WHOAMI)).await?.json()?;
     let Some(name) = me.user.as_deref() else {
         return Err(CliError::Usage("authentication is off: name the user with `tenure user passwd NAME`".to_owned()));

@@ -102,10 +102,12 @@ impl Tenure {
 
 /// The settings of a client.
 ///
+/// A password or token goes to another host only over TLS, or to an endpoint that you write with `http://`.
+///
 /// ```
 /// # use std::time::Duration;
 /// # use tenure_client::Tenure;
-/// let t = Tenure::builder("10.0.0.1,10.0.0.2,10.0.0.3")
+/// let t = Tenure::builder("https://10.0.0.1,https://10.0.0.2,https://10.0.0.3")
 ///     .user("ann", "s3cret")
 ///     .namespace("team-a")
 ///     .timeout(Duration::from_secs(3))
@@ -230,7 +232,8 @@ impl Builder {
     /// Creates the client.
     ///
     /// # Errors
-    /// [`Error::Invalid`] if a setting is not valid, or a file cannot be used.
+    /// [`Error::Invalid`] if a setting is not valid, a file cannot be used, or credentials would go unencrypted to an
+    /// endpoint on another host that has no scheme.
     pub fn build(self) -> Result<Tenure> {
         if self.timeout.is_zero() || self.timeout > TIMEOUT_MAX {
             return Err(Error::invalid("`timeout` must be more than zero, and at most 5 minutes"));
@@ -243,11 +246,16 @@ impl Builder {
             Some(tls) => (texts.map(|text| Endpoint::parse_with_tls(text, tls)).collect(), ClientFiles::default()),
             None => (Endpoint::parse_all(texts, &self.files), self.files),
         };
+        let (endpoints, credentials) = (endpoints?, self.credentials?);
+        // `Client::new` checks this too, but its error names the option of the command line.
+        if !credentials.is_anonymous() {
+            http::check_credentials_allowed(&endpoints, "`Builder::ca` (TENURE_CA)")?;
+        }
         let http = http::Client::new(Options {
-            endpoints: endpoints?,
+            endpoints,
             timeout: self.timeout,
             send_timeout: false,
-            credentials: self.credentials?,
+            credentials,
             namespace: self.namespace,
         })?;
         Ok(Tenure { http: http::follow_tls_files(http, &files), timeout: self.timeout, fences: Vec::new() })
@@ -282,6 +290,23 @@ mod tests {
         }
         let t = from_variables(&[("TENURE_ENDPOINTS", "a, b:1,"), ("TENURE_NAMESPACE", "team")]).unwrap();
         assert_eq!((t.http.endpoints().len(), t.http.namespace()), (2, Some("team")));
+    }
+
+    #[test]
+    fn credentials_go_to_another_host_in_plain_text_only_with_http() {
+        let logins: [fn(Builder) -> Builder; 3] = [
+            |builder| builder.user("ann", "canary"),
+            |builder| builder.token("canary"),
+            |builder| builder.token_fn(async || Ok::<_, String>("canary".to_owned())),
+        ];
+        for log_in in logins {
+            let Err(Error::Invalid(refusal)) = log_in(Tenure::builder("localhost,db1")).build() else { panic!() };
+            let refusal = refusal.to_string();
+            assert!(["https://db1:2379", "Builder::ca", "http://db1:2379"].iter().all(|fix| refusal.contains(fix)));
+            log_in(Tenure::builder("localhost,http://db1,https://db2")).build().unwrap();
+            log_in(Tenure::builder("db1")).tls(ClientTls::with_no_roots().unwrap()).build().unwrap();
+        }
+        Tenure::connect("db1").unwrap();
     }
 
     #[test]

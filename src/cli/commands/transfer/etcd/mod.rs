@@ -45,6 +45,10 @@ pub(crate) async fn import(session: &mut Session, urls: &[String], args: &Import
             "--from-etcd points to the destination cluster; set it to the etcd that you want to copy".to_owned(),
         ));
     }
+    // Copied users get passwords. Refuse now, and not after the keys have been copied.
+    if !args.without_users && source.etcd.users().await.is_ok_and(|users| !users.is_empty()) {
+        session.check_password_allowed()?;
+    }
     let (there, revision) = source.etcd.count_keys().await.map_err(|error| source.convert_error(error))?;
     let (already, _) = target.etcd.count_keys().await.map_err(|error| target.convert_error(error))?;
     if already > 0 && !args.replace {

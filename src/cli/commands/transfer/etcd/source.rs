@@ -1,8 +1,8 @@
 //! Determines the source's endpoints and login from flags, environment variables and URLs.
 
 use crate::args::Import;
-use crate::client::Endpoint;
 use crate::client::etcd::Login;
+use crate::client::{Endpoint, check_credentials_allowed};
 use crate::exit::CliError;
 use crate::net::tls::ClientFiles;
 use crate::session::credentials;
@@ -40,6 +40,7 @@ pub(super) fn resolve_endpoints_and_login(urls: &[String], args: &Import) -> Res
     if user.contains(':') && args.etcd_password_file.is_some() {
         return Err(CliError::Usage("--etcd-password-file and a password are both given: use only one".to_owned()));
     }
+    check_credentials_allowed(&endpoints, "--etcd-ca")?;
     let instead = "--etcd-password-file FILE, or as --etcd-user NAME:PASSWORD";
     let login = credentials::read_login(&user, args.etcd_password_file.as_deref(), instead)?;
     Ok((endpoints, Login::Password { name: login.name, password: login.untrimmed.unwrap_or(login.password) }))

@@ -20,7 +20,7 @@ mod transport;
 mod watch;
 
 pub use credentials::{Credentials, follow_password_file, follow_saved_login, read_token_file, trim_file_password};
-pub use endpoint::Endpoint;
+pub use endpoint::{Endpoint, check_credentials_allowed, format_endpoint_argument, is_local_host};
 pub use entry::{Entry, TextOrBase64, bytes_to_json_field};
 pub use error::{Applied, Error, Kind, Problem, is_redirect};
 pub use key::{encode_component, encode_key_path};

@@ -6,6 +6,7 @@ mod pool;
 mod repeat;
 mod retry;
 
+use super::endpoint::{check_advertised_endpoint, check_credentials_allowed};
 use super::{Applied, Body, Credentials, Endpoint, Error, Kind, Method, Problem, Request, run_detached};
 use crate::internal::time::Instant;
 use bytes::Bytes;
@@ -118,6 +119,9 @@ impl Client {
     pub fn new(options: Options) -> Result<Self, Error> {
         if options.endpoints.is_empty() {
             return Err(Error::Usage("no endpoint is configured".to_owned()));
+        }
+        if !options.credentials.is_anonymous() {
+            check_credentials_allowed(&options.endpoints, "--ca")?;
         }
         let tls = match options.endpoints.iter().find_map(Endpoint::tls) {
             Some(tls) => tls.clone(),
@@ -358,6 +362,10 @@ impl Client {
             Method::Delete => reqwest::Method::DELETE,
         };
         let Route { endpoint, address_index } = route;
+        // `new` has checked the client's own endpoints, but a caller of `send_to` may have learned of others.
+        if !self.credentials().is_anonymous() {
+            check_advertised_endpoint(endpoint, self.endpoints())?;
+        }
         // Nothing has been sent, and the name server or the token function may work again in a moment.
         let unreachable = |message| Error::Unreachable { endpoint: endpoint.to_string(), message };
         // A timeout that the user has set also limits the look-up.
