@@ -34,9 +34,12 @@ export default function Login() {
         <h1>Log in to Tenure</h1>
         <p class="dim">${location.host}</p>
       </header>
+      ${!isSecureContext && html`<${Notice} tone="warn" title="This connection is not encrypted">
+        <p>You can log in only over HTTPS or on localhost. Give the member a certificate, or use an SSH tunnel.</p>
+      <//>`}
       ${challenge
         ? html`<${Confirmation} challenge=${challenge} onEnd=${endSignIn} />`
-        : html`
+        : isSecureContext && html`
             <${SessionNotice} />
             <${Credentials} key=${usesToken} usesToken=${usesToken} name=${name} onName=${setName} />
             <p class="divider dim small">or</p>
@@ -67,14 +70,9 @@ function Credentials({ usesToken, name, onName }) {
   <//></div>`;
 }
 
-/** Says why the user is here, or why logging in will fail. */
+/** Says why the user is here. */
 function SessionNotice() {
   const { data: session } = useLoaded(examineSession, []);
-  if (!isSecureContext) {
-    return html`<${Notice} tone="warn" title="This connection is not encrypted">
-      <p>Your browser keeps a session only over HTTPS or on localhost. Give the member a certificate, or use an SSH tunnel.</p>
-    <//>`;
-  }
   if (session === "ended") return html`<${Notice} title="Your session has ended"><p>Log in again to continue.</p><//>`;
   return session === "elsewhere" && namespace.value && html`<${Notice} tone="warn" title=${`You have no permissions in the namespace ${namespace.value}`}>
     <p>Log in as one of its users, or go back.</p>

@@ -70,6 +70,14 @@ test("root lands in a namespace and stays after a reload; others log in after ro
   await expectSession(page, "ann", "default");
 });
 
+test("a page that was loaded unencrypted from another host asks for no password", async () => {
+  const page = await suite.open("");
+  await page.addInitScript(() => Object.defineProperty(window, "isSecureContext", { value: false }));
+  await page.reload();
+  await page.getByText("This connection is not encrypted").waitFor();
+  assert.equal(await page.locator("input[type=password]").count(), 0);
+});
+
 test("a link into a foreign namespace offers the way back", async () => {
   const page = await suite.open("access/account", { user: "ann", ns: "team" });
   await page.getByText("You have no permissions in the namespace team").waitFor();
