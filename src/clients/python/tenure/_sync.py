@@ -283,7 +283,7 @@ class Tenure(Root, Client):
     """A client of one cluster, with the calls of `Client`. It connects when it is first used. `with` closes it.
 
     - `endpoints`: the members, as a list or separated by commas. Each is `HOST`, `HOST:PORT` or a URL. The default port
-      is 2379.
+      is 2379. Credentials go to another host only over TLS, or to an endpoint that you write with `http://`.
     - `user` (`NAME:PASSWORD`, or `NAME` with `password`) or `token`: the credentials. `token` can be a plain function.
       It is called in a background thread for each request, so it should cache. If it raises, the request is retried.
     - `ca`: a file of CA certificates to trust instead of the system's. `cert` and `key`: the files of a client

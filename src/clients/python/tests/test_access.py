@@ -7,11 +7,32 @@ import ssl
 import warnings
 from dataclasses import dataclass
 from pathlib import Path
+from typing import Any
 
 import pytest
 from conftest import PATIENCE, Member, free_address, wait_until
 
 from tenure import Denied, Invalid, Tenure, Unavailable
+
+
+@pytest.mark.parametrize("login", [{"user": "ann:canary"}, {"token": "canary"}, {"token": lambda: "canary"}])
+def test_credentials_go_to_another_host_in_plain_text_only_with_http(login: dict[str, Any]) -> None:
+    for host in ["db1", "192.0.2.1", "[2001:db8::1]", "localhost.example", "127.0.0.1.example"]:
+        with pytest.raises(Invalid) as refusal:
+            Tenure(["localhost", "http://db2", host], **login)
+        assert all(fix in str(refusal.value) for fix in [f"https://{host}:2379", "`ca`", f"http://{host}:2379"])
+        assert "canary" not in str(refusal.value)
+        Tenure(host).close()
+        Tenure([f"HTTP://{host}", f"https://{host}"], **login).close()
+        Tenure(host, tls=ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT), **login).close()
+    Tenure("LocalHost:1,127.0.0.1,127.9.9.9,[::1],[::ffff:127.0.0.1],0.0.0.0,[::]", **login).close()
+
+
+def test_credentials_from_the_environment_need_http_too(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("TENURE_ENDPOINTS", "db1:2379")
+    monkeypatch.setenv("TENURE_TOKEN", "canary")
+    with pytest.raises(Invalid, match="unencrypted"):
+        Tenure()
 
 
 def test_tls_with_a_client_certificate(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:

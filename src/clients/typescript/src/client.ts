@@ -517,7 +517,8 @@ export class Tenure extends Client implements AsyncDisposable {
 
   /**
    * Creates a client for these members, as a list or separated by commas. Each is `HOST`, `HOST:PORT` or a URL. The
-   * default port is 2379. Throws `Invalid` if a setting is not valid.
+   * default port is 2379. Credentials go to another host only over TLS, or to an endpoint that you write with
+   * `http://`. Throws `Invalid` if a setting is not valid.
    */
   constructor(endpoints: string | readonly string[], settings: Settings = {}) {
     const cluster = new Cluster(endpoints, settings);

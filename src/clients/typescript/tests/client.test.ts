@@ -107,6 +107,22 @@ test('bad input is refused without showing secrets', async () => {
   for (const call of calls) await assert.rejects(call, Invalid);
 });
 
+test('credentials go to another host in plain text only with http://', async () => {
+  for (const login of [{ user: 'ann', password: 'canary' }, { token: 'canary' }, { token: () => 'canary' }]) {
+    for (const host of ['db1', '192.0.2.1', '[2001:db8::1]', 'localhost.example', '127.0.0.1.example']) {
+      const fixes = [`https://${host}:2379`, '`ca`', `http://${host}:2379`];
+      assert.throws(
+        () => new Tenure(['localhost', 'http://db2', host], login),
+        (error) => error instanceof Invalid && fixes.every((fix) => error.message.includes(fix)),
+      );
+      await new Tenure(host).close();
+      await new Tenure([`HTTP://${host}`, `https://${host}`], login).close();
+      await new Tenure(host, { ...login, tls: {} }).close();
+    }
+    await new Tenure('LocalHost:1,127.0.0.1,127.9.9.9,[::1],[::ffff:127.0.0.1],0.0.0.0,[::]', login).close();
+  }
+});
+
 test('an unknown condition or namespace is refused, and nothing is written', async () => {
   await t.put('owner', 'ann');
   const [when, then] = [[Compare.missing('owner')], [Op.put('owner', 'bob')]];

@@ -1,4 +1,6 @@
 // Checks the settings of a client, and reads them from the environment. Errors never show a secret.
+//
+// Invariant: credentials leave the host unencrypted only if the endpoint was written with `http://`.
 
 import { Invalid } from '../errors.js';
 import type { Settings } from '../options.js';
@@ -9,6 +11,11 @@ import { parseDuration } from './time.js';
 
 /** The cluster remembers an `Idempotency-Key` for ten minutes, so a write must not be repeated for that long. */
 const TIMEOUT_MAX_MS = 300_000;
+/**
+ * The hosts that connections reach without leaving this machine, as `URL` spells them: loopback and unspecified
+ * addresses, and `localhost`. Other names may resolve differently at any time.
+ */
+const LOCAL_HOST = /^(localhost|127(\.\d+){3}|0\.0\.0\.0|\[::(1|ffff:(7f[\da-f]{2}:[\da-f]+|0:0))?\])$/;
 
 export function parseTimeout({ timeout = '10s' }: Settings): number {
   const ms = parseDuration('timeout', timeout);
@@ -29,17 +36,30 @@ export function parseEndpoints(endpoints: string | readonly string[], settings: 
     throw new Invalid('an endpoint cannot name a user: use `user` or TENURE_USER');
   }
   const defaultScheme = (settings.tls ?? settings.ca ?? settings.certificate) === undefined ? 'http' : 'https';
+  const hasCredentials = (settings.token ?? settings.user) !== undefined;
   return texts.map((text) => {
-    const [, scheme = defaultScheme, host = '', port = '2379'] =
-      /^(?:(https?):\/\/)?(\[[\da-f:.]+\]|[^\s:/?#[\]\\]+)(?::(\d+)?)?\/*$/i.exec(text) ?? [];
-    const endpoint = `${scheme.toLowerCase()}://${host}:${port}`;
-    try {
-      if (Number(port) > 0) return `${scheme.toLowerCase()}://${new URL(endpoint).hostname}:${port}`;
-    } catch {
-      // Reported below.
+    const { scheme, host, port } = splitEndpoint(text);
+    const address = `${host}:${port}`;
+    if (hasCredentials && !scheme && defaultScheme === 'http' && !LOCAL_HOST.test(host)) {
+      throw new Invalid(
+        `refusing to send credentials to ${address} unencrypted: to use TLS, write https://${address} or set ` +
+          `\`ca\` (TENURE_CA); to send them in plain text, write http://${address}`,
+      );
     }
-    throw new Invalid(`endpoint ${JSON.stringify(text)}: expected HOST, HOST:PORT or http[s]://HOST[:PORT]`);
+    return `${scheme ?? defaultScheme}://${address}`;
   });
+}
+
+function splitEndpoint(text: string): { scheme: string | undefined; host: string; port: string } {
+  const [, scheme, host = '', port = '2379'] =
+    /^(?:(https?):\/\/)?(\[[\da-f:.]+\]|[^\s:/?#[\]\\]+)(?::(\d+)?)?\/*$/i.exec(text) ?? [];
+  try {
+    const { hostname } = new URL(`http://${host}:${port}`);
+    if (Number(port) > 0) return { scheme: scheme?.toLowerCase(), host: hostname, port };
+  } catch {
+    // Reported below.
+  }
+  throw new Invalid(`endpoint ${JSON.stringify(text)}: expected HOST, HOST:PORT or http[s]://HOST[:PORT]`);
 }
 
 function formatBearer(token: unknown): string {

@@ -1,12 +1,14 @@
 """Checks the settings of a client, and completes them from the environment.
 
-Invariant: secrets leave the process only in requests. `repr` and errors do not show them.
+Invariants: secrets leave the process only in requests, and leave the host unencrypted only if the endpoint was written
+with `http://`. `repr` and errors do not show them.
 """
 
 from __future__ import annotations
 
 import base64
 import contextlib
+import ipaddress
 import os
 import re
 import ssl
@@ -80,14 +82,15 @@ def load_settings(
     if any("@" in text for text in texts):
         raise Invalid("an endpoint cannot name a user: use `user` or TENURE_USER")
     scheme = "https" if ca or cert or key or tls else "http"
-    urls = [parse_endpoint(text.strip(), scheme) for text in texts if text.strip()]
+    authorization = build_authorization(user, password, token)
+    urls = [parse_endpoint(text.strip(), scheme, authorization is not None) for text in texts if text.strip()]
     if not urls:
         raise Invalid("`endpoints` is empty: name at least one member")
     files = None
     if tls is None and any(url.startswith("https:") for url in urls):
         # The program may change its directory before the files are renewed.
         files = TlsFiles(*(str(Path(os.fsdecode(file)).absolute()) if file else None for file in (ca, cert, key)))
-    return Settings(urls, timeout, namespace, tls or files, build_authorization(user, password, token), read_again)
+    return Settings(urls, timeout, namespace, tls or files, authorization, read_again)
 
 
 def read_variable(name: str) -> str | None:
@@ -118,15 +121,33 @@ class CredentialsFile:
         return None
 
 
-def parse_endpoint(text: str, default_scheme: str) -> str:
+def parse_endpoint(text: str, default_scheme: str, has_credentials: bool) -> str:
     wrong = Invalid(f"endpoint {text!r}: expected HOST, HOST:PORT, or such a URL with http:// or https://")
     match = ENDPOINT.fullmatch(text)
     if not match or not 0 < (port := int(match[3] or DEFAULT_PORT)) < 65536:
         raise wrong
     try:
-        return str(URL(f"{(match[1] or default_scheme).lower()}://{match[2]}:{port}"))
+        url = URL(f"{(match[1] or default_scheme).lower()}://{match[2]}:{port}")
     except ValueError:
         raise wrong from None
+    if has_credentials and not match[1] and url.scheme == "http" and not is_local_host(url.host or ""):
+        address = f"{match[2]}:{port}"
+        raise Invalid(
+            f"refusing to send credentials to {address} unencrypted: to use TLS, write https://{address} or set "
+            f"`ca` (TENURE_CA); to send them in plain text, write http://{address}"
+        )
+    return str(url)
+
+
+def is_local_host(host: str) -> bool:
+    """Whether connections to this host stay on this machine. Other names may resolve differently at any time."""
+    try:
+        address = ipaddress.ip_address(host)
+    except ValueError:
+        return host == "localhost"
+    if isinstance(address, ipaddress.IPv6Address) and address.ipv4_mapped:
+        address = address.ipv4_mapped
+    return address.is_loopback or address.is_unspecified
 
 
 def build_authorization(user: str | None, password: str | None, token: Token | None) -> Token | None:
