@@ -73,6 +73,7 @@ fn dispatch(cli: Cli) -> Result<(), CliError> {
         Command::Auth(AuthCommand::ResetRoot(reset)) => commands::access::auth::reset_root_password(&reset, &global),
         Command::Auth(AuthCommand::Enable) => commands::access::auth::enable(&global),
         Command::Login(login) => commands::access::auth::run_login(&login, &global),
+        Command::Logout => commands::access::logout::logout(&global),
         Command::Cert(cert) => commands::access::cert::run(&cert, mode, &mut out()),
         Command::Context(command) => commands::contexts::run_context_command(&command, &global, &mut out()),
         Command::Version => commands::about::print_version(mode, &mut out()),
@@ -172,7 +173,6 @@ async fn run_client_command(command: Command, mut session: Session, global: &Glo
         Command::Role(command) => commands::access::roles::run_role_command(&mut session, &command).await,
         Command::Token(command) => commands::access::tokens::run_token_command(&mut session, &command).await,
         Command::Passwd(passwd) => commands::access::users::change_own_password(&mut session, &passwd).await,
-        Command::Logout => commands::access::auth::logout(&mut session).await,
         Command::Whoami => commands::access::rights::whoami(&mut session).await,
         Command::Compact(compact) => commands::cluster::status::compact_history(&mut session, &compact).await,
         Command::Hash(hash) => commands::cluster::status::show_hashes(&mut session, &hash).await,
@@ -214,6 +214,7 @@ async fn run_client_command(command: Command, mut session: Session, global: &Glo
         | Command::Man(_)
         | Command::Auth(AuthCommand::Enable | AuthCommand::ResetRoot(_))
         | Command::Login(_)
+        | Command::Logout
         | Command::Cert(_)
         | Command::Context(_)
         | Command::Version

@@ -72,6 +72,14 @@ pub(crate) fn resolve_credentials(
     })
 }
 
+/// Returns the name of the user that the options or the context give.
+pub(crate) fn find_configured_user(global: &Global) -> Result<Option<String>, CliError> {
+    match &global.user {
+        Some(user) => Ok(Some(user_name_part(&user.0).to_owned())),
+        None => Ok(super::context::load(global.context.as_deref())?.user),
+    }
+}
+
 /// A user's name and password.
 pub(crate) struct Login {
     pub(crate) name: String,

@@ -53,7 +53,7 @@ pub(crate) enum Login {
 }
 
 impl Login {
-    fn token(&self) -> &str {
+    pub(crate) fn token(&self) -> &str {
         match self {
             Self::Token(token) | Self::Issued { token, .. } => token,
         }
@@ -147,28 +147,53 @@ fn renew_under_lock(path: &Path, of: LoginScope<'_>) -> Result<Login, CliError> 
         return Err(CliError::other("you were logged out while this command was running; log in again".to_owned()));
     };
     let renewed = block_on(login.renew_if_needed())?;
-    store_or_remove(of, Some(&renewed))?;
+    store(of, &renewed)?;
     Ok(renewed)
 }
 
-/// Stores a login for these endpoints, or with `None` removes it.
-pub(crate) fn store_or_remove(of: LoginScope<'_>, login: Option<&Login>) -> Result<(), CliError> {
+/// A stored login, and where it applies.
+pub(crate) struct SavedLogin {
+    pub(crate) login: Login,
+    pub(crate) endpoints: Vec<Endpoint>,
+    pub(crate) namespace: Option<String>,
+}
+
+/// Returns every login that any of these endpoints has. A namespace without a login falls back to the cluster's.
+pub(crate) fn list_saved(wanted: LoginScope<'_>) -> Result<Vec<SavedLogin>, CliError> {
+    let logins = logins_file_path().map_or_else(|| Ok(Logins::new()), |path| load(&path))?;
+    let has_own = wanted.file_keys().any(|key| logins.contains_key(&key));
+    let scope = if has_own { wanted } else { LoginScope { namespace: None, ..wanted } };
+    let mut found: Vec<SavedLogin> = Vec::new();
+    for (endpoint, key) in scope.endpoints.iter().zip(scope.file_keys()) {
+        let Some(login) = logins.get(&key) else { continue };
+        match found.iter_mut().find(|saved| saved.login == *login) {
+            Some(saved) => saved.endpoints.push(endpoint.clone()),
+            None => found.push(SavedLogin {
+                login: login.clone(),
+                endpoints: vec![endpoint.clone()],
+                namespace: scope.namespace.map(str::to_owned),
+            }),
+        }
+    }
+    Ok(found)
+}
+
+/// Stores a login for these endpoints.
+pub(crate) fn store(of: LoginScope<'_>, login: &Login) -> Result<(), CliError> {
+    edit_file(|logins| logins.extend(of.file_keys().map(|key| (key, login.clone()))))
+}
+
+/// Removes a login from all endpoints that have it.
+pub(crate) fn remove(login: &Login) -> Result<(), CliError> {
+    edit_file(|logins| logins.retain(|_, stored| stored != login))
+}
+
+fn edit_file(edit: impl FnOnce(&mut Logins)) -> Result<(), CliError> {
     let Some(path) = logins_file_path() else {
         return Err(CliError::Usage("cannot store the token: set HOME or XDG_CONFIG_HOME".to_owned()));
     };
     let mut logins = load(&path)?;
-    // Without a login in the namespace, the cluster's was in use, so remove that one.
-    let of = if login.is_none() && find_shared_login(&logins, of).is_none() {
-        LoginScope { namespace: None, ..of }
-    } else {
-        of
-    };
-    for key in of.file_keys() {
-        match login {
-            Some(login) => drop(logins.insert(key, login.clone())),
-            None => drop(logins.remove(&key)),
-        }
-    }
+    edit(&mut logins);
     let text = serde_json::to_vec_pretty(&logins).map_err(|error| CliError::other(error.to_string()))?;
     let temp_path = path.with_extension(format!("{}.new", std::process::id()));
     std::fs::create_dir_all(path.parent().unwrap_or(Path::new(".")))

@@ -1,7 +1,7 @@
 // What surrounds every page: the navigation, the namespace, the user, and the state of the connection.
 import { useEffect, useState } from "../vendor/hooks.js";
 import { toast } from "../core/announce.js";
-import { call } from "../core/api.js";
+import { ask } from "../core/api.js";
 import { time } from "../core/format.js";
 import { html } from "../core/html.js";
 import { useNamespaceNames } from "../core/namespaces.js";
@@ -65,7 +65,11 @@ function NamespaceChooser({ current, color }) {
 
 /** @param {{ me: Identity }} props */
 function Account({ me }) {
-  const logOut = () => call("POST", "/v1/auth/logout").then(() => identity.set(null), (error) => toast(`You are still logged in. ${error.message}`));
+  const finishLogout = (/** @type {{ ended: boolean }} */ { ended }) => {
+    identity.set(null);
+    if (!ended) toast("This browser has forgotten your token. The token itself stays valid until it expires or is revoked.");
+  };
+  const logOut = () => ask("POST", "/v1/auth/logout").then(finishLogout, (error) => toast(`You are still logged in. ${error.message}`));
   return html`<div class=${me.user ? "account" : "account wide-only"}>
     <span class="wide-only truncate" title=${me.user}><${Icon} name=${me.user ? "user" : "lock-open"} /> ${me.user ?? "Authentication is off"}</span>
     ${me.via === "cookie" && html`<${Button} kind="quiet" onClick=${logOut}>Log out<//>`}

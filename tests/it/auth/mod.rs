@@ -9,6 +9,7 @@ mod claims;
 mod cli;
 mod flood;
 mod limits;
+mod logout;
 pub(crate) mod matrix;
 mod open_access;
 mod plain_text;

@@ -1,4 +1,4 @@
-//! `auth`, `login` and `logout`: turning authentication on and off, and storing a login.
+//! `auth` and `login`: turning authentication on and off, and storing a login.
 
 use super::rules::describe_roles;
 use super::tokens::{json_request, resource_path, send_and_print, send_and_report};
@@ -10,7 +10,7 @@ use crate::exit::CliError;
 use crate::internal::ProofKey;
 use crate::node::rescue;
 use crate::runtime::block_on;
-use crate::session::credentials::{self, read_login, read_new_login};
+use crate::session::credentials::{self, find_configured_user, read_login, read_new_login};
 use crate::session::logins;
 use crate::session::{Session, print_note};
 use serde::Deserialize;
@@ -128,7 +128,8 @@ pub(crate) fn run_login(args: &Login, global: &Global) -> Result<(), CliError> {
     let mut session = Session::open_with_credentials(global, Credentials::default())?;
     session.check_password_allowed()?;
     if args.oidc {
-        return block_on(log_in_with_oidc(&mut session, global));
+        block_on(log_in_with_oidc(&mut session, global))?;
+        return note_overriding_credentials(global, None);
     }
     let user = args.login.as_ref().or(global.user.as_ref());
     let Some(user) = user else { return Err(CliError::Usage("specify the user: tenure login NAME".to_owned())) };
@@ -141,7 +142,18 @@ pub(crate) fn run_login(args: &Login, global: &Global) -> Result<(), CliError> {
             }
             (outcome, _) => outcome,
         }
-    })
+    })?;
+    note_overriding_credentials(global, Some(&name))
+}
+
+/// Says if commands will not run as the user who has just logged in, because other credentials take precedence.
+fn note_overriding_credentials(global: &Global, logged_in: Option<&str>) -> Result<(), CliError> {
+    if global.token.is_some() || global.token_file.is_some() {
+        print_note("commands use TENURE_TOKEN or TENURE_TOKEN_FILE instead of this login, until you unset it");
+    } else if let Some(user) = find_configured_user(global)?.filter(|user| Some(user.as_str()) != logged_in) {
+        print_note(&format!("commands run as {user} instead, as long as TENURE_USER or your context names that user"));
+    }
+    Ok(())
 }
 
 /// Logs in through the OIDC device flow. The user confirms a code in a browser, which need not be on this host.
@@ -165,7 +177,7 @@ async fn log_in_with_oidc(session: &mut Session, global: &Global) -> Result<(), 
     let mut known = Session::open_with_credentials(global, Credentials::from_token(&token)?)?;
     let found: Caller = known.send(&Request::new(Method::Get, WHOAMI)).await?.json()?;
     let login = logins::Login::Issued { token, refresh_token, issuer, client_id };
-    logins::store_or_remove(session.login_scope(), Some(&login))?;
+    logins::store(session.login_scope(), &login)?;
     match found.user.as_deref() {
         Some(user) => print_note(&format!("logged in as {user}, with {}", describe_roles(&found.roles))),
         None => print_note("logged in; authentication is off, so every request is allowed"),
@@ -181,21 +193,7 @@ async fn log_in_with_password(
 ) -> Result<(), CliError> {
     let body = json!({"user": name, "password": password, "ttl": format_api_duration(lasts)});
     let LoginToken { token, expires_at } = session.send(&json_request(Method::Post, LOGIN, &body)).await?.json()?;
-    logins::store_or_remove(session.login_scope(), Some(&logins::Login::Token(token)))?;
+    logins::store(session.login_scope(), &logins::Login::Token(token))?;
     print_note(&format!("logged in as {name} until {expires_at}; to log out, run `tenure logout`"));
     Ok(())
-}
-
-pub(crate) async fn logout(session: &mut Session) -> Result<(), CliError> {
-    let request = Request::new(Method::Post, "/v1/auth/logout");
-    if session.print_if_curl(&request)? {
-        return Ok(());
-    }
-    match session.send(&request).await {
-        // The token was already invalid.
-        Err(CliError::Client(Error::Refused(problem))) if problem.status == 401 => {}
-        sent => drop(sent?),
-    }
-    logins::store_or_remove(session.login_scope(), None)?;
-    session.out.print_line("logged out")
 }

@@ -4,6 +4,7 @@ pub(crate) mod auth;
 pub(crate) mod cert;
 pub(crate) mod guests;
 mod holdings;
+pub(crate) mod logout;
 pub(crate) mod rights;
 pub(crate) mod roles;
 mod rules;

@@ -98,6 +98,7 @@ test("a token leads into its namespace and outlives a log-out; when it ends, the
   await enter(` ${token} `);
   await expectSession(page, "ci", "team");
   await button(page, "Log out").click();
+  await page.getByText("The token itself stays valid").first().waitFor();
   await button(page, "Use a token").click();
   await enter(token);
   await expectSession(page, "ci", "team");

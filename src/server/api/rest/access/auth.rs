@@ -16,8 +16,8 @@ use crate::model::limits::{AUTH_TOKEN_TTL_MAX_S, AUTH_TOKEN_TTL_MIN_S};
 use crate::model::namespace::DEFAULT_NAME;
 use crate::model::{Access, Caller, Need, ROOT, to_millis};
 use crate::service::auth::Grant;
-use crate::service::auth::jwt;
-use crate::service::{Coverage, Header, NarrowRight, Password, RequiredRights};
+use crate::service::auth::tokens::locate_token;
+use crate::service::{Context, Coverage, Header, NarrowRight, Password, RequiredRights};
 use hyper::StatusCode;
 use std::time::Duration;
 
@@ -118,24 +118,36 @@ pub(crate) async fn logout(call: &mut Call) -> Outcome {
     crate::api::rest::codec::idempotency::reject_if_present(call)?;
     let context = call.build_context(&query)?;
     let shown = Credentials::from_rest(&call.parts.headers).map_err(crate::model::Rejection::from)?;
-    let (ended, header) = match &shown {
-        // A signed token is not revoked. It expires by itself.
-        Credentials::Token(token) | Credentials::Cookie(token) if jwt::is_signed(token) => (false, None),
-        Credentials::Token(token) | Credentials::Cookie(token) => {
-            (true, Some(call.service.tokens().revoke(&context, token).await?.header))
-        }
+    let header = match &shown {
+        Credentials::Token(token) | Credentials::Cookie(token) => end_login(call, &context, token).await?,
         // These credentials are sent with every request, so there is no session to end.
-        Credentials::Nothing | Credentials::Password { .. } | Credentials::Certificate(_) => (false, None),
+        Credentials::Nothing | Credentials::Password { .. } | Credentials::Certificate(_) => None,
     };
     let mut json = Writer::with_capacity(24);
     json.begin_object();
-    json.write_bool("ended", ended);
+    json.write_bool("ended", header.is_some());
     json.end_object();
     let mut reply = call.json_response(StatusCode::OK, header, json)?;
     if matches!(shown, Credentials::Cookie(_)) {
         set_session_cookie(call, &mut reply, "", 0);
     }
     Ok(reply)
+}
+
+/// Revokes a login token. Returns `None` for a token that stays valid: a signed one, which is not stored, or a named
+/// one, which other programs may share.
+async fn end_login(call: &mut Call, context: &Context, token: &str) -> Result<Option<Header>, Problem> {
+    let Some((id, namespace)) = locate_token(token) else { return Ok(None) };
+    // The cluster's tokens work in other namespaces too, but only their own namespace stores them.
+    let home = match namespace {
+        DEFAULT_NAME => call.service.namespace_table().find_caller_namespace(&call.caller),
+        _ => call.service.clone(),
+    };
+    let named = home.tokens().list_named(&Context::system(context.timeout)).await?.body;
+    if named.iter().any(|named| named.id == id) {
+        return Ok(None);
+    }
+    Ok(Some(home.tokens().revoke(context, token).await?.header))
 }
 
 pub(crate) async fn whoami(call: &mut Call) -> Outcome {
