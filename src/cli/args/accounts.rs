@@ -77,9 +77,9 @@ pub(crate) enum UserCommand {
     Show(Named),
     /// Create a user
     Add(UserAdd),
-    /// Change a user's password
+    /// Change or remove a user's password
     Passwd(UserPasswd),
-    /// Replace a user's roles; if you name none, all are removed
+    /// Replace a user's roles
     Roles(UserRoles),
     /// Remove a user, revoke the user's tokens, and list the leases and locks that remain
     Remove(UserRemove),
@@ -125,6 +125,9 @@ pub(crate) struct UserPasswd {
     /// Read the new password from this file instead of prompting for it
     #[arg(long, value_name = "FILE")]
     pub(crate) new_password_file: Option<PathBuf>,
+    /// Remove the password and revoke the user's tokens. The user then needs a certificate or a new named token
+    #[arg(long, conflicts_with = "new_password_file")]
+    pub(crate) no_password: bool,
 }
 
 #[derive(Debug, Args)]
@@ -133,6 +136,9 @@ pub(crate) struct UserRoles {
     pub(crate) name: String,
     /// All roles that the user should have
     pub(crate) roles: Vec<String>,
+    /// Remove all of the user's roles
+    #[arg(long, conflicts_with = "roles")]
+    pub(crate) none: bool,
 }
 
 #[derive(Debug, Args)]
@@ -180,8 +186,8 @@ pub(crate) enum RoleCommand {
     Show(Named),
     /// Create a role
     Add(RoleSet),
-    /// Create a role or replace all its permissions; if you give none, the role is emptied
-    Set(RoleSet),
+    /// Create a role or replace all its permissions
+    Set(RoleReplace),
     /// Add permissions to a role
     Grant(RoleSet),
     /// Remove permissions from a role; specify them exactly as they were granted
@@ -195,6 +201,15 @@ pub(crate) enum RoleCommand {
     },
     /// Delete a role and remove it from all users
     Remove(Named),
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct RoleReplace {
+    #[command(flatten)]
+    pub(crate) role: RoleSet,
+    /// Remove all of the role's permissions
+    #[arg(long)]
+    pub(crate) none: bool,
 }
 
 #[derive(Debug, Args)]

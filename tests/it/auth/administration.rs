@@ -37,7 +37,7 @@ async fn on_call_role_cannot_escalate_and_granting_operator_warns() {
     // A user-created role named `on-call` has only the rights that it was given.
     shell
         .assert_commands(&[
-            ("user roles otto", 0, ""),
+            ("user roles otto --none", 0, ""),
             ("role set on-call --read app/", 0, ""),
             ("user roles otto on-call", 0, ""),
             ("--user otto:o ls app/", 0, ""),
@@ -55,13 +55,17 @@ async fn empty_password_never_authenticates() {
             ("auth enable --user root:", 1, "empty"),
             ("auth enable --user root:rootpw", 0, ""),
             ("auth enable --user root:new", 0, "password was not changed"),
-            ("user passwd root:", 1, "empty"),
-            ("user add ann:", 0, "has no password"),
+            ("user passwd root:", 2, "empty"),
+            ("user passwd root --no-password", 1, "cannot be removed"),
+            ("user add ann:", 2, "user add ann --no-password"),
+            ("user add ann --no-password", 0, ""),
+            ("user passwd ann --no-password", 0, "already has no password"),
             ("user show ann", 0, "password     not set"),
             ("--user ann: whoami", EXIT_DENIED, ""),
             ("user passwd ann:a", 0, ""),
             ("--user ann:a whoami", 0, ""),
-            ("user passwd ann:", 0, ""),
+            ("--user ann:a user passwd ann --no-password", EXIT_DENIED, ""),
+            ("user passwd ann --no-password", 0, "removed the password"),
             ("--user ann:a whoami", EXIT_DENIED, ""),
             ("--user ann: whoami", EXIT_DENIED, ""),
         ])
@@ -71,6 +75,54 @@ async fn empty_password_never_authenticates() {
         .await;
     door.call_etcd(&ROOT, "auth/user/changepw", json!({"name": "bob", "password": "b"})).await;
     door.log_in("bob", "b").await;
+}
+
+#[tokio::test]
+async fn missing_or_empty_argument_removes_nothing() {
+    let (_node, door, shell) = start_node_with_auth(&[]).await;
+    std::fs::write(shell.file_path("empty"), "\n").unwrap();
+    shell
+        .assert_commands(&[
+            ("role set app", 0, "created"),
+            ("role set app --read app/", 0, ""),
+            ("user add ann:a --role app", 0, ""),
+            ("user roles ann", 2, "user roles ann --none"),
+            ("role set app", 2, "role set app --none"),
+            ("role set app --curl", 2, "--none"),
+            ("role set app --none --read b", 2, "only one"),
+            ("role set app --take-lock=", 2, "--take-lock is empty"),
+            ("role grant app --ratelimit=", 2, "--ratelimit is empty"),
+            ("user passwd ann:", 2, "user passwd ann --no-password"),
+            ("user passwd ann --new-password-file empty", 2, "--no-password"),
+        ])
+        .await;
+    for (method, path, body) in [
+        ("PUT", "/v1/roles/app", ""),
+        ("PUT", "/v1/roles/app", "{}"),
+        ("PUT", "/v1/roles/app", r#"{"rules":null}"#),
+        ("PATCH", "/v1/users/ann", r#"{"password":""}"#),
+        ("PATCH", "/v1/users/ann", r#"{"password":"b","no_password":true}"#),
+        ("PATCH", "/v1/users/ann", r#"{"no_password":false}"#),
+        ("POST", "/v1/users", r#"{"name":"bob","password":""}"#),
+    ] {
+        assert_eq!(door.send_for_status(&ROOT, method, path, body).await, 400, "{method} {path} {body}");
+    }
+    assert_eq!(door.send_for_status(&ROOT, "PUT", "/v1/roles/new", "{}").await, 201);
+    shell
+        .assert_commands(&[
+            ("--user ann:a ls app/", 0, ""),
+            ("role set app --none", 0, "removed: read app/*"),
+            ("user roles ann --none", 0, "now has no roles"),
+        ])
+        .await;
+}
+
+#[tokio::test]
+async fn enabling_authentication_sets_the_given_password_even_if_root_had_none() {
+    let (node, door) = start_node(&[]).await;
+    let commands = [("user add root --no-password", 0, ""), ("auth enable --user root:rootpw", 0, "logged in as root")];
+    Shell::new(&node.url()).assert_commands(&commands).await;
+    door.log_in("root", "rootpw").await;
 }
 
 #[tokio::test]
@@ -142,7 +194,7 @@ async fn printed_undo_command_restores_removed_permissions() {
         .await;
     let look = async || door.send_request(&ROOT, "GET", "/v1/users/ann?details", "").await.text().await.unwrap();
     let before = look().await;
-    for line in ["role set app", "user roles ann"] {
+    for line in ["role set app --none", "user roles ann --none"] {
         let (_, output) = shell.run(&[], &split_args(line)).await;
         assert_ne!(look().await, before);
         let arguments = output.lines().find_map(|line| line.strip_prefix("to undo this: tenure ")).unwrap();

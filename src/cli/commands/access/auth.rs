@@ -76,12 +76,13 @@ pub(crate) fn enable(global: &Global) -> Result<(), CliError> {
             Err(CliError::Client(Error::Refused(problem))) if problem.status == 404 => None,
             Err(error) => return Err(error),
         };
-        let comes_by_certificate = root.as_ref().is_some_and(|root| !root.has_password);
+        let user = global.user.as_ref().map_or(ROOT, |user| &user.0);
+        let is_password_given = user.starts_with("root:") || (user == ROOT && global.password_file.is_some());
+        let comes_by_certificate = !is_password_given && root.as_ref().is_some_and(|root| !root.has_password);
         let password = if comes_by_certificate {
             None
         } else {
             session.check_password_allowed()?;
-            let user = global.user.as_ref().map_or(ROOT, |user| &user.0);
             let credentials::Login { name, password, .. } =
                 read_new_login(user, global.password_file.as_deref(), PASSWORD_OPTIONS_HINT)?;
             if name != ROOT {

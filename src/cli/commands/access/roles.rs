@@ -1,15 +1,16 @@
 //! `role`: what each role allows.
 //!
-//! Invariant: a command that takes rights away says on standard error how to put them back.
+//! Invariants: a missing or empty argument removes nothing; a command that takes rights away says on standard error how
+//! to put them back.
 
 use super::rules::{
     describe_rule, format_field, format_names_field, format_permissions_field, format_rule, options_to_rules,
     rule_to_option, split_rules_by_action,
 };
 use super::tokens::{ROLES, USERS, resource_exists, send_and_print, send_and_report, try_fetch, try_get};
-use crate::args::{RoleCommand, RoleSet};
+use crate::args::{RoleCommand, RoleReplace, RoleSet};
 use crate::client::replies::{LoginMethods, Role, Rule, UserList};
-use crate::client::{Method, Request, quote};
+use crate::client::{Kind, Method, Request, quote};
 use crate::commands::listing::fetch_and_print_list;
 use crate::exit::CliError;
 use crate::session::{Session, print_note};
@@ -36,7 +37,7 @@ pub(crate) async fn run_role_command(session: &mut Session, command: &RoleComman
             }
             change_rules(session, set, Method::Put, "rules").await
         }
-        RoleCommand::Set(set) => change_rules(session, set, Method::Put, "rules").await,
+        RoleCommand::Set(set) => replace_rules(session, set).await,
         RoleCommand::Grant(set) => change_rules(session, set, Method::Patch, "grant").await,
         RoleCommand::Revoke(set) => change_rules(session, set, Method::Patch, "revoke").await,
         RoleCommand::Rename { name, new_name } => {
@@ -65,9 +66,35 @@ async fn show_role(session: &mut Session, name: &str) -> Result<(), CliError> {
     send_and_print(session, &role_request(Method::Get, name), describe).await.map(drop)
 }
 
+async fn replace_rules(session: &mut Session, RoleReplace { role, none }: &RoleReplace) -> Result<(), CliError> {
+    let is_empty = options_to_rules(role)?.is_empty();
+    if *none && !is_empty {
+        return Err(CliError::Usage("--none and permissions are both given: use only one".to_owned()));
+    }
+    if is_empty && !none && may_have_rules(session, &role.name).await? {
+        let name = quote(role.name.as_bytes());
+        let hint = format!(
+            "to remove all permissions, run `tenure role set {name} --none`. To see them, run `tenure role show {name}`"
+        );
+        return Err(CliError::Usage("you gave no permissions: nothing was changed".to_owned()).with_hint(hint));
+    }
+    change_rules(session, role, Method::Put, "rules").await
+}
+
+/// With `--curl`, it cannot ask.
+async fn may_have_rules(session: &Session, name: &str) -> Result<bool, CliError> {
+    if session.is_curl_mode() {
+        return Ok(true);
+    }
+    match session.client.send(&role_request(Method::Get, name)).await {
+        Err(error) if error.kind() == Kind::NotFound => Ok(false),
+        answer => Ok(answer?.json::<Role>().map(|role| !role.builtin && !role.rules.is_empty())?),
+    }
+}
+
 /// Sends the rules as `field`, and shows which rights were added and removed.
 async fn change_rules(session: &mut Session, set: &RoleSet, method: Method, field: &str) -> Result<(), CliError> {
-    let (name, rules) = (&set.name, options_to_rules(set));
+    let (name, rules) = (&set.name, options_to_rules(set)?);
     if rules.is_empty() && method == Method::Patch {
         return Err(CliError::Usage(format!(
             "specify the permission to {field}, such as --read app/ or --take-lock deploy"
@@ -89,9 +116,6 @@ async fn change_rules(session: &mut Session, set: &RoleSet, method: Method, fiel
     if !removed.is_empty() {
         let options: Vec<String> = removed.into_iter().map(rule_to_option).collect();
         print_note(&format!("to undo this: tenure role grant {} {}", quote(name.as_bytes()), options.join(" ")));
-    }
-    if after.is_empty() && method == Method::Put {
-        print_note("to see a role's permissions without changing them, run `tenure role show`");
     }
     Ok(())
 }

@@ -1,21 +1,24 @@
 //! `user` and `passwd`: accounts, their roles and their passwords.
 //!
-//! Invariants: a command that takes roles away says on standard error how to put them back; no output shows a password.
+//! Invariants: a missing or empty argument removes nothing; a command that takes roles away says on standard error how
+//! to put them back; no output shows a password.
 
 use super::auth::WHOAMI;
 use super::guests::{guest_request, list_namespace_roles};
 use super::holdings::{describe_leases, describe_tokens, report_leases};
 use super::rules::{describe_roles, format_field, format_names_field, format_permissions_field};
 use super::tokens::{USERS, json_request, send_and_print, send_and_report, try_fetch, warn_about_operator_role};
-use crate::args::{Passwd, UserAdd, UserCommand, UserRemove, UserRoles};
+use crate::args::{Passwd, UserAdd, UserCommand, UserPasswd, UserRemove, UserRoles};
 use crate::client::replies::{Caller, Removal, User};
 use crate::client::{Kind, Method, Request, quote};
 use crate::commands::listing::{fetch_and_print_list, format_optional, join_cells};
 use crate::exit::CliError;
 use crate::session::credentials::{Login, ask_current_password, read_new_login};
-use crate::session::{Session, print_note, print_warning};
+use crate::session::{Session, print_note};
 use serde_json::json;
+use std::path::Path;
 
+const EMPTY_PASSWORD: &str = "the new password is empty: nothing was changed";
 const PASSWORD_OPTIONS_HINT: &str = "--new-password-file FILE, or as NAME:PASSWORD";
 
 pub(super) fn user_request(method: Method, name: &str) -> Request {
@@ -34,15 +37,7 @@ pub(crate) async fn run_user_command(session: &mut Session, command: &UserComman
             send_and_print(session, &request, describe_user).await.map(drop)
         }
         UserCommand::Add(add) => add_user(session, add).await,
-        UserCommand::Passwd(passwd) => {
-            session.check_password_allowed()?;
-            let Login { name, password, .. } =
-                read_new_login(&passwd.login.0, passwd.new_password_file.as_deref(), PASSWORD_OPTIONS_HINT)?;
-            let request = user_request(Method::Patch, &name).with_json_body(&json!({"password": password}));
-            send_and_report(session, &request, &describe_new_password(&name)).await?;
-            warn_if_empty_password(&name, &password);
-            Ok(())
-        }
+        UserCommand::Passwd(passwd) => set_password(session, passwd).await,
         UserCommand::Roles(user) => replace_roles(session, user).await,
         UserCommand::Remove(user) => remove_user(session, user).await,
     }
@@ -73,18 +68,41 @@ fn describe_new_password(name: &str) -> String {
     format!("changed the password of user {name}, and revoked all of that user's logins and tokens")
 }
 
-fn warn_if_empty_password(name: &str, password: &str) {
-    if password.is_empty() {
-        print_warning(&format!("the password was empty, so {name} has no password and cannot log in with one"));
+/// Reads a new password for `user add` or `user passwd`. An empty one usually comes from an unset variable.
+fn read_new_password(session: &Session, command: &str, user: &str, file: Option<&Path>) -> Result<Login, CliError> {
+    session.check_password_allowed()?;
+    let login = read_new_login(user, file, PASSWORD_OPTIONS_HINT)?;
+    if login.password.is_empty() {
+        let name = quote(login.name.as_bytes());
+        let hint = format!("for a user without a password, run `tenure user {command} {name} --no-password`");
+        return Err(CliError::Usage(EMPTY_PASSWORD.to_owned()).with_hint(hint));
     }
+    Ok(login)
+}
+
+async fn set_password(session: &mut Session, args: &UserPasswd) -> Result<(), CliError> {
+    if args.no_password {
+        let name = &args.login.0;
+        let before = try_fetch::<User>(session, &user_request(Method::Get, name)).await;
+        let report = if before.is_some_and(|user| !user.has_password) {
+            format!("user {name} already has no password")
+        } else {
+            format!("removed the password of user {name}, and revoked all of that user's logins and tokens")
+        };
+        let request = user_request(Method::Patch, name).with_json_body(&json!({"no_password": true}));
+        return send_and_report(session, &request, &report).await;
+    }
+    let Login { name, password, .. } =
+        read_new_password(session, "passwd", &args.login.0, args.new_password_file.as_deref())?;
+    let request = user_request(Method::Patch, &name).with_json_body(&json!({"password": password}));
+    send_and_report(session, &request, &describe_new_password(&name)).await
 }
 
 async fn add_user(session: &mut Session, add: &UserAdd) -> Result<(), CliError> {
     let (name, password) = if add.no_password {
         (add.login.0.clone(), None)
     } else {
-        session.check_password_allowed()?;
-        let login = read_new_login(&add.login.0, add.new_password_file.as_deref(), PASSWORD_OPTIONS_HINT)?;
+        let login = read_new_password(session, "add", &add.login.0, add.new_password_file.as_deref())?;
         (login.name, Some(login.password))
     };
     let mut user = json!({"name": name, "roles": add.roles});
@@ -92,12 +110,18 @@ async fn add_user(session: &mut Session, add: &UserAdd) -> Result<(), CliError> 
         user["password"] = json!(password);
     }
     send_and_report(session, &json_request(Method::Post, USERS, &user), &format!("created user {name}")).await?;
-    password.iter().for_each(|password| warn_if_empty_password(&name, password));
     warn_about_operator_role(session, &add.roles).await;
     Ok(())
 }
 
-async fn replace_roles(session: &mut Session, UserRoles { name, roles }: &UserRoles) -> Result<(), CliError> {
+async fn replace_roles(session: &mut Session, UserRoles { name, roles, none }: &UserRoles) -> Result<(), CliError> {
+    if roles.is_empty() && !none {
+        let name = quote(name.as_bytes());
+        let hint = format!(
+            "to remove all roles, run `tenure user roles {name} --none`. To see them, run `tenure user show {name}`"
+        );
+        return Err(CliError::Usage("you named no roles: nothing was changed".to_owned()).with_hint(hint));
+    }
     let before = try_fetch::<User>(session, &user_request(Method::Get, name)).await;
     let request = user_request(Method::Patch, name).with_json_body(&json!({"roles": roles}));
     send_and_report(session, &request, &format!("user {name} now has {}", describe_roles(roles))).await?;
@@ -107,9 +131,6 @@ async fn replace_roles(session: &mut Session, UserRoles { name, roles }: &UserRo
         let words: Vec<String> =
             [name].into_iter().chain(roles).chain(&removed).map(|word| quote(word.as_bytes())).collect();
         print_note(&format!("to undo this: tenure user roles {}", words.join(" ")));
-    }
-    if roles.is_empty() {
-        print_note("to see a user's roles without changing them, run `tenure user show`");
     }
     warn_about_operator_role(session, roles).await;
     Ok(())
@@ -177,7 +198,7 @@ pub(crate) async fn change_own_password(session: &mut Session, args: &Passwd) ->
     }
     let Login { password, .. } = read_new_login(name, args.new_password_file.as_deref(), "--new-password-file FILE")?;
     if password.is_empty() {
-        return Err(CliError::Usage("the new password is empty: nothing was changed".to_owned()));
+        return Err(CliError::Usage(EMPTY_PASSWORD.to_owned()));
     }
     body["password"] = json!(password);
     send_and_report(session, &on_account(Method::Patch).with_json_body(&body), &describe_new_password(name)).await?;

@@ -14,7 +14,7 @@ use crate::api::rest::codec::query::AllowedParams;
 use crate::env::format_timestamp;
 use crate::model::auth::rule::{Rule, list_rules};
 use crate::model::namespace::DEFAULT_ID;
-use crate::model::{Caller, Need};
+use crate::model::{AuthRefusal, Caller, Failure, Need, ROOT, Rejection};
 use crate::service::auth::RoleEdit;
 use crate::service::{
     Answer, Context, Header, KeyHolder, NamedTokenInfo, Password, RoleInfo, Service, StoredRole, UserInfo,
@@ -229,11 +229,21 @@ pub(crate) async fn get_user(call: &mut Call) -> Outcome {
     })
 }
 
+/// Refuses an empty password, which usually comes from an unset variable. `hint` says how to do without a password.
+fn take_new_password(fields: &mut Fields<'_>, hint: &'static str) -> Result<Option<Password>, Problem> {
+    match fields.take_string("password")? {
+        Some(text) if text.is_empty() => {
+            Err(Problem::invalid_body("`password` is empty").with_string_field("parameter", "password").with_hint(hint))
+        }
+        text => Ok(text.map(|text| Password::new(text.into_owned()))),
+    }
+}
+
 pub(crate) async fn add_user(call: &mut Call) -> Outcome {
     let (context, body) = read_write_request(call).await?;
     let mut fields = parse_body_fields(&body)?;
     let name = fields.take_string("name")?.ok_or_else(|| missing_field_error("name"))?.into_owned();
-    let password = fields.take_string("password")?.map(|password| Password::new(password.into_owned()));
+    let password = take_new_password(&mut fields, "for a user without a password, leave the field out")?;
     let roles = take_string_array(&mut fields, "roles")?.unwrap_or_default();
     fields.reject_unknown_fields()?;
     let answer = call.service.accounts().create(&context, name, password, roles).await?;
@@ -253,11 +263,24 @@ pub(crate) async fn patch_user(call: &mut Call) -> Outcome {
         as_root.clone()?;
     }
     let mut fields = parse_body_fields(&body)?;
-    let password = fields.take_string("password")?.map(|password| Password::new(password.into_owned()));
+    let mut password = take_new_password(&mut fields, "to remove the password, send `\"no_password\": true` instead")?;
+    let removes_password = fields.take_bool("no_password")?.unwrap_or(false);
     let (roles, current) = (take_string_array(&mut fields, "roles")?, fields.take_string("current_password")?);
     fields.reject_unknown_fields()?;
-    if password.is_none() && roles.is_none() {
-        return Err(Problem::invalid_body("give at least one of `password` and `roles`")
+    if removes_password {
+        as_root.clone()?;
+        let wrong = |problem: &str| Problem::invalid_body(problem).with_string_field("parameter", "no_password");
+        if password.is_some() || current.is_some() {
+            return Err(wrong("`no_password` cannot be combined with `password` or `current_password`"));
+        }
+        if name == ROOT {
+            return Err(wrong("root's password cannot be removed"));
+        }
+        // The service takes an empty password for none. Setting one revokes the tokens, so do that only for a change.
+        let has_password = call.service.accounts().describe(&context, &name).await?.body.has_password;
+        password = has_password.then(|| Password::new(String::new()));
+    } else if password.is_none() && roles.is_none() {
+        return Err(Problem::invalid_body("give at least one of `password`, `no_password` and `roles`")
             .with_string_field("parameter", "password"));
     }
     let answer = match password {
@@ -372,8 +395,18 @@ pub(crate) async fn put_role(call: &mut Call) -> Outcome {
     let name = call.require_name("name", "role")?;
     let (context, body) = read_write_request(call).await?;
     let mut fields = parse_body_fields(&body)?;
+    let has_rules = parse_body_fields(&body)?.take("rules").is_some();
     let permissions = rules::parse_permissions("rules", fields.take_array("rules")?)?;
     fields.reject_unknown_fields()?;
+    if !has_rules {
+        let before = match call.service.rbac().describe(&context, &name).await {
+            Err(Failure::Rejected(Rejection::Auth(AuthRefusal::RoleNotFound(_)))) => None,
+            found => found?.body.permissions,
+        };
+        if before.is_some_and(|permissions| !permissions.is_empty()) {
+            return Err(missing_field_error("rules").with_hint("to remove all permissions, send `\"rules\": []`"));
+        }
+    }
     let answer = call.service.rbac().put(&context, &name, permissions, true).await?;
     let StoredRole { info: role, is_new } = answer.body;
     let status = if is_new { StatusCode::CREATED } else { StatusCode::OK };
