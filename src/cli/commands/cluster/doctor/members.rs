@@ -114,7 +114,7 @@ pub(in crate::commands) async fn discover_members(session: &Session) -> Result<D
     let place = |member: &Known| {
         let named = here.iter().find(|one| one.identity.id == member.id).map(|one| Ok(one.endpoint.clone()));
         MemberEndpoint {
-            endpoint: named.unwrap_or_else(|| advertised_endpoint(session, member, &silent)),
+            endpoint: named.unwrap_or_else(|| advertised_endpoint(member, &silent)),
             member: member.clone(),
         }
     };
@@ -143,7 +143,7 @@ async fn fetch_newer_view(
         return None;
     }
     let ask = async |member: &Known| {
-        let endpoint = advertised_endpoint(session, member, silent).ok()?;
+        let endpoint = advertised_endpoint(member, silent).ok()?;
         let answer = session.client.send_to(&endpoint, &Request::new(Method::Get, "/v1/status")).await.ok()?;
         let who =
             answer.json::<Who>().ok().filter(|who| who.cluster_id == view.id && who.rank_view() > best.rank_view());
@@ -214,17 +214,13 @@ pub(in crate::commands) fn describe_unless_denied(error: Error) -> Result<String
     }
 }
 
-fn advertised_endpoint(session: &Session, member: &Known, silent: &[SilentEndpoint]) -> Result<Endpoint, String> {
+fn advertised_endpoint(member: &Known, silent: &[SilentEndpoint]) -> Result<Endpoint, String> {
     let url = member.client_url.as_str();
     if let Some(SilentEndpoint { reason: why, .. }) = silent.iter().find(|silent| silent.url == url) {
         return Err(why.clone());
     }
     if url.is_empty() {
         return Err("it does not advertise a client URL".to_owned());
-    }
-    let is_secret = !session.client.credentials().is_anonymous();
-    if is_secret && url.starts_with("http://") && session.client.endpoints().iter().any(|named| named.tls().is_some()) {
-        return Err("its client URL does not use TLS, so your credentials were not sent to it".to_owned());
     }
     // The client already has its TLS configuration from the named endpoints.
     let endpoint = Endpoint::parse_all([url].into_iter(), &ClientFiles::default());
