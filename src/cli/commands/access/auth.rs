@@ -111,10 +111,13 @@ pub(crate) fn enable(global: &Global) -> Result<(), CliError> {
         print_note(
             "requests without a user, token or certificate are now rejected; to undo this, run `tenure auth disable`",
         );
-        match password {
-            Some(password) => log_in_with_password(&mut session, ROOT, &password, FIRST_LOGIN_TTL).await,
-            None => Ok(()),
+        // Authentication is on even if the login cannot be saved, as in a container without a writable home.
+        if let Some(password) = password
+            && let Err(error) = log_in_with_password(&mut session, ROOT, &password, FIRST_LOGIN_TTL).await
+        {
+            print_note(&format!("you are not logged in, so pass --user root to commands: {}", error.message()));
         }
+        Ok(())
     })
 }
 
