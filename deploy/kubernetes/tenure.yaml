@@ -158,6 +158,9 @@ spec:
               value: http://$(TENURE_NAME).tenure-peer:2379
             - name: TENURE_ADVERTISE_PEER
               value: http://$(TENURE_NAME).tenure-peer:2380
+            # With this scheme, `tenure doctor` may also log in to the other members without TLS.
+            - name: TENURE_ENDPOINTS
+              value: http://127.0.0.1:2379
             # This port serves only health and metrics. Probes and Prometheus need no certificate, and see no data.
             - name: TENURE_LISTEN_METRICS
               value: "http://[::]:2381"

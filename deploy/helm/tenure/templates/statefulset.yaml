@@ -155,6 +155,10 @@ spec:
             {{- end }}
             - name: TENURE_CA
               value: /etc/tenure/tls/tls.crt
+            {{- else }}
+            # With this scheme, `tenure doctor` may also log in to the other members without TLS.
+            - name: TENURE_ENDPOINTS
+              value: http://127.0.0.1:2379
             {{- end }}
             # This port serves only health and metrics. Probes and Prometheus need no certificate, and see no data.
             - name: TENURE_LISTEN_METRICS
