@@ -6117,8 +6117,8 @@ paths:
       tags: [users]
       summary: Log out
       description: |
-        Revokes the token that was sent with this request. It has no effect if you authenticate with a password or a
-        certificate.
+        Revokes the login token that was sent with this request. A named token, a signed token, a password and a
+        certificate stay valid, and `ended` is then false. To revoke a named token, use `DELETE /v1/tokens/{id}`.
       x-curl: |
         curl -X POST localhost:2379/v1/auth/logout   # → 200 {"ended":false}
       parameters:
@@ -6128,7 +6128,7 @@ paths:
         - $ref: '#/components/parameters/RequestId'
       responses:
         '200':
-          description: Whether there was a token to revoke.
+          description: Whether a token was revoked.
           headers:
             Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
             Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
@@ -6346,8 +6346,8 @@ paths:
       description: |
         A user without a password authenticates with a certificate issued to their name, or with a named token. You can
         assign the roles that you created with `/v1/roles` and the built-in roles `root`, `reader`, `backup`, `on-call`
-        and `operator` (which is effectively root). An empty password means no password, and is rejected for root. A
-        name that looks like an existing one is rejected.
+        and `operator` (which is effectively root). An empty password is rejected: for a user without one, leave the
+        field out. A name that looks like an existing one is rejected.
       x-curl: |
         curl --json '{"name":"ann","password":"s3cret","roles":["reader"]}' localhost:2379/v1/users   # → 201 {"name":"ann",…
       parameters:
@@ -6454,7 +6454,7 @@ paths:
       description: |
         Applies both changes atomically. `roles` replaces the user's roles. A new password revokes all of the user's
         tokens. Any user can change their own password, either by passing `current_password` or by authenticating the
-        request with it.
+        request with it. An empty password is rejected. To remove a password, send `no_password`.
       x-curl: |
         curl -X PATCH --json '{"roles":["reader","backup"]}' localhost:2379/v1/users/ann   # → 200
       parameters:
@@ -6697,7 +6697,8 @@ paths:
       summary: Create a role or replace its rules
       description: |
         The new permissions apply to the role's users immediately. Open streams lose access to anything that is no
-        longer permitted.
+        longer permitted. A request without `rules` is rejected if the role has some. To remove them all, send
+        `"rules": []`.
       x-curl: |
         curl -X PUT --json '{"rules":[{"actions":["read"],"prefix":"app/"}]}' localhost:2379/v1/roles/app   # → 200
       parameters:
@@ -12881,14 +12882,17 @@ components:
       required: [name]
       properties:
         name: { type: string, minLength: 1, maxLength: 256 }
-        password: { type: string }
+        password: { type: string, minLength: 1 }
         roles: { type: array, items: { type: string } }
       additionalProperties: false
     UserPatch:
       type: object
       minProperties: 1
       properties:
-        password: { type: string }
+        password: { type: string, minLength: 1 }
+        no_password:
+          description: Remove the password, which revokes the user's tokens. It needs the role `root`, and is rejected for the user root.
+          type: boolean
         roles: { type: array, items: { type: string } }
         current_password: { type: string }
       additionalProperties: false
