@@ -7940,8 +7940,9 @@ paths:
         - name: without_auth
           in: query
           description: |
-            Allow restoring a backup that has authentication off onto a cluster that has it on. Anyone who can reach the
-            cluster then has full access. Without this parameter, such a restore is rejected with 400.
+            Allow restoring a backup that has authentication off onto a cluster that has it on. Anyone whom the
+            cluster serves then has full access. Without this parameter, such a restore is rejected with 400. So is one
+            that would lock out other hosts, because the member lacks `allow-open-access`.
           schema: { type: boolean, default: false }
         - name: keep_leases
           in: query

@@ -113,8 +113,7 @@ async fn serve(config: Settings, reread: ReadSettings, logs: LogControl) -> Resu
     let mut registry = Registry::default();
     let node = start::open_data_dir(ports.config, Metrics::new(&mut registry))?;
     let Node { config, tasks, .. } = &node;
-    let mut files = start::open_configured_files(&node).await?;
-    let root_password = files.root_password.take();
+    let files = start::open_configured_files(&node).await?;
     let listener =
         ports.client.with_tls(files.tls.as_ref().map(PortTls::to_server_tls)).with_proxies(config.proxies.clone());
     let monitor = ports.monitor.with_tls(files.tls.as_ref().map(PortTls::to_server_tls));
@@ -156,7 +155,7 @@ async fn serve(config: Settings, reread: ReadSettings, logs: LogControl) -> Resu
     tasks.spawn_until_stop("backlog watch", crate::net::watch_backlog(Arc::clone(&overload)));
     let share = PortShare { connections: shares.connections, requests: shares.requests, extra, overload };
     let listener = listener.with_share(share);
-    let access = Box::pin(settle_access(config, root_password, &service, &raft.consensus));
+    let access = Box::pin(settle_access(config, &service, &raft.consensus));
     let result = serve_until_stopped(&node, listener, handlers, &raft.groups, access).await;
     if matches!(result, Err(NodeError::Removed))
         && service.autopilot().is_leaving()

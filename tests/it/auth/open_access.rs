@@ -107,15 +107,23 @@ async fn consent_opens_a_member_to_other_hosts() {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "heavy: `.ci/run test-heavy` runs it"]
-async fn open_member_relays_nothing_for_another_host() {
+async fn member_relays_for_another_host_only_once_it_requires_logins() {
     if is_skipped() {
         return;
     }
     let pair = RelayPair::start(&BEHIND_BALANCER, &[]).await;
     let [relay, _] = pair.client_urls();
     let remote = connect_from_other_host(relay.trim_start_matches("http://")).await;
-    assert_eq!(MemberClient::new(relay).send_for_status(&NOBODY, "PUT", "/v1/kv/k?ns=team", "v").await, 201);
+    let local = MemberClient::new(relay);
+    assert_eq!(local.send_for_status(&NOBODY, "PUT", "/v1/kv/k?ns=team", "v").await, 201);
     assert_loopback_only(&remote, &NOBODY, "GET", "/v1/kv/k?ns=team").await;
+    // A holder that finds authentication off does not serve a request that its relay has marked.
+    let marked = local.http.get(format!("{}/v1/kv/k?ns=team", local.url)).header("tenure-needs-login", "true");
+    assert_eq!(marked.send().await.unwrap().status(), 503);
+
+    local.enable_auth().await;
+    assert_eq!(remote.send_for_status(&ROOT, "GET", "/v1/kv/k?ns=team", "").await, 200);
+    assert_eq!(remote.send_for_status(&NOBODY, "GET", "/v1/kv/k?ns=team", "").await, 401);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -157,6 +165,10 @@ async fn root_password_does_not_close_a_store_that_has_data() {
     run_tenure(node.address(), &["put", "k", "v"]).assert_exit_code(0);
     drop(node);
     let node = Node::start_with(&data, &[&password_flag(&file)]).await;
+    run_tenure(node.address(), &["get", "k"]).assert_exit_code(0);
+    let flag = password_flag(&file);
+    drop((node, file));
+    let node = Node::start_with(&data, &[&flag]).await;
     run_tenure(node.address(), &["get", "k"]).assert_exit_code(0);
 }
 

@@ -89,8 +89,8 @@ fn report_namespace_auth(source: &Source) {
              without --ns, and create new tokens",
         ),
         Some(NamespaceAuth::LeftOff) => print_warning(
-            "authentication is off in the new cluster, so anyone who can reach it can read and change all its data. \
-             Start it on a loopback address, and run `tenure auth enable`",
+            "authentication is off in the new cluster, so it serves only its own host, whose users can read and change \
+             all its data. Once it runs, run `tenure auth enable` there",
         ),
     }
 }

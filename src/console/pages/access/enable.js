@@ -17,7 +17,7 @@ export function AuthenticationOff() {
   const [isOpen, setOpen] = useState(false);
   return html`
     <${Notice} tone="warn" title="Authentication is off">
-      <p>Anyone who can reach this port has full access. Create roles, users and tokens, and give every client its credentials before you turn authentication on.</p>
+      <p>Anyone who can open this page has full access. Create roles, users and tokens, and give every client its credentials before you turn authentication on.</p>
       <div class="row enable"><${Button} icon="lock" onClick=${() => setOpen(true)}>Turn authentication on<//><${Command} text=${tenureCommand("auth enable", query.ns)} /></div>
     <//>
     ${isOpen && html`<${EnableDialog} onClose=${() => setOpen(false)} />`}

@@ -155,11 +155,11 @@ impl AccessCheck<'_> {
         if runs_on == RunsOn::Leader && auth.mode() == AuthMode::Off {
             Box::pin(auth.catch_up_with_leader(self.choose_wait())).await.map_err(IdentifyError::Entry)?;
         }
-        let needs_authentication = other_hosts::needs_authentication(self.extensions, state);
+        let needs_authentication = other_hosts::needs_authentication(self.headers, self.extensions, state);
         if needs_authentication && !auth.is_enabled() {
             let has_credentials = !matches!(credentials, Credentials::Nothing);
             if !(has_credentials && Box::pin(auth.confirm_enabled()).await) {
-                return Err(IdentifyError::LoopbackOnly);
+                return Err(other_hosts::build_refusal(self.extensions, state));
             }
         }
         let (Bearer { caller, ends_ms }, entered) = match login.identify_and_route(named, home, shown, from).await {
@@ -190,9 +190,9 @@ impl AccessCheck<'_> {
             .then(|| service.namespace_table().find_caller_namespace(&caller));
         let authority = home.as_ref().unwrap_or(service);
         let permission = self.authorize(authority, &caller).await;
-        // Authentication may have been turned off during the checks above, which then admit anybody.
+        // The checks above admit anybody if authentication has been turned off meanwhile, or is not on yet in this group.
         if needs_authentication && caller == Caller::Anonymous && permission.is_ok() {
-            return Err(IdentifyError::LoopbackOnly);
+            return Err(other_hosts::build_refusal(self.extensions, state));
         }
         let counted = count_request(&entered, || Sender::from(&caller), permission.is_ok().then_some(self.priority))?;
         Ok(IdentifiedCaller {

@@ -1,13 +1,19 @@
 //! Keeps clients on other hosts out of a member that requires neither logins nor client certificates.
 //!
-//! Invariant: the member that has the client's connection decides, so a request that it would refuse is never relayed.
-//! This module must not know how a protocol formats a refusal.
+//! Invariant: the member that has the client's connection decides. It relays no request that it would refuse, and
+//! marks those that need a login, because the holder may not have heard yet that authentication is on. This module must not know how a protocol formats a refusal.
 
+use super::check::IdentifyError;
 use super::credentials::client_ip;
 use crate::api::State;
 use crate::api::relay::Relayed;
+use crate::model::{Failure, Why};
 use crate::net::tls::Certificate;
+use hyper::header::{HeaderMap, HeaderName, HeaderValue};
 use hyper::http::Extensions;
+use hyper::http::request::Parts;
+
+const NEEDS_LOGIN: HeaderName = HeaderName::from_static("tenure-needs-login");
 
 pub(in crate::api) const PROBLEM: &str = "this member serves only its own host, at 127.0.0.1 or ::1, because it requires neither logins nor client certificates";
 
@@ -21,8 +27,25 @@ pub(in crate::api) fn describe_ways_out(state: &State) -> String {
 }
 
 /// Whether the request may be served only while authentication is on.
-pub(in crate::api) fn needs_authentication(extensions: &Extensions, state: &State) -> bool {
+pub(in crate::api) fn needs_authentication(headers: &HeaderMap, extensions: &Extensions, state: &State) -> bool {
+    if extensions.get::<Relayed>().is_some() {
+        return headers.contains_key(NEEDS_LOGIN);
+    }
     client_ip(extensions).is_some_and(|address| state.service.auth().needs_credentials_from(address))
         && extensions.get::<Certificate>().is_none()
-        && extensions.get::<Relayed>().is_none()
+}
+
+pub(in crate::api) fn mark_before_relaying(parts: &mut Parts, state: &State) {
+    if needs_authentication(&parts.headers, &parts.extensions, state) {
+        parts.headers.insert(NEEDS_LOGIN, HeaderValue::from_static("true"));
+    }
+}
+
+/// Returns the error for a request that needs authentication, and has found it off.
+pub(super) fn build_refusal(extensions: &Extensions, state: &State) -> IdentifyError {
+    // In these cases it is on in the cluster, and this member or the request's group is behind.
+    if extensions.get::<Relayed>().is_some() || state.service.auth().is_enabled() {
+        return IdentifyError::Entry(Failure::not_proposed(Why::NotReady));
+    }
+    IdentifyError::LoopbackOnly
 }

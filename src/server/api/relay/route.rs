@@ -48,7 +48,7 @@ impl Route<'_> {
         }
         let is_public = self.required_access.admits == Admits::Anybody;
         if !is_public
-            && other_hosts::needs_authentication(extensions, state)
+            && other_hosts::needs_authentication(headers, extensions, state)
             && state.service.auth().mode() != AuthMode::On
         {
             return None;

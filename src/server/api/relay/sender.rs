@@ -13,6 +13,7 @@ use super::holds::{end_when_client_is_silent, run_if_dropped};
 use super::route::Destination;
 use crate::api::State;
 use crate::api::access::credentials::{client_ip, find_certified_name};
+use crate::api::access::other_hosts;
 use crate::api::etcd::ByGateway;
 use crate::model::group::GroupId;
 use crate::model::{Failure, Outcome, Why};
@@ -55,6 +56,7 @@ impl Relay {
         let Destination { group, holders, namespace } = to;
         // This member answers `Expect: 100-continue` itself, when it starts to read the body.
         parts.headers.remove(EXPECT);
+        other_hosts::mark_before_relaying(&mut parts, state);
         let head = RequestHead {
             group,
             method: parts.method.to_string(),

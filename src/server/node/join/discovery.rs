@@ -61,7 +61,10 @@ pub(super) async fn discover_members(
                 }
             };
             refusals.remove(url);
-            listed.extend(join.contains(url).then(|| (url.clone(), member.card.node_id)));
+            if join.contains(url) {
+                listed.insert(url.clone(), member.card.node_id);
+                reception.record_listed_member(url, member.key);
+            }
             others.into_iter().for_each(|other| reception.record_discovered_member(other));
             found.insert((member.card.name.clone(), member.card.node_id), member);
         }

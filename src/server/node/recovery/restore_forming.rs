@@ -4,10 +4,9 @@
 //! lowest name among those that wait founds the cluster: it announces that, and then asks the others once more. Of two
 //! members that can reach each other, at most one therefore becomes a founder.
 //!
-//! Invariants: a cluster is founded only with a majority of the members that the restore or the settings list. All that
-//! are listed by name are voters from the start, and each binds itself to one cluster only, so at most one cluster can
-//! elect a leader. Members whose lists differ can still found two, so `watch_for_split` keeps asking. This module must not
-//! know what is on disk.
+//! Invariants: every quorum of a new cluster is a majority of the members that the restore or the settings list. Each
+//! binds itself to one cluster only, so at most one cluster can elect a leader. Members whose lists differ can still found
+//! two, so `watch_for_split` keeps asking. This module must not know what is on disk.
 
 use super::restore_marker::{Contact, Origin, Phase, RestoreMarker};
 use crate::node::config::{Forming, Settings};
@@ -104,6 +103,8 @@ struct FoundingRules<'a> {
     /// Every member that answers has shown the cluster's secret, or a certificate of its authority.
     are_peers_verified: bool,
     open_access: OpenAccess,
+    /// Whether the list is an `--initial-cluster`, and not a `--join`.
+    are_names_listed: bool,
 }
 
 impl FoundingRules<'_> {
@@ -130,12 +131,14 @@ impl FoundingRules<'_> {
             peers.iter().filter_map(|peer| self.find_reason_to_exclude(peer)).chain(failures.clone()).collect();
         let listed_count = 1 + peers.len() + failures.len();
         let majority = listed_count / 2 + 1;
-        let has_majority = present.len() + 1 >= majority;
-        if has_majority && (absent.is_empty() || waited >= GRACE_PERIOD) {
+        // Absent members become voters only if their names are known. Otherwise a quorum of those that are present must
+        // be a majority of the list, or two founders that share a member could each have one.
+        let needed = if self.are_names_listed { majority } else { majority.max(2 * majority - 2) };
+        if present.len() + 1 >= needed && (absent.is_empty() || waited >= GRACE_PERIOD) {
             return Decision::FoundCluster(present);
         }
         let mut reason = format!(
-            "restored from a backup, and waiting for other members, because the cluster needs {majority} of the \
+            "restored from a backup, and waiting for other members, because the cluster needs {needed} of the \
              {listed_count} that are listed: {}",
             absent.join("; ")
         );
@@ -156,10 +159,11 @@ impl FoundingRules<'_> {
             _ if card.name == self.name => "has the same --name as this member",
             Stage::Waiting if peer.has_same_origin => return None,
             Stage::Waiting => &format!("was restored from another backup or with other options, from {label}"),
-            Stage::Empty if peer.contact.name.is_some() && self.may_get_data(&peer.contact.url) => return None,
+            Stage::Empty if !self.are_names_listed => "has no data: restore it too",
+            Stage::Empty if self.may_get_data(&peer.contact.url) => return None,
             Stage::Empty => {
-                "has no data, and no credential to get it: restore it too, or give all members the same \
-                 --initial-cluster, and --cluster-secret-file or --peer-tls-cert"
+                "has no data, and no credential to get it: restore it too, or give all members --cluster-secret-file \
+                 or --peer-tls-cert"
             }
             Stage::Starting | Stage::Serving | Stage::Other => "was not restored from this backup",
         };
@@ -192,6 +196,7 @@ pub(in crate::node) async fn found_or_join_restored_cluster(
         key: tls.key().hash(),
         are_peers_verified,
         open_access: config.to_open_policy().access,
+        are_names_listed: marker.awaited.iter().all(|contact| contact.name.is_some()),
     };
     let (began, mut progress, mut is_founding) = (asker.clock.monotonic(), WaitLogger::new(asker), false);
     marker.phase = loop {

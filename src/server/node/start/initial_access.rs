@@ -13,17 +13,18 @@ const CATCH_UP_WAIT: Duration = Duration::from_secs(60);
 const PROPOSE_TIMEOUT: Duration = Duration::from_secs(10);
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
 
-const UPGRADE_REFUSAL: &str = "this cluster requires neither logins nor client certificates, and this release would \
-     refuse its clients on other hosts. This member stops, so that an upgrade goes no further\nhint: run `tenure auth \
-     enable` through a member that still runs, or on this one with its previous release or with --listen-client \
-     127.0.0.1. To keep letting every host read and change all data, start the members with --allow-open-access, or \
-     TENURE_ALLOW_OPEN_ACCESS=true";
+const UPGRADE_REFUSAL: &str = "this cluster requires neither logins nor client certificates, and its data is from a \
+     release that served every host. This release would refuse clients on other hosts, so the member stops before an \
+     upgrade locks them out\nhint: run `tenure auth enable`, through members that still run or after you have started \
+     them with --listen-client 127.0.0.1. To keep letting every host read and change all data, start the members with \
+     --allow-open-access, or TENURE_ALLOW_OPEN_ACCESS=true";
 
 /// Reads `initial-root-password-file` as clients read a password file, so that the same file logs root in.
-pub(super) fn read_root_password(config: &Settings) -> Result<Option<Password>, NodeError> {
-    let Some(path) = &config.initial_root_password_file else { return Ok(None) };
+/// Only a new cluster needs the file, so no other start may fail because of it.
+fn read_root_password(config: &Settings) -> Result<Password, NodeError> {
+    let path = config.initial_root_password_file.clone().unwrap_or_default();
     let wrong = |why: String| setting_error(format!("initial-root-password-file: {}: {why}", path.display()));
-    let text = crate::env::read_small_text(path).map_err(|error| wrong(error.to_string()))?;
+    let text = crate::env::read_small_text(&path).map_err(|error| wrong(error.to_string()))?;
     let line = text.strip_suffix('\n').unwrap_or(&text);
     let password = line.strip_suffix('\r').unwrap_or(line);
     let min_length = config.password_min_length.max(1);
@@ -33,7 +34,7 @@ pub(super) fn read_root_password(config: &Settings) -> Result<Option<Password>, 
              with `openssl rand -hex 16`"
         )));
     }
-    Ok(Some(Password::new(password.to_owned())))
+    Ok(Password::new(password.to_owned()))
 }
 
 /// Waits until this member has caught up, because only then does it know whether authentication is on.
@@ -42,7 +43,6 @@ pub(super) fn read_root_password(config: &Settings) -> Result<Option<Password>, 
 /// If the member must not serve with these settings.
 pub(in crate::node) async fn settle_access(
     config: &Settings,
-    root_password: Option<Password>,
     service: &Service,
     consensus: &Consensus,
 ) -> Result<(), NodeError> {
@@ -52,8 +52,9 @@ pub(in crate::node) async fn settle_access(
     }
     let mut last_failure = None;
     while let Some(hold) = service.auth().find_hold() {
-        let (Hold::RootPassword, Some(password)) = (hold, root_password.clone()) else {
-            return Err(setting_error(UPGRADE_REFUSAL.to_owned()));
+        let password = match hold {
+            Hold::Consent => return Err(setting_error(UPGRADE_REFUSAL.to_owned())),
+            Hold::RootPassword => read_root_password(config)?,
         };
         // Every member with the file tries, so the cluster is closed even if its founder dies first.
         let closed = service.accounts().close_new_cluster(&Context::system(PROPOSE_TIMEOUT), password).await;

@@ -37,7 +37,7 @@ use crate::net::{Listener, Port};
 use crate::peer::{self, PeerServer, PeerTransport, Settings as PeerSettings};
 use crate::raft::{Consensus, DiskStall, Groups, Incarnation, Options, Parts, has_had_entries};
 use crate::service::auth::jwt::OwnTokens;
-use crate::service::{Lessor, Password, Watchers};
+use crate::service::{Lessor, Watchers};
 use crate::storage::snapshot::SnapshotStore;
 use crate::telemetry::Metrics;
 use crate::watch::{Hub, HubOptions, Hubs, LateHistory};
@@ -110,7 +110,6 @@ pub(super) struct ConfiguredFiles {
     pub(super) own_tokens: Option<Arc<OwnTokens>>,
     pub(super) oidc_keys: Option<OidcKeyFetcher>,
     pub(super) backup_place: Option<Place>,
-    pub(super) root_password: Option<Password>,
 }
 
 pub(super) async fn open_configured_files(Node { config, clock, .. }: &Node) -> Result<ConfiguredFiles, NodeError> {
@@ -130,8 +129,7 @@ pub(super) async fn open_configured_files(Node { config, clock, .. }: &Node) -> 
     if let (Some(place), Some(file)) = (&backup_place, key_file) {
         check_key_file(file, place).await.map_err(|error| setting_error(format!("--backup-key-file {error}")))?;
     }
-    let root_password = initial_access::read_root_password(config)?;
-    Ok(ConfiguredFiles { tls, audit_log, own_tokens, oidc_keys: lookup, backup_place, root_password })
+    Ok(ConfiguredFiles { tls, audit_log, own_tokens, oidc_keys: lookup, backup_place })
 }
 
 /// What the data directory records about this member.

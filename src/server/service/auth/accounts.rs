@@ -6,7 +6,7 @@
 use super::guests::{GuestChanges, sort_and_dedup};
 use super::password::Attempt;
 use super::password_checker::Purpose;
-use super::{OpenPolicy, Password, names, reject_auth};
+use super::{Password, names, reject_auth};
 use crate::machine::{
     AUTH_FEATURE_LEVEL, Credentials, FEATURE_LEVEL_0_3, OWNERS_FEATURE_LEVEL, UserInfo, UserResources,
 };
@@ -69,18 +69,17 @@ impl Accounts<'_> {
     /// # Errors
     /// `Invalid` in a namespace while the cluster has authentication on, and if it would lock out other hosts.
     pub async fn disable_auth(self, context: &Context) -> Result<Answer<i64>, Failure> {
-        let auth = self.service.auth();
-        let locks_out_other_hosts = auth.open_policy().is_some_and(OpenPolicy::locks_out_other_hosts);
-        let problem = if auth.is_enforced_by_cluster() {
-            "authentication cannot be disabled in a namespace while it is enabled for the cluster"
-        } else if self.core.is_default() && auth.is_enabled() && locks_out_other_hosts {
-            "without authentication, this member would refuse all clients on other hosts. To let them read and change \
-             all data, first restart the members with --allow-open-access"
+        let refusal = if self.service.auth().is_enforced_by_cluster() {
+            let problem = "authentication cannot be disabled in a namespace while it is enabled for the cluster";
+            Err(Rejection::invalid("enabled", problem))
         } else {
-            return self.propose_change(context, AuthCommand::Disable).await;
+            self.service.auth().ensure_may_turn_off("enabled")
         };
-        self.core.view().require_access(&context.caller, &Need::Administer)?;
-        Err(Rejection::invalid("enabled", problem.to_owned()).into())
+        if refusal.is_err() {
+            self.core.view().require_access(&context.caller, &Need::Administer)?;
+        }
+        refusal?;
+        self.propose_change(context, AuthCommand::Disable).await
     }
 
     pub async fn list_names(self, context: &Context) -> Result<Answer<Vec<String>>, Failure> {

@@ -5,6 +5,7 @@
 
 use super::AuthMode;
 use crate::machine::{FEATURE_LEVEL_0_7, OWNERS_FEATURE_LEVEL};
+use crate::model::Rejection;
 use crate::service::Auth;
 use std::net::IpAddr;
 use std::sync::OnceLock;
@@ -85,6 +86,20 @@ impl Auth<'_> {
     /// Whether this member now relies on its clients being on its own host.
     pub(crate) fn is_loopback_only(self) -> bool {
         self.open_policy().is_some_and(|policy| policy.access == OpenAccess::Loopback) && self.mode() == AuthMode::Off
+    }
+
+    /// Refuses to turn the cluster's authentication off if this member would then refuse its clients. The error names
+    /// `field`.
+    pub(crate) fn ensure_may_turn_off(self, field: &str) -> Result<(), Rejection> {
+        if !(self.core.is_default()
+            && self.is_enabled()
+            && self.open_policy().is_some_and(OpenPolicy::locks_out_other_hosts))
+        {
+            return Ok(());
+        }
+        let problem = "without authentication, this member would refuse all clients on other hosts. To let them read and \
+                       change all data, first restart the members with --allow-open-access";
+        Err(Rejection::invalid(field, problem))
     }
 
     pub(crate) fn find_hold(self) -> Option<Hold> {

@@ -264,6 +264,9 @@ impl<'a> Backups<'a> {
         // Nobody knows any more whether a lost namespace had authentication on.
         let may_open = without_auth || staged.auth_enabled || lost.is_some();
         let stage_on_others = async {
+            if !staged.auth_enabled && lost.is_none() && without_auth {
+                self.service.auth().ensure_may_turn_off("without_auth")?;
+            }
             self.ensure_auth_stays_on(context, may_open).await?;
             fits?;
             let missing = consensus.restores().stage_on_others(&staged).await?;
@@ -323,7 +326,7 @@ impl<'a> Backups<'a> {
             return Ok(());
         }
         let problem = "authentication is enabled in this cluster but disabled in the backup, so after the restore \
-                       anyone who can reach the cluster has full access: set this option to proceed. If the file \
+                       anyone whom the cluster serves has full access: set this option to proceed. If the file \
                        holds a single namespace, restore into that namespace instead (--ns NAME)";
         Err(Rejection::Invalid { field: "without_auth".to_owned(), problem: problem.to_owned() }.into())
     }

@@ -130,7 +130,7 @@ pub(super) fn check_access_control(examined: &ClusterFacts) -> Vec<Finding> {
     let (mut open, mut loopback_only, mut plain) = (Vec::new(), Vec::new(), Vec::new());
     for (name, own) in examined.member_reports() {
         let listens = [own.setting("listen-client"), own.setting("listen-namespace")].join(",");
-        if !listens.split(',').any(is_externally_reachable) {
+        if !listens.split(',').any(is_externally_reachable) && own.setting("proxy-protocol").is_empty() {
             continue;
         }
         let speaks_tls = !own.setting("tls-cert").is_empty() || own.setting("tls-auto") == "true";

@@ -7,8 +7,9 @@
 //! up, or if it finds another cluster running. No member founds a cluster while one in `--join` refuses it.
 //!
 //! Invariant: a cluster's first members include a majority of the addresses in `--join`. A member belongs to one cluster
-//! only, so one list cannot found two. A minority of silent addresses may still hide a cluster that was founded with
-//! another list, so `second_cluster` goes on asking them. This module must not know what Raft does.
+//! only, so one list cannot found two, as long as each address leads to one member. A minority of silent addresses may
+//! still hide a cluster that was founded with another list, so `second_cluster` goes on asking them. This module must not
+//! know what Raft does.
 
 use super::founding::{FormedCluster, RETRY_PAUSE, adopt_members, choose_cluster_id, join_as_learner};
 use crate::node::data_dir::identity::Identity;

@@ -171,6 +171,8 @@ struct Inner {
     identity: watch::Sender<Identity>,
     credentials: Credentials,
     discovered: Mutex<BTreeMap<MemberId, Card>>,
+    /// The key that has answered at each address that this member's settings list.
+    listed_keys: Mutex<BTreeMap<String, u128>>,
     restore: Mutex<RestoreState>,
     /// The latest `Expect` message from another cluster.
     expectation: watch::Sender<Option<Expectation>>,
@@ -243,6 +245,7 @@ impl JoinHandler {
             identity,
             credentials: pass,
             discovered: met,
+            listed_keys: Mutex::default(),
             restore,
             expectation: watch::Sender::new(None),
             second_cluster: watch::Sender::default(),
@@ -282,6 +285,11 @@ impl JoinHandler {
         if card.node_id != self.0.card.node_id && (known || met.len() < DISCOVERED_MAX) {
             met.insert(card.node_id, card);
         }
+    }
+
+    /// Notes who answers at an address from the settings. That member may adopt this one without a credential.
+    pub(super) fn record_listed_member(&self, url: &str, key: Option<u128>) {
+        self.0.listed_keys.lock().extend(key.map(|key| (url.to_owned(), key)));
     }
 
     pub(super) fn watch_expectations(&self) -> watch::Receiver<Option<Expectation>> {
@@ -469,12 +477,16 @@ impl JoinHandler {
             Question::Describe(card) => {
                 self.note_if_in_other_cluster(&card);
                 // Otherwise, new members whose --join names only this one would never find each other.
-                // A member that is heard of only in this way may become a founding voter, so it needs what a join needs.
-                if self.0.shares_cards && card.cluster_id == 0 && self.may_join(visitor, false) {
+                if self.0.shares_cards && card.cluster_id == 0 && self.may_form_with(visitor) {
                     self.record_discovered_member(card);
                 }
                 Ok(Told::new(Answer::Card { card: self.own_card(), others: self.discovered_members() }))
             }
+            Question::Adopt { .. } if !self.may_form_with(visitor) => Err(format!(
+                "{} has not found this member at an address in its settings: list it there, or give all members the same \
+                 --cluster-secret-file",
+                self.0.card.name
+            )),
             Question::Adopt { cluster_id, node_id, incarnation, founder } => {
                 let met = Met { members: asked.members, ..Met::default() };
                 self.handle_adopt(cluster_id, node_id, incarnation, &founder, met)
@@ -651,6 +663,12 @@ impl JoinHandler {
         Err("this cluster requires credentials to join: start the new member with the command that `tenure member \
              add` prints, with the cluster's --cluster-secret-file, or with --peer-tls-cert if all members have one"
             .to_owned())
+    }
+
+    /// Whether the caller may be one of a new cluster's first members, which get all its data. No cluster requires
+    /// logins before it exists.
+    fn may_form_with(&self, visitor: Requester) -> bool {
+        self.may_join(visitor, false) || self.0.listed_keys.lock().values().any(|key| Some(*key) == visitor.key)
     }
 
     /// Whether a caller without a token may have the cluster's data: it has a credential, or would be served as a client.

@@ -32,6 +32,23 @@ async fn member_that_introduces_itself_counts_only_if_it_could_join() {
 }
 
 #[tokio::test]
+async fn founder_on_another_host_needs_a_credential_or_a_listed_address() {
+    let dir = tempfile::tempdir().unwrap();
+    let handler = build_new_member(dir.path(), OpenAccess::Loopback);
+    let Identity { node_id, incarnation, .. } = handler.identity();
+    let adopt = |key| {
+        let question = Question::Adopt { cluster_id: 7, node_id, incarnation, founder: "n1".into() };
+        let founder = Requester { key: Some(key), has_proven_secret: false, address: "192.0.2.1".parse().ok() };
+        handler.dispatch_request(Asked::new(question), founder)
+    };
+    handler.record_listed_member("http://n1:2380", Some(1));
+    assert!(adopt(2).await.unwrap_err().contains("list it there"));
+    assert_eq!(handler.identity().cluster_id, 0);
+    adopt(1).await.unwrap();
+    assert_eq!(handler.identity().cluster_id, 7);
+}
+
+#[tokio::test]
 async fn only_one_of_two_simultaneous_founders_adopts_a_member() {
     let dir = tempfile::tempdir().unwrap();
     let handler = build_new_member(dir.path(), OpenAccess::Loopback);
