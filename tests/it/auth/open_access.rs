@@ -128,7 +128,7 @@ async fn member_relays_for_another_host_only_once_it_requires_logins() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn new_cluster_with_a_root_password_never_serves_without_a_login() {
-    let file = write_file("rootpw\r\n");
+    let file = write_file("\u{feff}rootpw\r\n");
     let mut cluster = Cluster::start(0, &[]).await;
     let members = [(); 3].map(|()| cluster.allocate_member());
     let list = members.map(|member| format!("n{}={}", member + 1, cluster.peer_url(member))).join(",");
@@ -145,7 +145,7 @@ async fn new_cluster_with_a_root_password_never_serves_without_a_login() {
     };
     futures_util::future::join_all(members.map(write_until_refused)).await;
     let login = ["--user", "root", "--password-file", file.path().to_str().unwrap()];
-    run_tenure(&cluster.client_address(2), &[&login[..], &["get", "k"]].concat()).assert_exit_code(3);
+    run_tenure(&cluster.client_address(2), &["--user", "root:rootpw", "get", "k"]).assert_exit_code(3);
 
     // The file neither resets a password nor undoes `auth disable`.
     run_tenure(&cluster.client_address(0), &[&login[..], &["auth", "disable"]].concat()).assert_exit_code(0);
@@ -181,6 +181,8 @@ async fn unusable_root_password_stops_the_start() {
         let log = cluster.wait_for_exit_and_read_log(member).await;
         assert!(log.contains("it must hold one line with a password of 4 to"), "{content:?}: {log}");
     }
+    let member = cluster.launch_new_member(&["--initial-root-password-file", ""]);
+    assert!(cluster.wait_for_exit_and_read_log(member).await.contains("name a file"));
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -206,6 +208,8 @@ async fn member_without_a_quorum_serves_stale_reads_by_the_rights_that_it_knows(
     for key in ["app/color", "other"] {
         assert_eq!(client.send_for_status(&root, "PUT", &format!("/v1/kv/{key}"), "v").await, 201);
     }
+    assert_eq!(client.send_for_status(&root, "POST", "/v1/namespaces", r#"{"name":"team"}"#).await, 201);
+    assert_eq!(client.send_for_status(&root, "PUT", "/v1/kv/k?ns=team", "v").await, 201);
     let token = client.log_in("ann", "pw").await;
     assert_eq!(client.send_for_status(&token, "GET", "/v1/kv/app/color", "").await, 200);
     (1..3).for_each(|member| cluster.kill(member));
@@ -223,4 +227,7 @@ async fn member_without_a_quorum_serves_stale_reads_by_the_rights_that_it_knows(
         assert_eq!(client.send_for_status(&ann, "GET", "/v1/watch?prefix=app/&initial", "").await, 200);
     }
     assert_eq!(client.send_for_status(&NOBODY, "GET", "/v1/kv/app/color?consistency=stale", "").await, 401);
+    assert_eq!(client.send_for_status(&ROOT, "GET", "/v1/kv/k?ns=team&consistency=stale", "").await, 200);
+    let guess = Credentials::Basic("root", "wrong");
+    assert_eq!(client.send_for_status(&guess, "GET", "/v1/kv/k?ns=team&consistency=stale", "").await, 503);
 }

@@ -9,6 +9,7 @@ use crate::api::State;
 use crate::api::relay::Relayed;
 use crate::model::{Failure, Why};
 use crate::net::tls::Certificate;
+use crate::service::auth::OpenPolicy;
 use hyper::header::{HeaderMap, HeaderName, HeaderValue};
 use hyper::http::Extensions;
 use hyper::http::request::Parts;
@@ -18,12 +19,7 @@ const NEEDS_LOGIN: HeaderName = HeaderName::from_static("tenure-needs-login");
 pub(in crate::api) const PROBLEM: &str = "this member serves only its own host, at 127.0.0.1 or ::1, because it requires neither logins nor client certificates";
 
 pub(in crate::api) fn describe_ways_out(state: &State) -> String {
-    format!(
-        "on the member's host, run `tenure --endpoints localhost:{} auth enable`, or start a new cluster with \
-         --initial-root-password-file. To let every host read and change all data, start the members with \
-         --allow-open-access",
-        state.options.listen.port()
-    )
+    state.service.auth().open_policy().map(OpenPolicy::describe_ways_out).unwrap_or_default()
 }
 
 /// Whether the request may be served only while authentication is on.

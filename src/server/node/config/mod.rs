@@ -408,7 +408,7 @@ impl SettingsParser<'_> {
             disk_stall_abort: self.parse_disk_stall_abort(),
             watch_progress_notify_interval: self
                 .parse_duration("watch-progress-notify-interval", Duration::from_millis(100)),
-            initial_root_password_file: self.optional_path("initial-root-password-file"),
+            initial_root_password_file: self.parse_root_password_file(),
             allows_open_access: self.parse_setting("allow-open-access", parse::boolean, false),
             auth_token_ttl: self.parse_auth_token_ttl(),
             auth_token: self.parse_setting("auth-token", jwt::parse_auth_token, None),
@@ -445,6 +445,16 @@ impl SettingsParser<'_> {
     ) -> Option<String> {
         let parsed = parse(Some(self.setting_text(name)).filter(|text| !text.is_empty())?);
         parsed.map_err(|problem| self.record_if_invalid(name, Err(problem))).ok()
+    }
+
+    /// An empty value usually comes from an unset variable, and would start the cluster without authentication.
+    fn parse_root_password_file(&mut self) -> Option<PathBuf> {
+        const NAME: &str = "initial-root-password-file";
+        let path = self.optional_path(NAME);
+        if path.is_none() && self.is_set(NAME) {
+            self.record_if_invalid(NAME, Err("name a file, or leave the setting out".to_owned()));
+        }
+        path
     }
 
     fn parse_password_min_length(&mut self) -> usize {

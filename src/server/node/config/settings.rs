@@ -108,18 +108,22 @@ impl Settings {
     }
 
     pub(crate) fn to_open_policy(&self) -> OpenPolicy {
-        let requires_certificate =
-            |tls: &Tls| tls.mode == TlsMode::Require && tls.files.client_auth == ClientAuth::Required;
-        let access = match (self.tls.as_ref().is_some_and(requires_certificate), self.allows_open_access) {
+        let required_tls = self.tls.as_ref().filter(|tls| tls.mode == TlsMode::Require);
+        let requires_certificate = required_tls.is_some_and(|tls| tls.files.client_auth == ClientAuth::Required);
+        let access = match (requires_certificate, self.allows_open_access) {
             (true, _) => OpenAccess::Certified,
             (false, true) => OpenAccess::Anybody,
             (false, false) => OpenAccess::Loopback,
         };
         let namespace_addresses = self.listen_namespace.iter().map(|(_, address)| address);
-        let mut addresses = self.listen_client_too.iter().chain([&self.listen_client]).chain(namespace_addresses);
+        let addresses = || [&self.listen_client].into_iter().chain(&self.listen_client_too);
+        let loopback = addresses().find(|address| address.ip().is_loopback() || address.ip().is_unspecified());
         OpenPolicy {
             access,
-            is_exposed: addresses.any(|address| !address.ip().is_loopback()) || !self.proxies.is_empty(),
+            is_exposed: addresses().chain(namespace_addresses).any(|address| !address.ip().is_loopback())
+                || !self.proxies.is_empty(),
+            loopback_port: loopback.map(SocketAddr::port),
+            requires_tls: required_tls.is_some(),
             has_initial_root_password: self.initial_root_password_file.is_some(),
         }
     }

@@ -2,22 +2,23 @@
 //! lock clients out, and warns about what is left exposed. It must not know how requests are checked.
 
 use crate::model::limits::AUTH_PASSWORD_BYTES_MAX;
-use crate::node::config::{Settings, TlsMode};
+use crate::node::config::Settings;
 use crate::node::error::{NodeError, setting_error};
 use crate::raft::Consensus;
 use crate::service::auth::{Hold, OpenAccess};
 use crate::service::{Context, Password, Service};
 use std::time::Duration;
+use tenure_dial::internal::trim_file_password;
 
 const CATCH_UP_WAIT: Duration = Duration::from_secs(60);
 const PROPOSE_TIMEOUT: Duration = Duration::from_secs(10);
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
 
 const UPGRADE_REFUSAL: &str = "this cluster requires neither logins nor client certificates, and its data is from a \
-     release that served every host. This release would refuse clients on other hosts, so the member stops before an \
-     upgrade locks them out\nhint: run `tenure auth enable`, through members that still run or after you have started \
-     them with --listen-client 127.0.0.1. To keep letting every host read and change all data, start the members with \
-     --allow-open-access, or TENURE_ALLOW_OPEN_ACCESS=true";
+     release that served every host. This release would refuse clients on other hosts, so the member stops before they \
+     are locked out\nhint: to require logins, run `tenure auth enable` with the previous release. After a restore, start \
+     the members with --listen-client 127.0.0.1 for that. To keep letting every host read and change all data, start \
+     them with --allow-open-access, or TENURE_ALLOW_OPEN_ACCESS=true";
 
 /// Reads `initial-root-password-file` as clients read a password file, so that the same file logs root in.
 /// Only a new cluster needs the file, so no other start may fail because of it.
@@ -25,10 +26,12 @@ fn read_root_password(config: &Settings) -> Result<Password, NodeError> {
     let path = config.initial_root_password_file.clone().unwrap_or_default();
     let wrong = |why: String| setting_error(format!("initial-root-password-file: {}: {why}", path.display()));
     let text = crate::env::read_small_text(&path).map_err(|error| wrong(error.to_string()))?;
-    let line = text.strip_suffix('\n').unwrap_or(&text);
-    let password = line.strip_suffix('\r').unwrap_or(line);
+    let password = trim_file_password(&text);
     let min_length = config.password_min_length.max(1);
-    if password.chars().count() < min_length || password.len() > AUTH_PASSWORD_BYTES_MAX || password.contains('\n') {
+    if password.chars().count() < min_length
+        || password.len() > AUTH_PASSWORD_BYTES_MAX
+        || password.contains(['\r', '\n'])
+    {
         return Err(wrong(format!(
             "it must hold one line with a password of {min_length} to {AUTH_PASSWORD_BYTES_MAX} characters; create one \
              with `openssl rand -hex 16`"
@@ -82,11 +85,9 @@ fn warn_about_exposure(config: &Settings, has_authentication: bool) {
     if !policy.is_exposed {
         return;
     }
-    let requires_tls = config.tls.as_ref().is_some_and(|tls| tls.mode == TlsMode::Require);
-    let warning = match (has_authentication, policy.access, requires_tls) {
+    let warning = match (has_authentication, policy.access, policy.requires_tls) {
         (false, OpenAccess::Loopback, _) => {
-            "refusing clients on other hosts until you run `tenure auth enable` on this one. To let them read and \
-             change all data instead, start with --allow-open-access"
+            &format!("refusing clients on other hosts while authentication is off: {}", policy.describe_ways_out())
         }
         (false, OpenAccess::Anybody, _) => {
             "accepting connections from other hosts without authentication: anyone who can connect can read and write \

@@ -197,7 +197,14 @@ impl Login<'_> {
                 let checked = async {
                     let wait = self.service.delays().begin_wait();
                     let found = match (self.service.passwords().identify(attempt).await, other) {
-                        (Err(Failure::Rejected(Rejection::Auth(AuthRefusal::Failed))), Some(other)) => {
+                        // Without a leader, nothing confirms that the password is wrong here. It may be right there.
+                        (
+                            Err(
+                                Failure::Rejected(Rejection::Auth(AuthRefusal::Failed))
+                                | Failure::Unavailable { why: Why::NoLeader, .. },
+                            ),
+                            Some(other),
+                        ) => {
                             other.passwords().identify(Attempt { namespace: other.core.namespace.id, ..attempt }).await
                         }
                         (found, _) => found,

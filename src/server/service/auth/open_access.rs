@@ -39,6 +39,9 @@ pub(crate) struct OpenPolicy {
     pub(crate) access: OpenAccess,
     /// Whether clients on other hosts can connect, to a listener or through a load balancer.
     pub(crate) is_exposed: bool,
+    /// The port at which clients on this host can connect through loopback, if there is one.
+    pub(crate) loopback_port: Option<u16>,
+    pub(crate) requires_tls: bool,
     pub(crate) has_initial_root_password: bool,
 }
 
@@ -46,6 +49,20 @@ impl OpenPolicy {
     /// Whether there may be clients that this member serves only while authentication is on.
     pub(crate) fn locks_out_other_hosts(self) -> bool {
         self.access == OpenAccess::Loopback && self.is_exposed
+    }
+
+    /// Tells an operator how to make this member serve other hosts.
+    pub(crate) fn describe_ways_out(self) -> String {
+        let (restart, port) = match self.loopback_port {
+            Some(port) => ("", port),
+            None => ("add 127.0.0.1:2379 to the member's --listen-client and restart it. Then, ", 2379),
+        };
+        let ca = if self.requires_tls { " --ca FILE" } else { "" };
+        format!(
+            "{restart}on the member's host, run `tenure --endpoints localhost:{port}{ca} auth enable`. Or start a new \
+             cluster with --initial-root-password-file. To let every host read and change all data, start the members \
+             with --allow-open-access"
+        )
     }
 }
 
@@ -126,6 +143,18 @@ impl Auth<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn suggested_command_fits_the_members_listeners() {
+        let describe = |loopback_port, requires_tls| {
+            let access = OpenAccess::Loopback;
+            OpenPolicy { access, is_exposed: true, loopback_port, requires_tls, has_initial_root_password: false }
+                .describe_ways_out()
+        };
+        assert!(describe(Some(7), false).starts_with("on the member's host, run `tenure --endpoints localhost:7 auth"));
+        assert!(describe(Some(7), true).contains("localhost:7 --ca FILE auth enable"));
+        assert!(describe(None, false).starts_with("add 127.0.0.1:2379 to the member's --listen-client"));
+    }
 
     #[test]
     fn only_consent_admits_another_host_and_certificates_rule_out_everybody() {

@@ -4,6 +4,7 @@
 
 mod atomic_file;
 mod backoff;
+mod password_file;
 #[cfg(feature = "program")]
 mod resolved;
 pub mod service_names;
@@ -11,6 +12,7 @@ mod tls_problem;
 
 pub use atomic_file::{create_temp_file, flush_and_rename, replace_file, sync_dir};
 pub use backoff::Backoff;
+pub use password_file::trim_file_password;
 #[cfg(feature = "program")]
 pub use resolved::dial_addresses;
 pub use tls_problem::{TlsProblem, is_certificate_refusal};

@@ -59,7 +59,9 @@ impl Who {
 /// Adds the hint `needs` if the error is a denial.
 pub(in crate::commands) fn with_hint_if_denied(error: CliError, needs: &str) -> CliError {
     match &error {
-        CliError::Client(denied) if denied.kind() == Kind::Denied => error.with_hint(needs.to_owned()),
+        CliError::Client(denied) if denied.kind() == Kind::Denied && !denied.has_code("loopback-only") => {
+            error.with_hint(needs.to_owned())
+        }
         _ => error,
     }
 }

@@ -14,6 +14,7 @@ use std::panic::AssertUnwindSafe;
 use std::path::Path;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
+use tenure_dial::internal::trim_file_password;
 
 /// More than any token that a member accepts.
 const FILE_BYTES_MAX: u64 = 64 << 10;
@@ -216,14 +217,6 @@ pub fn read_token_file(path: &Path) -> Result<Credentials, Error> {
 
 fn read_file(path: &Path) -> std::io::Result<String> {
     std::io::read_to_string(std::fs::File::open(path)?.take(FILE_BYTES_MAX))
-}
-
-/// Strips a byte-order mark and trailing blank lines. Spaces at the end of the password's own line are kept.
-#[must_use]
-pub fn trim_file_password(text: &str) -> &str {
-    let text = text.trim_start_matches('\u{feff}');
-    let content = text.trim_end().len();
-    text[content..].find(['\r', '\n']).map_or(text, |line_end| &text[..content + line_end])
 }
 
 fn sensitive_header(text: &str, what: &str) -> Result<HeaderValue, Error> {

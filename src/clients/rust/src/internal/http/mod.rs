@@ -19,13 +19,14 @@ mod request;
 mod transport;
 mod watch;
 
-pub use credentials::{Credentials, follow_password_file, follow_saved_login, read_token_file, trim_file_password};
+pub use credentials::{Credentials, follow_password_file, follow_saved_login, read_token_file};
 pub use endpoint::{Endpoint, check_credentials_allowed, format_endpoint_argument, is_local_host};
 pub use entry::{Entry, TextOrBase64, bytes_to_json_field};
 pub use error::{Applied, Error, Kind, Problem, is_redirect};
 pub use key::{encode_component, encode_key_path};
 pub use lines::Lines;
 pub use request::{Body, Method, Request};
+pub use tenure_dial::internal::trim_file_password;
 pub use transport::{
     Answer, Attempt, Client, Options, Stream, Upload, attach_message, follow_tls_files, format_api_duration,
     keep_serving, redirect_warnings, repeat_reads, should_retry, without_namespace,
