@@ -1,16 +1,21 @@
-//! Reads certificates, keys and revocation lists as people save them: PEM with any surrounding text, or DER.
+//! Reads files as people save them: text as UTF-8 or UTF-16, and certificates, keys and revocation lists as PEM with any
+//! surrounding text, or as DER.
+//!
+//! Invariant: every text file is decoded here, so that all options accept the same files. No encoding is guessed.
 
 use super::algorithms::{SUPPORTED_KEYS, name_key_type};
 use super::explain::describe_tls_error;
 use super::{TlsError, crypto_provider};
+use encoding_rs::{Encoding, UTF_8};
 use rustls::pki_types::pem::{PemObject, SectionKind};
 use rustls::pki_types::{CertificateDer, CertificateRevocationListDer, PrivateKeyDer};
 use rustls::sign::CertifiedKey;
 use rustls::{Error, InconsistentKeys};
 use std::borrow::Cow;
-use std::io::Read;
+use std::io::{self, Read};
 use std::path::Path;
 use std::sync::Arc;
+use thiserror::Error;
 
 /// The revocation list of a large CA has millions of entries.
 const FILE_BYTES_MAX: u64 = 64 << 20;
@@ -18,6 +23,71 @@ const FILE_BYTES_MAX: u64 = 64 << 20;
 const DER_FIRST_BYTE: u8 = 0x30;
 
 type Section = (SectionKind, Vec<u8>);
+
+/// The reason why bytes are not text. It holds none of them, because the file may be a secret.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
+pub enum TextError {
+    #[error("line {line}: this is not valid {}; save the file as UTF-8", encoding.name())]
+    Malformed { line: usize, encoding: &'static Encoding },
+    /// UTF-32, and UTF-16 without a byte-order mark, would otherwise pass as text with a zero between its letters.
+    #[error("line {line}: this is not text, because it has a zero byte; save the file as UTF-8")]
+    ZeroByte { line: usize },
+}
+
+impl From<TextError> for io::Error {
+    fn from(error: TextError) -> Self {
+        Self::new(io::ErrorKind::InvalidData, error)
+    }
+}
+
+/// Decodes UTF-8, or the UTF-16 that a byte-order mark announces. The mark is not part of the text.
+///
+/// # Errors
+/// The bytes are not text in that encoding.
+pub fn decode_text(bytes: &[u8]) -> Result<Cow<'_, str>, TextError> {
+    decode_text_as(bytes, UTF_8)
+}
+
+/// Like [`decode_text`], with another encoding for bytes that have no byte-order mark.
+///
+/// # Errors
+/// The bytes are not text in that encoding.
+pub fn decode_text_as<'a>(bytes: &'a [u8], unmarked: &'static Encoding) -> Result<Cow<'a, str>, TextError> {
+    let (text, encoding, is_malformed) = unmarked.decode(bytes);
+    let find_line = |wanted: char| text.find(wanted).map(|at| text[..at].matches('\n').count() + 1);
+    if let Some(line) = find_line('\0') {
+        return Err(TextError::ZeroByte { line });
+    }
+    if is_malformed {
+        return Err(TextError::Malformed { line: find_line(char::REPLACEMENT_CHARACTER).unwrap_or(1), encoding });
+    }
+    Ok(text)
+}
+
+/// Reads a text file with [`decode_text`].
+///
+/// # Errors
+/// The file cannot be read, is larger than 64 MiB or is not text. The error does not name the file.
+pub fn read_text(path: impl AsRef<Path>) -> io::Result<String> {
+    read_text_from(std::fs::File::open(path)?, FILE_BYTES_MAX)
+}
+
+/// Reads a stream to its end with [`decode_text`].
+///
+/// # Errors
+/// The stream cannot be read, has more than `bytes_max` bytes or is not text.
+pub fn read_text_from(source: impl Read, bytes_max: u64) -> io::Result<String> {
+    Ok(decode_text(&read_bounded(source, bytes_max)?)?.into_owned())
+}
+
+fn read_bounded(source: impl Read, bytes_max: u64) -> io::Result<Vec<u8>> {
+    let mut bytes = Vec::new();
+    source.take(bytes_max + 1).read_to_end(&mut bytes)?;
+    if u64::try_from(bytes.len()).unwrap_or(u64::MAX) > bytes_max {
+        return Err(io::Error::new(io::ErrorKind::FileTooLarge, format!("it is larger than {bytes_max} bytes")));
+    }
+    Ok(bytes)
+}
 
 /// Reads all certificates in a file, in order.
 ///
@@ -36,7 +106,7 @@ pub fn read_key(path: &Path) -> Result<PrivateKeyDer<'static>, TlsError> {
     if bytes.first() == Some(&DER_FIRST_BYTE) {
         return PrivateKeyDer::try_from(bytes).map_err(|why| TlsError::for_file(path, why));
     }
-    if decode_text(&bytes).contains("ENCRYPTED") {
+    if decode_pem(&bytes).contains("ENCRYPTED") {
         return Err(TlsError::for_file(path, "the key is encrypted; decrypt it with `openssl pkey -in FILE -out NEW`"));
     }
     let key = |(kind, der): Section| PrivateKeyDer::from_pem(kind, der);
@@ -119,12 +189,8 @@ fn read_sections<T: From<Vec<u8>>>(path: &Path, wanted: SectionKind, name: &str)
 }
 
 fn read_limited(path: &Path) -> Result<Vec<u8>, TlsError> {
-    let mut bytes = Vec::new();
-    let read = std::fs::File::open(path).and_then(|file| file.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes));
-    read.map_err(|error| TlsError::for_file(path, error))?;
-    if u64::try_from(bytes.len()).unwrap_or(u64::MAX) > FILE_BYTES_MAX {
-        return Err(TlsError::for_file(path, format!("it is larger than {FILE_BYTES_MAX} bytes")));
-    }
+    let read = std::fs::File::open(path).and_then(|file| read_bounded(file, FILE_BYTES_MAX));
+    let bytes = read.map_err(|error| TlsError::for_file(path, error))?;
     if is_pkcs12(&bytes) {
         let why = format!(
             "this is a PKCS#12 file, and PEM is needed. Convert it with `openssl pkcs12 -in {} -nodes -out NEW.pem` (add \
@@ -136,29 +202,20 @@ fn read_limited(path: &Path) -> Result<Vec<u8>, TlsError> {
     Ok(bytes)
 }
 
-/// Decodes a file as text. Some editors add a byte order mark or save as UTF-16.
-fn decode_text(bytes: &[u8]) -> Cow<'_, str> {
-    let utf16 = |order: fn([u8; 2]) -> u16| {
-        let units: Vec<u16> = bytes[2..].chunks_exact(2).map(|pair| order([pair[0], pair[1]])).collect();
-        Cow::Owned(String::from_utf16_lossy(&units))
-    };
-    match bytes {
-        [0xff, 0xfe, ..] => utf16(u16::from_le_bytes),
-        [0xfe, 0xff, ..] => utf16(u16::from_be_bytes),
-        [0xef, 0xbb, 0xbf, rest @ ..] => String::from_utf8_lossy(rest),
-        _ => String::from_utf8_lossy(bytes),
-    }
+/// Decodes PEM. Malformed input is no error here, because the text around the sections may be in any encoding.
+fn decode_pem(bytes: &[u8]) -> Cow<'_, str> {
+    UTF_8.decode(bytes).0
 }
 
 /// Parses the PEM sections. Lines are trimmed first, because PEM copied from YAML is indented.
 fn parse_pem_sections(path: &Path, bytes: &[u8]) -> Result<Vec<Section>, TlsError> {
-    let lines: Vec<String> = decode_text(bytes).lines().map(|line| line.trim().to_owned() + "\n").collect();
+    let lines: Vec<String> = decode_pem(bytes).lines().map(|line| line.trim().to_owned() + "\n").collect();
     let found: Result<Vec<Section>, _> = Section::pem_slice_iter(lines.concat().as_bytes()).collect();
     found.map_err(|error| TlsError::for_file(path, format!("it is damaged: {error}")))
 }
 
 fn missing_section_error(path: &Path, bytes: &[u8], what: &str) -> TlsError {
-    let text = decode_text(bytes);
+    let text = decode_pem(bytes);
     let begins = text.lines().filter_map(|line| line.trim().strip_prefix("-----BEGIN ")?.strip_suffix("-----"));
     let mut has: Vec<String> = begins.map(str::to_ascii_lowercase).collect();
     has.dedup();

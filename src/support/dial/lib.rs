@@ -17,7 +17,7 @@ mod compat;
 mod curves;
 mod der;
 mod explain;
-mod files;
+pub mod files;
 #[doc(hidden)]
 pub mod internal;
 mod renamed_methods;
