@@ -49,8 +49,7 @@ info:
     A guard makes the keys below a prefix accept only writes that carry the fence of one lock, semaphore or election. It
     is the key `_tenure/guards/<prefix>`, with a value such as `deploy`, `sem:builders` or `election:scheduler`. Put
     that key to set the guard, and delete it to remove the guard. Both need permission to write that key and the prefix.
-    Guards belong to a namespace, and work once all members run release 0.3.0 or later. A malformed value, or a prefix
-    below `_tenure/`, gets 400.
+    Guards belong to a namespace. A malformed value, or a prefix below `_tenure/`, gets 400.
 
     A write needs the fence of every guard that covers one of its keys. Send it in `Tenure-Fence`. A transaction may
     instead compare `{"lock":…,"token":…}`, or the create revision of the holder's key, as etcd's clients do. A write
@@ -65,7 +64,7 @@ info:
 
     The key `_tenure/secrets/<pattern>` marks the keys that match as secret, and so does `writeOnly` in a schema. Responses
     have their real values unless you send `Tenure-Secrets: mask`. To change either kind of key, you need permission to
-    write it, and to read and write the keys that it is about. Both need all members on 0.4.0.
+    write it, and to read and write the keys that it is about.
 
     ## Errors
     Every error under `/v1` is an RFC 9457 problem document. `code` is the stable name for programs to check. `applied`
@@ -3514,8 +3513,8 @@ paths:
       summary: Reverse the changes of one revision
       description: |
         Gives the keys that a revision changed their earlier values, at one new revision. It fails with 412 if one of them has
-        changed since. Keys attached to leases are left alone. It needs the rights to read and write only those keys, and all
-        members on 0.4.0. Requires `revision`, `prefix`, or both.
+        changed since. Keys attached to leases are left alone. It needs the rights to read and write only those keys.
+        Requires `revision`, `prefix`, or both.
       x-curl: |
         curl -X PUT localhost:2379/v1/kv/oops/a -d bad   # → 201
         curl -X POST 'localhost:2379/v1/undo?prefix=oops/'   # → 200 {"undoes":{"revision":…"deleted":1,…
@@ -4146,8 +4145,7 @@ paths:
       description: |
         Removes the instance, and stores your reason in the key `_tenure/maintenance/NAME/INSTANCE`. While that key
         exists, every write of the instance's key is refused with `in-maintenance`. You need the rights to read and
-        to write the instance's key. All members must run release 0.7.0 or later. An instance without a TTL is refused,
-        because nothing would register it again.
+        to write the instance's key. An instance without a TTL is refused, because nothing would register it again.
       x-curl: |
         curl -X PUT localhost:2379/v1/services/api/1/maintenance -d 'new disk'   # → 200 {"deleted":0,…}
         curl -X PUT 'localhost:2379/v1/services/api/1?ttl=15s' -d 10.0.0.7:8080   # → 409 {…"code":"in-maintenance"…}
@@ -4734,8 +4732,8 @@ paths:
         that are ready. Backups are not changed.
 
         The members work in the background. The data is gone once `GET /v1/erase` shows the state `done`, with this
-        `id` or a greater one. It is safe to repeat this request. It needs feature level 5 and, with authentication on,
-        the cluster's role `root`.
+        `id` or a greater one. It is safe to repeat this request. With authentication on, it needs the cluster's
+        role `root`.
       x-curl: |
         curl -X POST localhost:2379/v1/erase   # → 202 …"state":"running"…
       parameters:
@@ -4851,8 +4849,8 @@ paths:
       summary: Get the status of every member
       description: |
         Returns each member's `GET /v1/status`. The member that you ask collects this over the peer ports, and needs no
-        leader. A member that is down, takes longer than 2 s or runs 0.2.0 has a `problem` instead. With authentication
-        on, any user of the cluster can call this, but a namespace's own users cannot.
+        leader. A member that is down or takes longer than 2 s has a `problem` instead. With authentication on,
+        any user of the cluster can call this, but a namespace's own users cannot.
       x-curl: |
         curl localhost:2379/v1/cluster/status   # → 200 {"members":[{"name":…"status":{…
       parameters:
@@ -4890,8 +4888,8 @@ paths:
       summary: Get the last hour of every member's metrics
       description: |
         Each member samples itself at wall-clock multiples of 5 s, and keeps the last hour in memory until it restarts.
-        A member that is down, takes longer than 2 s or runs 0.2.0 has a `problem` instead. Like `/metrics`, this needs
-        no login and no leader. The members' responses are cached for a second.
+        A member that is down or takes longer than 2 s has a `problem` instead. Like `/metrics`, this needs no login
+        and no leader. The members' responses are cached for a second.
       x-curl: |
         curl localhost:2379/v1/cluster/metrics   # → 200 {"interval_ms":5000,"members":[…
         curl 'localhost:2379/v1/cluster/metrics?after_ms=-1'   # → 400
@@ -5537,7 +5535,7 @@ paths:
       tags: [cluster]
       summary: Turn autopilot on or off, pause it, or change its settings
       description: |
-        Fields that you leave out keep their values. All members must run 0.4.0 or later.
+        Fields that you leave out keep their values.
       x-curl: |
         curl -X PATCH --json '{"dead_after":"30m"}' localhost:2379/v1/autopilot   # → 200 {"state":"off"…"dead_after_ms":1800000…
       parameters:
@@ -5628,8 +5626,7 @@ paths:
         Once a group has formed, new namespaces go to the groups above 0 unless they name a group. **Backups of the
         whole cluster do not contain those namespaces.** Download each one with `/v1/snapshot?ns=NAME`.
 
-        A cluster has at most 64 groups, and a member is in at most 8 besides group 0. The request is rejected until
-        every member runs release 0.3.0 or later.
+        A cluster has at most 64 groups, and a member is in at most 8 besides group 0.
       x-curl: |
         curl --json '{"members":["n4","n5","n6"]}' localhost:2379/v1/groups   # → 404 {…"code":"member-not-found"…
       parameters:
@@ -6951,7 +6948,6 @@ paths:
       summary: Give a user of the cluster roles in a namespace
       description: |
         Replaces the roles that the user has in the namespace. The change is in effect on every member when it is answered.
-        It needs all members on 0.4.0.
       x-curl: |
         curl -X PUT --json '{"roles":["reader"]}' 'localhost:2379/v1/guests/ann?ns=nowhere'   # → 404 {…"code":"namespace-not-found"…
       parameters:
@@ -7238,8 +7234,7 @@ paths:
       tags: [namespaces]
       summary: Create a namespace
       description: |
-        A new namespace is empty and at revision 1. The request is rejected until every member runs a release that
-        supports namespaces.
+        A new namespace is empty and at revision 1.
 
         The namespace is stored in `group` until you move it. After 504 `outcome-unknown`, the cluster may still
         finish creating it.
@@ -8823,7 +8818,7 @@ components:
       description: |
         Why the write is made, in up to 1024 bytes of UTF-8. Percent-encode line breaks, and anything else that your client
         cannot send in a header. It is stored with the write's revision until that is compacted, and appears in the audit
-        log. It needs all members on 0.4.0.
+        log.
       schema: { type: string, maxLength: 1024, pattern: '^[!-~]([ -~]*[!-~])?$' }
       example: Raise the pool size
     TenureSecrets:
@@ -11075,7 +11070,7 @@ components:
           description: Also write and delete keys that are attached to leases. A key that is written keeps its lease.
           type: boolean
         delete_prefix:
-          description: Another prefix, whose keys are deleted at the same revision. This moves a tree, and needs all members on 0.4.0.
+          description: Another prefix, whose keys are deleted at the same revision. This moves a tree.
           type: string
           minLength: 1
         delete_prefix_base64: { $ref: '#/components/schemas/Base64' }
@@ -13101,7 +13096,7 @@ components:
           minimum: 1
         hosts: { $ref: '#/components/schemas/NamespaceHosts' }
         color:
-          description: The colour in which the console shows the namespace, or null for none. It needs all members on 0.4.0.
+          description: The colour in which the console shows the namespace, or null for none.
           type: [string, 'null']
           enum: [red, orange, yellow, green, blue, purple, null]
       additionalProperties: false
@@ -13135,7 +13130,7 @@ components:
           minimum: 1
         hosts: { $ref: '#/components/schemas/NamespaceHosts' }
         color:
-          description: The colour in which the console shows the namespace, or null for none. It needs all members on 0.4.0.
+          description: The colour in which the console shows the namespace, or null for none.
           type: [string, 'null']
           enum: [red, orange, yellow, green, blue, purple, null]
       additionalProperties: false
