@@ -10,9 +10,6 @@ from ._core.timing import format_ttl
 from ._entry import Entry as Entry
 from ._errors import Invalid
 
-# Pickles record the module of a class. Released clients look for `Entry` in this one.
-Entry.__module__ = __name__
-
 Data = Union[str, bytes]
 Json = dict[str, Any]
 

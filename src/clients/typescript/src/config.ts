@@ -14,9 +14,9 @@ import type { ConfigOptions } from './options.js';
 
 /** Deeper keys keep their remaining slashes, so that no key can overflow a parser's stack. */
 const DEPTH_MAX = 32;
-/** The saved copy has the content types under this name, which earlier releases skip. */
+/** The saved copy has the content types under this name. */
 const TYPES_NAME = '//';
-/** Among the types, this name has the namespace and the prefix. Releases up to 0.6.0 neither write nor read it. */
+/** Among the types, this name has the namespace and the prefix. Copies that were saved before 0.7.0 lack it. */
 const ORIGIN_NAME = '//';
 
 /** A [Standard Schema](https://standardschema.dev), such as one from zod, Valibot or ArkType. */

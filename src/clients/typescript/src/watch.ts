@@ -257,6 +257,7 @@ export class Watch implements AsyncIterable<Revision>, AsyncDisposable {
     const opening = this.#cluster.openStream({ method: 'GET', path: '/v1/watch', query }, connection.signal);
     const stream = await this.#limit(connection, OPEN_TIMEOUT_MS, opening);
     const store = stream.head.header('tenure-store');
+    // A proxy may drop the header.
     if (store && store !== (this.#store ??= store)) this.#leaveStore();
     connection.signal.throwIfAborted();
     // Without a snapshot, resume from where the first stream started, even if it breaks before it sends anything.
@@ -390,7 +391,6 @@ export class Watch implements AsyncIterable<Revision>, AsyncDisposable {
     return revision;
   }
 
-  /** A bookmark without a time confirms nothing, because a member before 0.6.0 sends them while it is cut off. */
   #confirmProbe(): void {
     // Without a stream, the probe may come from another store.
     if (!this.#stream || this.#isStoreReplaced) return;

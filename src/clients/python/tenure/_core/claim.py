@@ -3,8 +3,6 @@
 Invariants: only this host's clock counts. A claim is safe for one TTL after the last acknowledged renewal was *sent*. A
 renewal names the claim's token, so a lost claim is never replaced unnoticed. A claim that counts as lost is no longer
 renewed, but it is released only when its scope ends, because the work may still be running.
-
-Members of release 0.2.0 do not have the `PUT` that does all of this. They get the calls that it replaces.
 """
 
 from __future__ import annotations
@@ -161,7 +159,7 @@ class Claim:
             # A member that is paused during the wait stops renewing, so another must be asked well within the TTL.
             step = min(left, plan.ttl / 3, WAIT_STEP_MAX)
             try:
-                await self._wait(step, self._patience_until(now() + min(plan.ttl, left + WAIT_GRACE)))
+                await self._enqueue(step, self._patience_until(now() + min(plan.ttl, left + WAIT_GRACE)))
             except Failure as failure:
                 if not failure.is_transient:
                     if failure.kind is Kind.NOT_FOUND or not self.retries.should_retry(failure):
@@ -182,13 +180,7 @@ class Claim:
 
     async def _create(self) -> None:
         if self.plan.wait != 0:
-            try:
-                return await self._enqueue(0, self._transport.patience())
-            except Failure as failure:
-                if not is_from_old_member(failure):
-                    raise
-            # An earlier attempt may have created a claim at a newer member. We would wait behind it.
-            await self._withdraw(ONE_ROUND)
+            return await self._enqueue(0, self._transport.patience())
         posting = asyncio.ensure_future(self._create_by_post())
         try:
             await asyncio.shield(posting)
@@ -221,25 +213,10 @@ class Claim:
             await asyncio.gather(putting, return_exceptions=True)
 
     async def _create_by_post(self) -> None:
-        """This must not be repeated, even with an `Idempotency-Key`.
-
-        A member of release 0.2.0 withdraws the claim when the first attempt's connection closes, although the second
-        attempt was told that it is held.
-        """
-        request = self._with_terms(self.plan.request("POST"))
-        request = request.with_query(owner=self._owner, enqueue=self.plan.wait != 0, value=self.plan.value)
+        """Takes the claim only if it is free. It is sent only once, because the member chooses the claim's id."""
+        request = self._with_terms(self.plan.request("POST")).with_query(owner=self._owner, value=self.plan.value)
         answer = await self._transport.send_once(request)
         self._record_status(answer.json, answer.sent)
-
-    async def _wait(self, step: float, patience: Patience) -> None:
-        try:
-            return await self._enqueue(step, patience)
-        except Failure as failure:
-            if not is_from_old_member(failure):
-                raise
-        sent = await self._renew_lease(patience)
-        request = replace(self._request("GET").with_query(wait=format_duration(step)), wait=step)
-        self._record_status((await self._transport.send(request, patience)).json, sent)
 
     async def _renew_when_due(self) -> bool:
         """Returns false if the claim is lost: a member says so, or its time has run out."""
@@ -256,16 +233,8 @@ class Claim:
                 self._next_renewal = now() + self.plan.ttl / 10
 
     async def _renew(self, patience: Patience) -> None:
-        try:
-            # It has no `value`, which would undo one that was published since.
-            await self._put(self._with_terms(self._request("PUT")).with_query(token=self.token), patience)
-        except Failure as failure:
-            if not is_from_old_member(failure):
-                raise
-            self._record_renewal(await self._renew_lease(patience), self.plan.ttl)
-
-    async def _renew_lease(self, patience: Patience) -> float:
-        return (await self._transport.send(Request("POST", f"/v1/leases/{self._lease}/keepalive"), patience)).sent
+        # It has no `value`, which would undo one that was published since.
+        await self._put(self._with_terms(self._request("PUT")).with_query(token=self.token), patience)
 
     async def _release(self, patience: Patience) -> None:
         try:
@@ -304,7 +273,7 @@ class Claim:
         except Failure as failure:
             if not failure.refuses_parameter("once"):
                 raise
-            # The claim has expired while this process stood still, or the member is of release 0.6.0 or earlier.
+            # The claim has expired while this process stood still.
             self._once = None
             answer = await self._transport.send(request.with_query(once=None), patience)
         self._record_status(answer.json, answer.sent)
@@ -313,10 +282,8 @@ class Claim:
         self._is_held, self.token, self._lease = status["state"] == "held", status.get("token", 0), status["lease"]
         # The member's clock may be faster than ours, but it cannot have renewed in our future.
         renewed = min(now(), sent + min(status.get("waited_ms", 0) / 1000, WAIT_STEP_MAX))
-        self._record_renewal(renewed, min(status["ttl_ms"] / 1000, self.plan.ttl))
-
-    def _record_renewal(self, sent: float, ttl: float) -> None:
-        self._safe_until, self._next_renewal = sent + ttl, sent + ttl / 3
+        ttl = min(status["ttl_ms"] / 1000, self.plan.ttl)
+        self._safe_until, self._next_renewal = renewed + ttl, renewed + ttl / 3
 
     def _patience_until(self, until: float) -> Patience:
         return Patience(min(HEDGE_DELAY, self.plan.ttl / 10), until)
@@ -330,10 +297,3 @@ class Claim:
     def _wait_request(self, wait: float) -> Request:
         request = replace(self._with_terms(self._request("PUT")), wait=wait)
         return request.with_query(owner=self._owner, value=self.plan.value, wait=format_duration(wait), once=self._once)
-
-
-def is_from_old_member(failure: Failure) -> bool:
-    """Whether the member lacks the `PUT` of a claim. For an election it has one that takes none of its parameters."""
-    return failure.code == "method-not-allowed" or (
-        failure.refuses_parameter("ttl") and "not known here" in str(failure)
-    )

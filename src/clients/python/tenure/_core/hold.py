@@ -2,8 +2,7 @@
 
 A member revokes the lease when an *armed* stream closes and no renewal follows. Only a direct connection is armed,
 because a proxy that restarts closes the stream and also keeps the renewals out. When an armed stream ends, this
-renews once. Members of release 0.6.0 also revoke when the stream breaks or goes silent, so with those it renews
-rapidly.
+renews once.
 
 Invariants: only a member's word that the lease is gone ends the holding. An armed stream is never closed while the
 lease is wanted, even before its answer: its member could notice that much later, between two ordinary renewals.
@@ -13,23 +12,20 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import math
 from typing import Callable
 
 from .engine import log
 from .http.failure import Failure, Kind
 from .http.request import Request
 from .http.transport import HEDGE_DELAY, Patience, Stream, Transport
-from .timing import Signal, add_jitter, now, race, sleep_until, time_limit
+from .timing import add_jitter, now, race, sleep_until, time_limit
 
 # A member sends a line every five seconds.
 SILENCE_MAX = 6.0
 # A member that sees an armed stream close expects a renewal between 0.2 and 1.5 seconds later. Jitter stays within
 # that.
 RENEWAL_AFTER_CLOSE = 0.7
-RAPID_INTERVAL, RAPID_TIMEOUT = 0.4, 2.0
-# A member of release 0.6.0 may notice a broken stream only when it sends its next line.
-RAPID_PERIOD = 7.0
+AFTER_CLOSE_HEDGE_DELAY, AFTER_CLOSE_TIMEOUT = 0.4, 2.0
 RETRY_DELAY, RETRY_DELAY_MAX = 0.2, 2.0
 
 
@@ -40,10 +36,7 @@ class Holder:
         self._transport, self.lease, self._ttl, self._on_renewal = transport, lease, ttl, on_renewal
         # When the last acknowledged renewal was sent.
         self.renewed = renewed
-        # When the armed stream was last heard, and when one last broke.
-        self._heard_at, self._broke_at = math.inf, -math.inf
-        self._breaks = Signal()
-        self._member_needs_rapid = False
+        self._is_armed = False
 
     async def renew(self, patience: Patience) -> None:
         request = Request("POST", f"/v1/leases/{self.lease}/keepalive", is_like_read=True)
@@ -65,21 +58,7 @@ class Holder:
 
     async def tie_to_process(self) -> None:
         """Like `keep_renewing`, but a member also revokes the lease if it can tell that this process has died."""
-        await race(self.keep_renewing(), self._keep_stream_open(), self._renew_rapidly())
-
-    def _needs_rapid_renewals(self) -> bool:
-        is_silent = now() > self._heard_at + SILENCE_MAX
-        return (self._member_needs_rapid and is_silent) or now() < self._broke_at + RAPID_PERIOD
-
-    async def _renew_rapidly(self) -> None:
-        while await self._breaks.wait_async(self._needs_rapid_renewals):
-            began = now()
-            await self._renew_once()
-            await sleep_until(began + RAPID_INTERVAL)
-
-    async def _renew_once(self) -> None:
-        with contextlib.suppress(Failure):
-            await self.renew(Patience(RAPID_INTERVAL, now() + RAPID_TIMEOUT))
+        await race(self.keep_renewing(), self._keep_stream_open())
 
     async def _keep_stream_open(self) -> None:
         pause = RETRY_DELAY
@@ -92,44 +71,26 @@ class Holder:
             except (Failure, asyncio.TimeoutError) as error:
                 if isinstance(error, Failure) and error.kind is Kind.NOT_FOUND:
                     return
-            if self._is_armed() and self._member_needs_rapid:
-                self._broke_at = now()
-                self._breaks.notify()
-            elif self._is_armed():
+            if self._is_armed:
+                self._is_armed = False
                 await asyncio.sleep(add_jitter(RENEWAL_AFTER_CLOSE))
-                await self._renew_once()
-            self._heard_at = math.inf
+                with contextlib.suppress(Failure):
+                    await self.renew(Patience(AFTER_CLOSE_HEDGE_DELAY, now() + AFTER_CLOSE_TIMEOUT))
             await asyncio.sleep(add_jitter(pause))
             pause = min(pause * 2, RETRY_DELAY_MAX)
 
-    def _is_armed(self) -> bool:
-        return self._heard_at < math.inf
-
     async def _open_stream(self) -> Stream:
         request = Request("POST", f"/v1/leases/{self.lease}/hold", {"renew": "false"}, is_like_read=True)
-        try:
-            stream = await self._transport.open_stream(request.with_query(revoke_on_disconnect="false"), SILENCE_MAX)
-            if stream.client_address and not stream.is_direct():
-                return stream
-            stream.close()
-            self._heard_at, self._member_needs_rapid = now(), not stream.on_disconnect
-            # A member before 0.6.0 names no address, and revokes as soon as the stream closes.
-            armed = request.with_query(unless_renewed="true" if stream.client_address else None)
-            return await self._transport.open_stream_at(stream.route, armed)
-        except Failure as failure:
-            if failure.refuses_parameter("renew"):
-                # A member of release 0.2.0 always renews by itself.
-                request = request.with_query(renew=None)
-            elif not failure.refuses_parameter("unless_renewed"):
-                raise
-        self._heard_at = now()
-        return await self._transport.open_stream(request, None)
+        stream = await self._transport.open_stream(request.with_query(revoke_on_disconnect="false"), SILENCE_MAX)
+        if not stream.is_direct():
+            return stream
+        stream.close()
+        self._is_armed = True
+        return await self._transport.open_stream_at(stream.route, request.with_query(unless_renewed="true"))
 
     async def _read_end_code(self, stream: Stream) -> str:
         while True:
-            async with time_limit(None if self._is_armed() else 2 * SILENCE_MAX):
+            async with time_limit(None if self._is_armed else 2 * SILENCE_MAX):
                 line = await stream.read_line()
             if line.get("code"):
                 return str(line["code"])
-            if self._is_armed():
-                self._heard_at = now()

@@ -35,9 +35,9 @@ T = TypeVar("T")
 Source = Callable[[Freshness, Transport, Job[T]], Awaitable[None]]
 
 RETRY_DELAY = 1.0
-# The file has the content types under this name, which earlier releases skip.
+# The file has the content types under this name.
 TYPES_NAME = "//"
-# Among the types, this name has the namespace and the prefix. Releases up to 0.6.0 neither write nor read it.
+# Among the types, this name has the namespace and the prefix. Files that were saved before 0.7.0 lack it.
 ORIGIN_NAME = "//"
 # How long the first read in a forked child waits for the current value.
 CATCH_UP_TIMEOUT = 2.0

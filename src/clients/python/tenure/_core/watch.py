@@ -124,6 +124,7 @@ class Follower:
         self._stream = await self._transport.open_stream(request, timeout)
         self._open_timeout = OPEN_TIMEOUT_FIRST
         self._store = self._store or self._stream.store
+        # A proxy may drop the header.
         if self._stream.store not in (None, self._store):
             self._disconnect()
             raise StoreReplaced
@@ -203,10 +204,7 @@ class Follower:
             self._freshness.confirm(confirmed_at)
 
     def _confirm_if_reached(self) -> None:
-        """A bookmark without a time confirms nothing, because a member before 0.6.0 sends them while it is cut off.
-
-        Nor does a probe without a stream, because it may come from another store.
-        """
+        """A probe without a stream confirms nothing, because it may come from another store."""
         probe, position = self._unreached, None if self._is_delivering else self._after
         if self._freshness and self._stream and probe and position is not None and position >= probe.json["revision"]:
             self._unreached = None

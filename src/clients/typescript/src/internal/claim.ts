@@ -2,7 +2,7 @@
 //
 // Invariants: only this host's clock counts. A claim is safe for one TTL after the last acknowledged renewal was sent.
 // A renewal names the claim's token, so a lost claim is never replaced unnoticed. A lost claim is released only when its
-// scope ends, because the work may run until then. Members of release 0.2.0 get the calls that the PUT replaces.
+// scope ends, because the work may run until then.
 
 import { Held, Unavailable } from '../errors.js';
 import type { ElectOptions, SemaphoreOptions } from '../options.js';
@@ -39,20 +39,12 @@ export type ClaimKind = keyof typeof FENCE_PREFIXES;
 export type ClaimOptions = ElectOptions & Partial<SemaphoreOptions>;
 type Holder = { owner?: string } | null | undefined;
 
-/** Whether the member lacks the PUT of a claim. For an election it has one that takes none of its parameters. */
-function isFromOldMember(error: unknown): boolean {
-  const problem = problemOf(error);
-  return (
-    problem?.code === 'method-not-allowed' || (problem?.parameter === 'ttl' && String(error).includes('not known here'))
-  );
-}
-
 export class Claim {
   token = 0;
   readonly #ttl: number;
   readonly #wait: number;
   /** The id of the claim, which is also that of its lease: 63 bits, and not zero. */
-  #lease = ((BigInt(`0x${randomHex(8)}`) >> 1n) | 1n).toString(16).padStart(16, '0');
+  readonly #lease = ((BigInt(`0x${randomHex(8)}`) >> 1n) | 1n).toString(16).padStart(16, '0');
   #isHeld = false;
   /** Requests carry `once`, so that one which is delayed until after the release does not create the claim again. */
   #once: 'true' | undefined = 'true';
@@ -156,14 +148,7 @@ export class Claim {
   /** Returns false if the wait has run out. */
   async #waitUntilHeld(signal: AbortSignal): Promise<boolean> {
     const until = now() + this.#wait;
-    try {
-      await this.#put(this.#waitRequest(0), signal, patienceFor(this.cluster.timeout));
-    } catch (error) {
-      if (!isFromOldMember(error)) throw error;
-      // An earlier attempt may have created a claim at a newer member. We would wait behind it.
-      await this.#delete(ONE_ROUND).catch(ignore);
-      await this.#createByPost();
-    }
+    await this.#put(this.#waitRequest(0), signal, patienceFor(this.cluster.timeout));
     this.onQueued?.(this);
     while (!this.#isHeld) {
       const left = until - now();
@@ -172,12 +157,7 @@ export class Claim {
       const step = Math.floor(Math.min(left, this.#ttl / 3, WAIT_STEP_MAX_MS));
       const patience = this.#patienceUntil(now() + Math.min(this.#ttl, left + WAIT_GRACE_MS));
       try {
-        await this.#put(this.#waitRequest(step), signal, patience).catch(async (error: unknown) => {
-          if (!isFromOldMember(error)) throw error;
-          const sent = await this.#renewLease(signal, patience);
-          const request = { ...this.request('GET', { wait: formatDuration(step) }), wait: step };
-          this.#recordStatus({ ...(await this.cluster.sendRepeatedly(request, signal, patience)), sent });
-        });
+        await this.#put(this.#waitRequest(step), signal, patience);
       } catch (error) {
         if (!isTransient(error)) {
           if (hasKind(error, 'not-found') || !this.cluster.retries.shouldRetry(error)) throw error;
@@ -197,15 +177,6 @@ export class Claim {
     return true;
   }
 
-  /**
-   * This must not be repeated, even with an `Idempotency-Key`: a member of release 0.2.0 withdraws the claim when the
-   * first attempt's connection closes. It is not cancelled either, because only its answer has the id to release.
-   */
-  async #createByPost(): Promise<void> {
-    const query = { ...this.#terms(), ...this.#labels(), enqueue: true };
-    this.#recordStatus(await this.cluster.sendOnce(this.#namedRequest('POST', '', query), undefined));
-  }
-
   async #keepRenewing(deadline: Deadline): Promise<void> {
     try {
       do {
@@ -222,20 +193,9 @@ export class Claim {
     }
   }
 
-  async #renew(signal: AbortSignal, patience: Patience): Promise<void> {
-    try {
-      // It has no `value`, which would undo one that was published since.
-      await this.#put(this.request('PUT', { ...this.#terms(), token: this.token }), signal, patience);
-    } catch (error) {
-      if (!isFromOldMember(error)) throw error;
-      this.#recordRenewal(await this.#renewLease(signal, patience), this.#ttl);
-    }
-  }
-
-  /** Renews the lease without looking at the claim, and returns when that was sent. */
-  async #renewLease(signal: AbortSignal, patience: Patience): Promise<number> {
-    const request: Request = { method: 'POST', path: `/v1/leases/${this.#lease}/keepalive`, isRead: true };
-    return (await this.cluster.sendRepeatedly(request, signal, patience)).sent;
+  #renew(signal: AbortSignal, patience: Patience): Promise<void> {
+    // It has no `value`, which would undo one that was published since.
+    return this.#put(this.request('PUT', { ...this.#terms(), token: this.token }), signal, patience);
   }
 
   async #put(request: Request, signal: AbortSignal, patience: Patience): Promise<void> {
@@ -247,7 +207,7 @@ export class Claim {
       );
     const answer = await send({}).catch((error: unknown) => {
       if (problemOf(error)?.parameter !== 'once') throw error;
-      // The claim has expired while this process stood still, or the member is of release 0.6.0 or earlier.
+      // The claim has expired while this process stood still.
       this.#once = undefined;
       return send({ once: undefined });
     });
@@ -255,21 +215,12 @@ export class Claim {
   }
 
   #recordStatus(answer: Answer): void {
-    const status = parseAnswer(answer) as {
-      state: string;
-      token?: number;
-      lease: string;
-      ttl_ms: number;
-      waited_ms?: number;
-    };
-    [this.#isHeld, this.token, this.#lease] = [status.state === 'held', status.token ?? 0, status.lease];
+    const status = parseAnswer(answer) as { state: string; token?: number; ttl_ms: number; waited_ms: number };
+    [this.#isHeld, this.token] = [status.state === 'held', status.token ?? 0];
     // The member's clock may be faster than ours, but it cannot have renewed in our future.
-    const renewed = Math.min(now(), answer.sent + Math.min(status.waited_ms ?? 0, WAIT_STEP_MAX_MS));
-    this.#recordRenewal(renewed, Math.min(status.ttl_ms, this.#ttl));
-  }
-
-  #recordRenewal(sent: number, ttl: number): void {
-    [this.#safeUntil, this.#nextRenewal] = [sent + ttl, sent + ttl / 3];
+    const renewed = Math.min(now(), answer.sent + Math.min(status.waited_ms, WAIT_STEP_MAX_MS));
+    const ttl = Math.min(status.ttl_ms, this.#ttl);
+    [this.#safeUntil, this.#nextRenewal] = [renewed + ttl, renewed + ttl / 3];
   }
 
   #patienceUntil(until: number): Patience {
@@ -284,12 +235,9 @@ export class Claim {
     return { ttl: formatDuration(this.#ttl), permits: this.options.permits, limit: this.options.limit };
   }
 
-  #labels(): Query {
-    return { owner: this.options.owner ?? platform.owner(), value: this.options.value };
-  }
-
   #waitRequest(wait: number): Request {
-    const query = { ...this.#terms(), ...this.#labels(), wait: formatDuration(wait), once: this.#once };
+    const labels = { owner: this.options.owner ?? platform.owner(), value: this.options.value };
+    const query = { ...this.#terms(), ...labels, wait: formatDuration(wait), once: this.#once };
     return { ...this.request('PUT', query), wait };
   }
 }

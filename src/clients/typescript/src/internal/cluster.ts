@@ -370,7 +370,7 @@ export class Cluster {
     });
   }
 
-  /** Sends the request again if the credentials have been replaced, or if the member needs its older form. */
+  /** Sends the request again if the credentials have been replaced. */
   async #open(route: Route, request: Request, signal: AbortSignal): Promise<Stream> {
     const sentWith = this.#authorization;
     try {
@@ -378,17 +378,10 @@ export class Cluster {
       this.retries.recordSuccess();
       return stream;
     } catch (error) {
-      const { code, parameter } = problemOf(error) ?? {};
+      const code = problemOf(error)?.code;
       this.retries.recordRefusal(code);
-      if (code === 'unauthenticated' && this.#readCredentialsAgain() !== sentWith)
-        return this.#open(route, request, signal);
-      const { legacyPath, ...rest } = request;
-      if (!legacyPath || parameter !== 'name_encoding') throw error;
-      return this.#open(
-        route,
-        { ...rest, path: legacyPath, query: { ...rest.query, name_encoding: undefined } },
-        signal,
-      );
+      if (code !== 'unauthenticated' || this.#readCredentialsAgain() === sentWith) throw error;
+      return this.#open(route, request, signal);
     }
   }
 

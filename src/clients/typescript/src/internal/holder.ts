@@ -2,36 +2,35 @@
 //
 // A member revokes the lease when an *armed* stream closes and no renewal follows. Only a direct connection is armed,
 // because a proxy that restarts closes the stream and also keeps the renewals out. When an armed stream ends, this
-// renews once. Members of release 0.6.0 also revoke when the stream breaks or goes silent, so with those it renews
-// rapidly.
+// renews once.
 //
 // Invariants: only a member's word that the lease is gone ends the holding. An armed stream is never closed while the
 // lease is wanted, even before its answer: its member could notice that much later, between two ordinary renewals.
 
-import { type Cluster, ONE_ROUND, type Patience, type Route, type Stream } from './cluster.js';
-import { hasKind, problemOf } from './failure.js';
+import { type Cluster, ONE_ROUND, type Patience, type Stream } from './cluster.js';
+import { hasKind } from './failure.js';
 import type { Query, Request } from './request.js';
-import { abortable, addJitter, ignore, Notifier, now, runTask, sleep } from './time.js';
+import { abortable, addJitter, ignore, now, runTask, sleep } from './time.js';
 
 /** A member sends a line every five seconds. */
 const SILENCE_MAX_MS = 6000;
 /** A member that sees an armed stream close expects a renewal 0.2 to 1.5 seconds later. Jitter stays within that. */
 const RENEWAL_AFTER_CLOSE_MS = 700;
-const RAPID_INTERVAL_MS = 400;
-const RAPID_TIMEOUT_MS = 2000;
-/** A member of release 0.6.0 may notice a broken stream only when it sends its next line. */
-const RAPID_PERIOD_MS = 7000;
+const AFTER_CLOSE_HEDGE_DELAY_MS = 400;
+const AFTER_CLOSE_TIMEOUT_MS = 2000;
 export const RETRY_DELAY_MS = 200;
 export const RETRY_DELAY_MAX_MS = 2000;
+
+/** Whether the member sees this very socket as its peer. */
+function isDirect({ head }: Stream): boolean {
+  const address = head.header('tenure-client-address');
+  return address !== undefined && address === head.localAddress?.();
+}
 
 export class Holder {
   onRenewal: () => void = ignore;
   onFailure: (error: unknown) => void = ignore;
-  /** When the armed stream was last heard. It is infinite without one. */
-  #heardAt = Infinity;
-  #brokeAt = -Infinity;
-  #memberNeedsRapid = false;
-  readonly #breaks = new Notifier();
+  #isArmed = false;
 
   constructor(
     private readonly cluster: Cluster,
@@ -67,25 +66,8 @@ export class Holder {
   /** Like `keepRenewing`, but a member also revokes the lease if it can tell that this process has died. */
   tieToProcess(parent: AbortSignal): Promise<void> {
     return runTask([parent], Infinity, (signal) =>
-      Promise.race([this.keepRenewing(signal), this.#keepStreamOpen(signal), this.#renewRapidly(signal)]),
+      Promise.race([this.keepRenewing(signal), this.#keepStreamOpen(signal)]),
     );
-  }
-
-  async #renewRapidly(signal: AbortSignal): Promise<void> {
-    while (!signal.aborted) {
-      const began = now();
-      const silentAt = (this.#memberNeedsRapid ? Math.min(this.#heardAt, began) : began) + SILENCE_MAX_MS;
-      if (began >= silentAt || began < this.#brokeAt + RAPID_PERIOD_MS) {
-        await this.#renewOnce(signal);
-        await sleep(began + RAPID_INTERVAL_MS - now(), signal);
-      } else {
-        await runTask([signal], silentAt, (limit) => this.#breaks.wait(limit)).catch(ignore);
-      }
-    }
-  }
-
-  #renewOnce(signal: AbortSignal): Promise<void> {
-    return this.renew(signal, { hedgeAfter: RAPID_INTERVAL_MS, until: now() + RAPID_TIMEOUT_MS }).catch(ignore);
   }
 
   async #keepStreamOpen(parent: AbortSignal): Promise<void> {
@@ -96,55 +78,34 @@ export class Holder {
       } catch (error) {
         if (hasKind(error, 'not-found')) return;
       }
-      if (this.#isArmed && this.#memberNeedsRapid) {
-        this.#brokeAt = now();
-        this.#breaks.notify();
-      } else if (this.#isArmed) {
+      if (this.#isArmed) {
+        this.#isArmed = false;
         await sleep(addJitter(RENEWAL_AFTER_CLOSE_MS), parent);
-        await this.#renewOnce(parent);
+        const patience = { hedgeAfter: AFTER_CLOSE_HEDGE_DELAY_MS, until: now() + AFTER_CLOSE_TIMEOUT_MS };
+        await this.renew(parent, patience).catch(ignore);
       }
-      this.#heardAt = Infinity;
       if (now() > began + RETRY_DELAY_MAX_MS) pause = RETRY_DELAY_MS;
       await sleep(addJitter(pause), parent);
     }
   }
 
-  get #isArmed(): boolean {
-    return this.#heardAt < Infinity;
-  }
-
   /** Returns the code with which the member has ended the stream. */
   async #holdStream(signal: AbortSignal): Promise<string> {
-    const holdArmed = async (query: Query, route?: Route) => {
-      this.#heardAt = now();
-      return this.#readEndCode(await this.cluster.openStream(this.#request('hold', query), signal, route), signal);
-    };
-    try {
-      const outcome = await runTask([signal], Infinity, async (unarmed) => {
-        const request = this.#request('hold', { renew: 'false', revoke_on_disconnect: 'false' });
-        const stream = await this.#limitUnlessArmed(() => this.cluster.openStream(request, unarmed), unarmed);
-        const address = stream.head.header('tenure-client-address');
-        if (address && address !== stream.head.localAddress?.()) return this.#readEndCode(stream, unarmed);
-        this.#memberNeedsRapid = !stream.head.header('tenure-on-disconnect');
-        return { route: stream.route, address };
-      });
-      if (typeof outcome === 'string') return outcome;
-      // A member before 0.6.0 names no address, and revokes as soon as the stream closes.
-      return await holdArmed({ renew: 'false', unless_renewed: outcome.address && 'true' }, outcome.route);
-    } catch (error) {
-      const refused = problemOf(error)?.parameter;
-      if (refused === 'unless_renewed') return holdArmed({ renew: 'false' });
-      // A member of release 0.2.0 always renews the lease itself.
-      if (refused === 'renew') return holdArmed({});
-      throw error;
-    }
+    const outcome = await runTask([signal], Infinity, async (unarmed) => {
+      const request = this.#request('hold', { renew: 'false', revoke_on_disconnect: 'false' });
+      const stream = await this.#limitUnlessArmed(() => this.cluster.openStream(request, unarmed), unarmed);
+      return isDirect(stream) ? stream.route : this.#readEndCode(stream, unarmed);
+    });
+    if (typeof outcome === 'string') return outcome;
+    this.#isArmed = true;
+    const request = this.#request('hold', { renew: 'false', unless_renewed: 'true' });
+    return this.#readEndCode(await this.cluster.openStream(request, signal, outcome), signal);
   }
 
   async #readEndCode(stream: Stream, signal: AbortSignal): Promise<string> {
     for (;;) {
       const { code } = (await this.#limitUnlessArmed(() => stream.readLine(), signal)) as { code?: string };
       if (code) return code;
-      if (this.#isArmed) this.#heardAt = now();
     }
   }
 

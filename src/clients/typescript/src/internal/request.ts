@@ -16,8 +16,6 @@ export interface Request {
   isRead?: boolean;
   /** How long the member may block, on top of the timeout. */
   wait?: number;
-  /** The path for members before 0.3.0, which refuse `name_encoding`. */
-  legacyPath?: string;
 }
 
 export function keyRequest(method: Request['method'], root: string, key: Bytes, query: Query = {}): Request {
@@ -35,10 +33,8 @@ export function namedRequest(
   query: Query = {},
 ): Request {
   const bytes = toBytes('name', name);
-  const path = root + percentEncode(bytes) + rest;
-  if (!name.includes('/') && !isPathUnsafe(bytes)) return { method, path, query };
-  const request = { method, path: root + toBase64Url(bytes) + rest, query: { name_encoding: 'base64url', ...query } };
-  return name === '.' || name === '..' ? request : { ...request, legacyPath: path };
+  if (!name.includes('/') && !isPathUnsafe(bytes)) return { method, path: root + percentEncode(bytes) + rest, query };
+  return { method, path: root + toBase64Url(bytes) + rest, query: { name_encoding: 'base64url', ...query } };
 }
 
 export function withJsonBody(request: Request, json: string): Request {

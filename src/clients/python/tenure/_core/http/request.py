@@ -27,8 +27,6 @@ class Request:
     wait: float = 0
     # Only the last answer counts, whatever became of earlier attempts.
     is_like_read: bool = False
-    # The path for members before 0.3.0, which refuse `name_encoding`.
-    legacy_path: str | None = None
 
     @property
     def is_read(self) -> bool:
@@ -69,8 +67,6 @@ def key_request(method: str, key: Data, root: str = "/v1/kv/") -> Request:
 
 def named_request(method: str, root: str, name: str, rest: str = "") -> Request:
     raw = to_bytes("name", name)
-    path = f"{root}/{quote(raw, safe='')}{rest}"
-    if b"/" not in raw and not PATH_UNSAFE.search(raw):
-        return Request(method, path)
-    encoded = f"{root}/{encode_base64url(raw)}{rest}"
-    return Request(method, encoded, {"name_encoding": "base64url"}, legacy_path=None if name in (".", "..") else path)
+    if b"/" in raw or PATH_UNSAFE.search(raw):
+        return Request(method, f"{root}/{encode_base64url(raw)}{rest}", {"name_encoding": "base64url"})
+    return Request(method, f"{root}/{quote(raw, safe='')}{rest}")

@@ -17,7 +17,7 @@ import logging
 import math
 import socket
 from collections.abc import Awaitable, Iterator
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from typing import Any, Callable, NamedTuple, TypeVar
 
 import aiohttp
@@ -119,8 +119,6 @@ class Stream:
         revision = response.headers.get("Tenure-Revision", "")
         self.revision = int(revision) if revision.isdecimal() else None
         self.store = response.headers.get("Tenure-Store")
-        self.client_address = response.headers.get("Tenure-Client-Address")
-        self.on_disconnect = response.headers.get("Tenure-On-Disconnect")
 
     def is_direct(self) -> bool:
         """Whether the member sees this very socket as its peer."""
@@ -128,7 +126,7 @@ class Stream:
         if not (connection and connection.transport and (local := connection.transport.get_extra_info("sockname"))):
             return False
         host = local[0].partition("%")[0].removeprefix("::ffff:")
-        return self.client_address in (f"{host}:{local[1]}", f"[{host}]:{local[1]}")
+        return self._response.headers.get("Tenure-Client-Address") in (f"{host}:{local[1]}", f"[{host}]:{local[1]}")
 
     async def read_line(self) -> Json:
         """Raises a failure at the end too, because these streams end only when their member goes away."""
@@ -220,7 +218,7 @@ class Transport:
         return Patience(min(HEDGE_DELAY, timeout / 4), now() + timeout)
 
     async def _open(self, route: Route, request: Request) -> aiohttp.ClientResponse:
-        """Sends the request again if the credentials have been replaced, or if the member needs its older form."""
+        """Sends the request again if the credentials have been replaced."""
         sent_with = self._authorization.source
         try:
             response = await self._open_and_check_status(route, request)
@@ -230,9 +228,6 @@ class Transport:
                 await self._authorization.read_again()
                 if self._authorization.source != sent_with:
                     return await self._open(route, request)
-            elif request.legacy_path and failure.refuses_parameter("name_encoding"):
-                legacy = replace(request.with_query(name_encoding=None), path=request.legacy_path, legacy_path=None)
-                return await self._open(route, legacy)
             raise
         self.retries.record(None)
         return response
@@ -310,7 +305,7 @@ class Transport:
     async def open_stream_at(self, route: Route, request: Request) -> Stream:
         return Stream(route, await self._open(route, request))
 
-    async def open_stream(self, request: Request, timeout: float | None) -> Stream:
+    async def open_stream(self, request: Request, timeout: float) -> Stream:
         """Tries each route once. It gives up after one has been silent for `timeout`, and leaves that one."""
         tried = self.current
 
