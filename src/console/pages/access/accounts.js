@@ -1,5 +1,5 @@
 // Requests about users, guests, roles and tokens.
-import { ask, get, hasCode, jsonBody, problemOf, rephrase } from "../../core/api.js";
+import { ask, get, jsonBody, problemOf, rephrase } from "../../core/api.js";
 import { nameAddress } from "../../core/entries.js";
 import { identity } from "../../core/session.js";
 import { checkSession } from "../../shell/monitor.js";
@@ -25,9 +25,7 @@ const MESSAGES = {
 /** @param {AbortSignal} signal @returns {Promise<Accounts>} */
 export async function loadAccounts(signal) {
   const load = async (/** @type {string} */ list) => (await get(`/v1/${list}`, {}, signal))[list];
-  // A member of 0.3.0 has no such list.
-  const loadGuests = () => load("guests").catch((error) => (hasCode(error, "no-such-route") ? [] : Promise.reject(error)));
-  const [users, guests, roles, tokens] = await Promise.all([load("users"), canHaveGuests() ? loadGuests() : [], load("roles"), load("tokens")]);
+  const [users, guests, roles, tokens] = await Promise.all([load("users"), canHaveGuests() ? load("guests") : [], load("roles"), load("tokens")]);
   return { users, guests, roles, tokens };
 }
 

@@ -20,7 +20,7 @@ export class Absences {
       const query = Object.fromEntries(Object.entries(range).map(([name, key]) => [name, key.replace(ROOT, prefix)]));
       /** @type {{ items: import("../../core/entries.js").Entry[] }} */
       const { items } = await get("/v1/kv", { ...query, limit: KEYS_MAX }, signal).catch((error) => {
-        // Until all members run release 0.7.0, a right to the instances does not cover these keys.
+        // The right to `take` the keys of instances lets a user list them, but does not cover these keys.
         if (hasCode(error, "forbidden")) return { items: [] };
         throw error;
       });
