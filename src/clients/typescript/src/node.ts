@@ -41,7 +41,7 @@ function send(agent: http.Agent, isTls: boolean, outgoing: Outgoing): Promise<In
     request.on('error', (error: Error & { code?: string }) => {
       cancelTimer();
       // With TLS 1.3, a member refuses a client certificate only after the client has finished the handshake.
-      const isRejected = /alert.(.*certificate|unknown.ca)/i.test(`${error.code ?? ''} ${error.message}`);
+      const isRejected = /ALERT_(.*CERTIFICATE|UNKNOWN_CA)/.test(error.code ?? '');
       reject(isConnected && !isRejected ? error : new NotSent(describeError(error).trim()));
     });
     request.on('response', (response) => {
