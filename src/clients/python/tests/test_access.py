@@ -4,6 +4,7 @@ import gc
 import logging
 import re
 import ssl
+import tempfile
 import warnings
 from dataclasses import dataclass
 from pathlib import Path
@@ -98,6 +99,53 @@ def test_users_tokens_and_namespaces(tmp_path: Path, monkeypatch: pytest.MonkeyP
 @dataclass
 class Settings:
     k: str = ""
+
+
+def test_files_with_a_byte_order_mark_read_like_clean_ones(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    def write(name: str, text: str, encoding: str) -> Path:
+        (tmp_path / name).write_bytes(("\ufeff" + text.replace("\n", "\r\n")).encode(encoding))
+        return tmp_path / name
+
+    encodings, member, scratch = ["utf-8", "utf-16-le", "utf-16-be"], Member(tmp_path), tmp_path / "scratch"
+    scratch.mkdir()
+    monkeypatch.setattr(tempfile, "tempdir", str(scratch))
+    monkeypatch.setenv("TENURE_ENDPOINTS", member.address)
+    with member.serving():
+        member.run("user", "add", "ann:pä ss ", "--role", "root")
+        token = member.run("token", "add", "ci", "--as", "ann").strip()
+        member.run("auth", "enable", "--user", "root:s3cret")
+        for encoding in encodings:
+            for user, variable, secret in [("", "TOKEN", token), ("ann", "PASSWORD", "pä ss ")]:
+                with monkeypatch.context() as variables:
+                    variables.setenv("TENURE_USER", user)
+                    variables.setenv(f"TENURE_{variable}_FILE", str(write("secret", f"{secret}\n", encoding)))
+                    with Tenure() as t:
+                        t.put("k", "v")
+    for encoding in encodings:
+        with Tenure(member.address, timeout=0.1) as t:
+            assert t.config("app/", Settings, file=write("saved", '{"k": "ä"}\n', encoding)).value.k == "ä"
+
+    member = Member(tmp_path / "secure")
+    member.directory.mkdir()
+    for line in ["init", "issue --server n1 --san 127.0.0.1", "issue --client ann"]:
+        member.run("cert", *line.split())
+    names = {"ca": "ca.crt", "cert": "ann.crt", "key": "ann.key"}
+    clean = {setting: member.directory / "tls" / name for setting, name in names.items()}
+    with member.serving("--tls-cert=tls/n1.crt", "--tls-key=tls/n1.key", "--tls-client-ca=tls/ca.crt", **clean):
+        for encoding in encodings:
+            files: dict[str, Any] = {name: write(name, path.read_text(), encoding) for name, path in clean.items()}
+            with Tenure(member.address, **files) as t:
+                t.put("k", "v")
+    files["key"].write_bytes(files["key"].read_bytes()[:-1])
+    with pytest.raises(Invalid, match="cannot use"):
+        Tenure(member.address, **files)
+    assert not list(scratch.iterdir())
+
+    # UTF-16 without a mark is not guessed.
+    (tmp_path / "secret").write_bytes("ä".encode("utf-16-le"))
+    monkeypatch.setenv("TENURE_TOKEN_FILE", str(tmp_path / "secret"))
+    with pytest.raises(Invalid, match="byte-order mark"):
+        Tenure()
 
 
 def test_token_function_outlasts_its_first_token(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:

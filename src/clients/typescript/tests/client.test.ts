@@ -505,6 +505,39 @@ test('users, tokens and namespaces', async () => {
   });
 });
 
+test('files with a byte-order mark read like clean ones', async () => {
+  await using own = new Member();
+  for (const line of ['init', 'issue --server n1 --san 127.0.0.1', 'issue --client root'])
+    await own.command(`cert ${line}`);
+  const asRoot = '--ca tls/ca.crt --cert tls/root.crt --key tls/root.key';
+  await own.start('--tls-cert tls/n1.crt --tls-key tls/n1.key --tls-client-ca tls/ca.crt'.split(' '), asRoot);
+  await own.command(`user add ann:pä:ssword1 --role root ${asRoot}`);
+  const token = await own.command(`token add ci --as ann ${asRoot}`);
+  await own.command(`auth enable --user root:password1 ${asRoot}`);
+  // This certificate names no user, so only the token or the password can log in.
+  await own.command('cert issue --client nobody');
+  const readPem = (name: string) => readFileSync(join(own.directory, 'tls', name), 'utf8');
+  const program = `const t = require(process.argv[1]).Tenure.fromEnv(); t.put('k', 'v').then(() => t.close())`;
+  for (const encode of [
+    (text: string) => Buffer.from(text),
+    (text: string) => Buffer.from(text, 'utf16le'),
+    (text: string) => Buffer.from(text, 'utf16le').swap16(),
+  ]) {
+    const write = (name: string, text: string) => {
+      writeFileSync(join(own.directory, name), encode(`\uFEFF${text.replaceAll('\n', '\r\n')}`));
+      return join(own.directory, name);
+    };
+    const [ca, cert, key] = ['ca.crt', 'nobody.crt', 'nobody.key'].map((name) => write(name, readPem(name)));
+    for (const login of [
+      { TENURE_TOKEN_FILE: write('token', `${token}\n`) },
+      { TENURE_USER: 'ann', TENURE_PASSWORD_FILE: write('password', 'pä:ssword1\n') },
+    ]) {
+      const variables = { TENURE_CA: ca, TENURE_CERT: cert, TENURE_KEY_FILE: key, ...login };
+      await own.run(process.execPath, ['-e', program, require.resolve('@tenure/client')], variables);
+    }
+  }
+});
+
 test('TLS with a client certificate, in Node and Deno', async (context) => {
   await using own = new Member();
   for (const line of ['init', 'issue --server n1 --san 127.0.0.1', 'issue --client ann'])

@@ -28,6 +28,7 @@ from .http.settings import File
 from .http.transport import Transport, parse_object
 from .instance import decode_instance, service_prefix
 from .loop import run_blocking
+from .text_files import read_text_file
 from .timing import now, race
 from .watch import Deliver, Follower
 
@@ -156,8 +157,8 @@ class ConfigSource(Generic[T]):
         job.publish(saved)
 
     def _load(self, origin: str) -> T | None:
-        with contextlib.suppress(OSError, Invalid):
-            values = parse_object(self._file.read_bytes()) if self._file else None
+        with contextlib.suppress(OSError, UnicodeDecodeError, Invalid):
+            values = parse_object(read_text_file(self._file)) if self._file else None
             if values is not None and all(isinstance(text, str) for text in values.values()):
                 types = parse_object(values.pop(TYPES_NAME, "{}").encode()) or {}
                 if (saved_for := types.pop(ORIGIN_NAME, origin)) != origin:

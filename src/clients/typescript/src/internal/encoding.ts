@@ -21,6 +21,12 @@ export function toText(bytes: Uint8Array): string {
   return decoder.decode(bytes);
 }
 
+/** Decodes a file as UTF-8, or as its byte-order mark says, and drops the mark. Windows PowerShell writes UTF-16. */
+export function decodeTextFile(bytes: Uint8Array): string {
+  const mark = toLatin1(bytes.subarray(0, 2));
+  return new TextDecoder(mark === '\xFF\xFE' ? 'utf-16le' : mark === '\xFE\xFF' ? 'utf-16be' : 'utf-8').decode(bytes);
+}
+
 function toLatin1(bytes: Uint8Array): string {
   let text = '';
   for (let at = 0; at < bytes.length; at += 8192) text += String.fromCharCode(...bytes.subarray(at, at + 8192));

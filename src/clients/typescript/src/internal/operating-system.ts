@@ -5,7 +5,7 @@ import { open, rename, rm } from 'node:fs/promises';
 import { hostname } from 'node:os';
 import { resolve } from 'node:path';
 import process from 'node:process';
-import { isObject, randomHex } from './encoding.js';
+import { decodeTextFile, isObject, randomHex } from './encoding.js';
 import type { Platform } from './platform.js';
 
 /** Returns `undefined` if the system lacks the information, or Deno lacks the permission. */
@@ -61,7 +61,7 @@ const hostName = () => tryRead(hostname) ?? 'localhost';
 export const host: Omit<Platform, 'createTransport' | 'countAddresses'> = {
   variable: (name) => process.env[name],
   findRegularFile: (path) => (statSync(path).isFile() ? resolve(path) : undefined),
-  readFile: (path) => readFileSync(path, 'utf8'),
+  readFile: (path) => decodeTextFile(readFileSync(path)),
   replaceFile,
   hasFiles: true,
   hostName,

@@ -125,7 +125,7 @@ function readCredentials(): { first: Settings; readAgain?: () => Settings | unde
   }
   if (!token && user && colon < 0 && passwordFile) {
     // Spaces at the end of the password's own line are kept.
-    const parse = (text: string) => ({ user, password: text.replace(/^\uFEFF|[\r\n]\s*$/g, '') });
+    const parse = (text: string) => ({ user, password: text.replace(/[\r\n]\s*$/, '') });
     return followFile('TENURE_PASSWORD_FILE', passwordFile, parse);
   }
   throw new Invalid(

@@ -2,7 +2,7 @@
 
 import { Invalid } from '../errors.js';
 import type { Settings, TlsSettings } from '../options.js';
-import { describeError, isObject, toBytes, toText } from './encoding.js';
+import { decodeTextFile, describeError, isObject, toBytes } from './encoding.js';
 import { type Incoming, type Outgoing, platform, type Tls, type Transport } from './platform.js';
 import { readFile } from './settings.js';
 import { now } from './time.js';
@@ -36,7 +36,7 @@ function parseTls(settings: TlsSettings): Tls {
   for (const name of names) {
     if (settings[name] === undefined) continue;
     if (!platform.hasFiles) throw new Invalid('this runtime handles certificates itself: remove `tls`');
-    const text = (tls[name] = toText(toBytes(`tls.${name}`, settings[name])));
+    const text = (tls[name] = decodeTextFile(toBytes(`tls.${name}`, settings[name])));
     if (!text.includes('-----BEGIN')) throw new Invalid(`\`tls.${name}\` must be PEM data, not a path`);
   }
   if (!tls.cert !== !tls.key) throw new Invalid('set both `tls.cert` and `tls.key`');

@@ -21,6 +21,7 @@ from yarl import URL
 
 from ..._errors import Invalid
 from ..callbacks import check_blocking_function
+from ..text_files import read_text_file
 from ..timing import check_seconds
 from .tls import TlsFiles
 
@@ -104,12 +105,13 @@ class CredentialsFile:
     user: str | None
 
     def read_secret(self) -> str:
-        """Strips a byte-order mark and trailing blank lines. Spaces at the end of a password's own line are kept."""
+        """Strips trailing blank lines. Spaces at the end of a password's own line are kept."""
         try:
-            text = self.path.read_text(encoding="utf-8-sig")
+            text = read_text_file(self.path)
         except (OSError, UnicodeDecodeError) as error:
             variable = "TENURE_TOKEN_FILE" if self.is_token else "TENURE_PASSWORD_FILE"
-            raise Invalid(f"{variable}: {self.path}: {getattr(error, 'strerror', 'it is not UTF-8')}") from None
+            why = getattr(error, "strerror", "it is neither UTF-8, nor UTF-16 with a byte-order mark")
+            raise Invalid(f"{variable}: {self.path}: {why}") from None
         end = text.find("\n", len(text.rstrip()))
         return text.strip() if self.is_token else text if end < 0 else text[:end]
 

@@ -6,8 +6,12 @@ import contextlib
 import logging
 import os
 import ssl
+import tempfile
+from collections.abc import Iterator
+from pathlib import Path
 
 from ..._errors import Invalid
+from ..text_files import BYTE_ORDER_MARKS, read_text_file
 
 log = logging.getLogger("tenure")
 
@@ -38,18 +42,35 @@ class TlsFiles:
         return self._context
 
 
+@contextlib.contextmanager
+def provide_plain_pem(path: str | None) -> Iterator[str | None]:
+    """Yields the path, or that of a private copy without the byte-order mark, because `ssl` takes a key only as a file.
+
+    A pipe is left to `ssl`, because it can be read only once.
+    """
+    if not (path and os.path.isfile(path) and Path(path).read_bytes().startswith(BYTE_ORDER_MARKS)):
+        yield path
+        return
+    with tempfile.TemporaryDirectory(prefix="tenure-") as directory:
+        copy = Path(directory, "plain.pem")
+        copy.write_bytes(read_text_file(Path(path)).encode())
+        yield str(copy)
+
+
 def load_tls(ca: str | None, cert: str | None, key: str | None) -> ssl.SSLContext:
     try:
-        context = ssl.create_default_context(cafile=ca)
-    except OSError as error:
+        with provide_plain_pem(ca) as plain_ca:
+            context = ssl.create_default_context(cafile=plain_ca)
+    except (OSError, UnicodeDecodeError) as error:
         raise Invalid(f"`ca`: cannot use {ca}: {error}") from None
     # Python 3.13 turns this on. It refuses certificates that earlier versions and the other clients accept.
     context.verify_flags &= ~ssl.VERIFY_X509_STRICT
     if cert:
         try:
-            # Without a password, OpenSSL would ask for one on the terminal.
-            context.load_cert_chain(cert, key, password="")
-        except OSError as error:
+            with provide_plain_pem(cert) as plain_cert, provide_plain_pem(key) as plain_key:
+                # Without a password, OpenSSL would ask for one on the terminal.
+                context.load_cert_chain(plain_cert or cert, plain_key, password="")
+        except (OSError, UnicodeDecodeError) as error:
             raise Invalid(f"`cert` and `key`: cannot use {cert} with {key or 'the key in it'}: {error}") from None
     elif key:
         raise Invalid("`key` needs `cert`")

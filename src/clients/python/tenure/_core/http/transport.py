@@ -85,7 +85,7 @@ class Answer:
     sent: float
 
 
-def parse_object(raw: bytes | bytearray) -> Json | None:
+def parse_object(raw: str | bytes | bytearray) -> Json | None:
     try:
         parsed = json.loads(raw)
     except (ValueError, RecursionError):
