@@ -2,7 +2,7 @@
 //! what its version reported, down to the revisions. The same must be true after a snapshot by this version, and after
 //! restoring its backup into a new directory or onto a running node. `record` creates these directories.
 
-use crate::support::{Node, TempDataDir, binary_path, http_client};
+use crate::support::{Node, TempDataDir, binary_path, eventually, http_client};
 use reqwest::{RequestBuilder, Response, StatusCode};
 use serde_json::{Map, Value, json};
 use sha2::{Digest, Sha256};
@@ -15,6 +15,8 @@ use tenure::storage::blocks::{BlockOptions, BlockStore};
 use tenure::storage::memory::MemoryEngine;
 use tenure::storage::realdisk::RealDisk;
 use tenure::storage::wal::{Wal, WalOptions};
+use tenure_test_support::member::Member;
+use tenure_test_support::process::PROCESS_TIMEOUT;
 use tenure_test_support::zeros::len_without_trailing_zeros;
 
 /// Where a log segment's header has its size on disk. The repository stores segments without their trailing zeros.
@@ -33,16 +35,37 @@ pub(crate) struct Release(PathBuf);
 /// One section of `contents.json`: requests and their recorded responses.
 pub(crate) type RecordedResponses = Map<String, Value>;
 
+/// A running server, alone or in a cluster.
+pub(crate) trait Endpoint {
+    fn client_url(&self) -> String;
+}
+
+impl Endpoint for Node {
+    fn client_url(&self) -> String {
+        self.url()
+    }
+}
+
+impl Endpoint for Member {
+    fn client_url(&self) -> String {
+        format!("http://{}", self.client)
+    }
+}
+
 /// Returns the file's size on disk if it is a log segment.
 fn find_segment_bytes(path: &Path) -> Option<u64> {
     let name = path.to_string_lossy();
+    // Up to 0.4.0, the spare had this name, and the size of the other segments.
+    if name.ends_with("/next.spare") {
+        return find_segment_bytes(&find_files(path.parent()?, ".wal")[0]);
+    }
     let read_size = || u32::from_le_bytes(std::fs::read(path).unwrap()[SEGMENT_SIZE_FIELD].try_into().unwrap());
     let segment_bytes = path.extension().is_some_and(|extension| extension == "wal").then(|| read_size().into());
     segment_bytes.or(name.ends_with(".wal.spare").then_some(SPARE_SEGMENT_BYTES))
 }
 
 /// Copies a data directory, calling `copy` for each file. Skips the files that every start recreates.
-fn copy_data_dir(from: &Path, to: &Path, copy: fn(&Path, &Path)) {
+pub(crate) fn copy_data_dir(from: &Path, to: &Path, copy: fn(&Path, &Path)) {
     std::fs::create_dir_all(to).unwrap();
     for entry in std::fs::read_dir(from).unwrap() {
         let (path, name) = entry.map(|entry| (entry.path(), entry.file_name())).unwrap();
@@ -59,19 +82,29 @@ impl Release {
         Self(Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released").join(version))
     }
 
+    /// Returns all releases, oldest first.
     pub(crate) fn list_all() -> Vec<Self> {
         let entries = std::fs::read_dir(Self::new("").0).unwrap().map(|entry| entry.unwrap().path());
-        let all: Vec<Self> = entries.filter(|path| path.is_dir()).map(Self).collect();
+        let mut all: Vec<Self> = entries.filter(|path| path.is_dir()).map(Self).collect();
+        all.sort_by_key(Self::version);
         assert!(!all.is_empty(), "no release is there");
         all
     }
 
+    /// Returns the releases that have this recording. The last release must be one of them.
+    pub(crate) fn list_with(folder: &str) -> Vec<Self> {
+        let last = Self::find_last();
+        assert!(last.file_path(folder).is_dir(), "{last:?} lacks {folder}/: see the release checklist");
+        Self::list_all().into_iter().filter(|release| release.file_path(folder).is_dir()).collect()
+    }
+
     pub(crate) fn find_last() -> Self {
-        let parse_version = |release: &Self| -> Vec<u32> {
-            let name = release.0.file_name().unwrap().to_string_lossy();
-            name.split('.').map(|part| part.parse().unwrap()).collect()
-        };
-        Self::list_all().into_iter().max_by_key(parse_version).unwrap()
+        Self::list_all().pop().unwrap()
+    }
+
+    pub(crate) fn version(&self) -> [u8; 3] {
+        let name = self.0.file_name().unwrap().to_string_lossy();
+        Vec::from_iter(name.split('.').map(|part| part.parse::<u8>().unwrap())).try_into().unwrap()
     }
 
     pub(crate) fn file_path(&self, name: &str) -> PathBuf {
@@ -86,17 +119,22 @@ impl Release {
     /// Recreates the release's data directory in a temporary location.
     pub(crate) fn unpack_data_dir(&self) -> TempDataDir {
         let data = TempDataDir::new();
-        copy_data_dir(&self.file_path("data"), &data.path(), |from, to| {
+        self.unpack("data", &data.path());
+        data
+    }
+
+    /// Recreates the data directory that the release has in `folder`.
+    pub(crate) fn unpack(&self, folder: &str, data_dir: &Path) {
+        copy_data_dir(&self.file_path(folder), data_dir, |from, to| {
             std::fs::copy(from, to).unwrap();
             if let Some(length) = find_segment_bytes(from) {
                 std::fs::File::options().write(true).open(to).unwrap().set_len(length).unwrap();
             }
         });
-        data
     }
 
-    pub(crate) fn pack_data_dir(&self, data: &TempDataDir) {
-        copy_data_dir(&data.path(), &self.file_path("data"), |from, to| {
+    pub(crate) fn pack(&self, folder: &str, data_dir: &Path) {
+        copy_data_dir(data_dir, &self.file_path(folder), |from, to| {
             let mut bytes = std::fs::read(from).unwrap();
             if let Some(length) = find_segment_bytes(from) {
                 assert_eq!(bytes.len() as u64, length, "{}", from.display());
@@ -127,6 +165,20 @@ impl Release {
     }
 }
 
+/// Returns the files below `folder` whose names end in `suffix`, in the order of their paths.
+pub(crate) fn find_files(folder: &Path, suffix: &str) -> Vec<PathBuf> {
+    let mut found = Vec::new();
+    for path in std::fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path()) {
+        if path.is_dir() {
+            found.extend(find_files(&path, suffix));
+        } else if path.to_string_lossy().ends_with(suffix) {
+            found.push(path);
+        }
+    }
+    found.sort();
+    found
+}
+
 /// Restores a backup into a fresh data directory with the command line.
 pub(crate) fn restore_into_new_dir(backup: &Path) -> TempDataDir {
     let data = TempDataDir::new();
@@ -137,14 +189,14 @@ pub(crate) fn restore_into_new_dir(backup: &Path) -> TempDataDir {
 }
 
 /// Builds a request that is authenticated as root.
-pub(crate) fn build_root_request(node: &Node, method: &str, target: &str) -> RequestBuilder {
-    let request = http_client().request(method.parse().unwrap(), format!("{}{target}", node.url()));
+pub(crate) fn build_root_request(node: &impl Endpoint, method: &str, target: &str) -> RequestBuilder {
+    let request = http_client().request(method.parse().unwrap(), format!("{}{target}", node.client_url()));
     request.basic_auth("root", Some("rootpw"))
 }
 
 /// Sends a request as root and returns the JSON response. The request has the form `POST /v3/auth/user/get
 /// {"name":"ann"}`.
-pub(crate) async fn send_as_root(node: &Node, request: &str) -> Value {
+pub(crate) async fn send_as_root(node: &impl Endpoint, request: &str) -> Value {
     let mut parts = request.splitn(3, ' ').map(str::to_owned);
     let (method, target, body) = (parts.next().unwrap(), parts.next().unwrap(), parts.next().unwrap_or_default());
     let mut call = build_root_request(node, &method, &target);
@@ -159,14 +211,25 @@ pub(crate) async fn send_as_root(node: &Node, request: &str) -> Value {
     serde_json::from_str(&text).unwrap()
 }
 
-pub(crate) async fn download_backup(node: &Node) -> bytes::Bytes {
+/// Waits until the group that holds `namespace` has reached the server's own feature level.
+pub(crate) async fn wait_for_current_level(node: &impl Endpoint, namespace: &str) {
+    let what = format!("{namespace} has the current feature level on {}", node.client_url());
+    eventually(&what, PROCESS_TIMEOUT, async || {
+        let answer = build_root_request(node, "GET", &format!("/v1/status?ns={namespace}")).send().await.unwrap();
+        let status: Value = answer.json().await.unwrap();
+        status["feature_level"].is_u64() && status["feature_level"] == status["feature_level_max"]
+    })
+    .await;
+}
+
+pub(crate) async fn download_backup(node: &impl Endpoint) -> bytes::Bytes {
     let backup = build_root_request(node, "GET", "/v1/snapshot").send().await.unwrap().bytes().await.unwrap();
     assert!(backup.len() > 1_000, "a snapshot of {} bytes", backup.len());
     backup
 }
 
 /// Increments the counter `once` with a fixed idempotency key, so that only the first call has an effect.
-pub(crate) async fn increment_with_idempotency_key(node: &Node) -> Response {
+pub(crate) async fn increment_with_idempotency_key(node: &impl Endpoint) -> Response {
     build_root_request(node, "POST", "/v1/counters/once").header("idempotency-key", "once").send().await.unwrap()
 }
 
@@ -184,7 +247,7 @@ pub(crate) fn replace_long_strings_with_digests(value: &mut Value) {
 
 /// Adds a complaint wherever `found` differs from `recorded`. Extra fields are allowed, since a later version may add
 /// them.
-fn collect_json_differences(recorded: &Value, found: &Value, place: &str, complaints: &mut Vec<String>) {
+pub(crate) fn collect_json_differences(recorded: &Value, found: &Value, place: &str, complaints: &mut Vec<String>) {
     match (recorded, found) {
         (Value::Object(recorded), Value::Object(found)) => {
             for (name, value) in recorded {
@@ -217,7 +280,7 @@ fn replace_revision(recorded: &mut Value, then: &Value, now: &Value) {
 }
 
 #[track_caller]
-fn assert_no_differences(release: &Release, when: &str, complaints: &[String]) {
+pub(crate) fn assert_no_differences(release: &Release, when: &str, complaints: &[String]) {
     assert!(complaints.is_empty(), "{} {when}:\n{}", release.0.display(), complaints.join("\n"));
 }
 
@@ -228,7 +291,7 @@ fn drop_newer_builtin_roles(recorded: &Value, found: &mut Value) {
     }
 }
 
-async fn diff_against_recorded(node: &Node, contents: &RecordedResponses) -> Vec<String> {
+pub(crate) async fn diff_against_recorded(node: &impl Endpoint, contents: &RecordedResponses) -> Vec<String> {
     let mut complaints = Vec::new();
     for (request, recorded) in contents {
         let mut found = send_as_root(node, request).await;
@@ -240,21 +303,21 @@ async fn diff_against_recorded(node: &Node, contents: &RecordedResponses) -> Vec
 }
 
 /// Checks that the stored passwords and permissions still apply, and that authentication is still on.
-async fn assert_auth_still_enforced(node: &Node) {
+pub(crate) async fn assert_auth_still_enforced(node: &impl Endpoint) {
     let http = http_client();
     for (password, key, status) in [
         ("annpw", "app/k1", StatusCode::OK),
         ("annpw", "svc/web", StatusCode::FORBIDDEN),
         ("rootpw", "app/k1", StatusCode::UNAUTHORIZED),
     ] {
-        let request = http.get(format!("{}/v1/kv/{key}", node.url())).basic_auth("ann", Some(password));
+        let request = http.get(format!("{}/v1/kv/{key}", node.client_url())).basic_auth("ann", Some(password));
         assert_eq!(request.send().await.unwrap().status(), status, "ann:{password} {key}");
     }
-    let nobody = http.get(format!("{}/v1/kv/app/k1", node.url())).send().await.unwrap();
+    let nobody = http.get(format!("{}/v1/kv/app/k1", node.client_url())).send().await.unwrap();
     assert_eq!(nobody.status(), StatusCode::UNAUTHORIZED, "authentication is off");
 }
 
-async fn assert_idempotency_key_replayed(node: &Node) {
+pub(crate) async fn assert_idempotency_key_replayed(node: &impl Endpoint) {
     let again = increment_with_idempotency_key(node).await;
     assert_eq!(again.headers().get("idempotency-replayed").map(|value| value.as_bytes()), Some(&b"true"[..]));
     assert_eq!(again.json::<Value>().await.unwrap()["value"], 1, "it was done twice");
@@ -290,14 +353,14 @@ async fn data_dirs_of_released_versions_open_with_their_recorded_contents() {
 async fn backups_of_released_versions_restore_with_their_recorded_contents() {
     for release in Release::list_all() {
         let node = Node::start_with(&restore_into_new_dir(&release.backup_path()), SERVER_FLAGS).await;
-        let contents = load_restored_contents(&release, &node).await;
+        let contents = adopt_restored_revisions(release.load_recorded_responses("restored"), &node).await;
         assert_no_differences(&release, "in a new directory", &diff_against_recorded(&node, &contents).await);
         assert_auth_still_enforced(&node).await;
         let node = Node::start_with(&TempDataDir::new(), SERVER_FLAGS).await;
         let backup = std::fs::read(release.backup_path()).unwrap();
         let answer = build_root_request(&node, "POST", "/v1/restore?confirm=tenure").body(backup).send().await.unwrap();
         assert_eq!(answer.status(), StatusCode::OK, "{}", answer.text().await.unwrap());
-        let contents = load_restored_contents(&release, &node).await;
+        let contents = adopt_restored_revisions(release.load_recorded_responses("restored"), &node).await;
         assert_no_differences(&release, "on a running node", &diff_against_recorded(&node, &contents).await);
         assert_auth_still_enforced(&node).await;
     }
@@ -305,8 +368,7 @@ async fn backups_of_released_versions_restore_with_their_recorded_contents() {
 
 /// A restore continues at a revision that depends on the clock or on the running store, so the recorded ones are
 /// replaced with those of `node`.
-async fn load_restored_contents(release: &Release, node: &Node) -> RecordedResponses {
-    let mut contents = release.load_recorded_responses("restored");
+pub(crate) async fn adopt_restored_revisions(mut contents: RecordedResponses, node: &Node) -> RecordedResponses {
     let stores = contents.keys().filter(|request| *request == "GET /v1/hash" || request.contains("/namespaces/"));
     for store in stores.cloned().collect::<Vec<_>>() {
         let (then, now) = (contents[&store]["revision"].clone(), send_as_root(node, &store).await);

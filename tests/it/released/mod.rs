@@ -1,6 +1,8 @@
 //! The data of every release must open whole, and what the last release accepted must keep working.
 
 mod api;
+mod buckets;
+mod cluster;
 mod data;
 pub(crate) mod flags;
 mod record;

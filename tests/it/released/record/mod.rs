@@ -1,17 +1,23 @@
-//! Writes `tests/released/VERSION` for the version that is about to be released, which `data` later reads. A node
-//! receives some of every kind of data: half before the single snapshot in its data directory, and half after it.
-//! Between the halves, a namespace moves to a second group, and a backup is taken.
+//! Writes `tests/released/VERSION` for the version that is about to be released. This module has the sample data, and
+//! records the single member that `data` later reads. That member receives some of every kind of data: half before the
+//! single snapshot in its data directory, and half after it. Between the halves, a namespace moves to a second group,
+//! and a backup is taken.
 //!
-//! `TENURE_TEST_BINARY` selects a binary other than the one built for the tests.
+//! `TENURE_TEST_BINARY` selects a binary other than the one built for the tests. No recording is ever overwritten.
+
+mod buckets;
+mod cluster;
 
 use crate::released::data::{
-    RecordedResponses, Release, SERVER_FLAGS, build_root_request, download_backup, increment_with_idempotency_key,
-    replace_long_strings_with_digests, restore_into_new_dir, send_as_root,
+    Endpoint, RecordedResponses, Release, SERVER_FLAGS, build_root_request, download_backup, find_files,
+    increment_with_idempotency_key, replace_long_strings_with_digests, restore_into_new_dir, send_as_root,
 };
 use crate::released::flags;
 use crate::support::{Node, TempDataDir, binary_path, eventually, http_client};
 use serde_json::{Value, json};
+use std::path::Path;
 use std::process::Command;
+use std::sync::LazyLock;
 use std::time::Duration;
 
 /// Fields that differ between responses, or between nodes that a backup is restored onto. Hashes depend on the feature
@@ -103,9 +109,8 @@ const SAMPLE_DATA_REQUESTS: &[&str] = &[
     "POST /v1/compact?keep_revisions=30",
 ];
 
-/// Requests that add a second group, with one namespace that has moved there and one that was created there.
+/// Requests that give the second group one namespace that has moved there, and one that was created there.
 const GROUP_REQUESTS: &[&str] = &[
-    r#"POST /v1/groups?timeout=30s {"members":["d1"]}"#,
     r#"POST /v1/namespaces/early/move?timeout=30s {"group":1}"#,
     "PUT /v1/kv/color?ns=early moved",
     r#"POST /v1/namespaces?timeout=30s {"name":"placed","group":1}"#,
@@ -118,27 +123,88 @@ const AUTOPILOT_REQUEST: &str =
 
 /// Value files are used from half of this size on. Each half of the data stays below it, so no snapshot becomes due.
 const SNAPSHOT_FLAG: &str = "--snapshot-bytes=256KiB";
+const LARGE_VALUE_BYTES: usize = 16 << 10;
 
-/// Writes 160 KiB of large values, some of which replace others. They have a namespace of their own, because a watch
-/// that passes them would need several pages.
-async fn write_large_values(node: &Node, half: &str) {
-    for number in 0..10 {
-        let value = format!("{half} {number}.").repeat(4096)[..16 << 10].to_owned();
-        send_as_root(node, &format!("PUT /v1/kv/{half}/{}?ns=large {value}", number % 8)).await;
+/// Replaces `SNAPSHOT_FLAG` in the recordings that hold several copies of the data, and so have smaller values.
+const SMALL_SNAPSHOT_FLAG: &str = "--snapshot-bytes=16KiB";
+/// Ten such values just fill a history block. Only full blocks go into a value file.
+const SMALL_VALUE_BYTES: usize = 1536;
+
+/// Parts of requests, and the first release that knows them. An older binary is not sent these requests.
+const FIRST_RELEASES: &[(&[&str], [u8; 3])] = &[
+    (&["ns=", "/v1/namespaces", "/v1/roles", "/v1/tokens"], [0, 2, 0]),
+    (&["/v1/groups", "_tenure/guards/"], [0, 3, 0]),
+    (&["/v1/guests", "/v1/autopilot", "schemas", "_tenure/secrets/"], [0, 4, 0]),
+    (&["/v1/services"], [0, 7, 0]),
+];
+
+/// The release of the binary that is being recorded.
+static RELEASE: LazyLock<Release> = LazyLock::new(|| {
+    let said = Command::new(binary_path()).arg("--version").output().unwrap();
+    Release::new(String::from_utf8(said.stdout).unwrap().trim().trim_start_matches("tenure "))
+});
+
+fn is_supported(request: &str) -> bool {
+    let mut later = FIRST_RELEASES.iter().filter(|(_, first)| RELEASE.version() < *first);
+    !later.any(|(parts, _)| parts.iter().any(|part| request.contains(part)))
+}
+
+async fn send_if_supported(node: &impl Endpoint, request: &str) {
+    if is_supported(request) {
+        send_as_root(node, request).await;
     }
 }
 
-async fn write_sample_data(node: &Node, half: &str, digit: &str) {
-    for request in SAMPLE_DATA_REQUESTS {
-        send_as_root(node, &request.replace('@', half).replace('#', digit)).await;
+#[track_caller]
+fn assert_not_recorded(folder: &str) {
+    assert!(!RELEASE.file_path(folder).exists(), "{:?} has {folder}/ already", *RELEASE);
+}
+
+#[track_caller]
+fn assert_has_value_file(data_dir: &Path) {
+    assert!(RELEASE.version() < [0, 4, 0] || !find_files(data_dir, ".values").is_empty(), "no value file");
+}
+
+/// Formats an object with one line for each member, which is far shorter than indenting all of it.
+fn format_one_per_line(members: &RecordedResponses) -> String {
+    let lines = members.iter().map(|(name, value)| format!("{}: {value}", json!(name)));
+    format!("{{\n{}\n}}\n", Vec::from_iter(lines).join(",\n"))
+}
+
+async fn set_up(node: &impl Endpoint) {
+    for request in SETUP_REQUESTS {
+        send_if_supported(node, request).await;
     }
-    write_large_values(node, half).await;
+}
+
+async fn add_second_group(node: &impl Endpoint, members: &[&str]) {
+    send_as_root(node, &format!("POST /v1/groups?timeout=30s {}", json!({ "members": members }))).await;
+    for request in GROUP_REQUESTS {
+        send_as_root(node, request).await;
+    }
+}
+
+/// Writes ten large values, some of which replace others. They have a namespace of their own, because a watch that
+/// passes them would need several pages.
+async fn write_large_values(node: &impl Endpoint, half: &str, bytes: usize) {
+    for number in 0..10 {
+        let value = format!("{half} {number}.").repeat(bytes)[..bytes].to_owned();
+        send_if_supported(node, &format!("PUT /v1/kv/{half}/{}?ns=large {value}", number % 8)).await;
+    }
+}
+
+async fn write_sample_data(node: &impl Endpoint, half: &str, digit: &str) {
+    for request in SAMPLE_DATA_REQUESTS {
+        send_if_supported(node, &request.replace('@', half).replace('#', digit)).await;
+    }
     let explained =
         build_root_request(node, "PUT", "/v1/kv/explained").header("tenure-message", half).body(digit.to_owned());
     assert!(explained.send().await.unwrap().status().is_success());
-    // The name that owns a guest's lease includes the revision of the guest's account.
-    let grant = http_client().post(format!("{}/v1/leases?ns={half}&ttl=300d&id=d{digit}", node.url()));
-    assert!(grant.basic_auth(half, Some("second")).send().await.unwrap().status().is_success());
+    if is_supported("/v1/guests") {
+        // The name that owns a guest's lease includes the revision of the guest's account.
+        let grant = http_client().post(format!("{}/v1/leases?ns={half}&ttl=300d&id=d{digit}", node.client_url()));
+        assert!(grant.basic_auth(half, Some("second")).send().await.unwrap().status().is_success());
+    }
     let lock = send_as_root(node, &format!("POST /v1/locks/{half}?ttl=300d&owner=ci")).await;
     let fence = format!("{half}={}", lock["token"]);
     let fenced = build_root_request(node, "PUT", &format!("/v1/kv/{half}/guarded/fenced"))
@@ -164,7 +230,7 @@ fn drop_volatile_fields(value: &mut Value) {
 }
 
 /// Queries everything that a node holds, and returns the responses by request.
-async fn query_all_contents(node: &Node, namespaces: &[&str]) -> RecordedResponses {
+async fn query_all_contents(node: &impl Endpoint, namespaces: &[&str]) -> RecordedResponses {
     let at = send_as_root(node, "GET /v1/hash").await;
     let compacted = &at["compacted_revision"];
     let mut requests: Vec<String> =
@@ -199,7 +265,7 @@ async fn query_all_contents(node: &Node, namespaces: &[&str]) -> RecordedRespons
         requests.push(all);
     }
     let mut contents = RecordedResponses::new();
-    for request in requests {
+    for request in requests.into_iter().filter(|request| is_supported(request)) {
         let mut answer = send_as_root(node, &request).await;
         assert_ne!(answer["more"], true, "{request} has more than one page");
         replace_long_strings_with_digests(&mut answer);
@@ -212,40 +278,40 @@ async fn query_all_contents(node: &Node, namespaces: &[&str]) -> RecordedRespons
     contents
 }
 
+async fn query_restored_contents(node: &Node, namespaces: &[&str]) -> RecordedResponses {
+    let mut contents = query_all_contents(node, namespaces).await;
+    // Tokens are not promised to survive a restore, and neither is the state of autopilot.
+    contents.remove("GET /v1/tokens");
+    contents.remove("GET /v1/autopilot");
+    contents
+}
+
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "writes tests/released; run once for each release"]
-async fn record_what_this_version_writes() {
-    let said = Command::new(binary_path()).arg("--version").output().unwrap();
-    let version = String::from_utf8(said.stdout).unwrap().trim().trim_start_matches("tenure ").to_owned();
-    let release = Release::new(&version);
-    assert!(!release.file_path("data").exists(), "{release:?} is there already");
+async fn record_single_member_and_interfaces() {
+    let release = &*RELEASE;
+    assert_not_recorded("data");
     let data = TempDataDir::new();
     let mut node = Node::start_with(&data, &[SERVER_FLAGS, &[SNAPSHOT_FLAG]].concat()).await;
-    for request in SETUP_REQUESTS {
-        send_as_root(&node, request).await;
-    }
+    set_up(&node).await;
     write_sample_data(&node, "early", "1").await;
-    for request in GROUP_REQUESTS {
-        send_as_root(&node, request).await;
-    }
+    write_large_values(&node, "early", LARGE_VALUE_BYTES).await;
+    add_second_group(&node, &["d1"]).await;
     send_as_root(&node, AUTOPILOT_REQUEST).await;
     // The download also leaves a snapshot in the data directory.
     let backup = download_backup(&node).await;
     write_sample_data(&node, "late", "2").await;
+    write_large_values(&node, "late", LARGE_VALUE_BYTES).await;
     assert!(increment_with_idempotency_key(&node).await.status().is_success());
     let held = query_all_contents(&node, &["early", "placed", "large", "late"]).await;
     let hash = send_as_root(&node, "GET /v1/hash").await["hash"].take();
     let document = build_root_request(&node, "GET", "/openapi.yaml").send().await.unwrap().bytes().await.unwrap();
     assert!(node.stop().await.success());
-    let mut snapshot_files = std::fs::read_dir(data.path().join("snapshot")).unwrap().map(|file| file.unwrap().path());
-    assert!(snapshot_files.any(|path| path.extension().is_some_and(|end| end == "values")), "no value file");
-    release.pack_data_dir(&data);
+    assert_has_value_file(&data.path());
+    release.pack("data", &data.path());
     std::fs::write(release.file_path("backup.snap"), backup).unwrap();
     let node = Node::start_with(&restore_into_new_dir(&release.backup_path()), SERVER_FLAGS).await;
-    let mut from_backup = query_all_contents(&node, &["early", "placed", "large"]).await;
-    // Tokens are not promised to survive a restore, and neither is the state of autopilot.
-    from_backup.remove("GET /v1/tokens");
-    from_backup.remove("GET /v1/autopilot");
+    let from_backup = query_restored_contents(&node, &["early", "placed", "large"]).await;
     let sections = json!({"hash": hash, "data": held, "restored": from_backup});
     std::fs::write(release.file_path("contents.json"), format!("{sections:#}\n")).unwrap();
     std::fs::write(release.file_path("openapi.yaml"), document).unwrap();

@@ -1,0 +1,88 @@
+//! Continuous backups that released versions wrote must stay restorable. Each restore that a release recorded in its
+//! `buckets/` must give what that release itself got. `record::buckets` creates these folders.
+
+use crate::released::data::{
+    RecordedResponses, Release, SERVER_FLAGS, adopt_restored_revisions, assert_auth_still_enforced,
+    assert_no_differences, collect_json_differences, diff_against_recorded, send_as_root, wait_for_current_level,
+};
+use crate::support::run::run_tenure;
+use crate::support::{Node, TempDataDir};
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+pub(crate) const FOLDER: &str = "buckets";
+/// The file in `FOLDER` that has a `Restore` for each name.
+pub(crate) const RESTORES_FILE: &str = "restores.json";
+
+/// One run of `tenure restore`, and its result.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Restore {
+    /// The backup's location in `FOLDER`. If it is encrypted, its key is beside it in `BUCKET.key`.
+    pub(crate) bucket: String,
+    pub(crate) options: Vec<String>,
+    /// What the command printed about the backup.
+    pub(crate) report: Value,
+    /// The file in `FOLDER` that has the responses of the restored store.
+    pub(crate) contents: String,
+}
+
+impl Restore {
+    /// Returns the command's output. `target` has the options that say where to restore to.
+    fn run(&self, release: &Release, endpoint: &str, target: &[&str]) -> Value {
+        let from = release.file_path(FOLDER).join(&self.bucket);
+        let key_file = from.with_extension("key");
+        let mut arguments = vec!["restore", "-o", "json", "--from", from.to_str().unwrap()];
+        if key_file.exists() {
+            arguments.extend(["--backup-key-file", key_file.to_str().unwrap()]);
+        }
+        arguments.extend(self.options.iter().map(String::as_str));
+        run_tenure(endpoint, &[&arguments, target].concat()).json()
+    }
+
+    pub(crate) fn run_into_dir(&self, release: &Release, data: &TempDataDir) -> Value {
+        self.run(release, "", &["--name", "d1", "--data-dir", data.path().to_str().unwrap()])
+    }
+
+    /// Checks that `node` holds what the release restored, and that it then takes writes at the current level.
+    async fn assert_restored(&self, release: &Release, node: &Node, when: &str) {
+        let recorded = release.read_file(&format!("{FOLDER}/{}", self.contents));
+        let recorded: RecordedResponses = serde_json::from_str(&recorded).unwrap();
+        assert!(recorded.len() > 10, "too little is compared: {recorded:?}");
+        let contents = adopt_restored_revisions(recorded, node).await;
+        assert_no_differences(release, when, &diff_against_recorded(node, &contents).await);
+        assert_auth_still_enforced(node).await;
+        wait_for_current_level(node, "default").await;
+        assert_eq!(send_as_root(node, "POST /v1/counters/hits").await["value"], 43);
+    }
+}
+
+fn load_restores(release: &Release) -> std::collections::BTreeMap<String, Restore> {
+    serde_json::from_str(&release.read_file(&format!("{FOLDER}/{RESTORES_FILE}"))).unwrap()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
+async fn continuous_backups_of_released_versions_restore_as_they_did_there() {
+    for release in Release::list_with(FOLDER) {
+        let restores = load_restores(&release);
+        assert!(restores.len() >= 5, "too little is compared: {restores:?}");
+        for (name, restore) in restores {
+            let (data, mut complaints) = (TempDataDir::new(), Vec::new());
+            let report = restore.run_into_dir(&release, &data);
+            collect_json_differences(&restore.report, &report, "the report", &mut complaints);
+            assert_no_differences(&release, &name, &complaints);
+            restore.assert_restored(&release, &Node::start_with(&data, SERVER_FLAGS).await, &name).await;
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
+async fn continuous_backups_of_released_versions_restore_onto_a_running_node() {
+    for release in Release::list_with(FOLDER) {
+        let restore = &load_restores(&release)["idle-group"];
+        let node = Node::start_with(&TempDataDir::new(), SERVER_FLAGS).await;
+        restore.run(&release, &node.url(), &["--confirm", "tenure"]);
+        restore.assert_restored(&release, &node, "on a running node").await;
+    }
+}
