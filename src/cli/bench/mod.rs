@@ -49,7 +49,6 @@ pub(crate) fn run(command: &BenchCommand, mut session: Session) -> Result<(), Cl
     };
     let runtime = runtime.map_err(|error| CliError::io("async runtime", &error))?;
     runtime.block_on(Box::pin(reject_redirects(&session.client)))?;
-    runtime.block_on(session.client.probe_fallback_password(&session.client.endpoints()[0]));
     runtime.block_on(Box::pin(cost::warn_if_unoptimised(&session.client)));
     let outcome = match command {
         BenchCommand::Loop(command) => runtime.block_on(Box::pin(measure_closed_loop(command, &mut session))),

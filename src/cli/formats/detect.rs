@@ -83,14 +83,14 @@ pub(crate) fn is_ndjson(head: &str) -> bool {
         return false;
     }
     let head = blank_comments(head);
-    let head = head.trim_start_matches('\u{feff}').trim_start();
+    let head = head.trim_start();
     let (first_line, rest) = head.split_once('\n').unwrap_or((head, ""));
     !head.starts_with(['{', '[']) || !rest.trim().is_empty() && parse_object(first_line).is_some()
 }
 
 /// Whether the first thing after any comments is a `[section]`.
 fn is_ini(head: &str) -> bool {
-    let mut lines = head.trim_start_matches('\u{feff}').split(['\r', '\n']).map(str::trim);
+    let mut lines = head.split(['\r', '\n']).map(str::trim);
     let first = lines.find(|line| !line.is_empty() && !line.starts_with([';', '#']));
     let name = first.and_then(|line| line.strip_prefix('[')?.strip_suffix(']'));
     name.is_some_and(|name| {

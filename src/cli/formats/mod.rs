@@ -124,7 +124,7 @@ mod tests {
     }
 
     fn decode_text(bytes: Vec<u8>, form: Option<Form>) -> Result<String, String> {
-        encoding::decode_text(bytes, form, None, drop)
+        encoding::decode_text(&bytes, form, None, drop)
     }
 
     pub(super) fn list_noted_lines(text: &str, form: Form) -> Vec<usize> {
@@ -199,11 +199,9 @@ mod tests {
 
     #[test]
     fn line_ends_encodings_and_empty_rows_change_neither_values_nor_lines() {
-        let encoders: [fn(&str) -> Vec<u8>; 6] = [
+        let encoders: [fn(&str) -> Vec<u8>; 4] = [
             |text| text.as_bytes().to_vec(),
             |text| format!("\u{feff}{text}").into_bytes(),
-            |text| text.encode_utf16().flat_map(u16::to_le_bytes).collect(),
-            |text| text.encode_utf16().flat_map(u16::to_be_bytes).collect(),
             |text| format!("\u{feff}{text}").encode_utf16().flat_map(u16::to_le_bytes).collect(),
             |text| format!("\u{feff}{text}").encode_utf16().flat_map(u16::to_be_bytes).collect(),
         ];
@@ -251,7 +249,7 @@ mod tests {
             assert!(detect_by_content(text).unwrap_err().starts_with("line 2: "), "{text}");
         }
         assert!(decode_text(b"\xff\xfe\n\0\0\xd8a\0".to_vec(), None).unwrap_err().starts_with("line 2: "));
-        assert!(decode_text(b"\xff\xfe\0\0a\0\0\0".to_vec(), None).unwrap_err().contains("UTF-32"));
+        assert!(decode_text(b"\xff\xfe\0\0a\0\0\0".to_vec(), None).unwrap_err().contains("save the file as UTF-8"));
     }
 
     #[test]

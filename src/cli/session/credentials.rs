@@ -8,9 +8,10 @@ use crate::client::Credentials;
 use crate::exit::CliError;
 use rustix::termios::{LocalModes, OptionalActions, SpecialCodeIndex, Termios, tcgetattr, tcsetattr};
 use std::fs::File;
-use std::io::{Read as _, Write as _};
+use std::io::{ErrorKind, Write as _};
 use std::path::{Path, PathBuf};
 use tenure_client::internal::http::{follow_password_file, read_token_file, trim_file_password};
+use tenure_dial::files::read_text_from;
 
 /// Input limit for a password. It is more than the server accepts.
 const PASSWORD_BYTES_MAX: u64 = 4 << 10;
@@ -60,14 +61,10 @@ pub(crate) fn resolve_credentials(
     if global.curl {
         return Ok(Credentials::from_user_name(user_name_part(user)));
     }
-    let Login { name, password, untrimmed } =
-        read_login(user, file.as_deref(), "--password-file FILE, or as --user NAME:PASSWORD")?;
-    let mut credentials = Credentials::from_password(&name, &password)?;
-    if let Some(file) = &file {
-        credentials = follow_password_file(credentials, file);
-    }
-    Ok(match untrimmed {
-        Some(untrimmed) => credentials.with_fallback(Credentials::from_password(&name, &untrimmed)?),
+    let Login { name, password } = read_login(user, file.as_deref(), "--password-file FILE, or as --user NAME:PASSWORD")?;
+    let credentials = Credentials::from_password(&name, &password)?;
+    Ok(match &file {
+        Some(file) => follow_password_file(credentials, file),
         None => credentials,
     })
 }
@@ -83,10 +80,7 @@ pub(crate) fn find_configured_user(global: &Global) -> Result<Option<String>, Cl
 /// A user's name and password.
 pub(crate) struct Login {
     pub(crate) name: String,
-    /// The password, without the byte-order mark and blank lines that editors add to a file.
     pub(crate) password: String,
-    /// The password as 0.2.0 read it from a file and stored it, if that differs.
-    pub(crate) untrimmed: Option<String>,
 }
 
 /// Prompts on the terminal for a user's current password.
@@ -103,17 +97,12 @@ pub(crate) fn read_login(user: &str, file: Option<&Path>, instead: &str) -> Resu
     if user_name_part(user).is_empty() {
         return Err(CliError::Usage("a user must be NAME or NAME:PASSWORD, and the name cannot be empty".to_owned()));
     }
-    let (password, untrimmed) = match (user.split_once(':'), file) {
-        (Some((_, password)), _) => (password.to_owned(), None),
-        (None, Some(file)) => {
-            let text = read_password_file(file)?;
-            let trimmed = trim_file_password(&text).to_owned();
-            let untrimmed = (text != trimmed).then_some(text);
-            (trimmed, untrimmed)
-        }
-        (None, None) => (prompt_password("password", user, instead)?, None),
+    let password = match (user.split_once(':'), file) {
+        (Some((_, password)), _) => password.to_owned(),
+        (None, Some(file)) => read_password_file(file)?,
+        (None, None) => prompt_password("password", user, instead)?,
     };
-    Ok(Login { name: user_name_part(user).to_owned(), password, untrimmed })
+    Ok(Login { name: user_name_part(user).to_owned(), password })
 }
 
 /// Like `read_login`, for a new password: the terminal asks for it twice.
@@ -123,22 +112,21 @@ pub(crate) fn read_new_login(user: &str, file: Option<&Path>, instead: &str) -> 
         if prompt_password("repeat the new password", user, instead)? != password {
             return Err(CliError::Usage("the two passwords differ: nothing was changed".to_owned()));
         }
-        return Ok(Login { name: user.to_owned(), password, untrimmed: None });
+        return Ok(Login { name: user.to_owned(), password });
     }
     read_login(user, file, instead)
 }
 
 fn read_password_file(path: &Path) -> Result<String, CliError> {
     let shown = path.display().to_string();
-    let wrong = |error: std::io::Error| CliError::io(&shown, &error);
-    let mut bytes = Vec::new();
-    File::open(path).map_err(wrong)?.take(PASSWORD_BYTES_MAX + 1).read_to_end(&mut bytes).map_err(wrong)?;
-    if u64::try_from(bytes.len()).unwrap_or(u64::MAX) > PASSWORD_BYTES_MAX {
-        return Err(CliError::Usage(format!("{shown} is too long for a password file")));
+    match File::open(path).and_then(|file| read_text_from(file, PASSWORD_BYTES_MAX)) {
+        Ok(text) => Ok(trim_file_password(&text).to_owned()),
+        Err(error) => Err(match error.kind() {
+            ErrorKind::FileTooLarge => CliError::Usage(format!("{shown} is too long for a password file")),
+            ErrorKind::InvalidData => CliError::Usage(format!("{shown}: {error}")),
+            _ => CliError::io(&shown, &error),
+        }),
     }
-    let text = String::from_utf8(bytes).map_err(|_| CliError::Usage(format!("{shown} is not UTF-8 text")))?;
-    let line = text.strip_suffix('\n').unwrap_or(&text);
-    Ok(line.strip_suffix('\r').unwrap_or(line).to_owned())
 }
 
 fn prompt_password(what: &str, user: &str, instead: &str) -> Result<String, CliError> {

@@ -64,6 +64,13 @@ pub fn decode_text_as<'a>(bytes: &'a [u8], unmarked: &'static Encoding) -> Resul
     Ok(text)
 }
 
+/// Like [`decode_text`], but replaces what is malformed. It is for the beginning of a file, which may end within a
+/// character, and for PEM, where the text around the sections may be in any encoding.
+#[must_use]
+pub fn decode_text_lossy(bytes: &[u8]) -> Cow<'_, str> {
+    UTF_8.decode(bytes).0
+}
+
 /// Reads a text file with [`decode_text`].
 ///
 /// # Errors
@@ -106,7 +113,7 @@ pub fn read_key(path: &Path) -> Result<PrivateKeyDer<'static>, TlsError> {
     if bytes.first() == Some(&DER_FIRST_BYTE) {
         return PrivateKeyDer::try_from(bytes).map_err(|why| TlsError::for_file(path, why));
     }
-    if decode_pem(&bytes).contains("ENCRYPTED") {
+    if decode_text_lossy(&bytes).contains("ENCRYPTED") {
         return Err(TlsError::for_file(path, "the key is encrypted; decrypt it with `openssl pkey -in FILE -out NEW`"));
     }
     let key = |(kind, der): Section| PrivateKeyDer::from_pem(kind, der);
@@ -202,20 +209,15 @@ fn read_limited(path: &Path) -> Result<Vec<u8>, TlsError> {
     Ok(bytes)
 }
 
-/// Decodes PEM. Malformed input is no error here, because the text around the sections may be in any encoding.
-fn decode_pem(bytes: &[u8]) -> Cow<'_, str> {
-    UTF_8.decode(bytes).0
-}
-
 /// Parses the PEM sections. Lines are trimmed first, because PEM copied from YAML is indented.
 fn parse_pem_sections(path: &Path, bytes: &[u8]) -> Result<Vec<Section>, TlsError> {
-    let lines: Vec<String> = decode_pem(bytes).lines().map(|line| line.trim().to_owned() + "\n").collect();
+    let lines: Vec<String> = decode_text_lossy(bytes).lines().map(|line| line.trim().to_owned() + "\n").collect();
     let found: Result<Vec<Section>, _> = Section::pem_slice_iter(lines.concat().as_bytes()).collect();
     found.map_err(|error| TlsError::for_file(path, format!("it is damaged: {error}")))
 }
 
 fn missing_section_error(path: &Path, bytes: &[u8], what: &str) -> TlsError {
-    let text = decode_pem(bytes);
+    let text = decode_text_lossy(bytes);
     let begins = text.lines().filter_map(|line| line.trim().strip_prefix("-----BEGIN ")?.strip_suffix("-----"));
     let mut has: Vec<String> = begins.map(str::to_ascii_lowercase).collect();
     has.dedup();

@@ -137,16 +137,9 @@ pub(crate) fn run_login(args: &Login, global: &Global) -> Result<(), CliError> {
     }
     let user = args.login.as_ref().or(global.user.as_ref());
     let Some(user) = user else { return Err(CliError::Usage("specify the user: tenure login NAME".to_owned())) };
-    let credentials::Login { name, password, untrimmed } =
+    let credentials::Login { name, password } =
         read_login(&user.0, global.password_file.as_deref(), PASSWORD_OPTIONS_HINT)?;
-    block_on(async {
-        match (log_in_with_password(&mut session, &name, &password, args.lasts).await, untrimmed) {
-            (Err(CliError::Client(Error::Refused(problem))), Some(untrimmed)) if problem.status == 401 => {
-                log_in_with_password(&mut session, &name, &untrimmed, args.lasts).await
-            }
-            (outcome, _) => outcome,
-        }
-    })?;
+    block_on(log_in_with_password(&mut session, &name, &password, args.lasts))?;
     note_overriding_credentials(global, Some(&name))
 }
 

@@ -11,7 +11,7 @@ use crate::session::{Session, print_note, print_warning};
 use serde::Deserialize;
 use serde::de::{DeserializeOwned, IgnoredAny};
 use serde_json::{Value, json};
-use std::io::Read as _;
+use tenure_dial::files::read_text_from;
 
 pub(super) const USERS: &str = "/v1/users";
 pub(super) const ROLES: &str = "/v1/roles";
@@ -58,13 +58,12 @@ pub(crate) async fn run_token_command(session: &mut Session, command: &TokenComm
 
 /// `given` is an id, a token's text or `-`. The text must not appear in a request or a message.
 async fn revoke_token(session: &mut Session, given: &str) -> Result<(), CliError> {
-    let mut text = given.to_owned();
-    if given == "-" {
-        text.clear();
-        let read = std::io::stdin().take(TOKEN_INPUT_BYTES_MAX).read_to_string(&mut text);
-        read.map_err(|error| CliError::io("standard input", &error))?;
-    }
-    let text = text.trim_start_matches('\u{feff}').trim().trim_matches(['"', '\'']);
+    let text = match given {
+        "-" => read_text_from(std::io::stdin(), TOKEN_INPUT_BYTES_MAX)
+            .map_err(|error| CliError::io("standard input", &error))?,
+        given => given.to_owned(),
+    };
+    let text = text.trim().trim_matches(['"', '\'']);
     let text = text.strip_prefix("Bearer ").unwrap_or(text);
     let delete = |id: &str| Request::new(Method::Delete, resource_path(TOKENS, id));
     if text.is_empty() {

@@ -107,7 +107,7 @@ impl DigestVerifier {
         if computed[..] != self.tail[..] {
             return Err("its SHA-256 does not match its content");
         }
-        Ok(computed.iter().map(|byte| format!("{byte:02x}")).collect())
+        Ok(format!("{computed:x}"))
     }
 }
 

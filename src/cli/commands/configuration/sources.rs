@@ -196,7 +196,7 @@ fn has_manifest_extension(file: &Path) -> bool {
 fn read_text(path: &Path, format: &SourceFormat) -> Result<TextFile, CliError> {
     let (shown, named_form) = (show_path(path), format.from.or_else(|| formats::detect_by_file_name(path)));
     let warn = |text| print_warning(&format!("{shown}: {text}"));
-    let text = formats::decode_text(read_bytes(path, &shown)?, named_form, format.encoding, warn);
+    let text = formats::decode_text(&read_bytes(path, &shown)?, named_form, format.encoding, warn);
     Ok(TextFile { text: text.map_err(|why| CliError::other(format!("{shown}: {why}")))?, named_form })
 }
 
@@ -211,7 +211,7 @@ pub(super) fn read_schema(path: &Path) -> Result<SchemaFile, CliError> {
     let shown = show_path(path);
     let refused = |why: String| CliError::other(format!("{shown} cannot be used as a schema: {why}"));
     // A checkout on Windows must not look like a change of the schema.
-    let text = formats::decode_text(read_bytes(path, &shown)?, Some(Form::Json), None, drop)
+    let text = formats::decode_text(&read_bytes(path, &shown)?, Some(Form::Json), None, drop)
         .map_err(refused)?
         .replace("\r\n", "\n");
     let schema = Schema::compile(text.as_bytes()).map_err(refused)?;

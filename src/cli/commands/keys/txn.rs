@@ -2,7 +2,7 @@
 
 use super::pages::Page;
 use super::txn_prompt;
-use super::write::{format_key_count, print_dry_run};
+use super::write::{format_key_count, print_dry_run, read_text_body};
 use crate::args::Txn;
 use crate::client::{Body, Entry, Method, Request};
 use crate::exit::CliError;
@@ -36,7 +36,7 @@ pub(crate) async fn txn(session: &mut Session, args: &Txn) -> Result<(), CliErro
     let request = Request::new(Method::Post, "/v1/txn")
         .flag("strict", args.strict)
         .header("Content-Type", "application/json")
-        .body(body);
+        .body(read_text_body(session, body)?);
     let request =
         args.fence.add_to_request(with_idempotency_key(request, &args.retry)).flag("dry_run", args.trial.dry_run);
     let Some(answer) = session.send_or_print_curl(&request).await? else { return Ok(()) };

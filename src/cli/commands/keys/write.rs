@@ -9,9 +9,11 @@ use crate::commands::listing::format_count;
 use crate::commands::masking::{hide_secret_counter, mask_secrets};
 use crate::commands::{KeyOrPrefix, select_key_or_prefix};
 use crate::exit::{self, CliError};
+use crate::formats::FILE_BYTES_MAX;
 use crate::output::{Mode, escape_bytes};
 use crate::session::{Session, print_note, print_warning, with_idempotency_key};
 use serde::Deserialize;
+use tenure_dial::files::{read_text, read_text_from};
 use serde_json::Value;
 use std::ffi::OsStr;
 use std::io::{BufRead as _, IsTerminal as _, Write as _};
@@ -108,6 +110,19 @@ fn mask_current_value(request: Request, has_condition: bool) -> Request {
     if has_condition { mask_secrets(request) } else { request }
 }
 
+/// Reads a body that is a text file or standard input, because a member takes only UTF-8. A `curl` line names the file.
+pub(super) fn read_text_body(session: &Session, body: Body) -> Result<Body, CliError> {
+    let text = match body {
+        _ if session.is_curl_mode() => return Ok(body),
+        Body::None | Body::Inline(_) => return Ok(body),
+        Body::File(path) => read_text(&path).map_err(|error| CliError::io(&path.display().to_string(), &error)),
+        Body::Stdin => {
+            read_text_from(std::io::stdin(), FILE_BYTES_MAX).map_err(|error| CliError::io("standard input", &error))
+        }
+    };
+    Ok(Body::Inline(text?.into()))
+}
+
 fn parse_body(argument: &[u8]) -> Body {
     match argument {
         b"-" => Body::Stdin,
@@ -120,7 +135,8 @@ pub(crate) async fn patch(session: &mut Session, args: &Patch) -> Result<(), Cli
     let mode = session.mode.require_one_of(Mode::WITH_VALUE)?;
     let request = Request::for_key(Method::Patch, "/v1/kv/", &args.key.0).with_optional_param("cas", args.cas);
     let request = mask_current_value(request, args.cas.is_some());
-    let request = request.header("Content-Type", "application/merge-patch+json").body(parse_body(&args.patch.0));
+    let request = request.header("Content-Type", "application/merge-patch+json");
+    let request = request.body(read_text_body(session, parse_body(&args.patch.0))?);
     let request =
         args.fence.add_to_request(with_idempotency_key(request, &args.retry)).flag("dry_run", args.trial.dry_run);
     let sent = session.send_or_print_curl(&request).await;

@@ -166,7 +166,7 @@ impl Builder {
             }),
             (Some(token), None, _, None) => Ok(builder.token(&token)),
             (None, _, Some((name, password)), None) => Ok(builder.user(name, password)),
-            (None, Some(name), None, Some(file)) => match std::fs::read_to_string(&file) {
+            (None, Some(name), None, Some(file)) => match tenure_dial::files::read_text(&file) {
                 Ok(text) => {
                     let first = Credentials::from_password(name, http::trim_file_password(&text));
                     Ok(Self { credentials: first.map(|first| http::follow_password_file(first, &file)), ..builder })
@@ -280,7 +280,7 @@ mod tests {
             ("http://127.0.0.1:2379", true)
         );
         let file = tempfile::NamedTempFile::new().unwrap();
-        std::fs::write(&file, "\u{feff}p:w\r\n").unwrap();
+        std::fs::write(&file, b"\xff\xfep\0:\0w\0\r\0\n\0").unwrap();
         let from_file = [("TENURE_USER", "ann"), ("TENURE_PASSWORD_FILE", file.path().to_str().unwrap())];
         for variables in [&from_file[..], &[("TENURE_USER", "ann:p:w")]] {
             assert_eq!(

@@ -43,7 +43,7 @@ pub(super) fn resolve_endpoints_and_login(urls: &[String], args: &Import) -> Res
     check_credentials_allowed(&endpoints, "--etcd-ca")?;
     let instead = "--etcd-password-file FILE, or as --etcd-user NAME:PASSWORD";
     let login = credentials::read_login(&user, args.etcd_password_file.as_deref(), instead)?;
-    Ok((endpoints, Login::Password { name: login.name, password: login.untrimmed.unwrap_or(login.password) }))
+    Ok((endpoints, Login::Password { name: login.name, password: login.password }))
 }
 
 /// Splits `NAME[:PASSWORD]` off a URL and returns both parts. Errors never contain credentials.

@@ -15,6 +15,7 @@ use serde::{Deserialize, Deserializer};
 use serde_json::value::RawValue;
 use serde_json::{Number, Value, json};
 use std::collections::BTreeMap;
+use tenure_dial::files::decode_text;
 
 /// Keys per read. With the largest values, the response still fits a member's default byte budget.
 const KEYS_PER_READ: usize = 64;
@@ -158,12 +159,13 @@ fn parse_entries(
 ) -> Result<BTreeMap<Vec<u8>, NewEntry>, CliError> {
     let mut entries = BTreeMap::new();
     for (number, text) in (1_u64..).zip(ndjson.split(|byte| *byte == b'\n')) {
-        let text = text.strip_prefix("\u{feff}".as_bytes()).unwrap_or(text).trim_ascii();
-        if text.is_empty() {
+        let unreadable = || CliError::other(format!("line {number}: --dry-run cannot read this entry"));
+        // Files that were concatenated may each begin with a byte-order mark.
+        let text = decode_text(text).map_err(|_| unreadable())?;
+        if text.trim_ascii().is_empty() {
             continue;
         }
-        let (key, entry) = parse_line(text)
-            .ok_or_else(|| CliError::other(format!("line {number}: --dry-run cannot read this entry")))?;
+        let (key, entry) = parse_line(text.as_bytes()).ok_or_else(unreadable)?;
         let key = [prefix, &key].concat();
         if on_conflict == OnConflict::Overwrite || !entries.contains_key(&key) {
             entries.insert(key, entry);

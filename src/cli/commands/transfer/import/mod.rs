@@ -13,9 +13,11 @@ use crate::output::{Mode, escape_bytes};
 use crate::session::{Session, print_note, print_warning};
 use bytes::Bytes;
 use clap::ValueEnum as _;
+use encoding_rs::{Encoding, UTF_8};
 use serde::Deserialize;
 use std::io::Cursor;
 use std::path::Path;
+use tenure_dial::files::decode_text_lossy;
 use tokio::io::{AsyncBufReadExt as _, AsyncRead, AsyncReadExt as _, BufReader};
 
 const EXAMPLE_LINE: &str = r#"{"key":"app/host","value":"db1"}"#;
@@ -150,10 +152,10 @@ async fn prepare_upload(
         (&mut reader).take(FIRST_LINE_BYTES_MAX).read_until(b'\n', &mut bytes).await.map_err(unreadable)?;
         (&mut reader).take(HEAD_BYTES).read_to_end(&mut bytes).await.map_err(unreadable)?;
     }
-    let is_utf16 = matches!(bytes[..], [0xff, 0xfe, ..] | [0xfe, 0xff, ..]);
-    let is_ndjson =
-        named.map_or_else(|| formats::is_ndjson(&String::from_utf8_lossy(&bytes)), |form| form == Form::Ndjson);
-    let is_streamable = is_ndjson && !is_utf16 && args.format.encoding.is_none();
+    // A member reads only UTF-8.
+    let is_utf8 = Encoding::for_bom(&bytes).is_none_or(|(marked, _)| marked == UTF_8) && args.format.encoding.is_none();
+    let is_streamable =
+        is_utf8 && named.map_or_else(|| formats::is_ndjson(&decode_text_lossy(&bytes)), |form| form == Form::Ndjson);
     if is_streamable && !args.dry_run {
         let upload = Upload::from_reader(ProgressReader::new(Cursor::new(bytes).chain(reader), length));
         return Ok(PreparedUpload { form: Form::Ndjson, upload, pairs: Vec::new(), ndjson: Bytes::new() });
@@ -171,7 +173,7 @@ async fn prepare_upload(
         return Ok(PreparedUpload::from_lines(Form::Ndjson, bytes, Vec::new()));
     }
     let warn = |text| print_warning(&format!("{shown}: {text}"));
-    let text = formats::decode_text(bytes, named, args.format.encoding, warn).map_err(refused)?;
+    let text = formats::decode_text(&bytes, named, args.format.encoding, warn).map_err(refused)?;
     let form = named.map_or_else(|| formats::detect_by_content(&text), Ok).map_err(refused)?;
     if form == Form::Ndjson {
         return Ok(PreparedUpload::from_lines(form, text, Vec::new()));

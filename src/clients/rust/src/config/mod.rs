@@ -204,7 +204,7 @@ impl Source {
 }
 
 fn load<T: DeserializeOwned>(file: &Path, origin: &str) -> Option<T> {
-    let mut texts: BTreeMap<String, String> = serde_json::from_slice(&std::fs::read(file).ok()?).ok()?;
+    let mut texts: BTreeMap<String, String> = serde_json::from_str(&tenure_dial::files::read_text(file).ok()?).ok()?;
     let types = texts.remove(TYPES_NAME).and_then(|types| serde_json::from_str(&types).ok());
     let mut types: BTreeMap<String, String> = types.unwrap_or_default();
     if let Some(saved_for) = types.remove(ORIGIN_NAME).filter(|saved_for| saved_for != origin) {

@@ -9,11 +9,11 @@ use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
 use reqwest::header::HeaderValue;
 use std::fmt;
-use std::io::Read as _;
 use std::panic::AssertUnwindSafe;
 use std::path::Path;
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 use std::time::Duration;
+use tenure_dial::files::read_text_from;
 use tenure_dial::internal::trim_file_password;
 
 /// More than any token that a member accepts.
@@ -26,7 +26,6 @@ pub struct Credentials {
     user: Option<String>,
     header: Option<HeaderValue>,
     namespace: Option<String>,
-    fallback: Option<Arc<Fallback>>,
     /// The wrappers keep this released type `UnwindSafe`.
     token_source: Option<Arc<AssertUnwindSafe<TokenSource>>>,
     origin: Option<Arc<AssertUnwindSafe<Origin>>>,
@@ -44,12 +43,6 @@ struct Origin {
 }
 
 type TokenSource = Box<dyn Fn() -> BoxFuture<'static, Result<String, String>> + Send + Sync>;
-
-/// A second password, which is used if a member refuses the first.
-pub(super) struct Fallback {
-    header: HeaderValue,
-    pub(super) is_needed: OnceLock<bool>,
-}
 
 impl fmt::Debug for Credentials {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -77,16 +70,6 @@ impl Credentials {
         let encoded = BASE64_STANDARD.encode(format!("{user}:{password}"));
         let header = sensitive_header(&format!("Basic {encoded}"), "a password")?;
         Ok(Self { user: Some(user.to_owned()), header: Some(header), ..Self::default() })
-    }
-
-    /// Uses `other` instead if a member refuses these credentials.
-    #[must_use]
-    pub fn with_fallback(self, other: Self) -> Self {
-        Self { fallback: other.header.map(|header| Arc::new(Fallback { header, is_needed: OnceLock::new() })), ..self }
-    }
-
-    pub(super) fn find_undecided_fallback(&self) -> Option<&Fallback> {
-        self.fallback.as_deref().filter(|fallback| fallback.is_needed.get().is_none())
     }
 
     /// # Errors
@@ -169,19 +152,14 @@ impl Credentials {
 
     pub(super) fn authorization_header(&self) -> Option<HeaderValue> {
         let replacement = self.origin.as_ref().and_then(|origin| origin.replacement.lock().clone());
-        replacement.or_else(|| self.first_header().cloned())
-    }
-
-    fn first_header(&self) -> Option<&HeaderValue> {
-        let fallback = self.fallback.as_ref().filter(|fallback| fallback.is_needed.get() == Some(&true));
-        fallback.map(|fallback| &fallback.header).or(self.header.as_ref())
+        replacement.or_else(|| self.header.clone())
     }
 
     /// Returns the value of the `Authorization` header, for callers that build their own requests. It does not change
     /// when the credentials are read again.
     #[must_use]
     pub fn authorization(&self) -> Option<&str> {
-        self.first_header().and_then(|header| header.to_str().ok())
+        self.header.as_ref().and_then(|header| header.to_str().ok())
     }
 
     #[must_use]
@@ -208,7 +186,7 @@ pub fn follow_saved_login(
 
 /// Reads a token from this file, now and after each refusal.
 pub fn read_token_file(path: &Path) -> Result<Credentials, Error> {
-    let parse = |text: &str| Credentials::from_token(text.trim_start_matches('\u{feff}').trim());
+    let parse = |text: &str| Credentials::from_token(text.trim());
     let token = read_file(path)
         .map_err(|error| error.to_string())
         .and_then(|text| parse(&text).map_err(|error| error.to_string()));
@@ -216,7 +194,7 @@ pub fn read_token_file(path: &Path) -> Result<Credentials, Error> {
 }
 
 fn read_file(path: &Path) -> std::io::Result<String> {
-    std::io::read_to_string(std::fs::File::open(path)?.take(FILE_BYTES_MAX))
+    read_text_from(std::fs::File::open(path)?, FILE_BYTES_MAX)
 }
 
 fn sensitive_header(text: &str, what: &str) -> Result<HeaderValue, Error> {

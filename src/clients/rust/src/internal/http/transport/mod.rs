@@ -303,7 +303,6 @@ impl Client {
         request: &Request,
         body: Option<reqwest::Body>,
     ) -> Result<Stream, Error> {
-        Box::pin(self.probe_fallback_password_at(route)).await;
         let sent = Instant::now();
         let outcome = self.send_and_check_status(route, request, body).await;
         if outcome.as_ref().is_err_and(Error::is_member_failure) {
@@ -325,20 +324,6 @@ impl Client {
         }
         attempts.push_back(Attempt { endpoint: route.endpoint.to_string(), outcome: text, request_id });
         outcome
-    }
-
-    /// Finds out which of two passwords is valid. This runs before the real request, whose body may be readable only
-    /// once.
-    pub async fn probe_fallback_password(&self, endpoint: &Endpoint) {
-        self.probe_fallback_password_at(Route { endpoint, address_index: 0 }).await;
-    }
-
-    async fn probe_fallback_password_at(&self, route: Route<'_>) {
-        let Some(fallback) = self.options.credentials.find_undecided_fallback() else { return };
-        let answer = self.send_raw(route, &self.add_namespace(&Request::new(Method::Get, "/v1/status")), None).await;
-        if let Ok(status @ (200 | 401 | 403)) = answer.map(|stream| stream.head.status) {
-            fallback.is_needed.get_or_init(|| status == 401);
-        }
     }
 
     /// Sends a request to a server that is not Tenure, reads the whole response, and returns its status.
