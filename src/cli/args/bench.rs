@@ -163,7 +163,7 @@ pub(crate) struct BenchWatch {
 #[derive(Debug, Args)]
 pub(crate) struct BenchPut {
     /// Write this many keys in each request, as one transaction
-    #[arg(long, alias = "pipeline", value_name = "COUNT", value_parser = clap::value_parser!(u64).range(1..=128))]
+    #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u64).range(1..=128))]
     pub(crate) txn: Option<u64>,
     #[command(flatten)]
     pub(crate) load: BenchLoad,

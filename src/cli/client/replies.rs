@@ -235,7 +235,6 @@ pub(crate) struct Namespace {
     pub(crate) stopped: bool,
     #[serde(default)]
     pub(crate) unavailable: bool,
-    /// Members before 0.3.0 do not report a group.
     pub(crate) group: Option<u64>,
     pub(crate) suggested_group: Option<u64>,
     #[serde(default)]

@@ -1,6 +1,6 @@
-//! Prints a list from the API as a table, as JSON or as NDJSON, and detects filters that a member does not know.
+//! Prints a list from the API as a table, as JSON or as NDJSON.
 
-use crate::client::{Error, Method, Request};
+use crate::client::{Method, Request};
 use crate::exit::CliError;
 use crate::output::Mode;
 use crate::session::Session;
@@ -52,13 +52,6 @@ pub(super) async fn fetch_or_print_items<T: DeserializeOwned>(
     Vec::deserialize(&found[name])
         .map(Some)
         .map_err(|error| CliError::other(format!("cannot read the list of {name}: {error}")))
-}
-
-/// Whether the member refused the query parameter `name` because its release does not have it.
-pub(super) fn is_unknown_parameter(error: &CliError, name: &str) -> bool {
-    let CliError::Client(Error::Refused(problem)) = error else { return false };
-    // Earlier releases give a bad value the same code, so only their sentence tells the two apart.
-    problem.code == "invalid-parameter" && problem.detail == Some(format!("`{name}` is not known here"))
 }
 
 pub(super) fn format_cell(value: &Value) -> String {

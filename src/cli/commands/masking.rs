@@ -134,11 +134,8 @@ pub(super) async fn hide_secret_counter(session: &Session, key: &[u8], error: Cl
         CliError::Client(refusal) if refusal.has_code("out-of-range") => refusal,
         _ => return error,
     };
-    let is_secret = match session.client.send(&Request::new(Method::Get, "/v1/schemas").with("key", key)).await {
-        Ok(answer) => answer.json::<SchemaList>().ok().and_then(|found| found.secret),
-        // A member before release 0.4.0 has no secrets.
-        Err(failed) => failed.has_code("no-such-route").then_some(false),
-    };
+    let answer = session.client.send(&Request::new(Method::Get, "/v1/schemas").with("key", key)).await;
+    let is_secret = answer.and_then(|answer| answer.json::<SchemaList>()).ok().and_then(|found| found.secret);
     let hide = |problem: &Problem| {
         let mut document: Value = serde_json::from_str(&problem.document).ok()?;
         document.as_object_mut()?.remove("current");

@@ -126,17 +126,14 @@ async fn enabling_authentication_sets_the_given_password_even_if_root_had_none()
 }
 
 #[tokio::test]
-async fn password_file_matches_both_trimmed_and_untrimmed_passwords() {
+async fn password_file_counts_without_its_mark_and_blank_lines() {
     let (_node, door, shell) = start_node_with_auth(&[]).await;
     std::fs::write(shell.file_path("file"), "\u{feff}secret \r\n \r\n\r\n").unwrap();
-    door.add_user(&ROOT, "old", "\u{feff}secret \r\n \r\n", None).await;
     shell
         .assert_commands(&[
             ("user add new --new-password-file file", 0, ""),
             ("--user new --password-file file whoami", 0, ""),
-            ("--user old --password-file file whoami", 0, ""),
             ("login new --password-file file", 0, ""),
-            ("login old --password-file file", 0, ""),
         ])
         .await;
     door.log_in("new", "secret ").await;

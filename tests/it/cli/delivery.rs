@@ -56,9 +56,6 @@ fn former_contents_are_private_and_not_beside_the_file() {
             once false && exit 1
             [ "$(find . -name '*before-reload*' -perm 600 -exec cat {} +)" = old ]
             [ "$(once ls -A rules)" = out ]
-            # Release 0.5.0 leaves this file after a failed reload.
-            echo old >rules/.out.before-reload
-            [ "$(once ls -A rules)" = out ]
             [ -z "$(once ls)$(find . -name '*before-reload*')" ]
         done"#;
     shell.run_script(script).assert_success();

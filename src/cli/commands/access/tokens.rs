@@ -146,7 +146,7 @@ pub(in crate::commands) async fn send_and_print<T: DeserializeOwned>(
 
 /// Fetches something that a command can do without. Returns `None` if that fails, and after `--curl`.
 ///
-/// Warnings and prompts depend on it, and are silently skipped if `T` requires a field that an older member lacks.
+/// Warnings and prompts depend on it, and are silently skipped if `T` requires a field that the answer lacks.
 pub(in crate::commands) async fn try_fetch<T: DeserializeOwned>(session: &Session, request: &Request) -> Option<T> {
     if session.is_curl_mode() {
         return None;

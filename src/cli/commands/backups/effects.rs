@@ -87,11 +87,7 @@ pub(super) async fn fetch_target_namespace(session: &Session) -> Result<String, 
     if let Some(name) = session.client.namespace() {
         return Ok(name.to_owned());
     }
-    match session.client.send(&Request::new(Method::Get, WHOAMI)).await {
-        // A member of 0.1.0 has neither this route nor namespaces.
-        Err(error) if error.has_code("no-such-route") => Ok(DEFAULT_NAME.to_owned()),
-        answer => Ok(answer?.json::<Caller>()?.namespace),
-    }
+    Ok(session.client.send(&Request::new(Method::Get, WHOAMI)).await?.json::<Caller>()?.namespace)
 }
 
 impl Scope {

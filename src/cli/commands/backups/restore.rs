@@ -36,7 +36,7 @@ pub(super) struct RunningCluster {
 }
 
 impl RunningCluster {
-    /// Members of 0.3.0 know only the first timeline.
+    /// `backups` is empty if the user may not read it.
     pub(super) async fn from_status(session: &mut Session, backups: &BackupStatus) -> Result<Self, CliError> {
         Ok(Self { id: fetch_cluster_id(session).await?, timeline: backups.timeline.unwrap_or(1) })
     }

@@ -122,8 +122,7 @@ pub(super) async fn restore_prefix(
     let then: BTreeMap<Vec<u8>, KeyValue> = then.into_iter().map(|entry| (entry.key.to_vec(), entry)).collect();
     let mut done = RestoreCounts::default();
     let (mut changes, mut items) = (Vec::new(), Vec::new());
-    // Members of release 0.5.0 cannot apply over a lost value.
-    let mut can_apply = lost.is_empty();
+    let mut can_apply = true;
     let keys = now.keys().chain(then.keys().filter(|key| !now.contains_key(*key)));
     for key in keys {
         let (before, after) = (now.get(key), then.get(key));
@@ -148,6 +147,8 @@ pub(super) async fn restore_prefix(
                 items.push(build_put(key, after));
             }
             (KeyAction::Keep | KeyAction::SkipLeased, Some(kept), _) if kept.lease.is_none() => {
+                // An apply would replace a lost value that has to stay with an empty one.
+                can_apply &= !lost.contains(key);
                 items.push(build_item(key, kept));
             }
             _ => {}
@@ -173,7 +174,7 @@ async fn try_apply(session: &mut Session, prefix: &[u8], items: Vec<Value>) -> R
     if body.to_string().len() > APPLY_BODY_BYTES_MAX {
         return Ok(false);
     }
-    // Transactions also take long and hidden keys, work with older members, and need fewer rights.
+    // Transactions also take long and hidden keys, and need fewer rights.
     let is_limit =
         |error: &Error| error.problem().is_some_and(|problem| matches!(problem.status, 400 | 403 | 404 | 413 | 414));
     match send_write(session, Request::new(Method::Post, "/v1/apply").with_json_body(&body)).await {

@@ -185,7 +185,7 @@ fn describe_namespace(NamespaceContents { name, group, store, .. }: &NamespaceCo
     format!("{place}: revision {revision}, {keys}, {leases}, {users}, {roles}, authentication {auth}")
 }
 
-/// The answer to a restore. Members of 0.2.0 send only the revision.
+/// The answer to a restore.
 #[derive(Default, serde::Deserialize)]
 #[serde(default)]
 struct Replaced {

@@ -47,7 +47,7 @@ pub(super) async fn compact_and_erase(session: &mut Session, compaction: &Reques
         return session.print_if_curl(&start).map(drop);
     }
     // A user who may compact but not erase must find out before any history is gone.
-    session.client.send(&Request::new(Method::Get, PATH)).await.map_err(explain_refusal)?;
+    session.client.send(&Request::new(Method::Get, PATH)).await?;
     let compacted = compact(session, compaction).await?;
     let answer = erase(session, &start).await.map_err(|error| error.with_hint(RETRY_HINT.to_owned()))?;
     let (status, mut document) = (answer.json::<Erasure>()?, answer.json::<Value>()?);
@@ -64,13 +64,6 @@ pub(super) async fn compact_and_erase(session: &mut Session, compaction: &Reques
     let names: Vec<_> = left.map(|member| member.name.as_str()).collect();
     let error = CliError::new(UNHEALTHY, format!("{} may still hold the data", names.join(", ")));
     Err(error.with_hint(RETRY_HINT.to_owned()))
-}
-
-fn explain_refusal(error: Error) -> CliError {
-    if error.problem().is_some_and(|problem| problem.status == 404) {
-        return CliError::other("this member cannot erase: upgrade all members to 0.4.0 or later");
-    }
-    error.into()
 }
 
 /// Returns the compacted revision. It is not an error if an earlier run has compacted that far already.

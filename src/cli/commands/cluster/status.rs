@@ -27,7 +27,6 @@ struct StateHash {
 pub(in crate::commands) struct Facts {
     name: String,
     pub(in crate::commands) cluster_id: String,
-    pub(in crate::commands) feature_level: u64,
     pub(super) autopilot: String,
     version: String,
     leader: Option<String>,

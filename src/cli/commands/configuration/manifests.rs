@@ -60,9 +60,7 @@ pub(super) async fn find_unmarked(
     let mut unmarked = Vec::new();
     for key in keys {
         let answer = session.client.send(&Request::new(Method::Get, "/v1/schemas").with("key", key)).await?;
-        // A member of 0.6.0 does not send `marked`.
-        let SchemaList { marked, secret, .. } = answer.json()?;
-        unmarked.extend((marked.or(secret) != Some(true)).then(|| key.clone()));
+        unmarked.extend((answer.json::<SchemaList>()?.marked != Some(true)).then(|| key.clone()));
         if unmarked.len() > NEW_MARKS_MAX {
             let problem = format!("one apply can mark at most {NEW_MARKS_MAX} keys as secret, so nothing was applied");
             return Err(CliError::other(problem).with_hint(advise_wildcard(prefix)));

@@ -169,12 +169,7 @@ async fn list_secrets(session: &mut Session) -> Result<(), CliError> {
 
 async fn put_rule(session: &mut Session, request: &Request, done: &str) -> Result<(), CliError> {
     let mode = session.mode.require_one_of(Mode::WITH_VALUE)?;
-    if session.print_if_curl(request)? {
-        return Ok(());
-    }
-    // An older member lacks this route, and would store the key without knowing that it is a rule.
-    session.send(&Request::new(Method::Get, "/v1/schemas")).await?;
-    let answer = session.send(request).await?;
+    let Some(answer) = session.send_or_print_curl(request).await? else { return Ok(()) };
     print_response(session, mode, &answer, |result| summarize(done, &result))
 }
 

@@ -38,16 +38,11 @@ pub(crate) async fn fetch_prefix_schema(
         Ok::<_, CliError>(schema.map(|schema| PrefixSchema::new(schema, prefix[scope.len()..].to_owned())))
     };
     match fetch.await {
-        // A member before release 0.4.0 has no schemas.
-        Err(error) if [NOT_FOUND, DENIED].contains(&error.exit_code()) || is_unknown_route(&error) => {
+        Err(error) if [NOT_FOUND, DENIED].contains(&error.exit_code()) => {
             Ok(PrefixSchema::default())
         }
         fetched => fetched.map(Option::unwrap_or_default),
     }
-}
-
-fn is_unknown_route(error: &CliError) -> bool {
-    matches!(error, CliError::Client(error) if error.has_code("no-such-route"))
 }
 
 /// Reports the trees that no longer match their schema, the keys that were stored in a schema's place before release

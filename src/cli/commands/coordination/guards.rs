@@ -3,7 +3,6 @@
 use crate::args::GuardArgs;
 use crate::client::replies::WriteResult;
 use crate::client::{Body, Method, Request, bytes_to_json_field};
-use crate::commands::cluster::status::Facts;
 use crate::commands::keys::pages::Pager;
 use crate::commands::keys::write::{Summary, print_response};
 use crate::exit::{self, CliError};
@@ -12,9 +11,6 @@ use crate::model::{ClaimKind, ClaimName, Guard};
 use crate::output::{Mode, escape_bytes};
 use crate::session::Session;
 use serde_json::json;
-
-/// The feature level from which members enforce guards.
-const GUARDS_FEATURE_LEVEL: u64 = 4;
 
 pub(crate) async fn run_guard_command(session: &mut Session, args: &GuardArgs) -> Result<(), CliError> {
     let prefix = args.prefix.as_ref().map_or(&[][..], |prefix| &prefix.0);
@@ -34,15 +30,7 @@ async fn set_guard(session: &mut Session, prefix: &[u8], claim: &ClaimName) -> R
     }
     let request =
         Request::for_key(Method::Put, "/v1/kv/", &Guard::key(prefix)).body(Body::Inline(claim.to_tagged().into()));
-    if session.print_if_curl(&request)? {
-        return Ok(());
-    }
-    // An older member would store the key without knowing that it is a guard.
-    let status: Facts = session.send(&Request::new(Method::Get, "/v1/status")).await?.json()?;
-    if status.feature_level < GUARDS_FEATURE_LEVEL {
-        return Err(CliError::other("guards require all members to run release 0.3.0 or later".to_owned()));
-    }
-    let answer = session.send(&request).await?;
+    let Some(answer) = session.send_or_print_curl(&request).await? else { return Ok(()) };
     print_response(session, mode, &answer, |WriteResult { revision, .. }| {
         Summary::new(format!("writes to {} now require {claim}, revision {revision}", escape_bytes(prefix)), revision)
     })

@@ -8,7 +8,6 @@ use crate::client::{Answer, Client, Entry, Error, Kind, Method, Request, WatchUp
 use crate::commands::configuration::stored_schemas::fetch_prefix_schema;
 use crate::commands::exclusions::warn_about_secrets;
 use crate::commands::folder_hints::folder_hint;
-use crate::commands::listing::is_unknown_parameter;
 use crate::commands::masking::mark_secrets;
 use crate::commands::{KeyOrPrefix, select_key_or_prefix};
 use crate::env::host_time;
@@ -294,32 +293,19 @@ fn with_pattern(request: Request, args: &Ls) -> Request {
     }
 }
 
-/// The pages of `ls`. If the member is too old to search, this lists every key and applies `--match` itself.
+/// The pages of `ls`. The member applies `--match`, and this applies `--contains`.
 struct ListingPager<'a> {
     pager: Pager,
     args: &'a Ls,
-    /// The request without the pattern. It is dropped after the first page, since starting over would repeat keys.
-    fallback: Option<Request>,
 }
 
 impl<'a> ListingPager<'a> {
     fn new(request: Request, args: &'a Ls) -> Self {
-        let pager = Pager::new(with_pattern(request.clone(), args));
-        Self { pager, args, fallback: Some(request) }
+        Self { pager: Pager::new(with_pattern(request, args)), args }
     }
 
     async fn next_page(&mut self, session: &mut Session) -> Result<Option<Page>, CliError> {
-        let mut page = loop {
-            match (self.pager.next_page(session).await, self.fallback.take()) {
-                (Err(error), Some(request)) if is_unknown_parameter(&error, "match") => {
-                    self.pager = Pager::new(request)
-                }
-                (page, _) => break page?,
-            }
-        };
-        if let (Some(page), Some(pattern)) = (&mut page, &self.args.pattern) {
-            page.items.retain(|entry| pattern.matches(&entry.key_bytes()));
-        }
+        let mut page = self.pager.next_page(session).await?;
         if let (Some(page), Some(RawBytes(text))) = (&mut page, &self.args.contains) {
             page.items
                 .retain(|entry| text.is_empty() || entry.value_bytes().windows(text.len()).any(|part| part == text));

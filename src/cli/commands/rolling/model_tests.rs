@@ -191,7 +191,7 @@ impl Fleet {
     }
 
     fn forget(&mut self, process: ProcessId) {
-        self.store.peers.retain(|peer| peer.process != Some(process));
+        self.store.peers.retain(|peer| peer.process != process);
         self.queue.retain(|other| *other != process);
     }
 
@@ -276,7 +276,7 @@ impl Fleet {
     }
 
     fn publish(&mut self, host: &Host) {
-        let peer = Peer { name: host.process.to_string(), process: Some(host.process), status: self.plan(host).status };
+        let peer = Peer { name: host.process.to_string(), process: host.process, status: self.plan(host).status };
         self.store.peers.retain(|other| other.process != peer.process);
         self.store.peers.push(peer);
     }
@@ -331,7 +331,7 @@ impl Fleet {
         let select =
             |it: &Configuration| Vec::from_iter(it.keys.clone().into_iter().filter(|key| key.0.starts_with(prefix)));
         let has_values = |peer: &Peer| {
-            let host = self.hosts.iter().find(|host| Some(host.process) == peer.process).unwrap();
+            let host = self.hosts.iter().find(|host| host.process == peer.process).unwrap();
             let own = self.history.iter().filter(|it| it.value == host.planner.running_version().value);
             // An undo gives equal values other revisions. The instance knows them by those that it has read.
             let last_write = |it: &&Configuration| it.keys.values().copied().max();

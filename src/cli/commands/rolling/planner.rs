@@ -404,12 +404,7 @@ impl<V: Clone + PartialEq> Planner<V> {
             true if self.rejected.is_some() => State::FellBack,
             true => State::Current,
         };
-        // 0.5.0 learns of a failure only from the registration of a living instance.
-        let has_old_release = view.peers.iter().any(|peer| peer.process.is_none());
-        let is_reported = view.peers.iter().any(|peer| peer.status.find_own_failure().is_some());
-        let orphaned = held_by.clone().filter(|_| has_old_release && !is_reported);
-        let why = orphaned.map(|failure| format!("on {}, {}", failure.instance, failure.why));
-        let failure = why.or(self.rejected.clone().map(|(_, why)| why)).map(|why| (self.newest.change.revision, why));
+        let failure = self.rejected.clone().map(|(_, why)| (self.newest.change.revision, why));
         let (worked, is_unhealthy) = (&self.worked[0], self.condition == Condition::Unhealthy);
         let divergence = worked.find_divergence(Some(&self.newest).filter(|_| !self.is_blocked));
         let record = self.update_record(view, start, self.measure_quiet_time(view, now));

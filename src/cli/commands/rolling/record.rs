@@ -1,8 +1,8 @@
 //! The durable record of a service's rollouts, and what follows from it together with the registered instances.
 //!
-//! Invariants: the record has no configuration values, nor a hash of them. It has no outcome that 0.6.0 does not know,
-//! because that release would then discard all of it. This module must not know the store, a clock, or what an instance
-//! does next.
+//! Invariants: the record has no configuration values, nor a hash of them. It is stored, and instances of the last
+//! release discard all of it if it has an outcome that they do not know. This module must not know the store, a
+//! clock, or what an instance does next.
 
 use super::status::{Peer, ProcessId, State};
 use super::version::Change;
@@ -10,8 +10,9 @@ use serde::{Deserialize, Serialize};
 
 /// How many good changes, passed attempts and failed attempts are kept, each. It bounds the record in a large fleet.
 const KEPT_MAX: usize = 16;
-/// The source of an instance of 0.5.0, and of a file that was there before the command.
+/// The source of a failure that the record lacks, and of a file that was there before the command.
 const UNKNOWN_SOURCE: u32 = 0;
+/// This text and the next are part of the stored format: they stand for outcomes that it has no name for.
 const VANISHED: &str = "the instance has vanished";
 /// How the reason begins if an instance was stopped before its program had settled.
 pub(super) const STOPPED: &str = "it was stopped while";
@@ -27,7 +28,7 @@ pub(super) struct Candidate {
     pub(super) change: Change,
     /// Whether the instance has worked with this source before, so that only the keys can be at fault.
     pub(super) is_source_proven: bool,
-    /// Once a delete is compacted, only this tells the version from the one before it. Releases up to 0.6.0 drop it.
+    /// Once a delete is compacted, only this tells the version from the one before it. Records of 0.6.0 lack it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) key_count: Option<usize>,
 }
@@ -157,7 +158,7 @@ pub(super) struct View {
 
 impl View {
     pub(super) fn find_peer(&self, process: ProcessId) -> Option<&Peer> {
-        self.peers.iter().find(|peer| peer.process == Some(process))
+        self.peers.iter().find(|peer| peer.process == process)
     }
 
     /// Records a change as good, and closes the attempts whose instances have not come back by now.
@@ -205,11 +206,10 @@ impl View {
                 cause,
             })
         });
-        // 0.5.0 keeps no record, nor does an instance whose writes to it are refused. And a restore takes attempts
-        // away.
+        // An instance's writes to the record may be refused, and a restore takes attempts away.
         let unrecorded = self.peers.iter().filter_map(|peer| {
             let (revision, why) = peer.status.find_own_failure()?;
-            let mut own = self.record.attempts.iter().filter(|own| Some(own.process) == peer.process);
+            let mut own = self.record.attempts.iter().filter(|own| own.process == peer.process);
             if own.any(|own| own.candidate.change.revision == revision) {
                 return None;
             }
@@ -262,16 +262,16 @@ impl View {
             own.any(|attempt| attempt.outcome == Outcome::Passed && attempt.candidate.is_like(candidate))
         };
         let mut running = self.peers.iter().filter(|peer| peer.status.is_current_at(candidate.change.revision));
-        running.any(|peer| peer.process.is_none_or(has_passed) || self.record.is_good(candidate.change))
+        running.any(|peer| has_passed(peer.process) || self.record.is_good(candidate.change))
     }
 
     /// Counts the other instances that do not serve, or are about to stop.
     pub(super) fn count_others_down(&self, own: ProcessId) -> u64 {
         let is_trying = |peer: &Peer| {
             let mut attempts = self.record.attempts.iter();
-            attempts.any(|attempt| Some(attempt.process) == peer.process && attempt.outcome == Outcome::Trying)
+            attempts.any(|attempt| attempt.process == peer.process && attempt.outcome == Outcome::Trying)
         };
-        let others = self.peers.iter().filter(|peer| peer.process != Some(own));
+        let others = self.peers.iter().filter(|peer| peer.process != own);
         others.filter(|peer| !peer.status.is_serving() || is_trying(peer)).count() as u64
     }
 
@@ -279,10 +279,7 @@ impl View {
     pub(super) fn count_other_attempts(&self, candidate: Candidate, own: ProcessId) -> u64 {
         let is_running = |attempt: &&Attempt| attempt.outcome == Outcome::Trying && !self.has_vanished(attempt);
         let others = self.record.attempts.iter().filter(is_running).filter(|attempt| attempt.process != own);
-        // 0.5.0 records no attempts.
-        let unrecorded =
-            self.peers.iter().filter(|peer| peer.process.is_none() && peer.status.state == State::Changing);
-        (others.filter(|attempt| attempt.candidate.is_like(candidate)).count() + unrecorded.count()) as u64
+        others.filter(|attempt| attempt.candidate.is_like(candidate)).count() as u64
     }
 
     /// Like `count_other_attempts`, but only for a change which has failed, and has not worked anywhere since.
@@ -300,8 +297,8 @@ impl View {
 
     /// Whether every instance that is going to take a change has it. One may not have noticed the change yet.
     pub(super) fn has_reached_all(&self, change: Change) -> bool {
-        self.peers.iter().all(|Peer { status, process, .. }| {
-            let has_other_source = process.is_some() && status.change.source != change.source;
+        self.peers.iter().all(|Peer { status, .. }| {
+            let has_other_source = status.change.source != change.source;
             matches!(status.state, State::Starting | State::FellBack)
                 || status.is_current_at(if has_other_source { None } else { change.revision })
         })
@@ -309,7 +306,7 @@ impl View {
 
     /// Returns the revision that an instance with this source can fall back to.
     pub(super) fn find_good_revision(&self, source: u32) -> Option<i64> {
-        // An earlier release keeps no record.
+        // The record may lack it, because writes to it were refused or a restore has replaced it.
         let held = || self.peers.iter().find(|peer| matches!(peer.status.state, State::Held | State::FellBack));
         self.record.find_good(source).or_else(|| Some(held()?.status.change))?.revision
     }

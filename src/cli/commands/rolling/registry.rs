@@ -157,7 +157,7 @@ impl Registry {
                 Err(error) if error.has_code(CONDITION_FAILED) && !is_name_ours => {
                     let (InstanceName { service, instance }, suffix) = (self.name(), format!("-{:x}", self.process));
                     let view = fetch_view(&self.client, &service).await.unwrap_or_default().0;
-                    if view.peers.iter().any(|peer| peer.name == instance && peer.process != Some(self.process)) {
+                    if view.peers.iter().any(|peer| peer.name == instance && peer.process != self.process) {
                         self.name.borrow_mut().instance = format_instance_name(&suffix);
                     }
                     is_name_ours = true;

@@ -31,7 +31,7 @@ pub(super) struct Status {
     pub(super) state: State,
     /// The last version that worked, or else the one that the program was started with.
     pub(super) change: Change,
-    /// What separates that version from the newest. Releases up to 0.6.0 do not report it.
+    /// What separates that version from the newest.
     pub(super) divergence: Option<Divergence>,
     /// Whether the check has begun to fail after the program had settled.
     pub(super) is_unhealthy: bool,
@@ -65,8 +65,7 @@ impl Status {
 #[derive(Debug, Clone, PartialEq)]
 pub(super) struct Peer {
     pub(super) name: String,
-    /// `None` for 0.5.0, which keeps no record, and reports neither its source nor its health.
-    pub(super) process: Option<ProcessId>,
+    pub(super) process: ProcessId,
     pub(super) status: Status,
 }
 
@@ -75,8 +74,7 @@ pub(super) struct Peer {
 pub(super) struct Registration {
     node: String,
     meta: Meta,
-    process: Option<ProcessId>,
-    #[serde(default)]
+    process: ProcessId,
     source: u32,
     #[serde(skip_serializing_if = "Option::is_none")]
     divergence: Option<Divergence>,
@@ -104,7 +102,7 @@ impl Registration {
         let (failed, why) = failure.unzip();
         let [failed, revision] = [failed.flatten(), change.revision].map(|revision| Some(revision?.to_string()));
         let meta = Meta { failed, health: is_unhealthy.then(|| "failing".to_owned()), revision, state, why };
-        Self { node, meta, process: Some(process), source: change.source, divergence }
+        Self { node, meta, process, source: change.source, divergence }
     }
 
     pub(super) fn into_peer(self, name: String) -> Peer {

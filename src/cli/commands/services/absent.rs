@@ -80,11 +80,7 @@ pub(in crate::commands) async fn fetch_stand_ins(
     service: Option<&str>,
     revision: Option<i64>,
 ) -> Result<Vec<Instance>, Error> {
-    let list: AbsentList = match client.send(&build_request(service).with_optional_param("revision", revision)).await {
-        // A member of release 0.6.0 does not say why an instance is absent.
-        Err(error) if error.has_code("no-such-route") => return Ok(Vec::new()),
-        answer => answer?.json()?,
-    };
+    let list: AbsentList = client.send(&build_request(service).with_optional_param("revision", revision)).await?.json()?;
     Ok(list.absent.chunk_by(|one, next| one["name"] == next["name"]).flat_map(choose_stand_ins).collect())
 }
 

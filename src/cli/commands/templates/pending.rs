@@ -3,7 +3,6 @@
 //! Invariant: nothing is put beside the file, because a program may load its whole directory. The copy is private.
 //! This module must not know how a program is reloaded.
 
-use super::replace::find_hidden_sibling;
 use crate::commands::transfer::export::AtomicFile;
 use crate::exit::CliError;
 use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine as _};
@@ -19,19 +18,11 @@ const DUE_ATTRIBUTE: &str = "user.tenure.reload-due";
 
 pub(super) struct PendingReload {
     file: PathBuf,
-    /// Where release 0.5.0 kept the copy.
-    sibling: PathBuf,
 }
 
 impl PendingReload {
-    /// Takes over a copy that release 0.5.0 has left. If that cannot be moved, it is used where it is.
     pub(super) fn load(file: PathBuf) -> Self {
-        let pending = Self { sibling: find_hidden_sibling(&file, "", ".before-reload"), file };
-        if std::fs::read(&pending.sibling).is_ok_and(|former| pending.save_copy(&former).is_ok()) {
-            pending.set_due_attribute();
-            std::fs::remove_file(&pending.sibling).ok();
-        }
-        std::fs::remove_file(pending.sibling.with_added_extension("part")).ok();
+        let pending = Self { file };
         // A copy that has outlasted its file must not become the fallback of a new one.
         if !pending.file.exists() {
             pending.clear();
@@ -76,8 +67,7 @@ impl PendingReload {
     }
 
     fn find_copies(&self) -> impl Iterator<Item = PathBuf> {
-        let places = self.list_places().filter(|place| is_in_own_directory(place));
-        places.chain([self.sibling.clone()]).filter(|copy| copy.exists())
+        self.list_places().filter(|place| is_in_own_directory(place) && place.exists())
     }
 
     fn save_copy(&self, contents: &[u8]) -> Result<(), CliError> {

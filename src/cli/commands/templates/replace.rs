@@ -21,9 +21,8 @@ const ATTRIBUTE_BYTES_MAX: usize = 64 << 10;
 const ACCESS_LIST: &[u8] = b"system.posix_acl_access";
 
 /// Returns a path in the same directory that begins with a dot, so that `include *.conf` does not match it.
-pub(super) fn find_hidden_sibling(path: &Path, before: &str, after: &str) -> PathBuf {
-    let name = [OsStr::new("."), before.as_ref(), path.file_name().unwrap_or_default(), after.as_ref()];
-    path.with_file_name(name.join(OsStr::new("")))
+fn find_hidden_sibling(path: &Path) -> PathBuf {
+    path.with_file_name([OsStr::new(".part."), path.file_name().unwrap_or_default()].join(OsStr::new("")))
 }
 
 /// It may be redirected to a file, which must then not be replaced.
@@ -60,7 +59,7 @@ impl<'a> NewFile<'a> {
         let former = std::fs::metadata(&path).ok();
         let is_in_place = args.in_place && former.as_ref().is_some_and(Metadata::is_file);
         // Many programs choose their parser by the extension, so the name keeps its end.
-        let beside = find_hidden_sibling(&path, "part.", "");
+        let beside = find_hidden_sibling(&path);
         let mut temp_dir = None;
         let mut staged = match AtomicFile::create_via(&path, beside) {
             Err(_) if is_in_place => {

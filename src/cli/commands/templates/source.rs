@@ -144,10 +144,7 @@ impl<'a> Renderer<'a> {
                 self.read(lookup).await?;
             }
             needed = match jinja::render(&name, &source, &self.reading.data, services) {
-                Rendering::Done { text, warning } => {
-                    self.reading.notes.extend(warning.map(|warning| format!("warning: {warning}")));
-                    return Ok(text);
-                }
+                Rendering::Done(text) => return Ok(text),
                 Rendering::Failed(error) => return Err(error),
                 Rendering::Needs(needed) => needed,
             };

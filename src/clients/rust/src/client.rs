@@ -121,7 +121,7 @@ pub struct Builder {
     credentials: Result<Credentials, http::Error>,
     namespace: Option<String>,
     files: ClientFiles,
-    /// The wrapper keeps this released type `UnwindSafe`.
+    /// The wrapper keeps the builder `UnwindSafe`.
     tls: Option<AssertUnwindSafe<ClientTls>>,
     timeout: Duration,
 }

@@ -64,14 +64,14 @@ pub(super) async fn collect_facts(session: &Session, found: DiscoveredCluster) -
     })
 }
 
-/// Returns nothing if the member is too old to have groups.
+/// Returns nothing if the member does not list them.
 async fn fetch_groups(session: &Session, endpoint: Option<&Endpoint>) -> Vec<GroupFacts> {
     let Some(endpoint) = endpoint else { return Vec::new() };
     let answer = session.client.send_to(endpoint, &Request::new(Method::Get, "/v1/groups")).await;
     answer.and_then(|answer| answer.json::<GroupList<GroupFacts>>()).map(|list| list.groups).unwrap_or_default()
 }
 
-/// Returns the users and OIDC claims with the role `operator`, or nothing if the member is too old to list them.
+/// Returns the users and OIDC claims with the role `operator`, or nothing if the member does not list them.
 async fn list_operators(session: &Session, endpoint: &Endpoint) -> Vec<String> {
     let request = who_can_request(&json!({"action": "operate"})).with("ns", "default");
     let found: GrantList =

@@ -49,35 +49,12 @@ pub(super) async fn replace_member(session: &mut Session, args: &MemberReplace) 
     if session.print_if_curl(&with_wait(&request, wait))? {
         return Ok(());
     }
-    let answer = match session
-        .client
-        .send(&request.clone().flag("prepare", true).with_wait(MEMBER_CHANGE_TIMEOUT))
-        .await
-    {
-        Ok(answer) => {
-            let new: Replacement = answer.json()?;
-            // With three arguments, scripts expect one line on standard output.
-            print_start_command(session, &new, is_in_place && mode == Mode::Human)?;
-            print_note(&format!("waiting up to {} for the new member to catch up", humantime::format_duration(wait)));
-            wait_for_swap(session, &new, wait).await.map_err(|error| explain_replace_failure(error, &new))?
-        }
-        // Members before 0.3.0 do everything in one request.
-        Err(error)
-            if error
-                .problem()
-                .and_then(|problem| problem.more.get("parameter"))
-                .is_some_and(|name| name == "prepare") =>
-        {
-            if is_in_place {
-                return Err(CliError::other(
-                    "the cluster's version is too old to replace a member in place: use `tenure member remove`, \
-                     then `tenure member add`",
-                ));
-            }
-            session.send(&with_wait(&request, wait)).await?
-        }
-        Err(error) => return Err(error.into()),
-    };
+    let new: Replacement =
+        session.client.send(&request.flag("prepare", true).with_wait(MEMBER_CHANGE_TIMEOUT)).await?.json()?;
+    // With three arguments, scripts expect one line on standard output.
+    print_start_command(session, &new, is_in_place && mode == Mode::Human)?;
+    print_note(&format!("waiting up to {} for the new member to catch up", humantime::format_duration(wait)));
+    let answer = wait_for_swap(session, &new, wait).await.map_err(|error| explain_replace_failure(error, &new))?;
     let Member { name, role, .. } = answer.json()?;
     wait_for_replicas(session, &name, wait).await?;
     if mode != Mode::Human {
@@ -103,8 +80,6 @@ async fn wait_for_replicas(session: &Session, name: &str, wait: Duration) -> Res
                 let Some(group) = held.find(|group| group.state != "ready") else { return Ok(()) };
                 (format!("group {} is {}", group.id, group.state), group.state == "lost")
             }
-            // Releases before 0.3.0 have no groups.
-            Err(error) if error.problem().is_some_and(|problem| problem.status == 404) => return Ok(()),
             Err(error) => (format!("the state of its groups is unknown: {error}"), false),
         };
         if is_final || host_time() >= deadline {

@@ -297,7 +297,7 @@ async fn acquire(
         Err(AcquireError::Failed(error)) if error.has_code("lock-held") || error.has_code("leader-exists") => {
             Err(CliError::new(plan.conflict_exit_code, error.to_string()))
         }
-        // As for `claim-not-found`, which earlier releases got when a waiting claim was deleted.
+        // The claim was deleted while it waited.
         Err(AcquireError::Failed(error)) if error.has_code("claim-lost") => {
             Err(CliError::new(NOT_FOUND, error.to_string()))
         }

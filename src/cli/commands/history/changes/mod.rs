@@ -11,7 +11,6 @@ use crate::commands::folder_hints::{folder_hint, note_folder_hint};
 use crate::commands::keys::write::{
     Summary, ask_confirmation, can_prompt, describe_writes, format_key_count, print_response,
 };
-use crate::commands::listing::is_unknown_parameter;
 use crate::commands::masking::{MASK, print_masked_diff, warn_about_unmarked_copy};
 use crate::env::{Clock as _, SystemClock};
 use crate::exit::{self, CliError};
@@ -174,14 +173,6 @@ fn is_reversed(since: &RevisionOrTime, until: &RevisionOrTime) -> bool {
     }
 }
 
-fn explain_unknown_log_bounds(error: CliError) -> CliError {
-    if !["since", "until"].into_iter().any(|name| is_unknown_parameter(&error, name)) {
-        return error;
-    }
-    let error = error.with_message("this member is too old for --since and --until".to_owned());
-    error.with_hint("upgrade it, or use `tenure diff --from TIME` to see what has changed since then".to_owned())
-}
-
 pub(crate) async fn show_change_log(session: &mut Session, args: &Log) -> Result<(), CliError> {
     let mode = session.mode.require_one_of(Mode::BASIC)?;
     if let (Some(since), Some(until)) = (&args.since, &args.until)
@@ -199,7 +190,7 @@ pub(crate) async fn show_change_log(session: &mut Session, args: &Log) -> Result
     }
     let mut items: Vec<Value> = Vec::new();
     loop {
-        let page: Page = session.send(&request).await.map_err(explain_unknown_log_bounds)?.json()?;
+        let page: Page = session.send(&request).await?.json()?;
         items.extend(page.items);
         if mode == Mode::Human && items.is_empty() && page.next.is_none() && page.compacted_before > 0 {
             print_note(&format!("changes up to revision {} have been compacted", page.compacted_before));

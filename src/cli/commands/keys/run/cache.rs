@@ -21,7 +21,7 @@ impl<'a> Cache<'a> {
     pub(super) fn new(path: &'a Path, namespace: Option<&str>, args: &RunArgs) -> Self {
         let prefixes: Vec<_> = args.prefixes.iter().map(|prefix| escape_bytes(&prefix.0)).collect();
         let mut options = json!({ "namespace": namespace, "prefixes": prefixes, "keep_case": args.keep_case });
-        // Files of earlier releases lack this option, and must still match.
+        // Files that were saved before this option existed must still match.
         if args.indexed_lists {
             options["indexed_lists"] = true.into();
         }

@@ -1,5 +1,5 @@
-//! The file in which a watch records its position. It holds only the revision, which is all that releases up to 0.5.0
-//! accept. The store's name is in `FILE.store`.
+//! The file in which a watch records its position. It holds only the revision. The store's name is in
+//! `FILE.store`.
 //!
 //! Invariant: the file never holds a revision whose changes have not been handled. After a crash it may hold an earlier
 //! one, so some changes are seen again.

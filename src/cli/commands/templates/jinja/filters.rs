@@ -72,7 +72,7 @@ pub(super) fn add_filters(environment: &mut Environment<'_>, pass: Pass, mask: O
             }
             None => unknown_method_callback(state, value, method, arguments),
         };
-        if is_text && pass != Pass::PythonSpelling { build_text(method, arguments, call) } else { call(arguments) }
+        if is_text { build_text(method, arguments, call) } else { call(arguments) }
     });
 }
 
@@ -107,7 +107,6 @@ fn apply_filter(state: &mut State<'_, '_>, filter: &Filter, mut arguments: Vec<V
         None => call_filter(state, name, arguments),
     };
     let result = match (role, &arguments[..]) {
-        _ if pass == Pass::PythonSpelling => call(&arguments),
         (Role::EditsText, [value, rest @ ..]) => call(&[&[spell_as_safe_text(value)], rest].concat()),
         (Role::BuildsText, _) => build_text(name, &arguments, call),
         _ => call(&arguments),

@@ -6,7 +6,7 @@
 //! minijinja cannot track where a string came from. So if the template prints a special character that stored text has
 //! too, it is rendered again with those characters masked in stored text. Filters such as `quote` take the mask off.
 //! The string is allowed only if the masked rendering prints it too, because then the template wrote it or asked for
-//! it. The other kinds of `Pass` look for missing keys and for a reason to warn.
+//! it. `Pass::Check` looks for missing keys.
 
 mod data;
 mod filters;
@@ -29,10 +29,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 pub(super) enum Rendering {
-    Done {
-        text: String,
-        warning: Option<String>,
-    },
+    Done(String),
     Failed(CliError),
     /// The template needs these lookups too. It may need more once it has their results.
     Needs(BTreeSet<Lookup>),
@@ -45,8 +42,6 @@ enum Pass {
     Write,
     /// To find a missing key wherever it is used.
     Check,
-    /// To see what it would do if booleans and null were `True` and `None` as text, as they were in release 0.4.0.
-    PythonSpelling,
 }
 
 /// If `services` is not empty, the template gets only those.
@@ -72,9 +67,9 @@ pub(super) fn render(name: &str, source: &str, data: &KeyData, services: &[Strin
     let checker = Reader::new(data, services, Pass::Check, None);
     // An undefined value without a name, as from `[] | first`, counts only if a key is missing.
     let is_missing_key = |error: &Error| error.detail().is_some() || checker.find_missing_key(error).is_some();
-    let missing = input.run(Pass::Check, &checker).err().filter(is_missing_key);
+    let missing = input.check(&checker).err().filter(is_missing_key);
     match (rendered, missing) {
-        (Ok(text), None) => Rendering::Done { warning: input.find_spelling_warning(&text), text },
+        (Ok(text), None) => Rendering::Done(text),
         (Ok(_), Some(error)) => input.describe_failure(&error, &checker),
         // A missing key may be the cause of the other error.
         (Err(_), Some(error)) if error.detail().is_some() && checker.find_missing_key(&error).is_some() => {
@@ -92,14 +87,12 @@ struct Input<'a> {
 }
 
 impl Input<'_> {
-    fn run(&self, pass: Pass, reader: &Arc<Reader>) -> Result<String, Error> {
-        let mut environment = new_environment(pass, None)?;
-        if pass == Pass::Check {
-            environment.set_formatter(|out, state, value| {
-                require_defined(state, value)?;
-                escape_formatter(out, state, &spell_as_safe_text(value))
-            });
-        }
+    fn check(&self, reader: &Arc<Reader>) -> Result<String, Error> {
+        let mut environment = new_environment(Pass::Check, None)?;
+        environment.set_formatter(|out, state, value| {
+            require_defined(state, value)?;
+            escape_formatter(out, state, &spell_as_safe_text(value))
+        });
         run_template(&environment, self.source, reader.to_context())
     }
 
@@ -140,18 +133,6 @@ impl Input<'_> {
         Ok(std::mem::take(&mut printed.lock()))
     }
 
-    /// Warns if the template has a string such as "True", and that spelling would change more than the words themselves.
-    fn find_spelling_warning(&self, text: &str) -> Option<String> {
-        let is_word = |part: &str| ["True", "False", "None"].iter().any(|word| part.ends_with(word));
-        let line = self.source.lines().position(|line| line.rsplit(['"', '\'']).skip(1).any(is_word))? + 1;
-        let former = self.run(Pass::PythonSpelling, &Reader::new(self.data, self.services, Pass::PythonSpelling, None));
-        let normalize = |text: &str| text.to_lowercase().replace("none", "null");
-        let advice = "as text, booleans and null are `true`, `false` and `null`, so they no longer match \"True\", \
-            \"False\" or \"None\"; test the value itself, as in `if tls` or `if proxy is none`";
-        (!former.is_ok_and(|former| normalize(&former) == normalize(text)))
-            .then(|| format!("{}:{line}: {advice}", self.name))
-    }
-
     fn describe_failure(&self, error: &Error, reader: &Reader) -> Rendering {
         let line = error.line().map(|line| format!(":{line}")).unwrap_or_default();
         let detail = error.detail().map_or_else(|| error.kind().to_string(), str::to_owned);
@@ -177,10 +158,9 @@ mod tests {
     use super::*;
     use serde_json::json;
 
-    /// Returns the warning instead of the text, if there is one.
     fn render_with(source: &str, data: KeyData, services: &[String]) -> Result<String, String> {
         match render("t", source, &data, services) {
-            Rendering::Done { text, warning } => Ok(warning.unwrap_or(text)),
+            Rendering::Done(text) => Ok(text),
             Rendering::Failed(error) => Err(error.message()),
             Rendering::Needs(needed) => panic!("{needed:?}"),
         }
@@ -382,20 +362,6 @@ mod tests {
             assert_eq!(evaluate(expression).as_deref(), Ok("true false"), "{expression}");
         }
         assert_eq!(evaluate("'%d' | format(app.on) ~ app.proxy ~ app.proxy | title").as_deref(), Ok("1nullNone"));
-    }
-
-    #[test]
-    fn relying_on_the_spelling_of_python_gets_a_warning() {
-        for (expression, is_warned) in [
-            ("app.on | string == 'True'", true),
-            ("app.proxy ~ '' in ['None']", true),
-            ("app.on | replace('True', 'on')", true),
-            ("app.on | string in ['True', 'true']", false),
-            ("app.on | title == 'True'", false),
-            ("('True' if app.on) ~ app.on", false),
-        ] {
-            assert_eq!(evaluate(expression).unwrap().starts_with("t:1: "), is_warned, "{expression}");
-        }
     }
 
     #[test]

@@ -88,7 +88,7 @@ fn prepare_operand(state: &State<'_, '_>, pass: Pass, operator: &str, operand: &
         (_, COMPARE | ORDER) if operand.is_undefined() => return Ok(ABSENT.clone()),
         _ => {}
     }
-    Ok(if operator == CONCATENATE && pass != Pass::PythonSpelling { spell_as_text(operand) } else { operand.clone() })
+    Ok(if operator == CONCATENATE { spell_as_text(operand) } else { operand.clone() })
 }
 
 pub(super) fn run_template(environment: &Environment<'_>, source: &str, context: Value) -> Result<String, Error> {

@@ -25,9 +25,9 @@ const RETRY_DELAY: Duration = Duration::from_secs(1);
 
 /// The values below the prefix, by the rest of their keys.
 type Values = BTreeMap<String, Stored>;
-/// The file has the content types under this name, which earlier releases skip.
+/// The file has the content types under this name.
 const TYPES_NAME: &str = "//";
-/// Among the types, this name has the namespace and the prefix. Releases up to 0.6.0 neither write nor read it.
+/// Among the types, this name has the namespace and the prefix. Files that 0.6.0 or earlier saved lack it.
 const ORIGIN_NAME: &str = "//";
 
 impl Tenure {

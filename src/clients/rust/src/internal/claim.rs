@@ -3,14 +3,11 @@
 //! Invariants: only this host's clock counts. A claim is safe for one TTL after the last acknowledged renewal was *sent*.
 //! A renewal names the claim's token, so a lost claim is never replaced unnoticed. A waiting claim keeps its place in
 //! the queue, whichever member is asked. If it expires because this process stood still, it joins the queue again.
-//!
-//! Members of release 0.2.0 do not have the `PUT` that does all of this. They get the calls that it replaces.
 
 use super::host_name;
 use super::http::{
     Client, Error, Kind, Method, Patience, Request, encode_component, format_api_duration, random, should_retry,
 };
-use super::lease::renew_request;
 use crate::internal::time::{Instant, add_jitter, sleep_until};
 use serde::Deserialize;
 use std::time::Duration;
@@ -216,11 +213,7 @@ impl Claim {
             let step = left.min(self.plan.ttl / 3).min(WAIT_STEP_MAX);
             let limit = until.map_or(self.plan.ttl, |_| self.plan.ttl.min(left.saturating_add(WAIT_GRACE)));
             let patience = self.patience_until(Instant::now() + limit);
-            let waited = match self.put(self.wait_request(step), patience).await {
-                Err(error) if is_from_old_member(&error) => self.wait_on_old_member(step, patience).await,
-                waited => waited,
-            };
-            match waited {
+            match self.put(self.wait_request(step), patience).await {
                 Err(error) if error.is_transient() && until.is_some_and(|until| until <= Instant::now()) => {
                     return Err(AcquireError::TimedOut);
                 }
@@ -291,14 +284,7 @@ impl Claim {
 
     async fn renew(&mut self, patience: Patience) -> Result<(), Error> {
         // It has no `value`, which would undo one that was published since.
-        match self.put(self.put_request().with("token", self.token.to_string()), patience).await {
-            Err(error) if is_from_old_member(&error) => {
-                let sent = self.renew_lease(patience).await?;
-                self.record_renewal(sent, self.plan.ttl);
-                Ok(())
-            }
-            renewed => renewed,
-        }
+        self.put(self.put_request().with("token", self.token.to_string()), patience).await
     }
 
     async fn create(&mut self, patience: Patience) -> Result<(), Error> {
@@ -306,11 +292,6 @@ impl Claim {
             return self.create_by_post().await;
         }
         match self.put(self.wait_request(Duration::ZERO), patience).await {
-            Err(error) if is_from_old_member(&error) => {
-                // An earlier attempt may have created a claim at a newer member. We would wait behind it.
-                self.release(None).await.ok();
-                self.create_by_post().await
-            }
             Err(Error::NoAnswer { endpoint, message }) => Err(Error::Lost { endpoint, message }),
             created => created,
         }
@@ -320,7 +301,7 @@ impl Claim {
         // As with a read, only the last answer counts, whatever became of earlier attempts.
         request.read_only = true;
         let timed = match self.client.send_repeatedly(&request, patience).await {
-            // The claim has expired while this process stood still, or the member is of release 0.6.0 or earlier.
+            // The claim has expired while this process stood still.
             Err(error) if error.refuses_parameter("once") => {
                 self.sends_once = false;
                 self.client.send_repeatedly(&request.without_param("once"), patience).await?
@@ -331,8 +312,7 @@ impl Claim {
         Ok(())
     }
 
-    /// This must not be repeated, even with an `Idempotency-Key`. A member of release 0.2.0 withdraws the claim when the
-    /// first attempt's connection closes, although the second attempt was told that it is held.
+    /// Tries once, without joining the queue.
     async fn create_by_post(&mut self) -> Result<(), Error> {
         let sent = Instant::now();
         let status = self.client.send(&self.plan.to_post_request()).await?.json()?;
@@ -340,29 +320,13 @@ impl Claim {
         Ok(())
     }
 
-    async fn wait_on_old_member(&mut self, step: Duration, patience: Patience) -> Result<(), Error> {
-        let sent = self.renew_lease(patience).await?;
-        let request = self.request(Method::Get).with("wait", format_api_duration(step)).with_wait(step);
-        let timed = self.client.send_repeatedly(&request, patience).await?;
-        self.record_status(timed.answer.json()?, sent);
-        Ok(())
-    }
-
-    /// Renews the lease without looking at the claim, and returns when that was sent.
-    async fn renew_lease(&self, patience: Patience) -> Result<Instant, Error> {
-        Ok(self.client.send_repeatedly(&renew_request(&self.lease), patience).await?.sent)
-    }
-
     fn record_status(&mut self, status: Status, sent: Instant) {
         (self.has_joined, self.is_held) = (true, status.state == "held");
         (self.token, self.lease) = (status.token, status.lease);
         // The member's clock may be faster than ours, but it cannot have renewed in our future.
         let renewed = Instant::now().min(sent + Duration::from_millis(status.waited_ms).min(WAIT_STEP_MAX));
-        self.record_renewal(renewed, Duration::from_millis(status.ttl_ms).min(self.plan.ttl));
-    }
-
-    fn record_renewal(&mut self, sent: Instant, ttl: Duration) {
-        (self.safe_until, self.next_renewal) = (sent + ttl, sent + ttl / 3);
+        let ttl = Duration::from_millis(status.ttl_ms).min(self.plan.ttl);
+        (self.safe_until, self.next_renewal) = (renewed + ttl, renewed + ttl / 3);
     }
 
     fn patience_until(&self, until: Instant) -> Patience {
@@ -386,10 +350,4 @@ impl Claim {
 
 fn is_lost(error: &Error) -> bool {
     error.kind() == Kind::NotFound || error.has_code("claim-lost")
-}
-
-/// Whether the member lacks the `PUT` of a claim. For an election it has one that takes none of its parameters.
-fn is_from_old_member(error: &Error) -> bool {
-    error.has_code("method-not-allowed")
-        || (error.refuses_parameter("ttl") && error.to_string().contains("not known here"))
 }

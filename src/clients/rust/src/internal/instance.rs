@@ -50,7 +50,7 @@ impl Instance {
         Value::Object(value).to_string()
     }
 
-    /// Returns an encoded value as releases up to 0.5.0 wrote it, or `None` if it is one already.
+    /// Returns an encoded value without the field for resolvers, or `None` if it has none.
     pub(crate) fn remove_resolver_field(value: &str) -> Option<String> {
         let mut fields: Map<String, Value> = serde_json::from_str(value).ok()?;
         fields.remove(RESOLVER_FIELD)?;

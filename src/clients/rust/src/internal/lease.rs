@@ -1,17 +1,15 @@
 //! Lease requests, and holding a lease. This process renews the lease by calls of its own, so the lease expires if the
 //! process stands still. On a direct connection it also keeps an *armed* stream open: when that closes and no renewal
 //! follows, the member revokes the lease. A stream through a proxy is not armed, because it also closes with the proxy.
-//! When an armed stream ends, this renews once. Members of release 0.6.0 also revoke when the stream breaks or goes
-//! silent, so with those it renews rapidly.
+//! When an armed stream ends, this renews once.
 //!
 //! Invariants: only a member's word that the lease has ended stops the renewals. An armed stream is never closed while
 //! the lease is wanted.
 
 use super::http::{Client, Entry, Error, Kind, Lines, Method, Patience, Request, Stream, format_api_duration};
-use crate::internal::time::{Instant, add_jitter, sleep_until, timeout_at};
+use crate::internal::time::{Instant, add_jitter, sleep_until};
 use serde::Deserialize;
 use serde_json::{Value, json};
-use std::convert::Infallible;
 use std::net::SocketAddr;
 use std::time::Duration;
 use tenure_dial::internal::Backoff;
@@ -31,9 +29,6 @@ const SILENCE_MAX: Duration = Duration::from_secs(6);
 /// A member that sees an armed stream close expects a renewal between 0.2 and 1.5 seconds later. Jitter stays within
 /// that.
 const RENEWAL_AFTER_CLOSE: Duration = Duration::from_millis(700);
-const RAPID_INTERVAL: Duration = Duration::from_millis(400);
-/// A member of release 0.6.0 may notice a broken stream only when it sends its next line.
-const RAPID_PERIOD: Duration = Duration::from_secs(7);
 
 #[derive(Debug, Deserialize)]
 pub struct Lease {
@@ -84,15 +79,6 @@ pub struct HoldPlan<'a> {
     pub keep: bool,
 }
 
-/// Whether a stream, or the request for one, can make a member revoke the lease.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Arming {
-    Unarmed,
-    Armed,
-    /// The member is of release 0.6.0 or earlier.
-    NeedsRapid,
-}
-
 impl HoldPlan<'_> {
     /// Returns the request with which a member renews the lease itself.
     pub fn to_request(self) -> Request {
@@ -128,47 +114,29 @@ impl HoldPlan<'_> {
     /// Returns when the lease has ended.
     async fn keep_stream_open(self, client: &Client, on_event: &impl Fn(HoldEvent)) {
         let mut backoff = Backoff::new(RETRY_DELAY, RETRY_DELAY_MAX);
-        let (mut pause, mut rapid_until) = (Duration::ZERO, None);
         loop {
-            let mut arming = Arming::Unarmed;
-            let follow = async {
-                sleep(pause).await;
-                match self.open_stream(client, &mut arming).await {
-                    Ok(stream) => {
-                        backoff.reset();
-                        self.read_stream(client, Lines::new(stream), arming, on_event).await
-                    }
-                    Err(error) => {
-                        // Only the request for an armed stream counts as a write.
-                        if error.kind() != Kind::OutcomeUnknown {
-                            arming = Arming::Unarmed;
-                        }
-                        error.kind() == Kind::NotFound
-                    }
+            // Whether the stream, or the request for it, can make a member revoke the lease.
+            let mut is_armed = false;
+            let has_ended = match self.open_stream(client, &mut is_armed).await {
+                Ok(stream) => {
+                    backoff.reset();
+                    read_stream(Lines::new(stream), is_armed, on_event).await
                 }
-            };
-            let renew_after_disconnect = async {
-                if let Some(until) = rapid_until.filter(|until| Instant::now() < *until) {
-                    timeout_at(until, self.renew_rapidly(client)).await.ok();
+                Err(error) => {
+                    // Only the request for an armed stream counts as a write.
+                    is_armed &= error.kind() == Kind::OutcomeUnknown;
+                    error.kind() == Kind::NotFound
                 }
-                std::future::pending().await
-            };
-            let has_ended = tokio::select! {
-                has_ended = follow => has_ended,
-                never = renew_after_disconnect => never,
             };
             if has_ended {
                 return;
             }
-            match arming {
-                Arming::Unarmed => {}
-                Arming::Armed => {
-                    sleep(add_jitter(RENEWAL_AFTER_CLOSE)).await;
-                    self.renew_once(client).await;
-                }
-                Arming::NeedsRapid => rapid_until = Some(Instant::now() + RAPID_PERIOD),
+            if is_armed {
+                sleep(add_jitter(RENEWAL_AFTER_CLOSE)).await;
+                let (request, patience) = (renew_request(self.id), Patience::for_timeout(RENEW_TIMEOUT_MIN));
+                Box::pin(client.send_repeatedly(&request, patience)).await.ok();
             }
-            pause = add_jitter(backoff.next_pause());
+            sleep(add_jitter(backoff.next_pause())).await;
         }
     }
 
@@ -179,78 +147,39 @@ impl HoldPlan<'_> {
         request
     }
 
-    /// Sets `arming` before it sends the request for an armed stream.
-    async fn open_stream(self, client: &Client, arming: &mut Arming) -> Result<Stream, Error> {
-        let unarmed = match client.open_stream(&self.to_unarmed_request().with("renew", "false")).await {
-            // A member of release 0.2.0 or earlier always renews by itself.
-            Err(error) if error.refuses_parameter("renew") => {
-                *arming = if self.keep { Arming::Unarmed } else { Arming::NeedsRapid };
-                return client.open_stream(&self.to_request()).await;
-            }
-            opened => opened?,
-        };
-        if self.keep || is_through_proxy(&unarmed) {
+    /// Sets `is_armed` before it sends the request for an armed stream.
+    async fn open_stream(self, client: &Client, is_armed: &mut bool) -> Result<Stream, Error> {
+        let unarmed = client.open_stream(&self.to_unarmed_request().with("renew", "false")).await?;
+        if self.keep || !is_direct(&unarmed) {
             return Ok(unarmed);
         }
-        *arming = if unarmed.header("tenure-on-disconnect").is_some() { Arming::Armed } else { Arming::NeedsRapid };
-        let request = self.to_request().with("renew", "false").with_wait(ARM_TIMEOUT);
-        match client.open_stream_beside(&unarmed, &request.clone().with("unless_renewed", "true")).await {
-            // A member of release 0.5.0 or earlier revokes the lease as soon as the stream closes.
-            Err(error) if error.refuses_parameter("unless_renewed") => {
-                client.open_stream_beside(&unarmed, &request).await
-            }
-            opened => opened,
-        }
+        *is_armed = true;
+        let request = self.to_request().with("renew", "false").with("unless_renewed", "true").with_wait(ARM_TIMEOUT);
+        client.open_stream_beside(&unarmed, &request).await
     }
+}
 
-    /// Reads the stream to its end. Returns whether the lease has ended too.
-    async fn read_stream(
-        self,
-        client: &Client,
-        mut lines: Lines,
-        arming: Arming,
-        on_event: &impl Fn(HoldEvent),
-    ) -> bool {
-        let mut is_silent = false;
-        loop {
-            // An older member may take a silent stream for closed at any moment, without our learning of it.
-            let read = tokio::select! {
-                read = timeout(SILENCE_MAX, lines.next()) => read,
-                never = self.renew_rapidly(client), if is_silent && arming == Arming::NeedsRapid => match never {},
-            };
-            is_silent = read.is_err();
-            let line: Value = match read {
-                Ok(Ok(Some(line))) => serde_json::from_slice(&line).unwrap_or_default(),
-                Err(_) if arming != Arming::Unarmed => continue,
-                _ => return false,
-            };
-            match line["type"].as_str() {
-                Some("ended") => return line["code"] == "lease-not-found",
-                Some("heartbeat") => on_event(HoldEvent::Heartbeat),
-                _ => {}
-            }
-        }
-    }
-
-    async fn renew_once(self, client: &Client) {
-        Box::pin(client.send_repeatedly(&renew_request(self.id), Patience::for_timeout(RENEW_TIMEOUT_MIN))).await.ok();
-    }
-
-    async fn renew_rapidly(self, client: &Client) -> Infallible {
-        loop {
-            let next = Instant::now() + RAPID_INTERVAL;
-            self.renew_once(client).await;
-            sleep_until(next).await;
+/// Reads the stream to its end. Returns whether the lease has ended too.
+async fn read_stream(mut lines: Lines, is_armed: bool, on_event: &impl Fn(HoldEvent)) -> bool {
+    loop {
+        let line: Value = match timeout(SILENCE_MAX, lines.next()).await {
+            Ok(Ok(Some(line))) => serde_json::from_slice(&line).unwrap_or_default(),
+            Err(_) if is_armed => continue,
+            _ => return false,
+        };
+        match line["type"].as_str() {
+            Some("ended") => return line["code"] == "lease-not-found",
+            Some("heartbeat") => on_event(HoldEvent::Heartbeat),
+            _ => {}
         }
     }
 }
 
-/// Whether the member sees another address than ours. A member of release 0.5.0 or earlier does not say.
-fn is_through_proxy(stream: &Stream) -> bool {
+/// Whether the member sees our own address, and not that of a proxy.
+fn is_direct(stream: &Stream) -> bool {
     let normalize = |address: SocketAddr| (address.ip().to_canonical(), address.port());
-    stream.header("tenure-client-address").is_some_and(|seen| {
-        seen.parse().ok().zip(stream.local_address()).is_none_or(|(seen, own)| normalize(seen) != normalize(own))
-    })
+    let seen = stream.header("tenure-client-address").and_then(|seen| seen.parse().ok());
+    seen.zip(stream.local_address()).is_some_and(|(seen, own)| normalize(seen) == normalize(own))
 }
 
 pub(crate) fn renew_request(id: &str) -> Request {

@@ -325,7 +325,7 @@ impl Registrar {
                 revoke_best_effort(&self.client, &lease).await;
                 return Err(WriteError::InMaintenance);
             }
-            // A schema may allow only the fields of earlier releases.
+            // A schema may allow only the fields that Tenure itself reads.
             if error.has_code("schema-violation")
                 && let Some(shorter) = Instance::remove_resolver_field(&value)
             {
@@ -446,15 +446,11 @@ impl Registrar {
     }
 
     async fn revoke_with_reason(&self, lease: &str, health: &Health) {
-        if let Health::Failing(why) = health {
-            let message = format!("{CHECK_FAILED_TAG}{why:.CHECK_MESSAGE_CHARS_MAX$}");
-            let client = attach_message(self.client.clone(), Some(&message));
-            // A cluster that still has a member of release 0.3.0 refuses a message.
-            if let Ok(Ok(())) = tokio::time::timeout(RETRY_DELAY_MAX, revoke(&client, lease, None)).await {
-                return;
-            }
-        }
-        revoke_best_effort(&self.client, lease).await;
+        let message = match health {
+            Health::Failing(why) => Some(format!("{CHECK_FAILED_TAG}{why:.CHECK_MESSAGE_CHARS_MAX$}")),
+            _ => None,
+        };
+        revoke_best_effort(&attach_message(self.client.clone(), message.as_deref()), lease).await;
     }
 
     async fn wait_until_healthy(&mut self, health: &mut watch::Receiver<Health>) {
@@ -483,7 +479,7 @@ impl Registrar {
     }
 
     /// Tells readers why the instance is absent, even if it has never registered. The key expires if this process dies.
-    /// Returns if the cluster refuses it, as one of release 0.6.0 does for a role that covers only the service.
+    /// Returns if the cluster refuses it.
     async fn keep_failure_recorded(&self, why: &str) {
         let request = Request::for_key(Method::Put, "/v1/kv/", self.plan.name.failure_key().as_bytes())
             .with("ttl", format_api_duration(self.plan.ttl))

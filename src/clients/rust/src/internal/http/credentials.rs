@@ -26,7 +26,7 @@ pub struct Credentials {
     user: Option<String>,
     header: Option<HeaderValue>,
     namespace: Option<String>,
-    /// The wrappers keep this released type `UnwindSafe`.
+    /// The wrappers keep `Builder`, which holds this type, `UnwindSafe`.
     token_source: Option<Arc<AssertUnwindSafe<TokenSource>>>,
     origin: Option<Arc<AssertUnwindSafe<Origin>>>,
 }

@@ -57,7 +57,7 @@ impl Endpoint {
         if text.contains('@') {
             return Err(wrong("an endpoint cannot contain a user name; use --user"));
         }
-        let address = Address::parse(text).or_else(|why| parse_released_spelling(text).ok_or_else(|| wrong(&why)))?;
+        let address = Address::parse(text).map_err(|why| wrong(&why))?;
         // Normalise the host as the HTTP client will, so that equal endpoints compare equal.
         let url = reqwest::Url::parse(&format!("http://{}", address.host()));
         let url = url.map_err(|error| wrong(&error.to_string()))?;
@@ -128,15 +128,6 @@ pub(super) fn check_advertised_endpoint(advertised: &Endpoint, named: &[Endpoint
     Err(Error::Usage(format!("its client URL does not use TLS, so your credentials were not sent to it: {advice}")))
 }
 
-/// Parses the spellings that only endpoints accept, because earlier releases read them as a URL does: `HOST:` has the
-/// default port, and a bare number is an IPv4 address.
-fn parse_released_spelling(text: &str) -> Option<Address> {
-    let (scheme, rest) = text.split_at(text.find("://").map_or(0, |at| at + "://".len()));
-    let rest = rest.trim_end_matches('/');
-    let host = if rest.parse::<u16>().is_ok() { rest } else { rest.strip_suffix(':')? };
-    Address::parse(&format!("{scheme}{host}:{DEFAULT_PORT}")).ok()
-}
-
 impl Display for Endpoint {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.base)
@@ -157,13 +148,11 @@ mod tests {
             ("[::1]", "http://[::1]:2379"),
             ("::1", "http://[::1]:2379"),
             (" HTTP://DB1/ ", "http://db1:2379"),
-            ("db1:", "http://db1:2379"),
-            ("0", "http://0.0.0.0:2379"),
         ] {
             assert_eq!(Endpoint::parse(text).unwrap().base_url(), base);
         }
         for text in
-            ["", "https://x", "ftp://x", "http://u@h", "h/path", "h:99999", "a b", "::1:2379", ":2379", "http://"]
+            ["", "db1:", "2379", "https://x", "ftp://x", "http://u@h", "h/path", "h:99999", "a b", "::1:2379", ":2379", "http://"]
         {
             assert!(Endpoint::parse(text).is_err(), "{text}");
         }
@@ -184,7 +173,7 @@ mod tests {
     fn credentials_need_tls_this_host_or_an_explicit_http() {
         let check = |texts| check_credentials_allowed(&parse_list(texts), "--ca").map_err(|error| error.to_string());
         check("LocalHost:1,127.0.0.1,127.9.9.9:1,::1,[::ffff:127.0.0.1],0.0.0.0,[::],HTTP://db1,https://db1").unwrap();
-        for texts in ["db1", "db1:", "192.0.2.1", "[2001:db8::1]:1", "localhost.example", "127.0.0.1.example"] {
+        for texts in ["db1", "192.0.2.1", "[2001:db8::1]:1", "localhost.example", "127.0.0.1.example"] {
             assert!(check(texts).is_err(), "{texts}");
         }
         let refusal = check("localhost,http://db1,https://db2,db3:1").unwrap_err();

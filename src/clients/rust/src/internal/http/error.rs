@@ -133,7 +133,7 @@ impl Error {
         }
     }
 
-    /// Whether a member refused this query parameter, which one of an earlier release does if it does not know it.
+    /// Whether a member refused the request because of this query parameter.
     pub(crate) fn refuses_parameter(&self, name: &str) -> bool {
         self.problem().and_then(|problem| problem.more.get("parameter")).is_some_and(|parameter| parameter == name)
     }

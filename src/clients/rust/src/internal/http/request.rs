@@ -59,7 +59,6 @@ const NAMESPACED_ROUTES: &[&str] = &[
     "restore",
 ];
 
-const NAME_ENCODING: &str = "name_encoding";
 
 /// A request body and its source. A printed command names the source instead of the content.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -89,8 +88,6 @@ pub struct Request {
     pub streams: bool,
     /// The file that a printed command saves the response to.
     pub save_as: Option<PathBuf>,
-    /// The path for members before 0.3.0, which refuse `name_encoding`.
-    legacy_path: Option<String>,
 }
 
 impl Request {
@@ -106,7 +103,6 @@ impl Request {
             wait: Duration::ZERO,
             streams: false,
             save_as: None,
-            legacy_path: None,
         }
     }
 
@@ -121,16 +117,10 @@ impl Request {
     /// Creates a request for `ROOT/NAME` followed by `rest`. The name is that of a claim, user, role or member.
     #[must_use]
     pub fn for_named_resource(method: Method, root: &str, name: &str, rest: &str) -> Self {
-        let path = format!("{root}/{}{rest}", encode_component(name.as_bytes()));
-        let Some(encoded) = base64_if_path_unsafe(name) else { return Self::new(method, path) };
-        let request = Self::new(method, format!("{root}/{encoded}{rest}")).with(NAME_ENCODING, "base64url");
-        Self { legacy_path: (!matches!(name, "." | "..")).then_some(path), ..request }
-    }
-
-    /// Returns the request to send instead, if `error` shows that the member is too old for this one.
-    pub(super) fn fallback_for_old_member(&self, error: &super::Error) -> Option<Self> {
-        let path = self.legacy_path.clone().filter(|_| error.refuses_parameter(NAME_ENCODING))?;
-        Some(Self { path, legacy_path: None, ..self.clone() }.without_param(NAME_ENCODING))
+        match base64_if_path_unsafe(name) {
+            Some(encoded) => Self::new(method, format!("{root}/{encoded}{rest}")).with("name_encoding", "base64url"),
+            None => Self::new(method, format!("{root}/{}{rest}", encode_component(name.as_bytes()))),
+        }
     }
 
     /// Adds a new `Idempotency-Key`, so that the write is applied once however often it is sent.
@@ -271,6 +261,13 @@ mod tests {
             .with_optional_param("ttl", None::<u8>);
         assert_eq!(key.path_and_query(), "/v1/kv/YS8uLi9i?key_encoding=base64url&cas=3");
         assert!(!key.read_only && list.read_only);
+    }
+
+    #[test]
+    fn name_that_would_not_survive_in_a_path_is_encoded() {
+        let target = |name| Request::for_named_resource(Method::Post, "/v1/locks", name, "").path_and_query();
+        assert_eq!(target("a b"), "/v1/locks/a%20b");
+        assert_eq!(target("a/b"), "/v1/locks/YS9i?name_encoding=base64url");
     }
 
     #[test]

@@ -110,7 +110,7 @@ pub struct ReconnectingWatch<'a> {
     request: Request,
     /// The revision up to which everything has been delivered.
     after: Option<i64>,
-    /// The store that `after` belongs to. Members up to 0.5.0 do not name it.
+    /// The store that `after` belongs to.
     store: Option<Arc<str>>,
     /// A stream that does not resume starts no earlier than this.
     min_revision: Option<i64>,
@@ -122,7 +122,7 @@ pub struct ReconnectingWatch<'a> {
     is_from_member: bool,
     /// The stream did not start before this moment. The times in its bookmarks count from here.
     requested_at: Instant,
-    /// When the revision of the last bookmark was current. Members up to 0.5.0 do not say.
+    /// When the revision of the last bookmark was current.
     confirmed_at: Option<Instant>,
     /// The events of a revision that is still incomplete.
     partial: Vec<WatchEvent>,

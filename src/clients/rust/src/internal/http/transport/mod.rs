@@ -222,7 +222,7 @@ impl Client {
     pub async fn send_to(&self, endpoint: &Endpoint, request: &Request) -> Result<Answer, Error> {
         let request = self.prepare_request(request);
         let route = Route { endpoint, address_index: 0 };
-        let stream = self.send_with_fallbacks(route, &request, load_body(&request.body)?).await?;
+        let stream = self.send_with_current_credentials(route, &request, load_body(&request.body)?).await?;
         stream.read_whole_body(self.request_timeout(&request)).await
     }
 
@@ -233,7 +233,7 @@ impl Client {
         let first = self.current.load(Ordering::Relaxed);
         let (mut failure, mut uncertain) = (None, None);
         for index in (first..).take_while(|index| index - first < self.count_routes()) {
-            match self.send_with_fallbacks(self.find_route(index), &request, body.clone()).await {
+            match self.send_with_current_credentials(self.find_route(index), &request, body.clone()).await {
                 Ok(stream) => {
                     self.prefer_route(index);
                     return Ok(stream);
@@ -263,11 +263,11 @@ impl Client {
         let endpoint = self.endpoints().iter().find(|known| known.base_url() == other.endpoint());
         let endpoint = endpoint.ok_or_else(|| Error::Usage(format!("{} is not an endpoint", other.endpoint())))?;
         let route = Route { endpoint, address_index: other.address_index };
-        self.send_with_fallbacks(route, &self.prepare_request(request), load_body(&request.body)?).await
+        self.send_with_current_credentials(route, &self.prepare_request(request), load_body(&request.body)?).await
     }
 
-    /// Sends the request again if the credentials have been replaced, or if the member needs its older form.
-    async fn send_with_fallbacks(
+    /// Sends the request again if its credentials are refused and have been replaced.
+    async fn send_with_current_credentials(
         &self,
         route: Route<'_>,
         request: &Request,
@@ -275,15 +275,16 @@ impl Client {
     ) -> Result<Stream, Error> {
         let (credentials, body) = (self.credentials(), || body.clone().map(Into::into));
         let sent_with = credentials.authorization_header();
-        let again = match self.send_and_record_attempt(route, request, body()).await {
-            Ok(stream) => return Ok(stream),
+        match self.send_and_record_attempt(route, request, body()).await {
             Err(error) if error.refuses_credentials() => {
                 Box::pin(credentials.read_again()).await;
-                (credentials.authorization_header() != sent_with).then(|| request.clone()).ok_or(error)?
+                if credentials.authorization_header() == sent_with {
+                    return Err(error);
+                }
             }
-            Err(error) => request.fallback_for_old_member(&error).ok_or(error)?,
-        };
-        self.send_and_record_attempt(route, &again, body()).await
+            outcome => return outcome,
+        }
+        self.send_and_record_attempt(route, request, body()).await
     }
 
     /// Sends a body that can be read only once to the endpoint that responded last.

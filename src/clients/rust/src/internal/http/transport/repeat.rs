@@ -66,7 +66,7 @@ impl Client {
         let attempt = |index: usize| async move {
             let sent = Instant::now();
             let outcome = async {
-                let stream = self.send_with_fallbacks(self.find_route(index), request, body.clone()).await?;
+                let stream = self.send_with_current_credentials(self.find_route(index), request, body.clone()).await?;
                 // Such reads can be large. On a slow link, a second download would only delay the first.
                 is_downloading.store(self.repeats_reads && request.read_only, Ordering::Relaxed);
                 Ok::<_, Error>(TimedAnswer {

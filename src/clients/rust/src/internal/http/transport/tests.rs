@@ -253,19 +253,6 @@ async fn only_idempotent_requests_are_retried_after_a_proxy_error() {
 }
 
 #[tokio::test]
-async fn a_member_without_name_encoding_gets_the_percent_encoded_name() {
-    let refusal =
-        "HTTP/1.1 400 x\r\nconnection: close\r\n\r\n{\"code\":\"invalid-parameter\",\"parameter\":\"name_encoding\"}";
-    let old = MockMember::start(&[MockAction::Respond(refusal), OK]);
-    build_client(&[&old.endpoint], FIVE_S)
-        .send(&Request::for_named_resource(Method::Post, "/v1/locks", "a/b", ""))
-        .await
-        .unwrap();
-    assert!(old.received_requests()[0].starts_with("POST /v1/locks/YS9i?name_encoding=base64url "));
-    assert!(old.received_requests()[1].starts_with("POST /v1/locks/a%2Fb "));
-}
-
-#[tokio::test]
 async fn a_stream_that_ends_cleanly_but_early_is_an_error() {
     for answer in ["HTTP/1.0 200 OK\r\ntenure-count: 2\r\n\r\n{}\n", "HTTP/1.0 200 OK\r\n\r\n{}\n{\"ke"] {
         let proxy = MockMember::start(&[MockAction::Respond(answer)]);
