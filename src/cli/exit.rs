@@ -126,7 +126,7 @@ impl CliError {
         match self {
             Self::Failed { hint, .. } => hint.clone(),
             Self::WithHint { hint, .. } => Some(hint.clone()),
-            Self::Client(error) => match (error, find_tls_problem(error)) {
+            Self::Client(error) => match (error, error.tls_problem()) {
                 (client::Error::Refused(problem), _) => hints::hint_for_problem(problem),
                 (_, Some(TlsProblem::Expired)) => Some(
                     "renew the member's certificate with `tenure cert issue --server NAME --san HOST` or at your \
@@ -141,7 +141,7 @@ impl CliError {
                      (TENURE_CERT) and --key (TENURE_KEY_FILE)"
                         .to_owned(),
                 ),
-                _ if client::is_redirect(error) => {
+                (client::Error::Redirected { .. }, _) => {
                     Some("the endpoints come from --endpoints, TENURE_ENDPOINTS or your context".to_owned())
                 }
                 (_, Some(TlsProblem::NotTls)) => {
@@ -166,30 +166,17 @@ pub(crate) fn status_to_exit_code(status: ExitStatus) -> u8 {
     status.code().or(signalled).and_then(|code| u8::try_from(code).ok()).unwrap_or(u8::MAX)
 }
 
-/// Returns why no TLS connection was made, if that is what failed.
-pub(crate) fn find_tls_problem(error: &client::Error) -> Option<TlsProblem> {
-    match error {
-        client::Error::Unreachable { message, .. } | client::Error::Insecure { message, .. } => {
-            TlsProblem::from_message(message)
-        }
-        _ => None,
-    }
-}
-
-/// Whether nothing answered at the endpoint. A failed TLS handshake or a redirect means that something runs there.
-pub(crate) fn is_member_down(error: &client::Error) -> bool {
-    matches!(error, client::Error::Unreachable { .. })
-        && find_tls_problem(error).is_none()
-        && !client::is_redirect(error)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
     fn unreachable_error() -> CliError {
-        client::Error::Unreachable { endpoint: "http://h:1".to_owned(), message: "Connection refused".to_owned() }
-            .into()
+        client::Error::Unreachable {
+            endpoint: "http://h:1".to_owned(),
+            message: "Connection refused".to_owned(),
+            tls: None,
+        }
+        .into()
     }
 
     #[test]

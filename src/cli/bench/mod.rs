@@ -23,7 +23,7 @@ use super::args::{BenchCommand, BenchLoop};
 use super::exit::CliError;
 use super::output::Mode;
 use super::session::Session;
-use crate::client::{Client, Method, Request, is_redirect};
+use crate::client::{Client, Error, Method, Request};
 use crate::env::{Entropy as _, SystemEntropy};
 use futures_util::future::join_all;
 use keys::FILL_TXN_KEYS;
@@ -65,7 +65,7 @@ pub(crate) fn run(command: &BenchCommand, mut session: Session) -> Result<(), Cl
 async fn reject_redirects(client: &Client) -> Result<(), CliError> {
     let request = Request::new(Method::Get, "/version");
     let answers = join_all(client.endpoints().iter().map(|endpoint| client.send_to(endpoint, &request))).await;
-    let redirect = answers.into_iter().filter_map(Result::err).find(is_redirect);
+    let redirect = answers.into_iter().filter_map(Result::err).find(|error| matches!(error, Error::Redirected { .. }));
     redirect.map_or(Ok(()), |error| Err(error.into()))
 }
 

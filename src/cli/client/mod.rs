@@ -5,15 +5,12 @@
 //! connections may use reqwest (`tests/tidy` checks this). It must not know the service, the state machine, terminals
 //! or exit codes.
 
-mod compat;
 mod curl;
 pub(crate) mod direct;
 pub mod etcd;
 pub mod oidc;
 pub(crate) mod replies;
 
-#[doc(hidden)]
-pub use crate::client::compat::client::*;
 pub use crate::model::quote;
 pub use curl::curl_line;
 #[doc(inline)]
@@ -22,7 +19,4 @@ pub use tenure_client::internal::http::{
     ReconnectingWatch, Request, Stream, TextOrBase64, Upload, WatchEvent, WatchUpdate, bytes_to_json_field,
     encode_component, encode_key_path,
 };
-pub(crate) use tenure_client::internal::http::{
-    attach_message, check_credentials_allowed, follow_tls_files, format_api_duration, format_endpoint_argument,
-    is_local_host, is_redirect, keep_serving, repeat_reads, should_retry, without_namespace,
-};
+pub(crate) use tenure_client::internal::http::{check_credentials_allowed, format_api_duration, is_local_host};

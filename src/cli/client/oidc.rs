@@ -4,8 +4,6 @@
 //! Invariant: tokens and device codes never appear in messages, and never leave this host unencrypted.
 
 use super::{Error, encode_component, is_local_host};
-#[doc(hidden)]
-pub use crate::client::compat::client_oidc::*;
 use crate::net::root_cause;
 use crate::net::tls::{ClientFiles, ClientTls};
 use base64::Engine as _;

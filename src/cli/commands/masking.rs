@@ -15,7 +15,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 pub(super) const MASK: &str = "(secret)";
-pub(super) const TENURE_SECRETS: &str = "Tenure-Secrets";
+const TENURE_SECRETS: &str = "Tenure-Secrets";
 /// Each takes a request.
 const COPIES_CHECKED_MAX: usize = 100;
 const HIDDEN_VALUE_BYTES_MIN: usize = 4;
@@ -40,22 +40,13 @@ impl Reveal {
     }
 }
 
-#[derive(Debug, Default, Deserialize)]
-#[serde(default)]
-pub(super) struct MarkedEntry {
-    #[serde(flatten)]
-    pub(super) entry: Entry,
-    #[serde(rename = "secret")]
-    pub(super) is_secret: bool,
-}
-
 /// An item of the plan of an apply or a revert.
 #[derive(Debug, Deserialize)]
 struct PlannedChange {
     #[serde(flatten)]
     name: Entry,
-    before: Option<MarkedEntry>,
-    after: Option<MarkedEntry>,
+    before: Option<Entry>,
+    after: Option<Entry>,
 }
 
 /// The secret values that a plan would replace, delete or write, by their keys.

@@ -60,8 +60,7 @@ mod tests {
     fn chosen_encoding_is_used_and_a_guess_is_reported() {
         let decode = |bytes: &[u8], name: &str| {
             let mut warning = String::new();
-            let text =
-                decode_text(bytes, Some(Form::Properties), parse_encoding(name).ok(), |text| warning = text);
+            let text = decode_text(bytes, Some(Form::Properties), parse_encoding(name).ok(), |text| warning = text);
             text.map(|text| (text, warning))
         };
         let city = Ok(("\n\u{5317}\u{4eac}".to_owned(), String::new()));

@@ -60,7 +60,7 @@ pub(crate) fn format_problem_json(failure: &CliError) -> String {
     let (code, applied) = match failure {
         CliError::Client(error) => match error {
             client::Error::Refused(_) => ("unexpected-answer", applied_field_text(error)),
-            client::Error::Unreachable { .. } => ("unreachable", "no"),
+            client::Error::Unreachable { .. } | client::Error::Redirected { .. } => ("unreachable", "no"),
             client::Error::Insecure { .. } => ("insecure", "no"),
             client::Error::NoAnswer { .. } => ("no-answer", "no"),
             client::Error::Lost { .. } => ("outcome-unknown", "unknown"),
@@ -102,7 +102,8 @@ mod tests {
     use super::*;
 
     fn unreachable_error() -> CliError {
-        client::Error::Unreachable { endpoint: "http://h:1".into(), message: "Connection refused".into() }.into()
+        client::Error::Unreachable { endpoint: "http://h:1".into(), message: "Connection refused".into(), tls: None }
+            .into()
     }
 
     #[test]

@@ -10,7 +10,7 @@ use rustix::termios::{LocalModes, OptionalActions, SpecialCodeIndex, Termios, tc
 use std::fs::File;
 use std::io::{ErrorKind, Write as _};
 use std::path::{Path, PathBuf};
-use tenure_client::internal::http::{follow_password_file, read_token_file, trim_file_password};
+use tenure_client::internal::http::trim_file_password;
 use tenure_dial::files::read_text_from;
 
 /// Input limit for a password. It is more than the server accepts.
@@ -35,7 +35,7 @@ pub(crate) fn resolve_credentials(
         return if has_others {
             ambiguous("--token-file and --user, --token or --password-file")
         } else {
-            Ok(read_token_file(file)?)
+            Ok(Credentials::from_token_file(file)?)
         };
     }
     if let Some(token) = &global.token {
@@ -61,10 +61,11 @@ pub(crate) fn resolve_credentials(
     if global.curl {
         return Ok(Credentials::from_user_name(user_name_part(user)));
     }
-    let Login { name, password } = read_login(user, file.as_deref(), "--password-file FILE, or as --user NAME:PASSWORD")?;
+    let Login { name, password } =
+        read_login(user, file.as_deref(), "--password-file FILE, or as --user NAME:PASSWORD")?;
     let credentials = Credentials::from_password(&name, &password)?;
     Ok(match &file {
-        Some(file) => follow_password_file(credentials, file),
+        Some(file) => credentials.follow_password_file(file),
         None => credentials,
     })
 }

@@ -5,7 +5,7 @@
 
 use super::context::{self, Context};
 use crate::args::{Command, Global};
-use crate::client::{Endpoint, format_endpoint_argument};
+use crate::client::Endpoint;
 use crate::model::namespace::DEFAULT_NAME;
 use crate::model::quote;
 use crate::net::tls::ClientFiles;
@@ -94,7 +94,7 @@ impl Destination {
         namespace: Option<&str>,
     ) -> Self {
         let is_named = global.endpoints.is_some() || context.endpoints.is_some();
-        let urls = is_named.then(|| endpoints.iter().map(format_endpoint_argument).collect::<Vec<_>>().join(","));
+        let urls = is_named.then(|| endpoints.iter().map(Endpoint::as_argument).collect::<Vec<_>>().join(","));
 
         // A context that the user typed brings its own credentials. Any other may have changed by the next command.
         let typed_context = context.name.as_ref().filter(|_| global.is_context_typed);

@@ -17,7 +17,6 @@ use std::fs::File;
 use std::io::ErrorKind;
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
-use tenure_client::internal::http::follow_saved_login;
 use tenure_dial::internal::replace_file;
 
 type Logins = BTreeMap<String, Login>;
@@ -112,7 +111,7 @@ pub(crate) fn load_credentials(wanted: LoginScope<'_>) -> Result<Credentials, Cl
         let Some(first) = read_credentials(scope)? else { continue };
         // After a refusal, there is no fallback. Otherwise a logout would give a running command the cluster's login.
         let (endpoints, namespace) = (scope.endpoints.to_vec(), scope.namespace.map(str::to_owned));
-        return Ok(follow_saved_login(first, move || {
+        return Ok(first.follow_saved_login(move || {
             read_credentials(LoginScope { endpoints: &endpoints, namespace: namespace.as_deref() }).ok()?
         }));
     }

@@ -11,8 +11,7 @@ use super::args::{Global, ReadFrom, Retry};
 use super::exit::{CliError, DENIED};
 use super::output::{Mode, Printer, escape_multiline};
 use crate::client::{
-    Answer, Client, Credentials, Endpoint, Options, Request, Stream, attach_message, check_credentials_allowed,
-    curl_line, follow_tls_files,
+    Answer, Client, Credentials, Endpoint, Options, Request, Stream, check_credentials_allowed, curl_line,
 };
 use crate::net::tls::ClientFiles;
 use crate::node::config::parse;
@@ -21,7 +20,6 @@ use serde::de::DeserializeOwned;
 use std::io::Write as _;
 use std::path::PathBuf;
 use std::time::Duration;
-use tenure_client::internal::http::redirect_warnings;
 use tenure_dial::internal::Backoff;
 
 const DEFAULT_ENDPOINT: &str = "127.0.0.1:2379";
@@ -97,9 +95,9 @@ impl Session {
             credentials,
             namespace,
         };
-        let client = attach_message(follow_tls_files(Client::new(options)?, &files), global.message.as_deref());
+        let client = Client::new(options)?.follow_tls_files(&files).with_message(global.message.as_deref());
         Ok(Self {
-            client: redirect_warnings(client, print_warning),
+            client: client.redirect_warnings(print_warning),
             out: Printer::new(global.color),
             mode: global.output.or(context.output).unwrap_or_default(),
             timeout: timeout.unwrap_or(DEFAULT_TIMEOUT),

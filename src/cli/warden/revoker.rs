@@ -3,7 +3,7 @@
 
 use super::protocol::{Order, Revocation, send_message};
 use super::{WrappedCommand, build_warden_command};
-use crate::client::{Client, Credentials, Endpoint, Error, Options, format_endpoint_argument};
+use crate::client::{Client, Credentials, Endpoint, Error, Options};
 use crate::net::tls::ClientFiles;
 use crate::session::credentials::read_login;
 use crate::session::print_warning;
@@ -12,7 +12,6 @@ use std::os::unix::net::UnixStream;
 use std::path::PathBuf;
 use std::process::Stdio;
 use std::time::Duration;
-use tenure_client::internal::http::read_token_file;
 use tenure_client::internal::lease::revoke;
 
 /// Long enough for an election. A much later revoke might hit a new lease with the same id.
@@ -44,7 +43,7 @@ impl Revoker {
     /// Replaces the lease to revoke.
     pub(crate) fn set_lease(&self, id: &str) {
         self.send(Some(Revocation {
-            endpoints: self.client.endpoints().iter().map(format_endpoint_argument).map(str::to_owned).collect(),
+            endpoints: self.client.endpoints().iter().map(Endpoint::as_argument).map(str::to_owned).collect(),
             namespace: self.client.namespace().map(str::to_owned),
             authorization: self.client.credentials().authorization().map(str::to_owned),
             lease: id.to_owned(),
@@ -84,7 +83,9 @@ pub(super) async fn revoke_lease(revocation: &Revocation) -> Result<(), Error> {
             Err(error) if error.has_code("unauthenticated") && replacement.is_some() => {
                 authorization = replacement.take().and_then(|found| found.authorization().map(str::to_owned));
             }
-            Err(error) if error.is_transient() && !matches!(error, Error::Unreachable { .. }) => {
+            Err(error)
+                if error.is_transient() && !matches!(error, Error::Unreachable { .. } | Error::Redirected { .. }) =>
+            {
                 tokio::time::sleep(RETRY_DELAY).await;
             }
             outcome => return outcome,
@@ -96,7 +97,7 @@ pub(super) async fn revoke_lease(revocation: &Revocation) -> Result<(), Error> {
 fn read_credentials_file() -> Option<Credentials> {
     let find_file = |variable| std::env::var_os(variable).map(PathBuf::from).filter(|path| path.is_file());
     if let Some(file) = find_file("TENURE_TOKEN_FILE") {
-        return read_token_file(&file).ok();
+        return Credentials::from_token_file(&file).ok();
     }
     let login = read_login(&std::env::var("TENURE_USER").ok()?, Some(&find_file("TENURE_PASSWORD_FILE")?), "").ok()?;
     Credentials::from_password(&login.name, &login.password).ok()

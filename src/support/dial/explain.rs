@@ -6,9 +6,6 @@ use rustls::{AlertDescription, CertRevocationListError, CertificateError, Error,
 use std::error::Error as StdError;
 use std::io;
 
-/// How the description of an expired certificate begins. Dates follow.
-pub(crate) const EXPIRED: &str = "the certificate expired on";
-
 /// Explains a TLS error. Returns `None` for other errors.
 #[must_use]
 pub fn explain(error: &(dyn StdError + 'static)) -> Option<String> {
@@ -91,7 +88,11 @@ fn describe_certificate_error(error: &CertificateError) -> String {
     let at = |seconds: u64| format_unix_seconds(i64::try_from(seconds).unwrap_or(i64::MAX));
     match error {
         CertificateError::ExpiredContext { time, not_after } => {
-            format!("{EXPIRED} {}; the clock here says {}", at(not_after.as_secs()), at(time.as_secs()))
+            format!(
+                "the certificate expired on {}; the clock here says {}",
+                at(not_after.as_secs()),
+                at(time.as_secs())
+            )
         }
         CertificateError::NotValidYetContext { time, not_before } => format!(
             "the certificate is not valid before {}; the clock here says {}; check that it is correct",

@@ -11,8 +11,6 @@ mod cause;
 #[cfg(feature = "program")]
 mod certificate_fields;
 mod client;
-#[cfg(feature = "program")]
-mod compat;
 #[cfg(feature = "p521")]
 mod curves;
 mod der;
@@ -20,7 +18,6 @@ mod explain;
 pub mod files;
 #[doc(hidden)]
 pub mod internal;
-mod renamed_methods;
 mod trust;
 #[cfg(feature = "program")]
 mod wire;

@@ -24,8 +24,6 @@ mod load;
 mod login;
 pub mod pb;
 
-#[doc(hidden)]
-pub use crate::client::compat::client_etcd::*;
 pub use changes::{Change, Changes};
 pub use load::{KeepAliveStream, RangeQuery, RangeSummary, SwapOutcome, Watches};
 pub use login::Login;

@@ -4,7 +4,7 @@
 //! endpoints that it was saved for. It prints `logged out` only if no password or token in use is left valid.
 
 use crate::args::Global;
-use crate::client::{Credentials, Method, Request, format_endpoint_argument, quote};
+use crate::client::{Credentials, Endpoint, Method, Request, quote};
 use crate::exit::CliError;
 use crate::runtime::block_on;
 use crate::session::credentials::find_configured_user;
@@ -77,7 +77,7 @@ fn end_logins(session: &mut Session, global: &Global) -> Result<(), CliError> {
 /// Deletes a saved login, and returns whether its token is now invalid.
 fn end_saved_login(global: &Global, saved: &SavedLogin) -> Result<bool, CliError> {
     let global = Global {
-        endpoints: Some(saved.endpoints.iter().map(format_endpoint_argument).map(str::to_owned).collect()),
+        endpoints: Some(saved.endpoints.iter().map(Endpoint::as_argument).map(str::to_owned).collect()),
         // An empty name turns off the context's namespace, in which the user may have no rights.
         namespace: Some(saved.namespace.clone().unwrap_or_default()),
         ..global.clone()

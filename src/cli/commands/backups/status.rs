@@ -6,7 +6,7 @@ use crate::client::replies::BackupStatus;
 use crate::client::{Method, Request};
 use crate::commands::listing::format_count;
 use crate::env::format_timestamp;
-use crate::exit::{CliError, is_member_down};
+use crate::exit::CliError;
 use crate::internal::{ImageStatus, Period, Restorable, TimelineStatus, describe_location};
 use crate::node::backups::Place;
 use crate::output::units::{format_duration_ms, format_size};
@@ -32,7 +32,7 @@ pub(super) fn choose_location<'a>(args: &'a OwnBackups, status: &'a BackupStatus
 
 fn suggest_naming_location(error: CliError) -> CliError {
     match &error {
-        CliError::Client(cause) if is_member_down(cause) => {
+        CliError::Client(cause) if cause.is_member_down() => {
             error.with_hint("to list the backups without a running member, name their location with --from".to_owned())
         }
         _ => error,

@@ -6,7 +6,7 @@ use crate::client::replies::{Caller, Compaction, NamespaceList};
 use crate::client::{Answer, Endpoint, Error, Method, Request, format_api_duration};
 use crate::commands::access::auth::WHOAMI;
 use crate::commands::access::tokens::try_get;
-use crate::exit::{self, CliError, is_member_down};
+use crate::exit::{self, CliError};
 use crate::output::units::{format_duration_ms, format_size};
 use crate::output::{Mode, escape_bytes};
 use crate::session::{Session, print_note};
@@ -74,7 +74,7 @@ async fn send_to_each_endpoint(session: &Session, request: &Request) -> Vec<Repl
 fn fail_on_first_error(answers: Vec<Reply>) -> Result<(), CliError> {
     let (has_several, has_answer) = (answers.len() > 1, answers.iter().any(|reply| reply.answer.is_ok()));
     let Some(error) = answers.into_iter().find_map(|reply| reply.answer.err()) else { return Ok(()) };
-    if !(has_several && is_member_down(&error)) {
+    if !(has_several && error.is_member_down()) {
         return Err(error.into());
     }
     // The usual hint suggests `tenure serve`, which would start an empty store at a member's address.

@@ -6,7 +6,7 @@ use crate::client::{Answer, Entry};
 use crate::commands::history::versions::print_diff;
 use crate::commands::keys::write::{ask_confirmation, can_prompt};
 use crate::commands::listing::format_count;
-use crate::commands::masking::{MASK, MarkedEntry, mask_change, note_unmarked_copy};
+use crate::commands::masking::{MASK, mask_change, note_unmarked_copy};
 use crate::exit::{self, CliError};
 use crate::internal::is_type_hint;
 use crate::output::units::format_size;
@@ -51,8 +51,8 @@ pub(super) struct Change {
     /// Only its key is set.
     #[serde(flatten)]
     name: Entry,
-    before: Option<MarkedEntry>,
-    after: Option<MarkedEntry>,
+    before: Option<Entry>,
+    after: Option<Entry>,
     /// This field and those below describe the write of `before`.
     revision: Option<i64>,
     at: Option<String>,
@@ -110,8 +110,7 @@ fn format_inline(entry: &Entry, is_terminal: bool) -> Option<String> {
 impl Change {
     fn print(&self, out: &mut Printer, width: usize) -> Result<(), CliError> {
         let is_secret = self.after.as_ref().is_some_and(|after| after.is_secret);
-        let [before, after] = [&self.before, &self.after].map(|side| side.as_ref().map(|marked| &marked.entry));
-        let (sign, style, values) = match (before, after) {
+        let (sign, style, values) = match (&self.before, &self.after) {
             (_, None) => ('-', Style::new().red(), Some(String::new())),
             (None, _) if is_secret => ('+', Style::new().green(), Some(MASK.to_owned())),
             _ if is_secret => ('~', Style::new().yellow(), Some(MASK.to_owned())),

@@ -71,7 +71,8 @@ pub(super) async fn read_sources(
             let message = format!("cannot read {shown}: {}", error.message());
             error.with_message(message)
         })?;
-        (secret_keys, revision) = (page.secret_keys, args.from_revision.or(Some(page.revision)));
+        secret_keys = page.items.iter().filter(|entry| entry.is_secret).map(Entry::key_bytes).collect();
+        revision = args.from_revision.or(Some(page.revision));
         promoted = page.items.into_iter().map(|entry| (entry.key_bytes(), entry.into())).collect();
         check(&shown, &promoted)?;
     }

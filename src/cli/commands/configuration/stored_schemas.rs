@@ -38,9 +38,7 @@ pub(crate) async fn fetch_prefix_schema(
         Ok::<_, CliError>(schema.map(|schema| PrefixSchema::new(schema, prefix[scope.len()..].to_owned())))
     };
     match fetch.await {
-        Err(error) if [NOT_FOUND, DENIED].contains(&error.exit_code()) => {
-            Ok(PrefixSchema::default())
-        }
+        Err(error) if [NOT_FOUND, DENIED].contains(&error.exit_code()) => Ok(PrefixSchema::default()),
         fetched => fetched.map(Option::unwrap_or_default),
     }
 }

@@ -9,7 +9,7 @@ use super::write::{format_key_count, print_dry_run};
 use crate::args::CopyArgs;
 use crate::client::replies::WriteResult;
 use crate::client::{Entry, Error, Method, Request, bytes_to_json_field, quote};
-use crate::commands::masking::{MarkedEntry, hide_copied_values, mark_secrets, warn_about_unmarked_copy};
+use crate::commands::masking::{hide_copied_values, mark_secrets, warn_about_unmarked_copy};
 use crate::exit::{CONDITION_FAILED, CliError, NOT_FOUND, OTHER, OUTCOME_UNKNOWN};
 use crate::model::KeyRange;
 use crate::model::limits::{REQUEST_BYTES_CEILING, REVERT_KEYS_MAX, TXN_OPS_MAX};
@@ -34,14 +34,13 @@ struct Source {
     entries: Vec<Entry>,
     /// The revision at which a tree was read.
     seen: i64,
-    secret_keys: BTreeSet<Vec<u8>>,
 }
 
 pub(crate) async fn copy_or_move(session: &mut Session, args: &CopyArgs, action: Action) -> Result<(), CliError> {
     let mode = session.mode.require_one_of(Mode::WITH_VALUE)?;
     session.reject_curl(if action == Action::Copy { "cp" } else { "mv" })?;
     let plan = Plan::new(args, action)?;
-    let Source { entries, seen, secret_keys } = match plan.is_tree() {
+    let Source { entries, seen } = match plan.is_tree() {
         true => read_tree(session, &plan).await?,
         false => read_key(session, &plan).await?,
     };
@@ -61,9 +60,10 @@ pub(crate) async fn copy_or_move(session: &mut Session, args: &CopyArgs, action:
             session.client.send(&prepare(request)).await
         }
     };
-    let sent = if secret_keys.is_empty() { sent } else { sent.map_err(hide_copied_values) };
+    let secrets = || entries.iter().filter(|entry| entry.is_secret);
+    let sent = if secrets().next().is_some() { sent.map_err(hide_copied_values) } else { sent };
     let answer = sent.map_err(|error| plan.explain_txn_error(error))?;
-    warn_about_unmarked_copy(session, secret_keys.iter().map(|key| plan.rename(key))).await;
+    warn_about_unmarked_copy(session, secrets().map(|entry| plan.rename(&entry.key_bytes()))).await;
     if args.trial.dry_run {
         return print_dry_run(session, mode, &answer);
     }
@@ -81,14 +81,7 @@ pub(crate) async fn copy_or_move(session: &mut Session, args: &CopyArgs, action:
 async fn read_key(session: &mut Session, plan: &Plan<'_>) -> Result<Source, CliError> {
     let request = Request::for_key(Method::Get, "/v1/kv/", plan.source).with("format", "json");
     match session.client.send(&mark_secrets(request)).await {
-        Ok(answer) => {
-            let MarkedEntry { entry, is_secret } = answer.json()?;
-            Ok(Source {
-                secret_keys: is_secret.then(|| entry.key_bytes()).into_iter().collect(),
-                entries: vec![entry],
-                seen: 0,
-            })
-        }
+        Ok(answer) => Ok(Source { entries: vec![answer.json()?], seen: 0 }),
         Err(error) if error.has_code("key-not-found") => {
             let tree = quote(&[plan.source, b"/"].concat());
             Err(CliError::from(error)
@@ -129,12 +122,11 @@ async fn read_tree(session: &mut Session, plan: &Plan<'_>) -> Result<Source, Cli
     let keys_max = if plan.action == Action::Move { REVERT_KEYS_MAX / 2 } else { REVERT_KEYS_MAX };
     let listing = Request::new(Method::Get, "/v1/kv").with("prefix", plan.source);
     let mut pager = Pager::new(mark_secrets(listing.clone()));
-    let (mut entries, mut bytes, mut seen, mut secret_keys) = (Vec::new(), 0, 0, BTreeSet::new());
+    let (mut entries, mut bytes, mut seen) = (Vec::new(), 0, 0);
     while let Some(page) = pager.next_page(session).await? {
         bytes += page.items.iter().map(Entry::value_len).sum::<u64>();
         entries.extend(page.items);
         seen = page.revision;
-        secret_keys.extend(page.secret_keys);
         if entries.len() > keys_max {
             let request = listing.flag("count_only", true).with("revision", page.revision.to_string());
             let count = session.send(&request).await?.json::<Page>()?.count.unwrap_or_default();
@@ -147,7 +139,7 @@ async fn read_tree(session: &mut Session, plan: &Plan<'_>) -> Result<Source, Cli
     if entries.is_empty() {
         return Err(CliError::new(NOT_FOUND, format!("no key begins with {}", escape_bytes(plan.source))));
     }
-    Ok(Source { entries, seen, secret_keys })
+    Ok(Source { entries, seen })
 }
 
 #[derive(Debug)]

@@ -1,13 +1,10 @@
 //! Reads a listing page by page, all at the revision of the first page.
 
-use crate::client::replies::Items;
 use crate::client::{Entry, Request, TextOrBase64};
 use crate::commands::listing::format_count;
-use crate::commands::masking::{MarkedEntry, TENURE_SECRETS};
 use crate::exit::CliError;
 use crate::session::{Session, print_note};
 use serde::Deserialize;
-use std::collections::BTreeSet;
 
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
@@ -19,9 +16,6 @@ pub(in crate::commands) struct Page {
     pub(in crate::commands) count: Option<u64>,
     more: bool,
     next: Option<String>,
-    /// Filled only if the request asks for marks. `Entry` is a released type, so it cannot carry one.
-    #[serde(skip)]
-    pub(in crate::commands) secret_keys: BTreeSet<Vec<u8>>,
 }
 
 impl Page {
@@ -58,7 +52,6 @@ impl Pager {
         while let Some(page) = self.next_page(session).await? {
             all.revision = page.revision;
             all.items.extend(page.items);
-            all.secret_keys.extend(page.secret_keys);
         }
         Ok(all)
     }
@@ -67,12 +60,7 @@ impl Pager {
         if self.ended {
             return Ok(None);
         }
-        let answer = session.send(&self.request).await?;
-        let mut page: Page = answer.json()?;
-        if self.request.headers.iter().any(|(name, _)| *name == TENURE_SECRETS) {
-            let marked = answer.json::<Items<MarkedEntry>>()?.items.into_iter().filter(|item| item.is_secret);
-            page.secret_keys = marked.map(|item| item.entry.key_bytes()).collect();
-        }
+        let page: Page = session.send(&self.request).await?.json()?;
         match &page.next {
             Some(cursor) if page.more => self.request = self.request.clone().with("cursor", cursor),
             _ => self.ended = true,

@@ -114,7 +114,7 @@ async fn wait_for_key(client: &Client, request: &Request, wait: Duration) -> Res
         };
         let Err(error) = result else { return result };
         let waited = host_time().saturating_sub(began);
-        was_connected |= waited > WAIT_MARGIN || !matches!(error, Error::Unreachable { .. } | Error::Insecure { .. });
+        was_connected |= waited > WAIT_MARGIN || !error.is_undelivered();
         match error.kind() {
             Kind::Unavailable if was_connected => tokio::time::sleep(RECONNECT_AFTER).await,
             Kind::NotFound if waited + WAIT_MARGIN > WAIT_STEP => {}
@@ -215,11 +215,10 @@ async fn export_configuration(session: &mut Session, args: &Get, prefix: &[u8]) 
         if page.items.is_empty() {
             print_warning(&describe_empty_prefix(prefix));
         }
-        let text = write_manifest(name, &page.items, prefix, &page.secret_keys, print_warning)?;
+        let text = write_manifest(name, &page.items, prefix, print_warning)?;
         return session.out.print_value(text.as_bytes());
     }
-    let keys = page.items.iter().map(Entry::key_bytes);
-    warn_about_secrets("the output contains", keys.filter(|key| page.secret_keys.contains(key)));
+    warn_about_secrets("the output contains", page.items.iter().filter(|entry| entry.is_secret).map(Entry::key_bytes));
     let schema = fetch_prefix_schema(session, prefix, read.stale).await?;
     let tree = Nested::from_entries(&page.items, prefix, &schema)?;
     let text = if mode == Mode::Json { tree.to_json_text()? } else { tree.to_yaml() };

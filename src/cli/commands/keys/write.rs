@@ -13,11 +13,11 @@ use crate::formats::FILE_BYTES_MAX;
 use crate::output::{Mode, escape_bytes};
 use crate::session::{Session, print_note, print_warning, with_idempotency_key};
 use serde::Deserialize;
-use tenure_dial::files::{read_text, read_text_from};
 use serde_json::Value;
 use std::ffi::OsStr;
 use std::io::{BufRead as _, IsTerminal as _, Write as _};
 use std::os::unix::ffi::OsStrExt as _;
+use tenure_dial::files::{read_text, read_text_from};
 
 #[derive(Debug, Deserialize)]
 struct PutResult {

@@ -4,7 +4,7 @@ use super::record::{Cause, Failure, View};
 use super::registry::fetch_view;
 use super::status::{Peer, State};
 use super::verdict::{Question, Verdict, judge};
-use crate::client::{Client, Error, Method, Request, quote, should_retry};
+use crate::client::{Client, Error, Method, Request, quote};
 use crate::commands::keys::follow::{Followed, find_last_change};
 use crate::commands::keys::pages::Pager;
 use crate::commands::listing::format_count;
@@ -35,7 +35,7 @@ pub(in crate::commands) async fn wait_for_rollout(
     let wait = async {
         let question = loop {
             match build_question(session, change).await {
-                Err(CliError::Client(error)) if error.is_transient() || should_retry(&session.client, &error) => {
+                Err(CliError::Client(error)) if error.is_transient() || session.client.should_retry(&error) => {
                     tokio::time::sleep(POLL_INTERVAL).await
                 }
                 found => break found?,
@@ -84,7 +84,7 @@ async fn follow(client: &Client, service: &str, question: Question<'_>, progress
     let (revision, mut last_without_doubt) = (question.revision, host_time());
     loop {
         let view = match fetch_view(client, service).await {
-            Err(error) if error.is_transient() || should_retry(client, &error) => {
+            Err(error) if error.is_transient() || client.should_retry(&error) => {
                 report(progress, format!("cannot read the instances: {error}"));
                 tokio::time::sleep(POLL_INTERVAL).await;
                 last_without_doubt = host_time();

@@ -80,7 +80,8 @@ pub(in crate::commands) async fn fetch_stand_ins(
     service: Option<&str>,
     revision: Option<i64>,
 ) -> Result<Vec<Instance>, Error> {
-    let list: AbsentList = client.send(&build_request(service).with_optional_param("revision", revision)).await?.json()?;
+    let list: AbsentList =
+        client.send(&build_request(service).with_optional_param("revision", revision)).await?.json()?;
     Ok(list.absent.chunk_by(|one, next| one["name"] == next["name"]).flat_map(choose_stand_ins).collect())
 }
 

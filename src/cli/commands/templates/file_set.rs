@@ -8,7 +8,7 @@ use crate::client::Entry;
 use crate::exit::CliError;
 use crate::formats::nested::is_folder_marker;
 use crate::output::escape_bytes;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
@@ -30,12 +30,7 @@ pub(super) struct FileData {
 pub(super) struct FileSet(pub(super) BTreeMap<PathBuf, FileData>);
 
 impl FileSet {
-    pub(super) fn from_entries(
-        entries: &[Entry],
-        prefix: &str,
-        secret_keys: &BTreeSet<Vec<u8>>,
-        mode: Option<u32>,
-    ) -> Result<Self, CliError> {
+    pub(super) fn from_entries(entries: &[Entry], prefix: &str, mode: Option<u32>) -> Result<Self, CliError> {
         let mut files = BTreeMap::new();
         for entry in entries.iter().filter(|entry| !is_folder_marker(entry)) {
             let key = entry.key_bytes();
@@ -46,7 +41,7 @@ impl FileSet {
                 let folder = escape_bytes(folder.as_os_str().as_bytes());
                 return Err(refuse(&format!("its folder {prefix}{folder} is a key too")));
             }
-            let mode = if secret_keys.contains(&key) { SECRET_MODE } else { mode.unwrap_or(DEFAULT_MODE) };
+            let mode = if entry.is_secret { SECRET_MODE } else { mode.unwrap_or(DEFAULT_MODE) };
             files.insert(path.to_owned(), FileData { mode, contents: entry.value_bytes() });
         }
         Ok(Self(files))

@@ -14,7 +14,6 @@ mod target;
 use super::keys::follow::RETRY_DELAY;
 use super::rolling::{Beginning, Change, Fleet, Program, Setback, Source, Version};
 use crate::args::{Delivery, Render};
-use crate::client::{keep_serving, repeat_reads};
 use crate::exit::CliError;
 use crate::session::{Session, print_note};
 use crate::signals::{Signals, signal_exit_code};
@@ -37,7 +36,7 @@ pub(crate) async fn render(session: &mut Session, args: &Render) -> Result<(), C
         (None, _) => return Err(CliError::Usage("--prefix must end in a slash, as in shop/".to_owned())),
     };
     session.reject_curl("render")?;
-    keep_serving(&mut session.client);
+    session.client.keep_serving();
     deliver(session, &RenderJob { input, services: &[], label: "render" }, &args.delivery).await
 }
 
@@ -51,7 +50,7 @@ pub(super) async fn render_services(
 }
 
 async fn deliver(session: &mut Session, job: &RenderJob<'_>, args: &Delivery) -> Result<(), CliError> {
-    repeat_reads(&mut session.client);
+    session.client.repeat_reads();
     let fleet = Fleet::new(&args.rollout, job.label, &session.client)?;
     let mut renderer = Renderer::new(session, job, args);
     let Some(file) = &args.to else {

@@ -6,7 +6,7 @@
 use super::file_set::FileSet;
 use super::jinja::{self, KeyData, Lookup, Rendering};
 use crate::args::Delivery;
-use crate::client::{Entry, Error, Method, Request, should_retry};
+use crate::client::{Entry, Error, Method, Request};
 use crate::commands::configuration::stored_schemas::fetch_prefix_schema;
 use crate::commands::keys::follow::{Followed, LastChange, find_last_change, wait_for_changes_to_settle};
 use crate::commands::keys::pages::{Page, Pager};
@@ -92,7 +92,7 @@ impl<'a> Renderer<'a> {
     }
 
     pub(super) fn should_retry(&self, error: &Error) -> bool {
-        error.is_transient() || should_retry(&self.session.client, error)
+        error.is_transient() || self.session.client.should_retry(error)
     }
 
     /// Renders the present template with the keys as they were at a revision.
@@ -117,7 +117,7 @@ impl<'a> Renderer<'a> {
             Request::new(Method::Get, "/v1/kv").with_optional_param("revision", revision).with("prefix", prefix);
         let page = Pager::new(mark_secrets(request)).read_all(self.session).await?;
         self.reading.record_page(revision, ("prefix", prefix.to_owned()), &page);
-        let files = FileSet::from_entries(&page.items, prefix, &page.secret_keys, self.args.mode)?;
+        let files = FileSet::from_entries(&page.items, prefix, self.args.mode)?;
         if files.0.len() < self.args.at_least {
             let count = format_count(files.0.len() as u64, "key", "keys");
             return Err(CliError::other(format!("{prefix} has {count}, but needs at least {}", self.args.at_least)));
@@ -170,7 +170,7 @@ impl<'a> Renderer<'a> {
             _ => PrefixSchema::default(),
         };
         self.reading.record_page(revision, (parameter, name), &page);
-        let secrets = page.items.iter().filter(|entry| page.secret_keys.contains(&entry.key_bytes()));
+        let secrets = page.items.iter().filter(|entry| entry.is_secret);
         self.reading.secret_values.extend(secrets.filter_map(|entry| entry.value.clone()));
         for entry in &mut page.items {
             self.reading.notes.extend(match &lookup {

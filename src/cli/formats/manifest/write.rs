@@ -8,7 +8,7 @@ use crate::formats::render::quote_for_yaml;
 use crate::output::escape_bytes;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 /// The most data that Kubernetes allows in one object.
 const DATA_BYTES_MAX: usize = 1 << 20;
@@ -31,7 +31,6 @@ pub(crate) fn write_manifest(
     name: &str,
     entries: &[Entry],
     prefix: &[u8],
-    secret_keys: &BTreeSet<Vec<u8>>,
     warn: impl Fn(&str),
 ) -> Result<String, CliError> {
     let (mut config_map, mut secret, mut keys_by_name) = (Object::default(), Object::default(), BTreeMap::new());
@@ -50,7 +49,7 @@ pub(crate) fn write_manifest(
         }
         let value = entry.value_bytes();
         match str::from_utf8(&value) {
-            _ if secret_keys.contains(&key) => secret.add("data", &field, &STANDARD.encode(&value), value.len()),
+            _ if entry.is_secret => secret.add("data", &field, &STANDARD.encode(&value), value.len()),
             Ok(text) => config_map.add("data", &field, text, value.len()),
             Err(_) => config_map.add("binaryData", &field, &STANDARD.encode(&value), value.len()),
         }

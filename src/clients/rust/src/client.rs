@@ -62,7 +62,7 @@ impl Tenure {
     /// Returns a client whose writes carry this message. `tenure log` and the audit log show it.
     #[must_use]
     pub fn with_message(&self, message: &str) -> Self {
-        Self { http: http::attach_message(self.http.clone(), Some(message)), ..self.clone() }
+        Self { http: self.http.clone().with_message(Some(message)), ..self.clone() }
     }
 
     /// Returns a client whose writes also depend on this claim.
@@ -161,7 +161,7 @@ impl Builder {
         let inline = user.as_deref().and_then(|user| user.split_once(':'));
         match (variable("TENURE_TOKEN"), &user, inline, path("TENURE_PASSWORD_FILE")) {
             (None, None, _, None) => Ok(match path("TENURE_TOKEN_FILE") {
-                Some(file) => Self { credentials: http::read_token_file(&file), ..builder },
+                Some(file) => Self { credentials: Credentials::from_token_file(&file), ..builder },
                 None => builder,
             }),
             (Some(token), None, _, None) => Ok(builder.token(&token)),
@@ -169,7 +169,7 @@ impl Builder {
             (None, Some(name), None, Some(file)) => match tenure_dial::files::read_text(&file) {
                 Ok(text) => {
                     let first = Credentials::from_password(name, http::trim_file_password(&text));
-                    Ok(Self { credentials: first.map(|first| http::follow_password_file(first, &file)), ..builder })
+                    Ok(Self { credentials: first.map(|first| first.follow_password_file(&file)), ..builder })
                 }
                 Err(error) => Err(Error::invalid(format!("TENURE_PASSWORD_FILE: {}: {error}", file.display()))),
             },
@@ -258,7 +258,7 @@ impl Builder {
             credentials,
             namespace: self.namespace,
         })?;
-        Ok(Tenure { http: http::follow_tls_files(http, &files), timeout: self.timeout, fences: Vec::new() })
+        Ok(Tenure { http: http.follow_tls_files(&files), timeout: self.timeout, fences: Vec::new() })
     }
 }
 

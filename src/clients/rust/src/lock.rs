@@ -5,7 +5,7 @@
 //! may still be running until then.
 
 use crate::internal::claim::{AcquireError, Claim, ClaimKind, ClaimPlan, REFUSAL_PAUSE};
-use crate::internal::http::{Body, Method, should_retry_refusal};
+use crate::internal::http::{Body, Method};
 use crate::internal::time::add_jitter;
 use crate::scope::{Deadline, before_expiry, runtime_gone, spawn};
 use crate::{Error, Holder, Result, Tenure};
@@ -398,7 +398,7 @@ impl ElectBuilder {
                 }
                 // A call of the leader can meet a new password or a new store before a renewal does.
                 Err(Error::Denied(cause) | Error::Other(cause))
-                    if should_retry_refusal(&self.0.tenure.http, cause.code().unwrap_or_default(), &cause) =>
+                    if self.0.tenure.http.should_retry_refusal(cause.code().unwrap_or_default(), &cause) =>
                 {
                     tokio::time::sleep(add_jitter(REFUSAL_PAUSE)).await;
                 }

@@ -146,7 +146,7 @@ async fn next_revision(mut follower: Follower) -> Result<Option<(Revision, Follo
             Step::Probed(_) => continue,
         };
         let to_change = |event: WatchEvent| Change {
-            content_type: event.parse_content_type(),
+            content_type: event.content_type.clone(),
             key: event.key,
             value: event.is_put.then_some(event.value),
         };

@@ -1,6 +1,6 @@
 //! The TLS failures for which a caller has advice of its own. It must not know that advice.
 
-use crate::explain::{EXPIRED, describe_tls_error, find_rustls_error};
+use crate::explain::find_rustls_error;
 use rustls::{AlertDescription, CertificateError, Error};
 use std::error::Error as StdError;
 
@@ -27,19 +27,6 @@ impl TlsProblem {
             Error::AlertReceived(AlertDescription::CertificateExpired) => Some(Self::OwnExpired),
             _ => None,
         }
-    }
-
-    /// Finds the problem in an error of the client library, which is a released type and keeps only the description.
-    /// The descriptions to compare with come from the code that writes them, so they can be reworded.
-    #[must_use]
-    pub fn from_message(message: &str) -> Option<Self> {
-        let known = [
-            (Self::NotTls, describe_tls_error(&Error::InvalidMessage(rustls::InvalidMessage::InvalidContentType))),
-            (Self::Untrusted, describe_tls_error(&CertificateError::UnknownIssuer.into())),
-            (Self::Expired, EXPIRED.to_owned()),
-            (Self::OwnExpired, describe_tls_error(&Error::AlertReceived(AlertDescription::CertificateExpired))),
-        ];
-        known.into_iter().find_map(|(problem, description)| message.contains(&description).then_some(problem))
     }
 }
 

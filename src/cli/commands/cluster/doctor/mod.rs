@@ -7,7 +7,6 @@ mod collect;
 pub(super) mod members;
 
 use crate::args::Doctor;
-use crate::client::without_namespace;
 use crate::commands::configuration::stored_schemas::report_rule_problems;
 use crate::exit::{self, CliError};
 use crate::node::doctor::facts::ClusterFacts;
@@ -25,7 +24,7 @@ const PERMISSION_HINT: &str = "check that --user names a cluster-wide user with 
 pub(crate) async fn doctor(session: &mut Session, _: &Doctor) -> Result<(), CliError> {
     let mode = session.mode.require_one_of(Mode::BASIC)?;
     session.reject_curl("checking all members")?;
-    session.client = without_namespace(&session.client);
+    session.client = session.client.without_namespace();
     let examined = Box::pin(examine_cluster(session))
         .await
         .map_err(|error| members::with_hint_if_denied(error, PERMISSION_HINT))?;

@@ -6,7 +6,7 @@ mod sum;
 use super::doctor::members::{self, DiscoveredCluster, MemberEndpoint, describe_unless_denied};
 use crate::args::Top;
 use crate::client::replies::GroupList;
-use crate::client::{Endpoint, Kind, Method, Request, format_api_duration, should_retry, without_namespace};
+use crate::client::{Endpoint, Kind, Method, Request, format_api_duration};
 use crate::commands::access::tokens::try_get;
 use crate::exit::{self, CliError};
 use crate::output::Mode;
@@ -28,7 +28,7 @@ const PERMISSION_HINT: &str =
 
 pub(crate) async fn top(session: &mut Session, args: &Top) -> Result<(), CliError> {
     let mode = session.mode.require_one_of(Mode::BASIC)?;
-    session.client = without_namespace(&session.client);
+    session.client = session.client.without_namespace();
     if session.print_if_curl(&build_top_request(args).flag("sizes", true))? {
         return Ok(());
     }
@@ -65,7 +65,7 @@ pub(crate) async fn top(session: &mut Session, args: &Top) -> Result<(), CliErro
 
 fn is_outage(session: &Session, error: &CliError) -> bool {
     error.exit_code() == exit::UNAVAILABLE
-        || matches!(error, CliError::Client(error) if should_retry(&session.client, error))
+        || matches!(error, CliError::Client(error) if session.client.should_retry(error))
 }
 
 fn build_top_request(args: &Top) -> Request {

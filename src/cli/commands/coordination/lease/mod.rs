@@ -3,7 +3,6 @@
 mod run;
 
 use crate::args::{LeaseCommand, LeaseGet, LeaseGrant, LeaseHold, LeaseId, LeaseLs, LeaseRevoke, Ttl};
-use crate::client::should_retry;
 use crate::client::{Client, Kind, Method, Request, format_api_duration};
 use crate::commands::keys::write::{Summary, format_key_count, print_dry_run, print_response};
 use crate::exit::{self, CliError};
@@ -228,7 +227,7 @@ async fn hold_lease(session: &mut Session, args: &LeaseHold) -> Result<(), CliEr
         print_renewal(session, mode, id, &lease)?;
         while let Some(event) = events.recv().await {
             match &event {
-                HoldEvent::Failed(error) if error.kind() == Kind::Denied && !should_retry(&client, error) => break,
+                HoldEvent::Failed(error) if error.kind() == Kind::Denied && !client.should_retry(error) => break,
                 HoldEvent::Renewed { .. } => print_renewal(session, mode, id, &lease)?,
                 HoldEvent::Heartbeat if shows_heartbeats => print_hold_line(session, r#"{"type":"heartbeat"}"#)?,
                 HoldEvent::Failed(_) | HoldEvent::Heartbeat => {}

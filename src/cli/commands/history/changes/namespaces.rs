@@ -14,26 +14,19 @@ use crate::session::{Session, print_note};
 use owo_colors::Style;
 use serde_json::{Value, json};
 use std::cmp::Ordering;
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::VecDeque;
 
 /// The keys of one namespace that have not been compared yet.
 struct Side {
     name: String,
     pager: Pager,
     entries: VecDeque<Entry>,
-    secret_keys: BTreeSet<Vec<u8>>,
     revision: i64,
 }
 
 impl Side {
     fn new(name: &str, request: Request) -> Self {
-        Self {
-            name: escape_bytes(name.as_bytes()),
-            pager: Pager::new(request),
-            entries: VecDeque::new(),
-            secret_keys: BTreeSet::new(),
-            revision: 0,
-        }
+        Self { name: escape_bytes(name.as_bytes()), pager: Pager::new(request), entries: VecDeque::new(), revision: 0 }
     }
 
     /// Fetches pages until there is an entry or the listing has ended.
@@ -42,7 +35,6 @@ impl Side {
             let Some(page) = self.pager.next_page(session).await? else { break };
             self.revision = page.revision;
             self.entries = page.items.into();
-            self.secret_keys = page.secret_keys;
         }
         Ok(())
     }
@@ -172,7 +164,7 @@ pub(super) async fn compare(session: &mut Session, mode: Mode, args: &Diff, othe
         if pair.change().is_some() {
             differs = true;
             let key = pair.either_entry().map(Entry::key_bytes).unwrap_or_default();
-            let is_secret = from.secret_keys.contains(&key) || to.secret_keys.contains(&key);
+            let is_secret = pair.before.iter().chain(&pair.after).any(|entry| entry.is_secret);
             let mut item = pair.to_json(args.keys);
             if is_secret {
                 mask_change(&mut item);

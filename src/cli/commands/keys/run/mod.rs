@@ -10,7 +10,7 @@ mod process;
 use super::follow::{Followed, LastChange, find_last_change, wait_for_changes_to_settle};
 use super::pages::Pager;
 use crate::args::RunArgs;
-use crate::client::{Method, Request, keep_serving, repeat_reads};
+use crate::client::{Method, Request};
 use crate::commands::rolling::{
     Beginning, Change, Fleet, KeyRevisions, Origin, Program as _, Source, Version, hash_source,
 };
@@ -23,8 +23,8 @@ use process::Process;
 
 pub(crate) async fn run(session: &mut Session, args: &RunArgs) -> Result<(), CliError> {
     session.reject_curl("run")?;
-    keep_serving(&mut session.client);
-    repeat_reads(&mut session.client);
+    session.client.keep_serving();
+    session.client.repeat_reads();
     let fleet = Fleet::new(&args.rollout, "run", &session.client)?;
     let cache = args.cache.as_deref().map(|path| Cache::new(path, session.client.namespace(), args));
     let mut keys = Keys {

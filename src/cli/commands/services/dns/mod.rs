@@ -16,7 +16,6 @@ mod udp;
 mod zone;
 
 use crate::args::Dns;
-use crate::client::keep_serving;
 use crate::env::TaskSet;
 use crate::exit::CliError;
 use crate::session::{Session, print_note};
@@ -28,7 +27,7 @@ use zone::Zone;
 
 pub(crate) async fn serve_dns(session: &mut Session, args: &Dns) -> Result<(), CliError> {
     session.reject_curl("answering DNS queries")?;
-    keep_serving(&mut session.client);
+    session.client.keep_serving();
     let zone = Arc::new(Zone::new(args).map_err(CliError::Usage)?);
     let cache = args.cache.as_deref().map(|path| Cache::new(path, session.client.namespace())).transpose()?;
     let (mut signals, tasks) = (Signals::listen_for_stop_and_hangup()?, TaskSet::new());

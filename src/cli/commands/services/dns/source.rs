@@ -4,7 +4,7 @@
 
 use super::cache::Cache;
 use super::registry::Registry;
-use crate::client::{Client, Error, Method, Request, should_retry};
+use crate::client::{Client, Error, Method, Request};
 use crate::commands::access::auth::WHOAMI;
 use crate::commands::keys::follow::RETRY_DELAY;
 use crate::env::{Clock as _, SystemClock};
@@ -76,7 +76,7 @@ pub(super) async fn follow_services(client: &Client, registry: &RwLock<Registry>
                 registry.write().confirm(&all, now);
                 source.report_contact(Err(error));
             }
-            Err(error) if should_retry(client, &error) => source.report_contact(Err(error)),
+            Err(error) if client.should_retry(&error) => source.report_contact(Err(error)),
             Err(error) => return error,
             Ok(()) => {
                 print_note("dns: your rights have changed; listing the services again");
@@ -89,8 +89,8 @@ pub(super) async fn follow_services(client: &Client, registry: &RwLock<Registry>
 
 /// Whether the instance that a deletion has removed may still be running.
 fn is_loss_of_contact(deletion: &WatchEvent) -> bool {
-    let line: serde_json::Value = serde_json::from_slice(&deletion.line).unwrap_or_default();
-    line["reason"] == "expired" || line["message"].as_str().is_some_and(|text| text.starts_with(LOST_CONTACT_TAG))
+    deletion.reason.as_deref() == Some("expired")
+        || deletion.message.as_ref().is_some_and(|text| text.starts_with(LOST_CONTACT_TAG))
 }
 
 impl Source<'_> {

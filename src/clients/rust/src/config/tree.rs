@@ -4,7 +4,7 @@
 
 use super::Values;
 use super::value::Reading;
-use serde::de::value::{Error, MapAccessDeserializer, MapDeserializer};
+use serde::de::value::{MapAccessDeserializer, MapDeserializer};
 use serde::de::{DeserializeOwned, Deserializer, Error as _, IntoDeserializer, Visitor};
 use serde_json::Value;
 use std::cell::Cell;
@@ -26,18 +26,26 @@ pub(super) fn deserialize<T: DeserializeOwned>(values: &Values) -> Result<T, Str
         match T::deserialize(Reader { item: root.to_item(), map: None, has_joined_names }) {
             Ok(value) => return Ok(value),
             Err(_) if has_joined_names.get() => {}
-            Err(error) => {
-                let message = error.to_string();
-                return Err(message
-                    .strip_prefix(KEY_ERROR_PREFIX)
-                    .map_or_else(|| format!(": {message}"), str::to_owned));
-            }
+            Err(Error::InKey(message)) => return Err(message),
+            Err(Error::Other(message)) => return Err(format!(": {message}")),
         }
     }
 }
 
-/// Starts a message that begins with a key.
-const KEY_ERROR_PREFIX: char = '\0';
+#[derive(Debug, thiserror::Error)]
+enum Error {
+    /// The message begins with the key.
+    #[error("{0}")]
+    InKey(String),
+    #[error("{0}")]
+    Other(String),
+}
+
+impl serde::de::Error for Error {
+    fn custom<T: std::fmt::Display>(message: T) -> Self {
+        Self::Other(message.to_string())
+    }
+}
 
 /// A key, a folder of keys, or both. If it is both, the folder counts.
 #[derive(Default)]
@@ -61,11 +69,7 @@ impl Leaf<'_> {
         read(value).map_err(|error| {
             let message = error.to_string();
             let expected = message.rsplit_once(", expected ").map(|(_, expected)| format!(": expected {expected}"));
-            Error::custom(format!(
-                "{KEY_ERROR_PREFIX}{} does not fit its field{}",
-                self.key,
-                expected.unwrap_or_default()
-            ))
+            Error::InKey(format!("{} does not fit its field{}", self.key, expected.unwrap_or_default()))
         })
     }
 }
@@ -128,7 +132,7 @@ impl<'a> Reader<'a> {
     }
 }
 
-impl<'de> IntoDeserializer<'de> for Reader<'_> {
+impl<'de> IntoDeserializer<'de, Error> for Reader<'_> {
     type Deserializer = Self;
 
     fn into_deserializer(self) -> Self {

@@ -5,9 +5,7 @@
 //! the queue, whichever member is asked. If it expires because this process stood still, it joins the queue again.
 
 use super::host_name;
-use super::http::{
-    Client, Error, Kind, Method, Patience, Request, encode_component, format_api_duration, random, should_retry,
-};
+use super::http::{Client, Error, Kind, Method, Patience, Request, encode_component, format_api_duration, random};
 use crate::internal::time::{Instant, add_jitter, sleep_until};
 use serde::Deserialize;
 use std::time::Duration;
@@ -222,7 +220,7 @@ impl Claim {
                     let renewed = self.put(self.wait_request(Duration::ZERO), Patience::ONE_ROUND).await;
                     renewed.map_err(|_| error)?;
                 }
-                Err(error) if !is_lost(&error) && should_retry(&self.client, &error) => {
+                Err(error) if !is_lost(&error) && self.client.should_retry(&error) => {
                     tokio::time::sleep(add_jitter(REFUSAL_PAUSE.min(step / 2))).await;
                 }
                 waited => waited?,
@@ -262,7 +260,7 @@ impl Claim {
     #[must_use]
     pub fn can_stand_again(&self, error: &Error) -> bool {
         ["claim-lost", "claim-not-found", "lease-not-found"].iter().any(|code| error.has_code(code))
-            || should_retry(&self.client, error)
+            || self.client.should_retry(error)
     }
 
     /// Leaves the queue, or gives up the held claim. If that fails, the claim expires with its TTL.

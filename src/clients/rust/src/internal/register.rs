@@ -5,9 +5,7 @@
 //! process that is known to be dead.
 
 use super::host_name;
-use super::http::{
-    Answer, Body, Client, Entry, Error, Kind, Method, Patience, Request, attach_message, format_api_duration,
-};
+use super::http::{Answer, Body, Client, Entry, Error, Kind, Method, Patience, Request, format_api_duration};
 use super::instance::{Address, Instance, InstanceName};
 use super::lease::{HoldEvent, HoldPlan, grant_request, revoke, revoke_best_effort};
 use super::process::Process;
@@ -450,7 +448,7 @@ impl Registrar {
             Health::Failing(why) => Some(format!("{CHECK_FAILED_TAG}{why:.CHECK_MESSAGE_CHARS_MAX$}")),
             _ => None,
         };
-        revoke_best_effort(&attach_message(self.client.clone(), message.as_deref()), lease).await;
+        revoke_best_effort(&self.client.clone().with_message(message.as_deref()), lease).await;
     }
 
     async fn wait_until_healthy(&mut self, health: &mut watch::Receiver<Health>) {

@@ -166,31 +166,28 @@ impl Credentials {
     pub fn user(&self) -> Option<&str> {
         self.user.as_deref()
     }
-}
 
-/// Makes a refusal read the password from this file again.
-#[must_use]
-pub fn follow_password_file(credentials: Credentials, path: &Path) -> Credentials {
-    let user = credentials.user.clone().unwrap_or_default();
-    credentials.with_file(path, move |text| Credentials::from_password(&user, trim_file_password(text)))
-}
+    /// Makes a refusal read the password from this file again.
+    #[must_use]
+    pub fn follow_password_file(self, path: &Path) -> Self {
+        let user = self.user.clone().unwrap_or_default();
+        self.with_file(path, move |text| Self::from_password(&user, trim_file_password(text)))
+    }
 
-/// Makes a refusal call `read`, on a thread that may block.
-#[must_use]
-pub fn follow_saved_login(
-    credentials: Credentials,
-    read: impl Fn() -> Option<Credentials> + Send + Sync + 'static,
-) -> Credentials {
-    credentials.with_origin(false, read)
-}
+    /// Makes a refusal call `read`, on a thread that may block.
+    #[must_use]
+    pub fn follow_saved_login(self, read: impl Fn() -> Option<Self> + Send + Sync + 'static) -> Self {
+        self.with_origin(false, read)
+    }
 
-/// Reads a token from this file, now and after each refusal.
-pub fn read_token_file(path: &Path) -> Result<Credentials, Error> {
-    let parse = |text: &str| Credentials::from_token(text.trim());
-    let token = read_file(path)
-        .map_err(|error| error.to_string())
-        .and_then(|text| parse(&text).map_err(|error| error.to_string()));
-    Ok(token.map_err(|why| Error::Usage(format!("token file {}: {why}", path.display())))?.with_file(path, parse))
+    /// Reads a token from this file, now and after each refusal.
+    pub fn from_token_file(path: &Path) -> Result<Self, Error> {
+        let parse = |text: &str| Self::from_token(text.trim());
+        let token = read_file(path)
+            .map_err(|error| error.to_string())
+            .and_then(|text| parse(&text).map_err(|error| error.to_string()));
+        Ok(token.map_err(|why| Error::Usage(format!("token file {}: {why}", path.display())))?.with_file(path, parse))
+    }
 }
 
 fn read_file(path: &Path) -> std::io::Result<String> {
@@ -224,7 +221,7 @@ mod tests {
     async fn file_is_read_again_unless_it_is_empty_or_gone() {
         let file = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(&file, "\u{feff}first\r\n").unwrap();
-        let token = read_token_file(file.path()).unwrap();
+        let token = Credentials::from_token_file(file.path()).unwrap();
         for (text, expected) in [("second\n", "second"), ("", "second"), ("a b", "second"), ("first", "first")] {
             std::fs::write(&file, text).unwrap();
             token.read_again().await;

@@ -87,13 +87,13 @@ impl Endpoint {
     pub fn authority(&self) -> &str {
         &self.authority
     }
-}
 
-/// Formats an endpoint for another process or a suggested command. It never adds an `http://`, which would allow
-/// credentials in plain text.
-#[must_use]
-pub fn format_endpoint_argument(endpoint: &Endpoint) -> &str {
-    if endpoint.tls.is_some() || endpoint.has_explicit_http { &endpoint.base } else { &endpoint.authority }
+    /// Returns the endpoint for another process or a suggested command. It never adds an `http://`, which would allow
+    /// credentials in plain text.
+    #[must_use]
+    pub fn as_argument(&self) -> &str {
+        if self.tls.is_some() || self.has_explicit_http { &self.base } else { &self.authority }
+    }
 }
 
 /// Whether connections to this host of a URL stay on this machine. Other names may resolve differently at any time.
@@ -151,9 +151,20 @@ mod tests {
         ] {
             assert_eq!(Endpoint::parse(text).unwrap().base_url(), base);
         }
-        for text in
-            ["", "db1:", "2379", "https://x", "ftp://x", "http://u@h", "h/path", "h:99999", "a b", "::1:2379", ":2379", "http://"]
-        {
+        for text in [
+            "",
+            "db1:",
+            "2379",
+            "https://x",
+            "ftp://x",
+            "http://u@h",
+            "h/path",
+            "h:99999",
+            "a b",
+            "::1:2379",
+            ":2379",
+            "http://",
+        ] {
             assert!(Endpoint::parse(text).is_err(), "{text}");
         }
         let files = ClientFiles { authorities: Some("none".into()), ..ClientFiles::default() };
@@ -201,7 +212,7 @@ mod tests {
     #[test]
     fn endpoint_gains_no_http_when_it_is_passed_on() {
         let endpoints = parse_list("db1,localhost:1,http://db2,https://db3");
-        let arguments: Vec<_> = endpoints.iter().map(format_endpoint_argument).collect();
+        let arguments: Vec<_> = endpoints.iter().map(Endpoint::as_argument).collect();
         assert_eq!(arguments, ["db1:2379", "localhost:1", "http://db2:2379", "https://db3:2379"]);
     }
 }

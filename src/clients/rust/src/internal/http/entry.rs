@@ -26,6 +26,9 @@ pub struct Entry {
     pub lease: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ttl_ms: Option<u64>,
+    /// A member says this only if the request has `Tenure-Secrets`.
+    #[serde(rename = "secret", skip_serializing)]
+    pub is_secret: bool,
 }
 
 impl Entry {

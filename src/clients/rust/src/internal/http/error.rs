@@ -2,11 +2,9 @@
 
 use serde::Deserialize;
 use serde_json::{Map, Value};
+use tenure_dial::internal::TlsProblem;
 use tenure_dial::root_cause;
 use thiserror::Error;
-
-/// How the message of an `Error::Unreachable` begins if the endpoint responded with a redirect.
-const REDIRECT_MESSAGE: &str = "it redirects";
 
 /// Whether a refused or lost write may have been applied.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
@@ -66,12 +64,15 @@ pub enum Kind {
 pub enum Error {
     #[error("{}", .0.summary())]
     Refused(Box<Problem>),
-    /// The request reached no member: the connection failed before anything was sent, or a proxy redirected it.
+    /// The connection failed before anything was sent.
     #[error("cannot reach {endpoint}: {message}")]
-    Unreachable { endpoint: String, message: String },
+    Unreachable { endpoint: String, message: String, tls: Option<TlsProblem> },
+    /// A proxy redirected the request. Members never do that, so nothing was applied.
+    #[error("cannot reach {endpoint}: {}", describe_redirect(*status, address.as_deref()))]
+    Redirected { endpoint: String, status: u16, address: Option<String> },
     /// The TLS handshake failed before anything was sent.
     #[error("no secure connection to {endpoint}: {message}")]
-    Insecure { endpoint: String, message: String },
+    Insecure { endpoint: String, message: String, tls: Option<TlsProblem> },
     /// A read got no response.
     #[error("no response from {endpoint}: {message}")]
     NoAnswer { endpoint: String, message: String },
@@ -91,7 +92,9 @@ impl Error {
     pub fn kind(&self) -> Kind {
         match self {
             Self::Refused(problem) => problem.kind(),
-            Self::Unreachable { .. } | Self::Insecure { .. } | Self::NoAnswer { .. } => Kind::Unavailable,
+            Self::Unreachable { .. } | Self::Redirected { .. } | Self::Insecure { .. } | Self::NoAnswer { .. } => {
+                Kind::Unavailable
+            }
             Self::Lost { .. } => Kind::OutcomeUnknown,
             Self::NotTenure { .. } | Self::Local { .. } => Kind::Other,
             Self::Usage(_) => Kind::Usage,
@@ -112,15 +115,25 @@ impl Error {
         self.problem().is_some_and(|problem| problem.code == code)
     }
 
-    /// Returns the error for a redirect to `address`. Members never redirect API requests, so nothing was applied.
-    pub(super) fn from_redirect(endpoint: String, status: u16, address: Option<String>) -> Self {
-        let message = match address {
-            Some(address) => format!(
-                "{REDIRECT_MESSAGE} to {address} (status {status}); if that is the cluster, put that address in the endpoints"
-            ),
-            None => format!("{REDIRECT_MESSAGE} (status {status}) to no other address; check the proxy in front of it"),
-        };
-        Self::Unreachable { endpoint, message }
+    /// Returns why no TLS connection was made, if that is what failed.
+    #[must_use]
+    pub fn tls_problem(&self) -> Option<TlsProblem> {
+        match self {
+            Self::Unreachable { tls, .. } | Self::Insecure { tls, .. } => *tls,
+            _ => None,
+        }
+    }
+
+    /// Whether the request has reached no member.
+    #[must_use]
+    pub fn is_undelivered(&self) -> bool {
+        matches!(self, Self::Unreachable { .. } | Self::Redirected { .. } | Self::Insecure { .. })
+    }
+
+    /// Whether nothing answered at the endpoint. A failed TLS handshake or a redirect means that something runs there.
+    #[must_use]
+    pub fn is_member_down(&self) -> bool {
+        matches!(self, Self::Unreachable { tls: None, .. })
     }
 
     /// Of this error and an earlier endpoint's, returns the one to report. A member's own error says the most, and a
@@ -128,7 +141,7 @@ impl Error {
     pub(super) fn or_more_informative(self, earlier: Option<Self>) -> Self {
         match earlier {
             Some(earlier @ Self::Refused(_)) => earlier,
-            Some(earlier) if is_redirect(&earlier) && self.problem().is_none() => earlier,
+            Some(earlier @ Self::Redirected { .. }) if self.problem().is_none() => earlier,
             _ => self,
         }
     }
@@ -174,7 +187,7 @@ impl Error {
     /// Returns true if the request may be retried on another endpoint.
     pub(super) fn can_fail_over(&self, read_only: bool) -> bool {
         match self {
-            Self::Unreachable { .. } | Self::Insecure { .. } | Self::NoAnswer { .. } => true,
+            Self::Unreachable { .. } | Self::Redirected { .. } | Self::Insecure { .. } | Self::NoAnswer { .. } => true,
             Self::Refused(problem) => problem.retryable && (read_only || problem.applied == Some(Applied::No)),
             Self::Lost { .. } | Self::NotTenure { .. } | Self::Local { .. } | Self::Usage(_) => false,
         }
@@ -185,10 +198,15 @@ impl Error {
     }
 }
 
-/// Whether the endpoint responded with a redirect. This is not a method, because `Error` is a released type.
-#[must_use]
-pub fn is_redirect(error: &Error) -> bool {
-    matches!(error, Error::Unreachable { message, .. } if message.starts_with(REDIRECT_MESSAGE))
+fn describe_redirect(status: u16, address: Option<&str>) -> String {
+    match address {
+        Some(address) => {
+            format!(
+                "it redirects to {address} (status {status}); if that is the cluster, put that address in the endpoints"
+            )
+        }
+        None => format!("it redirects (status {status}) to no other address; check the proxy in front of it"),
+    }
 }
 
 impl Problem {

@@ -1,12 +1,9 @@
-//! Requests to the REST API, and failover between endpoints. The `tenure` program re-exports most of this module as
-//! `tenure_cli::client`, which is released: those items must keep working.
+//! Requests to the REST API, and failover between endpoints.
 //!
 //! Invariants: a request is built once, as data. It is retried on another endpoint only if the first certainly did not
 //! apply it, or if it is safe to repeat. Every error says whether a write may have been applied. It must not know what
 //! requests mean.
 
-#[cfg(feature = "program")]
-mod compat;
 mod credentials;
 #[cfg(feature = "program")]
 mod dial;
@@ -19,19 +16,16 @@ mod request;
 mod transport;
 mod watch;
 
-pub use credentials::{Credentials, follow_password_file, follow_saved_login, read_token_file};
-pub use endpoint::{Endpoint, check_credentials_allowed, format_endpoint_argument, is_local_host};
+pub use credentials::Credentials;
+pub use endpoint::{Endpoint, check_credentials_allowed, is_local_host};
 pub use entry::{Entry, TextOrBase64, bytes_to_json_field};
-pub use error::{Applied, Error, Kind, Problem, is_redirect};
+pub use error::{Applied, Error, Kind, Problem};
 pub use key::{encode_component, encode_key_path};
 pub use lines::Lines;
 pub use request::{Body, Method, Request};
 pub use tenure_dial::internal::trim_file_password;
-pub use transport::{
-    Answer, Attempt, Client, Options, Stream, Upload, attach_message, follow_tls_files, format_api_duration,
-    keep_serving, redirect_warnings, repeat_reads, should_retry, without_namespace,
-};
-pub(crate) use transport::{Patience, should_retry_refusal};
+pub(crate) use transport::Patience;
+pub use transport::{Answer, Attempt, Client, Options, Stream, Upload, format_api_duration};
 pub use watch::{ReconnectingWatch, WatchEvent, WatchUpdate};
 
 /// Returns a number from the system's random source, which forked processes do not share.

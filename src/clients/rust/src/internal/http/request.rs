@@ -59,7 +59,6 @@ const NAMESPACED_ROUTES: &[&str] = &[
     "restore",
 ];
 
-
 /// A request body and its source. A printed command names the source instead of the content.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub enum Body {

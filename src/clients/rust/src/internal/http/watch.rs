@@ -4,7 +4,7 @@
 //! were compacted in the meantime, or another store answers, the result is an error or an explicit `Reset`, never a
 //! silent gap. It does not notice a member that lags: `internal::follow` adds that.
 
-use super::{Client, Entry, Error, Lines, Problem, Request, Stream, TextOrBase64, should_retry};
+use super::{Client, Entry, Error, Lines, Problem, Request, Stream, TextOrBase64};
 use crate::internal::time::{Instant, add_jitter};
 use bytes::Bytes;
 use futures_util::future::{BoxFuture, OptionFuture};
@@ -31,21 +31,13 @@ pub struct WatchEvent {
     pub revision: i64,
     pub key: Vec<u8>,
     pub value: Vec<u8>,
+    pub content_type: Option<String>,
     /// The reason for a delete.
     pub reason: Option<String>,
+    /// The message that the writer has attached.
+    pub message: Option<String>,
     pub previous: Option<Entry>,
     pub initial: bool,
-}
-
-impl WatchEvent {
-    /// Reads it from the raw line, because this is a released type and cannot get another field.
-    pub(crate) fn parse_content_type(&self) -> Option<String> {
-        #[derive(Deserialize)]
-        struct Typed {
-            content_type: Option<String>,
-        }
-        serde_json::from_slice::<Typed>(&self.line).ok()?.content_type
-    }
 }
 
 /// The next item of a followed watch.
@@ -70,7 +62,9 @@ struct Line {
     key_base64: Option<String>,
     value: Option<String>,
     value_base64: Option<String>,
+    content_type: Option<String>,
     reason: Option<String>,
+    message: Option<String>,
     previous: Option<Entry>,
     initial: bool,
     partial: bool,
@@ -85,7 +79,9 @@ impl Line {
             revision: self.revision,
             key: TextOrBase64 { text: self.key.as_deref(), base64: self.key_base64.as_deref() }.to_bytes(),
             value: TextOrBase64 { text: self.value.as_deref(), base64: self.value_base64.as_deref() }.to_bytes(),
+            content_type: self.content_type,
             reason: self.reason,
+            message: self.message,
             previous: self.previous,
             initial: self.initial,
         }
@@ -345,7 +341,7 @@ impl<'a> ReconnectingWatch<'a> {
 
     fn handle_error(&mut self, error: Error) -> Result<(), Error> {
         self.reset_connection();
-        if !should_retry(&self.client, &error) {
+        if !self.client.should_retry(&error) {
             return Err(error);
         }
         self.disconnect_error = Some(error);

@@ -25,14 +25,12 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
+use tenure_dial::internal::TlsProblem;
 use tenure_dial::{ClientFiles, ClientTls, find_rejection_reason, root_cause};
 use tokio::io::AsyncRead;
 use tokio_util::io::ReaderStream;
 
 pub(crate) use repeat::Patience;
-pub use repeat::repeat_reads;
-pub(crate) use retry::should_retry_refusal;
-pub use retry::{keep_serving, redirect_warnings, should_retry};
 
 /// Names the namespace of the caller's account, in a request that is about the cluster.
 const USER_NAMESPACE_HEADER: &str = "tenure-user-namespace";
@@ -96,25 +94,6 @@ pub struct Client {
     message_header: Option<Arc<str>>,
 }
 
-/// Makes every write of the client carry this message.
-#[must_use]
-pub fn attach_message(client: Client, message: Option<&str>) -> Client {
-    Client { message_header: message.map(|text| super::encode_component(text.as_bytes()).into()), ..client }
-}
-
-/// Returns a client for requests about a member itself. With a namespace, they may be relayed to another member.
-#[must_use]
-pub fn without_namespace(client: &Client) -> Client {
-    Client { options: Arc::new(Options { namespace: None, ..Options::clone(&client.options) }), ..client.clone() }
-}
-
-/// Makes the client load its TLS files again when they change.
-#[must_use]
-pub fn follow_tls_files(client: Client, files: &ClientFiles) -> Client {
-    client.pool.lock().follow_files(files.clone());
-    client
-}
-
 impl Client {
     pub fn new(options: Options) -> Result<Self, Error> {
         if options.endpoints.is_empty() {
@@ -140,6 +119,25 @@ impl Client {
             attempts: Arc::default(),
             message_header: None,
         })
+    }
+
+    /// Makes every write of the client carry this message.
+    #[must_use]
+    pub fn with_message(self, message: Option<&str>) -> Self {
+        Self { message_header: message.map(|text| super::encode_component(text.as_bytes()).into()), ..self }
+    }
+
+    /// Returns a client for requests about a member itself. With a namespace, they may be relayed to another member.
+    #[must_use]
+    pub fn without_namespace(&self) -> Self {
+        Self { options: Arc::new(Options { namespace: None, ..Options::clone(&self.options) }), ..self.clone() }
+    }
+
+    /// Makes the client load its TLS files again when they change.
+    #[must_use]
+    pub fn follow_tls_files(self, files: &ClientFiles) -> Self {
+        self.pool.lock().follow_files(files.clone());
+        self
     }
 
     #[must_use]
@@ -353,7 +351,7 @@ impl Client {
             check_advertised_endpoint(endpoint, self.endpoints())?;
         }
         // Nothing has been sent, and the name server or the token function may work again in a moment.
-        let unreachable = |message| Error::Unreachable { endpoint: endpoint.to_string(), message };
+        let unreachable = |message| Error::Unreachable { endpoint: endpoint.to_string(), message, tls: None };
         // A timeout that the user has set also limits the look-up.
         let limit = if self.options.send_timeout { self.options.timeout } else { Duration::MAX };
         Box::pin(self.names.wait_until_known(endpoint, limit)).await.map_err(unreachable)?;
@@ -425,7 +423,11 @@ impl Client {
                 return Ok(stream);
             }
             status @ 300..400 => {
-                return Err(Error::from_redirect(endpoint(), status, stream.find_redirect_address()));
+                return Err(Error::Redirected {
+                    endpoint: endpoint(),
+                    status,
+                    address: stream.find_redirect_address(),
+                });
             }
             _ => {}
         }
@@ -471,12 +473,13 @@ fn classify_transport_error(endpoint: &Endpoint, read_only: bool, error: &reqwes
     if error.is_builder() {
         return Error::from_local_error("request", error);
     }
+    let tls = TlsProblem::from_error(error);
     if let Some(message) = find_rejection_reason(error) {
-        return Error::Insecure { endpoint, message };
+        return Error::Insecure { endpoint, message, tls };
     }
     if error.is_connect() {
         let message = if error.is_timeout() { "connecting timed out".to_owned() } else { root_cause(error) };
-        return Error::Unreachable { endpoint, message };
+        return Error::Unreachable { endpoint, message, tls };
     }
     let message = if error.is_timeout() { "timed out".to_owned() } else { root_cause(error) };
     no_response_error(endpoint, read_only, message)

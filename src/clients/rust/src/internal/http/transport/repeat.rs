@@ -45,13 +45,13 @@ pub(crate) struct TimedAnswer {
     pub(crate) sent: Instant,
 }
 
-/// Makes `send` repeat a read by itself, for a program that reads many keys in a row. Otherwise one hung member behind
-/// a load balancer would make it start over with the first.
-pub fn repeat_reads(client: &mut Client) {
-    client.repeats_reads = true;
-}
-
 impl Client {
+    /// Makes `send` repeat a read by itself, for a program that reads many keys in a row. Otherwise one hung member
+    /// behind a load balancer would make it start over with the first.
+    pub fn repeat_reads(&mut self) {
+        self.repeats_reads = true;
+    }
+
     /// Keeps trying until the timeout, once a member has served this client.
     pub(super) async fn send_read(&self, request: &Request) -> Result<Answer, Error> {
         let until = self.retries.lock().was_served.then(|| Instant::now() + self.options.timeout + DEADLINE_GRACE);

@@ -45,47 +45,49 @@ impl RetryState {
     }
 }
 
-/// Whether a running client repeats the request that has failed with this error.
-#[must_use]
-pub fn should_retry(client: &Client, error: &Error) -> bool {
-    match error.problem() {
-        _ if matches!(error.kind(), Kind::Unavailable | Kind::OutcomeUnknown) => true,
-        _ if error.is_foreign() => client.retries.lock().was_served,
-        Some(problem) => problem.retryable || should_retry_refusal(client, &problem.code, error),
-        None => false,
+impl Client {
+    /// Whether a running client repeats the request that has failed with this error.
+    #[must_use]
+    pub fn should_retry(&self, error: &Error) -> bool {
+        match error.problem() {
+            _ if matches!(error.kind(), Kind::Unavailable | Kind::OutcomeUnknown) => true,
+            _ if error.is_foreign() => self.retries.lock().was_served,
+            Some(problem) => problem.retryable || self.should_retry_refusal(&problem.code, error),
+            None => false,
+        }
     }
-}
 
-/// Whether the members refuse this very client with this code, and that may still pass. It warns the first time.
-pub(crate) fn should_retry_refusal(client: &Client, code: &str, error: &dyn Display) -> bool {
-    let credentials = client.credentials();
-    let is_replaceable =
-        credentials.may_be_accepted_later() || (credentials.is_anonymous() && client.pool.lock().has_certificate());
-    let has_no_limit = match code {
-        "unauthenticated" if is_replaceable => client.is_serving || credentials.has_token_source(),
-        "namespace-not-found" => false,
-        _ => return false,
-    };
-    let mut state = client.retries.lock();
-    // Only a refused request sets `refused_at`. So an open stream that is told of its namespace's removal ends at once.
-    let Some(refused_at) = state.refused_at.filter(|_| state.was_served) else {
-        return state.recovered_at.is_some_and(|at| at.elapsed() < RECOVERY_GRACE);
-    };
-    let has_time = refused_at.elapsed() < REFUSAL_PATIENCE;
-    if has_time && !has_no_limit && !std::mem::replace(&mut state.has_warned, true) {
-        drop(state);
-        (client.warn)(&format!("{error}; retrying for {} s", REFUSAL_PATIENCE.as_secs()));
+    /// Whether the members refuse this very client with this code, and that may still pass. It warns the first time.
+    pub(crate) fn should_retry_refusal(&self, code: &str, error: &dyn Display) -> bool {
+        let credentials = self.credentials();
+        let is_replaceable =
+            credentials.may_be_accepted_later() || (credentials.is_anonymous() && self.pool.lock().has_certificate());
+        let has_no_limit = match code {
+            "unauthenticated" if is_replaceable => self.is_serving || credentials.has_token_source(),
+            "namespace-not-found" => false,
+            _ => return false,
+        };
+        let mut state = self.retries.lock();
+        // Only a refused request sets `refused_at`. So an open stream that is told of its namespace's removal ends at once.
+        let Some(refused_at) = state.refused_at.filter(|_| state.was_served) else {
+            return state.recovered_at.is_some_and(|at| at.elapsed() < RECOVERY_GRACE);
+        };
+        let has_time = refused_at.elapsed() < REFUSAL_PATIENCE;
+        if has_time && !has_no_limit && !std::mem::replace(&mut state.has_warned, true) {
+            drop(state);
+            (self.warn)(&format!("{error}; retrying for {} s", REFUSAL_PATIENCE.as_secs()));
+        }
+        has_time || has_no_limit
     }
-    has_time || has_no_limit
-}
 
-/// Makes the client retry a refused password for ever, because its program serves others.
-pub fn keep_serving(client: &mut Client) {
-    client.is_serving = true;
-}
+    /// Makes the client retry a refused password for ever, because its program serves others.
+    pub fn keep_serving(&mut self) {
+        self.is_serving = true;
+    }
 
-/// Passes the warnings of `should_retry` to this function, instead of logging them.
-#[must_use]
-pub fn redirect_warnings(client: Client, warn: fn(&str)) -> Client {
-    Client { warn, ..client }
+    /// Passes the warnings of `should_retry` to this function, instead of logging them.
+    #[must_use]
+    pub fn redirect_warnings(self, warn: fn(&str)) -> Self {
+        Self { warn, ..self }
+    }
 }

@@ -1,6 +1,6 @@
 //! Tests of the failover rules, against scripted members.
 
-use super::super::{Kind, Lines, is_redirect};
+use super::super::{Kind, Lines};
 use super::*;
 use std::io::Write;
 use std::net::{TcpListener, TcpStream};
@@ -327,5 +327,5 @@ async fn not_modified_is_an_answer_only_to_a_conditional_request() {
     let member = MockMember::start(&[NOT_MODIFIED; 2]);
     let client = build_client(&[&member.endpoint], FIVE_S);
     assert_eq!(client.send(&get_request().header("If-None-Match", "\"2\"")).await.unwrap().status(), 304);
-    assert!(is_redirect(&client.send(&get_request()).await.unwrap_err()));
+    assert!(matches!(client.send(&get_request()).await, Err(Error::Redirected { .. })));
 }
