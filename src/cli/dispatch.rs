@@ -28,23 +28,28 @@ pub fn run() -> ExitCode {
     completion::complete_if_requested(Cli::build_command);
     let arguments = server_flags::normalize_single_dash_flags(std::env::args_os());
     let mut definition = Cli::build_command();
-    let parsed = definition.try_get_matches_from_mut(&arguments).and_then(|matches| {
-        let mut cli = Cli::from_arg_matches(&matches)?;
-        for warning in args::describe_ineffective_options(&definition, &matches) {
-            print_warning(&warning);
-        }
-        hints::set_command_options(args::list_command_options(&definition, &matches));
-        cli.apply_precedence_rules(&matches);
-        if cli.command.uses_context() {
-            precedence::override_environment(&mut cli.global, &matches);
-        }
-        Ok(cli)
-    });
-    let cli = match parsed {
-        Ok(cli) => cli,
+    if let Err(error) = args::refuse_claim_named_list(&definition, &arguments) {
+        // If printing fails, there is nowhere to report that.
+        error.print().ok();
+        return ExitCode::from(exit::USAGE);
+    }
+    let parsed = definition
+        .try_get_matches_from_mut(&arguments)
+        .and_then(|matches| Ok((Cli::from_arg_matches(&matches)?, matches)));
+    let (mut cli, matches) = match parsed {
+        Ok(parsed) => parsed,
         Err(error) => return ExitCode::from(args::print_parse_error(error, &arguments)),
     };
     let reporter = errors::Reporter::new(cli.global.output, cli.global.color);
+    if let Err(error) = args::refuse_ineffective_options(&definition, &matches, print_warning) {
+        return reporter.print_error(&error);
+    }
+    args::list_after_client_options(&mut cli.command, &definition, &matches);
+    hints::set_command_options(args::list_command_options(&definition, &matches));
+    cli.apply_precedence_rules(&matches);
+    if cli.command.uses_context() {
+        precedence::override_environment(&mut cli.global, &matches);
+    }
     match dispatch(cli) {
         Ok(()) => ExitCode::from(exit::DONE),
         Err(error) => reporter.print_error(&error),

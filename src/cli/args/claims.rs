@@ -72,7 +72,8 @@ pub(crate) struct Elect {
 /// The options that `lock`, `sem` and `elect` share.
 #[derive(Debug, Args)]
 pub(crate) struct HoldArgs {
-    /// Name of the lock, semaphore or election
+    /// Name of the lock, semaphore or election. If it is that of a subcommand, or `list`, put an option such as --ttl
+    /// before it
     #[arg(value_name = "NAME", required = true)]
     pub(crate) name: Option<String>,
     /// Fail immediately instead of waiting if NAME is held by another client
@@ -103,6 +104,7 @@ pub(crate) struct HoldArgs {
 #[derive(Debug, Subcommand)]
 pub(crate) enum ClaimCommand {
     /// List the locks or semaphores in use, their holders, and how many clients are waiting
+    #[command(alias = "list")]
     Ls(ClaimLs),
     /// Show the holders and the queue of a lock or semaphore
     Status(ClaimNamed),
@@ -115,6 +117,7 @@ pub(crate) enum ClaimCommand {
 #[derive(Debug, Subcommand)]
 pub(crate) enum ElectCommand {
     /// List elections, their leaders, and how many candidates are waiting
+    #[command(alias = "list")]
     Ls(ClaimLs),
     /// Show an election's leader and candidates
     Status(ClaimNamed),

@@ -1,10 +1,14 @@
 //! Finds the options that the user typed although the chosen mode ignores them.
 //!
-//! They get a warning and not an error, because released versions accept them. Clap's `requires` does not cover them: it
-//! is not enforced when the required option conflicts with another one that is present. Options from the environment get
-//! no warning, since they are set for many commands at once.
+//! They are usage errors. Clap's `requires` does not cover them: it is not enforced when the required option conflicts
+//! with another one that is present.
+//!
+//! Invariant: the environment never causes such an error, because it is set for many commands at once. An option that
+//! comes from there passes, and a typed one that a variable has made useless gets a warning.
 
 use super::CLIENT_OPTIONS;
+use super::claim_list::CLAIM_COMMANDS;
+use crate::exit::CliError;
 use clap::parser::ValueSource;
 use clap::{Arg, ArgMatches, Command};
 
@@ -112,7 +116,6 @@ const READING_COMMANDS: &[&str] = &[
     "backup verify",
     "snapshot save",
 ];
-const CLAIM_COMMANDS: &[&str] = &["lock", "sem", "elect"];
 const CANDIDATE_OPTIONS: &[&str] =
     &["--try", "--wait", "--ttl", "--grace", "--owner", "--conflict-exit-code", "--once", "COMMAND"];
 const ETCD_OPTIONS: &[&str] = &[
@@ -139,6 +142,8 @@ const RENDER_OPTIONS: &[&str] = &[
     "--rolling",
     "COMMAND",
 ];
+/// These exist only so that a command line of `etcdutl` works as it is, so they get a warning.
+const ETCDUTL_OPTIONS: &[&str] = &["--skip-hash-check", "--initial-memory-map-size"];
 const READ_BENCHES: &[&str] = &["bench get", "bench range", "bench count"];
 const INLINE_PASSWORD: Condition = Values("NAME[:PASSWORD]", |login| login.contains(':'), "with NAME:PASSWORD");
 const MACHINE_OUTPUT: Condition = Values("--output", |mode| mode != "human", "with this --output");
@@ -242,7 +247,7 @@ const RULES: &[Rule] = &[
     rule(&["discover", "render"], &["--debounce"], &[With("--once")]),
     rule(&["discover"], &["--pid-file"], &[Without("--signal")]),
     rule(&["restore", "snapshot restore"], &["--lost-group"], &[With("--data-dir")]),
-    rule(&["restore", "snapshot restore"], &["--skip-hash-check", "--initial-memory-map-size"], &[]),
+    rule(&["restore", "snapshot restore"], ETCDUTL_OPTIONS, &[]),
     rule(&["restore"], &["--prefix", "--curl", "--verbose"], &[With("--data-dir")]),
     rule(&["restore"], &["--without-auth"], &[With("--prefix")]),
     rule(&["bench put", "bench mixed"], &["--clients"], &[Without("--grpc")]),
@@ -252,8 +257,30 @@ const RULES: &[Rule] = &[
     rule(&["bench lease"], &["--duration"], &[With("--expire")]),
 ];
 
-/// Returns a warning for each typed option that has no effect.
-pub(crate) fn describe_ineffective_options(definition: &Command, matches: &ArgMatches) -> Vec<String> {
+/// A typed option that has no effect.
+pub(super) struct IneffectiveOption {
+    problem: String,
+    /// What the user can do about it. Without this, it is only a warning.
+    fix: Option<String>,
+}
+
+/// Fails if the user has typed an option that has no effect.
+pub(crate) fn refuse_ineffective_options(
+    definition: &Command,
+    matches: &ArgMatches,
+    warn: impl Fn(&str),
+) -> Result<(), CliError> {
+    let mut refusals = Vec::new();
+    for IneffectiveOption { problem, fix } in find_ineffective_options(definition, matches) {
+        match fix {
+            Some(fix) => refusals.push(format!("{problem}: {fix}")),
+            None => warn(&problem),
+        }
+    }
+    if refusals.is_empty() { Ok(()) } else { Err(CliError::Usage(refusals.join("\n"))) }
+}
+
+pub(super) fn find_ineffective_options(definition: &Command, matches: &ArgMatches) -> Vec<IneffectiveOption> {
     let (mut typed, mut path) = (TypedCommand { definition, matches }, Vec::new());
     while let Some((name, matches)) = typed.matches.subcommand()
         && let Some(definition) = typed.definition.find_subcommand(name)
@@ -268,8 +295,12 @@ pub(crate) fn describe_ineffective_options(definition: &Command, matches: &ArgMa
         .filter(|rule| rule.conditions.iter().all(|condition| typed.meets(condition)))
         .collect();
     let describe = |arg: &Arg| {
-        let rule = rules.iter().find(|rule| rule.covers(arg))?;
-        Some(format!("{} has no effect {}", display_name(arg), rule.describe_mode(&path)))
+        let covering = rules.iter().filter(|rule| rule.covers(arg));
+        let rule = covering.min_by_key(|rule| typed.depends_on_environment(rule))?;
+        let name = display_name(arg);
+        let is_error = !typed.depends_on_environment(rule) && !ETCDUTL_OPTIONS.contains(&name.as_str());
+        let problem = format!("{name} has no effect {}", rule.describe_mode(&path));
+        Some(IneffectiveOption { problem, fix: is_error.then(|| rule.describe_fix(arg)) })
     };
     typed.definition.get_arguments().filter(|arg| typed.has(arg)).filter_map(describe).collect()
 }
@@ -287,6 +318,20 @@ impl Rule {
             ALL_OWN_OPTIONS => !is_client_option && name != "--running",
             option => option == name,
         })
+    }
+
+    fn describe_fix(&self, arg: &Arg) -> String {
+        let missing = self.conditions.iter().filter_map(|condition| match condition {
+            Without(name) => Some(*name),
+            With(_) | Values(..) => None,
+        });
+        match (missing.collect::<Vec<_>>().join(" or "), arg.get_env()) {
+            (missing, _) if !missing.is_empty() => format!("leave it out, or add {missing}"),
+            (_, Some(variable)) if arg.is_global_set() => {
+                format!("leave it out, or set {} if it is meant for several commands", variable.display())
+            }
+            _ => "leave it out".to_owned(),
+        }
     }
 
     fn describe_mode(&self, command: &str) -> String {
@@ -309,6 +354,14 @@ struct TypedCommand<'a> {
 impl TypedCommand<'_> {
     fn has(&self, arg: &Arg) -> bool {
         self.matches.value_source(arg.get_id().as_str()) == Some(ValueSource::CommandLine)
+    }
+
+    fn depends_on_environment(&self, rule: &Rule) -> bool {
+        let is_inherited =
+            |arg: &Arg| self.matches.value_source(arg.get_id().as_str()) == Some(ValueSource::EnvVariable);
+        rule.conditions.iter().any(|condition| {
+            matches!(condition, Values(name, ..) if find_argument(self.definition, name).is_some_and(is_inherited))
+        })
     }
 
     fn meets(&self, condition: &Condition) -> bool {
@@ -359,7 +412,7 @@ mod tests {
     }
 
     #[test]
-    fn only_ignored_options_get_a_warning() {
+    fn only_ignored_options_are_found() {
         let mut definition = Cli::build_command();
         for (line, expected) in [
             ("import f --replace", "--replace has no effect without --from-etcd"),
@@ -386,7 +439,8 @@ mod tests {
         ] {
             let matches = definition.try_get_matches_from_mut(["tenure"].into_iter().chain(line.split(' ')));
             let matches = matches.unwrap_or_else(|error| panic!("{line}: {error}"));
-            assert_eq!(describe_ineffective_options(&definition, &matches).join("\n"), expected, "{line}");
+            let found = find_ineffective_options(&definition, &matches).into_iter().map(|option| option.problem);
+            assert_eq!(found.collect::<Vec<_>>().join("\n"), expected, "{line}");
         }
     }
 }

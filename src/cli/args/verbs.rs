@@ -1,7 +1,8 @@
 //! Makes the same verbs work for every kind of thing. The help shows `ls`, `add`, `show`, `set` and `remove`, and their
 //! synonyms are hidden aliases.
 //!
-//! Invariant: an alias never takes a word that could be an argument, such as the name of a lock.
+//! Invariant: no alias from here takes a word that could be an argument, such as the name of a lock. `claim_list` has the
+//! one exception.
 
 use clap::Command;
 
@@ -79,10 +80,11 @@ mod tests {
     }
 
     #[test]
-    fn a_lock_may_still_be_named_list() {
+    fn only_list_is_taken_from_the_names_of_claims() {
         let root = Cli::build_command();
-        for line in ["lock list", "sem list", "elect list"] {
-            assert_eq!(resolve(&root, line), None);
+        for kind in ["lock", "sem", "elect"] {
+            assert_eq!(resolve(&root, &format!("{kind} list")), Some(format!("{kind} ls")));
+            assert_eq!(resolve(&root, &format!("{kind} show")), None);
         }
     }
 

@@ -266,14 +266,21 @@ fn redirect_is_a_failure_that_names_the_address() {
 }
 
 #[test]
-fn ignored_option_gets_a_warning_and_the_command_still_runs() {
+fn option_without_effect_is_refused_unless_the_environment_is_the_cause() {
     let node = start_server();
     let shell = Shell::new(&node.url());
-    let ran = shell.run_with_stdin(b"A=1\n", &["import", "-", "--from", "env", "--replace", "--separator", "."]);
+    let refused = shell.run_with_stdin(b"A=1\n", &["import", "-", "--from", "env", "--replace"]).assert_exit_code(2);
     assert_eq!(
-        ran.assert_success().stderr,
-        "warning: --replace has no effect without --from-etcd\nwarning: --separator has no effect on the format env\n"
+        refused.stderr,
+        "error: --replace has no effect without --from-etcd: leave it out, or add --from-etcd\n"
     );
-    shell.run(&["get", "A"]).assert_stdout("1");
-    assert_eq!(shell.run(&["version"]).assert_success().stderr, "", "variables get no warning");
+    shell.run(&["get", "A"]).assert_exit_code(3);
+    assert!(shell.run(&["version", "--ns", "a"]).assert_exit_code(2).stderr.contains("set TENURE_NAMESPACE"));
+    assert_eq!(shell.run_script("TENURE_NAMESPACE=a $TENURE version").assert_success().stderr, "");
+    shell.run(&["ls", "--long", "-o", "json"]).assert_exit_code(2);
+    let warned = shell.run_script("TENURE_OUTPUT=json $TENURE ls --long").assert_success();
+    assert_eq!(warned.stderr, "warning: --long has no effect with JSON output\n");
+    // Only the file's format decides this one.
+    let ran = shell.run_with_stdin(b"A=1\n", &["import", "-", "--from", "env", "--separator", "."]);
+    assert_eq!(ran.assert_success().stderr, "warning: --separator has no effect on the format env\n");
 }

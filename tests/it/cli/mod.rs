@@ -19,6 +19,7 @@ mod round_trips;
 mod rules;
 mod services;
 mod silent_results;
+mod text_files;
 mod usability;
 mod watch;
 pub(crate) mod wrappers;
@@ -572,7 +573,12 @@ fn status_health_and_hash_report_on_each_endpoint() {
         "{}",
         health.stdout_text()
     );
-    shell.run(&["health", "--endpoints", &dead, "-o", "json"]).assert_exit_code(10);
+    let health =
+        |endpoints: &str, mode| shell.run(&["health", "--endpoints", endpoints, "-o", mode]).assert_exit_code(10);
+    assert_eq!(health(&dead, "json").stdout_json()["healthy"], false);
+    let array = health(&both, "json").stdout_json();
+    assert_eq!((&array[0]["healthy"], &array[1]["healthy"]), (&json!(true), &json!(false)));
+    assert_eq!(health(&both, "ndjson").stdout_text().lines().count(), 2);
     let status = shell.run(&["status", "--endpoints", &both, "-o", "json"]).assert_exit_code(7);
     assert_eq!(status.stdout_json().as_array().unwrap().len(), 2);
 }

@@ -36,21 +36,41 @@ fn only_a_terminal_gets_readable_units() {
 }
 
 #[test]
-fn lock_list_takes_the_lock_and_ends_with_a_warning() {
+fn name_that_looks_like_a_verb_is_claimed_with_a_warning() {
     if is_skipped_without_terminal() {
         return;
     }
     let node = start_server();
     let shell = Shell::new(&node.url());
-    let wait = "for _ in $(seq 300); do grep -q probably screen && break; sleep 0.1; done";
+    let wait = "for _ in $(seq 300); do grep -q acquired screen && break; sleep 0.1; done";
     let line = format!(
         "touch screen; ({wait}; $TENURE lock ls >locks; printf '\\003') | \
-         SHELL=/bin/sh script -qfc 'exec $TENURE lock list' screen >/dev/null; cat locks screen"
+         SHELL=/bin/sh script -qfc 'exec $TENURE lock show' screen >/dev/null; cat locks screen"
     );
     let output = shell.run_script(&line);
     let shown = output.stdout_text();
-    let position = |text| shown.find(text).unwrap_or_else(|| panic!("no {text:?} in {shown}"));
-    assert!(position("\nlist ") < position("acquired lock") && position("acquired lock") < position("lock ls`"));
+    assert!(["\nshow ", "acquired lock", "lock status NAME`"].iter().all(|text| shown.contains(text)), "{shown}");
+}
+
+#[test]
+fn list_lists_claims_and_never_stands_in_for_a_command() {
+    let node = start_server();
+    let shell = Shell::new(&node.url());
+    for (kind, limit) in [("lock", ""), ("sem", "--limit 2"), ("elect", "")] {
+        let run = |line: &str| shell.run_script(&format!("$TENURE {kind} {line}"));
+        for listing in ["list -o value", "list li -o value", "-o value list", "-o value ls"] {
+            run(&format!("--ttl 30s list {limit} -- $TENURE {kind} {listing}"))
+                .assert_success()
+                .assert_stdout("list\n");
+        }
+        for line in ["list -- touch ran", "list --try -- touch ran", "list --ttl 5s", "list --ns default --"] {
+            let said = run(line).assert_exit_code(2).stderr;
+            assert!(said.contains(&format!("`tenure {kind} --ttl 30s list -- COMMAND`")), "{line}: {said}");
+        }
+        assert!(!shell.file_path("ran").exists());
+        run(&format!("--ns default list {limit} -- echo held")).assert_success().assert_stdout("held\n");
+    }
+    shell.run(&["put", "lock", "list", "--"]).assert_success();
 }
 
 #[test]

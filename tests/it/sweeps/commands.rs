@@ -115,7 +115,7 @@ async fn no_command_shows_a_secret_unless_it_is_asked_for_values() {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow: scripts/test-long.sh runs it"]
-async fn common_options_take_effect_or_get_a_warning() {
+async fn common_options_take_effect_or_are_refused() {
     let mut vault = start_vault().await;
     let (url, dir, mut rows) = (vault.node.url(), vault.path(""), read_rows());
     // The options of `context` are what it saves or shows.

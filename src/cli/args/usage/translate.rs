@@ -5,7 +5,7 @@
 
 use super::habits::HABITS;
 use crate::args::Cli;
-use crate::args::ineffective::describe_ineffective_options;
+use crate::args::ineffective::find_ineffective_options;
 use crate::model::quote;
 use clap::{Arg, ArgMatches, Command};
 use std::collections::BTreeMap;
@@ -39,7 +39,7 @@ fn translate_and_trace(words: Vec<String>, mut on_row: impl FnMut(&'static str))
         words = [before, &by_row.or_else(|| correct_command(&root, line))?].concat();
         let joined = rejoin_option_values(&words, &typed);
         if let Ok(matches) = root.clone().try_get_matches_from(["tenure".to_owned()].iter().chain(&joined)) {
-            let is_effective = describe_ineffective_options(&root, &matches).is_empty();
+            let is_effective = find_ineffective_options(&root, &matches).is_empty();
             return format_line(&joined, &list_logins(&root, &matches)).filter(|_| is_effective);
         }
     }

@@ -285,10 +285,11 @@ pub(crate) async fn check_health(session: &mut Session) -> Result<(), CliError> 
             }
         }
         _ => {
-            for (endpoint, reason) in &verdicts {
-                let healthy = reason.is_none();
-                let document = json!({ "endpoint": endpoint.base_url(), "healthy": healthy, "reason": reason });
-                session.out.print_json_line(&document)?;
+            let to_json = |(endpoint, reason): &(&Endpoint, Option<String>)| json!({ "endpoint": endpoint.base_url(), "healthy": reason.is_none(), "reason": reason });
+            // As in `status`, several endpoints make an array.
+            match Vec::from_iter(verdicts.iter().map(to_json)) {
+                all if mode == Mode::Json && all.len() > 1 => session.out.print_json(&all)?,
+                all => all.iter().try_for_each(|document| session.out.print_json_line(document))?,
             }
         }
     }

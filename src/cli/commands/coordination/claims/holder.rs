@@ -4,20 +4,20 @@
 //! just before it, so it has exited before another client can hold the claim. Its `warden` enforces this even if this
 //! process cannot. Writes that arrive after the whole host was paused must be rejected by fencing.
 
-use super::mistaken_name::MistakenName;
+use super::mistaken_name::describe_mistaken_name;
 use crate::args::HoldArgs;
 use crate::client::Client;
 use crate::env::host_time;
 use crate::exit::{CliError, NOT_FOUND, WRAPPER_FAILED, status_to_exit_code};
 use crate::output::units::format_duration_ms;
 use crate::output::{Mode, Printer};
-use crate::session::{Session, print_note};
+use crate::session::{Session, print_note, print_warning};
 use crate::signals::{Signals, signal_exit_code};
 use crate::warden::{CommandEnd, WrappedCommand, map_to_wrapper_failure};
 use futures_util::FutureExt as _;
 use std::convert::Infallible;
 use std::ffi::OsString;
-use std::io::{IsTerminal as _, Write as _};
+use std::io::IsTerminal as _;
 use std::time::Duration;
 use tenure_client::internal::claim::{AcquireError, Claim, ClaimKind, ClaimPlan};
 use tenure_client::internal::time::add_jitter;
@@ -28,8 +28,6 @@ const WITHDRAW_TIMEOUT: Duration = Duration::from_secs(3);
 const GRACE: Duration = Duration::from_secs(5);
 /// Time reserved for killing the command before another client may hold the claim.
 const KILL_MARGIN: Duration = Duration::from_millis(100);
-/// A claim that is free is acquired sooner than this, so the warning about its name appears only once.
-const WARNING_DELAY: Duration = Duration::from_millis(500);
 const CAMPAIGN_PAUSE: Duration = Duration::from_millis(200);
 const CAMPAIGN_PAUSE_MAX: Duration = Duration::from_secs(1);
 
@@ -100,31 +98,20 @@ impl HoldPlan {
 pub(super) async fn hold_claim(session: &mut Session, asking: ClaimOptions, args: HoldArgs) -> Result<(), CliError> {
     let plan = HoldPlan::from_args(asking, args)?;
     session.mode.require_one_of(Mode::WITH_VALUE)?;
-    // With a command to run, the name is meant as a name.
-    let mistake = MistakenName::detect(plan.claim.kind, &plan.claim.name).filter(|_| plan.command_line.is_empty());
-    let warning = match &mistake {
-        Some(mistake) if std::io::stderr().is_terminal() && !session.is_curl_mode() => {
-            Some(mistake.format_warning(&session.out))
-        }
-        Some(mistake) => {
-            mistake.print_hint();
-            None
-        }
-        None => None,
-    };
     if session.print_if_curl(&plan.claim.to_post_request())? {
         return Ok(());
     }
     if !matches!(session.mode, Mode::Json | Mode::Ndjson) {
         print_escaped_name_note(&plan.claim);
     }
-    let outcome = acquire_and_hold(session, &plan, warning.as_deref()).await;
-    // A refusal comes before the warning, as for `sem list`, which has no --limit.
-    if let Some(mistake) = mistake.filter(|_| warning.is_some())
-        && let Err(error @ CliError::Client(_)) = outcome
+    // A script, or a user who gives a command to run, means the name as a name.
+    if plan.command_line.is_empty()
+        && std::io::stderr().is_terminal()
+        && let Some(warning) = describe_mistaken_name(&plan.claim)
     {
-        return Err(error.with_hint(mistake.format_suggestion()));
+        print_warning(&warning);
     }
+    let outcome = acquire_and_hold(session, &plan).await;
     if plan.command_line.is_empty() { outcome } else { map_to_wrapper_failure(outcome) }
 }
 
@@ -139,28 +126,13 @@ fn print_escaped_name_note(claim: &ClaimPlan) {
     }
 }
 
-/// Prints a warning that may have colour codes.
-fn print_warning(warning: Option<&str>) {
-    if let Some(warning) = warning {
-        writeln!(std::io::stderr(), "{warning}").ok();
-    }
-}
-
-async fn print_warning_while_waiting(warning: Option<&str>) -> Infallible {
-    tokio::time::sleep(WARNING_DELAY).await;
-    print_warning(warning);
-    std::future::pending().await
-}
-
-/// `warning` is printed last, both while waiting for the claim and while holding it.
-async fn acquire_and_hold(session: &mut Session, plan: &HoldPlan, warning: Option<&str>) -> Result<(), CliError> {
+async fn acquire_and_hold(session: &mut Session, plan: &HoldPlan) -> Result<(), CliError> {
     let mut signals = Signals::listen_for_holder(!plan.command_line.is_empty())?;
     let mut lost = None;
     loop {
-        let mut held = acquire(&session.client, plan, lost.take(), warning, &mut signals).await?;
+        let mut held = acquire(&session.client, plan, lost.take(), &mut signals).await?;
         let ended = if plan.command_line.is_empty() {
             print_acquired(&mut session.out, session.mode, plan, &held)?;
-            print_warning(warning);
             hold_without_command(&mut held, &mut signals).await
         } else {
             run_command_while_held(plan, &mut held, &mut signals).await
@@ -271,7 +243,6 @@ async fn acquire(
     client: &Client,
     plan: &HoldPlan,
     lost: Option<Claim>,
-    warning: Option<&str>,
     signals: &mut Signals,
 ) -> Result<Claim, CliError> {
     let mut claim = Claim::new(client.clone(), plan.claim.clone())?;
@@ -280,7 +251,6 @@ async fn acquire(
     };
     let acquired = tokio::select! {
         acquired = Box::pin(acquiring) => acquired,
-        never = print_warning_while_waiting(warning) => match never {},
         signal = signals.next() => {
             release_within(&claim, WITHDRAW_TIMEOUT).await;
             return Err(CliError::SilentExit(signal_exit_code(signal)));
