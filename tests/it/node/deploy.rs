@@ -47,20 +47,26 @@ fn resolve_env_settings(environment: &[(String, String)]) -> Value {
     shown
 }
 
+/// Expands compose's `${NAME:-DEFAULT}` as if the variable were unset.
+fn expand_to_default(value: &str) -> String {
+    let default = value.strip_prefix("${").and_then(|rest| rest.strip_suffix('}')?.split_once(":-"));
+    default.map_or(value, |(_, default)| default).to_owned()
+}
+
 #[test]
 fn compose_file_defines_three_members_with_valid_settings() {
     let compose = &parse_yaml_documents(COMPOSE_FILE)[0];
     let services = compose["services"].as_object().unwrap();
     let shared = compose["x-cluster"].as_object().unwrap();
-    let cluster = shared["TENURE_INITIAL_CLUSTER"].as_str().unwrap();
+    let cluster = shared["TENURE_JOIN"].as_str().unwrap();
     let members = services.iter().filter(|(name, _)| name.starts_with("tenure-"));
     assert_eq!(members.clone().count(), 3);
     for (name, service) in members {
-        assert!(cluster.contains(&format!("{name}=http://{name}:2380")), "{name} is not in {cluster}");
+        assert!(cluster.contains(&format!("http://{name}:2380")), "{name} is not in {cluster}");
         let own = service["environment"].as_object().unwrap();
         assert_eq!(own["TENURE_NAME"], name.as_str());
         let own = own.iter().filter(|(key, _)| *key != "<<" && !shared.contains_key(*key));
-        let text = |(key, value): (&String, &Value)| (key.clone(), value.as_str().unwrap().to_owned());
+        let text = |(key, value): (&String, &Value)| (key.clone(), expand_to_default(value.as_str().unwrap()));
         let environment: Vec<(String, String)> = own.chain(shared).map(text).collect();
         resolve_env_settings(&environment);
         let volume = service["volumes"][0].as_str().unwrap();
@@ -117,6 +123,8 @@ fn kubernetes_manifest_has_valid_settings_probes_and_services() {
     environment.extend(variables.map(|(name, value)| (name.clone(), value.as_str().unwrap().to_owned())));
     let (_, temp_dir) = environment.remove(environment.iter().position(|(name, _)| name == "TMPDIR").unwrap());
     assert!(container["volumeMounts"].as_array().unwrap().iter().any(|mount| mount["mountPath"] == temp_dir));
+    // These are for commands that an operator runs in the pod.
+    environment.retain(|(name, _)| !["TENURE_ENDPOINTS", "TENURE_USER", "TENURE_PASSWORD_FILE"].contains(&name.as_str()));
     resolve_env_settings(&environment);
     let value = |wanted: &str| environment.iter().find(|(name, _)| name == wanted).unwrap().1.as_str();
     let members: Vec<&str> = value("TENURE_JOIN").split(',').collect();
