@@ -4,7 +4,7 @@
 //! `.cargo/config.toml` has the settings that are compiled in. This module must not know what the memory is used for.
 
 use crate::exit::CliError;
-use crate::internal::has_tight_address_limit;
+use crate::telemetry::memory::has_tight_address_limit;
 use std::os::unix::process::CommandExt;
 use std::process::Command;
 use std::thread;

@@ -24,9 +24,5 @@ mod signals;
 mod temp_dir;
 mod warden;
 
-/// The command line.
-pub mod cli {
-    pub use crate::dispatch::run;
-}
-
-use tenure::{env, internal, model, net, node};
+pub use dispatch::run;
+use tenure::{backup, env, model, net, node, schema, service, telemetry};

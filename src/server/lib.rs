@@ -4,24 +4,22 @@
 //! know. Imports point from higher ranks to lower ones, which `tests/tidy` checks: `model, env, telemetry, net` <
 //! `schema, storage` < `machine` < `watch, raft` < `backup, service` < `peer, api` < `node`.
 //!
-//! This crate is the server. The command-line program is in `src/cli`.
+//! This crate is the server. It is not offered to other programs: an item is `pub` only because the command line in
+//! `src/cli` or a test needs it.
 
 // The future of a gRPC call nests deeper than the compiler's default limit.
 #![recursion_limit = "256"]
 
 pub mod api;
 pub mod backup;
-mod compat;
 pub mod env;
-#[doc(hidden)]
-pub mod internal;
 pub mod machine;
 pub mod model;
 pub mod net;
 pub mod node;
 pub mod peer;
 pub mod raft;
-mod schema;
+pub mod schema;
 pub mod service;
 pub mod storage;
 pub mod telemetry;

@@ -8,7 +8,7 @@ use std::error::Error;
 use std::io::{BufRead as _, BufReader};
 use std::process::{Child, Command, Stdio};
 use tempfile::TempDir;
-use tenure::node::config::{Checked, Config, ConfigError, Layers};
+use tenure::node::config::{Config, ConfigError, Layers, Settings};
 use tenure_client::Tenure;
 
 pub type Outcome<T> = Result<T, Box<dyn Error>>;
@@ -57,7 +57,7 @@ fn serve() -> Outcome<()> {
     Ok(tenure::node::run(load_config()?, Box::new(load_config))?)
 }
 
-fn load_config() -> Result<Checked, ConfigError> {
+fn load_config() -> Result<Settings, ConfigError> {
     let flags = [
         ("data-dir", "data"),
         ("listen-client", "127.0.0.1:0"),
@@ -66,7 +66,7 @@ fn load_config() -> Result<Checked, ConfigError> {
         ("log-level", "error"),
     ];
     let flags = flags.map(|(name, value)| (name.to_owned(), value.to_owned())).into();
-    Config::from_layers(Layers { flags, ..Layers::default() })?.check()
+    Settings::from_config(&Config::from_layers(Layers { flags, ..Layers::default() })?)
 }
 
 fn spawn() -> Outcome<Node> {

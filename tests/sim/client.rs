@@ -8,9 +8,10 @@ use futures_util::future::BoxFuture;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
+use tenure::model::log::{Op, Reply, Txn};
 use tenure::model::{
-    Caller, Compare, CompareOp, CompareTarget, Failure, Idempotency, KeyRange, KeyValue, LeaseChoice, Op, Outcome,
-    PutOp, RangeOp, Reply, Revision, Txn,
+    Caller, Compare, CompareOp, CompareTarget, Failure, Idempotency, KeyRange, KeyValue, LeaseChoice, Outcome, PutOp,
+    RangeOp, Revision,
 };
 use tenure::raft::MemberId;
 use tenure::service::{Answer, Consistency, Context, ReadOptions};
@@ -109,7 +110,7 @@ impl Client {
     ) -> (WriteOutcome, Option<Reply>) {
         let context = self.random_timeout_context();
         let asked = self.send_request(to, move |home| {
-            Box::pin(async move { home.service.kv().txn(&context, txn, idempotency).await })
+            Box::pin(async move { home.service.kv().run_txn(&context, txn, idempotency).await })
         });
         match asked.await {
             RequestOutcome::Answer(answer) => {

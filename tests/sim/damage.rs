@@ -15,7 +15,8 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use tenure::machine::Machines;
-use tenure::model::{Caller, Compare, CompareOp, CompareTarget, Failure, KeyRange, LeaseChoice, RangeOp, Txn};
+use tenure::model::log::Txn;
+use tenure::model::{Caller, Compare, CompareOp, CompareTarget, Failure, KeyRange, LeaseChoice, RangeOp};
 use tenure::raft::MemberId;
 use tenure::storage::disk::Disk;
 use tenure::storage::simdisk::SimDisk;
@@ -170,7 +171,7 @@ impl Damager {
             }
             1 => disk.remove(path).and_then(|()| disk.sync_dir(Path::new(DIR))).ok().map(|()| "is removed"),
             2 => {
-                tenure::internal::make_unreadable(disk, path);
+                disk.make_unreadable(path);
                 Some("cannot be read")
             }
             _ => flip_byte(disk, path, at).map(|()| "has a bad byte"),

@@ -14,7 +14,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
-use tenure::model::{Caller, Command, Proposal, Txn};
+use tenure::model::Caller;
+use tenure::model::log::{Command, Proposal, Txn};
 use tenure::raft::MemberId;
 use tenure::service::FEATURE_LEVEL_MAX;
 
@@ -89,8 +90,7 @@ pub(crate) fn run_seed(seed: u64) -> Report {
 
 async fn propose(client: &Client, member: MemberId, command: Command) -> bool {
     let proposal = Proposal { caller: Caller::System, idempotency: None, command };
-    let write =
-        move |home: MemberHandles| async move { home.consensus.propose(&proposal, WRITE_TIMEOUT).await.is_ok() };
+    let write = move |home: MemberHandles| async move { home.consensus.submit(&proposal, WRITE_TIMEOUT).await.is_ok() };
     let outcome = client.net.call_member(member, WRITE_TIMEOUT, move |home| Box::pin(write(home))).await;
     matches!(outcome, CallOutcome::Response(true))
 }

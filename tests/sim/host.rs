@@ -14,11 +14,12 @@ use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 use tenure::env::{Clock, SeededEntropy, TaskSet};
-use tenure::internal::{has_had_entries, open_log_despite_damage, start_backup_tasks};
 use tenure::machine::{self, Changes, Readers};
 use tenure::model::Fault;
 use tenure::model::namespace::{DEFAULT_ID, NamespaceId};
 use tenure::net::tls::MemberKey;
+use tenure::node::start::backup_tasks::start_backup_tasks;
+use tenure::raft::has_had_entries;
 use tenure::raft::{Consensus, Groups, Incarnation, Member, MemberId, NewStore, Options, Parts, Publisher, State};
 use tenure::service::compactor::AutoCompact;
 use tenure::service::groups::Supervisor;
@@ -220,7 +221,7 @@ pub(crate) fn open_log(
     // In the other runs, a log that needs a repair shows a bug.
     let opened = if swarm.log_damage {
         let snapshots = SnapshotStore::open(Arc::new(disk.clone()), "/data/snapshot").unwrap();
-        open_log_despite_damage(disk, options, &snapshots)
+        tenure::raft::open_log(Arc::new(disk.clone()), options, &snapshots)
     } else {
         Wal::open(Arc::new(disk.clone()), options)
     };
@@ -251,7 +252,7 @@ impl BlockStores {
             let store = Arc::new(BlockStore::new(Arc::new(MemoryEngine::default()), BlockOptions::new(fatal.clone()))?);
             // Without `tokio_unstable`, the runtime cannot wait for the writer, so the writer must run by itself.
             #[cfg(tokio_unstable)]
-            tenure::internal::write_blocks_on_demand(&store);
+            store.write_on_demand();
             stores.0.lock().push(Arc::downgrade(&store));
             Ok(store)
         })
@@ -393,7 +394,7 @@ impl Host {
             },
         );
         tasks.spawn_until_stop("lessor", lessor::run(lessor, consensus.clone(), metrics, Default::default()));
-        tasks.spawn_until_stop("delayed renewals", tenure::internal::report_delays(service.clone()));
+        tasks.spawn_until_stop("delayed renewals", tenure::service::delays::report_delays(service.clone()));
         let backups = swarm.backups.as_ref().and_then(|setup| {
             start_backup_tasks(setup.build_target(id, self.generation), &service, &consensus, &tasks)
         });
@@ -422,7 +423,7 @@ impl Host {
         }
         if swarm.autopilot {
             let (service, zone) = (service.clone(), format!("zone-{}", slot_of(id) % super::autopilot::ZONES));
-            tasks.spawn_until_stop("autopilot", tenure::internal::autopilot::run(service, zone));
+            tasks.spawn_until_stop("autopilot", async move { service.autopilot().run(zone).await });
         }
         Ok((origin, groups, service, wal))
     }

@@ -103,7 +103,7 @@ impl Damager {
             let disk = world.disk_of(id);
             let segments = disk.list(Path::new(DIR)).unwrap().into_iter().filter(|name| name.ends_with(".wal"));
             for name in segments.filter(|_| self.rng.percent_chance(70)) {
-                tenure::internal::make_unreadable(&disk, &Path::new(DIR).join(&name));
+                disk.make_unreadable(&Path::new(DIR).join(&name));
                 world
                     .trace()
                     .record(format!("{:>6} ms Damage: {name} on member {id} is unreadable", world.now_us() / 1000));
@@ -113,7 +113,7 @@ impl Damager {
         pass_time(world, self.rng.between(100_000, 2_000_000));
         for id in members {
             self.stop(world, id);
-            tenure::internal::make_readable(&world.disk_of(id));
+            world.disk_of(id).make_readable();
         }
     }
 
@@ -153,7 +153,7 @@ impl Damager {
             1 => disk.remove(&path).and_then(|()| disk.sync_dir(Path::new(DIR))).map(|()| "is removed").ok(),
             2 | 3 => file.write_at(&[0; BLOCK_BYTES], at - at % BLOCK_BYTES as u64).map(|()| "has a zeroed block").ok(),
             4 if !world.running_members().contains(&victim) => {
-                tenure::internal::make_unreadable(&disk, &path);
+                disk.make_unreadable(&path);
                 Some("cannot be read")
             }
             _ => flip_byte(&disk, &path, at).map(|()| "has a bad byte"),

@@ -3,7 +3,8 @@
 use super::client::{Client, RequestOutcome, put_op, single_op_txn};
 use super::ledger::HistoryQuery;
 use bytes::Bytes;
-use tenure::model::{DiffOp, KeyRange, KeyValue, LeaseChoice, Op, Revision};
+use tenure::model::log::Op;
+use tenure::model::{DiffOp, KeyRange, KeyValue, LeaseChoice, Revision};
 use tenure::service::{Answer, Point, ReadOptions, RevertOp};
 
 const KEYS: u64 = 12;

@@ -3,7 +3,8 @@
 
 use super::client::{Client, RequestOutcome, put_op, single_op_txn};
 use bytes::Bytes;
-use tenure::model::{KeyRange, LeaseChoice, LeaseLabel, NamespaceLimits, Op, RangeOp, Reply};
+use tenure::model::log::{NamespaceLimits, Op, Reply};
+use tenure::model::{KeyRange, LeaseChoice, LeaseLabel, RangeOp};
 use tenure::service::{Answer, LeaseGrant, ReadOptions};
 
 /// A namespace, and the counts of increments that bound its counter.
@@ -49,9 +50,13 @@ impl Client {
             if let Some(to) = self.pick_running_member() {
                 let (context, new) = (self.random_timeout_context(), name.clone());
                 let made = self.send_request(to, move |home| {
-                    Box::pin(
-                        async move { home.service.namespace_table().create(&context, &new, |limits| limits).await },
-                    )
+                    Box::pin(async move {
+                        home.service
+                            .namespace_table()
+                            .add(&context, &new, None, |limits| limits)
+                            .await
+                            .map(|(answer, _)| answer)
+                    })
                 });
                 if matches!(made.await, RequestOutcome::Answer(..)) || self.should_stop() {
                     return TenantNamespace { name, ..TenantNamespace::default() };
@@ -72,7 +77,7 @@ impl Client {
                 }
                 let set = |(limits, hosts)| (NamespaceLimits { keys: Some(keys), ..limits }, hosts);
                 let Answer { header, replayed, .. } =
-                    home.service.namespace_table().update(&context, &name, set).await?;
+                    home.service.namespace_table().change_settings(&context, &name, set).await?;
                 Ok(Answer { header, replayed, body: () })
             })
         });
@@ -84,7 +89,7 @@ impl Client {
         let (context, name) = (self.random_timeout_context(), stay.name.clone());
         let asked = self.send_request(to, move |home| {
             Box::pin(async move {
-                home.service.login().enter_public(&name).await?.kv().txn(&context, single_op_txn(op), None).await
+                home.service.login().enter_public(&name).await?.kv().run_txn(&context, single_op_txn(op), None).await
             })
         });
         asked.await

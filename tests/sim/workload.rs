@@ -8,9 +8,8 @@ use super::ledger::{Branch, LeaseRecord, Ledger, LockGrant, Stream, WatchMessage
 use super::net::CallOutcome;
 use bytes::Bytes;
 use std::time::Duration;
-use tenure::model::{
-    ClaimKind, ClaimName, Fence, KeyRange, LeaseChoice, LeaseLabel, Op, OpReply, Reply, Revision, Txn,
-};
+use tenure::model::log::{Op, OpReply, Reply, Txn};
+use tenure::model::{ClaimKind, ClaimName, Fence, KeyRange, LeaseChoice, LeaseLabel, Revision};
 use tenure::raft::MemberId;
 use tenure::service::claims::{Acquired, ClaimRequest, Session};
 use tenure::service::{Change, Context, Kinds, LeaseGrant, OnCompacted, WatchRequest, WatchStart, WatchStep};
@@ -378,8 +377,9 @@ impl Client {
         let (to, context) = (self.pick_running_member()?, self.random_timeout_context());
         let context = Context { fences: vec![fence], ..context };
         let txn = single_op_txn(put_op(&key, &value, LeaseChoice::Detach));
-        let asked = self
-            .send_request(to, move |home| Box::pin(async move { home.service.kv().txn(&context, txn, None).await }));
+        let asked = self.send_request(to, move |home| {
+            Box::pin(async move { home.service.kv().run_txn(&context, txn, None).await })
+        });
         if let RequestOutcome::Answer(answer) = asked.await {
             self.ledger.record_acked_revision(answer.header.revision);
         }

@@ -103,7 +103,7 @@ impl World {
     /// Starts the members. `adjust` changes the parameters that the seed has chosen.
     pub(crate) fn start(seed: u64, adjust: impl FnOnce(RunParameters) -> RunParameters) -> Self {
         drop(super::take_panics());
-        tenure::internal::seed_this_thread(seed);
+        tenure::env::simulation::seed_this_thread(seed);
         let mut rng = Rng::new(seed);
         let swarm = adjust(RunParameters::random(&mut rng));
         let net = Net::new(&swarm, rng.fork());

@@ -24,10 +24,11 @@ impl CommandOutput {
     }
 }
 
-/// Runs `tenure` with these arguments. `endpoints` may be empty.
+/// Runs `tenure` with these arguments. `endpoints` may be empty. They go into the environment, because a command that
+/// contacts no member refuses the option.
 pub fn run_tenure(endpoints: &str, arguments: &[&str]) -> CommandOutput {
     let mut command = Command::new(binary_path());
-    let output = command.env_clear().args(["--endpoints", endpoints]).args(arguments).output().unwrap();
+    let output = command.env_clear().env("TENURE_ENDPOINTS", endpoints).args(arguments).output().unwrap();
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
     CommandOutput {
         code: output.status.code().unwrap_or(-1),

@@ -4,8 +4,6 @@
 //! It uses only the standard library and looks only at text. A rule that needs a compiler belongs in clippy. Each rule
 //! is a function that returns the violations in the sources, and has a self-test that breaks it on purpose.
 
-mod surface;
-
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -46,7 +44,7 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
             "api",
         ],
     ),
-    ("cli", &["model", "env", "telemetry", "net", "client", "node", "internal"]),
+    ("cli", &["model", "env", "telemetry", "net", "schema", "backup", "service", "client", "node"]),
     ("main", &["cli"]),
 ];
 
@@ -72,8 +70,8 @@ const PARTS: &[(&str, &[&str])] = &[
     ("raft", &["protocol", "settings", "log", "state", "snapshots", "proposals", "link", "handle", "groups"]),
 ];
 
-/// Files that are exempt from the import rules: the crate roots, the released items, and the hidden re-exports.
-const UNRANKED_FILES: &[&str] = &["lib", "compat", "internal"];
+/// Files that are exempt from the import rules: the crate roots.
+const UNRANKED_FILES: &[&str] = &["lib"];
 
 /// The path prefixes under which each third-party library may be used.
 const LIBRARY_LOCATIONS: &[(&str, &[&str])] = &[
@@ -120,7 +118,7 @@ const LIBRARY_LOCATIONS: &[(&str, &[&str])] = &[
     ("anstream", &["src/cli/", "src/server/node/"]),
     ("signal_hook", &["src/cli/signals.rs"]),
     ("similar", &["src/cli/"]),
-    ("encoding_rs", &["src/cli/"]),
+    ("encoding_rs", &["src/cli/", "src/support/dial/files.rs"]),
     ("granit_parser", &["src/server/schema/yaml.rs"]),
     ("hickory_proto", &["src/cli/commands/services/dns/"]),
     ("minijinja", &["src/cli/commands/templates/jinja/"]),
@@ -456,14 +454,11 @@ fn check_import_direction(sources: &[Source]) -> Vec<String> {
         let Some(module) = source.top_level_module() else { continue };
         let allowed = MAY_IMPORT.iter().find(|(name, _)| *name == module).map_or(&[][..], |(_, allowed)| *allowed);
         let climb = vec!["super"; source.module_depth()].join("::");
-        let named =
-            ["crate", "tenure", "tenure_cli", climb.as_str()].map(|root| find_modules_after_prefix(&source.code, root));
+        let named = ["crate", "tenure", "tenure_commands", climb.as_str()]
+            .map(|root| find_modules_after_prefix(&source.code, root));
         for (at, target) in named.into_iter().flatten() {
-            // The server's `internal` re-exports from every rank. The client library has its own module of that name.
             // Everything beside the program's `client` belongs to `cli`.
-            let known = MAY_IMPORT.iter().any(|(name, _)| *name == target)
-                || (target == "internal" && module != "clients")
-                || module == "client";
+            let known = MAY_IMPORT.iter().any(|(name, _)| *name == target) || module == "client";
             // Tests may use clocks and random numbers even where the product code may not.
             let tested = target == "env" && source.non_test_code.as_bytes().get(at) != source.code.as_bytes().get(at);
             if known && target != module && !allowed.contains(&target.as_str()) && !tested {
@@ -979,8 +974,6 @@ fn sources_follow_all_structure_rules() {
         ("accepted differences have upgrade steps in CHANGELOG.md", check_differences_have_upgrade_steps),
         ("metric names follow the convention", check_metric_names),
         ("metrics carry the product's name", check_metric_prefix),
-        ("only re-exports name compat", surface::check_compat_is_only_reexported),
-        ("the server uses its private types", surface::check_released_types_are_unused),
     ];
     let sources = load_project_sources();
     let broken: Vec<String> = rules
@@ -1009,7 +1002,7 @@ mod self_tests {
     use super::*;
 
     #[track_caller]
-    pub(super) fn assert_rule_flags_only_bad_input(rule: Rule, bad: &[(&str, &str)], good: &[(&str, &str)]) {
+    fn assert_rule_flags_only_bad_input(rule: Rule, bad: &[(&str, &str)], good: &[(&str, &str)]) {
         for (path, text) in bad {
             assert!(!rule(&[Source::new(path, text)]).is_empty(), "not caught in {path}: {text}");
         }
@@ -1033,18 +1026,16 @@ mod self_tests {
                 ("src/cli/get.rs", "mod tests { use crate::machine::View; }"),
                 ("src/cli/main.rs", "fn main() { tenure::node::run() }"),
                 ("src/server/storage/log.rs", "use crate::env::Clock;"),
-                ("src/server/storage/log.rs", "use crate::internal::Anything;"),
             ],
             &[
                 ("src/server/machine/kv.rs", "use crate::{model::{Key, raft}, storage};"),
                 ("src/server/machine/kv.rs", "// crate::raft knows us\nconst A: &str = \"crate::raft::x\";"),
                 ("src/server/service/kv/mod.rs", "use crate::watch::Hub; use super::super::machine::View;"),
                 ("src/server/machine/kv/put.rs", "use super::super::watch;"),
-                ("src/cli/main.rs", "fn main() { tenure_cli::cli::run() }"),
+                ("src/cli/main.rs", "fn main() { tenure_commands::run() }"),
                 ("src/server/storage/tests/soak.rs", "use crate::env::SystemClock;"),
                 ("src/server/storage/log.rs", "#[cfg(test)]\nmod tests { use crate::env::SystemClock; }"),
                 ("src/server/lib.rs", "pub mod raft; use crate::raft::X;"),
-                ("src/cli/get.rs", "use tenure::internal::Anything;"),
             ],
         );
     }

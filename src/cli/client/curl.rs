@@ -7,7 +7,7 @@ use std::fmt::Write as _;
 
 /// Returns the command that sends `request` to `base` (`http://HOST:PORT`). It contains no secrets.
 #[must_use]
-pub fn curl_line(base: &str, files: &ClientFiles, request: &Request, credentials: &Credentials) -> String {
+pub(crate) fn curl_line(base: &str, files: &ClientFiles, request: &Request, credentials: &Credentials) -> String {
     let mut line = String::new();
     // A body that cannot be a shell argument is piped in.
     let piped = match &request.body {

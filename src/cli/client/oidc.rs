@@ -27,7 +27,7 @@ const SLOW_DOWN_STEP: Duration = Duration::from_secs(5);
 const BACKOFF_MAX: Duration = Duration::from_secs(60);
 
 #[derive(Debug)]
-pub struct Provider {
+pub(crate) struct Provider {
     http: reqwest::Client,
     issuer: String,
     client_id: String,
@@ -46,11 +46,11 @@ struct Description {
 
 /// A device code that the user has to confirm in a browser.
 #[derive(Deserialize)]
-pub struct Device {
+pub(crate) struct Device {
     device_code: String,
     pub user_code: String,
-    pub verification_uri: String,
-    pub verification_uri_complete: Option<String>,
+    pub(crate) verification_uri: String,
+    pub(crate) verification_uri_complete: Option<String>,
     expires_in: u64,
     interval: Option<u64>,
     /// The secret of PKCE, if the flow was started with its challenge.
@@ -60,9 +60,9 @@ pub struct Device {
 
 /// An ID token to log in with, and the refresh token that gets the next one.
 #[derive(Clone, PartialEq, Eq, Deserialize)]
-pub struct Tokens {
-    pub id_token: String,
-    pub refresh_token: Option<String>,
+pub(crate) struct Tokens {
+    pub(crate) id_token: String,
+    pub(crate) refresh_token: Option<String>,
 }
 
 impl fmt::Debug for Device {
@@ -118,7 +118,7 @@ impl Provider {
     ///
     /// # Errors
     /// The provider is unreachable, or its response is invalid.
-    pub async fn discover(issuer: &str, client_id: &str) -> Result<Self, Error> {
+    pub(crate) async fn discover(issuer: &str, client_id: &str) -> Result<Self, Error> {
         let tls = ClientTls::load(&ClientFiles::default()).map_err(|error| Error::from_local_error("TLS", &error))?;
         let builder = reqwest::Client::builder();
         // A proxy would see the tokens of a provider that runs on this host without TLS.
@@ -144,20 +144,15 @@ impl Provider {
         Ok(Self { http, issuer: issuer.to_owned(), client_id: client_id.to_owned(), discovery: described })
     }
 
-    /// Starts the device flow.
-    ///
-    /// # Errors
-    /// The provider does not offer the device flow, or not to this client.
-    pub async fn start_device_flow(&self) -> Result<Device, Error> {
-        self.start_device_flow_with(&[], &[]).await
-    }
-
     pub(crate) fn list_pkce_methods(&self) -> &Value {
         &self.discovery.code_challenge_methods_supported
     }
 
-    /// Like `start_device_flow`. `wanted_scopes` replace the usual ones unless they are empty.
-    pub(crate) async fn start_device_flow_with(
+    /// Starts the device flow. `wanted_scopes` replace the usual ones unless they are empty.
+    ///
+    /// # Errors
+    /// The provider does not offer the device flow, or not to this client.
+    pub(crate) async fn start_device_flow(
         &self,
         wanted_scopes: &[String],
         more_fields: &[(&str, &str)],
@@ -181,7 +176,7 @@ impl Provider {
     ///
     /// # Errors
     /// The login was denied, or the code expired.
-    pub async fn wait_for_confirmation(&self, device: &Device) -> Result<Tokens, Error> {
+    pub(crate) async fn wait_for_confirmation(&self, device: &Device) -> Result<Tokens, Error> {
         let mut form = vec![("grant_type", DEVICE_GRANT_TYPE), ("device_code", device.device_code.as_str())];
         form.extend(device.code_verifier.as_deref().map(|verifier| ("code_verifier", verifier)));
         let tokens = poll_for_tokens(device, || self.request_tokens(&form)).await;
@@ -192,7 +187,7 @@ impl Provider {
     ///
     /// # Errors
     /// The provider requires the user to log in again.
-    pub async fn refresh_tokens(&self, refresh_token: &str) -> Result<Tokens, Error> {
+    pub(crate) async fn refresh_tokens(&self, refresh_token: &str) -> Result<Tokens, Error> {
         let tokens = self.request_tokens(&[("grant_type", "refresh_token"), ("refresh_token", refresh_token)]).await;
         let tokens = tokens.map_err(|error| provider_error(&self.issuer, error.text()))?;
         // Not every provider issues a new refresh token.
@@ -273,7 +268,7 @@ fn provider_error(issuer: &str, problem: &str) -> Error {
 
 /// Returns a signed token's `exp` claim, in seconds since 1970. Does not verify the signature.
 #[must_use]
-pub fn parse_token_expiry(token: &str) -> Option<u64> {
+pub(crate) fn parse_token_expiry(token: &str) -> Option<u64> {
     let claims = BASE64_URL_SAFE_NO_PAD.decode(token.split('.').nth(1)?).ok()?;
     serde_json::from_slice::<Value>(&claims).ok()?.get("exp")?.as_u64()
 }

@@ -2,7 +2,7 @@
 
 use crate::allocator;
 use crate::exit::CliError;
-use crate::internal::{Settings, run_member};
+use crate::node::config::Settings;
 use crate::server_flags::ServerFlags;
 use rustix::process::getppid;
 
@@ -12,7 +12,7 @@ pub(crate) fn run(flags: ServerFlags) -> Result<(), CliError> {
     }
     allocator::prepare_for_member()?;
     let read_settings = move || Settings::from_config(&flags.clone().into_config()?);
-    run_member(read_settings()?, read_settings).map_err(|error| CliError::other(error.to_string()))
+    crate::node::run(read_settings()?, Box::new(read_settings)).map_err(|error| CliError::other(error.to_string()))
 }
 
 /// Asks the kernel to kill this process when its parent exits, even if the parent is killed.

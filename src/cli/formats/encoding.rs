@@ -25,7 +25,7 @@ pub(crate) fn decode_text(
     bytes: &[u8],
     form: Option<Form>,
     chosen: Option<&'static Encoding>,
-    warn: impl FnOnce(String),
+    mut warn: impl FnMut(String),
 ) -> Result<String, String> {
     let is_marked = Encoding::for_bom(bytes).is_some();
     if let Some(encoding) = chosen.filter(|chosen| *chosen != UTF_8)

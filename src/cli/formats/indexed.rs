@@ -3,7 +3,8 @@
 use super::json;
 use super::render::Pair;
 use crate::client::Entry;
-use crate::internal::{Tree, is_type_hint};
+use crate::schema::scalars::is_type_hint;
+use crate::schema::tree::Tree;
 
 /// How an item's index is joined to its list's key.
 #[derive(Debug, Clone, Copy)]

@@ -2,7 +2,7 @@
 
 use super::converted::{Converted, Pair};
 use super::line_numbers::{LineIndex, first_content_line};
-use crate::internal::{Member, Tree, check_depth};
+use crate::schema::tree::{Member, Tree, check_depth};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde::Deserialize;

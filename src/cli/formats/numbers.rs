@@ -4,8 +4,9 @@
 
 use super::converted::{Converted, Pair};
 use crate::client::Entry;
-use crate::internal::{Tree, choose_type_hint};
 use crate::output::escape_bytes;
+use crate::schema::scalars::choose_type_hint;
+use crate::schema::tree::Tree;
 use serde_json::Number;
 
 const RESPELLED_NOTE: &str = "a value such as 3.10 or 8812e03 is read as a number, so a template writes it as 3.1 or \

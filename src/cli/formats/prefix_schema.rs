@@ -1,8 +1,8 @@
 //! Reads the keys of a prefix as its schema does. This module must not know where the schema or the keys come from.
 
 use crate::client::Entry;
-use crate::internal::{PrefixDocument, Schema};
 use crate::model::KeyValue;
+use crate::schema::{PrefixDocument, Schema};
 use bytes::Bytes;
 
 #[derive(Debug)]

@@ -1,8 +1,10 @@
 //! Flattens nested names and values into keys, whatever the file's format.
 
 use super::converted::{Converted, FILE_BYTES_MAX, NULL_NOTE, Pair};
-use crate::internal::{Member, Tree, choose_type_hint, to_json_literal};
 use crate::model::limits::KEY_BYTES_MAX;
+use crate::schema::literals::to_json_literal;
+use crate::schema::scalars::choose_type_hint;
+use crate::schema::tree::{Member, Tree};
 use serde_json::Value;
 
 const AMBIGUOUS_NOTE: &str = "in a list, a value such as 0644 or 1_000 is stored as a string, because YAML's versions \

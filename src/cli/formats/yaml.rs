@@ -3,7 +3,7 @@
 use super::converted::Converted;
 use super::documents::{Document, Layout, combine};
 use super::tree::{check_total_key_bytes, flatten};
-use crate::internal::{YamlDocument, YamlReader};
+use crate::schema::yaml::{YamlDocument, YamlReader};
 
 pub(super) const COPIED_BYTES_MAX: usize = 32 << 20;
 

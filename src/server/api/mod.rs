@@ -27,14 +27,11 @@ mod rest;
 mod routes;
 mod traffic;
 
-#[doc(hidden)]
-pub use crate::compat::renamed::api::*;
 pub use body::Body;
 pub(crate) use dispatch::Handlers;
 pub use dispatch::{handler, monitoring_handler, operation_ids};
 pub use operation::Route;
 pub use ops::respond_before_join;
-pub(crate) use rest::cluster::members::CLUSTER_NAME;
 pub(crate) use rest::cluster::reports::render_document;
 pub use routes::ROUTES;
 pub(crate) use traffic::Traffic;

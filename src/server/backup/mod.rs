@@ -17,24 +17,20 @@ mod key_action;
 mod location;
 mod markers;
 mod names;
-pub(crate) mod rebuild;
+pub mod rebuild;
 mod segment;
 mod shipper;
-pub(crate) mod survey;
-pub(crate) mod timeline;
+pub mod survey;
+pub mod timeline;
 mod verify;
 
-pub use crate::compat::backup::{AlarmCallback, RebuildRequest, Shipper, rebuild};
-#[doc(hidden)]
-pub use crate::compat::renamed::backup::*;
 pub use catalog::{Catalog, Image, Segment, list_cluster_ids};
 pub use encryption::Seal;
 pub(crate) use encryption::{check_key_file, find_key_problem, read_key_id};
 pub use error::BackupError;
 pub use inspect::{ImageDetails, inspect_group_images, inspect_images};
 pub use key_action::{KeyAction, KeyContent};
-pub use location::Place;
-pub(crate) use location::StoreHandle;
+pub use location::{Place, StoreHandle};
 pub use rebuild::{Rebuilt, RestorePoint, fetch_all_catalogs};
 pub(crate) use rebuild::{rebuild_groups, rebuild_with_summary, uncovered_time_error};
 pub use shipper::Retention;

@@ -1,7 +1,5 @@
 //! Two clocks: a monotonic one for durations, and a wall clock for timestamps that people read.
 
-#[doc(hidden)]
-pub use crate::compat::renamed::env_clock::*;
 use parking_lot::Mutex;
 use rustix::time::{ClockId, clock_gettime};
 use std::fmt::Debug;

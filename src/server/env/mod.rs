@@ -7,13 +7,10 @@ pub mod clock;
 pub mod entropy;
 mod files;
 pub mod signal;
-pub(crate) mod simulation;
+pub mod simulation;
 pub mod tasks;
 mod timer_grid;
 
-pub use crate::compat::renamed::courtesy;
-#[doc(hidden)]
-pub use crate::compat::renamed::env::*;
 pub use background_priority::{block_in_place_if, sync_then_pause, yield_if_background};
 pub use clock::{Clock, ManualClock, SystemClock, format_timestamp, host_time, parse_timestamp};
 pub use entropy::{Entropy, SeededEntropy, SystemEntropy};

@@ -31,16 +31,13 @@ mod tests;
 mod trim;
 mod writer;
 
-pub use crate::compat::machine::*;
-#[doc(hidden)]
-pub use crate::compat::renamed::machine::*;
-pub(crate) use apply::{AppliedBatch, validate_command, validate_within_limit};
+pub(crate) use apply::{validate_command, validate_within_limit};
 pub(crate) use dry_run::{DryRunOutcome, Preview, Usage};
 pub(crate) use image::restore::verify::{Spill, Verified};
 pub(crate) use image::{BlockCopies, Image};
 pub(crate) use namespaces::recovery;
 pub use namespaces::{Changes, DetachedEntry, Images, Machines, Readers};
-pub(crate) use namespaces::{EntryResult, FinishedEntry, SINGLE_GROUP, must_wait_for};
+pub(crate) use namespaces::{EntryResult, SINGLE_GROUP, must_wait_for};
 pub use new_history::LeftOut;
 pub(crate) use read::{
     AccountChange, Coverage, LimitUsage, NeedsRights, QueueOrder, QueuedKey, RequiredRights, RoleCoverage,

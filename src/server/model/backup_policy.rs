@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 pub(crate) const FIRST_TIMELINE: u32 = 1;
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct BackupPolicy {
+pub struct BackupPolicy {
     /// An absolute path, or a URL without credentials.
     pub(crate) location: String,
     pub(crate) is_encrypted: bool,

@@ -6,8 +6,6 @@
 
 use super::limits::NAME_BYTES_MAX;
 use super::{HIDDEN_PREFIX, KeyRange, KeyValue, LeaseId, Revision};
-#[doc(hidden)]
-pub use crate::compat::renamed::model_claim::*;
 use bytes::Bytes;
 use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
 use serde::{Deserialize, Serialize};

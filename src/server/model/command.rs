@@ -1,7 +1,6 @@
 //! The parts that commands are made of. The commands themselves are in `log`.
 
 use super::{Fence, KeyRange, LeaseId, Revision};
-pub use crate::compat::model::{Batch, Command, Op, Proposal, Txn};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 

@@ -7,7 +7,7 @@
 //! in front, and allows for new fields.
 
 pub mod auth;
-pub(crate) mod backup_periods;
+pub mod backup_periods;
 pub(crate) mod backup_policy;
 pub mod caller;
 pub mod claim;
@@ -15,12 +15,11 @@ pub mod codec;
 pub mod command;
 pub mod event;
 pub mod failure;
-#[doc(hidden)]
 pub mod group;
 pub mod guard;
 pub mod key;
 pub mod limits;
-pub(crate) mod log;
+pub mod log;
 pub mod namespace;
 mod pattern;
 pub mod position;
@@ -29,24 +28,19 @@ pub mod read;
 pub mod reply;
 mod shell;
 
-#[doc(hidden)]
-pub use crate::compat::renamed::model::*;
-pub use auth::{
-    Access, AuthCommand, AuthRefusal, BuiltinRole, NamedTokenId, Need, PasswordHash, Permission, ROOT, TokenHash,
-};
+pub use auth::{Access, AuthRefusal, BuiltinRole, NamedTokenId, Need, PasswordHash, Permission, ROOT, TokenHash};
 pub(crate) use caller::Account;
 pub use caller::Caller;
 pub use claim::{ClaimKind, ClaimName, Fence};
 pub use command::{
-    Batch, Command, Compare, CompareOp, CompareTarget, Idempotency, LeaseChoice, LeaseLabel, LeaseRemaining,
-    LeaseStart, Op, Proposal, PutOp, RangeOp, RangeSort, Revert, Reverted, SortOrder, Txn,
+    Compare, CompareOp, CompareTarget, Idempotency, LeaseChoice, LeaseLabel, LeaseRemaining, LeaseStart, PutOp,
+    RangeOp, RangeSort, Revert, Reverted, SortOrder,
 };
 pub use event::{DeleteReason, Event, EventKind, EventPage, RevisionEvents, Stamp};
 pub(crate) use failure::rejection_kind::RejectionKind;
 pub use failure::{Failure, Fault, Outcome, Rejection, Why};
 pub use guard::Guard;
 pub use key::{HIDDEN_PREFIX, KeyRange};
-pub use namespace::{NamespaceCommand, NamespaceLimits};
 pub use pattern::KeyPattern;
 pub use position::LogPosition;
 pub use rate::Rate;
@@ -54,7 +48,7 @@ pub use read::{
     Changed, ChangesOp, ChangesPage, Delimiter, DiffOp, DiffPage, Difference, HistoryItem, HistoryOp, HistoryPage,
     ListOp, ListPage,
 };
-pub use reply::{KeyValue, OpReply, RangeReply, Reply, TxnReply};
+pub use reply::{KeyValue, RangeReply};
 pub use shell::quote;
 
 /// A store-wide revision. 1 is the empty store, every write transaction adds one, so the first

@@ -2,11 +2,12 @@
 
 pub use super::NamespaceId;
 use super::{Rejection, limits};
-pub use crate::compat::model::{NamespaceCommand, NamespaceLimits};
 
 /// The id and name of the default namespace, which always exists.
 pub const DEFAULT_ID: NamespaceId = 0;
 pub const DEFAULT_NAME: &str = "default";
+/// The name of every cluster. `--confirm` takes it for a whole cluster, besides its id.
+pub const CLUSTER_NAME: &str = "tenure";
 
 /// The HTTP header, or gRPC metadata key, that selects a request's namespace.
 pub const NAMESPACE_HEADER: &str = "tenure-namespace";
@@ -15,7 +16,7 @@ pub const USER_NAMESPACE_HEADER: &str = "tenure-user-namespace";
 
 /// The colour in which the console shows a namespace. New variants must be appended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
-pub(crate) enum NamespaceColor {
+pub enum NamespaceColor {
     Red,
     Orange,
     Yellow,

@@ -1,7 +1,6 @@
 //! The keys that reads and commands reply with.
 
 use super::{LeaseId, Revision};
-pub use crate::compat::model::{OpReply, Reply, TxnReply};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 

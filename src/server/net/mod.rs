@@ -23,8 +23,6 @@ pub mod tls;
 mod turns;
 mod upgrade;
 
-#[doc(hidden)]
-pub use crate::compat::renamed::net::*;
 pub(crate) use connection::KeepConnection;
 pub use connection::{AckTimeout, Client, OverCapacity};
 pub(crate) use counters::PortShare;

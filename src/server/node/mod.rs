@@ -8,25 +8,21 @@
 
 pub mod config;
 mod data_dir;
-#[doc(hidden)]
 pub mod doctor;
 mod error;
 mod fatal;
 mod join;
 mod metrics_scrape;
 mod ports;
-pub(crate) mod recovery;
+pub mod recovery;
 mod reporter;
-pub(crate) mod start;
+pub mod start;
 mod tasks;
 
-pub use crate::compat::node::run;
 pub use data_dir::identity;
 pub use error::NodeError;
-#[doc(hidden)]
 pub use recovery::restore_parts;
 pub use recovery::{backups, recover, restore};
-pub(crate) use tasks::audit_writer::Target as AuditTarget;
 pub use tasks::{reload, rescue};
 
 use crate::api;
@@ -62,11 +58,11 @@ fn log_format(config: &Settings) -> telemetry::LogFormat {
     }
 }
 
-/// Runs one member until it is told to stop.
+/// Runs one member until it is told to stop. `reread` is called on every SIGHUP.
 ///
 /// # Errors
 /// If it cannot start. Once it serves, a storage fault ends the process instead.
-pub(crate) fn run_with_settings(config: Settings, reread: ReadSettings) -> Result<(), NodeError> {
+pub fn run(config: Settings, reread: ReadSettings) -> Result<(), NodeError> {
     let logs = telemetry::logs::install(log_format(&config), &config.log_level);
     let logs = logs.map_err(|error| NodeError::Setting(error.to_string()))?;
     for warning in config.warnings.iter().chain(&config.find_likely_mistakes()) {

@@ -24,8 +24,6 @@ mod transport;
 #[cfg(test)]
 mod tests;
 
-#[doc(hidden)]
-pub use crate::compat::renamed::peer::*;
 pub use admission::{JoinTimeKeys, KnownMembership};
 pub use handler::Answerer;
 pub use hello::Identity;

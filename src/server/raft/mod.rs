@@ -23,10 +23,7 @@ mod state;
 #[cfg(test)]
 pub(crate) mod tests;
 
-#[doc(hidden)]
-pub use crate::compat::renamed::raft::*;
 pub(crate) use crate::storage::mutant::PlantedBug;
-#[doc(hidden)]
 pub use groups::Groups;
 pub(crate) use groups::{
     CopyProgress, GroupTransport, MembershipStep, TargetReplicas, build_replica_node, member_of_replica,
@@ -46,7 +43,7 @@ pub use handle::restore::{Restores, Staged};
 pub use handle::roster::Roster;
 pub use handle::storage::Storage;
 pub(crate) use link::Outages;
-pub(crate) use log::salvage::{copy_readable_log, has_had_entries, open_log};
+pub use log::salvage::{copy_readable_log, has_had_entries, open_log};
 pub use protocol::incarnation::Incarnation;
 pub use protocol::message::{About, Change, MemberState};
 pub(crate) use protocol::transport::REDIAL_PAUSE_MAX;

@@ -14,16 +14,16 @@ mod findings;
 mod formats;
 mod graph;
 mod lint;
-pub(crate) mod literals;
+pub mod literals;
 mod names;
 mod pattern;
 mod read_graph;
-pub(crate) mod scalars;
+pub mod scalars;
 #[cfg(test)]
 mod tests;
-pub(crate) mod tree;
+pub mod tree;
 mod violation;
-pub(crate) mod yaml;
+pub mod yaml;
 
 pub(crate) use graph::FieldDescription;
 pub use violation::Violations;
@@ -161,7 +161,7 @@ impl Schema {
         self.graph.is_secret(names::split_plainly(&rest)) || self.graph.is_secret(self.list_names(&rest))
     }
 
-    pub(crate) fn has_secrets(&self) -> bool {
+    pub fn has_secrets(&self) -> bool {
         self.is_secret(b"")
     }
 

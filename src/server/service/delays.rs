@@ -37,7 +37,7 @@ pub(in crate::service) struct Wait {
 }
 
 /// Runs until stopped.
-pub(crate) async fn report_delays(service: Service) {
+pub async fn report_delays(service: Service) {
     let state = service.delays().state;
     loop {
         let is_in_member = tokio::select! {

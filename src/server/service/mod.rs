@@ -12,14 +12,13 @@
 mod admission;
 pub mod audit;
 pub mod auth;
-pub(crate) mod autopilot;
-pub(crate) mod backup;
+pub mod autopilot;
+pub mod backup;
 pub mod claims;
 pub(crate) mod cluster;
 mod core;
-pub(crate) mod delays;
+pub mod delays;
 pub(crate) mod erasure;
-#[doc(hidden)]
 pub mod groups;
 mod kv;
 pub mod leader;
@@ -34,9 +33,6 @@ pub mod types;
 mod watch;
 
 pub use self::core::{Member, Parts};
-#[doc(hidden)]
-pub use crate::compat::renamed::service::*;
-pub use crate::compat::service::{NamespaceInfo, NamespaceSettings};
 pub(crate) use crate::machine::{Coverage, NarrowRight, RequiredRights, UserResources};
 pub use crate::machine::{NamedTokenInfo, UserInfo};
 pub(crate) use crate::storage::mutant::PlantedBug;
@@ -171,7 +167,6 @@ topics! {
     /// Lists the members and reports their status.
     pub(crate) roster => Roster;
     /// Finds the Raft groups and their replicas, and changes the table of groups.
-    #[doc(hidden)]
     pub groups => Groups(service) { groups: Arc<LocalGroups> };
     /// Tracks this member's use of memory, and hands out its shares.
     pub(crate) memory => Memory(service) { memory: Arc<MemoryState> };
@@ -182,7 +177,7 @@ topics! {
     /// Lists and changes the members of the cluster.
     pub membership => Membership(service);
     /// Promotes, replaces and drains members, and places groups, without an operator.
-    pub(crate) autopilot => Autopilot(service) { autopilot: Arc<AutopilotState> };
+    pub autopilot => Autopilot(service) { autopilot: Arc<AutopilotState> };
     /// Knows the ports on which members serve single namespaces.
     pub(crate) ports => Ports(service) { ports: Arc<KnownPorts> };
     /// Reports whether authentication is on, and what a caller may do.

@@ -1,8 +1,6 @@
 //! The disk interface of the log and the snapshots. It is a small trait, so that tests can inject crashes, short writes
 //! and errors, and lose unsynced data.
 
-#[doc(hidden)]
-pub use crate::compat::renamed::storage_disk::*;
 use crate::model::Fault;
 use rustix::io::Errno;
 use std::fmt::Debug;
@@ -44,7 +42,6 @@ pub trait DiskFile: Debug + Send + Sync + 'static {
     fn set_len(&self, len: u64) -> io::Result<()>;
     fn len(&self) -> io::Result<u64>;
     /// Asks the system to drop its cached copy of this range, so that the next read comes from the disk.
-    #[doc(hidden)]
     fn evict_from_cache(&self, _offset: u64, _len: u64) {}
 }
 

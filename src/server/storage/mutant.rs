@@ -3,13 +3,11 @@
 //! Only the builds for checks have the feature `planted-bugs`. Without it, nothing reads `TENURE_MUTANT` and no bug can
 //! be switched on. It must not know what the code that plants a bug does.
 
-pub use crate::compat::mutant::{Mutant, active, is_active};
-
 /// Defines `PlantedBug`, and the list of its variants.
 macro_rules! planted_bugs {
     ($($(#[$doc:meta])* $name:ident,)*) => {
         #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-        pub(crate) enum PlantedBug {
+        pub enum PlantedBug {
             $($(#[$doc])* $name,)*
         }
 

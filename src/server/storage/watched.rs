@@ -6,8 +6,6 @@
 
 use super::Fatal;
 use super::engine::{Engine, EngineBatch};
-#[doc(hidden)]
-pub use crate::compat::renamed::storage_watched::*;
 use crate::model::{Fault, limits};
 use bytes::Bytes;
 use parking_lot::{Condvar, Mutex};

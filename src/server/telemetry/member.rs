@@ -2,8 +2,6 @@
 
 use super::peers::PeerMetrics;
 use super::sampled::{encode_gauge, encode_labelled_series, register_gauges, register_scrape_callback, to_const_gauge};
-#[doc(hidden)]
-pub use crate::compat::renamed::telemetry_member::*;
 use prometheus_client::registry::Registry;
 use std::sync::Arc;
 

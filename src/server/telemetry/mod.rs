@@ -2,7 +2,7 @@
 //! `watch`, `peers`, `member`, `certificates`). Each node has its own registry, so that several nodes in one process do
 //! not share counters. It must not know business types.
 
-pub(crate) mod build;
+pub mod build;
 pub mod certificates;
 pub(crate) mod damage;
 pub mod etcd;
@@ -12,7 +12,7 @@ pub mod http;
 pub(crate) mod limits;
 pub mod logs;
 pub mod member;
-pub(crate) mod memory;
+pub mod memory;
 pub mod metrics;
 pub mod peers;
 pub mod process;

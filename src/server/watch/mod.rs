@@ -22,8 +22,6 @@ mod ring;
 mod stored;
 mod watcher;
 
-#[doc(hidden)]
-pub use crate::compat::renamed::watch::*;
 pub use filter::Kinds;
 pub use group::{Delivery, Group, Tag};
 pub use hub::{Hub, Lag, SlowWatch, Watched};

@@ -46,7 +46,7 @@ impl TrustStore {
 
     /// Trusts the system's certificates, and these.
     #[must_use]
-    pub fn from_system_and(mut certificates: Vec<CertificateDer<'static>>) -> Self {
+    pub(crate) fn from_system_and(mut certificates: Vec<CertificateDer<'static>>) -> Self {
         certificates.extend(rustls_native_certs::load_native_certs().certs);
         let mut roots = RootCertStore::empty();
         // Some system trust stores contain certificates that cannot be parsed.

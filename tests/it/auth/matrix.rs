@@ -9,7 +9,7 @@ use crate::support::{Node, eventually};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::time::Duration;
-use tenure_cli::client::etcd::pb::etcdserverpb::RangeRequest;
+use tenure_commands::client::etcd::pb::etcdserverpb::RangeRequest;
 
 fn parse_rights_table() -> impl Iterator<Item = Vec<&'static str>> {
     let lines = include_str!("rights.txt").lines().filter(|line| !line.is_empty() && !line.starts_with('#'));

@@ -6,7 +6,7 @@ use crate::support::members::Cluster;
 use crate::support::{Node, eventually};
 use serde_json::{Value, json};
 use std::time::Duration;
-use tenure_cli::client::etcd::pb::etcdserverpb as pb;
+use tenure_commands::client::etcd::pb::etcdserverpb as pb;
 use tonic::Code;
 
 /// Returns a value for `--auth-token`, and the directory of its new key.

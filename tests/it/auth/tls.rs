@@ -11,7 +11,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 use tempfile::TempDir;
 use tenure::net::tls::ClientFiles;
-use tenure_cli::client::{Body, Client, Credentials, Endpoint, Error, Method, Options, Request};
+use tenure_commands::client::{Body, Client, Credentials, Endpoint, Error, Method, Options, Request};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;

@@ -8,7 +8,7 @@ use serde_json::json;
 use std::collections::BTreeMap;
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt as _;
-use tenure_cli::client::Entry;
+use tenure_commands::client::Entry;
 use tenure_test_support::settings::{choose_seed, short_or_long};
 use tenure_test_support::skip::{is_skipped_unless_linux, is_skipped_without};
 

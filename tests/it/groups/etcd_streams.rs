@@ -4,7 +4,7 @@ use super::long_requests::{add_groups_and_move_around, start_without_groups};
 use super::{LineStream, RELAY};
 use crate::support::grpc::{EtcdClient, WatchStream, prefix_watch_request};
 use serde_json::json;
-use tenure_cli::client::etcd::pb::etcdserverpb as etcd;
+use tenure_commands::client::etcd::pb::etcdserverpb as etcd;
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 

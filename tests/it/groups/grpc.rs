@@ -8,7 +8,7 @@ use crate::support::grpc::{
 };
 use crate::support::rest_client::TIMEOUT;
 use tenure::model::limits::REQUEST_BYTES_MAX;
-use tenure_cli::client::etcd::pb::{v3electionpb as election, v3lockpb as lock};
+use tenure_commands::client::etcd::pb::{v3electionpb as election, v3lockpb as lock};
 use tokio::sync::mpsc;
 use tonic::Code;
 

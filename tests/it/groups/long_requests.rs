@@ -8,7 +8,7 @@ use crate::support::members::Cluster;
 use crate::support::rest_client::{Api, TIMEOUT};
 use serde_json::{Value, json};
 use std::time::{Duration, Instant};
-use tenure_cli::client::etcd::pb::v3electionpb as election;
+use tenure_commands::client::etcd::pb::v3electionpb as election;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 

@@ -124,7 +124,8 @@ fn kubernetes_manifest_has_valid_settings_probes_and_services() {
     let (_, temp_dir) = environment.remove(environment.iter().position(|(name, _)| name == "TMPDIR").unwrap());
     assert!(container["volumeMounts"].as_array().unwrap().iter().any(|mount| mount["mountPath"] == temp_dir));
     // These are for commands that an operator runs in the pod.
-    environment.retain(|(name, _)| !["TENURE_ENDPOINTS", "TENURE_USER", "TENURE_PASSWORD_FILE"].contains(&name.as_str()));
+    environment
+        .retain(|(name, _)| !["TENURE_ENDPOINTS", "TENURE_USER", "TENURE_PASSWORD_FILE"].contains(&name.as_str()));
     resolve_env_settings(&environment);
     let value = |wanted: &str| environment.iter().find(|(name, _)| name == wanted).unwrap().1.as_str();
     let members: Vec<&str> = value("TENURE_JOIN").split(',').collect();

@@ -9,7 +9,7 @@ use futures_util::future::join_all;
 use serde_json::json;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Instant;
-use tenure_cli::client::etcd::pb::etcdserverpb::TxnRequest;
+use tenure_commands::client::etcd::pb::etcdserverpb::TxnRequest;
 
 const SET_SCHEMA: &str = "PUT /v1/kv/_tenure/schemas/p/";
 const INTEGERS: &str = r#"{"additionalProperties":{"type":"integer"}}"#;

@@ -1,7 +1,7 @@
 //! Test clients for etcd's gRPC services.
 
 use std::time::Duration;
-use tenure_cli::client::etcd::pb;
+use tenure_commands::client::etcd::pb;
 use tokio::sync::mpsc;
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Code, Request, Status, Streaming};

@@ -5,7 +5,6 @@ use crate::groups::find_replica;
 use crate::host::{EPOCH_MS, slot_of};
 use crate::world::World;
 use std::collections::{BTreeMap, BTreeSet};
-use tenure::internal::autopilot::list_voter_sets;
 use tenure::model::group::GroupId;
 use tenure::raft::{Consensus, MemberId};
 
@@ -28,7 +27,8 @@ impl Membership {
     fn read(replica: &Consensus, group: GroupId) -> Self {
         let nodes = replica.roster().list();
         let to_member = |id: &u64| if group == 0 { *id } else { u64::try_from(nodes[id].incarnation.0).unwrap() };
-        let voter_sets = list_voter_sets(replica).iter().map(|set| set.iter().map(to_member).collect()).collect();
+        let voter_sets =
+            replica.roster().list_voter_sets().iter().map(|set| set.iter().map(to_member).collect()).collect();
         Self { voter_sets, members: nodes.keys().map(to_member).collect() }
     }
 }
@@ -164,7 +164,9 @@ impl Checks {
 
     fn check_steps(&mut self, world: &World) {
         let Some(leader) = world.leader().and_then(|id| world.net().member_handles(id)) else { return };
-        for step in tenure::internal::autopilot::list_steps(&leader.consensus).into_iter().rev() {
+        let view = leader.consensus.reader().view();
+        for step in view.group_table().autopilot.iter().flat_map(|autopilot| &autopilot.recent_steps).rev() {
+            let step = (step.wall_ms, format!("{}, because {}", step.text, step.reason));
             if !self.steps.insert(step.clone()) {
                 continue;
             }

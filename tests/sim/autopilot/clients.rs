@@ -7,9 +7,10 @@ use crate::net::{CallOutcome, MemberHandles};
 use parking_lot::Mutex;
 use std::sync::Arc;
 use std::time::Duration;
-use tenure::internal::autopilot::{self, AutopilotPatch, Readmission};
+use tenure::model::group::autopilot::AutopilotPatch;
 use tenure::raft::MemberId;
 use tenure::service::Context;
+use tenure::service::autopilot::{DrainOptions, Readmission};
 
 const TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -34,7 +35,7 @@ impl Client {
 
     pub(super) async fn configure_autopilot(mut self, patch: AutopilotPatch) {
         self.repeat(move |home| async move {
-            autopilot::configure(&home.service, &Context::system(TIMEOUT), patch).await.ok()
+            home.service.autopilot().configure(&Context::system(TIMEOUT), patch).await.ok()
         })
         .await;
     }
@@ -43,7 +44,7 @@ impl Client {
         for name in names {
             let create = move |home: MemberHandles| async move {
                 let created =
-                    home.service.namespace_table().create(&Context::system(TIMEOUT), name, |limits| limits).await;
+                    home.service.namespace_table().add(&Context::system(TIMEOUT), name, None, |limits| limits).await;
                 let exists = home.consensus.reader().view().namespaces().iter().any(|(known, _)| &**known == *name);
                 (created.is_ok() || exists).then_some(())
             };
@@ -53,8 +54,11 @@ impl Client {
 
     pub(super) async fn drain_member(mut self, id: MemberId) {
         let drain = move |home: MemberHandles| async move {
-            let drained =
-                autopilot::drain_and_remove(&home.service, &Context::system(TIMEOUT), &format!("{id:x}")).await;
+            let drained = home
+                .service
+                .autopilot()
+                .drain(&Context::system(TIMEOUT), &format!("{id:x}"), DrainOptions { removes: true, is_forced: false })
+                .await;
             // An earlier attempt may have gone all the way.
             (drained.is_ok() || drained.is_err_and(|failure| format!("{failure:?}").contains("MemberNotFound")))
                 .then_some(())
@@ -68,7 +72,7 @@ impl Client {
             if id < LIFE_STEP {
                 return home.consensus.membership().add_joining(id, build_member(id), TIMEOUT).await.ok();
             }
-            match autopilot::readmit(&home.service, id, build_member(id)).await {
+            match home.service.autopilot().readmit(id, build_member(id)).await {
                 Readmission::Accepted(id) => Some(id),
                 Readmission::NotYet(_) | Readmission::NotApplicable => None,
             }
@@ -84,7 +88,7 @@ impl Client {
     /// Sets `status` to `Ok` once autopilot has had nothing to do twice in a row. Until then, it holds the last status.
     pub(super) async fn wait_until_settled(mut self, status: Arc<Mutex<Result<(), String>>>) {
         let describe = |home: MemberHandles| async move {
-            autopilot::describe(&home.service, &Context::system(TIMEOUT)).await.ok()
+            home.service.autopilot().describe(&Context::system(TIMEOUT)).await.ok().map(|answer| answer.body)
         };
         let mut was_settled = false;
         while let Some(answer) = self.repeat(describe).await {

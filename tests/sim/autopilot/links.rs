@@ -10,8 +10,9 @@ use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
+use tenure::model::Caller;
 use tenure::model::group::GroupId;
-use tenure::model::{Caller, Command, Proposal, Txn};
+use tenure::model::log::{Command, Proposal, Txn};
 use tenure::raft::MemberId;
 
 /// The longest time without progress for a client of a voter that is in a majority with working links.
@@ -155,7 +156,7 @@ impl Client {
         let write_and_read = move |home: MemberHandles| async move {
             let replica = find_replica(&home, group)?;
             let write = Proposal { caller: Caller::System, idempotency: None, command: Command::Txn(Txn::default()) };
-            replica.propose(&write, REQUEST_TIMEOUT).await.ok()?;
+            replica.submit(&write, REQUEST_TIMEOUT).await.ok()?;
             replica.read_barrier(REQUEST_TIMEOUT).await.ok()
         };
         while self.net.now_us() < until_us && !self.should_stop() {

@@ -16,7 +16,7 @@ use parking_lot::Mutex;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use tenure::internal::autopilot::{self, AutopilotMode, AutopilotPatch};
+use tenure::model::group::autopilot::{AutopilotMode, AutopilotPatch};
 use tenure::raft::MemberId;
 use tenure::storage::simdisk::Survivors;
 use tenure_test_support::settings::short_or_long;
@@ -196,7 +196,7 @@ impl Run {
 
     fn is_drained(&self, id: MemberId) -> bool {
         let leader = self.world.leader().and_then(|leader| self.world.net().member_handles(leader));
-        leader.is_some_and(|leader| autopilot::is_drained(&leader.consensus, id))
+        leader.is_some_and(|leader| is_drained(&leader.consensus, id))
     }
 
     fn join(&mut self, id: MemberId) {
@@ -268,4 +268,12 @@ impl Run {
             self.world.unremoved_members().into_iter().filter(|id| slot_of(*id) % ZONES == slot_of(victim) % ZONES);
         self.leaving.is_none() && mates.count() as u64 > self.groups.div_ceil(8)
     }
+}
+
+/// Whether a member that an operator drains has neither a vote nor a replica left, or has been removed.
+fn is_drained(consensus: &tenure::raft::Consensus, member: u64) -> bool {
+    let (view, roster) = (consensus.reader().view(), consensus.roster());
+    let is_marked = view.group_table().autopilot.as_ref().is_some_and(|table| table.departures.contains_key(&member));
+    let is_empty = !roster.voters().contains(&member) && view.group_table().list_groups_on(member).next().is_none();
+    roster.get(member).is_none() || (is_marked && is_empty)
 }

@@ -69,12 +69,12 @@ impl SimBucket {
     }
 
     pub(super) fn place(&self) -> Place {
-        tenure::internal::place_in_store(Arc::new(self.clone()), "sim://bucket")
+        Place::from_store(Arc::new(self.clone()), "sim://bucket")
     }
 
     /// Returns a location with the objects as they are now, and without any trouble.
     pub(super) fn copy(&self) -> Place {
-        tenure::internal::place_in_store(Arc::new(self.objects.fork()), "sim://copy")
+        Place::from_store(Arc::new(self.objects.fork()), "sim://copy")
     }
 
     /// Returns a copy of the current objects, which later deletions do not affect.
@@ -88,7 +88,7 @@ impl SimBucket {
             let copy = async { earlier.put(&path, self.objects.get(&path).await?.bytes().await?.into()).await };
             copy.now_or_never().unwrap().unwrap();
         }
-        tenure::internal::place_in_store(Arc::new(earlier), "sim://copy")
+        Place::from_store(Arc::new(earlier), "sim://copy")
     }
 
     pub(super) fn list_names(&self) -> Vec<String> {

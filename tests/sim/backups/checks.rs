@@ -5,8 +5,12 @@ use super::{BackupSetup, Claim, NAMESPACES};
 use crate::host::{CLUSTER_ID, build_paused_runtime};
 use crate::rng::Rng;
 use tenure::backup::Place;
+use tenure::backup::rebuild::RestoreRequest;
+use tenure::backup::survey::describe_location;
+use tenure::backup::timeline::TimelineChoice;
 use tenure::env::TaskSet;
-use tenure::internal::{Period, RebuiltState, Restorable, RestoreRequest, TimelineChoice, describe_location};
+use tenure::model::backup_periods::{Period, Restorable};
+use tenure::node::recovery::contents::RebuiltState;
 
 /// How many moments are restored from one copy of the bucket.
 const MOMENTS: usize = 4;

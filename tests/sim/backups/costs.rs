@@ -32,7 +32,7 @@ async fn write_every_second(home: MemberHandles) {
     for _ in 0..60 * MEASURED_MINUTES {
         ticks.tick().await;
         let txn = single_op_txn(put_op(&key, &key, LeaseChoice::Detach));
-        home.service.kv().txn(&system_context(), txn, None).await.unwrap();
+        home.service.kv().run_txn(&system_context(), txn, None).await.unwrap();
     }
 }
 

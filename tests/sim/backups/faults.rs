@@ -103,11 +103,7 @@ impl Run {
                     if kind == Fault::Restore {
                         return restore_in_place(home, name).await;
                     }
-                    home.service
-                        .namespace_table()
-                        .move_to_group(&system_context(), name, group, TIMEOUT)
-                        .await
-                        .map(drop)
+                    home.service.namespace_table().relocate(&system_context(), name, group, TIMEOUT).await.map(drop)
                 };
                 self.world.spawn_client(Box::pin(async move {
                     drop(client.net.call_member(member, TIMEOUT, move |home| Box::pin(operate(home))).await);

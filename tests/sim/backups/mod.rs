@@ -28,8 +28,9 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tempfile::TempDir;
 use tenure::backup::{Place, Retention};
-use tenure::internal::{BackupTarget, Restorable, read_restorable};
+use tenure::model::backup_periods::Restorable;
 use tenure::model::{Caller, Failure, LeaseChoice};
+use tenure::node::start::backup_tasks::BackupTarget;
 use tenure::raft::MemberId;
 use tenure::service::{Context, Service};
 
@@ -222,7 +223,9 @@ impl Run {
         // Retention may delete an image after the member has listed it, and before the bucket is copied.
         let earlier = self.setup.bucket.copy_objects();
         self.world.spawn_client(Box::pin(async move {
-            let ask = |home: MemberHandles| async move { read_restorable(&home.service).await };
+            let ask = |home: MemberHandles| async move {
+                Some(tenure::service::backup::read_status(&home.service).await?.restorable)
+            };
             if let CallOutcome::Response(status) =
                 client.net.call_member(1, 3 * TIMEOUT, move |home| Box::pin(ask(home))).await
             {
@@ -265,7 +268,7 @@ impl Client {
             }
             let group = service.groups().add(&context, &MEMBERS.map(|id| format!("m{id}")), TIMEOUT * 3).await?.body.id;
             for (name, group) in [("a", group), ("b", 0)] {
-                service.namespace_table().create_in_group(&context, name, Some(group), |settings| settings).await?;
+                service.namespace_table().add(&context, name, Some(group), |settings| settings).await?;
             }
             Ok::<_, Failure>(())
         };
@@ -282,7 +285,7 @@ impl Client {
                 let key = Bytes::from(self.unique_name("key"));
                 let put = move |home| async move {
                     let txn = single_op_txn(put_op(&key, &key, LeaseChoice::Detach));
-                    enter(&home, name).await?.kv().txn(&system_context(), txn, None).await
+                    enter(&home, name).await?.kv().run_txn(&system_context(), txn, None).await
                 };
                 self.send_request(to, move |home| Box::pin(put(home))).await;
             }

@@ -61,10 +61,7 @@ impl Client {
             }
             for (members, namespace) in [(FAULTY_MEMBERS, FAULTY_NAMESPACE), (QUIET_MEMBERS, QUIET_NAMESPACE)] {
                 let group = service.groups().add(&context, &to_names(&members), TIMEOUT * 3).await?.body.id;
-                service
-                    .namespace_table()
-                    .create_in_group(&context, namespace, Some(group), |settings| settings)
-                    .await?;
+                service.namespace_table().add(&context, namespace, Some(group), |settings| settings).await?;
             }
             service.accounts().create(&context, "root".to_owned(), None, vec!["root".to_owned()]).await?;
             service.accounts().enable_auth(&context).await
@@ -132,7 +129,7 @@ impl Client {
                 let header = if writes {
                     service
                         .kv()
-                        .txn(&context, single_op_txn(put_op(&key, &key, LeaseChoice::Detach)), None)
+                        .run_txn(&context, single_op_txn(put_op(&key, &key, LeaseChoice::Detach)), None)
                         .await?
                         .header
                 } else {
@@ -220,7 +217,7 @@ impl Client {
             while !is_stopping.load(Ordering::Relaxed) {
                 service.lease().keep_alive(&context, 1).await?;
                 let put = single_op_txn(put_op(&key, &key, LeaseChoice::Attach(1)));
-                let revision = service.kv().txn(&context, put, None).await?.header.revision;
+                let revision = service.kv().run_txn(&context, put, None).await?.header.revision;
                 match tokio::time::timeout(QUIET_TIMEOUT, watch.next()).await {
                     Ok(Some(WatchStep::Changes(changes)))
                         if changes.iter().map(|change| change.events.revision).eq([revision]) => {}

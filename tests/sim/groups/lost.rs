@@ -5,7 +5,6 @@ use super::{FAULTY_GROUP, PHASE_TIMEOUT_US, find_replica, new_client, start_worl
 use crate::client::{Client, RequestOutcome};
 use crate::world::{Report, World};
 use std::time::Duration;
-use tenure::internal::autopilot::list_voter_sets;
 use tenure::raft::MemberId;
 use tenure::service::groups::GroupState;
 
@@ -21,7 +20,7 @@ pub(crate) fn run_seed(seed: u64) -> Report {
     world.spawn_client(Box::pin(operator.move_group([leader, lost[0], NEWCOMER])));
     world.run_until("the change is joint", PHASE_TIMEOUT_US, |world| {
         let replica = world.net().member_handles(leader).and_then(|member| find_replica(&member, FAULTY_GROUP));
-        replica.is_some_and(|replica| list_voter_sets(&replica).len() == 2)
+        replica.is_some_and(|replica| replica.roster().list_voter_sets().len() == 2)
     });
     lost.into_iter().for_each(|id| world.retire_host(id));
     let operator = new_client(&mut world, "operator");

@@ -7,7 +7,8 @@ use crate::net::{CallOutcome, MemberHandles};
 use futures_util::future::join_all;
 use std::time::Duration;
 use tenure::model::group::GroupId;
-use tenure::model::{Caller, Command, Failure, LeaseChoice, Op, OpReply, Proposal, Reply};
+use tenure::model::log::{Command, Op, OpReply, Proposal, Reply};
+use tenure::model::{Caller, Failure, LeaseChoice};
 use tenure::service::Answer;
 
 const WRITE_TIMEOUT: Duration = Duration::from_millis(300);
@@ -66,7 +67,7 @@ async fn move_any(
     let names: Vec<&str> = listed.iter().map(|(name, _)| &**name).chain([FAULTY_NAMESPACE, QUIET_NAMESPACE]).collect();
     let name = names[usize::try_from(choice % names.len() as u64).unwrap()];
     let (context, max_pause) = (system_context(), Duration::from_millis(max_pause_ms));
-    let body = match home.service.namespace_table().move_to_group(&context, name, group, max_pause).await {
+    let body = match home.service.namespace_table().relocate(&context, name, group, max_pause).await {
         Ok(_) => "finished",
         Err(failure) if failure.to_string().contains("undone") => "undone",
         Err(failure) => return Err(failure),
@@ -81,7 +82,7 @@ async fn increment(home: MemberHandles, group: GroupId, namespace: &str) -> Opti
     let add = Op::Add { key, by: 1, initial: 0, min: None, max: None, clamp: false, lease };
     let command = Command::Txn(single_op_txn(add)).in_namespace(id);
     let proposal = Proposal { caller: Caller::System, idempotency: None, command };
-    let Reply::Txn(reply) = find_replica(&home, group)?.propose(&proposal, WRITE_TIMEOUT).await.ok()?.result.ok()?
+    let Reply::Txn(reply) = find_replica(&home, group)?.submit(&proposal, WRITE_TIMEOUT).await.ok()?.result.ok()?
     else {
         return None;
     };

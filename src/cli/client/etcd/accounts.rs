@@ -80,7 +80,7 @@ impl Etcd {
         to_was_created(ask!(self.role_add(etcd::AuthRoleAddRequest { name: name.to_owned() })))
     }
 
-    pub async fn delete_role(&self, name: &str) -> Result<(), EtcdError> {
+    pub(crate) async fn delete_role(&self, name: &str) -> Result<(), EtcdError> {
         let request = etcd::AuthRoleDeleteRequest { role: name.to_owned() };
         ignore_error_containing(ask!(self.role_delete(request)), "role name not found")
     }

@@ -14,14 +14,14 @@ const QUEUED_REQUESTS_MAX: usize = 4;
 const DENIED: &str = "permission denied";
 
 #[derive(Debug)]
-pub struct Changes {
+pub(crate) struct Changes {
     etcd: Etcd,
     requests: mpsc::Sender<etcd::WatchRequest>,
     responses: Streaming<etcd::WatchResponse>,
 }
 
 #[derive(Debug)]
-pub enum Change {
+pub(crate) enum Change {
     /// The events of one or more whole revisions.
     Events(Vec<Event>),
     /// All events up to this revision have been delivered.
@@ -34,7 +34,7 @@ fn wrap_watch_request(union: RequestUnion) -> etcd::WatchRequest {
 
 impl Etcd {
     /// Watches all keys from this revision on.
-    pub async fn watch(&self, from: i64) -> Result<Changes, EtcdError> {
+    pub(crate) async fn watch(&self, from: i64) -> Result<Changes, EtcdError> {
         let (questions, mut asked) = mpsc::channel(QUEUED_REQUESTS_MAX);
         let create = etcd::WatchCreateRequest {
             key: Bytes::from_static(ALL_KEYS),
@@ -52,13 +52,13 @@ impl Etcd {
 
 impl Changes {
     /// Requests a progress notification, which arrives as a later `Change`. Can be called at any time.
-    pub fn request_progress(&self) {
+    pub(crate) fn request_progress(&self) {
         // If the queue is full, a request is already pending, and another would add nothing.
         self.requests.try_send(wrap_watch_request(RequestUnion::ProgressRequest(etcd::WatchProgressRequest {}))).ok();
     }
 
     /// Returns the next change. It is cancel-safe.
-    pub async fn next(&mut self) -> Result<Change, EtcdError> {
+    pub(crate) async fn next(&mut self) -> Result<Change, EtcdError> {
         let ended = |message: &str| EtcdError::Unavailable {
             endpoint: self.etcd.current_endpoint_url(),
             message: message.to_owned(),

@@ -17,27 +17,27 @@ const QUEUED_REQUESTS_MAX: usize = 4;
 
 /// A range to read.
 #[derive(Debug, Clone, Default)]
-pub struct RangeQuery {
-    pub key: Bytes,
+pub(crate) struct RangeQuery {
+    pub(crate) key: Bytes,
     /// The end of the range. Empty means only `key`.
-    pub end: Bytes,
+    pub(crate) end: Bytes,
     /// The maximum number of keys, or 0 for no limit.
-    pub limit: i64,
-    pub serializable: bool,
-    pub count_only: bool,
+    pub(crate) limit: i64,
+    pub(crate) serializable: bool,
+    pub(crate) count_only: bool,
 }
 
 /// The size of a range response, and its revision.
 #[derive(Debug, Clone, Copy)]
-pub struct RangeSummary {
-    pub kvs: usize,
-    pub count: u64,
-    pub revision: i64,
+pub(crate) struct RangeSummary {
+    pub(crate) kvs: usize,
+    pub(crate) count: u64,
+    pub(crate) revision: i64,
 }
 
 /// The result of a compare-and-swap.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum SwapOutcome {
+pub(crate) enum SwapOutcome {
     Swapped,
     /// The key did not have the expected version. `version` is its current one, or 0 if the key does not exist.
     Conflict {
@@ -46,13 +46,18 @@ pub enum SwapOutcome {
 }
 
 impl Etcd {
-    pub async fn put(&self, key: Bytes, value: Bytes) -> Result<(), EtcdError> {
+    pub(crate) async fn put(&self, key: Bytes, value: Bytes) -> Result<(), EtcdError> {
         let request = etcd::PutRequest { key, value, ..Default::default() };
         self.call_with_timeout(client!(self, kv_client::KvClient).put(request)).await.map(drop)
     }
 
     /// Writes `value` if the key has this version, and reads the key otherwise.
-    pub async fn compare_and_swap(&self, key: Bytes, version: i64, value: Bytes) -> Result<SwapOutcome, EtcdError> {
+    pub(crate) async fn compare_and_swap(
+        &self,
+        key: Bytes,
+        version: i64,
+        value: Bytes,
+    ) -> Result<SwapOutcome, EtcdError> {
         use etcd::request_op::Request;
         use etcd::response_op::Response;
         let target_union = Some(etcd::compare::TargetUnion::Version(version));
@@ -73,7 +78,7 @@ impl Etcd {
         Ok(SwapOutcome::Conflict { version })
     }
 
-    pub async fn read_range_summary(&self, span: RangeQuery) -> Result<RangeSummary, EtcdError> {
+    pub(crate) async fn read_range_summary(&self, span: RangeQuery) -> Result<RangeSummary, EtcdError> {
         let RangeQuery { key, end, limit, serializable, count_only } = span;
         let request = etcd::RangeRequest { key, range_end: end, limit, serializable, count_only, ..Default::default() };
         let answer = self.call_with_timeout(client!(self, kv_client::KvClient).range(request)).await?;
@@ -85,30 +90,30 @@ impl Etcd {
     }
 
     /// Acquires a lock without a timeout, and returns the key that holds it.
-    pub async fn lock(&self, name: Bytes, lease: i64) -> Result<Bytes, EtcdError> {
+    pub(crate) async fn lock(&self, name: Bytes, lease: i64) -> Result<Bytes, EtcdError> {
         let mut client = v3lockpb::lock_client::LockClient::new(self.authenticated_channel());
         let answer = client.lock(v3lockpb::LockRequest { name, lease }).await;
         Ok(answer.map_err(|status| self.status_to_error(&status))?.into_inner().key)
     }
 
-    pub async fn unlock(&self, key: Bytes) -> Result<(), EtcdError> {
+    pub(crate) async fn unlock(&self, key: Bytes) -> Result<(), EtcdError> {
         let mut client = v3lockpb::lock_client::LockClient::new(self.authenticated_channel());
         self.call_with_timeout(client.unlock(v3lockpb::UnlockRequest { key })).await.map(drop)
     }
 
     /// Opens a keep-alive stream by renewing the lease `first`.
-    pub async fn open_keep_alive_stream(&self, first: i64) -> Result<KeepAliveStream, EtcdError> {
+    pub(crate) async fn open_keep_alive_stream(&self, first: i64) -> Result<KeepAliveStream, EtcdError> {
         KeepAliveStream::open(self, first).await
     }
 
     /// Opens one stream with a watch for each key. They start at revision `from`, or now if that is 0.
-    pub async fn watch_keys(&self, keys: Vec<Bytes>, from: i64) -> Result<Watches, EtcdError> {
+    pub(crate) async fn watch_keys(&self, keys: Vec<Bytes>, from: i64) -> Result<Watches, EtcdError> {
         Watches::open(self, keys.into_iter().map(|key| build_create_watch_request(key, Bytes::new(), from)).collect())
             .await
     }
 
     /// Like `watch_keys`, but for one range.
-    pub async fn watch_range(&self, (key, end): (Bytes, Bytes), from: i64) -> Result<Watches, EtcdError> {
+    pub(crate) async fn watch_range(&self, (key, end): (Bytes, Bytes), from: i64) -> Result<Watches, EtcdError> {
         Watches::open(self, vec![build_create_watch_request(key, end, from)]).await
     }
 }
@@ -120,7 +125,7 @@ fn build_create_watch_request(key: Bytes, range_end: Bytes, start_revision: i64)
 
 /// Renews leases one at a time on a single stream.
 #[derive(Debug)]
-pub struct KeepAliveStream {
+pub(crate) struct KeepAliveStream {
     etcd: Etcd,
     requests: mpsc::Sender<etcd::LeaseKeepAliveRequest>,
     responses: Streaming<etcd::LeaseKeepAliveResponse>,
@@ -139,7 +144,7 @@ impl KeepAliveStream {
         Ok(this)
     }
 
-    pub async fn renew(&mut self, id: i64) -> Result<(), EtcdError> {
+    pub(crate) async fn renew(&mut self, id: i64) -> Result<(), EtcdError> {
         if self.requests.send(etcd::LeaseKeepAliveRequest { id }).await.is_err() {
             return Err(self.stream_ended_error());
         }
@@ -162,7 +167,7 @@ impl KeepAliveStream {
 
 /// Watches that share a stream.
 #[derive(Debug)]
-pub struct Watches {
+pub(crate) struct Watches {
     etcd: Etcd,
     responses: Streaming<etcd::WatchResponse>,
     /// Events that arrived before the last watch was created.
@@ -190,7 +195,7 @@ impl Watches {
     }
 
     /// Returns the next events from any of the watches. It is cancel-safe.
-    pub async fn next(&mut self) -> Result<Vec<Event>, EtcdError> {
+    pub(crate) async fn next(&mut self) -> Result<Vec<Event>, EtcdError> {
         if let Some(events) = self.buffered_events.pop_front() {
             return Ok(events);
         }

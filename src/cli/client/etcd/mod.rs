@@ -24,8 +24,8 @@ mod load;
 mod login;
 pub mod pb;
 
-pub use changes::{Change, Changes};
-pub use load::{KeepAliveStream, RangeQuery, RangeSummary, SwapOutcome, Watches};
+pub(crate) use changes::{Change, Changes};
+pub(crate) use load::{KeepAliveStream, RangeQuery, SwapOutcome};
 pub use login::Login;
 
 use super::Endpoint;
@@ -54,7 +54,7 @@ const ALL_KEYS: &[u8] = b"\0";
 
 /// Converts a range's end to etcd's `range_end`. An open end cannot be left empty, because that means a single key.
 #[must_use]
-pub fn range_end(end: Option<Bytes>) -> Bytes {
+pub(crate) fn range_end(end: Option<Bytes>) -> Bytes {
     end.unwrap_or(Bytes::from_static(ALL_KEYS))
 }
 
@@ -92,18 +92,18 @@ pub struct Etcd {
 /// The server's cluster id and version, from `Status`.
 #[derive(Debug, Clone)]
 pub struct ServerInfo {
-    pub cluster_id: u64,
-    pub version: String,
+    pub(crate) cluster_id: u64,
+    pub(crate) version: String,
 }
 
 #[derive(Debug, Clone)]
-pub struct Page {
-    pub kvs: Vec<KeyValue>,
+pub(crate) struct Page {
+    pub(crate) kvs: Vec<KeyValue>,
     /// The number of keys in the range, regardless of the limit.
-    pub count: u64,
-    pub more: bool,
+    pub(crate) count: u64,
+    pub(crate) more: bool,
     /// The store's revision at the time of the read.
-    pub revision: i64,
+    pub(crate) revision: i64,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -115,21 +115,21 @@ pub enum Write {
 impl EtcdError {
     /// Returns true if a retry may succeed later, on another endpoint, or after logging in again.
     #[must_use]
-    pub fn is_retryable(&self) -> bool {
+    pub(crate) fn is_retryable(&self) -> bool {
         matches!(self, Self::Unavailable { .. } | Self::LoggedOut { .. })
     }
 }
 
 impl Write {
     #[must_use]
-    pub fn key(&self) -> &Bytes {
+    pub(crate) fn key(&self) -> &Bytes {
         match self {
             Self::Put { key, .. } | Self::Delete { key } => key,
         }
     }
 
     #[must_use]
-    pub fn size_bytes(&self) -> usize {
+    pub(crate) fn size_bytes(&self) -> usize {
         match self {
             Self::Put { key, value, .. } => key.len() + value.len(),
             Self::Delete { key } => key.len(),
@@ -161,7 +161,7 @@ impl Etcd {
 
     /// Whether a name and password were exchanged for a token.
     #[must_use]
-    pub fn is_logged_in(&self) -> bool {
+    pub(crate) fn is_logged_in(&self) -> bool {
         self.login.is_password() && self.interceptor.authorization.is_some()
     }
 
@@ -203,7 +203,7 @@ impl Etcd {
     }
 
     /// Fails over to the next reachable endpoint and logs in there. The current one is tried last.
-    pub async fn fail_over(&mut self) {
+    pub(crate) async fn fail_over(&mut self) {
         for step in 1..=self.endpoints.len() {
             let next = (self.current + step) % self.endpoints.len();
             if let Ok(channel) = Self::dial(&self.endpoints[next]).await {
@@ -218,7 +218,7 @@ impl Etcd {
 
     /// Returns the channel, for calls that this client has no method for.
     #[must_use]
-    pub fn channel(&self) -> Channel {
+    pub(crate) fn channel(&self) -> Channel {
         self.channel.clone()
     }
 
@@ -283,7 +283,7 @@ impl Etcd {
     }
 
     /// Reads one page of keys from `start` to `end`, or to the end of the keyspace.
-    pub async fn read_page(
+    pub(crate) async fn read_page(
         &self,
         (start, end): (Bytes, Option<Bytes>),
         revision: i64,
@@ -342,14 +342,14 @@ impl Etcd {
         Ok(answer.header.map_or(0, |header| header.revision))
     }
 
-    pub async fn leases(&self) -> Result<Vec<i64>, EtcdError> {
+    pub(crate) async fn leases(&self) -> Result<Vec<i64>, EtcdError> {
         let mut client = client!(self, lease_client::LeaseClient);
         let answer = self.call_with_timeout(client.lease_leases(etcd::LeaseLeasesRequest {})).await?;
         Ok(answer.leases.into_iter().map(|lease| lease.id).collect())
     }
 
     /// Returns a lease's granted TTL in seconds, or `None` if the lease has ended.
-    pub async fn lease_granted_ttl(&self, id: i64) -> Result<Option<i64>, EtcdError> {
+    pub(crate) async fn lease_granted_ttl(&self, id: i64) -> Result<Option<i64>, EtcdError> {
         let request = etcd::LeaseTimeToLiveRequest { id, keys: false };
         let answer =
             self.call_with_timeout(client!(self, lease_client::LeaseClient).lease_time_to_live(request)).await?;
@@ -357,7 +357,7 @@ impl Etcd {
     }
 
     /// Grants a lease with this id, unless it already exists.
-    pub async fn grant_lease(&self, id: i64, ttl: i64) -> Result<(), EtcdError> {
+    pub(crate) async fn grant_lease(&self, id: i64, ttl: i64) -> Result<(), EtcdError> {
         let request = etcd::LeaseGrantRequest { ttl, id };
         match self.call_with_timeout(client!(self, lease_client::LeaseClient).lease_grant(request)).await {
             Err(EtcdError::Refused { message, .. }) if message.contains("lease already exists") => Ok(()),
@@ -366,7 +366,7 @@ impl Etcd {
     }
 
     /// Revokes a lease, unless it has already ended.
-    pub async fn revoke_lease(&self, id: i64) -> Result<(), EtcdError> {
+    pub(crate) async fn revoke_lease(&self, id: i64) -> Result<(), EtcdError> {
         let request = etcd::LeaseRevokeRequest { id };
         match self.call_with_timeout(client!(self, lease_client::LeaseClient).lease_revoke(request)).await {
             Err(EtcdError::LeaseNotFound { .. }) => Ok(()),
@@ -375,7 +375,7 @@ impl Etcd {
     }
 
     /// Renews leases, and returns the ids of those that no longer exist.
-    pub async fn keep_alive(&self, ids: Vec<i64>) -> Result<Vec<i64>, EtcdError> {
+    pub(crate) async fn keep_alive(&self, ids: Vec<i64>) -> Result<Vec<i64>, EtcdError> {
         let mut left = ids.len();
         let requests = stream::iter(ids.into_iter().map(|id| etcd::LeaseKeepAliveRequest { id }));
         let mut client = client!(self, lease_client::LeaseClient);

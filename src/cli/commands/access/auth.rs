@@ -7,9 +7,9 @@ use crate::client::replies::{AuthStatus, Caller, LoginMethods, OidcSettings, Use
 use crate::client::{Credentials, Error, Method, Request, format_api_duration, oidc};
 use crate::env::SystemEntropy;
 use crate::exit::CliError;
-use crate::internal::ProofKey;
 use crate::node::rescue;
 use crate::runtime::block_on;
+use crate::service::auth::jwt::device::ProofKey;
 use crate::session::credentials::{self, find_configured_user, read_login, read_new_login};
 use crate::session::logins;
 use crate::session::{Session, print_note};
@@ -163,7 +163,7 @@ async fn log_in_with_oidc(session: &mut Session, global: &Global) -> Result<(), 
     let provider = oidc::Provider::discover(&issuer, &client_id).await?;
     let proof = ProofKey::generate(provider.list_pkce_methods(), &SystemEntropy);
     let challenge: Vec<_> = proof.iter().flat_map(ProofKey::to_form_fields).collect();
-    let mut device = provider.start_device_flow_with(&scopes, &challenge).await?;
+    let mut device = provider.start_device_flow(&scopes, &challenge).await?;
     device.code_verifier = proof.map(|proof| proof.verifier);
     match &device.verification_uri_complete {
         Some(uri) => print_note(&format!("open {uri} and confirm the code {}", device.user_code)),

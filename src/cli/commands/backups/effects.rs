@@ -12,9 +12,10 @@ use crate::client::{Entry, Method, Request, quote};
 use crate::commands::access::auth::WHOAMI;
 use crate::commands::access::tokens::{try_fetch, try_get};
 use crate::exit::{CONDITION_FAILED, CliError, NOT_FOUND};
-use crate::internal::{CLUSTER_NAME, NamespaceContents, inspect_snapshot};
 use crate::model::guard::{GUARD_PREFIX, Guard};
+use crate::model::namespace::CLUSTER_NAME;
 use crate::model::namespace::DEFAULT_NAME;
+use crate::node::recovery::contents::{NamespaceContents, inspect_with_namespaces};
 use crate::output::{Mode, escape_bytes};
 use crate::session::{Session, print_note, print_warning};
 use serde::Serialize;
@@ -158,7 +159,7 @@ impl Scope {
 }
 
 fn read_namespaces(file: &Path) -> Result<Vec<NamespaceContents>, CliError> {
-    Ok(inspect_snapshot(file).map_err(restore_error_to_cli)?.1)
+    Ok(inspect_with_namespaces(file).map_err(restore_error_to_cli)?.1)
 }
 
 /// Refuses `--ns default` if the restore would affect other namespaces too.

@@ -2,29 +2,29 @@
 
 use crate::client::{bytes_to_json_field, quote};
 use crate::commands::listing::format_count;
-use crate::internal::{RecoveryOutcome, UncertainWrite, list_cuts_at_damage, list_lost_keys, list_uncertain_writes};
 use crate::model::KeyRange;
 use crate::node::restore::Source;
+use crate::node::restore::{RecoveryOutcome, UncertainWrite};
 use crate::session::print_warning;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
 pub(super) fn warn_about_lost_values(source: &Source) {
-    for (namespace, revision) in list_cuts_at_damage(source) {
+    for (namespace, revision) in &source.cut_at_damage {
         print_warning(&format!(
             "the log is damaged, so the namespace {namespace} was recovered only up to revision {revision}. Any later \
              write is missing, and so is any later change to users or authentication. Another member or a backup may \
              have more"
         ));
     }
-    for (namespace, key) in list_lost_keys(source) {
+    for (namespace, key) in &source.lost_keys {
         print_warning(&format!(
             "the value of the key {} in the namespace {namespace} is lost to disk damage: overwrite or delete the key",
             quote(key)
         ));
     }
     let mut alike: BTreeMap<_, Vec<u64>> = BTreeMap::new();
-    for UncertainWrite { namespace, log_index, keys, outcome } in list_uncertain_writes(source) {
+    for UncertainWrite { namespace, log_index, keys, outcome } in &source.uncertain_writes {
         alike.entry((outcome, namespace, keys)).or_default().push(*log_index);
     }
     for ((outcome, namespace, keys), indexes) in alike {
@@ -57,12 +57,12 @@ fn describe_range(range: &KeyRange) -> String {
 
 /// Adds `lost_keys`, `uncertain_writes` and `cut_at_damage` to a command's JSON, unless they are empty.
 pub(super) fn add_loss_fields(source: &Source, fields: &mut Value) {
-    let lost_keys = list_lost_keys(source).iter().map(|(namespace, key)| {
+    let lost_keys = source.lost_keys.iter().map(|(namespace, key)| {
         let (name, key) = bytes_to_json_field("key", key);
         json!({ "namespace": **namespace, name: key })
     });
-    let writes: Vec<_> = list_uncertain_writes(source).iter().map(write_to_json).collect();
-    let cuts = list_cuts_at_damage(source).iter().map(|(name, at)| json!({ "namespace": **name, "revision": at }));
+    let writes: Vec<_> = source.uncertain_writes.iter().map(write_to_json).collect();
+    let cuts = source.cut_at_damage.iter().map(|(name, at)| json!({ "namespace": **name, "revision": at }));
     for (name, items) in
         [("cut_at_damage", cuts.collect()), ("lost_keys", lost_keys.collect()), ("uncertain_writes", writes)]
     {

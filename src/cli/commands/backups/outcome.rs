@@ -5,9 +5,7 @@ use crate::commands::keys::write::format_key_count;
 use crate::commands::listing::format_count;
 use crate::env::{Clock as _, SystemClock, format_timestamp};
 use crate::exit::CliError;
-use crate::internal::{
-    NamespaceAuth, format_autopilot_command, list_namespaces_with_tokens, list_restored_namespaces, read_namespace_auth,
-};
+use crate::node::recovery::namespace_auth::NamespaceAuth;
 use crate::node::restore::{LeftOut, Outcome, RestoreError, Source};
 use crate::output::{Mode, Printer};
 use crate::session::{print_note, print_warning};
@@ -34,7 +32,7 @@ pub(super) fn print_restore_outcome(
         ));
     }
     report_namespace_auth(&outcome.source);
-    if let Some(command) = format_autopilot_command(&outcome.source) {
+    if let Some(command) = outcome.source.autopilot.format_command() {
         print_warning(&format!(
             "autopilot is off in the new cluster, and has its default options. Once all members have joined, turn it \
              on with the former ones: `{command}`"
@@ -51,7 +49,7 @@ pub(super) fn print_restore_outcome(
     }
     out.print_line(text)?;
     out.flush()?;
-    print_note(&format!("namespaces in the new cluster: {}", list_restored_namespaces(&outcome.source).join(", ")));
+    print_note(&format!("namespaces in the new cluster: {}", outcome.source.namespaces.join(", ")));
     note_time_and_omissions(&time, outcome.left_out);
     print_note(&format!("raised the revision to {}, so that no revision or fencing token repeats", outcome.revision));
     Ok(())
@@ -63,8 +61,8 @@ pub(super) fn print_directory_dry_run(outcome: &Outcome, mode: Mode, out: &mut P
     warn_about_missing_namespaces(&source.missing_namespaces);
     warn_about_lost_values(source);
     report_namespace_auth(source);
-    let (time, names) = (format_timestamp(source.moment.at_ms), list_restored_namespaces(source));
-    let has_tokens = |name: &str| list_namespaces_with_tokens(source).iter().any(|listed| **listed == *name);
+    let (time, names) = (format_timestamp(source.moment.at_ms), &source.namespaces);
+    let has_tokens = |name: &str| source.namespaces_with_tokens.iter().any(|listed| **listed == *name);
     if mode != Mode::Human {
         let to_json = |name: &String| json!({ "name": name, "action": "create", "has_tokens": has_tokens(name) });
         let all: Vec<_> = names.iter().map(to_json).collect();
@@ -82,7 +80,7 @@ pub(super) fn print_directory_dry_run(outcome: &Outcome, mode: Mode, out: &mut P
 }
 
 fn report_namespace_auth(source: &Source) {
-    match read_namespace_auth(source) {
+    match source.namespace_auth {
         None => {}
         Some(NamespaceAuth::TurnedOn) => print_note(
             "authentication is on in the new cluster: log in with the password of one of the namespace's own users, \
@@ -131,7 +129,7 @@ pub(super) fn warn_about_missing_namespaces(names: &[String]) {
 }
 
 fn warn_about_tokens(source: &Source) {
-    let namespaces = list_namespaces_with_tokens(source);
+    let namespaces = &source.namespaces_with_tokens;
     if !namespaces.is_empty() {
         print_warning(&format!(
             "named tokens that you revoked after the restored moment are valid again. Check `tenure token ls` in these \

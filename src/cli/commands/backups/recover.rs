@@ -8,8 +8,8 @@ use crate::client::quote;
 use crate::commands::keys::write::format_key_count;
 use crate::commands::transfer::export::AtomicFile;
 use crate::exit::{CliError, OTHER};
-use crate::internal::{LeftOutGroup, list_cuts_at_damage, list_left_out_groups};
 use crate::node::recover::{recover_group, recover_member};
+use crate::node::recovery::left_out::LeftOutGroup;
 use crate::node::restore::{Outcome, Plan, RestoreError, Source};
 use crate::output::{Mode, Printer};
 use crate::session::{print_note, print_warning};
@@ -43,7 +43,7 @@ pub(crate) fn recover(args: &Recover, mode: Mode, out: &mut Printer) -> Result<(
         "last_index": source.last.index,
         "last_term": source.last.term,
     });
-    let left_out = list_left_out_groups(source);
+    let left_out = &source.left_out_groups;
     if !left_out.is_empty() {
         fields["left_out_groups"] = json!(left_out);
     }
@@ -54,8 +54,7 @@ pub(crate) fn recover(args: &Recover, mode: Mode, out: &mut Printer) -> Result<(
     print_note(&format!("writes that were not replicated to this member are lost. {dropped} were removed"));
     print_note("if a client retries an earlier request, it may be applied twice, even with an idempotency key");
     print_note(COMPARE_SURVIVORS);
-    let is_complete =
-        left_out.is_empty() && source.missing_namespaces.is_empty() && list_cuts_at_damage(source).is_empty();
+    let is_complete = left_out.is_empty() && source.missing_namespaces.is_empty() && source.cut_at_damage.is_empty();
     let when =
         if is_complete { "once the new cluster is running" } else { "only once you have all the data that you need" };
     print_warning(&format!("do not restart the old members with their old data. Delete their data directories {when}"));
@@ -120,7 +119,7 @@ fn explain_failure(error: RestoreError) -> CliError {
 
 fn warn_about_left_out_groups(args: &Recover, source: &Source) {
     let dir = quote(args.data_dir.as_os_str().as_encoded_bytes());
-    for LeftOutGroup { group, namespaces, reason } in list_left_out_groups(source) {
+    for LeftOutGroup { group, namespaces, reason } in &source.left_out_groups {
         print_warning(&match &namespaces[..] {
             [] => format!("left out group {group}: {reason}"),
             names => format!(

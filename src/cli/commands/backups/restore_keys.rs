@@ -8,8 +8,8 @@ use crate::client::{Answer, Entry, Error, Lines, Method, Request, bytes_to_json_
 use crate::commands::keys::copy::{build_item, with_bytes};
 use crate::commands::keys::pages::Page;
 use crate::exit::{CONDITION_FAILED, CliError};
-use crate::internal::APPLY_BODY_BYTES_MAX;
 use crate::model::KeyValue;
+use crate::model::limits::APPLY_BODY_BYTES_MAX;
 use crate::model::limits::TXN_OPS_MAX;
 use crate::node::backups::{KeyAction, KeyContent};
 use crate::output::escape_bytes;

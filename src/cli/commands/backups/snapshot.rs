@@ -11,9 +11,9 @@ use crate::commands::listing::format_count;
 use crate::commands::transfer::export::AtomicFile;
 use crate::env::format_timestamp;
 use crate::exit::CliError;
-use crate::internal::{self, NamespaceContents};
 use crate::model::namespace::DEFAULT_NAME;
 use crate::node::config::parse;
+use crate::node::recovery::contents::{NamespaceContents, StoreContents, inspect_with_namespaces};
 use crate::node::restore::{LeftOut, Outcome, Plan, restore_file};
 use crate::output::progress::Progress;
 use crate::output::units::format_size;
@@ -113,7 +113,7 @@ impl DigestVerifier {
 
 pub(crate) fn inspect_snapshot(args: &SnapshotInspect, mode: Mode, out: &mut Printer) -> Result<(), CliError> {
     let mode = mode.require_one_of(Mode::BASIC)?;
-    let (report, namespaces) = internal::inspect_snapshot(&args.file).map_err(restore_error_to_cli)?;
+    let (report, namespaces) = inspect_with_namespaces(&args.file).map_err(restore_error_to_cli)?;
     let stores = || namespaces.iter().filter_map(|namespace| namespace.store);
     let total_keys: u64 = stores().map(|store| store.keys).sum();
     let time = stores().map(|store| store.at_ms).max().filter(|at_ms| *at_ms > 0).map(format_timestamp);
@@ -178,7 +178,7 @@ fn namespace_to_json(NamespaceContents { name, group, store, .. }: &NamespaceCon
 fn describe_namespace(NamespaceContents { name, group, store, .. }: &NamespaceContents) -> String {
     let place = if *group == 0 { name.clone() } else { format!("{name} (group {group})") };
     let Some(store) = store else { return format!("{place}: its data is missing") };
-    let internal::StoreContents { revision, keys, leases, users, roles, .. } = store;
+    let StoreContents { revision, keys, leases, users, roles, .. } = store;
     let auth = if store.is_auth_enabled { "on" } else { "off" };
     let (keys, leases) = (format_key_count(*keys), format_count(*leases, "lease", "leases"));
     let (users, roles) = (format_count(*users as u64, "user", "users"), format_count(*roles as u64, "role", "roles"));
@@ -276,7 +276,7 @@ pub(crate) fn restore_to_data_dir(
 /// Returns the directory that a dry run restores into in place of `--data-dir`.
 pub(super) fn create_dry_run_dir(target: &RestoreTarget) -> Result<Option<TempDir>, CliError> {
     let Some(dir) = target.data_dir.as_ref().filter(|_| target.dry_run) else { return Ok(None) };
-    internal::require_empty_dir(dir).map_err(restore_error_to_cli)?;
+    crate::node::restore::require_empty_dir(dir).map_err(restore_error_to_cli)?;
     TempDir::create("restore").map(Some)
 }
 
@@ -305,7 +305,7 @@ pub(super) fn build_restore_plan(target: &RestoreTarget) -> Result<Plan, CliErro
     plan.keep_leases = target.keep_leases || flags.initial_cluster.is_some();
     plan.bump_revision = flags.bump_revision.unwrap_or_default();
     if !target.without_auth {
-        internal::allow_enabling_auth(&mut plan);
+        plan.may_enable_auth = true;
     }
     Ok(plan)
 }

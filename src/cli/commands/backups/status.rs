@@ -2,12 +2,13 @@
 
 use super::outcome::{describe_time, restore_error_to_cli};
 use crate::args::OwnBackups;
+use crate::backup::survey::{ImageStatus, TimelineStatus, describe_location};
 use crate::client::replies::BackupStatus;
 use crate::client::{Method, Request};
 use crate::commands::listing::format_count;
 use crate::env::format_timestamp;
 use crate::exit::CliError;
-use crate::internal::{ImageStatus, Period, Restorable, TimelineStatus, describe_location};
+use crate::model::backup_periods::{Period, Restorable};
 use crate::node::backups::Place;
 use crate::output::units::{format_duration_ms, format_size};
 use crate::output::{Mode, Printer};

@@ -8,16 +8,18 @@ use super::restore::{RunningCluster, show_progress};
 use super::snapshot::download_snapshot;
 use super::status::{choose_location, open_location};
 use crate::args::OwnBackups;
+use crate::backup::rebuild::RestoreRequest;
+use crate::backup::rebuild::summary::{Ending, RestoreSummary};
+use crate::backup::survey::fetch_group_ends;
+use crate::backup::timeline::TimelineChoice;
 use crate::client::replies::BackupStatus;
 use crate::client::{Method, Request};
 use crate::commands::listing::format_count;
 use crate::env::{TaskSet, format_timestamp};
 use crate::exit::{CliError, UNHEALTHY};
-use crate::internal::{
-    Comparison, Ending, RebuiltState, RestoreRequest, RestoreSummary, TimelineChoice, fetch_group_ends,
-};
 use crate::model::quote;
 use crate::node::backups::Place;
+use crate::node::recovery::contents::{Comparison, RebuiltState};
 use crate::node::restore::RestoreError;
 use crate::output::Mode;
 use crate::session::{Session, print_note};

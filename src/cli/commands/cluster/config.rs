@@ -4,7 +4,7 @@ use crate::args::ConfigCheck;
 use crate::client::{Method, Request};
 use crate::commands::listing::format_count;
 use crate::exit::CliError;
-use crate::internal::Settings;
+use crate::node::config::Settings;
 use crate::output::{Mode, Printer};
 use crate::server_flags::ServerFlags;
 use crate::session::{Session, print_warning};

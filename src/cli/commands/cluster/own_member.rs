@@ -4,7 +4,7 @@
 
 use crate::client::Endpoint;
 use crate::client::direct::{Page, fetch_from};
-use crate::internal::Settings;
+use crate::node::config::Settings;
 use crate::server_flags::ServerFlags;
 use std::error::Error;
 use std::net::{IpAddr, SocketAddr};

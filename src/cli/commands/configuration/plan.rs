@@ -8,9 +8,9 @@ use crate::commands::keys::write::{ask_confirmation, can_prompt};
 use crate::commands::listing::format_count;
 use crate::commands::masking::{MASK, mask_change, note_unmarked_copy};
 use crate::exit::{self, CliError};
-use crate::internal::is_type_hint;
 use crate::output::units::format_size;
 use crate::output::{Printer, escape_bytes};
+use crate::schema::scalars::is_type_hint;
 use crate::session::print_note;
 use owo_colors::Style;
 use serde::Deserialize;
@@ -132,7 +132,7 @@ impl Change {
         if values.is_some() {
             return Ok(());
         }
-        let [before, after] = [before, after].map(|entry| entry.map(Entry::value_bytes));
+        let [before, after] = [&self.before, &self.after].map(|entry| entry.as_ref().map(Entry::value_bytes));
         print_diff(out, &before.unwrap_or_default(), &after.unwrap_or_default())
     }
 

@@ -6,11 +6,12 @@ use crate::client::{Method, Request, quote};
 use crate::commands::keys::pages::{Page, Pager};
 use crate::exit::{CliError, DENIED, NOT_FOUND};
 use crate::formats::prefix_schema::PrefixSchema;
-use crate::internal::{SCHEMA_PREFIX, SECRET_PREFIX, Schema, has_secrets};
+use crate::model::key::rules::{SCHEMA_PREFIX, SECRET_PREFIX};
 use crate::model::namespace::DEFAULT_NAME;
 use crate::node::doctor::facts::ClusterFacts;
 use crate::node::doctor::{Finding, Level};
 use crate::output::escape_bytes;
+use crate::schema::Schema;
 use crate::session::Session;
 
 fn allow_stale(request: Request, is_stale: bool) -> Request {
@@ -58,7 +59,7 @@ pub(crate) async fn report_rule_problems(session: &mut Session, examined: &Clust
         }
         let mut schemas = page.items.iter().filter_map(|entry| Schema::compile(&entry.value_bytes()).ok());
         if unencrypted.is_some()
-            && (schemas.any(|schema| has_secrets(&schema)) || has_secret_patterns(session, name).await)
+            && (schemas.any(|schema| schema.has_secrets()) || has_secret_patterns(session, name).await)
         {
             findings.extend(unencrypted.take());
         }

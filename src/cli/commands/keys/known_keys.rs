@@ -45,5 +45,16 @@ fn build_delete(key: Vec<u8>, revision: i64) -> WatchEvent {
     let (field, text) = bytes_to_json_field("key", &key);
     let line = json!({ "type": "delete", "revision": revision, field: text, "reason": REASON }).to_string().into();
     let (value, reason) = (Vec::new(), Some(REASON.to_owned()));
-    WatchEvent { line, is_put: false, revision, key, value, reason, previous: None, initial: false }
+    WatchEvent {
+        line,
+        is_put: false,
+        revision,
+        key,
+        value,
+        content_type: None,
+        reason,
+        message: None,
+        previous: None,
+        initial: false,
+    }
 }

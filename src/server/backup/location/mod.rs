@@ -32,7 +32,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-pub(crate) type StoreHandle = Arc<dyn ObjectStore>;
+pub type StoreHandle = Arc<dyn ObjectStore>;
 
 const CONFLICT_TRIES: u32 = 4;
 const CONFLICT_PAUSE: Duration = Duration::from_millis(100);
@@ -118,7 +118,7 @@ impl Place {
     }
 
     /// Returns a location in any store, such as a simulated one.
-    pub(crate) fn from_store(objects: StoreHandle, name: &str) -> Self {
+    pub fn from_store(objects: StoreHandle, name: &str) -> Self {
         Self::from_backend(Backend::new(Client { objects, uploads: None }, ""), "", name)
     }
 

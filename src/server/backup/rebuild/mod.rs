@@ -2,7 +2,7 @@
 
 mod groups;
 mod images;
-pub(crate) mod summary;
+pub mod summary;
 
 use self::summary::{Ending, GroupMoment, RestoreSummary};
 use super::catalog::{Catalog, Image, Segment, list_cluster_ids};

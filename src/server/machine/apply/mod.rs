@@ -42,6 +42,7 @@ use validate::reject_cluster_command;
 
 /// The result of applying a batch.
 #[derive(Debug)]
+#[cfg_attr(not(test), expect(dead_code, reason = "only tests apply batches to one store and read what they did"))]
 pub(crate) struct AppliedBatch {
     /// One outcome per proposal, in order.
     pub(crate) outcomes: Vec<Outcome>,

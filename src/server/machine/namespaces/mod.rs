@@ -18,7 +18,7 @@ mod scratch;
 mod skipped;
 
 pub use detached::DetachedEntry;
-pub(crate) use detached::{FinishedEntry, must_wait_for};
+pub(crate) use detached::must_wait_for;
 pub use entry::Changes;
 pub(crate) use entry::EntryResult;
 pub(crate) use gather::SINGLE_GROUP;

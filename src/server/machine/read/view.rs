@@ -226,7 +226,7 @@ impl View {
     }
 
     /// Returns the table of Raft groups. Only group 0's `default` has one.
-    pub(crate) fn group_table(&self) -> &Arc<GroupTable> {
+    pub fn group_table(&self) -> &Arc<GroupTable> {
         self.root.namespaces.groups()
     }
 
@@ -259,7 +259,6 @@ impl View {
     }
 
     /// Whether this store takes no commands because its namespace is moving. Another group may have newer data.
-    #[doc(hidden)]
     #[must_use]
     pub fn is_closed(&self) -> bool {
         self.root.is_closed
@@ -270,7 +269,6 @@ impl View {
     }
 
     /// Returns the stage of the move that this group knows of. Call it on the view of the group's root store.
-    #[doc(hidden)]
     #[must_use]
     pub fn move_stage(&self) -> Option<MoveStage> {
         self.group_table().current_move.map(|current| current.stage)

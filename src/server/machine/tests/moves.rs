@@ -181,7 +181,6 @@ fn outcome_names_its_placement_from_level_6_on() {
         assert!(outcome.result.is_ok() && placement_version > 0);
         assert_eq!(outcome.placement_version, if level == 6 { placement_version } else { 0 });
         assert_eq!(codec::encode(&outcome).unwrap()[0] == 6, level == 6, "0.4.0 must be able to read it below level 6");
-        assert!(crate::machine::Outcome::from_log(outcome).unwrap().result.is_ok());
     }
 }
 

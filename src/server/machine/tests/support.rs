@@ -1,7 +1,8 @@
 //! Test support: a machine on an in-memory engine, and helpers that build requests.
 
+use crate::machine::apply::AppliedBatch;
 use crate::machine::image::restore::RestoredMachines;
-use crate::machine::{AppliedBatch, Machine, Machines, Options, Spill, TrimStep, Verified};
+use crate::machine::{Machine, Machines, Options, Spill, TrimStep, Verified};
 use crate::model::log::{Batch, Command, Op, Outcome, Proposal, Reply, Txn, TxnReply};
 use crate::model::{
     Caller, Compare, CompareOp, CompareTarget, Fault, Idempotency, KeyRange, LeaseChoice, LogPosition, PutOp, RangeOp,

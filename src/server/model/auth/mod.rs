@@ -10,9 +10,6 @@ pub(crate) mod qualified_names;
 pub(crate) mod rule;
 
 use super::{KeyRange, LeaseId, NamespaceId};
-pub use crate::compat::model::AuthCommand;
-#[doc(hidden)]
-pub use crate::compat::renamed::model_auth::*;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 use std::fmt;

@@ -17,16 +17,16 @@ const DELAY_MS_MAX: u64 = 30 * 24 * 3_600_000;
 const BANDWIDTH_MIN: u64 = 1 << 20;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct AutopilotTable {
+pub struct AutopilotTable {
     pub(crate) version: u64,
     pub(crate) settings: AutopilotSettings,
     /// The groups that autopilot places. All others are on members that an operator has named.
     pub(crate) groups: BTreeSet<GroupId>,
     /// The zone that each member last reported, so that it is known while the member is down.
     pub(crate) zones: BTreeMap<u64, String>,
-    pub(crate) departures: BTreeMap<u64, Departure>,
+    pub departures: BTreeMap<u64, Departure>,
     /// Newest first.
-    pub(crate) recent_steps: VecDeque<StepRecord>,
+    pub recent_steps: VecDeque<StepRecord>,
     /// Whether autopilot has been turned on or off since feature level 6. Changing other settings does not count.
     #[serde(with = "Since::<6>")]
     pub(crate) has_chosen_mode: bool,
@@ -57,7 +57,7 @@ impl AutopilotMode {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct AutopilotSettings {
+pub struct AutopilotSettings {
     pub(crate) mode: AutopilotMode,
     /// Learners are promoted up to this many voters in group 0.
     pub(crate) voters: u64,
@@ -99,7 +99,7 @@ pub struct AutopilotPatch {
 
 impl AutopilotSettings {
     /// Returns the command that turns autopilot on with these options, unless all settings are the defaults.
-    pub(crate) fn format_command(self) -> Option<String> {
+    pub fn format_command(self) -> Option<String> {
         let list = |of: Self| {
             [
                 format!(" --voters {}", of.voters),
@@ -149,7 +149,7 @@ impl AutopilotSettings {
 
 /// Why a member hands everything over.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum Departure {
+pub enum Departure {
     /// An operator drains it.
     Draining,
     /// An operator drains it, and it is removed once it has stopped.
@@ -160,22 +160,22 @@ pub(crate) enum Departure {
 
 /// What happens to the members that lose their vote in a change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum FormerVoters {
+pub enum FormerVoters {
     Leave,
     BecomeLearners,
 }
 
 /// A step that autopilot has taken. Its texts are for people, and apply does not read them.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct StepRecord {
-    pub(crate) wall_ms: u64,
+pub struct StepRecord {
+    pub wall_ms: u64,
     pub(crate) action: String,
-    pub(crate) text: String,
-    pub(crate) reason: String,
+    pub text: String,
+    pub reason: String,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum GroupChange {
+pub enum GroupChange {
     Add { members: BTreeSet<u64> },
     Place { group: GroupId, members: BTreeSet<u64> },
     Remove { group: GroupId },
@@ -183,7 +183,7 @@ pub(crate) enum GroupChange {
 
 /// New variants must be appended.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum AutopilotCommand {
+pub enum AutopilotCommand {
     Configure(AutopilotPatch),
     SetDeparture {
         member: u64,

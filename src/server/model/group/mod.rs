@@ -3,7 +3,7 @@
 //! Invariants: group and replica ids are never reused. A member has at most one replica of a group in the table. This
 //! module must not know how replicas are started, or how they reach each other.
 
-pub(crate) mod autopilot;
+pub mod autopilot;
 pub(crate) mod moves;
 
 use super::auth::guest::Guest;
@@ -29,7 +29,7 @@ pub(crate) const GROUPS_MAX: usize = 64;
 pub(crate) const GROUPS_PER_MEMBER_MAX: usize = 8;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct GroupTable {
+pub struct GroupTable {
     pub(crate) groups: BTreeMap<GroupId, Group>,
     /// The namespaces that are not in group 0.
     pub(crate) placements: BTreeMap<NamespaceId, Placement>,
@@ -53,11 +53,11 @@ pub(crate) struct GroupTable {
     pub(crate) later_timeline: Option<u32>,
     /// `None` until somebody configures autopilot. Only group 0 has it.
     #[serde(with = "Since::<5>")]
-    pub(crate) autopilot: Option<AutopilotTable>,
+    pub autopilot: Option<AutopilotTable>,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Group {
+pub struct Group {
     /// The members that should hold the group.
     pub(crate) members: BTreeSet<u64>,
     /// The replicas by member. One whose member is not in `members` is leaving.
@@ -86,7 +86,7 @@ pub(crate) enum Stage {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Placement {
+pub struct Placement {
     pub(crate) group: GroupId,
     pub(crate) limits: NamespaceLimits,
 }
@@ -157,7 +157,7 @@ impl GroupTable {
     }
 
     /// Returns the groups that a member holds or should hold.
-    pub(crate) fn list_groups_on(&self, member: u64) -> impl Iterator<Item = (GroupId, &Group)> {
+    pub fn list_groups_on(&self, member: u64) -> impl Iterator<Item = (GroupId, &Group)> {
         let is_there = move |group: &Group| group.members.contains(&member) || group.replicas.contains_key(&member);
         self.groups.iter().filter(move |(_, group)| is_there(group)).map(|(id, group)| (*id, group))
     }
@@ -230,7 +230,7 @@ impl Group {
 
 /// A committed membership of a group's Raft.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct GroupMembership {
+pub struct GroupMembership {
     pub(crate) index: u64,
     pub(crate) voters: BTreeSet<ReplicaId>,
     pub(crate) learners: BTreeSet<ReplicaId>,
@@ -238,7 +238,7 @@ pub(crate) struct GroupMembership {
 
 /// New variants must be appended. `Follow` goes into the log of the group, and all others into that of group 0.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum GroupCommand {
+pub enum GroupCommand {
     /// Replies with the new group's id.
     Add {
         members: BTreeSet<u64>,
@@ -313,7 +313,7 @@ pub(crate) enum GroupCommand {
 
 /// Brings a group from one version of the table to a later one. It is refused unless the group is at `from_version`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct GroupUpdate {
+pub struct GroupUpdate {
     pub(crate) group: GroupId,
     pub(crate) from_version: u64,
     pub(crate) to_version: u64,

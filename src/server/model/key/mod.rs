@@ -1,7 +1,7 @@
 //! Keys and key ranges. Keys are bytes. `KeyRange` is the only interval type for reads, deletes, watches and
 //! permissions.
 
-pub(crate) mod rules;
+pub mod rules;
 pub(crate) mod services;
 pub(crate) mod spelling;
 

@@ -3,8 +3,6 @@
 
 pub(crate) mod memory_shares;
 
-#[doc(hidden)]
-pub use crate::compat::renamed::model_limits::*;
 /// Revisions stay below 2^53 so that JSON parsers keep them exact. A larger one in a request is refused.
 pub const REVISION_MAX: i64 = (1 << 53) - 1;
 /// How far the revision of a restored store jumps if nobody knows how far the lost history got, and no clock can help.
@@ -49,7 +47,7 @@ pub const HISTORY_PAGE_MAX: u64 = 1000;
 pub const REVERT_KEYS_MAX: usize = 10_000;
 pub const REVERT_BYTES_MAX: usize = 8 << 20;
 /// Maximum size of the body of an apply. It also holds the keys that do not change.
-pub(crate) const APPLY_BODY_BYTES_MAX: usize = 16 << 20;
+pub const APPLY_BODY_BYTES_MAX: usize = 16 << 20;
 
 /// The limits of one schema: its size, its levels of JSON, its subschemas and its different patterns.
 pub(crate) const SCHEMA_BYTES_MAX: usize = 256 << 10;

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 
 /// A change to users, roles or tokens. New variants must be appended.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum AuthCommand {
+pub enum AuthCommand {
     Enable,
     Disable,
     /// Adds a user. A user without a password cannot log in by password.

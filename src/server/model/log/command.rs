@@ -14,25 +14,25 @@ use serde::{Deserialize, Serialize};
 
 /// One Raft log entry: many proposals at one log time.
 #[derive(Debug, Clone, PartialEq)]
-pub(crate) struct Batch {
+pub struct Batch {
     /// Log time in ms. Apply uses `max(last, this)`, and bases every time-dependent decision on it.
-    pub(crate) proposed_at_ms: u64,
+    pub proposed_at_ms: u64,
     /// The leader's wall clock in ms since 1970. Only used for display and audit.
-    pub(crate) wall_ms: u64,
-    pub(crate) proposals: Vec<Proposal>,
+    pub wall_ms: u64,
+    pub proposals: Vec<Proposal>,
 }
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub(crate) struct Proposal {
-    pub(crate) caller: Caller,
-    pub(crate) idempotency: Option<Idempotency>,
-    pub(crate) command: Command,
+pub struct Proposal {
+    pub caller: Caller,
+    pub idempotency: Option<Idempotency>,
+    pub command: Command,
 }
 
 /// An operation on the replicated state. New variants must be appended. An unknown variant in the log is a fault, and
 /// is never skipped.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub(crate) enum Command {
+pub enum Command {
     Txn(Txn),
     /// Discards the versions that were superseded at or before `revision`.
     Compact {
@@ -138,29 +138,29 @@ pub(crate) enum Command {
 
 /// What the proposing member has validated.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct SchemaCheck {
+pub struct SchemaCheck {
     /// The revision on which it tried the command.
-    pub(crate) seen: Revision,
+    pub seen: Revision,
     /// The digest of the writes that the command made under schemas then.
-    pub(crate) digest: u128,
+    pub digest: u128,
     /// A random number that is the same for all attempts of one write.
-    pub(crate) writer: u64,
+    pub writer: u64,
 }
 
 /// Replaces a namespace with a staged file. For `default`, it replaces all namespaces. The file is not part of the log.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Restore {
+pub struct Restore {
     /// The digest of the file.
-    pub(crate) digest: [u8; 32],
+    pub digest: [u8; 32],
     #[serde(with = "Since::<5>")]
-    pub(crate) leases: LeasePolicy,
+    pub leases: LeasePolicy,
     #[serde(with = "Since::<5>")]
-    pub(crate) kind: RestoreKind,
+    pub kind: RestoreKind,
 }
 
 /// What a restore does with the leases in a backup.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum LeasePolicy {
+pub enum LeasePolicy {
     #[default]
     Drop,
     Keep,
@@ -173,7 +173,7 @@ impl LeasePolicy {
 }
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum RestoreKind {
+pub enum RestoreKind {
     #[default]
     Backup,
     /// The file is this move's copy of a namespace. The target adds it unchanged, as a closed store.
@@ -207,7 +207,7 @@ impl Batch {
 
 impl Command {
     /// Addresses the command to a namespace. Commands for `default` are not wrapped.
-    pub(crate) fn in_namespace(self, namespace: NamespaceId) -> Self {
+    pub fn in_namespace(self, namespace: NamespaceId) -> Self {
         if namespace == DEFAULT_ID { self } else { Self::In { namespace, command: Box::new(self) } }
     }
 

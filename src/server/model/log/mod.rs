@@ -1,5 +1,4 @@
-//! What goes into the Raft log, and what applying it answers. These types are private, so they can grow. The public
-//! types of the same names are in `compat`.
+//! What goes into the Raft log, and what applying it answers.
 //!
 //! Invariants: a new variant is appended, and a new field is marked with `codec::Since`. Only `level4` knows how 0.3.0
 //! wrote what it had no tag or field for.
@@ -13,9 +12,9 @@ mod namespace;
 mod reply;
 mod txn;
 
-pub(crate) use auth::AuthCommand;
-pub(crate) use command::{Batch, Command, LeasePolicy, Proposal, Restore, RestoreKind, SchemaCheck};
+pub use auth::AuthCommand;
+pub use command::{Batch, Command, LeasePolicy, Proposal, Restore, RestoreKind, SchemaCheck};
 pub(crate) use encoding::join_proposals;
-pub(crate) use namespace::{NamespaceCommand, NamespaceLimits};
-pub(crate) use reply::{OpReply, Outcome, Reply, TxnReply};
-pub(crate) use txn::{Op, ReleasedAfter, Txn};
+pub use namespace::{NamespaceCommand, NamespaceLimits};
+pub use reply::{OpReply, Outcome, Reply, TxnReply};
+pub use txn::{Op, ReleasedAfter, Txn};

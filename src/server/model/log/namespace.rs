@@ -6,21 +6,21 @@ use serde::{Deserialize, Serialize};
 
 /// The resource limits of a namespace.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct NamespaceLimits {
+pub struct NamespaceLimits {
     /// The quota in bytes.
-    pub(crate) bytes: u64,
-    pub(crate) keys: Option<u64>,
-    pub(crate) leases: Option<u64>,
+    pub bytes: u64,
+    pub keys: Option<u64>,
+    pub leases: Option<u64>,
     /// How long history is kept. `None` uses the members' setting.
-    pub(crate) history_ms: Option<u64>,
+    pub history_ms: Option<u64>,
     /// Maximum requests per second, and maximum open watches, on each member.
-    pub(crate) requests: Option<u64>,
-    pub(crate) watches: Option<u64>,
+    pub requests: Option<u64>,
+    pub watches: Option<u64>,
 }
 
 /// A change to the set of namespaces. New variants must be appended.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum NamespaceCommand {
+pub enum NamespaceCommand {
     Create {
         name: String,
         limits: NamespaceLimits,

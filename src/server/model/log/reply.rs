@@ -6,14 +6,14 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub(crate) struct Outcome {
-    pub(crate) result: Result<Reply, Rejection>,
+pub struct Outcome {
+    pub result: Result<Reply, Rejection>,
     /// Whether this is the stored outcome of an earlier request with the same idempotency key.
-    pub(crate) replayed: bool,
+    pub replayed: bool,
     /// The `placement_version` of the store that applied the command. It is 0 in `default`, below level 6, for
     /// restores, and if the command was rejected before it reached a store.
     #[serde(with = "Since::<6>")]
-    pub(crate) placement_version: u64,
+    pub placement_version: u64,
 }
 
 impl Outcome {
@@ -23,7 +23,7 @@ impl Outcome {
 }
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub(crate) enum Reply {
+pub enum Reply {
     Txn(TxnReply),
     Compact {
         compacted_revision: Revision,
@@ -95,18 +95,18 @@ pub(crate) enum Reply {
 }
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub(crate) struct TxnReply {
+pub struct TxnReply {
     /// The compares held, so `success` ran.
-    pub(crate) succeeded: bool,
+    pub succeeded: bool,
     /// Positions of the compares that did not hold.
-    pub(crate) failed_if: Vec<u32>,
+    pub failed_if: Vec<u32>,
     /// The store's revision after the transaction: its own if it wrote.
-    pub(crate) revision: Revision,
-    pub(crate) results: Vec<OpReply>,
+    pub revision: Revision,
+    pub results: Vec<OpReply>,
 }
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub(crate) enum OpReply {
+pub enum OpReply {
     Put { key: Bytes, version: i64, created: bool, lease: LeaseId, prev: Option<KeyValue> },
     Delete { deleted: u64, prev: Vec<KeyValue> },
     Range(RangeReply),

@@ -8,14 +8,14 @@ use serde::{Deserialize, Serialize};
 /// Compares are evaluated before any write; then one of the branches runs, atomically, at one revision.
 /// A single put or delete is a transaction of one operation.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
-pub(crate) struct Txn {
-    pub(crate) compares: Vec<Compare>,
-    pub(crate) success: Vec<Op>,
-    pub(crate) failure: Vec<Op>,
+pub struct Txn {
+    pub compares: Vec<Compare>,
+    pub success: Vec<Op>,
+    pub failure: Vec<Op>,
 }
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub(crate) enum Op {
+pub enum Op {
     Put(PutOp),
     Delete {
         range: KeyRange,
@@ -63,9 +63,9 @@ pub(crate) enum Op {
 /// The condition that a claim was released while a request for it was on its way: its key was deleted after the
 /// revision that the proposing member had seen. If that revision is compacted, the condition counts as true.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub(crate) struct ReleasedAfter {
-    pub(crate) key: Bytes,
-    pub(crate) after: Revision,
+pub struct ReleasedAfter {
+    pub key: Bytes,
+    pub after: Revision,
 }
 
 impl Txn {

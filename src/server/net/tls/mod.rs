@@ -11,8 +11,6 @@ mod members;
 mod server;
 mod suites;
 
-#[doc(hidden)]
-pub use crate::compat::renamed::net_tls::*;
 pub use builtin_ca::{Authority, Holder, Issued, Validity, self_signed};
 pub use keys::{MemberKey, PublicKey, Signature, verify_endorsement};
 pub use members::{MemberTls, OutgoingTls};

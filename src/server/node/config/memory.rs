@@ -60,15 +60,12 @@ impl Settings {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::node::config::ShownSetting;
+    use crate::node::config::{Config, Layers};
 
     fn fit(set: &[(&'static str, &str)], limit_mib: u64) -> Settings {
-        let show = |(name, value): &(&'static str, &str)| ShownSetting {
-            name,
-            value: (*value).to_owned(),
-            source: Source::Flag,
-        };
-        Settings::from_shown(&set.iter().map(show).collect::<Vec<_>>()).fit_into(limit_mib * MIB)
+        let flags = set.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect();
+        let config = Config::from_layers(Layers { flags, ..Layers::default() }).unwrap();
+        Settings::from_config(&config).unwrap().fit_into(limit_mib * MIB)
     }
 
     fn list_cache_mib(settings: &Settings) -> [u64; 3] {

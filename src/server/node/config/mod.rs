@@ -18,11 +18,10 @@ mod tests;
 mod tls;
 mod warnings;
 
-pub use crate::compat::node::Checked;
 pub use etcd::etcd_flags;
 pub use jwt::{Oidc, OwnTokenFiles};
 pub use keys::{KEYS, KeyDef};
-pub(crate) use settings::Settings;
+pub use settings::Settings;
 pub use tls::{Tls, TlsMode};
 
 use super::data_dir::identity;
@@ -426,7 +425,6 @@ impl SettingsParser<'_> {
             shown: self.config.list_shown_settings(&advertise_client),
             advertise_client,
             advertise_client_set,
-            file: self.config.file.clone(),
             warnings: self.config.warnings.clone(),
         };
         if self.problems.is_empty() {

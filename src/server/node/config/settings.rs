@@ -2,7 +2,7 @@
 
 use super::{
     AuditTarget, AutoCompact, Backup, Config, ConfigError, ElectionTimeout, Forming, LogFormat, MetricsAddress, Oidc,
-    OwnTokenFiles, Setting, SettingsParser, ShownSetting, Tls, TlsMode, list_defaults,
+    OwnTokenFiles, SettingsParser, ShownSetting, Tls, TlsMode,
 };
 use crate::model::limits::memory_shares::MemoryShares;
 use crate::net::Proxies;
@@ -87,8 +87,6 @@ pub struct Settings {
     pub(crate) backup: Option<Backup>,
     /// Every key with its effective value and source.
     pub shown: Vec<ShownSetting>,
-    /// The file that was read, if any.
-    pub(crate) file: Option<PathBuf>,
     pub warnings: Vec<String>,
 }
 
@@ -98,13 +96,6 @@ impl Settings {
         let mut parser = SettingsParser { config, problems: Vec::new() };
         let settings = parser.parse_all();
         if parser.problems.is_empty() { Ok(settings) } else { Err(ConfigError { problems: parser.problems }) }
-    }
-
-    /// Parses settings as they are shown. One that is invalid, or masked, gets a placeholder.
-    pub(crate) fn from_shown(shown: &[ShownSetting]) -> Self {
-        let given = shown.iter().map(|shown| (shown.name, Setting { text: shown.value.clone(), source: shown.source }));
-        let config = Config { settings: list_defaults().chain(given).collect(), file: None, warnings: Vec::new() };
-        SettingsParser { config: &config, problems: Vec::new() }.parse_all()
     }
 
     pub(crate) fn to_open_policy(&self) -> OpenPolicy {

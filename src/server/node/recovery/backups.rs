@@ -11,12 +11,9 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 pub use crate::backup::{
-    Catalog, Image, ImageDetails, KeyAction, KeyContent, Place, Proof, RebuildRequest, RestorePoint, Seal,
-    fetch_group_catalogs, fetch_image_proof, inspect_group_images, inspect_images, list_cluster_ids,
+    Catalog, Image, ImageDetails, KeyAction, KeyContent, Place, Proof, RestorePoint, Seal, fetch_group_catalogs,
+    fetch_image_proof, inspect_group_images, inspect_images, list_cluster_ids,
 };
-pub use crate::compat::backup::{read_backup_keys, restore_backup, restore_into, restore_to_file};
-#[doc(hidden)]
-pub use crate::compat::renamed::node_backups::*;
 
 /// Subdirectory of the data directory for backup images that are read back.
 pub(in crate::node) const SCRATCH_DIR: &str = "backup";

@@ -46,7 +46,7 @@ fn view_store(machines: &Machines, id: NamespaceId) -> Option<View> {
     machines.get(id).map(|store| store.reader().view())
 }
 
-pub(crate) fn inspect_with_namespaces(file: &Path) -> Result<(SnapshotReport, Vec<NamespaceContents>), RestoreError> {
+pub fn inspect_with_namespaces(file: &Path) -> Result<(SnapshotReport, Vec<NamespaceContents>), RestoreError> {
     inspect_and_load(file).map(|(report, machines)| (report, list_contents(&machines)))
 }
 

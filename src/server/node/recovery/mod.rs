@@ -4,14 +4,13 @@
 pub(crate) mod backup_diff;
 pub(super) mod backup_reader;
 pub mod backups;
-pub(crate) mod contents;
-pub(crate) mod left_out;
-pub(crate) mod namespace_auth;
+pub mod contents;
+pub mod left_out;
+pub mod namespace_auth;
 mod point_in_time;
 pub mod recover;
 pub mod restore;
 pub(super) mod restore_forming;
 pub(super) mod restore_marker;
-#[doc(hidden)]
 pub mod restore_parts;
 mod revision_jump;

@@ -13,7 +13,7 @@ use super::restore_marker::{Origin, RestoreMarker};
 use super::revision_jump::RevisionJump;
 use crate::backup::RestorePoint;
 use crate::env::{Clock as _, SystemClock, SystemEntropy, format_timestamp};
-use crate::machine::recovery::UncertainWrite;
+pub use crate::machine::recovery::{RecoveryOutcome, UncertainWrite};
 use crate::machine::{self, Machines};
 use crate::model::group::autopilot::AutopilotSettings;
 use crate::model::log::LeasePolicy;
@@ -62,7 +62,7 @@ pub struct Plan {
     /// The restored store continues at least this far above the backup's revision.
     pub bump_revision: Revision,
     /// Whether to turn authentication on for a single namespace.
-    pub(crate) may_enable_auth: bool,
+    pub may_enable_auth: bool,
 }
 
 impl Plan {
@@ -99,17 +99,17 @@ pub struct Source {
     /// The namespaces of other groups whose data was not found.
     pub missing_namespaces: Vec<String>,
     /// The keys whose value is lost to disk damage, each after the name of its namespace.
-    pub(crate) lost_keys: Vec<(Arc<str>, Bytes)>,
-    pub(crate) uncertain_writes: Vec<UncertainWrite>,
+    pub lost_keys: Vec<(Arc<str>, Bytes)>,
+    pub uncertain_writes: Vec<UncertainWrite>,
     /// The namespaces whose log `recover` could not read to its end, and the revision that each has reached.
-    pub(crate) cut_at_damage: Vec<(Arc<str>, Revision)>,
-    pub(crate) left_out_groups: Vec<LeftOutGroup>,
-    pub(crate) namespaces: Vec<String>,
+    pub cut_at_damage: Vec<(Arc<str>, Revision)>,
+    pub left_out_groups: Vec<LeftOutGroup>,
+    pub namespaces: Vec<String>,
     /// `None` unless this is a single namespace that had no authentication of its own.
-    pub(crate) namespace_auth: Option<NamespaceAuth>,
-    pub(crate) namespaces_with_tokens: Vec<Arc<str>>,
+    pub namespace_auth: Option<NamespaceAuth>,
+    pub namespaces_with_tokens: Vec<Arc<str>>,
     /// A new cluster does not take these over, because they may not suit its members.
-    pub(crate) autopilot: AutopilotSettings,
+    pub autopilot: AutopilotSettings,
 }
 
 impl Source {
@@ -360,7 +360,7 @@ impl Drop for TargetDir {
 }
 
 /// Fails unless the directory is missing or empty, so that no data is overwritten.
-pub(crate) fn require_empty_dir(data_dir: &Path) -> Result<(), RestoreError> {
+pub fn require_empty_dir(data_dir: &Path) -> Result<(), RestoreError> {
     let failed = |error: std::io::Error| RestoreError::Io(format!("{}: {error}", data_dir.display()));
     let entries = match std::fs::read_dir(data_dir) {
         Ok(entries) => entries,

@@ -1,7 +1,7 @@
 //! The stages of a member's start, from binding its ports until Raft runs. `serve` calls them in the order of this
 //! file, which is also the order in which errors are found.
 
-pub(crate) mod backup_tasks;
+pub mod backup_tasks;
 pub(super) mod banner;
 pub(super) mod initial_access;
 pub(super) mod open_files;

@@ -18,7 +18,7 @@ use tokio::sync::Notify;
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Target {
+pub(crate) enum Target {
     Stderr,
     File { path: PathBuf, bytes_max: u64, files: u32 },
 }

@@ -3,7 +3,6 @@
 //! Invariants: a file with any error changes nothing. Each change is logged with its old value. A change that needs a
 //! restart is logged but not applied, and `/v1/config` keeps showing the old value.
 
-pub use crate::compat::node::Reread;
 use crate::node::config::{self, ConfigError, KEYS, KeyDef, Settings, ShownSetting};
 use crate::raft::DiskStall;
 use crate::service::Service;

@@ -414,7 +414,7 @@ impl Consensus {
     ///
     /// # Errors
     /// `NotProposed` only if Raft has not appended it and never will.
-    pub(crate) async fn submit(&self, proposal: &Proposal, timeout: Duration) -> Result<Outcome, Failure> {
+    pub async fn submit(&self, proposal: &Proposal, timeout: Duration) -> Result<Outcome, Failure> {
         let timeout = self.wait_until_caught_up(timeout).await;
         self.0.replica.ensure_writable()?;
         if self.0.repairs.find_missing_input(proposal).is_some() {

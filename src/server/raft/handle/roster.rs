@@ -64,7 +64,7 @@ impl Roster {
     }
 
     /// Returns each set of voters of which a leader needs a majority. There are two during a change.
-    pub(crate) fn list_voter_sets(&self) -> Vec<BTreeSet<MemberId>> {
+    pub fn list_voter_sets(&self) -> Vec<BTreeSet<MemberId>> {
         self.replica.link.server_metrics.borrow_watched().membership_config.membership().get_joint_config().clone()
     }
 

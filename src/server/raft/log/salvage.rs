@@ -48,7 +48,7 @@ const UNKNOWN_INDEX: u64 = u64::MAX;
 
 /// Like `Wal::open`, but first replaces a damaged log where that is safe, and takes back what can be read again of the
 /// logs that it has replaced.
-pub(crate) fn open_log(
+pub fn open_log(
     disk: Arc<dyn Disk>,
     options: WalOptions,
     snapshots: &SnapshotStore,
@@ -129,7 +129,7 @@ fn keep_newer_vote((wal, mut recovered): (Wal, Recovered)) -> Result<(Wal, Recov
 
 /// Copies what can be used of the log in `from` to a new one, and does not change the original. Returns whether damage
 /// has cost entries.
-pub(crate) fn copy_readable_log(
+pub fn copy_readable_log(
     disk: &dyn Disk,
     from: &Path,
     to: &WalOptions,
@@ -143,7 +143,7 @@ pub(crate) fn copy_readable_log(
 }
 
 /// Whether a log holds entries, or has purged or lost some.
-pub(crate) fn has_had_entries(log: &Recovered) -> bool {
+pub fn has_had_entries(log: &Recovered) -> bool {
     log.has_log() || matches!(StoredVote::decode(log.vote.as_ref()), Ok(Some(StoredVote { lost_up_to: Some(_), .. })))
 }
 

@@ -64,8 +64,7 @@ pub trait Transport: Debug + Send + Sync + 'static {
         timeout: Duration,
     ) -> BoxFuture<'static, Result<ResponseStream, TransportError>>;
 
-    /// Dials the peer once, and returns whether its host refused the connection. Not part of the supported API.
-    #[doc(hidden)]
+    /// Dials the peer once, and returns whether its host refused the connection.
     fn is_port_closed(&self, _peer: Peer) -> BoxFuture<'static, bool> {
         Box::pin(std::future::ready(false))
     }

@@ -6,7 +6,7 @@ pub use disk::DiskStall;
 
 use crate::model::{Fault, to_millis};
 use crate::raft::protocol::types::MemberId;
-use crate::storage::mutant::Mutant;
+use crate::storage::mutant::PlantedBug;
 use openraft::{Config, SnapshotPolicy};
 use std::sync::Arc;
 use std::time::Duration;
@@ -31,7 +31,7 @@ pub struct Options {
     /// Detects whether the log's disk hangs. `None` disables the watchdog.
     pub disk: Option<DiskStall>,
     /// A planted bug, for the tests that must find it.
-    pub mutant: Option<Mutant>,
+    pub mutant: Option<PlantedBug>,
 }
 
 impl Options {
@@ -45,7 +45,7 @@ impl Options {
             election_max: Duration::from_millis(600),
             snapshot_log_bytes: 64 << 20,
             disk: None,
-            mutant: crate::storage::mutant::active(),
+            mutant: crate::storage::mutant::PlantedBug::find_selected(),
         }
     }
 }

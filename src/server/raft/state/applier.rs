@@ -21,7 +21,7 @@ use crate::raft::state::restored::{Digest, PreparedBackup, RestoreTarget, Restor
 use crate::raft::state::tail::LogTail;
 use crate::storage::Fatal;
 use crate::storage::blocks::BlockStore;
-use crate::storage::mutant::{Mutant, PlantedBug};
+use crate::storage::mutant::PlantedBug;
 use crate::telemetry::metrics::Metrics;
 use arc_swap::ArcSwap;
 use parking_lot::{Mutex, MutexGuard};
@@ -34,19 +34,11 @@ use tokio_util::sync::CancellationToken;
 
 /// Receives the changes that apply makes, for the watch hubs and the lessor.
 pub trait Publisher: Debug + Send + Sync + 'static {
-    /// Called in log order, once the changes can be read and before any proposer is answered. Implement this method:
-    /// its default only calls the deprecated ones.
-    fn notify(&self, changes: &Changes) {
-        crate::compat::notify_as_released(self, changes);
-    }
+    /// Called in log order, once the changes can be read and before any proposer is answered.
+    fn notify(&self, changes: &Changes);
 
     /// Called when a namespace no longer exists. `readers` has those that remain.
-    #[expect(deprecated, reason = "the default serves implementations from before this method")]
-    fn remove_namespace(&self, _namespace: NamespaceId, readers: &Readers) {
-        self.follow(readers);
-    }
-
-    crate::compat::released_publisher_methods!();
+    fn remove_namespace(&self, _namespace: NamespaceId, _readers: &Readers) {}
 }
 
 /// How far this member has applied.
@@ -107,7 +99,7 @@ pub(crate) struct Applier {
         not(any(test, feature = "planted-bugs")),
         expect(dead_code, reason = "no bug is planted in this build")
     )]
-    mutant: Option<Mutant>,
+    mutant: Option<PlantedBug>,
     /// The block store under the machine.
     store: ArcSwap<BlockStore>,
     publisher: Arc<dyn Publisher>,
@@ -129,7 +121,7 @@ pub(crate) struct ApplierOptions {
     pub(crate) tail: Arc<LogTail>,
     pub(crate) health: SharedHealth,
     pub(crate) voided: Vec<ProposalId>,
-    pub(crate) mutant: Option<Mutant>,
+    pub(crate) mutant: Option<PlantedBug>,
     pub(crate) publisher: Arc<dyn Publisher>,
     pub(crate) clock: Arc<dyn Clock>,
     pub(crate) metrics: Metrics,
@@ -173,7 +165,7 @@ impl Applier {
 
     #[cfg(any(test, feature = "planted-bugs"))]
     pub(crate) fn planted_bug(&self) -> Option<PlantedBug> {
-        self.mutant.map(PlantedBug::from)
+        self.mutant
     }
 
     #[cfg(not(any(test, feature = "planted-bugs")))]

@@ -9,7 +9,7 @@ use crate::raft::link::read_index::Requester;
 use crate::raft::protocol::message::{Call, Head, Purpose};
 use crate::raft::protocol::types::{Types, Vote};
 use crate::raft::protocol::wire;
-use crate::storage::mutant::Mutant;
+use crate::storage::mutant::PlantedBug;
 use futures_util::StreamExt;
 use futures_util::future::BoxFuture;
 use futures_util::stream::BoxStream;
@@ -167,16 +167,19 @@ pub(crate) struct Cluster {
 }
 
 impl Cluster {
-    async fn start(mutant: Option<Mutant>) -> Self {
+    async fn start(mutant: Option<PlantedBug>) -> Self {
         Self::start_with(mutant, |_| Arc::new(NoopPublisher)).await
     }
 
-    pub(crate) async fn start_with(mutant: Option<Mutant>, publisher: impl Fn(MemberId) -> Arc<dyn Publisher>) -> Self {
+    pub(crate) async fn start_with(
+        mutant: Option<PlantedBug>,
+        publisher: impl Fn(MemberId) -> Arc<dyn Publisher>,
+    ) -> Self {
         Self::start_with_member_mutants(|_| mutant, publisher).await
     }
 
     pub(crate) async fn start_with_member_mutants(
-        mutant: impl Fn(MemberId) -> Option<Mutant>,
+        mutant: impl Fn(MemberId) -> Option<PlantedBug>,
         publisher: impl Fn(MemberId) -> Arc<dyn Publisher>,
     ) -> Self {
         let net = Arc::new(Net::default());
@@ -460,7 +463,7 @@ async fn lagging_member_gets_a_fresh_snapshot_if_the_log_has_grown() {
 }
 
 /// Returns whether the leader applies an entry that the followers commit while its own disk hangs.
-async fn leader_applies_while_disk_hangs(mutant: Option<Mutant>) -> bool {
+async fn leader_applies_while_disk_hangs(mutant: Option<PlantedBug>) -> bool {
     let cluster = Cluster::start(mutant).await;
     let first = &cluster.nodes[&1];
     first.put("before", "v").await.unwrap();
@@ -483,7 +486,7 @@ async fn leader_applies_while_disk_hangs(mutant: Option<Mutant>) -> bool {
 async fn leader_applies_only_entries_flushed_to_its_own_disk() {
     assert!(!leader_applies_while_disk_hangs(None).await);
     assert!(
-        leader_applies_while_disk_hangs(Some(Mutant::ApplyAheadOfFlush)).await,
+        leader_applies_while_disk_hangs(Some(PlantedBug::ApplyAheadOfFlush)).await,
         "the check does not find the bug it is there for"
     );
 }

@@ -5,13 +5,13 @@ use super::*;
 use crate::model::{Outcome as Known, Why, codec};
 use crate::raft::protocol::message::{Head, Purpose, Verdict};
 use crate::raft::protocol::transport::Lane;
-use crate::storage::mutant::Mutant;
+use crate::storage::mutant::PlantedBug;
 use futures_util::{StreamExt, stream};
 use openraft::async_runtime::watch::WatchReceiver;
 
 /// Starts a cluster in which only member `odd` corrupts values that begin with "flip".
 async fn start_with_corrupting_member(odd: MemberId) -> Cluster {
-    let mutant = move |id| (id == odd).then_some(Mutant::FlipStateByte);
+    let mutant = move |id| (id == odd).then_some(PlantedBug::FlipStateByte);
     Cluster::start_with_member_mutants(mutant, |_| Arc::new(NoopPublisher)).await
 }
 

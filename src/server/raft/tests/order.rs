@@ -12,7 +12,7 @@ use crate::raft::snapshots::state_machine::StateMachine;
 use crate::raft::state::applier::{Applier, ApplierOptions};
 use crate::raft::state::health::{Health, SharedHealth};
 use crate::raft::state::restored::MachineFactory;
-use crate::storage::mutant::Mutant;
+use crate::storage::mutant::PlantedBug;
 use openraft::storage::RaftStateMachine;
 use openraft::{EntryPayload, RaftSnapshotBuilder};
 
@@ -24,7 +24,7 @@ struct Fixture {
 }
 
 impl Fixture {
-    async fn new(mutant: Option<Mutant>) -> Self {
+    async fn new(mutant: Option<PlantedBug>) -> Self {
         let store = SnapshotStore::open(Arc::new(SimDisk::new()), "/data/snapshot").unwrap();
         let (tasks, clock) = (TaskSet::new(), Arc::new(RuntimeClock::new()));
         let metrics = Metrics::new(&mut Registry::default());
@@ -103,7 +103,7 @@ impl Fixture {
 async fn apply_waits_for_the_log_on_this_disk() {
     let mut bench = Fixture::new(None).await;
     assert!(!bench.applies_before_flush().await);
-    let mut planted = Fixture::new(Some(Mutant::ApplyAheadOfFlush)).await;
+    let mut planted = Fixture::new(Some(PlantedBug::ApplyAheadOfFlush)).await;
     assert!(planted.applies_before_flush().await, "the check does not find the bug it is there for");
 }
 
@@ -111,7 +111,7 @@ async fn apply_waits_for_the_log_on_this_disk() {
 async fn publication_waits_for_the_log_on_this_disk() {
     let mut bench = Fixture::new(None).await;
     assert!(!bench.publishes_snapshot_before_flush().await);
-    let mut planted = Fixture::new(Some(Mutant::SnapshotAheadOfFlush)).await;
+    let mut planted = Fixture::new(Some(PlantedBug::SnapshotAheadOfFlush)).await;
     assert!(planted.publishes_snapshot_before_flush().await, "the check does not find the bug it is there for");
     assert!(bench.tasks.stop(LONG).await && planted.tasks.stop(LONG).await);
 }

@@ -16,8 +16,6 @@ mod recent;
 mod request_summary;
 mod trail;
 
-#[doc(hidden)]
-pub use crate::compat::renamed::service_audit::*;
 pub(super) use effect::is_mutating;
 pub use frequent_items::{FrequentItem, FrequentItems};
 pub use observations::{Observation, OperationStats, RequestStats};

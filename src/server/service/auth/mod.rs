@@ -19,10 +19,8 @@ mod policy;
 mod review;
 mod roles;
 mod tasks;
-pub(crate) mod tokens;
+pub mod tokens;
 
-#[doc(hidden)]
-pub use crate::compat::renamed::service_auth::*;
 pub(crate) use open_access::{Hold, OpenAccess, OpenPolicy};
 pub(crate) use open_tokens::OpenToken;
 pub use password::Password;

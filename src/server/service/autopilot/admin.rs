@@ -14,7 +14,7 @@ use std::time::Duration;
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
 
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct DrainOptions {
+pub struct DrainOptions {
     /// Remove the member once it is drained and has stopped.
     pub(crate) removes: bool,
     /// Allow fewer than three members to remain.

@@ -16,7 +16,7 @@ mod setbacks;
 mod status;
 mod steps;
 
-pub(crate) use admin::DrainOptions;
+pub use admin::DrainOptions;
 pub use rejoin::Readmission;
 pub use status::AutopilotStatus;
 pub(crate) use status::{MemberStatus, StepDescription};

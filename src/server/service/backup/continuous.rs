@@ -76,9 +76,9 @@ pub(crate) struct BackupListing {
 }
 
 #[derive(Debug)]
-pub(crate) struct BackupStatus {
+pub struct BackupStatus {
     pub(crate) images: Vec<BackupImage>,
-    pub(crate) restorable: Restorable,
+    pub restorable: Restorable,
     /// The leader's alarm, or else why the location could not be listed.
     pub(crate) warning: Option<String>,
 }

@@ -88,7 +88,7 @@ impl<T: Into<Failure>> From<T> for RestoreFailure {
 }
 
 /// Returns the state of the continuous backups of all groups, or `None` if this member has no backup location.
-pub(crate) async fn read_status(service: &Service) -> Option<continuous::BackupStatus> {
+pub async fn read_status(service: &Service) -> Option<continuous::BackupStatus> {
     let (reports, has_groups) = (service.reports(), service.groups().has_others());
     let others = async {
         if has_groups {

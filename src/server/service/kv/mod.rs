@@ -22,7 +22,7 @@ use bytes::Bytes;
 
 impl Kv<'_> {
     /// Runs a transaction. One that writes nothing is answered like a read.
-    pub(crate) fn run_txn(
+    pub fn run_txn(
         self,
         context: &Context,
         txn: Txn,

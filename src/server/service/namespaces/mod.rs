@@ -37,7 +37,7 @@ pub struct NamespaceUsage {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct NamespaceDetails {
+pub struct NamespaceDetails {
     pub(crate) name: Arc<str>,
     pub(crate) limits: NamespaceLimits,
     pub(crate) hosts: Vec<String>,
@@ -337,7 +337,7 @@ impl NamespaceTable<'_> {
 
     /// Creates a namespace, and also returns its group. Without `group`, the name decides. `settings` gets the defaults:
     /// the byte quota of `default`, and no other limits.
-    pub(crate) async fn add(
+    pub async fn add(
         self,
         context: &Context,
         name: &str,
@@ -366,7 +366,7 @@ impl NamespaceTable<'_> {
     }
 
     /// Changes a namespace's limits and host names. `settings` gets the current ones.
-    pub(crate) async fn change_settings(
+    pub async fn change_settings(
         self,
         context: &Context,
         name: &str,
@@ -416,7 +416,7 @@ impl NamespaceTable<'_> {
 
     /// Moves a namespace to another group, and returns once that group serves it. The move is undone if the namespace's
     /// requests have to wait for longer than `max_pause`.
-    pub(crate) async fn relocate(
+    pub async fn relocate(
         self,
         context: &Context,
         name: &str,

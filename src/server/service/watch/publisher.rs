@@ -32,6 +32,4 @@ impl Publisher for Watchers {
         self.lessor.remove_namespace(namespace);
         self.hubs.remove_namespace(namespace);
     }
-
-    crate::compat::released_watchers_methods!();
 }

@@ -33,8 +33,6 @@ mod state;
 mod trim;
 mod writer;
 
-#[doc(hidden)]
-pub use crate::compat::renamed::storage_blocks::*;
 pub(crate) use adopt::{CopiedHistory, CopiedSpan};
 pub(crate) use damage::CheckCursor;
 pub(crate) use erase::EraseStep;
@@ -266,7 +264,7 @@ impl BlockStore {
     }
 
     /// From now on, the thread writes only while a caller waits for it, or the queue is full. For simulations.
-    pub(crate) fn write_on_demand(&self) {
+    pub fn write_on_demand(&self) {
         self.shared.state.lock().engines.writes_on_demand = true;
     }
 

@@ -192,14 +192,14 @@ impl SimDisk {
     }
 
     /// Makes all reads of one file fail until `make_readable`, as bad sectors do.
-    pub(crate) fn make_unreadable(&self, path: &Path) {
+    pub fn make_unreadable(&self, path: &Path) {
         let state = &mut *self.state.lock();
         if let Some(node) = state.names.get(path).and_then(|node| state.files.get_mut(node)) {
             node.is_unreadable = true;
         }
     }
 
-    pub(crate) fn make_readable(&self) {
+    pub fn make_readable(&self) {
         self.state.lock().files.values_mut().for_each(|node| node.is_unreadable = false);
     }
 

@@ -25,8 +25,6 @@ mod values;
 mod voided;
 mod writer;
 
-#[doc(hidden)]
-pub use crate::compat::renamed::storage_snapshot::*;
 pub use raw::RawSnapshot;
 pub use reader::{ReadAhead, SnapshotBytes, SnapshotReader, read_file, verify_file};
 pub(crate) use references::{LOCAL_KIND, Reference, ReferencedFiles};

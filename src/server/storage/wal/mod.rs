@@ -32,8 +32,6 @@ mod read;
 mod remains;
 mod rewrite;
 
-#[doc(hidden)]
-pub use crate::compat::renamed::storage_wal::*;
 pub(crate) use anchor::LogEnd;
 pub use error::{Damage, Missing, WalError};
 pub use recover::fuzz_recover;
@@ -41,7 +39,7 @@ pub(crate) use remains::{ENTRY_PAYLOAD_BYTES_MIN, Remains};
 pub(crate) use rewrite::NewLog;
 
 use super::disk::Disk;
-use super::mutant::{Mutant, PlantedBug};
+use super::mutant::PlantedBug;
 use crate::model::{Fault, limits};
 use bytes::Bytes;
 use parking_lot::{Condvar, Mutex};
@@ -115,8 +113,8 @@ pub struct WalOptions {
     pub threading: Threading,
     pub observer: Arc<dyn Observer>,
     pub fatal: Fatal,
-    /// A planted bug; `mutant::active()` unless a test sets it.
-    pub mutant: Option<Mutant>,
+    /// A planted bug; `mutant::PlantedBug::find_selected()` unless a test sets it.
+    pub mutant: Option<PlantedBug>,
 }
 
 impl WalOptions {
@@ -131,7 +129,7 @@ impl WalOptions {
             threading: Threading::Own,
             observer: Arc::new(NoopObserver),
             fatal,
-            mutant: super::mutant::active(),
+            mutant: super::mutant::PlantedBug::find_selected(),
         }
     }
 
@@ -148,7 +146,7 @@ impl WalOptions {
 
     #[cfg(any(test, feature = "planted-bugs"))]
     fn planted_bug(&self) -> Option<PlantedBug> {
-        self.mutant.map(PlantedBug::from)
+        self.mutant
     }
 
     #[cfg(not(any(test, feature = "planted-bugs")))]

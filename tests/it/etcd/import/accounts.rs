@@ -7,9 +7,9 @@ use crate::support::{Node, TempDataDir, eventually};
 use etcd::auth_client::AuthClient;
 use std::collections::BTreeMap;
 use std::process::Stdio;
-use tenure_cli::client::Endpoint;
-use tenure_cli::client::etcd::pb::authpb::Permission;
-use tenure_cli::client::etcd::{Etcd, EtcdError, Login, Write};
+use tenure_commands::client::Endpoint;
+use tenure_commands::client::etcd::pb::authpb::Permission;
+use tenure_commands::client::etcd::{Etcd, EtcdError, Login, Write};
 use tonic::transport::Channel;
 
 const READ: i32 = 0;
@@ -106,7 +106,7 @@ async fn check_keys_users_and_roles_are_imported(source: &str) {
         password: "new".into(),
         ..Default::default()
     });
-    let basic = tenure_cli::client::Credentials::from_password("root", "root-canary").unwrap();
+    let basic = tenure_commands::client::Credentials::from_password("root", "root-canary").unwrap();
     changing.metadata_mut().insert("authorization", basic.authorization().unwrap().parse().unwrap());
     connect_auth_client(target.address()).await.user_change_password(changing).await.unwrap();
     let ann = connect_as_user(target.address(), "ann", "new").await.unwrap();

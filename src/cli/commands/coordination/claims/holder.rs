@@ -15,7 +15,6 @@ use crate::session::{Session, print_note, print_warning};
 use crate::signals::{Signals, signal_exit_code};
 use crate::warden::{CommandEnd, WrappedCommand, map_to_wrapper_failure};
 use futures_util::FutureExt as _;
-use std::convert::Infallible;
 use std::ffi::OsString;
 use std::io::IsTerminal as _;
 use std::time::Duration;

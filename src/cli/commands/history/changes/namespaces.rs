@@ -163,7 +163,6 @@ pub(super) async fn compare(session: &mut Session, mode: Mode, args: &Diff, othe
     while let Some(pair) = Pair::take_next(&mut from.entries, &mut to.entries) {
         if pair.change().is_some() {
             differs = true;
-            let key = pair.either_entry().map(Entry::key_bytes).unwrap_or_default();
             let is_secret = pair.before.iter().chain(&pair.after).any(|entry| entry.is_secret);
             let mut item = pair.to_json(args.keys);
             if is_secret {

@@ -41,11 +41,6 @@ impl InstanceList {
     pub fn to_json_document(&self) -> impl Serialize + '_ {
         Document { revision: self.revision, items: self.instances.values().collect() }
     }
-
-    /// Returns the instances of a service that have an address.
-    pub fn addressable_instances<'a>(&'a self, service: &'a str) -> impl Iterator<Item = &'a Instance> {
-        self.instances.values().filter(move |instance| instance.name == service && instance.address.is_some())
-    }
 }
 
 /// Returns one list request per named service, or one for all services if `names` is empty.

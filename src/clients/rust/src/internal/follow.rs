@@ -13,7 +13,6 @@ use super::http::{Client, Error, Method, Patience, ReconnectingWatch, Request, W
 use super::time::Instant;
 use futures_util::FutureExt as _;
 use futures_util::future::{BoxFuture, OptionFuture};
-use std::borrow::Cow;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -85,7 +84,7 @@ struct Progress {
 
 pub struct Follower {
     client: Client,
-    watch: ReconnectingWatch<'static>,
+    watch: ReconnectingWatch,
     /// Whether to wait for a cluster that was never reached, instead of failing.
     is_patient: bool,
     /// False while the stream waits for a probe.
@@ -116,7 +115,7 @@ pub struct Follower {
 impl Follower {
     fn new(client: Client, request: Request, probe_request: Request, after: Option<i64>) -> Self {
         Self {
-            watch: ReconnectingWatch::with_client(Cow::Owned(client.clone()), request.with("bookmarks", "1s"), after),
+            watch: ReconnectingWatch::new(client.clone(), request.with("bookmarks", "1s"), after),
             probe: fetch_revision(client.clone(), probe_request.clone(), Patience::ONE_ROUND).boxed(),
             client,
             probe_request,

@@ -7,7 +7,7 @@
 use super::host_name;
 use super::http::{Answer, Body, Client, Entry, Error, Kind, Method, Patience, Request, format_api_duration};
 use super::instance::{Address, Instance, InstanceName};
-use super::lease::{HoldEvent, HoldPlan, grant_request, revoke, revoke_best_effort};
+use super::lease::{HoldEvent, HoldPlan, grant_request, revoke_best_effort};
 use super::process::Process;
 use crate::internal::time::{Instant, add_jitter};
 use parking_lot::Mutex;

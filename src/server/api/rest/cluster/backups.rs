@@ -2,7 +2,6 @@
 //!
 //! It must not know how backups are stored or rebuilt.
 
-use super::members::CLUSTER_NAME;
 use crate::api::call::{ALWAYS, Call, NAMESPACE, Outcome};
 use crate::api::errors::problem::Problem;
 use crate::api::errors::status::Code;
@@ -12,6 +11,7 @@ use crate::api::rest::codec::response::ValueDisplay;
 use crate::api::rest::codec::secrets::SecretPolicy;
 use crate::env::format_timestamp;
 use crate::model::backup_periods::{Period, Restorable};
+use crate::model::namespace::CLUSTER_NAME;
 use crate::model::{KeyRange, quote};
 use crate::service::Service;
 use crate::service::backup::continuous::{BackupSettings, BackupStatus, RestoreDryRunError, RestoredKey};

@@ -1,6 +1,5 @@
 //! Maintenance endpoints: this member's status, hash, settings, log level and snapshot, plus compaction and restore.
 
-use super::members::CLUSTER_NAME;
 use crate::api::body::Body;
 use crate::api::call::{ALWAYS, Call, NAMESPACE, NAMESPACED_PARAMS, Outcome, Reply};
 use crate::api::errors::problem::Problem;
@@ -13,6 +12,7 @@ use crate::api::rest::codec::query::{AllowedParams, parse_choice};
 use crate::api::{ETCD_VERSION, receive};
 use crate::env::format_timestamp as wall_moment;
 use crate::model::group::autopilot::AutopilotMode;
+use crate::model::namespace::CLUSTER_NAME;
 use crate::model::{Caller, to_millis};
 use crate::net::tls::format_unix_seconds;
 use crate::service::{

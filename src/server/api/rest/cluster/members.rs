@@ -8,6 +8,7 @@ use crate::api::json::Writer;
 use crate::api::receive;
 use crate::api::rest::codec::fields::QueryOrBodyParams;
 use crate::api::rest::codec::query::{AllowedParams, Query};
+use crate::model::namespace::CLUSTER_NAME;
 use crate::model::quote;
 use crate::service::{Answer, ClusterMember, ClusterReply, Context, MemberPatch, NewMember};
 use hyper::StatusCode;
@@ -22,9 +23,6 @@ const REPLACE: AllowedParams =
     AllowedParams { allowed: &[&["name", "peer_url", "client_url", "wait", "max_lag", "prepare"], ALWAYS] };
 const REMOVE: AllowedParams = AllowedParams { allowed: &[&["force"], ALWAYS] };
 const LEADER: AllowedParams = AllowedParams { allowed: &[&["to"], ALWAYS] };
-
-/// The name of every cluster. It is not configurable yet.
-pub(crate) const CLUSTER_NAME: &str = "tenure";
 
 const WAIT_DEFAULT: Duration = Duration::from_secs(60);
 const WAIT_MAX: Duration = Duration::from_secs(600);

@@ -6,15 +6,13 @@
 //! clock.
 
 mod crypto;
-pub(crate) mod device;
+pub mod device;
 mod etcd_style;
 mod provider;
 mod rules;
 #[cfg(test)]
 mod tests;
 
-#[doc(hidden)]
-pub use crate::compat::renamed::service_auth_jwt::*;
 pub use etcd_style::{OwnTokens, SignMethod};
 pub use provider::{Provider, ProviderKeys, Settings as ProviderSettings};
 pub use rules::{Rules, RulesError};

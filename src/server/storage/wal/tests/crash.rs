@@ -1,7 +1,7 @@
 //! Tests of power loss after every single disk operation, with random subsets of the unsynced data surviving.
 
 use super::harness::*;
-use crate::storage::mutant::Mutant;
+use crate::storage::mutant::PlantedBug;
 use crate::storage::simdisk::{Operation, SimDisk, Survivors};
 use crate::storage::wal::Threading;
 use tenure_test_support::settings::short_or_long;
@@ -14,7 +14,7 @@ fn check_crash_after_operations(
     calls: &[Call],
     seeds: u64,
     page: usize,
-    mutant: Option<Mutant>,
+    mutant: Option<PlantedBug>,
 ) -> Result<(), String> {
     let disk = SimDisk::with_page_bytes(page);
     disk.cut_power_after(operations);
@@ -47,7 +47,7 @@ fn check_recovered_state_is_durable(
     driver: &Driver,
     disk: &SimDisk,
     survivors: Survivors,
-    mutant: Option<Mutant>,
+    mutant: Option<PlantedBug>,
 ) -> Result<(), String> {
     let mut again = Driver::open(disk, SEGMENT_BYTES, mutant).map_err(|error| error.to_string())?;
     driver.check_recovered(&again.wal)?;
@@ -70,7 +70,11 @@ fn count_disk_operations(calls: &[Call]) -> u64 {
     disk.operation_count()
 }
 
-pub(super) fn check_crash_at_every_operation(calls: &[Call], seeds: u64, mutant: Option<Mutant>) -> Result<(), String> {
+pub(super) fn check_crash_at_every_operation(
+    calls: &[Call],
+    seeds: u64,
+    mutant: Option<PlantedBug>,
+) -> Result<(), String> {
     let total = count_disk_operations(calls);
     for operations in 0..=total {
         for page in [512, 4096] {

@@ -2,7 +2,7 @@
 
 use super::harness::*;
 use crate::storage::disk::Disk;
-use crate::storage::mutant::Mutant;
+use crate::storage::mutant::PlantedBug;
 use crate::storage::simdisk::{SimDisk, Survivors};
 use crate::storage::wal::segment::HEADER_BYTES;
 use crate::storage::wal::{WalError, record};
@@ -73,7 +73,7 @@ impl SampleLog {
         self.records.iter().rev().find(|(end, _)| *end <= at).map_or(0, |(_, call)| *call)
     }
 
-    fn recover_from_bytes(&self, bytes: &[u8], mutant: Option<Mutant>) -> Result<(Driver, usize), String> {
+    fn recover_from_bytes(&self, bytes: &[u8], mutant: Option<PlantedBug>) -> Result<(Driver, usize), String> {
         let disk = self.disk_with_segment_bytes(bytes);
         let opened = Driver::open(&disk, SEGMENT_BYTES, mutant).map_err(|error| error.to_string())?;
         let found = self.driver.history.iter().rposition(|model| model.has_same_state(opened.latest_model()));
@@ -106,7 +106,7 @@ impl SampleLog {
 }
 
 /// Checks that damage before the last group is refused, and that damage within it keeps the records before the damage.
-pub(super) fn check_bit_flip_at_every_byte(mutant: Option<Mutant>) -> Result<(), String> {
+pub(super) fn check_bit_flip_at_every_byte(mutant: Option<PlantedBug>) -> Result<(), String> {
     let specimen = build_sample_log();
     for at in 0..specimen.end + 64 {
         let mut bytes = specimen.bytes.clone();

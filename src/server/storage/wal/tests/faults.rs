@@ -1,7 +1,7 @@
 //! Disk errors: every operation fails once, in every way.
 
 use super::harness::*;
-use crate::storage::mutant::Mutant;
+use crate::storage::mutant::PlantedBug;
 use crate::storage::simdisk::{Injected, Operation, SimDisk, Survivors};
 use crate::storage::wal::segment::SPARE_SUFFIX;
 
@@ -26,7 +26,7 @@ fn is_nonfatal_fault(disk: &SimDisk, operation: u64, injected: Injected) -> bool
 
 /// Fails one operation, then cuts the power. Nothing acknowledged may be lost, and nothing may be acknowledged after
 /// the failure.
-fn check_fault_at_operation(operation: u64, injected: Injected, mutant: Option<Mutant>) -> Result<(), String> {
+fn check_fault_at_operation(operation: u64, injected: Injected, mutant: Option<PlantedBug>) -> Result<(), String> {
     let disk = SimDisk::with_page_bytes(512);
     disk.inject_fault(operation, injected);
     let Ok(mut driver) = Driver::open(&disk, SEGMENT_BYTES, mutant) else {
@@ -68,7 +68,7 @@ fn check_fault_at_operation(operation: u64, injected: Injected, mutant: Option<M
     Ok(())
 }
 
-pub(super) fn check_fault_at_every_operation(mutant: Option<Mutant>) -> Result<(), String> {
+pub(super) fn check_fault_at_every_operation(mutant: Option<PlantedBug>) -> Result<(), String> {
     for operation in 0..count_disk_operations() {
         for injected in [Injected::Eio, Injected::Enospc, Injected::ShortWrite(0), Injected::ShortWrite(77)] {
             check_fault_at_operation(operation, injected, mutant)?;

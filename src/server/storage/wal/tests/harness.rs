@@ -2,7 +2,7 @@
 
 use crate::model::Fault;
 use crate::storage::disk::Disk;
-use crate::storage::mutant::Mutant;
+use crate::storage::mutant::PlantedBug;
 use crate::storage::simdisk::{Operation, SimDisk};
 use crate::storage::wal::{CompletionCallback, Fatal, Recovered, Threading, Wal, WalEntry, WalError, WalOptions};
 use bytes::Bytes;
@@ -65,7 +65,7 @@ pub(super) fn make_payload(serial: u64, len: usize) -> Bytes {
     bytes.into()
 }
 
-pub(super) fn sim_disk_options(segment_bytes: u64, mutant: Option<Mutant>, fatal: Fatal) -> WalOptions {
+pub(super) fn sim_disk_options(segment_bytes: u64, mutant: Option<PlantedBug>, fatal: Fatal) -> WalOptions {
     let mut options = WalOptions::new(DIR, fatal);
     options.segment_bytes = segment_bytes;
     options.cache_bytes = 700;
@@ -82,7 +82,7 @@ pub(super) fn counting_fatal_handler(told: &Arc<Mutex<Outcomes>>) -> Fatal {
 pub(super) fn open_on_sim_disk(
     disk: &SimDisk,
     segment_bytes: u64,
-    mutant: Option<Mutant>,
+    mutant: Option<PlantedBug>,
     told: &Arc<Mutex<Outcomes>>,
 ) -> Result<(Wal, Recovered), WalError> {
     Wal::open(Arc::new(disk.clone()), sim_disk_options(segment_bytes, mutant, counting_fatal_handler(told)))
@@ -151,14 +151,14 @@ impl Model {
 }
 
 impl Driver {
-    pub(super) fn open(disk: &SimDisk, segment_bytes: u64, mutant: Option<Mutant>) -> Result<Self, WalError> {
+    pub(super) fn open(disk: &SimDisk, segment_bytes: u64, mutant: Option<PlantedBug>) -> Result<Self, WalError> {
         Self::open_with_threading(disk, segment_bytes, mutant, Threading::Pumped)
     }
 
     pub(super) fn open_with_threading(
         disk: &SimDisk,
         segment_bytes: u64,
-        mutant: Option<Mutant>,
+        mutant: Option<PlantedBug>,
         threading: Threading,
     ) -> Result<Self, WalError> {
         let told = Arc::new(Mutex::new(Outcomes::default()));
@@ -265,7 +265,7 @@ pub(super) fn reopen_and_check_recovered(
     driver: &Driver,
     disk: &SimDisk,
     segment_bytes: u64,
-    mutant: Option<Mutant>,
+    mutant: Option<PlantedBug>,
 ) -> Result<(), String> {
     let told = Arc::new(Mutex::new(Outcomes::default()));
     let (wal, recovered) = open_on_sim_disk(disk, segment_bytes, mutant, &told).map_err(|error| error.to_string())?;

@@ -2,7 +2,7 @@
 
 use super::harness::*;
 use super::{crash, damage, faults};
-use crate::storage::mutant::Mutant;
+use crate::storage::mutant::PlantedBug;
 
 const LOST_ACK_MESSAGE: &str = "acknowledged up to record";
 
@@ -14,7 +14,7 @@ fn assert_caught(outcome: Result<(), String>, expected: &str) {
 #[test]
 fn a_missing_sync_of_entries_is_caught() {
     assert_caught(
-        crash::check_crash_at_every_operation(&mixed_calls(), 2, Some(Mutant::NoFsyncOnAppend)),
+        crash::check_crash_at_every_operation(&mixed_calls(), 2, Some(PlantedBug::NoFsyncOnAppend)),
         LOST_ACK_MESSAGE,
     );
 }
@@ -22,18 +22,18 @@ fn a_missing_sync_of_entries_is_caught() {
 #[test]
 fn a_missing_sync_of_a_vote_is_caught() {
     assert_caught(
-        crash::check_crash_at_every_operation(&mixed_calls(), 2, Some(Mutant::NoFsyncOnVote)),
+        crash::check_crash_at_every_operation(&mixed_calls(), 2, Some(PlantedBug::NoFsyncOnVote)),
         LOST_ACK_MESSAGE,
     );
 }
 
 #[test]
 fn an_ignored_sync_error_is_caught() {
-    let outcome = faults::check_fault_at_every_operation(Some(Mutant::FsyncErrorIgnored));
+    let outcome = faults::check_fault_at_every_operation(Some(PlantedBug::FsyncErrorIgnored));
     assert_caught(outcome, "Eio: fatal was called 0 times");
 }
 
 #[test]
 fn silent_truncation_of_damage_is_caught() {
-    assert_caught(damage::check_bit_flip_at_every_byte(Some(Mutant::DamagedMiddleCut)), "was flipped and");
+    assert_caught(damage::check_bit_flip_at_every_byte(Some(PlantedBug::DamagedMiddleCut)), "was flipped and");
 }

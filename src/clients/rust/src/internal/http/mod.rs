@@ -26,7 +26,8 @@ pub use request::{Body, Method, Request};
 pub use tenure_dial::internal::trim_file_password;
 pub(crate) use transport::Patience;
 pub use transport::{Answer, Attempt, Client, Options, Stream, Upload, format_api_duration};
-pub use watch::{ReconnectingWatch, WatchEvent, WatchUpdate};
+pub(crate) use watch::ReconnectingWatch;
+pub use watch::{WatchEvent, WatchUpdate};
 
 /// Returns a number from the system's random source, which forked processes do not share.
 pub(crate) fn random() -> Result<u64, Error> {

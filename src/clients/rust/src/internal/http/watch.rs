@@ -10,7 +10,6 @@ use bytes::Bytes;
 use futures_util::future::{BoxFuture, OptionFuture};
 use parking_lot::Mutex;
 use serde::Deserialize;
-use std::borrow::Cow;
 use std::sync::Arc;
 use std::time::Duration;
 use tenure_dial::internal::Backoff;
@@ -100,8 +99,8 @@ impl std::fmt::Debug for Opening {
 
 /// A watch that reconnects after every interruption.
 #[derive(Debug)]
-pub struct ReconnectingWatch<'a> {
-    client: Cow<'a, Client>,
+pub(crate) struct ReconnectingWatch {
+    client: Client,
     /// The `GET /v1/watch` request without `after`, or the request that observes an election.
     request: Request,
     /// The revision up to which everything has been delivered.
@@ -128,14 +127,9 @@ pub struct ReconnectingWatch<'a> {
     connection_count: u64,
 }
 
-impl<'a> ReconnectingWatch<'a> {
+impl ReconnectingWatch {
     /// Creates a watch that resumes after the revision `after`, if one is given.
-    #[must_use]
-    pub fn new(client: &'a Client, request: Request, after: Option<i64>) -> Self {
-        Self::with_client(Cow::Borrowed(client), request, after)
-    }
-
-    pub(crate) fn with_client(client: Cow<'a, Client>, request: Request, after: Option<i64>) -> Self {
+    pub(crate) fn new(client: Client, request: Request, after: Option<i64>) -> Self {
         Self {
             client,
             request: request.streaming(),
@@ -157,7 +151,7 @@ impl<'a> ReconnectingWatch<'a> {
 
     /// Returns the request for the next connection.
     #[must_use]
-    pub fn reconnect_request(&self) -> Request {
+    pub(crate) fn reconnect_request(&self) -> Request {
         if self.is_election() {
             return self.request.clone();
         }
@@ -224,7 +218,7 @@ impl<'a> ReconnectingWatch<'a> {
 
     /// Returns the revision after which a new watch can resume.
     #[must_use]
-    pub fn resume_revision(&self) -> Option<i64> {
+    pub(crate) fn resume_revision(&self) -> Option<i64> {
         self.after
     }
 
@@ -240,7 +234,7 @@ impl<'a> ReconnectingWatch<'a> {
     }
 
     /// Takes the error that broke the connection. Each error is returned once.
-    pub fn take_disconnect_error(&mut self) -> Option<Error> {
+    pub(crate) fn take_disconnect_error(&mut self) -> Option<Error> {
         self.disconnect_error.take()
     }
 
@@ -248,7 +242,7 @@ impl<'a> ReconnectingWatch<'a> {
     ///
     /// # Errors
     /// The first connection fails, or the watch is refused with an error that a retry cannot fix.
-    pub async fn next(&mut self) -> Result<WatchUpdate, Error> {
+    pub(crate) async fn next(&mut self) -> Result<WatchUpdate, Error> {
         loop {
             if let Some(revision) = self.pending_reset.take() {
                 return Ok(WatchUpdate::Reset(revision));
@@ -297,7 +291,7 @@ impl<'a> ReconnectingWatch<'a> {
         if self.opening.is_none() {
             let pause = (self.connection_count > 0).then(|| add_jitter(self.backoff.next_pause()));
             self.requested_at = Instant::now() + pause.unwrap_or_default();
-            let (client, request) = (Client::clone(&self.client), self.reconnect_request());
+            let (client, request) = (self.client.clone(), self.reconnect_request());
             self.opening = Some(Opening(Mutex::new(Box::pin(async move {
                 OptionFuture::from(pause.map(tokio::time::sleep)).await;
                 tokio::time::timeout(OPEN_TIMEOUT, client.open_stream(&request)).await.ok()

@@ -1,0 +1,75 @@
+//! What each feature level changes in what apply decides or stores.
+//!
+//! Old logs and backups are replayed under the rules of their own level, so every branch on these stays. Invariant: no
+//! number here ever changes. A new rule gets a name of its own, at the level of the release in progress.
+
+/// The level of a new cluster, until its members have reported their releases.
+pub(crate) const INITIAL: u32 = 1;
+
+/// There are users, roles and login tokens.
+pub(super) const USERS: u32 = 2;
+
+/// There are named tokens, and atomic groups of changes to users and roles.
+pub(super) const NAMED_TOKENS: u32 = 3;
+pub(super) const BUILTIN_ROLES: u32 = 3;
+pub(super) const NAMESPACES: u32 = 3;
+/// A lease has an owner, and a revision has a time and an author.
+pub(super) const AUTHORS: u32 = 3;
+/// The timeline limits the bytes of history in each of its buckets.
+pub(super) const TIMELINE_BY_SIZE: u32 = 3;
+
+pub(super) const GROUPS: u32 = 4;
+pub(super) const GUARDS: u32 = 4;
+/// A role can grant less than a write, such as taking claims. There is a built-in role `on-call`.
+pub(super) const NARROW_RIGHTS: u32 = 4;
+/// The last login of a user is recorded, and a change to accounts can require their revision.
+pub(super) const LOGIN_RECORDS: u32 = 4;
+/// The leases of a deleted user lose their owner.
+pub(super) const ORPHANED_LEASES: u32 = 4;
+/// An identity provider can grant roles in a namespace, and an author from outside a namespace has a qualified name.
+pub(super) const VISITORS: u32 = 4;
+/// A write to `REVISION_KEY` raises the revision, and needs the right to write all keys.
+pub(super) const REVISION_JUMPS: u32 = 4;
+/// A new namespace starts above the revisions of deleted ones.
+pub(super) const REVISION_FLOOR: u32 = 4;
+/// A rate limit's value includes its rate.
+pub(super) const STORED_RATES: u32 = 4;
+
+/// There are schemas and secret marks.
+pub(super) const RULES: u32 = 5;
+/// Namespaces have colours and guests.
+pub(super) const COLORS_AND_GUESTS: u32 = 5;
+/// Accounts and idempotency records are limited in bytes.
+pub(super) const BYTE_ALLOWANCES: u32 = 5;
+/// A user records the revision that created it.
+pub(super) const ACCOUNT_CREATION: u32 = 5;
+/// A store records the version of the table of groups that placed it.
+pub(super) const PLACEMENT_VERSIONS: u32 = 5;
+/// A replica that is stuck starts over when its member enrols again.
+pub(super) const REPLICA_RESTARTS: u32 = 5;
+/// Snapshots may refer to value files, and `AdvanceTime` can force a newer one.
+pub(crate) const VALUE_FILES: u32 = 5;
+
+/// Snapshots say which records each block has, so they load with damaged or lost values.
+pub(crate) const OUTLINED_SNAPSHOTS: u32 = 6;
+/// The table of groups records who chose autopilot's mode, guarded drains, and changes of voters.
+pub(crate) const AUTOPILOT_RECORDS: u32 = 6;
+/// A proposal's outcome has its store's placement version.
+pub(super) const PLACEMENT_IN_OUTCOMES: u32 = 6;
+/// A visitor's name says which account of that name is meant.
+pub(super) const VISITOR_REVISIONS: u32 = 6;
+/// A group of changes keeps the revision of each account that ends up as it was.
+pub(super) const KEPT_ACCOUNT_REVISIONS: u32 = 6;
+
+/// A restore skips a revision, so that a watch that is up to date notices it.
+pub(super) const RESTORE_SKIPS_REVISION: u32 = 7;
+/// A user may exceed its limit of tokens while the table has room.
+pub(super) const SPARE_TOKENS: u32 = 7;
+
+/// An instance in maintenance cannot register, and a right to an instance covers the keys about its absence.
+pub(super) const MAINTENANCE: u32 = 8;
+
+/// The lowest level at which a member serves. Code above the state machine may rely on everything up to here.
+pub const BASELINE: u32 = 8;
+/// The highest level that this release supports.
+pub const MAX: u32 = 9;
