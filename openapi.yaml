@@ -11312,7 +11312,7 @@ components:
     Duration:
       description: '`500ms`, `30s`, `5m`, `24h`, `7d`, a sequence such as `1h30m`, or a number of seconds, such as `0.5`.'
       type: string
-      pattern: '^([0-9]{1,9}(\.[0-9]+)?|([0-9]{1,9}(\.[0-9]+)?(ms|s|m|h|d))+)$'
+      pattern: '^([0-9]{1,9}(\.[0-9]+)?|([0-9]{1,9}(\.[0-9]+)? ?(ms|s|secs?|seconds?|m|mins?|minutes?|h|hrs?|hours?|d|days?|w|weeks?) ?)+)$'
     DurationOrSeconds:
       description: The same as `Duration`, except that seconds can also be a JSON number. Members accept a fraction too.
       oneOf:

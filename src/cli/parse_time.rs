@@ -1,7 +1,7 @@
 //! Parses revisions and informally written times into the form that the API takes.
 
+use crate::env::parse_duration;
 use crate::env::{Clock as _, SystemClock};
-use crate::node::config::parse;
 use jiff::civil::{Date, DateTime, Time, Weekday};
 use jiff::tz::TimeZone;
 use jiff::{Timestamp, Zoned};
@@ -46,7 +46,7 @@ fn resolve_revision_or_time(text: &str, now: &Zoned) -> Result<String, String> {
         let age = text.strip_suffix("ago").unwrap_or(text).trim();
         // The duration's own error explains that `5M` could mean minutes or months.
         let age =
-            parse::duration(age).map_err(|error| if age.ends_with('M') { error } else { SYNTAX_ERROR.to_owned() })?;
+            parse_duration(age).map_err(|error| if age.ends_with('M') { error } else { SYNTAX_ERROR.to_owned() })?;
         now.timestamp().checked_sub(age).map_err(|_| SYNTAX_ERROR.to_owned())?
     };
     Ok(format!("{at:.3}"))

@@ -1,7 +1,7 @@
 //! The arguments of the commands for users, roles, tokens and logins.
 
 use super::shared::Secret;
-use crate::node::config::parse;
+use crate::env::parse_duration;
 use clap::{Args, Subcommand, ValueEnum};
 use std::path::PathBuf;
 use std::time::Duration;
@@ -36,7 +36,7 @@ pub(crate) struct Login {
     #[arg(long, conflicts_with_all = ["login", "lasts"])]
     pub(crate) oidc: bool,
     /// How long the login token stays valid after its last use
-    #[arg(long, visible_alias = "ttl", value_name = "DURATION", default_value = "12h", value_parser = parse::duration)]
+    #[arg(long, visible_alias = "ttl", value_name = "DURATION", default_value = "12h", value_parser = parse_duration)]
     pub(crate) lasts: Duration,
 }
 
@@ -279,7 +279,7 @@ pub(crate) struct TokenAdd {
     #[arg(long = "role", value_name = "NAME")]
     pub(crate) roles: Vec<String>,
     /// How long until the token expires [default: never]
-    #[arg(long, visible_alias = "ttl", value_name = "DURATION", value_parser = parse::duration)]
+    #[arg(long, visible_alias = "ttl", value_name = "DURATION", value_parser = parse_duration)]
     pub(crate) lasts: Option<Duration>,
 }
 

@@ -1,6 +1,6 @@
 //! The arguments of `bench`.
 
-use crate::node::config::parse;
+use crate::env::parse_duration;
 use clap::{Args, Subcommand, ValueEnum};
 use std::time::Duration;
 
@@ -26,7 +26,7 @@ pub(crate) struct BenchCas {
     #[arg(short, long, value_name = "COUNT", default_value_t = 16, value_parser = clap::value_parser!(u64).range(1..=10_000))]
     pub(crate) clients: u64,
     /// How long to run the benchmark
-    #[arg(short, long, value_name = "DURATION", default_value = "10s", value_parser = parse::duration)]
+    #[arg(short, long, value_name = "DURATION", default_value = "10s", value_parser = parse_duration)]
     pub(crate) duration: Duration,
     /// Name of the key that the clients overwrite
     #[arg(long, value_name = "KEY", default_value = "bench-cas")]
@@ -48,7 +48,7 @@ pub(crate) struct BenchLock {
     #[arg(long, value_name = "COUNT", requires = "grpc", value_parser = clap::value_parser!(u64).range(1..=10_000))]
     pub(crate) connections: Option<u64>,
     /// How long to run the benchmark
-    #[arg(short, long, value_name = "DURATION", default_value = "10s", value_parser = parse::duration)]
+    #[arg(short, long, value_name = "DURATION", default_value = "10s", value_parser = parse_duration)]
     pub(crate) duration: Duration,
     /// Name of the lock that the clients compete for
     #[arg(long, value_name = "NAME", default_value = "bench")]
@@ -67,10 +67,10 @@ pub(crate) struct BenchLease {
     #[arg(short, long, value_name = "COUNT", default_value_t = 64, value_parser = clap::value_parser!(u64).range(1..=10_000))]
     pub(crate) connections: u64,
     /// How long to keep renewing the leases
-    #[arg(short, long, value_name = "DURATION", default_value = "10s", value_parser = parse::duration)]
+    #[arg(short, long, value_name = "DURATION", default_value = "10s", value_parser = parse_duration)]
     pub(crate) duration: Duration,
     /// Attach a key to each lease and let all of them expire after this time, instead of renewing them
-    #[arg(long, value_name = "DURATION", value_parser = parse::duration)]
+    #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
     pub(crate) expire: Option<Duration>,
     /// With --expire: number of clients that each write 100 times per second while the leases expire
     #[arg(long, value_name = "COUNT", default_value_t = 4, value_parser = clap::value_parser!(u64).range(1..=1000))]
@@ -138,7 +138,7 @@ pub(crate) struct BenchWatch {
     #[arg(long, value_name = "OPS", default_value_t = 100, value_parser = clap::value_parser!(u64).range(1..=10_000))]
     pub(crate) rate: u64,
     /// How long to keep writing
-    #[arg(short, long, value_name = "DURATION", default_value = "10s", value_parser = parse::duration)]
+    #[arg(short, long, value_name = "DURATION", default_value = "10s", value_parser = parse_duration)]
     pub(crate) duration: Duration,
     /// Number of distinct keys; watches and writes are spread evenly across them
     #[arg(long, value_name = "COUNT", default_value_t = 1, value_parser = clap::value_parser!(u64).range(1..))]
@@ -220,13 +220,13 @@ pub(crate) struct BenchLoad {
     #[arg(long, value_name = "COUNT", requires = "grpc", value_parser = clap::value_parser!(u64).range(1..=100_000))]
     pub(crate) clients: Option<u64>,
     /// How long to measure
-    #[arg(short, long, value_name = "DURATION", default_value = "10s", value_parser = parse::duration)]
+    #[arg(short, long, value_name = "DURATION", default_value = "10s", value_parser = parse_duration)]
     pub(crate) duration: Duration,
     /// Stop after this many operations instead of after --duration
     #[arg(short = 'n', long, conflicts_with = "duration")]
     pub(crate) count: Option<u64>,
     /// How long to generate load before measuring [default: 1s, or none with --count]
-    #[arg(long, value_name = "DURATION", value_parser = parse::duration)]
+    #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
     pub(crate) warm_up: Option<Duration>,
     /// Size of each key in bytes
     #[arg(long, value_name = "BYTES", default_value_t = 32, value_parser = clap::value_parser!(u64).range(8..=4096))]

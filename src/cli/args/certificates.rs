@@ -1,6 +1,6 @@
 //! The arguments of `cert`.
 
-use crate::node::config::parse;
+use crate::env::parse_duration;
 use clap::{Args, Subcommand};
 use std::path::PathBuf;
 use std::time::Duration;
@@ -32,7 +32,7 @@ pub(crate) struct CertInit {
     #[arg(long, value_name = "NAME")]
     pub(crate) name: Option<String>,
     /// How long the CA certificate is valid [default: 10y]
-    #[arg(long, value_name = "DURATION", default_value = "10y", hide_default_value = true, value_parser = parse::duration)]
+    #[arg(long, value_name = "DURATION", default_value = "10y", hide_default_value = true, value_parser = parse_duration)]
     pub(crate) lasts: Duration,
 }
 
@@ -58,7 +58,7 @@ pub(crate) struct CertIssue {
     #[arg(long, value_name = "HOST,…", value_delimiter = ',', conflicts_with = "client")]
     pub(crate) san: Vec<String>,
     /// How long the certificate is valid
-    #[arg(long, value_name = "DURATION", default_value = "1y", value_parser = parse::duration)]
+    #[arg(long, value_name = "DURATION", default_value = "1y", value_parser = parse_duration)]
     pub(crate) lasts: Duration,
 }
 

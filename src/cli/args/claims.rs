@@ -1,8 +1,8 @@
 //! The arguments of `lock`, `sem`, `elect` and `guard`.
 
 use super::{RawBytes, raw_bytes_parser};
+use crate::env::parse_duration;
 use crate::exit::HELD;
-use crate::node::config::parse;
 use clap::{Args, Subcommand};
 use std::ffi::OsString;
 use std::time::Duration;
@@ -80,14 +80,14 @@ pub(crate) struct HoldArgs {
     #[arg(short = 'n', long = "try", conflicts_with = "wait")]
     pub(crate) once_only: bool,
     /// Give up after waiting this long [default: wait forever]
-    #[arg(short, long, value_name = "DURATION", value_parser = parse::duration)]
+    #[arg(short, long, value_name = "DURATION", value_parser = parse_duration)]
     pub(crate) wait: Option<Duration>,
     /// How long you keep holding NAME if this process stops renewing it
-    #[arg(long, value_name = "DURATION", default_value = "30s", value_parser = parse::duration)]
+    #[arg(long, value_name = "DURATION", default_value = "30s", value_parser = parse_duration)]
     pub(crate) ttl: Duration,
     /// How long COMMAND has to exit after SIGTERM before it gets SIGKILL, when you are about to lose NAME. At most half
     /// of --ttl [default: 5s or a third of --ttl, whichever is less]
-    #[arg(long, value_name = "DURATION", value_parser = parse::duration)]
+    #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
     pub(crate) grace: Option<Duration>,
     /// Name under which other clients see you as a holder or in the queue [default: host:pid]
     #[arg(long, value_name = "TEXT")]

@@ -2,7 +2,7 @@
 
 use super::shared::{RawBytes, parse_signal_name, raw_bytes_parser};
 use crate::completion::key_completer;
-use crate::node::config::parse;
+use crate::env::parse_duration;
 use clap::Args;
 use rustix::process::Signal;
 use std::ffi::OsString;
@@ -49,10 +49,10 @@ pub(crate) struct RunArgs {
     pub(crate) restart: bool,
     /// With --restart: restart COMMAND once the keys have not changed for this long, or after ten times as long if
     /// changes keep coming
-    #[arg(long, value_name = "DURATION", default_value = "200ms", value_parser = parse::duration, requires = "restart")]
+    #[arg(long, value_name = "DURATION", default_value = "200ms", value_parser = parse_duration, requires = "restart")]
     pub(crate) debounce: Duration,
     /// How long COMMAND has to exit after SIGTERM before it gets SIGKILL, on a restart or if tenure itself dies
-    #[arg(long, value_name = "DURATION", default_value = "5s", value_parser = parse::duration)]
+    #[arg(long, value_name = "DURATION", default_value = "5s", value_parser = parse_duration)]
     pub(crate) grace: Duration,
     /// Command to run, without a shell
     #[arg(last = true, value_name = "COMMAND", required = true)]
@@ -117,7 +117,7 @@ pub(crate) struct Delivery {
     #[arg(long, value_name = "COUNT", default_value = "0", requires = "to")]
     pub(crate) at_least: usize,
     /// Update the --to file once nothing has changed for this long, or after ten times as long if changes keep coming
-    #[arg(long, value_name = "DURATION", default_value = "200ms", value_parser = parse::duration, requires = "to")]
+    #[arg(long, value_name = "DURATION", default_value = "200ms", value_parser = parse_duration, requires = "to")]
     pub(crate) debounce: Duration,
     /// Signal, such as HUP, to send to the --pid-file process after each update of the --to file
     #[arg(long, value_name = "NAME", value_parser = parse_signal_name, requires_all = ["pid_file", "to"])]
@@ -126,7 +126,7 @@ pub(crate) struct Delivery {
     #[arg(long, value_name = "FILE", requires = "signal")]
     pub(crate) pid_file: Option<PathBuf>,
     /// Stop COMMAND or --check after this long, and count that as a failure
-    #[arg(long, value_name = "DURATION", default_value = "5m", value_parser = parse::duration, requires = "to")]
+    #[arg(long, value_name = "DURATION", default_value = "5m", value_parser = parse_duration, requires = "to")]
     pub(crate) command_timeout: Duration,
     /// Command to run, without a shell, after each update of the --to file
     #[arg(last = true, value_name = "COMMAND", requires = "to", conflicts_with = "signal")]
@@ -152,13 +152,13 @@ pub(crate) struct Rollout {
     #[arg(long, value_name = "FILE", requires = "health")]
     pub(crate) health_ca: Option<PathBuf>,
     /// Fall back if the health check still fails this long after a change
-    #[arg(long, value_name = "DURATION", default_value = "60s", value_parser = parse::duration, requires = "health")]
+    #[arg(long, value_name = "DURATION", default_value = "60s", value_parser = parse_duration, requires = "health")]
     pub(crate) healthy_within: Duration,
     /// With --rolling: how long the program must keep running and passing its health check before the next one's turn
-    #[arg(long, value_name = "DURATION", default_value = "5s", value_parser = parse::duration, requires = "rolling")]
+    #[arg(long, value_name = "DURATION", default_value = "5s", value_parser = parse_duration, requires = "rolling")]
     pub(crate) settle: Duration,
     /// With --rolling: how long an instance that has died keeps its turn
-    #[arg(long, value_name = "DURATION", default_value = "15s", value_parser = parse::duration, requires = "rolling")]
+    #[arg(long, value_name = "DURATION", default_value = "15s", value_parser = parse_duration, requires = "rolling")]
     pub(crate) ttl: Duration,
 }
 

@@ -2,7 +2,7 @@
 
 use super::shared::Secret;
 use crate::completion::context_completer;
-use crate::node::config::parse;
+use crate::env::parse_duration;
 use crate::output::{Colour, Mode};
 use clap::builder::NonEmptyStringValueParser;
 use clap::parser::ValueSource;
@@ -28,7 +28,7 @@ pub(crate) struct Global {
     )]
     pub(crate) endpoints: Option<Vec<String>>,
     /// How long to wait for a member's response [default: 5s]
-    #[arg(long, global = true, value_name = "DURATION", env = "TENURE_TIMEOUT", hide_env_values = true, value_parser = parse::duration)]
+    #[arg(long, global = true, value_name = "DURATION", env = "TENURE_TIMEOUT", hide_env_values = true, value_parser = parse_duration)]
     pub(crate) timeout: Option<Duration>,
     /// Saved settings to use; see `tenure context`
     ///

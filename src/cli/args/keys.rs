@@ -2,9 +2,9 @@
 
 use super::shared::{Exclusions, RawBytes, ReadFrom, Retry, Trial, raw_bytes_parser};
 use crate::completion::key_completer;
+use crate::env::parse_duration;
 use crate::formats::manifest::parse_object_name;
 use crate::model::KeyPattern;
-use crate::node::config::parse;
 use crate::session::fence::Fence;
 use clap::Args;
 use clap::builder::{OsStringValueParser, TypedValueParser as _, ValueParser};
@@ -32,7 +32,7 @@ pub(crate) struct Get {
     #[arg(long, conflicts_with = "prefix")]
     pub(crate) meta: bool,
     /// If the key does not exist, wait up to this long for it to be created
-    #[arg(short, long, value_name = "DURATION", value_parser = parse::duration, conflicts_with_all = ["prefix", "rev"])]
+    #[arg(short, long, value_name = "DURATION", value_parser = parse_duration, conflicts_with_all = ["prefix", "rev"])]
     pub(crate) wait: Option<Duration>,
     /// With --prefix: print nested YAML, or JSON with -o json, which `tenure apply` reads back
     #[arg(long, requires = "prefix", conflicts_with_all = ["meta", "wait"])]
@@ -84,7 +84,7 @@ pub(crate) struct Put {
     #[arg(long, value_name = "TYPE")]
     pub(crate) content_type: Option<String>,
     /// Delete the key after this time; it never expires early
-    #[arg(long, value_name = "DURATION", value_parser = parse::duration)]
+    #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
     pub(crate) ttl: Option<Duration>,
     /// Attach the key to this lease, so that it is deleted when the lease expires or is revoked
     #[arg(long, value_name = "ID", conflicts_with = "ttl")]
@@ -216,7 +216,7 @@ pub(crate) struct Incr {
     #[arg(long)]
     pub(crate) clamp: bool,
     /// Delete the counter this long after its last increment
-    #[arg(long, value_name = "DURATION", value_parser = parse::duration)]
+    #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
     pub(crate) ttl: Option<Duration>,
     #[command(flatten)]
     pub(crate) trial: Trial,
@@ -235,7 +235,7 @@ pub(crate) struct Ratelimit {
     #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u64).range(1..), required_unless_present = "reset")]
     pub(crate) limit: Option<u64>,
     /// Period over which --limit permits are refilled, such as 1m
-    #[arg(long, value_name = "DURATION", value_parser = parse::duration, required_unless_present = "reset")]
+    #[arg(long, value_name = "DURATION", value_parser = parse_duration, required_unless_present = "reset")]
     pub(crate) per: Option<Duration>,
     /// Maximum number of permits available at once [default: the value of --limit]
     #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u64).range(1..))]

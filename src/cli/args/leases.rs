@@ -2,7 +2,7 @@
 
 use super::shared::{RawBytes, Retry, Trial, raw_bytes_parser};
 use crate::completion::key_completer;
-use crate::node::config::parse;
+use crate::env::parse_duration;
 use crate::session::fence::Fence;
 use clap::builder::{OsStringValueParser, TypedValueParser, ValueParser};
 use clap::{Args, Subcommand};
@@ -15,7 +15,7 @@ pub(crate) struct Ttl {
     #[arg(value_parser = raw_bytes_parser(), add = key_completer(), value_name = "KEY")]
     pub(crate) key: RawBytes,
     /// Expire the key this long from now; this creates no revision and notifies no watchers
-    #[arg(long, value_name = "DURATION", value_parser = parse::duration)]
+    #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
     pub(crate) set: Option<Duration>,
     /// Remove the TTL, so that the key never expires
     #[arg(long, conflicts_with = "set")]
@@ -46,7 +46,7 @@ pub(crate) enum LeaseCommand {
 #[derive(Debug, Args)]
 pub(crate) struct LeaseGrant {
     /// How long the lease lasts unless it is renewed, such as 15s
-    #[arg(value_name = "TTL", value_parser = parse::duration)]
+    #[arg(value_name = "TTL", value_parser = parse_duration)]
     pub(crate) ttl: Duration,
     /// Human-readable name for the lease
     #[arg(long)]
@@ -113,16 +113,16 @@ pub(crate) struct LeaseHold {
     #[arg(long)]
     pub(crate) keep: bool,
     /// Time between renewals of the lease [default: a third of its TTL]
-    #[arg(long, value_name = "DURATION", value_parser = parse::duration)]
+    #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
     pub(crate) every: Option<Duration>,
     /// TTL of a new lease: how long it lasts without a renewal [default: 15s]
-    #[arg(long, value_name = "DURATION", value_parser = parse::duration, requires = "command", conflicts_with = "id")]
+    #[arg(long, value_name = "DURATION", value_parser = parse_duration, requires = "command", conflicts_with = "id")]
     pub(crate) ttl: Option<Duration>,
     /// Store this key and attach it to the lease; may be repeated
     #[arg(long, value_name = "KEY=VALUE", value_parser = key_value_parser(), requires = "command")]
     pub(crate) put: Vec<KeyValueArg>,
     /// If tenure itself dies, such as by `kill -9`, a helper process sends COMMAND SIGTERM, and SIGKILL after this long
-    #[arg(long, value_name = "DURATION", default_value = "10s", value_parser = parse::duration, requires = "command")]
+    #[arg(long, value_name = "DURATION", default_value = "10s", value_parser = parse_duration, requires = "command")]
     pub(crate) grace: Duration,
     #[command(flatten)]
     pub(crate) fence: Fence,

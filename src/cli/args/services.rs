@@ -1,7 +1,7 @@
 //! The arguments of `register`, `maintenance`, `discover` and `dns`.
 
 use super::Delivery;
-use crate::node::config::parse;
+use crate::env::parse_duration;
 use crate::session::fence::Fence;
 use clap::Args;
 use std::ffi::OsString;
@@ -35,10 +35,10 @@ pub(crate) struct Register {
     #[arg(long, value_name = "URL")]
     pub(crate) check: Option<Address>,
     /// Time between health checks
-    #[arg(long, value_name = "DURATION", default_value = "5s", value_parser = parse::duration, requires = "check")]
+    #[arg(long, value_name = "DURATION", default_value = "5s", value_parser = parse_duration, requires = "check")]
     pub(crate) every: Duration,
     /// Timeout for each health check
-    #[arg(long, value_name = "DURATION", default_value = "2s", value_parser = parse::duration, requires = "check")]
+    #[arg(long, value_name = "DURATION", default_value = "2s", value_parser = parse_duration, requires = "check")]
     pub(crate) check_timeout: Duration,
     /// Number of consecutive failed checks after which the instance is deregistered
     #[arg(long, value_name = "COUNT", default_value = "2", value_parser = clap::value_parser!(u32).range(1..), requires = "check")]
@@ -50,20 +50,20 @@ pub(crate) struct Register {
     #[arg(long, value_name = "KEY=VALUE", value_parser = parse_meta)]
     pub(crate) meta: Vec<(String, String)>,
     /// How long the instance stays registered once it is cut off from a working cluster
-    #[arg(long, value_name = "DURATION", default_value = "15s", value_parser = parse::duration)]
+    #[arg(long, value_name = "DURATION", default_value = "15s", value_parser = parse_duration)]
     pub(crate) ttl: Duration,
     /// Fail immediately if another instance has the same name
     #[arg(short = 'n', long = "try", conflicts_with = "wait")]
     pub(crate) only_try: bool,
     /// If another instance is registered under the same name, wait this long for the name to become free [default: only
     /// as long as a crashed instance takes to expire]
-    #[arg(short, long, value_name = "DURATION", value_parser = parse::duration)]
+    #[arg(short, long, value_name = "DURATION", value_parser = parse_duration)]
     pub(crate) wait: Option<Duration>,
     /// On SIGTERM or SIGINT, deregister immediately but wait this long before passing the signal to COMMAND
-    #[arg(long, value_name = "DURATION", default_value = "0s", value_parser = parse::duration, requires = "command")]
+    #[arg(long, value_name = "DURATION", default_value = "0s", value_parser = parse_duration, requires = "command")]
     pub(crate) drain: Duration,
     /// If tenure itself dies, such as by `kill -9`, a helper process sends COMMAND SIGTERM, and SIGKILL after this long
-    #[arg(long, value_name = "DURATION", default_value = "10s", value_parser = parse::duration, requires = "command")]
+    #[arg(long, value_name = "DURATION", default_value = "10s", value_parser = parse_duration, requires = "command")]
     pub(crate) grace: Duration,
     #[command(flatten)]
     pub(crate) fence: Fence,
@@ -135,7 +135,7 @@ pub(crate) struct Discover {
     #[arg(long = "rollout", value_name = "REVISION|PREFIX", requires = "services", conflicts_with_all = ["watch", "template"])]
     pub(crate) awaited_change: Option<String>,
     /// With --rollout: give up after this long, with exit code 8
-    #[arg(long, value_name = "DURATION", default_value = "10m", value_parser = parse::duration, requires = "awaited_change")]
+    #[arg(long, value_name = "DURATION", default_value = "10m", value_parser = parse_duration, requires = "awaited_change")]
     pub(crate) wait: Duration,
     #[command(flatten)]
     pub(crate) delivery: Delivery,
@@ -161,7 +161,7 @@ pub(crate) struct Dns {
     #[arg(long = "domain", value_name = "DOMAIN", default_value = "tenure", value_delimiter = ',')]
     pub(crate) domains: Vec<String>,
     /// How long clients may cache an answer, in whole seconds up to 24h
-    #[arg(long, value_name = "DURATION", default_value = "0s", value_parser = parse::duration)]
+    #[arg(long, value_name = "DURATION", default_value = "0s", value_parser = parse_duration)]
     pub(crate) ttl: Duration,
     /// Answer with at most this many A or AAAA records, chosen at random. Some resolvers fail above 29 [default: all]
     #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u16).range(1..))]

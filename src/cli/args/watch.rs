@@ -2,7 +2,7 @@
 
 use super::shared::{RawBytes, parse_signal_name, raw_bytes_parser};
 use crate::completion::key_completer;
-use crate::node::config::parse;
+use crate::env::parse_duration;
 use crate::parse_time::RevisionOrTime;
 use clap::{Args, ValueEnum};
 use rustix::process::Signal;
@@ -43,10 +43,10 @@ pub(crate) struct Watch {
     pub(crate) mode: RunMode,
     /// Unless --mode is `each`: wait until the keys have not changed for this long before running, restarting or
     /// signalling COMMAND
-    #[arg(long, value_name = "DURATION", default_value = "200ms", value_parser = parse::duration, requires = "command")]
+    #[arg(long, value_name = "DURATION", default_value = "200ms", value_parser = parse_duration, requires = "command")]
     pub(crate) debounce: Duration,
     /// When tenure stops COMMAND: how long it has to exit after SIGTERM before it gets SIGKILL
-    #[arg(long, value_name = "DURATION", default_value = "5s", value_parser = parse::duration, requires = "command")]
+    #[arg(long, value_name = "DURATION", default_value = "5s", value_parser = parse_duration, requires = "command")]
     pub(crate) grace: Duration,
     /// Command to run on changes, without a shell
     #[arg(last = true, value_name = "COMMAND")]

@@ -13,8 +13,8 @@ use super::output::{Mode, Printer, escape_multiline};
 use crate::client::{
     Answer, Client, Credentials, Endpoint, Options, Request, Stream, check_credentials_allowed, curl_line,
 };
+use crate::env::parse_duration;
 use crate::net::tls::ClientFiles;
-use crate::node::config::parse;
 use destination::{Destination, make_absolute, qualify_commands};
 use serde::de::DeserializeOwned;
 use std::io::Write as _;
@@ -57,7 +57,7 @@ impl Session {
         let timeout = match (global.timeout, &context.timeout) {
             (Some(timeout), _) => Some(timeout),
             (None, Some(text)) => {
-                Some(parse::duration(text).map_err(|problem| CliError::Usage(format!("timeout {text:?}: {problem}")))?)
+                Some(parse_duration(text).map_err(|problem| CliError::Usage(format!("timeout {text:?}: {problem}")))?)
             }
             (None, None) => None,
         };

@@ -23,7 +23,7 @@ pub fn read_small_file(path: impl AsRef<Path>) -> Result<Vec<u8>> {
     Err(Error::new(ErrorKind::FileTooLarge, problem))
 }
 
-/// Like `std::fs::read_to_string`, but refuses more than 1 MiB.
+/// Reads a text file of up to 1 MiB, in UTF-8 or in the UTF-16 that a byte-order mark announces.
 pub fn read_small_text(path: impl AsRef<Path>) -> Result<String> {
-    std::io::read_to_string(&read_small_file(path)?[..])
+    Ok(tenure_dial::files::decode_text(&read_small_file(path)?)?.into_owned())
 }

@@ -4,6 +4,7 @@
 
 mod background_priority;
 pub mod clock;
+mod duration;
 pub mod entropy;
 mod files;
 pub mod signal;
@@ -13,6 +14,7 @@ mod timer_grid;
 
 pub use background_priority::{block_in_place_if, sync_then_pause, yield_if_background};
 pub use clock::{Clock, ManualClock, SystemClock, format_timestamp, host_time, parse_timestamp};
+pub use duration::parse_duration;
 pub use entropy::{Entropy, SeededEntropy, SystemEntropy};
 pub use files::{read_small_file, read_small_text};
 pub use signal::Signal;

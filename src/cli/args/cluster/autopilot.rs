@@ -2,6 +2,7 @@
 //!
 //! This module must not know which requests the commands send.
 
+use crate::env::parse_duration;
 use crate::node::config::parse;
 use clap::{Args, Subcommand};
 use std::time::Duration;
@@ -49,10 +50,10 @@ pub(crate) struct AutopilotSettings {
     #[arg(long, value_name = "3|5")]
     pub(crate) replicas: Option<u32>,
     /// Replace a member that has been down for this long [initially: 10m]
-    #[arg(long, value_name = "DURATION", value_parser = parse::duration)]
+    #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
     pub(crate) dead_after: Option<Duration>,
     /// Give votes, replicas and leaders only to members that have been healthy for this long [initially: 1m]
-    #[arg(long, value_name = "DURATION", value_parser = parse::duration)]
+    #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
     pub(crate) stable_after: Option<Duration>,
     /// Bytes per second that are sent to a new replica, or 0 for no limit [initially: 64MiB]
     #[arg(long, value_name = "BYTES", value_parser = parse::bytes)]
@@ -75,7 +76,7 @@ pub(crate) struct MemberDrain {
     #[arg(long)]
     pub(crate) ignore_missing: bool,
     /// How long to wait until the members hold nothing
-    #[arg(long, value_name = "DURATION", default_value = "10m", value_parser = parse::duration)]
+    #[arg(long, value_name = "DURATION", default_value = "10m", value_parser = parse_duration)]
     pub(crate) wait: Duration,
     /// Cancel the drain, so that the members get their share again
     #[arg(long, conflicts_with_all = ["remove", "force", "wait"])]

@@ -2,7 +2,7 @@
 //!
 //! This module must not know which requests the commands send.
 
-use crate::node::config::parse;
+use crate::env::parse_duration;
 use clap::builder::NonEmptyStringValueParser;
 use clap::{Args, Subcommand};
 use std::time::Duration;
@@ -78,6 +78,6 @@ pub(crate) struct GroupPlacement {
 }
 
 fn parse_wait(text: &str) -> Result<Duration, String> {
-    let wait = parse::duration(text)?;
+    let wait = parse_duration(text)?;
     if wait <= WAIT_MAX { Ok(wait) } else { Err("expected at most 10m".to_owned()) }
 }

@@ -8,7 +8,7 @@ pub(crate) use autopilot::{AutopilotCommand, AutopilotSettings, MemberDrain};
 pub(crate) use groups::*;
 pub(crate) use namespaces::*;
 
-use crate::node::config::parse;
+use crate::env::parse_duration;
 use crate::parse_time::RevisionOrTime;
 use crate::server_flags::ServerFlags;
 use crate::session::fence::Fence;
@@ -32,7 +32,7 @@ pub(crate) struct Top {
     #[arg(long)]
     pub(crate) once: bool,
     /// How long to collect data for each report, at most 60s
-    #[arg(long = "for", value_name = "DURATION", value_parser = parse::duration, default_value = "2s")]
+    #[arg(long = "for", value_name = "DURATION", value_parser = parse_duration, default_value = "2s")]
     pub(crate) lasts: Duration,
     /// Number of rows in each list [default: 10, or as many as fit the terminal]
     #[arg(short = 'n', long, value_name = "COUNT")]
@@ -42,7 +42,7 @@ pub(crate) struct Top {
 #[derive(Debug, Args)]
 pub(crate) struct Status {
     /// Refresh the status at this interval, or every 2s if you give none
-    #[arg(short, long, value_name = "EVERY", num_args = 0..=1, default_missing_value = "2s", value_parser = parse::duration)]
+    #[arg(short, long, value_name = "EVERY", num_args = 0..=1, default_missing_value = "2s", value_parser = parse_duration)]
     pub(crate) watch: Option<Duration>,
 }
 
@@ -83,7 +83,7 @@ pub(crate) struct MemberPromote {
     #[arg(value_name = "MEMBER")]
     pub(crate) member: String,
     /// How long to wait for the learner to catch up
-    #[arg(long, value_name = "DURATION", default_value = "60s", value_parser = parse::duration)]
+    #[arg(long, value_name = "DURATION", default_value = "60s", value_parser = parse_duration)]
     pub(crate) wait: Duration,
     /// Promote the learner only once it is at most this many log entries behind the leader [default: 1000]
     #[arg(long, value_name = "ENTRIES")]
@@ -117,7 +117,7 @@ pub(crate) struct MemberReplace {
     pub(crate) peer_url: Option<String>,
     /// How long to wait for the new member to start and catch up [default: 10m if it reuses the old member's name; 60s
     /// if you give a name for it]
-    #[arg(long, value_name = "DURATION", value_parser = parse::duration)]
+    #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
     pub(crate) wait: Option<Duration>,
 }
 
@@ -164,7 +164,7 @@ pub(crate) struct CompactUpTo {
     #[arg(long, value_name = "COUNT")]
     pub(crate) keep_revisions: Option<u64>,
     /// Keep the history of this most recent period, such as 24h
-    #[arg(long, value_name = "DURATION", value_parser = parse::duration)]
+    #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
     pub(crate) keep: Option<Duration>,
 }
 

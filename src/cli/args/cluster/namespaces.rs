@@ -1,5 +1,6 @@
 //! The arguments of `tenure namespace`.
 
+use crate::env::parse_duration;
 use crate::node::config::parse;
 use clap::{Args, Subcommand};
 use std::time::Duration;
@@ -67,7 +68,7 @@ pub(crate) struct NamespaceSet {
     #[arg(long, value_name = "COUNT", value_parser = limit_parser(parse_count))]
     pub(crate) max_leases: Option<Limit<u64>>,
     /// How long to keep previous versions of keys, or `none` to use the members' --auto-compact setting
-    #[arg(long, value_name = "DURATION", value_parser = limit_parser(parse::duration))]
+    #[arg(long, value_name = "DURATION", value_parser = limit_parser(parse_duration))]
     pub(crate) max_history: Option<Limit<Duration>>,
     /// Maximum requests per second on each member, or `none`; renewals, claims and logins are counted apart
     #[arg(long, value_name = "COUNT", value_parser = limit_parser(parse_count))]
@@ -118,5 +119,5 @@ fn parse_count(text: &str) -> Result<u64, String> {
 
 fn parse_max_pause(text: &str) -> Result<Duration, String> {
     let allowed = Duration::from_millis(1)..=Duration::from_secs(600);
-    Some(parse::duration(text)?).filter(|pause| allowed.contains(pause)).ok_or_else(|| "expected 1ms to 10m".to_owned())
+    Some(parse_duration(text)?).filter(|pause| allowed.contains(pause)).ok_or_else(|| "expected 1ms to 10m".to_owned())
 }

@@ -28,7 +28,7 @@ pub(super) struct Candidate {
     pub(super) change: Change,
     /// Whether the instance has worked with this source before, so that only the keys can be at fault.
     pub(super) is_source_proven: bool,
-    /// Once a delete is compacted, only this tells the version from the one before it. Records of 0.6.0 lack it.
+    /// Once a delete is compacted, only this tells the version from the one before it. Stored records of 0.6.0 lack it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) key_count: Option<usize>,
 }

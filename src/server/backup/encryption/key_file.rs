@@ -67,13 +67,15 @@ pub(super) fn format_weak_key_warning(file: &Path, kind: &str) -> String {
 pub(super) fn read(file: &Path) -> Result<Key, BackupError> {
     let wanted = |why: &str| BackupError::Wanted(format!("{}: {why}", file.display()));
     let bytes = crate::env::read_small_file(file).map_err(|error| wanted(&error.to_string()))?;
-    let Ok(text) = std::str::from_utf8(&bytes) else {
+    // Existing backups may have a passphrase with zero bytes, which no text file has.
+    let Some(text) = tenure_dial::files::decode_text(&bytes).ok().or(str::from_utf8(&bytes).ok().map(Into::into))
+    else {
         return Err(unusable_key_error(
             file,
-            detect_foreign_file_kind(&String::from_utf8_lossy(&bytes)).unwrap_or("something other than UTF-8 text"),
+            detect_foreign_file_kind(&String::from_utf8_lossy(&bytes)).unwrap_or("something other than text"),
         ));
     };
-    let mut lines = text.trim_start_matches('\u{feff}').lines().map(str::trim);
+    let mut lines = text.lines().map(str::trim);
     let line =
         lines.find(|line| !line.is_empty() && !line.starts_with('#')).ok_or_else(|| wanted("there is no key in it"))?;
     if line.starts_with("AGE-SECRET-KEY-PQ-") {

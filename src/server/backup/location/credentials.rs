@@ -20,7 +20,7 @@ const DEFAULT_LIFETIME_MS: u64 = 600_000;
 
 pub(super) fn read_file(path: &str) -> Result<String, String> {
     let text = crate::env::read_small_text(path).map_err(|error| format!("{path}: {error}"))?;
-    Ok(text.trim_start_matches('\u{feff}').trim().to_owned())
+    Ok(text.trim().to_owned())
 }
 
 pub(super) fn parse_json(text: &str, origin: &str) -> Result<Value, String> {

@@ -1,10 +1,9 @@
 //! Settings that hold addresses. `tenure_dial::Address` parses them; this module adds each setting's defaults.
 //!
-//! Invariant: a URL that releases up to 0.2.0 accepted is still accepted, and stored as typed, so that an upgrade never
-//! stops a member or changes the membership. If nobody can connect to such a URL, it gets a warning. This module must
+//! Invariant: a usable URL is stored as typed, because members compare their URLs as text. This module must
 //! not know where a setting comes from.
 
-use super::{Forming, MetricsAddress, Settings};
+use super::MetricsAddress;
 use std::net::{SocketAddr, ToSocketAddrs};
 use tenure_dial::Address;
 
@@ -47,7 +46,7 @@ pub(super) fn list_schemes(text: &str) -> Vec<&'static str> {
 
 /// Parses the URL that clients are told. A URL with a scheme may do without a port, as it does behind a proxy.
 pub(super) fn client_url(text: &str, default_scheme: &str, default_port: u16) -> Result<String, String> {
-    if is_released_url(text) {
+    if is_usable_url(text) {
         return Ok(text.to_owned());
     }
     let address = Address::parse(text)?;
@@ -59,7 +58,7 @@ pub(super) fn client_url(text: &str, default_scheme: &str, default_port: u16) ->
 
 /// Parses the URL that other members are told.
 pub(super) fn peer_url(text: &str, default_port: u16) -> Result<String, String> {
-    if is_released_url(text) && final_port(text).is_some_and(|port| port > 0) {
+    if is_usable_url(text) && final_port(text).is_some_and(|port| port > 0) {
         return Ok(text.to_owned());
     }
     Address::parse(text)?.to_url("http", default_port)
@@ -67,13 +66,7 @@ pub(super) fn peer_url(text: &str, default_port: u16) -> Result<String, String> 
 
 /// Parses the list of members to join. These URLs are not stored.
 pub(super) fn join_urls(text: &str) -> Result<Vec<String>, String> {
-    let parse_one = |text: &str| {
-        Address::parse(text).and_then(|address| address.to_url("http", PEER_PORT)).or_else(|problem| {
-            let url = if text.contains("://") { text.to_owned() } else { format!("http://{text}") };
-            let url = if final_port(&url).is_some() { url } else { format!("{url}:{PEER_PORT}") };
-            if is_released_url(&url) && final_port(&url) != Some(0) { Ok(url) } else { Err(problem) }
-        })
-    };
+    let parse_one = |text: &str| Address::parse(text)?.to_url("http", PEER_PORT);
     text.split(',').map(str::trim).filter(|one| !one.is_empty()).map(parse_one).collect()
 }
 
@@ -82,7 +75,7 @@ pub(super) fn origin(text: &str) -> Result<String, String> {
     if text.contains('*') {
         return Err("wildcards are not supported; list each origin as SCHEME://HOST[:PORT]".to_owned());
     }
-    if is_released_url(text) {
+    if is_usable_url(text) {
         return Ok(text.to_owned());
     }
     let address = Address::parse(text)?;
@@ -92,34 +85,17 @@ pub(super) fn origin(text: &str) -> Result<String, String> {
     Ok(format!("{scheme}://{authority}"))
 }
 
-/// Whether releases up to 0.2.0 accepted this as a URL. They checked neither the host nor the port.
-fn is_released_url(text: &str) -> bool {
-    let is_odd = |c: char| c.is_whitespace() || c.is_control() || matches!(c, '/' | '?' | '#' | '@');
-    let rest = text.strip_prefix("http://").or_else(|| text.strip_prefix("https://"));
-    rest.is_some_and(|rest| !rest.is_empty() && !rest.contains(is_odd))
+/// Whether this is a whole URL that can be dialled as it is written.
+fn is_usable_url(text: &str) -> bool {
+    let authority = text.strip_prefix("http://").or_else(|| text.strip_prefix("https://"));
+    let is_plain = |authority: &&str| !authority.contains(|c: char| c == '/' || c.is_whitespace());
+    authority
+        .filter(is_plain)
+        .is_some_and(|authority| Address::parse(text).is_ok_and(|address| authority.contains(address.host())))
 }
 
 fn final_port(url: &str) -> Option<u16> {
     url.rsplit_once(':')?.1.parse().ok()
-}
-
-/// Returns a warning for each URL that is accepted only because earlier releases accepted it.
-pub(super) fn find_unusable_urls(checked: &Settings) -> Vec<String> {
-    let mut urls = vec![("advertise-client", &checked.advertise_client), ("advertise-peer", &checked.advertise_peer)];
-    match &checked.forming {
-        Forming::Alone => {}
-        Forming::Static(members) => urls.extend(members.iter().map(|(_, url)| ("initial-cluster", url))),
-        Forming::Expect { join, .. } | Forming::Join(join) => urls.extend(join.iter().map(|url| ("join", url))),
-    }
-    let describe = |(name, url): (&str, &String)| {
-        let fix = match Address::parse(url) {
-            Ok(address) if url.contains(address.host()) => return None,
-            Ok(address) => format!("write the host as {}", address.host()),
-            Err(problem) => problem,
-        };
-        Some(format!("{name}: {url} is not a usable address: {fix}"))
-    };
-    urls.into_iter().filter(|(_, url)| !url.is_empty()).filter_map(describe).collect()
 }
 
 #[cfg(test)]
@@ -174,11 +150,15 @@ mod tests {
     }
 
     #[test]
-    fn released_urls_are_stored_as_typed() {
-        for text in ["http://DB:02380", "https://[0::1]:1", "http://::1:2380", "http://:2380"] {
+    fn usable_urls_are_stored_as_typed() {
+        for text in ["http://DB:02380", "https://[0::1]:1"] {
             assert_eq!(peer_url(text, PEER_PORT).as_deref(), Ok(text));
             assert_eq!(client_url(text, "https", 1).as_deref(), Ok(text));
-            assert_eq!(join_urls(text), Ok(vec![text.to_owned()]));
+        }
+        for text in ["http://::1:2380", "http://:2380"] {
+            assert!(
+                peer_url(text, PEER_PORT).is_err() && client_url(text, "https", 1).is_err() && join_urls(text).is_err()
+            );
         }
         for text in ["https://db", "https://db/"] {
             assert_eq!(client_url(text, "http", 1).as_deref(), Ok("https://db"));

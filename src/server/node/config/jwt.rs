@@ -1,6 +1,7 @@
 //! Settings for signed tokens (JWT): those of an identity provider, and etcd-style tokens.
 
 use super::{SettingsParser, parse};
+use crate::env::parse_duration;
 use crate::service::auth::jwt::{ProviderSettings, Rules, SignMethod};
 use std::path::PathBuf;
 use std::time::Duration;
@@ -44,7 +45,7 @@ pub(super) fn parse_auth_token(text: &str) -> Result<Option<OwnTokenFiles>, Stri
             "sign-method" => method = Some(value.parse()?),
             "pub-key" => public = Some(parse::path(value)?),
             "priv-key" => private = Some(parse::path(value)?),
-            "ttl" => ttl = parse::duration(value).map_err(|problem| format!("ttl: {problem}"))?,
+            "ttl" => ttl = parse_duration(value).map_err(|problem| format!("ttl: {problem}"))?,
             _ => return Err(format!("unknown option {name:?}; expected sign-method, pub-key, priv-key or ttl")),
         }
     }

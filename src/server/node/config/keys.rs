@@ -1,8 +1,6 @@
 //! The one list of a member's settings. Flags, variables, file keys, help and the reference are all
 //! derived from it.
 
-use super::parse::edit_distance;
-
 #[derive(Debug, Clone, Copy)]
 pub struct KeyDef {
     /// The name as a flag and in the file. The variable is `TENURE_` plus this name in upper snake case.
@@ -412,7 +410,7 @@ pub(super) fn find(name: &str) -> Option<&'static KeyDef> {
 pub(super) fn suggest_similar_key(name: &str) -> Option<&'static str> {
     let name = name.replace('_', "-").to_ascii_lowercase();
     KEYS.iter()
-        .map(|key| (edit_distance(&name, key.name), key.name))
+        .map(|key| (strsim::osa_distance(&name, key.name), key.name))
         .filter(|(steps, near)| *steps <= TYPO_DISTANCE_MAX && steps * 2 <= near.len())
         .min()
         .map(|(_, near)| near)

@@ -27,6 +27,7 @@ pub use tls::{Tls, TlsMode};
 use super::data_dir::identity;
 use super::tasks::audit_writer::Target as AuditTarget;
 use crate::backup::Retention;
+use crate::env::parse_duration;
 use crate::model::limits;
 use crate::model::limits::memory_shares::MemoryShares;
 use crate::net::Proxies;
@@ -364,7 +365,7 @@ impl SettingsParser<'_> {
         );
         let advertise_peer =
             self.parse_advertised_url("advertise-peer", |text| address::peer_url(text, listen_peer.port()));
-        let mut checked = Settings {
+        let checked = Settings {
             listen_peer,
             listen_peer_set: self.is_set("listen-peer"),
             forming: self.parse_forming(&name),
@@ -430,8 +431,6 @@ impl SettingsParser<'_> {
         if self.problems.is_empty() {
             self.check_constraints(&checked);
         }
-        let unusable = address::find_unusable_urls(&checked);
-        checked.warnings.extend(unusable);
         checked
     }
 
@@ -621,7 +620,7 @@ impl SettingsParser<'_> {
     }
 
     fn parse_duration(&mut self, name: &'static str, min: Duration) -> Duration {
-        let duration = self.parse_setting(name, parse::duration, min);
+        let duration = self.parse_setting(name, parse_duration, min);
         if duration < min {
             self.record_if_invalid(name, Err(format!("must be at least {min:?}")));
         }
@@ -640,7 +639,7 @@ impl SettingsParser<'_> {
     /// 0 means never, so the minimum does not apply to it.
     fn parse_disk_stall_abort(&mut self) -> Option<Duration> {
         const NAME: &str = "disk-stall-abort";
-        if self.parse_setting(NAME, parse::duration, Duration::ZERO).is_zero() {
+        if self.parse_setting(NAME, parse_duration, Duration::ZERO).is_zero() {
             return None;
         }
         Some(self.parse_duration(NAME, Duration::from_secs(1)))

@@ -1,7 +1,8 @@
-//! Parsers for setting values: durations, sizes, addresses, origins. Each error says what was expected.
+//! Parsers for setting values: sizes, addresses, origins. Each error says what was expected.
 
 use super::address::{self, PEER_PORT};
 use super::{AutoCompact, ElectionTimeout, LogFormat};
+use crate::env::parse_duration;
 use crate::model::KeyRange;
 use crate::model::namespace::{check_hosts, check_name};
 use crate::service::Invitation;
@@ -12,36 +13,6 @@ use std::time::Duration;
 use tenure_dial::Address;
 
 const NAME_BYTES_MAX: usize = 256;
-/// 10,000 years. That is as good as forever, and leaves room to multiply a duration or to add it to any clock.
-const DURATION_MAX: Duration = Duration::from_secs(10_000 * 31_557_600);
-
-/// `500ms`, `30s`, `5m`, `24h`, or a bare number of seconds. A duration above 10,000 years is clamped to that.
-pub fn duration(text: &str) -> Result<Duration, String> {
-    let text = text.trim();
-    if let Ok(seconds) = text.parse::<u64>() {
-        return Ok(Duration::from_secs(seconds).min(DURATION_MAX));
-    }
-    if text.contains('.')
-        && let Some(seconds) = text.parse().ok().and_then(|seconds| Duration::try_from_secs_f64(seconds).ok())
-    {
-        return Ok(seconds.min(DURATION_MAX));
-    }
-    if text.ends_with('M') {
-        return Err(format!("{text} could mean minutes or months; for minutes, write {}", text.to_lowercase()));
-    }
-    // Add up the terms of `1h 30m` here, because humantime panics if their sum is just above the largest `Duration`.
-    let (mut sum, mut rest) = (Duration::ZERO, text);
-    loop {
-        let unit = rest.find(char::is_alphabetic).unwrap_or(rest.len());
-        let end = rest[unit..].find(|c: char| c.is_ascii_digit()).map_or(rest.len(), |next| unit + next);
-        let term = humantime::parse_duration(&rest[..end]);
-        sum = sum.saturating_add(term.map_err(|_| "expected a duration such as 500ms, 30s, 5m or 24h".to_owned())?);
-        rest = &rest[end..];
-        if rest.is_empty() {
-            return Ok(sum.min(DURATION_MAX));
-        }
-    }
-}
 
 /// A number of bytes with an optional unit: `1536KiB`, `64MiB`, `2GiB`, `10MB`, `4096`.
 pub fn bytes(text: &str) -> Result<u64, String> {
@@ -153,7 +124,7 @@ pub(super) fn auto_compact(text: &str) -> Result<AutoCompact, String> {
     let parsed = match text.parse::<u64>() {
         Ok(count) => AutoCompact::Revisions(count),
         Err(_) => AutoCompact::Age(
-            duration(text)
+            parse_duration(text)
                 .map_err(|_| "expected auto, a duration such as 24h, a number of revisions, or off".to_owned())?,
         ),
     };
@@ -168,8 +139,8 @@ pub(super) fn auto_compact(text: &str) -> Result<AutoCompact, String> {
 pub(super) fn election_timeout(text: &str) -> Result<ElectionTimeout, String> {
     let expected = || "expected a range such as 300ms..600ms".to_owned();
     let (min, max) = text.split_once("..").ok_or_else(expected)?;
-    let min = duration(min).map_err(|_| expected())?;
-    let max = duration(max).map_err(|_| expected())?;
+    let min = parse_duration(min).map_err(|_| expected())?;
+    let max = parse_duration(max).map_err(|_| expected())?;
     if min >= max {
         return Err("MIN must be less than MAX, so that members start elections at different times".to_owned());
     }
@@ -224,40 +195,5 @@ pub(super) fn boolean(text: &str) -> Result<bool, String> {
         "true" => Ok(true),
         "false" => Ok(false),
         _ => Err("expected true or false".to_owned()),
-    }
-}
-
-/// Returns the edit distance (Levenshtein) between two words.
-pub(super) fn edit_distance(left: &str, right: &str) -> usize {
-    let right: Vec<char> = right.chars().collect();
-    let mut row: Vec<usize> = (0..=right.len()).collect();
-    for (i, l) in left.chars().enumerate() {
-        let mut diagonal = row[0];
-        row[0] = i + 1;
-        for (j, r) in right.iter().enumerate() {
-            let replaced = diagonal + usize::from(l != *r);
-            diagonal = row[j + 1];
-            row[j + 1] = replaced.min(row[j] + 1).min(diagonal + 1);
-        }
-    }
-    row[right.len()]
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn duration_is_the_sum_of_its_terms_up_to_the_maximum() {
-        for (text, ms) in [("90", 90_000), ("1h30m", 5_400_000), ("1.5 s 20ms", 1_520), ("2 days 1000µs", 172_800_001)]
-        {
-            assert_eq!(duration(text), Ok(Duration::from_millis(ms)), "{text}");
-        }
-        for text in ["10001y", "18446744073709551615", "18446744073709551615s", "18446744073709551615s 1000ms"] {
-            assert_eq!(duration(text), Ok(DURATION_MAX), "{text}");
-        }
-        for text in ["", "s", "1h30", "-1s", "1h-1s", "1x"] {
-            assert!(duration(text).is_err(), "{text}");
-        }
     }
 }

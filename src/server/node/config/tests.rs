@@ -1,6 +1,7 @@
 //! Tests for the layering, validation and error messages of the settings.
 
 use super::*;
+use crate::env::parse_duration;
 
 fn to_string_map(pairs: &[(&str, &str)]) -> BTreeMap<String, String> {
     pairs.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect()
@@ -188,9 +189,9 @@ fn sizes_and_durations_are_parsed() {
     assert_eq!(parse::bytes("10 MB"), Ok(10_000_000));
     assert_eq!(parse::bytes("2g"), Ok(2 << 30));
     assert!(parse::bytes("").is_err() && parse::bytes("-1").is_err() && parse::bytes("1.5GiB").is_err());
-    assert_eq!(parse::duration("90"), Ok(Duration::from_secs(90)));
-    assert_eq!(parse::duration("500ms"), Ok(Duration::from_millis(500)));
-    assert!(parse::duration("-5s").is_err() && parse::duration("soon").is_err());
+    assert_eq!(parse_duration("90"), Ok(Duration::from_secs(90)));
+    assert_eq!(parse_duration("500ms"), Ok(Duration::from_millis(500)));
+    assert!(parse_duration("-5s").is_err() && parse_duration("soon").is_err());
 }
 
 #[test]
@@ -229,13 +230,6 @@ fn a_named_file_must_exist_and_be_toml() {
     let missing = Layers::gather(BTreeMap::new(), BTreeMap::new(), Some(Path::new("/nonexistent/t.toml")));
     assert!(missing.unwrap_err().to_string().contains("/nonexistent/t.toml"));
     assert!(collect_problems(&[], &[], Some("name = "))[0].starts_with("t.toml: "));
-}
-
-#[test]
-fn edit_distance_counts_character_edits() {
-    assert_eq!(parse::edit_distance("", "abc"), 3);
-    assert_eq!(parse::edit_distance("qouta", "quota"), 2);
-    assert_eq!(parse::edit_distance("same", "same"), 0);
 }
 
 #[test]

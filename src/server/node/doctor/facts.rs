@@ -40,7 +40,7 @@ pub struct MemberFacts {
     pub failure_reason: String,
     /// The id of another cluster that answers at this member's client URL.
     pub other_cluster: Option<String>,
-    /// The member answers its peers, but cannot give them a report, as in release 0.2.0.
+    /// The member answers its peers, but cannot give them a report.
     pub cannot_report: bool,
 }
 
@@ -122,8 +122,6 @@ pub struct ClockOffset {
 #[derive(Debug, Deserialize)]
 pub struct Settings {
     settings: Vec<Setting>,
-    /// Empty up to 0.4.0.
-    #[serde(default)]
     directory: PathBuf,
 }
 

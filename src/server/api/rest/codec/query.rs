@@ -238,8 +238,8 @@ pub(crate) fn parse_integer<T: FromStr>(text: &str) -> Option<T> {
     format!("{whole}{fraction}{}", "0".repeat(zeros)).parse().ok()
 }
 
-/// The most digits of a number in a duration. That is enough for 30 years in seconds.
-const DURATION_DIGITS_MAX: usize = 9;
+/// A bare number from here on, about 30 years in seconds, is more likely a Unix time than a duration.
+const UNIX_TIME_MIN: f64 = 1e9;
 
 /// Rounds to whole milliseconds. A tiny duration does not become zero, which often has its own meaning.
 pub(crate) fn round_to_millis(ms: f64) -> Option<Duration> {
@@ -248,30 +248,12 @@ pub(crate) fn round_to_millis(ms: f64) -> Option<Duration> {
     Some(Duration::from_millis(ms))
 }
 
-/// Parses `500ms`, `1.5s`, `5m`, `24h`, `7d`, combinations such as `1h30m`, or seconds, such as `30` or `0.5`.
+/// Parses a duration as the command line does, and rounds it to whole milliseconds.
 pub(crate) fn parse_duration(text: &str) -> Option<Duration> {
-    let (mut rest, mut total) = (Some(text).filter(|text| !text.is_empty())?, Duration::ZERO);
-    while !rest.is_empty() {
-        let length = rest.bytes().take_while(|byte| byte.is_ascii_digit() || *byte == b'.').count();
-        let (whole, fraction) = rest[..length].split_at(rest[..length].find('.').unwrap_or(length));
-        let whole: u64 = whole.parse().ok().filter(|_| whole.len() <= DURATION_DIGITS_MAX)?;
-        let fraction: f64 = if fraction.is_empty() { 0.0 } else { fraction.parse().ok()? };
-        rest = &rest[length..];
-        let letters = rest.bytes().take_while(u8::is_ascii_alphabetic).count();
-        let unit_ms: u64 = match &rest[..letters] {
-            "" if length == text.len() => 1_000,
-            "ms" => 1,
-            "s" => 1_000,
-            "m" => 60_000,
-            "h" => 3_600_000,
-            "d" => 86_400_000,
-            _ => return None,
-        };
-        rest = &rest[letters..];
-        total += Duration::from_millis(whole * unit_ms) + round_to_millis(fraction * unit_ms as f64)?;
-        u64::try_from(total.as_millis()).ok()?;
+    if text.parse().is_ok_and(|seconds: f64| seconds >= UNIX_TIME_MIN) {
+        return None;
     }
-    Some(total)
+    round_to_millis(crate::env::parse_duration(text).ok()?.as_secs_f64() * 1000.0)
 }
 
 /// Decodes percent escapes, and `+` as a space, as forms and `URLSearchParams` write it. Returns `None` for a malformed
@@ -409,8 +391,13 @@ mod tests {
             ("1m1.5s", Some(61_500)),
             ("0.30000000000000004", Some(300)),
             ("0.0001", Some(1)),
-            ("1.", None),
-            (".5", None),
+            ("0.30000000000000004s", Some(300)),
+            ("0.123456789h", Some(444_444)),
+            ("1h 30m", Some(5_400_000)),
+            ("90sec", Some(90_000)),
+            ("2weeks", Some(1_209_600_000)),
+            ("1M", None),
+            ("1s0", None),
             ("1.2.3", None),
             ("-1s", None),
             ("1s2", None),

@@ -8,8 +8,9 @@ mod tls;
 
 pub(super) use file::expand_config_file;
 
+use super::Source;
 use super::address::{CLIENT_PORT, PEER_PORT, listen_client};
-use super::{Source, parse};
+use crate::env::parse_duration;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tenure_dial::Address;
@@ -311,7 +312,7 @@ impl TranslatedFlags {
         let Some((retention, source)) = self.raw_values.get("auto-compaction-retention").cloned() else { return };
         let mode = self.raw_values.get("auto-compaction-mode").map_or("periodic", |(mode, _)| mode.as_str());
         let value = match (mode, retention.parse::<u64>()) {
-            _ if retention.is_empty() || parse::duration(&retention) == Ok(Duration::ZERO) => "off".to_owned(),
+            _ if retention.is_empty() || parse_duration(&retention) == Ok(Duration::ZERO) => "off".to_owned(),
             ("revision", Ok(count)) => {
                 // etcd compacts only every five minutes, which gives watchers time to reconnect.
                 self.add_setting(source, "auto-compact-min-age", "5m");
@@ -397,7 +398,7 @@ fn convert_switch(text: &str) -> Result<String, String> {
 
 /// In etcd, zero selects the default, and a very short interval is raised to the minimum.
 fn convert_progress_interval(text: &str) -> Result<String, String> {
-    Ok(match parse::duration(text) {
+    Ok(match parse_duration(text) {
         Ok(Duration::ZERO) => String::new(),
         Ok(interval) if interval < Duration::from_millis(100) => "100ms".to_owned(),
         _ => text.to_owned(),

@@ -49,10 +49,5 @@ pub(super) fn format_if_slow(seconds: f64) -> Option<String> {
 }
 
 fn estimate_flush_seconds(own: &MemberReport) -> f64 {
-    own.metrics_after.find_value("tenure_recent_fsync_seconds").unwrap_or_else(|| {
-        // Releases up to 0.5.0 have only totals. Use the flushes between the two looks, or else all of them.
-        let [[sum_before, count_before], [sum, count]] = [&own.metrics_before, &own.metrics_after]
-            .map(|page| ["sum", "count"].map(|part| page.value(&format!("tenure_wal_fsync_duration_seconds_{part}"))));
-        if count > count_before { (sum - sum_before) / (count - count_before) } else { sum / count.max(1.0) }
-    })
+    own.metrics_after.value("tenure_recent_fsync_seconds")
 }

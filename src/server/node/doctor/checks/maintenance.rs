@@ -1,5 +1,6 @@
 //! Checks on what an operator must maintain: certificates, backups, settings and access control.
 
+use crate::env::parse_duration;
 use crate::env::parse_timestamp;
 use crate::model::backup_policy::BackupTrouble;
 use crate::model::{quote, to_millis};
@@ -240,7 +241,7 @@ pub(super) fn check_backups(examined: &ClusterFacts) -> Vec<Finding> {
 
 fn describe_backup_alarm(name: &str, own: &MemberReport) -> Finding {
     let why = if own.backup_warning.is_empty() { "see the member's log for the cause" } else { &own.backup_warning };
-    let (problem, advice) = match own.status.backup_trouble.unwrap_or_else(|| classify_warning_of_0_4(why)) {
+    let (problem, advice) = match own.status.backup_trouble.unwrap_or(BackupTrouble::Upload) {
         BackupTrouble::Settings => (
             format!("the latest writes are not being backed up by {name}: {why}"),
             format!("restart {name} with the cluster's backup settings. To change those, restart all members"),
@@ -265,22 +266,9 @@ fn describe_backup_alarm(name: &str, own: &MemberReport) -> Finding {
     Finding::new(Level::Now, "backup-behind", problem).with_members([name]).with_advice(advice)
 }
 
-/// Members up to 0.4.0 send only a sentence. These are their words, which no longer change.
-fn classify_warning_of_0_4(warning: &str) -> BackupTrouble {
-    let phrases = [
-        ("this member leads with --", BackupTrouble::Settings),
-        ("this member leads without --", BackupTrouble::Settings),
-        ("a copy of this cluster", BackupTrouble::Timeline),
-        ("the key object", BackupTrouble::Key),
-        ("age-keygen", BackupTrouble::Key),
-    ];
-    let found = phrases.into_iter().find(|(phrase, _)| warning.contains(phrase));
-    found.map_or(BackupTrouble::Upload, |(_, trouble)| trouble)
-}
-
 /// Reports an overdue full image. A restore needs the newest image and the log since then.
 fn check_backup_image_age(leader: &MemberReport, taken: f64, of_group: &str) -> Option<Finding> {
-    let every = parse::duration(leader.setting("backup-every")).ok()?;
+    let every = parse_duration(leader.setting("backup-every")).ok()?;
     let (now, uptime) = (leader.status.time.as_deref().and_then(parse_timestamp)?, leader.status.uptime_ms);
     let problem = if taken == 0.0 {
         if uptime < to_millis(IMAGE_TIME_ALLOWED) {
@@ -306,14 +294,7 @@ fn check_backup_image_age(leader: &MemberReport, taken: f64, of_group: &str) -> 
 
 /// Reports missing backups when `backup-to` is not set. Snapshots of the whole cluster count as manual backups.
 fn check_missing_backups(examined: &ClusterFacts) -> Option<Finding> {
-    let taken = |own: &MemberReport| {
-        // Up to 0.4.0, a member does not tell them from the snapshots of a namespace.
-        own.metrics_after.find_value("tenure_cluster_snapshots_sent").unwrap_or_else(|| {
-            own.metrics_after.sum("tenure_http_requests_total", &["operation=\"snapshotGet\"", "status=\"2xx\""])
-                + own.metrics_after.sum("grpc_server_handled_total", &["grpc_method=\"Snapshot\"", "grpc_code=\"OK\""])
-        })
-    };
-    if examined.member_reports().any(|(_, own)| taken(own) > 0.0) {
+    if examined.member_reports().any(|(_, own)| own.metrics_after.value("tenure_cluster_snapshots_sent") > 0.0) {
         return None;
     }
     let oldest = examined.member_reports().map(|(_, own)| own.status.uptime_ms).max().unwrap_or(0);
@@ -409,7 +390,7 @@ pub(super) fn check_erasure(examined: &ClusterFacts) -> Vec<Finding> {
 /// Compares two values by meaning: `1GiB` equals 1073741824, and `60s` equals `1m`.
 fn are_values_equivalent(a: &str, b: &str) -> bool {
     let same_bytes = || parse::bytes(a).is_ok_and(|a| parse::bytes(b) == Ok(a));
-    a == b || same_bytes() || parse::duration(a).is_ok_and(|a| parse::duration(b) == Ok(a))
+    a == b || same_bytes() || parse_duration(a).is_ok_and(|a| parse_duration(b) == Ok(a))
 }
 
 /// Reports panics and lost audit log lines since each member started.
