@@ -17,7 +17,6 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
-use tenure::service::FEATURE_LEVEL_MAX;
 use tenure_test_support::act::{RequestOptions, perform_action};
 use tenure_test_support::http::Client;
 use tenure_test_support::op::{Action, Answer, Op};
@@ -107,7 +106,7 @@ fn feature_level(fleet: &Fleet, slot: usize) -> Option<u64> {
 fn wait_for_max_feature_level(fleet: &Fleet) {
     for slot in 0..fleet.member_count() {
         eventually_blocking("the feature level rises", RECOVERY_TIMEOUT, || {
-            (feature_level(fleet, slot)? == u64::from(FEATURE_LEVEL_MAX)).then_some(())
+            (feature_level(fleet, slot)? == u64::from(tenure::machine::levels::MAX)).then_some(())
         });
     }
 }

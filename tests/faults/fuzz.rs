@@ -15,9 +15,9 @@ use std::process::Command;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tenure::machine::{Machines, Options};
+use tenure::model::log::{Batch, Command as Asked, NamespaceCommand, NamespaceLimits, Op, Proposal, Txn};
 use tenure::model::{
-    Batch, Caller, Command as Asked, Compare, CompareOp, CompareTarget, Fault, Idempotency, KeyRange, LeaseChoice,
-    LogPosition, NamespaceCommand, NamespaceLimits, Op, Proposal, PutOp, Stamp, Txn, codec,
+    Caller, Compare, CompareOp, CompareTarget, Fault, Idempotency, KeyRange, LeaseChoice, LogPosition, PutOp, Stamp,
 };
 use tenure::storage::blocks::{BlockOptions, BlockStore};
 use tenure::storage::memory::MemoryEngine;
@@ -94,13 +94,13 @@ fn random_batch(rng: &mut StdRng) -> Batch {
 }
 
 fn generate_encoded_batch(rng: &mut StdRng) -> Vec<u8> {
-    codec::encode(&random_batch(rng)).expect("plain data can be encoded")
+    random_batch(rng).encode().expect("plain data can be encoded")
 }
 
 fn feed_batch(bytes: &[u8]) {
-    if let Ok(batch) = codec::decode::<Batch>("fuzz", bytes) {
-        let again = codec::encode(&batch).expect("plain data can be encoded");
-        assert_eq!(codec::decode::<Batch>("fuzz", &again).expect("what was encoded reads back"), batch);
+    if let Ok(batch) = Batch::decode(bytes) {
+        let again = batch.encode().expect("plain data can be encoded");
+        assert_eq!(Batch::decode(&again).expect("what was encoded reads back"), batch);
     }
 }
 
@@ -222,7 +222,7 @@ fn generate_image(rng: &mut StdRng) -> Vec<u8> {
     let beside = NamespaceCommand::Create { name: "beside".into(), limits, hosts: Vec::new() };
     let proposals = vec![proposal(Asked::RaiseFeatureLevel { level: 3 }), proposal(Asked::Namespace(beside))];
     let first = Batch { proposed_at_ms: 1, wall_ms: 1, proposals };
-    machine.apply_entry(LogPosition { term: 1, node: 1, index: 1 }, &first).expect("a sound batch");
+    machine.apply_batch(LogPosition { term: 1, node: 1, index: 1 }, &first).expect("a sound batch");
     for index in 2..7 {
         // Most of the random proposals are rejected, which is fine. The extra put adds some data.
         let put = Op::Put(PutOp {
@@ -239,7 +239,7 @@ fn generate_image(rng: &mut StdRng) -> Vec<u8> {
             idempotency: None,
             command: Asked::Txn(Txn { success: vec![put], ..Txn::default() }),
         });
-        machine.apply_entry(LogPosition { term: 1, node: 1, index }, &batch).expect("a sound batch");
+        machine.apply_batch(LogPosition { term: 1, node: 1, index }, &batch).expect("a sound batch");
     }
     let mut out = Vec::new();
     let mut emit = |block: &[u8]| {

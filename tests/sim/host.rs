@@ -394,6 +394,13 @@ impl Host {
             },
         );
         tasks.spawn_until_stop("lessor", lessor::run(lessor, consensus.clone(), metrics, Default::default()));
+        let raiser = service.clone();
+        tasks.spawn_until_stop("feature level", async move {
+            while !raiser.settings().has_baseline_level() {
+                raiser.settings().raise_to_baseline_level().await.ok();
+                tokio::time::sleep(Duration::from_millis(200)).await;
+            }
+        });
         tasks.spawn_until_stop("delayed renewals", tenure::service::delays::report_delays(service.clone()));
         let backups = swarm.backups.as_ref().and_then(|setup| {
             start_backup_tasks(setup.build_target(id, self.generation), &service, &consensus, &tasks)

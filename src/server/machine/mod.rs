@@ -21,6 +21,7 @@ mod dry_run;
 mod erase;
 mod error;
 mod image;
+pub mod levels;
 mod namespaces;
 mod new_history;
 mod read;
@@ -48,10 +49,5 @@ pub use read::{
     View,
 };
 pub(crate) use repair::{Copies, Losses, Repair};
-pub(crate) use state::scalars::{
-    FEATURE_LEVEL_0_3, FEATURE_LEVEL_0_4, FEATURE_LEVEL_0_5, FEATURE_LEVEL_0_6, FEATURE_LEVEL_0_7, FEATURE_LEVEL_0_8,
-    FEATURE_LEVEL_MAX,
-};
-pub use state::{AUTH_FEATURE_LEVEL, OWNERS_FEATURE_LEVEL};
 pub use trim::{TrimStep, Trimmed};
 pub use writer::{LeaseChange, Machine, Options};

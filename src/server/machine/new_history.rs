@@ -6,9 +6,10 @@
 //! restart with their full TTL. Every remaining key keeps its value, revisions and version.
 
 use crate::machine::apply::AppliedBatch;
+use crate::machine::levels;
 use crate::machine::read::View;
 use crate::machine::state::root::Root;
-use crate::machine::state::scalars::{FEATURE_LEVEL_0_6, logical_bytes};
+use crate::machine::state::scalars::logical_bytes;
 use crate::machine::writer::{LeaseChange, Machine};
 use crate::model::failure::TooMany;
 use crate::model::log::{Batch, Command, LeasePolicy, Op, Outcome, Proposal, Reply, Txn};
@@ -129,7 +130,8 @@ impl Machine {
         let next = former.numbers.revision.max(backup.root.numbers.revision) + 1;
         // A watch that is up to date waits for `next`, and a watch may start at the compacted revision. So `next` is
         // skipped, or that watch would go on as if nothing had changed.
-        let above = next + Revision::from(feature_level >= FEATURE_LEVEL_0_6 && next < limits::REVISION_MAX);
+        let above =
+            next + Revision::from(feature_level >= levels::RESTORE_SKIPS_REVISION && next < limits::REVISION_MAX);
         // Kept leases restart with new generations, so an expiry that is still in the log cannot match them.
         backup.root.lease_starts = backup.root.lease_starts.max(lease_starts);
         let bump = above - backup.root.numbers.revision;

@@ -83,7 +83,7 @@ pub(super) fn require_end(what: &str, rest: &[u8]) -> Result<(), Fault> {
     if rest.is_empty() { Ok(()) } else { Err(Fault::corrupt(what, "trailing bytes")) }
 }
 
-pub(super) fn is_first_version(bytes: &[u8]) -> bool {
+pub(crate) fn is_first_version(bytes: &[u8]) -> bool {
     bytes.first() == Some(&FIRST_VERSION)
 }
 

@@ -5,7 +5,7 @@
 //! Invariant: keys below `_tenure/` are never guarded, so no guard can block claims or its own removal. This module
 //! must not know how guards are looked up or enforced.
 
-use super::{ClaimKind, ClaimName, Rejection, RejectionKind};
+use super::{ClaimKind, ClaimName, Rejection};
 use bytes::Bytes;
 
 pub const GUARD_PREFIX: &str = "_tenure/guards/";
@@ -37,6 +37,6 @@ impl Guard {
     pub(crate) fn missing_fence_error(&self) -> Rejection {
         let (prefix, claim) = (String::from_utf8_lossy(&self.prefix), &self.claim);
         let problem = format!("keys below {prefix:?} accept only writes that carry the fence of {claim}");
-        RejectionKind::FenceRequired.with_problem(problem)
+        Rejection::FenceRequired(problem)
     }
 }

@@ -37,8 +37,8 @@ pub use command::{
     RangeOp, RangeSort, Revert, Reverted, SortOrder,
 };
 pub use event::{DeleteReason, Event, EventKind, EventPage, RevisionEvents, Stamp};
-pub(crate) use failure::rejection_kind::RejectionKind;
-pub use failure::{Failure, Fault, Outcome, Rejection, Why};
+pub(crate) use failure::Violation;
+pub use failure::{Failure, Fault, Outcome, Rejection, Violations, Why};
 pub use guard::Guard;
 pub use key::{HIDDEN_PREFIX, KeyRange};
 pub use pattern::KeyPattern;

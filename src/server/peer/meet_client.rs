@@ -27,9 +27,9 @@ use tonic::{Code, Request};
 #[derive(Debug)]
 pub struct MeetClient {
     url: String,
-    /// The hash of the peer's TLS key, or `None` if its release has no TLS. With CA certificates, the peer's member key
+    /// The hash of the peer's TLS key. With CA certificates, the peer's member key
     /// is a different one and comes with its response.
-    pub key: Option<u128>,
+    pub key: u128,
     outgoing_tls: OutgoingTls,
     channel: Channel,
     metrics: PeerMetrics,
@@ -53,53 +53,33 @@ impl From<MeetError> for String {
 }
 
 impl MeetClient {
-    /// Connects to whichever member answers at `url`. With `may_be_plain`, it falls back to plaintext if the peer does
-    /// not speak TLS.
-    ///
-    /// # Errors
-    /// A message for the user that says why the connection failed.
-    pub async fn connect(url: &str, settings: &Settings, may_be_plain: bool) -> Result<Self, String> {
-        Ok(Self::dial(url, settings, may_be_plain).await?)
-    }
-
-    /// Like `connect`, but tells a refusal from silence.
-    pub(crate) async fn dial(url: &str, settings: &Settings, may_be_plain: bool) -> Result<Self, MeetError> {
+    /// Connects to whichever member answers at `url`.
+    pub(crate) async fn dial(url: &str, settings: &Settings) -> Result<Self, MeetError> {
         let authority = parse_authority(url).map_err(MeetError::Silent)?;
         let patience = settings.dial_timeouts();
         let calling = settings.tls.build_outgoing_tls(None).map_err(|error| MeetError::Silent(error.to_string()))?;
-        let wire = match look_up_and_dial(&Security::Tls(calling.tls.clone()), &authority, patience).await {
-            Err(error) if may_be_plain && is_plaintext_peer(&error) => {
-                look_up_and_dial(&Security::Plain, &authority, patience).await
-            }
-            wire => wire,
-        };
+        let wire = look_up_and_dial(&Security::Tls(calling.tls.clone()), &authority, patience).await;
         let wire = wire.map_err(|error| {
-            let why = format!("{authority}: {}", root_cause(&error));
+            let cause = if is_plaintext_peer(&error) {
+                HandshakeError::not_a_peer_port().to_string()
+            } else {
+                root_cause(&error)
+            };
+            let why = format!("{authority}: {cause}");
             if is_certificate_refusal(&error) { MeetError::Refused(why) } else { MeetError::Silent(why) }
         })?;
-        let key = wire.peer_key_hash();
+        let key = wire.peer_key_hash().ok_or_else(|| MeetError::Refused(format!("{authority} has shown no key")))?;
         let channel = build_single_use_channel(wire, &authority, settings).map_err(MeetError::Silent)?;
         Ok(Self { url: url.to_owned(), key, outgoing_tls: calling, channel, metrics: settings.metrics.clone() })
     }
 
     /// Sends a request. Returns the response and the hash of the responder's member key.
-    ///
-    /// # Errors
-    /// A message for the user that says why there is no response.
-    pub async fn ask(&self, question: Bytes, within: Duration) -> Result<(Bytes, Option<u128>), String> {
-        Ok(self.send(question, within).await?)
-    }
-
-    /// Like `ask`, but tells a refusal from silence.
-    pub(crate) async fn send(&self, question: Bytes, within: Duration) -> Result<(Bytes, Option<u128>), MeetError> {
+    pub(crate) async fn send(&self, question: Bytes, within: Duration) -> Result<(Bytes, u128), MeetError> {
         let mut grpc = Grpc::new(self.channel.clone());
         let exchange = async {
             grpc.ready().await.map_err(|error| self.describe_failure(root_cause(&error)))?;
             let mut question = Request::new(question);
-            add_endorsement_header(
-                self.outgoing_tls.vouched.as_deref().filter(|_| self.key.is_some()),
-                question.metadata_mut(),
-            );
+            add_endorsement_header(self.outgoing_tls.vouched.as_deref(), question.metadata_mut());
             let answer = grpc.unary(question, PathAndQuery::from_static(MEET), MessageCodec::new(&self.metrics)).await;
             let why = |status: tonic::Status| match status.code() {
                 Code::Unimplemented => {
@@ -109,7 +89,7 @@ impl MeetClient {
                 _ => self.describe_failure(describe_status(&status)),
             };
             let answer = answer.map_err(why)?;
-            let key = self.key.map(|shown| resolve_member_key(answer.metadata(), shown));
+            let key = resolve_member_key(answer.metadata(), self.key);
             Ok((answer.into_inner(), key))
         };
         let late = || Err(MeetError::Silent(format!("{} did not respond in time", self.url)));

@@ -1,6 +1,6 @@
 //! The transport between members (rank 5). It carries opaque bytes, with three connections to each peer, so that
-//! neither a large append nor a snapshot delays a heartbeat. Appends and calls use `frames` if the peer supports them.
-//! Snapshots, and everything for a peer of an older release, use gRPC streams. Clients' requests that are relayed to
+//! neither a large append nor a snapshot delays a heartbeat. Appends and calls use `frames`.
+//! Snapshots use gRPC streams. Clients' requests that are relayed to
 //! another member have a connection of their own.
 //!
 //! Invariants: no request is answered until both ends have shown that they belong to one cluster and have the identity

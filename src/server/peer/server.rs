@@ -90,10 +90,10 @@ pub(super) fn add_endorsement_header(vouched: Option<&str>, metadata: &mut Metad
     }
 }
 
-/// Handles a `Meet` request. It gets the request, the hash of the caller's key (`None` without TLS) and the caller's
+/// Handles a `Meet` request. It gets the request, the hash of the caller's key and the caller's
 /// address, and returns the response or the reason for refusing.
 pub type MeetHandler =
-    Arc<dyn Fn(Bytes, Option<u128>, Option<IpAddr>) -> BoxFuture<'static, Result<Bytes, String>> + Send + Sync>;
+    Arc<dyn Fn(Bytes, u128, Option<IpAddr>) -> BoxFuture<'static, Result<Bytes, String>> + Send + Sync>;
 
 /// The server side of the peer port. It is cheap to clone.
 #[derive(Clone)]
@@ -353,7 +353,9 @@ impl UnaryService<Bytes> for MeetService {
     type Future = ResponseFuture<Bytes>;
 
     fn call(&mut self, request: Request<Bytes>) -> Self::Future {
-        let key = match authenticate_sender(&request) {
+        let without_tls =
+            || HandshakeError("members meet over TLS, and the caller does not use it: upgrade it".to_owned());
+        let key = match authenticate_sender(&request).and_then(|key| key.ok_or_else(without_tls)) {
             Ok(key) => key,
             Err(HandshakeError(why)) => return Box::pin(std::future::ready(Err(Status::failed_precondition(why)))),
         };

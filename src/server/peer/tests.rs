@@ -15,7 +15,7 @@ use futures_util::stream::{self, BoxStream};
 use futures_util::{FutureExt, StreamExt};
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 use tokio::sync::{Notify, mpsc};
 use tokio_util::sync::CancellationToken;
@@ -87,8 +87,6 @@ struct TestServer {
     url: String,
     echo: Arc<Echo>,
     peer_server: PeerServer,
-    /// If set, the server ignores requests for the frame protocol, as older releases do.
-    is_old_release: Arc<AtomicBool>,
     /// The number of requests that arrived as gRPC.
     grpc_requests: Arc<AtomicUsize>,
     closing: CancellationToken,
@@ -123,12 +121,9 @@ impl TestServer {
             stall_timeout: LONG,
         };
         let for_requests = door.clone();
-        let (is_old_release, grpc_requests) = (Arc::<AtomicBool>::default(), Arc::<AtomicUsize>::default());
-        let (is_old, counter) = (is_old_release.clone(), grpc_requests.clone());
-        let handler = move |mut request: http::Request<_>| {
-            if is_old.load(Ordering::SeqCst) {
-                request.headers_mut().remove(http::header::UPGRADE);
-            }
+        let grpc_requests = Arc::<AtomicUsize>::default();
+        let counter = grpc_requests.clone();
+        let handler = move |request: http::Request<_>| {
             counter.fetch_add(usize::from(request.version() == http::Version::HTTP_2), Ordering::SeqCst);
             for_requests.clone().handle(request)
         };
@@ -141,7 +136,6 @@ impl TestServer {
             url,
             echo: Arc::new(Echo { known, ..Echo::default() }),
             peer_server: door,
-            is_old_release,
             grpc_requests,
             closing,
             tasks,
@@ -195,20 +189,8 @@ async fn call_peer(me: Identity, peer: Peer, what: &'static str) -> Result<Bytes
 }
 
 #[tokio::test]
-async fn calls_and_appends_use_frames_if_the_peer_supports_them() {
-    // The control lane's stream, and the snapshot lane's call and stream.
-    assert_eq!(count_grpc_requests_of_calls_and_streams(false).await, 3);
-}
-
-#[tokio::test]
-async fn peer_of_an_older_release_is_called_over_grpc() {
-    assert_eq!(count_grpc_requests_of_calls_and_streams(true).await, 6);
-}
-
-/// Checks that a call and a stream on each lane carry bytes in order.
-async fn count_grpc_requests_of_calls_and_streams(is_old_release: bool) -> usize {
+async fn every_lane_carries_bytes_in_order_and_calls_and_appends_use_frames() {
     let there = TestServer::start_admitting().await;
-    there.is_old_release.store(is_old_release, Ordering::SeqCst);
     let transport = build_transport(N1);
     for lane in [Lane::Append, Lane::Control, Lane::Snapshot] {
         let answer = transport.call(there.as_peer(), lane, Bytes::from_static(b"hello"), LONG).await.unwrap();
@@ -221,9 +203,9 @@ async fn count_grpc_requests_of_calls_and_streams(is_old_release: bool) -> usize
         let answers: Vec<Bytes> = answers.map(Result::unwrap).collect().await;
         assert!(answers == pieces);
     }
-    let count = there.grpc_requests.load(Ordering::SeqCst);
+    // The control lane's stream, and the snapshot lane's call and stream.
+    assert_eq!(there.grpc_requests.load(Ordering::SeqCst), 3);
     there.stop().await;
-    count
 }
 
 #[tokio::test]
@@ -401,9 +383,9 @@ async fn dropping_responses_ends_the_request_stream_on_both_sides() {
 async fn meet_requests_work_before_a_cluster_exists() {
     let there = TestServer::start().await;
     let ask = async |question: &'static [u8]| {
-        let visit = MeetClient::connect(&there.url, &build_settings(), false).await?;
-        assert_eq!(visit.key, Some(there.tls.key().hash()));
-        let (answer, by) = visit.ask(Bytes::from_static(question), LONG).await?;
+        let visit = MeetClient::dial(&there.url, &build_settings()).await?;
+        assert_eq!(visit.key, there.tls.key().hash());
+        let (answer, by) = visit.send(Bytes::from_static(question), LONG).await?;
         assert_eq!(by, visit.key);
         Ok::<_, String>(answer)
     };
@@ -478,11 +460,8 @@ async fn calling_a_non_peer_port_gives_a_helpful_error() {
         Err(TransportError::Unreachable(why)) => assert!(why.contains("a client port"), "{why}"),
         other => panic!("{other:?}"),
     }
-    let secret = MeetClient::connect(&url, &build_settings(), false).await.unwrap_err();
-    assert!(secret.contains("not TLS"), "{secret}");
-    let met =
-        MeetClient::connect(&url, &build_settings(), true).await.unwrap().ask(Bytes::from_static(b"hello"), LONG).await;
-    assert!(met.as_ref().is_err_and(|why| why.contains("--listen-peer")), "{met:?}");
+    let why = MeetClient::dial(&url, &build_settings()).await.unwrap_err().to_string();
+    assert!(why.contains("--listen-peer"), "{why}");
     closing.cancel();
     assert!(tasks.stop(LONG).await);
 }

@@ -26,9 +26,9 @@ mod violation;
 pub mod yaml;
 
 pub(crate) use graph::FieldDescription;
-pub use violation::Violations;
 
 use crate::model::KeyValue;
+use crate::model::Violations;
 use crate::model::key::rules::Scope;
 use crate::model::limits::{CHECK_STEPS_MAX, CHECKED_BYTES_MAX, CHECKED_KEYS_MAX, SCHEMA_BYTES_MAX};
 use bytes::Bytes;

@@ -1,4 +1,4 @@
-//! Violations as users read them: a key, a place in its value, and a reason.
+//! Turns findings into the violations that users read.
 //!
 //! Invariant: of a value that may not be shown, a violation has neither text nor names, except names that are in the schema.
 //!
@@ -8,35 +8,12 @@ use super::document::{Document, Holder};
 use super::findings::{Finding, Flaw, join_options, shorten};
 use crate::model::key::rules::Scope;
 use crate::model::key::spelling::find_closest_name;
-use crate::model::{Rejection, RejectionKind};
+use crate::model::{Violation, Violations};
 use bytes::Bytes;
 use jsonschema::JsonType;
-use serde::{Deserialize, Serialize};
-use std::fmt;
 
 const BEFORE_VALUE: &str = ", but is ";
 const LISTED_MAX: usize = 100;
-/// How many violations the text has.
-const PRINTED_MAX: usize = 20;
-
-#[derive(Debug, Clone, Serialize, Deserialize)]
-pub(crate) struct Violation {
-    key: String,
-    /// A JSON Pointer into the key's value.
-    #[serde(default, skip_serializing_if = "String::is_empty")]
-    path: String,
-    reason: String,
-    scope: String,
-}
-
-/// It is displayed with one violation on each line.
-#[derive(Debug, Clone, Default, Serialize, Deserialize)]
-pub struct Violations {
-    #[serde(rename = "violations")]
-    pub(crate) listed: Vec<Violation>,
-    #[serde(default, rename = "more_violations")]
-    pub(crate) omitted: usize,
-}
 
 fn to_text(key: &[u8]) -> String {
     String::from_utf8_lossy(key).into_owned()
@@ -82,16 +59,6 @@ impl Violations {
 
     fn push(&mut self, build: impl FnOnce() -> Violation) {
         if self.listed.len() < LISTED_MAX { self.listed.push(build()) } else { self.omitted += 1 }
-    }
-
-    /// `Rejection` is a released type, so the violations travel as JSON in its text.
-    pub(crate) fn to_rejection(&self) -> Rejection {
-        RejectionKind::SchemaViolation.with_problem(serde_json::json!(self).to_string())
-    }
-
-    pub(crate) fn from_rejection(rejection: &Rejection) -> Option<Self> {
-        let Rejection::Invalid { problem, .. } = rejection else { return None };
-        (rejection.kind() == Some(RejectionKind::SchemaViolation)).then(|| serde_json::from_str(problem).ok())?
     }
 }
 
@@ -142,28 +109,5 @@ impl Violation {
             reason.push_str(". For null, use `tenure apply`, or store the text \"null\"");
         }
         Self { key, path: pointer, reason, scope }
-    }
-}
-
-impl fmt::Display for Violation {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { key, path, reason, scope } = self;
-        let key = if key.is_empty() { "the configuration" } else { key };
-        let place = if path.is_empty() { key.to_owned() } else { format!("{key} at {path}") };
-        // A name must not be able to start a line of its own.
-        write!(f, "{} {reason}", place.replace('\n', "\\n"))?;
-        if reason.ends_with('?') || scope.is_empty() { Ok(()) } else { write!(f, " (schema of {scope})") }
-    }
-}
-
-impl fmt::Display for Violations {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if let [only] = &self.listed[..] {
-            return only.fmt(f);
-        }
-        let total = self.listed.len() + self.omitted;
-        write!(f, "{total} settings do not match their schema:")?;
-        self.listed.iter().take(PRINTED_MAX).try_for_each(|violation| write!(f, "\n  {violation}"))?;
-        if total > PRINTED_MAX { write!(f, "\n  and {} more", total - PRINTED_MAX) } else { Ok(()) }
     }
 }

@@ -43,6 +43,7 @@ pub use auth::{Admits, AuthStatus, KeyHolder, Password, PresentedCredentials, Ro
 pub use backup::Upload;
 pub(crate) use backup::{RestoreFailure, RestoreOptions};
 pub use claims::etcd_queues::{QueueEntry, QueueObserver, QueueRequest};
+pub(crate) use cluster::feature_level::OutdatedMember;
 pub use cluster::join_tokens::Invitation;
 pub(crate) use cluster::memory_pools::ReplyEncoding;
 pub use cluster::replicated;
@@ -100,9 +101,6 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 use watch::buffers::WatchBuffers;
-
-/// The newest feature level that this release supports. The cluster's level rises to it once all members support it.
-pub const FEATURE_LEVEL_MAX: u32 = crate::machine::FEATURE_LEVEL_MAX;
 
 #[derive(Debug, Clone)]
 pub struct Options {
@@ -163,7 +161,7 @@ topics! {
     /// Tracks disk space on this member, and whether enough members have disk space and memory.
     pub disk => Disk { disk: Arc<DiskState> };
     /// Changes the replicated settings and the feature level.
-    pub settings => ClusterSettings(service);
+    pub settings => ClusterSettings;
     /// Lists the members and reports their status.
     pub(crate) roster => Roster;
     /// Finds the Raft groups and their replicas, and changes the table of groups.
@@ -311,18 +309,8 @@ impl Service {
         self.state.cluster.clone().unwrap_or_else(|| self.root_handle())
     }
 
-    /// Returns a handle whose writes store `message` with their revisions. `Context` is a released type, so it cannot
-    /// carry one.
-    pub(crate) async fn with_message(&self, context: &Context, message: &str) -> Result<Self, Failure> {
-        self.settings().ensure_feature_level(context, crate::machine::FEATURE_LEVEL_0_4).await?;
-        Ok(Self { core: Arc::new(self.core.with_message(message)), state: Arc::clone(&self.state) })
-    }
-
-    /// Like `with_message`, but waits for no leader. Without the feature level, the message is left out.
-    pub(crate) fn with_message_if_supported(self, message: &str) -> Self {
-        if self.core.cluster_view().feature_level() < crate::machine::FEATURE_LEVEL_0_4 {
-            return self;
-        }
+    /// Returns a handle whose writes store `message` with their revisions.
+    pub(crate) fn with_message(&self, message: &str) -> Self {
         Self { core: Arc::new(self.core.with_message(message)), state: Arc::clone(&self.state) }
     }
 
@@ -365,7 +353,7 @@ impl Service {
 
     /// Whether a request that has done a part of its work could continue in another group.
     pub(crate) fn can_hand_over(&self) -> bool {
-        !self.core.is_default() && self.core.cluster_view().feature_level() >= crate::machine::FEATURE_LEVEL_0_4
+        !self.core.is_default()
     }
 
     /// Whether a request has failed because its namespace has moved, and can continue in the new group.

@@ -113,7 +113,10 @@ impl ServiceCluster {
                 },
             )
         };
-        let services = (1..=3).map(|id| (id, service(id))).collect();
+        let services: BTreeMap<u64, Service> = (1..=3).map(|id| (id, service(id))).collect();
+        for service in services.values() {
+            service.settings().raise_to_baseline_level().await.unwrap();
+        }
         Self { cluster, services, is_gate_closed, hubs, tasks }
     }
 

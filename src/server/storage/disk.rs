@@ -55,10 +55,9 @@ pub(crate) fn is_host_error(error: &io::Error) -> bool {
     Errno::from_io_error(error).is_some_and(|errno| HOST_ERRORS.contains(&errno))
 }
 
-/// Like `is_host_error`. `Fault` is a released type, and keeps only the error's description.
+/// Like `is_host_error`.
 pub(crate) fn is_host_fault(fault: &Fault) -> bool {
-    let Fault::Io { message, .. } = fault else { return false };
-    HOST_ERRORS.iter().any(|errno| *message == io::Error::from(*errno).to_string())
+    matches!(fault, Fault::Io { errno: Some(errno), .. } if HOST_ERRORS.contains(&Errno::from_raw_os_error(*errno)))
 }
 
 /// Fills `out` from file offset `at`. Returns the bytes read, which are fewer only at the end of the file.

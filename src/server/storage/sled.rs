@@ -141,7 +141,8 @@ fn wipe_dir(dir: &Path) -> Result<(), Fault> {
 fn sled_error_to_fault(context: &str, error: &::sled::Error) -> Fault {
     match error {
         ::sled::Error::Corruption { .. } => Fault::corrupt("the engine's file", error.to_string()),
-        _ => Fault::Io { context: context.into(), message: error.to_string() },
+        ::sled::Error::Io(error) => Fault::io(context, error),
+        _ => Fault::Io { context: context.into(), message: error.to_string(), errno: None },
     }
 }
 

@@ -7,7 +7,7 @@ use futures_util::{StreamExt, future, stream};
 use rustix::process::{Pid, Signal, kill_process};
 use std::collections::BTreeMap;
 use std::process::Stdio;
-use tenure::node::config::{Config, KEYS, Layers, etcd_flags};
+use tenure::node::config::{Config, KEYS, Layers, Settings, etcd_flags};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, BufReader};
 use tokio::process::Command;
 
@@ -35,7 +35,8 @@ fn to_flags(pairs: &[(&str, &str)]) -> Flags {
 }
 
 fn is_accepted(flags: &Flags) -> bool {
-    Config::from_layers(Layers { flags: flags.clone(), ..Layers::default() }).and_then(Config::check).is_ok()
+    let config = Config::from_layers(Layers { flags: flags.clone(), ..Layers::default() });
+    config.and_then(|config| Settings::from_config(&config)).is_ok()
 }
 
 /// Runs a member until it has answered the requests, stops it, and returns what went wrong.

@@ -12,7 +12,7 @@ use crate::model::limits::{
     AUTH_HASHES_PER_SOURCE_MAX, AUTH_HASHES_WAITING_MAX, IDEMPOTENCY_KEPT_MS, IDEMPOTENCY_RECORDS_MAX,
     NAMESPACE_WATCH_STREAMS_MAX, PROPOSAL_QUEUE_MAX, REVERT_BYTES_MAX, TOP_REQUESTS_MAX, WATCH_STREAMS_MAX,
 };
-use crate::model::{AuthRefusal, Failure, Outcome, Rejection, RejectionKind, Why};
+use crate::model::{AuthRefusal, Failure, Outcome, Rejection, Why};
 use crate::service::Service;
 
 /// Returns the verb of an operation that changes many keys in one revision, and what to do if they are too many.
@@ -48,7 +48,7 @@ pub(in crate::api) fn add_limit_details(mut problem: Problem, operation: Operati
 
 fn explain_rejection(problem: Problem, rejection: &Rejection, operation: Operation, service: &Service) -> Problem {
     match rejection {
-        _ if rejection.kind() == Some(RejectionKind::TooManyRequests) => {
+        Rejection::TooManyRequests(_) => {
             problem.with_hint(format!("slow down, or {}", format_raise_limit_hint(service, "requests")))
         }
         Rejection::QuotaExceeded { quota_bytes: limit } if operation == Operation::Restore => {

@@ -4,8 +4,7 @@ use super::status::{Applied, Code, classify_failure};
 use crate::api::body::Body;
 use crate::api::json::{Writer, pretty_print};
 use crate::api::relay::{Progress, Reroute};
-use crate::model::{Failure, Rejection, RejectionKind, Revision};
-use crate::schema::Violations;
+use crate::model::{Failure, Rejection, Revision};
 use crate::service::{Admission, Header};
 use hyper::header::{CONTENT_TYPE, HeaderName, HeaderValue, RETRY_AFTER, WWW_AUTHENTICATE, X_CONTENT_TYPE_OPTIONS};
 use hyper::{Response, StatusCode};
@@ -296,13 +295,6 @@ impl From<Failure> for Problem {
         let detail = match &failure {
             // Internal details belong in the log, not in the response.
             Failure::Fault(_) => "this member has failed".to_owned(),
-            // In these, `field` marks the kind of rejection. It is not a field of the request, so it is left out.
-            Failure::Rejected(rejection @ Rejection::Invalid { problem, .. })
-                if rejection.kind().is_some_and(|kind| kind != RejectionKind::FenceRequired) =>
-            {
-                Violations::from_rejection(rejection)
-                    .map_or_else(|| problem.clone(), |violations| violations.to_string())
-            }
             Failure::Rejected(_) | Failure::Unavailable { .. } => failure.to_string(),
         };
         let mut problem = Self::new(verdict.code, detail).with_applied(verdict.applied);

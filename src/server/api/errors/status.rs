@@ -2,8 +2,8 @@
 //! does not compile until it has a row here.
 
 use crate::api::json::Writer;
-use crate::model::{AuthRefusal, Failure, Need, Outcome, Rejection, RejectionKind, Why};
-use crate::schema::Violations;
+use crate::model::Violations;
+use crate::model::{AuthRefusal, Failure, Need, Outcome, Rejection, Why};
 
 /// Defines `Code`, and a list of all codes for the tests.
 macro_rules! codes {
@@ -451,30 +451,27 @@ fn classify_rejection(rejection: &Rejection, members: &mut Writer) -> Code {
         Rejection::WouldLoseQuorum { .. } => Code::WouldLoseQuorum,
         Rejection::NotAVoter(_) => Code::NotAVoter,
         Rejection::BadSnapshot(_) => Code::BadSnapshot,
-        Rejection::Invalid { field, problem: _ } => match rejection.kind() {
-            Some(RejectionKind::FenceRequired) => Code::FenceRequired,
-            Some(RejectionKind::GroupNotFound) => Code::GroupNotFound,
-            Some(RejectionKind::MemberHoldsReplica) => Code::MemberHoldsReplica,
-            Some(RejectionKind::MemoryFull | RejectionKind::TooLargeForMemory) => Code::MemoryFull,
-            Some(RejectionKind::MoveUndone) => Code::MoveUndone,
-            Some(RejectionKind::CannotDrain) => Code::CannotDrain,
-            Some(RejectionKind::NamespaceClosed | RejectionKind::SchemaUnchecked) => Code::ChangeInProgress,
-            Some(RejectionKind::SchemaViolation) => {
-                let Violations { listed, omitted } = Violations::from_rejection(rejection).unwrap_or_default();
-                members.write_raw_json("violations", serde_json::json!(listed).to_string().as_bytes());
-                if omitted > 0 {
-                    members.write_u64("more_violations", omitted as u64);
-                }
-                Code::SchemaViolation
+        Rejection::FenceRequired(_) => Code::FenceRequired,
+        Rejection::GroupNotFound(_) => Code::GroupNotFound,
+        Rejection::MemberHoldsReplica(_) => Code::MemberHoldsReplica,
+        Rejection::MemoryFull(_) | Rejection::TooLargeForMemory(_) => Code::MemoryFull,
+        Rejection::MoveUndone(_) => Code::MoveUndone,
+        Rejection::CannotDrain(_) => Code::CannotDrain,
+        Rejection::NamespaceClosed(_) | Rejection::SchemaUnchecked(_) => Code::ChangeInProgress,
+        Rejection::SchemaViolation(Violations { listed, omitted }) => {
+            members.write_raw_json("violations", serde_json::json!(listed).to_string().as_bytes());
+            if *omitted > 0 {
+                members.write_u64("more_violations", *omitted as u64);
             }
-            Some(RejectionKind::TooManyRequests) => Code::Throttled,
-            Some(RejectionKind::ValueLost) => Code::ValueLost,
-            Some(RejectionKind::InMaintenance) => Code::InMaintenance,
-            None => {
-                members.write_string("parameter", field);
-                Code::InvalidParameter
-            }
-        },
+            Code::SchemaViolation
+        }
+        Rejection::TooManyRequests(_) => Code::Throttled,
+        Rejection::ValueLost(_) => Code::ValueLost,
+        Rejection::InMaintenance { .. } => Code::InMaintenance,
+        Rejection::Invalid { field, .. } => {
+            members.write_string("parameter", field);
+            Code::InvalidParameter
+        }
     }
 }
 

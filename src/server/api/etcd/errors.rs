@@ -3,8 +3,7 @@
 
 use crate::api::headers::find_header;
 use crate::api::relay::Progress;
-use crate::model::{AuthRefusal, Failure, Outcome, Rejection, RejectionKind, Why};
-use crate::schema::Violations;
+use crate::model::{AuthRefusal, Failure, Outcome, Rejection, Why};
 use hyper::header::HeaderMap;
 use tonic::metadata::MetadataMap;
 use tonic::{Code, Status};
@@ -183,30 +182,23 @@ fn rejection_to_status(rejection: &Rejection) -> Status {
         Rejection::ChangeInProgress => UNHEALTHY,
         Rejection::StaleTerm { .. } => NO_LEADER,
         Rejection::IdempotencyTableFull => TOO_MANY_REQUESTS,
-        Rejection::Invalid { problem, .. } => match rejection.kind() {
-            Some(RejectionKind::TooManyRequests) => TOO_MANY_REQUESTS,
-            Some(RejectionKind::MemoryFull) => NO_SPACE,
-            Some(RejectionKind::TooLargeForMemory) => return Status::resource_exhausted(to_message(problem)),
-            Some(RejectionKind::ValueLost) => return Status::data_loss(to_message(problem)),
-            Some(RejectionKind::InMaintenance) => return Status::failed_precondition(to_message(problem)),
-            Some(RejectionKind::FenceRequired) => {
-                let advice = "write in a transaction that compares the create revision of the holder's key";
-                return Status::failed_precondition(format!("etcdserver: {problem}: {advice}"));
-            }
-            Some(RejectionKind::SchemaViolation) => {
-                let violations = Violations::from_rejection(rejection).unwrap_or_default();
-                return Status::invalid_argument(to_message(&violations.to_string()));
-            }
-            Some(
-                RejectionKind::GroupNotFound
-                | RejectionKind::NamespaceClosed
-                | RejectionKind::MemberHoldsReplica
-                | RejectionKind::MoveUndone
-                | RejectionKind::SchemaUnchecked
-                | RejectionKind::CannotDrain,
-            )
-            | None => return Status::invalid_argument(to_message(&rejection.to_string())),
-        },
+        Rejection::TooManyRequests(_) => TOO_MANY_REQUESTS,
+        Rejection::MemoryFull(_) => NO_SPACE,
+        Rejection::TooLargeForMemory(problem) => return Status::resource_exhausted(to_message(problem)),
+        Rejection::ValueLost(problem) => return Status::data_loss(to_message(problem)),
+        Rejection::InMaintenance { .. } => return Status::failed_precondition(to_message(&rejection.to_string())),
+        Rejection::FenceRequired(problem) => {
+            let advice = "write in a transaction that compares the create revision of the holder's key";
+            return Status::failed_precondition(format!("etcdserver: {problem}: {advice}"));
+        }
+        Rejection::Invalid { .. }
+        | Rejection::SchemaViolation(_)
+        | Rejection::GroupNotFound(_)
+        | Rejection::NamespaceClosed(_)
+        | Rejection::MemberHoldsReplica(_)
+        | Rejection::MoveUndone(_)
+        | Rejection::SchemaUnchecked(_)
+        | Rejection::CannotDrain(_) => return Status::invalid_argument(to_message(&rejection.to_string())),
         // No etcd request can cause these. Report them accurately anyway.
         Rejection::NotACounter { .. }
         | Rejection::Overflow { .. }

@@ -1,8 +1,7 @@
 //! What a request takes along when it follows its namespace to another group: the time it has used, and how far it got.
 //!
 //! Invariants: the header passes only between members, so it is removed from clients' requests and from their
-//! responses. Progress needs feature level 5, because an older member would start the request again from the beginning.
-//! This module must not know how a handler uses its progress.
+//! responses. This module must not know how a handler uses its progress.
 
 use crate::model::to_millis;
 use crate::service::Service;
@@ -55,7 +54,7 @@ impl Continuation {
         Self { elapsed_ms: to_millis(elapsed), progress }
     }
 
-    /// Reads what a request has brought along. An older member would relay a header that a client has made up.
+    /// Reads what a request has brought along.
     pub(in crate::api) fn from_request(headers: &HeaderMap, service: &Service) -> Self {
         headers.get(HEADER).filter(|_| service.can_hand_over()).and_then(Self::parse).unwrap_or_default()
     }

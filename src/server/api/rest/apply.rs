@@ -83,7 +83,7 @@ pub(crate) async fn undo(call: &mut Call) -> Outcome {
     let _memory = call.service.memory().admit_plan(&context, 0).await?;
     let planned = call.service.past().plan_undo(&context, revision, prefix).await?;
     if !call.parts.headers.contains_key(TENURE_MESSAGE) {
-        call.service = call.service.with_message(&context, &format!("Undo revision {revision}")).await?;
+        call.service = call.service.with_message(&format!("Undo revision {revision}"));
     }
     let mut json = Writer::with_capacity(256);
     json.begin_object();

@@ -252,10 +252,10 @@ fn was_skipped(result: &OpReply) -> bool {
     matches!(result, OpReply::Txn(TxnReply { succeeded: false, .. }))
 }
 
-/// Every 409 of an import names a line. This rejection has its key only at the start of its text.
+/// Every 409 of an import names a line.
 fn add_line_to_maintenance_error(problem: Problem, lines: &[u64], keys: &[Bytes]) -> Problem {
-    let is_named = |key: &Bytes| problem.detail().starts_with(&format!("{} is in ", String::from_utf8_lossy(key)));
-    match keys.iter().position(is_named).filter(|_| problem.code() == Code::InMaintenance) {
+    let Some(Failure::Rejected(Rejection::InMaintenance { key: refused })) = problem.cause() else { return problem };
+    match keys.iter().position(|key| String::from_utf8_lossy(key) == *refused) {
         Some(at) => problem.with_u64_field("line", lines[at]),
         None => problem,
     }

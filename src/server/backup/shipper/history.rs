@@ -8,7 +8,6 @@ use crate::backup::catalog::{Catalog, Image, Segment};
 use crate::backup::error::BackupError;
 use crate::backup::segment::HistoryDigest;
 use crate::backup::{rebuild, verify};
-use crate::machine::FEATURE_LEVEL_0_4;
 use crate::model::Caller;
 use crate::model::group::GroupCommand;
 use crate::model::log::{Command, Proposal};
@@ -170,10 +169,6 @@ impl GroupShipper {
         let mut reserved = None;
         while self.read_timeline() == work.timeline {
             let switch = async {
-                if self.cluster.reader().view().feature_level() < FEATURE_LEVEL_0_4 {
-                    let fix = "Upgrade all members, so that they can start a new timeline, or choose a new --backup-to";
-                    return Err(BackupError::Wanted(format!("{reason}. {fix}")));
-                }
                 // A retry reuses the number. Otherwise each failed proposal would leave an empty timeline behind.
                 if reserved.is_none() {
                     let to = work.timeline.reserve_next(&self.place, &reason).await?.number;

@@ -2,8 +2,8 @@
 //! allowed.
 
 use crate::machine::error::MachineError;
+use crate::machine::levels;
 use crate::machine::state::leases::owner_hash;
-use crate::machine::state::scalars::{AUTH_FEATURE_LEVEL, FEATURE_LEVEL_0_3, FEATURE_LEVEL_0_4, OWNERS_FEATURE_LEVEL};
 use crate::machine::writer::Machine;
 use crate::model::auth::qualified_names::format_deleted_owner;
 use crate::model::log::{AuthCommand, Reply};
@@ -12,12 +12,12 @@ use std::sync::Arc;
 
 fn required_level(command: &AuthCommand) -> u32 {
     match command {
-        AuthCommand::All { changes } => changes.iter().map(required_level).fold(OWNERS_FEATURE_LEVEL, u32::max),
-        AuthCommand::RecordLogin { .. } | AuthCommand::RequireRevision { .. } => FEATURE_LEVEL_0_3,
+        AuthCommand::All { changes } => changes.iter().map(required_level).fold(levels::NAMED_TOKENS, u32::max),
+        AuthCommand::RecordLogin { .. } | AuthCommand::RequireRevision { .. } => levels::LOGIN_RECORDS,
         AuthCommand::KeyCreate { .. } | AuthCommand::KeyDelete { .. } | AuthCommand::TokenEnd { .. } => {
-            OWNERS_FEATURE_LEVEL
+            levels::NAMED_TOKENS
         }
-        _ => AUTH_FEATURE_LEVEL,
+        _ => levels::USERS,
     }
 }
 
@@ -36,7 +36,7 @@ impl Machine {
         }
         let (before, sum_before) = (root.auth.clone(), root.sum);
         root.auth.apply_command(command, numbers, &mut root.sum).map_err(Rejection::from)?;
-        if numbers.feature_level >= FEATURE_LEVEL_0_4
+        if numbers.feature_level >= levels::BYTE_ALLOWANCES
             && let Err(refusal) = root.auth.require_within_allowance(&before, numbers.quota_bytes)
         {
             (root.auth, root.sum) = (before, sum_before);
@@ -56,7 +56,7 @@ impl Machine {
         for change in command.list_changes() {
             // Adding a user counts too: a user of the same name may have been deleted before this feature level.
             if let AuthCommand::UserAdd { name, .. } | AuthCommand::UserDelete { name } = change
-                && numbers.feature_level >= FEATURE_LEVEL_0_3
+                && numbers.feature_level >= levels::ORPHANED_LEASES
                 && before.user(name).is_some() != self.root.auth.user(name).is_some()
             {
                 self.orphan_user_leases(name);

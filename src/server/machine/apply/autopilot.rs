@@ -3,7 +3,7 @@
 //! Invariant: a step that changes a group is recorded in the same entry. It must not know why a step was chosen.
 
 use super::group_table::{add_group, remove_group, set_members};
-use crate::machine::state::scalars::FEATURE_LEVEL_0_5;
+use crate::machine::levels;
 use crate::model::Rejection;
 use crate::model::group::GroupTable;
 use crate::model::group::autopilot::{AutopilotCommand, AutopilotMode, AutopilotTable, GroupChange, RECENT_STEPS_MAX};
@@ -22,12 +22,12 @@ pub(super) fn apply_autopilot_command(
         }
         AutopilotCommand::Configure(patch) => {
             autopilot.settings = autopilot.settings.with_patch(patch)?;
-            autopilot.has_chosen_mode |= patch.mode.is_some() && feature_level >= FEATURE_LEVEL_0_5;
+            autopilot.has_chosen_mode |= patch.mode.is_some() && feature_level >= levels::AUTOPILOT_RECORDS;
         }
         AutopilotCommand::TurnOnUnlessChosen
         | AutopilotCommand::StartGuardedDrain { .. }
         | AutopilotCommand::AnnounceVoterChange(_)
-            if feature_level < FEATURE_LEVEL_0_5 =>
+            if feature_level < levels::AUTOPILOT_RECORDS =>
         {
             return Err(Rejection::upgrade_needed());
         }
@@ -85,7 +85,6 @@ fn change_group(table: &mut GroupTable, autopilot: &mut AutopilotTable, change: 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::machine::state::scalars::FEATURE_LEVEL_0_4;
     use crate::model::codec;
     use crate::model::group::autopilot::{AutopilotPatch, Departure};
     use AutopilotCommand::TurnOnUnlessChosen;
@@ -106,7 +105,7 @@ mod tests {
         ] {
             let mut table = GroupTable::default();
             for command in commands.clone() {
-                apply_autopilot_command(&mut table, command, FEATURE_LEVEL_0_5).unwrap();
+                apply_autopilot_command(&mut table, command, 6).unwrap();
                 table = codec::decode("the table", &codec::encode(&table).unwrap()).unwrap();
             }
             assert_eq!(table.autopilot_mode(), expected, "{commands:?}");
@@ -120,7 +119,7 @@ mod tests {
         let (forced, mut table) = (set(Some(Departure::Leaving)), GroupTable::default());
         let steps = [(&guarded, true), (&guarded, true), (&forced, false), (&guarded, false), (&set(None), false)];
         for (command, is_guarded) in steps.into_iter().chain([(&guarded, true), (&set(None), false)]) {
-            apply_autopilot_command(&mut table, command.clone(), FEATURE_LEVEL_0_5).unwrap();
+            apply_autopilot_command(&mut table, command.clone(), 6).unwrap();
             assert_eq!(table.autopilot.as_ref().unwrap().guarded_drains.contains(&7), is_guarded, "{command:?}");
         }
     }
@@ -128,8 +127,8 @@ mod tests {
     #[test]
     fn table_keeps_the_format_of_level_5_at_that_level() {
         let mut table = GroupTable::default();
-        apply_autopilot_command(&mut table, configure(Some(Off)), FEATURE_LEVEL_0_4).unwrap();
+        apply_autopilot_command(&mut table, configure(Some(Off)), 5).unwrap();
         assert_eq!(codec::encode(&table).unwrap()[0], 5);
-        assert!(apply_autopilot_command(&mut table, TurnOnUnlessChosen, FEATURE_LEVEL_0_4).is_err());
+        assert!(apply_autopilot_command(&mut table, TurnOnUnlessChosen, 5).is_err());
     }
 }

@@ -11,8 +11,8 @@ use super::group_table::{
     require_group, require_move, set_members,
 };
 use crate::machine::error::MachineError;
+use crate::machine::levels;
 use crate::machine::state::root::Root;
-use crate::machine::state::scalars::{FEATURE_LEVEL_0_3, FEATURE_LEVEL_0_4};
 use crate::machine::writer::Machine;
 use crate::model::Rejection;
 use crate::model::group::{GROUP_0, GroupCommand, GroupUpdate};
@@ -25,7 +25,7 @@ impl Machine {
         let Root { numbers, namespaces, sum, .. } = &mut self.root;
         let id = match command {
             GroupCommand::Follow(update) => return self.follow_cluster(&update),
-            _ if numbers.feature_level < FEATURE_LEVEL_0_3 => return Err(Rejection::upgrade_needed().into()),
+            _ if numbers.feature_level < levels::GROUPS => return Err(Rejection::upgrade_needed().into()),
             GroupCommand::Add { members } => namespaces.change_groups(sum, |table| add_group(table, members))?,
             GroupCommand::SetMembers { group, members } => namespaces.change_groups(sum, |table| {
                 table.stop_managing(group);
@@ -33,7 +33,7 @@ impl Machine {
             })?,
             GroupCommand::Enrol { group, member, replaces } => namespaces.change_groups(sum, |table| {
                 let replica = enrol(table, group, member, replaces)?;
-                if numbers.feature_level >= FEATURE_LEVEL_0_4 {
+                if numbers.feature_level >= levels::REPLICA_RESTARTS {
                     require_group(table, group)?.start_over_if_stuck(member);
                 }
                 Ok(replica)

@@ -29,14 +29,14 @@ pub(super) use schema::CoveredWrites;
 pub(crate) use validate::{validate_command, validate_within_limit};
 
 use crate::machine::error::MachineError;
+use crate::machine::levels;
 use crate::machine::read::authority::{Authorized, Authorizer};
 use crate::machine::state::cluster::NamespaceScope;
 use crate::machine::state::idempotency::{Lookup, ScopedRequest};
 use crate::machine::state::root::{Limits, QuotaRejection, Root};
-use crate::machine::state::scalars::FEATURE_LEVEL_MAX;
 use crate::machine::writer::{LeaseChange, Machine};
 use crate::model::log::{Batch, Command, NamespaceLimits, Outcome, Proposal, Reply};
-use crate::model::{Fault, LogPosition, Rejection, RejectionKind, Revision, RevisionEvents};
+use crate::model::{Fault, LogPosition, Rejection, Revision, RevisionEvents};
 use std::sync::Arc;
 use validate::reject_cluster_command;
 
@@ -129,7 +129,7 @@ impl Machine {
         };
         self.message = None;
         let check = self.schema_check.take();
-        if result.as_ref().is_err_and(|rejection| rejection.kind() == Some(RejectionKind::SchemaUnchecked)) {
+        if matches!(result, Err(Rejection::SchemaUnchecked(_))) {
             // The member tries again with the same idempotency key, so this outcome must not be stored.
             return Ok(Outcome::new(result));
         }
@@ -240,9 +240,10 @@ impl Machine {
     /// Raises the feature level, which never falls. A level that this release does not know is a fault, because this
     /// member cannot follow the log.
     fn raise_feature_level(&mut self, level: u32) -> Result<Reply, MachineError> {
-        if level > FEATURE_LEVEL_MAX {
+        if level > levels::MAX {
             return Err(Fault::Invariant(format!(
-                "the log asks for feature level {level}, this release knows {FEATURE_LEVEL_MAX}"
+                "the log asks for feature level {level}, this release knows {}",
+                levels::MAX
             ))
             .into());
         }

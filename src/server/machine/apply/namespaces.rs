@@ -3,8 +3,8 @@
 //! Invariant: a namespace begins without guests, whatever an earlier one of its name had.
 
 use crate::machine::error::MachineError;
+use crate::machine::levels;
 use crate::machine::state::root::Root;
-use crate::machine::state::scalars::{FEATURE_LEVEL_0_4, OWNERS_FEATURE_LEVEL};
 use crate::machine::writer::Machine;
 use crate::model::auth::guest::Guest;
 use crate::model::log::{NamespaceCommand, Reply};
@@ -26,7 +26,7 @@ impl Root {
 impl Machine {
     pub(super) fn apply_namespace_command(&mut self, command: &NamespaceCommand) -> Result<Reply, MachineError> {
         let root = &mut self.root;
-        if root.numbers.feature_level < OWNERS_FEATURE_LEVEL {
+        if root.numbers.feature_level < levels::NAMESPACES {
             let problem = "there are no namespaces until all members are of a release that knows them".to_owned();
             return Err(Rejection::invalid("feature_level", problem).into());
         }
@@ -44,7 +44,9 @@ impl Machine {
                 root.auth.remove_guests_if(|guest| guest.namespace == *name, &mut root.sum);
                 *id
             }
-            _ if root.numbers.feature_level < FEATURE_LEVEL_0_4 => return Err(Rejection::upgrade_needed().into()),
+            _ if root.numbers.feature_level < levels::COLORS_AND_GUESTS => {
+                return Err(Rejection::upgrade_needed().into());
+            }
             NamespaceCommand::SetColor { id, color } => {
                 root.require_namespace_name(*id)?;
                 root.namespaces.set_color(*id, *color, &mut root.sum);

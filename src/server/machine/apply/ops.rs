@@ -4,9 +4,9 @@ use super::patch::{self, PatchError};
 use super::txn_in_progress::OpenTxn;
 use super::write::KeyWrite;
 use crate::machine::error::MachineError;
+use crate::machine::levels;
 use crate::machine::read::authority::Authorized;
 use crate::machine::state::index::KeyRecord;
-use crate::machine::state::scalars::FEATURE_LEVEL_0_3;
 use crate::model::key::REVISION_KEY;
 use crate::model::limits::REVISION_JUMP_MAX;
 use crate::model::log::{Op, OpReply};
@@ -48,7 +48,7 @@ impl OpenTxn<'_> {
     /// Moves this transaction ahead to the revision that `value` names, unless it has written something already.
     fn jump_to_revision(&mut self, value: &[u8]) -> Result<(), Rejection> {
         let numbers = &mut self.machine.root.numbers;
-        let can_jump = numbers.feature_level >= FEATURE_LEVEL_0_3 && self.superseded.is_empty();
+        let can_jump = numbers.feature_level >= levels::REVISION_JUMPS && self.superseded.is_empty();
         let wanted = str::from_utf8(value).ok().and_then(|text| text.parse().ok());
         let Some(wanted) = wanted.filter(|wanted| can_jump && *wanted > self.main) else { return Ok(()) };
         if wanted > REVISION_JUMP_MAX {

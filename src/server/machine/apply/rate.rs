@@ -9,7 +9,7 @@
 use super::txn_in_progress::OpenTxn;
 use super::write::KeyWrite;
 use crate::machine::error::MachineError;
-use crate::machine::state::scalars::FEATURE_LEVEL_0_3;
+use crate::machine::levels;
 use crate::model::log::OpReply;
 use crate::model::{LeaseChoice, LeaseId, Rate, limits};
 use bytes::Bytes;
@@ -84,7 +84,7 @@ impl OpenTxn<'_> {
         // Any other value under this key counts as a full bucket.
         let stored = std::str::from_utf8(&stored).unwrap_or_default();
         let now_ns = self.machine.root.numbers.now_ms.saturating_mul(NS_PER_MS);
-        let stores_rate = self.machine.root.numbers.feature_level >= FEATURE_LEVEL_0_3;
+        let stores_rate = self.machine.root.numbers.feature_level >= levels::STORED_RATES;
         let full_at_ns =
             if stores_rate { compute_bucket_full_time(rate, stored, now_ns) } else { stored.parse().unwrap_or(0) };
         let verdict = try_take_permits(full_at_ns, now_ns, rate, cost);

@@ -5,13 +5,14 @@
 //! with different validators still agree.
 
 use super::txn_in_progress::OpenTxn;
+use crate::machine::levels;
 use crate::machine::state::hash::{ItemHasher, ItemKind};
 use crate::machine::state::index::Direction;
 use crate::machine::state::root::Root;
-use crate::machine::state::scalars::{FEATURE_LEVEL_0_4, Numbers};
+use crate::machine::state::scalars::Numbers;
 use crate::model::key::rules::Scope;
 use crate::model::log::SchemaCheck;
-use crate::model::{KeyRange, Rejection, RejectionKind};
+use crate::model::{KeyRange, Rejection};
 use crate::storage::record::{Record, RecordKind};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -44,8 +45,7 @@ impl CoveredWrites {
 }
 
 fn unchecked_error() -> Rejection {
-    RejectionKind::SchemaUnchecked
-        .with_problem("the keys under a schema have changed since the write was checked".to_owned())
+    Rejection::SchemaUnchecked("the keys under a schema have changed since the write was checked".to_owned())
 }
 
 impl OpenTxn<'_> {
@@ -53,7 +53,7 @@ impl OpenTxn<'_> {
     pub(super) fn require_schema_check(&mut self) -> Result<(), Rejection> {
         let Numbers { revision, compacted, now_ms, feature_level, .. } = self.numbers_before();
         let root = &self.machine.root;
-        if feature_level < FEATURE_LEVEL_0_4 || self.machine.is_dry_run || root.list_scopes().is_empty() {
+        if feature_level < levels::RULES || self.machine.is_dry_run || root.list_scopes().is_empty() {
             return Ok(());
         }
         let covered = CoveredWrites::find(root, self.list_records());

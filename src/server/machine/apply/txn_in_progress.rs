@@ -4,6 +4,7 @@
 //! Reads see the transaction's own writes. All writes share one revision, and each has its own sub-revision.
 
 use crate::machine::error::MachineError;
+use crate::machine::levels;
 use crate::machine::read::authority::{Authorized, AuthorizedOp};
 use crate::machine::read::{ReadSource, build_event};
 use crate::machine::state::hash::HashSum;
@@ -11,7 +12,7 @@ use crate::machine::state::index::{History, KeyRecord, VersionRef};
 use crate::machine::state::leases::{AttachedKeys, Leases};
 use crate::machine::state::messages;
 use crate::machine::state::root::Root;
-use crate::machine::state::scalars::{Numbers, OWNERS_FEATURE_LEVEL};
+use crate::machine::state::scalars::Numbers;
 use crate::machine::writer::Machine;
 use crate::model::failure::TooMany;
 use crate::model::key::rules::is_rule_key;
@@ -107,7 +108,7 @@ impl<'m> OpenTxn<'m> {
     /// Returns the time and author to record with this transaction's writes.
     pub(super) fn build_stamp(&self) -> Stamp {
         let numbers = self.machine.root.numbers;
-        if numbers.feature_level < OWNERS_FEATURE_LEVEL {
+        if numbers.feature_level < levels::AUTHORS {
             return Stamp::default();
         }
         Stamp { at_ms: numbers.now_ms, author: self.machine.author.clone() }
@@ -214,7 +215,7 @@ impl<'m> OpenTxn<'m> {
             machine.root.messages.insert(self.main, message, &mut machine.root.sum);
         }
         let Numbers { now_ms, feature_level, .. } = machine.root.numbers;
-        let by_size = feature_level >= OWNERS_FEATURE_LEVEL;
+        let by_size = feature_level >= levels::TIMELINE_BY_SIZE;
         machine.root.timeline.record_revision(self.main, now_ms, history_bytes, by_size);
         machine.dead_versions.extend(self.dead_versions);
         let records = &machine.pending_records[self.first_pending..];

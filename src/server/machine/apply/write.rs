@@ -2,12 +2,13 @@
 
 use super::txn_in_progress::{OpenTxn, SupersededVersion};
 use crate::machine::error::MachineError;
+use crate::machine::levels;
 use crate::machine::read::iter_live_keys;
 use crate::machine::state::index::{Direction, Head, History, KeyRecord, ValueSlot};
-use crate::machine::state::scalars::{FEATURE_LEVEL_0_7, logical_bytes};
+use crate::machine::state::scalars::logical_bytes;
 use crate::machine::state::{hash, leases};
 use crate::model::key::services::to_maintenance_key;
-use crate::model::{DeleteReason, KeyRange, KeyValue, LeaseChoice, LeaseId, Rejection, RejectionKind};
+use crate::model::{DeleteReason, KeyRange, KeyValue, LeaseChoice, LeaseId, Rejection};
 use crate::storage::record::{Record, RecordKind};
 use bytes::Bytes;
 use std::sync::Arc;
@@ -43,12 +44,12 @@ impl OpenTxn<'_> {
     fn reject_if_in_maintenance(&self, key: &[u8]) -> Result<(), Rejection> {
         let Some(maintenance_key) = to_maintenance_key(key) else { return Ok(()) };
         let root = &self.machine.root;
-        if root.numbers.feature_level < FEATURE_LEVEL_0_7
+        if root.numbers.feature_level < levels::MAINTENANCE
             || !root.index.get(&maintenance_key).is_some_and(|found| found.head.is_live())
         {
             return Ok(());
         }
-        Err(RejectionKind::InMaintenance.with_problem(format!("{} is in maintenance", String::from_utf8_lossy(key))))
+        Err(Rejection::InMaintenance { key: String::from_utf8_lossy(key).into_owned() })
     }
 
     pub(super) fn write_key(&mut self, write: KeyWrite<'_>) -> Result<WriteResult, MachineError> {

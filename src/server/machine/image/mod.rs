@@ -14,13 +14,14 @@ pub(super) mod restore;
 
 pub(crate) use file::BlockCopies;
 
+use crate::machine::levels;
 use crate::machine::state::auth::PortableAuth;
 use crate::machine::state::idempotency;
 #[cfg(feature = "planted-bugs")]
 use crate::machine::state::leases;
 use crate::machine::state::leases::{Lease, label_bytes};
 use crate::machine::state::root::{Limits, Root};
-use crate::machine::state::scalars::{FEATURE_LEVEL_0_5, Numbers};
+use crate::machine::state::scalars::Numbers;
 use crate::machine::state::timeline::Timeline;
 use crate::machine::writer::Machine;
 use crate::model::group::GroupTable;
@@ -301,7 +302,7 @@ impl Image {
     /// Fails while a record may yet be found: the files that this image would replace may have its last copy.
     fn list_lost_records(&self) -> Result<LostRecords, Fault> {
         let missing: LostRecords = self.root.list_missing_records().into_iter().collect();
-        let can_outline = self.root.numbers.feature_level >= FEATURE_LEVEL_0_5;
+        let can_outline = self.root.numbers.feature_level >= levels::OUTLINED_SNAPSHOTS;
         let is_settled = missing.values().all(|missing| missing.search == Search::Lost && can_outline);
         if is_settled && self.block_store().count_damaged_blocks() == 0 {
             return Ok(missing);

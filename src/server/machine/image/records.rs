@@ -5,9 +5,10 @@
 
 use super::outline::{KEYS_PER_YIELD, LostRecords};
 use super::{BLOCK_BYTES, RECORDS};
+use crate::machine::levels;
 use crate::machine::state::index::Direction;
 use crate::machine::state::root::Root;
-use crate::machine::state::scalars::{FEATURE_LEVEL_0_5, Numbers};
+use crate::machine::state::scalars::Numbers;
 use crate::model::{Fault, KeyRange, limits};
 use crate::storage::blocks::{
     BlockExport, CopiedSpan, EncodedBlock, LargeBlock, WalkedBlock, WalkedContent, next_place,
@@ -57,7 +58,7 @@ pub(super) fn write_records(
                 next = next_place(block.last);
                 let kept = if block.first.0 > compacted { None } else { retained.find_in(&block)? };
                 if kept.is_none_or(|kept| !kept.is_empty()) {
-                    let span = (feature_level >= FEATURE_LEVEL_0_5).then_some((block.first, block.last));
+                    let span = (feature_level >= levels::OUTLINED_SNAPSHOTS).then_some((block.first, block.last));
                     let records = kept.map_or(block.records.into(), |kept| kept.len() as u64);
                     let (file, slot) = export.refer_to(block)?;
                     out.add_reference(Extent::new(file, slot, kept.map(<[Place]>::to_vec), span), records)?;

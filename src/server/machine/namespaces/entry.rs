@@ -7,9 +7,9 @@
 //! member only if it is a disk error, or if it occurs in `default`, whose store records the cluster's state.
 
 use super::{Machines, TermStart};
+use crate::machine::levels;
 use crate::machine::state::cluster::NamespaceScope;
 use crate::machine::state::root::Root;
-use crate::machine::state::scalars::FEATURE_LEVEL_0_5;
 use crate::machine::writer::{LeaseChange, Machine, require_increasing_index};
 use crate::model::group::{GroupCommand, GroupTable};
 use crate::model::log::{Batch, Command, NamespaceCommand, Outcome, Proposal, Reply};
@@ -38,7 +38,7 @@ impl Changes {
 
 /// The result of one log entry.
 #[derive(Debug, Default)]
-pub(crate) struct EntryResult {
+pub struct EntryResult {
     /// One outcome per proposal, in order.
     pub(crate) outcomes: Vec<Outcome>,
     /// The changes in each namespace that the entry touched, ordered by id.
@@ -117,7 +117,7 @@ impl Machines {
     ///
     /// # Errors
     /// Only faults. A rejected proposal is reported in its outcome.
-    pub(crate) fn apply_batch(&mut self, at: LogPosition, batch: &Batch) -> Result<EntryResult, Fault> {
+    pub fn apply_batch(&mut self, at: LogPosition, batch: &Batch) -> Result<EntryResult, Fault> {
         let applied = self.apply_to_stores(at, batch)?;
         // `default` may have been reattached while the entry was interrupted.
         if self.missed_terms.is_empty() {
@@ -271,7 +271,7 @@ impl Machines {
                     .map(|()| rejected_outcome(Rejection::NamespaceStopped));
             }
         };
-        if namespace != DEFAULT_ID && self.cluster.feature_level >= FEATURE_LEVEL_0_5 {
+        if namespace != DEFAULT_ID && self.cluster.feature_level >= levels::PLACEMENT_IN_OUTCOMES {
             outcome.placement_version = store.machine.root.numbers.placement_version;
         }
         if modifies_cluster_state(&proposal.command) {

@@ -31,9 +31,9 @@ use super::read::Reader;
 use super::state::cluster::ClusterState;
 use super::state::hash::{ItemHasher, ItemKind};
 use super::state::root::Root;
-use super::state::scalars::FEATURE_LEVEL_0_3;
 use super::trim::{TrimCandidates, Trimmed};
 use super::writer::{Machine, Options};
+use crate::machine::levels;
 use crate::model::log::{LeasePolicy, NamespaceLimits};
 use crate::model::namespace::DEFAULT_ID;
 use crate::model::{Fault, LogPosition, NamespaceId, Revision};
@@ -297,7 +297,7 @@ impl Machines {
 
     /// Keeps namespaces that are created from now on from using revisions up to this one.
     fn raise_revision_floor(&mut self, highest: Revision) {
-        if self.cluster.feature_level >= FEATURE_LEVEL_0_3 {
+        if self.cluster.feature_level >= levels::REVISION_FLOOR {
             self.update_store(DEFAULT_ID, |Machine { root, .. }| {
                 root.namespaces.raise_revision_floor(highest, &mut root.sum)
             });

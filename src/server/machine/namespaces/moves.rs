@@ -6,7 +6,7 @@
 
 use super::entry::{Entry, rejected_outcome};
 use super::{EntryResult, Machines, default_detached_error};
-use crate::machine::state::scalars::FEATURE_LEVEL_0_4;
+use crate::machine::levels;
 use crate::machine::writer::{LeaseChange, Machine};
 use crate::model::group::moves::{Move, MoveId};
 use crate::model::group::{GROUP_0, GroupTable};
@@ -34,7 +34,7 @@ impl Machines {
     /// namespace out of a group raises the table's version.
     pub(super) fn find_placement_version(&self) -> Option<u64> {
         let table = self.cluster.namespaces.groups();
-        (self.cluster.feature_level >= FEATURE_LEVEL_0_4).then(|| table.last_version.max(table.copied_version))
+        (self.cluster.feature_level >= levels::PLACEMENT_VERSIONS).then(|| table.last_version.max(table.copied_version))
     }
 
     /// Adds the only store of `image` as a closed copy of a namespace.

@@ -5,10 +5,10 @@
 //! that it needs. They are checked against the tables as they are at that moment, so no right outlives its revocation.
 
 use super::rights::{NarrowRight, UserRights};
+use crate::machine::levels;
 use crate::machine::state::auth::{AuthState, User};
 use crate::machine::state::cluster::{ClusterState, NamespaceScope};
 use crate::machine::state::root::Root;
-use crate::machine::state::scalars::{FEATURE_LEVEL_0_3, FEATURE_LEVEL_0_5, OWNERS_FEATURE_LEVEL};
 use crate::model::auth::qualified_names::{SEPARATOR, add_account_revision, qualify_name};
 use crate::model::log::{AuthCommand, Command, Op, SchemaCheck, Txn};
 use crate::model::namespace::{DEFAULT_ID, DEFAULT_NAME};
@@ -287,7 +287,7 @@ impl<'a> Authorizer<'a> {
             Caller::User { name, .. } => {
                 cluster.auth.find_guest(name, here).map(|guest| guest.roles.clone()).unwrap_or_default()
             }
-            Caller::External { roles, .. } if cluster.feature_level >= FEATURE_LEVEL_0_3 => {
+            Caller::External { roles, .. } if cluster.feature_level >= levels::VISITORS => {
                 let roles = roles.iter().filter_map(|role| role.strip_suffix(&**here)?.strip_suffix(SEPARATOR));
                 roles.map(str::to_owned).collect()
             }
@@ -307,13 +307,13 @@ impl<'a> Authorizer<'a> {
 
     /// Returns the name to record as the owner of the caller's leases and the author of its writes.
     pub(crate) fn resolve_author_name(self, caller: &Caller) -> Option<Arc<str>> {
-        if self.own.numbers.feature_level < OWNERS_FEATURE_LEVEL || !self.is_auth_enabled() {
+        if self.own.numbers.feature_level < levels::AUTHORS || !self.is_auth_enabled() {
             return None;
         }
         if let Some(account) = self.find_own_account(caller) {
             return self.own.auth.shared_user_name(account.name);
         }
-        let is_visitor = self.scope.is_some() && self.own.numbers.feature_level >= FEATURE_LEVEL_0_3;
+        let is_visitor = self.scope.is_some() && self.own.numbers.feature_level >= levels::VISITORS;
         caller.name().map(|name| if is_visitor { self.name_visitor(caller, name).into() } else { name.into() })
     }
 
@@ -321,7 +321,7 @@ impl<'a> Authorizer<'a> {
     /// leases there, because they may be in another Raft group. So the name says which account is meant.
     fn name_visitor(self, caller: &Caller, name: &str) -> String {
         let qualified = qualify_name(name, DEFAULT_NAME);
-        if self.own.numbers.feature_level < FEATURE_LEVEL_0_5 {
+        if self.own.numbers.feature_level < levels::VISITOR_REVISIONS {
             return qualified;
         }
         add_account_revision(&qualified, self.find_creation_revision(caller))

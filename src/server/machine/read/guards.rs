@@ -4,8 +4,8 @@
 //! start of the key, not with the number of all guards. This module must not know fences.
 
 use super::{ReadSource, View};
+use crate::machine::levels;
 use crate::machine::state::index::{Direction, KeyRecord};
-use crate::machine::state::scalars::FEATURE_LEVEL_0_3;
 use crate::model::guard::GUARD_PREFIX;
 use crate::model::key::HIDDEN_END;
 use crate::model::{Fault, Guard, HIDDEN_PREFIX, KeyRange};
@@ -17,7 +17,7 @@ const GUARDS_END: Bytes = Bytes::from_static(b"_tenure/guards0");
 impl<'a> ReadSource<'a> {
     pub(crate) fn has_guards(&self) -> bool {
         let all = KeyRange { start: GUARDS_START, end: Some(GUARDS_END) };
-        self.root.numbers.feature_level >= FEATURE_LEVEL_0_3
+        self.root.numbers.feature_level >= levels::GUARDS
             && self.iter_guard_keys(&all, Direction::Forward).next().is_some()
     }
 

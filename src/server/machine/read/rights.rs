@@ -4,10 +4,10 @@
 //! another user's claim. This module must not know how the user was authenticated.
 
 use super::iter_live_keys;
+use crate::machine::levels;
 use crate::machine::state::auth::User;
 use crate::machine::state::index::Direction;
 use crate::machine::state::root::Root;
-use crate::machine::state::scalars::{FEATURE_LEVEL_0_3, FEATURE_LEVEL_0_4, FEATURE_LEVEL_0_7};
 use crate::model::auth::qualified_names::is_same_owner;
 use crate::model::guard::GUARD_PREFIX;
 use crate::model::key::REVISION_KEY;
@@ -45,11 +45,12 @@ pub(super) struct UserRights<'a> {
 impl UserRights<'_> {
     pub(super) fn allows(&self, need: &Need, narrow_right: Option<NarrowRight<'_>>) -> bool {
         self.has_right(need)
-            || narrow_right.is_some_and(|right| self.has_feature_level_4() && self.has_narrow_right(need, right))
+            || narrow_right
+                .is_some_and(|right| self.has_level(levels::NARROW_RIGHTS) && self.has_narrow_right(need, right))
     }
 
-    fn has_feature_level_4(&self) -> bool {
-        self.root.numbers.feature_level >= FEATURE_LEVEL_0_3
+    fn has_level(&self, level: u32) -> bool {
+        self.root.numbers.feature_level >= level
     }
 
     fn has_right(&self, need: &Need) -> bool {
@@ -59,7 +60,7 @@ impl UserRights<'_> {
         }
         // A right to an instance covers the keys that say why it is absent.
         let find_instances =
-            |range: &KeyRange| to_instance_range(range).filter(|_| root.numbers.feature_level >= FEATURE_LEVEL_0_7);
+            |range: &KeyRange| to_instance_range(range).filter(|_| root.numbers.feature_level >= levels::MAINTENANCE);
         let reads = |range: &KeyRange| {
             root.auth.can_read(user, range)
                 || self.can_take_claims(range)
@@ -84,7 +85,7 @@ impl UserRights<'_> {
                         && self.list_ruled_ranges(range).iter().any(|ruled| self.can_read_ruled(ruled))
             }
             // Writing this key raises the revision permanently. A rule for `_tenure/` is meant for locks, not for that.
-            Need::Write(range) if range.start == REVISION_KEY && self.has_feature_level_4() => {
+            Need::Write(range) if range.start == REVISION_KEY && self.has_level(levels::REVISION_JUMPS) => {
                 writes(range) && root.auth.can_write_all_keys(user)
             }
             // A guard decides who may write below its prefix, so only those who may write there can change it.
@@ -108,7 +109,7 @@ impl UserRights<'_> {
 
     /// Returns the prefixes whose guards a write to `range` can create, change or remove.
     fn list_guarded_prefixes(&self, range: &KeyRange) -> Vec<KeyRange> {
-        if !range.start.starts_with(HIDDEN_PREFIX) || !self.has_feature_level_4() {
+        if !range.start.starts_with(HIDDEN_PREFIX) || !self.has_level(levels::GUARDS) {
             return Vec::new();
         }
         let to_prefix = |key: &Bytes| Some(KeyRange::prefix(key.strip_prefix(GUARD_PREFIX.as_bytes())?.to_vec()));
@@ -122,7 +123,7 @@ impl UserRights<'_> {
 
     /// Returns the instances whose maintenance a write to `range` can start or end.
     fn list_maintained_instances(&self, range: &KeyRange) -> Vec<KeyRange> {
-        if !range.start.starts_with(HIDDEN_PREFIX) || self.root.numbers.feature_level < FEATURE_LEVEL_0_7 {
+        if !range.start.starts_with(HIDDEN_PREFIX) || self.root.numbers.feature_level < levels::MAINTENANCE {
             return Vec::new();
         }
         let maintenance = KeyRange::prefix(MAINTENANCE_PREFIX);
@@ -136,7 +137,7 @@ impl UserRights<'_> {
 
     /// Returns the keys that the schemas and secret marks in `range` are about.
     fn list_ruled_ranges(&self, range: &KeyRange) -> Vec<KeyRange> {
-        if !range.start.starts_with(HIDDEN_PREFIX) || self.root.numbers.feature_level < FEATURE_LEVEL_0_4 {
+        if !range.start.starts_with(HIDDEN_PREFIX) || self.root.numbers.feature_level < levels::RULES {
             return Vec::new();
         }
         if let Some(key) = range.single_key() {
@@ -168,7 +169,7 @@ impl UserRights<'_> {
     }
 
     fn can_take_claims(&self, range: &KeyRange) -> bool {
-        self.has_feature_level_4() && self.root.auth.can_take_claims(&self.user, range)
+        self.has_level(levels::NARROW_RIGHTS) && self.root.auth.can_take_claims(&self.user, range)
     }
 
     fn owns_lease(&self, id: LeaseId) -> bool {

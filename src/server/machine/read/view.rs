@@ -5,11 +5,11 @@
 
 use super::authority::{Authorized, Authorizer, NeedsRights};
 use super::{ReadSource, current_key_value, record_to_key_value};
+use crate::machine::levels;
 use crate::machine::state::auth::{NamedToken, User};
 use crate::machine::state::cluster::{ClusterState, NamespaceScope};
 use crate::machine::state::leases::Lease;
 use crate::machine::state::root::{PublishedRoot, Root};
-use crate::machine::state::scalars::OWNERS_FEATURE_LEVEL;
 use crate::model::auth::qualified_names::Author;
 use crate::model::backup_periods::Layout;
 use crate::model::event::PrevRef;
@@ -654,7 +654,7 @@ impl View {
     /// Returns the built-in role of this name, unless a user-defined role already had the name.
     #[must_use]
     pub fn builtin_role(&self, name: &str) -> Option<BuiltinRole> {
-        self.root.auth.builtin_role(name).filter(|_| self.feature_level() >= OWNERS_FEATURE_LEVEL)
+        self.root.auth.builtin_role(name).filter(|_| self.feature_level() >= levels::BUILTIN_ROLES)
     }
 
     /// Estimates the memory that the reply to a range takes. It is 0 if the caller may not read the range.

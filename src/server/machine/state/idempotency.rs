@@ -9,7 +9,8 @@
 //! batched.
 
 use super::hash::{HashSum, ItemHasher, ItemKind};
-use super::scalars::{FEATURE_LEVEL_0_4, Numbers};
+use super::scalars::Numbers;
+use crate::machine::levels;
 use crate::model::log::{Reply, TxnReply};
 use crate::model::{Caller, Fault, Idempotency, Rejection, Revision, codec, limits};
 use crate::storage::mutant::PlantedBug;
@@ -124,7 +125,7 @@ impl Table {
 
     pub(crate) fn is_full(&self, Numbers { feature_level, quota_bytes, .. }: Numbers) -> bool {
         let bytes_max = quota_bytes.saturating_add(limits::IDEMPOTENCY_OVERDRAFT_BYTES);
-        self.records.len() >= self.max_records || (feature_level >= FEATURE_LEVEL_0_4 && self.bytes >= bytes_max)
+        self.records.len() >= self.max_records || (feature_level >= levels::BYTE_ALLOWANCES && self.bytes >= bytes_max)
     }
 
     /// Excludes the jump in log time from the records' clock if `term` is new. Call it before each batch's proposals,

@@ -17,5 +17,3 @@ pub(super) mod rules;
 pub(super) mod scalars;
 pub(super) mod timeline;
 pub(super) mod values;
-
-pub use scalars::{AUTH_FEATURE_LEVEL, OWNERS_FEATURE_LEVEL};

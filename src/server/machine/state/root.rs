@@ -15,6 +15,7 @@ use super::rules::{RuleIndex, SecretPattern, WriterQueue, find_covering_scopes};
 use super::scalars::Numbers;
 use super::timeline::Timeline;
 use super::values::ValueCache;
+use crate::machine::levels;
 use crate::model::key::rules::Scope;
 use crate::model::log::NamespaceLimits;
 use crate::model::{LogPosition, Revision, limits};
@@ -113,7 +114,7 @@ impl Root {
                 revision: 1,
                 compacted: 0,
                 now_ms: 0,
-                feature_level: 1,
+                feature_level: levels::INITIAL,
                 quota_bytes,
                 live_bytes: 0,
                 placement_version: 0,

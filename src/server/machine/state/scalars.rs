@@ -1,28 +1,8 @@
-//! The state's scalar values, the feature levels, and how sizes count against the quota.
+//! The state's scalar values, and how sizes count against the quota.
 
 use crate::model::codec::Since;
 use crate::model::{Revision, limits};
 use serde::{Deserialize, Serialize};
-
-/// The highest feature level that this release supports.
-pub(crate) const FEATURE_LEVEL_MAX: u32 = FEATURE_LEVEL_0_8;
-/// From this level on every member knows users, roles and tokens.
-pub const AUTH_FEATURE_LEVEL: u32 = 2;
-/// From this level on leases belong to the user they were granted to, values have a size limit, and there are named
-/// tokens, built-in roles, and atomic groups of user and role changes.
-pub const OWNERS_FEATURE_LEVEL: u32 = 3;
-/// The level of release 0.3. docs/internals/formats.md lists what it changes.
-pub(crate) const FEATURE_LEVEL_0_3: u32 = 4;
-/// The level of release 0.4.
-pub(crate) const FEATURE_LEVEL_0_4: u32 = 5;
-/// The level of release 0.5.
-pub(crate) const FEATURE_LEVEL_0_5: u32 = 6;
-/// The level of release 0.6.
-pub(crate) const FEATURE_LEVEL_0_6: u32 = 7;
-/// The level of release 0.7.
-pub(crate) const FEATURE_LEVEL_0_7: u32 = 8;
-/// The level of release 0.8.
-pub(crate) const FEATURE_LEVEL_0_8: u32 = 9;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Numbers {

@@ -50,7 +50,7 @@ impl Timeline {
     }
 
     /// Records that `revision` superseded `bytes`. `by_size` also caps the size of a bucket, which applies from
-    /// `OWNERS_FEATURE_LEVEL` on.
+    /// `levels::TIMELINE_BY_SIZE` on.
     pub(crate) fn record_revision(&mut self, revision: Revision, now_ms: u64, bytes: u64, by_size: bool) {
         self.bytes += bytes;
         let bytes_max = self.bucket_bytes_max(by_size);

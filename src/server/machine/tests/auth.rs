@@ -1,7 +1,7 @@
 //! Tests users, roles and tokens in the machine: etcd's rules, random commands against a naive model, and images.
 
 use super::support::{Rig, put_op, put_op_with_lease, restore_machine};
-use crate::machine::{AUTH_FEATURE_LEVEL, NeedsRights, OWNERS_FEATURE_LEVEL, View};
+use crate::machine::{NeedsRights, View};
 use crate::model::log::{AuthCommand, Batch, Command, Op, Proposal, Reply, Txn};
 use crate::model::{
     Access, AuthRefusal, Caller, Compare, CompareOp, CompareTarget, KeyRange, LeaseChoice, LogPosition, Need,
@@ -13,7 +13,7 @@ use tenure_test_support::settings::short_or_long;
 
 fn new_auth_rig() -> Rig {
     let mut rig = Rig::new();
-    rig.apply_command(Command::RaiseFeatureLevel { level: AUTH_FEATURE_LEVEL }).unwrap();
+    rig.apply_command(Command::RaiseFeatureLevel { level: 2 }).unwrap();
     rig
 }
 
@@ -120,7 +120,7 @@ fn auth_requires_a_root_user_that_cannot_be_removed() {
 /// Like `new_rig_with_users`, but at the feature level that has named tokens.
 fn new_rig_with_named_tokens() -> Rig {
     let mut rig = new_rig_with_users();
-    apply_as(&mut rig, &Caller::System, Command::RaiseFeatureLevel { level: OWNERS_FEATURE_LEVEL }).unwrap();
+    apply_as(&mut rig, &Caller::System, Command::RaiseFeatureLevel { level: 3 }).unwrap();
     rig
 }
 
@@ -196,7 +196,7 @@ fn user_defined_role_shadows_the_builtin_role_of_its_name() {
     let mut rig = new_rig_with_users();
     assert_eq!(change_auth(&mut rig, grant_role("ann", "backup")), Err(AuthRefusal::RoleNotFound("backup".into())));
     change_auth(&mut rig, AuthCommand::RoleAdd { name: "reader".into() }).unwrap();
-    apply_as(&mut rig, &Caller::System, Command::RaiseFeatureLevel { level: OWNERS_FEATURE_LEVEL }).unwrap();
+    apply_as(&mut rig, &Caller::System, Command::RaiseFeatureLevel { level: 3 }).unwrap();
     change_auth(&mut rig, grant_role("ann", "reader")).unwrap();
     let all = Need::Read(KeyRange::all());
     assert!(current_view(&rig).require_access(&user_caller("ann"), &all).is_err(), "theirs allows nothing");

@@ -6,7 +6,7 @@
 
 use super::generate::TestRng;
 use super::support::{anonymous_proposal, get_op, image_blocks};
-use crate::machine::{FEATURE_LEVEL_MAX, Machine, Options};
+use crate::machine::{Machine, Options};
 use crate::model::log::{Batch, Command, Op, Txn};
 use crate::model::{Caller, Fault, KeyRange, LeaseChoice, LogPosition, PutOp, RangeOp, Revert, Reverted, limits};
 use crate::storage::blocks::{BlockOptions, BlockStore};
@@ -77,7 +77,7 @@ fn encode_put_batches_of_size(size: u64, keys: impl Iterator<Item = u64>, fill: 
                 anonymous_proposal(Command::Txn(Txn { success: vec![put], ..Txn::default() }))
             })
             .collect();
-        Some(Batch { proposed_at_ms: 1, wall_ms: 1, proposals }.encode(FEATURE_LEVEL_MAX).unwrap())
+        Some(Batch { proposed_at_ms: 1, wall_ms: 1, proposals }.encode().unwrap())
     })
 }
 
@@ -197,7 +197,7 @@ fn of_a_large_revert() {
             let revert = Revert { range: KeyRange::prefix("app/"), seen, leased: false, changes };
             let batch =
                 Batch { proposed_at_ms: 1, wall_ms: 1, proposals: vec![anonymous_proposal(Command::Revert(revert))] };
-            let bytes = batch.encode(FEATURE_LEVEL_MAX).unwrap();
+            let bytes = batch.encode().unwrap();
             loader.index += 1;
             let start = CpuInstant::now();
             let batch: Batch = Batch::decode(&bytes).unwrap();

@@ -4,12 +4,11 @@ use super::auth::{
     apply_as, change_auth, current_view, grant_permission, missing_right, new_rig_with_users, txn_command, user_caller,
 };
 use super::support::{Rig, add_op, anonymous_proposal, build_compare, build_txn, delete_op, put_op, put_op_with_lease};
-use crate::machine::{FEATURE_LEVEL_0_3, OWNERS_FEATURE_LEVEL};
 use crate::model::key::HIDDEN_END;
 use crate::model::log::{Command, Op};
 use crate::model::{
     Access, Caller, ClaimKind, ClaimName, Compare, CompareOp, CompareTarget, Fence, Guard, HIDDEN_PREFIX, KeyRange,
-    LeaseChoice, PutOp, Rate, Rejection, RejectionKind, Revert, Reverted, Revision,
+    LeaseChoice, PutOp, Rate, Rejection, Revert, Reverted, Revision,
 };
 use bytes::Bytes;
 use proptest::prelude::*;
@@ -59,14 +58,14 @@ fn guarded_commands(seen: Revision) -> Vec<Command> {
 }
 
 fn is_missing_fence(rejection: &Rejection) -> bool {
-    rejection.kind() == Some(RejectionKind::FenceRequired)
+    matches!(rejection, Rejection::FenceRequired(_))
 }
 
 #[test]
 fn write_without_the_fence_changes_nothing_and_succeeds_with_it() {
-    let (_, Fence { token, .. }) = new_guarded_rig(FEATURE_LEVEL_0_3);
+    let (_, Fence { token, .. }) = new_guarded_rig(4);
     for command in guarded_commands(token) {
-        let (mut rig, fence) = new_guarded_rig(FEATURE_LEVEL_0_3);
+        let (mut rig, fence) = new_guarded_rig(4);
         let before = rig.machine.state_hash();
         let applied = rig.apply(vec![anonymous_proposal(command.clone())]);
         let result = &applied.outcomes[0].result;
@@ -81,7 +80,7 @@ fn write_without_the_fence_changes_nothing_and_succeeds_with_it() {
 
 #[test]
 fn only_a_compare_that_names_the_holders_token_counts_as_a_fence() {
-    let (mut rig, fence) = new_guarded_rig(FEATURE_LEVEL_0_3);
+    let (mut rig, fence) = new_guarded_rig(4);
     let (token, waiter_key) = (fence.token, "_tenure/locks/deploy/5");
     rig.apply_command(Command::LeaseGrant { id: 5, ttl_ms: 60_000 }).unwrap();
     let waiter = rig.apply_ops(vec![put_op_with_lease(waiter_key, "", LeaseChoice::Attach(5))]).unwrap().revision;
@@ -104,14 +103,14 @@ fn only_a_compare_that_names_the_holders_token_counts_as_a_fence() {
 
 #[test]
 fn guards_have_no_effect_below_level_4() {
-    let (_, Fence { token, .. }) = new_guarded_rig(OWNERS_FEATURE_LEVEL);
+    let (_, Fence { token, .. }) = new_guarded_rig(3);
     for command in guarded_commands(token) {
-        let result = new_guarded_rig(OWNERS_FEATURE_LEVEL).0.apply_command(command.clone());
+        let result = new_guarded_rig(3).0.apply_command(command.clone());
         assert!(result.is_ok(), "{command:?}: {result:?}");
     }
-    let (mut rig, _) = new_guarded_rig(OWNERS_FEATURE_LEVEL);
+    let (mut rig, _) = new_guarded_rig(3);
     assert!(!current_view(&rig).is_guarded(&"app/x".into()).unwrap());
-    rig.apply_command(Command::RaiseFeatureLevel { level: FEATURE_LEVEL_0_3 }).unwrap();
+    rig.apply_command(Command::RaiseFeatureLevel { level: 4 }).unwrap();
     for mut rig in [rig.restore_copy(), rig] {
         assert!(is_missing_fence(&rig.apply_ops(vec![put_op("app/x", "2")]).unwrap_err()));
     }
@@ -122,9 +121,9 @@ fn changing_a_guard_takes_the_right_to_its_prefix_from_level_4_on() {
     let (mut rig, ann) = (new_rig_with_users(), user_caller("ann"));
     change_auth(&mut rig, grant_permission("app", Access::ReadWrite, KeyRange::prefix("_tenure/guards/"))).unwrap();
     let put_guard = |prefix: &str| txn_command(vec![put_op(&format!("_tenure/guards/{prefix}"), "deploy")]);
-    apply_as(&mut rig, &Caller::System, Command::RaiseFeatureLevel { level: OWNERS_FEATURE_LEVEL }).unwrap();
+    apply_as(&mut rig, &Caller::System, Command::RaiseFeatureLevel { level: 3 }).unwrap();
     apply_as(&mut rig, &ann, put_guard("r/")).unwrap();
-    apply_as(&mut rig, &Caller::System, Command::RaiseFeatureLevel { level: FEATURE_LEVEL_0_3 }).unwrap();
+    apply_as(&mut rig, &Caller::System, Command::RaiseFeatureLevel { level: 4 }).unwrap();
     for command in [put_guard("r/"), put_guard(""), txn_command(vec![delete_op("_tenure/guards/r/")])] {
         assert!(missing_right(&apply_as(&mut rig, &ann, command.clone())).is_some(), "{command:?}");
     }
@@ -166,7 +165,7 @@ proptest! {
         steps in prop::collection::vec((0..10_u8, arbitrary_key(), any::<prop::sample::Index>()), 0..40),
         ranges in prop::collection::vec(arbitrary_range(), 1..30),
     ) {
-        let (mut rig, mut prefixes) = (new_rig_at_level(FEATURE_LEVEL_0_3), BTreeSet::<Bytes>::new());
+        let (mut rig, mut prefixes) = (new_rig_at_level(4), BTreeSet::<Bytes>::new());
         // These keys are next to the guards, and are not guards.
         rig.put("_tenure/guards", "deploy");
         rig.put("_tenure/guards0", "deploy");

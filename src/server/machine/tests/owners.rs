@@ -1,4 +1,4 @@
-//! Tests `OWNERS_FEATURE_LEVEL`: leases belong to the user they were granted to, and values have a size limit. Below
+//! Tests `3`: leases belong to the user they were granted to, and values have a size limit. Below
 //! that level, everything is decided as in the first release.
 
 use super::auth::{
@@ -6,7 +6,6 @@ use super::auth::{
     txn_command, user_caller,
 };
 use super::support::{Rig, delete_op, put_op, put_op_with_lease};
-use crate::machine::{FEATURE_LEVEL_0_3, OWNERS_FEATURE_LEVEL};
 use crate::model::auth::rule::{Action, Target};
 use crate::model::log::{AuthCommand, Command, Op};
 use crate::model::{
@@ -30,7 +29,7 @@ fn new_rig_with_ann_and_eve() -> Rig {
 }
 
 fn raise_to_owners_level(mut rig: Rig) -> Rig {
-    apply_as(&mut rig, &Caller::System, Command::RaiseFeatureLevel { level: OWNERS_FEATURE_LEVEL }).unwrap();
+    apply_as(&mut rig, &Caller::System, Command::RaiseFeatureLevel { level: 3 }).unwrap();
     rig
 }
 
@@ -225,7 +224,7 @@ fn level_4_auth_rules_apply_only_from_that_level() {
     for is_level_4 in [false, true] {
         let mut rig = raise_to_owners_level(new_rig_with_ann_and_eve());
         if is_level_4 {
-            apply_as(&mut rig, &Caller::System, Command::RaiseFeatureLevel { level: FEATURE_LEVEL_0_3 }).unwrap();
+            apply_as(&mut rig, &Caller::System, Command::RaiseFeatureLevel { level: 4 }).unwrap();
         }
         let eve = user_caller("eve");
         apply_as(&mut rig, &eve, grant_lease(1)).unwrap();

@@ -3,7 +3,6 @@
 
 use super::generate::TestRng;
 use super::support::{Rig, anonymous_proposal, put_op, put_op_with_lease};
-use crate::machine::OWNERS_FEATURE_LEVEL;
 use crate::model::log::{Command, Op, Reply, TxnReply};
 use crate::model::{
     Caller, ChangesOp, DeleteReason, DiffOp, HistoryItem, KeyRange, LeaseChoice, Rejection, Revert, Reverted, Revision,
@@ -240,7 +239,7 @@ fn message_is_stored_once_survives_an_image_and_goes_with_its_history() {
 #[ignore = "heavy: `.ci/run test-heavy` runs it"]
 fn time_lookups_diffs_and_reverts_match_the_recorded_writes() {
     let mut rig = Rig::new();
-    rig.apply_command(Command::RaiseFeatureLevel { level: OWNERS_FEATURE_LEVEL }).unwrap();
+    rig.apply_command(Command::RaiseFeatureLevel { level: 3 }).unwrap();
     let mut run = Scenario { rig, record: WriteLog::default(), dice: TestRng(7), compacted: 0 };
     run.apply(single_op_txn(put_op("app/first", "1"))).unwrap();
     for operation in 1..=size_for_run("TENURE_HISTORY_OPERATIONS", 4_000, 10_000) {

@@ -1,7 +1,6 @@
 //! Rate limits whose rate and burst change while they are in use.
 
 use super::support::Rig;
-use crate::machine::{FEATURE_LEVEL_0_3, OWNERS_FEATURE_LEVEL};
 use crate::model::log::{Command, Op, OpReply};
 use crate::model::{Caller, Rate};
 use proptest::prelude::*;
@@ -27,19 +26,19 @@ fn take_permits(rig: &mut Rig, rate: Rate, cost: u64) -> Result<u64, u64> {
 
 #[test]
 fn a_raised_limit_still_counts_the_permits_that_were_taken() {
-    let mut rig = new_rig_at_level(FEATURE_LEVEL_0_3);
+    let mut rig = new_rig_at_level(4);
     assert_eq!(take_permits(&mut rig, TEN_AN_HOUR, 1), Ok(9));
     assert_eq!(take_permits(&mut rig, HUNDRED_A_SECOND, 1), Ok(98));
 }
 
 #[test]
 fn rate_limit_below_level_4_behaves_like_release_0_2() {
-    let mut rig = new_rig_at_level(OWNERS_FEATURE_LEVEL);
+    let mut rig = new_rig_at_level(3);
     assert_eq!(take_permits(&mut rig, TEN_AN_HOUR, 1), Ok(9));
     assert_eq!(take_permits(&mut rig, HUNDRED_A_SECOND, 1), Err(10));
     let stored = rig.machine.reader().view().get(&Caller::System, &"r".into(), 0).unwrap().unwrap();
     assert_eq!(stored.value, "1360000000000");
-    rig.apply_command(Command::RaiseFeatureLevel { level: FEATURE_LEVEL_0_3 }).unwrap();
+    rig.apply_command(Command::RaiseFeatureLevel { level: 4 }).unwrap();
     assert_eq!(take_permits(&mut rig, TEN_AN_HOUR, 0), Ok(9));
     assert_eq!(take_permits(&mut rig, HUNDRED_A_SECOND, 1), Ok(99));
 }
@@ -52,7 +51,7 @@ fn arbitrary_rate() -> impl Strategy<Value = Rate> {
 proptest! {
     #[test]
     fn single_client_gets_its_permit_after_the_retry_delay(steps in prop::collection::vec((arbitrary_rate(), 0_u64..6, 0_u64..50), 1..20)) {
-        let mut rig = new_rig_at_level(FEATURE_LEVEL_0_3);
+        let mut rig = new_rig_at_level(4);
         for (rate, cost, pause_ms) in steps {
             rig.now_ms += pause_ms;
             // A cost of 0 takes nothing, and reports the wait for one permit.
@@ -66,7 +65,7 @@ proptest! {
 
     #[test]
     fn an_unchanged_limit_decides_alike_at_both_levels(rate in arbitrary_rate(), pauses in prop::collection::vec(0_u64..500, 1..20)) {
-        let (mut old, mut new) = (new_rig_at_level(OWNERS_FEATURE_LEVEL), new_rig_at_level(FEATURE_LEVEL_0_3));
+        let (mut old, mut new) = (new_rig_at_level(3), new_rig_at_level(4));
         for pause_ms in pauses {
             old.now_ms += pause_ms;
             new.now_ms += pause_ms;

@@ -4,11 +4,11 @@ use super::auth::txn_command;
 use super::support::{
     Rig, add_op, anonymous_proposal, build_compare, build_txn, delete_op, idempotent_proposal, put_op,
 };
-use crate::machine::{FEATURE_LEVEL_0_3, FEATURE_LEVEL_0_4, Preview};
+use crate::machine::Preview;
 use crate::model::key::rules::Scope;
 use crate::model::limits::SCHEMA_TURN_MS;
 use crate::model::log::{Command, Op, Reply, SchemaCheck};
-use crate::model::{CompareOp, CompareTarget, KeyRange, KeyValue, Rejection, RejectionKind};
+use crate::model::{CompareOp, CompareTarget, KeyRange, KeyValue, Rejection};
 use proptest::prelude::*;
 
 const KEYS: &[&str] =
@@ -16,11 +16,11 @@ const KEYS: &[&str] =
 
 fn new_rig() -> Rig {
     let mut rig = Rig::new();
-    rig.apply_command(Command::RaiseFeatureLevel { level: FEATURE_LEVEL_0_3 }).unwrap();
+    rig.apply_command(Command::RaiseFeatureLevel { level: 4 }).unwrap();
     // Below level 5, a schema is an ordinary key.
     rig.put("_tenure/schemas/p/", "0");
     rig.put("p/a", "0");
-    rig.apply_command(Command::RaiseFeatureLevel { level: FEATURE_LEVEL_0_4 }).unwrap();
+    rig.apply_command(Command::RaiseFeatureLevel { level: 5 }).unwrap();
     rig
 }
 
@@ -35,7 +35,7 @@ fn check(rig: &Rig, command: &Command, writer: u64) -> Command {
 }
 
 fn is_unchecked(result: &Result<Reply, Rejection>) -> bool {
-    result.as_ref().is_err_and(|rejection| rejection.kind() == Some(RejectionKind::SchemaUnchecked))
+    matches!(result, Err(Rejection::SchemaUnchecked(_)))
 }
 
 /// Returns the schema and the keys of each scope that the command would write to now.

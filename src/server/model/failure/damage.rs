@@ -1,25 +1,17 @@
-//! The faults of a stored value that cannot be read. `Fault` is a released type, so each is a `Corrupt` with a reserved
-//! `what`.
-//!
-//! Unlike other faults, these fail one read and leave the member running. Invariant: nothing else knows the reserved
-//! names.
+//! The faults of a stored value that cannot be read. Unlike other faults, these fail one read and leave the member running.
 
-use super::rejection_kind::RejectionKind;
-use super::{Failure, Fault, Why};
+use super::{Damaged, Failure, Fault, Why};
 use crate::model::{Rejection, Revision};
-
-const DAMAGED: &str = "a stored value";
-const LOST: &str = "every copy of a value";
 
 impl Fault {
     /// Returns the fault for a value that may yet be repaired.
     pub(crate) fn damaged_value(detail: impl Into<String>) -> Self {
-        Self::corrupt(DAMAGED, detail)
+        Self::Corrupt { what: Damaged::Value, detail: detail.into() }
     }
 
     /// Returns the fault for a value of which no member has a good copy. Clients see `detail`.
     pub(crate) fn lost_value(detail: impl Into<String>) -> Self {
-        Self::corrupt(LOST, detail)
+        Self::Corrupt { what: Damaged::EveryCopy, detail: detail.into() }
     }
 
     pub(crate) fn lost_version(key: &[u8], revision: Revision) -> Self {
@@ -29,20 +21,20 @@ impl Fault {
 
     /// Whether this is about a damaged value, which may also be lost.
     pub(crate) fn is_value_damaged(&self) -> bool {
-        matches!(self, Self::Corrupt { what, .. } if what == DAMAGED || what == LOST)
+        matches!(self, Self::Corrupt { what: Damaged::Value | Damaged::EveryCopy, .. })
     }
 
     pub(crate) fn is_value_lost(&self) -> bool {
-        matches!(self, Self::Corrupt { what, .. } if what == LOST)
+        matches!(self, Self::Corrupt { what: Damaged::EveryCopy, .. })
     }
 }
 
 impl From<Fault> for Failure {
     fn from(fault: Fault) -> Self {
         match fault {
-            Fault::Corrupt { what, detail } if what == LOST => RejectionKind::ValueLost.with_problem(detail).into(),
+            Fault::Corrupt { what: Damaged::EveryCopy, detail } => Rejection::ValueLost(detail).into(),
             // Another member may have the value, and this one soon will.
-            Fault::Corrupt { what, .. } if what == DAMAGED => Self::not_proposed(Why::NotReady),
+            Fault::Corrupt { what: Damaged::Value, .. } => Self::not_proposed(Why::NotReady),
             fault => Self::Fault(fault.to_string()),
         }
     }
@@ -52,9 +44,7 @@ impl Failure {
     /// Returns the fault that a read of a damaged value has failed with, if this came from one.
     pub(crate) fn to_damage_fault(&self) -> Option<Fault> {
         match self {
-            Self::Rejected(Rejection::Invalid { problem, .. }) if self.is_value_lost() => {
-                Some(Fault::lost_value(problem))
-            }
+            Self::Rejected(Rejection::ValueLost(problem)) => Some(Fault::lost_value(problem)),
             _ => self.is_repair_pending().then(|| Fault::damaged_value("it is being repaired")),
         }
     }
@@ -65,6 +55,6 @@ impl Failure {
     }
 
     pub(crate) fn is_value_lost(&self) -> bool {
-        matches!(self, Self::Rejected(rejection) if rejection.kind() == Some(RejectionKind::ValueLost))
+        matches!(self, Self::Rejected(Rejection::ValueLost(_)))
     }
 }

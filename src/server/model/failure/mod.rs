@@ -4,7 +4,11 @@
 //! - Fault: this member is broken.
 
 mod damage;
-pub(super) mod rejection_kind;
+mod stored;
+mod violations;
+
+pub(crate) use violations::Violation;
+pub use violations::Violations;
 
 use super::{AuthRefusal, ClaimName, LeaseId, Need, Revision};
 use bytes::Bytes;
@@ -85,7 +89,11 @@ pub enum Why {
 }
 
 /// A deterministic rejection, made either during apply or by validation before the request is proposed.
+///
+/// It is stored and sent between members. `stored` converts the variants that serde skips. A variant with a tag of its own
+/// must come before those.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, Error)]
+#[serde(remote = "Self")]
 pub enum Rejection {
     #[error("revision {requested} has been compacted, the oldest readable one is {compacted}")]
     Compacted { requested: Revision, compacted: Revision, current: Revision },
@@ -165,6 +173,52 @@ pub enum Rejection {
     NamespaceExists(String),
     #[error("this namespace is read-only because its state is damaged: restore it from a backup")]
     NamespaceStopped,
+    /// A write below a guarded prefix lacks the guard's fence.
+    #[serde(skip)]
+    #[error("Tenure-Fence: {0}")]
+    FenceRequired(String),
+    #[serde(skip)]
+    #[error("{0}")]
+    GroupNotFound(String),
+    /// The namespace's store is closed for a move.
+    #[serde(skip)]
+    #[error("{0}")]
+    NamespaceClosed(String),
+    #[serde(skip)]
+    #[error("{0}")]
+    MemberHoldsReplica(String),
+    #[serde(skip)]
+    #[error("{0}")]
+    MoveUndone(String),
+    /// The request exceeds a namespace's limit per second.
+    #[serde(skip)]
+    #[error("{0}")]
+    TooManyRequests(String),
+    /// A write under a schema was not validated against the current state. The member validates it and tries again.
+    #[serde(skip)]
+    #[error("{0}")]
+    SchemaUnchecked(String),
+    #[serde(skip)]
+    #[error("{0}")]
+    MemoryFull(String),
+    /// A delete, a reply or a plan needs more memory than the member has left.
+    #[serde(skip)]
+    #[error("{0}")]
+    TooLargeForMemory(String),
+    #[serde(skip)]
+    #[error("{0}")]
+    CannotDrain(String),
+    /// The request needs a value of which no member has a good copy.
+    #[serde(skip)]
+    #[error("{0}")]
+    ValueLost(String),
+    #[serde(skip)]
+    #[error("{0}")]
+    SchemaViolation(Violations),
+    /// An operator has taken the service instance out.
+    #[serde(skip)]
+    #[error("{key} is in maintenance")]
+    InMaintenance { key: String },
 }
 
 impl Rejection {
@@ -213,21 +267,34 @@ pub enum TooMany {
 #[derive(Debug, Clone, Error)]
 pub enum Fault {
     #[error("{context}: {message}")]
-    Io { context: String, message: String },
+    Io { context: String, message: String, errno: Option<i32> },
     #[error("{what} is damaged: {detail}")]
-    Corrupt { what: String, detail: String },
+    Corrupt { what: Damaged, detail: String },
     #[error("{0}")]
     Invariant(String),
+}
+
+/// What a `Fault::Corrupt` is about.
+#[derive(Debug, Clone, Error)]
+pub enum Damaged {
+    /// A stored value that may yet be repaired.
+    #[error("a stored value")]
+    Value,
+    /// A value of which no member has a good copy.
+    #[error("every copy of a value")]
+    EveryCopy,
+    #[error("{0}")]
+    Other(String),
 }
 
 impl Fault {
     #[must_use]
     pub fn io(context: impl Into<String>, error: &std::io::Error) -> Self {
-        Self::Io { context: context.into(), message: error.to_string() }
+        Self::Io { context: context.into(), message: error.to_string(), errno: error.raw_os_error() }
     }
 
     #[must_use]
     pub fn corrupt(what: impl Into<String>, detail: impl Into<String>) -> Self {
-        Self::Corrupt { what: what.into(), detail: detail.into() }
+        Self::Corrupt { what: Damaged::Other(what.into()), detail: detail.into() }
     }
 }

@@ -10,7 +10,7 @@ use super::auth::guest::Guest;
 use super::backup_policy::{BackupPolicy, FIRST_TIMELINE};
 use super::codec::Since;
 use super::log::NamespaceLimits;
-use super::{NamespaceId, Rejection, RejectionKind, Revision};
+use super::{NamespaceId, Rejection, Revision};
 use autopilot::{AutopilotCommand, AutopilotMode, AutopilotTable, FormerVoters};
 use moves::{Move, MoveId};
 use serde::{Deserialize, Serialize};
@@ -360,6 +360,6 @@ pub(crate) struct HostedNamespace {
 
 impl Rejection {
     pub(crate) fn group_not_found(id: GroupId) -> Self {
-        RejectionKind::GroupNotFound.with_problem(format!("there is no group {id}"))
+        Rejection::GroupNotFound(format!("there is no group {id}"))
     }
 }

@@ -5,7 +5,7 @@
 //! namespace's image travels.
 
 use super::{GroupId, GroupTable};
-use crate::model::{NamespaceId, Rejection, RejectionKind};
+use crate::model::{NamespaceId, Rejection};
 use serde::{Deserialize, Serialize};
 
 /// The table's version when the move began, so a later move has a higher id.
@@ -67,7 +67,6 @@ impl GroupTable {
 
 impl Rejection {
     pub(crate) fn namespace_closed() -> Self {
-        RejectionKind::NamespaceClosed
-            .with_problem("the namespace is moving to another group: retry in a moment".to_owned())
+        Rejection::NamespaceClosed("the namespace is moving to another group: retry in a moment".to_owned())
     }
 }

@@ -5,7 +5,7 @@
 use super::identity::read_uncached;
 use super::permissions::{KEY_COPY_FILE, KEY_FILE, PEERS_FILE};
 use crate::env::TaskSet;
-use crate::machine::OWNERS_FEATURE_LEVEL;
+use crate::machine::levels;
 use crate::model::codec;
 use crate::net::tls::{MemberKey, TlsError};
 use crate::node::error::{NodeError, setting_error};
@@ -120,7 +120,7 @@ pub(in crate::node) async fn record_member_keys(consensus: Consensus, data_dir: 
     consensus.roster().follow(record).await;
 }
 
-/// Registers this member's key in the membership, as soon as all members support keys. Retries until it is registered.
+/// Registers this member's key in the membership, once the cluster is at the baseline level. Retries until it is registered.
 pub(in crate::node) async fn register_member_key(consensus: Consensus, id: MemberId, own: Incarnation) {
     loop {
         let members = consensus.roster().list();
@@ -133,7 +133,7 @@ pub(in crate::node) async fn register_member_key(consensus: Consensus, id: Membe
                 tracing::error!("this member is registered with a different TLS key, so its peers reject it: {hint}");
                 return;
             }
-            let all_can = consensus.reader().view().feature_level() >= OWNERS_FEATURE_LEVEL;
+            let all_can = consensus.reader().view().feature_level() >= levels::BASELINE;
             let change = Change::Rekey { id, from: known, to: own };
             if all_can && consensus.membership().change(change, CHANGE_TIMEOUT).await.is_ok() {
                 tracing::info!("the other members now identify this member by its key");

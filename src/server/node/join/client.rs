@@ -32,8 +32,8 @@ pub(in crate::node) struct FormingClient {
 #[derive(Debug)]
 pub(in crate::node) struct PeerResponse {
     pub(in crate::node) response: Told,
-    /// The hash of the peer's key. `None` if the peer runs a release without TLS.
-    pub(in crate::node) key: Option<u128>,
+    /// The hash of the peer's key.
+    pub(in crate::node) key: u128,
 }
 
 impl FormingClient {
@@ -45,17 +45,9 @@ impl FormingClient {
         let failed = |fault: crate::model::Fault| MeetError::Silent(fault.to_string());
         let joins = matches!(asked.question, Question::Join(_));
         let invitation = self.invitation.as_ref().filter(|_| joins && !self.settings.tls.is_by_authority);
-        // With credentials there is no fallback to plaintext, where the other side would prove nothing.
-        let may_be_plain = self.secret.is_none() && invitation.is_none() && !self.settings.tls.is_by_authority;
-        let visit = MeetClient::dial(url, &self.settings, may_be_plain).await?;
-        let Some(key) = visit.key else {
-            let (answer, _) =
-                visit.send(codec::encode(&asked.question).map_err(failed)?.into(), REQUEST_TIMEOUT).await?;
-            let answer: Answer = codec::decode("peer's answer", &answer).map_err(failed)?;
-            return Ok(PeerResponse { response: Told::new(answer), key: None });
-        };
+        let visit = MeetClient::dial(url, &self.settings).await?;
 
-        let own = self.settings.tls.key().hash();
+        let (key, own) = (visit.key, self.settings.tls.key().hash());
         if let Some((token, invitation)) = invitation {
             // The token is a credential, and whoever listens at a wrong address must not get it.
             if !invitation.members.contains(&key) {
@@ -105,7 +97,7 @@ impl FormingClient {
         let Ok(Ok(heard)) = asked.await else { return Ok(()) };
         let is_itself = matches!(heard.response.answer, Answer::Session(there) if there == session);
         // Only a copy of this data directory has the same key. Any other server at that address is not a duplicate.
-        if is_itself || heard.key != Some(self.settings.tls.key().hash()) {
+        if is_itself || heard.key != self.settings.tls.key().hash() {
             return Ok(());
         }
         Err(setting_error(format!(
@@ -120,5 +112,5 @@ impl FormingClient {
 #[derive(Debug, Clone)]
 pub(super) struct DiscoveredMember {
     pub(in crate::node) card: Card,
-    pub(in crate::node) key: Option<u128>,
+    pub(in crate::node) key: u128,
 }

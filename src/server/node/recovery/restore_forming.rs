@@ -61,7 +61,7 @@ async fn survey_peers(contacts: &[Contact], reception: &JoinHandler, asker: &For
         )
         .await
         {
-            Ok(Ok(PeerResponse { response: Told { answer: Answer::Report(report), .. }, key: Some(key) })) => {
+            Ok(Ok(PeerResponse { response: Told { answer: Answer::Report(report), .. }, key })) => {
                 let has_same_origin = reception.compare_origin(&report, key);
                 Ok(Peer { contact: contact.clone(), report, key, has_same_origin })
             }
@@ -250,12 +250,11 @@ fn list_contacts(marker: &RestoreMarker, forming: &Forming, name: &str) -> Resul
 
 fn plan_founding(marker: &RestoreMarker, present: &[&Peer], reception: &JoinHandler, asker: &FormingClient) -> Phase {
     let own = reception.own_card();
-    let mut voters: BTreeMap<MemberId, Member> =
-        [(own.node_id, own.to_member(Some(asker.settings.tls.key().hash())))].into();
+    let mut voters: BTreeMap<MemberId, Member> = [(own.node_id, own.to_member(asker.settings.tls.key().hash()))].into();
     voters.extend(
         present
             .iter()
-            .map(|Peer { report, key, .. }| (report.card.restored_member_id(*key), report.card.to_member(Some(*key)))),
+            .map(|Peer { report, key, .. }| (report.card.restored_member_id(*key), report.card.to_member(*key))),
     );
     for (name, url) in marker.awaited.iter().filter_map(|contact| Some((contact.name.as_ref()?, &contact.url))) {
         if voters.values().all(|voter| voter.name != *name) {
@@ -281,7 +280,7 @@ async fn request_to_join(
 ) -> Result<JoinOutcome, NodeError> {
     let (url, other) = (&peer.contact.url, &peer.report.card.name);
     let why = match asker.send_question(url, Question::JoinRestored(reception.restore_report())).await {
-        Ok(heard) if heard.key != Some(peer.key) => "its key has changed".to_owned(),
+        Ok(heard) if heard.key != peer.key => "its key has changed".to_owned(),
         Ok(PeerResponse { response: Told { answer: Answer::Welcome { cluster_id, node_id }, met, .. }, .. }) => {
             tracing::info!(cluster = format!("{cluster_id:x}"), through = other, "joining the restored cluster");
             let identity =

@@ -1,12 +1,13 @@
-//! Settles who may use a member after its start: it turns authentication on in a new cluster, stops an upgrade that would
-//! lock clients out, and warns about what is left exposed. It must not know how requests are checked.
+//! Settles what holds a member back after its start: it raises the feature level to the baseline, turns authentication on
+//! in a new cluster, and stops an upgrade that would lock clients out or skips a release. Then it warns about what is left
+//! exposed. It must not know how requests are checked.
 
 use crate::model::limits::AUTH_PASSWORD_BYTES_MAX;
 use crate::node::config::Settings;
 use crate::node::error::{NodeError, setting_error};
 use crate::raft::Consensus;
 use crate::service::auth::{Hold, OpenAccess};
-use crate::service::{Context, Password, Service};
+use crate::service::{Context, OutdatedMember, Password, Service};
 use std::time::Duration;
 use tenure_dial::internal::trim_file_password;
 
@@ -40,30 +41,52 @@ fn read_root_password(config: &Settings) -> Result<Password, NodeError> {
     Ok(Password::new(password.to_owned()))
 }
 
-/// Waits until this member has caught up, because only then does it know whether authentication is on.
-///
 /// # Errors
-/// If the member must not serve with these settings.
+/// If the member must not serve with these settings, or beside these members.
 pub(in crate::node) async fn settle_access(
     config: &Settings,
     service: &Service,
     consensus: &Consensus,
 ) -> Result<(), NodeError> {
+    tokio::try_join!(refuse_outdated_members(service), resolve_holds(config, service, consensus)).map(drop)
+}
+
+/// This does not wait for a leader, because this member may be unable to follow an outdated one.
+async fn refuse_outdated_members(service: &Service) -> Result<(), NodeError> {
+    while !service.settings().has_baseline_level() {
+        if let Some(OutdatedMember { name, version }) = service.settings().find_outdated_member().await {
+            return Err(setting_error(format!(
+                "member {name} runs release {version}, and this release runs only beside 0.7.0 or later\nhint: upgrade \
+                 every member to 0.7.0 first, this one included. Or stop all members, and then start them all with this \
+                 release"
+            )));
+        }
+        tokio::time::sleep(RETRY_PAUSE).await;
+    }
+    Ok(())
+}
+
+/// Waits until this member has caught up, because only then does it know whether authentication is on.
+async fn resolve_holds(config: &Settings, service: &Service, consensus: &Consensus) -> Result<(), NodeError> {
     while !consensus.wait_recovered(CATCH_UP_WAIT).await {
         // The wait also fails, and at once, if Raft has stopped.
         tokio::time::sleep(RETRY_PAUSE).await;
     }
     let mut last_failure = None;
     while let Some(hold) = service.auth().find_hold() {
-        let password = match hold {
+        let (goal, result) = match hold {
             Hold::Consent => return Err(setting_error(UPGRADE_REFUSAL.to_owned())),
-            Hold::RootPassword => read_root_password(config)?,
+            Hold::FeatureLevel => ("raise the feature level", service.settings().raise_to_baseline_level().await),
+            // Every member with the file tries, so the cluster is closed even if its founder dies first.
+            Hold::RootPassword => {
+                let (context, password) = (Context::system(PROPOSE_TIMEOUT), read_root_password(config)?);
+                let closed = service.accounts().close_new_cluster(&context, password).await;
+                ("turn authentication on in the new cluster", closed.map(drop))
+            }
         };
-        // Every member with the file tries, so the cluster is closed even if its founder dies first.
-        let closed = service.accounts().close_new_cluster(&Context::system(PROPOSE_TIMEOUT), password).await;
-        if let Err(failure) = closed.map_err(|failure| failure.to_string()) {
+        if let Err(failure) = result.map_err(|failure| failure.to_string()) {
             if last_failure.as_ref() != Some(&failure) {
-                tracing::info!("waiting to turn authentication on in the new cluster: {failure}");
+                tracing::info!("waiting to {goal}: {failure}");
             }
             last_failure = Some(failure);
             tokio::time::sleep(RETRY_PAUSE).await;

@@ -133,17 +133,14 @@ pub(in crate::node) fn start_background_tasks(
     let (settings, in_effect) = watch::channel(config.clone());
     let auto_compact = watch::channel(reload::to_compaction_policy(config)).0;
     tasks.spawn_until_stop("tokens", auth::run(service.clone()));
-    let wanted = in_effect.clone();
+    let (wanted, txn_ops_max) = (in_effect.clone(), config.txn_ops_max);
     let wanted = move || {
         let settings = wanted.borrow();
         let value_bytes_max = u64::try_from(settings.max_request_bytes).unwrap_or(u64::MAX);
-        Replicated { quota_bytes: settings.quota_bytes, value_bytes_max }
+        Replicated { quota_bytes: settings.quota_bytes, value_bytes_max, txn_ops_max }
     };
     let settings_changed = Arc::new(Notify::new());
-    tasks.spawn_until_stop(
-        "replicated settings",
-        replicated::run_with_txn_limit(service.clone(), wanted, Some(config.txn_ops_max), settings_changed.clone()),
-    );
+    tasks.spawn_until_stop("replicated settings", replicated::run(service.clone(), wanted, settings_changed.clone()));
     compactor::set_min_age(&service, config.auto_compact_min_age);
     tasks.spawn_until_stop("automatic compaction", compactor::run(service.clone(), auto_compact.subscribe()));
     let target = files.backup_place.zip(config.backup.clone()).map(|(place, settings)| BackupTarget {

@@ -111,7 +111,7 @@ async fn find_new_peer_url(
         tokio::time::sleep(RETRY_PAUSE).await;
     }
     let there = asker.send_question(old, Question::Session).await;
-    if is_reached() || there.is_ok_and(|there| there.key == Some(asker.settings.tls.key().hash())) {
+    if is_reached() || there.is_ok_and(|there| there.key == asker.settings.tls.key().hash()) {
         return None;
     }
     let parse_ip = |url: &str| Some(url.split_once("://")?.1.parse::<SocketAddr>().ok()?.ip());

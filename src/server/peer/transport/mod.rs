@@ -1,5 +1,5 @@
-//! Implements `raft::Transport`. The append and control connections first ask the peer for the frame protocol. A peer
-//! of an older release ignores that, and is then called over gRPC, as every peer is on the snapshot lane. There each
+//! Implements `raft::Transport`. The append and control connections use the frame protocol, and the snapshot lane
+//! uses gRPC. There each
 //! Raft stream is an HTTP/2 stream, and the calls of a lane share one more.
 //!
 //! Invariants: there is at most one set of connections per peer; a refused handshake is logged once, not on every
@@ -193,7 +193,7 @@ impl Inner {
             *known.last_used.lock() = now;
             return Ok(known.clone());
         }
-        // A peer that is not known by a key may run a release that has no keys.
+        // In a cluster from the data of 0.1.0, peers have no keys until they have elected a leader and registered them.
         let key = peer.member.incarnation.key_hash();
         let calling =
             (key.is_some() || self.settings.tls.is_by_authority).then(|| self.settings.tls.build_outgoing_tls(key));
@@ -250,11 +250,11 @@ impl Connections {
         headers
     }
 
-    /// Opens a connection for frames and checks that the peer has the expected identity. Returns `None` if the lane has
-    /// to use gRPC.
+    /// Opens a connection for frames and checks that the peer has the expected identity. Returns `None` for the
+    /// snapshot lane.
     ///
-    /// The request is HTTP/1.1, although TLS has agreed on HTTP/2: older releases refuse any other ALPN protocol, and
-    /// all releases recognize the version by the first bytes.
+    /// The request is HTTP/1.1, although TLS has agreed on HTTP/2: a peer accepts no other ALPN protocol, and
+    /// recognizes the version by the first bytes.
     async fn open_frames(&self, lane: Lane) -> Result<Option<Upgraded>, TransportError> {
         if lane == Lane::Snapshot {
             return Ok(None);
@@ -269,19 +269,18 @@ impl Connections {
         let wire = dialler.dial().await.map_err(|error| self.report_unreachable(error.to_string()))?;
         let checked = self.check_upgrade_reply(request_upgrade(wire, request, frames::PROTOCOL).await);
         was_refused.store(checked.is_err(), Ordering::Relaxed);
-        checked
+        checked.map(Some)
     }
 
-    fn check_upgrade_reply(&self, reply: io::Result<UpgradeReply>) -> Result<Option<Upgraded>, TransportError> {
+    fn check_upgrade_reply(&self, reply: io::Result<UpgradeReply>) -> Result<Upgraded, TransportError> {
         let UpgradeReply { headers, connection } = reply.map_err(|error| {
             self.report_unreachable(format!("{}: {}", self.peer.member.peer_url, root_cause(&error)))
         })?;
         if let Some(refusal) = Status::from_header_map(&headers).filter(|status| status.code() != Code::Ok) {
             return Err(self.classify_status(&refusal));
         }
-        if connection.is_some() {
-            self.check_peer_identity(&MetadataMap::from_headers(headers))?;
-        }
+        let connection = connection.ok_or_else(|| self.report_rejection(HandshakeError::not_a_peer_port()))?;
+        self.check_peer_identity(&MetadataMap::from_headers(headers))?;
         Ok(connection)
     }
 

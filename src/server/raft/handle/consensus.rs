@@ -420,7 +420,7 @@ impl Consensus {
         if self.0.repairs.find_missing_input(proposal).is_some() {
             Box::pin(self.require_inputs(proposal, timeout)).await?;
         }
-        self.0.replica.batcher.propose(proposal, self.0.replica.link.applier.feature_level(), timeout).await
+        self.0.replica.batcher.propose(proposal, timeout).await
     }
 
     /// Calls `read_barrier_in` for the `default` namespace.

@@ -3,7 +3,7 @@
 //!
 //! It replaces a damaged snapshot or log itself, and leaves damaged values to `repair`. It must not know their formats.
 
-use crate::machine::{FEATURE_LEVEL_0_4, FEATURE_LEVEL_0_5};
+use crate::machine::levels;
 use crate::model::{Failure, Fault};
 use crate::raft::handle::repair::Repairs;
 use crate::raft::handle::replica::Replica;
@@ -93,7 +93,7 @@ async fn replace_log(repairs: &Repairs) -> Result<(), Failure> {
     // From here on, a start needs none of the applied entries. This step works without a quorum.
     let covered = snapshots.snapshot_applied_state(&link.raft, &link.applier, SNAPSHOT_TIMEOUT).await?;
     replica.unwanted_index.fetch_max(covered.index, Ordering::Relaxed);
-    if link.applier.feature_level() >= FEATURE_LEVEL_0_4 {
+    if link.applier.feature_level() >= levels::VALUE_FILES {
         replica.ensure_writable()?;
         write_newer_snapshot(replica).await?;
         repairs.report.lock().repaired += 1;
@@ -165,7 +165,7 @@ async fn mend_snapshots(repairs: &Repairs, damaged_snapshots: u64) -> Result<(),
         let Some(id) = own.newest_id() else { return Ok(true) };
         // A snapshot from below this level fails to load if a single value is damaged. Until the level is raised, a new
         // one would be no better, and every pass would write another.
-        let could_be_safer = level >= FEATURE_LEVEL_0_5 && own.store().needs_intact_values(id);
+        let could_be_safer = level >= levels::OUTLINED_SNAPSHOTS && own.store().needs_intact_values(id);
         Ok(!could_be_safer && own.store().has_all_files(id)?)
     };
     if !snapshots.run_blocking(is_newest_good).await? || damaged_snapshots > 0 {
@@ -188,7 +188,7 @@ async fn mend_snapshots(repairs: &Repairs, damaged_snapshots: u64) -> Result<(),
     link.applier.blockage.forget_amendments_up_to(purged.index);
 
     // After a snapshot was received, the older one no longer reaches the log.
-    if level >= FEATURE_LEVEL_0_5 && older.is_none_or(|older| older.meta.last.index < purged.index) {
+    if level >= levels::OUTLINED_SNAPSHOTS && older.is_none_or(|older| older.meta.last.index < purged.index) {
         repairs.replica.ensure_writable()?;
         write_newer_snapshot(&repairs.replica).await?;
     }

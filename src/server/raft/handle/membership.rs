@@ -3,7 +3,7 @@
 //! Invariants: new members start as learners; a name stands for one member and an id is never used twice; no change
 //! leaves fewer than a majority of the voters reachable, unless it is forced.
 
-use crate::machine::FEATURE_LEVEL_0_5;
+use crate::machine::levels;
 use crate::model::group::autopilot::FormerVoters;
 use crate::model::log::{Command, Proposal};
 use crate::model::{Caller, Failure, Fault, Outcome, Rejection, Why, to_millis};
@@ -421,10 +421,10 @@ impl Membership {
         let term = link.term();
 
         let announcement = link.applier.default_reader().view().group_table().announce_voter_change(former_voters);
-        if let Some(command) = announcement.filter(|_| level >= FEATURE_LEVEL_0_5) {
+        if let Some(command) = announcement.filter(|_| level >= levels::AUTOPILOT_RECORDS) {
             let proposal = Proposal { caller: Caller::System, idempotency: None, command: Command::Group(command) };
             // An announcement alone changes nothing, so the caller may try again whatever has happened to it.
-            let announced = self.replica.batcher.propose(&proposal, level, ANNOUNCE_TIMEOUT).await;
+            let announced = self.replica.batcher.propose(&proposal, ANNOUNCE_TIMEOUT).await;
             // In another term, another leader may have announced the opposite since. Whoever finishes this change would
             // follow that, and could remove members that should stay as learners.
             if !announced.is_ok_and(|outcome| outcome.result.is_ok()) || link.term() != term {

@@ -8,7 +8,8 @@
 //! is removed. This module must not know how damage is found.
 
 use crate::env::{block_in_place_if, start_aligned_interval};
-use crate::machine::{Copies, FEATURE_LEVEL_0_5, Losses, Repair};
+use crate::machine::levels;
+use crate::machine::{Copies, Losses, Repair};
 use crate::model::log::Proposal;
 use crate::model::{Fault, NamespaceId, Revision};
 use crate::raft::handle::leadership::Leadership;
@@ -257,7 +258,7 @@ impl Repairs {
     }
 
     async fn run_round(&self, stores: Stores, schedule: &mut Schedule) -> Result<(), Fault> {
-        let (Replica { snapshots, link, .. }, clock) = (&*self.replica, self.replica.clock());
+        let (snapshots, clock) = (&self.replica.snapshots, self.replica.clock());
         let pause = Backoff::new(POLL_INTERVAL / 2, SEARCH_PAUSE_MAX).pause_after(schedule.rounds);
         (schedule.rounds, schedule.next_round) = (schedule.rounds.saturating_add(1), clock.monotonic() + pause);
 
@@ -276,12 +277,6 @@ impl Repairs {
         for ((_, repair), mut lost) in stores.iter().zip(lacked_by_all) {
             repair.list_wanted(Some(Search::NotHere)).iter().for_each(|open| _ = lost.remove(open));
             repair.advance_search(&Vec::from_iter(lost), Search::Lost);
-        }
-
-        // Members of earlier releases send no copies, and until they are upgraded this one can send them no snapshot.
-        let is_unrepaired = || stores.iter().any(|(_, repair)| !repair.list_wanted(None).is_empty());
-        if link.applier.feature_level() < FEATURE_LEVEL_0_5 && is_unrepaired() {
-            self.leadership.transfer().await;
         }
         Ok(())
     }
@@ -421,7 +416,7 @@ impl DamageReport {
             let (versions, keys) = (self.lost_versions, self.lost_key_count);
             tracing::error!(versions, keys, "no member has a good copy of some values: run `tenure doctor`");
         }
-        self.unrepaired > 0 || self.lost_versions > 0 && feature_level < FEATURE_LEVEL_0_5
+        self.unrepaired > 0 || self.lost_versions > 0 && feature_level < levels::OUTLINED_SNAPSHOTS
     }
 }
 
@@ -432,7 +427,7 @@ mod tests {
     #[test]
     fn failed_count_keeps_the_losses_and_holds_snapshots_back() {
         let mut report = DamageReport { lost_key_count: 2, ..DamageReport::default() };
-        assert!(report.update(0, Err(Fault::Invariant("it panicked".into())), FEATURE_LEVEL_0_5));
+        assert!(report.update(0, Err(Fault::Invariant("it panicked".into())), levels::OUTLINED_SNAPSHOTS));
         assert_eq!((report.lost_key_count, report.unrepaired), (2, 1));
     }
 }

@@ -7,7 +7,7 @@
 //! Invariants: a backup is activated only if a majority of the voters has loaded it and none has rejected it; a staged
 //! file stays until its entry is purged here and applied by every member.
 
-use crate::machine::{FEATURE_LEVEL_0_3, Machines};
+use crate::machine::Machines;
 use crate::model::group::GroupId;
 use crate::model::log::{Batch, Command, LeasePolicy, Proposal, Reply, Restore, RestoreKind, Txn};
 use crate::model::namespace::DEFAULT_ID;
@@ -121,14 +121,12 @@ impl Restores {
         join_all(sent).await.into_iter().flatten().collect()
     }
 
-    /// Checks that enough voters have staged the backup. A majority is enough, unless a member may run 0.2.0: that
-    /// release can hang if it restarts without the file.
+    /// Checks that a majority of the voters has staged the backup. The others get it with a snapshot.
     ///
     /// # Errors
     /// `NotStaged` if too many voters lack the backup.
     pub fn ensure_enough_staged(&self, missing_voters: &[String]) -> Result<(), Failure> {
-        let can_catch_up = self.replica.link.applier.feature_level() >= FEATURE_LEVEL_0_3;
-        let spare = if can_catch_up { self.roster.voters().len().saturating_sub(1) / 2 } else { 0 };
+        let spare = self.roster.voters().len().saturating_sub(1) / 2;
         if missing_voters.len() > spare { Err(Failure::not_proposed(Why::NotStaged)) } else { Ok(()) }
     }
 
@@ -285,7 +283,7 @@ impl Restores {
         }
         let nothing = Proposal { caller: Caller::System, idempotency: None, command: Command::Txn(Txn::default()) };
         // The empty transaction only starts the term's clock, so its outcome does not matter.
-        drop(batcher.propose(&nothing, applier.feature_level(), CLOCK_TIMEOUT).await);
+        drop(batcher.propose(&nothing, CLOCK_TIMEOUT).await);
         read_clock().ok_or(Failure::not_proposed(Why::NoLeader))
     }
 
@@ -300,7 +298,7 @@ impl Restores {
         let command = Command::Restore(restore).in_namespace(namespace);
         let proposals = vec![Proposal { caller: Caller::System, idempotency: None, command }];
         let proposed_at_ms = self.find_log_time(wall_ms).await?;
-        let bytes = Batch { proposed_at_ms, wall_ms, proposals }.encode(self.replica.link.applier.feature_level())?;
+        let bytes = Batch { proposed_at_ms, wall_ms, proposals }.encode()?;
 
         // It bypasses the batcher, so that nothing else is in its entry.
         let write = self.replica.link.raft.client_write(LogBatch { bytes: bytes.into() });

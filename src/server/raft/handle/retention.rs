@@ -5,7 +5,6 @@
 //!
 //! Invariant: this only ever delays a purge or asks for a snapshot, so it cannot lose data. It must not know files.
 
-use crate::machine::FEATURE_LEVEL_0_4;
 use crate::model::group::GroupCommand;
 use crate::model::log::{Command, Proposal};
 use crate::model::{Caller, Failure};
@@ -47,7 +46,6 @@ pub(super) async fn reclaim_value_files(replica: Arc<Replica>) {
     loop {
         tokio::time::sleep(RECLAIM_INTERVAL).await;
         let is_due = replica.snapshots.store().value_files().idle_bytes() >= replica.snapshots.value_file_bytes()
-            && replica.link.applier.feature_level() >= FEATURE_LEVEL_0_4
             && replica.ensure_writable().is_ok();
         if is_due && let Err(failure) = write_newer_snapshot(&replica).await {
             tracing::debug!(%failure, "failed to write a snapshot that frees disk space, will retry");
@@ -62,7 +60,7 @@ pub(super) async fn write_newer_snapshot(replica: &Replica) -> Result<(), Failur
     if snapshots.newest_id().map(|id| id.index) >= replica.state().applied {
         let command = Command::Group(GroupCommand::AdvanceTime);
         let proposal = Proposal { caller: Caller::System, idempotency: None, command };
-        batcher.propose(&proposal, link.applier.feature_level(), RECLAIM_TIMEOUT).await?;
+        batcher.propose(&proposal, RECLAIM_TIMEOUT).await?;
         // A follower gets the outcome before it has applied the entry.
         let next = snapshots.newest_id().map_or(0, |id| id.index + 1);
         drop(tokio::time::timeout(RECLAIM_INTERVAL, link.wait_until_applied(next)).await);

@@ -195,11 +195,20 @@ impl Roster {
 
     /// Asks all members for their reports at the same time. Members that do not answer are left out.
     pub async fn describe_all(&self, timeout: Duration) -> BTreeMap<MemberId, About> {
+        self.describe_all_on(Lane::Control, timeout).await
+    }
+
+    /// Returns the release of each member that answers. It asks on the snapshot lane, where every release answers.
+    pub(crate) async fn fetch_versions(&self, timeout: Duration) -> BTreeMap<MemberId, String> {
+        self.describe_all_on(Lane::Snapshot, timeout).await.into_iter().map(|(id, about)| (id, about.version)).collect()
+    }
+
+    async fn describe_all_on(&self, lane: Lane, timeout: Duration) -> BTreeMap<MemberId, About> {
         let asked = self.list().into_iter().map(|(id, member)| async move {
             let about = if id == self.replica.link.id {
                 self.describe_self()
             } else {
-                self.replica.link.call(Peer { id, member }, Lane::Control, &Call::About, timeout).await.ok()?
+                self.replica.link.call(Peer { id, member }, lane, &Call::About, timeout).await.ok()?
             };
             Some((id, about))
         });

@@ -6,12 +6,11 @@
 //!
 //! Invariant: an acknowledged write is never voided. This module must not know what a command means.
 
-use crate::machine::FEATURE_LEVEL_0_5;
 use crate::model::Fault;
 use crate::raft::handle::integrity::{Integrity, RebuildError};
 use crate::raft::handle::repair::Repairs;
 use crate::raft::handle::replica::Replica;
-use crate::raft::protocol::message::{About, Call, ProposalFate};
+use crate::raft::protocol::message::{Call, ProposalFate};
 use crate::raft::protocol::transport::{Lane, Peer};
 use crate::raft::protocol::types::MemberId;
 use crate::raft::state::blockage::{Amendment, ProposalId, Stuck};
@@ -162,15 +161,7 @@ async fn take_next_step(repairs: &Repairs, integrity: &Integrity) -> Result<(), 
 
 async fn ask_for_fate(replica: &Replica, peer: Peer, proposal: ProposalId) -> Option<(MemberId, ProposalFate)> {
     let (link, id, (index, position)) = (&replica.link, peer.id, proposal);
-    match link.call(peer.clone(), Lane::Control, &Call::FindFate { index, position }, CALL_TIMEOUT).await {
-        Ok(fate) => Some((id, fate)),
-        // An earlier release does not know the question.
-        Err(_) if link.applier.feature_level() < FEATURE_LEVEL_0_5 => {
-            let about: About = link.call(peer, Lane::Control, &Call::About, CALL_TIMEOUT).await.ok()?;
-            (about.applied >= Some(index)).then_some((id, ProposalFate::Applied))
-        }
-        Err(_) => None,
-    }
+    Some((id, link.call(peer, Lane::Control, &Call::FindFate { index, position }, CALL_TIMEOUT).await.ok()?))
 }
 
 #[cfg(test)]

@@ -16,17 +16,12 @@ use futures_util::stream::FuturesUnordered;
 use openraft::ServerState;
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 /// How long the leader may take to confirm a read index for this member.
 const READ_INDEX_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long to wait for the members that were asked first before also asking the rest.
 const HEDGE_DELAY: Duration = Duration::from_millis(5);
-/// How many times to fall back to `ReadIndex` before trying `ReadIndexFor` again. A leader that fails to answer
-/// `ReadIndexFor` may run a release that does not support it.
-const FALLBACK_REQUESTS: u32 = 1000;
-
 /// A member that asks the leader for a read index, and the latest term it had seen when it asked.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Requester {
@@ -155,33 +150,20 @@ impl ReadIndex for Link {
 /// The read barrier of a member that does not lead.
 pub(crate) struct FollowerReadIndex {
     link: Arc<Link>,
-    /// How many more requests use `ReadIndex` instead of `ReadIndexFor`.
-    fallbacks_left: AtomicU32,
 }
 
 impl FollowerReadIndex {
     pub(crate) fn new(link: Arc<Link>) -> Self {
-        Self { link, fallbacks_left: AtomicU32::new(0) }
+        Self { link }
     }
 
     /// Asks the leader for a read index. A lost request has no effect, so it can be retried with whichever member leads
     /// then.
     async fn request_read_index(&self, leader: Peer) -> Result<u64, Failure> {
         let (remaining_ms, term) = (to_millis(READ_INDEX_TIMEOUT), self.link.log.vote_term());
-        let question = match self.fallbacks_left.load(Ordering::Relaxed).checked_sub(1) {
-            None => Call::ReadIndexFor { id: self.link.id, term, remaining_ms },
-            Some(left) => {
-                self.fallbacks_left.store(left, Ordering::Relaxed);
-                Call::ReadIndex { remaining_ms }
-            }
-        };
+        let question = Call::ReadIndexFor { id: self.link.id, term, remaining_ms };
         let call = self.link.call::<Result<u64, Failure>>(leader, Lane::Control, &question, READ_INDEX_TIMEOUT);
         let answer = self.link.run_until_leader_is_replaced(call).await.ok_or_else(no_leader_error)?;
-        // The leader may run a release that does not know `ReadIndexFor`. Without the fallback, every linearizable read
-        // on this member would then fail.
-        if let Err(TransportError::Failed(_)) = answer {
-            self.fallbacks_left.store(FALLBACK_REQUESTS, Ordering::Relaxed);
-        }
         // Report every failure as `NoLeader` so that it is retried. The leader may recover or hand over a moment later.
         let index = answer.ok().and_then(Result::ok).ok_or_else(no_leader_error)?;
         self.link.leader_contact.confirm();

@@ -93,7 +93,7 @@ pub(crate) async fn run_watchdog(stall: DiskStall, raft: Arc<impl TransferLeader
             }
             Action::Abort(lasted) => {
                 let message = format!("the disk has not responded for {} s (disk-stall-abort)", lasted.as_secs());
-                fatal(&Fault::Io { context: "log".into(), message });
+                fatal(&Fault::Io { context: "log".into(), message, errno: None });
             }
         }
 

@@ -4,7 +4,6 @@
 //! batch's payload is its encoded bytes, unchanged, and a membership is encoded with `wire`. Decoding never
 //! panics and does not copy a batch.
 
-use crate::machine::FEATURE_LEVEL_MAX;
 use crate::model::log::{Batch, Proposal};
 use crate::model::{Fault, LogPosition};
 use crate::raft::protocol::types::{LogBatch, LogId, Types, to_log_id, to_position};
@@ -63,7 +62,7 @@ pub(crate) fn amend(bytes: &Bytes, position: usize, change: fn(&mut Proposal)) -
     let Entry { log_id, payload: EntryPayload::Normal(batch) } = decode(bytes)? else { return Ok(bytes.clone()) };
     let mut batch = Batch::decode(&batch.bytes)?;
     batch.proposals.get_mut(position).into_iter().for_each(change);
-    let encoded = batch.encode(FEATURE_LEVEL_MAX).map_err(|failure| corrupt_entry_error(failure.to_string()))?;
+    let encoded = batch.encode()?;
     Ok(encode_parts(BATCH, &log_id, &encoded))
 }
 

@@ -1,6 +1,6 @@
 //! When snapshots are taken, and how far the log is purged.
 
-use crate::machine::FEATURE_LEVEL_0_4;
+use crate::machine::levels;
 use crate::model::{Failure, LogPosition, Why};
 use crate::raft::protocol::types::MemberId;
 use crate::raft::snapshots::state_machine::RaftNode;
@@ -90,8 +90,8 @@ impl Snapshots {
     pub(crate) fn use_value_files_if_due(&self, applier: &Applier) {
         let store = applier.block_store();
         let Some(outside_bytes) = store.find_need_for_value_files(self.value_file_bytes()) else { return };
-        // Below this level, the member may go back to a release that cannot read snapshots with value files.
-        if applier.feature_level() < FEATURE_LEVEL_0_4 {
+        // A snapshot has the format of its feature level.
+        if applier.feature_level() < levels::VALUE_FILES {
             return;
         }
         store.use_value_files(Arc::clone(self.store.value_files()), self.value_file_bytes());

@@ -17,7 +17,6 @@ use openraft::ChangeMembers;
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::raft::{AppendEntriesRequest, TransferLeaderRequest, VoteRequest};
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::Poll;
 use tokio::sync::{oneshot, watch};
 
@@ -33,8 +32,6 @@ pub(crate) struct Net {
     blocked_calls: Mutex<BTreeSet<(MemberId, MemberId)>>,
     /// How many of the next leadership transfer requests get lost.
     transfers_to_drop: Mutex<usize>,
-    /// If set, members reject `Call::ReadIndexFor`, as older releases do.
-    is_old_release: AtomicBool,
     /// The directions in which messages are held back until they are released.
     held: watch::Sender<BTreeSet<Direction>>,
     /// The receiver of each stream that a member has tried to open.
@@ -90,7 +87,6 @@ impl Net {
                 *lost -= usize::from(is_lost);
                 is_lost
             }
-            Ok(Call::ReadIndexFor { .. }) => self.is_old_release.load(Ordering::Relaxed),
             _ => false,
         }
     }
@@ -298,7 +294,7 @@ async fn live_learner_does_not_make_a_quorum() {
 #[tokio::test(start_paused = true)]
 async fn leader_that_the_others_cannot_call_hands_over() {
     let cluster = Cluster::start(None).await;
-    cluster.nodes[&1].run(Command::RaiseFeatureLevel { level: machine::FEATURE_LEVEL_0_5 }).await.unwrap();
+    cluster.nodes[&1].run(Command::RaiseFeatureLevel { level: 6 }).await.unwrap();
     cluster.net.blocked_calls.lock().extend([(2, 1), (3, 1)]);
     cluster.wait_for_leader_among(&[2, 3]).await;
     for id in 2..=3 {
@@ -310,7 +306,7 @@ async fn leader_that_the_others_cannot_call_hands_over() {
 #[tokio::test(start_paused = true)]
 async fn voter_that_all_can_call_takes_over() {
     let cluster = Cluster::start(None).await;
-    cluster.nodes[&1].run(Command::RaiseFeatureLevel { level: machine::FEATURE_LEVEL_0_5 }).await.unwrap();
+    cluster.nodes[&1].run(Command::RaiseFeatureLevel { level: 6 }).await.unwrap();
     cluster.net.blocked_calls.lock().insert((2, 1));
     cluster.wait_for_leader_among(&[3]).await;
     let list_broken = || cluster.nodes[&1].consensus.reachability().list_broken_links();
@@ -325,7 +321,7 @@ async fn interrupted_change_ends_as_it_was_meant_to_while_autopilot_is_on() {
     let interrupt = async |former_voters| {
         let cluster = Cluster::start(None).await;
         let (first, mode) = (&cluster.nodes[&1], Some(AutopilotMode::On));
-        first.run(Command::RaiseFeatureLevel { level: machine::FEATURE_LEVEL_0_5 }).await.unwrap();
+        first.run(Command::RaiseFeatureLevel { level: 6 }).await.unwrap();
         let turn_on = AutopilotCommand::Configure(AutopilotPatch { mode, ..AutopilotPatch::default() });
         first.run(Command::Group(GroupCommand::Autopilot(turn_on))).await.unwrap();
         let (membership, roster) = (first.consensus.membership(), first.consensus.roster());
@@ -664,17 +660,6 @@ async fn follower_read_confirms_leader_unless_its_term_is_later() {
     assert_eq!(index(2, state.term + 1).await, None);
     assert_eq!(index(9, state.term).await, None, "it has no vote");
     (2..=3).for_each(|id| cluster.net.release_messages(Direction::Request { from: 1, to: id }));
-    cluster.stop().await;
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_follower_reads_through_a_leader_of_an_older_release() {
-    let cluster = Cluster::start(None).await;
-    cluster.net.is_old_release.store(true, Ordering::Relaxed);
-    cluster.nodes[&1].put("k", "v").await.unwrap();
-    let follower = &cluster.nodes[&2];
-    follower.consensus.read_barrier(LONG).await.unwrap();
-    assert_eq!(follower.get("k").as_deref(), Some("v"));
     cluster.stop().await;
 }
 

@@ -5,7 +5,7 @@ use super::long_commands::{build_system_proposal, create_namespace};
 use super::value_files::{DIR, VALUE_BYTES, build_value, list_files, try_start};
 use super::*;
 use crate::machine::recovery::RecoveryOutcome::{Applied, LeftOut, NotApplied};
-use crate::machine::{Changes, Copies, FEATURE_LEVEL_0_5, LeaseChange, Readers};
+use crate::machine::{Changes, Copies, LeaseChange, Readers};
 use crate::model::log::{Batch, NamespaceCommand};
 use crate::model::namespace::DEFAULT_ID;
 use crate::model::{
@@ -121,7 +121,7 @@ impl Node {
 async fn prepare_disk(more_writes: impl AsyncFnOnce(&Node)) -> SimDisk {
     let disk = SimDisk::new();
     let node = try_start(&disk).await.unwrap();
-    node.run(Command::RaiseFeatureLevel { level: FEATURE_LEVEL_0_5 }).await.unwrap();
+    node.run(Command::RaiseFeatureLevel { level: 6 }).await.unwrap();
     node.put_values_and_snapshot(0..20).await;
     node.age_values().await;
     more_writes(&node).await;
@@ -132,7 +132,7 @@ async fn prepare_disk(more_writes: impl AsyncFnOnce(&Node)) -> SimDisk {
 /// Returns three members whose only copies of the values 0 to 39 are in value files, and in no cache.
 async fn prepare_cluster() -> Cluster {
     let mut cluster = Cluster::start_with(None, |_| Arc::new(NoopPublisher)).await;
-    cluster.nodes[&1].run(Command::RaiseFeatureLevel { level: FEATURE_LEVEL_0_5 }).await.unwrap();
+    cluster.nodes[&1].run(Command::RaiseFeatureLevel { level: 6 }).await.unwrap();
     cluster.nodes[&1].put_values(0..40).await;
     for node in cluster.nodes.values() {
         node.consensus.read_barrier(LONG).await.unwrap();
@@ -553,7 +553,7 @@ async fn rebuilt_member_reports_what_the_interrupted_and_the_skipped_entries_did
     leader.put("leader", "is ready").await.unwrap();
     let delete_namespace = Command::Namespace(NamespaceCommand::Delete { id: deleted });
     let proposals = [grant(interrupted), delete_namespace, delete_if_unchanged(7)].map(build_system_proposal).into();
-    let bytes = Batch { proposed_at_ms: 0, wall_ms: 0, proposals }.encode(FEATURE_LEVEL_0_5).unwrap().into();
+    let bytes = Batch { proposed_at_ms: 0, wall_ms: 0, proposals }.encode().unwrap().into();
     leader.consensus.raft().client_write(LogBatch { bytes }).await.unwrap();
     let created = create_namespace(leader, "created").await;
     for command in [revoke(revoked), revoke(restarted), grant(restarted), grant(granted).in_namespace(created)] {

@@ -61,7 +61,7 @@ async fn assert_long_command_does_not_block_others(busy: NamespaceId, other: Nam
     let node = Node::start_with(&disk, default_options(), Arc::new(NoPeers), gate.clone()).await.unwrap();
     node.consensus.membership().bootstrap([(1, build_member(1))].into()).await.unwrap();
     assert!(node.consensus.wait_recovered(LONG).await);
-    let level = build_system_proposal(Command::RaiseFeatureLevel { level: crate::machine::OWNERS_FEATURE_LEVEL });
+    let level = build_system_proposal(Command::RaiseFeatureLevel { level: 3 });
     node.consensus.submit(&level, LONG).await.unwrap();
     let (first, quiet) = (create_namespace(&node, "first").await, create_namespace(&node, "quiet").await);
     assert_eq!(first, 1);

@@ -2,7 +2,6 @@
 //! must detect.
 
 use super::*;
-use crate::machine::FEATURE_LEVEL_MAX;
 use crate::model::LogPosition;
 use crate::model::log::Batch;
 use crate::raft::log::flushed::FlushTracker;
@@ -60,7 +59,7 @@ impl Fixture {
     /// Whether the committed entry 0 is applied although this disk holds no entry yet.
     async fn applies_before_flush(&mut self) -> bool {
         let batch = Batch { proposed_at_ms: 1, wall_ms: 1, proposals: vec![build_put_proposal("k", "v")] };
-        let bytes = batch.encode(FEATURE_LEVEL_MAX).unwrap().into();
+        let bytes = batch.encode().unwrap().into();
         let log_id = to_log_id(LogPosition { term: 1, node: 1, index: 0 });
         let entry = openraft::Entry { log_id, payload: EntryPayload::Normal(LogBatch { bytes }) };
         let entries = futures_util::stream::iter([Ok((entry, None))]);

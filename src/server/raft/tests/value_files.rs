@@ -3,7 +3,6 @@
 
 use super::cluster::Cluster;
 use super::*;
-use crate::machine::FEATURE_LEVEL_0_4;
 use crate::model::KeyRange;
 use crate::storage::disk::Disk;
 use crate::storage::simdisk::{Injected, Operation, Survivors};
@@ -34,7 +33,7 @@ pub(super) async fn try_start(disk: &SimDisk) -> Result<Node, StartError> {
 /// Returns a member at feature level 5 with this many values, and a snapshot after every ten.
 async fn start_with_values(disk: &SimDisk, count: usize) -> Node {
     let node = try_start(disk).await.unwrap();
-    node.run(Command::RaiseFeatureLevel { level: FEATURE_LEVEL_0_4 }).await.unwrap();
+    node.run(Command::RaiseFeatureLevel { level: 5 }).await.unwrap();
     for first in (0..count).step_by(10) {
         node.put_values_and_snapshot(first..first + 10).await;
     }
@@ -89,7 +88,7 @@ fn count_bytes(disk: &SimDisk, suffix: &str) -> usize {
 async fn value_files_begin_at_level_5_and_take_over_the_earlier_values() {
     let disk = SimDisk::new();
     let node = try_start(&disk).await.unwrap();
-    node.run(Command::RaiseFeatureLevel { level: FEATURE_LEVEL_0_4 - 1 }).await.unwrap();
+    node.run(Command::RaiseFeatureLevel { level: 4 }).await.unwrap();
     node.put_values_and_snapshot(0..40).await;
     node.stop().await;
     assert!(disk.list(Path::new(DIR)).unwrap().iter().all(|name| name.ends_with(".snap")));
@@ -97,7 +96,7 @@ async fn value_files_begin_at_level_5_and_take_over_the_earlier_values() {
     assert_eq!(formats.max(), Some(2), "0.3.0 reads no other format");
 
     let node = try_start(&disk).await.unwrap();
-    node.run(Command::RaiseFeatureLevel { level: FEATURE_LEVEL_0_4 }).await.unwrap();
+    node.run(Command::RaiseFeatureLevel { level: 5 }).await.unwrap();
     eventually("the values move without further writes", LONG, async || {
         count_bytes(&disk, ".values") > 40 * VALUE_BYTES
     })
@@ -311,7 +310,7 @@ async fn download_outlasts_its_snapshot_and_an_idle_member_then_frees_the_files(
 async fn log_is_kept_for_a_follower_until_a_snapshot_is_cheaper() {
     let cluster = Cluster::start_with(None, |_| Arc::new(NoopPublisher)).await;
     let (leader, follower) = (&cluster.nodes[&1], &cluster.nodes[&3]);
-    leader.run(Command::RaiseFeatureLevel { level: FEATURE_LEVEL_0_4 }).await.unwrap();
+    leader.run(Command::RaiseFeatureLevel { level: 5 }).await.unwrap();
     for numbers in [0..100, 100..200, 200..201, 201..202, 202..203] {
         leader.put_values_and_snapshot(numbers).await;
     }

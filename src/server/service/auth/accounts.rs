@@ -7,25 +7,16 @@ use super::guests::{GuestChanges, sort_and_dedup};
 use super::password::Attempt;
 use super::password_checker::Purpose;
 use super::{Password, names, reject_auth};
-use crate::machine::{
-    AUTH_FEATURE_LEVEL, Credentials, FEATURE_LEVEL_0_3, OWNERS_FEATURE_LEVEL, UserInfo, UserResources,
-};
+use crate::machine::{Credentials, UserInfo, UserResources};
 use crate::model::log::{AuthCommand, Command, Reply};
 use crate::model::{AuthRefusal, Caller, Failure, Need, PasswordHash, ROOT, Rejection};
-use crate::service::cluster::replicated::is_version_at_least;
 use crate::service::{Accounts, Answer, Context, ReadOptions, mark_outcome_unknown};
 use futures_util::future::join_all;
 use std::net::IpAddr;
-use std::time::Duration;
 
 /// How many times an update is attempted when it races with another change.
 const UPDATE_ATTEMPTS: usize = 4;
 const REVOCATIONS_AT_ONCE: usize = 64;
-/// How long a member may take to report its release.
-const DESCRIBE_TIMEOUT: Duration = Duration::from_millis(500);
-/// The first release that supports users.
-const FIRST_RELEASE_WITH_USERS: [u64; 3] = [0, 1, 0];
-
 impl Accounts<'_> {
     pub async fn enable_auth(self, context: &Context) -> Result<Answer<i64>, Failure> {
         self.propose_change(context, AuthCommand::Enable).await
@@ -224,7 +215,6 @@ impl Accounts<'_> {
     ) -> Result<Answer<UserInfo>, Failure> {
         let name = context.caller.name().ok_or(AuthRefusal::NobodyGiven)?;
         context.audit_target_user(name);
-        self.service.settings().ensure_feature_level(context, FEATURE_LEVEL_0_3).await?;
         let user = self.describe(context, name).await?.body;
         let attempt = Attempt { namespace: self.core.namespace.id, user: name, password: current, from };
         match self
@@ -333,7 +323,6 @@ impl Accounts<'_> {
             self.wait_for_groups(context).await?;
             return Ok(Answer::new(self.core.header(), self.core.view().auth_status().1));
         }
-        self.service.settings().ensure_feature_level(context, OWNERS_FEATURE_LEVEL).await?;
         self.propose_change(context, AuthCommand::All { changes }).await
     }
 
@@ -341,14 +330,6 @@ impl Accounts<'_> {
     pub(super) async fn propose_change(self, context: &Context, change: AuthCommand) -> Result<Answer<i64>, Failure> {
         let command = Command::Auth(change.clone());
         crate::machine::validate_command(&command)?;
-        self.ensure_members_support_users(context).await?;
-        let grants_take = |change: &AuthCommand| match change {
-            AuthCommand::RoleGrant { permission, .. } => permission.to_take_range().is_some(),
-            _ => false,
-        };
-        if change.list_changes().iter().any(grants_take) {
-            self.service.settings().ensure_feature_level(context, FEATURE_LEVEL_0_3).await?;
-        }
         self.core.read_barrier(context).await?;
         let view = self.core.view();
         // Only administrators may learn which names exist. Other callers are refused at apply time.
@@ -396,42 +377,5 @@ impl Accounts<'_> {
             return Ok(());
         }
         Box::pin(self.service.groups().wait_until_rights_applied(context)).await
-    }
-
-    /// Raises the feature level for users, after checking that every member supports them. An older member could not
-    /// apply the log once there are any.
-    async fn ensure_members_support_users(self, context: &Context) -> Result<(), Failure> {
-        if self.core.view().feature_level() >= AUTH_FEATURE_LEVEL {
-            return Ok(());
-        }
-        self.core.view().require_access(&context.caller, &Need::Administer)?;
-        let consensus = &self.core.parts().consensus;
-        let about = consensus.roster().describe_all(DESCRIBE_TIMEOUT).await;
-        for (id, member) in consensus.roster().list() {
-            let problem = match about.get(&id) {
-                None => "does not respond",
-                Some(about) if !is_version_at_least(&about.version, FIRST_RELEASE_WITH_USERS) => {
-                    "runs a release that does not support users"
-                }
-                Some(_) => continue,
-            };
-            let problem =
-                format!("member {} {problem}: all members must support users before you can create any", member.name);
-            return Err(Rejection::invalid("feature_level", problem).into());
-        }
-        let raise = Command::RaiseFeatureLevel { level: AUTH_FEATURE_LEVEL };
-        self.core.propose(&Context::system(context.timeout), raise, None).await.map(|_| ())
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn versions_are_compared_numerically() {
-        let knows_users = |version| is_version_at_least(version, FIRST_RELEASE_WITH_USERS);
-        assert!(knows_users("0.1.0") && knows_users("0.10.0") && knows_users("1.0.0") && knows_users("0.1.0-rc.1"));
-        assert!(!knows_users("0.0.9") && !knows_users("") && !knows_users("x"));
     }
 }

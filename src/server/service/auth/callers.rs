@@ -9,7 +9,6 @@ use super::password::{Attempt, Password};
 use super::password_checker::Purpose;
 use super::tokens::{TOKEN_PREFIX, Token, issued_ttl_ms};
 use super::{AUTHENTICATE_TIMEOUT, JwtConfig, PresentedCredentials, jwt, reject_auth};
-use crate::machine::OWNERS_FEATURE_LEVEL;
 use crate::model::group::{GROUP_0, GroupId};
 use crate::model::log::{AuthCommand, Command};
 use crate::model::namespace::DEFAULT_ID;
@@ -264,14 +263,7 @@ impl Login<'_> {
             return Ok(bearer);
         }
         let Some(provider) = provider else { return reject_auth(AuthRefusal::InvalidToken) };
-        let bearer = provider.verify_token(token, now_ms).await?;
-        if self.core.view().feature_level() < OWNERS_FEATURE_LEVEL {
-            self.service
-                .settings()
-                .ensure_feature_level(&Context::system(AUTHENTICATE_TIMEOUT), OWNERS_FEATURE_LEVEL)
-                .await?;
-        }
-        Ok(bearer)
+        Ok(provider.verify_token(token, now_ms).await?)
     }
 
     /// Returns the user of this namespace that a certificate names: `NAME@NAMESPACE`, or `NAME` in `default`. A

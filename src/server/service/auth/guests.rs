@@ -4,7 +4,7 @@
 //! once the namespace's group has applied it; a new role has no guests, whatever an earlier one of its name had.
 
 use super::reject_auth;
-use crate::machine::{AccountChange, FEATURE_LEVEL_0_4, UserResources, View};
+use crate::machine::{AccountChange, UserResources, View};
 use crate::model::auth::guest::Guest;
 use crate::model::auth::qualified_names::{SEPARATOR, qualify_name};
 use crate::model::log::{AuthCommand, Command, NamespaceCommand};
@@ -43,7 +43,7 @@ impl Accounts<'_> {
     ) -> Result<Answer<Guest>, Failure> {
         context.audit_target_user(user);
         self.require_host(&self.core.view(), context)?;
-        self.service.settings().ensure_feature_level(context, FEATURE_LEVEL_0_4).await?;
+        self.core.read_barrier(context).await?;
         let (view, roles) = (self.core.view(), sort_and_dedup(roles));
         view.require_access(&context.caller, &Need::Administer)?;
         if let Some(unknown) = roles.iter().find(|role| view.find_role_rules(role).is_none()) {

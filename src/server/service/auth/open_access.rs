@@ -4,12 +4,15 @@
 //! must not know how a hold is resolved, or how a protocol words a refusal.
 
 use super::AuthMode;
-use crate::machine::{FEATURE_LEVEL_0_7, OWNERS_FEATURE_LEVEL};
 use crate::model::Rejection;
 use crate::service::Auth;
+use crate::service::cluster::feature_level::is_new_cluster;
 use std::net::IpAddr;
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
+
+/// The highest feature level of a release that served every host without being asked to.
+const LAST_OPEN_LEVEL: u32 = 8;
 
 /// The callers that a member serves without a login.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -74,6 +77,8 @@ pub(crate) enum Hold {
     /// The cluster is open, and its feature level is that of a release that served every host. If this member became
     /// ready, a rolling upgrade would go on until all those clients were locked out.
     Consent,
+    /// The feature level is below the baseline.
+    FeatureLevel,
 }
 
 #[derive(Debug, Default)]
@@ -120,19 +125,20 @@ impl Auth<'_> {
     }
 
     pub(crate) fn find_hold(self) -> Option<Hold> {
+        let level_hold = || (!self.service.settings().has_baseline_level()).then_some(Hold::FeatureLevel);
+        let Some(policy) = self.open_policy() else { return level_hold() };
         if !self.state.open.may_be_held.load(Ordering::Acquire) {
             return None;
         }
-        let (policy, view) = (self.open_policy()?, self.core.table_view());
-        if view.auth_status().0 {
-            return None;
-        }
-        // A new cluster has a lower level until its members have reported their releases.
-        let is_being_upgraded = (OWNERS_FEATURE_LEVEL..=FEATURE_LEVEL_0_7).contains(&view.feature_level());
-        if is_being_upgraded && policy.locks_out_other_hosts() {
+        let view = self.core.table_view();
+        let is_open = !view.auth_status().0;
+        // This comes first, because a raised level would hide that the data is old, and rule out going back.
+        let is_being_upgraded = view.feature_level() <= LAST_OPEN_LEVEL && !is_new_cluster(&view);
+        if is_open && is_being_upgraded && policy.locks_out_other_hosts() {
             return Some(Hold::Consent);
         }
-        (policy.has_initial_root_password && view.is_unused()).then_some(Hold::RootPassword)
+        let needs_root = is_open && policy.has_initial_root_password && view.is_unused();
+        level_hold().or(needs_root.then_some(Hold::RootPassword))
     }
 
     pub(crate) fn release_holds(self) {

@@ -4,7 +4,7 @@
 //! applies only to that revision, so concurrent changes cannot undo each other. It must not know JSON.
 
 use super::reject_auth;
-use crate::machine::{FEATURE_LEVEL_0_3, View};
+use crate::machine::View;
 use crate::model::auth::ON_CALL;
 use crate::model::auth::rule::{Rule, list_rules};
 use crate::model::log::AuthCommand;
@@ -175,7 +175,7 @@ impl Roles<'_> {
             view.require_access(&context.caller, &Need::Administer)?;
             let ((mut changes, planned), (_, revision)) = (plan(&view)?, view.auth_status());
             drop(view);
-            if !changes.is_empty() && self.core.cluster_view().feature_level() >= FEATURE_LEVEL_0_3 {
+            if !changes.is_empty() {
                 changes.insert(0, AuthCommand::RequireRevision { revision });
             }
             match self.service.accounts().propose_changes(context, changes).await {

@@ -7,7 +7,7 @@ use super::jwt::{self, Bearer};
 use super::open_tokens::OpenTokens;
 use super::password::random_bytes;
 use super::{AUTHENTICATE_TIMEOUT, reject_auth};
-use crate::machine::{FEATURE_LEVEL_0_3, NamedTokenInfo, OWNERS_FEATURE_LEVEL, TokenInfo, TokenLife};
+use crate::machine::{NamedTokenInfo, TokenInfo, TokenLife};
 use crate::model::log::{AuthCommand, Command};
 use crate::model::namespace::DEFAULT_NAME;
 use crate::model::{Account, AuthRefusal, Caller, Failure, NamedTokenId, NamespaceId, TokenHash, limits, to_millis};
@@ -160,7 +160,7 @@ impl Tokens<'_> {
 
     /// Revokes the named token with this id, or the login token.
     pub async fn delete_named(self, context: &Context, id: NamedTokenId) -> Result<Answer<i64>, Failure> {
-        self.service.settings().ensure_feature_level(context, OWNERS_FEATURE_LEVEL).await?;
+        self.core.read_barrier(context).await?;
         let change = match self.core.view().find_login_token_hash(id) {
             Some(hash) => AuthCommand::TokenEnd { hash },
             None => AuthCommand::KeyDelete { id },
@@ -171,7 +171,6 @@ impl Tokens<'_> {
 
     /// Revokes a token, whichever user holds it.
     pub async fn revoke(self, context: &Context, token: &str) -> Result<Answer<i64>, Failure> {
-        self.service.settings().ensure_feature_level(context, OWNERS_FEATURE_LEVEL).await?;
         let end = AuthCommand::TokenEnd { hash: TokenHash::from_token(token) };
         self.service.accounts().propose_change(&Context::system(context.timeout), end).await
     }
@@ -245,7 +244,6 @@ impl Tokens<'_> {
         view.last_login_ms(user)
             .is_none_or(|at_ms| self.estimate_log_time_ms().saturating_sub(at_ms) >= RECORD_USE_INTERVAL_MS)
             && !view.is_stopped()
-            && self.core.cluster_view().feature_level() >= FEATURE_LEVEL_0_3
     }
 
     /// Estimates the current log time, which stands still while nothing is written.

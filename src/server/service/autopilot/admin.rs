@@ -5,9 +5,8 @@
 
 use super::plan::MEMBERS_MIN;
 use super::steps::STEP_TIMEOUT;
-use crate::machine::{FEATURE_LEVEL_0_4, FEATURE_LEVEL_0_5};
 use crate::model::group::autopilot::{AutopilotCommand, AutopilotMode, AutopilotPatch, Departure};
-use crate::model::{Failure, Rejection, RejectionKind};
+use crate::model::{Failure, Rejection};
 use crate::service::{Autopilot, Context};
 use std::time::Duration;
 
@@ -22,14 +21,13 @@ pub struct DrainOptions {
 }
 
 fn refusal(problem: String) -> Failure {
-    RejectionKind::CannotDrain.with_problem(problem).into()
+    Rejection::CannotDrain(problem).into()
 }
 
 impl Autopilot<'_> {
     /// # Errors
-    /// `Invalid` for a setting that is out of range, or while a member runs a release without autopilot.
+    /// `Invalid` for a setting that is out of range.
     pub(crate) async fn configure(self, context: &Context, patch: AutopilotPatch) -> Result<(), Failure> {
-        self.service.settings().ensure_feature_level(context, FEATURE_LEVEL_0_4).await?;
         context.ensure_auditable()?;
         self.propose(AutopilotCommand::Configure(patch), context.timeout).await?;
         tracing::info!(state = patch.mode.map(AutopilotMode::name), "changed autopilot's settings");
@@ -39,24 +37,11 @@ impl Autopilot<'_> {
     /// Turns autopilot on in a cluster that this member has created, unless an operator has turned it on or off first.
     /// Returns once either is committed.
     pub(crate) async fn turn_on_in_new_cluster(self) {
-        let turn_on =
-            AutopilotCommand::Configure(AutopilotPatch { mode: Some(AutopilotMode::On), ..Default::default() });
-        loop {
-            let command = match self.core.cluster_view().feature_level() {
-                FEATURE_LEVEL_0_5.. => Some(AutopilotCommand::TurnOnUnlessChosen),
-                // With a member of 0.4.0, the table does not say whether an operator's change included the mode.
-                FEATURE_LEVEL_0_4 if self.core.group_table().autopilot.is_some() => return,
-                FEATURE_LEVEL_0_4 => Some(turn_on.clone()),
-                _ => None,
-            };
-            if let Some(command) = command
-                && self.propose(command, STEP_TIMEOUT).await.is_ok()
-            {
-                tracing::info!(state = self.mode().name(), "applied --autopilot to the new cluster");
-                return;
-            }
+        self.service.settings().wait_for_baseline_level().await;
+        while self.propose(AutopilotCommand::TurnOnUnlessChosen, STEP_TIMEOUT).await.is_err() {
             tokio::time::sleep(RETRY_PAUSE).await;
         }
+        tracing::info!(state = self.mode().name(), "applied --autopilot to the new cluster");
     }
 
     /// Has a member hand everything over. It gets nothing new until the drain is cancelled.
@@ -85,8 +70,7 @@ impl Autopilot<'_> {
         }
 
         let departure = if options.removes { Departure::Leaving } else { Departure::Draining };
-        // Apply refuses a guarded drain below this feature level, so there the check above is the only one.
-        let command = if options.is_forced || self.core.cluster_view().feature_level() < FEATURE_LEVEL_0_5 {
+        let command = if options.is_forced {
             AutopilotCommand::SetDeparture { member, departure: Some(departure) }
         } else {
             AutopilotCommand::StartGuardedDrain { member, departure }

@@ -4,7 +4,6 @@
 
 use super::facts::{ClusterFacts, MemberFacts, MemberHealth};
 use super::plan::{Wait, plan_next_step};
-use crate::machine::FEATURE_LEVEL_0_4;
 use crate::model::Failure;
 use crate::model::group::GroupId;
 use crate::model::group::autopilot::{AutopilotSettings, Departure, StepRecord};
@@ -70,10 +69,10 @@ fn describe_member(facts: &ClusterFacts, id: u64, member: &MemberFacts) -> Membe
 
 impl Autopilot<'_> {
     /// # Errors
-    /// If there is no leader, or a member runs a release without autopilot.
+    /// If there is no leader.
     pub(crate) async fn describe(self, context: &Context) -> Result<Answer<AutopilotStatus>, Failure> {
         let cluster = self.service.default_namespace_handle();
-        cluster.settings().ensure_feature_level(context, FEATURE_LEVEL_0_4).await?;
+        cluster.core.read_barrier(context).await?;
         let status = Question::AutopilotStatus.ask_leader(&cluster.core, context.timeout).await;
         // The question changes nothing, so its outcome is never in doubt.
         let status = status.map_err(|failure| match failure {

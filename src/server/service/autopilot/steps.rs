@@ -22,7 +22,7 @@ const TRANSFER_TIMEOUT: Duration = Duration::from_secs(3);
 
 impl Autopilot<'_> {
     /// Runs until stopped. `zone` is this member's failure domain, or empty.
-    pub(crate) async fn run(self, zone: String) {
+    pub async fn run(self, zone: String) {
         self.state.own.lock().zone = zone;
         // A round can take several seconds, and must not leave a gap in this member's health.
         let check_health = async {
@@ -35,6 +35,7 @@ impl Autopilot<'_> {
     }
 
     async fn run_rounds(self) {
+        self.service.settings().wait_for_baseline_level().await;
         let mut setbacks = Setbacks::default();
         loop {
             let pause = if self.mode() != AutopilotMode::Off && self.core.is_leader() {

@@ -7,7 +7,6 @@
 //! Invariant: this does not count as a write, so an idle cluster proposes nothing. It must not know how backups are
 //! written.
 
-use crate::machine::{FEATURE_LEVEL_0_4, FEATURE_LEVEL_0_5};
 use crate::model::backup_periods::{IdleNotice, IdleNotices};
 use crate::model::codec::Since;
 use crate::model::group::{GroupCommand, GroupId};
@@ -37,10 +36,6 @@ pub(crate) struct GroupProgress {
     is_shipped: bool,
 }
 
-fn has_idle_notices(replica: &Service) -> bool {
-    replica.core.cluster_view().feature_level() >= FEATURE_LEVEL_0_5
-}
-
 fn build_idle_notices(groups: &[GroupProgress], until_ms: u64) -> IdleNotices {
     let shipped = groups.iter().filter(|of| of.is_shipped && until_ms > 0);
     shipped.map(|of| (of.group, IdleNotice { until_ms, index: of.applied })).collect()
@@ -52,7 +47,7 @@ pub(crate) async fn run(service: Service) {
     loop {
         tokio::time::sleep(INTERVAL).await;
         let mut led = service.continuous_backup().list_led_groups();
-        led.retain(|replica| replica.core.view().feature_level() >= FEATURE_LEVEL_0_4);
+        led.retain(|replica| replica.settings().has_baseline_level());
         if led.is_empty() || !service.groups().has_others() {
             continue;
         }
@@ -64,8 +59,7 @@ pub(crate) async fn run(service: Service) {
             service.continuous_backup().state.idle_notices.send_replace(notices);
         }
 
-        let lag_max_ms = if has_idle_notices(&service) { LOG_TIME_LAG_MAX_MS } else { 0 };
-        led.retain(|replica| replica.core.view().now_ms() < newest_ms.saturating_sub(lag_max_ms));
+        led.retain(|replica| replica.core.view().now_ms() < newest_ms.saturating_sub(LOG_TIME_LAG_MAX_MS));
         let advance = async |replica: &Service| {
             let (context, command) = (Context::system(INTERVAL), Command::Group(GroupCommand::AdvanceTime));
             if let Err(failure) = replica.core.propose(&context, command, None).await {
@@ -106,8 +100,7 @@ fn measure_progress(replica: &Service) -> GroupProgress {
     GroupProgress {
         group: replica.core.group_id(),
         applied,
-        is_shipped: has_idle_notices(replica)
-            && replica.core.parts().consensus.storage().backup_work().has_shipped(applied),
+        is_shipped: replica.core.parts().consensus.storage().backup_work().has_shipped(applied),
         needed_ms: others.map(|reader| reader.view().now_ms()).fold(in_root_ms.max(chain_start_ms), u64::max),
     }
 }

@@ -11,7 +11,7 @@ pub(crate) mod policy;
 use super::questions::Question;
 use super::{Answer, Backups, Context, Service, SnapshotStream, fault_to_failure, mark_outcome_unknown};
 use crate::env::TaskSet;
-use crate::machine::{FEATURE_LEVEL_0_3, LeftOut, Machines, Stats};
+use crate::machine::{LeftOut, Machines, Stats};
 use crate::model::group::GroupId;
 use crate::model::log::LeasePolicy;
 use crate::model::{Failure, Fault, NamespaceId, Need, Rejection, Revision, Why, codec};
@@ -236,10 +236,6 @@ impl<'a> Backups<'a> {
         upload: Upload,
         RestoreOptions { without_auth, keep_leases, lost_namespace }: RestoreOptions,
     ) -> Result<Answer<Restored>, RestoreFailure> {
-        if keep_leases && self.core.view().feature_level() < FEATURE_LEVEL_0_3 {
-            let problem = "keeping leases requires all members to run 0.3 or later".to_owned();
-            return Err(Rejection::Invalid { field: "keep_leases".to_owned(), problem }.into());
-        }
         let lost = self.find_lost_namespace(context, lost_namespace.as_deref()).await?;
         let Upload { import, tasks, _alone } = upload;
         let verified = match run_blocking(&tasks, move || import.verify()).await {

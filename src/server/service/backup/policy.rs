@@ -4,7 +4,6 @@
 //! the key takes all members, so one that was started with the wrong settings cannot do it. It must not know how backups
 //! are written.
 
-use crate::machine::{FEATURE_LEVEL_0_4, FEATURE_LEVEL_0_5};
 use crate::model::Failure;
 use crate::model::backup_policy::{BackupPolicy, describe_wrong_key};
 use crate::model::group::GroupCommand;
@@ -16,6 +15,7 @@ const PROPOSE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Runs on every member until it is stopped.
 pub(crate) async fn run(service: Service) {
+    service.settings().wait_for_baseline_level().await;
     let mut logged = None;
     loop {
         if let Err(failure) = update_record(&service).await {
@@ -35,7 +35,7 @@ async fn update_record(service: &Service) -> Result<(), Failure> {
     let own = backups.own_policy();
     let is_addition = || only_adds(own.as_ref(), backups.recorded_policy().as_ref());
     let is_due = || own != backups.recorded_policy() && (core.is_leader() || is_addition());
-    if core.view().feature_level() < FEATURE_LEVEL_0_4 || !is_due() {
+    if !is_due() {
         return Ok(());
     }
     // A member that is catching up may not have the record yet.
@@ -75,7 +75,7 @@ impl ContinuousBackup<'_> {
         self.settings().map(|settings| BackupPolicy {
             location: settings.location.trim_end_matches('/').to_owned(),
             is_encrypted: settings.key_file.is_some(),
-            key_id: self.key_id().filter(|_| self.core.cluster_view().feature_level() >= FEATURE_LEVEL_0_5),
+            key_id: self.key_id(),
         })
     }
 

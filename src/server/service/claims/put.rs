@@ -10,7 +10,6 @@
 use super::acquire::{ClaimProposal, Submitted, missing_claim_error};
 use super::queue_position::{Confirmed, QueuedClaim};
 use super::{Claim, ClaimRequest, Session, txns};
-use crate::machine::FEATURE_LEVEL_0_7;
 use crate::model::{Caller, Failure, HIDDEN_PREFIX, LeaseId, Rejection, Revision, to_millis};
 use crate::service::{Answer, Claims, Context, mark_outcome_unknown};
 use std::time::Duration;
@@ -85,7 +84,7 @@ impl Claims<'_> {
                     return Ok(None);
                 }
                 // The last attempt has no condition, so that frequent compactions cannot fail every attempt.
-                (view.feature_level() >= FEATURE_LEVEL_0_7 && attempt < ENQUEUE_ATTEMPTS).then(|| view.revision())
+                (attempt < ENQUEUE_ATTEMPTS).then(|| view.revision())
             };
             match self.try_enqueue_or_renew(context, put, has_lease, seen).await {
                 Err(Failure::Rejected(Rejection::LeaseExists(_) | Rejection::ClaimNotFound { .. })) => has_lease = true,

@@ -5,7 +5,7 @@
 //! others, so that a write gets the same answer everywhere. It must not measure, and apply never depends on it.
 
 use crate::model::group::GROUP_0;
-use crate::model::{Rejection, RejectionKind, codec};
+use crate::model::{Rejection, codec};
 use crate::raft::member_of_replica;
 use crate::service::questions::{Question, Room};
 use crate::service::{Disk, DiskSpace, Service};
@@ -40,7 +40,7 @@ impl Resource {
     fn to_rejection(self) -> Rejection {
         match self {
             Self::Disk => Rejection::DiskFull,
-            Self::Memory => RejectionKind::MemoryFull.with_problem(
+            Self::Memory => Rejection::MemoryFull(
                 "too few members have memory left, so writes that add data are refused. Reads, deletes and compaction \
                  still work"
                     .to_owned(),

@@ -28,7 +28,7 @@ pub(crate) struct OutdatedMember {
 }
 
 /// The levels that the members support, as far as they have answered.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 struct Support {
     /// It is 0 if a member is outdated.
     lowest: u32,
@@ -116,7 +116,10 @@ impl ClusterSettings<'_> {
     async fn propose_level(self, level: u32) -> Result<(), Failure> {
         if level > self.core.cluster_view().feature_level() {
             self.core.propose(&Context::system(PROPOSE_TIMEOUT), Command::RaiseFeatureLevel { level }, None).await?;
-            tracing::info!(feature_level = level, "set the cluster's feature level to the highest that its members support");
+            tracing::info!(
+                feature_level = level,
+                "set the cluster's feature level to the highest that its members support"
+            );
         }
         Ok(())
     }

@@ -1,6 +1,5 @@
 //! Cluster membership: adds, changes, promotes and removes members. Members are addressed by name or by id.
 
-use crate::machine::OWNERS_FEATURE_LEVEL;
 use crate::model::group::GROUP_0;
 use crate::model::{Failure, Outcome, Rejection, Why, limits, to_millis};
 use crate::raft::{Change, Incarnation, Member, member_of_replica};
@@ -74,9 +73,7 @@ impl Membership<'_> {
         context.audit_member_change(&new.name)?;
         validate_member_name(&new.name)?;
         let expected = Incarnation::EXPECTED;
-        // Releases before that level would not recognise the member that joins in this place.
-        let to_vote = new.to_vote && self.core.view().feature_level() >= OWNERS_FEATURE_LEVEL;
-        let incarnation = if to_vote { expected.with_auto_promote() } else { expected };
+        let incarnation = if new.to_vote { expected.with_auto_promote() } else { expected };
         let member = Member { name: new.name, peer_url: new.peer_url, client_url: new.client_url, incarnation };
         self.apply_change(Change::Add { id: new.id, member }, context.timeout).await
     }

@@ -5,7 +5,7 @@
 
 use super::memory_pools::Pools;
 use crate::model::log::{Op, Txn};
-use crate::model::{KeyRange, Rejection, RejectionKind};
+use crate::model::{KeyRange, Rejection};
 use crate::service::cluster::capacity::Resource;
 use crate::service::rules::cache::SchemaCache;
 use crate::service::watch::buffers::WatchBuffers;
@@ -147,7 +147,7 @@ impl Memory<'_> {
         let deadline = self.core.parts().clock.monotonic() + timeout * DELETE_WAIT_PERCENT / 100;
         while let Err(keys_max) = self.reserve_for_delete(keys) {
             if self.core.parts().clock.monotonic() >= deadline || self.core.shutdown_token().is_cancelled() {
-                return Err(RejectionKind::TooLargeForMemory.with_problem(format!(
+                return Err(Rejection::TooLargeForMemory(format!(
                     "this member has too little memory left to delete more than {keys_max} keys at once. Delete narrower \
                      prefixes or ranges, and compact after each"
                 )));

@@ -7,7 +7,7 @@ use super::lending::find_spare_bytes;
 use crate::model::limits::SMALL_MESSAGE_BYTES_MAX;
 use crate::model::limits::memory_shares::{LONG_REQUEST_BYTES, MemoryShares, PLAN_BYTES};
 use crate::model::log::{Op, Txn};
-use crate::model::{Failure, KeyRange, PutOp, RangeOp, Rejection, RejectionKind};
+use crate::model::{Failure, KeyRange, PutOp, RangeOp, Rejection};
 use crate::service::rules::cache::SchemaCache;
 use crate::service::watch::buffers::WatchBuffers;
 use crate::service::{Admission, Context, Memory, Pool, Priority};
@@ -156,7 +156,7 @@ impl Memory<'_> {
             return Ok(());
         }
         self.core.parts().metrics.admission_refused.inc();
-        Err(RejectionKind::TooLargeForMemory.with_problem(format!(
+        Err(Rejection::TooLargeForMemory(format!(
             "this request needs more than the {} MiB of memory that this member can spare for one. Ask for fewer keys \
              or no previous values, or raise the member's memory limit",
             largest_bytes >> 20

@@ -2,6 +2,7 @@
 //! keys that the cluster stores.
 
 pub(crate) mod capacity;
+pub(super) mod feature_level;
 pub(super) mod join_tokens;
 pub(in crate::service) mod lending;
 pub(super) mod membership;

@@ -9,7 +9,6 @@ mod job;
 use super::observe::reports::MemberAnswer;
 use super::questions::{EraseOrder, Question};
 use super::{Context, Erasure, Service};
-use crate::machine::FEATURE_LEVEL_0_4;
 use crate::model::group::{GroupCommand, GroupId};
 use crate::model::log::Command;
 use crate::model::{Failure, Fault};
@@ -168,7 +167,6 @@ impl Erasure<'_> {
 
     /// Has every member begin to erase.
     pub(crate) async fn start(self, context: &Context) -> Result<EraseStatus, Failure> {
-        self.service.settings().ensure_feature_level(context, FEATURE_LEVEL_0_4).await?;
         // This entry gives the erasure an id of its own, and has apply check the caller's rights.
         self.core.propose(context, Command::Group(GroupCommand::AdvanceTime), None).await?;
         self.core.read_barrier(context).await?;
@@ -191,8 +189,6 @@ impl Erasure<'_> {
     }
 
     pub(crate) async fn fetch_status(self, context: &Context) -> Result<EraseStatus, Failure> {
-        // A client asks this before it compacts, to learn whether it could erase.
-        self.service.settings().ensure_feature_level(context, FEATURE_LEVEL_0_4).await?;
         // An outdated list of members could leave one out.
         self.core.read_barrier(context).await?;
         Ok(self.poll_members().await)
@@ -293,8 +289,6 @@ mod tests {
     async fn incomplete_erasure_is_recorded_although_its_client_has_left() {
         let members = ServiceCluster::start().await;
         let erasure = members.services[&1].erasure();
-        let raise = Command::RaiseFeatureLevel { level: FEATURE_LEVEL_0_4 };
-        erasure.core.propose(&Context::system(LONG), raise, None).await.unwrap();
         members.cluster.net.partitioned.lock().insert(3);
         let started = tokio::time::timeout(REDIAL_PAUSE_MAX / 2, erasure.start(&anonymous_context(LONG))).await;
         assert!(started.is_err(), "it still waits for the third member");

@@ -4,11 +4,10 @@
 //! the caller's rights. It must not know how a group carries a change out.
 
 use super::GroupInfo;
-use crate::machine::FEATURE_LEVEL_0_3;
 use crate::model::group::autopilot::AutopilotCommand;
 use crate::model::group::{GROUP_0, Group, GroupCommand, GroupId, GroupTable};
 use crate::model::log::{Command, Reply};
-use crate::model::{Failure, Rejection, RejectionKind, Why};
+use crate::model::{Failure, Rejection, Why};
 use crate::raft::Change;
 use crate::service::{Answer, Context, Groups, mark_outcome_unknown};
 use std::collections::BTreeSet;
@@ -69,7 +68,7 @@ impl Groups<'_> {
     }
 
     async fn find_members(self, context: &Context, names: &[String]) -> Result<BTreeSet<u64>, Failure> {
-        self.service.settings().ensure_feature_level(context, FEATURE_LEVEL_0_3).await?;
+        self.core.read_barrier(context).await?;
         if ![1, 3, 5].contains(&names.len()) {
             return Err(invalid("members", format!("a group has 1, 3 or 5 members, not {}", names.len())));
         }
@@ -143,7 +142,7 @@ impl Groups<'_> {
             return Ok(());
         }
         let (name, groups) = (self.display_name(member), groups.join(" and "));
-        Err(RejectionKind::MemberHoldsReplica.with_problem(format!("{name} holds a replica of {groups}")))
+        Err(Rejection::MemberHoldsReplica(format!("{name} holds a replica of {groups}")))
     }
 
     pub(in crate::service) fn ensure_not_sole_member(self, member: u64) -> Result<(), Rejection> {
@@ -152,8 +151,10 @@ impl Groups<'_> {
             .list_groups_on(member)
             .find(|(_, group)| group.members == [member].into() || group.list_holders().eq([member]))
         {
-            Some((id, _)) => Err(RejectionKind::MemberHoldsReplica
-                .with_problem(format!("{} holds the only replica of group {id}", self.display_name(member)))),
+            Some((id, _)) => Err(Rejection::MemberHoldsReplica(format!(
+                "{} holds the only replica of group {id}",
+                self.display_name(member)
+            ))),
             None => Ok(()),
         }
     }
@@ -171,7 +172,7 @@ impl Groups<'_> {
         let has_both = |(_, group): &(GroupId, &Group)| group.members.contains(&old) && group.members.contains(&new);
         if let Some((id, _)) = table.list_groups_on(old).find(has_both) {
             let problem = format!("{} and its successor are both in group {id}", self.display_name(old));
-            return Err(RejectionKind::MemberHoldsReplica.with_problem(problem).into());
+            return Err(Rejection::MemberHoldsReplica(problem).into());
         }
         for (group, Group { members, .. }) in
             table.list_groups_on(old).filter(|(_, group)| group.members.contains(&old))

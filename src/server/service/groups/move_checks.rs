@@ -5,7 +5,7 @@
 
 use super::mover::PREPARE_TIMEOUT;
 use crate::model::group::{GROUP_0, GroupId};
-use crate::model::{Failure, NamespaceId, Rejection, RejectionKind};
+use crate::model::{Failure, NamespaceId, Rejection};
 use crate::service::cluster::capacity::Headroom;
 use crate::service::namespaces::NamespaceReport;
 use crate::service::questions::{Question, ReportRequest};
@@ -46,7 +46,7 @@ impl Groups<'_> {
         let Ok(usage) = tokio::time::timeout(PREPARE_TIMEOUT, self.wait_for_usage(namespace)).await else {
             let from = self.core.group_table().group_of_namespace(namespace);
             let problem = format!("the move was not started, because no member of group {from} answers");
-            return Err(RejectionKind::MoveUndone.with_problem(problem).into());
+            return Err(Rejection::MoveUndone(problem).into());
         };
         let usage = usage?;
         let members = self.list_holders(to).into_iter().map(|member| async move {
@@ -71,7 +71,7 @@ impl Groups<'_> {
             // start, and block other moves until it times out.
             if self.is_lost(group) {
                 let problem = format!("the move was not started, because group {from} is lost: restore its namespaces");
-                return Err(RejectionKind::MoveUndone.with_problem(problem));
+                return Err(Rejection::MoveUndone(problem));
             }
             if let Some((_, report)) = self.fetch_namespace_reports(from, vec![namespace]).await.pop() {
                 return Ok(report.usage);
@@ -90,7 +90,7 @@ fn check_headroom(usage: &NamespaceUsage, members: &[TargetMember]) -> Result<()
     }
     let needed = usage.keys.saturating_mul(MEMORY_BYTES_PER_KEY);
     match known().filter_map(|(name, headroom)| Some((headroom.memory_bytes?, name))).min() {
-        Some((free, name)) if free < needed => Err(RejectionKind::MemoryFull.with_problem(format!(
+        Some((free, name)) if free < needed => Err(Rejection::MemoryFull(format!(
             "the namespace needs at least {} MiB of memory, and {name} has {} MiB left",
             needed.div_ceil(MIB),
             free / MIB
@@ -104,7 +104,7 @@ fn check_pause(bytes: u64, max_pause: Duration) -> Result<(), Rejection> {
     if least <= max_pause {
         return Ok(());
     }
-    Err(RejectionKind::MoveUndone.with_problem(format!(
+    Err(Rejection::MoveUndone(format!(
         "the move was not started, because copying {} MiB takes at least {least:?}, and often ten times as long; the \
          pause is limited to {max_pause:?}",
         bytes.div_ceil(MIB)
@@ -126,9 +126,6 @@ mod tests {
         assert_eq!(check([Some((201, 200)), Some((0, 200)), None]), Ok(()));
         assert_eq!(check([Some((199, 200)), Some((0, 200)), None]), Err(Rejection::DiskFull));
         let problem = "the namespace needs at least 200 MiB of memory, and n4 has 199 MiB left".to_owned();
-        assert_eq!(
-            check([Some((201, 199)), Some((201, 999)), None]),
-            Err(RejectionKind::MemoryFull.with_problem(problem))
-        );
+        assert_eq!(check([Some((201, 199)), Some((201, 999)), None]), Err(Rejection::MemoryFull(problem)));
     }
 }

@@ -6,7 +6,7 @@
 use super::mover::PREPARE_TIMEOUT;
 use super::{CopyProgress, MoveStage};
 use crate::model::group::{GroupCommand, GroupId};
-use crate::model::{Failure, NamespaceId, Rejection, RejectionKind, to_millis};
+use crate::model::{Failure, NamespaceId, Rejection, to_millis};
 use crate::service::questions::{Question, ReportRequest};
 use crate::service::{Context, Groups, mark_outcome_unknown};
 use futures_util::StreamExt;
@@ -71,7 +71,7 @@ impl Groups<'_> {
             let problem = format!(
                 "the move was undone, because group {to} did not take {name} in time; it stays in group {group}"
             );
-            return Err(RejectionKind::MoveUndone.with_problem(problem).into());
+            return Err(Rejection::MoveUndone(problem).into());
         }
         self.wait_until_applied(context, to).await
     }

@@ -4,13 +4,13 @@
 //! deletion in the history. This module must not know what an instance's value means.
 
 use super::history::STALE_READ;
-use crate::machine::{FEATURE_LEVEL_0_7, View};
+use crate::machine::View;
 use crate::model::limits::{HISTORY_PAGE_MAX, LIST_PAGE_BYTES_MAX};
 use crate::model::{
     Caller, Changed, ChangesOp, DeleteReason, Failure, HistoryItem, HistoryOp, KeyRange, KeyValue, ListOp, Revision,
     Stamp,
 };
-use crate::service::{Context, Kv, Past};
+use crate::service::{Context, Past};
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
 use tenure_dial::internal::service_names::{
@@ -50,13 +50,6 @@ pub(crate) struct Absences {
     pub(crate) has_more: bool,
     /// The time to compare the stamps with.
     pub(crate) now_ms: u64,
-}
-
-impl Kv<'_> {
-    /// Fails while the cluster has a member that would let an instance in maintenance register.
-    pub(crate) async fn ensure_maintenance_is_enforced(self, context: &Context) -> Result<(), Failure> {
-        self.service.settings().ensure_feature_level(context, FEATURE_LEVEL_0_7).await
-    }
 }
 
 impl Past<'_> {

@@ -3,7 +3,7 @@
 //!
 //! Invariant: every key that is not excluded stays compared. This module must not know what a plan changes.
 
-use crate::machine::{FEATURE_LEVEL_0_4, View};
+use crate::machine::View;
 use crate::model::key::rules::find_pattern_range;
 use crate::model::{HIDDEN_PREFIX, KeyPattern, KeyRange, Revert, Reverted, Revision, limits};
 
@@ -38,8 +38,7 @@ pub(super) fn list_compared_ranges(
     exclude: &[KeyPattern],
     seen: Revision,
 ) -> Vec<KeyRange> {
-    // Older members take only one range.
-    if exclude.is_empty() || view.feature_level() < FEATURE_LEVEL_0_4 {
+    if exclude.is_empty() {
         return vec![range.clone()];
     }
     let inexact: Vec<_> = exclude.iter().filter(|pattern| find_exact_range(pattern).is_none()).collect();

@@ -1,7 +1,7 @@
 //! The history of keys: finds the revision at a given time, lists changes, reverts them, and compacts.
 
 use super::exclusions::{build_reverts, list_compared_ranges};
-use crate::machine::{FEATURE_LEVEL_0_4, OWNERS_FEATURE_LEVEL, View};
+use crate::machine::View;
 use crate::model::failure::TooMany;
 use crate::model::log::{Command, Reply};
 use crate::model::{
@@ -298,11 +298,8 @@ impl Past<'_> {
         if reverts.iter().flat_map(|revert| &revert.changes).any(|change| change.value.is_some()) {
             self.service.disk().ensure_cluster_has_space()?;
         }
-        let (command, level) = match <[Revert; 1]>::try_from(reverts) {
-            Ok([revert]) => (Command::Revert(revert), OWNERS_FEATURE_LEVEL),
-            Err(reverts) => (Command::Reverts(reverts), FEATURE_LEVEL_0_4),
-        };
-        self.service.settings().ensure_feature_level(context, level).await?;
+        let command =
+            <[Revert; 1]>::try_from(reverts).map_or_else(Command::Reverts, |[revert]| Command::Revert(revert));
         let Answer { header, body, replayed } = self.core.propose(context, command, idempotency).await?;
         match body {
             Reply::Reverted { written, deleted, revision } => {

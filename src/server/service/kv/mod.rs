@@ -9,10 +9,9 @@ pub(super) mod plans;
 pub(super) mod ratelimits;
 
 use super::{Answer, Consistency, Context, HashReply, Kv, ReadOptions, ReplyEncoding, WaitOp};
-use crate::machine::{FEATURE_LEVEL_0_3, FEATURE_LEVEL_0_4, View};
+use crate::machine::View;
 use crate::model::claim::is_valid_name;
 use crate::model::guard::GUARD_PREFIX;
-use crate::model::key::rules::is_rule_key;
 use crate::model::log::{Command, Op, Proposal, Reply, Txn};
 use crate::model::{
     Caller, Failure, Guard, HIDDEN_PREFIX, HistoryOp, HistoryPage, Idempotency, KeyPattern, KeyRange, ListOp, ListPage,
@@ -47,9 +46,6 @@ impl Kv<'_> {
         }
         let _reply_memory = self.service.memory().admit_txn_reply(context, &txn, encoding)?;
         self.validate_new_guards(&txn)?;
-        if can_set_rule(&txn) {
-            Box::pin(self.service.settings().ensure_feature_level(context, FEATURE_LEVEL_0_4)).await?;
-        }
         // Only apply can handle idempotency keys, fences and dry runs.
         let may_be_read = idempotency.is_none() && context.fences.is_empty() && context.dry_run.is_none();
         let command = Command::Txn(txn);
@@ -223,9 +219,7 @@ impl Kv<'_> {
     fn validate_guard(self, put: &PutOp) -> Result<(), Rejection> {
         let Some(Guard { prefix, claim }) = Guard::from_entry(&put.key, &put.value) else { return Ok(()) };
         let is_name = str::from_utf8(&put.value).is_ok() && is_valid_name(&claim.name);
-        let (field, problem) = if self.core.cluster_view().feature_level() < FEATURE_LEVEL_0_3 {
-            ("feature_level", "guards require all members to run release 0.3.0 or later")
-        } else if prefix.starts_with(HIDDEN_PREFIX) {
+        let (field, problem) = if prefix.starts_with(HIDDEN_PREFIX) {
             ("key", "keys below _tenure/ cannot be guarded")
         } else if !is_name {
             (
@@ -270,14 +264,6 @@ fn can_grow_store(txn: &Txn) -> bool {
         Op::Put(_) | Op::Add { .. } | Op::MergePatch { .. } | Op::RateTake { .. } | Op::Session { .. } => true,
         Op::Txn(inner) => can_grow_store(inner),
         Op::Delete { .. } | Op::Range(_) => false,
-    })
-}
-
-fn can_set_rule(txn: &Txn) -> bool {
-    txn.success.iter().chain(&txn.failure).any(|op| match op {
-        Op::Put(PutOp { key, .. }) | Op::Add { key, .. } | Op::MergePatch { key, .. } => is_rule_key(key),
-        Op::Txn(inner) => can_set_rule(inner),
-        _ => false,
     })
 }
 

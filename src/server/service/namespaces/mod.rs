@@ -12,8 +12,7 @@ pub(crate) mod request_limit;
 
 use super::core::Namespace;
 use super::{Answer, Context, Header, NamespaceTable, ReadOptions, Service};
-use crate::machine::FEATURE_LEVEL_0_4;
-use crate::machine::{FEATURE_LEVEL_0_3, OWNERS_FEATURE_LEVEL, Stats, View};
+use crate::machine::{Stats, View};
 use crate::model::group::{GROUP_0, GroupCommand, GroupId, Placement};
 use crate::model::log::{Command, NamespaceCommand, NamespaceLimits, Reply};
 use crate::model::namespace::NamespaceColor;
@@ -345,7 +344,7 @@ impl NamespaceTable<'_> {
         settings: impl FnOnce(LimitsAndHosts) -> LimitsAndHosts,
     ) -> Result<(Answer<NamespaceDetails>, GroupId), Failure> {
         self.core.view().require_access(&context.caller, &Need::Administer)?;
-        self.service.settings().ensure_feature_level(context, OWNERS_FEATURE_LEVEL).await?;
+        self.core.read_barrier(context).await?;
         let limits = NamespaceLimits { bytes: self.core.view().namespace_limits().bytes, ..NamespaceLimits::default() };
         let (limits, hosts) = settings((limits, Vec::new()));
         self.service.groups().ensure_name_is_free(name)?;
@@ -399,12 +398,6 @@ impl NamespaceTable<'_> {
         self.core.propose(context, Command::Namespace(NamespaceCommand::SetColor { id, color }), None).await.map(drop)
     }
 
-    /// Fails unless the caller may set colours, and all members know them.
-    pub(crate) async fn prepare_for_color(self, context: &Context) -> Result<(), Failure> {
-        self.core.view().require_access(&context.caller, &Need::Administer)?;
-        self.service.settings().ensure_feature_level(context, FEATURE_LEVEL_0_4).await
-    }
-
     /// Deletes a namespace and everything in it.
     pub async fn delete(self, context: &Context, name: &str) -> Result<Answer<()>, Failure> {
         self.core.view().require_access(&context.caller, &Need::Administer)?;
@@ -429,7 +422,7 @@ impl NamespaceTable<'_> {
             return Err(Rejection::invalid("name", problem).into());
         }
         let id = self.require_id(name, context).await?;
-        self.service.settings().ensure_feature_level(context, FEATURE_LEVEL_0_3).await?;
+        self.core.read_barrier(context).await?;
         audit_namespace(context, name);
         self.service.groups().move_namespace(context, id, group, max_pause).await?;
         Ok(Answer::new(self.core.header(), self.describe_one_from_table(id, name).await?))

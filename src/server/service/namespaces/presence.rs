@@ -5,7 +5,7 @@
 //! as they do at shutdown. This module must not know where the namespace has gone.
 
 use crate::model::log::{Outcome, Proposal};
-use crate::model::{Failure, Need, Rejection, RejectionKind, Why};
+use crate::model::{Failure, Need, Rejection, Why};
 use crate::service::Context;
 use crate::service::core::Core;
 use std::time::Duration;
@@ -71,7 +71,7 @@ impl Core {
             self.wait_until_open(left()).await?;
             let outcome = consensus.submit(proposal, left()).await?;
             let is_closed = match &outcome.result {
-                Err(rejection) if rejection.kind() == Some(RejectionKind::NamespaceClosed) => true,
+                Err(Rejection::NamespaceClosed(_)) => true,
                 Err(rejection) if self.may_mean_moved(rejection) => false,
                 _ => return Ok(outcome),
             };

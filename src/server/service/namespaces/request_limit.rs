@@ -6,7 +6,7 @@
 
 use super::member_usage::NamespaceShare;
 use super::request_budget::{Exhausted, RequestBudget, SECOND_MS, Sender};
-use crate::model::{NamespaceId, Rejection, RejectionKind, to_millis};
+use crate::model::{NamespaceId, Rejection, to_millis};
 use crate::service::{NamespaceTable, Priority};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
@@ -79,7 +79,7 @@ impl NamespaceTable<'_> {
                  those that were refused for their credentials or rights"
             ),
         };
-        Err(RejectionKind::TooManyRequests.with_problem(problem))
+        Err(Rejection::TooManyRequests(problem))
     }
 
     /// Whether a namespace of this handle's group has lately had a request refused for its limit.

@@ -99,9 +99,6 @@ fn list_usage_of_member(replica: &Service, id: NamespaceId, view: &View) -> impl
     }))
 }
 
-/// Later probes do not wait for the feature level, because the member that holds it back is down or old.
-const FORMING_TIME_MAX: Duration = Duration::from_secs(30);
-
 impl<'a> Health<'a> {
     /// Reports this member's state. Does not wait for a barrier.
     #[must_use]
@@ -137,7 +134,7 @@ impl<'a> Health<'a> {
         }
     }
 
-    /// Runs the checks behind `/readyz` and `/health`, in a fixed order. In a new cluster, it also raises the feature level.
+    /// Runs the checks behind `/readyz` and `/health`, in a fixed order.
     pub async fn check_readiness(self, timeout: Duration) -> Vec<Check> {
         let state = self.core.parts().consensus.state();
         let deadline = self.core.parts().clock.monotonic().saturating_add(timeout);
@@ -145,12 +142,10 @@ impl<'a> Health<'a> {
         let context = Context::system(if state.recovered { timeout } else { Duration::ZERO });
         let groups = self.core.is_default().then(|| self.service.groups().check_replicas(timeout));
         let (barrier, groups) = tokio::join!(self.core.read_barrier(&context), OptionFuture::from(groups));
-        let uptime = self.core.parts().clock.monotonic().saturating_sub(self.state.started);
-        if barrier.is_ok() && self.core.is_default() && uptime < FORMING_TIME_MAX {
-            // A client that has waited for a new cluster expects all features. The member is ready even if this fails.
+        if barrier.is_ok() {
+            // A new cluster raises its feature level as soon as it has a leader, and a probe should not fail for that.
             let remaining = deadline.saturating_sub(self.core.parts().clock.monotonic());
-            let raise = Box::pin(self.service.settings().try_raise_initial_feature_level());
-            tokio::time::timeout(remaining, raise).await.ok();
+            tokio::time::timeout(remaining, self.service.settings().wait_for_baseline_level()).await.ok();
         }
         // During a transfer, `state` has no leader. If the barrier has passed since, there is one now.
         let has_leader = state.leader.is_some() || barrier.is_ok();
@@ -193,6 +188,9 @@ impl<'a> Health<'a> {
 
     fn explain_hold(self) -> Option<&'static str> {
         Some(match self.service.auth().find_hold()? {
+            Hold::FeatureLevel => {
+                "this cluster has not raised its feature level yet, which needs a majority of its members"
+            }
             Hold::RootPassword => "this cluster is new, and has not turned authentication on yet",
             Hold::Consent => "this member needs authentication or --allow-open-access to serve its cluster's clients",
         })

@@ -6,23 +6,23 @@
 //!
 //! This module must not know the rules of JSON Schema.
 
-use crate::machine::{FEATURE_LEVEL_0_4, View};
+use crate::machine::View;
 use crate::model::key::rules::Scope;
 use crate::model::limits::SCHEMA_TURN_MS;
 use crate::model::log::{Command, Outcome, Proposal, SchemaCheck};
-use crate::model::{Failure, RejectionKind, Why};
+use crate::model::{Failure, Rejection, Why};
 use crate::service::Context;
 use crate::service::core::Core;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
 fn is_unchecked(outcome: &Outcome) -> bool {
-    outcome.result.as_ref().is_err_and(|rejection| rejection.kind() == Some(RejectionKind::SchemaUnchecked))
+    matches!(outcome.result, Err(Rejection::SchemaUnchecked(_)))
 }
 
 impl Core {
     pub(in crate::service) fn needs_validation(&self, view: &View, command: &Command) -> bool {
-        !view.find_rules_in_reach(command).is_empty() && self.cluster_view().feature_level() >= FEATURE_LEVEL_0_4
+        !view.find_rules_in_reach(command).is_empty()
     }
 
     /// Proposes any command. A violation is returned as a rejection in the outcome.

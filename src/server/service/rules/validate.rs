@@ -8,12 +8,12 @@
 use super::cache::SchemaCache;
 use super::secrets::Secrets;
 use crate::machine::{DryRunOutcome, Preview, View};
+use crate::model::Violations;
 use crate::model::key::rules::{SECRET_PREFIX, Scope};
 use crate::model::limits::memory_shares::SCHEMA_CHECK_BYTES;
 use crate::model::limits::{SCHEMAS_MAX, SCHEMAS_PER_WRITE_MAX, SECRET_PATTERNS_MAX};
 use crate::model::log::{Command, Proposal};
 use crate::model::{Caller, Failure, HIDDEN_PREFIX, KeyPattern, KeyRange, Rejection, Revert, Revision, Why};
-use crate::schema::Violations;
 use crate::service::core::Core;
 use crate::service::{Context, Rules};
 use bytes::Bytes;
@@ -77,7 +77,7 @@ impl Validation {
                 violations.append(found);
             }
         }
-        if violations.is_empty() { Ok(()) } else { Err(violations.to_rejection().into()) }
+        if violations.is_empty() { Ok(()) } else { Err(Rejection::SchemaViolation(violations).into()) }
     }
 
     fn check_rule(&self, preview: &Preview, key: &[u8], value: &[u8]) -> Result<(), Failure> {

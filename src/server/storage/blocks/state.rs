@@ -12,7 +12,6 @@ use crate::storage::record::{Place, Record};
 use crate::storage::value_files::{Slot, ValueFile};
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 
 /// A block with a record of this size belongs in a value file.
@@ -105,7 +104,7 @@ pub struct EncodedBlock {
     /// The block's id in the snapshot file that it is read from, if any.
     stored_id: Option<u64>,
     /// The block's place in a value file, if it is stored there. The wrapper keeps this public type unwind-safe.
-    stored_slot: Option<AssertUnwindSafe<(Arc<ValueFile>, Slot)>>,
+    stored_slot: Option<(Arc<ValueFile>, Slot)>,
 }
 
 impl EncodedBlock {
@@ -117,7 +116,7 @@ impl EncodedBlock {
 
     /// Stands for a block in a value file. Pass each of its records to `count_record` afterwards, in order.
     pub(crate) fn from_slot(file: Arc<ValueFile>, slot: Slot) -> Self {
-        Self { stored_slot: Some(AssertUnwindSafe((file, slot))), ..Self::new(Bytes::new()) }
+        Self { stored_slot: Some((file, slot)), ..Self::new(Bytes::new()) }
     }
 
     /// Marks the block as stored in the adopted engine under the id `number`.
@@ -502,7 +501,7 @@ impl HistoryHandle<'_> {
                 return Err(Fault::Invariant(format!("block {first:?} appended after {:?}", self.history.last)));
             }
             self.history.last = Some(last);
-            if let Some(AssertUnwindSafe((file, slot))) = stored_slot {
+            if let Some((file, slot)) = stored_slot {
                 let id = self.engines.allocate_block_ids(1);
                 let engine = self.engines.adopt_slot(&file, id, slot);
                 self.insert_block_info(id, first, last, size, Some(engine));

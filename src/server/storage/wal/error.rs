@@ -1,6 +1,5 @@
 //! The errors of opening a log. Their messages tell the operator what to do.
 
-use super::index::Position;
 use super::segment::file_name;
 use crate::model::Fault;
 use std::fmt;
@@ -62,31 +61,22 @@ pub enum WalError {
     Gap { segment: u32, offset: u32, expected: u64, found: u64 },
     #[error("the log file {} contradicts itself at byte {offset}: {detail}. {RECOVERY_ADVICE}", file_name(*segment))]
     Inconsistent { segment: u32, offset: u32, detail: &'static str },
+    #[error("the log file {} is missing. {RECOVERY_ADVICE}", file_name(*segment))]
+    MissingEnd { segment: u32 },
+    #[error(
+        "the log file {} is damaged at byte {offset}: it was durable up to byte {durable_offset}, so this \
+         is not a torn write. {RECOVERY_ADVICE}",
+        file_name(*segment)
+    )]
+    DamagedEnd { segment: u32, offset: u32, durable_offset: u32 },
+    #[error(
+        "the log file {} is damaged at byte {offset}, and so is the file that says whether this is a torn \
+         write. {RECOVERY_ADVICE}",
+        file_name(*segment)
+    )]
+    UnexplainedEnd { segment: u32, offset: u32 },
     #[error(transparent)]
     Io(#[from] Fault),
-}
-
-/// `WalError` is a released type, and has no variant for the errors about the log's end.
-pub(super) fn missing_end_error(segment: u32) -> WalError {
-    Fault::corrupt("the log", format!("its file {} is missing. {RECOVERY_ADVICE}", file_name(segment))).into()
-}
-
-pub(super) fn damaged_end_error(Position { segment, offset }: Position, durable_offset: u32) -> WalError {
-    let detail = format!(
-        "its file {} is damaged at byte {offset}: it was durable up to byte {durable_offset}, so this is not a torn \
-         write. {RECOVERY_ADVICE}",
-        file_name(segment)
-    );
-    Fault::corrupt("the log", detail).into()
-}
-
-pub(super) fn unexplained_end_error(segment: u32, offset: u32) -> WalError {
-    let detail = format!(
-        "its file {} is damaged at byte {offset}, and so is the file that says whether this is a torn write. \
-         {RECOVERY_ADVICE}",
-        file_name(segment)
-    );
-    Fault::corrupt("the log", detail).into()
 }
 
 impl fmt::Display for Damage {

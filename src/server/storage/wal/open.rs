@@ -3,7 +3,6 @@
 //! Apart from finishing a `rewrite`, nothing is written until the whole log has been read and validated.
 
 use super::anchor::{self, Anchor, AnchorFile};
-use super::error::{damaged_end_error, missing_end_error, unexplained_end_error};
 use super::index::Position;
 use super::recover::{Replay, SegmentEnd, decode_segment_header, find_nonzero_end};
 use super::rewrite::finish_rewrite;
@@ -36,19 +35,23 @@ pub(super) fn open(disk: Arc<dyn Disk>, options: WalOptions) -> Result<(Wal, Rec
     let durable_end = anchor.as_ref().map(|anchor| anchor.end).unwrap_or_default();
     let last_segment = durable_end.segment.max(segment::find_last_by_spare(&names).unwrap_or(0));
     match log.last_segment.as_ref().map(|(number, end, _)| Position { segment: *number, offset: end.offset }) {
-        Some(end) if end.segment < last_segment => return Err(missing_end_error(end.segment + 1)),
+        Some(end) if end.segment < last_segment => return Err(WalError::MissingEnd { segment: end.segment + 1 }),
         // This would mask the planted bugs that lose the end.
         Some(end) if end < durable_end && options.planted_bug().is_none() => {
-            return Err(damaged_end_error(end, durable_end.offset));
+            return Err(WalError::DamagedEnd {
+                segment: end.segment,
+                offset: end.offset,
+                durable_offset: durable_end.offset,
+            });
         }
-        None if durable_end.segment > 0 => return Err(missing_end_error(last_segment)),
+        None if durable_end.segment > 0 => return Err(WalError::MissingEnd { segment: last_segment }),
         _ => {}
     }
 
     if anchor.is_none() && anchor::is_expected(&names) {
         tracing::error!(dir = %options.dir.display(), "found the log's anchor damaged");
         if let Some((number, end, _)) = log.last_segment.as_ref().filter(|(_, end, _)| end.torn_end > end.offset) {
-            return Err(unexplained_end_error(*number, end.offset));
+            return Err(WalError::UnexplainedEnd { segment: *number, offset: end.offset });
         }
     }
 

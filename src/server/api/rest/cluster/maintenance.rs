@@ -11,13 +11,12 @@ use crate::api::rest::codec::fields::QueryOrBodyParams;
 use crate::api::rest::codec::query::{AllowedParams, parse_choice};
 use crate::api::{ETCD_VERSION, receive};
 use crate::env::format_timestamp as wall_moment;
+use crate::machine::levels;
 use crate::model::group::autopilot::AutopilotMode;
 use crate::model::namespace::CLUSTER_NAME;
 use crate::model::{Caller, to_millis};
 use crate::net::tls::format_unix_seconds;
-use crate::service::{
-    CompactTarget, FEATURE_LEVEL_MAX, Header, ReadOptions, RestoreFailure, RestoreOptions, SLOW_DISK, Service,
-};
+use crate::service::{CompactTarget, Header, ReadOptions, RestoreFailure, RestoreOptions, SLOW_DISK, Service};
 use futures_util::stream::unfold;
 use hyper::header::{CACHE_CONTROL, CONTENT_DISPOSITION, CONTENT_TYPE, HeaderValue};
 use hyper::{Response, StatusCode};
@@ -105,7 +104,7 @@ pub(super) fn render_status(service: &Service, caller: Option<&Caller>, now_ms: 
     json.write_i64("compacted_revision", status.compacted_revision);
     let numbers = [
         ("feature_level", u64::from(status.feature_level)),
-        ("feature_level_max", u64::from(FEATURE_LEVEL_MAX)),
+        ("feature_level_max", u64::from(levels::MAX)),
         ("db_bytes", status.db_bytes),
         ("db_bytes_in_use", status.db_bytes_in_use),
         ("quota_bytes", status.quota_bytes),

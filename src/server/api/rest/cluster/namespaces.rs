@@ -219,9 +219,6 @@ pub(crate) async fn add(call: &mut Call) -> Outcome {
     let wanted = SettingsPatch::from_fields(&mut fields)?;
     let (group, color) = (take_group_field(&mut fields)?, take_color_field(&mut fields)?.flatten());
     fields.reject_unknown_fields()?;
-    if color.is_some() {
-        call.service.namespace_table().prepare_for_color(&context).await?;
-    }
     let (answer, group) =
         call.service.namespace_table().add(&context, &name, group, |now| wanted.apply_to(now)).await?;
     if color.is_some() {
@@ -240,9 +237,6 @@ pub(crate) async fn patch(call: &mut Call) -> Outcome {
     let has_color = call.service.namespace_table().find_color(&name).is_some();
     let color = take_color_field(&mut fields)?.filter(|color| color.is_some() || has_color);
     fields.reject_unknown_fields()?;
-    if color.is_some() {
-        call.service.namespace_table().prepare_for_color(&context).await?;
-    }
     let answer = call.service.namespace_table().change_settings(&context, &name, |now| wanted.apply_to(now)).await?;
     if let Some(color) = color {
         set_color(call, &context, &name, color).await?;

@@ -6,9 +6,8 @@ use crate::api::errors::problem::Problem;
 use crate::api::json::Writer;
 use crate::api::operation::Effect;
 use crate::model::Revision;
-use crate::model::limits::{MESSAGE_BYTES_MAX, TIMEOUT_DEFAULT_MS};
-use crate::service::{Context, Service};
-use std::time::Duration;
+use crate::model::limits::MESSAGE_BYTES_MAX;
+use crate::service::Service;
 
 pub(crate) const TENURE_MESSAGE: &str = "tenure-message";
 
@@ -40,8 +39,7 @@ pub(crate) async fn attach_from_header(call: &mut Call) -> Result<(), Problem> {
     }
     call.trail.iter().for_each(|trail| trail.record_message(&message));
     if call.operation.effect == Effect::Writes {
-        let context = Context::new(call.caller.clone(), Duration::from_millis(TIMEOUT_DEFAULT_MS));
-        call.service = call.service.with_message(&context, &message).await?;
+        call.service = call.service.with_message(&message);
     }
     Ok(())
 }

@@ -332,7 +332,7 @@ async fn revoke_lease(service: Service, context: Context, id: LeaseId, ending: S
     let service = match ending {
         StreamEnd::ClosedByClient => service,
         StreamEnd::Reset | StreamEnd::Broken => {
-            service.with_message_if_supported(&format!("{LOST_CONTACT_TAG}the connection that held the lease broke"))
+            service.with_message(&format!("{LOST_CONTACT_TAG}the connection that held the lease broke"))
         }
     };
     match service.lease().revoke(&context, id, None).await {

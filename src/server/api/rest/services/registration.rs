@@ -219,7 +219,6 @@ pub(crate) async fn start_maintenance(call: &mut Call) -> Outcome {
         );
         return Err(Problem::invalid_parameter("name", problem));
     }
-    call.service.kv().ensure_maintenance_is_enforced(&context).await?;
     let put = PutOp {
         key: name.maintenance_key().into(),
         value: reason.to_owned().into(),

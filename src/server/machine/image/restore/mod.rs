@@ -12,13 +12,14 @@ use crate::machine::image::{
     ATTACHMENTS, AUTH, CLOCK_OFFSET, CLOSED, END, End, GROUPS, HEADER, Header, IDEMPOTENCY, LEASES, LIMITS, LOST,
     MESSAGES, NAMESPACE, NAMESPACES, OWNERS, PortableLease, RECORDS, REVISION_FLOOR, STOPPED, VALUE_LIMIT,
 };
+use crate::machine::levels;
 use crate::machine::state::auth::PortableAuth;
 use crate::machine::state::hash;
 use crate::machine::state::idempotency::Portable;
 use crate::machine::state::index::{History, Index, KeyRecord};
 use crate::machine::state::leases::{self, Lease};
 use crate::machine::state::root::Root;
-use crate::machine::state::scalars::{FEATURE_LEVEL_MAX, logical_bytes};
+use crate::machine::state::scalars::logical_bytes;
 use crate::machine::state::values::ValueCache;
 use crate::machine::writer::{Machine, Options};
 use crate::model::namespace::DEFAULT_ID;
@@ -308,10 +309,11 @@ impl ImageLoader {
     }
 
     fn load_header(&mut self, header: Header) -> Result<(), Fault> {
-        if header.numbers.feature_level > FEATURE_LEVEL_MAX {
+        if header.numbers.feature_level > levels::MAX {
             return Err(Fault::Invariant(format!(
-                "the image needs feature level {}, this release knows {FEATURE_LEVEL_MAX}",
-                header.numbers.feature_level
+                "the image needs feature level {}, this release knows {}",
+                header.numbers.feature_level,
+                levels::MAX
             )));
         }
         if !header.timeline.is_valid() || header.numbers.compacted > header.numbers.revision {

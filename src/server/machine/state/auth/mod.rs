@@ -15,9 +15,8 @@ mod roots;
 pub(in crate::machine) use image::PortableAuth;
 
 use super::hash::HashSum;
-use super::scalars::{
-    FEATURE_LEVEL_0_3, FEATURE_LEVEL_0_4, FEATURE_LEVEL_0_5, FEATURE_LEVEL_0_6, Numbers, OWNERS_FEATURE_LEVEL,
-};
+use super::scalars::Numbers;
+use crate::machine::levels;
 use crate::model::auth::{ACCOUNT_BYTES, ON_CALL};
 use crate::model::key::{COMPACT_KEY, union};
 use crate::model::log::AuthCommand;
@@ -179,7 +178,7 @@ impl AuthState {
 
     /// Whether this is the built-in role `on-call`, and not a user-defined role of that name.
     pub(crate) fn is_builtin_on_call_role(&self, name: &str, feature_level: u32) -> bool {
-        name == ON_CALL && feature_level >= FEATURE_LEVEL_0_3 && !self.roles.contains_key(name)
+        name == ON_CALL && feature_level >= levels::NARROW_RIGHTS && !self.roles.contains_key(name)
     }
 
     pub(crate) fn list_users_with_role(&self, role: &str) -> impl Iterator<Item = &Arc<str>> {
@@ -273,7 +272,7 @@ impl AuthState {
         numbers: Numbers,
         sum: &mut HashSum,
     ) -> Result<(), AuthRefusal> {
-        let (now_ms, has_ready) = (numbers.now_ms, numbers.feature_level >= OWNERS_FEATURE_LEVEL);
+        let (now_ms, has_builtin_roles) = (numbers.now_ms, numbers.feature_level >= levels::BUILTIN_ROLES);
         let is_on_call = |role: &str| self.is_builtin_on_call_role(role, numbers.feature_level);
         match command {
             AuthCommand::RequireRevision { revision } if *revision == self.revision => Ok(()),
@@ -287,7 +286,7 @@ impl AuthState {
             | AuthCommand::RoleDelete { name: role }
             | AuthCommand::RoleGrant { role, .. }
             | AuthCommand::RoleRevoke { role, .. }
-                if has_ready && self.builtin_role(role).is_some() =>
+                if has_builtin_roles && self.builtin_role(role).is_some() =>
             {
                 Err(AuthRefusal::ReadyRole(role.clone()))
             }
@@ -300,7 +299,8 @@ impl AuthState {
             AuthCommand::UserDelete { name } => self.delete_user(name, sum),
             AuthCommand::UserPassword { name, password } => self.change_password(name, password, sum),
             AuthCommand::UserGrant { user, role } => {
-                let is_ready = role == ROOT || is_on_call(role) || (has_ready && self.builtin_role(role).is_some());
+                let is_ready =
+                    role == ROOT || is_on_call(role) || (has_builtin_roles && self.builtin_role(role).is_some());
                 self.grant_role(user, role, is_ready, sum)
             }
             AuthCommand::UserRevoke { user, role } => self.revoke_role(user, role, sum),
@@ -310,7 +310,7 @@ impl AuthState {
             AuthCommand::RoleRevoke { role, range } => self.revoke_permission(role, range, sum),
             AuthCommand::TokenIssue { hash, user, since, ttl_ms } => {
                 self.issue_login_token(*hash, *ttl_ms, user, *since, numbers, sum)?;
-                if numbers.feature_level >= FEATURE_LEVEL_0_3 {
+                if numbers.feature_level >= levels::LOGIN_RECORDS {
                     self.record_login(user, now_ms, sum);
                 }
                 Ok(())
@@ -333,7 +333,7 @@ impl AuthState {
             AuthCommand::All { changes } => {
                 let (mut tables, mut changed) = (self.clone(), *sum);
                 changes.iter().try_for_each(|change| tables.apply_command(change, numbers, &mut changed))?;
-                if numbers.feature_level >= FEATURE_LEVEL_0_5 {
+                if numbers.feature_level >= levels::KEPT_ACCOUNT_REVISIONS {
                     tables.keep_account_revisions(self, changes, &mut changed);
                 }
                 (*self, *sum) = (tables, changed);
@@ -413,7 +413,7 @@ impl AuthState {
             return Err(too_many_error("the cluster", "users", limits::AUTH_USERS_MAX));
         }
         self.bump_revision(sum);
-        let created = if numbers.feature_level >= FEATURE_LEVEL_0_4 { self.revision } else { 0 };
+        let created = if numbers.feature_level >= levels::ACCOUNT_CREATION { self.revision } else { 0 };
         let user = User { password: password.cloned(), roles: Vec::new(), since: self.revision, created };
         self.put_user(name.into(), user, sum);
         Ok(())
@@ -617,7 +617,7 @@ impl AuthState {
         }
         self.expire_login_tokens(now_ms, EXPIRED_PER_ISSUE, sum);
         let name: Arc<str> = name.into();
-        let spare = if numbers.feature_level >= FEATURE_LEVEL_0_6 { limits::AUTH_SPARE_TOKENS } else { 0 };
+        let spare = if numbers.feature_level >= levels::SPARE_TOKENS { limits::AUTH_SPARE_TOKENS } else { 0 };
         let is_over_limit = self.tokens.len() >= limits::AUTH_USER_TOKENS_MAX + spare
             && self.list_user_tokens(&name).nth(limits::AUTH_USER_TOKENS_MAX - 1).is_some();
         let first_to_expire = self.list_user_tokens(&name).next().copied();

@@ -79,7 +79,7 @@ fn entries_outcomes_hashes_and_snapshots_are_those_of_the_releases() {
         for (group, bytes) in read_entries(&std::fs::read(&file).unwrap()) {
             let batch = Batch::decode(&bytes).unwrap();
             replay.apply(group, &batch);
-            assert_eq!(batch.encode(replay.groups[0].reader().view().feature_level()).unwrap(), bytes, "{batch:?}");
+            assert!(codec::is_first_version(&bytes) || batch.encode().unwrap() == bytes, "{batch:?}");
         }
         let recorded = std::fs::read_to_string(file.with_extension("digests")).unwrap();
         assert_eq!(replay.digests, recorded, "{}", file.display());
@@ -87,11 +87,10 @@ fn entries_outcomes_hashes_and_snapshots_are_those_of_the_releases() {
 }
 
 #[test]
-fn entries_keep_their_bytes_at_level_4_and_their_meaning_at_level_5() {
+fn entries_of_level_4_keep_their_meaning_when_they_are_encoded_again() {
     for (_, bytes) in read_entries(LEVEL_4_COMMANDS) {
         let batch = Batch::decode(&bytes).unwrap();
-        assert_eq!(batch.encode(4).unwrap(), bytes, "{batch:?}");
-        assert_eq!(Batch::decode(&batch.encode(5).unwrap()).unwrap(), batch);
+        assert_eq!(Batch::decode(&batch.encode().unwrap()).unwrap(), batch);
     }
 }
 
@@ -123,7 +122,7 @@ fn recording_has_every_command_that_had_no_tag_or_field() {
 fn damaged_entries_never_make_the_decoder_panic() {
     let mut rng = TestRng(1);
     for (_, bytes) in read_entries(LEVEL_4_COMMANDS) {
-        for intact in [bytes.to_vec(), Batch::decode(&bytes).unwrap().encode(5).unwrap()] {
+        for intact in [bytes.to_vec(), Batch::decode(&bytes).unwrap().encode().unwrap()] {
             for _ in 0..8 {
                 let mut damaged = intact.clone();
                 damaged[rng.below(intact.len() as u64) as usize] = rng.next() as u8;

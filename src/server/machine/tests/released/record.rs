@@ -3,11 +3,11 @@
 //! The commands are chosen from the state that they meet, so that most of them take effect.
 
 use super::{Entries, Replay};
+use crate::machine::View;
 use crate::machine::tests::auth::{add_user, grant_permission, grant_role, txn_command};
 use crate::machine::tests::generate::{TestRng, random_key, random_next_time_ms, random_proposal, random_range};
 use crate::machine::tests::namespaces::{LIMITS, system_proposal};
 use crate::machine::tests::support::{delete_op, put_op};
-use crate::machine::{FEATURE_LEVEL_MAX, View};
 use crate::model::backup_policy::BackupPolicy;
 use crate::model::group::autopilot::{
     AutopilotCommand, AutopilotMode, AutopilotPatch, Departure, FormerVoters, GroupChange, StepRecord,
@@ -35,7 +35,7 @@ impl Recorder {
     fn append_entry(&mut self, group: usize, proposals: Vec<Proposal>) -> Option<Reply> {
         self.now_ms = random_next_time_ms(&mut self.dice, self.now_ms);
         let batch = Batch { proposed_at_ms: self.now_ms, wall_ms: self.now_ms + 7, proposals };
-        self.entries.push((group, batch.encode(FEATURE_LEVEL_MAX).unwrap().into()));
+        self.entries.push((group, batch.encode().unwrap().into()));
         self.replay.apply(group, &batch).pop()?.result.ok().inspect(|_| self.accepted += 1)
     }
 
@@ -63,7 +63,7 @@ impl Recorder {
     }
 
     fn set_up_cluster(&mut self) {
-        self.apply(0, Command::RaiseFeatureLevel { level: FEATURE_LEVEL_MAX }).unwrap();
+        self.apply(0, Command::RaiseFeatureLevel { level: crate::machine::levels::MAX }).unwrap();
         let group = self.change_table(GroupCommand::Add { members: [1].into() });
         let replica = self.change_table(GroupCommand::Enrol { group, member: 1, replaces: None });
         let membership = GroupMembership { index: 1, voters: [replica].into(), learners: [].into() };

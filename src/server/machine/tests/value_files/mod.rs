@@ -7,7 +7,7 @@ mod scratch;
 use super::against_model::{PrintSeedOnPanic, choose_seeds};
 use super::generate::TestRng;
 use super::support::{Rig, assert_verify_agrees_with_restore, new_block_store, put_op};
-use crate::machine::{BlockCopies, FEATURE_LEVEL_0_5, Image, Machine};
+use crate::machine::{BlockCopies, Image, Machine};
 use crate::model::log::Command;
 use crate::model::{KeyRange, RangeOp, Revision};
 use crate::storage::blocks::Search;
@@ -178,7 +178,7 @@ fn damaged_records_change_no_hash_and_come_back_from_a_copy_even_after_they_were
         let (_announce, mut dice) = (PrintSeedOnPanic(seed), TestRng(seed));
         let (mut member, mut plain) = (Member::new(), Rig::new());
         for rig in [&mut member.rig, &mut plain] {
-            rig.apply_command(Command::RaiseFeatureLevel { level: FEATURE_LEVEL_0_5 }).unwrap();
+            rig.apply_command(Command::RaiseFeatureLevel { level: 6 }).unwrap();
         }
         member.use_value_files();
         (0..60).for_each(|_| apply_random_command(&mut dice, [&mut member.rig, &mut plain]));

@@ -135,7 +135,7 @@ pub(super) async fn form_with_expected_count(
 fn choose_step(state: State, others: Discovery, refusals: &Refusals, options: &BootstrapOptions<'_>) -> Step {
     let running_clusters = || others.found.iter().filter(|found| found.card.begun).map(|found| found.card.cluster_id);
     let has_given_up = |founder_key, cluster_id| {
-        others.found.iter().any(|found| found.key == Some(founder_key) && found.card.cluster_id != cluster_id)
+        others.found.iter().any(|found| found.key == founder_key && found.card.cluster_id != cluster_id)
     };
     match state {
         State::Settled => Step::Start,
@@ -238,7 +238,7 @@ mod tests {
     fn member(id: u64, cluster_id: u64, begun: bool) -> DiscoveredMember {
         let (name, peer_url, client_url) = (format!("n{id}"), String::new(), String::new());
         let card = Card { name, node_id: id, incarnation: 0, cluster_id, begun, peer_url, client_url };
-        DiscoveredMember { card, key: Some(id.into()) }
+        DiscoveredMember { card, key: id.into() }
     }
 
     /// Returns the step of `n2`, which expects `member_count` members and has those with the ids `join` in its `--join`.

@@ -69,11 +69,9 @@ pub(super) async fn adopt_members(
     others: &[DiscoveredMember],
 ) -> Result<FormedCluster, String> {
     let identity = reception.identity();
-    let own = DiscoveredMember { card: reception.own_card(), key: Some(asker.settings.tls.key().hash()) };
+    let own = DiscoveredMember { card: reception.own_card(), key: asker.settings.tls.key().hash() };
     let all = || others.iter().chain([&own]);
-    // If any member runs a release without keys, all are identified by incarnation number until it is upgraded.
-    let by_key = others.iter().all(|found| found.key.is_some());
-    let keys: Vec<u128> = all().filter_map(|found| found.key).filter(|_| by_key).collect();
+    let keys: Vec<u128> = all().map(|found| found.key).collect();
 
     for DiscoveredMember { card, key } in others {
         let question = Question::Adopt {
@@ -91,12 +89,12 @@ pub(super) async fn adopt_members(
             };
         return Err(format!("waiting for {} to agree to the new cluster ({why})", card.name));
     }
-    if by_key && !others.is_empty() {
+    if !others.is_empty() {
         let names: Vec<&str> = others.iter().map(|found| found.card.name.as_str()).collect();
         tracing::info!(members = names.join(", "), "exchanged TLS keys with the new cluster's members");
     }
 
-    let members = all().map(|DiscoveredMember { card, key }| (card.node_id, card.to_member(key.filter(|_| by_key))));
+    let members = all().map(|DiscoveredMember { card, key }| (card.node_id, card.to_member(*key)));
     Ok(FormedCluster { identity, members: Some(members.collect()) })
 }
 

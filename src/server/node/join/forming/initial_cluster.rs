@@ -146,7 +146,9 @@ async fn wait_for_founder(
             return Ok(FormedCluster { identity, members: None });
         }
         let described = asker.fetch_card(url, &reception.own_card()).await;
-        reception.record_listed_member(url, described.as_ref().ok().and_then(|(found, _)| found.key));
+        if let Ok((found, _)) = &described {
+            reception.record_listed_member(url, found.key);
+        }
         // Ask this second, so that a restored cluster that has just started is not mistaken for a foreign one.
         match (try_join_restored_cluster(members, reception, asker).await?, described) {
             // The founder may have adopted this member while the requests were in flight.

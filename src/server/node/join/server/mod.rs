@@ -56,13 +56,13 @@ pub(in crate::node) struct Card {
 }
 
 impl Card {
-    /// Builds the membership entry. It identifies the member by `key`, or else by its incarnation number.
-    pub(in crate::node) fn to_member(&self, key: Option<u128>) -> Member {
+    /// Builds the membership entry. It identifies the member by `key`.
+    pub(in crate::node) fn to_member(&self, key: u128) -> Member {
         Member {
             name: self.name.clone(),
             peer_url: self.peer_url.clone(),
             client_url: self.client_url.clone(),
-            incarnation: key.map_or(self.incarnation.into(), Incarnation::from_key_hash),
+            incarnation: Incarnation::from_key_hash(key),
         }
     }
 }
@@ -148,8 +148,8 @@ impl Told {
 /// The sender of a request.
 #[derive(Debug, Clone, Copy)]
 struct Requester {
-    /// The hash of the key that it presented. `None` without TLS.
-    key: Option<u128>,
+    /// The hash of the key that it presented.
+    key: u128,
     /// Whether it proved that it has this member's cluster secret.
     has_proven_secret: bool,
     address: Option<IpAddr>,
@@ -288,8 +288,8 @@ impl JoinHandler {
     }
 
     /// Notes who answers at an address from the settings. That member may adopt this one without a credential.
-    pub(super) fn record_listed_member(&self, url: &str, key: Option<u128>) {
-        self.0.listed_keys.lock().extend(key.map(|key| (url.to_owned(), key)));
+    pub(super) fn record_listed_member(&self, url: &str, key: u128) {
+        self.0.listed_keys.lock().insert(url.to_owned(), key);
     }
 
     pub(super) fn watch_expectations(&self) -> watch::Receiver<Option<Expectation>> {
@@ -409,29 +409,10 @@ impl JoinHandler {
         })
     }
 
-    /// Decodes, authenticates and answers a request. Plaintext requests use the wire format of releases without TLS.
-    async fn handle_request(
-        &self,
-        question: &Bytes,
-        key: Option<u128>,
-        address: Option<IpAddr>,
-    ) -> Result<Bytes, String> {
+    /// Decodes, authenticates and answers a request.
+    async fn handle_request(&self, question: &Bytes, key: u128, address: Option<IpAddr>) -> Result<Bytes, String> {
         let Credentials { key: own, secret, .. } = &self.0.credentials;
         let failed = |fault: crate::model::Fault| fault.to_string();
-        let Some(key) = key else {
-            // A plaintext request has no key and no proof, so it would bypass the checks below.
-            if self.requires_tls() {
-                return Err(
-                    "this cluster requires TLS between members, but the caller does not use it: its release may be \
-                     too old"
-                        .into(),
-                );
-            }
-            let asked = Asked::new(codec::decode("peer's question", question).map_err(failed)?);
-            let told = self.dispatch_request(asked, Requester { key: None, has_proven_secret: false, address }).await?;
-            return codec::encode(&told.answer).map(Bytes::from).map_err(failed);
-        };
-
         let asked: Asked = codec::decode("peer's question", question).map_err(failed)?;
         let is_proven = secret.as_ref().is_some_and(|secret| secret.verify_proof(asked.proof, key, own.hash()));
         // A join may bring a token instead of the secret, and `handle_join` checks its credentials.
@@ -444,16 +425,9 @@ impl JoinHandler {
             return Err(add_cluster_to_refusal(refusal, &own));
         }
 
-        let mut told =
-            self.dispatch_request(asked, Requester { key: Some(key), has_proven_secret: is_proven, address }).await?;
+        let mut told = self.dispatch_request(asked, Requester { key, has_proven_secret: is_proven, address }).await?;
         told.proof = secret.as_ref().and_then(|secret| secret.create_proof(own.hash(), key));
         codec::encode(&told).map(Bytes::from).map_err(failed)
-    }
-
-    fn requires_tls(&self) -> bool {
-        let id = self.identity().node_id;
-        let own = self.0.consensus.get().and_then(|inside| inside.roster().get(id));
-        self.0.credentials.secret.is_some() || own.is_some_and(|own| own.incarnation.key_hash().is_some())
     }
 
     async fn dispatch_request(&self, asked: Asked, visitor: Requester) -> Result<Told, String> {
@@ -566,8 +540,7 @@ impl JoinHandler {
         }
 
         let members = consensus.roster().list();
-        // While members are identified by incarnation number, one of them may run a release without keys.
-        let key = visitor.key.filter(|_| self.is_identified_by_key(&members));
+        let key = visitor.key;
         let member = card.to_member(key);
 
         // A known member is retrying or has new URLs. The membership identifies it, so it needs no token.
@@ -611,7 +584,7 @@ impl JoinHandler {
 
     /// Only the cluster secret or a certificate lets a member take the place of another.
     async fn readmit(&self, card: &Card, visitor: Requester) -> Readmission {
-        let is_proven = visitor.key.is_some() && (visitor.has_proven_secret || self.0.credentials.uses_peer_ca);
+        let is_proven = visitor.has_proven_secret || self.0.credentials.uses_peer_ca;
         match self.0.service.get() {
             _ if !is_proven || card.begun => Readmission::NotApplicable,
             Some(service) => {
@@ -625,16 +598,12 @@ impl JoinHandler {
         }
     }
 
-    async fn build_welcome(&self, node_id: MemberId, key: Option<u128>) -> Result<Told, String> {
+    async fn build_welcome(&self, node_id: MemberId, key: u128) -> Result<Told, String> {
         let mut told = Told::new(Answer::Welcome { cluster_id: self.identity().cluster_id, node_id });
-        if let Some((key, consensus)) = key.zip(self.0.consensus.get()) {
+        if let Some(consensus) = self.0.consensus.get() {
             told.met = self.build_introduction(consensus, node_id, key).await?;
         }
         Ok(told)
-    }
-
-    fn is_identified_by_key(&self, members: &BTreeMap<MemberId, Member>) -> bool {
-        members.get(&self.identity().node_id).is_some_and(|own| own.incarnation.key_hash().is_some())
     }
 
     /// Checks that a new member may join. Returns the member id that its join token names, if it has one.
@@ -645,11 +614,10 @@ impl JoinHandler {
         consensus: &Consensus,
         members: &BTreeMap<MemberId, Member>,
     ) -> Result<Option<MemberId>, String> {
-        // A token is checked against the caller's TLS key. Without a key it proves nothing, so the checks below apply.
-        if let (Some(token), Some(key)) = (token, visitor.key) {
+        if let Some(token) = token {
             let (invitation, now) =
                 (Invitation::parse(token)?, Duration::from_millis(self.0.credentials.clock.wall_ms()));
-            invitation.check(self.identity().cluster_id, members, key, now)?;
+            invitation.check(self.identity().cluster_id, members, visitor.key, now)?;
             return Ok(Some(invitation.place));
         }
 
@@ -668,7 +636,7 @@ impl JoinHandler {
     /// Whether the caller may be one of a new cluster's first members, which get all its data. No cluster requires
     /// logins before it exists.
     fn may_form_with(&self, visitor: Requester) -> bool {
-        self.may_join(visitor, false) || self.0.listed_keys.lock().values().any(|key| Some(*key) == visitor.key)
+        self.may_join(visitor, false) || self.0.listed_keys.lock().values().any(|key| *key == visitor.key)
     }
 
     /// Whether a caller without a token may have the cluster's data: it has a credential, or would be served as a client.

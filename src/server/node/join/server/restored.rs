@@ -119,9 +119,7 @@ impl JoinHandler {
     }
 
     pub(super) fn handle_restore_report(&self, other: &Report, visitor: Requester) -> Told {
-        if let Some(key) = visitor.key {
-            self.compare_origin(other, key);
-        }
+        self.compare_origin(other, visitor.key);
         let is_awaiting_you = self.restore_marker().is_some_and(|marker| marker.is_awaiting_member(&other.card.name));
         Told::new(Answer::Report(Report { is_awaiting_you, ..self.restore_report() }))
     }
@@ -131,11 +129,11 @@ impl JoinHandler {
     /// A member that the founder has registered with its key needs no membership change, so it can join before there
     /// is a leader. Admitting any other member takes a leader.
     pub(super) async fn handle_restored_join(&self, other: Report, visitor: Requester) -> Result<Told, String> {
-        let (Some(consensus), Some(marker), Some(key)) = (self.0.consensus.get(), self.restore_marker(), visitor.key)
-        else {
+        let key = visitor.key;
+        let (Some(consensus), Some(marker)) = (self.0.consensus.get(), self.restore_marker()) else {
             return Err(format!("{} is not serving a restored cluster", self.0.card.name));
         };
-        let (members, mut member) = (consensus.roster().list(), other.card.to_member(Some(key)));
+        let (members, mut member) = (consensus.roster().list(), other.card.to_member(key));
         let (mut node_id, is_awaited) = (other.card.restored_member_id(key), marker.is_awaiting_member(&member.name));
         match members.iter().find(|(_, known)| known.name == member.name && !known.incarnation.is_awaiting_join()) {
             // A late member keeps the id of the slot that it filled. It may be retrying after a lost response.

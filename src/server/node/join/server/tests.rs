@@ -25,7 +25,7 @@ async fn member_that_introduces_itself_counts_only_if_it_could_join() {
         let dir = tempfile::tempdir().unwrap();
         let handler = build_new_member(dir.path(), open_access);
         let card = Card { node_id: handler.identity().node_id ^ 1, ..handler.own_card() };
-        let visitor = Requester { key: Some(1), has_proven_secret, address: address.parse().ok() };
+        let visitor = Requester { key: 1, has_proven_secret, address: address.parse().ok() };
         handler.dispatch_request(Asked::new(Question::Describe(card)), visitor).await.unwrap();
         assert_eq!(handler.discovered_members().len(), usize::from(counts), "{open_access:?} {visitor:?}");
     }
@@ -38,10 +38,10 @@ async fn founder_on_another_host_needs_a_credential_or_a_listed_address() {
     let Identity { node_id, incarnation, .. } = handler.identity();
     let adopt = |key| {
         let question = Question::Adopt { cluster_id: 7, node_id, incarnation, founder: "n1".into() };
-        let founder = Requester { key: Some(key), has_proven_secret: false, address: "192.0.2.1".parse().ok() };
+        let founder = Requester { key: key, has_proven_secret: false, address: "192.0.2.1".parse().ok() };
         handler.dispatch_request(Asked::new(question), founder)
     };
-    handler.record_listed_member("http://n1:2380", Some(1));
+    handler.record_listed_member("http://n1:2380", 1);
     assert!(adopt(2).await.unwrap_err().contains("list it there"));
     assert_eq!(handler.identity().cluster_id, 0);
     adopt(1).await.unwrap();

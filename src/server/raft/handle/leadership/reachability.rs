@@ -9,7 +9,6 @@
 //! leader's probes fail before, while and after another voter's succeed, so neither does a member that stalls.
 
 use crate::env::start_aligned_interval;
-use crate::machine::FEATURE_LEVEL_0_5;
 use crate::raft::handle::leadership::Leadership;
 use crate::raft::handle::replica::Replica;
 use crate::raft::handle::roster::Roster;
@@ -112,7 +111,7 @@ impl Reachability {
                 continue;
             }
 
-            let is_due = link.is_leader() && link.applier.feature_level() >= FEATURE_LEVEL_0_5;
+            let is_due = link.is_leader();
             let (survey, mended) = tokio::join!(
                 async { if is_due { self.survey_links().await } else { Survey::default() } },
                 self.select_linked(self.list_broken_links()),

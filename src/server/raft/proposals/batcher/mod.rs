@@ -128,8 +128,8 @@ impl Batcher {
     }
 
     /// Queues a proposal and waits up to `timeout` for its outcome.
-    pub(crate) async fn propose(&self, proposal: &Proposal, feature_level: u32, timeout: Duration) -> ProposalResult {
-        let mut waiting = self.enqueue(proposal.encode(feature_level)?.into(), timeout, &proposal.command, false)?;
+    pub(crate) async fn propose(&self, proposal: &Proposal, timeout: Duration) -> ProposalResult {
+        let mut waiting = self.enqueue(proposal.encode()?.into(), timeout, &proposal.command, false)?;
 
         let pending = PendingGuard::new(&self.metrics);
         let answer = match tokio::time::timeout(timeout, &mut waiting).await {

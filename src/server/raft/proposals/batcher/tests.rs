@@ -13,7 +13,6 @@ use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use tokio::sync::{Notify, oneshot, watch};
 
-const LEVEL: u32 = crate::machine::FEATURE_LEVEL_MAX;
 const LONG: Duration = Duration::from_secs(60);
 
 type Write = (Batch, Callback<ClientWriteResult<Types>>);
@@ -121,7 +120,7 @@ impl Fixture {
         let (send, receive) = oneshot::channel();
         let batcher = self.batcher.clone();
         self.tasks.spawn("proposer", async move {
-            let answer = batcher.propose(&build_quota_proposal(bytes), LEVEL, timeout).await;
+            let answer = batcher.propose(&build_quota_proposal(bytes), timeout).await;
             drop(send.send(answer));
         });
         receive
@@ -343,7 +342,7 @@ async fn old_and_new_leader_do_not_deadlock_on_forwarded_batches() {
 async fn forwarded_proposal_is_not_forwarded_again() {
     let bench = Fixture::new();
     let forwarded =
-        || vec![Forwarded { remaining_ms: 1_000, encoded: build_quota_proposal(1).encode(LEVEL).unwrap().into() }];
+        || vec![Forwarded { remaining_ms: 1_000, encoded: build_quota_proposal(1).encode().unwrap().into() }];
     bench.log.set_route(Some(remote_leader_route()));
     let answers = bench.batcher.propose_forwarded(forwarded()).await;
     assert_eq!(unwrap_unavailable(answers.into_iter().next().unwrap()), (Why::NoLeader, Outcome::NotProposed));
@@ -393,7 +392,7 @@ async fn only_a_release_is_proposed_after_its_caller_has_gone() {
     let command = Command::LeaseRevoke { id: 1, reason: crate::model::DeleteReason::LeaseRevoked };
     let release = Proposal { command, ..build_quota_proposal(0) };
     for proposal in [&build_quota_proposal(1), &release] {
-        assert!(futures_util::poll!(Box::pin(bench.batcher.propose(proposal, LEVEL, LONG))).is_pending());
+        assert!(futures_util::poll!(Box::pin(bench.batcher.propose(proposal, LONG))).is_pending());
     }
     assert_eq!(bench.log.next_write().await.0.proposals, [release]);
     assert!(bench.tasks.stop(LONG).await);

@@ -11,7 +11,6 @@ use jsonwebtoken::errors::ErrorKind;
 use jsonwebtoken::jwk::{Jwk, JwkSet};
 use jsonwebtoken::{Algorithm, AlgorithmFamily, DecodingKey, Validation, decode, decode_header};
 use serde_json::{Map, Value};
-use std::panic::AssertUnwindSafe;
 use std::str::FromStr;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -74,9 +73,8 @@ impl Key {
 impl FromStr for ProviderKeys {
     type Err = String;
 
-    /// Parses a key set as served at `jwks_uri`. Skips a byte order mark, which some editors add.
+    /// Parses a key set as served at `jwks_uri`.
     fn from_str(text: &str) -> Result<Self, String> {
-        let text = text.trim_start_matches('\u{feff}');
         let set: JwkSet = serde_json::from_str(text).map_err(|error| format!("not a valid key set (JWKS): {error}"))?;
         let keys: Vec<Key> = set.keys.iter().filter_map(Key::from_jwk).collect();
         if keys.is_empty() { Err("the key set contains no signing key".to_owned()) } else { Ok(Self(Arc::new(keys))) }
@@ -91,8 +89,7 @@ pub struct Provider {
     /// The current keys. Receivers are notified after every fetch, even a failed one.
     keys: watch::Sender<ProviderKeys>,
     refresh_requested: Notify,
-    // `Provider` was released as unwind safe. This is set once, so a panic cannot leave it half changed.
-    pub(super) http_client: AssertUnwindSafe<OnceLock<Box<dyn ProviderClient>>>,
+    pub(super) http_client: OnceLock<Box<dyn ProviderClient>>,
 }
 
 impl Provider {
@@ -104,7 +101,7 @@ impl Provider {
             scopes: Vec::new(),
             keys: watch::channel(ProviderKeys::default()).0,
             refresh_requested: Notify::new(),
-            http_client: AssertUnwindSafe(OnceLock::new()),
+            http_client: OnceLock::new(),
         }
     }
 

@@ -38,15 +38,11 @@ impl CheckpointPlan {
     pub(super) fn new(now: Duration, last_term: Option<Duration>, leases: usize) -> Self {
         let last_term = last_term.unwrap_or(UNKNOWN_TERM_LENGTH);
         if to_millis(last_term) >= SHORT_TERM_MS_MAX || leases == 0 {
-            return Self::for_long_leases_only(now);
+            return Self { began: now, short_term_ms: None, next_sweep: now + SWEEP_INTERVAL_MAX };
         }
         let delay = (last_term / FIRST_SWEEP_DIVISOR).max(DELAY_PER_LEASE * u32::try_from(leases).unwrap_or(u32::MAX));
         let next_sweep = now + delay.clamp(SWEEP_INTERVAL_MIN, SWEEP_INTERVAL_MAX);
         Self { began: now, short_term_ms: Some(to_millis(last_term)), next_sweep }
-    }
-
-    pub(super) fn for_long_leases_only(now: Duration) -> Self {
-        Self { began: now, short_term_ms: None, next_sweep: now + SWEEP_INTERVAL_MAX }
     }
 
     /// Schedules the next sweep for when the term is twice as old.

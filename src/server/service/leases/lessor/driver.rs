@@ -9,7 +9,7 @@ use super::checkpoints::CheckpointPlan;
 use super::core::{Deadlines, DueLease};
 use super::mass_expiry::{Burst, WINDOW};
 use super::{CHUNK_LEASES, DeadlinesByNamespace, Lessor, LessorReply, count_leases};
-use crate::machine::{FEATURE_LEVEL_0_6, View};
+use crate::machine::View;
 use crate::model::log::{Command, Outcome, Proposal, Reply};
 use crate::model::namespace::{DEFAULT_ID, DEFAULT_NAME};
 use crate::model::{
@@ -74,12 +74,7 @@ impl Driver {
             }
             tokio::task::yield_now().await;
         };
-        // A leader of an older release can overlook a checkpoint from just before its election.
-        let mut plan = if self.consensus.reader().view().feature_level() >= FEATURE_LEVEL_0_6 {
-            CheckpointPlan::new(self.now(), self.consensus.leader().last_term_length(), leases)
-        } else {
-            CheckpointPlan::for_long_leases_only(self.now())
-        };
+        let mut plan = CheckpointPlan::new(self.now(), self.consensus.leader().last_term_length(), leases);
         let mut backoff = Backoff::new(BACKOFF_MIN, BACKOFF_MAX);
         loop {
             self.sleep_until_next_deadline(plan.next_sweep).await;

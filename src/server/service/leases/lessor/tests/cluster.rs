@@ -103,7 +103,7 @@ async fn lease_stays_alive_while_its_renewal_waits_for_a_long_command() {
         let (key, value, lease) = (format!("k{number}").into(), "v".into(), LeaseChoice::Detach);
         Op::Put(PutOp { key, value, content_type: None, lease, prev_kv: false, ignore_value: false })
     };
-    propose(Command::RaiseFeatureLevel { level: crate::machine::OWNERS_FEATURE_LEVEL }).await;
+    propose(Command::RaiseFeatureLevel { level: 3 }).await;
     let limits = consensus.reader().view().namespace_limits();
     propose(Command::Namespace(NamespaceCommand::Create { name: "other".into(), limits, hosts: Vec::new() })).await;
     for first in (0..8200).step_by(100) {
