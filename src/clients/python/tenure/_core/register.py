@@ -10,10 +10,12 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import json
+import os
 import socket
 from collections import deque
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
+from pathlib import Path
 
 from .._errors import Fenced, Held
 from .._values import Compare, Json, Op, TxnResult, decode_field
@@ -25,7 +27,6 @@ from .http.failure import Failure, Kind, Redirected
 from .http.request import Request, key_request
 from .http.transport import ONE_ROUND, Patience, Transport, parse_object
 from .instance import MAINTENANCE_PREFIX, PREFIX, split_address, split_name
-from .process_identity import describe_process, is_alive
 from .timing import Deadline, add_jitter, check_seconds, format_duration, now, race, time_limit
 
 # A member that renews a lease notices within this time that the holder's host has vanished.
@@ -272,3 +273,37 @@ class Registrar:
         with contextlib.suppress(Failure, asyncio.TimeoutError):
             async with time_limit(REVOKE_TIMEOUT):
                 await self._transport.send(Request("DELETE", f"/v1/leases/{lease}"), Patience(REVOKE_TIMEOUT / 4))
+
+
+def describe_process() -> Json | None:
+    """Identifies this process, so that a successor on its host knows whether it has crashed.
+
+    Returns `None` if the system does not provide the details.
+    """
+    try:
+        # A PID means nothing outside its boot and its namespace, and is reused within them.
+        space = f"{Path('/proc/sys/kernel/random/boot_id').read_text().strip()} {os.readlink('/proc/self/ns/pid')}"
+        return {"space": space, "pid": os.getpid(), "started": read_start_time(os.getpid())}
+    except OSError:
+        return None
+
+
+def is_alive(process: object) -> bool | None:
+    """Returns `None` if that cannot be determined from here."""
+    current = describe_process()
+    if not current or not isinstance(process, dict) or process.get("space") != current["space"]:
+        return None
+    pid = process.get("pid")
+    if not isinstance(pid, int) or not 0 < pid < 2**31:
+        return None
+    try:
+        os.kill(pid, 0)
+        return read_start_time(pid) == process.get("started")
+    except OSError as error:
+        # `/proc` may hide the processes of other users.
+        return not isinstance(error, ProcessLookupError)
+
+
+def read_start_time(pid: int) -> int:
+    # The name may contain anything, so count from its end: the state is field 3 and the start time is field 22.
+    return int(Path(f"/proc/{pid}/stat").read_bytes().rpartition(b") ")[2].split()[19])
