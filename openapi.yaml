@@ -11310,7 +11310,7 @@ components:
       minimum: 0
       maximum: 9007199254740991
     Duration:
-      description: '`500ms`, `30s`, `5m`, `24h`, `7d`, a sequence such as `1h30m`, or a number of seconds, such as `0.5`.'
+      description: '`500ms`, `30s`, `5m`, `24h`, `7d`, longer units such as `90sec` or `2weeks`, a sequence such as `1h30m` or `1h 30m`, or a number of seconds, such as `0.5`.'
       type: string
       pattern: '^([0-9]{1,9}(\.[0-9]+)?|([0-9]{1,9}(\.[0-9]+)? ?(ms|s|secs?|seconds?|m|mins?|minutes?|h|hrs?|hours?|d|days?|w|weeks?) ?)+)$'
     DurationOrSeconds:
