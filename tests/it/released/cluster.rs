@@ -287,10 +287,6 @@ fn damage_file(path: &Path) {
 /// Damages those files of n2 that have one of these suffixes, in all its groups.
 async fn assert_damage_is_repaired(suffixes: &[&str]) {
     for release in list_releases() {
-        // A known fault: the members of 0.1.0 register no keys while one is down, so `member replace` gives no join token.
-        if suffixes.contains(&".wal") && release.version() == [0, 1, 0] {
-            continue;
-        }
         let mut upgrade = Upgrade::unpack(&release).await;
         let data_dir = &upgrade.cluster.members[1].data_dir;
         let files = Vec::from_iter(suffixes.iter().flat_map(|suffix| find_files(data_dir, suffix)));
