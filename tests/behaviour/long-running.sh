@@ -20,7 +20,7 @@ declare -A LONG_RUNNING=(
     [register]="register api/1 api1:80 --ttl 10s -- $CHILD"
     [dns]="dns --listen 127.0.0.1:0"
 )
-# All but `dns`, which came with 0.6.0. A program can set another list.
+# All but `dns`. A program can set another list.
 NAMES=${NAMES:-watch watch-handler ls run rolling render discover discover-file observe elect lock sem lease register}
 # A command that still runs after this many seconds counts as going on. It is twice the TTL.
 PATIENCE=20

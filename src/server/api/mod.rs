@@ -28,10 +28,9 @@ mod routes;
 mod traffic;
 
 pub use body::Body;
-pub(crate) use dispatch::Handlers;
-pub use dispatch::{handler, monitoring_handler, operation_ids};
-pub use operation::Route;
-pub use ops::respond_before_join;
+pub use dispatch::handler;
+pub(crate) use dispatch::{Handlers, operation_ids};
+pub(crate) use ops::respond_before_join;
 pub(crate) use rest::cluster::reports::render_document;
 pub use routes::ROUTES;
 pub(crate) use traffic::Traffic;
@@ -46,7 +45,7 @@ use std::sync::Arc;
 use tokio::sync::watch;
 
 /// The etcd release whose API `/version` and `/v1/status` claim to implement.
-pub const ETCD_VERSION: &str = "3.6.5";
+pub(crate) const ETCD_VERSION: &str = "3.6.5";
 
 /// The settings that the APIs need.
 #[derive(Debug, Clone)]

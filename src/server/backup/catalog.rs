@@ -45,7 +45,7 @@ pub struct Image {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Segment {
+pub(crate) struct Segment {
     pub first: u64,
     pub last: u64,
     pub term: u64,
@@ -55,7 +55,7 @@ pub struct Segment {
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Catalog {
+pub(crate) struct Catalog {
     /// The images, oldest first.
     pub images: Vec<Image>,
     /// The segments, ordered by first entry. They may overlap where the leader changed.
@@ -307,7 +307,7 @@ impl Catalog {
 
     /// Returns the index and log time of the last entry that can be restored from this image and the log after it.
     #[must_use]
-    pub fn last_restorable_entry(&self, image: &Image) -> (u64, u64) {
+    pub(crate) fn last_restorable_entry(&self, image: &Image) -> (u64, u64) {
         let (index, at_ms) = self.last_contiguous_entry(image);
         match self.markers.breaks.iter().find(|marker| marker.index > image.index) {
             Some(marker) if marker.index - 1 <= index => (marker.index - 1, marker.at_ms.saturating_sub(1)),
@@ -330,7 +330,7 @@ impl Catalog {
     /// Returns the newest image from which the state at `at_ms` can be built, or the latest state if that is `None`.
     /// Prefers verified images.
     #[must_use]
-    pub fn find_image_for_time(&self, at_ms: Option<u64>) -> Option<&Image> {
+    pub(crate) fn find_image_for_time(&self, at_ms: Option<u64>) -> Option<&Image> {
         let proved = self.images.iter().rev().filter(|image| image.is_proved);
         let all = self.images.iter().rev();
         let fits = |image: &&Image| {
@@ -348,7 +348,7 @@ impl Catalog {
 
     /// Returns the log time of the newest image or segment.
     #[must_use]
-    pub fn newest_log_time_ms(&self) -> u64 {
+    pub(crate) fn newest_log_time_ms(&self) -> u64 {
         let images = self.images.iter().map(|image| image.at_ms);
         let idle_ms = self.newest_index().map(|index| self.find_idle_time_ms(index));
         images.chain(self.segments.iter().map(|segment| segment.at_ms)).chain(idle_ms).max().unwrap_or(0)

@@ -8,7 +8,7 @@ use super::rebuild::{describe_log_gap, fetch_segment};
 use super::timeline::Timeline;
 use super::verify::{Proof, fetch_proof};
 use crate::model::Revision;
-use crate::model::group::{GROUP_0, GroupId};
+use crate::model::group::GroupId;
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::path::Path;
@@ -24,26 +24,6 @@ pub struct ImageDetails {
 
 /// Returns the details of each image, in the catalog's order. Problems that would affect a restore are reported as
 /// warnings.
-pub async fn inspect_images(
-    place: &Place,
-    key_file: Option<&Path>,
-    cluster: u64,
-    catalog: &Catalog,
-) -> Vec<ImageDetails> {
-    inspect_group_images(place, key_file, cluster, GROUP_0, catalog).await
-}
-
-/// Like `inspect_images`, for the catalog of any group in the first timeline.
-pub async fn inspect_group_images(
-    place: &Place,
-    key_file: Option<&Path>,
-    cluster: u64,
-    group: GroupId,
-    catalog: &Catalog,
-) -> Vec<ImageDetails> {
-    inspect_images_in(place, key_file, Timeline::first(cluster), group, catalog).await
-}
-
 pub(super) async fn inspect_images_in(
     place: &Place,
     key_file: Option<&Path>,

@@ -26,10 +26,6 @@ pub(crate) struct Timeline {
 }
 
 impl Timeline {
-    pub(crate) fn first(cluster: u64) -> Self {
-        Self { cluster, number: FIRST_TIMELINE }
-    }
-
     pub(super) fn folder(self) -> String {
         let cluster = cluster_folder(self.cluster);
         if self.number == FIRST_TIMELINE { cluster } else { format!("{cluster}/{FOLDER_PREFIX}{}", self.number) }
@@ -88,18 +84,6 @@ impl Timeline {
             }
         }
     }
-}
-
-/// Returns the catalog of each group other than 0 that has backups in the first timeline, including removed ones.
-///
-/// # Errors
-/// If the store does not answer.
-pub async fn fetch_group_catalogs(place: &Place, cluster: u64) -> Result<Vec<(GroupId, Catalog)>, BackupError> {
-    let (timeline, mut found) = (Timeline::first(cluster), Vec::new());
-    for group in timeline.list_other_groups(place).await? {
-        found.push((group, Catalog::fetch(place, &timeline.group_folder(group)).await?));
-    }
-    Ok(found)
 }
 
 /// Returns the timelines of a cluster that have any objects, each with the catalog of group 0.

@@ -6,11 +6,9 @@ use super::error::BackupError;
 use super::location::Place;
 use super::names;
 use super::segment::HistoryDigest;
-use super::timeline::Timeline;
 use crate::env::{TaskSet, yield_if_background};
 use crate::machine::{self, Machines, Spill, Verified};
 use crate::model::Fault;
-use crate::model::group::GROUP_0;
 use crate::storage::blocks::{BlockOptions, BlockStore};
 use crate::storage::disk::remove_incrementally;
 use crate::storage::engine::Engine;
@@ -70,21 +68,6 @@ pub(super) async fn fetch_history(
         Err(error @ BackupError::Store { .. }) => Err(error),
         read => Ok(read.ok().flatten().and_then(|stored| HistoryDigest::parse(&stored.history?))),
     }
-}
-
-/// Returns the result of the verification of an image in the first timeline, or `None` if there is none.
-///
-/// # Errors
-/// If the store does not respond, or the key is missing.
-pub async fn fetch_image_proof(
-    place: &Place,
-    key_file: Option<&Path>,
-    cluster: u64,
-    image: &Image,
-) -> Result<Option<Proof>, BackupError> {
-    let (timeline, key_file) = (Timeline::first(cluster), key_file.filter(|_| image.is_sealed));
-    let seal = Seal::load_keys_for_image(Some(image), key_file, place, timeline, GROUP_0, false).await?;
-    Ok(fetch_proof(place, &seal, &timeline.group_folder(GROUP_0), image).await?.map(|stored| stored.proof))
 }
 
 pub(super) async fn fetch_proof(

@@ -1,5 +1,6 @@
 //! Two clocks: a monotonic one for durations, and a wall clock for timestamps that people read.
 
+#[cfg(test)]
 use parking_lot::Mutex;
 use rustix::time::{ClockId, clock_gettime};
 use std::fmt::Debug;
@@ -56,27 +57,30 @@ pub fn host_time() -> Duration {
 
 /// A clock that only moves when it is advanced explicitly.
 #[derive(Debug)]
-pub struct ManualClock {
+#[cfg(test)]
+pub(crate) struct ManualClock {
     now: Mutex<(Duration, u64)>,
 }
 
+#[cfg(test)]
 impl ManualClock {
     #[must_use]
-    pub fn new(wall_ms: u64) -> Self {
+    pub(crate) fn new(wall_ms: u64) -> Self {
         Self { now: Mutex::new((Duration::ZERO, wall_ms)) }
     }
 
-    pub fn advance(&self, by: Duration) {
+    pub(crate) fn advance(&self, by: Duration) {
         let mut now = self.now.lock();
         now.0 += by;
         now.1 += u64::try_from(by.as_millis()).unwrap_or(u64::MAX);
     }
 
-    pub fn step_wall(&self, wall_ms: u64) {
+    pub(crate) fn step_wall(&self, wall_ms: u64) {
         self.now.lock().1 = wall_ms;
     }
 }
 
+#[cfg(test)]
 impl Clock for ManualClock {
     fn monotonic(&self) -> Duration {
         self.now.lock().0

@@ -8,7 +8,7 @@ use std::path::Path;
 const SMALL_FILE_BYTES_MAX: u64 = 1 << 20;
 
 /// Like `std::fs::read`, but refuses more than 1 MiB.
-pub fn read_small_file(path: impl AsRef<Path>) -> Result<Vec<u8>> {
+pub(crate) fn read_small_file(path: impl AsRef<Path>) -> Result<Vec<u8>> {
     let (file, mut bytes) = (std::fs::File::open(path)?, Vec::new());
     if (&file).take(SMALL_FILE_BYTES_MAX + 1).read_to_end(&mut bytes)? as u64 <= SMALL_FILE_BYTES_MAX {
         return Ok(bytes);
@@ -24,6 +24,6 @@ pub fn read_small_file(path: impl AsRef<Path>) -> Result<Vec<u8>> {
 }
 
 /// Reads a text file of up to 1 MiB, in UTF-8 or in the UTF-16 that a byte-order mark announces.
-pub fn read_small_text(path: impl AsRef<Path>) -> Result<String> {
+pub(crate) fn read_small_text(path: impl AsRef<Path>) -> Result<String> {
     Ok(tenure_dial::files::decode_text(&read_small_file(path)?)?.into_owned())
 }

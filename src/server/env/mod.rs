@@ -12,11 +12,14 @@ pub mod simulation;
 pub mod tasks;
 mod timer_grid;
 
-pub use background_priority::{block_in_place_if, sync_then_pause, yield_if_background};
-pub use clock::{Clock, ManualClock, SystemClock, format_timestamp, host_time, parse_timestamp};
+pub use background_priority::block_in_place_if;
+pub(crate) use background_priority::{sync_then_pause, yield_if_background};
+#[cfg(test)]
+pub(crate) use clock::ManualClock;
+pub use clock::{Clock, SystemClock, format_timestamp, host_time, parse_timestamp};
 pub use duration::parse_duration;
 pub use entropy::{Entropy, SeededEntropy, SystemEntropy};
-pub use files::{read_small_file, read_small_text};
+pub(crate) use files::{read_small_file, read_small_text};
 pub use signal::Signal;
 pub use tasks::TaskSet;
 pub(crate) use timer_grid::{set_timer_grid, start_aligned_interval};

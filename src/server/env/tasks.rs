@@ -79,7 +79,7 @@ impl TaskSet {
 
     /// Like `run_blocking`, but runs `work` on a new low-priority thread. Threads that it starts keep that priority for
     /// life. `work` should call `yield_if_background` often.
-    pub async fn run_low_priority<T, F>(&self, name: &'static str, work: F) -> Option<T>
+    pub(crate) async fn run_low_priority<T, F>(&self, name: &'static str, work: F) -> Option<T>
     where
         T: Send + 'static,
         F: FnOnce() -> T + Send + 'static,

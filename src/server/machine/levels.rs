@@ -70,6 +70,6 @@ pub(super) const SPARE_TOKENS: u32 = 7;
 pub(super) const MAINTENANCE: u32 = 8;
 
 /// The lowest level at which a member serves. Code above the state machine may rely on everything up to here.
-pub const BASELINE: u32 = 8;
+pub(crate) const BASELINE: u32 = 8;
 /// The highest level that this release supports.
 pub const MAX: u32 = 9;

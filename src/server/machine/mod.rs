@@ -36,18 +36,15 @@ pub(crate) use apply::{validate_command, validate_within_limit};
 pub(crate) use dry_run::{DryRunOutcome, Preview, Usage};
 pub(crate) use image::restore::verify::{Spill, Verified};
 pub(crate) use image::{BlockCopies, Image};
-pub(crate) use namespaces::recovery;
-pub use namespaces::{Changes, DetachedEntry, Images, Machines, Readers};
-pub(crate) use namespaces::{EntryResult, SINGLE_GROUP, must_wait_for};
+pub use namespaces::{Changes, Machines, Readers};
+pub(crate) use namespaces::{DetachedEntry, EntryResult, Images, SINGLE_GROUP, must_wait_for, recovery};
 pub use new_history::LeftOut;
 pub(crate) use read::{
-    AccountChange, Coverage, LimitUsage, NeedsRights, QueueOrder, QueuedKey, RequiredRights, RoleCoverage,
-    UserResources,
+    AccountChange, Coverage, LeaseInfo, LimitUsage, NamedTokenInfo, NarrowRight, NeedsRights, QueueOrder, QueuedKey,
+    RequiredRights, RoleCoverage, Stats, TokenInfo, TokenLife, UserInfo, UserResources,
 };
-pub use read::{
-    Authorized, Credentials, LeaseInfo, NamedTokenInfo, NarrowRight, Reader, Stats, TokenInfo, TokenLife, UserInfo,
-    View,
-};
+pub use read::{Credentials, Reader, View};
 pub(crate) use repair::{Copies, Losses, Repair};
-pub use trim::{TrimStep, Trimmed};
-pub use writer::{LeaseChange, Machine, Options};
+pub(crate) use trim::TrimStep;
+pub(crate) use writer::LeaseChange;
+pub use writer::{Machine, Options};

@@ -82,11 +82,7 @@ impl Machine {
     ///
     /// # Errors
     /// A fault of the block store, or if the revision would exceed its maximum.
-    pub fn start_new_history(&mut self, bump: Revision, at: LogPosition, membership: Bytes) -> Result<Revision, Fault> {
-        self.start_new_history_with_policy(LeasePolicy::Drop, bump, at, membership)
-    }
-
-    pub(super) fn start_new_history_with_policy(
+    pub(super) fn start_new_history(
         &mut self,
         policy: LeasePolicy,
         bump: Revision,
@@ -135,7 +131,7 @@ impl Machine {
         // Kept leases restart with new generations, so an expiry that is still in the log cannot match them.
         backup.root.lease_starts = backup.root.lease_starts.max(lease_starts);
         let bump = above - backup.root.numbers.revision;
-        let revision = backup.start_new_history_with_policy(batch.lease_policy(), bump, at, Bytes::new())?;
+        let revision = backup.start_new_history(batch.lease_policy(), bump, at, Bytes::new())?;
         let root = &mut backup.root;
         let started = |id| Some(LeaseChange::Started { id, ttl_ms: root.leases.get(id)?.ttl_ms });
         leases.extend(root.leases.ids().filter_map(started));

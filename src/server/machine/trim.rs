@@ -47,7 +47,7 @@ impl fmt::Debug for TrimCandidates {
 /// The cleanup left after `Machine::trim_index`. It does not need the machine.
 #[must_use]
 #[derive(Debug)]
-pub struct Trimmed {
+pub(crate) struct Trimmed {
     values: Arc<ValueCache>,
     /// Versions that are no longer indexed: those that this step removed, and those that earlier writes removed.
     dead: [Vec<VersionRef>; 2],
@@ -57,7 +57,7 @@ pub struct Trimmed {
 
 impl Trimmed {
     /// Marks the removed versions as dead in the block store.
-    pub fn finish(self) {
+    pub(crate) fn finish(self) {
         for place in self.dead.iter().flatten() {
             self.values.store.note_dead(place.main, place.sub);
             self.values.remove_superseded(*place);
@@ -121,7 +121,7 @@ impl Root {
 
 impl Machine {
     /// Removes unreadable versions from the index.
-    pub fn trim_index(&mut self, compacted: &TrimCandidates) -> Trimmed {
+    pub(crate) fn trim_index(&mut self, compacted: &TrimCandidates) -> Trimmed {
         let mut dead = Vec::with_capacity(compacted.keys.len());
         let (mut outlived, mut former) = (Vec::new(), None);
         // Skip the step if an image was installed in the meantime.

@@ -110,17 +110,6 @@ impl Machine {
         }
     }
 
-    /// Applies a log entry without proposals: a blank entry or a membership change.
-    ///
-    /// # Errors
-    /// A fault if the log went backwards.
-    pub fn apply_empty_entry(&mut self, at: LogPosition, membership: Option<Bytes>) -> Result<(), Fault> {
-        if let Some(membership) = membership {
-            self.root.membership = Some((Some(at), membership));
-        }
-        self.set_applied_and_publish(at)
-    }
-
     pub(super) fn set_applied_and_publish(&mut self, at: LogPosition) -> Result<(), Fault> {
         require_increasing_index(self.root.applied, at)?;
         self.root.applied = Some(at);

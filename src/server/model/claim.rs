@@ -99,7 +99,7 @@ impl ClaimName {
 
     /// Returns this name's key without a claim suffix. A semaphore's limit is stored there.
     #[must_use]
-    pub fn base_key(&self) -> Bytes {
+    pub(crate) fn base_key(&self) -> Bytes {
         let mut key = self.kind.key_prefix();
         escape(&self.name, &mut key);
         key.into()
@@ -120,7 +120,7 @@ impl ClaimName {
     /// Returns the key of a lease's claim. The lease id is hexadecimal without leading zeros, as etcd's clients write
     /// it.
     #[must_use]
-    pub fn claim_key(&self, lease: LeaseId) -> Bytes {
+    pub(crate) fn claim_key(&self, lease: LeaseId) -> Bytes {
         let mut key = self.claims_prefix();
         key.extend_from_slice(format!("{lease:x}").as_bytes());
         key.into()
@@ -129,7 +129,7 @@ impl ClaimName {
     /// Splits a key under the kind's root into its name and the part after the slash. That part is `None` for the
     /// key that `base_key` returns. Returns `None` for keys that do not follow this layout.
     #[must_use]
-    pub fn parse_key(kind: ClaimKind, key: &[u8]) -> Option<(Self, Option<&[u8]>)> {
+    pub(crate) fn parse_key(kind: ClaimKind, key: &[u8]) -> Option<(Self, Option<&[u8]>)> {
         let rest = key.strip_prefix(&kind.key_prefix()[..])?;
         let (name, claim) = match rest.iter().position(|byte| *byte == b'/') {
             Some(at) => (&rest[..at], Some(&rest[at + 1..])),
@@ -171,7 +171,7 @@ pub struct Fence {
 impl Fence {
     /// Returns the fence as a client sends it in `Tenure-Fence`.
     #[must_use]
-    pub fn to_header_value(&self) -> String {
+    pub(crate) fn to_header_value(&self) -> String {
         const ESCAPED: &AsciiSet = &CONTROLS.add(b' ').add(b',').add(b'%');
         format!("{}={}", utf8_percent_encode(&self.of.to_tagged(), ESCAPED), self.token)
     }
@@ -180,7 +180,7 @@ impl Fence {
 /// Returns how many semaphore permits a claim asks for, which its value holds as decimal text. Any other value, such as
 /// the empty one of a third-party client, asks for one permit.
 #[must_use]
-pub fn parse_permits(value: &[u8]) -> u64 {
+pub(crate) fn parse_permits(value: &[u8]) -> u64 {
     let number = std::str::from_utf8(value).ok().and_then(|text| text.parse().ok());
     number.filter(|permits| *permits > 0).unwrap_or(1)
 }
@@ -188,7 +188,7 @@ pub fn parse_permits(value: &[u8]) -> u64 {
 /// Returns how many claims at the front of the queue are holders. `sorted` must be in token order. A waiting claim is
 /// never overtaken, so later small claims cannot starve one that needs many permits.
 #[must_use]
-pub fn count_holders(of: &ClaimName, limit: u64, sorted: &[KeyValue]) -> usize {
+pub(crate) fn count_holders(of: &ClaimName, limit: u64, sorted: &[KeyValue]) -> usize {
     count_holders_by_permits(of, limit, sorted.iter().map(|claim| parse_permits(&claim.value)))
 }
 

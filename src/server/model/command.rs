@@ -62,7 +62,7 @@ pub struct Compare {
 impl Compare {
     /// Returns a compare that checks that the fence's claim is held.
     #[must_use]
-    pub fn from_fence(fence: Fence) -> Self {
+    pub(crate) fn from_fence(fence: Fence) -> Self {
         Self { range: fence.of.claims_range(), op: CompareOp::Equal, target: CompareTarget::Holder(fence) }
     }
 }

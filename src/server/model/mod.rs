@@ -28,27 +28,29 @@ pub mod read;
 pub mod reply;
 mod shell;
 
-pub use auth::{Access, AuthRefusal, BuiltinRole, NamedTokenId, Need, PasswordHash, Permission, ROOT, TokenHash};
+pub use auth::{Access, Permission, ROOT};
+pub(crate) use auth::{AuthRefusal, BuiltinRole, NamedTokenId, Need, PasswordHash, TokenHash};
 pub(crate) use caller::Account;
 pub use caller::Caller;
 pub use claim::{ClaimKind, ClaimName, Fence};
 pub use command::{
-    Compare, CompareOp, CompareTarget, Idempotency, LeaseChoice, LeaseLabel, LeaseRemaining, LeaseStart, PutOp,
-    RangeOp, RangeSort, Revert, Reverted, SortOrder,
+    Compare, CompareOp, CompareTarget, Idempotency, LeaseChoice, LeaseLabel, PutOp, RangeOp, Revert, SortOrder,
 };
-pub use event::{DeleteReason, Event, EventKind, EventPage, RevisionEvents, Stamp};
-pub(crate) use failure::Violation;
-pub use failure::{Failure, Fault, Outcome, Rejection, Violations, Why};
+pub(crate) use command::{LeaseRemaining, LeaseStart, RangeSort, Reverted};
+pub(crate) use event::EventPage;
+pub use event::{DeleteReason, Event, EventKind, RevisionEvents, Stamp};
+pub use failure::{Failure, Fault, Outcome, Violations, Why};
+pub(crate) use failure::{Rejection, Violation};
 pub use guard::Guard;
-pub use key::{HIDDEN_PREFIX, KeyRange};
+pub(crate) use key::HIDDEN_PREFIX;
+pub use key::KeyRange;
 pub use pattern::KeyPattern;
 pub use position::LogPosition;
-pub use rate::Rate;
-pub use read::{
-    Changed, ChangesOp, ChangesPage, Delimiter, DiffOp, DiffPage, Difference, HistoryItem, HistoryOp, HistoryPage,
-    ListOp, ListPage,
-};
-pub use reply::{KeyValue, RangeReply};
+pub(crate) use rate::Rate;
+pub use read::{Changed, DiffOp, Difference, HistoryPage};
+pub(crate) use read::{ChangesOp, ChangesPage, Delimiter, DiffPage, HistoryItem, HistoryOp, ListOp, ListPage};
+pub use reply::KeyValue;
+pub(crate) use reply::RangeReply;
 pub use shell::quote;
 
 /// A store-wide revision. 1 is the empty store, every write transaction adds one, so the first

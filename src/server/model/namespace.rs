@@ -12,7 +12,7 @@ pub const CLUSTER_NAME: &str = "tenure";
 /// The HTTP header, or gRPC metadata key, that selects a request's namespace.
 pub const NAMESPACE_HEADER: &str = "tenure-namespace";
 /// Names the namespace of the caller's account, in a request that is about the cluster.
-pub const USER_NAMESPACE_HEADER: &str = "tenure-user-namespace";
+pub(crate) const USER_NAMESPACE_HEADER: &str = "tenure-user-namespace";
 
 /// The colour in which the console shows a namespace. New variants must be appended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
@@ -65,7 +65,7 @@ pub fn check_name(name: &str) -> Result<(), Rejection> {
 ///
 /// # Errors
 /// Returns `Invalid` with a description of valid host names.
-pub fn check_hosts(hosts: &[String]) -> Result<(), Rejection> {
+pub(crate) fn check_hosts(hosts: &[String]) -> Result<(), Rejection> {
     let is_label = |label: &str| {
         let inside = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || b"-_".contains(&byte);
         (1..=limits::NAMESPACE_NAME_BYTES_MAX).contains(&label.len()) && label.bytes().all(inside)

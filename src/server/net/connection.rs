@@ -28,7 +28,7 @@ const H2_PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n";
 /// A response extension that closes the connection once sent data has gone unacknowledged for this long. It is for
 /// responses where a lost connection must be noticed, and applies for the rest of the connection.
 #[derive(Debug, Clone, Copy)]
-pub struct AckTimeout(pub Duration);
+pub(crate) struct AckTimeout(pub Duration);
 
 /// A response extension that keeps its connection in use although it says "unavailable".
 #[derive(Debug, Clone, Copy)]
@@ -41,7 +41,7 @@ pub struct Client(pub IpAddr);
 /// A request extension that marks a request as over the port's limits on busy connections or open requests. Only
 /// requests that are answered immediately may be served.
 #[derive(Debug, Clone, Copy)]
-pub struct OverCapacity;
+pub(crate) struct OverCapacity;
 
 impl OverCapacity {
     /// Takes the mark off a request, if the port's reserve has room for it. Call it only for essential requests.

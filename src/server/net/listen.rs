@@ -74,11 +74,11 @@ const SLOT_WAIT: Duration = Duration::from_secs(2);
 
 /// A request extension: the name of the port that received the request.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Port(pub Arc<str>);
+pub(crate) struct Port(pub Arc<str>);
 
 /// A bound address, not yet accepting.
 #[derive(Debug)]
-pub struct Listener {
+pub(crate) struct Listener {
     /// Never empty.
     sockets: Vec<BoundSocket>,
     /// The address of the first socket.
@@ -98,7 +98,7 @@ struct BoundSocket {
 
 impl Listener {
     /// `[::]` means all addresses, also on a system without IPv6.
-    pub async fn bind(mut address: SocketAddr) -> io::Result<Self> {
+    pub(crate) async fn bind(mut address: SocketAddr) -> io::Result<Self> {
         let socket = match if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() } {
             Err(error) if address.ip().is_unspecified() && Errno::from_io_error(&error) == Some(Errno::AFNOSUPPORT) => {
                 address.set_ip(std::net::Ipv4Addr::UNSPECIFIED.into());
@@ -123,7 +123,7 @@ impl Listener {
     }
 
     /// Also listens on `address`. Requests received there carry `port` as an extension.
-    pub async fn also_bind(mut self, address: SocketAddr, port: Option<Port>) -> io::Result<Self> {
+    pub(crate) async fn also_bind(mut self, address: SocketAddr, port: Option<Port>) -> io::Result<Self> {
         let sockets = Self::bind(address).await?.sockets.into_iter();
         self.sockets.extend(sockets.map(|bound| BoundSocket { port: port.clone(), ..bound }));
         Ok(self)
@@ -131,13 +131,13 @@ impl Listener {
 
     /// Uses TLS for new connections.
     #[must_use]
-    pub fn with_tls(self, tls: Option<ServerTls>) -> Self {
+    pub(crate) fn with_tls(self, tls: Option<ServerTls>) -> Self {
         Self { tls, ..self }
     }
 
     /// Trusts these load balancers to report the client's address.
     #[must_use]
-    pub fn with_proxies(self, proxies: Proxies) -> Self {
+    pub(crate) fn with_proxies(self, proxies: Proxies) -> Self {
         Self { proxies, ..self }
     }
 
@@ -158,7 +158,7 @@ impl Listener {
 
     /// Returns the bound address, with the actual port if 0 was requested.
     #[must_use]
-    pub fn address(&self) -> SocketAddr {
+    pub(crate) fn address(&self) -> SocketAddr {
         self.address
     }
 
@@ -167,7 +167,7 @@ impl Listener {
     ///
     /// # Errors
     /// The process has no file descriptor left.
-    pub fn try_clone(&self) -> io::Result<Self> {
+    pub(crate) fn try_clone(&self) -> io::Result<Self> {
         let again = |BoundSocket { socket, port }: &BoundSocket| {
             let socket = std::net::TcpListener::from(socket.as_fd().try_clone_to_owned()?);
             Ok::<_, io::Error>(BoundSocket { socket: TcpListener::from_std(socket)?, port: port.clone() })
@@ -186,7 +186,7 @@ impl Listener {
 
     /// Accepts connections until `stop` is cancelled, gives open requests up to `drain` to finish, then cuts the rest.
     /// Returns once every connection is closed: true if none had to be cut.
-    pub async fn serve<H, F, B>(
+    pub(crate) async fn serve<H, F, B>(
         self,
         handler: H,
         limits: Limits,

@@ -16,7 +16,7 @@ const REPEAT_INTERVAL: Duration = Duration::from_secs(300);
 /// The minimum time between any two lines.
 const LINE_INTERVAL: Duration = Duration::from_secs(1);
 
-pub struct LogThrottle {
+pub(crate) struct LogThrottle {
     clock: Arc<dyn Clock>,
     history: Mutex<LogHistory>,
 }
@@ -41,12 +41,12 @@ impl Default for LogThrottle {
 
 impl LogThrottle {
     #[must_use]
-    pub fn new(clock: Arc<dyn Clock>) -> Self {
+    pub(crate) fn new(clock: Arc<dyn Clock>) -> Self {
         Self { clock, history: Mutex::default() }
     }
 
     /// Returns whether `what` may be logged now, and if so records it as logged.
-    pub fn should_log(&self, what: &str) -> bool {
+    pub(crate) fn should_log(&self, what: &str) -> bool {
         let now = self.clock.monotonic();
         let mut said = self.history.lock();
         said.logged_at.retain(|_, at| now.saturating_sub(*at) < REPEAT_INTERVAL);

@@ -23,17 +23,18 @@ pub mod tls;
 mod turns;
 mod upgrade;
 
-pub(crate) use connection::KeepConnection;
-pub use connection::{AckTimeout, Client, OverCapacity};
+pub use connection::Client;
+pub(crate) use connection::{AckTimeout, KeepConnection, OverCapacity};
 pub(crate) use counters::PortShare;
-pub use handshake::{Encrypted, ServerName, Unprotected};
+pub(crate) use handshake::{Encrypted, ServerName, Unprotected};
 pub(crate) use hangup::Hangup;
-pub use limits::Limits;
-pub use listen::{Listener, Port};
-pub use log_throttle::LogThrottle;
+pub(crate) use limits::Limits;
+pub(crate) use listen::{Listener, Port};
+pub(crate) use log_throttle::LogThrottle;
 pub(crate) use ping::{ClientProbe, StreamEnd};
-pub use proxies::Proxies;
-pub use tenure_dial::{DialTimeouts, Security, Wire, root_cause};
+pub(crate) use proxies::Proxies;
+pub(crate) use tenure_dial::{DialTimeouts, Security};
+pub use tenure_dial::{Wire, root_cause};
 pub(crate) use turns::{run_in_turns, set_low_priority, watch_backlog};
 pub(crate) use upgrade::{UpgradeReply, Upgraded, accept_upgrade, is_upgrade_request, request_upgrade};
 

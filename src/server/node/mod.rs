@@ -20,7 +20,7 @@ pub mod start;
 mod tasks;
 
 pub use data_dir::identity;
-pub use error::NodeError;
+pub(crate) use error::NodeError;
 pub use recovery::restore_parts;
 pub use recovery::{backups, recover, restore};
 pub use tasks::{reload, rescue};

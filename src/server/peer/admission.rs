@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 
 /// The membership as this member knows it.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct KnownMembership {
+pub(crate) struct KnownMembership {
     pub members: BTreeMap<MemberId, Incarnation>,
     /// The log index of the newest committed membership.
     pub since: Option<u64>,
@@ -20,7 +20,7 @@ pub struct KnownMembership {
 /// The key hashes of the other members, as this member received them when it joined. It uses them to recognise those
 /// members until it has the membership.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct JoinTimeKeys(pub Vec<u128>);
+pub(crate) struct JoinTimeKeys(pub Vec<u128>);
 
 /// The member that is calling.
 #[derive(Debug, Clone)]

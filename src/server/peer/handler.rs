@@ -12,7 +12,7 @@ use std::fmt::Debug;
 use std::sync::Arc;
 
 /// Handles admitted requests once this member belongs to a cluster.
-pub trait Answerer: Debug + Send + Sync + 'static {
+pub(crate) trait Answerer: Debug + Send + Sync + 'static {
     fn answer(&self, request: Bytes) -> BoxFuture<'static, Result<Bytes, TransportError>>;
     fn answer_stream(
         &self,

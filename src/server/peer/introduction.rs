@@ -26,7 +26,7 @@ struct Endorsement {
 /// A chain of endorsements, newest first. The first vouches for the member that presents it, and each later one for the
 /// signer of the previous one.
 #[derive(Clone, Default, PartialEq, Eq)]
-pub struct Introduction(Vec<Endorsement>);
+pub(crate) struct Introduction(Vec<Endorsement>);
 
 fn build_signed_payload(cluster_id: u64, key: u128, at: u64) -> Vec<u8> {
     [&b"tenure: a member"[..], &cluster_id.to_be_bytes(), &key.to_be_bytes(), &at.to_be_bytes()].concat()
@@ -38,7 +38,7 @@ impl Introduction {
     ///
     /// # Errors
     /// If the endorsement cannot be signed.
-    pub fn issue(signer: &MemberKey, own: &Self, cluster_id: u64, key: u128, at: u64) -> Result<Self, TlsError> {
+    pub(crate) fn issue(signer: &MemberKey, own: &Self, cluster_id: u64, key: u128, at: u64) -> Result<Self, TlsError> {
         let newest = Endorsement {
             signer: signer.public(),
             membership_index: at,
@@ -48,7 +48,7 @@ impl Introduction {
     }
 
     #[must_use]
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
@@ -78,7 +78,7 @@ impl Introduction {
     }
 
     #[must_use]
-    pub fn to_base64(&self) -> String {
+    pub(crate) fn to_base64(&self) -> String {
         let bytes = |Endorsement { signer: by, membership_index: at, signature }: &Endorsement| {
             [&by.0[..], &at.to_be_bytes(), signature].concat()
         };
@@ -86,7 +86,7 @@ impl Introduction {
     }
 
     #[must_use]
-    pub fn from_base64(text: &str) -> Option<Self> {
+    pub(crate) fn from_base64(text: &str) -> Option<Self> {
         let bytes = BASE64_URL_SAFE_NO_PAD.decode(text).ok()?;
         let (statements, []) = bytes.as_chunks::<ENDORSEMENT_BYTES>() else { return None };
         let statement = |bytes: &[u8; ENDORSEMENT_BYTES]| {

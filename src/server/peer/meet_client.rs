@@ -25,7 +25,7 @@ use tonic::{Code, Request};
 
 /// A dedicated connection for `Meet` requests to one member.
 #[derive(Debug)]
-pub struct MeetClient {
+pub(crate) struct MeetClient {
     url: String,
     /// The hash of the peer's TLS key. With CA certificates, the peer's member key
     /// is a different one and comes with its response.

@@ -24,12 +24,10 @@ mod transport;
 #[cfg(test)]
 mod tests;
 
-pub use admission::{JoinTimeKeys, KnownMembership};
-pub use handler::Answerer;
+pub(crate) use admission::JoinTimeKeys;
 pub use hello::Identity;
-pub use introduction::Introduction;
-pub use meet_client::MeetClient;
-pub(crate) use meet_client::MeetError;
-pub use server::{MeetHandler, PeerServer};
-pub(crate) use transport::PeerRelay;
-pub use transport::{PeerTransport, Settings};
+pub(crate) use introduction::Introduction;
+pub(crate) use meet_client::{MeetClient, MeetError};
+pub(crate) use server::{MeetHandler, PeerServer};
+pub use transport::Settings;
+pub(crate) use transport::{PeerRelay, PeerTransport};

@@ -92,12 +92,12 @@ pub(super) fn add_endorsement_header(vouched: Option<&str>, metadata: &mut Metad
 
 /// Handles a `Meet` request. It gets the request, the hash of the caller's key and the caller's
 /// address, and returns the response or the reason for refusing.
-pub type MeetHandler =
+pub(crate) type MeetHandler =
     Arc<dyn Fn(Bytes, u128, Option<IpAddr>) -> BoxFuture<'static, Result<Bytes, String>> + Send + Sync>;
 
 /// The server side of the peer port. It is cheap to clone.
 #[derive(Clone)]
-pub struct PeerServer(Arc<Inner>);
+pub(crate) struct PeerServer(Arc<Inner>);
 
 struct Inner {
     cluster: OnceLock<ClusterContext>,
@@ -124,7 +124,7 @@ impl Debug for PeerServer {
 
 impl PeerServer {
     #[must_use]
-    pub fn new(meeting: MeetHandler, tls: MemberTls, clock: Arc<dyn Clock>, metrics: PeerMetrics) -> Self {
+    pub(crate) fn new(meeting: MeetHandler, tls: MemberTls, clock: Arc<dyn Clock>, metrics: PeerMetrics) -> Self {
         Self(Arc::new(Inner {
             cluster: OnceLock::new(),
             meet_handler: meeting,
@@ -137,7 +137,7 @@ impl PeerServer {
     }
 
     /// Starts admitting members of this cluster.
-    pub fn start_admitting(&self, me: Identity, met: JoinTimeKeys, answerer: Arc<dyn Answerer>) {
+    pub(crate) fn start_admitting(&self, me: Identity, met: JoinTimeKeys, answerer: Arc<dyn Answerer>) {
         // The node calls this only once.
         drop(self.0.cluster.set(ClusterContext { me, join_time_keys: met, answerer }));
     }
@@ -148,7 +148,7 @@ impl PeerServer {
     }
 
     /// Answers one request on the peer port.
-    pub async fn handle<B>(self, request: http::Request<B>) -> http::Response<Body>
+    pub(crate) async fn handle<B>(self, request: http::Request<B>) -> http::Response<Body>
     where
         B: codegen::Body<Data = Bytes> + Send + 'static,
         B::Error: Into<StdError> + Send,

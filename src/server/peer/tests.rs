@@ -7,6 +7,8 @@ use crate::model::limits;
 use crate::net::relay::{RelayError, RelayReply, box_relay_body};
 use crate::net::tls::{Authority, ClientAuth, Holder, Issued, LoadedTls, MemberKey, MemberTls, ServerFiles, Validity};
 use crate::net::{Limits, Listener, Security};
+use crate::peer::admission::KnownMembership;
+use crate::peer::handler::Answerer;
 use crate::raft::{Incarnation, Lane, Member, MemberId, Peer, Transport, TransportError};
 use crate::telemetry::peers::PeerMetrics;
 use bytes::Bytes;

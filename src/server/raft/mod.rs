@@ -29,30 +29,34 @@ pub(crate) use groups::{
     CopyProgress, GroupTransport, MembershipStep, TargetReplicas, build_replica_node, member_of_replica,
     plan_membership_step, take_membership_step,
 };
-pub use handle::consensus::{Consensus, Parts, StartError};
+pub(crate) use handle::consensus::StartError;
+pub use handle::consensus::{Consensus, Parts};
 pub(crate) use handle::erase::{EraseError, Eraser};
-pub use handle::integrity::Integrity;
-pub use handle::leadership::Leadership;
 pub use handle::membership::Membership;
 pub use handle::peers::Responder;
-pub use handle::questions::{LeaderHandler, MemberHandler, Questions};
+pub(crate) use handle::questions::LeaderHandler;
 pub use handle::reads::Reads;
 pub(crate) use handle::repair::{DamageReport, LISTED_KEYS_MAX, MendFiles};
 pub use handle::replica::State;
-pub use handle::restore::{Restores, Staged};
-pub use handle::roster::Roster;
-pub use handle::storage::Storage;
+pub use handle::restore::Restores;
 pub(crate) use link::Outages;
-pub use log::salvage::{copy_readable_log, has_had_entries, open_log};
+pub(crate) use log::salvage::copy_readable_log;
+pub use log::salvage::{has_had_entries, open_log};
 pub use protocol::incarnation::Incarnation;
-pub use protocol::message::{About, Change, MemberState};
+pub use protocol::message::Change;
+pub(crate) use protocol::message::{About, MemberState};
+#[cfg(test)]
+use protocol::transport::NoPeers;
 pub(crate) use protocol::transport::REDIAL_PAUSE_MAX;
-pub use protocol::transport::{Lane, NoPeers, Peer, Transport, TransportError};
+pub use protocol::transport::{Lane, Peer, Transport, TransportError};
 pub use protocol::types::{Member, MemberId};
 pub use settings::{DiskStall, Options};
 pub(crate) use snapshots::own_files::{OwnFiles, RecoveredState};
-pub use snapshots::seed::{Replayed, Seed, is_restore, log_time, replay, replay_entry, seed_cluster};
-pub(crate) use snapshots::seed::{find_adoption_time, has_commands, seed_cluster_with_policy, write_initial_voters};
+pub use snapshots::seed::replay;
+pub(crate) use snapshots::seed::{
+    Replayed, Seed, find_adoption_time, has_commands, is_restore, log_time, replay_entry, seed_cluster,
+    write_initial_voters,
+};
 pub use state::applier::{Progress, Publisher};
-pub use state::health::DivergenceStatus;
+pub(crate) use state::health::DivergenceStatus;
 pub use state::restored::NewStore;

@@ -228,7 +228,7 @@ impl Drop for WaiterGuard<'_> {
 impl Admitter<'_> {
     /// Reserves `bytes`, or fails at once with `Overloaded` if they are more than a few KiB and exceed the budget. Hold
     /// the permit until the answer has been sent.
-    pub fn admit(self, bytes: usize) -> Result<Admission, Failure> {
+    pub(crate) fn admit(self, bytes: usize) -> Result<Admission, Failure> {
         self.admit_as(Priority::Bulk, bytes)
     }
 
@@ -261,12 +261,12 @@ impl Admitter<'_> {
 
     /// Counts bytes that can no longer be refused, such as the answer to a committed write. `admit` refuses other
     /// requests instead.
-    pub fn charge(self, bytes: usize) -> Admission {
+    pub(crate) fn charge(self, bytes: usize) -> Admission {
         self.state.force_acquire(&self.budget_user(), bytes)
     }
 
     /// Resizes the budget. Requests in flight keep their permits.
-    pub fn set_limit(self, bytes: u64) {
+    pub(crate) fn set_limit(self, bytes: u64) {
         self.state.resize(bytes);
     }
 
@@ -308,7 +308,7 @@ impl fmt::Debug for Admission {
 
 impl Admission {
     /// Grows the reservation to at least `bytes`, even beyond the limit.
-    pub fn grow_to(&mut self, bytes: usize) {
+    pub(crate) fn grow_to(&mut self, bytes: usize) {
         let missing = u64::try_from(bytes).unwrap_or(u64::MAX).saturating_sub(self.bytes);
         if missing > 0 {
             self.budget.used.fetch_add(missing, Ordering::Relaxed);
@@ -318,7 +318,7 @@ impl Admission {
     }
 
     /// Moves up to `bytes` into a new reservation.
-    pub fn split(&mut self, bytes: usize) -> Self {
+    pub(crate) fn split(&mut self, bytes: usize) -> Self {
         let bytes = u64::try_from(bytes).unwrap_or(u64::MAX).min(self.bytes);
         self.bytes -= bytes;
         Self { budget: Arc::clone(&self.budget), namespace_bytes: Arc::clone(&self.namespace_bytes), bytes }
@@ -326,13 +326,13 @@ impl Admission {
 
     /// Ties this reservation to `bytes`. It is released once the last part of them has been written and dropped.
     #[must_use]
-    pub fn attach_to(self, bytes: Bytes) -> Bytes {
+    pub(crate) fn attach_to(self, bytes: Bytes) -> Bytes {
         attach_guard(self, bytes)
     }
 
     /// Like `attach_to`, for consecutive chunks that share one reservation.
     #[must_use]
-    pub fn attach_to_chunk(self: &Arc<Self>, bytes: Bytes) -> Bytes {
+    pub(crate) fn attach_to_chunk(self: &Arc<Self>, bytes: Bytes) -> Bytes {
         attach_guard(Arc::clone(self), bytes)
     }
 }

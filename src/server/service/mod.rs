@@ -33,48 +33,51 @@ pub mod types;
 mod watch;
 
 pub use self::core::{Member, Parts};
-pub(crate) use crate::machine::{Coverage, NarrowRight, RequiredRights, UserResources};
-pub use crate::machine::{NamedTokenInfo, UserInfo};
+pub(crate) use crate::machine::{Coverage, NamedTokenInfo, NarrowRight, RequiredRights, UserInfo, UserResources};
 pub(crate) use crate::storage::mutant::PlantedBug;
-pub use crate::watch::{SlowWatch, Watched};
-pub use admission::Admission;
-pub(crate) use admission::{Pool, Priority, attach_guard};
-pub use auth::{Admits, AuthStatus, KeyHolder, Password, PresentedCredentials, RoleInfo, StoredRole, Token, Verdict};
+pub(crate) use crate::watch::SlowWatch;
+pub use crate::watch::Watched;
+pub(crate) use admission::{Admission, Pool, Priority, attach_guard};
+pub(crate) use auth::{Admits, KeyHolder, PresentedCredentials, RoleInfo, StoredRole};
+pub use auth::{AuthStatus, Password, Token, Verdict};
 pub use backup::Upload;
 pub(crate) use backup::{RestoreFailure, RestoreOptions};
-pub use claims::etcd_queues::{QueueEntry, QueueObserver, QueueRequest};
+pub(crate) use claims::etcd_queues::{QueueEntry, QueueObserver, QueueRequest};
 pub(crate) use cluster::feature_level::OutdatedMember;
-pub use cluster::join_tokens::Invitation;
+pub(crate) use cluster::join_tokens::Invitation;
 pub(crate) use cluster::memory_pools::ReplyEncoding;
 pub use cluster::replicated;
 pub(crate) use kv::absences::{Absence, AbsenceReason, Absences};
 pub use kv::compactor;
-pub use kv::dry_run::{DryRun, DryRunEffects, DryRunKey, KeyChange};
+pub(crate) use kv::dry_run::{DryRun, DryRunEffects, DryRunKey, KeyChange};
 pub(crate) use kv::history::ResolvedPoint;
-pub use kv::history::{Point, RevertOp, RevertPlan, RevertReply};
+pub use kv::history::{Point, RevertOp};
 pub(crate) use kv::plans::{ApplyOp, ChangePlan, PlannedChange, TypedValue};
-pub use kv::ratelimits::RateState;
+pub(crate) use kv::ratelimits::RateState;
 pub use leases::lessor;
 pub use leases::lessor::Lessor;
-pub use leases::{KeyTtl, LeaseGrant, LeaseList, LeasePage, LeaseState};
-pub use namespaces::NamespaceUsage;
+pub use leases::{KeyTtl, LeaseGrant, LeasePage};
+pub(crate) use leases::{LeaseList, LeaseState};
 pub(crate) use namespaces::request_budget::Sender;
 pub(crate) use namespaces::request_limit::CountedRequest;
-pub(crate) use namespaces::{LimitsAndHosts, NamespaceDetails};
-pub use observe::certificates::{CERTIFICATE, CertificateEnd, Certificates};
+pub(crate) use namespaces::{LimitsAndHosts, NamespaceDetails, NamespaceUsage};
+pub use observe::certificates::CERTIFICATE;
+pub(crate) use observe::certificates::{CertificateEnd, Certificates};
+pub use observe::health::BACKUP;
 pub(crate) use observe::health::{
-    AUTOPILOT_BLOCKED, DISK_LOW, LOG_DAMAGED, MEMORY_FULL, MEMORY_LOW, RENEWALS_DELAYED, SECOND_CLUSTER, SPLIT_RESTORE,
-    VALUES_DAMAGED, WRONG_CLUSTER,
+    AUTOPILOT_BLOCKED, DISK_LOW, LOG_DAMAGED, MEMORY_FULL, MEMORY_LOW, NAMESPACE_STOPPED, RENEWALS_DELAYED,
+    SECOND_CLUSTER, SLOW_DISK, SNAPSHOT_FAILED, SPLIT_RESTORE, VALUES_DAMAGED, WRONG_CLUSTER,
 };
-pub use observe::health::{BACKUP, NAMESPACE_STOPPED, SLOW_DISK, SNAPSHOT_FAILED};
 pub use observe::top;
-pub use observe::top::{PrefixSize, Top};
+pub(crate) use observe::top::PrefixSize;
+pub use observe::top::Top;
 pub(crate) use rules::secrets::Secrets;
 pub use types::*;
+pub(crate) use watch::WatchGroup;
+pub use watch::WatchStream;
 pub(crate) use watch::buffers::{WatchBuffer, WatchClient};
 pub(crate) use watch::liveness::BookmarkTimer;
 pub use watch::publisher::Watchers;
-pub use watch::{WatchGroup, WatchStream};
 
 use self::core::{Core, GroupReplica, Namespace};
 use crate::model::Failure;
@@ -334,7 +337,7 @@ impl Service {
 
     /// Returns the cluster's id, this member's id and the term. These parts of a header are nearly free to get.
     #[must_use]
-    pub fn ids_and_term(&self) -> (u64, u64, u64) {
+    pub(crate) fn ids_and_term(&self) -> (u64, u64, u64) {
         let (term, _) = self.core.parts().consensus.leader().term_and_leader();
         (self.core.member().cluster_id, self.core.member().id, self.core.to_client_term(term))
     }

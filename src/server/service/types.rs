@@ -3,9 +3,9 @@
 use super::audit::{self, Trail};
 use super::kv::dry_run::DryRun;
 use super::observe::certificates::Certificates;
+pub use crate::model::HistoryPage;
 use crate::model::log::Command;
 use crate::model::{Caller, Failure, Fault, Fence, KeyRange, KeyValue, Outcome, Revision, RevisionEvents};
-pub use crate::model::{Delimiter, HistoryItem, HistoryOp, HistoryPage, ListOp, ListPage};
 pub use crate::watch::Kinds;
 use bytes::Bytes;
 use std::sync::Arc;
@@ -71,7 +71,7 @@ impl Context {
 
     /// Returns a context for work done for the same caller after the response has begun.
     #[must_use]
-    pub fn for_follow_up(&self, timeout: Duration) -> Self {
+    pub(crate) fn for_follow_up(&self, timeout: Duration) -> Self {
         Self { trail: self.trail.clone(), ..Self::new(self.caller.clone(), timeout) }
     }
 
@@ -203,7 +203,7 @@ pub struct Change {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct HashReply {
+pub(crate) struct HashReply {
     /// 32 lower-case hex digits.
     pub hash: String,
     pub revision: Revision,
@@ -313,7 +313,7 @@ pub struct KnownMember {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ClusterReply {
+pub(crate) struct ClusterReply {
     pub id: u64,
     pub members: Vec<ClusterMember>,
     /// The number of voters needed for a write.

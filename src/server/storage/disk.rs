@@ -84,7 +84,7 @@ const FREE_STEP_BYTES: u64 = 8 * SYNC_STEP_BYTES;
 ///
 /// # Errors
 /// Any I/O error. The file may then be partly truncated.
-pub fn remove_incrementally(disk: &dyn Disk, path: &Path) -> io::Result<()> {
+pub(crate) fn remove_incrementally(disk: &dyn Disk, path: &Path) -> io::Result<()> {
     let file = disk.open(path)?;
     let mut length = file.len()?;
     while let Some(rest) = length.checked_sub(FREE_STEP_BYTES) {

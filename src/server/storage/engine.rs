@@ -9,7 +9,7 @@ use bytes::Bytes;
 use std::fmt::Debug;
 
 /// Entries that are written atomically.
-pub type EngineBatch = Vec<(Bytes, Bytes)>;
+pub(crate) type EngineBatch = Vec<(Bytes, Bytes)>;
 
 pub trait Engine: Debug + Send + Sync + 'static {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, Fault>;

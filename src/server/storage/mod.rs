@@ -11,7 +11,7 @@ pub mod engine;
 #[cfg(test)]
 mod engine_suite;
 pub mod memory;
-pub mod mutant;
+pub(crate) mod mutant;
 pub mod realdisk;
 pub mod record;
 pub mod simdisk;

@@ -40,7 +40,7 @@ const SYNC_INTERVAL_BYTES: u64 = 2 * SYNC_STEP_BYTES;
 const CACHES_WRITTEN_MAX: u64 = 8;
 
 #[derive(Debug)]
-pub struct SledEngine {
+pub(crate) struct SledEngine {
     db: ::sled::Db,
     decoys: OnceLock<::sled::Tree>,
     /// Bytes read since the last `let_go`.
@@ -72,7 +72,7 @@ impl SledEngine {
     ///
     /// # Errors
     /// A fault if the directory cannot be wiped or sled cannot open.
-    pub fn wipe_and_open(dir: &Path) -> Result<Self, Fault> {
+    pub(crate) fn wipe_and_open(dir: &Path) -> Result<Self, Fault> {
         wipe_dir(dir)?;
         Self::open_in_new_subdir(dir, limits::ENGINE_CACHE_BYTES)
     }
@@ -201,7 +201,7 @@ impl Engine for SledEngine {
 
 /// Creates databases under `state/`, each in its own directory.
 #[derive(Debug)]
-pub struct SledFactory {
+pub(crate) struct SledFactory {
     dir: PathBuf,
     cache_bytes: u64,
 }
@@ -211,7 +211,7 @@ impl SledFactory {
     ///
     /// # Errors
     /// A fault if the directory cannot be wiped or created.
-    pub fn new(dir: impl Into<PathBuf>) -> Result<Self, Fault> {
+    pub(crate) fn new(dir: impl Into<PathBuf>) -> Result<Self, Fault> {
         let dir = dir.into();
         wipe_dir(&dir)?;
         create_private_dir(&dir)?;
@@ -224,7 +224,7 @@ impl SledFactory {
 
     /// # Errors
     /// A fault if the database cannot be opened.
-    pub fn create_engine(&self) -> Result<SledEngine, Fault> {
+    pub(crate) fn create_engine(&self) -> Result<SledEngine, Fault> {
         SledEngine::open_in_new_subdir(&self.dir, self.cache_bytes)
     }
 }

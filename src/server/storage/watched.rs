@@ -20,7 +20,7 @@ const TICK: Duration = Duration::from_secs(1);
 /// Gets the time for which a call has been hanging, about once a second. Returns whether that must end the process.
 pub(crate) type HangHandler = Arc<dyn Fn(Duration) -> bool + Send + Sync>;
 
-pub struct WatchdogEngine<E> {
+pub(crate) struct WatchdogEngine<E> {
     engine: E,
     calls: Arc<CallTracker>,
     fatal: Fatal,
@@ -53,7 +53,8 @@ impl<E: Engine> WatchdogEngine<E> {
     ///
     /// # Errors
     /// A fault if the monitor's thread cannot be started.
-    pub fn new(engine: E, fatal: Fatal) -> Result<Self, Fault> {
+    #[cfg(test)]
+    pub(crate) fn new(engine: E, fatal: Fatal) -> Result<Self, Fault> {
         Self::with_hang_handler(engine, fatal, Arc::new(|_| true))
     }
 

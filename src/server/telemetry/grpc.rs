@@ -84,7 +84,7 @@ impl Default for GrpcMetrics {
 
 impl GrpcMetrics {
     #[must_use]
-    pub fn new(registry: &mut Registry) -> Self {
+    pub(crate) fn new(registry: &mut Registry) -> Self {
         let metrics = Self::default();
         // As in the `etcd` module, a sub-registry puts these after our own metrics.
         let registry = registry.sub_registry_with_labels(std::iter::empty());
@@ -111,17 +111,13 @@ impl GrpcMetrics {
         })
     }
 
-    pub fn note_received(&self, bytes: usize) {
-        self.received.inc_by(bytes as u64);
-    }
-
-    /// Returns the counter of `note_received`.
+    /// Returns the counter of the bytes received.
     pub(crate) fn received_bytes(&self) -> Counter {
         self.received.clone()
     }
 
     #[must_use]
-    pub fn begin(&self, method: GrpcMethod) -> GrpcCall {
+    pub(crate) fn begin(&self, method: GrpcMethod) -> GrpcCall {
         self.add_method(method).begin()
     }
 
@@ -156,18 +152,18 @@ impl MethodMetrics {
 
 /// A call in progress. Dropping it counts it as finished, with status `Canceled` unless `note_end` was called.
 #[derive(Debug)]
-pub struct GrpcCall {
+pub(crate) struct GrpcCall {
     metrics: Arc<MethodMetrics>,
     started_at: Duration,
     code: usize,
 }
 
 impl GrpcCall {
-    pub fn note_sent(&self, bytes: usize) {
+    pub(crate) fn note_sent(&self, bytes: usize) {
         self.metrics.all.sent.inc_by(bytes as u64);
     }
 
-    pub fn note_end(&mut self, code: usize) {
+    pub(crate) fn note_end(&mut self, code: usize) {
         self.code = code;
     }
 }

@@ -130,7 +130,7 @@ fn parse_level(text: &str) -> Option<LevelFilter> {
 
 impl LogFormat {
     #[must_use]
-    pub fn is_json(self) -> bool {
+    pub(crate) fn is_json(self) -> bool {
         match self {
             Self::Auto => !std::io::stderr().is_terminal(),
             Self::Text => false,
@@ -185,23 +185,24 @@ impl LogControl {
 
     /// Returns a handle that remembers its level but is not connected to a subscriber.
     #[must_use]
-    pub fn detached() -> Self {
+    #[cfg(test)]
+    pub(crate) fn detached() -> Self {
         let info = LevelSpec { text: "info".to_owned(), default_level: LevelFilter::INFO, targets: Vec::new() };
         Self::new(None, info)
     }
 
     #[must_use]
-    pub fn level(&self) -> String {
+    pub(crate) fn level(&self) -> String {
         self.shared.level.lock().current.text.clone()
     }
 
     /// Sets the level permanently.
-    pub fn set(&self, level: &str) -> Result<(), LogError> {
+    pub(crate) fn set(&self, level: &str) -> Result<(), LogError> {
         self.change_level(LevelSpec::parse(level)?, None).map(drop)
     }
 
     /// Sets the level for `duration`. The previous level is then restored, unless the level was changed again.
-    pub fn set_for(&self, level: &str, duration: Duration, tasks: &TaskSet) -> Result<(), LogError> {
+    pub(crate) fn set_for(&self, level: &str, duration: Duration, tasks: &TaskSet) -> Result<(), LogError> {
         let before = self.shared.level.lock().current.clone();
         let Some(mine) = self.change_level(LevelSpec::parse(level)?, None)? else { return Ok(()) };
         let control = self.clone();

@@ -21,8 +21,8 @@ mod sampled;
 pub(crate) mod totals;
 pub mod watch;
 
-pub use http::HttpMetrics;
-pub use logs::{LogControl, LogError, LogFormat};
+pub(crate) use http::HttpMetrics;
+pub(crate) use logs::{LogControl, LogFormat};
 pub use metrics::Metrics;
 pub use prometheus_client::registry::Registry;
 

@@ -41,7 +41,7 @@ impl Hubs {
     ///
     /// # Errors
     /// `NamespaceNotFound` if the namespace was deleted.
-    pub fn get_or_create(&self, namespace: NamespaceId, readers: &Readers) -> Result<Hub, Rejection> {
+    pub(crate) fn get_or_create(&self, namespace: NamespaceId, readers: &Readers) -> Result<Hub, Rejection> {
         if let Some(hub) = self.all.read().get(&namespace) {
             return Ok(hub.clone());
         }
@@ -103,7 +103,7 @@ impl Hubs {
     }
 
     /// Makes every watcher check its rights again.
-    pub fn nudge_watchers(&self) {
+    pub(crate) fn nudge_watchers(&self) {
         self.all.read().values().for_each(Hub::nudge_watchers);
     }
 
@@ -124,7 +124,7 @@ impl Hubs {
 
     /// The slowest streams of all namespaces, among those that have had events waiting since `published`.
     #[must_use]
-    pub fn list_slow_watches(
+    pub(crate) fn list_slow_watches(
         &self,
         published: &BTreeMap<NamespaceId, Revision>,
         most: usize,
@@ -143,13 +143,13 @@ impl Hubs {
 
     /// The number of open streams and waits in one namespace.
     #[must_use]
-    pub fn stream_count_in(&self, namespace: NamespaceId) -> usize {
+    pub(crate) fn stream_count_in(&self, namespace: NamespaceId) -> usize {
         self.all.read().get(&namespace).map_or(0, Hub::stream_count)
     }
 
     /// The number of open streams and waits in all namespaces.
     #[must_use]
-    pub fn stream_count(&self) -> usize {
+    pub(crate) fn stream_count(&self) -> usize {
         self.all.read().values().map(Hub::stream_count).sum()
     }
 }

@@ -23,13 +23,15 @@ mod stored;
 mod watcher;
 
 pub use filter::Kinds;
-pub use group::{Delivery, Group, Tag};
-pub use hub::{Hub, Lag, SlowWatch, Watched};
+pub(crate) use group::Tag;
+pub use group::{Delivery, Group};
+pub(crate) use hub::SlowWatch;
+pub use hub::{Hub, Watched};
 pub use hubs::Hubs;
 pub use live::{HubOptions, Reader};
-pub use ring::events_bytes;
+pub(crate) use ring::events_bytes;
 pub use stored::LateHistory;
-pub use watcher::{Closed, KeyWait, WatchItem, WatchSpec, Watcher};
+pub(crate) use watcher::{Closed, KeyWait, WatchItem, WatchSpec, Watcher};
 
 use crate::model::{EventPage, Fault, KeyRange, Revision};
 use std::fmt::Debug;

@@ -89,6 +89,6 @@ impl Ring {
 
 /// Estimates the memory that these events take.
 #[must_use]
-pub fn events_bytes(events: &[Event]) -> usize {
+pub(crate) fn events_bytes(events: &[Event]) -> usize {
     events.iter().map(|event| EVENT_OVERHEAD_BYTES + event.kv.key.len() + event.kv.value.len()).sum()
 }

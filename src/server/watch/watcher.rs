@@ -28,7 +28,7 @@ pub struct WatchSpec {
 }
 
 #[derive(Debug, Clone)]
-pub enum WatchItem {
+pub(crate) enum WatchItem {
     /// All matching events of one revision. Never empty.
     Events(RevisionEvents),
     /// Every matching event up to this revision has been delivered.
@@ -42,7 +42,7 @@ pub enum WatchItem {
 }
 
 #[derive(Debug, Clone)]
-pub enum Closed {
+pub(crate) enum Closed {
     /// The member is shutting down.
     Stopping,
     /// The watch has already returned `WatchItem::Compacted`.
@@ -116,14 +116,14 @@ impl Watcher {
 
     /// The revision after which this watch began.
     #[must_use]
-    pub fn start_revision(&self) -> Revision {
+    pub(crate) fn start_revision(&self) -> Revision {
         self.start
     }
 
     /// Returns the revision up to which all matching events have been delivered, so a new watch may resume after it.
     /// `None` while the watch waits for a future start revision.
     #[must_use]
-    pub fn progress(&self) -> Option<Revision> {
+    pub(crate) fn progress(&self) -> Option<Revision> {
         let shared = &self.registration.shared;
         // Read `matched` first: if there is no hint afterwards, nothing up to `matched` is outstanding.
         let matched = shared.matched_revision();
@@ -138,17 +138,17 @@ impl Watcher {
     }
 
     /// Records which client reads this watch. Only the first call has an effect.
-    pub fn set_reader(&self, reader: Reader) {
+    pub(crate) fn set_reader(&self, reader: Reader) {
         self.registration.slot.reader.get_or_init(|| reader);
     }
 
     #[must_use]
-    pub fn reader(&self) -> Reader {
+    pub(crate) fn reader(&self) -> Reader {
         self.registration.slot.reader.get().cloned().unwrap_or_default()
     }
 
     /// Lets `group` read on this watcher's behalf whenever the watcher has caught up. This cannot be undone.
-    pub fn join(&mut self, group: &Group, tag: Tag) {
+    pub(crate) fn join(&mut self, group: &Group, tag: Tag) {
         self.group = Some(group.clone());
         self.tag = Some(tag);
     }
@@ -169,13 +169,13 @@ impl Watcher {
 
     /// Makes `next` return `Progress` once no event is ready. A watch that waits for a future start revision stays
     /// silent.
-    pub fn request_progress(&mut self) {
+    pub(crate) fn request_progress(&mut self) {
         self.progress_wanted = true;
     }
 
     /// Waits for the next item. Cancel-safe: dropping the future loses nothing. After `Compacted` or `Closed` it always
     /// returns `Closed`.
-    pub async fn next(&mut self) -> WatchItem {
+    pub(crate) async fn next(&mut self) -> WatchItem {
         loop {
             if self.is_shut_down() {
                 return WatchItem::Closed(Closed::Stopping);
@@ -244,12 +244,12 @@ impl Watcher {
 
     /// Whether the hub has ended: the member is shutting down, or the namespace was deleted.
     #[must_use]
-    pub fn is_shut_down(&self) -> bool {
+    pub(crate) fn is_shut_down(&self) -> bool {
         self.registration.shared.is_shut_down()
     }
 
     /// Returns the next revision that has already been read, if any. Never waits.
-    pub fn next_ready(&mut self) -> Option<RevisionEvents> {
+    pub(crate) fn next_ready(&mut self) -> Option<RevisionEvents> {
         let events = self.ready.pop_front()?;
         let count = u64::try_from(events.events.len()).unwrap_or(u64::MAX);
         self.registration.shared.metrics.watch_events.inc_by(count);
@@ -410,7 +410,7 @@ impl std::fmt::Debug for Watcher {
 
 /// Waits for one key to change. It has no position and delivers no events, only a notification.
 #[derive(Debug)]
-pub struct KeyWait {
+pub(crate) struct KeyWait {
     registration: Registration,
 }
 
@@ -421,7 +421,7 @@ impl KeyWait {
 
     /// Returns true once the key may have changed since registration or the last call, and false when the member is
     /// shutting down. The caller must read the key again, and may have seen the change already.
-    pub async fn changed(&mut self) -> bool {
+    pub(crate) async fn changed(&mut self) -> bool {
         loop {
             if self.registration.shared.is_shut_down() {
                 return false;

@@ -37,7 +37,7 @@ const OUT_OF_SERVICE_PATHS: [&str; 6] = ["/livez", "/metrics", "/version", "/v1/
 
 /// Returns the label values of `HttpMetrics`: one per route, then one each for unrouted requests, gRPC and the gateway.
 #[must_use]
-pub fn operation_ids() -> Vec<&'static str> {
+pub(crate) fn operation_ids() -> Vec<&'static str> {
     ROUTES.iter().map(|route| route.operation_id).chain(["none", ETCD_GRPC, ETCD_GATEWAY]).collect()
 }
 
@@ -90,18 +90,6 @@ impl Handlers {
             Box::pin(async move { relay::serve_relayed(&state, &*answer, request).await })
         })
     }
-}
-
-/// Serves only the public health and metrics endpoints, and relays nothing to other members.
-pub fn monitoring_handler<B>(
-    state: Arc<State>,
-) -> impl Fn(hyper::Request<B>) -> BoxFuture<'static, Response> + Clone + Send + Sync + 'static
-where
-    B: hyper::body::Body<Data = bytes::Bytes> + Send + 'static,
-    B::Error: Into<axum::BoxError>,
-{
-    let answer = build_handler(state, None);
-    move |request| serve_monitoring(&answer, request.map(axum::body::Body::new))
 }
 
 fn serve_monitoring(answer: &SharedHandler, request: Request) -> BoxFuture<'static, Response> {

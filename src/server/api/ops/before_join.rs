@@ -9,7 +9,7 @@ use std::future::{Ready, ready};
 
 /// Refuses everything except `/livez`. That must succeed, or a supervisor would restart this process while it waits for
 /// the other members.
-pub fn respond_before_join<B>(request: Request<B>) -> Ready<Response<Body>> {
+pub(crate) fn respond_before_join<B>(request: Request<B>) -> Ready<Response<Body>> {
     if request.uri().path() == "/livez" {
         return ready(text_response(StatusCode::OK, "text/plain; charset=utf-8", "ok\n").response);
     }

@@ -13,7 +13,7 @@ use super::location::Place;
 use super::names;
 use super::timeline::Timeline;
 use crate::env::block_in_place_if;
-use crate::model::group::{GROUP_0, GroupId};
+use crate::model::group::GroupId;
 use age::secrecy::{ExposeSecret, SecretString};
 use age::{DecryptError, x25519};
 use bytes::Bytes;
@@ -33,7 +33,7 @@ const CHECK_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Encrypts and decrypts objects. The default leaves them unencrypted.
 #[derive(Clone, Default)]
-pub struct Seal {
+pub(crate) struct Seal {
     /// The keys. The first is used to encrypt. There is a second if the key object was replaced after an image was
     /// written.
     identities: Vec<Arc<x25519::Identity>>,
@@ -109,20 +109,6 @@ fn decrypt_key_object(
 }
 
 impl Seal {
-    /// Loads the keys from a key file. `cluster` is the folder of the cluster's backups. If `writes` is set, a missing
-    /// key object is created there.
-    ///
-    /// # Errors
-    /// If the file has no key, the passphrase is wrong, or the store does not respond.
-    pub async fn load_keys(
-        file: Option<&Path>,
-        place: &Place,
-        cluster: &str,
-        writes: bool,
-    ) -> Result<Self, BackupError> {
-        Self::load_keys_in(None, file, place, cluster, &format!("{cluster}/{GROUP_0}"), writes).await
-    }
-
     /// Like `load_keys`. Besides the key object, it tries this image's copy of it, or else the group's newest copy.
     pub(super) async fn load_keys_for_image(
         image: Option<&Image>,

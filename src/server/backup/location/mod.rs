@@ -32,7 +32,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-pub type StoreHandle = Arc<dyn ObjectStore>;
+pub(crate) type StoreHandle = Arc<dyn ObjectStore>;
 
 const CONFLICT_TRIES: u32 = 4;
 const CONFLICT_PAUSE: Duration = Duration::from_millis(100);

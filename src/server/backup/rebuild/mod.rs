@@ -64,7 +64,7 @@ impl RestoreRequest {
 
 /// The result of a rebuild.
 #[derive(Debug)]
-pub struct Rebuilt {
+pub(crate) struct Rebuilt {
     pub machines: Machines,
     pub cluster: u64,
     pub moment: RestorePoint,
@@ -77,21 +77,6 @@ pub struct RestorePoint {
     pub at_ms: u64,
     /// The number of log entries that were applied on top of the image.
     pub entries: u64,
-}
-
-/// Returns the id of each cluster that has backups in `place`, and the catalog of group 0 in its first timeline.
-///
-/// # Errors
-/// If the store does not respond.
-pub async fn fetch_all_catalogs(place: &Place) -> Result<Vec<(u64, Catalog)>, BackupError> {
-    let mut found = Vec::new();
-    for id in list_cluster_ids(place).await? {
-        let catalog = Catalog::fetch(place, &Timeline::first(id).group_folder(GROUP_0)).await?;
-        if !catalog.images.is_empty() || !catalog.segments.is_empty() {
-            found.push((id, catalog));
-        }
-    }
-    Ok(found)
 }
 
 /// Returns the timelines of the wanted cluster, each with the catalog of group 0.

@@ -162,24 +162,18 @@ impl Image {
     }
 
     #[must_use]
-    pub fn revision(&self) -> Revision {
+    pub(crate) fn revision(&self) -> Revision {
         self.root.numbers.revision
     }
 
     #[must_use]
-    pub fn applied(&self) -> Option<LogPosition> {
+    pub(crate) fn applied(&self) -> Option<LogPosition> {
         self.root.applied
     }
 
     #[must_use]
-    pub fn membership(&self) -> Option<(Option<LogPosition>, Bytes)> {
+    pub(crate) fn membership(&self) -> Option<(Option<LogPosition>, Bytes)> {
         self.root.membership.clone()
-    }
-
-    /// Estimates how many bytes `write_to` will emit.
-    #[must_use]
-    pub fn size_hint(&self) -> u64 {
-        self.root.used_bytes()
     }
 
     /// Emits the blocks in order. Calls `go_on` for every stored block that it examines, because a long run of them may
@@ -187,7 +181,7 @@ impl Image {
     ///
     /// # Errors
     /// A fault from the block store, `go_on` or `emit`. It ends the stream.
-    pub fn write_to(
+    pub(crate) fn write_to(
         &self,
         go_on: &dyn Fn() -> Result<(), Fault>,
         emit: &mut dyn FnMut(&[u8]) -> Result<(), Fault>,

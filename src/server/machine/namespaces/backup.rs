@@ -32,7 +32,7 @@ impl Machines {
     ///
     /// # Errors
     /// As `restore`.
-    pub fn restore_with_shared_storage(
+    pub(crate) fn restore_with_shared_storage(
         served: &Reader,
         options: &Options,
         blocks: impl Iterator<Item = Result<Bytes, Fault>>,
@@ -43,7 +43,7 @@ impl Machines {
 
     /// Returns one namespace's state after the last applied entry, as the image of a standalone store.
     #[must_use]
-    pub fn export_namespace(&self, namespace: NamespaceId) -> Option<Image> {
+    pub(crate) fn export_namespace(&self, namespace: NamespaceId) -> Option<Image> {
         self.get(namespace).map(|machine| machine.image().into_standalone())
     }
 
@@ -240,7 +240,7 @@ impl Machines {
     ///
     /// # Errors
     /// `BadSnapshot`: it has several stores, and none of that name.
-    pub fn require_namespace(&self, name: &str) -> Result<(), Rejection> {
+    pub(crate) fn require_namespace(&self, name: &str) -> Result<(), Rejection> {
         self.find_store(name).map(drop)
     }
 
@@ -283,7 +283,7 @@ impl Machines {
     ///
     /// # Errors
     /// As `require_namespace`.
-    pub fn extract_namespace(mut self, name: &str) -> Result<Self, Rejection> {
+    pub(crate) fn extract_namespace(mut self, name: &str) -> Result<Self, Rejection> {
         if name == DEFAULT_NAME && !self.is_single_group() {
             return self
                 .remove_store(DEFAULT_ID)

@@ -16,7 +16,7 @@ const SLOW_COMMAND_KEYS: u64 = 8192;
 
 /// One namespace's store, and a log entry that concerns only that store.
 #[derive(Debug)]
-pub struct DetachedEntry {
+pub(crate) struct DetachedEntry {
     namespace: NamespaceId,
     /// Holds only that store, and the cluster's state from before the entry.
     machines: Machines,
@@ -90,7 +90,7 @@ impl Machines {
 
 impl DetachedEntry {
     #[must_use]
-    pub fn namespace(&self) -> NamespaceId {
+    pub(crate) fn namespace(&self) -> NamespaceId {
         self.namespace
     }
 

@@ -136,7 +136,7 @@ impl Machines {
     ///
     /// # Errors
     /// A fault if the log went backwards.
-    pub fn apply_empty_entry(&mut self, at: LogPosition, membership: Option<Bytes>) -> Result<(), Fault> {
+    pub(crate) fn apply_empty_entry(&mut self, at: LogPosition, membership: Option<Bytes>) -> Result<(), Fault> {
         require_increasing_index(self.cluster.applied, at)?;
         let cluster = Arc::make_mut(&mut self.cluster);
         cluster.applied = Some(at);

@@ -17,8 +17,7 @@ pub(crate) mod recovery;
 mod scratch;
 mod skipped;
 
-pub use detached::DetachedEntry;
-pub(crate) use detached::must_wait_for;
+pub(crate) use detached::{DetachedEntry, must_wait_for};
 pub use entry::Changes;
 pub(crate) use entry::EntryResult;
 pub(crate) use gather::SINGLE_GROUP;
@@ -123,7 +122,7 @@ impl Machines {
     ///
     /// # Errors
     /// As `restore`.
-    pub fn restore_from_file(
+    pub(crate) fn restore_from_file(
         file: SnapshotBytes,
         store: Arc<BlockStore>,
         options: &Options,
@@ -321,7 +320,7 @@ impl Machines {
     }
 
     /// Removes unreadable versions from a namespace's index.
-    pub fn trim_index(&mut self, namespace: NamespaceId, compacted: &TrimCandidates) -> Option<Trimmed> {
+    pub(crate) fn trim_index(&mut self, namespace: NamespaceId, compacted: &TrimCandidates) -> Option<Trimmed> {
         // It would publish a part of the interrupted entry.
         if self.interrupted.is_some() {
             return None;
@@ -347,11 +346,7 @@ impl Machines {
     ///
     /// # Errors
     /// As `Machine::start_new_history`.
-    pub fn start_new_history(&mut self, bump: Revision, at: LogPosition, membership: Bytes) -> Result<Revision, Fault> {
-        self.start_new_history_with_policy(LeasePolicy::Drop, bump, at, membership)
-    }
-
-    pub(crate) fn start_new_history_with_policy(
+    pub(crate) fn start_new_history(
         &mut self,
         policy: LeasePolicy,
         bump: Revision,
@@ -364,8 +359,7 @@ impl Machines {
         for id in self.readers.ids() {
             // Only the first store, `default`, records the membership.
             let membership = std::mem::take(&mut membership);
-            self.update_store(id, |machine| machine.start_new_history_with_policy(policy, bump, at, membership))
-                .transpose()?;
+            self.update_store(id, |machine| machine.start_new_history(policy, bump, at, membership)).transpose()?;
         }
         self.publish_cluster_state();
         Ok(self.readers.default_reader().view().revision())
@@ -394,7 +388,7 @@ pub struct Images(BTreeMap<NamespaceId, Image>);
 impl Images {
     /// The revision of `default`.
     #[must_use]
-    pub fn revision(&self) -> Revision {
+    pub(crate) fn revision(&self) -> Revision {
         self.default_image().map_or(0, Image::revision)
     }
 

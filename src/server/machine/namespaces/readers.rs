@@ -29,7 +29,7 @@ impl Readers {
 
     /// The reader of `default`.
     #[must_use]
-    pub fn default_reader(&self) -> &Reader {
+    pub(crate) fn default_reader(&self) -> &Reader {
         &self.default
     }
 
@@ -55,13 +55,13 @@ impl Readers {
 
     /// Whether there is more than one namespace.
     #[must_use]
-    pub fn has_multiple_namespaces(&self) -> bool {
+    pub(crate) fn has_multiple_namespaces(&self) -> bool {
         self.all.load().len() > 1
     }
 
     /// Increases whenever a command changes the users or roles of a namespace, or a snapshot may have.
     #[must_use]
-    pub fn account_change_count(&self) -> u64 {
+    pub(crate) fn account_change_count(&self) -> u64 {
         self.account_changes.load(Ordering::Acquire)
     }
 

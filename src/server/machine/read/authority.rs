@@ -21,7 +21,7 @@ use std::sync::Arc;
 
 /// A request that has passed authorisation.
 #[derive(Debug, Clone, Copy)]
-pub struct Authorized<T>(T);
+pub(crate) struct Authorized<T>(T);
 
 impl<T: Copy> Authorized<T> {
     pub(crate) fn get(self) -> T {

@@ -21,15 +21,14 @@ mod usage;
 mod view;
 
 pub(crate) use accounts::{AccountChange, Coverage, RoleCoverage, UserResources};
-pub use authority::Authorized;
-pub(crate) use authority::NeedsRights;
-pub(crate) use authority::RequiredRights;
+pub(crate) use authority::{NeedsRights, RequiredRights};
 pub(crate) use events::build_event;
 pub(crate) use queue::{QueueOrder, QueuedKey};
 pub(crate) use range::{LiveKey, iter_live_keys};
-pub use rights::NarrowRight;
+pub(crate) use rights::NarrowRight;
 pub(crate) use usage::LimitUsage;
-pub use view::{Credentials, LeaseInfo, NamedTokenInfo, Reader, Stats, TokenInfo, TokenLife, UserInfo, View};
+pub use view::{Credentials, Reader, View};
+pub(crate) use view::{LeaseInfo, NamedTokenInfo, Stats, TokenInfo, TokenLife, UserInfo};
 
 use crate::machine::error::MachineError;
 use crate::machine::state::index::{KeyRecord, VersionRef};

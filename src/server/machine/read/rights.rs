@@ -24,7 +24,7 @@ use tenure_dial::internal::service_names::MAINTENANCE_PREFIX;
 /// A right that is enough for some of the requests that a wider one allows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
-pub enum NarrowRight<'a> {
+pub(crate) enum NarrowRight<'a> {
     /// Stands in for `Need::Administer`.
     Compact,
     /// Being this user stands in for `Need::Administer`.

@@ -129,7 +129,7 @@ pub enum TokenLife {
 
 /// A named token as an administrator sees it; times are log time.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct NamedTokenInfo {
+pub(crate) struct NamedTokenInfo {
     pub id: NamedTokenId,
     pub name: String,
     pub user: String,
@@ -221,7 +221,7 @@ impl View {
     }
 
     #[must_use]
-    pub fn name_of_namespace(&self, id: NamespaceId) -> Option<Arc<str>> {
+    pub(crate) fn name_of_namespace(&self, id: NamespaceId) -> Option<Arc<str>> {
         self.root.namespaces.find_name(id).cloned()
     }
 
@@ -237,18 +237,18 @@ impl View {
 
     /// Returns the namespace that a host name belongs to. `host` must be in lower case.
     #[must_use]
-    pub fn namespace_of_host(&self, host: &str) -> Option<Arc<str>> {
+    pub(crate) fn namespace_of_host(&self, host: &str) -> Option<Arc<str>> {
         let namespaces = &self.root.namespaces;
         namespaces.find_by_host(host).and_then(|id| namespaces.find_name(id)).cloned()
     }
 
     #[must_use]
-    pub fn has_namespace_hosts(&self) -> bool {
+    pub(crate) fn has_namespace_hosts(&self) -> bool {
         self.root.namespaces.has_hosts()
     }
 
     #[must_use]
-    pub fn hosts_of_namespace(&self, id: NamespaceId) -> Vec<String> {
+    pub(crate) fn hosts_of_namespace(&self, id: NamespaceId) -> Vec<String> {
         self.root.namespaces.list_hosts(id).map(|host| host.to_string()).collect()
     }
 
@@ -291,7 +291,7 @@ impl View {
 
     /// Returns the maximum size of a value, or `None` until a leader has set it.
     #[must_use]
-    pub fn value_bytes_max(&self) -> Option<u64> {
+    pub(crate) fn value_bytes_max(&self) -> Option<u64> {
         self.root.value_bytes_max
     }
 
@@ -429,7 +429,7 @@ impl View {
     ///
     /// # Errors
     /// `Compacted` if the version was removed meanwhile.
-    pub fn read_previous_version(&self, prev: PrevRef) -> Result<KeyValue, Failure> {
+    pub(crate) fn read_previous_version(&self, prev: PrevRef) -> Result<KeyValue, Failure> {
         if let Some(key) = self.root.values.find_superseded(prev.main, prev.sub)
             && let Some(value) = key.slot.get()
         {
@@ -447,7 +447,7 @@ impl View {
     ///
     /// # Errors
     /// A fault of the store.
-    pub fn revision_at(&self, at_ms: u64) -> Result<Revision, Fault> {
+    pub(crate) fn revision_at(&self, at_ms: u64) -> Result<Revision, Fault> {
         self.read_source().revision_at_time(at_ms)
     }
 
@@ -491,13 +491,13 @@ impl View {
     /// Returns the newest revision that was certainly reached by a log time, at the granularity that compaction uses.
     /// `None` if history does not go back that far.
     #[must_use]
-    pub fn revision_reached_by(&self, at_ms: u64) -> Option<Revision> {
+    pub(crate) fn revision_reached_by(&self, at_ms: u64) -> Option<Revision> {
         self.root.timeline.revision_at_time(at_ms, self.revision())
     }
 
     /// Returns the revision to compact to so that history takes at most `retained_bytes`, or `None` if it already fits.
     #[must_use]
-    pub fn compaction_target_for_size(&self, retained_bytes: u64) -> Option<Revision> {
+    pub(crate) fn compaction_target_for_size(&self, retained_bytes: u64) -> Option<Revision> {
         self.root.timeline.compaction_target_for_size(retained_bytes, self.revision())
     }
 
@@ -508,13 +508,13 @@ impl View {
 
     /// Checks whether a caller may see that this lease exists, and its name.
     #[must_use]
-    pub fn can_see_lease(&self, caller: &Caller, id: LeaseId) -> bool {
+    pub(crate) fn can_see_lease(&self, caller: &Caller, id: LeaseId) -> bool {
         self.require_access(caller, &Need::Session(id)).is_ok()
     }
 
     /// Returns the user that the lease was granted to, if any.
     #[must_use]
-    pub fn lease_owner(&self, id: LeaseId) -> Option<&str> {
+    pub(crate) fn lease_owner(&self, id: LeaseId) -> Option<&str> {
         self.root.leases.owner(id).map(|owner| Author::parse(owner).name)
     }
 
@@ -532,13 +532,13 @@ impl View {
 
     /// How many keys are attached to a lease, counted up to `limit`.
     #[must_use]
-    pub fn count_attached_keys(&self, id: LeaseId, limit: usize) -> usize {
+    pub(crate) fn count_attached_keys(&self, id: LeaseId, limit: usize) -> usize {
         self.root.attached.keys(id).take(limit).count()
     }
 
     /// Returns the lease's keys that the caller may read, in order.
     #[must_use]
-    pub fn lease_keys(&self, caller: &Caller, id: LeaseId, limit: usize) -> Vec<Bytes> {
+    pub(crate) fn lease_keys(&self, caller: &Caller, id: LeaseId, limit: usize) -> Vec<Bytes> {
         let keys = self.root.attached.keys(id);
         keys.filter(|key| self.require_access(caller, &KeyRange::key((*key).clone())).is_ok())
             .take(limit)
@@ -576,14 +576,14 @@ impl View {
     ///
     /// # Errors
     /// As `check_access`.
-    pub fn list_named_tokens(&self, caller: &Caller) -> Result<Vec<NamedTokenInfo>, Rejection> {
+    pub(crate) fn list_named_tokens(&self, caller: &Caller) -> Result<Vec<NamedTokenInfo>, Rejection> {
         self.require_access(caller, &Need::Administer)?;
         Ok(self.root.auth.named_tokens().map(|(id, key)| NamedTokenInfo::new(id, key)).collect())
     }
 
     /// # Errors
     /// As `check_access`; `UserNotFound`.
-    pub fn user_info(&self, caller: &Caller, name: &str) -> Result<UserInfo, Rejection> {
+    pub(crate) fn user_info(&self, caller: &Caller, name: &str) -> Result<UserInfo, Rejection> {
         let roles = self.user_roles(caller, name)?;
         let has_password = self.credentials(name).is_some_and(|credentials| credentials.password.is_some());
         Ok(UserInfo { name: name.to_owned(), roles, has_password })
@@ -591,7 +591,7 @@ impl View {
 
     /// Returns the log time at which the next login token expires.
     #[must_use]
-    pub fn next_token_expiry_ms(&self) -> Option<u64> {
+    pub(crate) fn next_token_expiry_ms(&self) -> Option<u64> {
         self.root.auth.next_token_expiry_ms()
     }
 
@@ -645,15 +645,9 @@ impl View {
         Ok(self.root.auth.role_names().map(|name| name.to_string()).collect())
     }
 
-    /// Returns a role of the caller that grants this right by itself.
-    #[must_use]
-    pub fn role_that_allows(&self, caller: &Caller, need: &Need) -> Option<String> {
-        self.find_allowing_role(caller, need)
-    }
-
     /// Returns the built-in role of this name, unless a user-defined role already had the name.
     #[must_use]
-    pub fn builtin_role(&self, name: &str) -> Option<BuiltinRole> {
+    pub(crate) fn builtin_role(&self, name: &str) -> Option<BuiltinRole> {
         self.root.auth.builtin_role(name).filter(|_| self.feature_level() >= levels::BUILTIN_ROLES)
     }
 

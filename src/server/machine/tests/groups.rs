@@ -240,7 +240,7 @@ fn new_cluster_from_a_backup_has_no_groups() {
     cluster.create_namespace("elsewhere", 1).unwrap();
     let mut backup = cluster.take_backup();
     assert!(["elsewhere", "unknown"].iter().all(|name| backup.require_namespace(name).is_err()));
-    backup.start_new_history(0, cluster.next_position(), Bytes::new()).unwrap();
+    backup.start_new_history(crate::model::log::LeasePolicy::Drop, 0, cluster.next_position(), Bytes::new()).unwrap();
     let view = backup.reader().view();
     assert_eq!((&**view.group_table(), view.namespaces()), (&GroupTable::default(), Vec::new()));
 }

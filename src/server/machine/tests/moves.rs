@@ -273,7 +273,9 @@ fn backup_from_the_middle_of_a_move_opens_its_store_and_is_not_restored_during_o
         let mut cluster = Cluster::with_namespace_in(from);
         cluster.copy(from, to);
         let (mut founded, restored) = (cluster.log(0).take_backup(), cluster.log(0).take_backup());
-        founded.start_new_history(0, cluster.log(0).next_position(), Bytes::new()).unwrap();
+        founded
+            .start_new_history(crate::model::log::LeasePolicy::Drop, 0, cluster.log(0).next_position(), Bytes::new())
+            .unwrap();
         let log = cluster.log(0);
         let (at, batch) = (log.next_position(), Batch { proposed_at_ms: 1_000, wall_ms: 0, proposals: Vec::new() });
         let refused = log.machines.restore_backup(None, restored, at, &batch).unwrap().outcomes.remove(0).result;

@@ -39,7 +39,8 @@ fn new_history_keeps_only_keys_without_leases() {
     let mut rig = new_populated_rig();
     let (before, kept) =
         (rig.machine.reader().view(), rig.read_range(&RangeOp::at_latest_revision(single_key_range("kept"))));
-    let revision = rig.machine.start_new_history(BUMP, BEGINNING, Bytes::from_static(b"members")).unwrap();
+    let revision =
+        rig.machine.start_new_history(LeasePolicy::Drop, BUMP, BEGINNING, Bytes::from_static(b"members")).unwrap();
     let view = rig.machine.reader().view();
     assert!(revision >= before.revision() + BUMP, "{revision}");
     assert_eq!((view.revision(), view.compacted_revision()), (revision, revision));
@@ -63,7 +64,7 @@ fn new_history_keeps_only_keys_without_leases() {
 #[test]
 fn new_history_survives_a_restore_and_accepts_writes() {
     let mut rig = new_populated_rig();
-    let revision = rig.machine.start_new_history(BUMP, BEGINNING, Bytes::new()).unwrap();
+    let revision = rig.machine.start_new_history(LeasePolicy::Drop, BUMP, BEGINNING, Bytes::new()).unwrap();
     let mut restored = rig.restore_copy();
     assert_eq!(restored.machine.reader().view().state_hash(), rig.machine.reader().view().state_hash());
     for rig in [&mut rig, &mut restored] {
@@ -80,8 +81,8 @@ fn new_history_survives_a_restore_and_accepts_writes() {
 #[test]
 fn new_history_works_on_an_empty_store_but_not_past_max_revision() {
     let mut rig = Rig::new();
-    assert_eq!(rig.machine.start_new_history(BUMP, BEGINNING, Bytes::new()).unwrap(), 1 + BUMP);
-    assert!(rig.machine.start_new_history(Revision::MAX - 5, BEGINNING, Bytes::new()).is_err());
+    assert_eq!(rig.machine.start_new_history(LeasePolicy::Drop, BUMP, BEGINNING, Bytes::new()).unwrap(), 1 + BUMP);
+    assert!(rig.machine.start_new_history(LeasePolicy::Drop, Revision::MAX - 5, BEGINNING, Bytes::new()).is_err());
 }
 
 #[test]
@@ -91,7 +92,7 @@ fn kept_leases_restart_with_their_full_ttl_and_without_claims() {
     let leases = vec![LeaseRemaining { start, remaining_ms: 7 }];
     rig.apply_command(Command::LeaseCheckpoint { term: rig.machine.term, leases }).unwrap();
     let leased = rig.read_range(&RangeOp::at_latest_revision(KeyRange::all())).kvs;
-    rig.machine.start_new_history_with_policy(LeasePolicy::Keep, BUMP, BEGINNING, Bytes::new()).unwrap();
+    rig.machine.start_new_history(LeasePolicy::Keep, BUMP, BEGINNING, Bytes::new()).unwrap();
     let rig = rig.restore_copy();
     assert_eq!(rig.read_range(&RangeOp::at_latest_revision(KeyRange::all())).kvs, leased);
     assert!(rig.read_range(&RangeOp::at_latest_revision(KeyRange::prefix("_tenure/"))).kvs.is_empty());

@@ -34,10 +34,10 @@ pub enum BuiltinRole {
 }
 
 impl BuiltinRole {
-    pub const ALL: &[Self] = &[Self::Reader, Self::Backup, Self::Operator];
+    pub(crate) const ALL: &[Self] = &[Self::Reader, Self::Backup, Self::Operator];
 
     #[must_use]
-    pub fn name(self) -> &'static str {
+    pub(crate) fn name(self) -> &'static str {
         match self {
             Self::Reader => "reader",
             Self::Backup => "backup",
@@ -46,12 +46,12 @@ impl BuiltinRole {
     }
 
     #[must_use]
-    pub fn from_name(name: &str) -> Option<Self> {
+    pub(crate) fn from_name(name: &str) -> Option<Self> {
         Self::ALL.iter().copied().find(|role| role.name() == name)
     }
 
     #[must_use]
-    pub fn allows(self, need: &Need) -> bool {
+    pub(crate) fn allows(self, need: &Need) -> bool {
         match need {
             Need::Read(_) | Need::LeaseKeys(_) | Need::Session(_) => self == Self::Reader,
             Need::Backup => self == Self::Backup,
@@ -73,12 +73,12 @@ pub struct PasswordHash(String);
 
 impl PasswordHash {
     #[must_use]
-    pub fn new(text: String) -> Self {
+    pub(crate) fn new(text: String) -> Self {
         Self(text)
     }
 
     #[must_use]
-    pub fn as_str(&self) -> &str {
+    pub(crate) fn as_str(&self) -> &str {
         &self.0
     }
 }
@@ -95,7 +95,7 @@ pub struct TokenHash([u8; 32]);
 
 impl TokenHash {
     #[must_use]
-    pub fn new(hash: [u8; 32]) -> Self {
+    pub(crate) fn new(hash: [u8; 32]) -> Self {
         Self(hash)
     }
 
@@ -104,19 +104,19 @@ impl TokenHash {
     }
 
     #[must_use]
-    pub fn as_bytes(&self) -> &[u8; 32] {
+    pub(crate) fn as_bytes(&self) -> &[u8; 32] {
         &self.0
     }
 
     #[must_use]
-    pub fn id(&self) -> NamedTokenId {
+    pub(crate) fn id(&self) -> NamedTokenId {
         let (first, _) = self.0.split_at(8);
         first.iter().fold(0, |id, byte| id << 8 | NamedTokenId::from(*byte))
     }
 
     /// Returns the smallest hash that has this id.
     #[must_use]
-    pub fn min_with_id(id: NamedTokenId) -> Self {
+    pub(crate) fn min_with_id(id: NamedTokenId) -> Self {
         let mut hash = [0; 32];
         hash[..8].copy_from_slice(&id.to_be_bytes());
         Self(hash)
@@ -138,12 +138,12 @@ pub enum Access {
 
 impl Access {
     #[must_use]
-    pub fn allows_read(self) -> bool {
+    pub(crate) fn allows_read(self) -> bool {
         matches!(self, Self::Read | Self::ReadWrite)
     }
 
     #[must_use]
-    pub fn allows_write(self) -> bool {
+    pub(crate) fn allows_write(self) -> bool {
         matches!(self, Self::Write | Self::ReadWrite)
     }
 }
@@ -157,7 +157,7 @@ pub struct Permission {
 }
 
 /// The id by which a named token is revoked: the first eight bytes of its hash.
-pub type NamedTokenId = u64;
+pub(crate) type NamedTokenId = u64;
 
 /// One right that a request needs.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -192,7 +192,7 @@ pub enum Need {
 impl Need {
     /// Returns the action's name as it appears in error responses.
     #[must_use]
-    pub fn action(&self) -> &'static str {
+    pub(crate) fn action(&self) -> &'static str {
         match self {
             Self::Read(_) | Self::LeaseKeys(_) | Self::User(_) | Self::Role(_) | Self::Session(_) => "read",
             Self::Write(_) | Self::Lease(_) | Self::Grant => "write",

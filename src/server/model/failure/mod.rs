@@ -42,7 +42,7 @@ impl Failure {
 
     /// Returns an `Unavailable` failure for a request that was certainly not proposed.
     #[must_use]
-    pub fn not_proposed(why: Why) -> Self {
+    pub(crate) fn not_proposed(why: Why) -> Self {
         Self::Unavailable { why, outcome: Outcome::NotProposed }
     }
 }
@@ -294,7 +294,7 @@ impl Fault {
     }
 
     #[must_use]
-    pub fn corrupt(what: impl Into<String>, detail: impl Into<String>) -> Self {
+    pub(crate) fn corrupt(what: impl Into<String>, detail: impl Into<String>) -> Self {
         Self::Corrupt { what: Damaged::Other(what.into()), detail: detail.into() }
     }
 }

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 /// The prefix of the keys of locks, elections, semaphores, guards and rate limits. A range includes these keys only
 /// if its start also has this prefix (`KeyRange::visible_parts`).
-pub const HIDDEN_PREFIX: &[u8] = b"_tenure/";
+pub(crate) const HIDDEN_PREFIX: &[u8] = b"_tenure/";
 /// From feature level 4 on, putting a number to this key makes the store jump to that revision, if it is in the future.
 pub const REVISION_KEY: &str = "_tenure/revision";
 /// From feature level 4 on, a role with a rule to write exactly this key may compact.
@@ -72,7 +72,7 @@ impl KeyRange {
     /// Returns the parts of this range that its caller can see. Hidden keys are cut out unless the range's start begins
     /// with `HIDDEN_PREFIX`. There are at most two parts, in key order, and none is empty.
     #[must_use]
-    pub fn visible_parts(&self) -> Vec<KeyRange> {
+    pub(crate) fn visible_parts(&self) -> Vec<KeyRange> {
         if self.is_empty() {
             return Vec::new();
         }
@@ -118,7 +118,7 @@ pub fn union(ranges: &[KeyRange]) -> Vec<KeyRange> {
 
 /// Returns the smallest key greater than every key with this prefix, or `None` if there is none.
 #[must_use]
-pub fn prefix_end(prefix: &[u8]) -> Option<Bytes> {
+pub(crate) fn prefix_end(prefix: &[u8]) -> Option<Bytes> {
     let keep = prefix.iter().rposition(|byte| *byte != 0xff)?;
     let mut end = prefix[..=keep].to_vec();
     end[keep] += 1;

@@ -13,8 +13,11 @@ mod reply;
 mod txn;
 
 pub use auth::AuthCommand;
-pub use command::{Batch, Command, LeasePolicy, Proposal, Restore, RestoreKind, SchemaCheck};
+pub use command::{Batch, Command, Proposal, Restore, SchemaCheck};
+pub(crate) use command::{LeasePolicy, RestoreKind};
 pub(crate) use encoding::join_proposals;
 pub use namespace::{NamespaceCommand, NamespaceLimits};
-pub use reply::{OpReply, Outcome, Reply, TxnReply};
-pub use txn::{Op, ReleasedAfter, Txn};
+pub(crate) use reply::TxnReply;
+pub use reply::{OpReply, Outcome, Reply};
+pub(crate) use txn::ReleasedAfter;
+pub use txn::{Op, Txn};

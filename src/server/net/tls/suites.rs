@@ -11,7 +11,7 @@ pub enum Version {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Versions {
+pub(crate) struct Versions {
     pub min: Version,
     pub max: Version,
 }

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 /// The options of etcd's `--auth-token=jwt,…`.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct OwnTokenFiles {
+pub(crate) struct OwnTokenFiles {
     pub method: SignMethod,
     pub public: Option<PathBuf>,
     pub private: Option<PathBuf>,
@@ -17,7 +17,7 @@ pub struct OwnTokenFiles {
 
 /// An identity provider.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Oidc {
+pub(crate) struct Oidc {
     pub settings: ProviderSettings,
     /// A file with the provider's keys. If `None`, they are fetched from the provider.
     pub keys: Option<PathBuf>,

@@ -19,10 +19,11 @@ mod tls;
 mod warnings;
 
 pub use etcd::etcd_flags;
-pub use jwt::{Oidc, OwnTokenFiles};
-pub use keys::{KEYS, KeyDef};
+pub(crate) use jwt::{Oidc, OwnTokenFiles};
+pub use keys::KEYS;
+pub(crate) use keys::KeyDef;
 pub use settings::Settings;
-pub use tls::{Tls, TlsMode};
+pub(crate) use tls::{Tls, TlsMode};
 
 use super::data_dir::identity;
 use super::tasks::audit_writer::Target as AuditTarget;
@@ -42,7 +43,7 @@ use std::time::Duration;
 use thiserror::Error;
 
 /// Read when it exists and no other file is named.
-pub const DEFAULT_FILE: &str = "/etc/tenure/tenure.toml";
+pub(crate) const DEFAULT_FILE: &str = "/etc/tenure/tenure.toml";
 const ENV_PREFIX: &str = "TENURE_";
 const PASSWORD_DELAY_MAX: Duration = Duration::from_secs(60);
 
@@ -301,7 +302,7 @@ pub enum AutoCompact {
 
 /// How a member without data finds its cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Forming {
+pub(crate) enum Forming {
     /// It founds a cluster of one.
     Alone,
     /// It forms a cluster of these members, given by name and peer URL. The list includes itself.
@@ -313,20 +314,20 @@ pub enum Forming {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct MetricsAddress {
+pub(crate) struct MetricsAddress {
     pub address: SocketAddr,
     /// Whether the port uses TLS, with the client port's certificate.
     pub is_secure: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct ElectionTimeout {
+pub(crate) struct ElectionTimeout {
     pub min: Duration,
     pub max: Duration,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum LogFormat {
+pub(crate) enum LogFormat {
     /// Text on a terminal, else JSON.
     Auto,
     Text,

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 
 /// Which connections the client port accepts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum TlsMode {
+pub(crate) enum TlsMode {
     /// Accepts plaintext and TLS, and advertises `http`.
     Allow,
     /// Accepts plaintext and TLS, and advertises `https`.
@@ -17,7 +17,7 @@ pub enum TlsMode {
 
 /// TLS on the client port.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Tls {
+pub(crate) struct Tls {
     pub mode: TlsMode,
     /// The certificate path is empty if this member uses a self-signed certificate.
     pub files: ServerFiles,

@@ -154,7 +154,7 @@ impl ClockOffset {
 }
 
 impl MemberFacts {
-    pub fn has_answered(&self) -> bool {
+    pub(crate) fn has_answered(&self) -> bool {
         self.report.is_some() || self.cannot_report
     }
 

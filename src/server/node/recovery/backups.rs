@@ -1,7 +1,7 @@
 //! Restores continuous backups into a data directory or a snapshot file: the public face of `point_in_time`.
 
 use super::restore::RestoreError;
-use crate::backup::{BackupError, fetch_all_catalogs};
+use crate::backup::BackupError;
 use crate::env::{Clock as _, SystemClock};
 use crate::machine::Machines;
 use crate::model::{Fault, Revision};
@@ -10,10 +10,8 @@ use crate::storage::snapshot::{SnapshotId, SnapshotMeta, SnapshotStore};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-pub use crate::backup::{
-    Catalog, Image, ImageDetails, KeyAction, KeyContent, Place, Proof, RestorePoint, Seal, fetch_group_catalogs,
-    fetch_image_proof, inspect_group_images, inspect_images, list_cluster_ids,
-};
+pub(crate) use crate::backup::RestorePoint;
+pub use crate::backup::{KeyAction, KeyContent, Place, list_cluster_ids};
 
 /// Subdirectory of the data directory for backup images that are read back.
 pub(in crate::node) const SCRATCH_DIR: &str = "backup";
@@ -37,16 +35,6 @@ impl From<BackupError> for RestoreError {
             BackupError::Wanted(_) | BackupError::Gone(_) | BackupError::Store { .. } => Self::Io(error.to_string()),
         }
     }
-}
-
-/// Opens the backup location and lists its backups by cluster.
-///
-/// # Errors
-/// If the backup store does not answer.
-pub async fn catalogs(from: &str) -> Result<(Place, Vec<(u64, Catalog)>), RestoreError> {
-    let place = Place::open(from)?;
-    let found = fetch_all_catalogs(&place).await?;
-    Ok((place, found))
 }
 
 pub(super) fn write_snapshot_file(machines: &Machines, cluster_id: u64, dir: &Path) -> Result<PathBuf, Fault> {

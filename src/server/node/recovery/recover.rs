@@ -30,39 +30,11 @@ use std::sync::atomic::{AtomicU64, Ordering};
 const COPY_SEGMENT_BYTES: u64 = 8 << 20;
 const UNKNOWN_CLUSTER: u64 = 0;
 
-#[derive(Debug, Clone)]
-pub struct RecoverReport {
-    /// The id of the old cluster.
-    pub cluster_id: u64,
-    /// The newest log entry that was found.
-    pub last_index: u64,
-    pub last_term: u64,
-    /// The old member's revision. `revision` is the new cluster's.
-    pub found_revision: Revision,
-    pub revision: Revision,
-    pub keys: u64,
-}
-
-/// Creates the data directory `into` for a new single-member cluster from a stopped member's directory.
+/// Creates the data directory `into` for a new cluster from a stopped member's directory. The new member starts alone,
+/// whatever the plan's `initial_cluster` says.
 ///
 /// # Errors
 /// If the old directory is in use or holds nothing that can be read, or the new one is not empty.
-pub fn recover_offline(from: &Path, into: &Path, name: &str) -> Result<RecoverReport, RestoreError> {
-    let Outcome { source, revision, keys, .. } = recover_member(from, into, &Plan::new(name))?;
-    Ok(RecoverReport {
-        cluster_id: source.cluster_id,
-        last_index: source.last.index,
-        last_term: source.last.term,
-        found_revision: source.moment.revision,
-        revision,
-        keys,
-    })
-}
-
-/// As `recover_offline`. The new member starts alone, whatever the plan's `initial_cluster` says.
-///
-/// # Errors
-/// As `recover_offline`.
 pub fn recover_member(from: &Path, into: &Path, plan: &Plan) -> Result<Outcome, RestoreError> {
     let target = TargetDir::create(into)?;
     let _lock = identity::lock_for_reading(from)?;

@@ -20,7 +20,7 @@ use crate::model::log::LeasePolicy;
 use crate::model::{Fault, LogPosition, Revision, codec, limits};
 use crate::node::data_dir::identity::{DataDir, Identity, IdentityError};
 use crate::node::data_dir::permissions::RESTORE_MARKER;
-use crate::raft::{Member, Seed, seed_cluster_with_policy};
+use crate::raft::{Member, Seed, seed_cluster};
 use crate::storage::blocks::{BlockOptions, BlockStore};
 use crate::storage::engine::Engine;
 use crate::storage::memory::MemoryEngine;
@@ -41,12 +41,6 @@ pub const REVISION_BUMP: Revision = limits::LOST_REVISIONS;
 const VALUE_CACHE_BYTES: u64 = 16 << 20;
 /// `mkfs` creates this in the root of a volume, so it does not count as data.
 const LOST_AND_FOUND: &str = "lost+found";
-
-#[derive(Debug, Clone)]
-pub struct RestoreOptions {
-    /// The name of the member that will boot from the directory.
-    pub name: String,
-}
 
 /// Options for creating a fresh data directory.
 #[derive(Debug, Clone, Default)]
@@ -145,16 +139,6 @@ impl Source {
     }
 }
 
-#[derive(Debug, Clone)]
-pub struct RestoreReport {
-    /// The snapshot's revision. `revision` is the restored store's.
-    pub snapshot_revision: Revision,
-    pub revision: Revision,
-    pub keys: u64,
-    /// The size of the snapshot file.
-    pub bytes: u64,
-}
-
 /// A summary of a snapshot file that has passed all checks.
 #[derive(Debug, Clone)]
 pub struct SnapshotReport {
@@ -221,19 +205,10 @@ pub(super) fn inspect_and_load(file: &Path) -> Result<(SnapshotReport, Machines)
     Ok((report, machine))
 }
 
-/// Writes a data directory that a single member boots from.
-///
-/// # Errors
-/// If the file is not a whole snapshot, or the directory is not empty or cannot be written.
-pub fn restore_offline(file: &Path, data_dir: &Path, options: &RestoreOptions) -> Result<RestoreReport, RestoreError> {
-    let Outcome { source, revision, keys, .. } = restore_file(file, data_dir, &Plan::new(&options.name))?;
-    Ok(RestoreReport { snapshot_revision: source.moment.revision, revision, keys, bytes: source.file_bytes })
-}
-
 /// Makes a fresh data directory from a snapshot file.
 ///
 /// # Errors
-/// As `restore_offline`.
+/// If the file is not a whole snapshot, or the directory is not empty or cannot be written.
 pub fn restore_file(file: &Path, data_dir: &Path, plan: &Plan) -> Result<Outcome, RestoreError> {
     let target = TargetDir::create(data_dir)?;
     let summary = verify_file(&RealDisk, file).map_err(RestoreError::from_read_fault)?;
@@ -325,13 +300,7 @@ impl TargetDir {
             revision_bump: jump.bump,
         };
         let planted = crate::node::data_dir::stores::with_offline_log(&self.data, |wal| {
-            seed_cluster_with_policy(
-                policy,
-                seed,
-                &mut state,
-                wal,
-                &SnapshotStore::open(Arc::new(RealDisk), self.data.snapshot())?,
-            )
+            seed_cluster(policy, seed, &mut state, wal, &SnapshotStore::open(Arc::new(RealDisk), self.data.snapshot())?)
         });
         let revision = planted.map_err(|fault| RestoreError::from_write_fault(&fault))?.meta.revision;
         self.data.save(&identity)?;

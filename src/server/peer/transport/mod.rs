@@ -80,7 +80,7 @@ impl Settings {
 
 /// The client side of the peer protocol. It is cheap to clone.
 #[derive(Debug, Clone)]
-pub struct PeerTransport(Arc<Inner>);
+pub(crate) struct PeerTransport(Arc<Inner>);
 
 #[derive(Debug)]
 struct Inner {
@@ -145,7 +145,7 @@ enum PeerProblem {
 
 impl PeerTransport {
     #[must_use]
-    pub fn new(settings: Settings, clock: Arc<dyn Clock>, entropy: Arc<dyn Entropy>) -> Self {
+    pub(crate) fn new(settings: Settings, clock: Arc<dyn Clock>, entropy: Arc<dyn Entropy>) -> Self {
         let peers = Mutex::new(BTreeMap::new());
         Self(Arc::new(Inner {
             me: OnceLock::new(),
@@ -169,12 +169,12 @@ impl PeerTransport {
     }
 
     /// Stops the tasks that serve calls, which fails any open calls.
-    pub async fn shutdown(&self) {
+    pub(crate) async fn shutdown(&self) {
         self.0.tasks.stop(STOP_TIMEOUT).await;
     }
 
     /// Sets this member's identity and the introduction that it joined with. Until then, every peer is unreachable.
-    pub fn set_identity(&self, me: Identity, introduction: Introduction) {
+    pub(crate) fn set_identity(&self, me: Identity, introduction: Introduction) {
         self.0.me.get_or_init(|| (me, introduction));
     }
 }

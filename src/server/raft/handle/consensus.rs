@@ -326,7 +326,7 @@ impl Consensus {
 
     /// Waits until this member may serve: everything that was in its log is committed and applied. Returns `false` on
     /// timeout.
-    pub async fn wait_recovered(&self, timeout: Duration) -> bool {
+    pub(crate) async fn wait_recovered(&self, timeout: Duration) -> bool {
         let mut recovered = self.0.replica.recovered.clone();
         let wait = recovered.wait_for(|recovered| *recovered);
         tokio::time::timeout(timeout, wait).await.is_ok_and(|result| result.is_ok())
@@ -436,7 +436,7 @@ impl Consensus {
     ///
     /// # Errors
     /// If leadership is not confirmed in time.
-    pub async fn read_barrier_in(&self, namespace: NamespaceId, timeout: Duration) -> Result<(), Failure> {
+    pub(crate) async fn read_barrier_in(&self, namespace: NamespaceId, timeout: Duration) -> Result<(), Failure> {
         let timeout = self.wait_until_caught_up(timeout).await;
         self.0.reads.wait_for_barrier(timeout).await?;
         self.0.reads.wait_for_namespace(namespace, timeout).await
@@ -467,7 +467,7 @@ impl Consensus {
 
     /// The longest election timeout. If the leader is silent for this long, every member supports an election.
     #[must_use]
-    pub fn election_max(&self) -> Duration {
+    pub(crate) fn election_max(&self) -> Duration {
         self.0.replica.options.election_max
     }
 
@@ -512,7 +512,7 @@ impl Consensus {
     }
 
     #[must_use]
-    pub fn integrity(&self) -> &Integrity {
+    pub(crate) fn integrity(&self) -> &Integrity {
         &self.0.integrity
     }
 

@@ -59,7 +59,7 @@ pub(super) enum RebuildError {
 
 /// Detects and repairs divergence of this member's state.
 #[derive(Debug)]
-pub struct Integrity {
+pub(crate) struct Integrity {
     pub(super) replica: Arc<Replica>,
     pub(super) roster: Arc<Roster>,
     pub(super) leadership: Arc<Leadership>,
@@ -68,7 +68,7 @@ pub struct Integrity {
 impl Integrity {
     /// Returns whether this member's state matches the majority's, according to the comparisons so far.
     #[must_use]
-    pub fn divergence_status(&self) -> DivergenceStatus {
+    pub(crate) fn divergence_status(&self) -> DivergenceStatus {
         self.replica.health.get().divergence()
     }
 

@@ -17,9 +17,10 @@ use std::time::Duration;
 const RETRY_PAUSE: Duration = Duration::from_millis(10);
 
 /// Answers a question that a member sent to the leader, within the given time.
-pub type LeaderHandler = Arc<dyn Fn(Bytes, Duration) -> BoxFuture<'static, Result<Bytes, Failure>> + Send + Sync>;
+pub(crate) type LeaderHandler =
+    Arc<dyn Fn(Bytes, Duration) -> BoxFuture<'static, Result<Bytes, Failure>> + Send + Sync>;
 /// Answers another member's question without waiting.
-pub type MemberHandler = Arc<dyn Fn(Bytes) -> Result<Bytes, Fault> + Send + Sync>;
+pub(crate) type MemberHandler = Arc<dyn Fn(Bytes) -> Result<Bytes, Fault> + Send + Sync>;
 
 /// Sends questions to other members, and passes theirs to the registered handlers.
 pub struct Questions {
@@ -41,12 +42,12 @@ impl Questions {
     }
 
     /// Sets the handler that answers `ask_leader` while this member leads. Only the first call counts.
-    pub fn set_leader_handler(&self, handler: LeaderHandler) {
+    pub(crate) fn set_leader_handler(&self, handler: LeaderHandler) {
         self.leader_handler.get_or_init(|| handler);
     }
 
     /// Sets the handler that answers `ask_others`. Only the first call counts.
-    pub fn set_member_handler(&self, handler: MemberHandler) {
+    pub(crate) fn set_member_handler(&self, handler: MemberHandler) {
         self.member_handler.get_or_init(|| handler);
     }
 
@@ -54,7 +55,7 @@ impl Questions {
     ///
     /// # Errors
     /// The handler's error, or an unknown outcome after `timeout` or if the answer was lost.
-    pub async fn ask_leader(&self, question: Bytes, timeout: Duration) -> Result<Bytes, Failure> {
+    pub(crate) async fn ask_leader(&self, question: Bytes, timeout: Duration) -> Result<Bytes, Failure> {
         retry_until_leader(timeout, RETRY_PAUSE, || self.ask_leader_once(&question, timeout)).await
     }
 
@@ -80,7 +81,7 @@ impl Questions {
     }
 
     /// Asks all other members at the same time. Members that do not answer, or cannot, are left out.
-    pub async fn ask_others(&self, question: Bytes, timeout: Duration) -> Vec<Bytes> {
+    pub(crate) async fn ask_others(&self, question: Bytes, timeout: Duration) -> Vec<Bytes> {
         let (link, call) = (&self.replica.link, Call::AskAny(question));
         let asked =
             self.roster.other_members().map(|peer| link.call::<Option<Bytes>>(peer, Lane::Control, &call, timeout));

@@ -93,7 +93,7 @@ impl Reads {
     ///
     /// # Errors
     /// If this member does not lead.
-    pub async fn confirm_leadership(&self, timeout: Duration) -> Result<(), Failure> {
+    pub(crate) async fn confirm_leadership(&self, timeout: Duration) -> Result<(), Failure> {
         self.get_read_index(timeout).await.map(drop)
     }
 
@@ -133,7 +133,7 @@ impl Reads {
     ///
     /// # Errors
     /// `Timeout`.
-    pub async fn wait_for_namespace(&self, namespace: NamespaceId, timeout: Duration) -> Result<(), Failure> {
+    pub(crate) async fn wait_for_namespace(&self, namespace: NamespaceId, timeout: Duration) -> Result<(), Failure> {
         let applier = &self.replica.link.applier;
         if self.is_applying_long_command(namespace) {
             let back = tokio::time::timeout(timeout, applier.wait_for_long_command_in(namespace)).await;
@@ -145,7 +145,7 @@ impl Reads {
 
     /// Watches how far this member has applied the log.
     #[must_use]
-    pub fn watch_applied(&self) -> watch::Receiver<Progress> {
+    pub(crate) fn watch_applied(&self) -> watch::Receiver<Progress> {
         self.replica.link.applier.watch_progress()
     }
 }

@@ -99,7 +99,7 @@ impl Restores {
     ///
     /// # Errors
     /// If a member rejects the backup.
-    pub async fn stage_on_others(&self, staged: &Staged) -> Result<Vec<String>, Failure> {
+    pub(crate) async fn stage_on_others(&self, staged: &Staged) -> Result<Vec<String>, Failure> {
         let (voters, answering) = (&self.roster.voters(), &self.roster.describe_all(REACHABILITY_TIMEOUT).await);
         let sent = self.roster.other_members().map(|peer| async move {
             let (id, name) = (peer.id, peer.member.name.clone());
@@ -125,13 +125,13 @@ impl Restores {
     ///
     /// # Errors
     /// `NotStaged` if too many voters lack the backup.
-    pub fn ensure_enough_staged(&self, missing_voters: &[String]) -> Result<(), Failure> {
+    pub(crate) fn ensure_enough_staged(&self, missing_voters: &[String]) -> Result<(), Failure> {
         let spare = self.roster.voters().len().saturating_sub(1) / 2;
         if missing_voters.len() > spare { Err(Failure::not_proposed(Why::NotStaged)) } else { Ok(()) }
     }
 
     /// Discards a backup that was staged here and will not be activated.
-    pub async fn unstage(&self, digest: [u8; 32]) {
+    pub(crate) async fn unstage(&self, digest: [u8; 32]) {
         self.replica.link.applier.discard_prepared_backup(&digest);
         self.unstage_unless_logged(move |staged| *staged == digest).await;
     }

@@ -44,7 +44,7 @@ impl Roster {
     }
 
     #[must_use]
-    pub fn list(&self) -> BTreeMap<MemberId, Member> {
+    pub(crate) fn list(&self) -> BTreeMap<MemberId, Member> {
         if let Some(saved) = self.find_saved_members() {
             return saved.clone();
         }
@@ -59,17 +59,17 @@ impl Roster {
     }
 
     #[must_use]
-    pub fn voters(&self) -> BTreeSet<MemberId> {
+    pub(crate) fn voters(&self) -> BTreeSet<MemberId> {
         self.replica.link.server_metrics.borrow_watched().membership_config.voter_ids().collect()
     }
 
     /// Returns each set of voters of which a leader needs a majority. There are two during a change.
-    pub fn list_voter_sets(&self) -> Vec<BTreeSet<MemberId>> {
+    pub(crate) fn list_voter_sets(&self) -> Vec<BTreeSet<MemberId>> {
         self.replica.link.server_metrics.borrow_watched().membership_config.membership().get_joint_config().clone()
     }
 
     #[must_use]
-    pub fn get(&self, id: MemberId) -> Option<Member> {
+    pub(crate) fn get(&self, id: MemberId) -> Option<Member> {
         if let Some(member) = self.find_saved_members().and_then(|saved| saved.get(&id)) {
             return Some(member.clone());
         }
@@ -79,7 +79,7 @@ impl Roster {
 
     /// Finds a member by name, or else by hexadecimal id.
     #[must_use]
-    pub fn find(&self, id_or_name: &str) -> Option<(MemberId, Member)> {
+    pub(crate) fn find(&self, id_or_name: &str) -> Option<(MemberId, Member)> {
         let members = self.list();
         let number = MemberId::from_str_radix(id_or_name, 16).ok();
         let by_name = members.iter().find(|(_, member)| member.name == id_or_name);
@@ -89,7 +89,7 @@ impl Roster {
 
     /// The log index of the newest committed membership, if there is one.
     #[must_use]
-    pub fn committed_index(&self) -> Option<u64> {
+    pub(crate) fn committed_index(&self) -> Option<u64> {
         self.replica.link.server_metrics.borrow_watched().committed_membership_config.log_id().map(|at| at.index)
     }
 
@@ -105,7 +105,7 @@ impl Roster {
 
     /// The log index of the membership that `list` returns.
     #[must_use]
-    pub fn latest_index(&self) -> u64 {
+    pub(crate) fn latest_index(&self) -> u64 {
         self.replica.link.server_metrics.borrow_watched().membership_config.log_id().map_or(0, |at| at.index)
     }
 
@@ -123,7 +123,7 @@ impl Roster {
 
     /// Whether `id` is a member. Only a leader in contact with a quorum knows for sure; all others return `None`.
     #[must_use]
-    pub fn contains(&self, id: MemberId) -> Option<bool> {
+    pub(crate) fn contains(&self, id: MemberId) -> Option<bool> {
         if !self.replica.state().is_confirmed_leader() {
             return None;
         }
@@ -135,7 +135,7 @@ impl Roster {
 
     /// The replication state of all members, or `None` if this member does not lead.
     #[must_use]
-    pub fn local_states(&self) -> Option<Vec<MemberState>> {
+    pub(crate) fn local_states(&self) -> Option<Vec<MemberState>> {
         let metrics = self.replica.link.raft.metrics();
         let metrics = metrics.borrow_watched();
         if metrics.state != ServerState::Leader {
@@ -170,7 +170,7 @@ impl Roster {
     ///
     /// # Errors
     /// If no leader could be asked.
-    pub async fn fetch_states(&self, timeout: Duration) -> Result<Vec<MemberState>, Failure> {
+    pub(crate) async fn fetch_states(&self, timeout: Duration) -> Result<Vec<MemberState>, Failure> {
         if let Some(states) = self.local_states() {
             return Ok(states);
         }
@@ -183,7 +183,7 @@ impl Roster {
 
     /// What this member reports about itself.
     #[must_use]
-    pub fn describe_self(&self) -> About {
+    pub(crate) fn describe_self(&self) -> About {
         let state = self.replica.state();
         About {
             version: env!("CARGO_PKG_VERSION").to_owned(),
@@ -194,7 +194,7 @@ impl Roster {
     }
 
     /// Asks all members for their reports at the same time. Members that do not answer are left out.
-    pub async fn describe_all(&self, timeout: Duration) -> BTreeMap<MemberId, About> {
+    pub(crate) async fn describe_all(&self, timeout: Duration) -> BTreeMap<MemberId, About> {
         self.describe_all_on(Lane::Control, timeout).await
     }
 
@@ -216,13 +216,13 @@ impl Roster {
     }
 
     /// Records the size of the data directory for `describe_self`.
-    pub fn set_db_bytes(&self, bytes: u64) {
+    pub(crate) fn set_db_bytes(&self, bytes: u64) {
         self.db_bytes.store(bytes, Ordering::Relaxed);
     }
 
     /// Waits until a leader says that this member was removed. A removed member gets no more messages, so it has to ask
     /// when it hears from no leader.
-    pub async fn wait_until_removed(&self) {
+    pub(crate) async fn wait_until_removed(&self) {
         let own = self.replica.link.id;
         loop {
             tokio::time::sleep(REMOVAL_CHECK_INTERVAL).await;

@@ -27,7 +27,7 @@ impl Storage {
     ///
     /// # Errors
     /// Faults of the disk.
-    pub async fn read_log(&self, from: u64, bytes_max: usize) -> Result<Option<Vec<WalEntry>>, Fault> {
+    pub(crate) async fn read_log(&self, from: u64, bytes_max: usize) -> Result<Option<Vec<WalEntry>>, Fault> {
         let applied = self.replica.link.applier.progress().applied.map_or(0, |at| at.index);
         if applied < from {
             return Ok(Some(Vec::new()));
@@ -50,13 +50,13 @@ impl Storage {
 
     /// The index of the first entry that has not been purged.
     #[must_use]
-    pub fn first_log_index(&self) -> u64 {
+    pub(crate) fn first_log_index(&self) -> u64 {
         self.replica.link.log.purged_position().map_or(0, |at| at.index.saturating_add(1))
     }
 
     /// The hash of the state after entry `at`, if that entry is recent.
     #[must_use]
-    pub fn recorded_state_hash(&self, at: LogPosition) -> Option<u128> {
+    pub(crate) fn recorded_state_hash(&self, at: LogPosition) -> Option<u128> {
         self.replica.link.applier.hash_history().hash_at(at)
     }
 
@@ -64,7 +64,7 @@ impl Storage {
     ///
     /// # Errors
     /// If it is not written in time.
-    pub async fn write_snapshot(&self, timeout: Duration) -> Result<LogPosition, Failure> {
+    pub(crate) async fn write_snapshot(&self, timeout: Duration) -> Result<LogPosition, Failure> {
         self.replica
             .snapshots
             .snapshot_applied_state(&self.replica.link.raft, &self.replica.link.applier, timeout)
@@ -75,7 +75,7 @@ impl Storage {
     ///
     /// # Errors
     /// `NamespaceNotFound`, or a fault of the disk.
-    pub async fn export_namespace(&self, namespace: NamespaceId) -> Result<(Revision, RawSnapshot), Failure> {
+    pub(crate) async fn export_namespace(&self, namespace: NamespaceId) -> Result<(Revision, RawSnapshot), Failure> {
         let written = self.replica.snapshots.export_namespace(&self.replica.link.applier, namespace).await?;
         written.ok_or_else(|| Rejection::NamespaceNotFound(namespace.to_string()).into())
     }
@@ -137,13 +137,13 @@ impl Storage {
 
     /// Why this member could not write its last snapshot. Its log grows until it can.
     #[must_use]
-    pub fn snapshot_failure(&self) -> Option<String> {
+    pub(crate) fn snapshot_failure(&self) -> Option<String> {
         self.replica.snapshots.last_write_failure()
     }
 
     /// How long the log's disk has not responded, if that exceeds the limit.
     #[must_use]
-    pub fn stalled_for(&self) -> Option<Duration> {
+    pub(crate) fn stalled_for(&self) -> Option<Duration> {
         self.replica.options.disk.as_ref().and_then(DiskStall::stalled_for)
     }
 }

@@ -129,7 +129,7 @@ fn keep_newer_vote((wal, mut recovered): (Wal, Recovered)) -> Result<(Wal, Recov
 
 /// Copies what can be used of the log in `from` to a new one, and does not change the original. Returns whether damage
 /// has cost entries.
-pub fn copy_readable_log(
+pub(crate) fn copy_readable_log(
     disk: &dyn Disk,
     from: &Path,
     to: &WalOptions,

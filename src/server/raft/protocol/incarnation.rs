@@ -26,29 +26,29 @@ impl Incarnation {
 
     /// Returns the hash of the member's key, or `None` if the incarnation is not based on a key.
     #[must_use]
-    pub fn key_hash(self) -> Option<u128> {
+    pub(crate) fn key_hash(self) -> Option<u128> {
         (self.0 & KEY_FLAG != 0).then_some(self.0 & !(KEY_FLAG | AUTO_PROMOTE_FLAG))
     }
 
     #[must_use]
-    pub fn is_awaiting_join(self) -> bool {
+    pub(crate) fn is_awaiting_join(self) -> bool {
         self.without_auto_promote() == Self::EXPECTED
     }
 
     /// Returns a copy with the flag that promotes this learner to a voter once it has caught up.
     #[must_use]
-    pub fn with_auto_promote(self) -> Self {
+    pub(crate) fn with_auto_promote(self) -> Self {
         Self(self.0 | AUTO_PROMOTE_FLAG)
     }
 
     #[must_use]
-    pub fn has_auto_promote(self) -> bool {
+    pub(crate) fn has_auto_promote(self) -> bool {
         self.0 & AUTO_PROMOTE_FLAG != 0
     }
 
     /// Whether both identify the same data directory. Ignores the promotion flag.
     #[must_use]
-    pub fn is_same_directory(self, other: Self) -> bool {
+    pub(crate) fn is_same_directory(self, other: Self) -> bool {
         self.without_auto_promote() == other.without_auto_promote()
     }
 

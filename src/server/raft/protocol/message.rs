@@ -179,7 +179,7 @@ pub enum Change {
 
 /// A member's replication state, as the leader knows it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct MemberState {
+pub(crate) struct MemberState {
     pub id: MemberId,
     pub member: Member,
     pub voter: bool,
@@ -195,7 +195,7 @@ pub struct MemberState {
 
 /// What a member reports about itself.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct About {
+pub(crate) struct About {
     pub version: String,
     pub leads: bool,
     pub applied: Option<u64>,

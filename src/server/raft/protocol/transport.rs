@@ -80,14 +80,17 @@ pub trait Transport: Debug + Send + Sync + 'static {
 
 /// The transport of a member that has no peers. Every call fails as unreachable.
 #[derive(Debug, Default)]
-pub struct NoPeers;
+#[cfg(test)]
+pub(crate) struct NoPeers;
 
+#[cfg(test)]
 impl NoPeers {
     fn unreachable_error(peer: &Peer) -> TransportError {
         TransportError::Unreachable(format!("this member has no way to reach member {}", peer.id))
     }
 }
 
+#[cfg(test)]
 impl Transport for NoPeers {
     fn call(&self, peer: Peer, _: Lane, _: Bytes, _: Duration) -> BoxFuture<'static, Result<Bytes, TransportError>> {
         Box::pin(async move { Err(Self::unreachable_error(&peer)) })

@@ -63,7 +63,7 @@ impl DiskStall {
     }
 
     /// Changes the abort limit. It also applies to a stall that is in progress.
-    pub fn set_abort_after(&self, abort_after: Option<Duration>) {
+    pub(crate) fn set_abort_after(&self, abort_after: Option<Duration>) {
         let millis = abort_after.map_or(0, |after| to_millis(after).max(1));
         self.0.abort_after_ms.store(millis, Ordering::Relaxed);
     }
@@ -76,12 +76,12 @@ impl DiskStall {
     }
 
     /// Records the start of a write to the log's disk. Writes never overlap.
-    pub fn write_began(&self) {
+    pub(crate) fn write_began(&self) {
         self.0.write_began_ns.store(self.now_ns().max(1), Ordering::Relaxed);
     }
 
     /// Records that the write has completed.
-    pub fn write_ended(&self) {
+    pub(crate) fn write_ended(&self) {
         let began_ns = self.0.write_began_ns.swap(0, Ordering::Relaxed);
         self.0.last_write_ns.store(self.now_ns().saturating_sub(began_ns), Ordering::Relaxed);
     }
@@ -109,7 +109,7 @@ impl DiskStall {
 
     /// Returns how long the current write has been outstanding, if that is long enough to be a stall.
     #[must_use]
-    pub fn stalled_for(&self) -> Option<Duration> {
+    pub(crate) fn stalled_for(&self) -> Option<Duration> {
         let age = |at_ns| (at_ns > 0).then(|| self.0.clock.monotonic().saturating_sub(Duration::from_nanos(at_ns)));
         let log = age(self.0.write_began_ns.load(Ordering::Relaxed));
         let engine = age(self.0.engine_reported_ns.load(Ordering::Acquire)).filter(|age| *age <= ENGINE_REPORT_TTL);

@@ -21,7 +21,7 @@ use std::sync::mpsc;
 
 /// The identity of the new cluster and of its first member.
 #[derive(Debug, Clone)]
-pub struct Seed {
+pub(crate) struct Seed {
     pub cluster_id: u64,
     pub id: MemberId,
     pub member: Member,
@@ -32,19 +32,7 @@ pub struct Seed {
 
 /// Prepares `machine` for a new cluster and writes it as that cluster's first snapshot. The log and the snapshot
 /// directory must be empty. Everything is durable on return.
-///
-/// # Errors
-/// A fault of the log, the snapshot directory or the machine's store.
-pub fn seed_cluster(
-    seed: Seed,
-    machine: &mut Machines,
-    wal: &Wal,
-    snapshots: &SnapshotStore,
-) -> Result<SnapshotSummary, Fault> {
-    seed_cluster_with_policy(LeasePolicy::Drop, seed, machine, wal, snapshots)
-}
-
-pub(crate) fn seed_cluster_with_policy(
+pub(crate) fn seed_cluster(
     policy: LeasePolicy,
     seed: Seed,
     machine: &mut Machines,
@@ -55,7 +43,7 @@ pub(crate) fn seed_cluster_with_policy(
     let at = LogPosition { term: 0, node: seed.id, index: 0 };
     let members: Membership<MemberId, Member> = BTreeMap::from([(seed.id, seed.member)]).into();
     let membership = wire::encode(&members)?;
-    let revision = machine.start_new_history_with_policy(policy, seed.revision_bump, at, membership.clone().into())?;
+    let revision = machine.start_new_history(policy, seed.revision_bump, at, membership.clone().into())?;
 
     let mut writer = snapshots.begin_snapshot(SnapshotMeta {
         cluster_id: seed.cluster_id,
@@ -141,7 +129,7 @@ pub(super) fn replay_until_restore(
 
 /// The result of replaying one log entry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Replayed {
+pub(crate) enum Replayed {
     Applied,
     /// The entry was not applied, because its log time is after the limit.
     Later,
@@ -153,7 +141,7 @@ pub enum Replayed {
 ///
 /// # Errors
 /// If the entry cannot be decoded or applied.
-pub fn replay_entry(machine: &mut Machines, logged: &Bytes, until_ms: Option<u64>) -> Result<Replayed, Fault> {
+pub(crate) fn replay_entry(machine: &mut Machines, logged: &Bytes, until_ms: Option<u64>) -> Result<Replayed, Fault> {
     replay_entry_with(machine, logged, until_ms, |machine, at, batch| machine.apply_batch(at, batch).map(drop))
 }
 
@@ -189,7 +177,7 @@ pub(super) fn replay_entry_with(
 
 /// Whether this encoded log entry restores a backup.
 #[must_use]
-pub fn is_restore(logged: &Bytes) -> bool {
+pub(crate) fn is_restore(logged: &Bytes) -> bool {
     RestoreEntry::parse(logged).is_some()
 }
 
@@ -238,7 +226,7 @@ pub(crate) fn find_restore_digests(log: &LogStore) -> Result<Vec<Digest>, Fault>
 ///
 /// # Errors
 /// If an entry cannot be decoded.
-pub fn log_time(entries: &[WalEntry]) -> Result<Option<u64>, Fault> {
+pub(crate) fn log_time(entries: &[WalEntry]) -> Result<Option<u64>, Fault> {
     for logged in entries.iter().rev() {
         if let EntryPayload::Normal(batch) = entry::decode(&logged.bytes)?.payload {
             return Ok(Some(Batch::decode(&batch.bytes)?.proposed_at_ms));

@@ -22,7 +22,7 @@ impl FrequentItem {
     /// Splits the item into its owner, which may be empty, and its name. `observations` separates them with a zero
     /// byte.
     #[must_use]
-    pub fn owner_and_name(&self) -> (&[u8], &[u8]) {
+    pub(crate) fn owner_and_name(&self) -> (&[u8], &[u8]) {
         let zero = self.thing.iter().position(|byte| *byte == 0).unwrap_or(0);
         (&self.thing[..zero], self.thing.get(zero + 1..).unwrap_or_default())
     }

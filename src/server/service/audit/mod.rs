@@ -17,11 +17,12 @@ mod request_summary;
 mod trail;
 
 pub(super) use effect::is_mutating;
-pub use frequent_items::{FrequentItem, FrequentItems};
-pub use observations::{Observation, OperationStats, RequestStats};
+pub(crate) use frequent_items::FrequentItems;
+pub(crate) use observations::{Observation, OperationStats, RequestStats};
 pub(crate) use recent::RECENT_LINES_MAX;
 pub use request_summary::Ending;
-pub use trail::{AuthMethod, Request, Trail};
+pub use trail::Request;
+pub(crate) use trail::{AuthMethod, Trail};
 
 use crate::env::{Clock, format_timestamp};
 use crate::machine::Reader;
@@ -158,7 +159,7 @@ impl Audit {
 
     /// Starts the audit trail of a request. Returns `None` if there is no log and no active observation.
     #[must_use]
-    pub fn start_trail<'a>(&self, request: impl FnOnce() -> Request<'a>) -> Option<Arc<Trail>> {
+    pub(crate) fn start_trail<'a>(&self, request: impl FnOnce() -> Request<'a>) -> Option<Arc<Trail>> {
         let rounds = self.observations.active_recorders();
         let is_told = self.log.is_some() || !rounds.is_empty();
         is_told.then(|| Arc::new(Trail::new(self.log.clone(), rounds, &request())))
@@ -166,12 +167,12 @@ impl Audit {
 
     /// Starts collecting live request statistics. Returns `None` if too many observations are active.
     #[must_use]
-    pub fn start_observation(&self) -> Option<Observation> {
+    pub(crate) fn start_observation(&self) -> Option<Observation> {
         self.observations.start()
     }
 
     /// Logs that a lease expired, with the keys that were deleted with it.
-    pub fn log_lease_expiry(
+    pub(crate) fn log_lease_expiry(
         &self,
         namespace: Option<&Arc<str>>,
         lease: LeaseId,
@@ -212,7 +213,7 @@ impl Audit {
     }
 
     /// Takes the next batch of lines to write. Waits for a first line, then briefly for more.
-    pub async fn wait_for_lines(&self) -> Vec<u8> {
+    pub(crate) async fn wait_for_lines(&self) -> Vec<u8> {
         let Some(log) = &self.log else { return std::future::pending().await };
         loop {
             if log.buffer.lock().lines.is_empty() {
@@ -228,19 +229,19 @@ impl Audit {
 
     /// Takes the buffered lines without waiting.
     #[must_use]
-    pub fn take_buffered_lines(&self) -> Vec<u8> {
+    pub(crate) fn take_buffered_lines(&self) -> Vec<u8> {
         self.log.as_ref().map(|log| log.take_lines()).unwrap_or_default()
     }
 
     /// Records whether the last attempt to write a batch from `wait_for_lines` failed.
-    pub fn set_stuck(&self, is_stuck: bool) {
+    pub(crate) fn set_stuck(&self, is_stuck: bool) {
         if let Some(log) = &self.log {
             log.buffer.lock().is_stuck = is_stuck;
         }
     }
 
     /// Counts lines that were taken but never written.
-    pub fn count_lost_lines(&self, lines: u64) {
+    pub(crate) fn count_lost_lines(&self, lines: u64) {
         if let Some(log) = &self.log {
             log.metrics.audit_lost.inc_by(lines);
         }

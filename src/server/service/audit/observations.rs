@@ -95,7 +95,7 @@ pub struct OperationStats {
 
 /// An active observation. It ends when dropped.
 #[derive(Debug)]
-pub struct Observation {
+pub(crate) struct Observation {
     observations: Arc<Observations>,
     recorder: Arc<Recorder>,
 }
@@ -121,7 +121,7 @@ impl Observations {
 
 impl Observation {
     #[must_use]
-    pub fn finish(self) -> RequestStats {
+    pub(crate) fn finish(self) -> RequestStats {
         let counts = self.recorder.0.lock().take();
         counts.map(Counts::finish).unwrap_or_default()
     }
@@ -241,8 +241,8 @@ fn is_server_failure(ending: Ending, status: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use super::super::FrequentItem;
     use super::*;
+    use crate::service::audit::frequent_items::FrequentItem;
     use bytes::Bytes;
 
     fn build_request<'a>(on: &'a [AuditTarget], reads: &'a [AuditTarget]) -> FinishedRequest<'a> {

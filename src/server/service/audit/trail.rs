@@ -21,7 +21,7 @@ const ACCOUNT_CHANGES_MAX: usize = 256;
 
 /// How the caller authenticated.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub enum AuthMethod {
+pub(crate) enum AuthMethod {
     #[default]
     Nobody,
     Password,
@@ -149,7 +149,7 @@ impl Trail {
 
     /// Returns a trail for one request on a stream, which gets its own line.
     #[must_use]
-    pub fn fork_for_stream_request(&self) -> Self {
+    pub(crate) fn fork_for_stream_request(&self) -> Self {
         Self {
             log: self.log.clone(),
             recorders: self.recorders.clone(),
@@ -161,31 +161,31 @@ impl Trail {
     }
 
     /// Suppresses this trail's line, because its parts have their own.
-    pub fn suppress_line(&self) {
+    pub(crate) fn suppress_line(&self) {
         self.notes.lock().has_ended = true;
     }
 
     /// Records the authentication method and the claimed user, verified or not.
-    pub fn record_auth_method(&self, by: AuthMethod, user: Option<&str>) {
+    pub(crate) fn record_auth_method(&self, by: AuthMethod, user: Option<&str>) {
         let mut notes = self.notes.lock();
         notes.auth_method = by;
         notes.user = user.map(str::to_owned).or(notes.user.take());
     }
 
     /// Records the namespace that the request runs in.
-    pub fn record_namespace(&self, namespace: &Arc<str>) {
+    pub(crate) fn record_namespace(&self, namespace: &Arc<str>) {
         self.notes.lock().namespace = Some(Arc::clone(namespace));
     }
 
     /// Records the authenticated caller.
-    pub fn record_caller(&self, caller: &Caller) {
+    pub(crate) fn record_caller(&self, caller: &Caller) {
         if let Some(name) = caller.name() {
             self.notes.lock().user = Some(name.to_owned());
         }
     }
 
     /// Records the failure if it is an authentication or permission error.
-    pub fn record_access_denial(&self, failure: &Failure) {
+    pub(crate) fn record_access_denial(&self, failure: &Failure) {
         if failure.is_access_denied() {
             self.notes.lock().refusal = Some(failure.clone());
         }
@@ -365,7 +365,7 @@ impl Trail {
     }
 
     /// Ends the trail when the response begins, and writes its line if the request is audited.
-    pub fn finish(&self, ending: Ending, status: &str) {
+    pub(crate) fn finish(&self, ending: Ending, status: &str) {
         let mut notes = self.notes.lock();
         if !std::mem::replace(&mut notes.has_ended, true) {
             self.write_line(&notes, ending, status);

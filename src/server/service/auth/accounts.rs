@@ -26,7 +26,7 @@ impl Accounts<'_> {
     ///
     /// # Errors
     /// `RootUserMissing`, or `Invalid` if root has no password and did not present a certificate.
-    pub async fn enable_auth_safely(self, context: &Context, root_has_certificate: bool) -> Result<(), Failure> {
+    pub(crate) async fn enable_auth_safely(self, context: &Context, root_has_certificate: bool) -> Result<(), Failure> {
         self.core.read_barrier(context).await?;
         let root = self.core.view().credentials(ROOT);
         if !root_has_certificate && root.is_some_and(|root| root.password.is_none()) {
@@ -59,7 +59,7 @@ impl Accounts<'_> {
 
     /// # Errors
     /// `Invalid` in a namespace while the cluster has authentication on, and if it would lock out other hosts.
-    pub async fn disable_auth(self, context: &Context) -> Result<Answer<i64>, Failure> {
+    pub(crate) async fn disable_auth(self, context: &Context) -> Result<Answer<i64>, Failure> {
         let refusal = if self.service.auth().is_enforced_by_cluster() {
             let problem = "authentication cannot be disabled in a namespace while it is enabled for the cluster";
             Err(Rejection::invalid("enabled", problem))
@@ -89,7 +89,7 @@ impl Accounts<'_> {
     }
 
     /// Lists a user's roles. Only that user and root may ask.
-    pub async fn list_user_roles(self, context: &Context, name: &str) -> Result<Answer<Vec<String>>, Failure> {
+    pub(crate) async fn list_user_roles(self, context: &Context, name: &str) -> Result<Answer<Vec<String>>, Failure> {
         self.core.read(context, ReadOptions::default(), |view| view.user_roles(&context.caller, name)).await
     }
 

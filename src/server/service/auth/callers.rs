@@ -269,7 +269,7 @@ impl Login<'_> {
     /// Returns the user of this namespace that a certificate names: `NAME@NAMESPACE`, or `NAME` in `default`. A
     /// certificate for one namespace therefore names nobody in another.
     #[must_use]
-    pub fn parse_certified_name(self, name: &str) -> Option<&str> {
+    pub(crate) fn parse_certified_name(self, name: &str) -> Option<&str> {
         match self.service.namespace() {
             Some(namespace) => name.strip_suffix(&**namespace)?.strip_suffix('@'),
             None => Some(name),

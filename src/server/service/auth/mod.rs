@@ -29,11 +29,11 @@ pub(crate) use policy::PasswordPolicy;
 pub(crate) use review::Grant;
 pub use review::Verdict;
 pub(super) use roles::PlanLock;
-pub(crate) use roles::RoleEdit;
-pub use roles::{RoleInfo, StoredRole};
+pub(crate) use roles::{RoleEdit, RoleInfo, StoredRole};
 pub use tasks::run;
+pub(crate) use tokens::KeyHolder;
+pub use tokens::Token;
 pub(super) use tokens::TokenState;
-pub use tokens::{KeyHolder, Token};
 
 use super::{Answer, Auth, Context, ReadOptions};
 use crate::machine::{NeedsRights, RequiredRights};
@@ -76,7 +76,7 @@ impl std::fmt::Debug for PresentedCredentials<'_> {
 
 /// The callers that may attempt an operation. Access to keys is checked later, where the operation runs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Admits {
+pub(crate) enum Admits {
     Anybody,
     /// Any user.
     Users,
@@ -143,7 +143,7 @@ fn reject_auth<T>(refusal: AuthRefusal) -> Result<T, Failure> {
 impl<'a> Auth<'a> {
     /// The identity provider whose tokens this member accepts.
     #[must_use]
-    pub fn identity_provider(self) -> Option<&'a Arc<Provider>> {
+    pub(crate) fn identity_provider(self) -> Option<&'a Arc<Provider>> {
         self.state.jwt_config.provider.as_ref()
     }
 
@@ -161,7 +161,7 @@ impl<'a> Auth<'a> {
     /// Whether authentication is on in this member's state. `false` does not prove that it is off in the cluster, because
     /// the member may not have caught up.
     #[must_use]
-    pub fn is_enabled(self) -> bool {
+    pub(crate) fn is_enabled(self) -> bool {
         self.local_status().enabled
     }
 
@@ -241,11 +241,6 @@ impl<'a> Auth<'a> {
     /// The receiver changes whenever this member applies a change of users, roles or authentication in any namespace.
     pub(super) fn subscribe_to_rights(self) -> watch::Receiver<RightsVersion> {
         self.state.changes.subscribe()
-    }
-
-    /// Checks that the caller may ask for this kind of operation at all.
-    pub async fn admit(self, caller: &Caller, admits: Admits, timeout: Duration) -> Result<(), Failure> {
-        self.admit_with_on_call(caller, admits, false, timeout).await
     }
 
     /// Like `admit`. With `is_on_call_duty`, the role `on-call` is admitted wherever operators are.

@@ -32,19 +32,6 @@ pub struct Verdict {
 }
 
 impl Auth<'_> {
-    /// Checks whether `user`, or else the caller, has all of these rights.
-    ///
-    /// # Errors
-    /// `UserNotFound`. Only an administrator may ask about other users.
-    pub async fn check_needs(
-        self,
-        context: &Context,
-        user: Option<&str>,
-        needs: &[Need],
-    ) -> Result<Answer<Verdict>, Failure> {
-        self.check_access(context, user, &RequiredRights::new(needs.to_vec())).await
-    }
-
     pub(crate) async fn check_access(
         self,
         context: &Context,

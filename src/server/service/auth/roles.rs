@@ -65,7 +65,7 @@ impl Roles<'_> {
     /// Lists a role's permissions for its holders and for root. For `root`, which has all permissions, it returns
     /// `None` only if a role named `root` was added, and otherwise fails with `RoleNotFound` (see
     /// `View::role_permissions`).
-    pub async fn list_permissions(
+    pub(crate) async fn list_permissions(
         self,
         context: &Context,
         name: &str,

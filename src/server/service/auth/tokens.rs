@@ -31,7 +31,7 @@ pub struct Token(pub(super) String);
 
 impl Token {
     #[must_use]
-    pub fn into_text(self) -> String {
+    pub(crate) fn into_text(self) -> String {
         self.0
     }
 
@@ -112,7 +112,7 @@ pub fn locate_token(token: &str) -> Option<(NamedTokenId, &str)> {
 
 /// The identity that a named token acts as.
 #[derive(Debug, Clone)]
-pub enum KeyHolder {
+pub(crate) enum KeyHolder {
     User(String),
     /// A new user with these roles, named after the token and without a password.
     Roles(Vec<String>),
@@ -124,12 +124,12 @@ pub(super) fn format_token(namespace: &str, secret: &str) -> String {
 }
 
 impl Tokens<'_> {
-    pub async fn list_named(self, context: &Context) -> Result<Answer<Vec<NamedTokenInfo>>, Failure> {
+    pub(crate) async fn list_named(self, context: &Context) -> Result<Answer<Vec<NamedTokenInfo>>, Failure> {
         self.core.read(context, ReadOptions::default(), |view| view.list_named_tokens(&context.caller)).await
     }
 
     /// Creates a named token for a program. Its text is returned only this once.
-    pub async fn create_named(
+    pub(crate) async fn create_named(
         self,
         context: &Context,
         name: String,
@@ -159,7 +159,7 @@ impl Tokens<'_> {
     }
 
     /// Revokes the named token with this id, or the login token.
-    pub async fn delete_named(self, context: &Context, id: NamedTokenId) -> Result<Answer<i64>, Failure> {
+    pub(crate) async fn delete_named(self, context: &Context, id: NamedTokenId) -> Result<Answer<i64>, Failure> {
         self.core.read_barrier(context).await?;
         let change = match self.core.view().find_login_token_hash(id) {
             Some(hash) => AuthCommand::TokenEnd { hash },

@@ -68,7 +68,7 @@ impl Claims<'_> {
     }
 
     /// Lists the candidates once the leader's token differs from `known`, or after `wait`.
-    pub async fn wait_for_new_leader(
+    pub(crate) async fn wait_for_new_leader(
         self,
         context: &Context,
         read: ReadOptions,
@@ -117,7 +117,7 @@ impl Claims<'_> {
 
 impl Observer {
     /// Returns the current leader on the first call, and after that waits for a change. Cancel safe.
-    pub async fn next(&mut self) -> Result<Leader, Failure> {
+    pub(crate) async fn next(&mut self) -> Result<Leader, Failure> {
         loop {
             let view = self.service.core.view();
             let head = self.service.claim().read_head(&view, &self.context.caller, &self.of)?;
@@ -133,7 +133,7 @@ impl Observer {
 
     /// Returns the newest revision that this member has applied, for use in a bookmark.
     #[must_use]
-    pub fn revision(&self) -> Revision {
+    pub(crate) fn revision(&self) -> Revision {
         self.service.core.view().revision()
     }
 }

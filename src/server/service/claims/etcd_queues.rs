@@ -257,7 +257,12 @@ impl Queues<'_> {
     }
 
     /// Writes a new value into an entry. Returns false if the entry is gone.
-    pub async fn set_value(self, context: &Context, entry: &QueueEntry, value: Bytes) -> Result<Answer<bool>, Failure> {
+    pub(crate) async fn set_value(
+        self,
+        context: &Context,
+        entry: &QueueEntry,
+        value: Bytes,
+    ) -> Result<Answer<bool>, Failure> {
         let lease = if entry.lease == 0 { LeaseChoice::Keep } else { LeaseChoice::Attach(entry.lease) };
         let success = vec![build_put(&entry.key, value, lease)];
         self.run_txn(
@@ -278,7 +283,7 @@ impl Queues<'_> {
         Ok(Answer { header, body: reply.succeeded, replayed })
     }
 
-    pub async fn get_first(self, context: &Context, name: Bytes) -> Result<Answer<Option<KeyValue>>, Failure> {
+    pub(crate) async fn get_first(self, context: &Context, name: Bytes) -> Result<Answer<Option<KeyValue>>, Failure> {
         self.core.read_barrier(context).await?;
         let (view, range) = (self.core.view(), queue_key_range(&name));
         context.audit_read(&range);
@@ -326,7 +331,7 @@ impl QueueObserver {
     ///
     /// # Errors
     /// This member is shutting down, or the read fails.
-    pub async fn next(&mut self) -> Result<(Header, KeyValue), Failure> {
+    pub(crate) async fn next(&mut self) -> Result<(Header, KeyValue), Failure> {
         if self.last_reported.is_none() {
             self.service.core.ensure_rights_are_usable(&self.context).await?;
         }

@@ -21,10 +21,12 @@ mod tests;
 pub(super) mod txns;
 
 pub use acquire::Acquired;
-pub use election::{Leader, Observer};
-pub use hold::{Hold, HoldStep};
+pub use election::Leader;
+pub(crate) use election::Observer;
+pub use hold::Hold;
+pub(crate) use hold::HoldStep;
 pub(crate) use put::{ClaimPut, ClaimPutResult};
-pub use queue::{ClaimList, ClaimPage};
+pub(crate) use queue::ClaimList;
 pub(crate) use queue_position::SavedClaim;
 
 use crate::model::{ClaimName, LeaseId, LeaseLabel, Revision};
@@ -73,7 +75,7 @@ pub struct Claim {
 
 /// All claims on a name, holders first.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ClaimQueue {
+pub(crate) struct ClaimQueue {
     pub of: ClaimName,
     /// A semaphore's limit. `None` if it has not been set.
     pub limit: Option<u64>,
@@ -82,16 +84,16 @@ pub struct ClaimQueue {
 }
 
 impl ClaimQueue {
-    pub fn holders(&self) -> impl Iterator<Item = &Claim> {
+    pub(crate) fn holders(&self) -> impl Iterator<Item = &Claim> {
         self.claims.iter().take_while(|claim| claim.held)
     }
 
-    pub fn waiters(&self) -> impl Iterator<Item = &Claim> {
+    pub(crate) fn waiters(&self) -> impl Iterator<Item = &Claim> {
         self.claims.iter().skip_while(|claim| claim.held)
     }
 
     #[must_use]
-    pub fn find(&self, lease: LeaseId) -> Option<&Claim> {
+    pub(crate) fn find(&self, lease: LeaseId) -> Option<&Claim> {
         self.claims.iter().find(|claim| claim.lease == lease)
     }
 }

@@ -13,7 +13,7 @@ use bytes::Bytes;
 use std::collections::VecDeque;
 
 #[derive(Debug, Clone)]
-pub struct ClaimList {
+pub(crate) struct ClaimList {
     pub kind: ClaimKind,
     pub name_prefix: String,
     pub limit: u64,
@@ -22,7 +22,7 @@ pub struct ClaimList {
 }
 
 #[derive(Debug, Clone)]
-pub struct ClaimPage {
+pub(crate) struct ClaimPage {
     pub items: Vec<ClaimQueue>,
     pub next: Option<Bytes>,
 }
@@ -42,7 +42,7 @@ pub(super) enum ClaimStatus {
 }
 
 impl Claims<'_> {
-    pub async fn get_queue(
+    pub(crate) async fn get_queue(
         self,
         context: &Context,
         read: ReadOptions,
@@ -54,7 +54,7 @@ impl Claims<'_> {
 
     /// Lists queues by name. Locks and elections without claims are left out. A semaphore is listed while its limit is
     /// stored.
-    pub async fn list_queues(
+    pub(crate) async fn list_queues(
         self,
         context: &Context,
         read: ReadOptions,

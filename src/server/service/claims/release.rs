@@ -123,7 +123,7 @@ impl Claims<'_> {
     }
 
     /// Deletes the holders' claims and returns them. A semaphore without any claims left forgets its limit.
-    pub async fn force_release(self, context: &Context, of: &ClaimName) -> Result<Answer<Vec<Claim>>, Failure> {
+    pub(crate) async fn force_release(self, context: &Context, of: &ClaimName) -> Result<Answer<Vec<Claim>>, Failure> {
         for _ in 0..FORCE_RELEASE_ATTEMPTS {
             self.core.read_barrier(context).await?;
             let queue = self.read_queue(&self.core.view(), &context.caller, of)?;

@@ -107,7 +107,7 @@ async fn report_shortage(service: &Service, resource: Resource) {
 
 impl Disk<'_> {
     /// Records the latest measurement: whether the disk is nearly full, its space, and the data directory's size.
-    pub fn note_usage(self, low: bool, space: DiskSpace, used_bytes: u64) {
+    pub(crate) fn note_usage(self, low: bool, space: DiskSpace, used_bytes: u64) {
         *self.state.space.lock() = Some(space);
         let was = self.set_low_on(Resource::Disk, low);
         self.state.used_bytes.store(used_bytes, Ordering::Relaxed);

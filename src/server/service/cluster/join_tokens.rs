@@ -18,7 +18,7 @@ const FORMAT_VERSION: u8 = 1;
 const MEMBERS_MAX: usize = 9;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Invitation {
+pub(crate) struct Invitation {
     /// The id of the member that is expected to join.
     pub place: MemberId,
     /// The expiry in seconds since 1970.
@@ -63,7 +63,7 @@ impl Invitation {
     ///
     /// # Errors
     /// The text is truncated, or is not a join token.
-    pub fn parse(text: &str) -> Result<Self, String> {
+    pub(crate) fn parse(text: &str) -> Result<Self, String> {
         let read = || {
             let bytes = BASE64_URL_SAFE_NO_PAD.decode(text.trim()).ok()?;
             let (&FORMAT_VERSION, rest) = bytes.split_first()? else { return None };
@@ -90,7 +90,7 @@ impl Invitation {
     ///
     /// # Errors
     /// A message with the reason and what to do.
-    pub fn check(
+    pub(crate) fn check(
         &self,
         cluster_id: u64,
         members: &BTreeMap<MemberId, Member>,
@@ -119,7 +119,7 @@ impl Invitation {
 impl Membership<'_> {
     /// Makes a join token for a member that was added and has not joined yet. `None` while members have no keys.
     #[must_use]
-    pub fn invite(self, place: MemberId) -> Option<String> {
+    pub(crate) fn invite(self, place: MemberId) -> Option<String> {
         let (parts, cluster_id) = (self.core.parts(), self.core.member().cluster_id);
         let members = self.core.cluster().roster().list();
         // List this member first, because it is sure to know of the new member.

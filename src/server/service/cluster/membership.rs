@@ -16,7 +16,7 @@ const ANNOUNCE_TIMEOUT: Duration = Duration::from_secs(3);
 
 impl Membership<'_> {
     /// Describes the cluster and its members. Works even if no other member answers.
-    pub async fn describe_cluster(self) -> Answer<ClusterReply> {
+    pub(crate) async fn describe_cluster(self) -> Answer<ClusterReply> {
         self.service.roster().describe_cluster().await
     }
 

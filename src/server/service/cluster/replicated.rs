@@ -17,7 +17,7 @@ const CHECKS_PER_VERSION_POLL: u32 = 10;
 const PROPOSE_TIMEOUT: Duration = Duration::from_secs(10);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Replicated {
+pub(crate) struct Replicated {
     pub quota_bytes: u64,
     /// The maximum size of a value, however it is produced. It equals the request size limit.
     pub value_bytes_max: u64,
@@ -77,7 +77,7 @@ impl ClusterSettings<'_> {
     }
 
     /// Proposes this quota unless it is already in force.
-    pub async fn set_quota(self, context: &Context, bytes: u64) -> Result<(), Failure> {
+    pub(crate) async fn set_quota(self, context: &Context, bytes: u64) -> Result<(), Failure> {
         if self.core.view().stats().quota_bytes == bytes {
             return Ok(());
         }

@@ -20,8 +20,10 @@ mod supervisor;
 
 pub use crate::model::group::moves::MoveStage;
 pub(crate) use crate::raft::CopyProgress;
-pub use replica::{ReplicaBackups, ReplicaParts, ReplicaStore};
-pub use status::{GroupInfo, GroupState, MoveInfo, ReplicaInfo};
+pub(crate) use replica::ReplicaBackups;
+pub use replica::{ReplicaParts, ReplicaStore};
+pub use status::{GroupInfo, GroupState};
+pub(crate) use status::{MoveInfo, ReplicaInfo};
 pub use supervisor::Supervisor;
 
 use super::{Context, Groups, PlantedBug, Service, State, mark_outcome_unknown};

@@ -23,7 +23,7 @@ struct TotalGrowth {
 
 /// The effects that the writes would have.
 #[derive(Debug, Clone, Default)]
-pub struct DryRunEffects {
+pub(crate) struct DryRunEffects {
     /// A transaction's conditions do not hold, so the effects are those of its failure branch.
     pub failed: bool,
     pub written: u64,
@@ -33,13 +33,13 @@ pub struct DryRunEffects {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct DryRunKey {
+pub(crate) struct DryRunKey {
     pub key: Bytes,
     pub change: KeyChange,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum KeyChange {
+pub(crate) enum KeyChange {
     Created,
     Changed,
     Deleted,
@@ -47,7 +47,7 @@ pub enum KeyChange {
 
 impl DryRun {
     /// Takes the effects recorded since the last call. `None` if nothing would have been proposed.
-    pub fn take(&self) -> Option<DryRunEffects> {
+    pub(crate) fn take(&self) -> Option<DryRunEffects> {
         self.0.lock().take()
     }
 

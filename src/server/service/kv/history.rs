@@ -139,7 +139,7 @@ impl Past<'_> {
     }
 
     /// Lists the newest changes in a range.
-    pub async fn list_changes(
+    pub(crate) async fn list_changes(
         self,
         context: &Context,
         read: ReadOptions,

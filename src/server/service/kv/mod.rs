@@ -176,7 +176,11 @@ impl Kv<'_> {
     }
 
     /// Returns the logical hash of this member's newest applied state.
-    pub async fn hash_state(self, context: &Context, revision: Option<Revision>) -> Result<Answer<HashReply>, Failure> {
+    pub(crate) async fn hash_state(
+        self,
+        context: &Context,
+        revision: Option<Revision>,
+    ) -> Result<Answer<HashReply>, Failure> {
         let read = ReadOptions { consistency: Consistency::Stale { max_staleness: None }, min_revision: revision };
         // The hash reveals no key and is needed when members are out of step, so it must work without a leader.
         let (header, view) = self.core.read_view(&Context::system(context.timeout), read).await?;

@@ -76,7 +76,7 @@ fn unexpected_reply_error<T>(reply: &Reply) -> Result<T, Failure> {
 impl Leases<'_> {
     /// Draws a random lease id. Apply refuses it in the unlikely case that it is taken.
     #[must_use]
-    pub fn new_id(self) -> LeaseId {
+    pub(crate) fn new_id(self) -> LeaseId {
         self.core.parts().entropy.positive_id()
     }
 
@@ -412,7 +412,7 @@ impl Leases<'_> {
         self.local_remaining_ms(id, ttl_ms)
     }
 
-    pub async fn get_key_ttl(
+    pub(crate) async fn get_key_ttl(
         self,
         context: &Context,
         read: ReadOptions,
@@ -441,7 +441,7 @@ impl Leases<'_> {
     ///
     /// # Errors
     /// `SharedLease` if the key is attached to an explicitly granted lease.
-    pub async fn set_key_ttl(
+    pub(crate) async fn set_key_ttl(
         self,
         context: &Context,
         key: Bytes,
@@ -454,7 +454,7 @@ impl Leases<'_> {
     }
 
     /// Detaches a key from its lease, so that the key outlives it.
-    pub async fn clear_key_ttl(
+    pub(crate) async fn clear_key_ttl(
         self,
         context: &Context,
         key: Bytes,

@@ -26,7 +26,7 @@ use std::time::Duration;
 
 /// A namespace's current usage. It is all zeros if no member of the namespace's group reports it.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct NamespaceUsage {
+pub(crate) struct NamespaceUsage {
     pub keys: u64,
     pub leases: u64,
     /// The bytes that count against the quota.
@@ -240,13 +240,13 @@ impl NamespaceTable<'_> {
 
     /// Returns the name of the namespace that has this lower-case host name.
     #[must_use]
-    pub fn find_by_host(self, host: &str) -> Option<Arc<str>> {
+    pub(crate) fn find_by_host(self, host: &str) -> Option<Arc<str>> {
         self.core.table_view().namespace_of_host(host)
     }
 
     /// Whether any namespace has host names of its own.
     #[must_use]
-    pub fn has_hosts(self) -> bool {
+    pub(crate) fn has_hosts(self) -> bool {
         self.core.table_view().has_namespace_hosts()
     }
 

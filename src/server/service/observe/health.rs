@@ -26,13 +26,13 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 /// The member serves, but its log grows because it cannot write a snapshot.
-pub const SNAPSHOT_FAILED: &str = "snapshot-failed";
+pub(crate) const SNAPSHOT_FAILED: &str = "snapshot-failed";
 /// The disk that holds the member's log is not responding.
-pub const SLOW_DISK: &str = "slow-disk";
+pub(crate) const SLOW_DISK: &str = "slow-disk";
 /// The cluster's backups have fallen behind.
 pub const BACKUP: &str = "backup-behind";
 /// A namespace was found damaged and is read-only.
-pub const NAMESPACE_STOPPED: &str = "namespace-stopped";
+pub(crate) const NAMESPACE_STOPPED: &str = "namespace-stopped";
 /// The cluster has found a second cluster that was made from the same restore.
 pub(crate) const SPLIT_RESTORE: &str = "split-restore";
 /// An address in this member's `--join`, or in another's, leads from one cluster to another.
@@ -312,7 +312,7 @@ impl<'a> Health<'a> {
     }
 
     /// Updates the metrics about the store's contents. Call this before each scrape.
-    pub fn update_size_metrics(self) {
+    pub(crate) fn update_size_metrics(self) {
         let (view, metrics) = (self.core.view(), &self.core.parts().metrics);
         let stats = view.stats();
         let gauge = |count: u64| i64::try_from(count).unwrap_or(i64::MAX);
@@ -386,14 +386,14 @@ impl<'a> Health<'a> {
     }
 
     /// Records the missing voters while there is no quorum. Call it with an empty list when quorum is back.
-    pub fn set_missing_voters(self, names: Vec<String>) {
+    pub(crate) fn set_missing_voters(self, names: Vec<String>) {
         *self.state.missing_voters.lock() = names;
     }
 
     /// Returns the voters whose absence costs the quorum. Empty if there is a quorum, or if that is not known, as
     /// in any group other than 0.
     #[must_use]
-    pub fn missing_voters(self) -> Vec<String> {
+    pub(crate) fn missing_voters(self) -> Vec<String> {
         if self.core.group_id() == GROUP_0 { self.state.missing_voters.lock().clone() } else { Vec::new() }
     }
 
@@ -449,7 +449,7 @@ impl<'a> Health<'a> {
     }
 
     /// Records the certificates that a port has loaded.
-    pub fn set_certificates(self, port: &'static str, certificates: Certificates) {
+    pub(crate) fn set_certificates(self, port: &'static str, certificates: Certificates) {
         self.state.certificates.lock().insert(port, certificates);
     }
 

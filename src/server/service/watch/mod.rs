@@ -158,13 +158,13 @@ impl Watches<'_> {
 
     /// # Errors
     /// `NamespaceNotFound` if the namespace has been deleted.
-    pub fn open_group(self, caller: Caller) -> Result<WatchGroup, Failure> {
+    pub(crate) fn open_group(self, caller: Caller) -> Result<WatchGroup, Failure> {
         Ok(WatchGroup { service: self.service.clone(), caller, group: self.core.watch_hub()?.create_group() })
     }
 
     /// Measures how far the streams are behind, for the metrics.
     #[must_use]
-    pub fn measure_lag(self) -> WatchLag {
+    pub(crate) fn measure_lag(self) -> WatchLag {
         let lag = self.core.parts().hubs.lag();
         let number = |count: usize| u64::try_from(count).unwrap_or(u64::MAX);
         WatchLag {
@@ -185,7 +185,7 @@ impl Watches<'_> {
 
     /// Lists the watched ranges that contain one of these keys, with their number of watchers on all members that
     /// answer.
-    pub async fn find_watchers(self, keys: Vec<Bytes>) -> Vec<Watched> {
+    pub(crate) async fn find_watchers(self, keys: Vec<Bytes>) -> Vec<Watched> {
         let mut all: BTreeMap<KeyRange, u64> = BTreeMap::new();
         let mut add = |watched: Vec<Watched>| {
             watched.into_iter().for_each(|watched| *all.entry(watched.range).or_default() += watched.watchers);
@@ -253,7 +253,7 @@ pub struct WatchGroup {
 
 impl WatchGroup {
     /// Waits until one of the watches may have changes. Cancel safe.
-    pub async fn wait_for_changes(&self) {
+    pub(crate) async fn wait_for_changes(&self) {
         self.group.wait_for_events().await;
     }
 
@@ -264,14 +264,14 @@ impl WatchGroup {
 
     /// Returns the revision up to which changes have been delivered, and the watches that are caught up.
     #[must_use]
-    pub fn progress_and_watch_ids(&self) -> (Revision, BTreeSet<i64>) {
+    pub(crate) fn progress_and_watch_ids(&self) -> (Revision, BTreeSet<i64>) {
         self.group.progress_and_member_ids()
     }
 
     /// Passes the available changes to `hand`, watch by watch with its id, without waiting. If a watch has lost its
     /// permission, or `hand` returns false for lack of room, its own stream takes over. Returns true if there is more,
     /// in which case `wait_for_changes` completes again.
-    pub fn deliver_changes(&self, mut hand: impl FnMut(i64, Vec<Change>) -> bool) -> bool {
+    pub(crate) fn deliver_changes(&self, mut hand: impl FnMut(i64, Vec<Change>) -> bool) -> bool {
         // Take the view after the changes were published, so that a caller whose rights ended earlier does not receive
         // them.
         let view = OnceCell::new();
@@ -332,7 +332,7 @@ impl WatchStream {
     }
 
     /// Records the reader's user and address, for the report on slow watches.
-    pub fn record_client_address(&self, address: Option<IpAddr>) {
+    pub(crate) fn record_client_address(&self, address: Option<IpAddr>) {
         let user = self.caller.name().map(Into::into);
         self.watcher.set_reader(Reader { user, address });
     }

@@ -47,7 +47,7 @@ impl Rotation {
     /// Returns the default policy: an engine is full at 24 MiB or an eighth of the total, files may take 1.8 times
     /// their content, and there are at most sixteen engines.
     #[must_use]
-    pub fn new(factory: Arc<dyn Fn() -> Result<Arc<dyn Engine>, Fault> + Send + Sync>) -> Self {
+    pub(crate) fn new(factory: Arc<dyn Fn() -> Result<Arc<dyn Engine>, Fault> + Send + Sync>) -> Self {
         Self { factory, full_bytes_min: 24 << 20, full_share: 8, factor_percent: 180, engines_max: 16 }
     }
 

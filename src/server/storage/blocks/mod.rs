@@ -37,11 +37,10 @@ pub(crate) use adopt::{CopiedHistory, CopiedSpan};
 pub(crate) use damage::CheckCursor;
 pub(crate) use erase::EraseStep;
 pub(crate) use export::{BlockExport, LargeBlock};
-pub use generations::Rotation;
+pub(crate) use generations::Rotation;
 pub(crate) use missing::{MissingRecord, Remains, Salvage, Search};
-pub use read::{KeyFilter, WalkResult, WalkedBlock, WalkedContent, next_place};
-pub use state::EncodedBlock;
-pub use trim::TrimProgress;
+pub(crate) use read::{WalkedBlock, WalkedContent, next_place};
+pub(crate) use state::EncodedBlock;
 
 use super::Fatal;
 use super::engine::Engine;
@@ -55,7 +54,7 @@ use std::sync::Arc;
 use std::thread::JoinHandle;
 
 /// A wrapper that runs an engine commit, for example to time it.
-pub type CommitWrapper = Arc<dyn Fn(&mut dyn FnMut()) + Send + Sync>;
+pub(crate) type CommitWrapper = Arc<dyn Fn(&mut dyn FnMut()) + Send + Sync>;
 
 #[derive(Clone)]
 pub struct BlockOptions {
@@ -162,7 +161,7 @@ impl BlockStore {
 
     /// Creates another, empty history that shares this store's engines.
     #[must_use]
-    pub fn new_sibling(&self) -> Self {
+    pub(crate) fn new_sibling(&self) -> Self {
         let number = self.shared.state.lock().create_history();
         Self { shared: Arc::clone(&self.shared), writer: Arc::clone(&self.writer), number, trim_lock: Mutex::new(()) }
     }
@@ -180,7 +179,7 @@ impl BlockStore {
     ///
     /// # Errors
     /// A fault if the engine fails, or if this store is not new.
-    pub fn adopt_engine(&self, engine: Arc<dyn Engine>) -> Result<(), Fault> {
+    pub(crate) fn adopt_engine(&self, engine: Arc<dyn Engine>) -> Result<(), Fault> {
         let file_bytes = engine.disk_bytes()?;
         self.shared.state.lock().engines.adopt_engine(engine, file_bytes)
     }
@@ -189,7 +188,7 @@ impl BlockStore {
     ///
     /// # Errors
     /// Same as `append`.
-    pub fn append_encoded(&self, blocks: Vec<EncodedBlock>) -> Result<(), Fault> {
+    pub(crate) fn append_encoded(&self, blocks: Vec<EncodedBlock>) -> Result<(), Fault> {
         if blocks.is_empty() {
             Ok(())
         } else {
@@ -217,7 +216,7 @@ impl BlockStore {
     /// that trims, and only once the `keep` function of trims rejects the record too. A block whose records have all
     /// been reported dead is dropped without being read. A wrong report causes an extra examination, but never loses a
     /// record.
-    pub fn note_dead(&self, main: Revision, sub: u32) {
+    pub(crate) fn note_dead(&self, main: Revision, sub: u32) {
         if let Some(history) = self.shared.state.lock().history_mut(self.number) {
             history.mark_record_dead((main, sub));
         }

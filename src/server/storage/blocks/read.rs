@@ -37,14 +37,14 @@ pub(super) enum BlockContent {
 
 /// A block as returned by a scan over all blocks.
 #[derive(Debug)]
-pub struct WalkedBlock {
+pub(crate) struct WalkedBlock {
     pub first: Place,
     pub last: Place,
     pub content: WalkedContent,
 }
 
 #[derive(Debug)]
-pub enum WalkedContent {
+pub(crate) enum WalkedContent {
     Records(Vec<Arc<Record>>),
     Encoded(Block),
 }
@@ -272,11 +272,11 @@ fn tail_as_block(history: &History, from: Place) -> Option<WalkedBlock> {
 }
 
 /// A filter that selects records by key.
-pub type KeyFilter<'a> = &'a dyn Fn(&[u8]) -> bool;
+pub(crate) type KeyFilter<'a> = &'a dyn Fn(&[u8]) -> bool;
 
 /// The result of a scan.
 #[derive(Debug)]
-pub struct WalkResult {
+pub(crate) struct WalkResult {
     pub records: Vec<Record>,
     /// `records` has every matching record up to this revision. `None` if the scan reached the end of history.
     pub upto: Option<Revision>,
@@ -365,7 +365,7 @@ pub(super) fn find_block_from(history: &History, place: Place) -> Option<(Place,
 
 /// Returns the position right after `place`.
 #[must_use]
-pub fn next_place(place: Place) -> Place {
+pub(crate) fn next_place(place: Place) -> Place {
     match place.1.checked_add(1) {
         Some(sub) => (place.0, sub),
         None => (place.0.saturating_add(1), 0),
@@ -393,7 +393,7 @@ impl BlockStore {
     ///
     /// # Errors
     /// Same as `get`.
-    pub fn first_write_time_from(&self, from: Revision) -> Result<Option<(Revision, u64)>, Fault> {
+    pub(crate) fn first_write_time_from(&self, from: Revision) -> Result<Option<(Revision, u64)>, Fault> {
         self.shared.first_write_time_from(self.number, from).inspect_err(|fault| self.shared.mark_failed(fault))
     }
 
@@ -401,7 +401,7 @@ impl BlockStore {
     ///
     /// # Errors
     /// Same as `get`.
-    pub fn first_block_from(&self, from: Place) -> Result<Option<WalkedBlock>, Fault> {
+    pub(crate) fn first_block_from(&self, from: Place) -> Result<Option<WalkedBlock>, Fault> {
         self.shared.first_block_from(self.number, from).inspect_err(|fault| self.shared.mark_failed(fault))
     }
 
@@ -410,7 +410,8 @@ impl BlockStore {
     ///
     /// # Errors
     /// Same as `get`.
-    pub fn walk(&self, from: Revision, max_records: usize) -> Result<Vec<Record>, Fault> {
+    #[cfg(test)]
+    pub(crate) fn walk(&self, from: Revision, max_records: usize) -> Result<Vec<Record>, Fault> {
         self.walk_filtered(from, max_records, &|_| true).map(|walked| walked.records)
     }
 
@@ -419,7 +420,7 @@ impl BlockStore {
     ///
     /// # Errors
     /// Same as `get`.
-    pub fn walk_filtered(
+    pub(crate) fn walk_filtered(
         &self,
         from: Revision,
         max_records: usize,

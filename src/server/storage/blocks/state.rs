@@ -97,7 +97,7 @@ impl BlockTotals {
 
 /// An already encoded block, with the totals of its records.
 #[derive(Debug)]
-pub struct EncodedBlock {
+pub(crate) struct EncodedBlock {
     bytes: Bytes,
     span: Option<(Place, Place)>,
     size: BlockTotals,
@@ -110,7 +110,7 @@ pub struct EncodedBlock {
 impl EncodedBlock {
     /// Wraps an encoded block. Pass each of its records to `count_record` afterwards, in order.
     #[must_use]
-    pub fn new(bytes: Bytes) -> Self {
+    pub(crate) fn new(bytes: Bytes) -> Self {
         Self { bytes, span: None, size: BlockTotals::default(), stored_id: None, stored_slot: None }
     }
 
@@ -121,11 +121,11 @@ impl EncodedBlock {
 
     /// Marks the block as stored in the adopted engine under the id `number`.
     #[must_use]
-    pub fn with_stored_id(self, number: u64) -> Self {
+    pub(crate) fn with_stored_id(self, number: u64) -> Self {
         Self { stored_id: Some(number), ..self }
     }
 
-    pub fn count_record(&mut self, record: &Record) {
+    pub(crate) fn count_record(&mut self, record: &Record) {
         let place = record.place();
         self.span = Some((self.span.map_or(place, |(first, _)| first), place));
         self.size.add_record(record);
@@ -133,7 +133,7 @@ impl EncodedBlock {
 
     /// Returns the positions of the first and last records, or `None` if there are none.
     #[must_use]
-    pub fn span(&self) -> Option<(Place, Place)> {
+    pub(crate) fn span(&self) -> Option<(Place, Place)> {
         self.span
     }
 }

@@ -65,7 +65,7 @@ impl Record {
 
     /// Returns the approximate size of this record in a block. All size accounting uses it.
     #[must_use]
-    pub fn approximate_size(&self) -> usize {
+    pub(crate) fn approximate_size(&self) -> usize {
         let content_type = self.content_type.as_ref().map_or(0, |content_type| content_type.len() + 1);
         let lease = if self.lease == 0 { 0 } else { 8 };
         // The 12 below covers the length, deltas, sub, flags, version and key length at their typical sizes.
@@ -75,7 +75,7 @@ impl Record {
 
     /// Returns a copy that owns its key and value, so that it does not keep a larger buffer alive.
     #[must_use]
-    pub fn deep_copy(&self) -> Self {
+    pub(crate) fn deep_copy(&self) -> Self {
         Self { key: Bytes::copy_from_slice(&self.key), value: Bytes::copy_from_slice(&self.value), ..self.clone() }
     }
 
@@ -306,7 +306,7 @@ impl Block {
     ///
     /// # Errors
     /// A fault if the block is malformed up to the last record visited.
-    pub fn visit_from(&self, place: Place, mut visit: impl FnMut(Record) -> bool) -> Result<(), Fault> {
+    pub(crate) fn visit_from(&self, place: Place, mut visit: impl FnMut(Record) -> bool) -> Result<(), Fault> {
         let mut entries = self.entries();
         while let Some(entry) = entries.next_entry()? {
             if entry.place >= place && !visit(entry.decode(self)?) {

@@ -127,7 +127,7 @@ impl SimDisk {
 
     /// Creates a disk where unsynced data survives in units of `page_bytes`: 4096, or 512 to simulate torn pages.
     #[must_use]
-    pub fn with_page_bytes(page_bytes: usize) -> Self {
+    pub(crate) fn with_page_bytes(page_bytes: usize) -> Self {
         let state = State {
             page_bytes: page_bytes.max(1),
             capacity: None,
@@ -166,7 +166,8 @@ impl SimDisk {
 
     /// Returns the number of mutating operations so far.
     #[must_use]
-    pub fn operation_count(&self) -> u64 {
+    #[cfg(test)]
+    pub(crate) fn operation_count(&self) -> u64 {
         self.state.lock().trace.len() as u64
     }
 
@@ -187,7 +188,8 @@ impl SimDisk {
     }
 
     /// Makes all reads fail, or work again.
-    pub fn fail_reads(&self, fail: bool) {
+    #[cfg(test)]
+    pub(crate) fn fail_reads(&self, fail: bool) {
         self.state.lock().read_error = fail;
     }
 
@@ -204,7 +206,8 @@ impl SimDisk {
     }
 
     /// Sets the disk's total size. Growth beyond it fails as on a full disk.
-    pub fn set_capacity(&self, bytes: Option<u64>) {
+    #[cfg(test)]
+    pub(crate) fn set_capacity(&self, bytes: Option<u64>) {
         self.state.lock().capacity = bytes;
     }
 

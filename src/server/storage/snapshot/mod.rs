@@ -25,10 +25,11 @@ mod values;
 mod voided;
 mod writer;
 
-pub use raw::RawSnapshot;
-pub use reader::{ReadAhead, SnapshotBytes, SnapshotReader, read_file, verify_file};
+pub(crate) use raw::RawSnapshot;
+pub(crate) use reader::{SnapshotBytes, SnapshotReader};
+pub use reader::{read_file, verify_file};
 pub(crate) use references::{LOCAL_KIND, Reference, ReferencedFiles};
-pub use writer::{SnapshotImport, SnapshotWriter, VerifiedImport};
+pub(crate) use writer::{SnapshotImport, SnapshotWriter, VerifiedImport};
 
 use super::disk::{Disk, DiskFile, is_host_fault, remove_incrementally};
 use super::value_files::ValueFiles;
@@ -89,12 +90,12 @@ pub struct SnapshotId {
 
 impl SnapshotId {
     #[must_use]
-    pub fn from_meta(meta: &SnapshotMeta) -> Self {
+    pub(crate) fn from_meta(meta: &SnapshotMeta) -> Self {
         Self { index: meta.last.index, term: meta.last.term }
     }
 
     #[must_use]
-    pub fn file_name(self) -> String {
+    pub(crate) fn file_name(self) -> String {
         format!("{:020}-{:020}{SUFFIX}", self.index, self.term)
     }
 
@@ -206,7 +207,7 @@ impl VerifiedSnapshot {
 
 /// Hooks that keep work on large files from delaying requests.
 #[derive(Debug, Clone, Copy)]
-pub struct YieldHooks {
+pub(crate) struct YieldHooks {
     /// Yields the CPU. Called between reads of blocks.
     pub give_way: fn(),
     /// Runs the sync of one part of a file, and may pause afterwards.
@@ -228,7 +229,11 @@ impl SnapshotStore {
     ///
     /// # Errors
     /// Same as `open`.
-    pub fn open_with_hooks(disk: Arc<dyn Disk>, dir: impl Into<PathBuf>, courtesy: YieldHooks) -> Result<Self, Fault> {
+    pub(crate) fn open_with_hooks(
+        disk: Arc<dyn Disk>,
+        dir: impl Into<PathBuf>,
+        courtesy: YieldHooks,
+    ) -> Result<Self, Fault> {
         let dir = dir.into();
         disk.create_dir_all(&dir).map_err(|error| Fault::io("create the snapshot directory", &error))?;
         if let Some(parent) = dir.parent().filter(|parent| !parent.as_os_str().is_empty()) {
@@ -332,7 +337,7 @@ impl SnapshotStore {
     ///
     /// # Errors
     /// A disk fault outside the snapshot files themselves.
-    pub fn second_newest_verified(&self) -> Result<Found<SnapshotSummary>, Fault> {
+    pub(crate) fn second_newest_verified(&self) -> Result<Found<SnapshotSummary>, Fault> {
         self.inner.find_nth_newest_valid(SNAPSHOTS_KEPT)
     }
 
@@ -340,7 +345,7 @@ impl SnapshotStore {
     ///
     /// # Errors
     /// A disk fault.
-    pub fn discard(&self, unwanted: impl Fn(SnapshotId) -> bool) -> Result<(), Fault> {
+    pub(crate) fn discard(&self, unwanted: impl Fn(SnapshotId) -> bool) -> Result<(), Fault> {
         for id in self.inner.list_ids_newest_first()?.into_iter().filter(|id| unwanted(*id)) {
             self.inner.remove_file_when_unused(&self.inner.snapshot_path(id))?;
             self.inner.state.lock().verifications.remove(&id);
@@ -352,7 +357,7 @@ impl SnapshotStore {
     ///
     /// # Errors
     /// A disk fault, or a damaged header.
-    pub fn read_staged(&self, digest: &[u8; 32]) -> Result<Option<SnapshotReader>, Fault> {
+    pub(crate) fn read_staged(&self, digest: &[u8; 32]) -> Result<Option<SnapshotReader>, Fault> {
         let Some(path) = self.inner.find_staged_backup(digest)? else { return Ok(None) };
         let give_way = self.inner.yield_hooks.give_way;
         SnapshotReader::new(&self.inner.open_file(&path)?, path.display().to_string(), give_way, None).map(Some)
@@ -362,7 +367,7 @@ impl SnapshotStore {
     ///
     /// # Errors
     /// A disk fault.
-    pub fn read_staged_raw(&self, digest: &[u8; 32]) -> Result<Option<RawSnapshot>, Fault> {
+    pub(crate) fn read_staged_raw(&self, digest: &[u8; 32]) -> Result<Option<RawSnapshot>, Fault> {
         let Some(path) = self.inner.find_staged_backup(digest)? else { return Ok(None) };
         RawSnapshot::open(self.inner.open_file(&path)?).map(Some)
     }
@@ -375,7 +380,7 @@ impl SnapshotStore {
     ///
     /// # Errors
     /// A disk fault.
-    pub fn remove_staged(&self, unwanted: impl Fn(&[u8; 32]) -> bool) -> Result<(), Fault> {
+    pub(crate) fn remove_staged(&self, unwanted: impl Fn(&[u8; 32]) -> bool) -> Result<(), Fault> {
         for name in self.inner.list_file_names()? {
             if parse_staged_file_name(&name).is_some_and(|digest| unwanted(&digest)) {
                 self.inner.remove_file_when_unused(&self.inner.dir.join(name))?;
@@ -388,7 +393,7 @@ impl SnapshotStore {
     ///
     /// # Errors
     /// A disk fault.
-    pub fn is_suspect(&self) -> Result<bool, Fault> {
+    pub(crate) fn is_suspect(&self) -> Result<bool, Fault> {
         self.has_marker(SUSPECT_MARKER)
     }
 
@@ -406,7 +411,7 @@ impl SnapshotStore {
     ///
     /// # Errors
     /// A disk fault.
-    pub fn set_suspect(&self, suspect: bool) -> Result<(), Fault> {
+    pub(crate) fn set_suspect(&self, suspect: bool) -> Result<(), Fault> {
         self.set_marker(SUSPECT_MARKER, suspect)
     }
 
@@ -439,7 +444,7 @@ impl SnapshotStore {
     ///
     /// # Errors
     /// A disk fault.
-    pub fn read_raw(&self, id: SnapshotId) -> Result<RawSnapshot, Fault> {
+    pub(crate) fn read_raw(&self, id: SnapshotId) -> Result<RawSnapshot, Fault> {
         self.assemble(id).inspect_err(|_| self.inner.note_failed_read(id))
     }
 }

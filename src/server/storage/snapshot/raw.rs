@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 /// An iterator over the bytes of a self-contained snapshot, in chunks. The receiver verifies the digest.
 #[derive(Debug)]
-pub struct RawSnapshot {
+pub(crate) struct RawSnapshot {
     file: Arc<dyn DiskFile>,
     offset: u64,
     length: u64,
@@ -36,7 +36,7 @@ impl RawSnapshot {
 
     /// Returns the size of the whole file.
     #[must_use]
-    pub fn length(&self) -> u64 {
+    pub(crate) fn length(&self) -> u64 {
         self.length
     }
 
@@ -54,7 +54,7 @@ impl RawSnapshot {
     }
 
     /// Continues from this file offset, to resume an interrupted download.
-    pub fn seek(&mut self, offset: u64) {
+    pub(crate) fn seek(&mut self, offset: u64) {
         self.offset = offset.min(self.length);
     }
 

@@ -245,13 +245,13 @@ impl SnapshotReader {
     }
 
     #[must_use]
-    pub fn meta(&self) -> &SnapshotMeta {
+    pub(crate) fn meta(&self) -> &SnapshotMeta {
         &self.meta
     }
 
     /// Returns a handle for random access to the same file later.
     #[must_use]
-    pub fn random_access_handle(&self) -> SnapshotBytes {
+    pub(crate) fn random_access_handle(&self) -> SnapshotBytes {
         let HashingReader { file, display_name: what, length, .. } = &self.source;
         let first_block = u64::try_from(self.header_bytes + CRC_BYTES + FRAME_BYTES).unwrap_or(u64::MAX);
         SnapshotBytes {
@@ -268,7 +268,7 @@ impl SnapshotReader {
     ///
     /// # Errors
     /// A fault if the thread cannot be started.
-    pub fn read_ahead(self, blocks: usize) -> Result<ReadAhead, Fault> {
+    pub(crate) fn read_ahead(self, blocks: usize) -> Result<ReadAhead, Fault> {
         ReadAhead::start(self, blocks)
     }
 
@@ -368,15 +368,13 @@ impl Iterator for SnapshotReader {
 
 /// A reader on its own thread, so that decoding and reading overlap. The thread stops when this is dropped.
 #[derive(Debug)]
-pub struct ReadAhead {
-    meta: SnapshotMeta,
+pub(crate) struct ReadAhead {
     blocks: Option<Receiver<Result<Bytes, Fault>>>,
     thread: Option<JoinHandle<()>>,
 }
 
 impl ReadAhead {
     fn start(reader: SnapshotReader, blocks: usize) -> Result<Self, Fault> {
-        let meta = reader.meta.clone();
         let (send, receive) = sync_channel(blocks.max(1));
         let thread = std::thread::Builder::new()
             .name("snapshot-read".into())
@@ -389,12 +387,7 @@ impl ReadAhead {
                 }
             })
             .map_err(|error| Fault::io("start reading ahead", &error))?;
-        Ok(Self { meta, blocks: Some(receive), thread: Some(thread) })
-    }
-
-    #[must_use]
-    pub fn meta(&self) -> &SnapshotMeta {
-        &self.meta
+        Ok(Self { blocks: Some(receive), thread: Some(thread) })
     }
 
     fn join_thread(&mut self) -> Option<Fault> {
@@ -425,7 +418,7 @@ impl Drop for ReadAhead {
 /// Unchecked random access to a snapshot file. The file stays readable while this handle lives, even if it is renamed
 /// or removed.
 #[derive(Debug)]
-pub struct SnapshotBytes {
+pub(crate) struct SnapshotBytes {
     file: Arc<dyn DiskFile>,
     display_name: String,
     file_bytes: u64,
@@ -446,25 +439,25 @@ impl SnapshotBytes {
     }
 
     #[must_use]
-    pub fn display_name(&self) -> &str {
+    pub(crate) fn display_name(&self) -> &str {
         &self.display_name
     }
 
     /// Returns the file's size.
     #[must_use]
-    pub fn file_bytes(&self) -> u64 {
+    pub(crate) fn file_bytes(&self) -> u64 {
         self.file_bytes
     }
 
     /// Returns the offset of the first block's payload.
     #[must_use]
-    pub fn first_block_offset(&self) -> u64 {
+    pub(crate) fn first_block_offset(&self) -> u64 {
         self.first_block_offset
     }
 
     /// Returns the number of framing bytes between one block's payload and the next.
     #[must_use]
-    pub fn block_frame_bytes(&self) -> u64 {
+    pub(crate) fn block_frame_bytes(&self) -> u64 {
         u64::try_from(FRAME_BYTES).unwrap_or(u64::MAX)
     }
 
@@ -472,7 +465,7 @@ impl SnapshotBytes {
     ///
     /// # Errors
     /// `Fault::Io` if the file cannot be read, `Fault::Corrupt` if it ends too early.
-    pub fn read(&self, out: &mut [u8], place: u64) -> Result<(), Fault> {
+    pub(crate) fn read(&self, out: &mut [u8], place: u64) -> Result<(), Fault> {
         let filled = read_fully(&*self.file, out, place);
         let filled = filled.map_err(|error| Fault::io(format!("read {}", self.display_name), &error))?;
         if filled < out.len() { Err(Fault::corrupt(self.display_name.as_str(), "it ends early")) } else { Ok(()) }

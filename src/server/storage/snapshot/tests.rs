@@ -89,7 +89,6 @@ fn snapshot_round_trips_its_blocks_and_metadata() {
     let (summary, reader) = found.snapshot.unwrap();
     assert_eq!((&summary, reader.meta()), (&written, &make_meta(1)));
     let ahead = store.read(snapshot_id(1)).unwrap().read_ahead(2).unwrap();
-    assert_eq!(ahead.meta(), &make_meta(1));
     assert_eq!(reader.map(Result::unwrap).collect::<Vec<_>>(), sample_blocks(1));
     assert_eq!(ahead.map(Result::unwrap).collect::<Vec<_>>(), sample_blocks(1));
     assert_eq!(store.list().unwrap()[0].good, Some(true));

@@ -70,7 +70,7 @@ impl SnapshotWriter {
     ///
     /// # Errors
     /// A disk fault.
-    pub fn finish_without_publishing(mut self) -> Result<RawSnapshot, Fault> {
+    pub(crate) fn finish_without_publishing(mut self) -> Result<RawSnapshot, Fault> {
         self.write_trailer()?;
         self.file.write_buffer_to_file()?;
         RawSnapshot::from_temporary(Arc::clone(&self.file.file), self.file)
@@ -112,7 +112,7 @@ impl SnapshotImport {
     ///
     /// # Errors
     /// A disk fault.
-    pub fn write(&mut self, bytes: &[u8]) -> Result<(), Fault> {
+    pub(crate) fn write(&mut self, bytes: &[u8]) -> Result<(), Fault> {
         self.file.write(bytes)
     }
 
@@ -121,7 +121,7 @@ impl SnapshotImport {
     /// # Errors
     /// `Fault::Corrupt` if the bytes are not an intact snapshot, which is the sender's fault and not this disk's.
     /// `Fault::Io` if the disk fails.
-    pub fn verify(mut self) -> Result<VerifiedImport, Fault> {
+    pub(crate) fn verify(mut self) -> Result<VerifiedImport, Fault> {
         self.file.flush_and_sync()?;
         let summary = read_import(&self.file)?.verify()?;
         Ok(VerifiedImport { file: self.file, summary })
@@ -142,7 +142,7 @@ pub struct VerifiedImport {
 
 impl VerifiedImport {
     #[must_use]
-    pub fn summary(&self) -> &SnapshotSummary {
+    pub(crate) fn summary(&self) -> &SnapshotSummary {
         &self.summary
     }
 
@@ -150,7 +150,7 @@ impl VerifiedImport {
     ///
     /// # Errors
     /// A disk fault.
-    pub fn read(&self) -> Result<SnapshotReader, Fault> {
+    pub(crate) fn read(&self) -> Result<SnapshotReader, Fault> {
         read_import(&self.file)
     }
 
@@ -158,7 +158,7 @@ impl VerifiedImport {
     ///
     /// # Errors
     /// A disk fault.
-    pub fn stage(&self) -> Result<(), Fault> {
+    pub(crate) fn stage(&self) -> Result<(), Fault> {
         self.file.stage_as_backup(&self.summary.digest)
     }
 
@@ -166,7 +166,7 @@ impl VerifiedImport {
     ///
     /// # Errors
     /// A fault if the disk fails or a newer snapshot exists.
-    pub fn publish(&self) -> Result<SnapshotSummary, Fault> {
+    pub(crate) fn publish(&self) -> Result<SnapshotSummary, Fault> {
         self.file.publish(&self.summary.meta, Some(&self.summary))
     }
 }

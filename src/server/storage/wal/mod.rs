@@ -33,7 +33,8 @@ mod remains;
 mod rewrite;
 
 pub(crate) use anchor::LogEnd;
-pub use error::{Damage, Missing, WalError};
+pub use error::Damage;
+pub(crate) use error::{Missing, WalError};
 pub use recover::fuzz_recover;
 pub(crate) use remains::{ENTRY_PAYLOAD_BYTES_MIN, Remains};
 pub(crate) use rewrite::NewLog;
@@ -84,7 +85,7 @@ pub trait Observer: fmt::Debug + Send + Sync {
 
 /// An observer that does nothing.
 #[derive(Debug, Clone, Copy, Default)]
-pub struct NoopObserver;
+pub(crate) struct NoopObserver;
 
 impl Observer for NoopObserver {}
 
@@ -283,7 +284,7 @@ impl Wal {
 
     /// Returns whether so much is queued that `append` would wait.
     #[must_use]
-    pub fn is_queue_full(&self) -> bool {
+    pub(crate) fn is_queue_full(&self) -> bool {
         self.has_full_queue(&self.inner.shared.state.lock())
     }
 
@@ -338,7 +339,7 @@ impl Wal {
     }
 
     /// Drops all entries after `last`, or all entries if it is `None`.
-    pub fn truncate_after(&self, last: impl Into<Option<u64>>, done: CompletionCallback) {
+    pub(crate) fn truncate_after(&self, last: impl Into<Option<u64>>, done: CompletionCallback) {
         let from = last.into().map_or(0, |last| last.saturating_add(1));
         self.enqueue_change(done, |state| {
             state.truncate(from);
@@ -403,7 +404,8 @@ impl Wal {
 
     /// Returns how many bytes can be logged without allocating more disk space.
     #[must_use]
-    pub fn preallocated_free_bytes(&self) -> u64 {
+    #[cfg(test)]
+    pub(crate) fn preallocated_free_bytes(&self) -> u64 {
         let state = self.inner.shared.state.lock();
         let left = u64::from(state.tail.limit.saturating_sub(state.tail.offset));
         left + if state.spare_ready { u64::from(state.segment_bytes) } else { 0 }
@@ -411,7 +413,7 @@ impl Wal {
 
     /// Returns the approximate size of all segments, including reserved space.
     #[must_use]
-    pub fn disk_bytes(&self) -> u64 {
+    pub(crate) fn disk_bytes(&self) -> u64 {
         let state = self.inner.shared.state.lock();
         let spare = state.spare_ready.then_some(state.segment_bytes);
         state.files.values().map(|open| open.allocated).chain(spare).map(u64::from).sum()
@@ -430,7 +432,8 @@ impl Wal {
     }
 
     /// Stops the writer without writing what is queued, to simulate a killed process.
-    pub fn close_without_flushing(&self) {
+    #[cfg(test)]
+    pub(crate) fn close_without_flushing(&self) {
         let fault = Fault::Invariant("the log was abandoned".into());
         self.inner.shared.mark_failed(&fault, &|_| {}, Vec::new());
         self.inner.close();

@@ -67,13 +67,13 @@ impl Leadership {
 
     /// Watches the term in which this member leads. The value is `None` while it does not lead.
     #[must_use]
-    pub fn watch_term(&self) -> watch::Receiver<Option<u64>> {
+    pub(crate) fn watch_term(&self) -> watch::Receiver<Option<u64>> {
         self.leader_term.clone()
     }
 
     /// Returns the term and the leader: the part of `Consensus::state` that every response carries.
     #[must_use]
-    pub fn term_and_leader(&self) -> (u64, Option<MemberId>) {
+    pub(crate) fn term_and_leader(&self) -> (u64, Option<MemberId>) {
         let (link, server) = (&self.replica.link, self.replica.link.server_metrics.borrow_watched());
         let counts = |leader: &MemberId| *leader != link.id || !link.has_lost_quorum.load(Ordering::Relaxed);
         (server.vote.leader_id.term, server.current_leader.filter(counts))
@@ -81,7 +81,7 @@ impl Leadership {
 
     /// The leader's name, if it is another member and a quorum has confirmed it recently.
     #[must_use]
-    pub fn name(&self) -> Option<Arc<str>> {
+    pub(crate) fn name(&self) -> Option<Arc<str>> {
         let server = self.replica.link.server_metrics.borrow_watched();
         let leader = server.current_leader.filter(|_| self.replica.link.leader_contact.is_confirmed())?;
         let membership = *server.membership_config.log_id();
@@ -97,7 +97,7 @@ impl Leadership {
     }
 
     /// Waits until this member has known no leader for an election timeout. Requests that need one may then wait long.
-    pub async fn wait_until_leaderless(&self) {
+    pub(crate) async fn wait_until_leaderless(&self) {
         let (clock, patience) = (&self.replica.link.leader_contact.clock, self.replica.options.election_max);
         let mut known = clock.monotonic();
         loop {
@@ -151,7 +151,7 @@ impl Leadership {
 
     /// Whether a leader has transferred leadership to this member since the last call.
     #[must_use]
-    pub fn take_offer(&self) -> bool {
+    pub(crate) fn take_offer(&self) -> bool {
         self.offered.swap(false, Ordering::Relaxed)
     }
 
@@ -161,13 +161,13 @@ impl Leadership {
     }
 
     /// Calls `transfer`, and declines all later transfers to this member.
-    pub async fn resign(&self) {
+    pub(crate) async fn resign(&self) {
         self.resigned.store(true, Ordering::SeqCst);
         self.transfer().await;
     }
 
     /// Transfers leadership to the most up-to-date voter, if this member leads and a voter can take over.
-    pub async fn transfer(&self) {
+    pub(crate) async fn transfer(&self) {
         let (link, options) = (&self.replica.link, &self.replica.options);
         for heir in link.transfer_candidates().into_iter().take(CANDIDATES_MAX) {
             let name = self.display_name(heir);

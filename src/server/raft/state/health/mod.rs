@@ -11,7 +11,7 @@ use tokio::sync::watch;
 
 /// Whether this member's state is known to have diverged.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum DivergenceStatus {
+pub(crate) enum DivergenceStatus {
     /// No divergence has been detected.
     Sound,
     /// The members' states differ, and none of them has a majority.
@@ -26,12 +26,12 @@ pub enum DivergenceStatus {
 impl DivergenceStatus {
     /// Whether clients may see the state.
     #[must_use]
-    pub fn may_serve(self) -> bool {
+    pub(crate) fn may_serve(self) -> bool {
         matches!(self, Self::Sound | Self::Undecided)
     }
 
     #[must_use]
-    pub fn may_write(self) -> bool {
+    pub(crate) fn may_write(self) -> bool {
         self == Self::Sound
     }
 }

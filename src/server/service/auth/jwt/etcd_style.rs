@@ -13,7 +13,7 @@ use std::time::Duration;
 
 /// A signing algorithm, parsed from etcd's name for it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct SignMethod(Algorithm);
+pub(crate) struct SignMethod(Algorithm);
 
 impl FromStr for SignMethod {
     type Err = String;
@@ -45,7 +45,7 @@ impl OwnTokens {
     ///
     /// # Errors
     /// Neither key is given, one is not a key for this algorithm, or they do not match.
-    pub fn new(
+    pub(crate) fn new(
         SignMethod(algorithm): SignMethod,
         public: Option<&[u8]>,
         private: Option<&[u8]>,

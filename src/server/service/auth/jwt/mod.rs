@@ -13,9 +13,10 @@ mod rules;
 #[cfg(test)]
 mod tests;
 
-pub use etcd_style::{OwnTokens, SignMethod};
-pub use provider::{Provider, ProviderKeys, Settings as ProviderSettings};
-pub use rules::{Rules, RulesError};
+pub(crate) use etcd_style::{OwnTokens, SignMethod};
+pub use provider::Provider;
+pub(crate) use provider::{ProviderKeys, Settings as ProviderSettings};
+pub use rules::Rules;
 
 use crate::model::{AuthRefusal, Caller, NamespaceId};
 use base64::Engine;
@@ -35,7 +36,7 @@ pub struct Bearer {
 
 /// Whether a token looks like a JWT. The cluster's opaque tokens are shorter and lack the two dots.
 #[must_use]
-pub fn is_signed(token: &str) -> bool {
+pub(crate) fn is_signed(token: &str) -> bool {
     token.starts_with("ey") && token.bytes().filter(|byte| *byte == b'.').count() == 2
 }
 
@@ -45,14 +46,14 @@ const NAMESPACE: &str = "tenure_namespace";
 
 /// How a token identifies its namespace.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum TokenNamespace<'a> {
+pub(crate) enum TokenNamespace<'a> {
     Named(&'a str),
     Numbered(NamespaceId),
 }
 
 /// Reads the namespace claim without verifying the token. It is then verified in that namespace.
 #[must_use]
-pub fn read_namespace_claim(token: &str) -> Option<NamespaceId> {
+pub(crate) fn read_namespace_claim(token: &str) -> Option<NamespaceId> {
     let claims = URL_SAFE_NO_PAD.decode(token.split('.').nth(1)?).ok()?;
     let claims: Value = serde_json::from_slice(&claims).ok()?;
     claims.get(NAMESPACE)?.as_u64()

@@ -47,7 +47,7 @@ struct Key {
 
 /// The keys that a provider signs with.
 #[derive(Debug, Clone, Default)]
-pub struct ProviderKeys(Arc<Vec<Key>>);
+pub(crate) struct ProviderKeys(Arc<Vec<Key>>);
 
 impl Key {
     fn from_jwk(jwk: &Jwk) -> Option<Self> {
@@ -111,13 +111,13 @@ impl Provider {
     }
 
     /// Waits until a token arrives that is signed by an unknown key.
-    pub async fn wait_for_refresh_request(&self) {
+    pub(crate) async fn wait_for_refresh_request(&self) {
         self.refresh_requested.notified().await;
     }
 
     /// Stores the result of fetching the provider's keys. `None` means that the fetch failed, and keeps the current
     /// keys.
-    pub fn store_fetched_keys(&self, found: Option<ProviderKeys>) {
+    pub(crate) fn store_fetched_keys(&self, found: Option<ProviderKeys>) {
         self.keys.send_modify(|keys| {
             if let Some(found) = found {
                 *keys = found;

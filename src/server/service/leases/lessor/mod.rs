@@ -105,7 +105,7 @@ impl Lessor {
     }
 
     /// Records lease changes. Apply calls this in log order, before the proposers are answered.
-    pub fn apply_changes(&self, namespace: NamespaceId, changes: &[LeaseChange]) {
+    pub(crate) fn apply_changes(&self, namespace: NamespaceId, changes: &[LeaseChange]) {
         let now = self.clock.monotonic();
         let mut state = self.state.lock();
         match &mut *state {

@@ -2,7 +2,7 @@
 
 mod prefixes;
 
-pub use prefixes::PrefixSize;
+pub(crate) use prefixes::PrefixSize;
 
 use crate::env::yield_if_background;
 use crate::model::key::HIDDEN_PREFIX;

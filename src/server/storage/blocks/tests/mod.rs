@@ -9,6 +9,8 @@ mod soak;
 use super::*;
 use crate::env::{Clock, SystemClock};
 use crate::model::Stamp;
+use crate::storage::blocks::read::KeyFilter;
+use crate::storage::blocks::trim::TrimProgress;
 use crate::storage::engine::EngineBatch;
 use crate::storage::memory::MemoryEngine;
 use crate::storage::record::{Block, Place, RecordKind, encode_block};
