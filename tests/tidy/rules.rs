@@ -54,6 +54,7 @@ const PARTS: &[(&str, &[&str])] = &[
         "machine",
         &[
             "error",
+            "levels",
             "state",
             "read",
             "writer",

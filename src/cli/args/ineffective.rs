@@ -7,7 +7,7 @@
 //! comes from there passes, and a typed one that a variable has made useless gets a warning.
 
 use super::CLIENT_OPTIONS;
-use super::claim_list::CLAIM_COMMANDS;
+use super::claims::CLAIM_COMMANDS;
 use crate::exit::CliError;
 use clap::parser::ValueSource;
 use clap::{Arg, ArgMatches, Command};

@@ -42,7 +42,7 @@ static DESTINATION: OnceLock<Destination> = OnceLock::new();
 #[derive(Debug, Default)]
 pub(crate) struct Destination {
     /// The options that select the cluster, quoted for a shell, each followed by a space.
-    cluster_options: String,
+    cluster_options: Vec<(&'static str, String)>,
     /// The value for `--ns`. It is empty if the user turned a namespace off with `--ns ''`.
     namespace: Option<String>,
     variables: ChildVariables,
@@ -107,6 +107,9 @@ impl Destination {
         // In NAME:PASSWORD, the two may have been swapped, so neither is repeated.
         let typed_user = global.user.as_ref().filter(|user| std::env::var("TENURE_USER").as_ref() != Ok(&user.0));
         let user = typed_user.map(|user| user.0.clone()).filter(|user| !user.contains(':'));
+        // An option without effect would make the suggested command a usage error.
+        let may_use_tls = !urls.as_ref().is_some_and(|urls| urls.split(',').all(|url| url.starts_with("http://")));
+        let [ca, cert, key] = [ca, cert, key].map(|path| path.filter(|_| may_use_tls));
         let options = [
             ("context", typed_context),
             ("endpoints", urls.as_ref().filter(|_| !is_implied(global.endpoints.is_some()))),
@@ -117,7 +120,7 @@ impl Destination {
             ("password-file", password_file.as_ref().filter(|file| user.is_some() && Path::new(file).is_file())),
             ("token-file", token_file.as_ref().filter(|file| Path::new(file).is_file())),
         ];
-        let cluster_options = options.iter().filter_map(|(name, value)| Some(format_option(name, (*value)?))).collect();
+        let cluster_options = options.iter().filter_map(|(name, value)| Some((*name, (*value)?.clone()))).collect();
 
         let mut variables = ChildVariables::default();
         // Without this, a child would fill the unset variables from the `current` context.
@@ -170,10 +173,15 @@ impl Destination {
         {
             return String::new();
         }
-        match namespace.filter(|_| !is_about_cluster && !words.contains(&"--ns")) {
-            Some(namespace) => format!("{}{}", self.cluster_options, format_option("ns", namespace)),
-            None => self.cluster_options.clone(),
-        }
+        let replaced_credentials: &[&str] = match words[..] {
+            ["login", ..] => &["user", "password-file", "token-file"],
+            ["auth", "enable", ..] => &["token-file"],
+            _ => &[],
+        };
+        let kept = self.cluster_options.iter().filter(|(name, _)| !replaced_credentials.contains(name));
+        let namespace = namespace.filter(|_| !is_about_cluster && !words.contains(&"--ns")).map(|name| ("ns", name));
+        let options = kept.map(|(name, value)| (*name, value.as_str())).chain(namespace);
+        options.map(|(name, value)| format_option(name, value)).collect()
     }
 }
 
@@ -222,7 +230,7 @@ mod tests {
     use super::*;
 
     fn qualify(text: &str) -> String {
-        let destination = Destination { cluster_options: "--context c ".to_owned(), ..Destination::default() };
+        let destination = Destination { cluster_options: vec![("context", "c".to_owned())], ..Destination::default() };
         destination.qualify_commands(text, Some("team"))
     }
 
@@ -254,5 +262,13 @@ mod tests {
         ] {
             assert_eq!(qualify(text), text);
         }
+    }
+
+    #[test]
+    fn suggested_login_leaves_out_the_credentials_that_it_replaces() {
+        let cluster_options = [("context", "c"), ("user", "ann")].map(|(name, value)| (name, value.to_owned())).into();
+        let destination = Destination { cluster_options, ..Destination::default() };
+        assert_eq!(destination.qualify_commands("`tenure login NAME`", None), "`tenure --context c login NAME`");
+        assert_eq!(destination.qualify_commands("`tenure ls`", None), "`tenure --context c --user ann ls`");
     }
 }

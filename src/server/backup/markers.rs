@@ -1,4 +1,4 @@
-//! The small objects beside the images that say what the log's names cannot. Releases up to 0.3.0 ignore them.
+//! The small objects beside the images that say what the log's names cannot. Backups up to 0.3.0 have none.
 //!
 //! - `INDEX-TIME.break`: that entry cannot be replayed, because it restores a backup or adopts a namespace.
 //! - `GROUP-TIME.added` and `GROUP-TIME.removed`, in group 0: when another group got its first namespace, and when it

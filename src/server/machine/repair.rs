@@ -66,7 +66,7 @@ impl Copies {
             }
         }
         let block = (!found.is_empty()).then(|| encode_block(&found)).transpose()?;
-        // These numbers make `accept_copies` reject each record that no hash confirms, also in 0.5.0 and 0.6.0.
+        // These numbers make `accept_copies` reject each record that no hash confirms.
         Ok(Self { revision: 0, compacted: Revision::MAX, answered: lacking.len(), block, lacking })
     }
 }

@@ -37,7 +37,7 @@ use futures_util::FutureExt;
 use ports::certificates::PortTls;
 use start::Node;
 use start::banner::print_banner;
-use start::initial_access::settle_access;
+use start::holds::settle_holds;
 use std::sync::Arc;
 use std::time::Duration;
 use tasks::reload::ReadSettings;
@@ -151,7 +151,7 @@ async fn serve(config: Settings, reread: ReadSettings, logs: LogControl) -> Resu
     tasks.spawn_until_stop("backlog watch", crate::net::watch_backlog(Arc::clone(&overload)));
     let share = PortShare { connections: shares.connections, requests: shares.requests, extra, overload };
     let listener = listener.with_share(share);
-    let access = Box::pin(settle_access(config, &service, &raft.consensus));
+    let access = Box::pin(settle_holds(config, &service, &raft.consensus));
     let result = serve_until_stopped(&node, listener, handlers, &raft.groups, access).await;
     if matches!(result, Err(NodeError::Removed))
         && service.autopilot().is_leaving()

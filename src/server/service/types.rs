@@ -258,6 +258,8 @@ pub struct Status {
     pub quota_bytes: u64,
     /// The feature level of the replicated state, which all members support.
     pub feature_level: u32,
+    /// The highest feature level that this member supports.
+    pub feature_level_max: u32,
     pub keys: u64,
     pub leases: u64,
     pub watchers: u64,

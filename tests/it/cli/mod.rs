@@ -19,7 +19,6 @@ mod round_trips;
 mod rules;
 mod services;
 mod silent_results;
-mod text_files;
 mod usability;
 mod watch;
 pub(crate) mod wrappers;

@@ -222,7 +222,7 @@ impl AccessCheck<'_> {
 
     async fn authorize(&self, service: &Service, caller: &Caller) -> Result<(), Failure> {
         let RequiredAccess { admits, is_on_call_duty, .. } = self.required_access;
-        service.auth().admit_with_on_call(caller, admits, is_on_call_duty, self.default_timeout()).await?;
+        service.auth().admit(caller, admits, is_on_call_duty, self.default_timeout()).await?;
         // A namespace's root is not an operator of the cluster, however the namespace was named.
         if admits == Admits::Operators && service.namespace().is_some() {
             return Err(Rejection::PermissionDenied(Need::Operate).into());

@@ -1,4 +1,4 @@
-//! Tests `3`: leases belong to the user they were granted to, and values have a size limit. Below
+//! Tests feature level 3: leases belong to the user they were granted to, and values have a size limit. Below
 //! that level, everything is decided as in the first release.
 
 use super::auth::{

@@ -157,7 +157,7 @@ impl GroupTable {
     }
 
     /// Returns the groups that a member holds or should hold.
-    pub(crate) fn list_groups_on(&self, member: u64) -> impl Iterator<Item = (GroupId, &Group)> {
+    pub fn list_groups_on(&self, member: u64) -> impl Iterator<Item = (GroupId, &Group)> {
         let is_there = move |group: &Group| group.members.contains(&member) || group.replicas.contains_key(&member);
         self.groups.iter().filter(move |(_, group)| is_there(group)).map(|(id, group)| (*id, group))
     }

@@ -219,10 +219,9 @@ fn advertised_hosts_take_scheme_and_port_from_the_listener() {
 }
 
 #[test]
-fn unusable_url_that_earlier_releases_accepted_gets_a_warning() {
-    let checked = check_config(&[("advertise-peer", "http://::1:2380")], &[], None).unwrap();
-    assert_eq!(checked.advertise_peer, "http://::1:2380");
-    assert!(checked.warnings[0].contains("write http://[::1]:2380"), "{:?}", checked.warnings);
+fn unusable_url_is_refused_with_the_right_spelling() {
+    let problems = collect_problems(&[("advertise-peer", "http://::1:2380")], &[], None);
+    assert!(problems[0].contains("write http://[::1]:2380"), "{problems:?}");
 }
 
 #[test]

@@ -133,9 +133,9 @@ pub(in crate::node) async fn register_member_key(consensus: Consensus, id: Membe
                 tracing::error!("this member is registered with a different TLS key, so its peers reject it: {hint}");
                 return;
             }
-            let all_can = consensus.reader().view().feature_level() >= levels::BASELINE;
+            let has_baseline_level = consensus.reader().view().feature_level() >= levels::BASELINE;
             let change = Change::Rekey { id, from: known, to: own };
-            if all_can && consensus.membership().change(change, CHANGE_TIMEOUT).await.is_ok() {
+            if has_baseline_level && consensus.membership().change(change, CHANGE_TIMEOUT).await.is_ok() {
                 tracing::info!("the other members now identify this member by its key");
                 return;
             }

@@ -3,7 +3,7 @@
 
 pub mod backup_tasks;
 pub(super) mod banner;
-pub(super) mod initial_access;
+pub(super) mod holds;
 pub(super) mod open_files;
 pub(super) mod wiring;
 

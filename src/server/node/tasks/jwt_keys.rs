@@ -115,7 +115,10 @@ impl OidcKeyFetcher {
 
     fn load_cached_keys(&self) -> Option<ProviderKeys> {
         let kept: Kept = serde_json::from_slice(&std::fs::read(&self.cache_path).ok()?).ok()?;
-        kept.keys.parse().ok().filter(|_| kept.issuer == self.provider.settings().issuer)
+        tenure_dial::files::decode_text_lossy(kept.keys.as_bytes())
+            .parse()
+            .ok()
+            .filter(|_| kept.issuer == self.provider.settings().issuer)
     }
 
     /// Refreshes the provider's keys until stopped.
@@ -192,7 +195,7 @@ async fn read_response_text(url: &str, answer: reqwest::Result<reqwest::Response
             return Err(format!("{url}: the response is longer than {ANSWER_BYTES_MAX} bytes"));
         }
     }
-    String::from_utf8(body).map_err(|_| format!("{url}: the response is not text"))
+    tenure_dial::files::decode_text(&body).map(String::from).map_err(|_| format!("{url}: the response is not text"))
 }
 
 #[derive(Debug)]

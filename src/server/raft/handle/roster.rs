@@ -44,7 +44,7 @@ impl Roster {
     }
 
     #[must_use]
-    pub(crate) fn list(&self) -> BTreeMap<MemberId, Member> {
+    pub fn list(&self) -> BTreeMap<MemberId, Member> {
         if let Some(saved) = self.find_saved_members() {
             return saved.clone();
         }
@@ -59,17 +59,17 @@ impl Roster {
     }
 
     #[must_use]
-    pub(crate) fn voters(&self) -> BTreeSet<MemberId> {
+    pub fn voters(&self) -> BTreeSet<MemberId> {
         self.replica.link.server_metrics.borrow_watched().membership_config.voter_ids().collect()
     }
 
     /// Returns each set of voters of which a leader needs a majority. There are two during a change.
-    pub(crate) fn list_voter_sets(&self) -> Vec<BTreeSet<MemberId>> {
+    pub fn list_voter_sets(&self) -> Vec<BTreeSet<MemberId>> {
         self.replica.link.server_metrics.borrow_watched().membership_config.membership().get_joint_config().clone()
     }
 
     #[must_use]
-    pub(crate) fn get(&self, id: MemberId) -> Option<Member> {
+    pub fn get(&self, id: MemberId) -> Option<Member> {
         if let Some(member) = self.find_saved_members().and_then(|saved| saved.get(&id)) {
             return Some(member.clone());
         }
@@ -89,7 +89,7 @@ impl Roster {
 
     /// The log index of the newest committed membership, if there is one.
     #[must_use]
-    pub(crate) fn committed_index(&self) -> Option<u64> {
+    pub fn committed_index(&self) -> Option<u64> {
         self.replica.link.server_metrics.borrow_watched().committed_membership_config.log_id().map(|at| at.index)
     }
 
@@ -105,7 +105,7 @@ impl Roster {
 
     /// The log index of the membership that `list` returns.
     #[must_use]
-    pub(crate) fn latest_index(&self) -> u64 {
+    pub fn latest_index(&self) -> u64 {
         self.replica.link.server_metrics.borrow_watched().membership_config.log_id().map_or(0, |at| at.index)
     }
 

@@ -64,7 +64,7 @@ impl Storage {
     ///
     /// # Errors
     /// If it is not written in time.
-    pub(crate) async fn write_snapshot(&self, timeout: Duration) -> Result<LogPosition, Failure> {
+    pub async fn write_snapshot(&self, timeout: Duration) -> Result<LogPosition, Failure> {
         self.replica
             .snapshots
             .snapshot_applied_state(&self.replica.link.raft, &self.replica.link.applier, timeout)

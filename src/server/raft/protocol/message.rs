@@ -27,6 +27,8 @@ pub(crate) enum Call {
     /// Forwards proposals to the leader. Response: `Vec<ProposalResult>`.
     Propose(Vec<Forwarded>),
     /// Asks the leader for the index to apply before a read. Response: `Result<u64, Failure>`.
+    ///
+    /// Only the last release sends it, after a failed call. The next need not answer it, but must keep its position.
     ReadIndex {
         remaining_ms: u64,
     },
@@ -237,7 +239,7 @@ pub(crate) enum Purpose {
     Fetch { member: MemberId, at_least: u64 },
 }
 
-/// The bytes of a `Purpose`. Releases up to 0.3.0 had a variant for each kind of staged file.
+/// The bytes of a `Purpose`. It has a variant for each kind of staged file.
 #[derive(Serialize, Deserialize)]
 pub(crate) enum WirePurpose {
     Install(#[serde(with = "wire")] Vote),

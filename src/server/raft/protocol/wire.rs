@@ -295,7 +295,7 @@ pub(crate) enum WireAppendError {
     HigherVote(WireVote),
 }
 
-/// openraft can describe the follower's log along with a conflict, but the released message has no field for that. So
+/// openraft can describe the follower's log along with a conflict, but our message has no field for that. So
 /// the leader finds the last entry that both logs share by binary search.
 impl Portable for AppendError<Types> {
     type Wire = WireAppendError;

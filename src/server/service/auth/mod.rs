@@ -243,8 +243,8 @@ impl<'a> Auth<'a> {
         self.state.changes.subscribe()
     }
 
-    /// Like `admit`. With `is_on_call_duty`, the role `on-call` is admitted wherever operators are.
-    pub(crate) async fn admit_with_on_call(
+    /// Fails unless the caller is among those that `admits` names. With `is_on_call_duty`, the role `on-call` is admitted wherever operators are.
+    pub(crate) async fn admit(
         self,
         caller: &Caller,
         admits: Admits,
@@ -273,7 +273,7 @@ impl<'a> Auth<'a> {
         self.check_admission(caller, admits, is_on_call_duty)
     }
 
-    /// Like `admit_with_on_call`, on the state that this member has now.
+    /// Like `admit`, on the state that this member has now.
     pub(crate) fn check_admission(self, caller: &Caller, admits: Admits, is_on_call_duty: bool) -> Result<(), Failure> {
         match admits {
             Admits::Anybody => Ok(()),

@@ -15,9 +15,9 @@ const RETRY_PAUSE: Duration = Duration::from_millis(50);
 #[derive(Debug, Clone, Copy)]
 pub struct DrainOptions {
     /// Remove the member once it is drained and has stopped.
-    pub(crate) removes: bool,
+    pub removes: bool,
     /// Allow fewer than three members to remain.
-    pub(crate) is_forced: bool,
+    pub is_forced: bool,
 }
 
 fn refusal(problem: String) -> Failure {
@@ -27,7 +27,7 @@ fn refusal(problem: String) -> Failure {
 impl Autopilot<'_> {
     /// # Errors
     /// `Invalid` for a setting that is out of range.
-    pub(crate) async fn configure(self, context: &Context, patch: AutopilotPatch) -> Result<(), Failure> {
+    pub async fn configure(self, context: &Context, patch: AutopilotPatch) -> Result<(), Failure> {
         context.ensure_auditable()?;
         self.propose(AutopilotCommand::Configure(patch), context.timeout).await?;
         tracing::info!(state = patch.mode.map(AutopilotMode::name), "changed autopilot's settings");
@@ -48,7 +48,7 @@ impl Autopilot<'_> {
     ///
     /// # Errors
     /// If there is no such member, autopilot is off, or too few members would remain.
-    pub(crate) async fn drain(self, context: &Context, id_or_name: &str, options: DrainOptions) -> Result<(), Failure> {
+    pub async fn drain(self, context: &Context, id_or_name: &str, options: DrainOptions) -> Result<(), Failure> {
         let (member, name) = self.find_drainable(context, id_or_name).await?;
         let table = self.read_table();
         if table.settings.mode == AutopilotMode::Off {

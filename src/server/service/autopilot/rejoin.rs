@@ -25,7 +25,7 @@ pub enum Readmission {
 
 impl Autopilot<'_> {
     /// Admits `new` in the place of the member that has its name.
-    pub(crate) async fn readmit(self, id: u64, new: Member) -> Readmission {
+    pub async fn readmit(self, id: u64, new: Member) -> Readmission {
         if self.mode() == AutopilotMode::Off {
             return Readmission::NotApplicable;
         }

@@ -70,7 +70,7 @@ fn describe_member(facts: &ClusterFacts, id: u64, member: &MemberFacts) -> Membe
 impl Autopilot<'_> {
     /// # Errors
     /// If there is no leader.
-    pub(crate) async fn describe(self, context: &Context) -> Result<Answer<AutopilotStatus>, Failure> {
+    pub async fn describe(self, context: &Context) -> Result<Answer<AutopilotStatus>, Failure> {
         let cluster = self.service.default_namespace_handle();
         cluster.core.read_barrier(context).await?;
         let status = Question::AutopilotStatus.ask_leader(&cluster.core, context.timeout).await;

@@ -1,7 +1,8 @@
 //! Raises the cluster's feature level.
 //!
 //! New clusters, old data directories and restored backups start below `levels::BASELINE`. Until it is reached, a member
-//! serves no client and its background duties wait, so no other code here tests for an earlier level.
+//! serves no client, and autopilot, backups and the replicated settings wait. So no other code in the service tests for an
+//! earlier level. Expiry and compaction need not wait, because every level has their commands.
 //!
 //! Invariant: the level never rises beyond what a member that has reported its release supports.
 
@@ -12,7 +13,7 @@ use crate::service::{ClusterSettings, Context};
 use std::time::Duration;
 
 /// Each level from the baseline on, with the first release that supports it. The newest is first.
-const RELEASES: [(u32, [u64; 3]); 2] = [(levels::MAX, [0, 8, 0]), (levels::BASELINE, [0, 7, 0])];
+const RELEASES: [(u32, [u64; 3]); 2] = [(9, [0, 8, 0]), (8, [0, 7, 0])];
 const PROPOSE_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a member may take to report its release.
 const DESCRIBE_TIMEOUT: Duration = Duration::from_millis(500);

@@ -22,7 +22,7 @@ const MEMORY_BYTES_PER_KEY: u64 = 200;
 const COPIES_ON_DISK: u64 = 2;
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
 
-/// A member of the target group. Its headroom is `None` if it does not answer, or runs an older version.
+/// A member of the target group. Its headroom is `None` if it does not answer.
 struct TargetMember {
     name: String,
     headroom: Option<Headroom>,

@@ -123,6 +123,7 @@ impl<'a> Health<'a> {
             db_bytes_in_use: stats.used_bytes,
             quota_bytes: stats.quota_bytes,
             feature_level: view.feature_level(),
+            feature_level_max: crate::machine::levels::MAX,
             keys: stats.keys,
             leases: stats.leases,
             watchers: u64::try_from(self.service.watches().count_open()).unwrap_or(u64::MAX),

@@ -103,7 +103,7 @@ pub(crate) struct EncodedBlock {
     size: BlockTotals,
     /// The block's id in the snapshot file that it is read from, if any.
     stored_id: Option<u64>,
-    /// The block's place in a value file, if it is stored there. The wrapper keeps this public type unwind-safe.
+    /// The block's place in a value file, if it is stored there.
     stored_slot: Option<(Arc<ValueFile>, Slot)>,
 }
 

@@ -4,3 +4,4 @@ mod directory;
 mod guesses;
 mod lists;
 mod manifests;
+mod text_files;

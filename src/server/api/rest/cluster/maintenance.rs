@@ -11,7 +11,6 @@ use crate::api::rest::codec::fields::QueryOrBodyParams;
 use crate::api::rest::codec::query::{AllowedParams, parse_choice};
 use crate::api::{ETCD_VERSION, receive};
 use crate::env::format_timestamp as wall_moment;
-use crate::machine::levels;
 use crate::model::group::autopilot::AutopilotMode;
 use crate::model::namespace::CLUSTER_NAME;
 use crate::model::{Caller, to_millis};
@@ -104,7 +103,7 @@ pub(super) fn render_status(service: &Service, caller: Option<&Caller>, now_ms: 
     json.write_i64("compacted_revision", status.compacted_revision);
     let numbers = [
         ("feature_level", u64::from(status.feature_level)),
-        ("feature_level_max", u64::from(levels::MAX)),
+        ("feature_level_max", u64::from(status.feature_level_max)),
         ("db_bytes", status.db_bytes),
         ("db_bytes_in_use", status.db_bytes_in_use),
         ("quota_bytes", status.quota_bytes),

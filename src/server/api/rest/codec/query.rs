@@ -250,7 +250,7 @@ pub(crate) fn round_to_millis(ms: f64) -> Option<Duration> {
 
 /// Parses a duration as the command line does, and rounds it to whole milliseconds.
 pub(crate) fn parse_duration(text: &str) -> Option<Duration> {
-    if text.parse().is_ok_and(|seconds: f64| seconds >= UNIX_TIME_MIN) {
+    if text.trim().parse().is_ok_and(|seconds: f64| seconds >= UNIX_TIME_MIN) {
         return None;
     }
     round_to_millis(crate::env::parse_duration(text).ok()?.as_secs_f64() * 1000.0)

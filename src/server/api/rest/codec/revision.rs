@@ -14,7 +14,8 @@ pub(crate) fn parse_revision_or_time(text: &str) -> Option<Point> {
     if !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit()) {
         return text.parse().ok().filter(|revision| *revision <= REVISION_MAX).map(Point::Revision);
     }
-    let ago = parse_duration(text).map(Point::Ago);
+    // A revision with a sign or a line end must not be taken for that many seconds ago.
+    let ago = parse_duration(text).filter(|_| text.trim().parse::<u64>().is_err()).map(Point::Ago);
     ago.or_else(|| parse_timestamp(text).or_else(|| parse_timestamp(&restore_utc_offset_plus(text)?)).map(Point::At))
 }
 
@@ -99,7 +100,7 @@ mod tests {
         for text in ["2025-12-17T09:00Z", "2025-12-17T10:00 01:00", "2025-12-17 10:00 01:00"] {
             assert_eq!(parse_revision_or_time(text), nine, "{text}");
         }
-        for text in ["", "-1", "9007199254740992", "yesterday", "2025-12-17T09:00", " ", "2 h"] {
+        for text in ["", "-1", "9007199254740992", "yesterday", "2025-12-17T09:00", " ", "812\n", " 812", "+812"] {
             assert_eq!(parse_revision_or_time(text), None, "{text}");
         }
     }

@@ -277,7 +277,7 @@ impl AuthState {
         match command {
             AuthCommand::RequireRevision { revision } if *revision == self.revision => Ok(()),
             AuthCommand::RequireRevision { .. } => Err(AuthRefusal::OldRevision),
-            // Scripts for 0.2.0 may create their own `on-call`. That must not change the rights of the built-in role's
+            // Users may create their own `on-call`. That must not change the rights of the built-in role's
             // users.
             AuthCommand::RoleAdd { name } if is_on_call(name) && self.list_users_with_role(name).next().is_some() => {
                 Err(AuthRefusal::ReadyRole(name.clone()))

@@ -409,6 +409,11 @@ pub(super) fn check_stopped_namespaces(examined: &ClusterFacts) -> Vec<Finding> 
     let samples =
         examined.member_reports().flat_map(|(_, own)| own.metrics_after.list_labels("tenure_namespace_stopped"));
     let names: BTreeSet<&str> = samples.flat_map(|(_, values)| values).collect();
+    // The alarm may have been raised after the metrics were read.
+    if names.is_empty() && examined.member_reports().any(|(_, own)| own.has_alarm("namespace-stopped")) {
+        let problem = "the data in one of the namespaces is damaged, so that namespace is now read-only".to_owned();
+        return vec![finding(problem, "run `tenure ns ls` to see which one, and restore it from a backup", "NAME")];
+    }
     let report = |name| {
         let problem = format!("the data in namespace {name} is damaged, so the namespace is now read-only");
         finding(problem, "restore it from a backup", name)

@@ -412,7 +412,7 @@ fn certificate_backup_and_config_problems_are_reported() {
             |all| {
                 let leader = report_mut(all, 1);
                 leader.status.alarms = vec!["backup-behind".to_owned()];
-                leader.backup_warning = "this member leads without --backup-to".to_owned();
+                leader.status.backup_trouble = serde_json::from_str(r#""settings""#).unwrap();
             },
             Level::Now,
             "backup-behind",
@@ -521,7 +521,7 @@ fn equivalent_settings_and_manual_backups_are_not_reported() {
     assert_eq!(run_checks(&same), []);
     let mut by_hand = healthy_cluster(3);
     (1..=3).for_each(|at| set_setting(report_mut(&mut by_hand, at), "backup-to", ""));
-    let taken = "tenure_http_requests_total{operation=\"snapshotGet\",status=\"2xx\"} 1";
+    let taken = "tenure_cluster_snapshots_sent 1";
     report_mut(&mut by_hand, 3).metrics_after = Metrics::parse(taken);
     assert_eq!(run_checks(&by_hand), []);
     let mut certified = healthy_cluster(3);
@@ -699,7 +699,6 @@ fn log_time_far_ahead_of_the_clocks_is_reported() {
 fn slow_disks_and_links_are_named_only_when_elections_suffer() {
     for (page, cause) in [
         ("tenure_recent_fsync_seconds 0.25", "an fsync takes 250 ms on n2"),
-        ("tenure_wal_fsync_duration_seconds_sum 0.5\ntenure_wal_fsync_duration_seconds_count 2", "250 ms on n2"),
         ("tenure_recent_round_trip_seconds{peer=\"n3\"} 0.4", "a round trip takes 400 ms between n2 and n3"),
     ] {
         let assert_named = |examined: &ClusterFacts, check| {

@@ -521,12 +521,11 @@ impl JoinHandler {
         }
 
         let identity = Identity { cluster_id, ..own };
-        let by_key = !met.members.is_empty();
         self.0.was_adopted.store(true, Ordering::Relaxed);
         // The id must be durable before the answer, or another founder could adopt this member after a crash.
         met.save(&self.0.data.root).and_then(|()| self.save_identity(identity)).map_err(|error| error.to_string())?;
         let cluster = format!("{cluster_id:x}");
-        tracing::info!(cluster, founder, by_key, "joined a newly created cluster");
+        tracing::info!(cluster, founder, "joined a newly created cluster");
         Ok(())
     }
 
@@ -541,7 +540,12 @@ impl JoinHandler {
 
         let members = consensus.roster().list();
         let key = visitor.key;
-        let member = card.to_member(key);
+        let mut member = card.to_member(key);
+        // A member from the data of 0.1.0 can register its key only once the leader reaches it at its new URL.
+        let is_keyless = members.values().any(|known| known.incarnation.is_same_directory(card.incarnation.into()));
+        if is_keyless {
+            member.incarnation = card.incarnation.into();
+        }
 
         // A known member is retrying or has new URLs. The membership identifies it, so it needs no token.
         let is_known = members.values().any(|known| known.incarnation.is_same_directory(member.incarnation));

@@ -38,7 +38,7 @@ async fn founder_on_another_host_needs_a_credential_or_a_listed_address() {
     let Identity { node_id, incarnation, .. } = handler.identity();
     let adopt = |key| {
         let question = Question::Adopt { cluster_id: 7, node_id, incarnation, founder: "n1".into() };
-        let founder = Requester { key: key, has_proven_secret: false, address: "192.0.2.1".parse().ok() };
+        let founder = Requester { key, has_proven_secret: false, address: "192.0.2.1".parse().ok() };
         handler.dispatch_request(Asked::new(question), founder)
     };
     handler.record_listed_member("http://n1:2380", 1);

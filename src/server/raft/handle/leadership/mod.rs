@@ -67,13 +67,13 @@ impl Leadership {
 
     /// Watches the term in which this member leads. The value is `None` while it does not lead.
     #[must_use]
-    pub(crate) fn watch_term(&self) -> watch::Receiver<Option<u64>> {
+    pub fn watch_term(&self) -> watch::Receiver<Option<u64>> {
         self.leader_term.clone()
     }
 
     /// Returns the term and the leader: the part of `Consensus::state` that every response carries.
     #[must_use]
-    pub(crate) fn term_and_leader(&self) -> (u64, Option<MemberId>) {
+    pub fn term_and_leader(&self) -> (u64, Option<MemberId>) {
         let (link, server) = (&self.replica.link, self.replica.link.server_metrics.borrow_watched());
         let counts = |leader: &MemberId| *leader != link.id || !link.has_lost_quorum.load(Ordering::Relaxed);
         (server.vote.leader_id.term, server.current_leader.filter(counts))
@@ -167,7 +167,7 @@ impl Leadership {
     }
 
     /// Transfers leadership to the most up-to-date voter, if this member leads and a voter can take over.
-    pub(crate) async fn transfer(&self) {
+    pub async fn transfer(&self) {
         let (link, options) = (&self.replica.link, &self.replica.options);
         for heir in link.transfer_candidates().into_iter().take(CANDIDATES_MAX) {
             let name = self.display_name(heir);

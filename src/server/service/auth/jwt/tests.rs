@@ -44,7 +44,7 @@ fn build_jwk(kid: &str, pair: &TestKeyPair) -> Value {
 }
 
 fn build_key_set(all: &[Value]) -> ProviderKeys {
-    format!("\u{feff}{}", json!({"keys": all})).parse().unwrap()
+    json!({"keys": all}).to_string().parse().unwrap()
 }
 
 fn build_provider() -> Provider {

@@ -1,6 +1,6 @@
 //! Every text file may be UTF-16, as Windows PowerShell writes it. Values are never decoded.
 
-use super::Shell;
+use crate::cli::Shell;
 use crate::support::start_server;
 use serde_json::json;
 

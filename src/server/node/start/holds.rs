@@ -43,7 +43,7 @@ fn read_root_password(config: &Settings) -> Result<Password, NodeError> {
 
 /// # Errors
 /// If the member must not serve with these settings, or beside these members.
-pub(in crate::node) async fn settle_access(
+pub(in crate::node) async fn settle_holds(
     config: &Settings,
     service: &Service,
     consensus: &Consensus,

@@ -3,13 +3,14 @@
 //! Invariant: a command line with a COMMAND or with an option of a holder never lists. A script would take that for
 //! success.
 
-use super::{ClaimCommand, ClaimLs, Command, ElectCommand};
+use super::{ClaimCommand, ClaimLs, ElectCommand};
+use crate::args::Command;
 use clap::ArgMatches;
 use clap::error::ErrorKind;
 use clap::parser::ValueSource;
 use std::ffi::OsString;
 
-pub(super) const CLAIM_COMMANDS: &[&str] = &["lock", "sem", "elect"];
+pub(crate) const CLAIM_COMMANDS: &[&str] = &["lock", "sem", "elect"];
 
 /// Refuses `lock list -- COMMAND` and `lock list --try`. Clap would take COMMAND for the prefix of a listing.
 pub(crate) fn refuse_claim_named_list(definition: &clap::Command, arguments: &[OsString]) -> Result<(), clap::Error> {

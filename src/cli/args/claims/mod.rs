@@ -1,5 +1,9 @@
 //! The arguments of `lock`, `sem`, `elect` and `guard`.
 
+mod list;
+
+pub(crate) use list::*;
+
 use super::{RawBytes, raw_bytes_parser};
 use crate::env::parse_duration;
 use crate::exit::HELD;
