@@ -47,17 +47,6 @@ fn wait_until_all_serve(world: &mut World) {
     });
 }
 
-/// At a low feature level, a damaged segment stays until clients have written enough for a purge. Real members raise the
-/// level by themselves. Here only a new namespace does, and the faults may have kept the clients from creating one.
-fn raise_feature_level(world: &mut World) {
-    let (mut client, (done, mut is_done)) = (world.new_client("upgrade"), tokio::sync::oneshot::channel());
-    world.spawn_client(Box::pin(async move {
-        client.create_namespace().await;
-        done.send(()).ok();
-    }));
-    world.run_until("the feature level is raised", SETUP_TIMEOUT_US, |_| is_done.try_recv().is_ok());
-}
-
 impl Damager {
     fn is_victim_healed(&self, world: &World) -> bool {
         self.victim.is_none_or(|id| world.has_recovered(id) && is_log_intact(&world.disk_of(id)))
@@ -184,7 +173,6 @@ pub(crate) fn run_seed(seed: u64) -> Report {
         world.tick();
     }
     world.heal();
-    raise_feature_level(&mut world);
     world.heal_and_wait_for_convergence();
     let find_damaged =
         |world: &World| world.members_known_to_leader().into_iter().find(|id| !is_log_intact(&world.disk_of(*id)));

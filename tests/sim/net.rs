@@ -272,6 +272,10 @@ impl Net {
             let Some(home) = net.member_handles(to) else { return };
             let back = net.clone();
             spawn_in_order(&home.runtime.clone(), async move {
+                // A real member holds its clients back like this.
+                while !home.service.settings().has_baseline_level() {
+                    tokio::time::sleep(Duration::from_millis(20)).await;
+                }
                 let answer = ask(home).await;
                 back.send(to, CLIENTS, 0, move || drop(give.send(answer)));
             });

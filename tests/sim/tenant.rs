@@ -43,7 +43,7 @@ impl Client {
         }
     }
 
-    /// Creates a namespace with a new name. Retries, because that fails until all members support namespaces.
+    /// Creates a namespace with a new name. Retries until that succeeds.
     pub(crate) async fn create_namespace(&mut self) -> TenantNamespace {
         loop {
             let name = self.unique_name("n").replace(' ', "-");

@@ -181,7 +181,6 @@ const RULES: &[Rule] = &[
             "--ca",
             "--cert",
             "--key",
-            "--timeout",
             "--message",
             "--curl",
             "--verbose",
@@ -196,19 +195,7 @@ const RULES: &[Rule] = &[
     rule(&["config show"], &[ALL_OWN_OPTIONS], &[With("--endpoints")]),
     rule(
         &["auth reset-root"],
-        &[
-            "--endpoints",
-            "--context",
-            "--ns",
-            "--user",
-            "--token",
-            "--token-file",
-            "--ca",
-            "--cert",
-            "--key",
-            "--timeout",
-            "--curl",
-        ],
+        &["--endpoints", "--context", "--ns", "--user", "--token", "--token-file", "--ca", "--cert", "--key", "--curl"],
         &[],
     ),
     rule(
@@ -314,7 +301,8 @@ impl Rule {
     fn covers(&self, arg: &Arg) -> bool {
         let (name, is_client_option) = (display_name(arg), arg.get_help_heading() == Some(CLIENT_OPTIONS));
         self.options.iter().any(|option| match *option {
-            ALL_CLIENT_OPTIONS => is_client_option && name != "--output" && name != "--color",
+            // `--timeout` is an upper limit, which a command that asks no member always keeps.
+            ALL_CLIENT_OPTIONS => is_client_option && !matches!(name.as_str(), "--output" | "--color" | "--timeout"),
             ALL_OWN_OPTIONS => !is_client_option && name != "--running",
             option => option == name,
         })

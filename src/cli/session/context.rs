@@ -55,7 +55,7 @@ pub(crate) fn list_names() -> Vec<String> {
 
 /// Returns the file's text, which is empty if the file does not exist.
 pub(crate) fn read_text(path: &Path) -> Result<String, CliError> {
-    match tenure_dial::files::read_text(path) {
+    match crate::env::read_small_text(path) {
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(String::new()),
         read => read.map_err(|error| CliError::io(&path.display().to_string(), &error)),
     }

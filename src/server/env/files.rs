@@ -24,6 +24,6 @@ pub(crate) fn read_small_file(path: impl AsRef<Path>) -> Result<Vec<u8>> {
 }
 
 /// Reads a text file of up to 1 MiB, in UTF-8 or in the UTF-16 that a byte-order mark announces.
-pub(crate) fn read_small_text(path: impl AsRef<Path>) -> Result<String> {
+pub fn read_small_text(path: impl AsRef<Path>) -> Result<String> {
     Ok(tenure_dial::files::decode_text(&read_small_file(path)?)?.into_owned())
 }

@@ -51,14 +51,12 @@ fn usage_errors_do_not_depend_on_the_environment() {
 }
 
 #[test]
-fn claim_named_list_hints_at_ls() {
+fn list_lists_claims_and_never_takes_one() {
     let shell = Shell::new("127.0.0.1:1");
     for command in ["lock", "sem", "elect"] {
-        let ran = shell.run(&[command, "list", "--curl"]).assert_success();
-        assert!(
-            ran.stdout_text().contains("/list")
-                && ran.stderr.contains(&format!("`tenure --endpoints 127.0.0.1:1 {command} ls`"))
-        );
+        let [list, ls] = ["list", "ls"].map(|verb| shell.run(&[command, verb, "--curl"]).assert_success().stdout);
+        assert_eq!(list, ls);
+        shell.run(&[command, "list", "--", "true"]).assert_exit_code(2);
     }
 }
 

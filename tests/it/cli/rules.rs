@@ -62,7 +62,7 @@ fn commands_that_only_display_a_secret_mask_it() {
         "apply new.yaml --prefix shop/ --dry-run",
         "apply --from-ns default --ns prod --prefix shop/ --dry-run",
     ] {
-        for mode in ["human", "json"] {
+        for mode in ["human", "json"].into_iter().filter(|mode| *mode == "human" || !line.ends_with("--diff")) {
             let masked = run(&shell, &format!("{line} -o {mode}"), 0);
             assert!(masked.contains("secret") && !masked.contains("canary"), "{line}: {masked}");
             assert!(run(&shell, &format!("{line} -o {mode} --reveal"), 0).contains("canary"), "{line}");

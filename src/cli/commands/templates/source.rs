@@ -129,7 +129,7 @@ impl<'a> Renderer<'a> {
     async fn read_until_rendered(&mut self, path: &Path) -> Result<String, CliError> {
         let services = self.job.services;
         let name = path.display().to_string();
-        let source = tenure_dial::files::read_text(path).map_err(|error| CliError::io(&name, &error))?;
+        let source = crate::env::read_small_text(path).map_err(|error| CliError::io(&name, &error))?;
         // An editor may have truncated the template, and not yet written it.
         if source.trim().is_empty() {
             return Err(CliError::other(format!("{name}: the template is empty")));

@@ -20,7 +20,7 @@ pub(in crate::node) fn print_banner(
 ) {
     // Until a member has caught up with its cluster, its state may be empty or out of date.
     let is_caught_up = consensus.state().recovered;
-    let (address, status, auth) = (listener.address(), service.health().status(), service.auth().mode());
+    let (address, status, auth) = (listener.address(), service.health().status(), service.auth().predict_mode());
     let mode = config.tls.as_ref().map(|tls| tls.mode);
     let is_local = address.ip().is_loopback();
     let tls = match mode {

@@ -141,6 +141,17 @@ impl Auth<'_> {
         level_hold().or(needs_root.then_some(Hold::RootPassword))
     }
 
+    /// Like `mode`, but does not wait for the feature level, which a new cluster raises a moment after its start.
+    pub(crate) fn predict_mode(self) -> AuthMode {
+        let may_be_closed = self.open_policy().is_some_and(|policy| policy.has_initial_root_password);
+        let only_lacks_level = self.find_hold() == Some(Hold::FeatureLevel) && self.core.cluster().is_state_known();
+        match (only_lacks_level, self.is_enabled()) {
+            (true, true) => AuthMode::On,
+            (true, false) if !may_be_closed => AuthMode::Off,
+            _ => self.mode(),
+        }
+    }
+
     pub(crate) fn release_holds(self) {
         self.state.open.may_be_held.store(false, Ordering::Release);
     }

@@ -44,7 +44,7 @@ fn transactions_patches_and_templates_are_decoded_but_values_are_not() {
     let node = start_server();
     let shell = Shell::new(&node.url());
     write_utf16(&shell, "txn.json", r#"{"then": [{"put": {"key": "k", "value": "{}"}}]}"#);
-    shell.run(&["txn", "txn.json"]).assert_success();
+    shell.run(&["txn", "--file", "txn.json"]).assert_success();
     let patch = write_utf16(&shell, "patch.json", r#"{"n": 1}"#);
     shell.run_with_stdin(&patch, &["patch", "k", "-"]).assert_success();
     assert_eq!(shell.run(&["get", "k"]).stdout_json(), json!({"n": 1}));

@@ -26,14 +26,14 @@ pub(super) struct Checkpoint {
 impl Checkpoint {
     /// Reads the file, if there is one.
     pub(super) fn open(path: &Path) -> Result<Self, CliError> {
-        let revision = match tenure_dial::files::read_text(path) {
+        let revision = match crate::env::read_small_text(path) {
             Ok(text) => Some(text.trim().parse().ok().filter(|revision| *revision >= 0).ok_or_else(|| {
                 CliError::Usage(format!("{} is not a watch checkpoint: it does not contain a revision", path.display()))
             })?),
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => None,
             Err(error) => return Err(CliError::io(&path.display().to_string(), &error)),
         };
-        let store = tenure_dial::files::read_text(store_path(path)).ok().map(|text| text.trim().into());
+        let store = crate::env::read_small_text(store_path(path)).ok().map(|text| text.trim().into());
         let position = revision.map(|revision| Position { revision, store });
         Ok(Self {
             path: path.to_owned(),
