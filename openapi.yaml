@@ -87,7 +87,7 @@ info:
     repeat ignore it.
 
     ## Parameters
-    A flag without a value is true. Durations are `500ms`, `30s`, `5m`, `24h`, or a number of seconds. Times in
+    A flag without a value is true. Durations are `500ms`, `30s`, `5m`, `24h`, `1h 30m`, or a number of seconds. Times in
     responses are RFC 3339 in UTC.
 
     The schemas show the usual form of each parameter. The server also accepts what generated clients send:

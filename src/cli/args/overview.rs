@@ -40,8 +40,8 @@ const EXIT_CODES: &str = "  \
 
 const CLOSING: &str = "\
 After exit code 7, nothing has changed. Subcommands use the verbs ls, add, show,
-set and remove. You can also type list, create, get, delete or rm, except after
-lock, sem and elect, which take such a word as a name.";
+set and remove. You can also type list, create, get, delete or rm. After lock,
+sem and elect, only list is such a verb, and the others are names.";
 
 /// Replaces the help of `root`, which must be built.
 pub(super) fn with_overview(root: Command) -> Command {

@@ -56,7 +56,9 @@ fn list_lists_claims_and_never_takes_one() {
     for command in ["lock", "sem", "elect"] {
         let [list, ls] = ["list", "ls"].map(|verb| shell.run(&[command, verb, "--curl"]).assert_success().stdout);
         assert_eq!(list, ls);
-        shell.run(&[command, "list", "--", "true"]).assert_exit_code(2);
+        for verb in ["list", "ls"] {
+            shell.run(&[command, verb, "--", "true"]).assert_exit_code(2);
+        }
     }
 }
 

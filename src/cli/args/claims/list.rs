@@ -15,7 +15,7 @@ pub(crate) const CLAIM_COMMANDS: &[&str] = &["lock", "sem", "elect"];
 /// Refuses `lock list -- COMMAND` and `lock list --try`. Clap would take COMMAND for the prefix of a listing.
 pub(crate) fn refuse_claim_named_list(definition: &clap::Command, arguments: &[OsString]) -> Result<(), clap::Error> {
     let parse = |words: &[OsString]| definition.clone().try_get_matches_from(words).ok();
-    for at in (0..arguments.len()).filter(|at| arguments[*at] == "list") {
+    for at in (0..arguments.len()).filter(|at| arguments[*at] == "list" || arguments[*at] == "ls") {
         let Some(start) = parse(&arguments[..=at]) else { continue };
         let Some((command, inner)) = start.subcommand().filter(|(name, _)| CLAIM_COMMANDS.contains(name)) else {
             break;
@@ -26,9 +26,10 @@ pub(crate) fn refuse_claim_named_list(definition: &clap::Command, arguments: &[O
         let rest = &arguments[at + 1..];
         let is_listing = !rest.iter().any(|word| word == "--") && parse(arguments).is_some();
         if !is_listing && parse(&[&arguments[..at], &["name".into()], rest].concat()).is_some() {
+            let word = arguments[at].display();
             let problem = format!(
-                "`{command} list` is the same as `{command} ls`. To use \"list\" as a name, put the options before it, \
-                 or at least one, as in `tenure {command} --ttl 30s list -- COMMAND`\n"
+                "`{command} {word}` lists. To use \"{word}\" as a name, put the options before it, or at least one, as in \
+                 `tenure {command} --ttl 30s {word} -- COMMAND`\n"
             );
             return Err(clap::Error::raw(ErrorKind::ArgumentConflict, problem).with_cmd(definition));
         }
