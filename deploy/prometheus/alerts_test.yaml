@@ -318,7 +318,7 @@ tests:
       - eval_time: 20m
         expr: *firing
         exp_samples:
-          - { labels: '{alertname="TenureRenewalsDelayed", severity="warning"}', value: 1 }
+          - { labels: '{alertname="TenureRenewalsDelayed", severity="warning", instance="n1"}', value: 1 }
           - { labels: '{alertname="TenureWatchersBehind", severity="warning", instance="n1"}', value: 1 }
           - { labels: '{alertname="TenureLeasesLate", severity="warning", instance="n1"}', value: 1 }
 

@@ -230,18 +230,10 @@ impl Run {
     fn expect_dead_lease_to_end(&mut self) {
         let term_us = self.recovery_us().max(700_000);
         self.commit(Command::LeaseGrant { id: DEAD_LEASE, ttl_ms: TERMS_PER_TTL * term_us / 1000 });
-        if self.transfer_until_dead_lease_ends(term_us) {
-            return;
+        if !self.transfer_until_dead_lease_ends(term_us) {
+            self.world
+                .record_violation("leases: changes of leader kept a dead holder's lease for five TTLs".to_owned());
         }
-        // On a slow network or disk, the other holders' renewals take over a second, and no lease ages meanwhile.
-        let has_delays = |home: &MemberHandles| home.service.health().status().alarms.contains(&"renewals-delayed");
-        if self.list_handles().iter().any(has_delays) {
-            self.world.is_stopping.store(true, Ordering::Relaxed);
-            if self.transfer_until_dead_lease_ends(term_us) {
-                return;
-            }
-        }
-        self.world.record_violation("leases: changes of leader kept a dead holder's lease for five TTLs".to_owned());
     }
 
     /// Returns false if the lease has outlived five TTLs.

@@ -352,14 +352,14 @@ groups:
             overloaded or has slow writes.
 
       - alert: TenureRenewalsDelayed
-        expr: max by (job) (tenure_alarm{alarm="renewals-delayed"}) == 1
+        expr: max by (job, instance) (tenure_alarm{alarm="renewals-delayed"}) == 1
         for: 2m
         labels: { severity: warning }
         annotations:
-          summary: Members of {{ $labels.job }} delay or refuse the renewals of leases
+          summary: "{{ $labels.instance }} is behind with the renewals of leases"
           description: >-
-            Leases get up to five minutes of extra time, so dead holders keep their locks and registrations for longer.
-            After that, live holders can lose theirs. Run `tenure doctor` and `tenure top` to find the load.
+            Leases end later by as much, so dead holders keep their locks and registrations for longer. Beyond five
+            minutes, live holders can lose theirs. Run `tenure doctor` and `tenure top` to find the load.
 
       - alert: TenureCorrupt
         expr: tenure_state_corrupt == 1

@@ -1,26 +1,47 @@
 //! Counts a watch, a wait or a hold against the member's memory for as long as it lasts, whether it is served here or
 //! relayed. This module must not know what the request does.
 
-use crate::model::Failure;
 use crate::model::limits::memory_shares::LONG_REQUEST_BYTES;
+use crate::model::{Failure, Rejection};
 use crate::net::Hangup;
-use crate::service::{Admission, Priority, Service, WatchClient};
+use crate::service::{Admission, CountedHold, Priority, Sender, Service, WatchClient};
 use axum::body::Body;
+use axum::http::Extensions;
 use axum::response::Response;
 use http_body_util::BodyExt;
 use hyper::body::Body as _;
+use parking_lot::Mutex;
 use std::sync::Arc;
 
+/// It is admitted before its sender is known, and gets its `HoldShare` afterwards.
 #[derive(Debug)]
-pub(super) struct LongRequest(Admission);
+pub(super) struct LongRequest {
+    _memory: Admission,
+    _share: HoldShare,
+}
+
+/// An extension of the requests that hold a lease or wait for a claim.
+#[derive(Debug, Clone, Default)]
+pub(super) struct HoldShare(Arc<Mutex<Option<CountedHold>>>);
+
+impl HoldShare {
+    /// Counts the request for its sender, instead of where an earlier attempt was counted.
+    pub(super) fn assign(&self, service: &Service, sender: Sender) -> Result<(), Rejection> {
+        let mut counted = self.0.lock();
+        *counted = None;
+        *counted = Some(service.namespace_table().count_hold(sender)?);
+        Ok(())
+    }
+}
 
 impl LongRequest {
-    pub(super) fn admit(service: &Service, priority: Priority) -> Result<Self, Failure> {
-        let admitted = service.memory().admit_long_request(priority, LONG_REQUEST_BYTES);
-        if admitted.is_err() && priority == Priority::Renewal {
-            service.delays().overload_signal().notify_one();
+    pub(super) fn admit(service: &Service, priority: Priority, extensions: &mut Extensions) -> Result<Self, Failure> {
+        let (memory, share) =
+            (service.memory().admit_long_request(priority, LONG_REQUEST_BYTES)?, HoldShare::default());
+        if priority >= Priority::Write {
+            extensions.insert(share.clone());
         }
-        admitted.map(Self)
+        Ok(Self { _memory: memory, _share: share })
     }
 
     /// Keeps counting the request until the response's stream has ended.
@@ -29,7 +50,7 @@ impl LongRequest {
             return response;
         }
         let keep = move |error| {
-            let _until_body_is_dropped = &self.0;
+            let _until_body_is_dropped = &self;
             error
         };
         response.map(|body| Body::new(body.map_err(keep)))

@@ -99,7 +99,7 @@ impl Slots {
         self.resize();
         self.evict_idle();
         let counted = tokio::time::timeout(within, Arc::clone(&self.free).acquire_owned()).await;
-        let counted = counted.inspect_err(|_| self.port.share.overload.notify_one()).ok()?.ok()?;
+        let counted = counted.inspect_err(|_| self.port.share.overload.record_refusal()).ok()?.ok()?;
         self.port.arrivals.fetch_add(1, Relaxed);
         let mut table = self.table.lock();
         let address = Arc::clone(table.addresses.entry(client).or_default());

@@ -1,9 +1,9 @@
 //! The counters of connections and requests, per port and per client address. Requests update them without a lock.
 
+use super::Overload;
 use crate::model::limits::OPEN_REQUESTS_MAX;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed};
-use tokio::sync::Notify;
 
 /// One slot in this many is reserved for new connections, and another for addresses other than the busiest.
 const RESERVE_DIVISOR: usize = 16;
@@ -18,8 +18,8 @@ pub(crate) struct PortShare {
     pub(crate) requests: usize,
     /// How many more of each it may have at the moment.
     pub(crate) extra: Arc<AtomicUsize>,
-    /// Notified when the port turns away or holds up even essential requests, whichever address they come from.
-    pub(crate) overload: Arc<Notify>,
+    /// Told when the port turns away or holds up even essential requests, whichever address they come from.
+    pub(crate) overload: Arc<Overload>,
 }
 
 impl Default for PortShare {
@@ -97,7 +97,7 @@ impl Counters {
             reserved / ESSENTIAL_SLOTS_DIVISOR,
         );
         if all == Load::Full {
-            self.port.share.overload.notify_one();
+            self.port.share.overload.record_refusal();
         }
         let own_max = busy_max.saturating_sub(reserved).max(1);
         all.max(Load::from_count(

@@ -4,9 +4,11 @@
 //! messages, the cluster would lose its leader, and the clients would answer that with still more connections.
 //! This module must not know sockets or certificates.
 
+use super::Overload;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::{Mutex, Notify, Semaphore};
+use tokio::sync::{Mutex, Semaphore};
+use tokio::time::Instant;
 
 const HANDSHAKES_PER_TURN: usize = 4;
 /// A client that has waited for this long may give up before its handshake ends. In strict order of arrival, an overloaded
@@ -18,12 +20,12 @@ pub(super) struct HandshakeQueue {
     turns: Semaphore,
     /// Only the holder of this competes with the newer handshakes for a turn.
     overdue: Mutex<()>,
-    overload: Arc<Notify>,
+    overload: Arc<Overload>,
 }
 
 impl HandshakeQueue {
-    /// Notifies `overload` whenever a handshake is overdue.
-    pub(super) fn new(overload: Arc<Notify>) -> Self {
+    /// Records in `overload` how long overdue handshakes have waited.
+    pub(super) fn new(overload: Arc<Overload>) -> Self {
         Self { turns: Semaphore::new(HANDSHAKES_PER_TURN), overdue: Mutex::new(()), overload }
     }
 
@@ -32,9 +34,10 @@ impl HandshakeQueue {
         let _turn = match tokio::time::timeout(OVERDUE_AFTER, self.turns.acquire()).await {
             Ok(turn) => turn,
             Err(_) => {
-                self.overload.notify_one();
+                let began = Instant::now() - OVERDUE_AFTER;
                 let _first = self.overdue.lock().await;
-                self.turns.acquire().await
+                self.overload.record_wait(began.elapsed());
+                self.overload.record_while(self.turns.acquire(), OVERDUE_AFTER, || began.elapsed()).await
             }
         };
         // The turn is held for one pass of the scheduler, which limits how many handshakes start in each pass.

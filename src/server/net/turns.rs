@@ -11,6 +11,7 @@
 //! Only one batch of low-priority tasks waits in that order, and the rest wait behind them. So a renewal does not wait
 //! for thousands of reads and watches. This module must not know what the tasks do.
 
+use super::Overload;
 use crate::env::start_aligned_interval;
 use hyper::rt::Executor;
 use hyper_util::rt::TokioExecutor;
@@ -21,14 +22,16 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, AtomicUsize, Ordering};
 use std::task::{Context, Poll, Wake, Waker};
 use std::time::Duration;
-use tokio::sync::{Notify, Semaphore};
+use tokio::sync::Semaphore;
 
 /// One batch makes at most `TURNS_PER_BATCH * POLLS_PER_TURN` polls of client tasks. Raft may have to wait for them all.
 const TURNS_PER_BATCH: usize = 48;
 /// A request on an open watch stream takes four polls. The connection's task reads it, the watch's task answers it, the
 /// stream's task encodes the answer, and the connection's task sends that.
 const POLLS_PER_TURN: u8 = 4;
-/// A request waits for several turns. If each takes this long, its client soon gives up.
+/// A renewal on a new connection waits for about this many turns, with its handshake and its login.
+const TURNS_PER_RENEWAL: u32 = 8;
+/// If each turn takes this long, a client soon gives up.
 const BACKLOG_MAX: Duration = Duration::from_millis(500);
 const BACKLOG_CHECK_INTERVAL: Duration = Duration::from_millis(250);
 
@@ -55,14 +58,13 @@ pub(crate) fn set_low_priority(is_low: bool) {
     HAS_LOW_PRIORITY.set(is_low);
 }
 
-/// Notifies `overload` while even the tasks with normal priority wait long for their turns. Runs until stopped.
-pub(crate) async fn watch_backlog(overload: Arc<Notify>) {
+/// Records the wait in `overload` while even the tasks with normal priority wait long for their turns. Runs until stopped.
+pub(crate) async fn watch_backlog(overload: Arc<Overload>) {
     let mut checks = start_aligned_interval(BACKLOG_CHECK_INTERVAL);
     loop {
         checks.tick().await;
-        if tokio::time::timeout(BACKLOG_MAX, wait_for_turn(false)).await.is_err() {
-            overload.notify_one();
-        }
+        let began = tokio::time::Instant::now();
+        overload.record_while(wait_for_turn(false), BACKLOG_MAX, || began.elapsed() * TURNS_PER_RENEWAL).await;
     }
 }
 
@@ -234,11 +236,12 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn backlog_is_reported_only_while_no_turn_comes() {
-        let (tasks, overload) = (TaskSet::new(), Arc::new(Notify::new()));
+        let (tasks, overload) = (TaskSet::new(), Arc::<Overload>::default());
         tasks.spawn_until_stop("watch", watch_backlog(Arc::clone(&overload)));
-        assert!(tokio::time::timeout(2 * PAUSE, overload.notified()).await.is_err());
+        assert!(tokio::time::timeout(2 * PAUSE, overload.changed()).await.is_err());
         TURNS.with(|turns| turns.free.forget_permits(TURNS_PER_BATCH));
-        assert!(tokio::time::timeout(PAUSE, overload.notified()).await.is_ok());
+        assert!(tokio::time::timeout(PAUSE, overload.changed()).await.is_ok());
+        assert_eq!(overload.take_backlog().longest_wait, BACKLOG_MAX * TURNS_PER_RENEWAL);
         assert!(tasks.stop(PAUSE).await);
     }
 

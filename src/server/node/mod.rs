@@ -147,7 +147,7 @@ async fn serve(config: Settings, reread: ReadSettings, logs: LogControl) -> Resu
 
     let listener = listener.with_disconnect_token(background.disconnect);
     let (shares, extra) = (config.shares, service.memory().extra_slots());
-    let overload = Arc::clone(service.delays().overload_signal());
+    let overload = Arc::clone(service.delays().overload());
     tasks.spawn_until_stop("backlog watch", crate::net::watch_backlog(Arc::clone(&overload)));
     let share = PortShare { connections: shares.connections, requests: shares.requests, extra, overload };
     let listener = listener.with_share(share);

@@ -1,15 +1,18 @@
-//! Notices that this member keeps the holders of leases waiting, and tells all members, so that no leader takes the
-//! missing renewals for dead holders.
+//! Measures how far this member is behind with the renewals of leases, and tells all members, so that no leader takes a
+//! missing renewal for a dead holder.
 //!
-//! Invariant: what one caller can bring about, such as a slow or refused request, counts only for a namespace that it
-//! has been admitted to. Only the member's own queues and budgets count for all. This module must not know what a
-//! lessor makes of a report.
+//! The lag is the age of the oldest work that the member has not passed on. While its port turns connections away, that is
+//! the time since it began to. Invariants: a refusal that a sender has brought upon itself never counts; a slow request
+//! counts only for the namespace that it has been admitted to. This module must not know what a lessor makes of a report.
 
+use super::leases::lessor::LAG_MAX;
 use super::questions::Question;
 use super::{Delays, Service};
+use crate::machine::levels;
 use crate::model::{NamespaceId, codec, to_millis};
+use crate::net::Overload;
 use parking_lot::Mutex;
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,16 +22,26 @@ use tokio::sync::Notify;
 const WAIT_MAX: Duration = Duration::from_secs(1);
 const REPORT_INTERVAL: Duration = Duration::from_millis(250);
 const REPORT_TIMEOUT: Duration = Duration::from_secs(1);
+/// Refusals that are closer together than this belong to one stretch, in which a holder may never have got through.
+const REFUSAL_GAP_MAX: Duration = Duration::from_secs(3);
+/// The alarm outlasts the last report by this much, so that a scrape of the metrics sees it.
+const ALARM_LINGER: Duration = Duration::from_secs(60);
+/// What a report without a lag counts as.
+pub(super) const UNKNOWN_LAG: Duration = Duration::from_secs(2);
 
-/// The delays that have not been reported yet.
+/// Times by namespace. `None` stands for all namespaces.
+type ByScope = BTreeMap<Option<NamespaceId>, Duration>;
+
 #[derive(Debug, Default)]
 pub(in crate::service) struct DelayState {
-    in_member: Arc<Notify>,
-    in_namespace: Notify,
-    namespaces: Mutex<BTreeSet<NamespaceId>>,
+    overload: Arc<Overload>,
+    /// The longest waits that have not been reported yet.
+    waits: Mutex<ByScope>,
+    has_waits: Notify,
+    reported_at: Mutex<ByScope>,
 }
 
-/// When a renewal or a login began to wait. `end_wait` reports it if it has waited too long.
+/// When a renewal or a login began to wait. `record_wait` reports it if it has waited too long.
 #[derive(Debug, Clone, Copy)]
 pub(in crate::service) struct Wait {
     began: Duration,
@@ -38,49 +51,84 @@ pub(in crate::service) struct Wait {
 
 /// Runs until stopped.
 pub async fn report_delays(service: Service) {
-    let state = service.delays().state;
+    let (delays, clock) = (service.delays(), &service.core.parts().clock);
+    let (mut refusals, mut was_capped) = (None, false);
     loop {
-        let is_in_member = tokio::select! {
+        tokio::select! {
             biased;
-            () = state.in_member.notified() => true,
-            () = state.in_namespace.notified() => false,
-        };
-        let namespaces = Vec::from_iter(std::mem::take(&mut *state.namespaces.lock()));
-        if namespaces.is_empty() && !is_in_member {
-            continue;
+            () = delays.state.overload.changed() => {}
+            () = delays.state.has_waits.notified() => {}
         }
-        let namespaces = (!is_in_member).then_some(namespaces);
-        service.delays().apply_report(namespaces.as_deref());
-        // This member may relay for groups whose leaders it does not know, so it tells everybody.
-        if let Ok(report) = codec::encode(&Question::RenewalsDelayed { namespaces }) {
-            let told = service.core.cluster().questions().ask_others(report.into(), REPORT_TIMEOUT);
-            tokio::join!(told, tokio::time::sleep(REPORT_INTERVAL));
+        let (now, backlog) = (clock.monotonic(), delays.state.overload.take_backlog());
+        let mut port_lag = backlog.longest_wait;
+        if backlog.has_refused {
+            let ongoing = refusals.filter(|(_, last)| now.saturating_sub(*last) < REFUSAL_GAP_MAX);
+            let first = ongoing.map_or(now, |(first, _)| first);
+            refusals = Some((first, now));
+            port_lag = port_lag.max(now.saturating_sub(first) + WAIT_MAX);
         }
+        let mut lags = Vec::from_iter(std::mem::take(&mut *delays.state.waits.lock()));
+        lags.extend((!port_lag.is_zero()).then_some((None, port_lag)));
+        let Some(longest) = lags.iter().map(|(_, lag)| *lag).max() else { continue };
+
+        if !delays.has_alarm() {
+            tracing::warn!(
+                lag_ms = to_millis(longest),
+                "this member is behind with renewals, so leases end that much later"
+            );
+        }
+        if !std::mem::replace(&mut was_capped, longest >= LAG_MAX) && was_capped {
+            tracing::warn!(
+                "this member is more than {} s behind with renewals: live holders can lose their leases",
+                LAG_MAX.as_secs()
+            );
+        }
+        delays.raise_alarm(&lags, now);
+        delays.apply_report(&lags);
+        tokio::join!(delays.tell_others(lags), tokio::time::sleep(REPORT_INTERVAL));
     }
 }
 
 impl<'a> Delays<'a> {
-    /// Notify this when the member cannot read or admit renewals, whatever their namespace.
-    pub(crate) fn overload_signal(self) -> &'a Arc<Notify> {
-        &self.state.in_member
+    /// Where the client port records that it cannot read or admit renewals, whatever their namespace.
+    pub(crate) fn overload(self) -> &'a Arc<Overload> {
+        &self.state.overload
     }
 
-    /// Records a delayed renewal in this handle's namespace.
-    pub(in crate::service) fn record_in_namespace(self) {
-        self.record(self.core.namespace.id);
+    /// Whether this member was behind lately, in this handle's namespace. For `default`, in any.
+    pub(in crate::service) fn has_alarm(self) -> bool {
+        let now = self.core.parts().clock.monotonic();
+        let concerns =
+            |scope: Option<NamespaceId>| self.core.is_default() || scope.is_none_or(|id| id == self.core.namespace.id);
+        self.state.reported_at.lock().iter().any(|(scope, at)| concerns(*scope) && now < *at + ALARM_LINGER)
     }
 
-    fn record(self, namespace: NamespaceId) {
-        self.state.namespaces.lock().insert(namespace);
-        self.state.in_namespace.notify_one();
+    fn raise_alarm(self, lags: &[(Option<NamespaceId>, Duration)], now: Duration) {
+        let mut reported_at = self.state.reported_at.lock();
+        reported_at.retain(|_, at| now < *at + ALARM_LINGER);
+        reported_at.extend(lags.iter().map(|(scope, _)| (*scope, now)));
     }
 
-    /// Records a delay for each second that this runs. Run it beside a renewal.
+    /// This member may relay for groups whose leaders it does not know, so it tells everybody.
+    async fn tell_others(self, lags: Vec<(Option<NamespaceId>, Duration)>) {
+        let report = if self.core.cluster_view().feature_level() >= levels::LAG_REPORTS {
+            Question::RenewalLags(lags)
+        } else {
+            Question::RenewalsDelayed { namespaces: lags.into_iter().map(|(scope, _)| scope).collect() }
+        };
+        if let Ok(report) = codec::encode(&report) {
+            self.core.cluster().questions().ask_others(report.into(), REPORT_TIMEOUT).await;
+        }
+    }
+
+    /// Records the age of a renewal for as long as this runs beside it.
     pub(in crate::service) async fn record_while_waiting(self) -> Infallible {
+        let mut wait = self.begin_wait();
         loop {
-            let wait = self.begin_wait();
             tokio::time::sleep(WAIT_MAX).await;
-            self.end_wait(wait, self.core.namespace.id);
+            if !self.record_wait(wait, self.core.namespace.id) {
+                wait = self.begin_wait();
+            }
         }
     }
 
@@ -88,17 +136,22 @@ impl<'a> Delays<'a> {
         Wait { began: self.core.parts().clock.monotonic(), term: self.find_serving_term() }
     }
 
-    /// Records a delay in `namespace` if the wait was long although the cluster had a working leader.
-    pub(in crate::service) fn end_wait(self, wait: Wait, namespace: NamespaceId) {
+    /// Records the wait in `namespace` if it was long although the cluster had a working leader. Returns whether it was.
+    pub(in crate::service) fn record_wait(self, wait: Wait, namespace: NamespaceId) -> bool {
         let waited = self.core.parts().clock.monotonic().saturating_sub(wait.began);
         if waited < WAIT_MAX || wait.term.is_none() || wait.term != self.find_serving_term() {
-            return;
+            return false;
         }
         // A leader that has died counts as the leader for another moment.
         let silence_ms = self.core.parts().consensus.state().millis_since_leader_heard;
-        if silence_ms.is_some_and(|silence_ms| silence_ms < to_millis(waited) / 2) {
-            self.record(namespace);
+        if silence_ms.is_none_or(|silence_ms| silence_ms >= to_millis(waited) / 2) {
+            return false;
         }
+        let mut waits = self.state.waits.lock();
+        let longest = waits.entry(Some(namespace)).or_default();
+        *longest = waited.max(*longest);
+        self.state.has_waits.notify_one();
+        true
     }
 
     fn find_serving_term(self) -> Option<u64> {
@@ -106,13 +159,10 @@ impl<'a> Delays<'a> {
         (leader.is_some() && self.core.is_open()).then_some(term)
     }
 
-    /// Passes a report to the lessors of all groups on this member. `None` stands for all namespaces.
-    pub(in crate::service) fn apply_report(self, namespaces: Option<&[NamespaceId]>) {
+    /// Passes a report to the lessors of all groups on this member. Followers keep it too, in case they are elected.
+    pub(in crate::service) fn apply_report(self, lags: &[(Option<NamespaceId>, Duration)]) {
         for replica in std::iter::once(self.service.clone()).chain(self.service.groups().list_running()) {
-            let parts = replica.core.parts();
-            let mut hosted = parts.consensus.readers().ids();
-            hosted.retain(|id| namespaces.is_none_or(|reported| reported.binary_search(id).is_ok()));
-            parts.lessor.record_delay(&hosted);
+            replica.core.parts().lessor.record_lags(lags);
         }
     }
 }

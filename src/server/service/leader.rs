@@ -55,6 +55,7 @@ pub(super) fn register_handlers(service: &Service) {
                 | Question::TakeLeadership { .. }
                 | Question::Voters { .. }
                 | Question::RenewalsDelayed { .. }
+                | Question::RenewalLags(_)
                 | Question::Replica { .. } => Err(Fault::Invariant("that is asked of every member".to_owned()).into()),
                 Question::AutopilotStatus => {
                     Ok(codec::encode(&service.autopilot().describe_as_leader().await?)?.into())
@@ -90,7 +91,13 @@ pub(super) fn register_handlers(service: &Service) {
                 Ok(Bytes::new())
             }
             Question::RenewalsDelayed { namespaces } => {
-                service.inspect(|service| service.delays().apply_report(namespaces.as_deref()));
+                let scopes = namespaces.map_or(vec![None], |ids| ids.into_iter().map(Some).collect());
+                let lags = Vec::from_iter(scopes.into_iter().map(|scope| (scope, super::delays::UNKNOWN_LAG)));
+                service.inspect(|service| service.delays().apply_report(&lags));
+                Ok(Bytes::new())
+            }
+            Question::RenewalLags(lags) => {
+                service.inspect(|service| service.delays().apply_report(&lags));
                 Ok(Bytes::new())
             }
             Question::TakeLeadership { group } => {

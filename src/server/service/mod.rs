@@ -58,6 +58,7 @@ pub use leases::lessor;
 pub use leases::lessor::Lessor;
 pub use leases::{KeyTtl, LeaseGrant, LeasePage};
 pub(crate) use leases::{LeaseList, LeaseState};
+pub(crate) use namespaces::hold_shares::CountedHold;
 pub(crate) use namespaces::request_budget::Sender;
 pub(crate) use namespaces::request_limit::CountedRequest;
 pub(crate) use namespaces::{LimitsAndHosts, NamespaceDetails, NamespaceUsage};

@@ -58,8 +58,10 @@ pub(super) enum Question {
     TakeLeadership { group: GroupId },
     /// Asks any member for the newest voters in its log of a group. The answer is an `Option<Vec<VoterSet>>`.
     Voters { group: GroupId },
-    /// Tells all members that this one keeps renewals waiting: in these namespaces, which are sorted, or else in all.
+    /// Like `RenewalLags` below its feature level, without the lags. `None` stands for all namespaces.
     RenewalsDelayed { namespaces: Option<Vec<NamespaceId>> },
+    /// Tells all members how far this one is behind with the renewals in a namespace, or else in all.
+    RenewalLags(Vec<(Option<NamespaceId>, Duration)>),
 }
 
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]

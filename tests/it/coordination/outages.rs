@@ -1,10 +1,10 @@
 //! Leases whose holders are alive, but cannot renew them or have lost a connection.
 
-use crate::support::eventually;
 use crate::support::members::Cluster;
 use crate::support::rest_client::{Api, TIMEOUT, start_node};
 use crate::support::run::run_tenure;
-use serde_json::json;
+use crate::support::{Node, TempDataDir, eventually};
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use std::time::{Duration, Instant};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -105,30 +105,55 @@ async fn member_that_finds_a_close_after_a_pause_keeps_the_lease() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "heavy: `.ci/run test-heavy` runs it"]
-async fn renewals_that_a_follower_refuses_stop_the_time_only_in_their_namespace() {
-    let cluster = Cluster::start(3, &[]).await;
-    cluster.wait_for_feature_level().await;
-    let leader = cluster.wait_for_leader().await;
-    let (api, follower) = (cluster.client(leader), cluster.client((leader + 1) % 3));
+async fn renewals_that_exceed_their_limit_prolong_nothing() {
+    let (_node, api) = start_node().await;
     api.expect_status(201, "POST /v1/namespaces", r#"{"name":"busy"}"#).await;
     api.expect_status(201, "POST /v1/leases?ns=busy&id=f1&ttl=1h", "").await;
+    api.expect_status(201, "POST /v1/leases?ns=busy&id=a1&ttl=2s", "").await;
     api.expect_status(200, "PATCH /v1/namespaces/busy", r#"{"max_requests":5}"#).await;
+    let renew = async || api.send("POST /v1/leases/f1/keepalive?ns=busy", "").await.0;
     let renew_forever = async || loop {
-        follower.send("POST /v1/leases/f1/keepalive?ns=busy", "").await;
+        renew().await;
     };
     let check = async {
-        let has_alarm = async || cluster.status(leader).await["alarms"] == json!(["renewals-delayed"]);
-        eventually("the alarm", TIMEOUT, has_alarm).await;
-        api.expect_status(201, "POST /v1/leases?ns=busy&id=a1&ttl=1s", "").await;
-        api.wait_for_ttl("6s").await;
-        api.expect_status(200, "GET /v1/leases/a1?ns=busy", "").await;
+        eventually("a refusal", TIMEOUT, async || renew().await == 429).await;
+        eventually("it ends", TIMEOUT, async || api.send("GET /v1/leases/a1?ns=busy", "").await.0 == 404).await;
     };
     tokio::select! {
-        _ = futures_util::future::join_all((0..8).map(|_| renew_forever())) => {}
+        _ = futures_util::future::join_all((0..4).map(|_| renew_forever())) => {}
         () = check => {}
     }
-    eventually("it ends", TIMEOUT, async || api.send("GET /v1/leases/a1?ns=busy", "").await.0 == 404).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
+async fn tenant_that_leaks_holds_leaves_room_for_others_and_prolongs_nothing() {
+    let files = getrlimit(Resource::Nofile);
+    setrlimit(Resource::Nofile, Rlimit { current: files.maximum, ..files }).unwrap();
+    let data = TempDataDir::new();
+    let node = Node::start_with(&data, &["--memory-limit", "128MiB"]).await;
+    let api = Api::new(&node.url());
+    api.expect_status(201, "POST /v1/namespaces", r#"{"name":"leaky"}"#).await;
+    for lease in ["ns=leaky&id=f1&ttl=1h", "id=f1&ttl=1h"] {
+        api.expect_status(201, &format!("POST /v1/leases?{lease}"), "").await;
+    }
+    let mut leaked = Vec::new();
+    let refusal = loop {
+        match api.open("POST /v1/leases/f1/hold?ns=leaky", "").await {
+            hold if hold.status() == 200 => leaked.push(hold),
+            refusal => break refusal.text().await.unwrap(),
+        }
+    };
+    assert!(refusal.contains("more than its share"), "after {} holds: {refusal}", leaked.len());
+    for request in ["POST /v1/leases/f1/hold", "POST /v1/locks/job/hold?ttl=1h"] {
+        leaked.push(api.open(request, "").await.error_for_status().unwrap());
+    }
+    api.expect_status(201, "POST /v1/leases?id=a1&ttl=1s", "").await;
+    let has_ended = async || {
+        api.open("POST /v1/leases/f1/hold?ns=leaky", "").await;
+        api.send("GET /v1/leases/a1", "").await.0 == 404
+    };
+    eventually("the dead lease ends", TIMEOUT, has_ended).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

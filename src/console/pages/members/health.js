@@ -32,7 +32,7 @@ const ALARMS = {
   "wrong-cluster": "This server runs at the address of another cluster's member, without that cluster's data.",
   "log-damaged": "The log was damaged. The member waits for a leader to send the lost entries.",
   "namespace-stopped": "A namespace is damaged. It is read-only until you restore a backup there.",
-  "renewals-delayed": "Renewals were delayed or refused, so leases get extra time. Look for an overloaded member.",
+  "renewals-delayed": "The member was behind with renewals, so leases end later. Check its load and its links.",
   "backup-behind": "The backup is behind, or its key needs attention.",
 };
 

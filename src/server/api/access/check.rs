@@ -13,6 +13,7 @@ use super::resolve_namespace::is_non_default_namespace;
 use super::token_expiry::TokenLimits;
 use crate::api::State;
 use crate::api::headers::find_header;
+use crate::api::long_request::HoldShare;
 use crate::model::limits::{TIMEOUT_DEFAULT_MS, TIMEOUT_ETCD_MS, TIMEOUT_MAX_MS};
 use crate::model::namespace::USER_NAMESPACE_HEADER;
 use crate::model::{AuthRefusal, Caller, Failure, Need, Rejection};
@@ -194,7 +195,15 @@ impl AccessCheck<'_> {
         if needs_authentication && caller == Caller::Anonymous && permission.is_ok() {
             return Err(other_hosts::build_refusal(self.extensions, state));
         }
-        let counted = count_request(&entered, || Sender::from(&caller), permission.is_ok().then_some(self.priority))?;
+        // Logins have no user yet, so hosts share their budget. The same goes for renewals without authentication.
+        let is_told_by_host = caller == Caller::Anonymous && self.priority >= Priority::Essential && permission.is_ok();
+        let sender = || if is_told_by_host { Sender::Unidentified(from) } else { Sender::from(&caller) };
+        let counted = count_request(&entered, sender, permission.is_ok().then_some(self.priority))?;
+        if let Some(share) = self.extensions.get::<HoldShare>() {
+            share
+                .assign(&entered, sender())
+                .map_err(|rejection| IdentifyError::Throttled(entered.clone(), rejection))?;
+        }
         Ok(IdentifiedCaller {
             access_recheck: AccessRecheck::new(authority, &caller, self.required_access),
             caller,

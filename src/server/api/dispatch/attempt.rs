@@ -82,7 +82,9 @@ pub(super) async fn answer_rest_request(api: Arc<RestApi>, found: RouteMatch, re
                     oldest_revision: OnceLock::new(),
                 };
                 let response = run_operation(operation, call, permission, &token, &access_recheck).await;
-                if matches!(response.status(), StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN) {
+                if matches!(response.status(), StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN)
+                    || response.status() == StatusCode::NOT_FOUND && counted.is_renewal()
+                {
                     counted.refund();
                 }
                 response

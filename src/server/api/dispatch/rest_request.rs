@@ -37,7 +37,7 @@ pub(super) fn handle_rest_request(
         OverCapacity::waive(&mut request);
     }
     let lifetime = Lifetime::from_request(operation, request.uri());
-    let admit = || LongRequest::admit(&api.state.service, priority);
+    let admit = || LongRequest::admit(&api.state.service, priority, request.extensions_mut());
     let long = match (lifetime == Lifetime::Long).then(admit).transpose() {
         Ok(long) => long,
         Err(failure) => {

@@ -48,7 +48,7 @@ pub(in crate::api) fn add_limit_details(mut problem: Problem, operation: Operati
 
 fn explain_rejection(problem: Problem, rejection: &Rejection, operation: Operation, service: &Service) -> Problem {
     match rejection {
-        Rejection::TooManyRequests(_) => {
+        Rejection::TooManyRequests(_) if service.namespace_table().own_limits().requests.is_some() => {
             problem.with_hint(format!("slow down, or {}", format_raise_limit_hint(service, "requests")))
         }
         Rejection::QuotaExceeded { quota_bytes: limit } if operation == Operation::Restore => {

@@ -151,8 +151,9 @@ impl Etcd {
         if priority.is_essential() {
             OverCapacity::waive(&mut request);
         }
-        let admit = || LongRequest::admit(&self.handler.service, priority);
-        let long_request = match is_long(request.uri().path()).then(admit).transpose() {
+        let is_long = is_long(request.uri().path());
+        let admit = || LongRequest::admit(&self.handler.service, priority, request.extensions_mut());
+        let long_request = match is_long.then(admit).transpose() {
             Ok(admitted) => admitted,
             Err(failure) => return status_response(refusal_to_status(&request, &failure)),
         };

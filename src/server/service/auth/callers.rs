@@ -222,7 +222,7 @@ impl Login<'_> {
     /// another. The wait must not include `password-retry-delay`, which callers can bring upon themselves.
     fn end_login_wait(self, wait: Wait, caller: &Caller) {
         if let Some(account) = caller.account() {
-            self.service.delays().end_wait(wait, account.namespace);
+            self.service.delays().record_wait(wait, account.namespace);
         }
     }
 

@@ -119,6 +119,15 @@ impl Memory<'_> {
             .ok_or_else(|| self.service.admission().reject_overloaded())
     }
 
+    /// Returns how many more holds fit, once the memory is so nearly used up that claims will soon be refused.
+    pub(in crate::service) fn count_last_long_requests(self) -> Option<usize> {
+        const LAST_PART_DIVISOR: u64 = 32;
+        let budget = self.state.pools.long_requests.budget();
+        let (limit, used) = (budget.limit(), budget.used_bytes());
+        let left = usize::try_from(Priority::Renewal.add_reserve(limit).saturating_sub(used)).ok()?;
+        (used + limit / LAST_PART_DIVISOR > Priority::Write.add_reserve(limit)).then_some(left / LONG_REQUEST_BYTES)
+    }
+
     /// Returns the memory for the copies that let a request follow its namespace to another group.
     pub(crate) fn recordings(self) -> Pool {
         self.state.pools.recordings.clone()

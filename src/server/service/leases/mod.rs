@@ -197,6 +197,7 @@ impl Leases<'_> {
     ) -> Result<Renewed, Failure> {
         let parts = self.core.parts();
         let begun = parts.clock.monotonic();
+        self.renew_unconfirmed_if_lagging(asked.iter().map(|(caller, id)| (caller, *id)));
         self.confirm_leadership(timeout).await?;
         if parts.consensus.reads().is_applying_long_command(self.core.namespace.id) {
             // Waiting would hold up the batches of other namespaces. These renewals are retried one by one.
@@ -219,6 +220,22 @@ impl Leases<'_> {
         Ok(Renewed { ttls_ms: counts, revision: view.revision() })
     }
 
+    /// On a slow cluster, a holder may give up on each renewal before leadership is confirmed. It is alive all the same,
+    /// and a later deadline is safe on any member. Only the answer needs the confirmation.
+    fn renew_unconfirmed_if_lagging<'c>(self, asked: impl IntoIterator<Item = (&'c Caller, LeaseId)>) {
+        let (lessor, namespace) = (&self.core.parts().lessor, self.core.namespace.id);
+        if !lessor.has_lag(namespace) {
+            return;
+        }
+        let view = self.core.view();
+        let allowed = asked
+            .into_iter()
+            .filter(|(caller, id)| view.require_access(caller, &Command::LeaseRenew { id: *id }).is_ok());
+        for lease in allowed.filter_map(|(_, id)| view.lease(id)) {
+            lessor.renew(namespace, &lease);
+        }
+    }
+
     async fn confirm_leadership(self, timeout: Duration) -> Result<(), Failure> {
         if PlantedBug::KeepAliveWithoutQuorum.is_active() {
             return Ok(());
@@ -227,6 +244,7 @@ impl Leases<'_> {
     }
 
     async fn try_renew_once(self, context: &Context, id: LeaseId) -> Result<RenewalAttempt, Failure> {
+        self.renew_unconfirmed_if_lagging([(&context.caller, id)]);
         self.confirm_leadership(context.timeout).await?;
         let (reads, namespace) = (self.core.parts().consensus.reads(), self.core.namespace.id);
         if !self.core.is_open() {

@@ -2,6 +2,7 @@
 //!
 //! Invariant: the counts are local to this member, and are forgotten when it stops or the namespace is deleted.
 
+use super::hold_shares::OpenHolds;
 use super::request_limit::RequestBudgets;
 use crate::model::NamespaceId;
 use crate::service::claims::queue_orders::QueueOrders;
@@ -17,6 +18,7 @@ pub(in crate::service) struct NamespaceShare {
     pub(in crate::service) watch_buffer_bytes: Arc<AtomicU64>,
     /// Held by the first of the namespace's watches that wait for buffer space. The others queue behind it.
     pub(in crate::service) buffer_wait_lock: tokio::sync::Mutex<()>,
+    pub(in crate::service) holds: OpenHolds,
     pub(in crate::service) requests: RequestBudgets,
     pub(in crate::service) queue_orders: QueueOrders,
     pub(in crate::service) scope_locks: ScopeLocks,

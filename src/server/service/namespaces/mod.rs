@@ -4,6 +4,7 @@
 //! created; there are handles only on the namespaces whose group runs on this member; a change to a namespace of another
 //! group is answered once that group has applied it.
 
+pub(super) mod hold_shares;
 pub(super) mod member_usage;
 pub(super) mod ports;
 mod presence;

@@ -13,7 +13,8 @@ pub(super) const SECOND_MS: u64 = 1_000;
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Sender {
     Anonymous,
-    /// The credentials are invalid. A client whose token has expired must hear that, whatever other hosts send.
+    /// A host whose credentials are invalid, or that has not logged in yet. A client whose token has expired must hear that,
+    /// whatever other hosts send.
     Unidentified(Option<IpAddr>),
     User {
         home: Option<NamespaceId>,
@@ -28,6 +29,16 @@ impl From<&Caller> for Sender {
     }
 }
 
+/// What a request may take from the namespace's bucket.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Claim {
+    /// Nothing, because it was not admitted.
+    OwnBudget,
+    FirstCome,
+    /// The lower half of the bucket is only for senders that have not used up their share.
+    FairShare,
+}
+
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Exhausted {
     Namespace,
@@ -37,10 +48,16 @@ pub(super) enum Exhausted {
 #[derive(Debug, Default)]
 pub(in crate::service) struct RequestBudget {
     namespace: TokenBucket,
-    senders: BTreeMap<Sender, TokenBucket>,
-    /// Buckets that are full again are dropped whenever the table doubles.
-    sweep_at: usize,
+    senders: BTreeMap<Sender, SenderBuckets>,
+    /// Buckets that are full again are dropped once a second.
+    swept_at_ms: u64,
     pub(super) refused_at_ms: Option<u64>,
+}
+
+#[derive(Debug, Default)]
+struct SenderBuckets {
+    all: TokenBucket,
+    fair_share: TokenBucket,
 }
 
 impl RequestBudget {
@@ -48,26 +65,30 @@ impl RequestBudget {
         self.namespace.left += TOKEN;
     }
 
-    pub(super) fn try_take(
-        &mut self,
-        sender: Sender,
-        is_admitted: bool,
-        limit: u64,
-        now_ms: u64,
-    ) -> Result<(), Exhausted> {
+    pub(super) fn try_take(&mut self, sender: Sender, claim: Claim, limit: u64, now_ms: u64) -> Result<(), Exhausted> {
+        let is_admitted = claim != Claim::OwnBudget;
         if is_admitted && !self.namespace.refill(limit, now_ms) {
             self.refused_at_ms = Some(now_ms);
             return Err(Exhausted::Namespace);
         }
-        if self.senders.len() >= self.sweep_at {
-            self.senders.retain(|_, bucket| now_ms.saturating_sub(bucket.refilled_at_ms) < SECOND_MS);
-            self.sweep_at = 2 * self.senders.len() + 1;
+        if now_ms.saturating_sub(self.swept_at_ms) >= SECOND_MS {
+            self.senders.retain(|_, own| now_ms.saturating_sub(own.all.refilled_at_ms) < SECOND_MS);
+            self.swept_at_ms = now_ms;
         }
+        // One share is kept for a sender that has not been seen lately.
+        let share = (limit / (self.senders.len() as u64 + 1).max(2)).max(1);
         let own = self.senders.entry(sender).or_default();
-        if !own.refill(limit, now_ms) {
+        if !own.all.refill(limit, now_ms) {
             return Err(Exhausted::Sender);
         }
-        own.left -= TOKEN;
+        if claim == Claim::FairShare {
+            if !own.fair_share.refill(share, now_ms) && self.namespace.left / TOKEN < limit / 2 {
+                self.refused_at_ms = Some(now_ms);
+                return Err(Exhausted::Sender);
+            }
+            own.fair_share.left = own.fair_share.left.saturating_sub(TOKEN);
+        }
+        own.all.left -= TOKEN;
         self.namespace.left -= if is_admitted { TOKEN } else { 0 };
         Ok(())
     }
@@ -98,7 +119,8 @@ mod tests {
     use super::*;
 
     fn count_taken(budget: &mut RequestBudget, sender: &Sender, is_admitted: bool, at_ms: u64, count: usize) -> usize {
-        (0..count).filter(|_| budget.try_take(sender.clone(), is_admitted, 10, SECOND_MS + at_ms).is_ok()).count()
+        let claim = if is_admitted { Claim::FirstCome } else { Claim::OwnBudget };
+        (0..count).filter(|_| budget.try_take(sender.clone(), claim, 10, SECOND_MS + at_ms).is_ok()).count()
     }
 
     #[test]
@@ -107,6 +129,22 @@ mod tests {
         let sent = [(0, 20), (50, 20), (150, 20), (1_150, 5), (60_000, 50)];
         let taken = sent.map(|(at_ms, count)| count_taken(&mut budget, &Sender::Anonymous, true, at_ms, count));
         assert_eq!(taken, [10, 0, 1, 5, 10]);
+    }
+
+    #[test]
+    fn flood_gets_only_what_other_senders_leave_of_a_shared_budget() {
+        let (mut budget, mut taken) = (RequestBudget::default(), BTreeMap::<&str, u32>::new());
+        for ms in 0..20_000 {
+            for (name, _) in
+                [("flood", 1), ("ann", 50), ("bob", 5_000)].into_iter().filter(|(_, gap)| ms % gap == gap - 1)
+            {
+                let sender = Sender::User { home: None, name: name.into() };
+                *taken.entry(name).or_default() +=
+                    u32::from(budget.try_take(sender, Claim::FairShare, 100, SECOND_MS + ms).is_ok());
+            }
+        }
+        assert_eq!((taken["ann"], taken["bob"]), (400, 4));
+        assert!((1_500..=1_700).contains(&taken["flood"]), "{taken:?}");
     }
 
     #[test]

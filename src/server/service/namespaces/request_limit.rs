@@ -2,10 +2,10 @@
 //!
 //! Invariant: only requests that pass the checks of credentials and rights use up the namespace's budget. Each sender also
 //! has a budget of the same size for all its requests, which bounds the refused ones. Each kind of request
-//! that leases depend on has budgets of its own, so that no other kind can crowd it out. It must not know any protocol.
+//! that leases depend on has budgets of its own, so that no other kind can crowd it out, and senders share those fairly. It must not know any protocol.
 
 use super::member_usage::NamespaceShare;
-use super::request_budget::{Exhausted, RequestBudget, SECOND_MS, Sender};
+use super::request_budget::{Claim, Exhausted, RequestBudget, SECOND_MS, Sender};
 use crate::model::{NamespaceId, Rejection, to_millis};
 use crate::service::{NamespaceTable, Priority};
 use parking_lot::Mutex;
@@ -27,7 +27,9 @@ fn choose_budget(priority: Priority, leases: u64) -> (Priority, u64) {
     match priority {
         Priority::Bulk | Priority::Ordinary | Priority::Upkeep => (Priority::Bulk, 0),
         _ if leases == 0 => (priority, 0),
-        Priority::Essential | Priority::Login => (priority, RESERVE_MIN),
+        Priority::Essential => (priority, RESERVE_MIN),
+        // After a failover, every holder may log in again.
+        Priority::Login => (priority, RESERVE_MIN + leases),
         Priority::Write | Priority::Renewal => (priority, RESERVE_MIN + RENEWALS_PER_LEASE * leases),
     }
 }
@@ -40,6 +42,11 @@ impl CountedRequest {
     /// Gives that part back. Call it if the request turns out to lack a right.
     pub(crate) fn refund(self) {
         self.0.inspect(|(share, budget)| share.requests.lock().entry(*budget).or_default().refund());
+    }
+
+    /// Whether the request was counted as a renewal. One of a missing lease is its sender's doing, so refund that too.
+    pub(crate) fn is_renewal(&self) -> bool {
+        matches!(self.0, Some((_, Priority::Renewal)))
     }
 }
 
@@ -59,14 +66,15 @@ impl NamespaceTable<'_> {
         let (share, name) = (&self.core.namespace.share, &self.core.namespace.name);
         let (budget, reserve) = choose_budget(admitted_as.unwrap_or(Priority::Bulk), view.stats().leases);
         let (limit, now_ms) = (limit.saturating_add(reserve), self.read_bucket_clock());
-        let taken =
-            share.requests.lock().entry(budget).or_default().try_take(sender(), admitted_as.is_some(), limit, now_ms);
+        let claim = match admitted_as {
+            None => Claim::OwnBudget,
+            Some(_) if reserve > 0 => Claim::FairShare,
+            Some(_) => Claim::FirstCome,
+        };
+        let taken = share.requests.lock().entry(budget).or_default().try_take(sender(), claim, limit, now_ms);
         let problem = match taken {
             Ok(()) => return Ok(CountedRequest(admitted_as.map(|_| (Arc::clone(share), budget)))),
             Err(_) if reserve > 0 => {
-                if matches!(budget, Priority::Login | Priority::Renewal) {
-                    self.service.delays().record_in_namespace();
-                }
                 format!(
                     "namespace {name} has reached its limit of {limit} requests of this kind per second on this member"
                 )

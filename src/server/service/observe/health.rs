@@ -50,7 +50,7 @@ pub(crate) const LOG_DAMAGED: &str = "log-damaged";
 pub(crate) const AUTOPILOT_BLOCKED: &str = "autopilot-blocked";
 /// This store runs where another cluster expects one of its members.
 pub(crate) const WRONG_CLUSTER: &str = "wrong-cluster";
-/// A member has lately kept renewals waiting, so leases get extra time.
+/// This member has lately been behind with renewals, so leases end later.
 pub(crate) const RENEWALS_DELAYED: &str = "renewals-delayed";
 const NEAR_LIMIT_PERCENT: u64 = 80;
 /// Bounds the series in the metrics.
@@ -371,8 +371,7 @@ impl<'a> Health<'a> {
         if !self.service.autopilot().list_blockers().is_empty() {
             alarms.push(AUTOPILOT_BLOCKED);
         }
-        let namespace = (!self.core.is_default()).then_some(self.core.namespace.id);
-        if replicas.iter().any(|replica| replica.core.parts().lessor.has_delay_alarm(namespace)) {
+        if self.service.delays().has_alarm() {
             alarms.push(RENEWALS_DELAYED);
         }
         let is_stopped = if self.core.is_default() {

@@ -4,17 +4,18 @@ use crate::node::doctor::facts::ClusterFacts;
 use crate::node::doctor::finding::{Finding, Level, format_count};
 use crate::service::RENEWALS_DELAYED;
 
-/// Every member hears of a delay, so the alarm does not say which one has caused it.
 pub(super) fn check_delayed_renewals(examined: &ClusterFacts) -> Vec<Finding> {
-    if !examined.member_reports().any(|(_, own)| own.has_alarm(RENEWALS_DELAYED)) {
-        return Vec::new();
-    }
-    let problem = "renewals of leases were delayed or refused in the last minute. Leases get up to five minutes of \
-                   extra time, so dead holders keep their locks and registrations for longer";
-    let advice = "a member lacks CPU or connections, a namespace is far above its --max-requests, or logins are slow. \
-                  To find the busiest clients, run:";
-    let finding = Finding::new(Level::Soon, RENEWALS_DELAYED, problem.to_owned());
-    vec![finding.with_advice(advice).with_command("tenure top --once")]
+    let report = |(name, _): (&str, _)| {
+        let problem = format!(
+            "{name} was behind with the renewals of leases in the last minute. Leases end later by as much, so dead holders \
+             keep their locks and registrations for longer"
+        );
+        let advice = "it lacks CPU or connections, its link to the leader is slow, or logins are slow. To find the busiest \
+                      clients, run:";
+        let finding = Finding::new(Level::Soon, RENEWALS_DELAYED, problem).with_members([name]);
+        finding.with_advice(advice).with_command("tenure top --once")
+    };
+    examined.member_reports().filter(|(_, own)| own.has_alarm(RENEWALS_DELAYED)).map(report).collect()
 }
 
 pub(super) fn check_mass_expiry(examined: &ClusterFacts) -> Vec<Finding> {

@@ -2,15 +2,15 @@
 //!
 //! The state machine knows which leases exist. Their remaining time is known only here, by the leader's monotonic
 //! clock. Invariants: a new leader gives every lease its whole TTL, or the remainder in its checkpoint, never what a
-//! former leader counted, and so does a leader after an outage, which includes any member delaying renewals;
-//! lease changes arrive through `apply_changes` in log order, before any client is answered, also those
+//! former leader counted, and so does a leader after an outage; a lease is due only once all renewals up to its
+//! deadline have been heard; lease changes arrive through `apply_changes` in log order, before any client is answered, also those
 //! of entries that a snapshot skips; a renewal is stored only here, so the caller must confirm leadership first
 //! (`Leases::keep_alive`). On a follower the lessor sleeps and holds no deadlines.
 
 mod checkpoints;
 mod core;
 mod driver;
-mod extra_time;
+mod lags;
 mod mass_expiry;
 #[cfg(test)]
 mod tests;
@@ -19,7 +19,8 @@ pub use driver::run;
 
 pub(in crate::service) use self::core::Renewal;
 use self::core::{Deadlines, DueLease};
-use self::extra_time::{DelayAccounts, DelayNews, EXTRA_TIME_MAX};
+pub(in crate::service) use self::lags::LAG_MAX;
+use self::lags::Lags;
 use self::mass_expiry::MassExpiries;
 use crate::env::Clock;
 use crate::machine::{LeaseChange, LeaseInfo, Readers, View};
@@ -36,6 +37,8 @@ use tokio::sync::{Notify, watch};
 
 /// The number of leases read from a view at once, so that nothing is blocked for long.
 const CHUNK_LEASES: usize = 1024;
+/// How often the driver looks at overdue leases whose renewals may still be on their way.
+const LAG_POLL_MS: u64 = 100;
 
 #[derive(Default)]
 enum State {
@@ -74,8 +77,8 @@ pub struct Lessor {
     wakes_at_ms: AtomicU64,
     /// A counter that wakes renewals waiting for an expiry or a change of leadership to settle.
     settled: watch::Sender<u64>,
-    /// Followers keep these too, so that a new leader knows of a delay and of what is left of its cap.
-    delays: Mutex<DelayAccounts>,
+    /// Nothing else is locked while this is.
+    lags: Mutex<Lags>,
     mass_expiries: Mutex<MassExpiries>,
     clock: Arc<dyn Clock>,
 }
@@ -98,7 +101,7 @@ impl Lessor {
             wake: Notify::new(),
             wakes_at_ms: AtomicU64::new(u64::MAX),
             settled: watch::Sender::new(0),
-            delays: Mutex::default(),
+            lags: Mutex::default(),
             mass_expiries: Mutex::default(),
             clock,
         }
@@ -133,7 +136,6 @@ impl Lessor {
 
     /// Drops the leases of namespaces that no longer exist.
     pub fn follow(&self, readers: &Readers) {
-        self.delays.lock().retain(|namespace| readers.get(namespace).is_some());
         if let State::Leading { cores, .. } = &mut *self.state.lock() {
             cores.retain(|namespace, _| readers.get(*namespace).is_some());
         }
@@ -164,7 +166,7 @@ impl Lessor {
         })
     }
 
-    /// Returns a lease's remaining time, with what it has yet to get for the member's `outages` and for delays.
+    /// Returns a lease's remaining time, with what it has yet to get for the member's `outages`.
     /// `Known(None)` means that there is no such lease.
     pub(in crate::service) fn remaining_ms(
         &self,
@@ -172,7 +174,7 @@ impl Lessor {
         lease: &LeaseInfo,
         outages: Outages,
     ) -> LessorReply<Option<u64>> {
-        let Outages { last_end, total, .. } = self.delays.lock().add_to(namespace, outages);
+        let Outages { last_end, total, .. } = outages;
         self.with_deadlines(namespace, |core, now| {
             let lost = total.saturating_sub(core.outage_total);
             let extended_ms = core.find_extended_deadline_ms(lease.id, find_logged_ms(lease), last_end, lost);
@@ -181,28 +183,18 @@ impl Lessor {
         })
     }
 
-    /// Records that a member has just kept renewals of these namespaces waiting.
-    pub(in crate::service) fn record_delay(&self, namespaces: &[NamespaceId]) {
-        let (now, mut delays) = (self.clock.monotonic(), self.delays.lock());
-        let news = namespaces.iter().filter_map(|namespace| delays.record(*namespace, now)).max();
-        drop(delays);
-        let (minutes, namespace_count) = (EXTRA_TIME_MAX.as_secs() / 60, namespaces.len());
-        match news.filter(|_| !matches!(*self.state.lock(), State::NotLeader)) {
-            Some(DelayNews::Begun) => tracing::warn!(
-                namespace_count,
-                "a member delays or refuses renewals: leases do not expire meanwhile, for up to {minutes} minutes"
-            ),
-            Some(DelayNews::CapReached) => tracing::warn!(
-                namespace_count,
-                "renewals have been delayed for {minutes} minutes: leases expire again, even those of live holders"
-            ),
-            None => {}
-        }
+    /// Records how far a member is behind with the renewals in these namespaces. `None` stands for all.
+    pub(in crate::service) fn record_lags(&self, lags: &[(Option<NamespaceId>, Duration)]) {
+        self.lags.lock().record(lags, self.clock.monotonic());
     }
 
-    /// Whether renewals were delayed lately in this namespace, or else in any.
-    pub(in crate::service) fn has_delay_alarm(&self, namespace: Option<NamespaceId>) -> bool {
-        self.delays.lock().has_alarm(namespace, self.clock.monotonic())
+    pub(in crate::service) fn has_lag(&self, namespace: NamespaceId) -> bool {
+        let now = self.clock.monotonic();
+        self.find_heard_until(namespace, now) < now
+    }
+
+    fn find_heard_until(&self, namespace: NamespaceId, now: Duration) -> Duration {
+        self.lags.lock().find_heard_until(namespace, now)
     }
 
     /// Returns how many leases have expired together with many others while this member led.
@@ -237,10 +229,9 @@ impl Lessor {
         core
     }
 
-    /// Makes up for the member's `outages`, and for the namespace's delays, since the last call. Only the driver calls
-    /// this.
+    /// Makes up for the member's `outages` since the last call. Only the driver calls this.
     fn extend_after_outage(&self, namespace: NamespaceId, view: &View, outages: Outages) {
-        let Outages { last_end, total, .. } = self.delays.lock().add_to(namespace, outages);
+        let Outages { last_end, total, .. } = outages;
         if let LessorReply::Known(lost) =
             self.with_deadlines(namespace, |core, _| total.saturating_sub(core.outage_total))
             && !lost.is_zero()
@@ -288,7 +279,13 @@ impl Lessor {
         let now = self.clock.monotonic();
         match &mut *self.state.lock() {
             State::Leading { cores, .. } => {
-                let next = cores.values_mut().filter_map(|core| core.next_deadline_ms(now)).min();
+                let find_next = |(id, core): (&NamespaceId, &mut Deadlines)| {
+                    let heard_until = self.find_heard_until(*id, now);
+                    let next = core.next_deadline_ms(heard_until)?;
+                    let is_held_back = next > to_millis(heard_until) && next <= to_millis(now);
+                    Some(if is_held_back { to_millis(now) + LAG_POLL_MS } else { next })
+                };
+                let next = cores.iter_mut().filter_map(find_next).min();
                 self.wakes_at_ms.store(next.unwrap_or(u64::MAX), Ordering::Relaxed);
                 next
             }
@@ -307,8 +304,11 @@ impl Lessor {
     fn list_namespaces_with_due_leases(&self, limit: usize) -> Vec<NamespaceId> {
         let now = self.clock.monotonic();
         let State::Leading { cores, .. } = &mut *self.state.lock() else { return Vec::new() };
-        let is_due = |core: &mut Deadlines| core.next_deadline_ms(now).is_some_and(|next| next <= to_millis(now));
-        cores.iter_mut().filter_map(|(id, core)| is_due(core).then_some(*id)).take(limit).collect()
+        let is_due = |id, core: &mut Deadlines| {
+            let heard_until = self.find_heard_until(id, now);
+            core.next_deadline_ms(heard_until).is_some_and(|next| next <= to_millis(heard_until))
+        };
+        cores.iter_mut().filter_map(|(id, core)| is_due(*id, core).then_some(*id)).take(limit).collect()
     }
 
     pub(in crate::service) fn remove_namespace(&self, namespace: NamespaceId) {
@@ -318,10 +318,10 @@ impl Lessor {
     }
 
     fn take_due(&self, term: u64, namespace: NamespaceId, limit: usize) -> Vec<DueLease> {
-        let now = self.clock.monotonic();
+        let heard_until = self.find_heard_until(namespace, self.clock.monotonic());
         match &mut *self.state.lock() {
             State::Leading { term: leading, cores } if *leading == term => {
-                cores.get_mut(&namespace).map_or_else(Vec::new, |core| core.take_due(now, limit))
+                cores.get_mut(&namespace).map_or_else(Vec::new, |core| core.take_due(heard_until, limit))
             }
             State::Leading { .. } | State::Loading { .. } | State::NotLeader => Vec::new(),
         }

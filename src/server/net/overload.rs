@@ -1,0 +1,58 @@
+//! Tells the member how far its client port is behind. It must not know what the member makes of that.
+
+use parking_lot::Mutex;
+use std::time::Duration;
+use tokio::sync::Notify;
+
+#[derive(Debug, Default)]
+pub(crate) struct Overload {
+    backlog: Mutex<Backlog>,
+    changed: Notify,
+}
+
+/// What has held up requests, whoever has sent them.
+#[derive(Debug, Default)]
+pub(crate) struct Backlog {
+    pub(crate) longest_wait: Duration,
+    /// Whether the port was so full that it turned away even a renewal.
+    pub(crate) has_refused: bool,
+}
+
+impl Overload {
+    pub(super) fn record_wait(&self, waited: Duration) {
+        let mut backlog = self.backlog.lock();
+        backlog.longest_wait = backlog.longest_wait.max(waited);
+        self.changed.notify_one();
+    }
+
+    pub(super) fn record_refusal(&self) {
+        self.backlog.lock().has_refused = true;
+        self.changed.notify_one();
+    }
+
+    /// Runs `work`. After each `interval` that it takes, records the wait that `measure` returns.
+    pub(super) async fn record_while<T>(
+        &self,
+        work: impl Future<Output = T>,
+        interval: Duration,
+        measure: impl Fn() -> Duration,
+    ) -> T {
+        tokio::pin!(work);
+        loop {
+            match tokio::time::timeout(interval, &mut work).await {
+                Ok(output) => return output,
+                Err(_) => self.record_wait(measure()),
+            }
+        }
+    }
+
+    /// Waits until there may be something to take.
+    pub(crate) async fn changed(&self) {
+        self.changed.notified().await;
+    }
+
+    /// Returns what was recorded since the last call.
+    pub(crate) fn take_backlog(&self) -> Backlog {
+        std::mem::take(&mut self.backlog.lock())
+    }
+}
