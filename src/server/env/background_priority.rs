@@ -102,7 +102,8 @@ mod tests {
     fn only_low_priority_threads_yield() {
         let next = || NEXT.with(Cell::get);
         yield_if_background();
-        assert_eq!(next(), None);
+        // Under `nice`, the test's own thread has a low priority too.
+        assert_eq!(next().is_some(), is_background());
         let low = move || {
             lower_priority();
             let before = next();
