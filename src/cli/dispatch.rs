@@ -12,6 +12,7 @@ use crate::output::{errors, hints};
 use crate::runtime::block_on;
 use crate::session::precedence;
 use crate::session::{Session, print_warning};
+use crate::telemetry::stderr;
 use crate::{args, bench, commands, completion, exit, init, server_flags, temp_dir, warden};
 use clap::FromArgMatches as _;
 use std::process::ExitCode;
@@ -19,6 +20,7 @@ use std::process::ExitCode;
 /// Parses the process's arguments, runs the command and returns its exit code.
 #[must_use]
 pub fn run() -> ExitCode {
+    let _flush = stderr::FlushGuard;
     if let Some(arguments) = warden::arguments_if_warden() {
         return warden::run(&arguments);
     }
@@ -40,6 +42,10 @@ pub fn run() -> ExitCode {
         Ok(parsed) => parsed,
         Err(error) => return ExitCode::from(args::print_parse_error(error, &arguments)),
     };
+    // `serve` starts the queue itself, because it has to set up the allocator before there is a second thread.
+    if cli.command.is_long_running() && !matches!(cli.command, Command::Serve(_)) {
+        stderr::start_queue();
+    }
     let reporter = errors::Reporter::new(cli.global.output, cli.global.color);
     if let Err(error) = args::refuse_ineffective_options(&definition, &matches, print_warning) {
         return reporter.print_error(&error);

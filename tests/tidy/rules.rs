@@ -131,6 +131,7 @@ const LIBRARY_LOCATIONS: &[(&str, &[&str])] = &[
     ("jiff", &["src/server/env/", "src/cli/"]),
     ("ulid", &["src/server/env/", "src/server/api/"]),
     ("prometheus_client", &["src/server/telemetry/", "src/server/api/mod.rs", "src/server/api/ops"]),
+    ("tracing_appender", &["src/server/telemetry/stderr.rs"]),
     ("tracing_subscriber", &["src/server/telemetry/"]),
     ("postcard", &["src/server/model/codec.rs"]),
     ("quick_cache", &["src/server/machine/", "src/server/service/auth/policy.rs", "src/server/service/rules/cache.rs"]),

@@ -299,6 +299,30 @@ impl Command {
             _ => true,
         }
     }
+
+    /// Whether the command serves, renews, follows changes or supervises a child. Such a command drops its notes rather
+    /// than wait for standard error.
+    pub(crate) fn is_long_running(&self) -> bool {
+        let is_supervising = |delivery: &Delivery| {
+            delivery.to.is_some() && (!delivery.once || delivery.check.is_some() || !delivery.command.is_empty())
+        };
+        match self {
+            Self::Serve(_)
+            | Self::Dev(_)
+            | Self::Watch(_)
+            | Self::Run(_)
+            | Self::Register(_)
+            | Self::Dns(_)
+            | Self::Lease(LeaseCommand::Hold(_)) => true,
+            Self::Lock(lock) => lock.command.is_none(),
+            Self::Sem(sem) => sem.command.is_none(),
+            Self::Elect(elect) => elect.command.is_none() && !elect.leader,
+            Self::Render(render) => is_supervising(&render.delivery),
+            Self::Discover(discover) => discover.watch || is_supervising(&discover.delivery),
+            Self::Import(import) => import.from_etcd.is_some(),
+            _ => false,
+        }
+    }
 }
 
 #[derive(Debug, Args)]

@@ -4,6 +4,7 @@ use crate::allocator;
 use crate::exit::CliError;
 use crate::node::config::Settings;
 use crate::server_flags::ServerFlags;
+use crate::telemetry::stderr;
 use rustix::process::getppid;
 
 pub(crate) fn run(flags: ServerFlags) -> Result<(), CliError> {
@@ -11,6 +12,7 @@ pub(crate) fn run(flags: ServerFlags) -> Result<(), CliError> {
         exit_with_parent(parent)?;
     }
     allocator::prepare_for_member()?;
+    stderr::start_queue();
     let read_settings = move || Settings::from_config(&flags.clone().into_config()?);
     crate::node::run(read_settings()?, Box::new(read_settings)).map_err(|error| CliError::other(error.to_string()))
 }

@@ -4,9 +4,9 @@ use super::{Colour, Mode, escape_json_controls, escape_multiline, should_colour_
 use crate::client::{self, Applied};
 use crate::exit::{CliError, OUTCOME_UNKNOWN};
 use crate::session::destination::qualify_commands;
+use crate::telemetry::stderr::{self, Priority};
 use owo_colors::OwoColorize as _;
 use serde_json::json;
-use std::io::Write as _;
 use std::process::ExitCode;
 
 #[derive(Debug)]
@@ -27,8 +27,7 @@ impl Reporter {
             } else {
                 self.format_error(error)
             };
-            // With stderr gone, the exit code is the only report left.
-            std::io::stderr().write_all(text.as_bytes()).ok();
+            stderr::write(text.as_bytes(), Priority::Urgent);
         }
         ExitCode::from(error.exit_code())
     }

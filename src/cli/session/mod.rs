@@ -15,9 +15,9 @@ use crate::client::{
 };
 use crate::env::parse_duration;
 use crate::net::tls::ClientFiles;
+use crate::telemetry::stderr::{self, Priority};
 use destination::{Destination, make_absolute, qualify_commands};
 use serde::de::DeserializeOwned;
-use std::io::Write as _;
 use std::path::PathBuf;
 use std::time::Duration;
 use tenure_dial::internal::Backoff;
@@ -216,7 +216,7 @@ impl Session {
 
 /// Prints a line on stderr, ignoring write errors. Commands that it suggests get this cluster and namespace.
 pub(crate) fn print_note(text: &str) {
-    writeln!(std::io::stderr(), "{}", escape_multiline(&qualify_commands(text))).ok();
+    stderr::write(format!("{}\n", escape_multiline(&qualify_commands(text))).as_bytes(), Priority::Normal);
 }
 
 pub(crate) fn print_warning(text: &str) {

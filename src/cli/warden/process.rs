@@ -11,8 +11,8 @@ use super::tracker::Tracker;
 use super::tree;
 use crate::env::host_time;
 use crate::exit::{CliError, USAGE};
-use crate::session::print_note;
 use crate::signals::Signals;
+use crate::telemetry::stderr;
 use rustix::io::{FdFlags, fcntl_setfd};
 use rustix::net::{RecvAncillaryBuffer, RecvAncillaryMessage, RecvFlags, recvmsg};
 use rustix::process::{
@@ -90,6 +90,12 @@ async fn run_warden(arguments: &[OsString]) -> std::io::Result<()> {
     while wrapper.revocation.is_some() && wrapper.receive_order().await.is_some() {}
     wrapper.revoke_lease().await;
     Ok(())
+}
+
+/// Prints a note without blocking. Few wardens ever print one, so the queue and its thread start only here.
+pub(super) fn print_note(text: &str) {
+    stderr::start_queue();
+    crate::session::print_note(text);
 }
 
 fn start_command(command: &mut Command, leads_group: bool) -> std::io::Result<Pid> {

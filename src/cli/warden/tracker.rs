@@ -4,8 +4,8 @@
 //! the descendants that `ps` has shown, and the warden refreshes it before sending any signal. A process that is
 //! orphaned before it was seen is found only if the command has its own process group and the process is still in it.
 
+use super::process::print_note;
 use crate::env::host_time;
-use crate::session::print_note;
 use rustix::io::Errno;
 use rustix::process::{Pid, Signal, getpid, kill_process, test_kill_process_group};
 use std::cell::{Cell, RefCell};

@@ -2,8 +2,8 @@
 //! from the log and the snapshots, and fails if they are damaged.
 
 use crate::model::Fault;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use crate::telemetry::stderr;
+use std::sync::{Arc, Once};
 
 /// BSD's EX_IOERR, so that a supervisor's log shows why the process exited.
 const EXIT_CODE: i32 = 74;
@@ -13,12 +13,13 @@ pub(super) type FaultHandler = Arc<dyn Fn(&Fault) + Send + Sync>;
 /// Returns the fault handler for all storage components. The first call ends the process.
 #[must_use]
 pub(super) fn build_fault_handler() -> FaultHandler {
-    let called = Arc::new(AtomicBool::new(false));
+    let report = Once::new();
     Arc::new(move |fault| {
-        // Log only the first fault. The process is already exiting after that.
-        if !called.swap(true, Ordering::SeqCst) {
+        // Only the first fault is logged. Later ones wait here, so that they do not exit before it is written.
+        report.call_once(|| {
             tracing::error!(%fault, "storage fault: exiting");
-        }
+            stderr::flush();
+        });
         exit_process();
     })
 }

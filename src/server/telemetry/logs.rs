@@ -3,16 +3,19 @@
 //! error = someone must act; warn = may heal; info = the node's state changed; debug = per request;
 //! trace = per message. Values, tokens and passwords are never logged, keys at debug only.
 
+use super::stderr::{self, Priority};
 use crate::env::TaskSet;
 use parking_lot::Mutex;
 use std::fmt;
-use std::io::IsTerminal;
+use std::io::{self, IsTerminal};
 use std::sync::Arc;
 use std::time::Duration;
 use thiserror::Error;
 use tracing_subscriber::field::RecordFields;
 use tracing_subscriber::filter::{LevelFilter, Targets};
 use tracing_subscriber::fmt::format::{DefaultFields, FormatFields, Writer};
+use tracing_subscriber::fmt::time::{FormatTime as _, SystemTime};
+use tracing_subscriber::fmt::writer::MakeWriterExt as _;
 use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::{SubscriberInitExt, TryInitError};
 use tracing_subscriber::{Layer, Registry, reload};
@@ -132,7 +135,7 @@ impl LogFormat {
     #[must_use]
     pub(crate) fn is_json(self) -> bool {
         match self {
-            Self::Auto => !std::io::stderr().is_terminal(),
+            Self::Auto => !io::stderr().is_terminal(),
             Self::Text => false,
             Self::Json => true,
         }
@@ -164,15 +167,51 @@ fn escape_controls(text: &str) -> String {
     escaped
 }
 
+/// The formatter writes each log entry in one call.
+struct EntryWriter(Priority);
+
+impl io::Write for EntryWriter {
+    fn write(&mut self, entry: &[u8]) -> io::Result<usize> {
+        stderr::write(entry, self.0);
+        Ok(entry.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+const GAP_MESSAGE: &str = "dropped log lines, because standard error was blocked or failed";
+
+fn format_text_gap(lines: u64) -> String {
+    format!("{}  WARN {}: {GAP_MESSAGE} dropped_lines={lines}\n", format_log_time(), module_path!())
+}
+
+fn format_json_gap(lines: u64) -> String {
+    let (time, target) = (format_log_time(), module_path!());
+    let entry = serde_json::json!({
+        "timestamp": time, "level": "WARN", "message": GAP_MESSAGE, "dropped_lines": lines, "target": target,
+    });
+    format!("{entry}\n")
+}
+
+fn format_log_time() -> String {
+    let mut time = String::new();
+    SystemTime.format_time(&mut Writer::new(&mut time)).ok();
+    time
+}
+
 /// Installs the process's only subscriber.
 pub fn install(format: LogFormat, level: &str) -> Result<LogControl, LogError> {
     let level = LevelSpec::parse(level)?;
     let (filter, handle) = reload::Layer::new(level.build_filter());
-    let lines = tracing_subscriber::fmt::layer().with_writer(std::io::stderr);
+    let errors = (|| EntryWriter(Priority::Urgent)).with_max_level(tracing::Level::ERROR);
+    let lines = tracing_subscriber::fmt::layer().with_writer(errors.or_else(|| EntryWriter(Priority::Normal)));
+    stderr::set_gap_format(if format.is_json() { format_json_gap } else { format_text_gap });
     let lines = if format.is_json() {
         lines.json().flatten_event(true).with_current_span(false).boxed()
     } else {
-        lines.fmt_fields(EscapedFields).with_ansi(std::io::stderr().is_terminal()).boxed()
+        lines.fmt_fields(EscapedFields).with_ansi(io::stderr().is_terminal()).boxed()
     };
     tracing_subscriber::registry().with(filter).with(lines).try_init()?;
     Ok(LogControl::new(Some(handle), level))

@@ -18,6 +18,7 @@ pub mod peers;
 pub mod process;
 pub(crate) mod recent;
 mod sampled;
+pub mod stderr;
 pub(crate) mod totals;
 pub mod watch;
 

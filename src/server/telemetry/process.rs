@@ -1,10 +1,9 @@
 //! Process metrics (memory, CPU time, file descriptors) under the standard Prometheus names. They are read from `/proc`
-//! at each scrape, and are absent on systems without it.
+//! at each scrape, and are absent on systems without it. The count of dropped log lines also belongs to the process.
 
-use super::sampled::encode_gauge;
+use super::sampled::{encode_counter, encode_gauge};
 use prometheus_client::collector::Collector;
-use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric};
-use prometheus_client::metrics::counter::ConstCounter;
+use prometheus_client::encoding::DescriptorEncoder;
 use prometheus_client::registry::Registry;
 use std::fs;
 use std::time::Duration;
@@ -30,6 +29,8 @@ struct Usage {
 
 impl Collector for ProcessCollector {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> Result<(), std::fmt::Error> {
+        let help = "Log lines that were dropped because standard error was blocked or failed";
+        encode_counter(&mut encoder, "tenure_log_dropped_lines", help, super::stderr::count_dropped_lines())?;
         if let Some(usage) = read_usage() {
             encode_counter(&mut encoder, "process_cpu_seconds", "User and system time spent", usage.cpu_seconds)?;
             encode_gauge(&mut encoder, "process_resident_memory_bytes", "Resident memory", usage.resident_bytes)?;
@@ -46,16 +47,6 @@ impl Collector for ProcessCollector {
         }
         Ok(())
     }
-}
-
-fn encode_counter(
-    encoder: &mut DescriptorEncoder<'_>,
-    name: &str,
-    help: &str,
-    value: f64,
-) -> Result<(), std::fmt::Error> {
-    let metric = ConstCounter::new(value);
-    metric.encode(encoder.encode_descriptor(name, help, None, metric.metric_type())?)
 }
 
 fn read_usage() -> Option<Usage> {

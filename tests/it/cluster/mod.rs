@@ -295,7 +295,8 @@ async fn check_survivor_without_quorum(behind: usize) {
         status["missing"] == json!(killed)
     })
     .await;
-    assert!(cluster.log(left).contains(&format!("\"missing\":\"{}\"", killed.join(", "))), "{}", cluster.log(left));
+    let missing = format!("\"missing\":\"{}\"", killed.join(", "));
+    eventually("the log names them", TIMEOUT, async || cluster.log(left).contains(&missing)).await;
     let refused = client.request("PUT", "/v1/kv/lost?timeout=1s", "v").await;
     assert_eq!(refused.status(), StatusCode::SERVICE_UNAVAILABLE);
     let problem: Value = refused.json().await.unwrap();
@@ -437,7 +438,7 @@ async fn peer_port_rejects_clients_garbage_and_foreign_members() {
     let answer = http.get(format!("{}/v1/kv/a", cluster.peer_url(0))).send().await.unwrap();
     assert_eq!(answer.status(), StatusCode::MISDIRECTED_REQUEST);
     assert!(answer.text().await.unwrap().contains("--listen-client"));
-    assert!(cluster.log(0).contains("peer port"), "one line says what to correct");
+    eventually("a line says what to correct", TIMEOUT, async || cluster.log(0).contains("peer port")).await;
     // Garbage, or a frame that declares an oversized length, closes only its own connection.
     for bytes in [&b"\x00\x01\x02garbage\r\n\r\n"[..], b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\xff\xff\xff\xff\xff\xff"] {
         cluster.send_raw_to_peer_port(0, bytes).await;

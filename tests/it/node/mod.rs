@@ -1,5 +1,6 @@
 //! A member as a process on a machine: its signals, its files, its supervisor, and the files in `deploy/`.
 
+mod blocked_log;
 mod deploy;
 mod etcd_flags;
 mod large_history;

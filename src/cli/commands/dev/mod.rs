@@ -14,6 +14,7 @@ use crate::exit::CliError;
 use crate::output::Printer;
 use crate::session::print_note;
 use crate::telemetry::build::{INSTALL_COMMAND, IS_OPTIMISED};
+use crate::telemetry::stderr;
 use links::PeerProxy;
 use members::Members;
 use parking_lot::Mutex;
@@ -98,6 +99,7 @@ fn stop_members_on_signal(members: &Arc<Mutex<Members>>, tasks: &TaskSet) -> Res
             _ = terminate.recv() => {}
         }
         members.lock().stop_all();
+        stderr::flush();
         std::process::exit(0);
     });
     Ok(())

@@ -7,9 +7,9 @@ use crate::raft::Consensus;
 use crate::service::Service;
 use crate::service::auth::{AuthMode, OpenAccess};
 use crate::telemetry::build::{INSTALL_COMMAND, IS_OPTIMISED};
+use crate::telemetry::stderr::{self, Priority};
 use serde_json::json;
 
-#[expect(clippy::print_stderr, reason = "the one greeting of a server started by a person")]
 pub(in crate::node) fn print_banner(
     config: &Settings,
     listener: &Listener,
@@ -87,5 +87,5 @@ pub(in crate::node) fn print_banner(
             config.data_dir.display(),
         )
     };
-    eprintln!("{greeting}");
+    stderr::write(format!("{greeting}\n").as_bytes(), Priority::Normal);
 }

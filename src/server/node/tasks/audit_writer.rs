@@ -65,8 +65,8 @@ pub(in crate::node) async fn run(audit: Audit, mut output: AuditWriter, reopen: 
     }
     output.lines.extend(audit.take_buffered_lines());
     let lines = output.lines[output.bytes_written..].iter().filter(|byte| **byte == b'\n').count() as u64;
-    // Blocking is fine here: the write is short, and shutdown has to wait for it anyway.
-    if let (_, Err(error)) = output.write() {
+    // If this write blocked a worker, the timer that limits the shutdown might never fire.
+    if let Some((_, Err(error))) = tasks.run_blocking(move || output.write()).await {
         tracing::error!(%error, lines, "the last lines of the audit log could not be written");
         audit.count_lost_lines(lines);
     }

@@ -15,6 +15,7 @@ use serde_json::{Value, json};
 use std::cell::Cell;
 use std::time::Duration;
 use tenure_client::internal::lease::{HoldEvent, HoldPlan, LEASES, Lease, Renewed, grant_request, revoke_best_effort};
+use tokio::io::{AsyncWriteExt as _, Stdout};
 use tokio::sync::mpsc;
 
 /// A member sends a heartbeat if this long passes without a renewal.
@@ -222,14 +223,17 @@ async fn hold_lease(session: &mut Session, args: &LeaseHold) -> Result<(), CliEr
     let _revoker = start_revoker(&client, plan, None);
     let (ttl, (sender, mut events)) = (Duration::from_millis(lease.ttl_ms), mpsc::channel(QUEUED_EVENTS_MAX));
     let shows_heartbeats = mode == Mode::Ndjson && args.every.unwrap_or(ttl / 3) >= HEARTBEAT_INTERVAL;
+    let (mut stdout, renewal) = (tokio::io::stdout(), format_renewal(session, id, &lease));
     let print_until_denied = async {
         let outage = OutageNotes::new(id);
-        print_renewal(session, mode, id, &lease)?;
+        print_hold_line(&mut stdout, &renewal).await?;
         while let Some(event) = events.recv().await {
             match &event {
                 HoldEvent::Failed(error) if error.kind() == Kind::Denied && !client.should_retry(error) => break,
-                HoldEvent::Renewed { .. } => print_renewal(session, mode, id, &lease)?,
-                HoldEvent::Heartbeat if shows_heartbeats => print_hold_line(session, r#"{"type":"heartbeat"}"#)?,
+                HoldEvent::Renewed { .. } => print_hold_line(&mut stdout, &renewal).await?,
+                HoldEvent::Heartbeat if shows_heartbeats => {
+                    print_hold_line(&mut stdout, r#"{"type":"heartbeat"}"#).await?
+                }
                 HoldEvent::Failed(_) | HoldEvent::Heartbeat => {}
             }
             outage.report(&event);
@@ -248,7 +252,7 @@ async fn hold_lease(session: &mut Session, args: &LeaseHold) -> Result<(), CliEr
     }
     let (code, why, exit_code) = end?;
     if mode == Mode::Ndjson {
-        print_hold_line(session, &format!(r#"{{"type":"ended","code":"{code}"}}"#))?;
+        print_hold_line(&mut stdout, &format!(r#"{{"type":"ended","code":"{code}"}}"#)).await?;
     }
     Err(CliError::new(exit_code, format!("lease {id} is no longer held: {why}")))
 }
@@ -258,23 +262,22 @@ fn start_revoker(client: &Client, plan: HoldPlan<'_>, command: Option<&WrappedCo
 }
 
 /// `id` is spelled as the user typed it.
-fn print_renewal(session: &mut Session, mode: Mode, id: &str, lease: &Renewed) -> Result<(), CliError> {
-    let ttl_ms = lease.ttl_ms;
-    if mode == Mode::Ndjson {
-        let line = format!(r#"{{"type":"renewed","id":{},"ttl_ms":{ttl_ms}}}"#, json!(lease.id));
-        return print_hold_line(session, &line);
+fn format_renewal(session: &Session, id: &str, lease: &Renewed) -> String {
+    let (id, ttl_ms) = (escape_bytes(id.as_bytes()), lease.ttl_ms);
+    match session.mode {
+        Mode::Ndjson => format!(r#"{{"type":"renewed","id":{},"ttl_ms":{ttl_ms}}}"#, json!(lease.id)),
+        _ if session.out.is_terminal() => format!("holding lease {id}, renewed for {}", format_duration_ms(ttl_ms)),
+        _ => format!("renewed {id}, {} left", format_millis(ttl_ms)),
     }
-    session.out.print_line(if session.out.is_terminal() {
-        format!("holding lease {id}, renewed for {}", format_duration_ms(ttl_ms))
-    } else {
-        format!("renewed {id}, {} left", format_millis(ttl_ms))
-    })?;
-    session.out.flush()
 }
 
-fn print_hold_line(session: &mut Session, json: &str) -> Result<(), CliError> {
-    session.out.print_raw_json_line(json.as_bytes())?;
-    session.out.flush()
+/// Unlike `Printer`, this lets the renewals go on while nobody reads the output.
+async fn print_hold_line(stdout: &mut Stdout, line: &str) -> Result<(), CliError> {
+    let written = async {
+        stdout.write_all(format!("{line}\n").as_bytes()).await?;
+        stdout.flush().await
+    };
+    written.await.map_err(|error| CliError::from_stdout_error(&error))
 }
 
 /// Says on stderr when the renewals of a lease begin to fail, and when they work again.
