@@ -1,4 +1,4 @@
-//! Tracks a connection's activity without a clock read or a timer per request.
+//! Tracks a connection's activity without a timer per request.
 //!
 //! hyper's own header timeout also runs while a keep-alive connection is idle, and costs a timer for each request. Here
 //! the socket records activity in flags. The connection's task checks them once per tick, and starts a short timer only
@@ -7,10 +7,11 @@
 use super::authority::AuthorityRewriter;
 use super::counters::{Counters, Load};
 use super::drain::Drain;
+use super::half_close::{HalfClose, RequestBody};
 use super::ping::{ClientProbe, PingWriter, Pings, StreamEnd};
 use super::upgrade::Takeover;
 use hyper::StatusCode;
-use hyper::body::{Body, Frame, SizeHint};
+use hyper::body::{Body, Frame, Incoming, SizeHint};
 use std::io;
 use std::net::IpAddr;
 use std::pin::Pin;
@@ -77,6 +78,7 @@ pub(super) struct Activity {
     /// The first byte looked like a TLS handshake, on a port without TLS.
     saw_tls_handshake: AtomicBool,
     pings: Arc<Pings>,
+    half_close: Arc<HalfClose>,
     /// The work that takes over the connection after an upgrade.
     pub(super) takeover: Takeover,
     /// Cuts the connection.
@@ -162,6 +164,11 @@ impl Activity {
     pub(super) fn attach_probe(&self, probe: &ClientProbe) {
         self.pings.set_http2(!self.is_http1());
         probe.attach_to(&self.pings);
+    }
+
+    pub(super) fn wrap_request_body(&self, body: Incoming) -> RequestBody {
+        self.half_close.forbid();
+        RequestBody::new(body, self.is_http1().then(|| Arc::clone(&self.half_close)))
     }
 
     /// Counts a request as in flight until the guard is dropped.
@@ -281,6 +288,7 @@ impl<S> Socket<S> {
         }
         self.activity.io_count.fetch_add(1, Relaxed);
         self.activity.pings.record_read();
+        self.activity.half_close.record_read();
         if self.activity.is_idle() {
             self.activity.mark_used();
             self.activity.is_reading_head.store(true, Relaxed);
@@ -331,6 +339,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for Socket<S> {
         let result = Pin::new(&mut self.inner).poll_read(cx, buf);
         match &result {
             Poll::Ready(Ok(())) if buf.filled().len() > before || buf.remaining() == 0 => {}
+            Poll::Ready(Ok(())) if self.activity.half_close.should_withhold_end(cx) => return Poll::Pending,
             Poll::Ready(Ok(())) => self.activity.pings.record_end(StreamEnd::ClosedByClient),
             Poll::Ready(Err(error)) => self.activity.pings.record_end(StreamEnd::from_error(error)),
             Poll::Pending => {}
@@ -382,7 +391,12 @@ impl<S: AsyncRead + AsyncWrite + SetAckTimeout + Unpin> AsyncWrite for Socket<S>
             ping.start_if_due(&activity.pings, cx);
         }
         ready!(self.poll_finish_ping(cx))?;
-        Pin::new(&mut self.inner).poll_flush(cx)
+        ready!(Pin::new(&mut self.inner).poll_flush(cx))?;
+        // Only now is the whole response written. An earlier end of input would make hyper drop the rest.
+        if self.activity.is_idle() {
+            self.activity.half_close.forbid();
+        }
+        Poll::Ready(Ok(()))
     }
 
     /// Closes the connection for writing, then drains it so that an HTTP/1 client receives its last response. A

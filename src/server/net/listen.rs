@@ -5,6 +5,7 @@ use super::connection::{
 };
 use super::connection_slots::{Slot, Slots};
 use super::counters::{Load, PortShare};
+use super::half_close::RequestBody;
 use super::handshake::{Encrypted, Unprotected, negotiate_tls};
 use super::handshake_queue::HandshakeQueue;
 use super::hangup::Hangup;
@@ -195,7 +196,7 @@ impl Listener {
         drain: Duration,
     ) -> bool
     where
-        H: Fn(Request<Incoming>) -> F + Clone + Send + Sync + 'static,
+        H: Fn(Request<RequestBody>) -> F + Clone + Send + Sync + 'static,
         F: Future<Output = Response<B>> + Send + 'static,
         B: Body<Data = hyper::body::Bytes> + Unpin + Send + 'static,
         B::Error: Into<Box<dyn Error + Send + Sync>>,
@@ -370,7 +371,7 @@ async fn serve_connection<H, F, B>(
     handler: H,
     shared: Arc<Shared>,
 ) where
-    H: Fn(Request<Incoming>) -> F + Clone + Send + Sync + 'static,
+    H: Fn(Request<RequestBody>) -> F + Clone + Send + Sync + 'static,
     F: Future<Output = Response<B>> + Send + 'static,
     B: Body<Data = hyper::body::Bytes> + Unpin + Send + 'static,
     B::Error: Into<Box<dyn Error + Send + Sync>>,
@@ -427,7 +428,7 @@ async fn serve_connection<H, F, B>(
             request.extensions_mut().insert(OverCapacity);
             place.warn_over_limit(client.0);
         }
-        let answer = handler(request);
+        let answer = handler(request.map(|body| activity.wrap_request_body(body)));
         let activity = Arc::clone(activity);
         async move {
             let mut answer = answer.await;

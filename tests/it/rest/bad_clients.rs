@@ -1,23 +1,70 @@
 //! Malicious or broken clients are refused without affecting other clients.
 
 use crate::support::start_server;
+use std::io::{Read, Write};
+use std::net::{Shutdown, TcpStream};
 use std::time::Duration;
 
 const PUT_HEAD: &str = "PUT /v1/kv/hostile HTTP/1.1\r\nHost: localhost\r\n";
 
 #[test]
-fn stalled_member_drops_requests_whose_clients_have_gone() {
+fn stalled_member_drops_claims_whose_clients_have_gone() {
     let node = start_server();
     for round in 0..40 {
         node.pause();
         for number in 0..3 {
-            let request = format!("PUT /v1/kv/late/{round}/{number} HTTP/1.1\r\nHost: localhost\r\n\r\n");
+            let request = format!("PUT /v1/locks/late-{round}/claims/c-{number} HTTP/1.1\r\nHost: localhost\r\n\r\n");
             assert!(node.connect().send(request.as_bytes()));
         }
         node.resume();
         assert!(node.put_raw("/v1/kv/marker", b"").status < 300);
     }
+    assert_eq!(node.get_raw("/v1/locks").json()["items"], serde_json::json!([]));
+}
+
+#[test]
+fn member_that_was_paused_drops_writes_whose_clients_have_gone() {
+    let node = start_server();
+    node.pause();
+    for number in 0..20 {
+        let request = format!("PUT /v1/kv/late/{number} HTTP/1.1\r\nHost: localhost\r\n\r\n");
+        assert!(node.connect().send(request.as_bytes()));
+    }
+    std::thread::sleep(Duration::from_secs(2));
+    node.resume();
+    assert!(node.put_raw("/v1/kv/marker", b"").status < 300);
     assert_eq!(node.get_raw("/v1/kv?prefix=late/").json()["items"], serde_json::json!([]));
+}
+
+#[test]
+fn client_that_half_closes_is_answered_unless_its_request_waits() {
+    let node = start_server();
+    // Returns all that arrives until the member closes the connection.
+    let send = |request: &str| {
+        let mut client = TcpStream::connect(node.url().trim_start_matches("http://")).unwrap();
+        client.set_read_timeout(Some(Duration::from_secs(8))).unwrap();
+        client.write_all(request.as_bytes()).unwrap();
+        client.shutdown(Shutdown::Write).unwrap();
+        let mut answer = String::new();
+        client.read_to_string(&mut answer).unwrap();
+        answer
+    };
+    let value = "v".repeat(1 << 20);
+    let put = format!("{PUT_HEAD}Content-Length: 1\r\n\r\nv");
+    for (request, answers) in [
+        (put.clone(), 1),
+        (put.repeat(2), 2),
+        (format!("{PUT_HEAD}Transfer-Encoding: chunked\r\n\r\n1\r\nv\r\n0\r\n\r\n"), 1),
+        (format!("{PUT_HEAD}Content-Length: {}\r\n\r\n{value}", value.len()), 1),
+    ] {
+        assert_eq!(send(&request).matches("HTTP/1.1 20").count(), answers);
+    }
+    assert!(!send(&format!("{PUT_HEAD}Content-Length: 2\r\n\r\nv")).starts_with("HTTP/1.1 20"));
+    assert!(send("GET /v1/kv/hostile HTTP/1.0\r\nHost: localhost\r\n\r\n").ends_with(&value));
+    assert!(send("GET /v1/kv/hostile HTTP/1.1\r\nHost: localhost\r\n\r\n").ends_with(&value));
+    for request in ["GET /v1/watch?prefix=a", "GET /v1/elections/e?wait=1m", "POST /v1/locks/a/hold"] {
+        send(&format!("{request} HTTP/1.1\r\nHost: localhost\r\n\r\n"));
+    }
 }
 
 #[test]

@@ -3,6 +3,7 @@
 //! This module must not know what an operation does.
 
 mod attempt;
+mod half_close;
 mod precheck;
 mod relaying;
 mod response;
@@ -17,14 +18,15 @@ use super::etcd::{self, Etcd};
 use super::relay::{self, Relay};
 use super::routes::{ROUTES, RouteMatch};
 use super::{State, console, request_id};
-use crate::net::Unprotected;
 use crate::net::relay::{RelayHandler, RelayTransport};
+use crate::net::{RequestBody, Unprotected};
 use attempt::RestApi;
 use axum::Router;
 use axum::extract::Request;
 use axum::response::Response;
 use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, ready};
+use half_close::allow_half_close_if_plain;
 use response::{error_response, reject_before_routing};
 use rest_request::handle_rest_request;
 use std::ops::ControlFlow;
@@ -70,17 +72,15 @@ impl Handlers {
 
     pub(crate) fn for_clients(
         self,
-    ) -> impl Fn(hyper::Request<hyper::body::Incoming>) -> BoxFuture<'static, Response> + Clone + Send + Sync + 'static
-    {
-        move |request| (self.answer)(request.map(axum::body::Body::new))
+    ) -> impl Fn(hyper::Request<RequestBody>) -> BoxFuture<'static, Response> + Clone + Send + Sync + 'static {
+        move |request| (self.answer)(allow_half_close_if_plain(request, &self.state))
     }
 
     pub(crate) fn for_monitoring(
         &self,
-    ) -> impl Fn(hyper::Request<hyper::body::Incoming>) -> BoxFuture<'static, Response> + Clone + Send + Sync + use<>
-    {
-        let answer = Arc::clone(&self.answer);
-        move |request| serve_monitoring(&answer, request.map(axum::body::Body::new))
+    ) -> impl Fn(hyper::Request<RequestBody>) -> BoxFuture<'static, Response> + Clone + Send + Sync + use<> {
+        let (state, answer) = (Arc::clone(&self.state), Arc::clone(&self.answer));
+        move |request| serve_monitoring(&answer, allow_half_close_if_plain(request, &state))
     }
 
     pub(crate) fn for_relayed_requests(&self) -> RelayHandler {

@@ -109,7 +109,7 @@ impl TestServer {
             idle_timeout: LONG,
             stall_timeout: LONG,
         };
-        let handler = |request: Request<hyper::body::Incoming>| {
+        let handler = |request: Request<crate::net::RequestBody>| {
             let named = request.extensions().get::<Certificate>().and_then(|shown| shown.name(Naming::CommonName));
             let who = named.map_or_else(|| "nobody".to_owned(), str::to_owned);
             let who = if request.extensions().get::<Unprotected>().is_some() { "unprotected".to_owned() } else { who };
