@@ -8768,7 +8768,8 @@ components:
       description: |
         The claim's id, 1 to 256 bytes of UTF-8 without control characters. A lease id (1 to 16 hexadecimal digits that
         form a positive 64-bit integer) names the claim of that lease. Any other text is hashed with the name to a lease
-        id. Two names that are claimed with the same hexadecimal id share a lease, but releasing one does not end the other.
+        id. Claims share a lease only if it was granted with `leaseGrant`. If the lease with this id was made for another
+        claim, a new claim gets a separate one, which `lease` in the response gives. Both ids then name that claim.
       schema: { type: string, minLength: 1, maxLength: 256 }
       example: 3f9a5b0c1d2e4f60
     ClaimPutWait:
@@ -13931,9 +13932,6 @@ components:
           type: integer
           format: int64
           minimum: 0
-        warning:
-          description: Present if the id is hexadecimal and other claims have it too. They then keep each other alive.
-          type: string
       additionalProperties: false
       if: { properties: { state: { const: held } } }
       then: { required: [token, fence] }

@@ -72,6 +72,9 @@ pub(super) const MAINTENANCE: u32 = 8;
 /// Members report how far they are behind with renewals, and not only that they are. Apply does not depend on it.
 pub(crate) const LAG_REPORTS: u32 = 9;
 
+/// A claim shares only a lease that was granted explicitly, and `ReleasedAfter` covers both keys that it can have.
+pub(crate) const SEPARATE_CLAIM_LEASES: u32 = 9;
+
 /// The lowest level at which a member serves. Code above the state machine may rely on everything up to here.
 pub(crate) const BASELINE: u32 = 8;
 /// The highest level that this release supports.

@@ -5,7 +5,7 @@
 //! Invariant: one name's claims never fall under another name's prefix, because `/` is escaped in names.
 
 use super::limits::NAME_BYTES_MAX;
-use super::{HIDDEN_PREFIX, KeyRange, KeyValue, LeaseId, Revision};
+use super::{HIDDEN_PREFIX, KeyRange, KeyValue, LeaseId, Rejection, Revision};
 use bytes::Bytes;
 use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
 use serde::{Deserialize, Serialize};
@@ -97,6 +97,12 @@ impl ClaimName {
         (LeaseId::from_be_bytes(first) & LeaseId::MAX).max(1)
     }
 
+    /// Derives the lease of a claim whose id is that of a lease which it may not share. This must never change either.
+    pub(crate) fn derive_separate_lease_id(&self, id: LeaseId) -> LeaseId {
+        // No other claim hashes this text, because it is a lease's id.
+        self.derive_lease_id(format!("{id:x}").as_bytes())
+    }
+
     /// Returns this name's key without a claim suffix. A semaphore's limit is stored there.
     #[must_use]
     pub(crate) fn base_key(&self) -> Bytes {
@@ -142,6 +148,26 @@ impl ClaimName {
 /// Whether a lock, semaphore or election may have this name.
 pub(crate) fn is_valid_name(name: &str) -> bool {
     (1..=NAME_BYTES_MAX).contains(&name.len()) && !name.chars().any(char::is_control)
+}
+
+/// Rejects the name of an etcd lock or election that is among our claims, but is not escaped as we escape it. Its
+/// holder would not exclude ours.
+pub(crate) fn check_etcd_name(name: &[u8]) -> Result<(), Rejection> {
+    let Some(hidden) = name.strip_prefix(HIDDEN_PREFIX) else { return Ok(()) };
+    let hidden = String::from_utf8_lossy(hidden);
+    let Some((plural, given)) = hidden.split_once('/') else { return Ok(()) };
+    let kinds = [ClaimKind::Lock, ClaimKind::Semaphore, ClaimKind::Election];
+    let Some(kind) = kinds.into_iter().find(|kind| kind.plural() == plural) else { return Ok(()) };
+    // etcd's clients add the final slash themselves.
+    let meant = unescape(given.trim_end_matches('/').replace("%2f", "%2F").as_bytes()).unwrap_or_default();
+    let meant = ClaimName::new(kind, meant);
+    let right = meant.base_key();
+    let (name, right) = (String::from_utf8_lossy(name), String::from_utf8_lossy(&right));
+    if name == right {
+        return Ok(());
+    }
+    let problem = format!("{name} would not exclude the holders of Tenure's {meant}: use the name {right}");
+    Err(Rejection::invalid("name", problem))
 }
 
 /// Escapes `%` and `/`. There is only one encoding, so different names get different keys.
@@ -248,7 +274,25 @@ mod tests {
     fn derived_lease_id_is_stable_and_depends_on_the_name() {
         let id = ClaimName::new(ClaimKind::Lock, "deploy").derive_lease_id(b"worker-1");
         assert_eq!(format!("{id:016x}"), "4457fcfa562d2a2e");
+        assert_eq!(lock_name("deploy").derive_separate_lease_id(0xdb1), lock_name("deploy").derive_lease_id(b"db1"));
         assert_ne!(id, ClaimName::new(ClaimKind::Election, "deploy").derive_lease_id(b"worker-1"));
+    }
+
+    #[test]
+    fn misspelled_etcd_name_is_rejected_with_the_right_one() {
+        for name in ["deploy/prod", "_tenure/other/a/b", "_tenure/locks/a", "_tenure/locks/a%2Fb%25%252f"] {
+            assert_eq!(check_etcd_name(name.as_bytes()), Ok(()), "{name}");
+        }
+        for (given, right) in [
+            ("locks/a/b", "locks/a%2Fb"),
+            ("locks/a%2fb", "locks/a%2Fb"),
+            ("locks/a/", "locks/a"),
+            ("elections/100%", "elections/100%25"),
+            ("semaphores/a%2Fb/c", "semaphores/a%2Fb%2Fc"),
+        ] {
+            let error = check_etcd_name(format!("_tenure/{given}").as_bytes()).unwrap_err().to_string();
+            assert!(error.ends_with(&format!("use the name _tenure/{right}")), "{error}");
+        }
     }
 
     proptest! {
@@ -260,6 +304,7 @@ mod tests {
             let (found, rest) = ClaimName::parse_key(ClaimKind::Lock, &claim).unwrap();
             prop_assert_eq!((&found, rest), (&of, Some(hex.as_bytes())));
             let base = of.base_key();
+            prop_assert_eq!(check_etcd_name(&base), Ok(()));
             prop_assert_eq!(ClaimName::parse_key(ClaimKind::Lock, &base), Some((of, None)));
         }
     }

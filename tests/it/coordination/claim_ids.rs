@@ -55,7 +55,7 @@ async fn parameters_have_defaults_and_may_come_in_a_json_body() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn text_id_gets_a_lease_per_name_and_a_hexadecimal_id_is_a_shared_lease() {
+async fn text_id_gets_a_lease_per_name_and_a_granted_lease_is_shared() {
     let (_node, api) = start_node().await;
     let claim = async |name: &str, id: &str| {
         api.expect_status(200, &format!("PUT /v1/locks/{name}/claims/{id}?ttl=1m"), "").await["lease"].take()
@@ -65,6 +65,7 @@ async fn text_id_gets_a_lease_per_name_and_a_hexadecimal_id_is_a_shared_lease() 
     for id in ["worker-1", "0", "ffffffffffffffff", "00000000000000001"] {
         assert_ne!(claim(&format!("a-{id}"), id).await, claim(&format!("b-{id}"), id).await, "{id}");
     }
+    api.expect_status(201, "POST /v1/leases?id=c0ffee&ttl=1m", "").await;
     for name in ["a", "b"] {
         assert_eq!(claim(name, "c0ffee").await, "0000000000c0ffee");
     }
@@ -72,14 +73,14 @@ async fn text_id_gets_a_lease_per_name_and_a_hexadecimal_id_is_a_shared_lease() 
     assert_eq!(api.get("/v1/locks/a").await["held"], false);
     assert_eq!(api.get("/v1/locks/b/claims/0000000000c0ffee").await["state"], "held");
     api.expect_status(200, "DELETE /v1/locks/b/claims/c0ffee", "").await;
-    api.expect_problem((404, "lease-not-found"), "GET /v1/leases/c0ffee", "").await;
+    api.expect_status(200, "GET /v1/leases/c0ffee", "").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn leader_that_published_a_value_survives_the_release_of_a_lock_on_its_lease() {
     let (_node, api) = start_node().await;
     api.expect_status(200, "PUT /v1/elections/e/claims/a1?ttl=1m", "").await;
-    api.expect_status(200, "PUT /v1/locks/l/claims/a1?ttl=1m", "").await;
+    api.expect_status(200, "POST /v1/locks/l?lease=a1", "").await;
     api.expect_status(200, "PUT /v1/elections/e/claims/a1", "published").await;
     api.expect_status(200, "DELETE /v1/locks/l/claims/a1", "").await;
     assert_eq!(api.get("/v1/elections/e").await["leader"]["value"], "published");
@@ -236,7 +237,6 @@ async fn invalid_calls_are_rejected_and_change_nothing() {
     let longer_with_token = format!("locks/job/claims/c0ffee?ttl=2m&token={}", lock["token"]);
     let table = [
         ("locks/job/claims/c0ffee?ttl=2m", "ttl"),
-        ("locks/other/claims/c0ffee?ttl=2m", "ttl"),
         (longer_with_token.as_str(), "ttl"),
         ("semaphores/job/claims/me?permits=2", "permits"),
         ("semaphores/job/claims/me?permits=0", "permits"),
@@ -355,14 +355,48 @@ async fn proposal_that_a_link_has_held_back_does_not_create_a_released_claim() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn response_warns_if_a_hexadecimal_id_makes_claims_share_a_lease() {
+async fn claims_with_the_same_hexadecimal_id_have_separate_leases() {
     let (_node, api) = start_node().await;
-    api.expect_status(201, "POST /v1/leases?id=a1&ttl=1m", "").await;
-    for (id, warns) in [("db1", true), ("web1", false), ("a1", false)] {
-        let put = async |lock| api.expect_status(200, &format!("PUT /v1/locks/{lock}-{id}/claims/{id}"), "").await;
-        assert!(put("nightly").await.get("warning").is_none());
-        for lock in ["service", "nightly"] {
-            assert_eq!(put(lock).await.get("warning").is_some(), warns, "{id}");
+    let first = api.expect_status(200, "PUT /v1/locks/nightly/claims/db1?ttl=1m", "").await;
+    assert_eq!(first["lease"], "0000000000000db1");
+    for (kind, options) in KINDS {
+        let path = format!("/v1/{kind}s/job/claims/db1");
+        let put = format!("PUT {path}?ttl=2m{options}&once");
+        let held = api.expect_status(200, &put, "").await;
+        assert_ne!(held["lease"], first["lease"]);
+        let renewal = format!("{put}&token={}", held["token"]);
+        for again in [&put, &renewal] {
+            assert_eq!(api.expect_renewal(&held["lease"], 200, again, "").await, held);
         }
+        for id in ["0db1", held["lease"].as_str().unwrap()] {
+            assert_eq!(api.get(&format!("/v1/{kind}s/job/claims/{id}")).await["token"], held["token"]);
+        }
+        api.expect_status(200, &format!("DELETE {path}"), "").await;
+        for late in [&put, &renewal] {
+            api.expect_problem(CLAIM_LOST, late, "").await;
+        }
+    }
+    assert_eq!(api.get("/v1/locks/nightly").await["holder"]["token"], first["token"]);
+
+    // A claim keeps its separate lease when the lease with its id ends.
+    let put = "PUT /v1/elections/e/claims/db1?ttl=1m";
+    let leader = api.expect_status(200, put, "").await;
+    api.expect_status(200, "DELETE /v1/locks/nightly/claims/db1", "").await;
+    assert_eq!(api.expect_status(200, put, "").await, leader);
+    assert_eq!(api.expect_status(200, "PUT /v1/elections/e/claims/db1", "published").await["lease"], leader["lease"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn concurrent_calls_with_one_hexadecimal_id_create_one_claim_and_lease_per_name() {
+    let (_node, api) = start_node().await;
+    for id in 1..20 {
+        let puts = ["a", "b", "a", "b"].map(|name| api.spawn(&format!("PUT /v1/locks/{name}{id}/claims/{id}")));
+        let mut leases = Vec::new();
+        for put in puts {
+            let (status, mut claim) = put.await.unwrap();
+            assert_eq!(status, 200, "{claim}");
+            leases.push(claim["lease"].take());
+        }
+        assert!(leases[..2] == leases[2..] && leases[0] != leases[1], "{leases:?}");
     }
 }

@@ -134,6 +134,24 @@ async fn etcd_and_rest_locks_exclude_each_other() {
 }
 
 #[tokio::test]
+async fn lock_name_with_an_unescaped_slash_is_refused() {
+    let node = Node::start().await;
+    post_for_json(&node, "/v3/lease/grant", r#"{"TTL":"30","ID":"9"}"#).await;
+    // The name is `_tenure/locks/a/b` in base64, and the key is `_tenure/locks/a/b/9`.
+    let name = r#"{"name":"X3RlbnVyZS9sb2Nrcy9hL2I="}"#;
+    let txn = r#"{"compare":[{"key":"X3RlbnVyZS9sb2Nrcy9hL2IvOQ==","target":"CREATE","create_revision":"0"}],
+        "success":[{"request_put":{"key":"X3RlbnVyZS9sb2Nrcy9hL2IvOQ==","lease":"9"}}]}"#;
+    for (path, body) in
+        [("/v3/lock/lock", name), ("/v3/election/campaign", name), ("/v3/election/leader", name), ("/v3/kv/txn", txn)]
+    {
+        let (_, message) = post_for_error(&node, path, body).await;
+        assert!(message.ends_with("use the name _tenure/locks/a%2Fb"), "{path}: {message}");
+    }
+    // The name is `_tenure/locks/a%2Fb`.
+    post_for_json(&node, "/v3/lock/lock", r#"{"name":"X3RlbnVyZS9sb2Nrcy9hJTJGYg=="}"#).await;
+}
+
+#[tokio::test]
 async fn status_and_member_list_meet_kubernetes_requirements() {
     let node = Node::start().await;
     let status = post_for_json(&node, "/v3/maintenance/status", "{}").await;

@@ -13,7 +13,9 @@ use super::pb::v3lockpb as lock;
 use super::pb::v3lockpb::lock_server::Lock;
 use super::{GrpcHandler, ResponseStream, parse_grpc_timeout};
 use crate::api::relay::{Continuation, Progress, Reroute};
-use crate::model::{Failure, LeaseId};
+use crate::model::claim::check_etcd_name;
+use crate::model::log::{Op, Txn};
+use crate::model::{CompareOp, CompareTarget, Failure, HIDDEN_PREFIX, LeaseChoice, LeaseId, Rejection};
 use crate::service::{Context, QueueEntry, QueueObserver, QueueRequest};
 use bytes::Bytes;
 use futures_util::{StreamExt, stream};
@@ -29,6 +31,25 @@ const SESSION_TTL_MS: u64 = 60_000;
 
 fn unknown_status(text: impl Into<String>) -> Status {
     Status::new(Code::Unknown, text)
+}
+
+/// Checks the name in a transaction by which etcd's concurrency package joins a queue: it puts a leased key
+/// `<name>/<lease>` if that does not exist.
+pub(super) fn check_lock_names(txn: &Txn) -> Result<(), Rejection> {
+    for op in &txn.success {
+        if let Op::Put(put) = op
+            && put.key.starts_with(HIDDEN_PREFIX)
+            && matches!(put.lease, LeaseChoice::Attach(_))
+            && txn.compares.iter().any(|compare| {
+                matches!((&compare.op, &compare.target), (CompareOp::Equal, CompareTarget::CreateRevision(0)))
+                    && compare.range.single_key() == Some(&put.key)
+            })
+            && let Some(slash) = put.key.iter().rposition(|byte| *byte == b'/')
+        {
+            check_etcd_name(&put.key[..slash])?;
+        }
+    }
+    Ok(())
 }
 
 #[tonic::async_trait]

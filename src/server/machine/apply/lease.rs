@@ -32,8 +32,9 @@ impl OpenTxn<'_> {
             return Err(Rejection::LeaseExists(id).into());
         }
         // Members trim the index at different times, but all keep the deletions after the compacted revision.
-        if let Some(ReleasedAfter { key, after }) = unless
-            && (*after < root.numbers.compacted || root.find_deletion(key) > Some(*after))
+        if let Some(ReleasedAfter { key, after, other_key }) = unless
+            && (*after < root.numbers.compacted
+                || std::iter::once(key).chain(other_key).any(|key| root.find_deletion(key) > Some(*after)))
         {
             return Err(Rejection::LeaseNotFound(id).into());
         }

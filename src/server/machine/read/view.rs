@@ -525,6 +525,11 @@ impl View {
         leases.map(|(id, lease)| LeaseInfo::from_lease(id, lease)).collect()
     }
 
+    /// Returns the revision that created a key, if it exists.
+    pub(crate) fn find_create_revision(&self, key: &[u8]) -> Option<Revision> {
+        self.root.index.get(key).filter(|key| key.head.is_live()).map(|key| key.head.create)
+    }
+
     /// Whether a key is deleted, and has existed since the compacted revision.
     pub(crate) fn was_deleted(&self, key: &[u8]) -> bool {
         self.root.find_deletion(key) > Some(self.root.numbers.compacted)

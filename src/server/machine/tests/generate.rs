@@ -157,9 +157,11 @@ fn random_op(dice: &mut TestRng, current: Revision, depth: u32) -> Op {
             id: random_lease_id(dice),
             ttl_ms: 900 + dice.below(5) * 100,
             label: dice.pick(&[LeaseLabel::default(), LeaseLabel { name: Some("me".into()), metadata: None }]),
-            unless: dice
-                .one_in(2)
-                .then(|| ReleasedAfter { key: random_key(dice), after: dice.random_revision(current) }),
+            unless: dice.one_in(2).then(|| ReleasedAfter {
+                key: random_key(dice),
+                after: dice.random_revision(current),
+                other_key: dice.one_in(2).then(|| random_key(dice)),
+            }),
         },
         16 => {
             let burst = 1 + dice.below(4);

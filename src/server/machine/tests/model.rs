@@ -601,10 +601,11 @@ impl OpenTxn<'_> {
         if found.is_empty() { one(None) } else { found.into_iter().all(|kv| one(Some(kv))) }
     }
 
-    fn has_released(&self, model: &Model, ReleasedAfter { key, after }: &ReleasedAfter) -> bool {
+    fn has_released(&self, model: &Model, ReleasedAfter { key, after, other_key }: &ReleasedAfter) -> bool {
         let committed = model.events.range(after + 1..).flat_map(|(_, events)| events);
-        let mut later = committed.chain(self.events.iter().filter(|_| self.main > *after));
-        *after < model.compacted || (!self.state.keys.contains_key(key) && later.any(|event| event.kv.key == *key))
+        let later = committed.chain(self.events.iter().filter(|_| self.main > *after));
+        let mut deleted = later.map(|event| &event.kv.key).filter(|key| !self.state.keys.contains_key(*key));
+        *after < model.compacted || deleted.any(|deleted| deleted == key || Some(deleted) == other_key.as_ref())
     }
 
     fn apply_op(&mut self, model: &Model, op: &Op, operation: u32) -> Result<OpReply, Rejection> {

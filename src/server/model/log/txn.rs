@@ -66,6 +66,9 @@ pub enum Op {
 pub struct ReleasedAfter {
     pub key: Bytes,
     pub after: Revision,
+    /// The key that the same claim has on its other possible lease. Its deletion counts too.
+    #[serde(with = "Since::<9>")]
+    pub other_key: Option<Bytes>,
 }
 
 impl Txn {

@@ -1,5 +1,6 @@
 //! Operations specific to elections: publishing the leader's value, and observing the leader.
 
+use super::id::resolve_lease;
 use super::{Claim, ClaimQueue, txns};
 use crate::model::{ClaimKind, ClaimName, Failure, Idempotency, LeaseId, Rejection, Revision};
 use crate::service::{Answer, Claims, Context, ReadOptions, Service};
@@ -42,15 +43,16 @@ impl Claims<'_> {
         self,
         context: &Context,
         of: &ClaimName,
-        lease: LeaseId,
+        id: LeaseId,
         value: Bytes,
         idempotency: Option<Idempotency>,
     ) -> Result<Answer<Claim>, Failure> {
         self.core.read_barrier(context).await?;
         let queue = self.read_queue(&self.core.view(), &context.caller, of)?;
+        let lease = resolve_lease(&self.core.view(), of, id);
         let claim = queue.find(lease);
         let refused = || match claim {
-            None => Failure::from(Rejection::ClaimNotFound { of: of.clone(), lease }),
+            None => Failure::from(Rejection::ClaimNotFound { of: of.clone(), lease: id }),
             Some(_) => Rejection::NotLeader { of: of.clone() }.into(),
         };
         let token = match claim.filter(|claim| claim.held) {

@@ -9,6 +9,7 @@
 use super::txns::build_put;
 use super::{SavedClaim, txns};
 use crate::machine::{QueueOrder, View};
+use crate::model::claim::check_etcd_name;
 use crate::model::log::{Op, OpReply, Reply, Txn};
 use crate::model::{
     Compare, CompareOp, CompareTarget, Failure, KeyRange, KeyValue, LeaseChoice, LeaseId, RangeOp, Rejection, Revision,
@@ -142,6 +143,7 @@ impl Queues<'_> {
     }
 
     async fn enqueue(self, context: &Context, request: QueueRequest) -> Result<Enqueued, Failure> {
+        check_etcd_name(&request.name)?;
         let lease = match request.lease {
             Some(lease) => lease,
             None => {
@@ -284,6 +286,7 @@ impl Queues<'_> {
     }
 
     pub(crate) async fn get_first(self, context: &Context, name: Bytes) -> Result<Answer<Option<KeyValue>>, Failure> {
+        check_etcd_name(&name)?;
         self.core.read_barrier(context).await?;
         let (view, range) = (self.core.view(), queue_key_range(&name));
         context.audit_read(&range);
@@ -310,6 +313,7 @@ impl Queues<'_> {
 
     /// Follows the first entry. One that came and went between two reads may be skipped, but the last state never is.
     pub fn observe(self, context: &Context, name: Bytes) -> Result<QueueObserver, Failure> {
+        check_etcd_name(&name)?;
         let range = queue_key_range(&name);
         context.audit_read(&range);
         self.core.view().require_access(&context.caller, &range)?;

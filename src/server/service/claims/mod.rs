@@ -11,6 +11,7 @@ mod acquire;
 mod election;
 pub(super) mod etcd_queues;
 mod hold;
+mod id;
 mod put;
 mod queue;
 pub(super) mod queue_orders;

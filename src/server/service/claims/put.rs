@@ -1,5 +1,5 @@
 //! The one call that a program repeats in a loop: it creates a claim, finds it again, or renews it. The client chooses
-//! an id for its claim, and the lease's id is derived from it.
+//! an id for its claim, and the lease's id follows from it (see `id`).
 //!
 //! Invariants: a call that names a token never creates a claim, so a holder always learns that it has lost one. Every
 //! answer follows a grant or a renewal of the lease that began after the call did. A disconnect or a timeout leaves the
@@ -8,22 +8,26 @@
 //! requests.
 
 use super::acquire::{ClaimProposal, Submitted, missing_claim_error};
+use super::id::{find_token, resolve_lease};
 use super::queue_position::{Confirmed, QueuedClaim};
 use super::{Claim, ClaimRequest, Session, txns};
-use crate::model::{Caller, Failure, HIDDEN_PREFIX, LeaseId, Rejection, Revision, to_millis};
+use crate::machine::{View, levels};
+use crate::model::log::ReleasedAfter;
+use crate::model::{Failure, LeaseId, Rejection, Revision, to_millis};
 use crate::service::{Answer, Claims, Context, mark_outcome_unknown};
+use bytes::Bytes;
 use std::time::Duration;
 
 /// How many times to try if the lease keeps appearing or ending between the look and the write.
 const ENQUEUE_ATTEMPTS: u32 = 4;
-/// How many of a lease's keys each call examines for other claims.
-const SHARED_KEYS_EXAMINED: usize = 64;
 
 #[derive(Debug, Clone)]
 pub(crate) struct ClaimPut {
     /// The claim to create if there is none. Its session describes the lease to grant if there is none.
     pub(crate) request: ClaimRequest,
     pub(crate) lease: LeaseId,
+    /// The client named `lease` itself, so it may be in use for something else. Otherwise it is derived from the name.
+    pub(crate) is_lease_id: bool,
     /// The TTL that the client counts on, if it gave one.
     pub(crate) ttl_ms: Option<u64>,
     /// The client gave a candidate's value. Otherwise an existing candidate keeps its own.
@@ -40,6 +44,18 @@ pub(crate) struct ClaimPutResult {
     pub(crate) claim: Claim,
     /// How long the call waited before the renewal that the claim's TTL counts from.
     pub(crate) waited_ms: u64,
+}
+
+/// How one attempt finds or creates the claim, judging by this member's state.
+struct Attempt {
+    lease: LeaseId,
+    /// A new claim is attached to the existing lease. Otherwise its lease is granted with it.
+    has_lease: bool,
+    /// The TTL of the lease, if it exists.
+    ttl_ms: Option<u64>,
+    /// The claim's key on the other lease that its id can stand for.
+    other_key: Option<Bytes>,
+    unless: Option<ReleasedAfter>,
 }
 
 impl Claims<'_> {
@@ -75,52 +91,35 @@ impl Claims<'_> {
     }
 
     async fn enqueue_or_renew(self, context: &Context, put: &ClaimPut) -> Result<Option<Submitted>, Failure> {
-        // A transaction cannot compare whether a lease exists. Apply rejects a wrong guess, and it is then reversed.
-        let mut has_lease = self.core.view().lease(put.lease).is_some();
-        for attempt in 1..=ENQUEUE_ATTEMPTS {
-            let seen = {
-                let view = self.core.view();
-                if put.is_once && view.was_deleted(&put.request.of.claim_key(put.lease)) {
-                    return Ok(None);
-                }
-                // The last attempt has no condition, so that frequent compactions cannot fail every attempt.
-                (attempt < ENQUEUE_ATTEMPTS).then(|| view.revision())
-            };
-            match self.try_enqueue_or_renew(context, put, has_lease, seen).await {
-                Err(Failure::Rejected(Rejection::LeaseExists(_) | Rejection::ClaimNotFound { .. })) => has_lease = true,
-                Err(Failure::Rejected(Rejection::LeaseNotFound(_))) => {
-                    // This member may not have applied the release yet. If the client has gone, no attempt follows.
-                    self.core.read_barrier(context).await?;
-                    has_lease = false;
-                }
+        // A transaction cannot compare whether a lease exists. Apply rejects a wrong guess, and it is then made again.
+        for number in 1..=ENQUEUE_ATTEMPTS {
+            let planned = put.plan_attempt(&self.core.view());
+            let Some(mut attempt) = planned else { return Ok(None) };
+            // The last attempt has no condition, so that frequent compactions cannot fail every attempt.
+            attempt.unless.take_if(|_| number == ENQUEUE_ATTEMPTS);
+            match self.try_enqueue_or_renew(context, put, attempt).await {
+                // This member may not have applied the change yet. If the client has gone, no attempt follows.
+                Err(Failure::Rejected(
+                    Rejection::LeaseExists(_) | Rejection::LeaseNotFound(_) | Rejection::ClaimNotFound { .. },
+                )) => self.core.read_barrier(context).await?,
                 settled => return settled.map(Some),
             }
         }
         Err(Rejection::LeaseNotFound(put.lease).into())
     }
 
-    /// Whether a lease that was made for one claim now serves several, so that renewing one of them renews all.
-    pub(crate) fn is_lease_shared_by_claims(self, lease: LeaseId) -> bool {
-        let view = self.core.view();
-        let keys = || view.lease_keys(&Caller::System, lease, SHARED_KEYS_EXAMINED);
-        view.lease(lease).is_some_and(|lease| lease.implicit)
-            && view.count_attached_keys(lease, 2) > 1
-            && keys().iter().filter(|key| key.starts_with(HIDDEN_PREFIX)).count() > 1
-    }
-
     async fn try_enqueue_or_renew(
         self,
         context: &Context,
         put: &ClaimPut,
-        has_lease: bool,
-        seen: Option<Revision>,
+        Attempt { lease, has_lease, ttl_ms, other_key, unless }: Attempt,
     ) -> Result<Submitted, Failure> {
-        let (lease, mut request) = (put.lease, put.request.clone());
+        ttl_ms.map_or(Ok(()), |ttl_ms| put.check_ttl(ttl_ms))?;
+        let mut request = put.request.clone();
         if has_lease {
             request.session = Session::Lease(lease);
-            self.service.lease().ttl_ms(lease).map_or(Ok(()), |ttl_ms| put.check_ttl(ttl_ms))?;
         }
-        let txn = txns::enqueue_with_id(&request, lease, put.has_value, seen);
+        let txn = txns::enqueue_with_id(&request, lease, put.has_value, other_key.as_ref(), unless);
         let proposal = ClaimProposal { txn, lease, only_if_free: false, is_repeatable: true, idempotency: None };
         let mut done = self.propose_claim(context, &request, proposal).await?;
         let claim = done.claim.as_ref().ok_or_else(missing_claim_error)?;
@@ -138,8 +137,17 @@ impl Claims<'_> {
         put: &ClaimPut,
         token: Revision,
     ) -> Result<Answer<ClaimPutResult>, Failure> {
-        let (name, lease) = (&put.request.of, put.lease);
-        let lost = || Failure::from(Rejection::ClaimNotFound { of: name.clone(), lease });
+        let name = &put.request.of;
+        let lost = || Failure::from(Rejection::ClaimNotFound { of: name.clone(), lease: put.lease });
+        self.check_key_permission(context, &name.claim_key(put.lease))?;
+        // Find the claim first. If it has ended, the lease with its id may be another claim's, and must not be renewed.
+        let find = || put.find_lease_by_token(&self.core.view(), token);
+        let lease = if let Some(lease) = find() {
+            lease
+        } else {
+            self.core.read_barrier(context).await?;
+            find().ok_or_else(lost)?
+        };
         let queued = QueuedClaim {
             service: self.service.clone(),
             context: context.clone(),
@@ -171,15 +179,48 @@ impl Claims<'_> {
 }
 
 impl ClaimPut {
+    /// Returns `None` if `is_once` forbids creating the claim again.
+    fn plan_attempt(&self, view: &View) -> Option<Attempt> {
+        let (of, id) = (&self.request.of, self.lease);
+        let latest = resolve_lease(view, of, id);
+        if self.is_once && view.was_deleted(&of.claim_key(latest)) {
+            return None;
+        }
+        // Members below this level would not find a claim on a separate lease.
+        let can_separate = view.feature_level() >= levels::SEPARATE_CLAIM_LEASES;
+        let may_not_share = |lease| {
+            can_separate && self.is_lease_id && lease == id && view.lease(id).is_some_and(|lease| lease.implicit)
+        };
+        let separate = of.derive_separate_lease_id(id);
+        let lease = match find_token(view, of, latest) {
+            Some(_) => latest,
+            None if may_not_share(id) => separate,
+            None => id,
+        };
+        let ttl_ms = view.lease(lease).map(|lease| lease.ttl_ms);
+        let other_key = self.is_lease_id.then(|| of.claim_key(if lease == id { separate } else { id }));
+        let unless = ReleasedAfter {
+            key: of.claim_key(lease),
+            after: view.revision(),
+            other_key: other_key.clone().filter(|_| can_separate),
+        };
+        // If an existing claim ends before the transaction runs, another one may have taken its lease's id.
+        let has_lease = ttl_ms.is_some() && !may_not_share(lease);
+        Some(Attempt { lease, has_lease, ttl_ms, other_key, unless: Some(unless) })
+    }
+
+    fn find_lease_by_token(&self, view: &View, token: Revision) -> Option<LeaseId> {
+        let lease = resolve_lease(view, &self.request.of, self.lease);
+        (find_token(view, &self.request.of, lease) == Some(token)).then_some(lease)
+    }
+
     /// Rejects an existing lease that expires sooner than the client would believe.
     fn check_ttl(&self, actual_ms: u64) -> Result<(), Rejection> {
         if self.ttl_ms.is_none_or(|ttl_ms| ttl_ms <= actual_ms) {
             return Ok(());
         }
-        let problem = format!(
-            "this ID belongs to a lease with a TTL of {actual_ms} ms: give that TTL, or choose another ID. Claims with \
-             the same hexadecimal ID share one lease"
-        );
+        let problem =
+            format!("this ID belongs to a lease with a TTL of {actual_ms} ms: give that TTL, or choose another ID");
         Err(Rejection::invalid("ttl", problem))
     }
 

@@ -1,5 +1,6 @@
 //! Reads, releases and force-releases claims.
 
+use super::id::resolve_lease;
 use super::queue_position::{Confirmed, QueuedClaim};
 use super::{Claim, txns};
 use crate::model::{Caller, ClaimKind, ClaimName, Failure, HIDDEN_PREFIX, Idempotency, LeaseId, Rejection};
@@ -10,24 +11,26 @@ use std::time::Duration;
 const FORCE_RELEASE_ATTEMPTS: u32 = 5;
 
 impl Claims<'_> {
-    /// Returns a lease's claim. A waiting claim is returned once it is held, or after `wait`.
+    /// Returns the claim with this id. A waiting claim is returned once it is held, or after `wait`.
     pub async fn get(
         self,
         context: &Context,
         read: ReadOptions,
         of: &ClaimName,
-        lease: LeaseId,
+        id: LeaseId,
         wait: Duration,
     ) -> Result<Answer<Claim>, Failure> {
         let (header, view) = self.core.read_view(context, read).await?;
+        let lease = resolve_lease(&view, of, id);
         let claim = match self.read_claim(&view, &context.caller, of, &of.claim_key(lease), view.revision())? {
             Some(claim) if claim.lease == lease => Some(claim),
             // Other clients may name their keys differently.
-            _ => self.read_queue(&view, &context.caller, of)?.find(lease).cloned(),
+            _ => self.read_queue(&view, &context.caller, of)?.find(id).cloned(),
         };
         // A view that is held while waiting would keep its whole state in memory.
         drop(view);
-        let claim = claim.ok_or_else(|| claim_not_found_error(of, lease))?;
+        let claim = claim.ok_or_else(|| claim_not_found_error(of, id))?;
+        let lease = claim.lease;
         if claim.held || wait.is_zero() {
             return Ok(Answer::new(header, claim));
         }
@@ -53,12 +56,12 @@ impl Claims<'_> {
         Ok(Answer::new(header, claim))
     }
 
-    /// Deletes a lease's claim, held or waiting, and revokes the lease if it was made for the claim.
+    /// Deletes the claim with this id, held or waiting, and revokes the lease if it was made for the claim.
     pub async fn release(
         self,
         context: &Context,
         of: &ClaimName,
-        lease: LeaseId,
+        id: LeaseId,
         idempotency: Option<Idempotency>,
     ) -> Result<Answer<()>, Failure> {
         // Try with local state first. The transaction checks that it is still current, and the next waiter is spared a
@@ -67,11 +70,12 @@ impl Claims<'_> {
         if confirmed {
             self.core.read_barrier(context).await?;
         }
-        let (answer, ends) = loop {
-            let (claim, ends) = {
+        let (answer, lease, ends) = loop {
+            let (claim, lease, ends) = {
                 let view = self.core.view();
+                let lease = resolve_lease(&view, of, id);
                 let ends = view.lease(lease).is_some_and(|lease| lease.implicit);
-                (view.get(&context.caller, &of.claim_key(lease), 0)?, ends)
+                (view.get(&context.caller, &of.claim_key(lease), 0)?, lease, ends)
             };
             let token = match (claim, &idempotency) {
                 (Some(kv), _) => kv.create_revision,
@@ -82,15 +86,15 @@ impl Claims<'_> {
                 }
                 // A retry finds no claim, and gets the answer of the first request.
                 (None, Some(_)) => 0,
-                (None, None) => return Err(claim_not_found_error(of, lease)),
+                (None, None) => return Err(claim_not_found_error(of, id)),
             };
             let txn = txns::delete_claims(&[(of.claim_key(lease), token)]);
             let answer = self.run_txn(context, txn, idempotency.clone()).await?;
             if answer.body && (token != 0 || answer.replayed) {
-                break (answer, ends);
+                break (answer, lease, ends);
             }
             if confirmed {
-                return Err(claim_not_found_error(of, lease));
+                return Err(claim_not_found_error(of, id));
             }
             confirmed = true;
             self.core.read_barrier(context).await?;

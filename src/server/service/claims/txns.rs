@@ -9,7 +9,7 @@ use crate::model::{
 use bytes::Bytes;
 
 /// The content type of the key of a claim that has an id of its own. Such a claim outlives the release of another claim
-/// on the same lease, because two names may be claimed with the same hexadecimal id.
+/// on the same lease, which claims with the same hexadecimal id got below `SEPARATE_CLAIM_LEASES`.
 pub(super) const CLAIM_WITH_ID: &str = "application/vnd.tenure.claim";
 
 fn build_compare(key: &Bytes, op: CompareOp, target: CompareTarget) -> Compare {
@@ -51,19 +51,27 @@ fn prepend_grant(request: &ClaimRequest, lease: LeaseId, put: Op, unless: Option
 
 /// Queues a claim if the lease has none. An existing candidate updates its value, as with etcd's `Campaign`.
 pub(super) fn enqueue(request: &ClaimRequest, lease: LeaseId) -> Txn {
-    build_enqueue(request, lease, build_claim_put(request, lease, None), request.of.kind == ClaimKind::Election, None)
+    build_enqueue(
+        request,
+        lease,
+        build_claim_put(request, lease, None),
+        request.of.kind == ClaimKind::Election,
+        None,
+        None,
+    )
 }
 
 /// Like `enqueue`, for a claim that has an id. An existing candidate keeps its value unless `updates_value` is set. The
-/// claim gets no new lease if it was released after the revision `seen`.
+/// claim is not created while it exists at `other_key`, and gets no new lease if `unless` holds.
 pub(super) fn enqueue_with_id(
     request: &ClaimRequest,
     lease: LeaseId,
     updates_value: bool,
-    seen: Option<Revision>,
+    other_key: Option<&Bytes>,
+    unless: Option<ReleasedAfter>,
 ) -> Txn {
-    let unless = seen.map(|after| ReleasedAfter { key: request.of.claim_key(lease), after });
-    build_enqueue(request, lease, build_claim_put(request, lease, Some(CLAIM_WITH_ID)), updates_value, unless)
+    let put = build_claim_put(request, lease, Some(CLAIM_WITH_ID));
+    build_enqueue(request, lease, put, updates_value, other_key, unless)
 }
 
 fn build_enqueue(
@@ -71,6 +79,7 @@ fn build_enqueue(
     lease: LeaseId,
     put: Op,
     updates_value: bool,
+    other_key: Option<&Bytes>,
     unless: Option<ReleasedAfter>,
 ) -> Txn {
     let key = request.of.claim_key(lease);
@@ -79,8 +88,9 @@ fn build_enqueue(
         success: vec![put.clone()],
         failure: Vec::new(),
     });
+    let is_missing = |key| build_compare(key, CompareOp::Equal, CompareTarget::CreateRevision(0));
     let txn = Txn {
-        compares: vec![build_compare(&key, CompareOp::Equal, CompareTarget::CreateRevision(0))],
+        compares: std::iter::once(&key).chain(other_key).map(is_missing).collect(),
         success: prepend_grant(request, lease, put, unless),
         failure: update.into_iter().map(|update| Op::Txn(Box::new(update))).collect(),
     };

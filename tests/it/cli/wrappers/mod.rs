@@ -489,10 +489,3 @@ async fn killed_watch_resumes_from_its_checkpoint_without_skipping() {
     }
     assert_eq!(next, 13);
 }
-
-#[tokio::test(flavor = "multi_thread")]
-async fn lock_with_a_slash_tells_its_name_for_etcd_clients() {
-    let bench = Fixture::start().await;
-    let (code, _, said) = wait_for_exit(bench.spawn_cli(&["lock", "deploy/prod", "--", "true"])).await;
-    assert!(code == 0 && said.contains("_tenure/locks/deploy%2Fprod"), "{code} {said}");
-}

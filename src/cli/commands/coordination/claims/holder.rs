@@ -100,9 +100,6 @@ pub(super) async fn hold_claim(session: &mut Session, asking: ClaimOptions, args
     if session.print_if_curl(&plan.claim.to_post_request())? {
         return Ok(());
     }
-    if !matches!(session.mode, Mode::Json | Mode::Ndjson) {
-        print_escaped_name_note(&plan.claim);
-    }
     // A script, or a user who gives a command to run, means the name as a name.
     if plan.command_line.is_empty()
         && std::io::stderr().is_terminal()
@@ -112,17 +109,6 @@ pub(super) async fn hold_claim(session: &mut Session, asking: ClaimOptions, args
     }
     let outcome = acquire_and_hold(session, &plan).await;
     if plan.command_line.is_empty() { outcome } else { map_to_wrapper_failure(outcome) }
-}
-
-/// An etcd client that spells the name without the escapes gets another lock or election.
-fn print_escaped_name_note(claim: &ClaimPlan) {
-    let escaped = claim.name.replace('%', "%25").replace('/', "%2F");
-    if escaped != claim.name && claim.kind != ClaimKind::Semaphore {
-        print_note(&format!(
-            "note: to share {claim}, etcd clients must name it _tenure/{}/{escaped}",
-            claim.kind.plural()
-        ));
-    }
 }
 
 async fn acquire_and_hold(session: &mut Session, plan: &HoldPlan) -> Result<(), CliError> {

@@ -3,6 +3,7 @@
 mod range_pages;
 
 use super::chunked_response::ChunkedResponse;
+use super::concurrency::check_lock_names;
 use super::convert::{self, header_to_proto};
 use super::errors::{INVALID_SORT, TOO_LARGE, etcd_error_to_status};
 use super::pb::etcdserverpb as pb;
@@ -124,6 +125,7 @@ impl GrpcHandler {
         let request = request.into_inner();
         let admission = self.reserve_byte_budget(self.check_request_size(&request)?)?;
         let txn = convert::parse_txn_request(request, self.service().settings().txn_ops_max())?;
+        check_lock_names(&txn).map_err(|rejection| self.audit_failure_to_status(&rejection.into()))?;
         let answer = self
             .service()
             .kv()

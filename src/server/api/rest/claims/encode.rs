@@ -16,12 +16,7 @@ pub(super) fn write_claim(json: &mut Writer, claim: &Claim) {
 }
 
 /// Writes the response to `PUT …/claims/{id}`. A waiting claim shows no token, so that nobody takes it for held.
-pub(super) fn write_claim_status(
-    json: &mut Writer,
-    id: &str,
-    ClaimPutResult { claim, waited_ms }: &ClaimPutResult,
-    warning: Option<&str>,
-) {
+pub(super) fn write_claim_status(json: &mut Writer, id: &str, ClaimPutResult { claim, waited_ms }: &ClaimPutResult) {
     json.begin_object();
     json.write_string("id", id);
     write_claim_fields(json, claim, claim.held.then_some(claim.token));
@@ -29,9 +24,6 @@ pub(super) fn write_claim_status(
         json.write_string("fence", &Fence { of: claim.of.clone(), token: claim.token }.to_header_value());
     }
     json.write_u64("waited_ms", *waited_ms);
-    if let Some(warning) = warning {
-        json.write_string("warning", warning);
-    }
     json.end_object();
 }
 

@@ -15,6 +15,7 @@ use crate::api::receive;
 use crate::api::rest::codec::fence::{TENURE_FENCE, is_valid_fencing_token};
 use crate::api::rest::codec::fields::QueryOrBodyParams;
 use crate::api::rest::codec::query::AllowedParams;
+use crate::api::rest::ttl::parse_lease_id;
 use crate::model::{ClaimKind, ClaimName, Failure, Rejection, Revision};
 use crate::service::claims::ClaimPut;
 use hyper::StatusCode;
@@ -68,7 +69,8 @@ pub(crate) async fn put_claim(call: &mut Call, kind: ClaimKind) -> Outcome {
         tokio::task::yield_now().await;
     }
     let continuation = call.continuation();
-    let put = ClaimPut { request, lease, ttl_ms, has_value, token, wait: continuation.remaining_wait(wait), is_once };
+    let (wait, is_lease_id) = (continuation.remaining_wait(wait), parse_lease_id("lease", &id).is_ok());
+    let put = ClaimPut { request, lease, is_lease_id, ttl_ms, has_value, token, wait, is_once };
     let answer = call.service.claim().put(&context, put).await.map_err(|failure| match failure {
         Failure::Rejected(Rejection::LeaseNotFound(_) | Rejection::ClaimNotFound { .. }) => {
             claim_lost_error(&name, token)
@@ -84,13 +86,7 @@ pub(crate) async fn put_claim(call: &mut Call, kind: ClaimKind) -> Outcome {
     answer.body.waited_ms += continuation.elapsed_ms;
     let status = if answer.body.claim.held { StatusCode::OK } else { StatusCode::ACCEPTED };
     let mut json = Writer::with_capacity(256);
-    let warning = call.service.claim().is_lease_shared_by_claims(lease).then(|| {
-        format!(
-            "the id {id} is hexadecimal, so it is the id of a lease, which other claims with this id use too. None of \
-             them expires while another is renewed. To keep them apart, use an id such as host-{id}"
-        )
-    });
-    encode::write_claim_status(&mut json, &id, &answer.body, warning.as_deref());
+    encode::write_claim_status(&mut json, &id, &answer.body);
     call.json_response(status, Some(answer.header), json)
 }
 

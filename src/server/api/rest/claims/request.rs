@@ -37,7 +37,7 @@ pub(super) fn claim_id_from_path(call: &Call) -> Result<String, Problem> {
     validate_claim_name("lease", id)
 }
 
-/// Returns the lease of the claim with this id. An id that is a lease's id stays itself, and other text is hashed.
+/// Returns the lease id by which the service finds the claim. A lease's id stays itself, and other text is hashed.
 pub(super) fn claim_id_to_lease(name: &ClaimName, id: &str) -> LeaseId {
     parse_lease_id("lease", id).unwrap_or_else(|_| name.derive_lease_id(id.as_bytes()))
 }
