@@ -6,6 +6,7 @@
 use super::findings::Finding;
 use super::graph::{Link, NodeId, SchemaGraph};
 use super::pattern::Pattern;
+use super::tree_size::OBJECT_BYTES;
 use crate::model::limits::{CHECK_STEPS_MAX, LOOKAROUND_TEXT_BYTES_MAX};
 use serde_json::Value;
 
@@ -21,19 +22,21 @@ pub(super) const TOO_COMPLEX: &str = "takes too long to check: simplify the sche
 
 /// Returns why the document must not be validated, if that would take too long.
 pub(super) fn bound_validation(graph: &SchemaGraph, json: &Value) -> Result<(), Finding> {
-    Budget { graph, steps_left: CHECK_STEPS_MAX, has_errors: false }.visit(0, json, Visit::ROOT)
+    Budget { graph, steps_left: CHECK_STEPS_MAX, error_bytes: None }.visit(0, json, Visit::ROOT)
 }
 
-/// Whether all possible errors fit in memory. Each error in a branch of a union holds a copy of its value.
-pub(super) fn can_list_errors(graph: &SchemaGraph, json: &Value) -> bool {
-    Budget { graph, steps_left: 4 * CHECK_STEPS_MAX, has_errors: true }.visit(0, json, Visit::ROOT).is_ok()
+/// Estimates the memory of all possible errors, or returns `None` if there are too many to list. Each error in a branch
+/// of a union holds a copy of its value.
+pub(super) fn estimate_error_bytes(graph: &SchemaGraph, json: &Value) -> Option<usize> {
+    let mut budget = Budget { graph, steps_left: 4 * CHECK_STEPS_MAX, error_bytes: Some(0) };
+    budget.visit(0, json, Visit::ROOT).ok().and(budget.error_bytes)
 }
 
 struct Budget<'a> {
     graph: &'a SchemaGraph,
     steps_left: usize,
-    /// Whether the memory of errors is counted too.
-    has_errors: bool,
+    /// The memory of the errors so far, if they are counted.
+    error_bytes: Option<usize>,
 }
 
 #[derive(Clone, Copy)]
@@ -42,10 +45,16 @@ struct Visit {
     /// How often the validator comes here. `unevaluatedProperties` evaluates its neighbours a second time.
     times: usize,
     is_in_branch: bool,
+    /// The size of the path, of which each error has its own copies.
+    path_bytes: usize,
 }
 
 impl Visit {
-    const ROOT: Self = Self { depth: 0, times: 1, is_in_branch: false };
+    const ROOT: Self = Self { depth: 0, times: 1, is_in_branch: false, path_bytes: 0 };
+
+    fn descend(self, name_bytes: usize) -> Self {
+        Self { path_bytes: self.path_bytes + 2 * size_of::<String>() + 3 * name_bytes, ..self }
+    }
 }
 
 fn measure_bytes(value: &Value) -> usize {
@@ -58,7 +67,21 @@ fn measure_bytes(value: &Value) -> usize {
     size_of::<Value>() + inner
 }
 
+fn count_objects(value: &Value) -> usize {
+    match value {
+        Value::Array(items) => items.iter().map(count_objects).sum(),
+        Value::Object(members) => 1 + members.values().map(count_objects).sum::<usize>(),
+        _ => 0,
+    }
+}
+
 impl Budget<'_> {
+    /// Counts errors that each copy `copied_bytes`, with the findings that are made from them.
+    fn add_errors(&mut self, count: usize, copied_bytes: usize, visit: Visit) {
+        let bytes = count.saturating_mul(3 * ERROR_BYTES + visit.path_bytes + copied_bytes);
+        self.error_bytes = self.error_bytes.map(|sum| sum.saturating_add(bytes));
+    }
+
     fn spend(&mut self, steps: usize, visit: Visit) -> Result<(), Finding> {
         let left = self.steps_left.checked_sub(steps.saturating_mul(visit.times));
         self.steps_left = left.ok_or_else(|| Finding::new(Vec::new(), TOO_COMPLEX))?;
@@ -72,9 +95,12 @@ impl Budget<'_> {
         let node = &self.graph.nodes[id];
         let visit = Visit { depth: outer.depth + 1, times: outer.times << u8::from(node.has_unevaluated), ..outer };
         let mut bytes = node.allowed.len() + if node.is_scanning { measure_bytes(value) } else { 0 };
-        if self.has_errors {
+        if self.error_bytes.is_some() {
             let copied = if visit.is_in_branch { measure_bytes(value) } else { 0 };
             bytes += node.error_bytes + (1 + node.required_count) * (ERROR_BYTES + copied);
+            let objects = if visit.is_in_branch { count_objects(value) } else { 0 };
+            self.add_errors(1 + node.required_count, copied + objects * OBJECT_BYTES, visit);
+            self.add_errors(usize::from(node.error_bytes > 0), node.error_tree_bytes, visit);
         }
         self.spend(1 + node.required_count + bytes / BYTES_PER_STEP, visit)?;
         for (link, id) in &node.links {
@@ -84,11 +110,12 @@ impl Budget<'_> {
             Value::String(text) => node.pattern.iter().try_for_each(|pattern| self.try_pattern(pattern, text, visit)),
             Value::Array(items) => items.iter().enumerate().try_for_each(|(position, item)| {
                 self.spend(1, visit)?;
-                let visited = node.find_item(position).try_for_each(|id| self.visit(id, item, visit));
+                let visited = node.find_item(position).try_for_each(|id| self.visit(id, item, visit.descend(8)));
                 visited.map_err(|finding| finding.move_below(position.to_string()))
             }),
             Value::Object(members) => members.iter().try_for_each(|(name, member)| {
-                self.visit_property(id, name, member, visit).map_err(|finding| finding.move_below(name.clone()))
+                self.visit_property(id, name, member, visit.descend(name.len()))
+                    .map_err(|finding| finding.move_below(name.clone()))
             }),
             _ => Ok(()),
         }
@@ -96,6 +123,7 @@ impl Budget<'_> {
 
     fn visit_property(&mut self, parent: NodeId, name: &str, value: &Value, visit: Visit) -> Result<(), Finding> {
         let node = &self.graph.nodes[parent];
+        self.add_errors(usize::from(node.has_unevaluated), 0, visit);
         self.spend((1 + node.pattern_properties.len()) * (1 + name.len() / BYTES_PER_STEP), visit)?;
         node.pattern_properties.iter().try_for_each(|(pattern, _)| self.try_pattern(pattern, name, visit))?;
         node.property_names.iter().try_for_each(|id| self.visit(*id, &name.into(), visit))?;

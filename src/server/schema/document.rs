@@ -8,10 +8,11 @@
 
 use super::cost::TOO_COMPLEX;
 use super::findings::{Finding, Path};
-use super::formats::{COPIED_BYTES_MAX, Format, YamlOptions};
+use super::formats::{Format, YamlOptions};
 use super::graph::{Field, SchemaGraph};
-use super::names::split_key;
+use super::names::{DEPTH_MAX, split_key};
 use super::scalars::Scalar;
+use super::tree_size::OBJECT_BYTES;
 use crate::model::KeyValue;
 use crate::model::key::rules::Scope;
 use crate::model::limits::CHECK_STEPS_MAX;
@@ -51,6 +52,28 @@ pub(super) struct Reading {
     pub(super) ambiguous: BTreeSet<Path>,
     /// The keys whose values were not read as text.
     pub(super) typed_keys: BTreeSet<Bytes>,
+    /// YAML's aliases have used up what they may copy.
+    pub(super) is_copy_limit_reached: bool,
+}
+
+/// Estimates the memory of the document of these sorted entries, without what YAML's aliases copy.
+pub(super) fn estimate_document_bytes(entries: &[KeyValue]) -> usize {
+    const KEY_BYTES: usize = 384;
+    const NAME_BYTES: usize = 64;
+    let count_folders = |key: &[u8]| key.iter().filter(|byte| **byte == b'/').take(DEPTH_MAX).count();
+    let (mut bytes, mut previous) = (0, &[][..]);
+    for KeyValue { key, value, content_type, .. } in entries {
+        let shared = key.iter().zip(previous).take_while(|(a, b)| a == b).count();
+        // A new folder is a map of keys, and a map of JSON.
+        bytes += count_folders(&key[shared..]) * (2 * OBJECT_BYTES + KEY_BYTES);
+        bytes += KEY_BYTES + count_folders(key) * NAME_BYTES + 4 * key.len() + value.len();
+        // Without a declared format, the schema decides whether the file name counts.
+        let declared = content_type.as_deref().and_then(Format::from_content_type);
+        let formats = [declared.unwrap_or(Format::Json)].into_iter().chain(declared.or(Format::from_file_name(key)));
+        bytes += formats.map(|format| format.estimate_tree_bytes(value)).max().unwrap_or(0);
+        previous = key;
+    }
+    bytes
 }
 
 impl<'a> Document<'a> {
@@ -66,14 +89,14 @@ impl<'a> Document<'a> {
     }
 
     /// Builds the document. The ambiguous values at the paths in `flipped` are read the other way.
-    pub(super) fn read(&self, flipped: &BTreeSet<Path>, steps_max: usize) -> Reading {
-        let (path, reading, copied_bytes_left) = (Vec::new(), Reading::default(), COPIED_BYTES_MAX);
+    pub(super) fn read(&self, flipped: &BTreeSet<Path>, steps_max: usize, copied_bytes_max: usize) -> Reading {
+        let (path, reading, copied_bytes_left) = (Vec::new(), Reading::default(), copied_bytes_max);
         let mut reader = Reader { flipped, path, steps: 0, steps_max, copied_bytes_left, reading };
         let json = reader.read_node(&self.root, &self.graph.root_field());
         if reader.steps > steps_max {
             reader.report(TOO_COMPLEX);
         }
-        Reading { json, ..reader.reading }
+        Reading { json, is_copy_limit_reached: reader.copied_bytes_left == 0, ..reader.reading }
     }
 
     /// Returns `None` for a folder, and for a key that does not exist.

@@ -8,6 +8,7 @@
 use super::findings::Path;
 use super::literals::{read_ambiguous_number, to_json_literal};
 use super::tree::{Member, ReadError, Tree};
+use super::tree_size::{estimate_json_tree_bytes, estimate_toml_tree_bytes, estimate_yaml_tree_bytes};
 use super::yaml::YamlReader;
 use serde_json::Value;
 
@@ -44,6 +45,14 @@ impl Format {
             "yaml" | "yml" => Some(Self::Yaml),
             "toml" => Some(Self::Toml),
             _ => None,
+        }
+    }
+
+    pub(super) fn estimate_tree_bytes(self, text: &[u8]) -> usize {
+        match self {
+            Self::Json => estimate_json_tree_bytes(text),
+            Self::Yaml => estimate_yaml_tree_bytes(text),
+            Self::Toml => estimate_toml_tree_bytes(text),
         }
     }
 

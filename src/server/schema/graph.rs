@@ -55,6 +55,8 @@ pub(super) struct Node {
     pub(super) required_count: usize,
     /// The size of the parts of it that an error copies.
     pub(super) error_bytes: usize,
+    /// The memory of such a copy.
+    pub(super) error_tree_bytes: usize,
     /// Whether one of its keywords reads all of a value, as `pattern` and `uniqueItems` do.
     pub(super) is_scanning: bool,
     pub(super) has_unevaluated: bool,

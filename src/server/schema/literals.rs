@@ -22,7 +22,7 @@ pub fn to_json_literal(text: &str) -> Option<String> {
         [b'0'..=b'9', ..] => format!("{sign}{digits}"),
         _ => return None,
     };
-    matches!(serde_json::from_str(&number), Ok(Value::Number(_))).then_some(number)
+    serde_json::from_str::<serde_json::Number>(&number).is_ok().then_some(number)
 }
 
 /// Reads `0755`, `0b11` and `1_000` as Helm does.

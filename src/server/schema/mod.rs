@@ -1,8 +1,8 @@
 //! Checks a tree of keys against a JSON Schema (rank 1).
 //!
 //! The `jsonschema` crate decides what is valid. `graph` tells which subschemas apply where, `document` uses that to
-//! turn keys into JSON (with `names`, `scalars` and `yaml`), `cost` bounds the validator's work, and `findings` and
-//! `violation` word its errors.
+//! turn keys into JSON (with `names`, `scalars` and `yaml`), `cost` bounds the validator's work, `tree_size` estimates
+//! memory, and `findings` and `violation` word its errors.
 //!
 //! Invariants: nothing is fetched. Time, memory and stack depth are bounded by the limits in `model::limits`. A violation
 //! shows a value only if the caller allows it and the schema does not call it secret. This module must not know the
@@ -22,6 +22,7 @@ pub mod scalars;
 #[cfg(test)]
 mod tests;
 pub mod tree;
+pub(crate) mod tree_size;
 mod violation;
 pub mod yaml;
 
@@ -34,6 +35,7 @@ use crate::model::limits::{CHECK_STEPS_MAX, CHECKED_BYTES_MAX, CHECKED_KEYS_MAX,
 use bytes::Bytes;
 use document::{Document, Reading};
 use findings::{Finding, Flaw};
+use formats::COPIED_BYTES_MAX;
 use graph::SchemaGraph;
 use jsonschema::{ValidationError, Validator};
 use serde_json::Value;
@@ -41,6 +43,12 @@ use std::collections::BTreeSet;
 
 /// How often a document is read again with more ambiguous values flipped. Each round settles one level of unions.
 const REREADS_MAX: usize = 3;
+/// What YAML's aliases may copy before a check asks for more memory, and the memory of each byte that they count.
+const COPIED_BYTES_AT_FIRST: usize = 64 << 10;
+const MEMORY_PER_COPIED_BYTE: usize = 16;
+
+/// Answers whether a check may use this many bytes in total.
+pub(crate) type MemoryGate<'a> = &'a dyn Fn(usize) -> bool;
 
 /// A compiled schema.
 #[derive(Debug)]
@@ -48,6 +56,8 @@ pub struct Schema {
     graph: SchemaGraph,
     validator: Validator,
     warnings: BTreeSet<String>,
+    /// The memory of its JSON, parts of which the graph and the validator keep.
+    tree_bytes: usize,
 }
 
 /// The keys of a prefix as nested data.
@@ -78,7 +88,13 @@ impl Schema {
         let validator = options.build(&json).map_err(explain_invalid_schema)?;
         let mut warnings = BTreeSet::new();
         lint::find_typos(&json, &mut warnings);
-        Ok(Self { graph, validator, warnings })
+        Ok(Self { graph, validator, warnings, tree_bytes: tree_size::estimate_json_tree_bytes(source) })
+    }
+
+    /// Estimates the memory that `compile` needs: the graph and the validator each copy parts of the JSON.
+    pub(crate) fn estimate_compile_bytes(source: &[u8]) -> usize {
+        let is_parsed = measure_without_white_space(source) <= SCHEMA_BYTES_MAX;
+        if is_parsed { 3 * tree_size::estimate_json_tree_bytes(source) } else { 0 }
     }
 
     /// Returns a sentence for each probable typo in the schema.
@@ -89,25 +105,48 @@ impl Schema {
     /// Checks the keys of a prefix or the one key that `scope` names. `can_show` says which keys' values may be quoted.
     #[must_use]
     pub fn check(&self, scope: &Bytes, entries: &[KeyValue], can_show: &mut dyn FnMut(&Bytes) -> bool) -> Violations {
+        self.check_within(scope, entries, can_show, &|_| true).expect("all memory is granted")
+    }
+
+    /// Like `check`, but asks before it uses memory. Returns `None` if it gets too little to decide.
+    pub(crate) fn check_within(
+        &self,
+        scope: &Bytes,
+        entries: &[KeyValue],
+        can_show: &mut dyn FnMut(&Bytes) -> bool,
+        can_use: MemoryGate<'_>,
+    ) -> Option<Violations> {
         let (scope, mut violations) = (Scope(scope.clone()), Violations::default());
         let bytes: usize = entries.iter().map(|entry| entry.key.len() + entry.value.len()).sum();
         if entries.len() > CHECKED_KEYS_MAX || bytes > CHECKED_BYTES_MAX {
             let limits = format!("{CHECKED_KEYS_MAX} keys and {} MiB", CHECKED_BYTES_MAX >> 20);
             violations.add(&scope, &scope.0, format!("is too large to check: one schema can cover {limits}"));
-            return violations;
+            return Some(violations);
         }
-        let document = Document::new(&self.graph, &scope, entries);
-        for finding in self.read_and_validate(&document, CHECK_STEPS_MAX).findings {
-            violations.add_finding(&document, &finding, can_show);
+        let document_bytes = bytes + document::estimate_document_bytes(entries);
+        let mut copied_bytes = COPIED_BYTES_AT_FIRST;
+        loop {
+            let used_bytes = document_bytes + copied_bytes * MEMORY_PER_COPIED_BYTE;
+            if !can_use(used_bytes) {
+                return None;
+            }
+            let document = Document::new(&self.graph, &scope, entries);
+            let can_use_more = |bytes: usize| can_use(bytes.saturating_add(used_bytes));
+            let reading = self.read_and_validate(&document, CHECK_STEPS_MAX, copied_bytes, &can_use_more);
+            if !reading.is_copy_limit_reached || copied_bytes == COPIED_BYTES_MAX {
+                reading.findings.iter().for_each(|finding| violations.add_finding(&document, finding, can_show));
+                return Some(violations);
+            }
+            copied_bytes = COPIED_BYTES_MAX.min(4 * copied_bytes);
         }
-        violations
     }
 
     /// Reads the keys below the prefix `scope` as a check does. A value that cannot be parsed stays text.
     #[must_use]
     pub fn read_document(&self, scope: &Bytes, entries: &[KeyValue]) -> PrefixDocument {
         let scope = Scope(scope.clone());
-        let reading = self.read_and_validate(&Document::new(&self.graph, &scope, entries), usize::MAX);
+        let document = Document::new(&self.graph, &scope, entries);
+        let reading = self.read_and_validate(&document, usize::MAX, COPIED_BYTES_MAX, &|_| true);
         PrefixDocument { json: reading.json, typed_keys: reading.typed_keys }
     }
 
@@ -117,14 +156,21 @@ impl Schema {
         names::split_key(&self.graph, rest, &mut { CHECK_STEPS_MAX })
     }
 
-    fn read_and_validate(&self, document: &Document<'_>, steps_max: usize) -> Reading {
+    fn read_and_validate(
+        &self,
+        document: &Document<'_>,
+        steps_max: usize,
+        copied_bytes_max: usize,
+        can_use: MemoryGate<'_>,
+    ) -> Reading {
         let (mut flipped, mut reading) = (BTreeSet::new(), Reading::default());
         for _ in 0..=REREADS_MAX {
-            reading = document.read(&flipped, steps_max);
+            drop(reading);
+            reading = document.read(&flipped, steps_max, copied_bytes_max);
             if !reading.findings.is_empty() {
                 break;
             }
-            reading.findings = self.validate(&reading.json);
+            reading.findings = self.validate(&reading.json, can_use);
             // A value such as `8080` was read as JSON, but the branch of a union that applies may ask for text.
             let mistyped = reading.findings.iter().filter(|finding| matches!(finding.flaw, Flaw::Expected { .. }));
             let before = flipped.len();
@@ -138,7 +184,7 @@ impl Schema {
         reading
     }
 
-    fn validate(&self, json: &Value) -> Vec<Finding> {
+    fn validate(&self, json: &Value, can_use: MemoryGate<'_>) -> Vec<Finding> {
         if let Err(finding) = cost::bound_validation(&self.graph, json) {
             return vec![finding];
         }
@@ -146,7 +192,7 @@ impl Schema {
             return Vec::new();
         }
         let mut findings = Vec::new();
-        if cost::can_list_errors(&self.graph, json) {
+        if cost::estimate_error_bytes(&self.graph, json).is_some_and(can_use) {
             findings = findings::from_errors(&self.validator.iter_errors(json).collect::<Vec<_>>());
         }
         if findings.is_empty() {
@@ -175,7 +221,7 @@ impl Schema {
 
     /// A rough size in memory, for a cache.
     pub(crate) fn estimate_bytes(&self) -> usize {
-        self.graph.nodes.len() * 1024 + self.graph.pattern_bytes
+        (self.graph.nodes.len() * 1024).max(self.tree_bytes) + self.graph.pattern_bytes
     }
 }
 

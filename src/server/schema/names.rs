@@ -7,7 +7,7 @@ use super::graph::{Field, SchemaGraph};
 use jsonschema::JsonType;
 
 /// As in the clients, deeper keys keep their remaining slashes.
-const DEPTH_MAX: usize = 32;
+pub(super) const DEPTH_MAX: usize = 32;
 /// How many slashes the name of a map may have.
 const SLASHES_MAX: usize = 8;
 

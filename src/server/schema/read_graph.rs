@@ -7,6 +7,7 @@
 use super::findings::shorten;
 use super::graph::{Link, Node, NodeId, SchemaGraph};
 use super::pattern::Pattern;
+use super::tree_size::estimate_json_tree_bytes;
 use crate::model::limits::{SCHEMA_DEPTH_MAX, SCHEMA_PARTS_MAX, SCHEMA_PATTERNS_MAX};
 use jsonschema::{Draft, JsonType, JsonTypeSet, ReferencingError, Registry};
 use serde_json::Value;
@@ -139,7 +140,9 @@ fn read_node<'a>(schema: &'a Value, add: AddNode<'_, 'a>, patterns: &mut Pattern
             _ => {}
         }
         if ["not", "pattern", "required", "dependencies", "dependentRequired"].contains(&keyword.as_str()) {
-            node.error_bytes += value.to_string().len();
+            let text = value.to_string();
+            node.error_bytes += text.len();
+            node.error_tree_bytes += text.len() + estimate_json_tree_bytes(text.as_bytes());
         }
         node.has_unevaluated |= keyword.starts_with("unevaluated");
         node.is_scanning |= TEXT_KEYWORDS.contains(&keyword.as_str()) || keyword == "uniqueItems";

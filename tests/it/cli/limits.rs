@@ -56,3 +56,13 @@ fn size_limit_errors_report_the_actual_size_and_limit() {
         &["revert would change 12345 keys", "10000"],
     );
 }
+
+#[test]
+fn oversized_apply_files_and_instances_are_refused() {
+    let node = start_server();
+    let shell = Shell::new(&node.url());
+    std::fs::File::create(shell.file_path("huge.yaml")).unwrap().set_len(17 << 20).unwrap();
+    assert_rejected(&shell, "$TENURE apply -f huge.yaml --prefix a/", &["16 MiB", "split it"]);
+    let register = "$TENURE register web/1 127.0.0.1:1 --meta a=$(printf %070000d 0) -- true";
+    assert_rejected(&shell, register, &["65536", "a key of its own"]);
+}

@@ -4,6 +4,7 @@
 
 mod bystanders;
 mod clients;
+mod parsing;
 mod served;
 
 use crate::support::grpc::{EtcdClient, etcd, prefix_range_request, prefix_watch_request, put_op, to_request_op};

@@ -10,8 +10,8 @@ use crate::commands::keys::pages::{Page, Pager};
 use crate::commands::keys::write::format_key_count;
 use crate::exit::CliError;
 use crate::formats::manifest::{Manifest, has_manifest_data, read_manifest};
-use crate::formats::{self, FILE_BYTES_MAX, Form, Layout, Pair};
-use crate::model::limits::KEY_BYTES_MAX;
+use crate::formats::{self, Form, Layout, Pair};
+use crate::model::limits::{APPLY_BODY_BYTES_MAX, KEY_BYTES_MAX};
 use crate::output::escape_bytes;
 use crate::schema::Schema;
 use crate::session::{Session, print_note, print_warning};
@@ -282,6 +282,7 @@ fn list_files(directory: &Path, depth: usize) -> Result<BTreeSet<PathBuf>, CliEr
     Ok(files)
 }
 
+/// Refuses a file that is too large for one request, because parsing it could take gigabytes.
 fn read_bytes(path: &Path, shown: &str) -> Result<Vec<u8>, CliError> {
     let unreadable = |error| CliError::io(shown, &error);
     let reader: Box<dyn Read> = if path == Path::new("-") {
@@ -290,9 +291,10 @@ fn read_bytes(path: &Path, shown: &str) -> Result<Vec<u8>, CliError> {
         Box::new(File::open(path).map_err(unreadable)?)
     };
     let mut bytes = Vec::new();
-    reader.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes).map_err(unreadable)?;
-    if bytes.len() as u64 > FILE_BYTES_MAX {
-        return Err(CliError::other(format!("{shown} is longer than {} MiB", FILE_BYTES_MAX >> 20)));
+    reader.take(APPLY_BODY_BYTES_MAX as u64 + 1).read_to_end(&mut bytes).map_err(unreadable)?;
+    if bytes.len() > APPLY_BODY_BYTES_MAX {
+        let problem = format!("{shown} is longer than {} MiB, the limit of one apply", APPLY_BODY_BYTES_MAX >> 20);
+        return Err(CliError::other(problem).with_hint("split it by prefix, or use `tenure import`".to_owned()));
     }
     Ok(bytes)
 }

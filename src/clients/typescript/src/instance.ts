@@ -7,6 +7,8 @@ import type { Cluster } from './internal/cluster.js';
 import { isObject, parseJson } from './internal/encoding.js';
 import type { Source } from './live.js';
 
+export const INSTANCE_BYTES_MAX = 64 << 10;
+
 const NAME = /^(?!\.\.?$)[\w.:-]{1,200}$/;
 const PLAIN_WORD = /^[\p{Alphabetic}\p{N}\-._~:/?[\]@+,=%&]+$/u;
 const ADDRESS = /^(?:([^/]*):\/\/)?(\[[\da-fA-F:.]+\]|[\p{Alphabetic}\p{N}._-]+)(?::(\d+))?(?:[/?].*)?$/u;

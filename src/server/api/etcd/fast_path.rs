@@ -6,9 +6,11 @@
 //! what a call means.
 
 use super::chunked_response::{ChunkedResponse, FRAME_HEADER_BYTES};
+use super::kv::large_txn::estimate_txn_bytes;
 use super::methods::{PUT, RANGE, TXN};
 use super::{GrpcHandler, status_response};
 use crate::api::headers::find_header;
+use crate::model::limits::SMALL_TREE_BYTES_MAX;
 use axum::body::Body;
 use axum::extract::Request;
 use axum::response::Response;
@@ -84,7 +86,8 @@ fn extract_message(frames: &BodyFrames, bytes_max: usize) -> Option<Bytes> {
     (is_whole && message.len() <= bytes_max).then(|| data.slice(FRAME_HEADER_BYTES..))
 }
 
-/// Returns the running call. Returns `None`, and leaves `request` alone, if the message is malformed.
+/// Returns the running call. Returns `None`, and leaves `request` alone, if the message is malformed or needs
+/// memory to be decoded.
 fn start_call<'a>(
     handler: &'a GrpcHandler,
     request: &mut Request,
@@ -93,7 +96,9 @@ fn start_call<'a>(
     Some(match request.uri().path() {
         RANGE => Box::pin(handler.serve_range(decode_request(request, message)?)),
         PUT => Box::pin(handler.serve_put(decode_request(request, message)?)),
-        TXN => Box::pin(handler.serve_txn(decode_request(request, message)?)),
+        TXN if estimate_txn_bytes(&message) <= SMALL_TREE_BYTES_MAX => {
+            Box::pin(handler.serve_txn(decode_request(request, message)?))
+        }
         _ => return None,
     })
 }

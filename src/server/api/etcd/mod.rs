@@ -57,7 +57,7 @@ use hyper::body::{Body as _, Frame};
 use hyper::header::CONTENT_TYPE;
 use hyper::{StatusCode, Version, http};
 use methods::{
-    AUTHENTICATE, CAMPAIGN, HEALTH_CHECK, KEEP_ALIVE, LOCK, OBSERVE, RANGE, REVOKE, UNKNOWN_METHOD_ACCESS, WATCH,
+    AUTHENTICATE, CAMPAIGN, HEALTH_CHECK, KEEP_ALIVE, LOCK, OBSERVE, RANGE, REVOKE, TXN, UNKNOWN_METHOD_ACCESS, WATCH,
     find_method,
 };
 use pb::etcdserverpb as etcd;
@@ -377,6 +377,7 @@ impl Etcd {
             (BudgetPolicy::for_method(path), self.message_bytes_max, handler.service.clone());
         let service = path.strip_prefix('/').and_then(|path| path.split_once('/')).map_or("", |(service, _)| service);
         let answered = match service {
+            "etcdserverpb.KV" if path == TXN => Ok(kv::large_txn::serve_txn(handler, request, bytes).await),
             "etcdserverpb.KV" => answered!(etcd::kv_server::KvServer::new(handler), request, bytes),
             "etcdserverpb.Watch" if path == WATCH => Ok(watch::serve_watch(handler, request, bytes).await),
             "etcdserverpb.Watch" => Ok(Status::unimplemented("").into_http()),

@@ -5,5 +5,5 @@
 pub(crate) mod read;
 pub(crate) mod write;
 
-pub(crate) use read::{Node, Value, parse};
+pub(crate) use read::{Items, Members, Node, Value, parse};
 pub(crate) use write::{Writer, pretty_print};

@@ -1,8 +1,11 @@
 //! A strict JSON reader (RFC 8259). Numbers are kept as text, so nothing is rounded before the target type is known.
+//!
+//! Invariant: no tree is built, because it would be many times as large as its text. `parse` checks the whole text, and
+//! an array or an object then reads one item at a time from it.
 
 use crate::model::limits::JSON_DEPTH_MAX;
+use smallvec::SmallVec;
 use std::borrow::Cow;
-use std::collections::BTreeSet;
 use thiserror::Error;
 
 /// A parsed value and its original bytes.
@@ -18,9 +21,44 @@ pub(crate) enum Value<'a> {
     Bool(bool),
     Number(&'a str),
     String(Cow<'a, str>),
-    Array(Vec<Node<'a>>),
-    /// Fields in their original order. Names are unique.
-    Object(Vec<(Cow<'a, str>, Node<'a>)>),
+    Array(Items<'a>),
+    Object(Members<'a>),
+}
+
+/// The items of an array that `parse` has checked.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub(crate) struct Items<'a>(Reader<'a>);
+
+impl Items<'_> {
+    pub(crate) fn is_empty(&self) -> bool {
+        self.clone().0.find_next_item().is_none()
+    }
+}
+
+impl<'a> Iterator for Items<'a> {
+    type Item = Node<'a>;
+
+    fn next(&mut self) -> Option<Node<'a>> {
+        self.0.find_next_item()?;
+        self.0.parse_value().ok()
+    }
+}
+
+/// The fields of an object that `parse` has checked, in their original order. Names are unique.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub(crate) struct Members<'a>(Reader<'a>);
+
+impl<'a> Iterator for Members<'a> {
+    type Item = (Cow<'a, str>, Node<'a>);
+
+    fn next(&mut self) -> Option<Self::Item> {
+        self.0.find_next_item()?;
+        let name = self.0.parse_string().ok()?;
+        self.0.skip_space();
+        self.0.consume_if(b':');
+        self.0.skip_space();
+        Some((name, self.0.parse_value().ok()?))
+    }
 }
 
 impl Value<'_> {
@@ -48,7 +86,7 @@ pub(crate) struct JsonError {
 pub(crate) fn parse(text: &[u8]) -> Result<Node<'_>, JsonError> {
     let text =
         std::str::from_utf8(text).map_err(|error| JsonError { what: "not UTF-8".into(), at: error.valid_up_to() })?;
-    let mut reader = Reader { text, at: 0, depth: 0 };
+    let mut reader = Reader { text, ..Reader::default() };
     reader.skip_space();
     let node = reader.parse_value()?;
     reader.skip_space();
@@ -59,10 +97,20 @@ pub(crate) fn parse(text: &[u8]) -> Result<Node<'_>, JsonError> {
     }
 }
 
+/// A field's name in eight bytes, because one object can have millions.
+#[derive(Clone, Copy)]
+struct NameRef {
+    hash: u32,
+    at: u32,
+}
+
+#[derive(Debug, Clone, Default, PartialEq)]
 struct Reader<'a> {
     text: &'a str,
     at: usize,
     depth: usize,
+    /// The text is known to be valid, so arrays and objects are skipped.
+    is_checked: bool,
 }
 
 impl<'a> Reader<'a> {
@@ -89,8 +137,8 @@ impl<'a> Reader<'a> {
     fn parse_value(&mut self) -> Result<Node<'a>, JsonError> {
         let start = self.at;
         let value = match self.peek() {
-            Some(b'{') => self.parse_nested(Self::parse_object)?,
-            Some(b'[') => self.parse_nested(Self::parse_array)?,
+            Some(b'{') => Value::Object(Members(self.parse_nested(Self::check_object)?)),
+            Some(b'[') => Value::Array(Items(self.parse_nested(Self::check_array)?)),
             Some(b'"') => Value::String(self.parse_string()?),
             Some(b'-' | b'0'..=b'9') => Value::Number(self.parse_number()?),
             Some(b't') => self.parse_literal("true", Value::Bool(true))?,
@@ -102,15 +150,43 @@ impl<'a> Reader<'a> {
         Ok(Node { raw: &self.text.as_bytes()[start..self.at], value })
     }
 
-    fn parse_nested(&mut self, read: fn(&mut Self) -> Result<Value<'a>, JsonError>) -> Result<Value<'a>, JsonError> {
+    /// Moves past an array or an object, and returns a reader that is just inside it.
+    fn parse_nested(&mut self, check: fn(&mut Self) -> Result<(), JsonError>) -> Result<Self, JsonError> {
         if self.depth == JSON_DEPTH_MAX {
             return Err(self.error_at_position(format!("nested deeper than {JSON_DEPTH_MAX} levels")));
         }
-        self.depth += 1;
         self.at += 1;
-        let value = read(self)?;
-        self.depth -= 1;
-        Ok(value)
+        let inside = Self { is_checked: true, ..*self };
+        if self.is_checked {
+            self.skip_past_closing_bracket();
+        } else {
+            self.depth += 1;
+            check(self)?;
+            self.depth -= 1;
+        }
+        Ok(inside)
+    }
+
+    fn skip_past_closing_bracket(&mut self) {
+        let (bytes, mut open, mut is_in_string) = (self.text.as_bytes(), 1_usize, false);
+        while open > 0 && self.at < bytes.len() {
+            match bytes[self.at] {
+                b'\\' => self.at += 1,
+                b'"' => is_in_string = !is_in_string,
+                b'[' | b'{' if !is_in_string => open += 1,
+                b']' | b'}' if !is_in_string => open -= 1,
+                _ => {}
+            }
+            self.at += 1;
+        }
+    }
+
+    /// Moves to the next item or field of a checked text, and returns its first byte.
+    fn find_next_item(&mut self) -> Option<u8> {
+        self.skip_space();
+        self.consume_if(b',');
+        self.skip_space();
+        self.peek().filter(|byte| !matches!(byte, b']' | b'}'))
     }
 
     fn parse_literal(&mut self, word: &str, value: Value<'a>) -> Result<Value<'a>, JsonError> {
@@ -122,18 +198,17 @@ impl<'a> Reader<'a> {
         }
     }
 
-    fn parse_array(&mut self) -> Result<Value<'a>, JsonError> {
-        let mut items = Vec::new();
+    fn check_array(&mut self) -> Result<(), JsonError> {
         self.skip_space();
         if self.consume_if(b']') {
-            return Ok(Value::Array(items));
+            return Ok(());
         }
         loop {
             self.skip_space();
-            items.push(self.parse_value()?);
+            self.parse_value()?;
             self.skip_space();
             if self.consume_if(b']') {
-                return Ok(Value::Array(items));
+                return Ok(());
             }
             if !self.consume_if(b',') {
                 return Err(self.error_at_position("expected `,` or `]`"));
@@ -141,36 +216,41 @@ impl<'a> Reader<'a> {
         }
     }
 
-    fn parse_object(&mut self) -> Result<Value<'a>, JsonError> {
-        let mut members = Vec::new();
-        let mut names = BTreeSet::new();
+    fn check_object(&mut self) -> Result<(), JsonError> {
+        let mut names = SmallVec::<[NameRef; 8]>::new();
         self.skip_space();
         if self.consume_if(b'}') {
-            return Ok(Value::Object(members));
+            return Ok(());
         }
         loop {
             self.skip_space();
             if self.peek() != Some(b'"') {
                 return Err(self.error_at_position("expected a field name in quotes"));
             }
-            let name = self.parse_string()?;
-            if !names.insert(name.clone()) {
-                return Err(self.error_at_position(format!("field `{name}` is given twice")));
-            }
+            let at = u32::try_from(self.at).map_err(|_| self.error_at_position("too long"))?;
+            names.push(NameRef { hash: crc32c::crc32c(self.parse_string()?.as_bytes()), at });
             self.skip_space();
             if !self.consume_if(b':') {
                 return Err(self.error_at_position("expected `:`"));
             }
             self.skip_space();
-            members.push((name, self.parse_value()?));
+            self.parse_value()?;
             self.skip_space();
             if self.consume_if(b'}') {
-                return Ok(Value::Object(members));
+                return self.reject_duplicate_names(&mut names);
             }
             if !self.consume_if(b',') {
                 return Err(self.error_at_position("expected `,` or `}`"));
             }
         }
+    }
+
+    fn reject_duplicate_names(&self, names: &mut [NameRef]) -> Result<(), JsonError> {
+        let read = |name: &NameRef| Self { at: name.at as usize, ..*self }.parse_string().unwrap_or_default();
+        let compare = |a: &NameRef, b: &NameRef| a.hash.cmp(&b.hash).then_with(|| read(a).cmp(&read(b)));
+        names.sort_unstable_by(compare);
+        let Some([a, b]) = names.array_windows().find(|[a, b]| compare(a, b).is_eq()) else { return Ok(()) };
+        Err(JsonError { what: format!("field `{}` is given twice", read(a)).into(), at: a.at.max(b.at) as usize })
     }
 
     fn consume_digits(&mut self) -> Result<(), JsonError> {
@@ -292,8 +372,8 @@ mod tests {
     #[test]
     fn parsed_value_keeps_its_original_bytes() {
         let text = br#" {"a" : [1.50, 12345678901234567890123, {"z":1,"b":2}] } "#;
-        let Value::Object(members) = parse(text).unwrap().value else { panic!("an object") };
-        assert_eq!(members[0].1.raw, br#"[1.50, 12345678901234567890123, {"z":1,"b":2}]"#);
+        let Value::Object(mut members) = parse(text).unwrap().value else { panic!("an object") };
+        assert_eq!(members.next().unwrap().1.raw, br#"[1.50, 12345678901234567890123, {"z":1,"b":2}]"#);
     }
 
     #[test]
@@ -305,6 +385,15 @@ mod tests {
         assert!(parse(deep(JSON_DEPTH_MAX).as_bytes()).is_ok());
         assert_eq!(parse_error_message(&deep(JSON_DEPTH_MAX + 1)), "nested deeper than 128 levels");
         assert!(parse(&vec![b'['; 1 << 20]).is_err(), "depth is bounded before the stack is");
+    }
+
+    #[test]
+    fn brackets_and_quotes_in_strings_do_not_end_a_skipped_value() {
+        let Value::Array(items) = parse(br#"[ ["]\\", "\"]"] , {"}":[]},[ ] ]"#).unwrap().value else {
+            panic!("an array")
+        };
+        let raw: Vec<_> = items.map(|item| str::from_utf8(item.raw).unwrap()).collect();
+        assert_eq!(raw, [r#"["]\\", "\"]"]"#, r#"{"}":[]}"#, "[ ]"]);
     }
 
     #[test]
@@ -366,13 +455,14 @@ mod tests {
             }
             (Value::String(ours), serde_json::Value::String(theirs)) => ours == theirs,
             (Value::Array(ours), serde_json::Value::Array(theirs)) => {
-                ours.len() == theirs.len() && ours.iter().zip(theirs).all(|(o, t)| equals_serde_value(&o.value, t))
+                ours.clone().count() == theirs.len()
+                    && ours.clone().zip(theirs).all(|(o, t)| equals_serde_value(&o.value, t))
             }
             (Value::Object(ours), serde_json::Value::Object(theirs)) => {
-                ours.len() == theirs.len()
+                ours.clone().count() == theirs.len()
                     && ours
-                        .iter()
-                        .all(|(name, node)| theirs.get(&**name).is_some_and(|t| equals_serde_value(&node.value, t)))
+                        .clone()
+                        .all(|(name, node)| theirs.get(&*name).is_some_and(|t| equals_serde_value(&node.value, t)))
             }
             _ => false,
         }

@@ -1,5 +1,6 @@
 //! Builds JSON responses in a single buffer.
 
+use crate::model::limits::LIST_PAGE_BYTES_MAX;
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 
@@ -205,9 +206,11 @@ fn push_escaped_string(buffer: &mut Vec<u8>, text: &str) {
     buffer.push(b'"');
 }
 
-/// Indents compact JSON by two spaces, keeping order and numbers as they are.
+/// Indents compact JSON by two spaces, keeping order and numbers as they are. Returns the text unchanged if that would
+/// add more than a page: indentation makes a deeply nested value a hundred times as large.
 pub(crate) fn pretty_print(compact: &[u8]) -> Vec<u8> {
-    let mut out = Vec::with_capacity(compact.len() * 2);
+    let bytes_max = compact.len() + LIST_PAGE_BYTES_MAX;
+    let mut out = Vec::with_capacity(bytes_max.min(compact.len() * 2));
     let (mut depth, mut in_string, mut escaped) = (0_usize, false, false);
     let line = |out: &mut Vec<u8>, depth: usize| {
         out.push(b'\n');
@@ -215,6 +218,12 @@ pub(crate) fn pretty_print(compact: &[u8]) -> Vec<u8> {
     };
     let mut bytes = compact.iter().copied().peekable();
     while let Some(byte) = bytes.next() {
+        if out.len() >= bytes_max {
+            out.clear();
+            out.extend_from_slice(compact);
+            out.shrink_to_fit();
+            break;
+        }
         if in_string {
             out.push(byte);
             in_string = escaped || byte != b'"';

@@ -236,7 +236,7 @@ fn take_prefix(
 
 fn take_items(fields: &mut Fields<'_>, prefix: &Bytes) -> Result<BTreeMap<Bytes, TypedValue>, Problem> {
     let mut items = BTreeMap::new();
-    for (at, node) in fields.take_array("items")?.into_iter().enumerate() {
+    for (at, node) in fields.take_array("items")?.enumerate() {
         let mut item = Fields::from_object(node, format!("items[{at}]"))?;
         let key = item.require_key()?;
         if !key.starts_with(prefix) || key.starts_with(HIDDEN_PREFIX) {

@@ -5,8 +5,10 @@
 //! byte order, and the same input gives the same bytes everywhere.
 
 use crate::model::limits;
+use serde::de::{Deserializer as _, Error, MapAccess, Visitor};
 use serde_json::value::RawValue;
-use std::collections::BTreeMap;
+use std::fmt;
+use std::ops::Range;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum PatchError {
@@ -20,16 +22,16 @@ pub(crate) enum PatchError {
 pub(crate) fn merge(target: &[u8], patch: &[u8]) -> Result<Vec<u8>, PatchError> {
     let target = parse_json(target).ok_or(PatchError::Target)?;
     let patch = parse_json(patch).ok_or(PatchError::Patch)?;
-    let mut out = String::with_capacity(target.get().len() + patch.get().len());
+    let mut out = String::with_capacity(target.len() + patch.len());
     merge_into(&mut out, Some(target), patch, 0)?;
     Ok(out.into_bytes())
 }
 
-fn parse_json(bytes: &[u8]) -> Option<&RawValue> {
-    serde_json::from_str(std::str::from_utf8(bytes).ok()?).ok()
+fn parse_json(bytes: &[u8]) -> Option<&str> {
+    serde_json::from_str(std::str::from_utf8(bytes).ok()?).ok().map(RawValue::get)
 }
 
-fn merge_into(out: &mut String, target: Option<&RawValue>, patch: &RawValue, depth: usize) -> Result<(), PatchError> {
+fn merge_into(out: &mut String, target: Option<&str>, patch: &str, depth: usize) -> Result<(), PatchError> {
     if depth >= limits::JSON_DEPTH_MAX {
         return Err(PatchError::Patch);
     }
@@ -37,26 +39,23 @@ fn merge_into(out: &mut String, target: Option<&RawValue>, patch: &RawValue, dep
         write_compact_json(out, patch);
         return Ok(());
     }
-    let mut members: BTreeMap<String, ObjectMember<'_>> = BTreeMap::new();
-    if let Some(target) = target.filter(|target| is_object(target)) {
-        let old: BTreeMap<String, &RawValue> = serde_json::from_str(target.get()).map_err(|_| PatchError::Target)?;
-        members.extend(old.into_iter().map(|(name, value)| (name, ObjectMember { old: Some(value), change: None })));
-    }
-    let changes: BTreeMap<String, &RawValue> = serde_json::from_str(patch.get()).map_err(|_| PatchError::Patch)?;
-    for (name, change) in changes {
-        members.entry(name).or_default().change = Some(change);
-    }
+    let target = target.filter(|target| is_object(target)).unwrap_or("{}");
+    let old = SortedObject::parse(target).ok_or(PatchError::Target)?;
+    let changes = SortedObject::parse(patch).ok_or(PatchError::Patch)?;
+    let (mut old, mut changes) = (old.iter().peekable(), changes.iter().peekable());
     out.push('{');
     let mut separator = "";
-    for (name, member) in members {
-        if member.change.is_some_and(|change| change.get() == "null") {
+    while let Some(name) = old.peek().into_iter().chain(changes.peek()).map(|(name, _)| *name).min() {
+        let [old, change] =
+            [&mut old, &mut changes].map(|members| members.next_if(|(next, _)| *next == name).map(|(_, value)| value));
+        if change == Some("null") {
             continue;
         }
         out.push_str(separator);
         separator = ",";
-        out.push_str(&serde_json::to_string(&name).map_err(|_| PatchError::Patch)?);
+        out.push_str(&serde_json::to_string(name).map_err(|_| PatchError::Patch)?);
         out.push(':');
-        match (member.old, member.change) {
+        match (old, change) {
             (old, Some(change)) => merge_into(out, old, change, depth + 1)?,
             (Some(old), None) => write_compact_json(out, old),
             (None, None) => unreachable!("a member comes from one of the two"),
@@ -66,20 +65,69 @@ fn merge_into(out: &mut String, target: Option<&RawValue>, patch: &RawValue, dep
     Ok(())
 }
 
-#[derive(Default)]
-struct ObjectMember<'a> {
-    old: Option<&'a RawValue>,
-    change: Option<&'a RawValue>,
+/// The members of an object by name. Of two with the same name, the later one counts.
+///
+/// It keeps only offsets, because apply cannot wait for memory, and a map would be twenty times as large as the text.
+struct SortedObject<'a> {
+    text: &'a str,
+    /// All names, unescaped.
+    names: String,
+    members: Vec<MemberOffsets>,
 }
 
-fn is_object(value: &RawValue) -> bool {
-    value.get().trim_ascii_start().starts_with('{')
+struct MemberOffsets {
+    name: Range<u32>,
+    value: Range<u32>,
 }
 
-fn write_compact_json(out: &mut String, value: &RawValue) {
+fn slice<'a>(text: &'a str, offsets: &Range<u32>) -> &'a str {
+    &text[offsets.start as usize..offsets.end as usize]
+}
+
+impl<'a> SortedObject<'a> {
+    fn parse(text: &'a str) -> Option<Self> {
+        let empty = Self { text, names: String::new(), members: Vec::new() };
+        let Self { names, mut members, .. } = serde_json::Deserializer::from_str(text).deserialize_map(empty).ok()?;
+        let name = |member: &MemberOffsets| slice(&names, &member.name);
+        members.sort_unstable_by(|a, b| name(a).cmp(name(b)).then(b.value.start.cmp(&a.value.start)));
+        members.dedup_by(|a, b| name(a) == name(b));
+        Some(Self { text, names, members })
+    }
+
+    fn iter(&self) -> impl Iterator<Item = (&str, &str)> {
+        self.members.iter().map(|member| (slice(&self.names, &member.name), slice(self.text, &member.value)))
+    }
+}
+
+impl<'a> Visitor<'a> for SortedObject<'a> {
+    type Value = Self;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("an object")
+    }
+
+    fn visit_map<A: MapAccess<'a>>(mut self, mut object: A) -> Result<Self, A::Error> {
+        let to_offsets = |start: usize, text: &str| {
+            let end = u32::try_from(start + text.len()).map_err(A::Error::custom)?;
+            Ok(u32::try_from(start).map_err(A::Error::custom)?..end)
+        };
+        while let Some((name, value)) = object.next_entry::<String, &RawValue>()? {
+            let value = to_offsets(value.get().as_ptr().addr() - self.text.as_ptr().addr(), value.get())?;
+            self.members.push(MemberOffsets { name: to_offsets(self.names.len(), &name)?, value });
+            self.names.push_str(&name);
+        }
+        Ok(self)
+    }
+}
+
+fn is_object(value: &str) -> bool {
+    value.trim_ascii_start().starts_with('{')
+}
+
+fn write_compact_json(out: &mut String, value: &str) {
     let mut in_string = false;
     let mut escaped = false;
-    for character in value.get().chars() {
+    for character in value.chars() {
         if in_string {
             in_string = escaped || character != '"';
             escaped = !escaped && character == '\\';
@@ -140,6 +188,14 @@ mod tests {
             merge_strings(r#" {"k \" \\" : "a \" b\\" , "z": [ "  ", {"q" : 1} ] } "#, r#"{"y":"\u0041 b"}"#),
             r#"{"k \" \\":"a \" b\\","y":"\u0041 b","z":["  ",{"q":1}]}"#
         );
+    }
+
+    #[test]
+    fn names_are_compared_unescaped_and_the_last_of_two_counts() {
+        let merged = merge_strings(r#"{"b":1,"":0,"\u0061":1,"a":2,"":3}"#, r#"{"b":null,"\u0062":4,"c":5,"c":null}"#);
+        assert_eq!(merged, r#"{"":3,"a":2,"b":4}"#);
+        assert_eq!(merge(br#"{"\ud800":1}"#, br#"{"\ud800":1}"#), Err(PatchError::Target));
+        assert_eq!(merge(b"{}", br#"{"\ud800":1}"#), Err(PatchError::Patch));
     }
 
     #[test]

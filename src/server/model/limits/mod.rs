@@ -217,6 +217,8 @@ pub const CONNECTIONS_MAX: usize = 64_000;
 pub(crate) const OPEN_REQUESTS_MAX: usize = 1 << 16;
 /// A request, a response or an event of up to this size is never refused for lack of buffers.
 pub(crate) const SMALL_MESSAGE_BYTES_MAX: usize = 4 << 10;
+/// A parsed request of up to this size takes no memory from a budget, besides that for its text.
+pub(crate) const SMALL_TREE_BYTES_MAX: usize = 64 << 10;
 /// File descriptors reserved for the store and for other members. Client connections cannot use them.
 pub(crate) const OPEN_FILES_RESERVED: usize = 384;
 /// Default free disk space below which growth is refused. The rest is reserved for the log.

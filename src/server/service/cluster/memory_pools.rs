@@ -4,8 +4,8 @@
 //! left for it. This module must not measure memory, and apply never depends on it.
 
 use super::lending::find_spare_bytes;
-use crate::model::limits::SMALL_MESSAGE_BYTES_MAX;
 use crate::model::limits::memory_shares::{LONG_REQUEST_BYTES, MemoryShares, PLAN_BYTES};
+use crate::model::limits::{SMALL_MESSAGE_BYTES_MAX, SMALL_TREE_BYTES_MAX};
 use crate::model::log::{Op, Txn};
 use crate::model::{Failure, KeyRange, PutOp, RangeOp, Rejection};
 use crate::service::rules::cache::SchemaCache;
@@ -87,6 +87,7 @@ impl Memory<'_> {
         let long_requests = pools.long_requests.budget();
         long_requests.lend(spare_bytes, memory.map_or(0, |memory| memory.limit_bytes / 8 * LONG_REQUEST_EIGHTHS_MAX));
         admission.lend(spare_bytes, self.shares().admission_ceiling_bytes);
+        pools.schemas.set_largest_check_bytes(self.find_largest_bytes());
 
         let extra_bytes = Priority::Essential.add_reserve(long_requests.limit()).saturating_sub(long_requests.share());
         let extra_slots = usize::try_from(extra_bytes).unwrap_or(usize::MAX) / LONG_REQUEST_BYTES;
@@ -172,6 +173,16 @@ impl Memory<'_> {
         )))
     }
 
+    /// Takes the memory for the parsed form of a request. Hold it until that is dropped.
+    pub(crate) fn admit_tree(self, bytes: usize) -> Result<Option<Admission>, Failure> {
+        if bytes <= SMALL_TREE_BYTES_MAX {
+            return Ok(None);
+        }
+        let largest_bytes = self.find_largest_bytes();
+        self.ensure_fits(bytes as u64, largest_bytes).map_err(|_| explain_oversized_tree(largest_bytes))?;
+        self.service.admission().admit_request(bytes).map(Some)
+    }
+
     /// Takes the memory for a reply that is read in one go. Hold it until the reply is built.
     pub(in crate::service) fn admit_range_reply(self, context: &Context, op: &RangeOp) -> Result<Admission, Failure> {
         let bytes = self.core.view().estimate_reply_bytes(&context.caller, op);
@@ -205,6 +216,14 @@ impl Memory<'_> {
         };
         self.service.admission().admit_as(priority, usize::try_from(sent_bytes).unwrap_or(usize::MAX)).map(Some)
     }
+}
+
+pub(in crate::service) fn explain_oversized_tree(largest_bytes: u64) -> Rejection {
+    Rejection::TooLargeForMemory(format!(
+        "parsing the data of this request needs more than the {} MiB of memory that this member can spare for one. Use \
+         fewer items and fields, or raise the member's memory limit",
+        largest_bytes >> 20
+    ))
 }
 
 fn can_write(txn: &Txn) -> bool {

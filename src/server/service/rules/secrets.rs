@@ -17,6 +17,9 @@ use bytes::Bytes;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+/// How many bytes of schemas one response keeps. The cache may have evicted them, and then nothing else counts them.
+const LOADED_BYTES_MAX: usize = 8 << 20;
+
 /// The secret keys of one state. It holds a view, so keep it only for one response.
 #[derive(Debug)]
 pub(crate) struct Secrets {
@@ -31,6 +34,7 @@ struct StoredSchemas {
     cache: SchemaCache,
     /// `None` for a schema that cannot be read.
     loaded: BTreeMap<(Scope, Revision), Option<Arc<Schema>>>,
+    loaded_bytes: usize,
 }
 
 impl StoredSchemas {
@@ -38,7 +42,12 @@ impl StoredSchemas {
     fn test(&mut self, view: &View, scope: &Scope, since: Revision, is_secret: impl Fn(&Schema) -> bool) -> bool {
         view.list_schema_revisions(scope, since).into_iter().any(|revision| {
             let read = || view.get(&Caller::System, &scope.to_schema_key(), revision).ok().flatten();
-            let load = || self.cache.compile(&read()?.value).ok();
+            if self.loaded_bytes > LOADED_BYTES_MAX && !self.loaded.contains_key(&(scope.clone(), revision)) {
+                (self.loaded, self.loaded_bytes) = (BTreeMap::new(), 0);
+            }
+            let load = || {
+                self.cache.compile(&read()?.value).ok().inspect(|schema| self.loaded_bytes += schema.estimate_bytes())
+            };
             self.loaded.entry((scope.clone(), revision)).or_insert_with(load).as_deref().is_none_or(&is_secret)
         })
     }
@@ -46,7 +55,7 @@ impl StoredSchemas {
 
 impl Secrets {
     pub(super) fn new(view: View, cache: SchemaCache) -> Self {
-        let schemas = StoredSchemas { cache, loaded: BTreeMap::new() };
+        let schemas = StoredSchemas { cache, loaded: BTreeMap::new(), loaded_bytes: 0 };
         Self { view, schemas, planned_schemas: Vec::new(), planned_patterns: Vec::new() }
     }
 

@@ -13,10 +13,13 @@ use crate::model::key::rules::{SECRET_PREFIX, Scope};
 use crate::model::limits::memory_shares::SCHEMA_CHECK_BYTES;
 use crate::model::limits::{SCHEMAS_MAX, SCHEMAS_PER_WRITE_MAX, SECRET_PATTERNS_MAX};
 use crate::model::log::{Command, Proposal};
-use crate::model::{Caller, Failure, HIDDEN_PREFIX, KeyPattern, KeyRange, Rejection, Revert, Revision, Why};
+use crate::model::{Caller, Failure, HIDDEN_PREFIX, KeyPattern, KeyRange, KeyValue, Rejection, Revert, Revision, Why};
+use crate::schema::Schema;
+use crate::service::cluster::memory_pools::explain_oversized_tree;
 use crate::service::core::Core;
 use crate::service::{Context, Rules};
 use bytes::Bytes;
+use std::cell::Cell;
 use std::sync::Arc;
 
 /// A dry run whose result is valid.
@@ -35,11 +38,47 @@ struct Validation {
     view: View,
     cache: SchemaCache,
     caller: Caller,
+    /// The memory that is reserved, and the most that the member can spare.
+    reserved_bytes: usize,
+    largest_bytes: u64,
+    /// The most memory that was asked for and can be had. If that is not reserved, the work starts again with more.
+    wanted_bytes: Cell<usize>,
 }
 
 impl Validation {
+    fn can_use(&self, bytes: usize) -> bool {
+        if bytes as u64 <= self.largest_bytes {
+            self.wanted_bytes.set(self.wanted_bytes.get().max(bytes));
+        }
+        bytes <= self.reserved_bytes
+    }
+
+    fn reserve(&self, bytes: usize) -> Result<(), Rejection> {
+        self.can_use(bytes).then_some(()).ok_or_else(|| explain_oversized_tree(self.largest_bytes))
+    }
+
+    /// Returns `None` if `source` is no schema. `kept_bytes` are in use already.
+    fn check_entries(
+        &self,
+        source: &[u8],
+        scope: &Scope,
+        entries: &[KeyValue],
+        kept_bytes: usize,
+        can_show: &mut dyn FnMut(&Bytes) -> bool,
+    ) -> Result<Option<Violations>, Rejection> {
+        let schema_bytes = kept_bytes + self.cache.estimate_compile_bytes(source);
+        self.reserve(schema_bytes)?;
+        let Ok(schema) = self.cache.compile(source) else { return Ok(None) };
+        let can_use = |bytes: usize| self.can_use(bytes.saturating_add(schema_bytes));
+        let found = schema.check_within(&scope.0, entries, can_show, &can_use);
+        found.map(Some).ok_or_else(|| explain_oversized_tree(self.largest_bytes))
+    }
+
     fn check(&self, preview: &Preview) -> Result<(), Failure> {
         let mut secrets = Secrets::new(self.view.clone(), self.cache.clone());
+        // `secrets` keeps all new schemas until the end.
+        let kept_bytes = preview.iter_new_rules().map(|(_, value)| Schema::estimate_compile_bytes(value)).sum();
+        self.reserve(kept_bytes)?;
         for (key, value) in preview.iter_new_rules() {
             self.check_rule(preview, key, value)?;
             secrets.add_planned_rule(key, value);
@@ -71,8 +110,7 @@ impl Validation {
                 return Err(invalid("keys", format!("one write can touch {SCHEMAS_PER_WRITE_MAX} schemas: split it")));
             }
             // Before release 0.4.0, anything could be stored under a schema's key. `doctor` names such keys.
-            if let Ok(schema) = self.cache.compile(&stored.value) {
-                let mut found = schema.check(&scope.0, &entries, &mut can_show);
+            if let Some(mut found) = self.check_entries(&stored.value, scope, &entries, kept_bytes, &mut can_show)? {
                 repaired.iter().for_each(|keys| found.retain_keys(keys));
                 violations.append(found);
             }
@@ -118,7 +156,7 @@ impl Core {
         proposal: &Proposal,
     ) -> Result<ValidTrial, Failure> {
         let (proposal, wall_ms) = (proposal.clone(), self.parts().clock.wall_ms());
-        let work = move |validation: Validation| {
+        let work = move |validation: &Validation| {
             let (result, preview) = validation.view.preview_proposal(&proposal, wall_ms)?;
             validation.check(&preview)?;
             Ok(ValidTrial { result, seen: validation.view.revision(), digest: preview.digest() })
@@ -129,19 +167,30 @@ impl Core {
     async fn run_validation<T: Send + 'static>(
         &self,
         context: &Context,
-        work: impl FnOnce(Validation) -> Result<T, Failure> + Send + 'static,
+        work: impl Fn(&Validation) -> Result<T, Failure> + Send + Sync + 'static,
     ) -> Result<T, Failure> {
         let run = async {
-            let permit = Arc::clone(&self.namespace.share.validation_lock).lock_owned().await;
-            let permit = (permit, self.schema_cache().checks.take(SCHEMA_CHECK_BYTES).await);
-            let validation =
-                Validation { view: self.view(), cache: self.schema_cache().clone(), caller: context.caller.clone() };
-            let work = move || {
-                // The thread outlives a cancelled request.
-                let _permit = permit;
-                work(validation)
-            };
-            self.parts().tasks.run_blocking(work).await
+            let turn = Arc::new(Arc::clone(&self.namespace.share.validation_lock).lock_owned().await);
+            let (work, mut reserved_bytes) = (Arc::new(work), SCHEMA_CHECK_BYTES);
+            loop {
+                let permit = (Arc::clone(&turn), self.schema_cache().checks.take(reserved_bytes).await);
+                let (cache, caller) = (self.schema_cache().clone(), context.caller.clone());
+                let (largest_bytes, wanted_bytes) = (cache.largest_check_bytes(), Cell::new(0));
+                let validation =
+                    Validation { view: self.view(), cache, caller, reserved_bytes, largest_bytes, wanted_bytes };
+                let work = Arc::clone(&work);
+                let attempt = move || {
+                    // The thread outlives a cancelled request.
+                    let _permit = permit;
+                    (work(&validation), validation.wanted_bytes.get())
+                };
+                let (result, wanted_bytes) = self.parts().tasks.run_blocking(attempt).await?;
+                if wanted_bytes <= reserved_bytes {
+                    return Some(result);
+                }
+                // The margin saves attempts if several schemas each need a little more.
+                reserved_bytes = wanted_bytes.saturating_add(wanted_bytes / 4);
+            }
         };
         let done = tokio::time::timeout(context.timeout, run).await.map_err(|_| Failure::not_proposed(Why::Timeout))?;
         done.unwrap_or_else(|| Err(Failure::Fault("the check of a schema failed unexpectedly".to_owned())))
@@ -151,12 +200,13 @@ impl Core {
 impl Rules<'_> {
     /// Whether the stored keys match their schema. They may not, because the end of a lease is not checked.
     pub(crate) async fn is_scope_valid(self, context: &Context, scope: Scope) -> Result<bool, Failure> {
-        let work = move |Validation { view, cache, .. }| {
+        let work = move |validation: &Validation| {
+            let view = &validation.view;
             let (Some(stored), entries) = (view.read_schema(&scope)?, view.read_scope(&scope)?) else {
                 return Ok(true);
             };
-            let Ok(schema) = cache.compile(&stored.value) else { return Ok(false) };
-            Ok(entries.is_empty() && !scope.is_prefix() || schema.check(&scope.0, &entries, &mut |_| false).is_empty())
+            let found = validation.check_entries(&stored.value, &scope, &entries, 0, &mut |_| false)?;
+            Ok(found.is_some_and(|found| entries.is_empty() && !scope.is_prefix() || found.is_empty()))
         };
         self.core.run_validation(context, work).await
     }
@@ -168,7 +218,7 @@ impl Rules<'_> {
             return Ok(());
         }
         let work =
-            move |validation: Validation| validation.check(&validation.view.preview_reverts(command.list_reverts())?);
+            move |validation: &Validation| validation.check(&validation.view.preview_reverts(command.list_reverts())?);
         self.core.run_validation(context, work).await
     }
 }

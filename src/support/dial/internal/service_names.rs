@@ -17,7 +17,20 @@ pub const CHECK_FAILED_TAG: &str = "check-failed: ";
 pub const LOST_CONTACT_TAG: &str = "lost-contact: ";
 /// The field in which the gRPC resolver of etcd's Go client has `HOST:PORT`.
 pub const RESOLVER_FIELD: &str = "Addr";
+/// The largest value that a registration may store.
+pub const INSTANCE_BYTES_MAX: usize = 64 << 10;
 const NAME_BYTES_MAX: usize = 200;
+
+/// Refuses a registration whose value is too large.
+pub fn check_instance_size(bytes: usize) -> Result<(), String> {
+    if bytes <= INSTANCE_BYTES_MAX {
+        return Ok(());
+    }
+    Err(format!(
+        "the instance has {bytes} bytes of JSON, and the limit is {INSTANCE_BYTES_MAX}: store large data in a key of \
+         its own, and name that key in `meta`"
+    ))
+}
 
 /// Checks that the text has no characters with a special meaning in a configuration file.
 pub fn is_plain_word(text: &str) -> bool {

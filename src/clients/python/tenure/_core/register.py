@@ -17,7 +17,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from .._errors import Fenced, Held
+from .._errors import Fenced, Held, Invalid
 from .._values import Compare, Json, Op, TxnResult, decode_field
 from .calls import Body, WriteContext, txn
 from .claim import before_expiry
@@ -26,7 +26,7 @@ from .hold import RETRY_DELAY, RETRY_DELAY_MAX, Holder
 from .http.failure import Failure, Kind, Redirected
 from .http.request import Request, key_request
 from .http.transport import ONE_ROUND, Patience, Transport, parse_object
-from .instance import MAINTENANCE_PREFIX, PREFIX, split_address, split_name
+from .instance import INSTANCE_BYTES_MAX, MAINTENANCE_PREFIX, PREFIX, split_address, split_name
 from .timing import Deadline, add_jitter, check_seconds, format_duration, now, race, time_limit
 
 # A member that renews a lease notices within this time that the holder's host has vanished.
@@ -78,6 +78,11 @@ class Registrar:
         fields = {"address": address, "node": socket.gethostname(), **({"meta": dict(meta)} if meta else {})}
         # `Addr` is for the gRPC resolver of etcd's Go client. It is left out if a schema refuses it.
         self._value = json.dumps({**fields, "Addr": f"{host}:{port}"}, separators=(",", ":")).encode()
+        if len(self._value) > INSTANCE_BYTES_MAX:
+            raise Invalid(
+                f"the instance has {len(self._value)} bytes of JSON, and the limit is {INSTANCE_BYTES_MAX}: "
+                "store large data in a key of its own, and name that key in `meta`"
+            )
         self._value_without_addr = json.dumps(fields, separators=(",", ":")).encode()
         self._own_leases: deque[str] = deque(maxlen=OWN_LEASES_MAX)
         # This is `None` while the key is not known to be ours, so that a renewal does not end the gap.

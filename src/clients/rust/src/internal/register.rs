@@ -18,7 +18,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tenure_dial::internal::Backoff;
-use tenure_dial::internal::service_names::CHECK_FAILED_TAG;
+use tenure_dial::internal::service_names::{CHECK_FAILED_TAG, check_instance_size};
 use tokio::sync::watch;
 
 /// A member that renews a lease notices within this time that the holder's host has vanished.
@@ -168,6 +168,7 @@ impl Registrar {
     /// Registers the instance, or with `only_look` only checks that the name is free and returns `None`. It also
     /// returns `None` during maintenance, so that the service can start.
     pub async fn register(&mut self, only_look: bool) -> Result<Option<RegisteredKey>, RegisterError> {
+        check_instance_size(self.value.lock().len()).map_err(|why| RegisterError::Failed(Error::Usage(why)))?;
         let began = Instant::now();
         loop {
             let entering = async {

@@ -3,8 +3,8 @@
 // Invariants: its key is attached to a lease that is tied to this process, so it disappears however this process ends.
 // It is written only if it is free, is ours, or belongs to a process that is known to be dead.
 
-import { Held } from '../errors.js';
-import { decodeInstance, instanceKey, parseAddress } from '../instance.js';
+import { Held, Invalid } from '../errors.js';
+import { decodeInstance, INSTANCE_BYTES_MAX, instanceKey, parseAddress } from '../instance.js';
 import type { JsonEntry } from '../keys.js';
 import type { RegisterOptions } from '../options.js';
 import { type Cluster, ONE_ROUND, parseAnswer } from './cluster.js';
@@ -74,6 +74,11 @@ export class Registrar {
     const fields = { address, node: platform.hostName(), meta };
     // `Addr` is for the gRPC resolver of etcd's Go client. It is left out if a schema refuses it.
     this.value = JSON.stringify({ ...fields, Addr: `${host}:${port}` });
+    const bytes = new TextEncoder().encode(this.value).length;
+    if (bytes > INSTANCE_BYTES_MAX) {
+      const fix = 'store large data in a key of its own, and name that key in `meta`';
+      throw new Invalid(`the instance has ${bytes} bytes of JSON, and the limit is ${INSTANCE_BYTES_MAX}: ${fix}`);
+    }
     this.#valueWithoutAddr = JSON.stringify(fields);
     this.#ttl = parseTtl(ttl);
     this.#wait = wait === undefined ? undefined : parseDuration('wait', wait);

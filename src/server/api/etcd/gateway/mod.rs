@@ -9,17 +9,17 @@ mod json_response;
 
 use super::audit::ByGateway;
 use super::chunked_response::{FRAME_HEADER_BYTES, PIECE_BYTES};
-use super::errors::oversized_message_status;
+use super::errors::{failure_to_status, oversized_message_status};
 use super::{Etcd, pb, post_required_response};
 use crate::api::access::resolve_namespace::{self, ResolvedNamespace};
 use crate::api::request_id::X_REQUEST_ID;
 use crate::env::Clock;
-use crate::model::limits::{BODY_GRACE_S, BODY_RATE_BYTES_PER_S};
+use crate::model::limits::{BODY_GRACE_S, BODY_RATE_BYTES_PER_S, SMALL_MESSAGE_BYTES_MAX};
 use crate::net::Hangup;
 use crate::net::tls::Certificate;
 use crate::net::{Client, Encrypted};
-use crate::service::Service;
-use crate::service::attach_guard;
+use crate::schema::tree_size::estimate_json_tree_bytes;
+use crate::service::{Admission, Service, attach_guard};
 use axum::body::Body;
 use axum::extract::Request;
 use axum::response::Response;
@@ -212,6 +212,10 @@ struct BodyReader {
     received: usize,
     clock: Arc<dyn Clock>,
     started_at: Duration,
+    service: Service,
+    /// The memory of a stream's buffer, which never shrinks.
+    buffer_memory: Option<Admission>,
+    charged_bytes: usize,
 }
 
 impl BodyReader {
@@ -221,7 +225,69 @@ impl BodyReader {
         let most = most.max(etcd.message_bytes_max.saturating_add(etcd.message_bytes_max / 2));
         let clock = Arc::clone(&etcd.handler.state.clock);
         let since = clock.monotonic();
-        Self { body, bytes_max: most, received: 0, clock, started_at: since }
+        let (service, charged_bytes) = (etcd.handler.service().clone(), SMALL_MESSAGE_BYTES_MAX);
+        Self {
+            body,
+            bytes_max: most,
+            received: 0,
+            clock,
+            started_at: since,
+            service,
+            buffer_memory: None,
+            charged_bytes,
+        }
+    }
+
+    /// Takes the memory for converting the first message in `json`, which exists as JSON and as protobuf at once.
+    /// Its text has been charged already.
+    fn admit_conversion(&self, json: &[u8]) -> Result<Option<Admission>, Status> {
+        let admitted = self.service.memory().admit_tree(2 * estimate_json_tree_bytes(json));
+        admitted.map_err(|failure| failure_to_status(&failure))
+    }
+
+    /// Appends a chunk to a stream's buffer, within the size limit and the byte budget.
+    fn append_chunk(&mut self, buffer: &mut BytesMut, chunk: &[u8]) -> Result<(), Status> {
+        let bytes = buffer.len() + chunk.len();
+        if bytes > self.bytes_max {
+            return Err(oversized_message_status(bytes, self.bytes_max));
+        }
+        if bytes > self.charged_bytes {
+            (self.buffer_memory, self.charged_bytes) = (None, 2 * bytes);
+            let admitted = self.service.admission().admit_request(self.charged_bytes);
+            self.buffer_memory = Some(admitted.map_err(|failure| failure_to_status(&failure))?);
+        }
+        buffer.extend_from_slice(chunk);
+        Ok(())
+    }
+
+    /// Takes the first message out of a stream's buffer and frames it for gRPC. Returns `None` if it is incomplete.
+    fn take_message(&self, buffer: &mut BytesMut, descriptor: &MessageDescriptor) -> Result<Option<Bytes>, Status> {
+        let _memory = self.admit_conversion(buffer)?;
+        let mut values = serde_json::Deserializer::from_slice(buffer).into_iter::<StrictJson>();
+        match values.next() {
+            Some(Ok(StrictJson(value))) => {
+                let taken = values.byte_offset();
+                buffer.advance(taken);
+                json_to_grpc_frame(descriptor, value).map(Some)
+            }
+            Some(Err(error)) if !error.is_eof() => Err(Status::invalid_argument(error.to_string())),
+            Some(Err(_)) | None => Ok(None),
+        }
+    }
+
+    /// Reads a stream's next message and frames it for gRPC. Returns `None` at the end.
+    async fn read_next_message(
+        &mut self,
+        buffer: &mut BytesMut,
+        descriptor: &MessageDescriptor,
+    ) -> Result<Option<Bytes>, Status> {
+        loop {
+            if let Some(frame) = self.take_message(buffer, descriptor)? {
+                return Ok(Some(frame));
+            }
+            let Some(chunk) = self.next_chunk(true).await? else { return Ok(None) };
+            self.append_chunk(buffer, &chunk)?;
+        }
     }
 
     /// Returns the next chunk, or `None` at the end. `patient` turns off the rate check.
@@ -257,6 +323,7 @@ impl BodyReader {
             }
             all.extend_from_slice(&bytes);
         }
+        let _memory = self.admit_conversion(&all)?;
         match serde_json::Deserializer::from_slice(&all).into_iter::<StrictJson>().next() {
             // As in etcd, an empty body is a message with no fields.
             None => json_to_grpc_frame(descriptor, json!({})),
@@ -285,36 +352,13 @@ fn json_stream_to_grpc_frames(
     let start = Some((reader, BytesMut::new(), descriptor, fault));
     stream::unfold(start, async |state| {
         let (mut reader, mut buffer, descriptor, fault) = state?;
-        let broken = |status: Status| {
-            let error = io::Error::new(io::ErrorKind::InvalidData, status.message().to_owned());
-            // Nothing is read after the first error, so this is set only once.
-            drop(fault.set(status));
-            Some((Err(error), None))
-        };
-        loop {
-            let mut values = serde_json::Deserializer::from_slice(&buffer).into_iter::<StrictJson>();
-            let parsed = values.next();
-            let taken = values.byte_offset();
-            match parsed {
-                Some(Ok(StrictJson(value))) => {
-                    buffer.advance(taken);
-                    return match json_to_grpc_frame(&descriptor, value) {
-                        Ok(frame) => Some((Ok(frame), Some((reader, buffer, descriptor, fault)))),
-                        Err(status) => broken(status),
-                    };
-                }
-                Some(Err(error)) if !error.is_eof() => return broken(Status::invalid_argument(error.to_string())),
-                // The message is incomplete, so read more.
-                Some(Err(_)) | None => match reader.next_chunk(true).await {
-                    Ok(Some(bytes)) if buffer.len() + bytes.len() <= reader.bytes_max => {
-                        buffer.extend_from_slice(&bytes)
-                    }
-                    Ok(Some(bytes)) => {
-                        return broken(oversized_message_status(buffer.len() + bytes.len(), reader.bytes_max));
-                    }
-                    Ok(None) => return None,
-                    Err(status) => return broken(status),
-                },
+        match reader.read_next_message(&mut buffer, &descriptor).await.transpose()? {
+            Ok(frame) => Some((Ok(frame), Some((reader, buffer, descriptor, fault)))),
+            Err(status) => {
+                let error = io::Error::new(io::ErrorKind::InvalidData, status.message().to_owned());
+                // Nothing is read after the first error, so this is set only once.
+                drop(fault.set(status));
+                Some((Err(error), None))
             }
         }
     })

@@ -1,5 +1,6 @@
 //! etcd's `KV`: ranges, writes, transactions and compaction.
 
+pub(super) mod large_txn;
 mod range_pages;
 
 use super::chunked_response::ChunkedResponse;

@@ -79,11 +79,16 @@ pub(in crate::api::rest) fn take_string_array(
     fields: &mut Fields<'_>,
     name: &'static str,
 ) -> Result<Option<Vec<String>>, Problem> {
+    // This only bounds memory. Each list has a lower limit of its own.
+    const STRINGS_MAX: usize = 1024;
     let wrong = fields.invalid_field_error(name, "an array of strings");
     let Some(node) = fields.take(name) else { return Ok(None) };
     let Value::Array(items) = node.value else { return Err(wrong) };
+    if items.clone().nth(STRINGS_MAX).is_some() {
+        return Err(fields.invalid_field_error(name, &format!("a list of at most {STRINGS_MAX} names")));
+    }
     let text = |item| if let Value::String(text) = item { Some(text.into_owned()) } else { None };
-    items.into_iter().map(|item| text(item.value)).collect::<Option<Vec<_>>>().map(Some).ok_or(wrong)
+    items.map(|item| text(item.value)).collect::<Option<Vec<_>>>().map(Some).ok_or(wrong)
 }
 
 pub(in crate::api::rest) fn respond_with_json(

@@ -4,10 +4,11 @@
 //! Invariant: writing permissions as rules and reading them back gives the same permissions.
 
 use crate::api::errors::problem::Problem;
-use crate::api::json::{Node, Value, Writer};
+use crate::api::json::{Items, Value, Writer};
 use crate::api::rest::codec::fields::Fields;
 use crate::model::auth::ON_CALL;
 use crate::model::auth::rule::{Action, CLAIM_KINDS, Rule, Target};
+use crate::model::limits::AUTH_ROLE_PERMISSIONS_MAX;
 use crate::model::{Access, BuiltinRole, KeyRange, Permission};
 use bytes::Bytes;
 use std::collections::BTreeMap;
@@ -58,9 +59,9 @@ pub(super) fn parse_action(action: &str, target: &Target) -> Option<Action> {
 }
 
 /// Converts a list of rules to permissions. Error messages refer to the list as `name`.
-pub(super) fn parse_permissions(name: &str, rules: Vec<Node<'_>>) -> Result<Vec<Permission>, Problem> {
+pub(super) fn parse_permissions(name: &str, rules: Items<'_>) -> Result<Vec<Permission>, Problem> {
     let mut permissions: BTreeMap<KeyRange, (bool, bool)> = BTreeMap::new();
-    for (index, rule) in rules.into_iter().enumerate() {
+    for (index, rule) in rules.enumerate() {
         let mut fields = Fields::from_object(rule, format!("{name}[{index}]"))?;
         let actions = fields.take_array("actions")?;
         let target = parse_target(&mut fields)?;
@@ -99,6 +100,11 @@ pub(super) fn parse_permissions(name: &str, rules: Vec<Node<'_>>) -> Result<Vec<
             }
         }
         fields.reject_unknown_fields()?;
+        // This only bounds memory. Apply enforces the exact limit.
+        if permissions.len() > 2 * AUTH_ROLE_PERMISSIONS_MAX {
+            let problem = format!("`{name}` is too long: a role can have {AUTH_ROLE_PERMISSIONS_MAX} permissions");
+            return Err(Problem::invalid_body(problem).with_hint("use prefixes, or several roles"));
+        }
     }
     let access = |reads, writes| match (reads, writes) {
         (true, true) => Access::ReadWrite,

@@ -10,12 +10,15 @@ use super::query::{
 };
 use super::revision::{invalid_revision_or_time_error, parse_revision_or_time};
 use crate::api::errors::problem::Problem;
-use crate::api::json::{Node, Value, parse};
+use crate::api::json::{Items, Node, Value, parse};
 use crate::model::KeyPattern;
 use crate::service::Point;
 use bytes::Bytes;
 use std::borrow::Cow;
 use std::time::Duration;
+
+/// No request has nearly this many fields in one object.
+const FIELDS_MAX: usize = 256;
 
 /// Strips the byte-order mark that Windows programs put at the start of text.
 pub(crate) fn strip_byte_order_mark(text: &[u8]) -> &[u8] {
@@ -43,15 +46,16 @@ pub(crate) struct Fields<'a> {
 impl<'a> Fields<'a> {
     pub(crate) fn from_object(node: Node<'a>, place: impl Into<String>) -> Result<Self, Problem> {
         let place = place.into();
-        match node.value {
-            Value::Object(members) => {
-                Ok(Self { object_path: place, remaining: members, taken: Vec::with_capacity(16) })
-            }
-            other => {
-                let what = if place.is_empty() { "the body" } else { &place };
-                Err(Problem::invalid_body(format!("{what} is {}, not an object", other.type_name())))
-            }
+        let what = if place.is_empty() { "the body" } else { &place };
+        let Value::Object(members) = node.value else {
+            return Err(Problem::invalid_body(format!("{what} is {}, not an object", node.value.type_name())));
+        };
+        let remaining: Vec<_> = members.take(FIELDS_MAX + 1).collect();
+        if remaining.len() > FIELDS_MAX {
+            let problem = format!("{what} has more than {FIELDS_MAX} fields: send only those that this request takes");
+            return Err(Problem::invalid_body(problem));
         }
+        Ok(Self { object_path: place, remaining, taken: Vec::with_capacity(16) })
     }
 
     /// Parses a body that may be empty or `null`.
@@ -140,9 +144,9 @@ impl<'a> Fields<'a> {
         }
     }
 
-    pub(crate) fn take_array(&mut self, name: &'static str) -> Result<Vec<Node<'a>>, Problem> {
+    pub(crate) fn take_array(&mut self, name: &'static str) -> Result<Items<'a>, Problem> {
         match self.take(name).map(|node| node.value) {
-            None => Ok(Vec::new()),
+            None => Ok(Items::default()),
             Some(Value::Array(items)) => Ok(items),
             Some(_) => Err(self.invalid_field_error(name, "an array")),
         }
@@ -152,7 +156,7 @@ impl<'a> Fields<'a> {
         // Every key is matched against every pattern.
         const PATTERNS_MAX: usize = 256;
         let nodes = self.take_array("exclude")?;
-        if nodes.len() > PATTERNS_MAX {
+        if nodes.clone().count() > PATTERNS_MAX {
             return Err(self.invalid_field_error("exclude", &format!("a list of at most {PATTERNS_MAX} patterns")));
         }
         let parse = |node: Node<'_>| match node.value {
@@ -161,7 +165,7 @@ impl<'a> Fields<'a> {
             }
             _ => Err(self.invalid_field_error("exclude", "a list of strings")),
         };
-        nodes.into_iter().map(parse).collect()
+        nodes.map(parse).collect()
     }
 
     pub(crate) fn take_duration(&mut self, name: &'static str) -> Result<Option<Duration>, Problem> {

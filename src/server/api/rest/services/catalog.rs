@@ -62,9 +62,12 @@ async fn respond_with_list(call: &mut Call, query: &Query, scope: &str, default_
     let mut answer = call.service.kv().list(&context, read, op.clone()).await?;
     op.revision = answer.body.revision;
     let mut list = ListWriter::begin(shape, query, policy.build_filter(&call.service), op.revision);
+    let largest_bytes = call.service.memory().find_largest_bytes();
     loop {
         answer.body.items.iter().for_each(|entry| list.add_entry(entry));
         let Some(next) = answer.body.next else { break };
+        // The list is copied when its buffer grows, and the old buffer is freed only after that.
+        call.service.memory().ensure_fits(3 * list.json.len() as u64, largest_bytes)?;
         let _memory = call.reserve_response_budget(list.json.len())?;
         answer = call.service.kv().list(&context, read, ListOp { resume: Some(next), ..op.clone() }).await?;
     }

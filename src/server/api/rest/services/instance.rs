@@ -1,11 +1,12 @@
 //! Reads a stored instance as the client libraries do, and writes it for programs and for Prometheus.
 //!
-//! Invariant: an entry is an instance here exactly if `tenure discover` lists it. This module must not know requests.
+//! Invariant: an entry is an instance here exactly if `tenure discover` lists it, unless its address alone is larger than
+//! an instance may be. This module must not know requests.
 
-use crate::api::json::{Node, Value, Writer, parse};
+use crate::api::json::{Members, Node, Value, Writer, parse};
 use std::borrow::Cow;
 use std::collections::BTreeSet;
-use tenure_dial::internal::service_names::{Address, InstanceName, RESOLVER_FIELD, is_plain_word};
+use tenure_dial::internal::service_names::{Address, INSTANCE_BYTES_MAX, InstanceName, RESOLVER_FIELD, is_plain_word};
 
 pub(super) struct Instance<'a> {
     pub(super) name: InstanceName,
@@ -13,47 +14,51 @@ pub(super) struct Instance<'a> {
     node: Option<Cow<'a, str>>,
     /// Always an object.
     meta: Option<Node<'a>>,
+    /// The value was written as a plain key and exceeds the limit, so `node` and `meta` are left out.
+    is_oversized: bool,
 }
 
 impl<'a> Instance<'a> {
     pub(super) fn from_name(name: InstanceName) -> Self {
-        Self { name, address: None, node: None, meta: None }
+        Self { name, address: None, node: None, meta: None, is_oversized: false }
     }
 
     /// Returns `None` if the entry is no instance. A value that is not a JSON object is just the address.
     pub(super) fn from_entry(key: &[u8], value: &'a [u8]) -> Option<Self> {
         let mut instance = Self::from_name(InstanceName::from_key(key)?);
+        instance.is_oversized = value.len() > INSTANCE_BYTES_MAX;
         let text = str::from_utf8(value).ok()?.trim();
         let parsed = text.starts_with('{').then(|| parse(text.as_bytes()).ok()).flatten();
         let Some(Node { value: Value::Object(fields), .. }) = parsed else {
-            return Some(Self { address: Some(text.parse().ok()?), ..instance });
+            return Some(Self { address: Some(parse_address(text)?), ..instance });
         };
         let mut resolver_address = None;
         for (name, field) in fields {
             match (&*name, field.value) {
-                ("address", Value::String(text)) => instance.address = Some(text.parse().ok()?),
+                ("address", Value::String(text)) => instance.address = Some(parse_address(&text)?),
                 ("address", Value::Null) => {}
                 ("address", _) => return None,
                 (RESOLVER_FIELD, Value::String(text)) => resolver_address = Some(text),
+                _ if instance.is_oversized => {}
                 ("node", Value::String(text)) => instance.node = Some(text).filter(|text| is_plain_word(text)),
                 ("meta", value @ Value::Object(_)) => instance.meta = Some(Node { value, raw: field.raw }),
                 _ => {}
             }
         }
-        instance.address = instance.address.or_else(|| resolver_address?.parse().ok());
+        instance.address = instance.address.or_else(|| parse_address(&resolver_address?));
         Some(instance)
     }
 
-    fn list_meta(&self) -> &[(Cow<'a, str>, Node<'a>)] {
+    fn list_meta(&self) -> Members<'a> {
         match &self.meta {
-            Some(Node { value: Value::Object(fields), .. }) => fields,
-            _ => &[],
+            Some(Node { value: Value::Object(fields), .. }) => fields.clone(),
+            _ => Members::default(),
         }
     }
 
     /// Letter case does not matter, as in DNS.
     pub(super) fn has_tag(&self, wanted: &[u8]) -> bool {
-        let tags = self.list_meta().iter().find(|(name, _)| name == "tags").map(|(_, tags)| format_meta(tags));
+        let tags = self.list_meta().find(|(name, _)| name == "tags").map(|(_, tags)| format_meta(tags));
         tags.is_some_and(|tags| tags.split(',').any(|tag| tag.trim().as_bytes().eq_ignore_ascii_case(wanted)))
     }
 
@@ -69,6 +74,9 @@ impl<'a> Instance<'a> {
             json.write_string("node", node);
         }
         json.write_raw_json("meta", self.meta.as_ref().map_or(b"{}", |meta| meta.raw));
+        if self.is_oversized {
+            json.write_bool("oversized", true);
+        }
     }
 
     /// Writes a target group of `http_sd_configs`, or nothing for an instance without an address.
@@ -87,6 +95,9 @@ impl<'a> Instance<'a> {
         if let Some(node) = &self.node {
             json.write_string("__meta_tenure_node", node);
         }
+        if self.is_oversized {
+            json.write_string("__meta_tenure_oversized", "true");
+        }
         let mut written = BTreeSet::new();
         for (name, value) in self.list_meta() {
             // One invalid label name would make Prometheus refuse the whole list.
@@ -100,12 +111,16 @@ impl<'a> Instance<'a> {
     }
 }
 
+fn parse_address(text: &str) -> Option<Address> {
+    (text.len() <= INSTANCE_BYTES_MAX).then(|| text.parse().ok())?
+}
+
 /// Turns a value of an instance's `meta` into text. A list's items are joined with commas.
-fn format_meta<'a>(node: &'a Node<'_>) -> Cow<'a, str> {
-    match &node.value {
-        Value::String(text) => Cow::Borrowed(text),
+fn format_meta(node: Node<'_>) -> Cow<'_, str> {
+    match node.value {
+        Value::String(text) => text,
         Value::Null => Cow::Borrowed(""),
-        Value::Array(items) => items.iter().map(format_meta).collect::<Vec<_>>().join(",").into(),
+        Value::Array(items) => items.map(format_meta).collect::<Vec<_>>().join(",").into(),
         _ => String::from_utf8_lossy(node.raw),
     }
 }

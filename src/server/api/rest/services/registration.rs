@@ -23,7 +23,9 @@ use crate::model::{
 use crate::service::{Answer, Context, Header, Priority, ReadOptions, Sender};
 use bytes::Bytes;
 use hyper::StatusCode;
-use tenure_dial::internal::service_names::{Address, InstanceName, RESOLVER_FIELD, is_plain_word};
+use tenure_dial::internal::service_names::{
+    Address, INSTANCE_BYTES_MAX, InstanceName, RESOLVER_FIELD, check_instance_size, is_plain_word,
+};
 
 const REGISTER: AllowedParams = AllowedParams { allowed: &[&["ttl"], WRITE, NAMESPACE, ALWAYS] };
 const CHANGE: AllowedParams = AllowedParams { allowed: &[WRITE, NAMESPACE, ALWAYS] };
@@ -68,7 +70,11 @@ impl Registration {
         };
         let address =
             address.parse().map_err(|why| Problem::invalid_body(format!("`address`: {why}")).with_hint(BODY_HINT))?;
-        Ok(Self { name, address, ttl_ms: validate_and_round_ttl("ttl", ttl)?, other_fields })
+        let registration = Self { name, address, ttl_ms: validate_and_round_ttl("ttl", ttl)?, other_fields };
+        check_instance_size(registration.encode_value(true).len()).map_err(|why| {
+            Problem::new(Code::TooLarge, why).with_u64_field("limit_bytes", INSTANCE_BYTES_MAX as u64)
+        })?;
+        Ok(registration)
     }
 
     /// Returns the address.

@@ -11,7 +11,7 @@ use super::ttl::{LeaseIdGenerator, format_lease_expiry, lease_choice_from_fields
 use crate::api::call::{ALWAYS, Call, NAMESPACE, Outcome, WRITE};
 use crate::api::errors::problem::Problem;
 use crate::api::errors::status::Code;
-use crate::api::json::{Node, Value, Writer};
+use crate::api::json::{Items, Members, Node, Value, Writer};
 use crate::api::receive;
 use crate::model::limits::{LIST_PAGE_BYTES_MAX, LIST_PAGE_DEFAULT, LIST_PAGE_MAX};
 use crate::model::log::{Op, OpReply, Reply, Txn, TxnReply};
@@ -106,10 +106,10 @@ fn parse_txn_request(body: &[u8], ops_max: usize, new_id: LeaseIdGenerator<'_>) 
     let failure = fields.take_array("else")?;
     fields.reject_unknown_fields()?;
     for (name, items) in [("if", &compares), ("then", &success), ("else", &failure)] {
-        if items.len() > ops_max {
+        let count = items.clone().count();
+        if count > ops_max {
             return Err(Problem::invalid_body(format!(
-                "`{name}` has {} entries, the limit is {ops_max} (`max-txn-ops`)",
-                items.len()
+                "`{name}` has {count} entries, the limit is {ops_max} (`max-txn-ops`)"
             )));
         }
     }
@@ -135,11 +135,11 @@ fn divide_page_byte_limit(branch: &mut [Op], shapes: &[ResultShape]) {
 }
 
 fn parse_each_object<'a, T>(
-    nodes: Vec<Node<'a>>,
+    nodes: Items<'a>,
     list: &str,
     read: impl Fn(Fields<'a>) -> Result<T, Problem>,
 ) -> Result<Vec<T>, Problem> {
-    nodes.into_iter().enumerate().map(|(at, node)| read(Fields::from_object(node, format!("{list}[{at}]"))?)).collect()
+    nodes.enumerate().map(|(at, node)| read(Fields::from_object(node, format!("{list}[{at}]"))?)).collect()
 }
 
 /// Reads `prefix`, or `start` and `end`. Each can also be given as `…_base64`.
@@ -257,7 +257,7 @@ fn parse_numeric_target(
 fn parse_compare_operator<'a>(
     fields: &Fields<'_>,
     target: &'static str,
-    members: Vec<(std::borrow::Cow<'a, str>, Node<'a>)>,
+    members: Members<'a>,
 ) -> Result<(CompareOp, Value<'a>), Problem> {
     const OPS: [(&str, CompareOp); 6] = [
         ("eq", CompareOp::Equal),
@@ -267,7 +267,7 @@ fn parse_compare_operator<'a>(
         ("gt", CompareOp::Greater),
         ("gte", CompareOp::GreaterOrEqual),
     ];
-    let mut members = members.into_iter().filter(|(_, node)| !is_null(node));
+    let mut members = members.filter(|(_, node)| !is_null(node));
     let (Some((name, node)), None) = (members.next(), members.next()) else {
         return Err(fields.invalid_field_error(target, "an object with exactly one of eq, ne, lt, lte, gt, gte"));
     };

@@ -25,6 +25,7 @@ use serde_json::{Map, Value};
 
 /// How far a provider's clock may be ahead of ours.
 const CLOCK_SKEW_S: u64 = 60;
+const TOKEN_BYTES_MAX: usize = 64 << 10;
 
 /// The caller that a token identifies, and the token's expiry.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -35,9 +36,11 @@ pub struct Bearer {
 }
 
 /// Whether a token looks like a JWT. The cluster's opaque tokens are shorter and lack the two dots.
+///
+/// A token in a body can be far longer than one in a header, and its claims are parsed before they are verified.
 #[must_use]
 pub(crate) fn is_signed(token: &str) -> bool {
-    token.starts_with("ey") && token.bytes().filter(|byte| *byte == b'.').count() == 2
+    token.len() <= TOKEN_BYTES_MAX && token.starts_with("ey") && token.bytes().filter(|byte| *byte == b'.').count() == 2
 }
 
 /// The claim that holds the user's namespace in JWTs that this cluster issues. It is the id, because a later namespace

@@ -1,0 +1,125 @@
+//! Serves a transaction that the fast path has not taken. An operation of two bytes takes hundreds once it is decoded,
+//! so the operations are counted first, and their memory is reserved. This module must not know what they mean.
+
+use crate::api::etcd::GrpcHandler;
+use crate::api::etcd::errors::failure_to_status;
+use crate::api::etcd::pb::etcdserverpb::{TxnRequest, TxnResponse, kv_server::Kv};
+use axum::extract::Request;
+use bytes::{Buf, Bytes};
+use futures_util::future::BoxFuture;
+use hyper::http;
+use prost::Message;
+use prost::encoding::{DecodeContext, WireType, decode_key, decode_varint, skip_field};
+use tonic::Status;
+use tonic::codec::{BufferSettings, Codec, CompressionEncoding, DecodeBuf, Decoder};
+use tonic::server::{Grpc, UnaryService};
+use tonic_prost::ProstEncoder;
+
+/// A decoded operation or comparison in a list that has just grown, and its copy in the proposal.
+const OP_BYTES: usize = 512;
+/// prost refuses messages that are nested deeper.
+const DEPTH_MAX: usize = 100;
+/// The field numbers of `TxnRequest.compare` and `RequestOp.request_txn`.
+const COMPARE: u32 = 1;
+const REQUEST_TXN: u32 = 4;
+
+/// Estimates the memory of a decoded `TxnRequest`, without its keys and values.
+pub(in crate::api::etcd) fn estimate_txn_bytes(message: &[u8]) -> usize {
+    count_ops(message, 0) * OP_BYTES
+}
+
+fn count_ops(txn: &[u8], depth: usize) -> usize {
+    let count_nested = |op| {
+        let nested = iter_nested_fields(op).filter(|(number, _)| *number == REQUEST_TXN && depth < DEPTH_MAX);
+        nested.map(|(_, txn)| 1 + count_ops(txn, depth + 1)).sum()
+    };
+    iter_nested_fields(txn).map(|(number, op)| 1 + if number == COMPARE { 0 } else { count_nested(op) }).sum()
+}
+
+/// Yields the number and the bytes of each field that has a length. Like the decoder, it stops at a malformed field.
+fn iter_nested_fields(mut message: &[u8]) -> impl Iterator<Item = (u32, &[u8])> {
+    std::iter::from_fn(move || {
+        while !message.is_empty() {
+            let (number, wire_type) = decode_key(&mut message).ok()?;
+            if wire_type == WireType::LengthDelimited {
+                let length = usize::try_from(decode_varint(&mut message).ok()?).ok()?;
+                return Some((number, message.split_off(..length)?));
+            }
+            skip_field(wire_type, number, &mut message, DecodeContext::default()).ok()?;
+        }
+        None
+    })
+}
+
+pub(in crate::api::etcd) async fn serve_txn(
+    handler: GrpcHandler,
+    request: Request,
+    message_bytes_max: usize,
+) -> http::Response<tonic::body::Body> {
+    let server = Grpc::new(Undecoded).accept_compressed(CompressionEncoding::Gzip);
+    server.max_decoding_message_size(message_bytes_max).unary(CountedTxn(handler), request).await
+}
+
+struct CountedTxn(GrpcHandler);
+
+impl UnaryService<Bytes> for CountedTxn {
+    type Response = TxnResponse;
+    type Future = BoxFuture<'static, Result<tonic::Response<TxnResponse>, Status>>;
+
+    fn call(&mut self, request: tonic::Request<Bytes>) -> Self::Future {
+        let handler = self.0.clone();
+        Box::pin(async move {
+            let (metadata, extensions, message) = request.into_parts();
+            let admitted = handler.service().memory().admit_tree(estimate_txn_bytes(&message));
+            let _memory = admitted.map_err(|failure| failure_to_status(&failure))?;
+            let txn = TxnRequest::decode(message).map_err(|error| Status::internal(error.to_string()))?;
+            handler.txn(tonic::Request::from_parts(metadata, extensions, txn)).await
+        })
+    }
+}
+
+/// A codec that leaves the request as bytes.
+struct Undecoded;
+
+impl Codec for Undecoded {
+    type Encode = TxnResponse;
+    type Decode = Bytes;
+    type Encoder = ProstEncoder<TxnResponse>;
+    type Decoder = Self;
+
+    fn encoder(&mut self) -> Self::Encoder {
+        ProstEncoder::new(BufferSettings::default())
+    }
+
+    fn decoder(&mut self) -> Self {
+        Self
+    }
+}
+
+impl Decoder for Undecoded {
+    type Item = Bytes;
+    type Error = Status;
+
+    fn decode(&mut self, message: &mut DecodeBuf<'_>) -> Result<Option<Bytes>, Status> {
+        Ok(Some(message.copy_to_bytes(message.remaining())))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::api::etcd::pb::etcdserverpb::{Compare, RequestOp, request_op};
+
+    #[test]
+    fn operations_are_counted_in_nested_transactions_and_after_unknown_fields() {
+        let inner = TxnRequest {
+            compare: vec![Compare::default(); 2],
+            success: vec![RequestOp::default(); 3],
+            failure: vec![],
+        };
+        let nested = RequestOp { request: Some(request_op::Request::RequestTxn(inner)) };
+        let txn = TxnRequest { failure: vec![nested], ..TxnRequest::default() }.encode_to_vec();
+        assert_eq!(count_ops(&txn, 0), 7);
+        assert_eq!(count_ops(&[&[9 << 3, 1], &txn[..]].concat(), 0), 7);
+    }
+}
