@@ -4005,7 +4005,7 @@ paths:
       summary: Register an instance, or renew it
       description: |
         Stores the key `services/NAME/INSTANCE` with a TTL. Repeat the request to stay registered: that makes no
-        revision and wakes no watcher. You need the rights to read and to write the key.
+        revision and wakes no watcher. You need the rights to read and to write the key. An instance may have 64 KiB.
 
         The name is taken if the key has another address, has no TTL, or belongs to a program that holds a lease for it,
         such as `tenure register`.
@@ -4300,6 +4300,7 @@ paths:
         '500': { $ref: '#/components/responses/Internal' }
         '503': { $ref: '#/components/responses/Unavailable' }
         '504': { $ref: '#/components/responses/ReadTimeout' }
+        '507': { $ref: '#/components/responses/StorageFull' }
 
   /v1/services/{name}:
     parameters:
@@ -4366,6 +4367,7 @@ paths:
         '500': { $ref: '#/components/responses/Internal' }
         '503': { $ref: '#/components/responses/Unavailable' }
         '504': { $ref: '#/components/responses/ReadTimeout' }
+        '507': { $ref: '#/components/responses/StorageFull' }
 
   /v1/ratelimits/{key}:
     parameters:
@@ -11454,6 +11456,9 @@ components:
         port: { type: integer, minimum: 1, maximum: 65535 }
         node: { type: string }
         meta: { type: object }
+        oversized:
+          description: The value was written as a plain key and exceeds 64 KiB, so `node` is left out and `meta` is empty.
+          type: boolean
       additionalProperties: false
     AbsentInstance:
       type: object
@@ -11468,6 +11473,9 @@ components:
         port: { type: integer, minimum: 1, maximum: 65535 }
         node: { type: string }
         meta: { type: object }
+        oversized:
+          description: The value was written as a plain key and exceeds 64 KiB, so `node` is left out and `meta` is empty.
+          type: boolean
         reason:
           description: An instance that has lost contact with the store may still be running.
           type: string

@@ -8,7 +8,6 @@ use super::Overload;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{Mutex, Semaphore};
-use tokio::time::Instant;
 
 const HANDSHAKES_PER_TURN: usize = 4;
 /// A client that has waited for this long may give up before its handshake ends. In strict order of arrival, an overloaded
@@ -34,10 +33,12 @@ impl HandshakeQueue {
         let _turn = match tokio::time::timeout(OVERDUE_AFTER, self.turns.acquire()).await {
             Ok(turn) => turn,
             Err(_) => {
-                let began = Instant::now() - OVERDUE_AFTER;
-                let _first = self.overdue.lock().await;
-                self.overload.record_wait(began.elapsed());
-                self.overload.record_while(self.turns.acquire(), OVERDUE_AFTER, || began.elapsed()).await
+                let turn = async {
+                    let _first = self.overdue.lock().await;
+                    self.turns.acquire().await
+                };
+                self.overload.record_wait(OVERDUE_AFTER);
+                self.overload.record_while(turn, OVERDUE_AFTER, |waited| OVERDUE_AFTER + waited).await
             }
         };
         // The turn is held for one pass of the scheduler, which limits how many handshakes start in each pass.

@@ -25,23 +25,24 @@ impl Overload {
         self.changed.notify_one();
     }
 
-    pub(super) fn record_refusal(&self) {
+    pub(crate) fn record_refusal(&self) {
         self.backlog.lock().has_refused = true;
         self.changed.notify_one();
     }
 
-    /// Runs `work`. After each `interval` that it takes, records the wait that `measure` returns.
+    /// Runs `work`. After each `interval` that it takes, records the wait that `to_wait` makes of its time so far.
     pub(super) async fn record_while<T>(
         &self,
         work: impl Future<Output = T>,
         interval: Duration,
-        measure: impl Fn() -> Duration,
+        to_wait: impl Fn(Duration) -> Duration,
     ) -> T {
+        let began = tokio::time::sleep(Duration::ZERO).deadline();
         tokio::pin!(work);
         loop {
             match tokio::time::timeout(interval, &mut work).await {
                 Ok(output) => return output,
-                Err(_) => self.record_wait(measure()),
+                Err(_) => self.record_wait(to_wait(began.elapsed())),
             }
         }
     }

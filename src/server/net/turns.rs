@@ -63,8 +63,7 @@ pub(crate) async fn watch_backlog(overload: Arc<Overload>) {
     let mut checks = start_aligned_interval(BACKLOG_CHECK_INTERVAL);
     loop {
         checks.tick().await;
-        let began = tokio::time::Instant::now();
-        overload.record_while(wait_for_turn(false), BACKLOG_MAX, || began.elapsed() * TURNS_PER_RENEWAL).await;
+        overload.record_while(wait_for_turn(false), BACKLOG_MAX, |waited| waited * TURNS_PER_RENEWAL).await;
     }
 }
 

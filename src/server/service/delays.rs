@@ -2,7 +2,8 @@
 //! missing renewal for a dead holder.
 //!
 //! The lag is the age of the oldest work that the member has not passed on. While its port turns connections away, that is
-//! the time since it began to. Invariants: a refusal that a sender has brought upon itself never counts; a slow request
+//! the time since it began to. Invariants: a refusal for a right, or for a limit of a sender or namespace, never counts;
+//! a slow request
 //! counts only for the namespace that it has been admitted to. This module must not know what a lessor makes of a report.
 
 use super::leases::lessor::LAG_MAX;
@@ -14,6 +15,7 @@ use crate::net::Overload;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::convert::Infallible;
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Notify;
@@ -22,13 +24,9 @@ use tokio::sync::Notify;
 const WAIT_MAX: Duration = Duration::from_secs(1);
 const REPORT_INTERVAL: Duration = Duration::from_millis(250);
 const REPORT_TIMEOUT: Duration = Duration::from_secs(1);
-/// Refusals that are closer together than this belong to one stretch, in which a holder may never have got through.
-const REFUSAL_GAP_MAX: Duration = Duration::from_secs(3);
+const STRETCH_GAP_MAX: Duration = Duration::from_secs(3);
 /// The alarm outlasts the last report by this much, so that a scrape of the metrics sees it.
 const ALARM_LINGER: Duration = Duration::from_secs(60);
-/// What a report without a lag counts as.
-pub(super) const UNKNOWN_LAG: Duration = Duration::from_secs(2);
-
 /// Times by namespace. `None` stands for all namespaces.
 type ByScope = BTreeMap<Option<NamespaceId>, Duration>;
 
@@ -39,6 +37,21 @@ pub(in crate::service) struct DelayState {
     waits: Mutex<ByScope>,
     has_waits: Notify,
     reported_at: Mutex<ByScope>,
+    reports_without_lag: Mutex<Stretch>,
+}
+
+/// Events that follow each other so closely that a holder may never have got through between them.
+#[derive(Debug, Default)]
+struct Stretch(Option<RangeInclusive<Duration>>);
+
+impl Stretch {
+    /// Adds an event, and returns the lag that the stretch amounts to.
+    fn extend(&mut self, now: Duration) -> Duration {
+        let ongoing = self.0.take().filter(|times| now.saturating_sub(*times.end()) < STRETCH_GAP_MAX);
+        let first = ongoing.map_or(now, |times| *times.start());
+        self.0 = Some(first..=now);
+        now.saturating_sub(first) + WAIT_MAX
+    }
 }
 
 /// When a renewal or a login began to wait. `record_wait` reports it if it has waited too long.
@@ -52,7 +65,7 @@ pub(in crate::service) struct Wait {
 /// Runs until stopped.
 pub async fn report_delays(service: Service) {
     let (delays, clock) = (service.delays(), &service.core.parts().clock);
-    let (mut refusals, mut was_capped) = (None, false);
+    let (mut refusals, mut was_capped) = (Stretch::default(), false);
     loop {
         tokio::select! {
             biased;
@@ -62,10 +75,7 @@ pub async fn report_delays(service: Service) {
         let (now, backlog) = (clock.monotonic(), delays.state.overload.take_backlog());
         let mut port_lag = backlog.longest_wait;
         if backlog.has_refused {
-            let ongoing = refusals.filter(|(_, last)| now.saturating_sub(*last) < REFUSAL_GAP_MAX);
-            let first = ongoing.map_or(now, |(first, _)| first);
-            refusals = Some((first, now));
-            port_lag = port_lag.max(now.saturating_sub(first) + WAIT_MAX);
+            port_lag = port_lag.max(refusals.extend(now));
         }
         let mut lags = Vec::from_iter(std::mem::take(&mut *delays.state.waits.lock()));
         lags.extend((!port_lag.is_zero()).then_some((None, port_lag)));
@@ -157,6 +167,14 @@ impl<'a> Delays<'a> {
     fn find_serving_term(self) -> Option<u64> {
         let (term, leader) = self.core.parts().consensus.leader().term_and_leader();
         (leader.is_some() && self.core.is_open()).then_some(term)
+    }
+
+    /// Below `levels::LAG_REPORTS`, a member may be behind by as long as it has been reporting.
+    pub(in crate::service) fn apply_report_without_lag(self, namespaces: Option<Vec<NamespaceId>>) {
+        let lag = self.state.reports_without_lag.lock().extend(self.core.parts().clock.monotonic());
+        self.apply_report(
+            &namespaces.map_or(vec![(None, lag)], |ids| ids.into_iter().map(|id| (Some(id), lag)).collect()),
+        );
     }
 
     /// Passes a report to the lessors of all groups on this member. Followers keep it too, in case they are elected.

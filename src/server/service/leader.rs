@@ -91,9 +91,7 @@ pub(super) fn register_handlers(service: &Service) {
                 Ok(Bytes::new())
             }
             Question::RenewalsDelayed { namespaces } => {
-                let scopes = namespaces.map_or(vec![None], |ids| ids.into_iter().map(Some).collect());
-                let lags = Vec::from_iter(scopes.into_iter().map(|scope| (scope, super::delays::UNKNOWN_LAG)));
-                service.inspect(|service| service.delays().apply_report(&lags));
+                service.inspect(|service| service.delays().apply_report_without_lag(namespaces));
                 Ok(Bytes::new())
             }
             Question::RenewalLags(lags) => {

@@ -58,6 +58,7 @@ async fn idle_connections_are_closed_before_file_descriptors_run_out() {
         matches!(idle[0].try_read(&mut [0]), Ok(0))
     })
     .await;
+    eventually("it is logged", TIMEOUT, async || node.log().concat().contains("idle ones are closed")).await;
     let log = node.log().join("\n");
     assert_eq!(log.matches("idle ones are closed for new ones").count(), 1, "it is said once: {log}");
 }

@@ -155,7 +155,13 @@ impl Etcd {
         let admit = || LongRequest::admit(&self.handler.service, priority, request.extensions_mut());
         let long_request = match is_long.then(admit).transpose() {
             Ok(admitted) => admitted,
-            Err(failure) => return status_response(refusal_to_status(&request, &failure)),
+            Err(failure) => {
+                // Unlike a REST client that is refused a hold, this one has no other way to renew.
+                if priority == Priority::Renewal {
+                    self.handler.service.delays().overload().record_refusal();
+                }
+                return status_response(refusal_to_status(&request, &failure));
+            }
         };
         let is_relayed = request.extensions().get::<Relayed>().is_some();
         let is_refusal_to_retry = !is_relayed && is_retried_by_client(&request);

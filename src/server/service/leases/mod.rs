@@ -310,7 +310,7 @@ impl Leases<'_> {
 
     /// Waits for `wait`, and returns true only if the lease has certainly not been renewed after the moment that
     /// `start` returns. The barrier, the short timeout and the lack of refusals show that the cluster could have served
-    /// a renewal. After an outage or a delay, every lease looks renewed.
+    /// a renewal. During a lag, a renewal may be on its way. After an outage, every lease looks renewed.
     pub(crate) async fn stays_unrenewed(
         self,
         id: LeaseId,
@@ -330,6 +330,7 @@ impl Leases<'_> {
             since_renewal > clock.monotonic().saturating_sub(start)
                 && find_generation() == generation
                 && count_refusals() == refusals
+                && !self.core.parts().lessor.has_lag(self.core.namespace.id)
         })
     }
 

@@ -51,6 +51,8 @@ pub(in crate::service) struct RequestBudget {
     senders: BTreeMap<Sender, SenderBuckets>,
     /// Buckets that are full again are dropped once a second.
     swept_at_ms: u64,
+    /// How many senders had used up their share at that time.
+    greedy_senders: u64,
     pub(super) refused_at_ms: Option<u64>,
 }
 
@@ -73,10 +75,11 @@ impl RequestBudget {
         }
         if now_ms.saturating_sub(self.swept_at_ms) >= SECOND_MS {
             self.senders.retain(|_, own| now_ms.saturating_sub(own.all.refilled_at_ms) < SECOND_MS);
+            self.greedy_senders = self.senders.values().filter(|own| own.fair_share.left < TOKEN).count() as u64;
             self.swept_at_ms = now_ms;
         }
-        // One share is kept for a sender that has not been seen lately.
-        let share = (limit / (self.senders.len() as u64 + 1).max(2)).max(1);
+        // One share is kept for all who want less than that.
+        let share = (limit / (self.greedy_senders.max(1) + 1)).max(1);
         let own = self.senders.entry(sender).or_default();
         if !own.all.refill(limit, now_ms) {
             return Err(Exhausted::Sender);

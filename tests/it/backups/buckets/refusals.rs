@@ -176,7 +176,7 @@ async fn persistent_store_error_raises_an_alarm_with_host_and_cause() {
         let node = rig.start_node().await;
         let cause = format!("{} answered {status} {code}", rig.server.address);
         wait_for_alarm(&node, &cause).await;
-        assert_contains(&node.log().concat(), &cause);
+        eventually("the cause is logged", BACKUP_DEADLINE, async || node.log().concat().contains(&cause)).await;
         assert_contains(&rig.run_cli(&["--endpoints", &node.url(), "doctor", "-o", "json"]).await.stdout, &cause);
     };
     tokio::join!(

@@ -15,8 +15,8 @@ from .._values import Instance
 from .http.transport import parse_object
 
 PREFIX = "services/"
-# An instance cannot register while it has a key here.
 INSTANCE_BYTES_MAX = 64 << 10
+# An instance cannot register while it has a key here.
 MAINTENANCE_PREFIX = "_tenure/maintenance/"
 NAME = re.compile(r"(?!\.\.?$)[A-Za-z0-9._:-]{1,200}")
 PLAIN_WORD = re.compile(r"[\w.~:/?\[\]@+,=%&-]+")
