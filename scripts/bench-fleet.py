@@ -79,8 +79,8 @@ class Cluster:
         self.headers: dict[str, str] = {}
 
         def run_tenure(arguments: str) -> None:
-            command = [tenure, f"--endpoints={self.members[0].client}", *arguments.split()]
-            subprocess.run(command, cwd=home, check=True, capture_output=True)
+            environment = os.environ | {"TENURE_ENDPOINTS": str(self.members[0].client)}
+            subprocess.run([tenure, *arguments.split()], cwd=home, env=environment, check=True, capture_output=True)
 
         if self.ca:
             run_tenure("cert init")

@@ -62,9 +62,10 @@ class Node:
     def run(self, *commands: str) -> None:
         """Runs and measures commands of the command line."""
         for command in commands:
-            words = [str(self.binary), "--endpoints", f"127.0.0.1:{self.port}", *command.split()]
+            words = [str(self.binary), *command.split()]
+            environment = os.environ | {"TENURE_ENDPOINTS": f"127.0.0.1:{self.port}"}
             with self.measure(command):
-                done = subprocess.run(words, cwd=self.folder, capture_output=True, check=False)
+                done = subprocess.run(words, cwd=self.folder, env=environment, capture_output=True, check=False)
             if done.returncode != 0:
                 sys.exit(f"{command}: {done.stderr.decode()}")
 

@@ -12,7 +12,6 @@ use super::world::{Report, World};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tenure::model::Caller;
 use tenure::model::log::{Command, Proposal, Txn};

@@ -8,6 +8,7 @@ use crate::backup::catalog::{Catalog, Image, Segment};
 use crate::backup::error::BackupError;
 use crate::backup::segment::HistoryDigest;
 use crate::backup::{rebuild, verify};
+use crate::machine::levels;
 use crate::model::Caller;
 use crate::model::group::GroupCommand;
 use crate::model::log::{Command, Proposal};
@@ -169,6 +170,12 @@ impl GroupShipper {
         let mut reserved = None;
         while self.read_timeline() == work.timeline {
             let switch = async {
+                // The shipper starts before the level is raised, so that a new cluster's first image precedes its first write.
+                if self.cluster.reader().view().feature_level() < levels::BASELINE {
+                    return Err(BackupError::Wanted(format!(
+                        "{reason}. A new timeline starts once the feature level is raised"
+                    )));
+                }
                 // A retry reuses the number. Otherwise each failed proposal would leave an empty timeline behind.
                 if reserved.is_none() {
                     let to = work.timeline.reserve_next(&self.place, &reason).await?.number;

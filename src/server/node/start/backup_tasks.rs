@@ -53,7 +53,7 @@ pub fn start_backup_tasks(
 
 impl ReplicaBackups for GroupBackups {
     fn run(&self, group: GroupId, service: &Service, parts: &service::Parts) -> BoxFuture<'static, ()> {
-        let (target, [service, for_others, gate]) = (&self.target, [service; 3].map(Service::clone));
+        let (target, service, for_others) = (&self.target, service.clone(), service.clone());
         let dir = match group {
             GROUP_0 => target.data_dir.clone(),
             group => target.data_dir.join(GROUPS_DIR).join(group.to_string()),
@@ -76,9 +76,6 @@ impl ReplicaBackups for GroupBackups {
             on_chain_start: Box::new(move |at_ms| for_others.continuous_backup().record_chain_start(at_ms)),
             audit: AuditState::default(),
         };
-        Box::pin(async move {
-            gate.settings().wait_for_baseline_level().await;
-            shipper.run().await;
-        })
+        Box::pin(shipper.run())
     }
 }

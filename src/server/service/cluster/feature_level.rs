@@ -1,7 +1,7 @@
 //! Raises the cluster's feature level.
 //!
 //! New clusters, old data directories and restored backups start below `levels::BASELINE`. Until it is reached, a member
-//! serves no client, and autopilot, backups and the replicated settings wait. So no other code in the service tests for an
+//! serves no client, and autopilot and the replicated settings wait. So no other code in the service tests for an
 //! earlier level. Expiry and compaction need not wait, because every level has their commands.
 //!
 //! Invariant: the level never rises beyond what a member that has reported its release supports.
