@@ -13,14 +13,14 @@ use hyper::body::Body as _;
 use parking_lot::Mutex;
 use std::sync::Arc;
 
-/// It is admitted before its sender is known, and gets its `HoldShare` afterwards.
+/// The memory of an open watch, wait or hold. It is taken before the sender is known, who is counted later.
 #[derive(Debug)]
 pub(super) struct LongRequest {
     _memory: Admission,
     _share: HoldShare,
 }
 
-/// An extension of the requests that hold a lease or wait for a claim.
+/// A request extension through which a hold, or a claim that waits, is counted toward its sender's share.
 #[derive(Debug, Clone, Default)]
 pub(super) struct HoldShare(Arc<Mutex<Option<CountedHold>>>);
 

@@ -1,7 +1,8 @@
 //! What each feature level changes in what apply decides or stores.
 //!
 //! Old logs and backups are replayed under the rules of their own level, so every branch on these stays. Invariant: no
-//! number here ever changes. A new rule gets a name of its own, at the level of the release in progress.
+//! number here ever changes. A new rule gets a name of its own, at the level of the release in progress. This
+//! module must not know which release supports a level.
 
 /// The level of a new cluster, until its members have reported their releases.
 pub(crate) const INITIAL: u32 = 1;
@@ -52,13 +53,14 @@ pub(crate) const VALUE_FILES: u32 = 5;
 
 /// Snapshots say which records each block has, so they load with damaged or lost values.
 pub(crate) const OUTLINED_SNAPSHOTS: u32 = 6;
-/// The table of groups records who chose autopilot's mode, guarded drains, and changes of voters.
+/// The table of groups records whether an operator has set autopilot's mode, which drains are not forced, and
+/// pending changes of voters.
 pub(crate) const AUTOPILOT_RECORDS: u32 = 6;
 /// A proposal's outcome has its store's placement version.
 pub(super) const PLACEMENT_IN_OUTCOMES: u32 = 6;
 /// A visitor's name says which account of that name is meant.
 pub(super) const VISITOR_REVISIONS: u32 = 6;
-/// A group of changes keeps the revision of each account that ends up as it was.
+/// An atomic group of changes to accounts does not raise the revision of an account that it leaves unchanged.
 pub(super) const KEPT_ACCOUNT_REVISIONS: u32 = 6;
 
 /// A restore skips a revision, so that a watch that is up to date notices it.

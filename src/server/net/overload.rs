@@ -30,7 +30,8 @@ impl Overload {
         self.changed.notify_one();
     }
 
-    /// Runs `work`. After each `interval` that it takes, records the wait that `to_wait` makes of its time so far.
+    /// Runs `work`, and records a wait once per `interval` until it is done. `to_wait` converts the elapsed time into
+    /// the wait to record.
     pub(super) async fn record_while<T>(
         &self,
         work: impl Future<Output = T>,

@@ -1,7 +1,7 @@
 //! Estimates from a text how much memory its parsed tree takes, so that the memory can be reserved first.
 //!
 //! Invariant: an estimate allocates nothing, and errs on the high side, also for a text that turns out to be invalid.
-//! This module must not know budgets.
+//! This module must not know how much memory the member can spare.
 
 /// A value in an array that has just grown, and whose old buffer is not freed yet.
 const ITEM_BYTES: usize = 96;

@@ -3,8 +3,8 @@
 //!
 //! The lag is the age of the oldest work that the member has not passed on. While its port turns connections away, that is
 //! the time since it began to. Invariants: a refusal for a right, or for a limit of a sender or namespace, never counts;
-//! a slow request
-//! counts only for the namespace that it has been admitted to. This module must not know what a lessor makes of a report.
+//! a slow request counts only for the namespace that it has been admitted to. This module must not know what a lessor
+//! makes of a report.
 
 use super::leases::lessor::LAG_MAX;
 use super::questions::Question;
@@ -24,6 +24,7 @@ use tokio::sync::Notify;
 const WAIT_MAX: Duration = Duration::from_secs(1);
 const REPORT_INTERVAL: Duration = Duration::from_millis(250);
 const REPORT_TIMEOUT: Duration = Duration::from_secs(1);
+/// A pause of this length ends a `Stretch`.
 const STRETCH_GAP_MAX: Duration = Duration::from_secs(3);
 /// The alarm outlasts the last report by this much, so that a scrape of the metrics sees it.
 const ALARM_LINGER: Duration = Duration::from_secs(60);
@@ -169,7 +170,8 @@ impl<'a> Delays<'a> {
         (leader.is_some() && self.core.is_open()).then_some(term)
     }
 
-    /// Below `levels::LAG_REPORTS`, a member may be behind by as long as it has been reporting.
+    /// Handles a report from below `levels::LAG_REPORTS`, which does not say how far its member is behind. The lag is
+    /// then the time for which such reports have kept arriving.
     pub(in crate::service) fn apply_report_without_lag(self, namespaces: Option<Vec<NamespaceId>>) {
         let lag = self.state.reports_without_lag.lock().extend(self.core.parts().clock.monotonic());
         self.apply_report(

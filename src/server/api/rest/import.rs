@@ -252,7 +252,7 @@ fn was_skipped(result: &OpReply) -> bool {
     matches!(result, OpReply::Txn(TxnReply { succeeded: false, .. }))
 }
 
-/// Every 409 of an import names a line.
+/// Adds the number of the line whose key is in maintenance. Clients expect one in every 409 of an import.
 fn add_line_to_maintenance_error(problem: Problem, lines: &[u64], keys: &[Bytes]) -> Problem {
     let Some(Failure::Rejected(Rejection::InMaintenance { key: refused })) = problem.cause() else { return problem };
     match keys.iter().position(|key| String::from_utf8_lossy(key) == *refused) {

@@ -4,7 +4,8 @@
 //! serves no client, and autopilot and the replicated settings wait. So no other code in the service tests for an
 //! earlier level. Expiry and compaction need not wait, because every level has their commands.
 //!
-//! Invariant: the level never rises beyond what a member that has reported its release supports.
+//! Invariant: the level never rises beyond what a member that has reported its release supports. This module must not know
+//! what a level changes.
 
 use crate::machine::{View, levels};
 use crate::model::log::Command;

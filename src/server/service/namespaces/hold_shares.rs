@@ -1,6 +1,7 @@
 //! Keeps one user or namespace from taking all the memory for holds and for claims that wait.
 //!
-//! Invariant: the last part of that memory is only for senders that have less than is left. It must not know any protocol.
+//! Invariant: once that memory is nearly used up, a user or namespace that has more holds than there is room left gets no
+//! more. This module must not know any protocol.
 
 use super::request_budget::Sender;
 use crate::model::Rejection;

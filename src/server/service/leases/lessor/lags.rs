@@ -1,7 +1,7 @@
 //! How far the members are behind with passing renewals on. The code is pure: the time is passed in.
 //!
 //! Invariant: a lag is a distance. However long it lasts and however often it is reported, leases end later by the
-//! largest current report, and by no more than `LAG_MAX`.
+//! largest current report, and by no more than `LAG_MAX`. This module must not know why a member is behind.
 
 use crate::model::NamespaceId;
 use std::collections::BTreeMap;
