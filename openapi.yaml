@@ -7917,10 +7917,15 @@ paths:
         Without `ns`, a backup is rejected with 400 if it has the data of a namespace that is now outside group 0:
         `tenure snapshot restore` sends each group its part.
 
+        Accounts, tokens, guards, schemas, secret marks, maintenance and claims stay as they are. A namespace that has
+        never had an account gets the backup's, and so does a new cluster without data. Leases and their keys come back.
+
         The new revision is higher than both the store's and the backup's, and all older revisions are treated as
         compacted. Watches and comparisons that use an older revision get 410 (or a `reset`), so no client waits on
-        history that no longer exists. All claims and idempotency keys are dropped. So are leases and their keys, unless
-        you pass `keep_leases`. Members and settings are kept.
+        history that no longer exists. Idempotency keys are dropped. Members and settings are kept.
+
+        A restore that needs a further consent gets 412, and `parameter` names it. The backup of one namespace never
+        replaces a cluster that has data.
 
         After 504 `outcome-unknown`, check `/v1/status`. If the revision has not increased, retry the request.
       x-curl: |
@@ -7932,19 +7937,30 @@ paths:
           in: query
           description: |
             The cluster's name or id from `/v1/cluster`, or the namespace's name. Nothing is restored without it.
+            Another cluster's backup replaces data only if this is the id.
           schema: { type: string }
           example: tenure
+        - name: with_accounts
+          in: query
+          description: |
+            Also bring back the backup's users, roles and passwords, and revoke all tokens. Below feature level 9, every
+            restore does that and takes back all the rest too, so it needs this parameter.
+          schema: { type: boolean, default: false }
+        - name: delete_namespaces
+          in: query
+          description: Let a backup from below feature level 9 delete the namespaces that it lacks.
+          schema: { type: boolean, default: false }
         - name: without_auth
           in: query
           description: |
-            Allow restoring a backup that has authentication off onto a cluster that has it on. Anyone whom the
-            cluster serves then has full access. Without this parameter, such a restore is rejected with 400. So is one
-            that would lock out other hosts, because the member lacks `allow-open-access`.
+            Allow a restore that turns authentication off, or puts another cluster's protected data into an open one.
+            Anyone whom the cluster serves then has full access. Without this parameter, such a restore is rejected with
+            400. So is one that would lock out other hosts, because the member lacks `allow-open-access`.
           schema: { type: boolean, default: false }
         - name: keep_leases
           in: query
-          description: Also restore the backup's leases and their keys, each with its full TTL.
-          schema: { type: boolean, default: false }
+          description: Restore the backup's leases and their keys, each with its full TTL.
+          schema: { type: boolean, default: true }
         - name: lost_namespace
           in: query
           description: |
@@ -7992,6 +8008,10 @@ paths:
                       leases: { type: integer, minimum: 0 }
                       keys: { type: integer, minimum: 0, description: Keys with a lease or a TTL. }
                       claims: { type: integer, minimum: 0, description: 'Claims on locks, semaphores and elections.' }
+                  restored_accounts:
+                    description: The namespaces that got the backup's users and roles, and have no tokens.
+                    type: array
+                    items: { type: string }
                   missing_members:
                     description: Voters that did not receive the backup. They fetch it when they reconnect.
                     type: array
@@ -8001,7 +8021,8 @@ paths:
                   value:
                     revision: 90213
                     backup_time: '2026-12-18T09:14:59.000Z'
-                    left_out: { leases: 12, keys: 1187, claims: 1 }
+                    left_out: { leases: 0, keys: 0, claims: 1 }
+                    restored_accounts: []
                     missing_members: []
         '400': { $ref: '#/components/responses/BadRequest' }
         '401': { $ref: '#/components/responses/Unauthenticated' }

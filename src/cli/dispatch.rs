@@ -6,7 +6,6 @@ use crate::args::{
 };
 use crate::commands::keys::copy::Action;
 use crate::exit::CliError;
-use crate::model::namespace::DEFAULT_NAME;
 use crate::output::Printer;
 use crate::output::{errors, hints};
 use crate::runtime::block_on;
@@ -63,7 +62,10 @@ pub fn run() -> ExitCode {
 }
 
 fn dispatch(cli: Cli) -> Result<(), CliError> {
-    let Cli { global, command } = cli;
+    let Cli { mut global, command } = cli;
+    if commands::backups::scope::is_narrowed_only_by_option(&command) {
+        commands::backups::scope::drop_inherited_namespace(&mut global);
+    }
     let mode = global.output.unwrap_or_default();
     let out = || Printer::new(global.color);
     if !matches!(command, Command::Serve(_) | Command::Dev(_)) {
@@ -193,23 +195,10 @@ async fn run_client_command(command: Command, mut session: Session, global: &Glo
             commands::backups::snapshot::save_snapshot(&mut session, &save).await
         }
         Command::Snapshot(SnapshotCommand::Restore(restore)) => {
-            commands::backups::snapshot::restore_running_cluster(
-                &mut session,
-                &restore.file,
-                &restore.file.to_string_lossy(),
-                &restore.target,
-                global,
-                serde_json::Map::new(),
-            )
-            .await
+            Box::pin(commands::backups::snapshot::restore_file_to_cluster(&mut session, &restore, global)).await
         }
         Command::Restore(restore) => {
-            // The backup must be read from the namespace that it is written to, which a context may have selected.
-            let selected = session.client.namespace().filter(|name| {
-                global.namespace.is_some() || (*name != DEFAULT_NAME && restore.target.lost_group.is_none())
-            });
-            let global = Global { namespace: selected.map(str::to_owned), ..global.clone() };
-            Box::pin(commands::backups::restore::restore_to_cluster(&mut session, &restore, &global)).await
+            Box::pin(commands::backups::restore::restore_to_cluster(&mut session, &restore, global)).await
         }
         Command::Backup(BackupCommand::Status(backups)) => {
             Box::pin(commands::backups::status::show_own_backup_status(&mut session, &backups)).await

@@ -14,6 +14,8 @@ LISTED_FIELDS = {
     "schema ls": ("scope", "valid"),
     "secret ls": ("pattern",),
 }
+# The writer's keys, and those that block locks for a while after a restore.
+CHANGING_PREFIXES = ("load/", "_tenure/locks/", "_tenure/restored")
 LIMITS = "--max-keys 100000 --max-leases 50"
 
 
@@ -54,6 +56,10 @@ class Tenant:
     def add_guest(self) -> None:
         self.administer("guest set auditor reader")
 
+    def change_password(self) -> None:
+        self.password = "changed"
+        self.administer(f"user passwd {self.owner_login}")
+
     def set_schema(self, *required: str) -> None:
         schema = {"required": required, "properties": {"pool": {"type": "integer"}}}
         Path("schema.json").write_text(json.dumps(schema))
@@ -76,7 +82,7 @@ class Tenant:
         self.administer("guard jobs/ --lock jobs")
 
     def read_state(self) -> dict[str, object]:
-        """Reads everything except the writer's keys, which keep changing."""
+        """Reads everything except the keys that keep changing."""
         namespace = json.loads(self.cli.tenure(f"ns show {self.name} -o json"))
         state: dict[str, object] = {name: limit for name, limit in namespace.items() if name.startswith("max_")}
         for command, fields in LISTED_FIELDS.items():
@@ -87,7 +93,7 @@ class Tenant:
         for prefix in ("", "_tenure/"):
             self.administer(f"export {prefix} --file state.ndjson")
             for entry in map(json.loads, Path("state.ndjson").read_text().splitlines()):
-                if not entry["key"].startswith("load/"):
+                if not entry["key"].startswith(CHANGING_PREFIXES):
                     state[f"key {entry['key']}"] = (entry["value"], entry.get("content_type"))
         return state
 

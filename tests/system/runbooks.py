@@ -603,13 +603,14 @@ def stolen_disk(cluster: Cluster) -> None:
 
 
 def damage(tenant: Tenant) -> None:
-    """Changes each kind of thing that a restore must bring back."""
-    tenant.administer("schema remove shop/")
-    tenant.administer("secret remove pay/")
-    tenant.administer("guard jobs/ --remove")
-    tenant.administer("del shop/host")
-    tenant.administer("role set app --read load/")
-    tenant.administer("user remove owner")
+    """Makes decisions that a restore must keep, and then damages data that it must bring back."""
+    tenant.change_password()
+    tenant.administer("role set viewer --read shop/")
+    tenant.administer("secret add bank/")
+    tenant.administer("guard bank/ --lock bank")
+    tenant.record_state()
+    tenant.administer("put shop/host wrong")
+    tenant.administer("del pay/key")
 
 
 def restore_running(cluster: Cluster) -> None:
@@ -622,7 +623,6 @@ def restore_running(cluster: Cluster) -> None:
     cluster.tenure("snapshot save before-restore.snap")
     cluster.tenure(f"backup status {FROM_BACKUP}")
     cluster.tenure(f"restore {FROM_BACKUP} --at {moment.isoformat()} --confirm tenure")
-    cluster.issue_tokens()
     cluster.writer.start()
 
 
@@ -649,7 +649,7 @@ def restore_namespace(cluster: Cluster) -> None:
         tenant.administer(f"snapshot save before-restore-{tenant.name}.snap")
         tenant.administer(f"restore {FROM_BACKUP} --at {moment.isoformat()} --confirm {tenant.name}")
         cluster.writer.allow_rollback(moment, tenant.name)
-        cluster.issue_tokens(tenant.name)
+    cluster.issue_tokens(deleted.name)
     deleted.add_guest()
 
 
@@ -681,11 +681,15 @@ def change_after_upgrade(tenant: Tenant) -> None:
     tenant.record_state()
 
 
+def list_revisions(cluster: Cluster) -> list[int]:
+    return [namespace["revision"] for namespace in json.loads(cluster.tenure("ns ls -o json"))["namespaces"]]
+
+
 def way_back(cluster: Cluster) -> None:
     assert cluster.former, "this runbook needs --former"
     cluster.binary = cluster.former
     cluster.set_up()
-    cluster.tenure("snapshot save before.snap")
+    cluster.tenure("--ns default snapshot save before.snap")
     run("age --encrypt -i backups.key -o before.snap.age before.snap")
     Path("before.snap").unlink()
     cluster.binary = cluster.current
@@ -695,6 +699,8 @@ def way_back(cluster: Cluster) -> None:
     # The snapshot lacks this namespace, and its exports of schemas, secrets and guards are empty.
     cluster.tenure("ns add later")
     cluster.tenure("--ns later put color blue")
+    # This is ahead of the clock, as the revisions after a `recover` can be.
+    cluster.tenure(f"--ns later put _tenure/revision {1 << 50}")
     namespaces = [*cluster.tenants, "later"]
     cluster.writer.await_writes()
     cluster.writer.stop()
@@ -702,6 +708,7 @@ def way_back(cluster: Cluster) -> None:
         cluster.tenure(f"--ns {namespace} export --file {namespace}.keys.ndjson")
         for kind in ("guards", "schemas", "secrets"):
             cluster.tenure(f"--ns {namespace} export _tenure/{kind}/ --file {namespace}.{kind}.ndjson")
+    highest = max(list_revisions(cluster))
     cluster.stop(*cluster.hosts)
     for name in cluster.hosts:
         Path(name, "data").rename(f"{name}/old")
@@ -709,10 +716,11 @@ def way_back(cluster: Cluster) -> None:
     del cluster.settings["initial-cluster"]
     cluster.settings["advertise-peer"] = "http://HOST:2380"
     run("age --decrypt -i backups.key -o before.snap before.snap.age")
-    cluster.tenure("snapshot restore before.snap --name n1 --data-dir n1/data")
+    cluster.tenure(f"snapshot restore before.snap --name n1 --data-dir n1/data --bump-revision {highest}")
     cluster.start("n1")
     cluster.await_ready("n1")
     cluster.tenure("ns add later")
+    assert min(list_revisions(cluster)) > highest, "a fencing token can repeat"
     for namespace in namespaces:
         for kind in ("guards", "schemas", "secrets"):
             cluster.tenure(f"--ns {namespace} del --prefix _tenure/{kind}/ --yes")

@@ -54,7 +54,7 @@ pub(crate) struct Restore {
     /// Make the keys with this prefix in the running cluster match the backup, deleting those that it lacks. Keys with
     /// a lease and all other keys are not changed
     #[arg(long, value_parser = raw_bytes_parser(), value_name = "PREFIX", requires = "confirm")]
-    #[arg(conflicts_with_all = ["keep_leases", "lost_group", "lost_namespace"])]
+    #[arg(conflicts_with_all = ["keep_leases", "drop_leases", "with_accounts", "delete_namespaces", "lost_group", "lost_namespace"])]
     pub(crate) prefix: Option<RawBytes>,
     /// With --prefix, restore only the values that are lost to disk damage, and change no other key
     #[arg(long, requires = "prefix")]
@@ -71,19 +71,29 @@ pub(crate) struct RestoreTarget {
     #[arg(long, default_value = "n1")]
     pub(crate) name: String,
     /// Replace all data in the running cluster, or only in the namespace given with --ns. To confirm, give the
-    /// cluster's name or id, or the name of that namespace unless it is `default`
+    /// cluster's name, or the name of that namespace unless it is `default`. If the backup is of another cluster and
+    /// this one has data, give this one's id
     #[arg(long, value_name = "CLUSTER", conflicts_with_all = ["data_dir", "name"])]
     pub(crate) confirm: Option<String>,
-    /// Restore even if that turns authentication off in the running cluster, giving every client full access. With
-    /// --data-dir, do not turn authentication on for a single namespace
+    /// Also bring back the users, roles and passwords of the restored moment, even those that you have removed since.
+    /// In the running cluster, this revokes all tokens
+    #[arg(long)]
+    pub(crate) with_accounts: bool,
+    /// Restore even if authentication is off afterwards, giving every client full access
     #[arg(long)]
     pub(crate) without_auth: bool,
-    /// Read the backup and show which namespaces and tokens the restore would affect, but change nothing
+    /// Let a backup from before 0.8.0 delete the running cluster's namespaces that it lacks
+    #[arg(long, conflicts_with = "data_dir")]
+    pub(crate) delete_namespaces: bool,
+    /// Read the backup and show what the restore would do, but change nothing
     #[arg(long)]
     pub(crate) dry_run: bool,
-    /// Also restore leases and their keys, each with its full TTL. Locks are always released
+    /// Restore leases and their keys, each with its full TTL. This is the default
     #[arg(long)]
     pub(crate) keep_leases: bool,
+    /// Leave out the backup's leases, and its keys with a lease or a TTL
+    #[arg(long, conflicts_with = "keep_leases")]
+    pub(crate) drop_leases: bool,
     /// Restore only the namespaces of this group, which has lost its majority for good. They go to group 0
     #[arg(long, value_name = "GROUP", requires = "confirm", conflicts_with = "without_auth")]
     #[arg(value_parser = clap::value_parser!(u64).range(1..))]
@@ -99,8 +109,7 @@ pub(crate) struct RestoreTarget {
 #[derive(Debug, Args)]
 #[group(conflicts_with = "confirm")]
 pub(crate) struct EtcdutlFlags {
-    /// Names and peer URLs of all voters of the new cluster, which starts serving once a majority is connected. Implies
-    /// --keep-leases
+    /// Names and peer URLs of all voters of the new cluster, which starts serving once a majority is connected
     #[arg(long, value_name = "NAME=URL,…")]
     pub(crate) initial_cluster: Option<String>,
     /// Any text that identifies the new cluster; members restored with different tokens never form one cluster
@@ -129,7 +138,7 @@ pub(crate) fn parse_cluster_id(text: &str) -> Result<u64, String> {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum SnapshotCommand {
-    /// Download a snapshot of the cluster to a file and verify it
+    /// Download a snapshot of the cluster, or of the namespace given with --ns, to a file and verify it
     Save(SnapshotSave),
     /// Restore a snapshot file into a new data directory or into the running cluster
     Restore(SnapshotRestore),
@@ -171,7 +180,7 @@ pub(crate) struct Recover {
     #[arg(long, value_name = "DIR")]
     pub(crate) into: PathBuf,
     /// Create no new cluster, but save this group's namespaces for `tenure snapshot restore --lost-group`
-    #[arg(long, value_name = "GROUP", conflicts_with_all = ["name", "force_new_cluster", "keep_leases"])]
+    #[arg(long, value_name = "GROUP", conflicts_with_all = ["name", "force_new_cluster", "keep_leases", "drop_leases"])]
     #[arg(value_parser = clap::value_parser!(u64).range(1..))]
     pub(crate) group: Option<u64>,
     /// Name of the new cluster's first member
@@ -180,9 +189,12 @@ pub(crate) struct Recover {
     /// Confirm that acknowledged writes may be lost and that all locks are released
     #[arg(long, required_unless_present = "group")]
     pub(crate) force_new_cluster: bool,
-    /// Keep leases and their keys, each with its full TTL
+    /// Keep leases and their keys, each with its full TTL. This is the default
     #[arg(long)]
     pub(crate) keep_leases: bool,
+    /// Leave out the leases, and the keys with a lease or a TTL
+    #[arg(long, conflicts_with = "keep_leases")]
+    pub(crate) drop_leases: bool,
 }
 
 #[derive(Debug, Args)]

@@ -236,6 +236,7 @@ const RULES: &[Rule] = &[
     rule(&["restore", "snapshot restore"], &["--lost-group"], &[With("--data-dir")]),
     rule(&["restore", "snapshot restore"], ETCDUTL_OPTIONS, &[]),
     rule(&["restore"], &["--prefix", "--curl", "--verbose"], &[With("--data-dir")]),
+    rule(&["snapshot restore"], &["--with-accounts"], &[With("--data-dir")]),
     rule(&["restore"], &["--without-auth"], &[With("--prefix")]),
     rule(&["bench put", "bench mixed"], &["--clients"], &[Without("--grpc")]),
     rule(READ_BENCHES, &["--clients"], &[Without("--grpc")]),

@@ -77,6 +77,9 @@ pub(crate) const LAG_REPORTS: u32 = 9;
 /// A claim shares only a lease that was granted explicitly, and `ReleasedAfter` covers both keys that it can have.
 pub(crate) const SEPARATE_CLAIM_LEASES: u32 = 9;
 
+/// A restore may keep accounts, rules, maintenance and claims. Its entry says whether it does.
+pub(crate) const RESTORES_KEEP_PRESENT: u32 = 9;
+
 /// The lowest level at which a member serves. Code above the state machine may rely on everything up to here.
 pub(crate) const BASELINE: u32 = 8;
 /// The highest level that this release supports.

@@ -1,24 +1,22 @@
 //! Starts a new history from a restored backup.
 //!
 //! Invariants: the revision rises past anything the old history can have reached, and everything below counts as
-//! compacted, so a client that remembers an old revision gets an error instead of waiting. Claims, idempotency records
-//! and login tokens are dropped, because a backup must not confer ownership. Leases are dropped with their keys, or
-//! restart with their full TTL. Every remaining key keeps its value, revisions and version.
+//! compacted, so a client that remembers an old revision gets an error instead of waiting. Idempotency records are
+//! dropped, and a backup confers no claim and no login. Leases restart with their full TTL, or are dropped with their
+//! keys. Every remaining key keeps its value, revisions and version. `apply::present` has what stays as it is now.
 
-use crate::machine::apply::AppliedBatch;
+use crate::machine::apply::{AppliedBatch, Present};
 use crate::machine::levels;
 use crate::machine::read::View;
 use crate::machine::state::root::Root;
 use crate::machine::state::scalars::logical_bytes;
 use crate::machine::writer::{LeaseChange, Machine};
 use crate::model::failure::TooMany;
-use crate::model::log::{Batch, Command, LeasePolicy, Op, Outcome, Proposal, Reply, Txn};
+use crate::model::log::{Batch, Command, KeptPresent, LeasePolicy, Op, Outcome, Proposal, Reply, Txn};
 use crate::model::{
     Caller, ClaimKind, DeleteReason, Fault, HIDDEN_PREFIX, KeyRange, LogPosition, Rejection, Revision, limits,
 };
 use bytes::Bytes;
-
-const CLAIM_KINDS: [ClaimKind; 3] = [ClaimKind::Lock, ClaimKind::Semaphore, ClaimKind::Election];
 
 /// What a restore leaves out of a backup.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
@@ -34,7 +32,7 @@ pub struct LeftOut {
 impl Machine {
     pub(super) fn count_dropped_by_restore(&self, policy: LeasePolicy, total: &mut LeftOut) {
         let (claim_prefixes, dropped) =
-            (CLAIM_KINDS.map(ClaimKind::key_prefix), u64::from(policy == LeasePolicy::Drop));
+            (ClaimKind::ALL.map(ClaimKind::key_prefix), u64::from(policy == LeasePolicy::Drop));
         for id in self.root.leases.ids() {
             total.leases += dropped;
             for key in self.root.attached.keys(id) {
@@ -52,7 +50,7 @@ impl Machine {
     pub(super) fn require_within_limits_of(&self, target: &View, policy: LeasePolicy) -> Result<(), Rejection> {
         let Root { index, leases, attached, numbers, lease_bytes, auth, .. } = &self.root;
         let is_kept = policy == LeasePolicy::Keep;
-        let claim_prefixes = CLAIM_KINDS.map(ClaimKind::key_prefix);
+        let claim_prefixes = ClaimKind::ALL.map(ClaimKind::key_prefix);
         let is_dropped = |key: &&Bytes| !is_kept || claim_prefixes.iter().any(|prefix| key.starts_with(prefix));
         let (mut keys, mut bytes) =
             (index.live_key_count(), numbers.live_bytes + if is_kept { *lease_bytes } else { 0 });
@@ -76,9 +74,9 @@ impl Machine {
         Ok(auth.require_within_allowance(&target.root.auth, now.quota_bytes)?)
     }
 
-    /// Starts a new history from this restored state: drops leases, idempotency records and login tokens, raises the
-    /// revision by `bump`, and sets the log position and membership. Returns the new revision. Call it before applying
-    /// anything to this machine.
+    /// Makes this backup the state of a new cluster: blocks its claims, ends its logins, raises the revision by at least
+    /// `bump`, and sets the log position and membership. Returns the new revision. Call it before applying anything to
+    /// this machine.
     ///
     /// # Errors
     /// A fault of the block store, or if the revision would exceed its maximum.
@@ -89,28 +87,40 @@ impl Machine {
         at: LogPosition,
         membership: Bytes,
     ) -> Result<Revision, Fault> {
-        self.apply_lease_policy(policy)?;
-        let root = &mut self.root;
-        root.idempotency.clear(&mut root.sum);
-        root.auth.revoke_all_login_tokens(&mut root.sum);
-        let revision = root.numbers.revision.checked_add(bump).filter(|revision| *revision <= limits::REVISION_MAX);
-        let revision = revision.ok_or_else(|| Fault::Invariant("the revision cannot be raised any further".into()))?;
-        root.numbers.revision = revision;
-        root.numbers.compacted = revision;
-        root.timeline.release_compacted(revision, revision);
-        root.messages.remove_before(revision, &mut root.sum);
-        root.applied = Some(at);
-        root.membership = Some((Some(at), membership));
+        // This comes first, so that the blocked claims get tokens which the lost history cannot have had.
+        self.raise_revision(bump)?;
+        self.block_claims()?;
+        self.settle_leases(policy)?;
+        self.raise_revision(1)?;
+        self.root.auth.revoke_all_login_tokens(&mut self.root.sum);
+        self.root.membership = Some((Some(at), membership));
+        let revision = self.forget_history(at);
         self.publish();
         Ok(revision)
     }
 
-    /// Replaces the state with a backup's, at a revision above both histories. Keeps the quota, the value size limit,
-    /// log time, the feature level and the membership. Users and roles come from the backup. `batch` says whether the
-    /// backup's leases are kept.
+    fn raise_revision(&mut self, bump: Revision) -> Result<(), Fault> {
+        let revision = self.root.numbers.revision.checked_add(bump).filter(|raised| *raised <= limits::REVISION_MAX);
+        self.root.numbers.revision =
+            revision.ok_or_else(|| Fault::Invariant("the revision cannot be raised any further".into()))?;
+        Ok(())
+    }
+
+    fn forget_history(&mut self, at: LogPosition) -> Revision {
+        let (revision, root) = (self.root.numbers.revision, &mut self.root);
+        root.idempotency.clear(&mut root.sum);
+        root.numbers.compacted = revision;
+        root.timeline.release_compacted(revision, revision);
+        root.messages.remove_before(revision, &mut root.sum);
+        root.applied = Some(at);
+        revision
+    }
+
+    /// Replaces the data with a backup's, at a revision above both histories. Keeps the quota, the value size limit,
+    /// log time, the feature level and the membership. `batch` says what else stays.
     ///
     /// # Errors
-    /// As `start_new_history`.
+    /// As `start_new_history` and `Present::read`.
     pub(crate) fn continue_from_backup(
         &mut self,
         mut backup: Self,
@@ -118,40 +128,56 @@ impl Machine {
         batch: &Batch,
     ) -> Result<AppliedBatch, Fault> {
         let former = &self.root;
-        let (now_ms, quota_bytes) = (former.numbers.now_ms.max(batch.proposed_at_ms), former.numbers.quota_bytes);
-        let (feature_level, lease_starts) = (former.numbers.feature_level, former.lease_starts);
-        let (auth_revision, value_bytes_max) = (former.auth.revision(), former.value_bytes_max);
-        let membership = former.membership.clone();
-        let mut leases: Vec<_> = former.leases.ids().map(|id| LeaseChange::Ended { id }).collect();
-        let next = former.numbers.revision.max(backup.root.numbers.revision) + 1;
-        // A watch that is up to date waits for `next`, and a watch may start at the compacted revision. So `next` is
-        // skipped, or that watch would go on as if nothing had changed.
-        let above =
-            next + Revision::from(feature_level >= levels::RESTORE_SKIPS_REVISION && next < limits::REVISION_MAX);
-        // Kept leases restart with new generations, so an expiry that is still in the log cannot match them.
-        backup.root.lease_starts = backup.root.lease_starts.max(lease_starts);
-        let bump = above - backup.root.numbers.revision;
-        let revision = backup.start_new_history(batch.lease_policy(), bump, at, Bytes::new())?;
+        match batch.kept_present() {
+            Some(kept) => backup.keep_present(&Present::read(former)?, kept, batch.lease_policy())?,
+            None => backup.replace_present(former, batch.lease_policy())?,
+        }
+        let revision = backup.forget_history(at);
         let root = &mut backup.root;
-        let started = |id| Some(LeaseChange::Started { id, ttl_ms: root.leases.get(id)?.ttl_ms });
-        leases.extend(root.leases.ids().filter_map(started));
-        root.membership = membership;
-        root.auth.invalidate_sessions_after_restore(auth_revision, &mut root.sum);
-        root.numbers.now_ms = root.numbers.now_ms.max(now_ms);
-        root.numbers.quota_bytes = quota_bytes;
-        root.numbers.placement_version = self.root.numbers.placement_version;
-        root.set_max_value_size(value_bytes_max);
-        root.numbers.txn_limit = self.root.numbers.txn_limit;
-        root.numbers.feature_level = root.numbers.feature_level.max(feature_level);
+        let ended = former.leases.ids().filter(|id| !root.leases.contains(*id)).map(|id| LeaseChange::Ended { id });
+        let started = root.leases.iter().map(|(id, lease)| LeaseChange::Started { id, ttl_ms: lease.ttl_ms });
+        let leases = ended.chain(started).collect();
+        root.membership.clone_from(&former.membership);
+        root.numbers.now_ms = root.numbers.now_ms.max(former.numbers.now_ms).max(batch.proposed_at_ms);
+        root.numbers.quota_bytes = former.numbers.quota_bytes;
+        root.numbers.placement_version = former.numbers.placement_version;
+        root.set_max_value_size(former.value_bytes_max);
+        root.numbers.txn_limit = former.numbers.txn_limit;
+        root.numbers.feature_level = root.numbers.feature_level.max(former.numbers.feature_level);
         self.install(backup);
         let outcome = Outcome::new(Ok(Reply::Restored { revision }));
         Ok(AppliedBatch { outcomes: vec![outcome], events: Vec::new(), leases, revision })
     }
 
+    fn keep_present(&mut self, present: &Present, kept: KeptPresent, policy: LeasePolicy) -> Result<(), Fault> {
+        if kept.keeps_accounts && !present.accounts().is_unchanged() {
+            self.keep_accounts(present.accounts());
+        } else {
+            self.root.auth.invalidate_sessions_after_restore(present.accounts().revision(), &mut self.root.sum);
+        }
+        self.keep_decisions(present, kept.is_same_cluster && !present.is_blank())?;
+        self.settle_leases(policy)?;
+        // A watch that is up to date waits for the next revision, and a watch may start at the compacted revision. So
+        // one is skipped, or that watch would go on as if nothing had changed.
+        self.raise_revision(2)
+    }
+
+    /// Prepares this backup as restores below `levels::RESTORES_KEEP_PRESENT` do: nothing of `former` stays, and
+    /// nobody holds a claim.
+    fn replace_present(&mut self, former: &Root, policy: LeasePolicy) -> Result<(), Fault> {
+        let next = former.numbers.revision.max(self.root.numbers.revision) + 1;
+        let skips = former.numbers.feature_level >= levels::RESTORE_SKIPS_REVISION && next < limits::REVISION_MAX;
+        let bump = next + Revision::from(skips) - self.root.numbers.revision;
+        self.root.lease_starts = self.root.lease_starts.max(former.lease_starts);
+        self.apply_lease_policy(policy)?;
+        self.root.auth.invalidate_sessions_after_restore(former.auth.revision(), &mut self.root.sum);
+        self.raise_revision(bump)
+    }
+
     fn apply_lease_policy(&mut self, policy: LeasePolicy) -> Result<(), Fault> {
         if policy == LeasePolicy::Keep {
             let deletes =
-                CLAIM_KINDS.map(|kind| Op::Delete { range: KeyRange::prefix(kind.key_prefix()), prev_kv: false });
+                ClaimKind::ALL.map(|kind| Op::Delete { range: KeyRange::prefix(kind.key_prefix()), prev_kv: false });
             self.apply_without_log([Command::Txn(Txn { success: deletes.into(), ..Txn::default() })])?;
         }
         let ids: Vec<_> = self.root.leases.ids().collect();

@@ -12,6 +12,9 @@ use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 use std::fmt;
 
+/// The key that exists for a short time after a restore that does not know who holds which claim.
+pub(crate) const RESTORE_HOLD_KEY: &str = "_tenure/restored";
+
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum ClaimKind {
     Lock,
@@ -20,6 +23,8 @@ pub enum ClaimKind {
 }
 
 impl ClaimKind {
+    pub(crate) const ALL: [Self; 3] = [Self::Lock, Self::Semaphore, Self::Election];
+
     /// Returns the plural form that keys and paths use.
     #[must_use]
     pub fn plural(self) -> &'static str {
@@ -50,8 +55,10 @@ impl ClaimKind {
 
     /// Splits the tag off a name such as `sem:builders`. A name without one is a lock's.
     pub(crate) fn split_tag(text: &str) -> (Self, &str) {
-        let kinds = [Self::Lock, Self::Semaphore, Self::Election];
-        kinds.into_iter().find_map(|kind| Some((kind, text.strip_prefix(kind.tag())?))).unwrap_or((Self::Lock, text))
+        Self::ALL
+            .into_iter()
+            .find_map(|kind| Some((kind, text.strip_prefix(kind.tag())?)))
+            .unwrap_or((Self::Lock, text))
     }
 
     /// Returns the key prefix shared by all names of this kind.
@@ -145,6 +152,25 @@ impl ClaimName {
     }
 }
 
+/// Whether a key is a claim on a lock, semaphore or election.
+pub(crate) fn is_claim_key(key: &[u8]) -> bool {
+    key.starts_with(HIDDEN_PREFIX)
+        && ClaimKind::ALL
+            .into_iter()
+            .any(|kind| ClaimName::parse_key(kind, key).is_some_and(|(_, claim)| claim.is_some()))
+}
+
+/// Whether a key is named after its lease, as etcd's clients name their claims below any prefix.
+pub(crate) fn has_claim_layout(key: &[u8], lease: LeaseId) -> bool {
+    key.ends_with(format!("/{lease:x}").as_bytes())
+}
+
+/// Returns the key of another lease's claim on the same name.
+pub(crate) fn rename_claim_key(key: &[u8], lease: LeaseId) -> Bytes {
+    let name_end = key.iter().rposition(|byte| *byte == b'/').unwrap_or(key.len());
+    [&key[..name_end], format!("/{lease:x}").as_bytes()].concat().into()
+}
+
 /// Whether a lock, semaphore or election may have this name.
 pub(crate) fn is_valid_name(name: &str) -> bool {
     (1..=NAME_BYTES_MAX).contains(&name.len()) && !name.chars().any(char::is_control)
@@ -156,8 +182,7 @@ pub(crate) fn check_etcd_name(name: &[u8]) -> Result<(), Rejection> {
     let Some(hidden) = name.strip_prefix(HIDDEN_PREFIX) else { return Ok(()) };
     let hidden = String::from_utf8_lossy(hidden);
     let Some((plural, given)) = hidden.split_once('/') else { return Ok(()) };
-    let kinds = [ClaimKind::Lock, ClaimKind::Semaphore, ClaimKind::Election];
-    let Some(kind) = kinds.into_iter().find(|kind| kind.plural() == plural) else { return Ok(()) };
+    let Some(kind) = ClaimKind::ALL.into_iter().find(|kind| kind.plural() == plural) else { return Ok(()) };
     // etcd's clients add the final slash themselves.
     let meant = unescape(given.trim_end_matches('/').replace("%2f", "%2F").as_bytes()).unwrap_or_default();
     let meant = ClaimName::new(kind, meant);

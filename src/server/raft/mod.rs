@@ -57,6 +57,7 @@ pub(crate) use snapshots::seed::{
     Replayed, Seed, find_adoption_time, has_commands, is_restore, log_time, replay_entry, seed_cluster,
     write_initial_voters,
 };
+pub use snapshots::temp_export::SavedNamespace;
 pub use state::applier::{Progress, Publisher};
 pub(crate) use state::health::DivergenceStatus;
 pub use state::restored::NewStore;

@@ -7,7 +7,7 @@
 use super::cluster::capacity::Resource;
 use super::questions::Question;
 use super::{Context, Service};
-use crate::model::log::LeasePolicy;
+use crate::model::log::{LeasePolicy, Restore, RestoreKind};
 use crate::model::{Failure, Fault, Why, codec};
 use crate::raft::LeaderHandler;
 use bytes::Bytes;
@@ -38,13 +38,20 @@ pub(super) fn register_handlers(service: &Service) {
                 Question::KeepAlives(asked) => {
                     Ok(codec::encode(&service.lease().keep_alive_batch(&asked, timeout).await?)?.into())
                 }
-                Question::Restore(digest) => service.backup().activate_as_leader(LeasePolicy::Drop, digest, None).await,
-                Question::TakeOver { namespace, from, digest, keep_leases } => {
-                    let policy = LeasePolicy::from_keep_flag(keep_leases);
-                    service.backup().activate_as_leader(policy, digest, Some((namespace, from))).await
+                Question::Activate { namespace, restore } => {
+                    service.backup().activate_as_leader(namespace, restore).await
                 }
-                Question::RestoreWithLeases(digest) => {
-                    service.backup().activate_as_leader(LeasePolicy::Keep, digest, None).await
+                Question::Restore(digest) | Question::RestoreWithLeases(digest) => {
+                    let leases = LeasePolicy::from_keep_flag(matches!(question, Question::RestoreWithLeases(_)));
+                    let restore = Restore { digest, leases, ..Restore::default() };
+                    service.backup().activate_as_leader(service.core.namespace.id, restore).await
+                }
+                Question::TakeOver { namespace, from, digest, keep_leases } => {
+                    let (leases, kind) = (LeasePolicy::from_keep_flag(keep_leases), RestoreKind::Takeover(from));
+                    service
+                        .backup()
+                        .activate_as_leader(namespace, Restore { digest, leases, kind, present: None })
+                        .await
                 }
                 Question::Watched(_)
                 | Question::Room { .. }

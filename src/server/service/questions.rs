@@ -3,6 +3,7 @@
 
 use super::core::Core;
 use crate::model::group::GroupId;
+use crate::model::log::{LeasePolicy, Restore, RestoreKind};
 use crate::model::namespace::DEFAULT_ID;
 use crate::model::{Caller, Failure, LeaseId, NamespaceId, Revision, codec};
 use bytes::Bytes;
@@ -62,6 +63,9 @@ pub(super) enum Question {
     RenewalsDelayed { namespaces: Option<Vec<NamespaceId>> },
     /// Tells all members how far this one is behind with the renewals in a namespace, or else in all.
     RenewalLags(Vec<(Option<NamespaceId>, Duration)>),
+    /// Restores a staged backup into a namespace, or into all. It replaces `Restore`, `RestoreWithLeases` and `TakeOver`
+    /// from the feature level on at which restores keep the present. The answer is the new revision.
+    Activate { namespace: NamespaceId, restore: Restore },
 }
 
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
@@ -98,6 +102,18 @@ pub(super) struct EraseOrder {
 }
 
 impl Question {
+    /// Returns the question that activates a staged backup, in a form that every member at this feature level knows.
+    pub(super) fn for_restore(namespace: NamespaceId, restore: Restore) -> Self {
+        let Restore { digest, leases, kind, present } = restore;
+        let keep_leases = leases == LeasePolicy::Keep;
+        match kind {
+            _ if present.is_some() => Self::Activate { namespace, restore },
+            RestoreKind::Takeover(from) => Self::TakeOver { namespace, from, digest, keep_leases },
+            _ if keep_leases => Self::RestoreWithLeases(digest),
+            _ => Self::Restore(digest),
+        }
+    }
+
     pub(super) fn scope_to_namespace(self, namespace: NamespaceId) -> Self {
         if namespace == DEFAULT_ID { self } else { Self::In { namespace, question: Box::new(self) } }
     }

@@ -103,7 +103,7 @@ async fn etcd_style_restore_forms_one_cluster_once_a_quorum_matches() {
     assert_single_healthy_cluster(&mut cluster).await;
     assert_eq!(cluster.client(0).read_key("event").await.as_deref(), Some("seen"));
     assert!(cluster.status(0).await["revision"].as_i64() > Some(5_000_000_000));
-    run_cli(&cluster, 0, "lock deploy --try -- true").assert_exit_code(0);
+    run_cli(&cluster, 0, "lock deploy --try -- true").assert_exit_code(5);
 
     // A voter that is restored again has forgotten its votes and its log.
     cluster.kill(2);
@@ -117,9 +117,9 @@ async fn etcd_style_restore_forms_one_cluster_once_a_quorum_matches() {
 #[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn restored_and_empty_members_form_a_cluster_without_initial_cluster() {
     let mut cluster = start_back_up_and_wipe_cluster().await;
-    restore_data_dir(&cluster, 1, "new", "").assert_exit_code(0);
-    let said = restore_data_dir(&cluster, 2, "new", "").assert_exit_code(0).stderr;
-    for part in ["2 leases, and 1 key with a lease or TTL; use --keep-leases", "1 claim on", "writes up to 20"] {
+    restore_data_dir(&cluster, 1, "new", "--drop-leases").assert_exit_code(0);
+    let said = restore_data_dir(&cluster, 2, "new", "--drop-leases").assert_exit_code(0).stderr;
+    for part in ["2 leases, and 1 key with a lease or TTL", "grants no lock", "writes up to 20"] {
         assert!(said.contains(part), "{said}");
     }
     ALL_MEMBERS.into_iter().for_each(|member| cluster.launch(member));
@@ -254,7 +254,8 @@ async fn recover_works_right_after_a_restore_and_others_can_join() {
     cluster.delete_data_dir(0);
     cluster.restart(0).await;
     run_cli(&cluster, 0, "put color red").assert_exit_code(0);
-    run_cli(&cluster, 0, &format!("snapshot restore {} --confirm tenure", path_beside_data_dir(&cluster, "new")))
+    let id = cluster.status(0).await["cluster_id"].as_str().unwrap().to_owned();
+    run_cli(&cluster, 0, &format!("snapshot restore {} --confirm {id}", path_beside_data_dir(&cluster, "new")))
         .assert_exit_code(0);
     run_cli(&cluster, 0, "put after yes --ttl 1h").assert_exit_code(0);
     cluster.kill(0);

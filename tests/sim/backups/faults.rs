@@ -8,6 +8,7 @@ use crate::host::DiskCopy;
 use crate::net::MemberHandles;
 use tenure::model::Failure;
 use tenure::raft::MemberId;
+use tenure::service::{RestoreFailure, RestoreOptions};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Fault {
@@ -44,7 +45,11 @@ async fn restore_in_place(home: MemberHandles, name: &str) -> Result<(), Failure
     while let Some(Ok(chunk)) = chunks.recv().await {
         upload = upload.write(chunk).await?;
     }
-    service.backup().restore(&context, upload, true).await.map(drop)
+    match service.backup().restore(&context, upload, RestoreOptions::default()).await {
+        Ok(_) => Ok(()),
+        Err(RestoreFailure::Failed { failure, .. }) => Err(failure),
+        Err(RestoreFailure::Refused(refusal)) => panic!("a namespace's own snapshot was refused: {refusal}"),
+    }
 }
 
 impl Run {

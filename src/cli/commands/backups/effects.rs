@@ -1,22 +1,21 @@
-//! Says which namespaces, tokens, passwords and guards a restore into the running cluster affects, and makes its dry
-//! run.
+//! Says what a restore into the running cluster does to each namespace, and makes its dry run.
 //!
 //! Invariants: nothing here changes the cluster. The announcement never fails, so it cannot keep a damaged cluster from
-//! being restored. It loads the backup only to compare guards.
+//! being restored, and it does not load the backup.
 
+use super::consent::{self, ClusterStatus};
 use super::outcome::{restore_error_to_cli, warn_about_missing_namespaces};
-use super::restore_groups::{index_groups_by_namespace, is_confirmed};
+use super::scope::Scope;
 use crate::args::RestoreTarget;
-use crate::client::replies::{AuthStatus, Caller, Items, TokenList, UserList};
-use crate::client::{Entry, Method, Request, quote};
-use crate::commands::access::auth::WHOAMI;
-use crate::commands::access::tokens::{try_fetch, try_get};
+use crate::client::replies::TokenList;
+use crate::client::{Method, Request};
+use crate::commands::access::tokens::try_fetch;
+use crate::commands::listing::format_count;
 use crate::exit::{CONDITION_FAILED, CliError, NOT_FOUND};
-use crate::model::guard::{GUARD_PREFIX, Guard};
-use crate::model::namespace::CLUSTER_NAME;
 use crate::model::namespace::DEFAULT_NAME;
-use crate::node::recovery::contents::{NamespaceContents, inspect_with_namespaces};
-use crate::output::{Mode, escape_bytes};
+use crate::node::recovery::contents::{NamespaceContents, StoreContents, inspect_with_namespaces};
+use crate::output::Mode;
+use crate::service::backup::consent::{Accounts, BackupFacts, Decision};
 use crate::session::{Session, print_note, print_warning};
 use serde::Serialize;
 use serde_json::{Map, Value, json};
@@ -24,153 +23,74 @@ use std::path::Path;
 use std::time::Duration;
 use tokio::time::timeout;
 
-/// How long listing the namespaces, or all that they would lose, may delay a restore.
+/// How long listing the namespaces may delay a restore.
 const LISTING_TIMEOUT: Duration = Duration::from_secs(5);
 
-#[derive(PartialEq, Eq)]
-enum Scope {
-    Cluster,
-    Namespace(String),
-    LostNamespace(String),
-    LostGroup(u64),
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "lowercase")]
+enum Action {
+    Replace,
+    Create,
+    Delete,
 }
 
 /// What a restore does to one namespace.
-#[derive(Default, Serialize)]
+#[derive(Serialize)]
 struct Effect {
     name: String,
-    action: &'static str,
+    action: Action,
+    /// Whether it gets the backup's users and roles.
+    restores_accounts: bool,
     /// The names of the tokens. `None` if they could not be listed.
     revoked_tokens: Option<Vec<String>>,
-    /// The users who have a password. No API shows whether the backup has another one.
-    #[serde(skip)]
-    users: Vec<String>,
-    #[serde(skip)]
-    guards: Vec<Guard>,
+    /// How many of the backup's leases come back.
+    leases: u64,
 }
 
 impl Effect {
-    fn warn_about_losses(&self, backup: Option<&[NamespaceContents]>) {
-        let name = &self.name;
-        if !self.users.is_empty() {
-            print_warning(&format!(
-                "the namespace {name} gets the backup's users, even those removed since, and their passwords. If \
-                 you have changed that of {}, set it again with `tenure --ns {name} user passwd NAME`",
-                escape_bytes(self.users.join(" or ").as_bytes())
-            ));
-        }
-        let Some(backup) = backup else { return };
-        // The snapshot of a single namespace calls it `default`.
-        let saved = backup.iter().find(|saved| saved.name == *name || backup.len() == 1);
-        for Guard { prefix, claim } in self.guards.iter().filter(|own| !saved.is_some_and(|it| it.guards.contains(own)))
-        {
-            print_warning(&format!(
-                "the backup lacks one of your guards. To set it again, run `tenure --ns {name} guard {} --{} {}`",
-                quote(prefix),
-                claim.kind.singular().replace("semaphore", "sem"),
-                quote(claim.name.as_bytes())
-            ));
-        }
-    }
-
     fn describe(&self) -> String {
-        let tokens = match self.revoked_tokens.as_deref() {
-            None => " and revoke all its tokens".to_owned(),
+        let Self { name, leases, .. } = self;
+        let mut text = match self.action {
+            Action::Replace => format!("would replace the data of the namespace {name}"),
+            Action::Create => format!("would create the namespace {name}"),
+            Action::Delete => format!("would delete the namespace {name}"),
+        };
+        if *leases > 0 {
+            text += &format!(", with {}", format_count(*leases, "lease or TTL", "leases and TTLs"));
+        }
+        if self.restores_accounts {
+            text += ", and give it the backup's users and passwords";
+        }
+        text + &match self.revoked_tokens.as_deref() {
+            None => ", and revoke all its tokens".to_owned(),
             Some([]) => String::new(),
-            Some(names) => format!(" and revoke its tokens: {}", names.join(", ")),
-        };
-        format!("{} the namespace {}{tokens}", self.action, self.name)
+            Some(names) => format!(", and revoke its tokens: {}", names.join(", ")),
+        }
     }
 }
 
-/// Returns the namespace that the session's requests go to. A token, a port or a host name can choose it too.
-pub(super) async fn fetch_target_namespace(session: &Session) -> Result<String, CliError> {
-    if let Some(name) = session.client.namespace() {
-        return Ok(name.to_owned());
-    }
-    Ok(session.client.send(&Request::new(Method::Get, WHOAMI)).await?.json::<Caller>()?.namespace)
+/// A backup that was loaded to look at it.
+pub(super) struct InspectedBackup {
+    pub(super) facts: BackupFacts,
+    namespaces: Vec<NamespaceContents>,
 }
 
-impl Scope {
-    async fn fetch(session: &Session, target: &RestoreTarget) -> Result<Self, CliError> {
-        Ok(match (target.lost_group, &target.lost_namespace) {
-            (Some(group), _) => Self::LostGroup(group),
-            (_, Some(name)) => Self::LostNamespace(name.clone()),
-            _ => match fetch_target_namespace(session).await? {
-                name if name == DEFAULT_NAME => Self::Cluster,
-                name => Self::Namespace(name),
-            },
-        })
+impl InspectedBackup {
+    pub(super) fn read(file: &Path) -> Result<Self, CliError> {
+        let (report, namespaces) = inspect_with_namespaces(file).map_err(restore_error_to_cli)?;
+        Ok(Self { facts: report.facts, namespaces })
     }
 
-    async fn fetch_namespaces(&self, session: &Session) -> Result<Vec<String>, CliError> {
-        if let Self::Namespace(name) | Self::LostNamespace(name) = self {
-            return Ok(vec![name.clone()]);
-        }
-        let listed = session.client.send(&Request::new(Method::Get, "/v1/namespaces")).await?;
-        let mut groups = index_groups_by_namespace(&listed.json()?);
-        groups.insert(DEFAULT_NAME.to_owned(), 0);
-        if let Self::LostGroup(lost) = self {
-            groups.retain(|_, group| group == lost);
-        }
-        Ok(groups.into_keys().collect())
+    /// Returns the store that a namespace would get. A backup's only store can be restored under any name.
+    fn find_store(&self, name: &str, scope: &Scope) -> Option<StoreContents> {
+        let is_any = self.namespaces.len() == 1 && matches!(scope, Scope::Namespace(_) | Scope::LostNamespace(_));
+        self.namespaces.iter().find(|saved| saved.name == name || (is_any && saved.name == DEFAULT_NAME))?.store
     }
-
-    async fn plan_replacements(&self, session: &Session, names: Vec<String>) -> Vec<Effect> {
-        let mut effects: Vec<_> =
-            names.into_iter().map(|name| Effect { name, action: "replace", ..Effect::default() }).collect();
-        // A lost group cannot answer.
-        if matches!(self, Self::Cluster | Self::Namespace(_)) {
-            let add_details = async {
-                for effect in &mut effects {
-                    let get = |path| Request::new(Method::Get, path).with_namespace(&effect.name);
-                    let listed = try_fetch::<TokenList>(session, &get("/v1/tokens")).await;
-                    effect.revoked_tokens =
-                        listed.map(|list| list.tokens.into_iter().map(|token| token.name).collect());
-                    let users = try_fetch::<UserList>(session, &get("/v1/users")).await.map(|list| list.users);
-                    effect.users = users.into_iter().flatten().filter(|it| it.has_password).map(|it| it.name).collect();
-                    let guards = try_fetch::<Items<Entry>>(session, &get("/v1/kv").with("prefix", GUARD_PREFIX)).await;
-                    let guards = guards.into_iter().flat_map(|page| page.items);
-                    effect.guards =
-                        guards.filter_map(|it| Guard::from_entry(&it.key_bytes(), &it.value_bytes())).collect();
-                }
-            };
-            timeout(LISTING_TIMEOUT, add_details).await.ok();
-        }
-        effects
-    }
-
-    async fn require_confirmation(&self, session: &Session, target: &RestoreTarget) -> Result<(), CliError> {
-        let (is_right, name) = match self {
-            Self::Namespace(name) => (target.confirm.as_ref() == Some(name), name.as_str()),
-            _ => (target.confirm.as_deref() == Some(CLUSTER_NAME) || is_confirmed(session, target).await, CLUSTER_NAME),
-        };
-        if is_right {
-            return Ok(());
-        }
-        let message = match self {
-            Self::Cluster => {
-                format!("restoring the whole cluster needs --confirm {name}. For one namespace, add --ns NAME")
-            }
-            _ => format!("this restore needs --confirm {name}"),
-        };
-        Err(CliError::new(CONDITION_FAILED, message))
-    }
-}
-
-fn read_namespaces(file: &Path) -> Result<Vec<NamespaceContents>, CliError> {
-    Ok(inspect_with_namespaces(file).map_err(restore_error_to_cli)?.1)
 }
 
 /// Refuses `--ns default` if the restore would affect other namespaces too.
-pub(super) async fn require_only_default(
-    session: &Session,
-    file: &Path,
-    target: &RestoreTarget,
-) -> Result<(), CliError> {
-    let scope = Scope::fetch(session, target).await?;
-    if scope != Scope::Cluster
-        || (scope.fetch_namespaces(session).await?.len() == 1 && read_namespaces(file)?.len() == 1)
+pub(super) async fn require_only_default(session: &Session, file: &Path) -> Result<(), CliError> {
+    if Scope::Cluster.fetch_namespaces(session).await?.len() == 1 && InspectedBackup::read(file)?.namespaces.len() == 1
     {
         return Ok(());
     }
@@ -180,109 +100,130 @@ pub(super) async fn require_only_default(
     Err(CliError::new(CONDITION_FAILED, message.to_owned()).with_hint(hint.to_owned()))
 }
 
-pub(super) async fn announce_restore(session: &Session, file: &Path, target: &RestoreTarget) {
-    let scope = Scope::fetch(session, target).await.unwrap_or(Scope::Cluster);
-    if scope.require_confirmation(session, target).await.is_err() {
+pub(super) async fn announce_restore(session: &Session, scope: &Scope) {
+    if session.mode != Mode::Human {
         return;
     }
-    let is_for_people = session.mode == Mode::Human;
-    if scope == Scope::Cluster && is_for_people {
+    if *scope == Scope::Cluster {
         print_note(
-            "this restores the whole cluster: it ends all logins, creates any namespace that only the backup has, and \
-             deletes any that the backup lacks",
+            "this restores the whole cluster: it creates any namespace that only the backup has, and deletes any that \
+             the backup lacks",
         );
     }
-    let Ok(Ok(names)) = timeout(LISTING_TIMEOUT, scope.fetch_namespaces(session)).await else { return };
-    let mut effects = scope.plan_replacements(session, names).await;
-    for effect in effects.iter_mut().filter(|_| is_for_people) {
-        if scope == Scope::Cluster && effect.name != DEFAULT_NAME {
-            effect.action = "replace or delete";
-        }
-        print_note(&format!("about to {}", effect.describe()));
+    if let Ok(Ok(names)) = timeout(LISTING_TIMEOUT, scope.fetch_namespaces(session)).await {
+        print_note(&format!("about to replace the data in these namespaces: {}", names.join(", ")));
     }
-    let has_guards = effects.iter().any(|effect| !effect.guards.is_empty());
-    // A member may be able to read a backup that this release cannot.
-    let backup = has_guards.then(|| read_namespaces(file).ok()).flatten();
-    effects.iter().for_each(|effect| effect.warn_about_losses(backup.as_deref()));
 }
 
 /// `fields` are added to the JSON output.
 pub(super) async fn print_dry_run(
     session: &mut Session,
     file: &Path,
+    scope: &Scope,
     target: &RestoreTarget,
     mut fields: Map<String, Value>,
 ) -> Result<(), CliError> {
     session.reject_curl("a dry run of a restore")?;
-    let scope = Scope::fetch(session, target).await?;
-    let auth: AuthStatus = session.send(&Request::new(Method::Get, "/v1/auth")).await?.json()?;
-    scope.require_confirmation(session, target).await?;
-    let (names, backup) = (scope.fetch_namespaces(session).await?, read_namespaces(file)?);
+    let status = ClusterStatus::fetch(session).await?;
+    status.require_confirmation(scope, target)?;
+    let (names, backup) = (scope.fetch_namespaces(session).await?, InspectedBackup::read(file)?);
     if names.is_empty() {
         return Err(CliError::new(NOT_FOUND, "that group has no namespaces".to_owned()));
     }
-    require_readable_by_members(session, &backup).await?;
-    let mut effects = scope.plan_replacements(session, names).await;
-    let find_store = |name: &str| backup.iter().find(|saved| saved.name == name).and_then(|saved| saved.store);
-    if scope == Scope::Cluster {
-        let default = find_store(DEFAULT_NAME).ok_or_else(|| CliError::other("the backup has only one group"))?;
-        if auth.enabled && !default.is_auth_enabled && !target.without_auth {
-            return Err(CliError::other(
-                "this restore of the whole cluster would turn authentication off, so it needs --without-auth. If the \
-                 file holds a single namespace, add --ns NAME instead",
-            ));
-        }
-        match_with_backup(&mut effects, &backup);
-    } else if let Some(lacking) = effects.iter().find(|effect| find_store(&effect.name).is_none()) {
-        // The snapshot of a single namespace calls it `default`.
-        if backup.len() > 1 || find_store(DEFAULT_NAME).is_none() || target.lost_group.is_some() {
-            return Err(CliError::other(format!("the backup lacks the namespace {}", lacking.name)));
-        }
+    require_readable_by_members(&status, &backup.facts)?;
+    if *scope == Scope::Cluster && backup.find_store(DEFAULT_NAME, scope).is_none() {
+        return Err(CliError::other("the backup has only one group"));
     }
-    effects
-        .iter()
-        .filter(|effect| effect.action == "replace")
-        .for_each(|effect| effect.warn_about_losses(Some(&backup)));
+    let decision = consent::decide(session, scope, &status, &backup.facts, target).await?;
+    let mut effects = Vec::new();
+    for (name, action) in plan_actions(names, &backup, scope)? {
+        let store = backup.find_store(&name, scope);
+        let has_accounts = action != Action::Create
+            && !scope.is_lost()
+            && consent::fetch_accounts(session, &name).await.is_ok_and(|accounts| accounts != Accounts::Unused);
+        let keeps_accounts = action == Action::Replace && decision.keeps_accounts(has_accounts);
+        effects.push(Effect {
+            restores_accounts: !keeps_accounts && store.is_some_and(|store| store.has_had_accounts),
+            revoked_tokens: match action {
+                // A lost group cannot answer.
+                _ if scope.is_lost() => None,
+                Action::Replace | Action::Delete if !keeps_accounts => fetch_token_names(session, &name).await,
+                _ => Some(Vec::new()),
+            },
+            leases: store.filter(|_| !target.drop_leases).map_or(0, |store| store.leases),
+            name,
+            action,
+        });
+    }
+    let keeps_present = decision.present.is_some() && !scope.is_lost();
     if session.mode != Mode::Human {
-        fields.extend([("dry_run".to_owned(), true.into()), ("namespaces".to_owned(), json!(effects))]);
+        fields.extend([
+            ("dry_run".to_owned(), true.into()),
+            ("keeps_present".to_owned(), keeps_present.into()),
+            ("namespaces".to_owned(), json!(effects)),
+        ]);
         return session.out.print_json(&Value::Object(fields));
     }
-    effects.iter().try_for_each(|effect| session.out.print_line(format!("would {}", effect.describe())))
+    effects.iter().try_for_each(|effect| session.out.print_line(effect.describe()))?;
+    if target.drop_leases {
+        session.out.print_line("would leave out the backup's leases, and its keys with a lease or TTL")?;
+    }
+    session.out.print_line(describe_present(decision, scope, effects.iter().any(|effect| effect.restores_accounts)))
 }
 
-async fn require_readable_by_members(session: &Session, backup: &[NamespaceContents]) -> Result<(), CliError> {
-    let level = backup.iter().filter_map(|saved| Some(u64::from(saved.store?.feature_level))).max();
-    // A user of one namespace may not ask this.
-    let status: Value = try_get(session, "/v1/status").await.unwrap_or_default();
-    let is_below = |field: &str| status[field].as_u64().is_some_and(|known| Some(known) < level);
-    if is_below("feature_level_max") {
+fn describe_present(decision: Decision, scope: &Scope, restores_accounts: bool) -> String {
+    const RULES: &str = "guards, schemas, secret marks and maintenance";
+    const HOLD: &str = "grant no lock until its former holder has had to stop";
+    let Some(kept) = decision.present else { return format!("would take back {RULES}, and release all locks") };
+    let accounts = match (kept.keeps_accounts, restores_accounts) {
+        (false, _) => "",
+        (true, false) => "accounts, tokens, ",
+        (true, true) => "all other accounts and tokens, and the ",
+    };
+    match (scope.is_lost(), kept.is_same_cluster) {
+        (true, _) => format!("would take {RULES} from the backup, and {HOLD}"),
+        (false, true) => format!("would keep {accounts}locks, {RULES} as they are now"),
+        (false, false) => format!("would keep {accounts}locks, {RULES}, add the backup's rules to them, and {HOLD}"),
+    }
+}
+
+async fn fetch_token_names(session: &Session, namespace: &str) -> Option<Vec<String>> {
+    let listed =
+        try_fetch::<TokenList>(session, &Request::new(Method::Get, "/v1/tokens").with_namespace(namespace)).await;
+    listed.map(|list| list.tokens.into_iter().map(|token| token.name).collect())
+}
+
+fn require_readable_by_members(status: &ClusterStatus, backup: &BackupFacts) -> Result<(), CliError> {
+    if status.feature_level_max < backup.feature_level {
         let error = CliError::other("the backup is from a newer release than the members run, so they would refuse it");
         return Err(error.with_hint("upgrade them first, or restore it with --data-dir".to_owned()));
     }
-    if is_below("feature_level") {
+    if status.feature_level < backup.feature_level {
         print_warning("the backup is from a newer release than some members run. Upgrade them first");
     }
     Ok(())
 }
 
-/// Works out which namespaces a restore of the whole cluster deletes, creates or cannot restore.
-fn match_with_backup(effects: &mut Vec<Effect>, backup: &[NamespaceContents]) {
-    for effect in effects.iter_mut().filter(|effect| backup.iter().all(|saved| saved.name != effect.name)) {
-        effect.action = "delete";
-    }
-    let mut missing = Vec::new();
-    for NamespaceContents { name, store, .. } in backup {
-        if store.is_none() {
-            missing.push(name.clone());
-        } else if effects.iter().all(|effect| effect.name != *name) {
-            effects.push(Effect {
-                name: name.clone(),
-                action: "create",
-                revoked_tokens: Some(Vec::new()),
-                ..Effect::default()
-            });
+/// Works out which namespaces a restore replaces, deletes or creates. `running` are those in its scope.
+fn plan_actions(
+    running: Vec<String>,
+    backup: &InspectedBackup,
+    scope: &Scope,
+) -> Result<Vec<(String, Action)>, CliError> {
+    if *scope != Scope::Cluster {
+        if let Some(lacking) = running.iter().find(|name| backup.find_store(name, scope).is_none()) {
+            return Err(CliError::other(format!("the backup lacks the namespace {lacking}")));
         }
+        return Ok(running.into_iter().map(|name| (name, Action::Replace)).collect());
     }
-    effects.retain(|effect| !missing.contains(&effect.name));
+    let saved = || backup.namespaces.iter();
+    let missing: Vec<_> = saved().filter(|saved| saved.store.is_none()).map(|saved| saved.name.clone()).collect();
     warn_about_missing_namespaces(&missing);
+    let created: Vec<_> = saved().map(|saved| saved.name.clone()).filter(|name| !running.contains(name)).collect();
+    let choose = |name: String| {
+        let action = if saved().any(|saved| saved.name == name) { Action::Replace } else { Action::Delete };
+        (name, action)
+    };
+    let all = running.into_iter().map(choose).chain(created.into_iter().map(|name| (name, Action::Create)));
+    Ok(all.filter(|(name, _)| !missing.contains(name)).collect())
 }

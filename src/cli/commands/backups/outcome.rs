@@ -12,6 +12,8 @@ use crate::session::{print_note, print_warning};
 use serde_json::{Value, json};
 
 const CLOCK_ERROR_MAX_MS: u64 = 60_000;
+const CLAIMS_ARE_BLOCKED: &str = "former holders may still run, so the new cluster grants no lock, semaphore or election \
+                                  in its first 30 s, or until a known holder's TTL has passed";
 
 /// Prints a command's text or JSON about a fresh data directory, and adds the backup's time and what was left out.
 pub(super) fn print_restore_outcome(
@@ -24,7 +26,7 @@ pub(super) fn print_restore_outcome(
     let (time, missing) = (format_timestamp(outcome.source.moment.at_ms), &outcome.source.missing_namespaces);
     warn_about_missing_namespaces(missing);
     warn_about_lost_values(&outcome.source);
-    warn_about_tokens(&outcome.source);
+    warn_about_old_accounts(&outcome.source);
     if outcome.source.moment.at_ms > SystemClock::new().wall_ms() + CLOCK_ERROR_MAX_MS {
         print_warning(&format!(
             "the backup is from {time}, which is in the future by this host's clock. If that clock is slow, revisions \
@@ -51,6 +53,7 @@ pub(super) fn print_restore_outcome(
     out.flush()?;
     print_note(&format!("namespaces in the new cluster: {}", outcome.source.namespaces.join(", ")));
     note_time_and_omissions(&time, outcome.left_out);
+    print_note(CLAIMS_ARE_BLOCKED);
     print_note(&format!("raised the revision to {}, so that no revision or fencing token repeats", outcome.revision));
     Ok(())
 }
@@ -63,8 +66,9 @@ pub(super) fn print_directory_dry_run(outcome: &Outcome, mode: Mode, out: &mut P
     report_namespace_auth(source);
     let (time, names) = (format_timestamp(source.moment.at_ms), &source.namespaces);
     let has_tokens = |name: &str| source.namespaces_with_tokens.iter().any(|listed| **listed == *name);
+    let is_old = |name: &String| source.namespaces_with_old_accounts.contains(name);
     if mode != Mode::Human {
-        let to_json = |name: &String| json!({ "name": name, "action": "create", "has_tokens": has_tokens(name) });
+        let to_json = |name: &String| json!({ "name": name, "action": "create", "has_tokens": has_tokens(name), "has_newest_accounts": !is_old(name) });
         let all: Vec<_> = names.iter().map(to_json).collect();
         out.print_json(
             &json!({ "dry_run": true, "keys": keys, "backup_time": time, "left_out": left_out, "namespaces": all }),
@@ -73,9 +77,16 @@ pub(super) fn print_directory_dry_run(outcome: &Outcome, mode: Mode, out: &mut P
     }
     out.print_line(format!("would restore {} as of {}", format_key_count(*keys), describe_time(&time)))?;
     for name in names {
-        let tokens = if has_tokens(name) { " with the backup's named tokens, even those revoked since" } else { "" };
-        out.print_line(format!("would create the namespace {name}{tokens}"))?;
+        let accounts = if is_old(name) { "the accounts of that moment" } else { "the backup's newest accounts" };
+        let tokens = if has_tokens(name) { ", including named tokens" } else { "" };
+        out.print_line(format!("would create the namespace {name} with {accounts}{tokens}"))?;
     }
+    out.print_line("would take the backup's newest guards, schemas, secret marks and maintenance")?;
+    out.print_line(match left_out.leases {
+        0 => "would restore keys with a lease or TTL, each with its full TTL".to_owned(),
+        _ => format!("would leave out {} with a lease or TTL", format_key_count(left_out.keys)),
+    })?;
+    out.print_line(CLAIMS_ARE_BLOCKED)?;
     out.flush()
 }
 
@@ -83,8 +94,8 @@ fn report_namespace_auth(source: &Source) {
     match source.namespace_auth {
         None => {}
         Some(NamespaceAuth::TurnedOn) => print_note(
-            "authentication is on in the new cluster: log in with the password of one of the namespace's own users, \
-             without --ns, and create new tokens",
+            "authentication is on in the new cluster. Log in as one of the namespace's own users, without --ns, or set \
+             root's password with `tenure auth reset-root --data-dir DIR` once it runs. Then create new tokens",
         ),
         Some(NamespaceAuth::LeftOff) => print_warning(
             "authentication is off in the new cluster, so it serves only its own host, whose users can read and change \
@@ -98,24 +109,22 @@ pub(super) fn describe_time(time: &str) -> &str {
     if time == format_timestamp(0) { "the store's creation" } else { time }
 }
 
-pub(super) fn note_time_and_omissions(time: &str, LeftOut { leases, keys, claims, .. }: LeftOut) {
+pub(super) fn note_time_and_omissions(time: &str, LeftOut { leases, keys, .. }: LeftOut) {
     print_note(&format!("the restored data includes writes up to {}, but not their history", describe_time(time)));
     if leases > 0 {
         let (leases, keys) = (format_count(leases, "lease", "leases"), format_key_count(keys));
-        print_note(&format!("skipped {leases}, and {keys} with a lease or TTL; use --keep-leases to restore them"));
-    }
-    if claims > 0 {
-        let claims = format_count(claims, "claim", "claims");
-        print_note(&format!("skipped {claims} on locks, semaphores or elections; claims are never restored"));
+        print_note(&format!("skipped {leases}, and {keys} with a lease or TTL"));
     }
 }
 
 pub(super) fn restore_error_to_cli(error: RestoreError) -> CliError {
     let hint = match error {
-        RestoreError::NotEmpty { .. } => Some("name a directory that does not exist yet".to_owned()),
+        RestoreError::NotEmpty { .. } => Some("name a directory that does not exist yet"),
+        RestoreError::OpensData(_) => Some("add --without-auth to restore it anyway"),
+        RestoreError::PresentUnknown(_) => Some("add --with-accounts to take those of the restored moment"),
         RestoreError::BadSnapshot(_) | RestoreError::Identity(_) | RestoreError::Io(_) => None,
     };
-    CliError::Failed { message: error.to_string(), hint, code: crate::exit::OTHER }
+    CliError::Failed { message: error.to_string(), hint: hint.map(str::to_owned), code: crate::exit::OTHER }
 }
 
 pub(super) fn warn_about_missing_namespaces(names: &[String]) {
@@ -128,12 +137,12 @@ pub(super) fn warn_about_missing_namespaces(names: &[String]) {
     }
 }
 
-fn warn_about_tokens(source: &Source) {
-    let namespaces = &source.namespaces_with_tokens;
+fn warn_about_old_accounts(source: &Source) {
+    let namespaces = &source.namespaces_with_old_accounts;
     if !namespaces.is_empty() {
         print_warning(&format!(
-            "named tokens that you revoked after the restored moment are valid again. Check `tenure token ls` in these \
-             namespaces: {}",
+            "these namespaces have the users, passwords and named tokens of the restored moment, even those that you \
+             removed later: {}",
             namespaces.join(", ")
         ));
     }

@@ -25,7 +25,7 @@ pub(crate) fn recover(args: &Recover, mode: Mode, out: &mut Printer) -> Result<(
         return save_group(args, group, mode, out);
     }
     let mut plan = Plan::new(&args.name);
-    plan.keep_leases = args.keep_leases;
+    plan.drop_leases = args.drop_leases;
     let outcome = recover_member(&args.data_dir, &args.into, &plan).map_err(explain_failure)?;
     let (Outcome { source, revision, keys, .. }, into) = (&outcome, args.into.to_string_lossy());
     let text = format!(
@@ -50,8 +50,7 @@ pub(crate) fn recover(args: &Recover, mode: Mode, out: &mut Printer) -> Result<(
     print_restore_outcome(&outcome, text, fields, mode, out)?;
     warn_if_stopped_early(source);
     warn_about_left_out_groups(args, source);
-    let dropped = if args.keep_leases { "All locks" } else { "All leases and locks" };
-    print_note(&format!("writes that were not replicated to this member are lost. {dropped} were removed"));
+    print_note("writes that were not replicated to this member are lost");
     print_note("if a client retries an earlier request, it may be applied twice, even with an idempotency key");
     print_note(COMPARE_SURVIVORS);
     let is_complete = left_out.is_empty() && source.missing_namespaces.is_empty() && source.cut_at_damage.is_empty();
@@ -106,7 +105,10 @@ fn explain_failure(error: RestoreError) -> CliError {
             "if the disk had read errors, try again. Otherwise, run this command on another member's data directory, or \
              restore a backup with `tenure snapshot restore`"
         }
-        RestoreError::Identity(_) | RestoreError::Io(_) => {
+        RestoreError::Identity(_)
+        | RestoreError::Io(_)
+        | RestoreError::OpensData(_)
+        | RestoreError::PresentUnknown(_) => {
             "--data-dir must be the data directory of a member, and that member must be stopped"
         }
     };

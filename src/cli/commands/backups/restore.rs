@@ -1,9 +1,10 @@
 //! `restore`: restores a moment from the backups that members write to `--backup-to`.
 
-use super::effects::fetch_target_namespace;
+use super::consent::{self, ClusterStatus};
 use super::moments::{report_moments, require_moment, warn_if_after_end};
 use super::outcome::{describe_time, print_directory_dry_run, print_restore_outcome, restore_error_to_cli};
 use super::restore_keys::{self, RestoreCounts};
+use super::scope::{Scope, fetch_target_namespace};
 use super::snapshot::{build_restore_plan, create_dry_run_dir, restore_running_cluster};
 use super::status::open_location;
 use crate::args::{Global, Restore, parse_cluster_id};
@@ -20,9 +21,11 @@ use crate::exit::{CONDITION_FAILED, CliError};
 use crate::model::namespace::CLUSTER_NAME;
 use crate::model::namespace::DEFAULT_NAME;
 use crate::node::backups::{Place, list_cluster_ids};
+use crate::node::recovery::point_in_time::Decisions;
 use crate::node::restore::Outcome;
 use crate::output::progress::Progress;
 use crate::output::{Mode, Printer, escape_bytes};
+use crate::service::backup::consent::Refusal;
 use crate::session::{Session, print_note, print_warning};
 use crate::temp_dir::TempDir;
 use serde_json::{Map, Value, json};
@@ -56,7 +59,7 @@ pub(super) async fn show_progress<T>(request: &RestoreRequest, rebuild: impl Fut
     }
 }
 
-async fn choose_backup(args: &Restore, global: &Global) -> Result<RestoreRequest, CliError> {
+async fn choose_backup(args: &Restore, namespace: Option<String>, global: &Global) -> Result<RestoreRequest, CliError> {
     let at_ms = match &args.at {
         None => None,
         Some(when) if when.revision().is_some() => {
@@ -75,7 +78,7 @@ async fn choose_backup(args: &Restore, global: &Global) -> Result<RestoreRequest
             chosen => chosen,
         },
         at_ms,
-        namespace: args.target.lost_namespace.clone().or_else(|| global.namespace.clone()),
+        namespace,
         timeline: args.timeline.map_or(TimelineChoice::Obvious, TimelineChoice::Exactly),
         ..RestoreRequest::new(place, args.backups.backup_key_file.clone())
     })
@@ -120,6 +123,20 @@ async fn require_prefix_confirmation(session: &mut Session, namespace: &str, con
     })
 }
 
+/// A prefix of another cluster's backup replaces data too, so it needs the same consent as the whole backup.
+async fn require_own_backup(session: &mut Session, args: &Restore, backup_id: u64) -> Result<(), CliError> {
+    let status = ClusterStatus::fetch(session).await?;
+    let target_id = status.id()?;
+    if backup_id == target_id || status.is_confirmed_by_id(&args.target) || !consent::has_keys(session).await {
+        return Ok(());
+    }
+    Err(status.explain(&Refusal::OtherCluster { backup_id, target_id }))
+}
+
+fn choose_decisions(args: &Restore) -> Decisions {
+    if args.target.with_accounts { Decisions::NewestExceptAccounts } else { Decisions::Newest }
+}
+
 fn add_fields(mut object: Value, fields: Map<String, Value>) -> Value {
     object.as_object_mut().into_iter().for_each(|object| object.extend(fields.clone()));
     object
@@ -129,17 +146,12 @@ fn add_fields(mut object: Value, fields: Map<String, Value>) -> Value {
 pub(crate) async fn restore_to_data_dir(args: &Restore, global: &Global, out: &mut Printer) -> Result<(), CliError> {
     let mode = global.output.unwrap_or_default().require_one_of(Mode::BASIC)?;
     let Some(dir) = &args.target.data_dir else { return Err(CliError::Usage("--data-dir is required".to_owned())) };
-    let (plan, mut wanted) = (build_restore_plan(&args.target)?, choose_backup(args, global).await?);
-    if !global.is_namespace_typed {
-        // As for the other restores, an inherited `default` means the whole cluster.
-        wanted.namespace.take_if(|name| name == DEFAULT_NAME);
-        if let Some(name) = wanted.namespace.as_ref().filter(|name| !name.is_empty()) {
-            print_warning(&format!("TENURE_NAMESPACE is set, so only the namespace {name} is restored"));
-        }
-    }
+    let namespace = global.namespace.clone().filter(|name| !name.is_empty());
+    let (plan, wanted) = (build_restore_plan(&args.target)?, choose_backup(args, namespace, global).await?);
     let trial = create_dry_run_dir(&args.target)?;
     let dir = trial.as_ref().map_or(dir.as_path(), TempDir::path);
-    let restored = show_progress(&wanted, wanted.write_data_dir(dir, plan, &TaskSet::new())).await;
+    let restored =
+        show_progress(&wanted, wanted.write_data_dir(dir, plan, choose_decisions(args), &TaskSet::new())).await;
     let (outcome, summary) = restored.map_err(restore_error_to_cli)?;
     wanted.at_ms.inspect(|at_ms| warn_if_after_end(&summary, *at_ms));
     if args.target.dry_run {
@@ -162,18 +174,21 @@ pub(crate) async fn restore_to_cluster(session: &mut Session, args: &Restore, gl
     let mode = session.mode.require_one_of(Mode::BASIC)?;
     let (scratch, tasks) = (TempDir::create("restore")?, TaskSet::new());
     let dir = scratch.path();
-    let namespace = match fetch_target_namespace(session).await {
-        // A damaged cluster may not be able to say. Unlike for a prefix, the member itself checks what is replaced.
-        Err(_) if args.prefix.is_none() => DEFAULT_NAME.to_owned(),
-        fetched => fetched?,
+    let scope = match args.prefix {
+        Some(_) => Some(fetch_target_namespace(session).await?)
+            .filter(|name| name != DEFAULT_NAME)
+            .map_or(Scope::Cluster, Scope::Namespace),
+        None => Scope::fetch(session, &args.target).await?,
     };
+    let only = match &scope {
+        Scope::Namespace(name) | Scope::LostNamespace(name) => Some(name.clone()),
+        Scope::Cluster | Scope::LostGroup(_) => None,
+    };
+    let namespace = only.clone().unwrap_or_else(|| DEFAULT_NAME.to_owned());
     if args.prefix.is_some() {
         require_prefix_confirmation(session, &namespace, args.target.confirm.as_deref().unwrap_or_default()).await?;
     }
-    let mut wanted = choose_backup(args, global).await?;
-    wanted.namespace.get_or_insert_with(|| namespace.clone());
-    // The member takes any file that it gets for `default` as the whole cluster.
-    wanted.namespace.take_if(|name| name == DEFAULT_NAME);
+    let mut wanted = choose_backup(args, only, global).await?;
     // A user of one namespace may not ask this.
     let backups: BackupStatus = try_get(session, "/v1/backups").await.unwrap_or_default();
     let running = RunningCluster::from_status(session, &backups).await.ok();
@@ -181,7 +196,7 @@ pub(crate) async fn restore_to_cluster(session: &mut Session, args: &Restore, gl
         wanted.timeline = TimelineChoice::Prefer { cluster: running.id, timeline: running.timeline };
     }
     // A lost group has no writes after the end of its backup that could still be had.
-    let is_lost = args.target.lost_group.is_some() || args.target.lost_namespace.is_some();
+    let is_lost = scope.is_lost();
     let check = async |session: &mut Session, summary: &RestoreSummary, prefix: &[u8]| {
         if let Some(at_ms) = wanted.at_ms.filter(|_| !is_lost) {
             let is_own = running.is_some_and(|running| {
@@ -194,6 +209,7 @@ pub(crate) async fn restore_to_cluster(session: &mut Session, args: &Restore, gl
     if let Some(prefix) = &args.prefix {
         let read = show_progress(&wanted, wanted.read_keys(&prefix.0, dir, &tasks)).await;
         let ((keys, at), summary) = read.map_err(restore_error_to_cli)?;
+        require_own_backup(session, args, summary.cluster).await?;
         let mut moments = check(session, &summary, &prefix.0).await?;
         let is_dry_run = args.target.dry_run;
         if mode == Mode::Human {
@@ -229,10 +245,17 @@ pub(crate) async fn restore_to_cluster(session: &mut Session, args: &Restore, gl
         }
         return session.out.print_line(text);
     }
-    let written = show_progress(&wanted, wanted.write_file(dir, &tasks)).await;
+    let sources = match wanted.cluster {
+        Some(id) => vec![id],
+        None => list_cluster_ids(&wanted.place).await.map_err(|error| restore_error_to_cli(error.into()))?,
+    };
+    // A running cluster knows its present better than its own backup does.
+    let has_present = !is_lost && running.is_some_and(|running| sources == [running.id]);
+    let decisions = if has_present { Decisions::OfMoment } else { choose_decisions(args) };
+    let written = show_progress(&wanted, wanted.write_file(dir, decisions, &tasks)).await;
     let ((file, restored), summary) = written.map_err(restore_error_to_cli)?;
     let moments = check(session, &summary, b"").await?;
     let time = format_timestamp(restored.moment.at_ms);
     print_note(&format!("loaded {} from the backup as of {}", format_key_count(restored.keys), describe_time(&time)));
-    restore_running_cluster(session, &file, &args.backups.from, &args.target, global, moments).await
+    restore_running_cluster(session, &file, &args.backups.from, &scope, &args.target, global, moments).await
 }

@@ -1,13 +1,15 @@
 //! Restores a snapshot file into a running cluster with several Raft groups: all of it, or one lost group's namespaces.
 //!
-//! Invariants: each namespace is replaced in one step; group 0 comes last, because restoring it replaces the cluster's
-//! users and may end this command's login; the confirmation and authentication are checked before the first step. This
+//! Invariants: each namespace is replaced in one step; group 0 comes last, because restoring it may replace the cluster's
+//! users and end this command's login; the user's consents are checked before the first step. This
 //! module must not know the format of the file.
 
+use super::consent::{self, ClusterStatus};
 use super::outcome::{describe_time, restore_error_to_cli, warn_about_missing_namespaces};
+use super::scope::Scope;
 use super::upload::{build_restore_request, upload_backup};
 use crate::args::RestoreTarget;
-use crate::client::replies::{AuthStatus, Cluster, NamespaceList};
+use crate::client::replies::NamespaceList;
 use crate::client::{Answer, Method, Request};
 use crate::commands::access::tokens::try_get;
 use crate::commands::cluster::groups::fetch_groups;
@@ -45,13 +47,14 @@ pub(super) async fn restore_between_moves(
     session: &mut Session,
     request: &Request,
     file: &Path,
+    scope: &Scope,
     target: &RestoreTarget,
 ) -> Result<Answer, CliError> {
     let mut attempt = 1;
     loop {
         wait_for_move(session).await;
         let before = fetch_placements(session).await;
-        let restored = restore_all_groups(session, request, file, target).await;
+        let restored = restore_all_groups(session, request, file, scope, target).await;
         // A restore with an unknown outcome may have ended, and programs may have written since.
         let is_refused = restored.as_ref().is_err_and(|error| error.exit_code() != OUTCOME_UNKNOWN);
         if !is_refused || attempt == ATTEMPTS_MAX {
@@ -88,11 +91,12 @@ async fn restore_all_groups(
     session: &mut Session,
     request: &Request,
     file: &Path,
+    scope: &Scope,
     target: &RestoreTarget,
 ) -> Result<Answer, CliError> {
     // It is created only if it is needed, so that a cluster with one group can be restored without a TMPDIR.
     let mut scratch = None;
-    let rest = restore_other_groups(session, file, target, &mut scratch).await?;
+    let rest = restore_other_groups(session, file, scope, target, &mut scratch).await?;
     upload_backup(session, request, &rest).await.inspect_err(|_| {
         if rest != file {
             print_note("the restore stopped at group 0: run this command again to finish it");
@@ -105,14 +109,15 @@ async fn restore_all_groups(
 async fn restore_other_groups(
     session: &mut Session,
     file: &Path,
+    scope: &Scope,
     target: &RestoreTarget,
     scratch: &mut Option<TempDir>,
 ) -> Result<PathBuf, CliError> {
-    if target.lost_namespace.is_some() || session.client.namespace().is_some_and(|name| name != "default") {
+    if *scope != Scope::Cluster {
         return Ok(file.to_owned());
     }
     let groups = fetch_groups(session).await;
-    if !groups.iter().any(|group| group.id != 0 && group.namespaces != 0) || !is_confirmed(session, target).await {
+    if !groups.iter().any(|group| group.id != 0 && group.namespaces != 0) {
         return Ok(file.to_owned());
     }
     if let Some(down) = groups.iter().find(|group| group.namespaces != 0 && group.leader.is_none()) {
@@ -122,12 +127,11 @@ async fn restore_other_groups(
     }
     let scratch = scratch.insert(TempDir::create("parts")?);
     let mut backup = SnapshotSplitter::open(file, scratch.path()).map_err(restore_error_to_cli)?;
-    let may_open = target.without_auth || backup.is_auth_enabled();
-    if !backup.is_whole_cluster()
-        || !(may_open || try_get::<AuthStatus>(session, "/v1/auth").await.is_some_and(|auth| !auth.enabled))
-    {
+    if !backup.is_whole_cluster() {
         return Ok(file.to_owned());
     }
+    let status = ClusterStatus::fetch(session).await?;
+    Box::pin(consent::decide(session, scope, &status, &backup.facts, target)).await?;
     let running = index_groups_by_namespace(&session.send(&get("/v1/namespaces")).await?.json()?);
     let missing = backup.list_missing_namespaces();
     if let Some(name) = missing.iter().find(|name| running.get(*name) == Some(&0)) {
@@ -137,8 +141,10 @@ async fn restore_other_groups(
     }
     for (name, group) in running.iter().filter(|(_, group)| **group != 0) {
         let Some(part) = backup.write_namespace(name, *group).map_err(restore_error_to_cli)? else { continue };
+        let is_by_id = status.is_confirmed_by_id(target) && status.asks_for_consents();
+        let confirm = if is_by_id { target.confirm.as_deref() } else { Some(name.as_str()) };
         // A restore of the whole cluster does not ask about each namespace's authentication either.
-        let request = build_restore_request(Some(name), true, target.keep_leases).with("ns", name);
+        let request = build_restore_request(confirm, target, Some(&status)).flag("without_auth", true).with("ns", name);
         upload_backup(session, &request, &part).await.inspect_err(|_| {
             print_note(&format!("the restore stopped at namespace {name}: run this command again to finish it"));
         })?;
@@ -148,19 +154,14 @@ async fn restore_other_groups(
     backup.write_rest().map_err(restore_error_to_cli)
 }
 
-pub(super) async fn is_confirmed(session: &Session, target: &RestoreTarget) -> bool {
-    let Some(cluster) = try_get::<Cluster>(session, "/v1/cluster").await else { return false };
-    target.confirm.as_deref().is_some_and(|confirmed| cluster.name == confirmed || cluster.id == confirmed)
-}
-
 /// Restores the namespaces of a lost group into group 0.
 pub(super) async fn restore_lost_group(
     session: &mut Session,
     file: &Path,
     group: u64,
     target: &RestoreTarget,
+    status: &ClusterStatus,
 ) -> Result<(), CliError> {
-    session.reject_curl("restoring a lost group")?;
     let mode = session.mode.require_one_of(Mode::BASIC)?;
     let mut lost = index_groups_by_namespace(&session.send(&get("/v1/namespaces")).await?.json()?);
     lost.retain(|_, placed| *placed == group);
@@ -178,7 +179,7 @@ pub(super) async fn restore_lost_group(
             missing.push(name);
             continue;
         };
-        let request = build_restore_request(target.confirm.as_deref(), false, target.keep_leases);
+        let request = build_restore_request(target.confirm.as_deref(), target, Some(status));
         let request = request.with("lost_namespace", &name);
         let RestoredPart { revision, backup_time } = upload_backup(session, &request, &part).await?.json()?;
         if mode == Mode::Human {

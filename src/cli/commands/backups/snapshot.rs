@@ -1,10 +1,12 @@
 //! `snapshot`: downloads and verifies a backup, inspects the file offline, and restores it.
 
-use super::effects::{announce_restore, print_dry_run, require_only_default};
+use super::consent::{self, ClusterStatus};
+use super::effects::{InspectedBackup, announce_restore, print_dry_run, require_only_default};
 use super::outcome::{note_time_and_omissions, print_directory_dry_run, print_restore_outcome, restore_error_to_cli};
 use super::restore_groups::{restore_between_moves, restore_lost_group};
+use super::scope::{Scope, require_typed_namespace};
 use super::upload::build_restore_request;
-use crate::args::{Global, RestoreTarget, SnapshotInspect, SnapshotSave};
+use crate::args::{Global, RestoreTarget, SnapshotInspect, SnapshotRestore, SnapshotSave};
 use crate::client::{Body, Method, Request};
 use crate::commands::keys::write::format_key_count;
 use crate::commands::listing::format_count;
@@ -42,15 +44,17 @@ pub(crate) async fn save_snapshot(session: &mut Session, args: &SnapshotSave) ->
             code: crate::exit::OTHER,
         });
     }
+    let namespace = require_typed_namespace(session).await?;
     let Download { revision, bytes, digest } = download_snapshot(session, &request, &args.file).await?;
     if mode != Mode::Human {
-        return session
-            .out
-            .print_json(&json!({ "file": shown, "bytes": bytes, "revision": revision, "sha256": digest }));
+        return session.out.print_json(
+            &json!({ "file": shown, "bytes": bytes, "revision": revision, "sha256": digest, "namespace": namespace }),
+        );
     }
     let at = revision.map(|revision| format!(", revision {revision}")).unwrap_or_default();
     let size = if session.out.is_terminal() { format_size(bytes) } else { format!("{bytes} bytes") };
-    session.out.print_line(format!("saved {shown}: {size}{at}, sha256 {digest}"))
+    let part = namespace.map(|name| format!(", only the namespace {name}")).unwrap_or_default();
+    session.out.print_line(format!("saved {shown}: {size}{at}, sha256 {digest}{part}"))
 }
 
 pub(super) struct Download {
@@ -114,6 +118,11 @@ impl DigestVerifier {
 pub(crate) fn inspect_snapshot(args: &SnapshotInspect, mode: Mode, out: &mut Printer) -> Result<(), CliError> {
     let mode = mode.require_one_of(Mode::BASIC)?;
     let (report, namespaces) = inspect_with_namespaces(&args.file).map_err(restore_error_to_cli)?;
+    let holds = match &report.facts.saved_namespace {
+        Some(saved) => format!("only the namespace {}", saved.name),
+        None if report.facts.is_single_namespace => "only one namespace".to_owned(),
+        None => "a whole cluster".to_owned(),
+    };
     let stores = || namespaces.iter().filter_map(|namespace| namespace.store);
     let total_keys: u64 = stores().map(|store| store.keys).sum();
     let time = stores().map(|store| store.at_ms).max().filter(|at_ms| *at_ms > 0).map(format_timestamp);
@@ -129,6 +138,8 @@ pub(crate) fn inspect_snapshot(args: &SnapshotInspect, mode: Mode, out: &mut Pri
             "sha256": report.sha256,
             "backup_time": time,
             "total_keys": total_keys,
+            "single_namespace": report.facts.is_single_namespace,
+            "saved_namespace": report.facts.saved_namespace.as_ref().map(|saved| &saved.name),
             "namespaces": namespaces.iter().map(namespace_to_json).collect::<Vec<_>>(),
         }))?;
         return out.flush();
@@ -150,6 +161,7 @@ pub(crate) fn inspect_snapshot(args: &SnapshotInspect, mode: Mode, out: &mut Pri
         size,
         ("sha256", report.sha256),
         ("time", time.unwrap_or_else(|| "before the first write".to_owned())),
+        ("holds", holds),
     ] {
         out.print_line(format!("{name:<10} {value}"))?;
     }
@@ -195,36 +207,54 @@ struct Replaced {
     missing_members: Vec<String>,
 }
 
+pub(crate) async fn restore_file_to_cluster(
+    session: &mut Session,
+    SnapshotRestore { file, target }: &SnapshotRestore,
+    global: &Global,
+) -> Result<(), CliError> {
+    let scope = Scope::fetch(session, target).await?;
+    restore_running_cluster(session, file, &file.to_string_lossy(), &scope, target, global, Map::new()).await
+}
+
 /// Replaces the data of a running cluster. `shown` is the backup as the user named it, and `fields` are added to the JSON
 /// output.
-pub(crate) async fn restore_running_cluster(
+pub(super) async fn restore_running_cluster(
     session: &mut Session,
     file: &Path,
     shown: &str,
+    scope: &Scope,
     target: &RestoreTarget,
     global: &Global,
     fields: Map<String, Value>,
 ) -> Result<(), CliError> {
     let mode = session.mode.require_one_of(Mode::BASIC)?;
-    // TENURE_NAMESPACE=default may only be there to override a context, as it is under `tenure lock`.
-    if global.is_namespace_typed && global.namespace.as_deref() == Some(DEFAULT_NAME) && !session.is_curl_mode() {
-        Box::pin(require_only_default(session, file, target)).await?;
+    if *scope == Scope::Cluster && global.namespace.as_deref() == Some(DEFAULT_NAME) && !session.is_curl_mode() {
+        Box::pin(require_only_default(session, file)).await?;
     }
     if target.dry_run {
-        return Box::pin(print_dry_run(session, file, target, fields)).await;
+        return Box::pin(print_dry_run(session, file, scope, target, fields)).await;
     }
-    if !session.is_curl_mode() {
-        Box::pin(announce_restore(session, file, target)).await;
+    let build_request = |status| {
+        build_restore_request(target.confirm.as_deref(), target, status)
+            .flag("without_auth", target.without_auth)
+            .with_optional_param("lost_namespace", target.lost_namespace.as_ref())
+    };
+    if target.lost_group.is_some() {
+        session.reject_curl("restoring a lost group")?;
     }
-    if let Some(group) = target.lost_group {
-        return restore_lost_group(session, file, group, target).await;
-    }
-    let request = build_restore_request(target.confirm.as_deref(), target.without_auth, target.keep_leases)
-        .with_optional_param("lost_namespace", target.lost_namespace.as_ref());
-    if session.print_if_curl(&request.clone().body(Body::File(file.to_owned())))? {
+    if session.print_if_curl(&build_request(None).body(Body::File(file.to_owned())))? {
         return Ok(());
     }
-    let answer = restore_between_moves(session, &request, file, target).await?;
+    let status = ClusterStatus::fetch(session).await?;
+    status.require_confirmation(scope, target)?;
+    if !status.asks_for_consents() {
+        Box::pin(consent::decide(session, scope, &status, &InspectedBackup::read(file)?.facts, target)).await?;
+    }
+    Box::pin(announce_restore(session, scope)).await;
+    if let Some(group) = target.lost_group {
+        return restore_lost_group(session, file, group, target, &status).await;
+    }
+    let answer = restore_between_moves(session, &build_request(Some(&status)), file, scope, target).await?;
     if mode != Mode::Human {
         if fields.is_empty() {
             return session.out.print_raw_json(&answer.body);
@@ -302,11 +332,8 @@ pub(super) fn build_restore_plan(target: &RestoreTarget) -> Result<Plan, CliErro
         print_note("--wal-dir is ignored: the log is stored in the `wal` subdirectory of --data-dir");
     }
     plan.initial_cluster_token = flags.initial_cluster_token.clone().unwrap_or_default();
-    plan.keep_leases = target.keep_leases || flags.initial_cluster.is_some();
+    (plan.drop_leases, plan.without_auth) = (target.drop_leases, target.without_auth);
     plan.bump_revision = flags.bump_revision.unwrap_or_default();
-    if !target.without_auth {
-        plan.may_enable_auth = true;
-    }
     Ok(plan)
 }
 

@@ -137,7 +137,7 @@ impl Place {
         Self { on_warning, ..self }
     }
 
-    pub(super) fn warn(&self, text: &str) {
+    pub(crate) fn warn(&self, text: &str) {
         (self.on_warning)(text);
     }
 

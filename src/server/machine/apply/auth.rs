@@ -8,6 +8,7 @@ use crate::machine::writer::Machine;
 use crate::model::auth::qualified_names::format_deleted_owner;
 use crate::model::log::{AuthCommand, Reply};
 use crate::model::{AuthRefusal, Rejection};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 fn required_level(command: &AuthCommand) -> u32 {
@@ -59,19 +60,21 @@ impl Machine {
                 && numbers.feature_level >= levels::ORPHANED_LEASES
                 && before.user(name).is_some() != self.root.auth.user(name).is_some()
             {
-                self.orphan_user_leases(name);
+                self.orphan_leases(|owner| owner == name);
             }
         }
         Ok(Reply::Auth { auth_revision: self.root.auth.revision(), revision: numbers.revision })
     }
 
-    fn orphan_user_leases(&mut self, user: &str) {
-        let (root, former): (_, Arc<str>) = (&mut self.root, format_deleted_owner(user).into());
-        let owned: Vec<_> = root.leases.owners().filter(|(_, owner)| ***owner == *user).map(|(id, _)| id).collect();
-        for id in owned {
+    /// Keeps later users of the same name from owning the leases of deleted users.
+    pub(super) fn orphan_leases(&mut self, is_deleted: impl Fn(&str) -> bool) {
+        let root = &mut self.root;
+        let mut former_names: BTreeMap<Arc<str>, Arc<str>> = BTreeMap::new();
+        for (id, user) in root.leases.clone().owners().filter(|(_, owner)| is_deleted(owner)) {
+            let former = former_names.entry(Arc::clone(user)).or_insert_with(|| format_deleted_owner(user).into());
             root.sum.remove(owner_hash(id, user));
-            root.sum.add(owner_hash(id, &former));
-            root.leases.set_owner(id, Arc::clone(&former));
+            root.sum.add(owner_hash(id, former));
+            root.leases.set_owner(id, Arc::clone(former));
         }
     }
 }

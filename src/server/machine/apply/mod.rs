@@ -17,6 +17,7 @@ mod namespaces;
 mod ops;
 mod patch;
 mod precheck;
+mod present;
 mod rate;
 mod read_only;
 mod revert;
@@ -25,6 +26,7 @@ mod txn_in_progress;
 mod validate;
 mod write;
 
+pub(super) use present::Present;
 pub(super) use schema::CoveredWrites;
 pub(crate) use validate::{validate_command, validate_within_limit};
 

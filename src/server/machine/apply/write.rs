@@ -8,7 +8,7 @@ use crate::machine::state::index::{Direction, Head, History, KeyRecord, ValueSlo
 use crate::machine::state::scalars::logical_bytes;
 use crate::machine::state::{hash, leases};
 use crate::model::key::services::to_maintenance_key;
-use crate::model::{DeleteReason, KeyRange, KeyValue, LeaseChoice, LeaseId, Rejection};
+use crate::model::{DeleteReason, KeyRange, KeyValue, LeaseChoice, LeaseId, Rejection, Revision};
 use crate::storage::record::{Record, RecordKind};
 use bytes::Bytes;
 use std::sync::Arc;
@@ -24,6 +24,12 @@ pub(super) struct KeyWrite<'a> {
     pub(super) value: Bytes,
     pub(super) content_type: Option<Arc<str>>,
     pub(super) lease: LeaseChoice,
+}
+
+/// The revision that created a key, and the number of the version to write.
+pub(super) struct KeyOrigin {
+    pub(super) create_revision: Revision,
+    pub(super) version: i64,
 }
 
 pub(super) struct WriteResult {
@@ -54,6 +60,18 @@ impl OpenTxn<'_> {
 
     pub(super) fn write_key(&mut self, write: KeyWrite<'_>) -> Result<WriteResult, MachineError> {
         self.reject_if_in_maintenance(write.key)?;
+        let origin = match write.old.map(|old| &old.head).filter(|head| head.is_live()) {
+            Some(head) => KeyOrigin { create_revision: head.create, version: head.version + 1 },
+            None => KeyOrigin { create_revision: self.main, version: 1 },
+        };
+        self.write_version(write, origin)
+    }
+
+    pub(super) fn write_version(
+        &mut self,
+        write: KeyWrite<'_>,
+        origin: KeyOrigin,
+    ) -> Result<WriteResult, MachineError> {
         let (main, sub) = (self.main, self.next_sub_revision()?);
         let old = write.old;
         let live = old.map(|old| &old.head).filter(|head| head.is_live());
@@ -63,8 +81,8 @@ impl OpenTxn<'_> {
             main,
             sub,
             kind: RecordKind::Put,
-            create_revision: live.map_or(main, |head| head.create),
-            version: live.map_or(1, |head| head.version + 1),
+            create_revision: origin.create_revision,
+            version: origin.version,
             lease,
             content_type: write.content_type,
             key,

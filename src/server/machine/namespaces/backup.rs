@@ -2,6 +2,7 @@
 
 use super::entry::rejected_outcome;
 use super::{Changes, EntryResult, Machines, default_detached_error};
+use crate::machine::apply::Present;
 use crate::machine::image::Image;
 use crate::machine::image::restore::{Indexing, RestoredMachines};
 use crate::machine::new_history::LeftOut;
@@ -11,7 +12,7 @@ use crate::machine::writer::{Machine, Options};
 use crate::model::group::moves::MoveId;
 use crate::model::log::{Batch, LeasePolicy, Outcome, Reply, RestoreKind};
 use crate::model::namespace::{DEFAULT_ID, DEFAULT_NAME};
-use crate::model::{Fault, LogPosition, NamespaceId, Rejection, limits};
+use crate::model::{AuthRefusal, Fault, LogPosition, NamespaceId, ROOT, Rejection, limits};
 use bytes::Bytes;
 use std::sync::Arc;
 
@@ -24,6 +25,22 @@ fn clear_cluster_state(machine: &mut Machine) {
     machine.root.clear_namespaces();
     machine.root.set_stopped(false);
     machine.root.set_closed(false);
+}
+
+impl View {
+    /// Checks that the values which a restore keeps can be read.
+    pub(crate) fn require_kept_values(&self) -> Result<(), Fault> {
+        Present::read(&self.root).map(drop)
+    }
+
+    /// Whether this store has ever had a user or a role.
+    pub(crate) fn has_had_accounts(&self) -> bool {
+        !self.root.auth.is_unchanged()
+    }
+
+    pub(crate) fn has_users_besides_root(&self) -> bool {
+        self.root.auth.user_names().any(|name| **name != *ROOT)
+    }
 }
 
 impl Machines {
@@ -141,6 +158,9 @@ impl Machines {
                 applied.retired.extend(self.remove_store(id).map(|machine| (id, machine)));
             }
         }
+        if only.is_none() && batch.kept_present().is_some() {
+            self.remove_stray_guests();
+        }
         self.publish_readers();
         if is_takeover {
             self.update_store(DEFAULT_ID, |default| default.publish());
@@ -148,6 +168,60 @@ impl Machines {
         let revision = applied.changes.first().and_then(|first| first.replaced_at).unwrap_or_default();
         applied.outcomes.push(Outcome::new(Ok(Reply::Restored { revision })));
         Ok(applied)
+    }
+
+    /// Removes the guests of namespaces that do not exist.
+    fn remove_stray_guests(&mut self) {
+        self.update_store(DEFAULT_ID, |default| {
+            let Root { auth, namespaces, sum, .. } = &mut default.root;
+            auth.remove_guests_if(|guest| namespaces.find_id(&guest.namespace).is_none(), sum);
+            default.publish();
+        });
+        self.publish_cluster_state();
+    }
+
+    /// Reads the values that a restore keeps, in one namespace or in all. Call it before `restore_backup`, which cannot
+    /// wait for a repair.
+    pub(crate) fn read_kept_values(&self, only: Option<NamespaceId>) -> Result<(), Fault> {
+        let mut stores = self.stores.iter().filter(|(id, _)| only.is_none_or(|only| only == **id));
+        stores.try_for_each(|(_, store)| Present::read(&store.machine.root).map(drop))
+    }
+
+    /// Gives this backup the decisions of a later state of its cluster. `extracted` is the former name of its only store,
+    /// if that was taken out of the cluster. Returns the namespaces that `newest` lacks, which stay as they are.
+    ///
+    /// # Errors
+    /// If a value of `newest` cannot be read, or one of this backup cannot be written.
+    pub(crate) fn keep_newer_decisions(
+        &mut self,
+        newest: &Self,
+        extracted: Option<&str>,
+        keeps_accounts: bool,
+    ) -> Result<Vec<String>, Fault> {
+        let cluster = Arc::clone(&self.cluster);
+        let others = cluster.namespaces.iter().map(|(name, id)| (&**name, id));
+        let mut lacking = Vec::new();
+        for (name, id) in others.chain([(extracted.unwrap_or(DEFAULT_NAME), DEFAULT_ID)]) {
+            let later = if name == DEFAULT_NAME { Some(DEFAULT_ID) } else { newest.cluster.namespaces.find_id(name) };
+            let Some(later) = later.and_then(|later| newest.get(later)) else {
+                lacking.extend(self.get(id).map(|_| name.to_owned()));
+                continue;
+            };
+            let present = Present::read(&later.root)?;
+            let keep = |store: &mut Machine| {
+                if keeps_accounts && !present.accounts().is_unchanged() {
+                    store.keep_accounts(present.accounts());
+                }
+                if !present.is_blank() {
+                    store.keep_decisions(&present, true)?;
+                }
+                store.publish();
+                Ok(())
+            };
+            self.update_store(id, keep).unwrap_or(Ok::<_, Fault>(()))?;
+        }
+        self.remove_stray_guests();
+        Ok(lacking)
     }
 
     /// Assigns a namespace of a lost group to group 0, and gives it an empty store with a revision above any that the lost
@@ -226,6 +300,12 @@ impl Machines {
         total
     }
 
+    /// Counts the keys that a restore of this backup brings back.
+    pub(crate) fn count_restored_keys(&self, policy: LeasePolicy) -> u64 {
+        let LeftOut { keys, claims, .. } = self.count_dropped_by_restore(policy, None);
+        self.count_keys().saturating_sub(keys + claims)
+    }
+
     /// Checks that restoring this backup into the namespace `name`, whose state is `target`, respects its limits.
     pub(crate) fn check_fits_namespace(&self, name: &str, target: &View, policy: LeasePolicy) -> Result<(), Rejection> {
         self.get(self.find_store(name)?).map_or(Ok(()), |store| store.require_within_limits_of(target, policy))
@@ -258,15 +338,34 @@ impl Machines {
         self.membership().is_none_or(|(_, members)| members.is_empty())
     }
 
-    /// Turns authentication on in a store that is not running, if an account can manage it. Returns whether it is on.
-    pub(crate) fn try_enable_auth(&mut self) -> bool {
-        self.update_store(DEFAULT_ID, |store| {
+    /// Turns authentication on in a store that is not running.
+    ///
+    /// # Errors
+    /// As `AuthState::enable_with_root`.
+    pub(crate) fn enable_auth(&mut self) -> Result<(), AuthRefusal> {
+        let enabled = self.update_store(DEFAULT_ID, |store| {
             let Root { auth, sum, .. } = &mut store.root;
-            auth.enable_if_manageable(sum);
-            store.publish();
+            auth.enable_with_root(sum).map(|()| store.publish())
         });
         self.publish_cluster_state();
-        self.cluster.auth.is_enabled()
+        enabled.unwrap_or(Ok(()))
+    }
+
+    /// Returns the namespaces that a restore takes from this backup and that have accounts, with the names that they get.
+    pub(crate) fn list_namespaces_with_accounts(&self, only: Option<&str>) -> Vec<String> {
+        let all = self.cluster.namespaces.iter().map(|(name, id)| (&**name, id));
+        let restored: Vec<_> = match only {
+            Some(name) => self.find_store(name).into_iter().map(|id| (name, id)).collect(),
+            None => std::iter::once((DEFAULT_NAME, DEFAULT_ID)).chain(all).collect(),
+        };
+        let has_accounts = |id| self.get(id).is_some_and(|store| !store.root.auth.is_unchanged());
+        restored.into_iter().filter(|(_, id)| has_accounts(*id)).map(|(name, _)| name.to_owned()).collect()
+    }
+
+    /// Whether a namespace has turned authentication on for itself.
+    pub(crate) fn is_auth_enabled_in(&self, name: Option<&str>) -> bool {
+        let store = name.and_then(|name| self.get(self.cluster.namespaces.find_id(name)?));
+        store.is_some_and(|store| store.root.auth.is_enabled())
     }
 
     fn find_store(&self, name: &str) -> Result<NamespaceId, Rejection> {

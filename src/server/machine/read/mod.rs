@@ -116,6 +116,12 @@ impl ReadSource<'_> {
     }
 }
 
+impl Root {
+    pub(in crate::machine) fn read_source(&self) -> ReadSource<'_> {
+        ReadSource { root: self, pending: &[], newest: self.numbers.revision }
+    }
+}
+
 /// Returns a key's newest state, with its current lease.
 pub(crate) fn current_key_value(key: &KeyRecord, value: Bytes) -> KeyValue {
     let head = &key.head;

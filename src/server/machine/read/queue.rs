@@ -8,8 +8,8 @@ use super::range::{LiveKey, count_live_keys, find_live_version, iter_live_keys};
 use super::view::View;
 use crate::machine::state::index::Direction;
 use crate::machine::state::values::ValueCache;
-use crate::model::claim::parse_permits;
-use crate::model::{Failure, KeyRange, Revision};
+use crate::model::claim::{RESTORE_HOLD_KEY, parse_permits};
+use crate::model::{Failure, KeyRange, LeaseId, Revision};
 use bytes::Bytes;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Weak};
@@ -97,6 +97,11 @@ fn read_entry(view: &View, live: LiveKey<'_>) -> Result<QueuedKey, Failure> {
 }
 
 impl View {
+    /// Returns the lease that blocks all claims after a restore, until it has expired.
+    pub(crate) fn find_restore_hold(&self) -> Option<LeaseId> {
+        self.root.index.get(RESTORE_HOLD_KEY.as_bytes()).map(|key| key.head.lease).filter(|lease| *lease != 0)
+    }
+
     /// Counts the entries of a queue without visiting them.
     pub(crate) fn queue_length(&self, range: &KeyRange) -> u64 {
         count_live_keys(&self.root, range, self.revision())

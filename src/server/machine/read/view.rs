@@ -20,7 +20,7 @@ use crate::model::namespace::DEFAULT_ID;
 use crate::model::namespace::NamespaceColor;
 use crate::model::{
     Access, AuthRefusal, BuiltinRole, Caller, ChangesOp, ChangesPage, DiffOp, DiffPage, EventPage, Failure, Fault,
-    Guard, HistoryOp, HistoryPage, KeyPattern, KeyRange, KeyValue, LeaseId, LeaseLabel, ListOp, ListPage, LogPosition,
+    HistoryOp, HistoryPage, KeyPattern, KeyRange, KeyValue, LeaseId, LeaseLabel, ListOp, ListPage, LogPosition,
     NamedTokenId, NamespaceId, Need, PasswordHash, Permission, ROOT, RangeOp, RangeReply, Rejection, Revision,
     TokenHash,
 };
@@ -170,7 +170,7 @@ impl LeaseInfo {
 
 impl View {
     pub(in crate::machine) fn read_source(&self) -> ReadSource<'_> {
-        ReadSource { root: &self.root, pending: &[], newest: self.revision() }
+        self.root.read_source()
     }
 
     pub(super) fn authorizer(&self) -> Authorizer<'_> {
@@ -449,10 +449,6 @@ impl View {
     /// A fault of the store.
     pub(crate) fn revision_at(&self, at_ms: u64) -> Result<Revision, Fault> {
         self.read_source().revision_at_time(at_ms)
-    }
-
-    pub(crate) fn list_guards(&self) -> Result<Vec<Guard>, Fault> {
-        self.read_source().find_guards(&KeyRange::all())
     }
 
     /// Whether the oldest retained revision may have been written after a log time.

@@ -19,6 +19,14 @@ impl HashSum {
         self.0 = self.0.wrapping_add(part);
     }
 
+    pub(crate) fn add_all(&mut self, parts: Self) {
+        self.add(parts.0);
+    }
+
+    pub(crate) fn remove_all(&mut self, parts: Self) {
+        self.remove(parts.0);
+    }
+
     pub(crate) fn remove(&mut self, part: u128) {
         self.0 = self.0.wrapping_sub(part);
     }

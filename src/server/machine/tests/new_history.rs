@@ -1,10 +1,13 @@
-//! Tests what a restored state keeps and drops when it starts a new history.
+//! Tests what a restored state keeps and drops when it starts a new history, or replaces a running store.
 
 use super::support::*;
+use crate::machine::LeaseChange;
+use crate::model::claim::RESTORE_HOLD_KEY;
 use crate::model::key::REVISION_KEY;
-use crate::model::log::{Command, LeasePolicy, Txn};
+use crate::model::log::{Batch, Command, KeptPresent, LeasePolicy, Restore, Txn};
 use crate::model::{
-    Caller, Failure, KeyRange, LeaseChoice, LeaseRemaining, LeaseStart, LogPosition, RangeOp, Rejection, Revision,
+    Caller, Failure, KeyRange, KeyValue, LeaseChoice, LeaseRemaining, LeaseStart, LogPosition, RangeOp, Rejection,
+    Revision,
 };
 use bytes::Bytes;
 
@@ -45,13 +48,14 @@ fn new_history_keeps_only_keys_without_leases() {
     assert!(revision >= before.revision() + BUMP, "{revision}");
     assert_eq!((view.revision(), view.compacted_revision()), (revision, revision));
     let stats = view.stats();
-    assert_eq!((stats.keys, stats.leases, stats.idempotency_records, stats.retained_bytes), (2, 0, 0, 0));
+    let hidden = list_keys(&rig, "_tenure/");
+    assert_eq!((stats.keys, stats.leases, stats.idempotency_records, stats.retained_bytes), (4, 2, 0, 0));
+    assert!(hidden[0].key.starts_with(b"_tenure/locks/deploy/") && hidden[1].key == RESTORE_HOLD_KEY);
     assert_eq!(
         rig.read_range(&RangeOp::at_latest_revision(single_key_range("kept"))).kvs,
         kept.kvs,
         "value, revisions and version stay"
     );
-    assert!(rig.read_range(&RangeOp::at_latest_revision(KeyRange::prefix("_tenure/"))).kvs.is_empty());
     assert!(rig.read_range(&RangeOp::at_latest_revision(KeyRange::prefix("leased/"))).kvs.is_empty());
     let past = view.get(&Caller::Anonymous, &Bytes::from_static(b"kept"), before.revision());
     assert!(matches!(past, Err(Failure::Rejected(Rejection::Compacted { .. }))), "{past:?}");
@@ -81,23 +85,103 @@ fn new_history_survives_a_restore_and_accepts_writes() {
 #[test]
 fn new_history_works_on_an_empty_store_but_not_past_max_revision() {
     let mut rig = Rig::new();
-    assert_eq!(rig.machine.start_new_history(LeasePolicy::Drop, BUMP, BEGINNING, Bytes::new()).unwrap(), 1 + BUMP);
+    assert!(rig.machine.start_new_history(LeasePolicy::Drop, BUMP, BEGINNING, Bytes::new()).unwrap() > BUMP);
     assert!(rig.machine.start_new_history(LeasePolicy::Drop, Revision::MAX - 5, BEGINNING, Bytes::new()).is_err());
 }
 
+fn list_keys(rig: &Rig, prefix: &'static str) -> Vec<KeyValue> {
+    rig.read_range(&RangeOp::at_latest_revision(KeyRange::prefix(prefix))).kvs
+}
+
+fn list_names(rig: &Rig, prefix: &'static str) -> Vec<Bytes> {
+    list_keys(rig, prefix).into_iter().map(|entry| entry.key).collect()
+}
+
 #[test]
-fn kept_leases_restart_with_their_full_ttl_and_without_claims() {
+fn kept_leases_restart_with_their_full_ttl() {
     let mut rig = new_populated_rig();
-    let start = LeaseStart { id: 5, generation: rig.machine.root.leases.get(5).unwrap().generation };
+    let start = LeaseStart { id: 9, generation: rig.machine.root.leases.get(9).unwrap().generation };
     let leases = vec![LeaseRemaining { start, remaining_ms: 7 }];
     rig.apply_command(Command::LeaseCheckpoint { term: rig.machine.term, leases }).unwrap();
-    let leased = rig.read_range(&RangeOp::at_latest_revision(KeyRange::all())).kvs;
+    let (names, with_ttl) = (list_names(&rig, ""), list_keys(&rig, "ttl"));
     rig.machine.start_new_history(LeasePolicy::Keep, BUMP, BEGINNING, Bytes::new()).unwrap();
     let rig = rig.restore_copy();
-    assert_eq!(rig.read_range(&RangeOp::at_latest_revision(KeyRange::all())).kvs, leased);
-    assert!(rig.read_range(&RangeOp::at_latest_revision(KeyRange::prefix("_tenure/"))).kvs.is_empty());
-    let lease = rig.machine.root.leases.get(5).unwrap();
-    assert_eq!((lease.ttl_ms, lease.remaining_ms), (10_000, None));
+    assert_eq!((list_names(&rig, ""), list_keys(&rig, "ttl")), (names, with_ttl));
+    let lease = rig.machine.root.leases.get(9).unwrap();
+    assert_eq!((lease.ttl_ms, lease.remaining_ms), (5_000, None));
+}
+
+#[test]
+fn backups_claim_blocks_its_name_for_one_ttl_but_has_no_owner() {
+    let mut rig = new_populated_rig();
+    let [old] = &list_keys(&rig, "_tenure/locks/")[..] else { panic!() };
+    rig.machine.start_new_history(LeasePolicy::Keep, BUMP, BEGINNING, Bytes::new()).unwrap();
+    let rig = rig.restore_copy();
+    let [blocker] = &list_keys(&rig, "_tenure/locks/deploy/")[..] else { panic!() };
+    assert!(blocker.create_revision > old.create_revision + BUMP, "the old token is worthless");
+    assert!(!rig.machine.root.leases.contains(old.lease), "its owner learns that the lock is lost");
+    assert_eq!(rig.machine.root.leases.get(blocker.lease).unwrap().ttl_ms, 10_000);
+    assert!(list_keys(&rig, "leased/").iter().all(|entry| entry.lease == blocker.lease));
+}
+
+/// Restores `backup` onto `rig`, and checks that the result survives a snapshot.
+fn restore_onto(rig: &mut Rig, backup: &Rig, leases: LeasePolicy, is_same_cluster: bool) -> Vec<LeaseChange> {
+    rig.index += 1;
+    let at = LogPosition { term: 1, node: 1, index: rig.index };
+    let present = Some(KeptPresent { keeps_accounts: true, is_same_cluster });
+    let proposals = vec![anonymous_proposal(Command::Restore(Restore { leases, present, ..Restore::default() }))];
+    let batch = Batch { proposed_at_ms: rig.now_ms, wall_ms: 0, proposals };
+    let applied = rig.machine.continue_from_backup(backup.restore_copy().machine, at, &batch).unwrap();
+    assert_eq!(rig.restore_copy().machine.state_hash(), rig.machine.state_hash());
+    applied.leases
+}
+
+#[test]
+fn running_store_keeps_its_holders_with_their_tokens() {
+    for policy in [LeasePolicy::Keep, LeasePolicy::Drop] {
+        let mut rig = new_populated_rig();
+        let backup = rig.restore_copy();
+        rig.delete(KeyRange::prefix("_tenure/locks/"));
+        rig.apply_command(Command::LeaseGrant { id: 0x1a, ttl_ms: 7_000 }).unwrap();
+        for key in ["_tenure/locks/deploy/1a", "etcd-lock/1a", "later"] {
+            rig.apply_ops(vec![put_op_with_lease(key, "ann", LeaseChoice::Attach(0x1a))]).unwrap();
+        }
+        let describe = |rig: &Rig| {
+            let claims = [list_keys(rig, "_tenure/"), list_keys(rig, "etcd-lock/")].concat().into_iter();
+            claims.map(|claim| (claim.key, claim.value, claim.create_revision, claim.lease)).collect::<Vec<_>>()
+        };
+        let claims = describe(&rig);
+        let changes = restore_onto(&mut rig, &backup, policy, true);
+        assert_eq!(describe(&rig), claims);
+        assert!(changes.contains(&LeaseChange::Started { id: 0x1a, ttl_ms: 7_000 }));
+        assert!(!changes.contains(&LeaseChange::Ended { id: 0x1a }));
+        assert!(list_keys(&rig, "later").is_empty());
+        assert_eq!(list_keys(&rig, "leased/").len(), if policy == LeasePolicy::Keep { 2 } else { 0 });
+    }
+}
+
+#[test]
+fn rules_stay_as_they_are_unless_a_secret_comes_back() {
+    let mut rig = Rig::new();
+    let removed = ["_tenure/maintenance/web/2", "_tenure/secrets/pay/*", "_tenure/secrets/same"];
+    for key in removed.into_iter().chain(["pay/key", "same", "services/web/1"]) {
+        rig.put(key, "old");
+    }
+    let backup = rig.restore_copy();
+    removed.into_iter().for_each(|key| drop(rig.delete(KeyRange::key(key))));
+    for key in ["pay/key", "_tenure/secrets/bank", "_tenure/maintenance/web/1"] {
+        rig.put(key, "new");
+    }
+    let mut other_cluster = rig.restore_copy();
+
+    restore_onto(&mut rig, &backup, LeasePolicy::Keep, true);
+    let rules = ["_tenure/maintenance/web/1", "_tenure/secrets/bank", "_tenure/secrets/pay/*"];
+    assert_eq!(list_names(&rig, "_tenure/"), rules);
+    assert_eq!(list_names(&rig, ""), ["pay/key", "same"], "the instance in maintenance stays away");
+
+    restore_onto(&mut other_cluster, &backup, LeasePolicy::Keep, false);
+    let names = list_names(&other_cluster, "_tenure/");
+    assert!(rules.iter().chain(&removed).chain(&[RESTORE_HOLD_KEY]).all(|key| names.iter().any(|name| name == key)));
 }
 
 #[test]

@@ -9,17 +9,22 @@ pub(crate) fn to_maintenance_key(instance_key: &[u8]) -> Option<Vec<u8>> {
     Some([MAINTENANCE_PREFIX.as_bytes(), instance_key.strip_prefix(SERVICES_PREFIX.as_bytes())?].concat())
 }
 
+/// Reverses `to_maintenance_key`.
+pub(crate) fn to_instance_key(maintenance_key: &[u8]) -> Option<Vec<u8>> {
+    Some([SERVICES_PREFIX.as_bytes(), maintenance_key.strip_prefix(MAINTENANCE_PREFIX.as_bytes())?].concat())
+}
+
 /// Returns the keys of the instances that `range` is about, if it has nothing but keys of maintenance or of failures.
 pub(crate) fn to_instance_range(range: &KeyRange) -> Option<KeyRange> {
     let prefix =
         [MAINTENANCE_PREFIX, FAILING_PREFIX].into_iter().find(|one| range.start.starts_with(one.as_bytes()))?;
-    let to_instance_key =
+    let replace_prefix =
         |key: &[u8]| Some([SERVICES_PREFIX.as_bytes(), key.strip_prefix(prefix.as_bytes())?].concat().into());
     let end = match range.end == KeyRange::prefix(prefix).end {
         true => KeyRange::prefix(SERVICES_PREFIX).end,
-        false => Some(to_instance_key(range.end.as_ref()?)?),
+        false => Some(replace_prefix(range.end.as_ref()?)?),
     };
-    Some(KeyRange { start: to_instance_key(&range.start)?, end })
+    Some(KeyRange { start: replace_prefix(&range.start)?, end })
 }
 
 #[cfg(test)]

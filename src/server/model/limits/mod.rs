@@ -17,6 +17,11 @@ pub const REQUEST_BYTES_MAX: usize = 1_572_864;
 pub const TXN_OPS_MAX: usize = 128;
 /// Maximum length of a lock, semaphore or election name. Longer ones are refused.
 pub const NAME_BYTES_MAX: usize = 256;
+/// The TTL of a lock or semaphore by default.
+pub(crate) const CLAIM_TTL_DEFAULT_MS: u64 = 30_000;
+/// How long nobody gets a claim after a restore that does not know the holders. Apply uses it, so it must not change.
+pub(crate) const RESTORE_HOLD_MS: u64 = 30_000;
+const _: () = assert!(RESTORE_HOLD_MS >= CLAIM_TTL_DEFAULT_MS, "a holder with the default TTL must have stopped");
 /// Maximum `wait` on locks, semaphores and elections. A longer one is refused.
 pub(crate) const CLAIM_WAIT_MAX_MS: u64 = 600_000;
 /// Maximum size of an election candidate's value. Larger ones are refused.

@@ -156,6 +156,17 @@ pub struct Restore {
     pub leases: LeasePolicy,
     #[serde(with = "Since::<5>")]
     pub kind: RestoreKind,
+    /// `None` below feature level 9, where a restore replaces everything with the backup and drops all claims.
+    #[serde(with = "Since::<9>")]
+    pub present: Option<KeptPresent>,
+}
+
+/// How a restore keeps the decisions about the present.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct KeptPresent {
+    pub keeps_accounts: bool,
+    /// Whether this cluster made the backup. Only then has it removed the guards and claims that only the backup has.
+    pub is_same_cluster: bool,
 }
 
 /// What a restore does with the leases in a backup.
@@ -198,6 +209,10 @@ impl Batch {
 
     pub(crate) fn restore_kind(&self) -> RestoreKind {
         self.find_restore().unwrap_or_default().1.kind
+    }
+
+    pub(crate) fn kept_present(&self) -> Option<KeptPresent> {
+        self.find_restore()?.1.present
     }
 
     pub(crate) fn lease_policy(&self) -> LeasePolicy {

@@ -75,7 +75,12 @@ mod tests {
     }
 
     fn keeping_restore() -> Command {
-        Command::Restore(Restore { digest: [7; 32], leases: LeasePolicy::Keep, kind: RestoreKind::Takeover(3) })
+        Command::Restore(Restore {
+            digest: [7; 32],
+            leases: LeasePolicy::Keep,
+            kind: RestoreKind::Takeover(3),
+            present: None,
+        })
     }
 
     #[test]

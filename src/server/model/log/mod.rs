@@ -13,7 +13,7 @@ mod reply;
 mod txn;
 
 pub use auth::AuthCommand;
-pub use command::{Batch, Command, Proposal, Restore, SchemaCheck};
+pub use command::{Batch, Command, KeptPresent, Proposal, Restore, SchemaCheck};
 pub(crate) use command::{LeasePolicy, RestoreKind};
 pub(crate) use encoding::join_proposals;
 pub use namespace::{NamespaceCommand, NamespaceLimits};

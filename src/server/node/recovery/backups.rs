@@ -5,6 +5,7 @@ use crate::backup::BackupError;
 use crate::env::{Clock as _, SystemClock};
 use crate::machine::Machines;
 use crate::model::{Fault, Revision};
+use crate::raft::SavedNamespace;
 use crate::storage::realdisk::RealDisk;
 use crate::storage::snapshot::{SnapshotId, SnapshotMeta, SnapshotStore};
 use std::path::{Path, PathBuf};
@@ -37,7 +38,13 @@ impl From<BackupError> for RestoreError {
     }
 }
 
-pub(super) fn write_snapshot_file(machines: &Machines, cluster_id: u64, dir: &Path) -> Result<PathBuf, Fault> {
+/// `saved` describes the state if it is a single namespace.
+pub(super) fn write_snapshot_file(
+    machines: &Machines,
+    cluster_id: u64,
+    saved: Option<&SavedNamespace>,
+    dir: &Path,
+) -> Result<PathBuf, Fault> {
     let store = SnapshotStore::open(Arc::new(RealDisk), dir)?;
     let last = machines.applied().unwrap_or_default();
     let mut writer = store.begin_snapshot(SnapshotMeta {
@@ -46,7 +53,8 @@ pub(super) fn write_snapshot_file(machines: &Machines, cluster_id: u64, dir: &Pa
         membership: machines.membership().map(|(_, bytes)| bytes).unwrap_or_default(),
         revision: machines.reader().view().revision(),
         created_wall_ms: SystemClock::new().wall_ms(),
-        extra: Vec::new().into(),
+        // No member has built this file.
+        extra: saved.map(|saved| saved.encode(0)).transpose()?.unwrap_or_default().into(),
     })?;
     machines.image().write_to(&|| Ok(()), &mut |bytes| writer.write_block(bytes))?;
     writer.finish()?;

@@ -8,7 +8,7 @@ use crate::env::TaskSet;
 use crate::machine::{Machines, View};
 use crate::model::group::GroupId;
 use crate::model::namespace::{DEFAULT_ID, DEFAULT_NAME};
-use crate::model::{Caller, Guard, NamespaceId, Revision};
+use crate::model::{Caller, NamespaceId, Revision};
 use crate::storage::realdisk::RealDisk;
 use crate::storage::snapshot::verify_file;
 use std::path::Path;
@@ -20,7 +20,6 @@ pub struct NamespaceContents {
     pub group: GroupId,
     /// `None` if the state lists the namespace without its data.
     pub store: Option<StoreContents>,
-    pub guards: Vec<Guard>,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -33,7 +32,7 @@ pub struct StoreContents {
     pub users: usize,
     pub roles: usize,
     pub is_auth_enabled: bool,
-    pub feature_level: u32,
+    pub has_had_accounts: bool,
 }
 
 fn list_ids(machines: &Machines) -> Vec<(String, NamespaceId)> {
@@ -60,13 +59,12 @@ fn list_contents(machines: &Machines) -> Vec<NamespaceContents> {
         users: view.users(&Caller::System).map_or(0, |users| users.len()),
         roles: view.roles(&Caller::System).map_or(0, |roles| roles.len()),
         is_auth_enabled: view.auth_status().0,
-        feature_level: machines.reader().view().feature_level(),
+        has_had_accounts: view.has_had_accounts(),
     };
     let each = list_ids(machines).into_iter().map(|(name, id)| NamespaceContents {
         name,
         group: table.placements.get(&id).map_or(table.own_group, |placement| placement.group),
         store: view_store(machines, id).map(describe),
-        guards: view_store(machines, id).and_then(|view| view.list_guards().ok()).unwrap_or_default(),
     });
     each.collect()
 }

@@ -7,7 +7,7 @@ pub mod backups;
 pub mod contents;
 pub mod left_out;
 pub mod namespace_auth;
-mod point_in_time;
+pub mod point_in_time;
 pub mod recover;
 pub mod restore;
 pub(super) mod restore_forming;

@@ -10,7 +10,26 @@ use crate::backup::{Rebuilt, RestorePoint, rebuild_groups, rebuild_with_summary}
 use crate::env::TaskSet;
 use crate::model::namespace::DEFAULT_NAME;
 use crate::model::{Caller, KeyRange, KeyValue, RangeOp};
+use crate::raft::SavedNamespace;
 use std::path::{Path, PathBuf};
+
+/// Which accounts, guards, schemas, secret marks, maintenance and claims go with the data of an earlier moment.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Decisions {
+    /// The newest that the backup knows.
+    Newest,
+    NewestExceptAccounts,
+    /// Those of that moment. This saves a second rebuild if a running cluster has newer ones anyway.
+    OfMoment,
+}
+
+struct UpdatedState {
+    rebuilt: Rebuilt,
+    summary: RestoreSummary,
+    /// Whether the data needed a login, as far as the backup knows.
+    was_protected: bool,
+    namespaces_with_old_accounts: Vec<String>,
+}
 
 fn create_scratch_dir(scratch: &Path) -> Result<(), RestoreError> {
     std::fs::create_dir_all(scratch).map_err(|error| RestoreError::Io(format!("{}: {error}", scratch.display())))
@@ -22,22 +41,67 @@ impl RestoreRequest {
         Ok(rebuild_with_summary(self, dir, tasks).await?)
     }
 
+    /// Rebuilds the wanted moment, and gives it the newest decisions that the backup knows (`Machines::keep_newer_decisions`).
+    async fn rebuild_with_decisions(
+        &self,
+        decisions: Decisions,
+        dir: &Path,
+        tasks: &TaskSet,
+    ) -> Result<UpdatedState, RestoreError> {
+        let (rebuilt, summary) = self.rebuild(dir, tasks).await?;
+        let was_protected = summary.is_cluster_auth_enabled;
+        let mut state = UpdatedState { rebuilt, summary, was_protected, namespaces_with_old_accounts: Vec::new() };
+        if self.at_ms.is_none() || decisions == Decisions::OfMoment {
+            return Ok(state);
+        }
+        let (request, dir) =
+            (Self { at_ms: None, cluster: Some(state.summary.cluster), ..self.clone() }, dir.join("newest"));
+        create_scratch_dir(&dir)?;
+        let (only, keeps_accounts) = (self.namespace.as_deref(), decisions == Decisions::Newest);
+        let machines = &mut state.rebuilt.machines;
+        let updated = rebuild_groups(&request, only, &dir, tasks).await.and_then(|(newest, summary)| {
+            let lacking = machines.keep_newer_decisions(&newest.machines, only, keeps_accounts)?;
+            let was_enabled = summary.is_cluster_auth_enabled || newest.machines.is_auth_enabled_in(only);
+            Ok((lacking, was_enabled))
+        });
+        match updated {
+            Ok(updated) => (state.namespaces_with_old_accounts, state.was_protected) = updated,
+            Err(error) if keeps_accounts => return Err(RestoreError::PresentUnknown(error.to_string())),
+            Err(error) => self.place.warn(&format!(
+                "guards, secret marks and maintenance are those of the restored moment, because the newest state cannot \
+                 be read: {error}"
+            )),
+        }
+        if !keeps_accounts {
+            state.namespaces_with_old_accounts = machines.readers().list_names();
+        }
+        Ok(state)
+    }
+
     /// Makes a fresh data directory.
     ///
     /// # Errors
-    /// If the backup has no such state, or the directory is not empty or cannot be written.
+    /// If the backup has no such state, or the directory is not empty or cannot be written. Also if authentication would be
+    /// off without consent.
     pub async fn write_data_dir(
         &self,
         dir: &Path,
         plan: Plan,
+        decisions: Decisions,
         tasks: &TaskSet,
     ) -> Result<(Outcome, RestoreSummary), RestoreError> {
         let target = TargetDir::create(dir)?;
-        let (Rebuilt { mut machines, cluster, moment }, summary) = self.rebuild(&target.scratch_dir(), tasks).await?;
+        let UpdatedState { rebuilt, summary, was_protected, namespaces_with_old_accounts } =
+            self.rebuild_with_decisions(decisions, &target.scratch_dir(), tasks).await?;
+        let Rebuilt { mut machines, cluster, moment } = rebuilt;
         let written = tasks.run_blocking(move || {
-            let mut source = Source { moment, ..Source::new(cluster, &machines) };
-            let may_enable_auth = plan.may_enable_auth && summary.is_cluster_auth_enabled;
-            source.record_namespace_auth(protect_namespace(&mut machines, may_enable_auth));
+            let mut source = Source { moment, namespaces_with_old_accounts, ..Source::new(cluster, &machines) };
+            let needs_auth = was_protected && !plan.without_auth;
+            source.record_namespace_auth(protect_namespace(&mut machines, needs_auth)?);
+            if needs_auth && !machines.reader().view().auth_status().0 {
+                let problem = "authentication was off at that moment, so its accounts would leave the new cluster open";
+                return Err(RestoreError::OpensData(problem.to_owned()));
+            }
             target.mark_restored(&machines, &source, &plan)?;
             Ok((target.write_state(machines, source, &plan)?, summary))
         });
@@ -47,16 +111,19 @@ impl RestoreRequest {
     /// Writes a snapshot file into an empty directory.
     ///
     /// # Errors
-    /// As `write_data_dir`.
+    /// If the backup has no such state, or the directory cannot be written.
     pub async fn write_file(
         &self,
         dir: &Path,
+        decisions: Decisions,
         tasks: &TaskSet,
     ) -> Result<((PathBuf, Restored), RestoreSummary), RestoreError> {
-        let (Rebuilt { machines, cluster, moment }, summary) = self.rebuild(&dir.join("work"), tasks).await?;
+        let UpdatedState { rebuilt: Rebuilt { machines, cluster, moment }, summary, was_protected, .. } =
+            self.rebuild_with_decisions(decisions, &dir.join("work"), tasks).await?;
+        let saved = self.namespace.clone().map(|name| SavedNamespace { name, is_cluster_auth_enabled: was_protected });
         let dir = dir.to_owned();
         let written = tasks.run_blocking(move || {
-            let file = write_snapshot_file(&machines, cluster, &dir);
+            let file = write_snapshot_file(&machines, cluster, saved.as_ref(), &dir);
             let file = file.map_err(|fault| RestoreError::from_write_fault(&fault))?;
             Ok(((file, Restored { cluster, moment, revision: moment.revision, keys: machines.count_keys() }), summary))
         });
@@ -67,7 +134,7 @@ impl RestoreRequest {
     /// an owner.
     ///
     /// # Errors
-    /// As `write_data_dir`.
+    /// As `write_file`.
     pub async fn read_keys(
         &self,
         prefix: &[u8],

@@ -93,7 +93,7 @@ pub fn recover_group(
     }
     let _lock = identity::lock_for_reading(&dir)?;
     let (state, source) = load_replica(&dir, group, &scratch.join("history"))?;
-    let file = write_snapshot_file(&state, source.cluster_id, &scratch.join("snapshot"));
+    let file = write_snapshot_file(&state, source.cluster_id, None, &scratch.join("snapshot"));
     let names = state.reader().view().namespaces().into_iter().map(|(name, _)| name.to_string()).collect();
     Ok((file.map_err(|fault| RestoreError::from_write_fault(&fault))?, source, names))
 }

@@ -20,7 +20,8 @@ use crate::model::log::LeasePolicy;
 use crate::model::{Fault, LogPosition, Revision, codec, limits};
 use crate::node::data_dir::identity::{DataDir, Identity, IdentityError};
 use crate::node::data_dir::permissions::RESTORE_MARKER;
-use crate::raft::{Member, Seed, seed_cluster};
+use crate::raft::{Member, SavedNamespace, Seed, seed_cluster};
+use crate::service::backup::consent::BackupFacts;
 use crate::storage::blocks::{BlockOptions, BlockStore};
 use crate::storage::engine::Engine;
 use crate::storage::memory::MemoryEngine;
@@ -52,11 +53,11 @@ pub struct Plan {
     pub initial_cluster: Vec<(String, String)>,
     /// Directories with different tokens never form one cluster.
     pub initial_cluster_token: String,
-    pub keep_leases: bool,
+    pub drop_leases: bool,
     /// The restored store continues at least this far above the backup's revision.
     pub bump_revision: Revision,
-    /// Whether to turn authentication on for a single namespace.
-    pub may_enable_auth: bool,
+    /// Whether authentication may be off in the new cluster, although it was on in the old one.
+    pub without_auth: bool,
 }
 
 impl Plan {
@@ -101,6 +102,8 @@ pub struct Source {
     pub namespaces: Vec<String>,
     /// `None` unless this is a single namespace that had no authentication of its own.
     pub namespace_auth: Option<NamespaceAuth>,
+    /// The namespaces whose accounts are older than the newest that the backup knows.
+    pub namespaces_with_old_accounts: Vec<String>,
     pub namespaces_with_tokens: Vec<Arc<str>>,
     /// A new cluster does not take these over, because they may not suit its members.
     pub autopilot: AutopilotSettings,
@@ -133,6 +136,7 @@ impl Source {
             left_out_groups: Vec::new(),
             namespaces: state.readers().list_names(),
             namespace_auth: None,
+            namespaces_with_old_accounts: Vec::new(),
             namespaces_with_tokens: state.readers().list_namespaces_with_tokens(),
             autopilot: view.group_table().autopilot.as_ref().map(|table| table.settings).unwrap_or_default(),
         }
@@ -151,6 +155,7 @@ pub struct SnapshotReport {
     pub bytes: u64,
     /// 64 lower-case hex digits.
     pub sha256: String,
+    pub facts: BackupFacts,
 }
 
 #[derive(Debug, Error)]
@@ -159,6 +164,10 @@ pub enum RestoreError {
     NotEmpty { path: String },
     #[error("not a usable snapshot: {0}")]
     BadSnapshot(String),
+    #[error("{0}")]
+    OpensData(String),
+    #[error("the newest accounts, guards and secret marks in the backup cannot be read: {0}")]
+    PresentUnknown(String),
     #[error(transparent)]
     Identity(#[from] IdentityError),
     #[error("{0}")]
@@ -200,6 +209,7 @@ pub(super) fn inspect_and_load(file: &Path) -> Result<(SnapshotReport, Machines)
         applied_term: summary.meta.last.term,
         keys: view.stats().keys,
         bytes: summary.file_bytes,
+        facts: BackupFacts::new(&summary.meta, &machine),
         sha256: summary.digest.iter().map(|byte| format!("{byte:02x}")).collect(),
     };
     Ok((report, machine))
@@ -217,8 +227,9 @@ pub fn restore_file(file: &Path, data_dir: &Path, plan: &Plan) -> Result<Outcome
         return Err(RestoreError::BadSnapshot(machine::SINGLE_GROUP.to_owned()));
     }
     let mut source = Source { file_bytes: summary.file_bytes, ..Source::new(summary.meta.cluster_id, &state) };
-    // A namespace's snapshot does not say whether its cluster had authentication on, so assume that it had.
-    source.record_namespace_auth(protect_namespace(&mut state, plan.may_enable_auth));
+    // Before 0.8.0, a namespace's file did not say whether its cluster had authentication on. It may have had.
+    let was_protected = SavedNamespace::from_meta(&summary.meta).is_none_or(|saved| saved.is_cluster_auth_enabled);
+    source.record_namespace_auth(protect_namespace(&mut state, was_protected && !plan.without_auth)?);
     target.mark_restored(&state, &source, plan)?;
     target.write_state(state, source, plan)
 }
@@ -268,7 +279,7 @@ impl TargetDir {
         let mut voters = plan.initial_cluster.clone();
         voters.sort();
         let backup = (source.cluster_id, state.state_hash(), state.root_password_hash());
-        let options = (&voters, &plan.initial_cluster_token, plan.keep_leases, plan.bump_revision.max(REVISION_BUMP));
+        let options = (&voters, &plan.initial_cluster_token, !plan.drop_leases, plan.bump_revision.max(REVISION_BUMP));
         let described = codec::encode(&(backup, options)).map_err(|fault| RestoreError::from_write_fault(&fault))?;
         let RestorePoint { revision, at_ms, .. } = source.moment;
         let origin = Origin {
@@ -287,8 +298,9 @@ impl TargetDir {
         plan: &Plan,
     ) -> Result<Outcome, RestoreError> {
         let identity = Identity { bootstrapped: true, ..Identity::fresh(&SystemEntropy).into_founder(&SystemEntropy) };
-        let policy = LeasePolicy::from_keep_flag(plan.keep_leases);
+        let policy = LeasePolicy::from_keep_flag(!plan.drop_leases);
         let left_out = state.count_dropped_by_restore(policy, None);
+        let keys = state.count_restored_keys(policy);
         let now_ms = SystemClock::new().wall_ms();
         let jump = RevisionJump::choose(state.find_highest_revision(), source.moment.at_ms, now_ms, plan.bump_revision);
         state.skip_to_revision(jump.floor);
@@ -305,7 +317,7 @@ impl TargetDir {
         let revision = planted.map_err(|fault| RestoreError::from_write_fault(&fault))?.meta.revision;
         self.data.save(&identity)?;
         self.is_complete = true;
-        Ok(Outcome { source, revision, keys: state.count_keys(), left_out })
+        Ok(Outcome { source, revision, keys, left_out })
     }
 }
 

@@ -6,6 +6,7 @@ use super::backups::write_snapshot_file;
 use super::restore::{RestoreError, load_snapshot_file, open_scratch_engine};
 use crate::machine::Machines;
 use crate::model::group::GroupId;
+use crate::service::backup::consent::BackupFacts;
 use crate::storage::realdisk::RealDisk;
 use crate::storage::snapshot::verify_file;
 use std::path::{Path, PathBuf};
@@ -14,25 +15,20 @@ use std::path::{Path, PathBuf};
 #[derive(Debug)]
 pub struct SnapshotSplitter {
     machines: Machines,
-    cluster_id: u64,
+    pub facts: BackupFacts,
     dir: PathBuf,
 }
 
 impl SnapshotSplitter {
     pub fn open(file: &Path, dir: &Path) -> Result<Self, RestoreError> {
-        let cluster_id = verify_file(&RealDisk, file).map_err(RestoreError::from_read_fault)?.meta.cluster_id;
+        let meta = verify_file(&RealDisk, file).map_err(RestoreError::from_read_fault)?.meta;
         let machines = load_snapshot_file(file, open_scratch_engine(&dir.join("history"))?)?;
-        Ok(Self { machines, cluster_id, dir: dir.to_owned() })
+        Ok(Self { facts: BackupFacts::new(&meta, &machines), machines, dir: dir.to_owned() })
     }
 
     #[must_use]
     pub fn is_whole_cluster(&self) -> bool {
         !self.machines.is_single_group()
-    }
-
-    #[must_use]
-    pub fn is_auth_enabled(&self) -> bool {
-        self.machines.reader().view().auth_status().0
     }
 
     /// Returns the namespaces that the file lists without their data.
@@ -53,7 +49,7 @@ impl SnapshotSplitter {
     }
 
     fn write(&self, machines: &Machines, folder: &str) -> Result<PathBuf, RestoreError> {
-        write_snapshot_file(machines, self.cluster_id, &self.dir.join(folder))
+        write_snapshot_file(machines, self.facts.cluster_id, None, &self.dir.join(folder))
             .map_err(|fault| RestoreError::from_write_fault(&fault))
     }
 }

@@ -45,7 +45,7 @@ async fn export_if_served(consensus: &Consensus, namespace: NamespaceId) -> Resu
     consensus.readers().get(namespace).filter(|reader| !reader.view().is_closed()).ok_or_else(not_served)?;
     consensus.readers().require_current_values(Some(namespace))?;
     let snapshots = consensus.storage().snapshots();
-    let exported = snapshots.export_namespace(&consensus.link().applier, namespace).await?;
+    let exported = snapshots.export_namespace(&consensus.link().applier, namespace, None).await?;
     let (_, file) = exported.ok_or_else(not_served)?;
     Ok(SnapshotHandle::Exported { digest: file.read_digest()?, file: Arc::new(file), snapshots })
 }

@@ -8,8 +8,7 @@
 //! file stays until its entry is purged here and applied by every member.
 
 use crate::machine::Machines;
-use crate::model::group::GroupId;
-use crate::model::log::{Batch, Command, LeasePolicy, Proposal, Reply, Restore, RestoreKind, Txn};
+use crate::model::log::{Batch, Command, Proposal, Reply, Restore, Txn};
 use crate::model::namespace::DEFAULT_ID;
 use crate::model::{Caller, Failure, Fault, NamespaceId, Outcome, Rejection, Revision, Why};
 use crate::raft::handle::leadership::Leadership;
@@ -24,7 +23,7 @@ use crate::raft::snapshots::staging::FETCH_RETRY_PAUSE;
 use crate::raft::snapshots::stored::SnapshotHandle;
 use crate::raft::snapshots::temp_export::read_move_id;
 use crate::raft::state::restored::{Digest, RestoreTarget};
-use crate::storage::snapshot::VerifiedImport;
+use crate::storage::snapshot::{SnapshotMeta, VerifiedImport};
 use futures_util::future::join_all;
 use openraft::Snapshot;
 use openraft::errors::RaftError;
@@ -47,8 +46,6 @@ pub(super) const SWEEP_EVERY: Duration = Duration::from_secs(1);
 pub struct Staged {
     pub digest: [u8; 32],
     pub file_bytes: u64,
-    /// Whether authentication is enabled in the backup.
-    pub auth_enabled: bool,
     /// The namespace that it replaces. A backup for the default namespace replaces all of them.
     pub namespace: NamespaceId,
 }
@@ -78,10 +75,11 @@ impl Restores {
         &self,
         import: VerifiedImport,
         namespace: NamespaceId,
-        inspect: impl FnOnce(&Machines) -> T,
+        inspect: impl FnOnce(&SnapshotMeta, &Machines) -> T,
     ) -> Result<(Staged, T), Failure> {
         let (digest, file_bytes) = (import.summary().digest, import.summary().file_bytes);
-        let is_own = import.summary().meta.cluster_id == self.replica.options.cluster_id;
+        let meta = import.summary().meta.clone();
+        let is_own = meta.cluster_id == self.replica.options.cluster_id;
         self.stage_locally(import, namespace).await?;
         let prepared = self.replica.link.applier.prepared.lock();
         let loaded = prepared.as_ref().filter(|(prepared, _)| *prepared == RestoreTarget { namespace, digest });
@@ -91,8 +89,7 @@ impl Restores {
         if let Some(name) = self.replica.link.applier.default_reader().view().name_of_namespace(namespace) {
             if is_own { machines.require_own_namespace(&name) } else { machines.require_namespace(&name) }?;
         }
-        let auth_enabled = machines.reader().view().auth_status().0;
-        Ok((Staged { digest, file_bytes, auth_enabled, namespace }, inspect(machines)))
+        Ok((Staged { digest, file_bytes, namespace }, inspect(&meta, machines)))
     }
 
     /// Stages the backup on the other members. Returns the names of the voters on which that failed.
@@ -256,23 +253,6 @@ impl Restores {
         }
     }
 
-    /// On the leader, replaces the state of all members with a staged backup. With `lost_group`, the namespace is taken
-    /// from that group. Returns the new revision.
-    ///
-    /// # Errors
-    /// If this member does not lead, or an unknown outcome if the entry may have been appended.
-    pub(crate) async fn activate_backup(
-        &self,
-        policy: LeasePolicy,
-        digest: Digest,
-        namespace: NamespaceId,
-        lost_group: Option<GroupId>,
-        wall_ms: u64,
-    ) -> Result<Revision, Failure> {
-        let kind = lost_group.map_or(RestoreKind::Backup, RestoreKind::Takeover);
-        self.propose_restore(namespace, Restore { digest, leases: policy, kind }, wall_ms).await
-    }
-
     /// Returns the current log time. A restore with an earlier one would hide the moments before it from later restores.
     async fn find_log_time(&self, wall_ms: u64) -> Result<u64, Failure> {
         let (applier, batcher) = (&self.replica.link.applier, &self.replica.batcher);
@@ -287,8 +267,11 @@ impl Restores {
         read_clock().ok_or(Failure::not_proposed(Why::NoLeader))
     }
 
-    /// Writes the entry that activates a staged file.
-    pub(super) async fn propose_restore(
+    /// On the leader, writes the entry that activates a staged file. Returns the new revision.
+    ///
+    /// # Errors
+    /// If this member does not lead, or an unknown outcome if the entry may have been appended.
+    pub(crate) async fn propose_restore(
         &self,
         namespace: NamespaceId,
         restore: Restore,

@@ -9,6 +9,7 @@ use crate::raft::protocol::entry;
 use crate::raft::settings::DiskStall;
 use crate::raft::snapshots::Snapshots;
 use crate::raft::snapshots::stored::SnapshotHandle;
+use crate::raft::snapshots::temp_export::SavedNamespace;
 use crate::storage::snapshot::{RawSnapshot, VerifiedImport};
 use crate::storage::wal::WalEntry;
 use std::collections::BTreeMap;
@@ -75,8 +76,13 @@ impl Storage {
     ///
     /// # Errors
     /// `NamespaceNotFound`, or a fault of the disk.
-    pub(crate) async fn export_namespace(&self, namespace: NamespaceId) -> Result<(Revision, RawSnapshot), Failure> {
-        let written = self.replica.snapshots.export_namespace(&self.replica.link.applier, namespace).await?;
+    pub(crate) async fn export_namespace(
+        &self,
+        namespace: NamespaceId,
+        saved: &SavedNamespace,
+    ) -> Result<(Revision, RawSnapshot), Failure> {
+        let written =
+            self.replica.snapshots.export_namespace(&self.replica.link.applier, namespace, Some(saved)).await?;
         written.ok_or_else(|| Rejection::NamespaceNotFound(namespace.to_string()).into())
     }
 

@@ -4,11 +4,13 @@ use crate::env::yield_if_background;
 use crate::machine::{Image, Images};
 use crate::model::group::moves::MoveId;
 use crate::model::{Fault, LogPosition, NamespaceId, Revision, codec};
+use crate::raft::protocol::types::MemberId;
 use crate::raft::snapshots::stored::SnapshotHandle;
 use crate::raft::snapshots::{BuiltBy, Snapshots};
 use crate::raft::state::applier::Applier;
 use crate::raft::state::restored::Digest;
 use crate::storage::snapshot::{RawSnapshot, SnapshotMeta, SnapshotStore, SnapshotWriter, VerifiedImport};
+use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -18,13 +20,33 @@ pub(crate) fn read_move_id(store: &SnapshotStore, digest: &Digest) -> Option<Mov
     codec::decode::<(BuiltBy, MoveId)>("a staged file's origin", &file.meta().extra).ok().map(|(_, id)| id)
 }
 
+/// What the file of a single namespace says about itself. Its store is called `default`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SavedNamespace {
+    pub name: String,
+    pub is_cluster_auth_enabled: bool,
+}
+
+impl SavedNamespace {
+    /// Returns `None` for the file of a cluster, and for those of releases before 0.8.0.
+    pub(crate) fn from_meta(meta: &SnapshotMeta) -> Option<Self> {
+        codec::decode::<(BuiltBy, Self)>("a snapshot's namespace", &meta.extra).ok().map(|(_, saved)| saved)
+    }
+
+    /// Returns a file's `SnapshotMeta::extra`. A name is never empty, so `read_move_id` does not take it for a move.
+    pub(crate) fn encode(&self, builder: MemberId) -> Result<Vec<u8>, Fault> {
+        codec::encode(&(BuiltBy(builder), self))
+    }
+}
+
 impl Snapshots {
     /// Writes one namespace to its own file and returns the file with its revision. Returns `None` if the namespace
-    /// does not exist.
+    /// does not exist. `saved` is `None` if the file only becomes a part of a cluster's file.
     pub(crate) async fn export_namespace(
         self: &Arc<Self>,
         applier: &Applier,
         namespace: NamespaceId,
+        saved: Option<&SavedNamespace>,
     ) -> Result<Option<(Revision, RawSnapshot)>, Fault> {
         let (image, last) = loop {
             applier.wait_for_long_command_in(namespace).await;
@@ -39,7 +61,8 @@ impl Snapshots {
         };
 
         let (this, revision) = (self.clone(), image.revision());
-        let meta = self.build_export_meta(&image, last, codec::encode(&BuiltBy(self.id))?);
+        let extra = saved.map_or_else(|| codec::encode(&BuiltBy(self.id)), |saved| saved.encode(self.id))?;
+        let meta = self.build_export_meta(&image, last, extra);
         let written = self.run_low_priority(move || this.write_export(&image, this.store.begin_snapshot(meta)?));
         written.await.map(|raw| Some((revision, raw)))
     }

@@ -396,7 +396,13 @@ impl Applier {
         self.prepared.lock().take_if(|(prepared, _)| prepared.digest == *digest);
     }
 
-    fn apply_restore(&self, at: LogPosition, batch: &Batch, wanted: RestoreTarget) -> Result<Step, Fault> {
+    fn apply_restore(
+        &self,
+        at: LogPosition,
+        batch: &Batch,
+        amended: &Amended,
+        wanted: RestoreTarget,
+    ) -> Result<Step, Fault> {
         let mut current = self.machine.lock();
         if let Some(step) = self.find_obstacle(at) {
             return Ok(step);
@@ -413,6 +419,15 @@ impl Applier {
             self.update_progress(&current);
             return Ok(Step::Restored(wanted.digest, Outcomes(applied.outcomes)));
         }
+
+        match batch.kept_present().map_or(Ok(()), |_| current.read_kept_values(only)) {
+            Err(fault) if fault.is_value_damaged() => {
+                self.blockage.mark_stuck((at.index, 0), fault, amended);
+                return Ok(Step::WaitForRepair);
+            }
+            read => read?,
+        }
+        self.blockage.unmark(|stuck| stuck == at.index);
 
         let prepared = self.prepared.lock().take_if(|(prepared, _)| *prepared == wanted);
         let Some((_, Restored { machine, store })) = prepared else { return Ok(Step::LoadBackup(wanted)) };
@@ -442,8 +457,12 @@ impl Applier {
         if self.planted_bug() == Some(PlantedBug::FlipStateByte) {
             corrupt_put_values(&mut batch);
         }
-        if let Some(wanted) = RestoreTarget::from_batch(&batch) {
-            return self.apply_restore(at, &batch, wanted);
+        if batch.find_restore().is_some() {
+            // A restore that needs a lost value may have been voided, and is then applied like any other entry.
+            let amended = self.blockage.amend(at.index, &mut batch);
+            if let Some(wanted) = RestoreTarget::from_batch(&batch) {
+                return self.apply_restore(at, &batch, &amended, wanted);
+            }
         }
 
         // Applying waits for the engine when the write-behind queue is full.

@@ -4,18 +4,22 @@
 //! An uploaded backup is spooled to this member's disk, checked, staged on the members, and activated by the leader.
 //! `machine` decides how a restore changes the state.
 
+pub mod consent;
 pub(crate) mod continuous;
 pub(crate) mod idle_groups;
 pub(crate) mod policy;
 
+use self::consent::{Accounts, BackupFacts, Consents, Decision, Refusal, TargetFacts};
 use super::questions::Question;
 use super::{Answer, Backups, Context, Service, SnapshotStream, fault_to_failure, mark_outcome_unknown};
 use crate::env::TaskSet;
 use crate::machine::{LeftOut, Machines, Stats};
 use crate::model::group::GroupId;
-use crate::model::log::LeasePolicy;
+use crate::model::log::{LeasePolicy, Restore, RestoreKind};
+use crate::model::namespace::DEFAULT_NAME;
 use crate::model::{Failure, Fault, NamespaceId, Need, Rejection, Revision, Why, codec};
-use crate::storage::snapshot::{RawSnapshot, SnapshotId, SnapshotImport};
+use crate::raft::SavedNamespace;
+use crate::storage::snapshot::{RawSnapshot, SnapshotId, SnapshotImport, SnapshotMeta};
 use bytes::Bytes;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -56,35 +60,48 @@ pub struct Upload {
 }
 
 #[derive(Debug, Clone, Default)]
-pub(crate) struct RestoreOptions {
-    /// Restore even if that turns authentication off.
-    pub(crate) without_auth: bool,
-    pub(crate) keep_leases: bool,
+pub struct RestoreOptions {
+    pub consents: Consents,
+    pub drop_leases: bool,
     /// Restore only this namespace of a lost group, into group 0.
-    pub(crate) lost_namespace: Option<String>,
+    pub lost_namespace: Option<String>,
 }
 
 #[derive(Debug)]
-pub(crate) struct Restored {
+pub struct Restored {
     pub(crate) revision: Revision,
     /// The log time of the backup's last write.
     pub(crate) backup_ms: u64,
     pub(crate) left_out: LeftOut,
+    /// The namespaces that got the backup's users and roles.
+    pub(crate) restored_accounts: Vec<String>,
     /// Voters that did not get the backup. They fetch it when they are back.
     pub(crate) missing: Vec<String>,
 }
 
 #[derive(Debug)]
-pub(crate) struct RestoreFailure {
-    pub(crate) failure: Failure,
-    /// The voters that could not take the backup, if that is why the restore failed.
-    pub(crate) missing: Vec<String>,
+pub enum RestoreFailure {
+    Refused(Refusal),
+    Failed {
+        failure: Failure,
+        /// The voters that could not take the backup, if that is why the restore failed.
+        missing: Vec<String>,
+    },
 }
 
 impl<T: Into<Failure>> From<T> for RestoreFailure {
     fn from(failure: T) -> Self {
-        Self { failure: failure.into(), missing: Vec::new() }
+        Self::Failed { failure: failure.into(), missing: Vec::new() }
     }
+}
+
+/// What the trial load of a backup has shown.
+struct Inspection {
+    facts: BackupFacts,
+    backup_ms: u64,
+    left_out: LeftOut,
+    namespaces_with_accounts: Vec<String>,
+    fits: Result<(), Rejection>,
 }
 
 /// Returns the state of the continuous backups of all groups, or `None` if this member has no backup location.
@@ -132,9 +149,11 @@ impl<'a> Backups<'a> {
     ) -> Result<Answer<SnapshotStream>, Failure> {
         self.core.read_barrier(context).await?;
         let (tasks, groups) = (self.core.parts().tasks.clone(), self.service.groups());
-        let (revision, raw) = if !self.core.is_default() {
+        let (revision, raw) = if let Some(name) = self.service.namespace() {
             let _turn = self.wait_for_export_turn(context).await?;
-            self.core.parts().consensus.storage().export_namespace(self.core.namespace.id).await?
+            let is_cluster_auth_enabled = self.service.auth().is_enforced_by_cluster();
+            let saved = SavedNamespace { name: name.to_string(), is_cluster_auth_enabled };
+            self.core.parts().consensus.storage().export_namespace(self.core.namespace.id, &saved).await?
         } else if with_other_groups && groups.has_placed_namespaces() {
             let _turn = self.wait_for_export_turn(context).await?;
             Box::pin(groups.gather_snapshot(context)).await?
@@ -210,31 +229,16 @@ impl<'a> Backups<'a> {
         Err(Rejection::QuotaExceeded { quota_bytes }.into())
     }
 
-    /// Replaces this namespace with the backup on all members. In `default`, it replaces everything. Returns the new
-    /// revision.
+    /// Replaces this namespace's data with the backup on all members. In `default`, it replaces that of all namespaces.
     ///
     /// # Errors
-    /// `BadSnapshot` if the backup is incomplete or does not load. `Invalid` if it would turn authentication off and
-    /// `without_auth` is not set. A namespace's limits apply. It also fails if too few voters can take the backup. The outcome is unknown if the
-    /// leader's answer was lost.
+    /// `Refused` if a consent is missing. `BadSnapshot` if the backup is incomplete or does not load. A namespace's limits
+    /// apply. It also fails if too few voters can take the backup. The outcome is unknown if the leader's answer was lost.
     pub async fn restore(
         self,
         context: &Context,
         upload: Upload,
-        without_auth: bool,
-    ) -> Result<Answer<Revision>, Failure> {
-        let restored = self
-            .restore_with_options(context, upload, RestoreOptions { without_auth, ..RestoreOptions::default() })
-            .await;
-        let answer = restored.map_err(|failed| failed.failure)?;
-        Ok(Answer::new(answer.header, answer.body.revision))
-    }
-
-    pub(crate) async fn restore_with_options(
-        self,
-        context: &Context,
-        upload: Upload,
-        RestoreOptions { without_auth, keep_leases, lost_namespace }: RestoreOptions,
+        RestoreOptions { consents, drop_leases, lost_namespace }: RestoreOptions,
     ) -> Result<Answer<Restored>, RestoreFailure> {
         let lost = self.find_lost_namespace(context, lost_namespace.as_deref()).await?;
         let Upload { import, tasks, _alone } = upload;
@@ -244,54 +248,56 @@ impl<'a> Backups<'a> {
             Err(problem) => return Err(fault_to_failure(&problem).into()),
         };
         let consensus = &self.core.parts().consensus;
-        let (policy, target) =
-            (LeasePolicy::from_keep_flag(keep_leases), lost.map_or(self.core.namespace.id, |(namespace, _)| namespace));
+        let (policy, target) = (
+            LeasePolicy::from_keep_flag(!drop_leases),
+            lost.map_or(self.core.namespace.id, |(namespace, _)| namespace),
+        );
         let namespace = lost_namespace.as_deref().or(self.service.namespace().map(|name| &**name));
-        let inspect = |backup: &Machines| {
+        let inspect = |meta: &SnapshotMeta, backup: &Machines| {
             let fits = match namespace {
                 None => backup.check_replaces_cluster(&self.core.view()),
                 // Nobody knows what a lost namespace held, and its limits cannot be raised.
                 Some(_) if lost.is_some() => Ok(()),
                 Some(name) => backup.check_fits_namespace(name, &self.core.view(), policy),
             };
-            (backup.reader().view().now_ms(), backup.count_dropped_by_restore(policy, namespace), fits)
-        };
-        let (staged, (backup_ms, left_out, fits)) = consensus.restores().stage(verified, target, inspect).await?;
-        // Nobody knows any more whether a lost namespace had authentication on.
-        let may_open = without_auth || staged.auth_enabled || lost.is_some();
-        let stage_on_others = async {
-            if !staged.auth_enabled && lost.is_none() && without_auth {
-                self.service.auth().ensure_may_turn_off("without_auth")?;
+            Inspection {
+                facts: BackupFacts::new(meta, backup),
+                backup_ms: backup.reader().view().now_ms(),
+                left_out: backup.count_dropped_by_restore(policy, namespace),
+                namespaces_with_accounts: backup.list_namespaces_with_accounts(namespace),
+                fits,
             }
-            self.ensure_auth_stays_on(context, may_open).await?;
+        };
+        let (staged, inspection) = consensus.restores().stage(verified, target, inspect).await?;
+        let Inspection { facts, backup_ms, left_out, namespaces_with_accounts, fits } = inspection;
+        let stage_on_others = async {
+            self.decide_restore(context, &facts, consents, lost_namespace.as_deref()).await?;
             fits?;
             let missing = consensus.restores().stage_on_others(&staged).await?;
             if let Err(failure) = consensus.restores().ensure_enough_staged(&missing) {
-                return Err(RestoreFailure { failure, missing });
+                return Err(RestoreFailure::Failed { failure, missing });
             }
             // Check again, because staging may have taken minutes.
-            self.ensure_auth_stays_on(context, may_open).await?;
             self.find_lost_namespace(context, lost_namespace.as_deref()).await?;
+            let decision = self.decide_restore(context, &facts, consents, lost_namespace.as_deref()).await?;
             // The log entry does not name the caller, so apply cannot check the right.
-            self.core.read_barrier(context).await?;
             self.service.auth().require(context, &Need::Administer)?;
-            Ok(missing)
+            Ok((decision, missing))
         };
-        let missing = match stage_on_others.await {
-            Ok(missing) => missing,
+        let (decision, missing) = match stage_on_others.await {
+            Ok(staged) => staged,
             Err(failure) => {
                 consensus.restores().unstage(staged.digest).await;
                 return Err(failure);
             }
         };
-        let (digest, timeout) = (staged.digest, context.timeout.max(ACTIVATE_TIMEOUT));
-        let activate = match lost {
-            Some((namespace, from)) => Question::TakeOver { namespace, from, digest, keep_leases },
-            None if keep_leases => Question::RestoreWithLeases(digest),
-            None => Question::Restore(digest),
-        };
-        let revision = activate.ask_leader(self.core, timeout).await?;
-        let restored = Restored { revision, backup_ms, left_out, missing };
+        let mut restored_accounts = namespaces_with_accounts;
+        restored_accounts.retain(|name| !decision.keeps_accounts(self.has_had_accounts(name)));
+        let kind = lost.map_or(RestoreKind::Backup, |(_, from)| RestoreKind::Takeover(from));
+        let restore = Restore { digest: staged.digest, leases: policy, kind, present: decision.present };
+        let activate = Question::for_restore(target, restore);
+        let revision = activate.ask_leader(self.core, context.timeout.max(ACTIVATE_TIMEOUT)).await?;
+        let restored = Restored { revision, backup_ms, left_out, restored_accounts, missing };
         if lost.is_some() {
             consensus.read_barrier(ACTIVATE_TIMEOUT).await.map_err(mark_outcome_unknown)?;
             return Ok(Answer::new(self.core.header(), restored));
@@ -313,30 +319,58 @@ impl<'a> Backups<'a> {
         Ok(Some(self.service.groups().find_in_lost_group(name)?))
     }
 
-    async fn ensure_auth_stays_on(self, context: &Context, may_open: bool) -> Result<(), Failure> {
-        if may_open || self.service.auth().is_enforced_by_cluster() {
-            return Ok(());
+    /// Whether a namespace is in this group, and has ever had a user or a role.
+    fn has_had_accounts(self, name: &str) -> bool {
+        let cluster = self.core.cluster_view();
+        if name == DEFAULT_NAME {
+            return cluster.has_had_accounts();
         }
-        self.core.read_barrier(context).await?;
-        if !self.service.auth().is_enabled() {
-            return Ok(());
-        }
-        let problem = "authentication is enabled in this cluster but disabled in the backup, so after the restore \
-                       anyone whom the cluster serves has full access: set this option to proceed. If the file \
-                       holds a single namespace, restore into that namespace instead (--ns NAME)";
-        Err(Rejection::Invalid { field: "without_auth".to_owned(), problem: problem.to_owned() }.into())
+        let reader = cluster.find_namespace_id(name).and_then(|id| self.core.parts().consensus.readers().get(id));
+        reader.is_some_and(|reader| reader.view().has_had_accounts())
     }
 
-    /// `lost` is a namespace of a lost group, and that group. It is restored instead of this handle's namespace.
-    pub(super) async fn activate_as_leader(
+    /// Decides about a restore by the newest state, after a read barrier.
+    async fn decide_restore(
         self,
-        policy: LeasePolicy,
-        digest: [u8; 32],
-        lost: Option<(NamespaceId, GroupId)>,
-    ) -> Result<Bytes, Failure> {
-        let (parts, (namespace, from)) = (self.core.parts(), lost.unzip());
-        let (namespace, wall_ms) = (namespace.unwrap_or(self.core.namespace.id), parts.clock.wall_ms());
-        let revision = parts.consensus.restores().activate_backup(policy, digest, namespace, from, wall_ms).await?;
+        context: &Context,
+        backup: &BackupFacts,
+        consents: Consents,
+        lost_namespace: Option<&str>,
+    ) -> Result<Decision, RestoreFailure> {
+        self.core.read_barrier(context).await?;
+        let (view, cluster_id) = (self.core.view(), self.core.header().cluster_id);
+        let target = match lost_namespace {
+            Some(name) => TargetFacts::for_lost_namespace(cluster_id, view.feature_level(), name),
+            None => TargetFacts {
+                cluster_id,
+                feature_level: view.feature_level(),
+                namespace: self.service.namespace().map(ToString::to_string),
+                namespaces: view.namespaces().into_iter().map(|(name, _)| name.to_string()).collect(),
+                has_keys: view.stats().keys > 0,
+                accounts: Accounts::new(view.has_had_accounts(), view.has_users_besides_root()),
+                is_auth_enabled: view.auth_status().0,
+                is_protected_by_cluster: self.service.auth().is_enforced_by_cluster(),
+            },
+        };
+        let decision = consent::decide(backup, &target, consents).map_err(RestoreFailure::Refused)?;
+        if decision.turns_auth_off {
+            self.service.auth().ensure_may_turn_off("without_auth")?;
+        }
+        // Apply would wait for a value that is damaged.
+        match (decision.present, &target.namespace) {
+            (Some(_), None) => {
+                let readers = self.core.parts().consensus.readers().all();
+                readers.values().try_for_each(|reader| reader.view().require_kept_values())?;
+            }
+            (Some(_), Some(_)) if lost_namespace.is_none() => view.require_kept_values()?,
+            _ => {}
+        }
+        Ok(decision)
+    }
+
+    pub(super) async fn activate_as_leader(self, namespace: NamespaceId, restore: Restore) -> Result<Bytes, Failure> {
+        let parts = self.core.parts();
+        let revision = parts.consensus.restores().propose_restore(namespace, restore, parts.clock.wall_ms()).await?;
         Ok(codec::encode(&revision)?.into())
     }
 }

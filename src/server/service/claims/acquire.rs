@@ -302,6 +302,7 @@ impl Claims<'_> {
             Session::New { ttl_ms, .. } => Some(ttl_ms),
             Session::Lease(_) => None,
         };
+        self.block_name_after_restore(context, &request.of).await?;
         let answered = self.propose_and_take_view(context, txn, idempotency).await;
         let is_unknown = matches!(answered, Err(Failure::Unavailable { outcome: Outcome::Unknown, .. }));
         if is_unknown && own_ttl_ms.is_some() && !is_repeatable {
@@ -341,6 +342,18 @@ impl Claims<'_> {
             return Err(too_many_permits_error(limit));
         }
         Ok(Submitted { queued, claim, header, replayed })
+    }
+
+    /// Right after a restore, a holder that the backup does not know may still run. This queues a claim in its place,
+    /// which ends with the restore's hold.
+    pub(super) async fn block_name_after_restore(self, context: &Context, name: &ClaimName) -> Result<(), Failure> {
+        let Some(hold) = self.core.view().find_restore_hold() else { return Ok(()) };
+        let system = Context::system(context.timeout);
+        match self.service.kv().run_txn(&system, txns::block_name(name, hold), None).await {
+            // The caller's own claim has not been proposed.
+            Err(Failure::Unavailable { why, .. }) => Err(Failure::not_proposed(why)),
+            blocked => blocked.map(drop),
+        }
     }
 
     /// Returns the transaction's answer and a view that can be read at the answer's revision. That is normally the

@@ -12,8 +12,8 @@ use crate::machine::{QueueOrder, View};
 use crate::model::claim::check_etcd_name;
 use crate::model::log::{Op, OpReply, Reply, Txn};
 use crate::model::{
-    Compare, CompareOp, CompareTarget, Failure, KeyRange, KeyValue, LeaseChoice, LeaseId, RangeOp, Rejection, Revision,
-    Why,
+    ClaimKind, ClaimName, Compare, CompareOp, CompareTarget, Failure, KeyRange, KeyValue, LeaseChoice, LeaseId,
+    RangeOp, Rejection, Revision, Why,
 };
 use crate::service::{Answer, Context, Header, LeaseGrant, Queues, Service, mark_outcome_unknown};
 use crate::watch::{Kinds, WatchSpec, Watcher};
@@ -144,6 +144,9 @@ impl Queues<'_> {
 
     async fn enqueue(self, context: &Context, request: QueueRequest) -> Result<Enqueued, Failure> {
         check_etcd_name(&request.name)?;
+        if let Some((name, _)) = ClaimKind::ALL.into_iter().find_map(|kind| ClaimName::parse_key(kind, &request.name)) {
+            self.service.claim().block_name_after_restore(context, &name).await?;
+        }
         let lease = match request.lease {
             Some(lease) => lease,
             None => {

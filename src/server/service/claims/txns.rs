@@ -1,6 +1,7 @@
 //! Pure functions that build the transaction for each claim operation, and read its reply.
 
 use super::{ClaimRequest, Session};
+use crate::model::claim::RESTORE_HOLD_KEY;
 use crate::model::log::{Op, OpReply, ReleasedAfter, Txn, TxnReply};
 use crate::model::{
     ClaimKind, ClaimName, Compare, CompareOp, CompareTarget, Fence, KeyRange, LeaseChoice, LeaseId, PutOp, RangeOp,
@@ -11,6 +12,9 @@ use bytes::Bytes;
 /// The content type of the key of a claim that has an id of its own. Such a claim outlives the release of another claim
 /// on the same lease, which claims with the same hexadecimal id got below `SEPARATE_CLAIM_LEASES`.
 pub(super) const CLAIM_WITH_ID: &str = "application/vnd.tenure.claim";
+
+/// The largest integer that JSON carries exactly.
+const ALL_PERMITS: u64 = (1 << 53) - 1;
 
 fn build_compare(key: &Bytes, op: CompareOp, target: CompareTarget) -> Compare {
     Compare { range: KeyRange::key(key.clone()), op, target }
@@ -47,6 +51,18 @@ fn prepend_grant(request: &ClaimRequest, lease: LeaseId, put: Op, unless: Option
         }
         Session::Lease(_) => vec![put],
     }
+}
+
+/// Queues a claim on the lease of a restore's hold, unless that has ended. It asks a semaphore for more permits than any
+/// has, so no later claim gets one.
+pub(super) fn block_name(name: &ClaimName, hold: LeaseId) -> Txn {
+    let (key, hold_key) = (name.claim_key(hold), Bytes::from_static(RESTORE_HOLD_KEY.as_bytes()));
+    let value = if name.kind == ClaimKind::Semaphore { ALL_PERMITS.to_string().into() } else { Bytes::new() };
+    let compares = vec![
+        build_compare(&hold_key, CompareOp::Equal, CompareTarget::Lease(hold)),
+        build_compare(&key, CompareOp::Equal, CompareTarget::CreateRevision(0)),
+    ];
+    Txn { compares, success: vec![build_put(&key, value, LeaseChoice::Attach(hold))], failure: Vec::new() }
 }
 
 /// Queues a claim if the lease has none. An existing candidate updates its value, as with etcd's `Campaign`.

@@ -19,7 +19,6 @@ const LOCK: AllowedParams = AllowedParams { allowed: &[ACQUIRE_PARAMS, NAMESPACE
 const SEMAPHORE: AllowedParams = AllowedParams { allowed: &[ACQUIRE_PARAMS, &["limit", "permits"], NAMESPACE, ALWAYS] };
 const CAMPAIGN: AllowedParams = AllowedParams { allowed: &[ACQUIRE_PARAMS, &["value"], NAMESPACE, ALWAYS] };
 
-const CLAIM_TTL_MS: u64 = 30_000;
 const ELECTION_TTL_MS: u64 = 15_000;
 
 /// Reads the name, which is one segment of the path.
@@ -126,7 +125,8 @@ impl ClaimParams {
         let Self { ttl_ms, label, value, limit, permits, .. } = self;
         let given =
             [("ttl", ttl_ms.is_some()), ("owner", label.name.is_some()), ("metadata", label.metadata.is_some())];
-        let default_ttl_ms = if of.kind == ClaimKind::Election { ELECTION_TTL_MS } else { CLAIM_TTL_MS };
+        let default_ttl_ms =
+            if of.kind == ClaimKind::Election { ELECTION_TTL_MS } else { crate::model::limits::CLAIM_TTL_DEFAULT_MS };
         let session = match (lease, given.into_iter().find(|(_, is_given)| *is_given)) {
             (None, _) => Session::New { ttl_ms: ttl_ms.unwrap_or(default_ttl_ms), label },
             (Some(lease), None) => Session::Lease(lease),

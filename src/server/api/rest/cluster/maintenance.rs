@@ -15,6 +15,7 @@ use crate::model::group::autopilot::AutopilotMode;
 use crate::model::namespace::CLUSTER_NAME;
 use crate::model::{Caller, to_millis};
 use crate::net::tls::format_unix_seconds;
+use crate::service::backup::consent::{Consents, Refusal};
 use crate::service::{CompactTarget, Header, ReadOptions, RestoreFailure, RestoreOptions, SLOW_DISK, Service};
 use futures_util::stream::unfold;
 use hyper::header::{CACHE_CONTROL, CONTENT_DISPOSITION, CONTENT_TYPE, HeaderValue};
@@ -24,8 +25,13 @@ use std::time::Duration;
 
 const BASIC_PARAMS: AllowedParams = AllowedParams { allowed: &[ALWAYS] };
 const COMPACT: AllowedParams = AllowedParams { allowed: &[&["revision", "keep_revisions", "keep"], NAMESPACE, ALWAYS] };
-const RESTORE: AllowedParams =
-    AllowedParams { allowed: &[NAMESPACE, &["confirm", "without_auth", "keep_leases", "lost_namespace"], ALWAYS] };
+const RESTORE: AllowedParams = AllowedParams {
+    allowed: &[
+        NAMESPACE,
+        &["confirm", "with_accounts", "without_auth", "keep_leases", "delete_namespaces", "lost_namespace"],
+        ALWAYS,
+    ],
+};
 const SNAPSHOT: AllowedParams = AllowedParams { allowed: &[NAMESPACE, &["skip_other_groups"], ALWAYS] };
 const HASH: AllowedParams = AllowedParams { allowed: &[&["revision"], NAMESPACE, ALWAYS] };
 const LOG_LEVEL: AllowedParams = AllowedParams { allowed: &[&["level", "for"], ALWAYS] };
@@ -242,24 +248,29 @@ pub(crate) async fn restore_snapshot(call: &mut Call) -> Outcome {
     crate::api::rest::codec::idempotency::reject_if_present(call)?;
     let context = call.build_context(&query)?;
     call.require_content_type(&["application/octet-stream"])?;
-    let options = RestoreOptions {
+    let (id, confirmed) = (format!("{:016x}", call.service.header().cluster_id), query.get_string("confirm")?);
+    let consents = Consents {
+        has_cluster_id: confirmed == Some(&id),
+        with_accounts: query.get_flag("with_accounts")?,
         without_auth: query.get_flag("without_auth")?,
-        keep_leases: query.get_flag("keep_leases")?,
+        delete_namespaces: query.get_flag("delete_namespaces")?,
+    };
+    let options = RestoreOptions {
+        consents,
+        drop_leases: query.get_optional_flag("keep_leases")? == Some(false),
         lost_namespace: query.get_string("lost_namespace")?.map(str::to_owned),
     };
     if options.lost_namespace.is_some() && call.service.namespace().is_some() {
         return Err(Problem::invalid_parameter("lost_namespace", "give `lost_namespace` or `ns`, not both"));
     }
     let mut reader = BodyReader::new(call)?;
-    let id = format!("{:016x}", call.service.header().cluster_id);
     let (whole, named) = match call.service.namespace() {
         Some(name) => (format!("the namespace {name}"), name.to_string()),
         None => (format!("cluster {CLUSTER_NAME} ({id})"), CLUSTER_NAME.to_owned()),
     };
-    let is_id = |confirmed: &str| call.service.namespace().is_none() && confirmed == id;
-    if !query.get_string("confirm")?.is_some_and(|confirmed| confirmed == named || is_id(confirmed)) {
+    if !consents.has_cluster_id && confirmed != Some(&named) {
         reader.discard_remaining(call).await;
-        let detail = format!("this replaces everything in {whole}");
+        let detail = format!("this replaces all data in {whole}");
         let hint = format!("to proceed, add confirm={named} to the query");
         return Err(Problem::new(Code::PreconditionFailed, detail).with_hint(hint));
     }
@@ -272,14 +283,17 @@ pub(crate) async fn restore_snapshot(call: &mut Call) -> Outcome {
         service.backup().check_upload_size(&context, bytes)?;
         upload = upload.write(chunk).await?;
     }
-    let answer =
-        service.backup().restore_with_options(&context, upload, options).await.map_err(explain_restore_failure)?;
+    let answer = service.backup().restore(&context, upload, options).await.map_err(explain_restore_failure)?;
     let restored = answer.body;
     let mut json = Writer::with_capacity(160);
     json.begin_object();
     json.write_i64("revision", restored.revision);
     json.write_string("backup_time", &wall_moment(restored.backup_ms));
     json.write_raw_json("left_out", serde_json::json!(restored.left_out).to_string().as_bytes());
+    json.write_field_name("restored_accounts");
+    json.begin_array();
+    restored.restored_accounts.iter().for_each(|name| json.write_string_item(name));
+    json.end_array();
     json.write_field_name("missing_members");
     json.begin_array();
     restored.missing.iter().for_each(|name| json.write_string_item(name));
@@ -288,8 +302,25 @@ pub(crate) async fn restore_snapshot(call: &mut Call) -> Outcome {
     call.json_response(StatusCode::OK, Some(answer.header), json)
 }
 
-fn explain_restore_failure(RestoreFailure { failure, missing }: RestoreFailure) -> Problem {
-    let problem = Problem::from(failure);
+fn explain_refusal(refusal: &Refusal) -> Problem {
+    let hint = match refusal {
+        Refusal::SingleNamespace { name } => {
+            format!("to restore that namespace, add ns={0}&confirm={0}", name.as_deref().unwrap_or("NAME"))
+        }
+        Refusal::OtherCluster { target_id, .. } => format!("if you mean to replace it, use confirm={target_id:016x}"),
+        Refusal::DeletesNamespaces(_) => "to delete them, add delete_namespaces".to_owned(),
+        Refusal::UpgradeInProgress => "finish the upgrade first, or add with_accounts to accept that".to_owned(),
+        Refusal::OpensData => "to accept that, add without_auth".to_owned(),
+    };
+    let code = if *refusal == Refusal::OpensData { Code::InvalidParameter } else { Code::PreconditionFailed };
+    Problem::new(code, refusal.to_string()).with_string_field("parameter", refusal.parameter()).with_hint(hint)
+}
+
+fn explain_restore_failure(failure: RestoreFailure) -> Problem {
+    let (problem, missing) = match failure {
+        RestoreFailure::Refused(refusal) => return explain_refusal(&refusal),
+        RestoreFailure::Failed { failure, missing } => (Problem::from(failure), missing),
+    };
     if missing.is_empty() {
         return problem;
     }

@@ -3,9 +3,7 @@
 //! Invariants: tables that were never changed have no entries, so their images match those of releases without users.
 //! Entries are validated on load, never trusted.
 
-#[cfg(test)]
-use super::hashes;
-use super::{AuthState, FIRST_REVISION, LoginToken, NamedToken, User, permission_bytes};
+use super::{AuthState, FIRST_REVISION, LoginToken, NamedToken, User, hashes, permission_bytes};
 use crate::machine::state::hash::HashSum;
 use crate::model::auth::ON_CALL;
 use crate::model::auth::guest::Guest;
@@ -154,8 +152,7 @@ impl AuthState {
         Ok(())
     }
 
-    /// Recomputes the tables' hash from scratch, so that tests can check the incremental sum.
-    #[cfg(test)]
+    /// Returns the tables' part of the state hash.
     pub(in crate::machine) fn recompute_hash(&self) -> HashSum {
         let mut sum = HashSum::default();
         sum.add(hashes::hash_settings(self.enabled, self.revision));

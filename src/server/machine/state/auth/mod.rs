@@ -372,14 +372,13 @@ impl AuthState {
         Ok(())
     }
 
-    /// Turns authentication on if a user with the role root has a password. Apply never calls this.
-    pub(in crate::machine) fn enable_if_manageable(&mut self, sum: &mut HashSum) {
-        let has_password = |user: &User| user.password.as_ref().is_some_and(|hash| !hash.as_str().is_empty());
-        if !self.users.values().any(|user| user.is_root() && has_password(user)) {
-            return;
-        }
+    /// Turns authentication on, and adds the user root if there is none. Apply never calls this.
+    ///
+    /// # Errors
+    /// If the user root lacks the role root, which a restore must not grant.
+    pub(in crate::machine) fn enable_with_root(&mut self, sum: &mut HashSum) -> Result<(), AuthRefusal> {
         if self.user(ROOT).is_none() {
-            // Authentication requires this user. No password matches this hash, until `auth reset-root` sets one.
+            // No password matches this hash, until `auth reset-root` sets one.
             self.bump_revision(sum);
             let password = Some(PasswordHash::new("!".to_owned()));
             self.put_user(
@@ -388,8 +387,7 @@ impl AuthState {
                 sum,
             );
         }
-        // This fails if the user root lacks the role root, which a restore must not grant.
-        self.enable(sum).ok();
+        self.enable(sum)
     }
 
     fn disable(&mut self, sum: &mut HashSum) {

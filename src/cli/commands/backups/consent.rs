@@ -1,0 +1,138 @@
+//! Checks what the user has agreed to, before a restore into the running cluster changes anything.
+//!
+//! The member makes the same decision for each upload (`service::backup::consent`). A dry run uploads nothing, and a
+//! restore of several groups must not be refused halfway. This module must not know how a backup is read or sent.
+
+use super::scope::Scope;
+use crate::args::{RestoreTarget, parse_cluster_id};
+use crate::client::replies::{AuthStatus, Items, UserList};
+use crate::client::{Entry, Method, Request};
+use crate::commands::access::tokens::try_fetch;
+use crate::exit::{CONDITION_FAILED, CliError, OTHER};
+use crate::model::ROOT;
+use crate::model::namespace::{CLUSTER_NAME, DEFAULT_NAME};
+use crate::service::backup::consent::{self, Accounts, BackupFacts, Consents, Decision, Refusal, TargetFacts};
+use crate::session::Session;
+use serde::Deserialize;
+
+/// What `/v1/status` says about the cluster that is restored.
+#[derive(Debug, Clone, Deserialize)]
+pub(super) struct ClusterStatus {
+    cluster_id: String,
+    pub(super) feature_level: u32,
+    /// The highest level that the answering member supports.
+    pub(super) feature_level_max: u32,
+}
+
+impl ClusterStatus {
+    pub(super) async fn fetch(session: &mut Session) -> Result<Self, CliError> {
+        Ok(session.send(&Request::new(Method::Get, "/v1/status")).await?.json()?)
+    }
+
+    pub(super) fn id(&self) -> Result<u64, CliError> {
+        parse_cluster_id(&self.cluster_id).map_err(CliError::other)
+    }
+
+    /// A member of the last release restores whatever it gets, so the command has to check in its place.
+    pub(super) fn asks_for_consents(&self) -> bool {
+        consent::is_asked_at(self.feature_level_max)
+    }
+
+    pub(super) fn is_confirmed_by_id(&self, target: &RestoreTarget) -> bool {
+        target.confirm.as_ref() == Some(&self.cluster_id)
+    }
+
+    pub(super) fn explain(&self, refusal: &Refusal) -> CliError {
+        let code = if *refusal == Refusal::OpensData { OTHER } else { CONDITION_FAILED };
+        self.add_hint(CliError::new(code, format!("nothing was restored: {refusal}")), refusal.parameter())
+    }
+
+    /// Names the option that a refused restore lacks.
+    pub(super) fn add_hint(&self, error: CliError, parameter: &str) -> CliError {
+        let hint = match parameter {
+            "ns" => "to restore that namespace, use --ns NAME --confirm NAME".to_owned(),
+            "confirm" => {
+                format!("check your endpoints. If you mean to replace that data, use --confirm {}", self.cluster_id)
+            }
+            "delete_namespaces" => "add --delete-namespaces, or restore each namespace with --ns NAME".to_owned(),
+            "with_accounts" => "finish the upgrade first, or add --with-accounts to accept that".to_owned(),
+            "without_auth" => "add --without-auth to restore it anyway".to_owned(),
+            _ => return error,
+        };
+        error.with_hint(hint)
+    }
+
+    /// Checks that `--confirm` names what is restored.
+    pub(super) fn require_confirmation(&self, scope: &Scope, target: &RestoreTarget) -> Result<(), CliError> {
+        let name = if let Scope::Namespace(name) = scope { name } else { CLUSTER_NAME };
+        if target.confirm.as_deref() == Some(name) || self.is_confirmed_by_id(target) {
+            return Ok(());
+        }
+        let message = match scope {
+            Scope::Cluster => {
+                format!("restoring the whole cluster needs --confirm {name}. For one namespace, add --ns NAME")
+            }
+            _ => format!("this restore needs --confirm {name}"),
+        };
+        Err(CliError::new(CONDITION_FAILED, message))
+    }
+}
+
+/// Returns a namespace's kind of accounts. The API does not show whether it had any that were all removed.
+pub(super) async fn fetch_accounts(session: &Session, namespace: &str) -> Result<Accounts, CliError> {
+    let listed = session.client.send(&Request::new(Method::Get, "/v1/users").with_namespace(namespace)).await?;
+    let UserList { users } = listed.json()?;
+    Ok(Accounts::new(!users.is_empty(), users.iter().any(|user| user.name != ROOT)))
+}
+
+/// A user who may not list all keys cannot show that there are none.
+pub(super) async fn has_keys(session: &Session) -> bool {
+    let request = Request::new(Method::Get, "/v1/kv").with("prefix", "").with("limit", "1");
+    try_fetch::<Items<Entry>>(session, &request).await.is_none_or(|page| !page.items.is_empty())
+}
+
+async fn fetch_target_facts(session: &Session, scope: &Scope, status: &ClusterStatus) -> Result<TargetFacts, CliError> {
+    let (cluster_id, feature_level) = (status.id()?, status.feature_level);
+    let namespace = match scope {
+        Scope::LostGroup(_) | Scope::LostNamespace(_) => {
+            return Ok(TargetFacts::for_lost_namespace(cluster_id, feature_level, ""));
+        }
+        Scope::Namespace(name) => Some(name.clone()),
+        Scope::Cluster => None,
+    };
+    let mut namespaces = if namespace.is_none() { scope.fetch_namespaces(session).await? } else { Vec::new() };
+    namespaces.retain(|name| name != DEFAULT_NAME);
+    let auth: AuthStatus = session.client.send(&Request::new(Method::Get, "/v1/auth")).await?.json()?;
+    let of_cluster = Request::new(Method::Get, "/v1/auth").with_namespace(DEFAULT_NAME);
+    let is_cluster_open = try_fetch::<AuthStatus>(session, &of_cluster).await.is_some_and(|auth| !auth.enabled);
+    Ok(TargetFacts {
+        cluster_id,
+        feature_level,
+        has_keys: has_keys(session).await,
+        accounts: fetch_accounts(session, namespace.as_deref().unwrap_or(DEFAULT_NAME)).await?,
+        is_auth_enabled: auth.enabled,
+        is_protected_by_cluster: namespace.is_some() && !is_cluster_open,
+        namespace,
+        namespaces,
+    })
+}
+
+/// # Errors
+/// If the member would refuse the restore for lack of a consent.
+pub(super) async fn decide(
+    session: &Session,
+    scope: &Scope,
+    status: &ClusterStatus,
+    backup: &BackupFacts,
+    target: &RestoreTarget,
+) -> Result<Decision, CliError> {
+    status.require_confirmation(scope, target)?;
+    let consents = Consents {
+        has_cluster_id: status.is_confirmed_by_id(target),
+        with_accounts: target.with_accounts,
+        without_auth: target.without_auth,
+        delete_namespaces: target.delete_namespaces,
+    };
+    let facts = fetch_target_facts(session, scope, status).await?;
+    consent::decide(backup, &facts, consents).map_err(|refusal| status.explain(&refusal))
+}

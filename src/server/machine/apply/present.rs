@@ -1,0 +1,246 @@
+//! Carries the decisions about the present over a restore, which takes back only data. These are the accounts, guards,
+//! schemas, secret marks, maintenance and claims.
+//!
+//! Invariants: a claim that stays keeps its token and its lease. A claim from a backup never makes anybody a holder, but
+//! it blocks its name for one TTL, because the real holder may still run. A value that was secret stays secret. No
+//! right, guard or quota is checked. This module must not know where the backup comes from.
+
+use super::txn_in_progress::OpenTxn;
+use super::write::{KeyOrigin, KeyWrite};
+use crate::machine::error::MachineError;
+use crate::machine::read::current_key_value;
+use crate::machine::state::auth::AuthState;
+use crate::machine::state::hash::{ItemHasher, ItemKind};
+use crate::machine::state::index::{Direction, KeyRecord};
+use crate::machine::state::root::Root;
+use crate::machine::writer::Machine;
+use crate::model::claim::{RESTORE_HOLD_KEY, has_claim_layout, is_claim_key, rename_claim_key};
+use crate::model::guard::GUARD_PREFIX;
+use crate::model::key::rules::{SCHEMA_PREFIX, SECRET_PREFIX, find_ruled_range};
+use crate::model::key::services::to_instance_key;
+use crate::model::log::LeasePolicy;
+use crate::model::{
+    ClaimKind, DeleteReason, Fault, KeyPattern, KeyRange, KeyValue, LeaseChoice, LeaseId, LeaseLabel, limits,
+};
+use bytes::Bytes;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use tenure_dial::internal::service_names::MAINTENANCE_PREFIX;
+
+const RULE_PREFIXES: [&str; 4] = [GUARD_PREFIX, MAINTENANCE_PREFIX, SCHEMA_PREFIX, SECRET_PREFIX];
+/// The name under which people see the leases that block claims after a restore.
+const HOLD_NAME: &str = "restore";
+
+/// A store's newest state, with the values of its decisions. Reading them first lets a restore wait for a damaged one
+/// before it has changed anything.
+pub(in crate::machine) struct Present {
+    root: Root,
+    decisions: BTreeMap<Bytes, KeyValue>,
+}
+
+impl Present {
+    /// # Errors
+    /// If the value of a decision is damaged or cannot be read.
+    pub(in crate::machine) fn read(root: &Root) -> Result<Self, Fault> {
+        let source = root.read_source();
+        let read = |key: &KeyRecord| Ok((key.key.clone(), current_key_value(key, source.read_current_value(key)?)));
+        let decisions = root.list_decisions().values().map(|key| read(key)).collect::<Result<_, Fault>>()?;
+        Ok(Self { root: root.clone(), decisions })
+    }
+
+    pub(in crate::machine) fn accounts(&self) -> &AuthState {
+        &self.root.auth
+    }
+
+    /// Whether the store has never had a key. It then cannot have decided against anything in a backup.
+    pub(in crate::machine) fn is_blank(&self) -> bool {
+        self.root.index.live_key_count() == 0 && self.root.timeline.bytes() == 0 && self.root.numbers.compacted == 0
+    }
+}
+
+impl Root {
+    fn iter_live(&self, range: &KeyRange) -> impl Iterator<Item = &Arc<KeyRecord>> + use<'_> {
+        self.index.iter(range, Direction::Forward, 0).filter(|key| key.head.is_live())
+    }
+
+    fn list_decisions(&self) -> BTreeMap<Bytes, Arc<KeyRecord>> {
+        let prefixes = RULE_PREFIXES.map(|prefix| prefix.as_bytes().to_vec());
+        let prefixes = prefixes.into_iter().chain(ClaimKind::ALL.map(ClaimKind::key_prefix));
+        let ranges = prefixes.map(KeyRange::prefix).chain([KeyRange::key(RESTORE_HOLD_KEY)]);
+        let hidden = ranges.flat_map(|range| self.iter_live(&range));
+        // etcd's clients may keep their locks among the other keys.
+        let claims =
+            self.leases.ids().flat_map(|id| self.attached.keys(id).filter(move |key| has_claim_layout(key, id)));
+        let all = hidden.chain(claims.filter_map(|key| self.index.get(key)));
+        all.map(|key| (key.key.clone(), Arc::clone(key))).collect()
+    }
+
+    fn has_same_version(&self, key: &KeyRecord) -> bool {
+        self.index.get(&key.key).is_some_and(|own| own.head.hash == key.head.hash && own.head.lease == key.head.lease)
+    }
+
+    /// Whether `rule` is a secret mark or a schema that covers a value which `present` lacks. A schema can mark values
+    /// as secret too.
+    fn covers_older_value(&self, rule: &[u8], present: &Self) -> bool {
+        let Some(range) = find_ruled_range(rule) else { return false };
+        let pattern = rule.strip_prefix(SECRET_PREFIX.as_bytes()).and_then(|text| KeyPattern::parse(text).ok());
+        let is_covered = |key: &KeyRecord| pattern.as_ref().is_none_or(|pattern| pattern.matches(&key.key));
+        let parts = range.visible_parts();
+        parts.iter().flat_map(|part| self.iter_live(part)).any(|key| is_covered(key) && !present.has_same_version(key))
+    }
+
+    /// Returns an id that no lease has, and that no client knows.
+    fn derive_unused_lease_id(&self) -> LeaseId {
+        let seed = ItemHasher::new(ItemKind::Whole).add_number(self.numbers.revision);
+        let hash = seed.add_number(self.lease_starts.cast_signed()).finish();
+        let mut id = LeaseId::try_from(hash >> 66).unwrap_or_default() + 1;
+        while self.leases.contains(id) {
+            id += 1;
+        }
+        id
+    }
+}
+
+impl Machine {
+    /// Replaces this backup's accounts with newer ones.
+    pub(in crate::machine) fn keep_accounts(&mut self, accounts: &AuthState) {
+        let former = std::mem::replace(&mut self.root.auth, accounts.clone());
+        self.root.sum.remove_all(former.recompute_hash());
+        self.root.sum.add_all(accounts.recompute_hash());
+        let is_replaced =
+            |name: &str| accounts.user(name).map(|now| now.created) != former.user(name).map(|old| old.created);
+        self.orphan_leases(|owner| former.user(owner).is_some() && is_replaced(owner));
+    }
+
+    /// Writes the decisions of `present` into this backup, above the revisions of both. If `present` is a later state of
+    /// the same store, the backup's other decisions were taken back since, and are deleted. Otherwise they stay.
+    pub(in crate::machine) fn keep_decisions(&mut self, present: &Present, is_same_store: bool) -> Result<(), Fault> {
+        self.root.numbers.revision = self.root.numbers.revision.max(present.root.numbers.revision);
+        // Leases restart with new generations, so an expiry that is still in the log cannot match them.
+        self.root.lease_starts = self.root.lease_starts.max(present.root.lease_starts);
+        if !is_same_store {
+            self.block_claims()?;
+        }
+        let mut outdated = if is_same_store { self.root.list_decisions() } else { BTreeMap::new() };
+        outdated.retain(|key, _| !self.root.covers_older_value(key, &present.root));
+        for instance in present.decisions.keys().filter_map(|key| to_instance_key(key)) {
+            outdated
+                .extend(self.root.iter_live(&KeyRange::key(instance)).map(|key| (key.key.clone(), Arc::clone(key))));
+        }
+        outdated.retain(|key, _| !present.decisions.contains_key(key));
+        self.write_without_log(|txn| {
+            outdated.values().try_for_each(|key| txn.delete_key(key, DeleteReason::Deleted))?;
+            present.decisions.values().try_for_each(|decision| txn.copy_key(decision, &present.root))
+        })
+    }
+
+    /// Takes this backup's claims away from their owners, and lets nobody else have them for one TTL. Claims that the
+    /// backup does not know may exist too, so `service::claims` blocks every name while `RESTORE_HOLD_KEY` exists.
+    pub(in crate::machine) fn block_claims(&mut self) -> Result<(), Fault> {
+        let Root { leases, attached, .. } = &self.root;
+        let claiming: Vec<_> =
+            leases.iter().filter(|(id, _)| attached.keys(*id).any(|key| is_claim_key(key))).collect();
+        self.write_without_log(|txn| {
+            claiming.iter().try_for_each(|(id, lease)| txn.replace_lease(*id, lease.ttl_ms))?;
+            let lease = LeaseChoice::Attach(txn.start_hold(limits::RESTORE_HOLD_MS));
+            txn.put_key(&Bytes::from_static(RESTORE_HOLD_KEY.as_bytes()), Bytes::new(), lease)
+        })
+    }
+
+    /// Gives every lease its full TTL. With `Drop`, only decisions keep their leases, and other keys with one are deleted.
+    pub(in crate::machine) fn settle_leases(&mut self, policy: LeasePolicy) -> Result<(), Fault> {
+        if policy == LeasePolicy::Drop {
+            let (before, decisions) = (self.root.clone(), self.root.list_decisions());
+            self.write_without_log(|txn| {
+                for id in before.leases.ids() {
+                    let keys = before.attached.keys(id).filter(|key| !decisions.contains_key(*key));
+                    let mut keys = keys.filter_map(|key| before.index.get(key));
+                    keys.try_for_each(|key| txn.delete_key(key, DeleteReason::LeaseRevoked))?;
+                    if txn.machine.root.attached.keys(id).next().is_none() {
+                        txn.machine.remove_lease(id);
+                    }
+                }
+                Ok(())
+            })?;
+        }
+        self.restart_leases();
+        self.lease_changes.clear();
+        Ok(())
+    }
+
+    fn write_without_log(
+        &mut self,
+        write: impl FnOnce(&mut OpenTxn<'_>) -> Result<(), MachineError>,
+    ) -> Result<(), Fault> {
+        self.author = None;
+        self.run_in_txn(&mut Vec::new(), write).map_err(|error| match error {
+            MachineError::Fault(fault) => fault,
+            MachineError::Rejected(rejection) => Fault::Invariant(format!("a restore's own write failed: {rejection}")),
+        })?;
+        self.lease_changes.clear();
+        self.values.store.append(std::mem::take(&mut self.pending_records))
+    }
+}
+
+impl OpenTxn<'_> {
+    /// Copies a key of another state with its create revision, which is a claim's token, and with its lease.
+    fn copy_key(&mut self, entry: &KeyValue, from: &Root) -> Result<(), MachineError> {
+        let KeyValue { key, value, lease, .. } = entry;
+        if let Some(kept) = from.leases.get(*lease) {
+            self.machine.remove_lease(*lease);
+            self.machine.author = from.leases.owner(*lease).cloned();
+            self.machine.start_lease(*lease, kept.ttl_ms, kept.label, kept.implicit);
+            self.machine.author = None;
+        }
+        let old = self.find_index_entry(key);
+        if old.as_ref().is_some_and(|old| from.has_same_version(old)) {
+            return Ok(());
+        }
+        let content_type = entry.content_type.as_deref().map(Arc::from);
+        let write = KeyWrite {
+            key,
+            old: old.as_deref(),
+            value: value.clone(),
+            content_type,
+            lease: LeaseChoice::Attach(*lease),
+        };
+        self.write_version(write, KeyOrigin { create_revision: entry.create_revision, version: entry.version })
+            .map(drop)
+    }
+
+    /// Ends a lease, so that its owner learns that its claims are lost. Its keys move to a lease that nobody renews, and
+    /// its claims get new tokens.
+    fn replace_lease(&mut self, old: LeaseId, ttl_ms: u64) -> Result<(), MachineError> {
+        let new = self.start_hold(ttl_ms);
+        let keys: Vec<_> = self.machine.root.attached.keys(old).cloned().collect();
+        for key in keys {
+            let Some(claim) = self.find_index_entry(&key).filter(|_| is_claim_key(&key)) else {
+                self.attach_lease(&key, LeaseChoice::Attach(new))?;
+                continue;
+            };
+            let value = match self.read_source().read_current_value(&claim) {
+                Err(fault) if fault.is_value_damaged() => Bytes::new(),
+                read => read?,
+            };
+            self.delete_key(&claim, DeleteReason::LeaseRevoked)?;
+            let renamed = rename_claim_key(&key, new);
+            if self.find_index_entry(&renamed).is_none_or(|taken| taken.head.main < self.main) {
+                self.put_key(&renamed, value, LeaseChoice::Attach(new))?;
+            }
+        }
+        self.machine.remove_lease(old);
+        Ok(())
+    }
+
+    fn start_hold(&mut self, ttl_ms: u64) -> LeaseId {
+        let id = self.machine.root.derive_unused_lease_id();
+        let label = LeaseLabel { name: Some(HOLD_NAME.to_owned()), ..LeaseLabel::default() };
+        self.machine.start_lease(id, ttl_ms, Some(Arc::new(label)), true);
+        id
+    }
+
+    fn put_key(&mut self, key: &Bytes, value: Bytes, lease: LeaseChoice) -> Result<(), MachineError> {
+        let old = self.find_index_entry(key);
+        self.write_key(KeyWrite { key, old: old.as_deref(), value, content_type: None, lease }).map(drop)
+    }
+}
