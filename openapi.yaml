@@ -7918,7 +7918,7 @@ paths:
         `tenure snapshot restore` sends each group its part.
 
         Accounts, tokens, guards, schemas, secret marks, maintenance and claims stay as they are. A namespace that has
-        never had an account gets the backup's, and so does a new cluster without data. Leases and their keys come back.
+        never been used gets the backup's accounts, and so does a new cluster without data. Leases and their keys come back.
 
         The new revision is higher than both the store's and the backup's, and all older revisions are treated as
         compacted. Watches and comparisons that use an older revision get 410 (or a `reset`), so no client waits on

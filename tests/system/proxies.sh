@@ -106,8 +106,8 @@ try_names() {
 try_transfers() {
     seq 3000 | sed 's/$/=v/' | expect 'imported 3000' "$bin" import --from env --prefix many/
     expect 'exported 3000' "$bin" export many/ --file many.ndjson
-    expect '^saved' "$bin" snapshot save all.snap
-    expect 'exit 0' "$bin" snapshot restore all.snap --confirm "$TENURE_NAMESPACE"
+    expect '^saved' "$bin" --ns "$TENURE_NAMESPACE" snapshot save all.snap
+    expect 'exit 0' "$bin" --ns "$TENURE_NAMESPACE" snapshot restore all.snap --confirm "$TENURE_NAMESPACE"
     expect 'is healthy' "$bin" health
 }
 

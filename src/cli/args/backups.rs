@@ -95,11 +95,11 @@ pub(crate) struct RestoreTarget {
     #[arg(long, conflicts_with = "keep_leases")]
     pub(crate) drop_leases: bool,
     /// Restore only the namespaces of this group, which has lost its majority for good. They go to group 0
-    #[arg(long, value_name = "GROUP", requires = "confirm", conflicts_with = "without_auth")]
+    #[arg(long, value_name = "GROUP", requires = "confirm")]
     #[arg(value_parser = clap::value_parser!(u64).range(1..))]
     pub(crate) lost_group: Option<u64>,
     /// Like --lost-group, but restore only this one of the group's namespaces
-    #[arg(long, value_name = "NAME", requires = "confirm", conflicts_with_all = ["without_auth", "lost_group"])]
+    #[arg(long, value_name = "NAME", requires = "confirm", conflicts_with = "lost_group")]
     pub(crate) lost_namespace: Option<String>,
     #[command(flatten)]
     pub(crate) etcdutl: Box<EtcdutlFlags>,

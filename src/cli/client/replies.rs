@@ -149,8 +149,6 @@ pub(crate) struct Grant {
 
 #[derive(Debug, Deserialize)]
 pub(crate) struct Cluster {
-    pub(crate) id: String,
-    pub(crate) name: String,
     pub(crate) leader: Option<String>,
     pub(crate) term: u64,
 }

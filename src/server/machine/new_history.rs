@@ -150,12 +150,14 @@ impl Machine {
     }
 
     fn keep_present(&mut self, present: &Present, kept: KeptPresent, policy: LeasePolicy) -> Result<(), Fault> {
-        if kept.keeps_accounts && !present.accounts().is_unchanged() {
+        if kept.keeps_accounts && !present.is_unused() {
             self.keep_accounts(present.accounts());
         } else {
             self.root.auth.invalidate_sessions_after_restore(present.accounts().revision(), &mut self.root.sum);
         }
-        self.keep_decisions(present, kept.is_same_cluster && !present.is_blank())?;
+        // A namespace that is blank now, but was not in the backup, has been deleted and added again.
+        let is_same_store = kept.is_same_cluster && (!present.is_blank() || self.root.is_blank());
+        self.keep_decisions(present, is_same_store)?;
         self.settle_leases(policy)?;
         // A watch that is up to date waits for the next revision, and a watch may start at the compacted revision. So
         // one is skipped, or that watch would go on as if nothing had changed.

@@ -152,17 +152,13 @@ impl ClaimName {
     }
 }
 
-/// Whether a key is a claim on a lock, semaphore or election.
-pub(crate) fn is_claim_key(key: &[u8]) -> bool {
-    key.starts_with(HIDDEN_PREFIX)
-        && ClaimKind::ALL
-            .into_iter()
-            .any(|kind| ClaimName::parse_key(kind, key).is_some_and(|(_, claim)| claim.is_some()))
-}
-
-/// Whether a key is named after its lease, as etcd's clients name their claims below any prefix.
-pub(crate) fn has_claim_layout(key: &[u8], lease: LeaseId) -> bool {
-    key.ends_with(format!("/{lease:x}").as_bytes())
+/// Whether a key that is attached to `lease` is a claim. etcd's clients put theirs below any prefix, and name them after
+/// their lease.
+pub(crate) fn is_claim_key(key: &[u8], lease: LeaseId) -> bool {
+    let is_ours = |kind| ClaimName::parse_key(kind, key).is_some_and(|(_, claim)| claim.is_some());
+    let is_named_after_lease = |name: &[u8]| name.len() < key.len() && name == format!("{lease:x}").as_bytes();
+    key.rsplit(|byte| *byte == b'/').next().is_some_and(is_named_after_lease)
+        || (key.starts_with(HIDDEN_PREFIX) && ClaimKind::ALL.into_iter().any(is_ours))
 }
 
 /// Returns the key of another lease's claim on the same name.

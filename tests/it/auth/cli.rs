@@ -318,12 +318,16 @@ async fn backup_is_owner_only_and_restore_disables_auth_only_on_request() {
     }
     let let_in = async || door.send_for_status(&Credentials::Anonymous, "GET", "/v1/status", "").await == 200;
     let (ended, said) = shell.run(&root, &split_args("snapshot restore before.snap --confirm tenure")).await;
+    assert_eq!((ended, let_in().await), (0, false), "{said}");
+    let (ended, said) =
+        shell.run(&root, &split_args("snapshot restore before.snap --confirm tenure --with-accounts")).await;
     assert!(ended != 0 && said.contains("authentication") && said.contains("--without-auth"), "{ended}: {said}");
     assert!(!let_in().await);
     let (ended, said) = shell.run(&root, &split_args("snapshot restore after.snap --confirm tenure")).await;
     assert_eq!((ended, let_in().await), (0, false), "{said}");
-    let (ended, said) =
-        shell.run(&root, &split_args("snapshot restore before.snap --confirm tenure --without-auth")).await;
+    let (ended, said) = shell
+        .run(&root, &split_args("snapshot restore before.snap --confirm tenure --with-accounts --without-auth"))
+        .await;
     assert_eq!((ended, let_in().await), (0, true), "{said}");
     // Authentication is already off, so the restore does not need `--without-auth`.
     assert_eq!(shell.run(&[], &split_args("snapshot restore before.snap --confirm tenure")).await.0, 0);

@@ -42,19 +42,19 @@ async fn restore_respects_the_limits_but_may_bring_back_as_much_as_is_there() {
         assert_eq!(door.send_for_status(&BOSS, "PUT", &format!("/v1/kv/{key}ns=team"), &"x".repeat(30_000)).await, 201);
     }
     run_as_root(&node, &format!("--ns team snapshot save {file}"), 0);
-    let restore = format!("--ns team snapshot restore {file} --confirm team");
+    let restore = format!("--ns team snapshot restore {file} --confirm team --drop-leases");
     run_as_root(&node, "ns set team --max-keys 1 --max-bytes 4KiB", 0);
     run_as_root(&node, &restore, 0);
     run_as_root(&node, "--ns team del a", 0);
     run_as_root(&node, "--ns team compact --keep-revisions 0", 0);
     for (limits, flag, expected) in [
-        ("--max-keys 2 --max-bytes 1MiB", "", "limit of 2 keys"),
+        ("--max-keys 2 --max-bytes 1MiB", " --drop-leases", "limit of 2 keys"),
         ("--max-keys 3", " --keep-leases", "limit of 3 keys"),
         ("--max-keys none --max-leases 1", " --keep-leases", "limit of 1 leases"),
-        ("--max-bytes 64KiB", "", "limit of 65536 bytes"),
+        ("--max-bytes 64KiB", " --drop-leases", "limit of 65536 bytes"),
     ] {
         run_as_root(&node, &format!("ns set team {limits}"), 0);
-        let refusal = run_as_root(&node, &format!("{restore}{flag}"), 1);
+        let refusal = run_as_root(&node, &restore.replace(" --drop-leases", flag), 1);
         assert!(refusal.contains(expected), "{refusal}");
     }
     assert_eq!(door.send_for_status(&BOSS, "GET", "/v1/kv/a?ns=team", "").await, 404);

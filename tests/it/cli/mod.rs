@@ -803,7 +803,7 @@ fn a_snapshot_is_saved_inspected_and_restored() {
     shell.put("app/a", "4");
     shell.run(&["snapshot", "restore", "b.snap"]).assert_exit_code(2);
     let refused = shell.run(&["snapshot", "restore", "b.snap", "--confirm", "another"]).assert_exit_code(4);
-    assert!(refused.stderr.contains("replaces everything in cluster tenure"), "{}", refused.stderr);
+    assert!(refused.stderr.contains("needs --confirm tenure"), "{}", refused.stderr);
     shell.run(&["get", "app/a"]).assert_success().assert_stdout("4");
     let online = shell
         .run(&["snapshot", "restore", "b.snap", "--confirm", "tenure", "-o", "json"])

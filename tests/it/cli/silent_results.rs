@@ -19,17 +19,13 @@ fn empty_arguments_and_a_time_before_the_history_get_a_warning() {
 }
 
 #[test]
-fn restore_names_what_it_takes_back_and_a_watch_what_has_vanished() {
+fn watch_names_what_a_restore_has_removed() {
     let (_node, shell) = start_shop();
     let script = r#"
-        $TENURE guard kept/ --lock deploy; $TENURE user add ann:secret; $TENURE snapshot save saved
-        $TENURE guard later/ --lock deploy; $TENURE put shop/extra 1
+        $TENURE snapshot save saved; $TENURE put shop/extra 1
         $TENURE watch --prefix shop/ --initial >events & trap "kill $!" EXIT
         wait_for shop/extra events
-        for trial in --dry-run ''; do
-            $TENURE snapshot restore saved --confirm tenure $trial 2>said
-            grep -q 'guard later/ --lock deploy' said && ! grep -q kept/ said && grep -q 'that of ann' said || exit 1
-        done
+        $TENURE snapshot restore saved --confirm tenure
         wait_for 'delete shop/extra (reset)' events
         [ "$(grep -c delete events)" = 1 ]"#;
     shell.run_script(&format!("{WAIT_FOR}{script}")).assert_success();

@@ -165,7 +165,7 @@ async fn snapshot_has_every_namespace_or_says_what_it_lacks() {
     let (_cluster, new) = fixture.start_new_cluster("snapshot restore DIR/all --data-dir NEW", "3 keys").await;
     assert_eq!(read_colors(&new).await, ["blue"; 3]);
 
-    fixture.expect(4, "snapshot restore DIR/all --confirm wrong", "this replaces everything");
+    fixture.expect(4, "snapshot restore DIR/all --confirm wrong", "needs --confirm tenure");
     let file = std::fs::read(fixture.dir.path().join("all")).unwrap();
     let refused = fixture.pair.cluster.client(RELAY).post_bytes("/v1/restore?confirm=tenure", file).await;
     assert!(refused.text().await.unwrap().contains("team, which is in group 1"));

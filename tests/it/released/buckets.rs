@@ -36,6 +36,11 @@ impl Restore {
             arguments.extend(["--backup-key-file", key_file.to_str().unwrap()]);
         }
         arguments.extend(self.options.iter().map(String::as_str));
+        // These were the defaults of the releases that recorded the contents.
+        arguments.push("--with-accounts");
+        if !arguments.contains(&"--keep-leases") {
+            arguments.push("--drop-leases");
+        }
         run_tenure(endpoint, &[&arguments, target].concat()).json()
     }
 

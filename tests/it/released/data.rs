@@ -182,7 +182,7 @@ pub(crate) fn find_files(folder: &Path, suffix: &str) -> Vec<PathBuf> {
 /// Restores a backup into a fresh data directory with the command line.
 pub(crate) fn restore_into_new_dir(backup: &Path) -> TempDataDir {
     let data = TempDataDir::new();
-    let restore = ["snapshot", "restore", "--name", "d1", "--data-dir"];
+    let restore = ["snapshot", "restore", "--drop-leases", "--name", "d1", "--data-dir"];
     let output = Command::new(binary_path()).args(restore).arg(data.path()).arg(backup).output().unwrap();
     assert!(output.status.success(), "{output:?}");
     data
@@ -358,7 +358,11 @@ async fn backups_of_released_versions_restore_with_their_recorded_contents() {
         assert_auth_still_enforced(&node).await;
         let node = Node::start_with(&TempDataDir::new(), SERVER_FLAGS).await;
         let backup = std::fs::read(release.backup_path()).unwrap();
-        let answer = build_root_request(&node, "POST", "/v1/restore?confirm=tenure").body(backup).send().await.unwrap();
+        let answer = build_root_request(&node, "POST", "/v1/restore?confirm=tenure&keep_leases=false")
+            .body(backup)
+            .send()
+            .await
+            .unwrap();
         assert_eq!(answer.status(), StatusCode::OK, "{}", answer.text().await.unwrap());
         let contents = adopt_restored_revisions(release.load_recorded_responses("restored"), &node).await;
         assert_no_differences(&release, "on a running node", &diff_against_recorded(&node, &contents).await);

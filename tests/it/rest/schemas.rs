@@ -78,8 +78,7 @@ async fn expiry_and_restores_are_exempt_and_etcds_api_is_not() {
     assert_eq!(api.get("/v1/schemas?check").await["items"][0]["valid"], false);
     let client = Api::new(&node.url());
     let backup = client.get_bytes("/v1/snapshot").await;
-    api.expect_status(200, "DELETE /v1/kv/_tenure/schemas/p/", "").await;
-    api.expect_status(201, "PUT /v1/kv/p/b", "").await;
+    api.expect_status(201, "PUT /v1/kv/p/a", "").await;
     assert_eq!(client.post_bytes("/v1/restore?confirm=tenure", backup).await.status(), 200);
 
     let etcd = EtcdClient::connect(node.address()).await;

@@ -233,7 +233,7 @@ ALL_DAYS = [
     *GATE_DAYS,
     Day("outage", stop_store, Loss.LOCKS),
     Day("rolling-restart", restart_members_in_turn),
-    Day("restore", restore_snapshot, Loss.EVERYTHING),
+    Day("restore", restore_snapshot, Loss.HISTORY),
     Day("compaction", compact_history, Loss.LOCKS | Loss.HISTORY),
     Day("move", move_namespace),
     Day("ended-logins", end_logins),

@@ -11,7 +11,7 @@ use crate::commands::access::tokens::try_fetch;
 use crate::exit::{CONDITION_FAILED, CliError, OTHER};
 use crate::model::ROOT;
 use crate::model::namespace::{CLUSTER_NAME, DEFAULT_NAME};
-use crate::service::backup::consent::{self, Accounts, BackupFacts, Consents, Decision, Refusal, TargetFacts};
+use crate::service::backup::consent::{self, Accounts, Approval, BackupFacts, Consents, Refusal, TargetFacts};
 use crate::session::Session;
 use serde::Deserialize;
 
@@ -40,6 +40,11 @@ impl ClusterStatus {
 
     pub(super) fn is_confirmed_by_id(&self, target: &RestoreTarget) -> bool {
         target.confirm.as_ref() == Some(&self.cluster_id)
+    }
+
+    /// Returns the `confirm` for the upload of one namespace. A member of the last release takes only its name.
+    pub(super) fn confirm_namespace<'a>(&'a self, name: &'a str, target: &RestoreTarget) -> &'a str {
+        if self.is_confirmed_by_id(target) && self.asks_for_consents() { &self.cluster_id } else { name }
     }
 
     pub(super) fn explain(&self, refusal: &Refusal) -> CliError {
@@ -78,38 +83,50 @@ impl ClusterStatus {
     }
 }
 
-/// Returns a namespace's kind of accounts. The API does not show whether it had any that were all removed.
+/// Returns a namespace's kind of accounts. The API does not show whether it had any, or keys, that were all removed.
 pub(super) async fn fetch_accounts(session: &Session, namespace: &str) -> Result<Accounts, CliError> {
     let listed = session.client.send(&Request::new(Method::Get, "/v1/users").with_namespace(namespace)).await?;
     let UserList { users } = listed.json()?;
-    Ok(Accounts::new(!users.is_empty(), users.iter().any(|user| user.name != ROOT)))
+    let has_been_used = !users.is_empty()
+        || has_keys(session, namespace).await
+        || (namespace == DEFAULT_NAME && Scope::Cluster.fetch_namespaces(session).await?.len() > 1);
+    Ok(Accounts::new(has_been_used, users.iter().any(|user| user.name != ROOT)))
 }
 
 /// A user who may not list all keys cannot show that there are none.
-pub(super) async fn has_keys(session: &Session) -> bool {
-    let request = Request::new(Method::Get, "/v1/kv").with("prefix", "").with("limit", "1");
-    try_fetch::<Items<Entry>>(session, &request).await.is_none_or(|page| !page.items.is_empty())
+pub(super) async fn has_keys(session: &Session, namespace: &str) -> bool {
+    for prefix in ["", "_tenure/"] {
+        let request = Request::new(Method::Get, "/v1/kv").with("prefix", prefix).with("limit", "1");
+        if try_fetch::<Items<Entry>>(session, &request.with_namespace(namespace))
+            .await
+            .is_none_or(|page| !page.items.is_empty())
+        {
+            return true;
+        }
+    }
+    false
 }
 
 async fn fetch_target_facts(session: &Session, scope: &Scope, status: &ClusterStatus) -> Result<TargetFacts, CliError> {
     let (cluster_id, feature_level) = (status.id()?, status.feature_level);
+    let of_cluster = Request::new(Method::Get, "/v1/auth").with_namespace(DEFAULT_NAME);
+    let is_cluster_open = try_fetch::<AuthStatus>(session, &of_cluster).await.is_some_and(|auth| !auth.enabled);
     let namespace = match scope {
         Scope::LostGroup(_) | Scope::LostNamespace(_) => {
-            return Ok(TargetFacts::for_lost_namespace(cluster_id, feature_level, ""));
+            return Ok(TargetFacts::for_lost_namespace(cluster_id, feature_level, "", !is_cluster_open));
         }
         Scope::Namespace(name) => Some(name.clone()),
         Scope::Cluster => None,
     };
+    let name = namespace.as_deref().unwrap_or(DEFAULT_NAME);
     let mut namespaces = if namespace.is_none() { scope.fetch_namespaces(session).await? } else { Vec::new() };
     namespaces.retain(|name| name != DEFAULT_NAME);
     let auth: AuthStatus = session.client.send(&Request::new(Method::Get, "/v1/auth")).await?.json()?;
-    let of_cluster = Request::new(Method::Get, "/v1/auth").with_namespace(DEFAULT_NAME);
-    let is_cluster_open = try_fetch::<AuthStatus>(session, &of_cluster).await.is_some_and(|auth| !auth.enabled);
     Ok(TargetFacts {
         cluster_id,
         feature_level,
-        has_keys: has_keys(session).await,
-        accounts: fetch_accounts(session, namespace.as_deref().unwrap_or(DEFAULT_NAME)).await?,
+        has_keys: has_keys(session, name).await,
+        accounts: fetch_accounts(session, name).await?,
         is_auth_enabled: auth.enabled,
         is_protected_by_cluster: namespace.is_some() && !is_cluster_open,
         namespace,
@@ -125,7 +142,7 @@ pub(super) async fn decide(
     status: &ClusterStatus,
     backup: &BackupFacts,
     target: &RestoreTarget,
-) -> Result<Decision, CliError> {
+) -> Result<Approval, CliError> {
     status.require_confirmation(scope, target)?;
     let consents = Consents {
         has_cluster_id: status.is_confirmed_by_id(target),

@@ -15,7 +15,7 @@ use crate::exit::{CONDITION_FAILED, CliError, NOT_FOUND};
 use crate::model::namespace::DEFAULT_NAME;
 use crate::node::recovery::contents::{NamespaceContents, StoreContents, inspect_with_namespaces};
 use crate::output::Mode;
-use crate::service::backup::consent::{Accounts, BackupFacts, Decision};
+use crate::service::backup::consent::{Accounts, Approval, BackupFacts};
 use crate::session::{Session, print_note, print_warning};
 use serde::Serialize;
 use serde_json::{Map, Value, json};
@@ -134,14 +134,14 @@ pub(super) async fn print_dry_run(
     if *scope == Scope::Cluster && backup.find_store(DEFAULT_NAME, scope).is_none() {
         return Err(CliError::other("the backup has only one group"));
     }
-    let decision = consent::decide(session, scope, &status, &backup.facts, target).await?;
+    let approval = consent::decide(session, scope, &status, &backup.facts, target).await?;
     let mut effects = Vec::new();
     for (name, action) in plan_actions(names, &backup, scope)? {
         let store = backup.find_store(&name, scope);
-        let has_accounts = action != Action::Create
+        let has_been_used = action != Action::Create
             && !scope.is_lost()
             && consent::fetch_accounts(session, &name).await.is_ok_and(|accounts| accounts != Accounts::Unused);
-        let keeps_accounts = action == Action::Replace && decision.keeps_accounts(has_accounts);
+        let keeps_accounts = action == Action::Replace && approval.keeps_accounts(has_been_used);
         effects.push(Effect {
             restores_accounts: !keeps_accounts && store.is_some_and(|store| store.has_had_accounts),
             revoked_tokens: match action {
@@ -155,7 +155,7 @@ pub(super) async fn print_dry_run(
             action,
         });
     }
-    let keeps_present = decision.present.is_some() && !scope.is_lost();
+    let keeps_present = approval.present.is_some() && !scope.is_lost();
     if session.mode != Mode::Human {
         fields.extend([
             ("dry_run".to_owned(), true.into()),
@@ -168,13 +168,13 @@ pub(super) async fn print_dry_run(
     if target.drop_leases {
         session.out.print_line("would leave out the backup's leases, and its keys with a lease or TTL")?;
     }
-    session.out.print_line(describe_present(decision, scope, effects.iter().any(|effect| effect.restores_accounts)))
+    session.out.print_line(describe_present(approval, scope, effects.iter().any(|effect| effect.restores_accounts)))
 }
 
-fn describe_present(decision: Decision, scope: &Scope, restores_accounts: bool) -> String {
+fn describe_present(approval: Approval, scope: &Scope, restores_accounts: bool) -> String {
     const RULES: &str = "guards, schemas, secret marks and maintenance";
     const HOLD: &str = "grant no lock until its former holder has had to stop";
-    let Some(kept) = decision.present else { return format!("would take back {RULES}, and release all locks") };
+    let Some(kept) = approval.present else { return format!("would take back {RULES}, and release all locks") };
     let accounts = match (kept.keeps_accounts, restores_accounts) {
         (false, _) => "",
         (true, false) => "accounts, tokens, ",

@@ -54,6 +54,12 @@ pub(super) fn print_restore_outcome(
     print_note(&format!("namespaces in the new cluster: {}", outcome.source.namespaces.join(", ")));
     note_time_and_omissions(&time, outcome.left_out);
     print_note(CLAIMS_ARE_BLOCKED);
+    if !outcome.source.namespaces_with_tokens.is_empty() {
+        print_note(&format!(
+            "the backup cannot know of tokens that you revoked after its end. Check `tenure token ls` in these namespaces: {}",
+            outcome.source.namespaces_with_tokens.join(", ")
+        ));
+    }
     print_note(&format!("raised the revision to {}, so that no revision or fencing token repeats", outcome.revision));
     Ok(())
 }

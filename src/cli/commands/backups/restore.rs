@@ -21,7 +21,7 @@ use crate::exit::{CONDITION_FAILED, CliError};
 use crate::model::namespace::CLUSTER_NAME;
 use crate::model::namespace::DEFAULT_NAME;
 use crate::node::backups::{Place, list_cluster_ids};
-use crate::node::recovery::point_in_time::Decisions;
+use crate::node::recovery::point_in_time::PresentFrom;
 use crate::node::restore::Outcome;
 use crate::output::progress::Progress;
 use crate::output::{Mode, Printer, escape_bytes};
@@ -124,17 +124,23 @@ async fn require_prefix_confirmation(session: &mut Session, namespace: &str, con
 }
 
 /// A prefix of another cluster's backup replaces data too, so it needs the same consent as the whole backup.
-async fn require_own_backup(session: &mut Session, args: &Restore, backup_id: u64) -> Result<(), CliError> {
+async fn require_own_backup(
+    session: &mut Session,
+    args: &Restore,
+    namespace: &str,
+    backup_id: u64,
+) -> Result<(), CliError> {
     let status = ClusterStatus::fetch(session).await?;
     let target_id = status.id()?;
-    if backup_id == target_id || status.is_confirmed_by_id(&args.target) || !consent::has_keys(session).await {
+    if backup_id == target_id || status.is_confirmed_by_id(&args.target) || !consent::has_keys(session, namespace).await
+    {
         return Ok(());
     }
     Err(status.explain(&Refusal::OtherCluster { backup_id, target_id }))
 }
 
-fn choose_decisions(args: &Restore) -> Decisions {
-    if args.target.with_accounts { Decisions::NewestExceptAccounts } else { Decisions::Newest }
+fn choose_present(args: &Restore) -> PresentFrom {
+    if args.target.with_accounts { PresentFrom::NewestExceptAccounts } else { PresentFrom::Newest }
 }
 
 fn add_fields(mut object: Value, fields: Map<String, Value>) -> Value {
@@ -151,7 +157,7 @@ pub(crate) async fn restore_to_data_dir(args: &Restore, global: &Global, out: &m
     let trial = create_dry_run_dir(&args.target)?;
     let dir = trial.as_ref().map_or(dir.as_path(), TempDir::path);
     let restored =
-        show_progress(&wanted, wanted.write_data_dir(dir, plan, choose_decisions(args), &TaskSet::new())).await;
+        show_progress(&wanted, wanted.write_data_dir(dir, plan, choose_present(args), &TaskSet::new())).await;
     let (outcome, summary) = restored.map_err(restore_error_to_cli)?;
     wanted.at_ms.inspect(|at_ms| warn_if_after_end(&summary, *at_ms));
     if args.target.dry_run {
@@ -209,7 +215,7 @@ pub(crate) async fn restore_to_cluster(session: &mut Session, args: &Restore, gl
     if let Some(prefix) = &args.prefix {
         let read = show_progress(&wanted, wanted.read_keys(&prefix.0, dir, &tasks)).await;
         let ((keys, at), summary) = read.map_err(restore_error_to_cli)?;
-        require_own_backup(session, args, summary.cluster).await?;
+        require_own_backup(session, args, &namespace, summary.cluster).await?;
         let mut moments = check(session, &summary, &prefix.0).await?;
         let is_dry_run = args.target.dry_run;
         if mode == Mode::Human {
@@ -251,8 +257,8 @@ pub(crate) async fn restore_to_cluster(session: &mut Session, args: &Restore, gl
     };
     // A running cluster knows its present better than its own backup does.
     let has_present = !is_lost && running.is_some_and(|running| sources == [running.id]);
-    let decisions = if has_present { Decisions::OfMoment } else { choose_decisions(args) };
-    let written = show_progress(&wanted, wanted.write_file(dir, decisions, &tasks)).await;
+    let present = if has_present { PresentFrom::Moment } else { choose_present(args) };
+    let written = show_progress(&wanted, wanted.write_file(dir, present, &tasks)).await;
     let ((file, restored), summary) = written.map_err(restore_error_to_cli)?;
     let moments = check(session, &summary, b"").await?;
     let time = format_timestamp(restored.moment.at_ms);

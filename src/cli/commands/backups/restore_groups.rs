@@ -141,8 +141,7 @@ async fn restore_other_groups(
     }
     for (name, group) in running.iter().filter(|(_, group)| **group != 0) {
         let Some(part) = backup.write_namespace(name, *group).map_err(restore_error_to_cli)? else { continue };
-        let is_by_id = status.is_confirmed_by_id(target) && status.asks_for_consents();
-        let confirm = if is_by_id { target.confirm.as_deref() } else { Some(name.as_str()) };
+        let confirm = Some(status.confirm_namespace(name, target));
         // A restore of the whole cluster does not ask about each namespace's authentication either.
         let request = build_restore_request(confirm, target, Some(&status)).flag("without_auth", true).with("ns", name);
         upload_backup(session, &request, &part).await.inspect_err(|_| {
@@ -180,7 +179,7 @@ pub(super) async fn restore_lost_group(
             continue;
         };
         let request = build_restore_request(target.confirm.as_deref(), target, Some(status));
-        let request = request.with("lost_namespace", &name);
+        let request = request.flag("without_auth", target.without_auth).with("lost_namespace", &name);
         let RestoredPart { revision, backup_time } = upload_backup(session, &request, &part).await?.json()?;
         if mode == Mode::Human {
             let time = describe_time(&backup_time);

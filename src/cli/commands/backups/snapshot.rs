@@ -234,8 +234,12 @@ pub(super) async fn restore_running_cluster(
     if target.dry_run {
         return Box::pin(print_dry_run(session, file, scope, target, fields)).await;
     }
-    let build_request = |status| {
-        build_restore_request(target.confirm.as_deref(), target, status)
+    let build_request = |status: Option<&ClusterStatus>| {
+        let confirm = match (scope, status) {
+            (Scope::Namespace(name), Some(status)) => Some(status.confirm_namespace(name, target)),
+            _ => target.confirm.as_deref(),
+        };
+        build_restore_request(confirm, target, status)
             .flag("without_auth", target.without_auth)
             .with_optional_param("lost_namespace", target.lost_namespace.as_ref())
     };

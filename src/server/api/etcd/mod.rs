@@ -451,7 +451,7 @@ struct AuthorizedCall {
 }
 
 /// A revocation is reported as unavailable. Only then does etcd's client open its streams again, with a new token if it
-/// has a password. It needs that after a restore, which revokes all tokens.
+/// has a password. It needs that after a restore that has ended its login.
 fn token_end_trailers(end: TokenEnd) -> http::HeaderMap {
     status_to_trailers(&match end {
         TokenEnd::Expired => failure_to_status(&AuthRefusal::InvalidToken.into()),

@@ -2,8 +2,9 @@
 //! schemas, secret marks, maintenance and claims.
 //!
 //! Invariants: a claim that stays keeps its token and its lease. A claim from a backup never makes anybody a holder, but
-//! it blocks its name for one TTL, because the real holder may still run. A value that was secret stays secret. No
-//! right, guard or quota is checked. This module must not know where the backup comes from.
+//! it blocks its name for one TTL, because the real holder may still run. A removed secret mark comes back with the
+//! values that it covered. No right, guard or quota is checked. This runs in apply, so what it writes may change only
+//! with a new feature level. It must not know where the backup comes from.
 
 use super::txn_in_progress::OpenTxn;
 use super::write::{KeyOrigin, KeyWrite};
@@ -14,7 +15,7 @@ use crate::machine::state::hash::{ItemHasher, ItemKind};
 use crate::machine::state::index::{Direction, KeyRecord};
 use crate::machine::state::root::Root;
 use crate::machine::writer::Machine;
-use crate::model::claim::{RESTORE_HOLD_KEY, has_claim_layout, is_claim_key, rename_claim_key};
+use crate::model::claim::{RESTORE_HOLD_KEY, is_claim_key, rename_claim_key};
 use crate::model::guard::GUARD_PREFIX;
 use crate::model::key::rules::{SCHEMA_PREFIX, SECRET_PREFIX, find_ruled_range};
 use crate::model::key::services::to_instance_key;
@@ -25,7 +26,7 @@ use crate::model::{
 use bytes::Bytes;
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use tenure_dial::internal::service_names::MAINTENANCE_PREFIX;
+use tenure_dial::internal::service_names::{MAINTENANCE_PREFIX, SERVICES_PREFIX};
 
 const RULE_PREFIXES: [&str; 4] = [GUARD_PREFIX, MAINTENANCE_PREFIX, SCHEMA_PREFIX, SECRET_PREFIX];
 /// The name under which people see the leases that block claims after a restore.
@@ -52,13 +53,31 @@ impl Present {
         &self.root.auth
     }
 
-    /// Whether the store has never had a key. It then cannot have decided against anything in a backup.
     pub(in crate::machine) fn is_blank(&self) -> bool {
-        self.root.index.live_key_count() == 0 && self.root.timeline.bytes() == 0 && self.root.numbers.compacted == 0
+        self.root.is_blank()
+    }
+
+    pub(in crate::machine) fn is_unused(&self) -> bool {
+        self.root.is_unused()
     }
 }
 
 impl Root {
+    /// Whether this store has never had a key. It then cannot have decided against a rule in a backup.
+    pub(in crate::machine) fn is_blank(&self) -> bool {
+        self.numbers.revision == 1
+            || (self.index.live_key_count() == 0 && self.timeline.bytes() == 0 && self.numbers.compacted == 0)
+    }
+
+    /// Whether this store has never had a key or an account, and has no namespaces. It then gets a backup's accounts.
+    pub(in crate::machine) fn is_unused(&self) -> bool {
+        self.is_blank() && self.auth.is_unchanged() && self.namespaces.iter().next().is_none()
+    }
+
+    fn has_claim(&self, lease: LeaseId) -> bool {
+        self.attached.keys(lease).any(|key| is_claim_key(key, lease))
+    }
+
     fn iter_live(&self, range: &KeyRange) -> impl Iterator<Item = &Arc<KeyRecord>> + use<'_> {
         self.index.iter(range, Direction::Forward, 0).filter(|key| key.head.is_live())
     }
@@ -68,10 +87,11 @@ impl Root {
         let prefixes = prefixes.into_iter().chain(ClaimKind::ALL.map(ClaimKind::key_prefix));
         let ranges = prefixes.map(KeyRange::prefix).chain([KeyRange::key(RESTORE_HOLD_KEY)]);
         let hidden = ranges.flat_map(|range| self.iter_live(&range));
-        // etcd's clients may keep their locks among the other keys.
-        let claims =
-            self.leases.ids().flat_map(|id| self.attached.keys(id).filter(move |key| has_claim_layout(key, id)));
-        let all = hidden.chain(claims.filter_map(|key| self.index.get(key)));
+        // A holder's lease goes on, so the holder would not notice that its instance is gone, and register again.
+        let is_kept = |key: &Bytes, id| is_claim_key(key, id) || key.starts_with(SERVICES_PREFIX.as_bytes());
+        let claiming = self.leases.ids().filter(|id| self.has_claim(*id));
+        let of_holders = claiming.flat_map(|id| self.attached.keys(id).filter(move |key| is_kept(key, id)));
+        let all = hidden.chain(of_holders.filter_map(|key| self.index.get(key)));
         all.map(|key| (key.key.clone(), Arc::clone(key))).collect()
     }
 
@@ -122,7 +142,8 @@ impl Machine {
             self.block_claims()?;
         }
         let mut outdated = if is_same_store { self.root.list_decisions() } else { BTreeMap::new() };
-        outdated.retain(|key, _| !self.root.covers_older_value(key, &present.root));
+        outdated
+            .retain(|key, _| !present.decisions.contains_key(key) && !self.root.covers_older_value(key, &present.root));
         for instance in present.decisions.keys().filter_map(|key| to_instance_key(key)) {
             outdated
                 .extend(self.root.iter_live(&KeyRange::key(instance)).map(|key| (key.key.clone(), Arc::clone(key))));
@@ -137,11 +158,14 @@ impl Machine {
     /// Takes this backup's claims away from their owners, and lets nobody else have them for one TTL. Claims that the
     /// backup does not know may exist too, so `service::claims` blocks every name while `RESTORE_HOLD_KEY` exists.
     pub(in crate::machine) fn block_claims(&mut self) -> Result<(), Fault> {
-        let Root { leases, attached, .. } = &self.root;
-        let claiming: Vec<_> =
-            leases.iter().filter(|(id, _)| attached.keys(*id).any(|key| is_claim_key(key))).collect();
+        let before = self.root.clone();
+        let claiming: Vec<_> = before.leases.iter().filter(|(id, _)| before.has_claim(*id)).collect();
         self.write_without_log(|txn| {
-            claiming.iter().try_for_each(|(id, lease)| txn.replace_lease(*id, lease.ttl_ms))?;
+            // All claims are deleted before any is written, because a new one may get the key of an old one.
+            let removed = claiming.iter().map(|(id, _)| txn.remove_claims(*id)).collect::<Result<Vec<_>, _>>()?;
+            for ((id, lease), claims) in claiming.iter().zip(removed) {
+                txn.replace_lease(*id, lease.ttl_ms, claims)?;
+            }
             let lease = LeaseChoice::Attach(txn.start_hold(limits::RESTORE_HOLD_MS));
             txn.put_key(&Bytes::from_static(RESTORE_HOLD_KEY.as_bytes()), Bytes::new(), lease)
         })
@@ -208,27 +232,36 @@ impl OpenTxn<'_> {
             .map(drop)
     }
 
-    /// Ends a lease, so that its owner learns that its claims are lost. Its keys move to a lease that nobody renews, and
-    /// its claims get new tokens.
-    fn replace_lease(&mut self, old: LeaseId, ttl_ms: u64) -> Result<(), MachineError> {
-        let new = self.start_hold(ttl_ms);
-        let keys: Vec<_> = self.machine.root.attached.keys(old).cloned().collect();
-        for key in keys {
-            let Some(claim) = self.find_index_entry(&key).filter(|_| is_claim_key(&key)) else {
-                self.attach_lease(&key, LeaseChoice::Attach(new))?;
-                continue;
-            };
+    /// Deletes a lease's claims, and returns their keys and values.
+    fn remove_claims(&mut self, lease: LeaseId) -> Result<Vec<(Bytes, Bytes)>, MachineError> {
+        let keys = self.machine.root.attached.keys(lease).filter(|key| is_claim_key(key, lease));
+        let claims: Vec<_> = keys.filter_map(|key| self.machine.root.index.get(key).cloned()).collect();
+        let remove = |claim: Arc<KeyRecord>| {
             let value = match self.read_source().read_current_value(&claim) {
                 Err(fault) if fault.is_value_damaged() => Bytes::new(),
                 read => read?,
             };
             self.delete_key(&claim, DeleteReason::LeaseRevoked)?;
-            let renamed = rename_claim_key(&key, new);
-            if self.find_index_entry(&renamed).is_none_or(|taken| taken.head.main < self.main) {
-                self.put_key(&renamed, value, LeaseChoice::Attach(new))?;
-            }
+            Ok((claim.key.clone(), value))
+        };
+        claims.into_iter().map(remove).collect()
+    }
+
+    /// Ends a lease, so that its owner learns that its claims are lost. A lease that nobody renews gets its keys, and the
+    /// same claims with new tokens.
+    fn replace_lease(&mut self, old: LeaseId, ttl_ms: u64, claims: Vec<(Bytes, Bytes)>) -> Result<(), MachineError> {
+        let new = self.start_hold(ttl_ms);
+        for key in self.machine.root.attached.keys(old).cloned().collect::<Vec<_>>() {
+            self.attach_lease(&key, LeaseChoice::Attach(new))?;
         }
         self.machine.remove_lease(old);
+        for (key, value) in claims {
+            let key = rename_claim_key(&key, new);
+            // A transaction writes a key only once.
+            if self.find_index_entry(&key).is_none_or(|taken| taken.head.main < self.main) {
+                self.put_key(&key, value, LeaseChoice::Attach(new))?;
+            }
+        }
         Ok(())
     }
 

@@ -188,7 +188,8 @@ impl Machines {
     }
 
     /// Gives this backup the decisions of a later state of its cluster. `extracted` is the former name of its only store,
-    /// if that was taken out of the cluster. Returns the namespaces that `newest` lacks, which stay as they are.
+    /// if that was taken out of the cluster. Returns the namespaces that keep their old accounts, because
+    /// `newest` lacks them.
     ///
     /// # Errors
     /// If a value of `newest` cannot be read, or one of this backup cannot be written.
@@ -203,13 +204,14 @@ impl Machines {
         let mut lacking = Vec::new();
         for (name, id) in others.chain([(extracted.unwrap_or(DEFAULT_NAME), DEFAULT_ID)]) {
             let later = if name == DEFAULT_NAME { Some(DEFAULT_ID) } else { newest.cluster.namespaces.find_id(name) };
-            let Some(later) = later.and_then(|later| newest.get(later)) else {
-                lacking.extend(self.get(id).map(|_| name.to_owned()));
+            let Some(later) = later.and_then(|later| newest.get(later)).filter(|later| !later.root.is_unused()) else {
+                let has_accounts = self.get(id).is_some_and(|store| !store.root.auth.is_unchanged());
+                lacking.extend(has_accounts.then(|| if id == DEFAULT_ID { DEFAULT_NAME } else { name }.to_owned()));
                 continue;
             };
             let present = Present::read(&later.root)?;
             let keep = |store: &mut Machine| {
-                if keeps_accounts && !present.accounts().is_unchanged() {
+                if keeps_accounts {
                     store.keep_accounts(present.accounts());
                 }
                 if !present.is_blank() {
@@ -246,7 +248,7 @@ impl Machines {
         let placed = lacking.filter(|(_, id)| !ours.namespaces.is_hosted(*id));
         self.update_store(DEFAULT_ID, |Machine { root, .. }| {
             placed.for_each(|(_, id)| drop(root.namespaces.delete(id, &mut root.sum)));
-            // The backup replaces the cluster's users, so every group must learn who is root now.
+            // The backup may replace the cluster's users, so every group must learn who is root now.
             root.namespaces.mark_all_groups_changed(true, &mut root.sum);
         });
         self.reload_cluster_state();

@@ -555,7 +555,7 @@ impl View {
 
     /// Whether this store has never had a key or an account, and has no namespaces.
     pub(crate) fn is_unused(&self) -> bool {
-        self.revision() == 1 && self.root.auth.is_unchanged() && self.root.namespaces.iter().next().is_none()
+        self.root.is_unused()
     }
 
     /// Looks up a login token or a named token. Returns `None` if it is unknown or has expired.

@@ -143,11 +143,13 @@ fn running_store_keeps_its_holders_with_their_tokens() {
         let backup = rig.restore_copy();
         rig.delete(KeyRange::prefix("_tenure/locks/"));
         rig.apply_command(Command::LeaseGrant { id: 0x1a, ttl_ms: 7_000 }).unwrap();
-        for key in ["_tenure/locks/deploy/1a", "etcd-lock/1a", "later"] {
+        for key in ["_tenure/locks/deploy/1a", "etcd-lock/1a", "services/web/1", "later"] {
             rig.apply_ops(vec![put_op_with_lease(key, "ann", LeaseChoice::Attach(0x1a))]).unwrap();
         }
         let describe = |rig: &Rig| {
-            let claims = [list_keys(rig, "_tenure/"), list_keys(rig, "etcd-lock/")].concat().into_iter();
+            let claims = [list_keys(rig, "_tenure/"), list_keys(rig, "etcd-lock/"), list_keys(rig, "services/")]
+                .concat()
+                .into_iter();
             claims.map(|claim| (claim.key, claim.value, claim.create_revision, claim.lease)).collect::<Vec<_>>()
         };
         let claims = describe(&rig);
@@ -168,7 +170,9 @@ fn rules_stay_as_they_are_unless_a_secret_comes_back() {
         rig.put(key, "old");
     }
     let backup = rig.restore_copy();
-    removed.into_iter().for_each(|key| drop(rig.delete(KeyRange::key(key))));
+    for key in removed {
+        rig.delete(KeyRange::key(key));
+    }
     for key in ["pay/key", "_tenure/secrets/bank", "_tenure/maintenance/web/1"] {
         rig.put(key, "new");
     }

@@ -166,6 +166,7 @@ pub struct Restore {
 pub struct KeptPresent {
     pub keeps_accounts: bool,
     /// Whether this cluster made the backup. Only then has it removed the guards and claims that only the backup has.
+    /// It is false for a lost group, whose present is unknown.
     pub is_same_cluster: bool,
 }
 

@@ -67,7 +67,7 @@ pub(crate) fn join_proposals<'a>(
 mod tests {
     use super::*;
     use crate::model::group::GroupCommand;
-    use crate::model::log::{AuthCommand, Command, LeasePolicy, Restore, RestoreKind};
+    use crate::model::log::{AuthCommand, Command, KeptPresent, LeasePolicy, Restore, RestoreKind};
     use crate::model::{Caller, KeyRange};
 
     fn propose(command: Command) -> Proposal {
@@ -90,6 +90,9 @@ mod tests {
         assert_eq!(encode(Command::Auth(AuthCommand::RecordLogin { user: "a".into() })), [5, 1, 0, 14, 18, 1, b'a']);
         assert_eq!(encode(Command::Auth(AuthCommand::RequireRevision { revision: 2 })), [5, 1, 0, 14, 19, 4]);
         assert_eq!(encode(keeping_restore()), [&[5, 1, 0, 13][..], &[7; 32], &[1, 2, 3]].concat());
+        let present = Some(KeptPresent { keeps_accounts: true, is_same_cluster: false });
+        let keeping_present = Command::Restore(Restore { digest: [7; 32], present, ..Restore::default() });
+        assert_eq!(encode(keeping_present), [&[9, 1, 0, 13][..], &[7; 32], &[0, 0, 1, 1, 0]].concat());
     }
 
     #[test]

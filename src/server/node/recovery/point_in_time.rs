@@ -3,7 +3,7 @@
 
 use super::backups::{Restored, write_snapshot_file};
 use super::namespace_auth::protect_namespace;
-use super::restore::{Outcome, Plan, RestoreError, Source, TargetDir};
+use super::restore::{BackupContent, Outcome, Plan, RestoreError, Source, TargetDir};
 use crate::backup::rebuild::RestoreRequest;
 use crate::backup::rebuild::summary::RestoreSummary;
 use crate::backup::{Rebuilt, RestorePoint, rebuild_groups, rebuild_with_summary};
@@ -15,16 +15,17 @@ use std::path::{Path, PathBuf};
 
 /// Which accounts, guards, schemas, secret marks, maintenance and claims go with the data of an earlier moment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Decisions {
+pub enum PresentFrom {
     /// The newest that the backup knows.
     Newest,
     NewestExceptAccounts,
     /// Those of that moment. This saves a second rebuild if a running cluster has newer ones anyway.
-    OfMoment,
+    Moment,
 }
 
 struct UpdatedState {
     rebuilt: Rebuilt,
+    content: BackupContent,
     summary: RestoreSummary,
     /// Whether the data needed a login, as far as the backup knows.
     was_protected: bool,
@@ -42,22 +43,23 @@ impl RestoreRequest {
     }
 
     /// Rebuilds the wanted moment, and gives it the newest decisions that the backup knows (`Machines::keep_newer_decisions`).
-    async fn rebuild_with_decisions(
+    async fn rebuild_with_present(
         &self,
-        decisions: Decisions,
+        present: PresentFrom,
         dir: &Path,
         tasks: &TaskSet,
     ) -> Result<UpdatedState, RestoreError> {
         let (rebuilt, summary) = self.rebuild(dir, tasks).await?;
-        let was_protected = summary.is_cluster_auth_enabled;
-        let mut state = UpdatedState { rebuilt, summary, was_protected, namespaces_with_old_accounts: Vec::new() };
-        if self.at_ms.is_none() || decisions == Decisions::OfMoment {
+        let (was_protected, content) = (summary.is_cluster_auth_enabled, BackupContent::new(&rebuilt.machines));
+        let mut state =
+            UpdatedState { rebuilt, content, summary, was_protected, namespaces_with_old_accounts: Vec::new() };
+        if self.at_ms.is_none() || present == PresentFrom::Moment {
             return Ok(state);
         }
         let (request, dir) =
             (Self { at_ms: None, cluster: Some(state.summary.cluster), ..self.clone() }, dir.join("newest"));
         create_scratch_dir(&dir)?;
-        let (only, keeps_accounts) = (self.namespace.as_deref(), decisions == Decisions::Newest);
+        let (only, keeps_accounts) = (self.namespace.as_deref(), present == PresentFrom::Newest);
         let machines = &mut state.rebuilt.machines;
         let updated = rebuild_groups(&request, only, &dir, tasks).await.and_then(|(newest, summary)| {
             let lacking = machines.keep_newer_decisions(&newest.machines, only, keeps_accounts)?;
@@ -87,12 +89,12 @@ impl RestoreRequest {
         &self,
         dir: &Path,
         plan: Plan,
-        decisions: Decisions,
+        present: PresentFrom,
         tasks: &TaskSet,
     ) -> Result<(Outcome, RestoreSummary), RestoreError> {
         let target = TargetDir::create(dir)?;
-        let UpdatedState { rebuilt, summary, was_protected, namespaces_with_old_accounts } =
-            self.rebuild_with_decisions(decisions, &target.scratch_dir(), tasks).await?;
+        let UpdatedState { rebuilt, content, summary, was_protected, namespaces_with_old_accounts } =
+            self.rebuild_with_present(present, &target.scratch_dir(), tasks).await?;
         let Rebuilt { mut machines, cluster, moment } = rebuilt;
         let written = tasks.run_blocking(move || {
             let mut source = Source { moment, namespaces_with_old_accounts, ..Source::new(cluster, &machines) };
@@ -102,7 +104,7 @@ impl RestoreRequest {
                 let problem = "authentication was off at that moment, so its accounts would leave the new cluster open";
                 return Err(RestoreError::OpensData(problem.to_owned()));
             }
-            target.mark_restored(&machines, &source, &plan)?;
+            target.mark_restored(&machines, &content, &source, &plan)?;
             Ok((target.write_state(machines, source, &plan)?, summary))
         });
         written.await.unwrap_or_else(|| Err(RestoreError::Io("writing the data directory panicked".to_owned())))
@@ -115,11 +117,11 @@ impl RestoreRequest {
     pub async fn write_file(
         &self,
         dir: &Path,
-        decisions: Decisions,
+        present: PresentFrom,
         tasks: &TaskSet,
     ) -> Result<((PathBuf, Restored), RestoreSummary), RestoreError> {
         let UpdatedState { rebuilt: Rebuilt { machines, cluster, moment }, summary, was_protected, .. } =
-            self.rebuild_with_decisions(decisions, &dir.join("work"), tasks).await?;
+            self.rebuild_with_present(present, &dir.join("work"), tasks).await?;
         let saved = self.namespace.clone().map(|name| SavedNamespace { name, is_cluster_auth_enabled: was_protected });
         let dir = dir.to_owned();
         let written = tasks.run_blocking(move || {

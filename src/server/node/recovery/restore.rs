@@ -143,6 +143,19 @@ impl Source {
     }
 }
 
+/// What tells one backup from another. It leaves out the newer decisions that a restore adds, because those change while
+/// the old cluster still runs, and its members are restored one after the other.
+pub(super) struct BackupContent {
+    state_hash: u128,
+    root_password_hash: Option<String>,
+}
+
+impl BackupContent {
+    pub(super) fn new(state: &Machines) -> Self {
+        Self { state_hash: state.state_hash(), root_password_hash: state.root_password_hash().map(str::to_owned) }
+    }
+}
+
 /// A summary of a snapshot file that has passed all checks.
 #[derive(Debug, Clone)]
 pub struct SnapshotReport {
@@ -227,10 +240,11 @@ pub fn restore_file(file: &Path, data_dir: &Path, plan: &Plan) -> Result<Outcome
         return Err(RestoreError::BadSnapshot(machine::SINGLE_GROUP.to_owned()));
     }
     let mut source = Source { file_bytes: summary.file_bytes, ..Source::new(summary.meta.cluster_id, &state) };
+    let content = BackupContent::new(&state);
     // Before 0.8.0, a namespace's file did not say whether its cluster had authentication on. It may have had.
     let was_protected = SavedNamespace::from_meta(&summary.meta).is_none_or(|saved| saved.is_cluster_auth_enabled);
     source.record_namespace_auth(protect_namespace(&mut state, was_protected && !plan.without_auth)?);
-    target.mark_restored(&state, &source, plan)?;
+    target.mark_restored(&state, &content, &source, plan)?;
     target.write_state(state, source, plan)
 }
 
@@ -275,17 +289,24 @@ impl TargetDir {
     }
 
     /// Marks the directory as restored, so that its member looks for peers with the same origin before it serves.
-    pub(super) fn mark_restored(&self, state: &Machines, source: &Source, plan: &Plan) -> Result<(), RestoreError> {
+    pub(super) fn mark_restored(
+        &self,
+        state: &Machines,
+        content: &BackupContent,
+        source: &Source,
+        plan: &Plan,
+    ) -> Result<(), RestoreError> {
         let mut voters = plan.initial_cluster.clone();
         voters.sort();
-        let backup = (source.cluster_id, state.state_hash(), state.root_password_hash());
+        let is_auth_enabled = state.reader().view().auth_status().0;
+        let backup = (source.cluster_id, content.state_hash, &content.root_password_hash, is_auth_enabled);
         let options = (&voters, &plan.initial_cluster_token, !plan.drop_leases, plan.bump_revision.max(REVISION_BUMP));
         let described = codec::encode(&(backup, options)).map_err(|fault| RestoreError::from_write_fault(&fault))?;
         let RestorePoint { revision, at_ms, .. } = source.moment;
         let origin = Origin {
             secret: Sha256::digest(described).into(),
             label: format!("cluster {:x} at revision {revision} ({})", source.cluster_id, format_timestamp(at_ms)),
-            is_auth_enabled: state.reader().view().auth_status().0,
+            is_auth_enabled,
             voters,
         };
         RestoreMarker::new(origin).save(&self.data).map_err(|error| RestoreError::Io(error.to_string()))

@@ -20,18 +20,26 @@ pub struct BackupFacts {
     pub saved_namespace: Option<SavedNamespace>,
     /// The namespaces besides `default`.
     pub namespaces: Vec<String>,
+    /// Whether its `default` has authentication on, and which other namespaces have turned it on for themselves.
     pub is_auth_enabled: bool,
+    pub namespaces_with_auth: Vec<String>,
 }
 
 impl BackupFacts {
     pub(crate) fn new(meta: &SnapshotMeta, backup: &Machines) -> Self {
         let view = backup.reader().view();
+        let namespaces: Vec<_> = view.namespaces().into_iter().map(|(name, _)| name.to_string()).collect();
         Self {
             cluster_id: meta.cluster_id,
             feature_level: view.feature_level(),
             is_single_namespace: backup.is_extracted_namespace(),
             saved_namespace: SavedNamespace::from_meta(meta),
-            namespaces: view.namespaces().into_iter().map(|(name, _)| name.to_string()).collect(),
+            namespaces_with_auth: namespaces
+                .iter()
+                .filter(|name| backup.is_auth_enabled_in(Some(name)))
+                .cloned()
+                .collect(),
+            namespaces,
             is_auth_enabled: view.auth_status().0,
         }
     }
@@ -56,7 +64,7 @@ pub struct TargetFacts {
 impl TargetFacts {
     /// Nobody knows any more what a namespace of a lost group had, or whether it had authentication on.
     #[must_use]
-    pub fn for_lost_namespace(cluster_id: u64, feature_level: u32, name: &str) -> Self {
+    pub fn for_lost_namespace(cluster_id: u64, feature_level: u32, name: &str, is_protected_by_cluster: bool) -> Self {
         Self {
             cluster_id,
             feature_level,
@@ -65,15 +73,16 @@ impl TargetFacts {
             has_keys: true,
             accounts: Accounts::Lost,
             is_auth_enabled: false,
-            is_protected_by_cluster: false,
+            is_protected_by_cluster,
         }
     }
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Accounts {
-    /// There has never been a user or a role.
+    /// There has never been an account, a key or a namespace.
     Unused,
+    /// There is no user, or only root.
     OnlyRoot,
     InUse,
     /// They were in a group that is lost.
@@ -82,8 +91,8 @@ pub enum Accounts {
 
 impl Accounts {
     #[must_use]
-    pub fn new(has_had_accounts: bool, has_users_besides_root: bool) -> Self {
-        match (has_had_accounts, has_users_besides_root) {
+    pub fn new(has_been_used: bool, has_users_besides_root: bool) -> Self {
+        match (has_been_used, has_users_besides_root) {
             (false, _) => Self::Unused,
             (true, false) => Self::OnlyRoot,
             (true, true) => Self::InUse,
@@ -158,17 +167,17 @@ impl fmt::Display for Refusal {
 
 /// A restore that may go ahead.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Decision {
+pub struct Approval {
     /// `None` below the feature level at which a restore keeps the present.
     pub present: Option<KeptPresent>,
     pub turns_auth_off: bool,
 }
 
-impl Decision {
-    /// Whether a namespace keeps its accounts. One that has never had any gets the backup's.
+impl Approval {
+    /// Whether a namespace keeps its accounts. One that has never been used gets the backup's.
     #[must_use]
-    pub fn keeps_accounts(self, has_had_accounts: bool) -> bool {
-        self.present.is_some_and(|kept| kept.keeps_accounts && has_had_accounts)
+    pub fn keeps_accounts(self, has_been_used: bool) -> bool {
+        self.present.is_some_and(|kept| kept.keeps_accounts && has_been_used)
     }
 }
 
@@ -180,7 +189,7 @@ pub fn is_asked_at(feature_level_max: u32) -> bool {
 
 /// # Errors
 /// The first consent that is missing.
-pub fn decide(backup: &BackupFacts, target: &TargetFacts, consents: Consents) -> Result<Decision, Refusal> {
+pub fn decide(backup: &BackupFacts, target: &TargetFacts, consents: Consents) -> Result<Approval, Refusal> {
     let (is_own, is_whole) = (backup.cluster_id == target.cluster_id, target.namespace.is_none());
     let has_data = target.has_keys || !target.namespaces.is_empty();
     if is_whole && has_data && backup.is_single_namespace {
@@ -203,19 +212,25 @@ pub fn decide(backup: &BackupFacts, target: &TargetFacts, consents: Consents) ->
     if !can_keep && !takes_accounts && (has_data || target.accounts != Accounts::Unused) {
         return Err(Refusal::UpgradeInProgress);
     }
-    let present = can_keep.then_some(KeptPresent { keeps_accounts: !takes_accounts, is_same_cluster: is_own });
-    let decision = Decision { present, turns_auth_off: false };
+    let is_same_cluster = is_own && target.accounts != Accounts::Lost;
+    let present = can_keep.then_some(KeptPresent { keeps_accounts: !takes_accounts, is_same_cluster });
+    let approval = Approval { present, turns_auth_off: false };
 
-    let keeps_accounts = decision.keeps_accounts(target.accounts != Accounts::Unused);
-    let is_enabled = if keeps_accounts { target.is_auth_enabled } else { backup.is_auth_enabled };
-    let was_protected =
-        backup.is_auth_enabled || backup.saved_namespace.as_ref().is_some_and(|saved| saved.is_cluster_auth_enabled);
+    let keeps_accounts = approval.keeps_accounts(target.accounts != Accounts::Unused);
+    let brings_auth = match target.namespace.as_ref().filter(|name| backup.namespaces.contains(name)) {
+        Some(name) => backup.namespaces_with_auth.contains(name),
+        None => backup.is_auth_enabled,
+    };
+    let is_enabled = if keeps_accounts { target.is_auth_enabled } else { brings_auth };
+    let was_protected = brings_auth
+        || backup.is_auth_enabled
+        || backup.saved_namespace.as_ref().is_some_and(|saved| saved.is_cluster_auth_enabled);
     // A cluster that has turned authentication off since its own backup has decided that for this data too.
     let needs_auth = target.is_auth_enabled || (was_protected && !is_own);
     if needs_auth && !is_enabled && !target.is_protected_by_cluster && !consents.without_auth {
         return Err(Refusal::OpensData);
     }
-    Ok(Decision { turns_auth_off: target.is_auth_enabled && !is_enabled, ..decision })
+    Ok(Approval { turns_auth_off: target.is_auth_enabled && !is_enabled, ..approval })
 }
 
 #[cfg(test)]
@@ -234,6 +249,7 @@ mod tests {
             saved_namespace: None,
             namespaces: Vec::new(),
             is_auth_enabled: true,
+            namespaces_with_auth: Vec::new(),
         }
     }
 
@@ -255,7 +271,7 @@ mod tests {
     }
 
     fn keeps_accounts(backup: &BackupFacts, target: &TargetFacts, consents: Consents) -> Result<bool, Refusal> {
-        decide(backup, target, consents).map(|decision| decision.keeps_accounts(true))
+        decide(backup, target, consents).map(|approval| approval.keeps_accounts(true))
     }
 
     #[test]
@@ -300,5 +316,11 @@ mod tests {
         let open_target = TargetFacts { is_auth_enabled: false, ..production() };
         assert_eq!(decide(&backup(2), &open_target, BY_ID), Err(Refusal::OpensData));
         assert!(decide(&backup(1), &open_target, NONE).is_ok());
+
+        // The namespace relied on its cluster's authentication, which does not come along.
+        let with_team = BackupFacts { namespaces: vec!["team".to_owned()], ..backup(2) };
+        let (namespace, accounts) = (Some("team".to_owned()), Accounts::Unused);
+        let new_team = TargetFacts { namespace, accounts, is_auth_enabled: false, ..new_cluster() };
+        assert_eq!(decide(&with_team, &new_team, NONE), Err(Refusal::OpensData));
     }
 }

@@ -9,7 +9,7 @@ pub(crate) mod continuous;
 pub(crate) mod idle_groups;
 pub(crate) mod policy;
 
-use self::consent::{Accounts, BackupFacts, Consents, Decision, Refusal, TargetFacts};
+use self::consent::{Accounts, Approval, BackupFacts, Consents, Refusal, TargetFacts};
 use super::questions::Question;
 use super::{Answer, Backups, Context, Service, SnapshotStream, fault_to_failure, mark_outcome_unknown};
 use crate::env::TaskSet;
@@ -279,12 +279,12 @@ impl<'a> Backups<'a> {
             }
             // Check again, because staging may have taken minutes.
             self.find_lost_namespace(context, lost_namespace.as_deref()).await?;
-            let decision = self.decide_restore(context, &facts, consents, lost_namespace.as_deref()).await?;
+            let approval = self.decide_restore(context, &facts, consents, lost_namespace.as_deref()).await?;
             // The log entry does not name the caller, so apply cannot check the right.
             self.service.auth().require(context, &Need::Administer)?;
-            Ok((decision, missing))
+            Ok((approval, missing))
         };
-        let (decision, missing) = match stage_on_others.await {
+        let (approval, missing) = match stage_on_others.await {
             Ok(staged) => staged,
             Err(failure) => {
                 consensus.restores().unstage(staged.digest).await;
@@ -292,9 +292,9 @@ impl<'a> Backups<'a> {
             }
         };
         let mut restored_accounts = namespaces_with_accounts;
-        restored_accounts.retain(|name| !decision.keeps_accounts(self.has_had_accounts(name)));
+        restored_accounts.retain(|name| !approval.keeps_accounts(self.has_been_used(name)));
         let kind = lost.map_or(RestoreKind::Backup, |(_, from)| RestoreKind::Takeover(from));
-        let restore = Restore { digest: staged.digest, leases: policy, kind, present: decision.present };
+        let restore = Restore { digest: staged.digest, leases: policy, kind, present: approval.present };
         let activate = Question::for_restore(target, restore);
         let revision = activate.ask_leader(self.core, context.timeout.max(ACTIVATE_TIMEOUT)).await?;
         let restored = Restored { revision, backup_ms, left_out, restored_accounts, missing };
@@ -319,14 +319,14 @@ impl<'a> Backups<'a> {
         Ok(Some(self.service.groups().find_in_lost_group(name)?))
     }
 
-    /// Whether a namespace is in this group, and has ever had a user or a role.
-    fn has_had_accounts(self, name: &str) -> bool {
+    /// Whether a namespace is in this group, and has ever had a key or an account.
+    fn has_been_used(self, name: &str) -> bool {
         let cluster = self.core.cluster_view();
         if name == DEFAULT_NAME {
-            return cluster.has_had_accounts();
+            return !cluster.is_unused();
         }
         let reader = cluster.find_namespace_id(name).and_then(|id| self.core.parts().consensus.readers().get(id));
-        reader.is_some_and(|reader| reader.view().has_had_accounts())
+        reader.is_some_and(|reader| !reader.view().is_unused())
     }
 
     /// Decides about a restore by the newest state, after a read barrier.
@@ -336,28 +336,28 @@ impl<'a> Backups<'a> {
         backup: &BackupFacts,
         consents: Consents,
         lost_namespace: Option<&str>,
-    ) -> Result<Decision, RestoreFailure> {
+    ) -> Result<Approval, RestoreFailure> {
         self.core.read_barrier(context).await?;
         let (view, cluster_id) = (self.core.view(), self.core.header().cluster_id);
         let target = match lost_namespace {
-            Some(name) => TargetFacts::for_lost_namespace(cluster_id, view.feature_level(), name),
+            Some(name) => TargetFacts::for_lost_namespace(cluster_id, view.feature_level(), name, view.auth_status().0),
             None => TargetFacts {
                 cluster_id,
                 feature_level: view.feature_level(),
                 namespace: self.service.namespace().map(ToString::to_string),
                 namespaces: view.namespaces().into_iter().map(|(name, _)| name.to_string()).collect(),
                 has_keys: view.stats().keys > 0,
-                accounts: Accounts::new(view.has_had_accounts(), view.has_users_besides_root()),
+                accounts: Accounts::new(!view.is_unused(), view.has_users_besides_root()),
                 is_auth_enabled: view.auth_status().0,
                 is_protected_by_cluster: self.service.auth().is_enforced_by_cluster(),
             },
         };
-        let decision = consent::decide(backup, &target, consents).map_err(RestoreFailure::Refused)?;
-        if decision.turns_auth_off {
+        let approval = consent::decide(backup, &target, consents).map_err(RestoreFailure::Refused)?;
+        if approval.turns_auth_off {
             self.service.auth().ensure_may_turn_off("without_auth")?;
         }
         // Apply would wait for a value that is damaged.
-        match (decision.present, &target.namespace) {
+        match (approval.present, &target.namespace) {
             (Some(_), None) => {
                 let readers = self.core.parts().consensus.readers().all();
                 readers.values().try_for_each(|reader| reader.view().require_kept_values())?;
@@ -365,7 +365,7 @@ impl<'a> Backups<'a> {
             (Some(_), Some(_)) if lost_namespace.is_none() => view.require_kept_values()?,
             _ => {}
         }
-        Ok(decision)
+        Ok(approval)
     }
 
     pub(super) async fn activate_as_leader(self, namespace: NamespaceId, restore: Restore) -> Result<Bytes, Failure> {

@@ -348,6 +348,7 @@ impl Claims<'_> {
     /// which ends with the restore's hold.
     pub(super) async fn block_name_after_restore(self, context: &Context, name: &ClaimName) -> Result<(), Failure> {
         let Some(hold) = self.core.view().find_restore_hold() else { return Ok(()) };
+        self.check_key_permission(context, &name.claim_key(hold))?;
         let system = Context::system(context.timeout);
         match self.service.kv().run_txn(&system, txns::block_name(name, hold), None).await {
             // The caller's own claim has not been proposed.

@@ -116,7 +116,7 @@ pub(crate) async fn dry_run_restore(call: &mut Call) -> Outcome {
         write_change(&mut json, change, secrets.choose_display(&change.key, Some(0), false));
     }
     json.end_array();
-    // Even an empty prefix is given. Without one, the command would also replace users and other namespaces.
+    // Even an empty prefix is given. Without one, the command would also replace other namespaces.
     let command = format!(
         "{} --confirm {}{}",
         format_restore_command(&service, Some(found.target_ms)),
