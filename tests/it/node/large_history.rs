@@ -54,9 +54,14 @@ async fn history_leaves_sled_and_survives_damage_an_erasure_and_a_kill() {
     tokio::time::sleep(Duration::from_secs(2)).await;
 
     // The member is alone, so the only other copy is in its older snapshot.
-    newest.write_all_at(&[0; 100], 10 << 20).unwrap();
-    let is_repaired = async || run_tenure(&node.url(), &["export", "b/", "--timeout=60s"]).stdout == keys;
-    eventually("all values can be read", PATIENCE, is_repaired).await;
+    newest.write_all_at(&vec![0; 8 << 20], 10 << 20).unwrap();
+    let url = node.url();
+    let meet_damage = std::thread::spawn(move || drop(run_tenure(&url, &["export", "b/", "--timeout=60s"])));
+    eventually("the member is not ready", PATIENCE, async || node.get_raw("/readyz/values-damaged").status == 503)
+        .await;
+    eventually("the member is ready", PATIENCE, async || node.get_raw("/readyz").status == 200).await;
+    assert!(run(&node, "export b/") == keys);
+    meet_damage.join().unwrap();
     assert!(node.log().iter().any(|line| line.contains("found damaged data")));
 
     run(&node, "compact --erase");

@@ -9,7 +9,7 @@ use crate::raft::handle::repair::Repairs;
 use crate::raft::handle::replica::Replica;
 use crate::raft::handle::retention::write_newer_snapshot;
 use crate::raft::state::health::Event;
-use crate::storage::blocks::CheckCursor;
+use crate::storage::blocks::{BlockStore, CheckCursor};
 use crate::storage::disk::is_host_fault;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -119,6 +119,8 @@ async fn check_files(repairs: &Repairs) -> Result<u64, Fault> {
             tracing::error!(%fault, "found a damaged snapshot");
             repairs.count_incident();
             damaged += 1;
+            // The store may read from this file, and the rest of the pass can take long.
+            repairs.check_blocks(BlockStore::check_older_engines).await;
         }
     }
 

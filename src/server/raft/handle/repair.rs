@@ -1,8 +1,9 @@
 //! Repairs the records that damage on this member's disk has made unreadable.
 //!
-//! Each round tries the cheap sources first: what is left of the damaged blocks, then the other members, then this
-//! member's own snapshots and log. A record is lost once all of those have failed, and every other voter has said that
-//! it has no copy and has searched its own files. Lost records are still asked for now and then.
+//! A round begins with all the damage in the files where a read has failed. It tries the cheap sources first: what is left
+//! of the damaged blocks, then the other members, then this member's own snapshots and log. A record is lost once all of
+//! those have failed, and every other voter has said that it has no copy and has searched its own files. Lost records are
+//! still asked for now and then.
 //!
 //! Invariant: no snapshot is written while a record is neither repaired nor lost, so nothing that may have its last copy
 //! is removed. This module must not know how damage is found.
@@ -20,7 +21,7 @@ use crate::raft::protocol::message::Call;
 use crate::raft::protocol::transport::{Lane, Peer};
 use crate::raft::protocol::types::MemberId;
 use crate::raft::state::health::Event;
-use crate::storage::blocks::Search;
+use crate::storage::blocks::{BlockStore, Search};
 use crate::storage::mutant::PlantedBug;
 use crate::storage::record::Place;
 use crate::storage::wal::Wal;
@@ -99,6 +100,8 @@ pub(crate) struct Repairs {
     stateless: Mutex<BTreeMap<MemberId, Duration>>,
     uncommitted: Arc<UncommittedRecords>,
     has_missing_records: AtomicBool,
+    /// Whether the round that is running deals with newly found damage.
+    has_new_damage: AtomicBool,
     pub(super) scrub_wakeup: Notify,
     /// Set while a transfer waits for the scrub to find the damage that it has met.
     pub(super) is_scrub_urgent: AtomicBool,
@@ -122,6 +125,7 @@ impl Repairs {
             stateless: Mutex::default(),
             uncommitted: Arc::default(),
             has_missing_records: AtomicBool::new(false),
+            has_new_damage: AtomicBool::new(false),
             scrub_wakeup: Notify::new(),
             is_scrub_urgent: AtomicBool::new(false),
         }
@@ -133,13 +137,27 @@ impl Repairs {
 
     /// Describes the damage that needs an operator's attention, unless it passes.
     pub(crate) fn find_alarm(&self) -> Option<&'static str> {
+        // The report is updated before a repair counts as ended, so it must be read second.
+        let is_repairing = self.is_repairing_new_damage();
         let DamageReport { unrepaired, lost_key_count, .. } = *self.report.lock();
         let alarms = [
             (self.is_apply_blocked(), "a write waits for a damaged value"),
+            (is_repairing, "damaged values are being repaired"),
             (unrepaired > 0, "damaged values are not repaired yet"),
             (lost_key_count > 0, "the value of a key is lost to disk damage"),
         ];
         alarms.into_iter().find_map(|(is_raised, alarm)| is_raised.then_some(alarm))
+    }
+
+    /// Whether damage has been found for which not every source has been tried yet. That ends without anybody's help.
+    pub(crate) fn is_repairing_new_damage(&self) -> bool {
+        self.has_queued_damage() || self.has_new_damage.load(Ordering::SeqCst)
+    }
+
+    /// Ignores the blocks of a store that has been replaced, which nobody repairs.
+    fn has_queued_damage(&self) -> bool {
+        let applier = &self.replica.link.applier;
+        applier.block_store().has_any_damaged_block() && !applier.readers().list_repairs().is_empty()
     }
 
     pub(crate) fn is_apply_blocked(&self) -> bool {
@@ -233,6 +251,12 @@ impl Repairs {
             // A block that is still marked as damaged has not been salvaged yet. It would otherwise wait out the pause
             // left by earlier searches for other records.
             let is_requested = number != *self.served.borrow() || applier.block_store().has_any_damaged_block();
+            if applier.block_store().has_any_damaged_block() {
+                self.has_new_damage.store(self.has_queued_damage(), Ordering::SeqCst);
+                self.check_blocks(BlockStore::check_suspect_files).await;
+                // The metrics show the damage while it is repaired.
+                self.update_report().await;
+            }
             let stores: Stores = applier.readers().list_repairs().into();
             if is_requested || stores.is_empty() {
                 (schedule.rounds, schedule.next_round) = Default::default();
@@ -243,6 +267,7 @@ impl Repairs {
                 tracing::warn!(%fault, "failed to repair damaged data, will retry");
             }
             self.update_report().await;
+            self.has_new_damage.store(false, Ordering::SeqCst);
             self.uncommitted.forget_if_applied(&self.replica);
             if has_round || is_requested {
                 applier.blockage.allow_retry();
@@ -254,6 +279,15 @@ impl Repairs {
                 _ = requested.changed() => {}
                 _ = polls.tick() => {}
             }
+        }
+    }
+
+    /// Runs a check that queues the damaged blocks which it finds.
+    pub(super) async fn check_blocks(&self, check: fn(&BlockStore, &dyn Fn() -> bool) -> Result<(), Fault>) {
+        let Replica { snapshots, link, tasks, .. } = &*self.replica;
+        let (store, stopping) = (link.applier.block_store(), tasks.stopping().clone());
+        if let Err(fault) = snapshots.run_blocking(move || check(&store, &|| stopping.is_cancelled())).await {
+            tracing::warn!(%fault, "could not check the rest of a damaged file");
         }
     }
 

@@ -175,7 +175,14 @@ impl<'a> Health<'a> {
             minor("certificate", self.find_certificate_problem()),
             minor("backup", self.describe_backup_alarm()),
         ];
-        checks.extend(self.find_damage_alarm().map(|alarm| minor(VALUES_DAMAGED, Some(alarm))));
+        // Reads may fail during a repair, so other members should get them. Damage that outlasts it only warns, because all
+        // members may have it.
+        let is_repairing = self
+            .list_replicas()
+            .iter()
+            .any(|replica| replica.core.parts().consensus.repairs().is_repairing_new_damage());
+        let damage = self.find_damage_alarm();
+        checks.extend(damage.map(|alarm| Check { name: VALUES_DAMAGED, result: Err(alarm), vital: is_repairing }));
         checks.extend(self.explain_lag().map(|why| minor("caught-up", Some(why.to_owned()))));
         checks.extend(self.explain_hold().map(|why| vital("access", Err(why.to_owned()))));
         checks.extend(groups.flatten());

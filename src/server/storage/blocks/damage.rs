@@ -1,8 +1,8 @@
 //! Finds blocks that cannot be read, and writes them again if a good copy is at hand.
 //!
-//! A read that fails queues its block, and so does the check of the value files. The owner of the store empties the
-//! queue: a block is either rewritten here, or replaced by missing records (`gaps`). This module must not know where
-//! other copies of a record are.
+//! A read that fails queues its block, and so does the check of the value files. The owner of the store has the rest of
+//! that file checked, and empties the queue: a block is either rewritten here, or replaced by missing records (`gaps`).
+//! This module must not know where other copies of a record are.
 
 use super::generations::BlockKey;
 use super::read::{BlockLocation, BlockSource};
@@ -11,6 +11,7 @@ use super::{BlockStore, Shared};
 use crate::model::{Fault, Revision};
 use crate::storage::disk::is_host_fault;
 use crate::storage::record::Block;
+use std::ops::Bound;
 use std::sync::Arc;
 
 /// How many blocks one step of the check lists while it holds the store's lock.
@@ -31,6 +32,14 @@ impl State {
     fn is_still_at(&self, located: &BlockLocation) -> bool {
         let info = self.block_info((located.history, located.first));
         info.is_some_and(|info| (info.id, info.engine_number) == (located.id, located.engine_number))
+    }
+
+    /// Lists the next blocks that the map has in this engine or value file.
+    fn list_blocks_in(&self, number: u64, after: Option<BlockKey>) -> Result<Vec<BlockLocation>, Fault> {
+        let Some(generation) = self.engines.generations.find(number) else { return Ok(Vec::new()) };
+        let rest = generation.blocks.range((after.map_or(Bound::Unbounded, Bound::Excluded), Bound::Unbounded));
+        let known = rest.filter_map(|place| Some((*place, self.block_info(*place)?)));
+        known.take(CHECKED_BLOCKS_MAX).map(|(place, info)| self.engines.locate_block(place, info)).collect()
     }
 
     /// Lists the next blocks of one value file, up to about `bytes_max`.
@@ -58,21 +67,42 @@ impl State {
 }
 
 impl Shared {
-    /// Queues a block for repair, and returns the fault for the read that met it.
+    /// Queues a block for repair and its file for a check, and returns the fault for the read that met it.
     pub(super) fn report_damage(&self, located: &BlockLocation, cause: &Fault) -> Fault {
+        self.queue_damaged_block(located, cause, true);
+        Fault::damaged_value(cause.to_string())
+    }
+
+    fn queue_damaged_block(&self, located: &BlockLocation, cause: &Fault, is_file_suspect: bool) {
         let mut state = self.state.lock();
         let is_first = state.engines.damage.blocks.is_empty();
         if state.is_still_at(located) && state.engines.damage.blocks.insert((located.history, located.first)) {
             let engines = &mut state.engines;
             engines.damage.counts.found_blocks += 1;
             engines.damage.is_open_file_suspect |= located.engine_number == engines.generations.open_file;
+            engines.damage.suspects.extend(located.engine_number.filter(|_| is_file_suspect));
             drop(state);
             // A missing file would otherwise take a line for each of its blocks.
             if is_first {
                 tracing::error!(fault = %cause, "found damaged data on this member's disk");
             }
         }
-        Fault::damaged_value(cause.to_string())
+    }
+
+    /// Reads every block that the map has in this engine or value file, and queues the damaged ones.
+    fn check_blocks_in(&self, number: u64, is_stopping: &dyn Fn() -> bool) -> Result<(), Fault> {
+        let mut after = None;
+        while !is_stopping() {
+            let blocks = self.state.lock().list_blocks_in(number, after)?;
+            let Some(last) = blocks.last() else { break };
+            after = Some((last.history, last.first));
+            for located in &blocks {
+                if let Err(cause) = self.read_stored_block(located) {
+                    self.queue_damaged_block(located, &cause, false);
+                }
+            }
+        }
+        Ok(())
     }
 
     /// Queues a good copy of a stored block for writing, in place of the stored one.
@@ -100,9 +130,27 @@ impl Shared {
 }
 
 impl BlockStore {
-    /// Whether a block of any history that shares the engines waits for repair.
+    /// Whether a block of any history that shares the engines waits for repair, or its file for a check.
     pub(crate) fn has_any_damaged_block(&self) -> bool {
-        !self.shared.state.lock().engines.damage.blocks.is_empty()
+        let damage = &self.shared.state.lock().engines.damage;
+        !damage.blocks.is_empty() || !damage.suspects.is_empty()
+    }
+
+    /// Queues all damaged blocks of the files in which a read has failed, so that one repair covers them.
+    pub(crate) fn check_suspect_files(&self, is_stopping: &dyn Fn() -> bool) -> Result<(), Fault> {
+        let suspects = self.shared.state.lock().engines.damage.suspects.clone();
+        for number in suspects {
+            let checked = self.shared.check_blocks_in(number, is_stopping);
+            self.shared.state.lock().engines.damage.suspects.remove(&number);
+            checked?;
+        }
+        Ok(())
+    }
+
+    /// Queues the damaged blocks of the engines that are no longer written, which include the snapshots that are read from.
+    pub(crate) fn check_older_engines(&self, is_stopping: &dyn Fn() -> bool) -> Result<(), Fault> {
+        let numbers = self.shared.state.lock().engines.generations.list_older_numbers();
+        numbers.into_iter().try_for_each(|number| self.shared.check_blocks_in(number, is_stopping))
     }
 
     /// Returns how many blocks of this history wait for repair.
@@ -154,7 +202,8 @@ impl BlockStore {
         named.iter().for_each(|named| named.evict_from_cache(blocks.iter().map(|(_, slot)| *slot)));
         for ((located, slot), copy) in blocks.iter().zip(copies) {
             if let Err(cause) = named.as_ref().map_err(Fault::clone).and_then(|named| named.check_block(*slot)) {
-                self.shared.report_damage(located, &cause);
+                // Ordinary reads would not see damage that the system's cache hides.
+                self.shared.queue_damaged_block(located, &cause, copy.is_none());
                 copy.iter().try_for_each(|copy| self.shared.rewrite_block(located, copy))?;
             }
         }

@@ -156,6 +156,10 @@ impl Generations {
         self.iter().chain(&self.files).find(|generation| generation.number == number)
     }
 
+    pub(super) fn list_older_numbers(&self) -> Vec<u64> {
+        self.older.iter().map(|generation| generation.number).collect()
+    }
+
     pub(super) fn find_open_file(&self) -> Option<&Generation> {
         self.files.iter().rfind(|generation| Some(generation.number) == self.open_file)
     }

@@ -217,6 +217,8 @@ pub(super) struct Engines {
 pub(super) struct Damage {
     /// The blocks that wait for repair.
     pub(super) blocks: BTreeSet<BlockKey>,
+    /// The numbers of the engines and value files in which a read has failed, until all their blocks have been checked.
+    pub(super) suspects: BTreeSet<u64>,
     /// Whether the writer should start a new value file, because the open one is damaged or missing.
     pub(super) is_open_file_suspect: bool,
     pub(super) counts: DamageCounts,
