@@ -35,6 +35,7 @@ mod writer;
 pub(crate) use apply::{validate_command, validate_within_limit};
 pub(crate) use dry_run::{DryRunOutcome, Preview, Usage};
 pub(crate) use image::restore::verify::{Spill, Verified};
+pub(crate) use image::salvage::SalvagedImage;
 pub(crate) use image::{BlockCopies, Image};
 pub use namespaces::{Changes, Machines, Readers};
 pub(crate) use namespaces::{DetachedEntry, EntryResult, Images, SINGLE_GROUP, must_wait_for, recovery};

@@ -4,19 +4,21 @@
 //! of a newest version, or comes from a store with the same history. It must not know where other stores are.
 
 use crate::machine::image::outline::is_within;
+use crate::machine::image::salvage::{Origin, SalvagedImage};
 use crate::machine::read::Reader;
 use crate::machine::state::hash;
 use crate::machine::state::index::{Direction, Index, KeyRecord};
 use crate::machine::state::root::Root;
 use crate::machine::state::scalars::Numbers;
-use crate::model::{Fault, KeyRange, NamespaceId, Revision};
+use crate::model::log::{Batch, Command, Op, Proposal};
+use crate::model::{Fault, KeyRange, LeaseChoice, NamespaceId, PutOp, Revision, Stamp};
 use crate::storage::blocks::{BlockStore, MissingRecord, Salvage, Search};
 use crate::storage::mutant::PlantedBug;
 use crate::storage::record::{Block, Place, Record, RecordKind, encode_block};
 use bytes::Bytes;
 use imbl::OrdMap;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
@@ -81,6 +83,29 @@ pub(crate) struct Losses {
     pub(crate) lost_keys: Vec<(Bytes, Revision)>,
 }
 
+/// Returns the puts in all branches of a transaction.
+fn list_puts(command: &Command) -> Vec<&PutOp> {
+    let mut txns = match command {
+        Command::Txn(txn) => vec![txn],
+        Command::In { command, .. }
+        | Command::Fenced { command, .. }
+        | Command::Annotated { command, .. }
+        | Command::Checked { command, .. } => return list_puts(command),
+        _ => Vec::new(),
+    };
+    let mut puts = Vec::new();
+    while let Some(txn) = txns.pop() {
+        for op in txn.success.iter().chain(&txn.failure) {
+            match op {
+                Op::Put(put) => puts.push(put),
+                Op::Txn(nested) => txns.push(nested),
+                _ => {}
+            }
+        }
+    }
+    puts
+}
+
 impl Reader {
     pub(crate) fn begin_repair(&self) -> Repair {
         Repair { root: self.published.newest(), group: Arc::default() }
@@ -130,10 +155,15 @@ impl Repair {
         self.store().advance_search(places, search);
     }
 
-    /// Keeps the positions whose damaged block is in a value file. What is left of such a block outlasts a restart.
+    /// Keeps those of the ordered positions whose damaged block is in a value file. What is left of such a block outlasts a
+    /// restart.
     pub(crate) fn retain_in_value_files(&self, places: &mut Vec<Place>) {
-        let remains = self.store().list_remains();
-        places.retain(|place| remains.iter().any(|remains| remains.extent().is_some() && remains.span.contains(place)));
+        let mut kept = BTreeSet::<Place>::new();
+        for remains in self.store().list_remains().iter().filter(|remains| remains.extent().is_some()) {
+            let rest = &places[places.partition_point(|place| place < remains.span.start())..];
+            kept.extend(rest.iter().take_while(|place| remains.span.contains(place)));
+        }
+        places.retain(|place| kept.contains(place));
     }
 
     pub(crate) fn count_losses(&self) -> Losses {
@@ -240,10 +270,68 @@ impl Repair {
 
     pub(crate) fn accept_copies(&self, copies: &Copies) -> Result<(), Fault> {
         let Some(block) = copies.block.clone().map(Block::open).transpose()? else { return Ok(()) };
-        // A restore puts other records at old positions. It also compacts past every revision from before it.
-        let has_same_history =
-            copies.compacted <= self.root.numbers.revision && self.root.numbers.compacted <= copies.revision;
-        let mut records = block.records_from(block.first_place())?;
+        let has_same_history = self.has_same_history(copies.compacted, copies.revision);
+        self.accept_records(block.records_from(block.first_place())?, has_same_history)
+    }
+
+    /// Puts back the records that the intact blocks of a snapshot have. This is the store of `namespace`.
+    pub(crate) fn accept_salvaged(&self, namespace: NamespaceId, image: &SalvagedImage) -> Result<(), Fault> {
+        let wanted = BTreeSet::from_iter(self.list_wanted(None));
+        for found in image.blocks().filter(|found| wanted.range(found.span.clone()).next().is_some()) {
+            let has_same_history = match found.certain_origin() {
+                Some(origin) if origin.namespace != namespace => continue,
+                Some(Origin { compacted, revision, .. }) => self.has_same_history(compacted, revision),
+                None => false,
+            };
+            self.accept_records(image.read_records(found)?, has_same_history)?;
+        }
+        Ok(())
+    }
+
+    /// Puts back the missing current values that this batch wrote with plain puts. It needs no state to apply the batch to,
+    /// because the index has the rest of each record, and its hash. This is the store of `namespace`.
+    pub(crate) fn accept_logged_puts(&self, namespace: NamespaceId, batch: &Batch) -> Result<(), Fault> {
+        let mut records = BTreeMap::new();
+        for Proposal { caller, command, .. } in batch.proposals.iter().filter(|at| at.command.namespace() == namespace)
+        {
+            for put in list_puts(command) {
+                let Some(KeyRecord { key, head, .. }) = self.root.index.get(&put.key).map(|key| &**key) else {
+                    continue;
+                };
+                if self.store().find_missing((head.main, head.sub)).is_none() {
+                    continue;
+                }
+                let lease = match put.lease {
+                    LeaseChoice::Attach(id) | LeaseChoice::Implicit { id, .. } => id,
+                    LeaseChoice::Detach => 0,
+                    LeaseChoice::Keep | LeaseChoice::KeepOfExisting => head.lease,
+                };
+                // A write has an author only while authentication is on.
+                let guesses = [None, caller.name().map(Arc::from)].map(|author| Record {
+                    main: head.main,
+                    sub: head.sub,
+                    kind: RecordKind::Put,
+                    create_revision: head.create,
+                    version: head.version,
+                    lease,
+                    content_type: head.content_type.clone(),
+                    key: key.clone(),
+                    value: put.value.clone(),
+                    stamp: Stamp { at_ms: batch.proposed_at_ms, author },
+                });
+                let right = guesses.into_iter().find(|guess| hash::hash_record(guess) == hash::join_halves(head.hash));
+                records.extend(right.map(|record| (record.place(), Arc::new(record.deep_copy()))));
+            }
+        }
+        self.store().fill_gaps(records.into_values().collect())
+    }
+
+    /// A restore puts other records at old positions. It also compacts past every revision from before it.
+    fn has_same_history(&self, compacted: Revision, revision: Revision) -> bool {
+        compacted <= self.root.numbers.revision && self.root.numbers.compacted <= revision
+    }
+
+    fn accept_records(&self, mut records: Vec<Arc<Record>>, has_same_history: bool) -> Result<(), Fault> {
         records.retain(|record| match self.find_live_key(&record.key, record.place()) {
             Some(key) => hash::hash_record(record) == hash::join_halves(key.head.hash),
             None => {

@@ -11,6 +11,7 @@ mod file;
 pub(super) mod outline;
 mod records;
 pub(super) mod restore;
+pub(super) mod salvage;
 
 pub(crate) use file::BlockCopies;
 

@@ -570,7 +570,8 @@ fn start_error(error: impl fmt::Display) -> Fault {
     Fault::Invariant(format!("raft did not start: {error}"))
 }
 
-/// Loads the newest usable snapshot. If that does not reach the log, it gets a newer one from a peer.
+/// Loads the newest usable snapshot. If that does not reach the log, it mends a damaged one, or else gets one from a
+/// peer.
 async fn restore_or_fetch(
     snapshots: &Arc<Snapshots>,
     log: &LogStore,
@@ -581,8 +582,11 @@ async fn restore_or_fetch(
         check_log_matches_snapshot(log, &restored.machine, from_leader).map(|()| restored)
     };
     match restore().await {
-        Err(gap @ StartError::LogBeginsTooLate { .. }) => {
-            if Box::pin(snapshots.fetch_from_peers(log, transport)).await? { restore().await } else { Err(gap) }
+        Err(gap @ StartError::LogBeginsTooLate { first, .. }) => {
+            let last = log.last_position().map_or(0, |at| at.index);
+            let has_snapshot = snapshots.mend_from_each_other(first - 1..=last).await?
+                || Box::pin(snapshots.fetch_from_peers(log, transport)).await?;
+            if has_snapshot { restore().await } else { Err(gap) }
         }
         restored => restored,
     }

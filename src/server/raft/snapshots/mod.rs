@@ -8,6 +8,7 @@
 
 mod builder;
 pub(super) mod fetch;
+mod mend;
 pub(super) mod own_files;
 mod schedule;
 pub(super) mod seed;

@@ -5,16 +5,19 @@
 //! the files are only read. This module must not know other members.
 
 use crate::machine::recovery::{Recovery, UncertainWrite};
-use crate::machine::{self, Machines, Repair};
-use crate::model::{Fault, LogPosition, NamespaceId};
+use crate::machine::{self, Machines, Repair, SalvagedImage};
+use crate::model::log::Batch;
+use crate::model::{Fault, LogPosition, NamespaceId, limits};
 use crate::raft::protocol::entry;
+use crate::raft::snapshots::mend::{load_mended, scan_snapshots};
 use crate::raft::snapshots::seed::{Replayed, RestoreEntry, replay_entry_with, replay_until_restore};
 use crate::raft::snapshots::{Snapshots, load_newest};
-use crate::raft::state::restored::{MachineFactory, NewStore, Restored};
+use crate::raft::state::restored::{MachineFactory, NewStore};
 use crate::storage::blocks::Search;
 use crate::storage::record::Record;
 use crate::storage::snapshot::{SnapshotId, SnapshotStore};
 use crate::storage::wal::{Wal, WalEntry};
+use openraft::EntryPayload;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -98,6 +101,12 @@ impl OwnFiles {
                 is_conclusive &= !matches!(fault, Fault::Io { .. });
             }
         }
+        if has_open_search(repairs)
+            && let Err(fault) = self.search_damaged_snapshots(repairs, applied, is_stopping)
+        {
+            tracing::debug!(%fault, "could not search all of the damaged snapshots");
+            is_conclusive &= !matches!(fault, Fault::Io { .. });
+        }
 
         for (_, repair) in repairs {
             // A search that was cut short by shutdown does not show that a record is absent.
@@ -174,7 +183,70 @@ impl OwnFiles {
                 return Ok(());
             }
         }
-        let mut scratch = self.load_base(base, live)?;
+        self.search_log(self.load_base(base, live)?, repairs, applied, is_stopping)
+    }
+
+    /// Looks in the intact blocks of the snapshots that do not load. Then it mends each from the others, to look in the log
+    /// after it. The last resort is the log by itself.
+    fn search_damaged_snapshots(
+        &self,
+        repairs: &[(NamespaceId, Repair)],
+        applied: u64,
+        is_stopping: &dyn Fn() -> bool,
+    ) -> Result<(), Fault> {
+        let Some((_, live)) = repairs.first() else { return Ok(()) };
+        let images = scan_snapshots(&self.snapshots, is_stopping)?;
+        let damaged = || images.iter().filter(|image| image.is_damaged());
+        for image in damaged() {
+            repairs.iter().try_for_each(|(namespace, repair)| repair.accept_salvaged(*namespace, image))?;
+        }
+        let search_after = |image: &SalvagedImage| {
+            let ((_, file), store) = (image.file().header()?, (self.factory.new_store)()?);
+            let scratch = Machines::load_scratch(file, store, &self.factory.machine, image.mend(&images), Some(live))?;
+            self.search_log(scratch, repairs, applied, is_stopping)
+        };
+        let mut searched = Ok(());
+        // The oldest has the most log after it.
+        for image in damaged().rev().take_while(|_| has_open_search(repairs) && !is_stopping()) {
+            match search_after(image) {
+                Err(fault @ Fault::Io { .. }) => searched = Err(fault),
+                Err(fault) => tracing::debug!(%fault, "could not rebuild all records from a mended snapshot"),
+                Ok(()) => {}
+            }
+        }
+        if damaged().next().is_some() && has_open_search(repairs) {
+            searched = searched.and(self.search_logged_puts(repairs, is_stopping));
+        }
+        images.iter().try_for_each(|image| image.file().require_no_read_error()).and(searched)
+    }
+
+    /// Looks for current values in the log without applying it.
+    fn search_logged_puts(
+        &self,
+        repairs: &[(NamespaceId, Repair)],
+        is_stopping: &dyn Fn() -> bool,
+    ) -> Result<(), Fault> {
+        let (Some(mut next), Some(last)) = (self.wal.first_index(), self.wal.last_index()) else { return Ok(()) };
+        while next <= last && !is_stopping() {
+            let entries = self.wal.read(next, last + 1, limits::LOG_CACHE_BYTES)?;
+            for logged in &entries {
+                let EntryPayload::Normal(batch) = entry::decode(&logged.bytes)?.payload else { continue };
+                let batch = Batch::decode(&batch.bytes)?;
+                repairs.iter().try_for_each(|(namespace, repair)| repair.accept_logged_puts(*namespace, &batch))?;
+            }
+            next = entries.last().map_or(last, |logged| logged.index) + 1;
+        }
+        Ok(())
+    }
+
+    fn search_log(
+        &self,
+        mut scratch: Machines,
+        repairs: &[(NamespaceId, Repair)],
+        applied: u64,
+        is_stopping: &dyn Fn() -> bool,
+    ) -> Result<(), Fault> {
+        let Some((_, live)) = repairs.first() else { return Ok(()) };
         // Later entries may be uncommitted, so their records must not pass for this member's history.
         let replayed = self.replay(&mut scratch, live, applied, is_stopping);
 
@@ -219,8 +291,13 @@ impl OwnFiles {
     /// Builds the state at the end of the log, committed or not. Records of which these files have no copy are lost.
     pub(crate) fn recover_state(&self) -> Result<RecoveredState, Fault> {
         let load = |_, reader| self.factory.load_into_store(reader, (self.factory.new_store)()?);
-        let Restored { machine: mut machines, .. } = load_newest(&self.snapshots, &mut BTreeSet::new(), load)?
-            .map_or_else(|| self.factory.create_empty(), Ok)?;
+        let mut loaded = load_newest(&self.snapshots, &mut BTreeSet::new(), load)?.map(|loaded| loaded.machine);
+        if let (None, Some((purged, _))) = (&loaded, self.wal.purged()) {
+            loaded = load_mended(&self.snapshots, purged..=u64::MAX, &|| false, |_, file, blocks| {
+                Machines::restore_from_file(file, (self.factory.new_store)()?, &self.factory.machine, blocks)
+            })?;
+        }
+        let mut machines = loaded.map_or_else(|| self.factory.create_empty().map(|empty| empty.machine), Ok)?;
 
         let (voided, mut recovery, mut stopped_at) = (self.snapshots.list_voided()?, Recovery::default(), None);
         let mut apply = |machines: &mut Machines, logged: &WalEntry| {

@@ -54,7 +54,7 @@ fn delete_if_unchanged(number: usize) -> Command {
     )
 }
 
-fn put_op(key: &str, value: &str) -> Op {
+pub(super) fn put_op(key: &str, value: &str) -> Op {
     match build_put_proposal(key, value).command {
         Command::Txn(mut txn) => txn.success.remove(0),
         other => panic!("{other:?}"),
@@ -65,7 +65,7 @@ fn compare_equal(key: &'static str, target: CompareTarget) -> Compare {
     Compare { range: KeyRange::key(key), op: CompareOp::Equal, target }
 }
 
-fn recover(disk: SimDisk) -> RecoveredState {
+pub(super) fn recover(disk: SimDisk) -> RecoveredState {
     let (wal, _) = open_wal(&disk, &Arc::default());
     let snapshots = SnapshotStore::open(Arc::new(disk), DIR).unwrap();
     OwnFiles::new(wal, snapshots, memory_store_factory(Arc::default()), Default::default()).recover_state().unwrap()

@@ -3,6 +3,7 @@
 
 pub(crate) mod cluster;
 mod damage;
+mod damaged_snapshots;
 mod divergence;
 mod long_commands;
 mod lost_entries;
@@ -18,7 +19,7 @@ use crate::env::TaskSet;
 use crate::machine::{self};
 use crate::model::log::{Command, Op, OpReply, Outcome, Proposal, Reply, Txn};
 use crate::model::{Caller, Failure, Fault, LeaseChoice, PutOp};
-use crate::storage::blocks::{BlockOptions, BlockStore};
+use crate::storage::blocks::{BlockOptions, BlockStore, Rotation};
 use crate::storage::memory::MemoryEngine;
 use crate::storage::simdisk::SimDisk;
 use crate::storage::snapshot::SnapshotStore;
@@ -44,9 +45,14 @@ impl Publisher for NoopPublisher {
 }
 
 fn memory_store_factory(faults: Arc<Mutex<Vec<String>>>) -> NewStore {
+    rotating_store_factory(faults, None)
+}
+
+fn rotating_store_factory(faults: Arc<Mutex<Vec<String>>>, rotation: Option<Rotation>) -> NewStore {
     let fatal: crate::storage::Fatal = Arc::new(move |fault: &Fault| faults.lock().push(fault.to_string()));
     Arc::new(move || {
-        Ok(Arc::new(BlockStore::new(Arc::new(MemoryEngine::default()), BlockOptions::new(fatal.clone()))?))
+        let options = BlockOptions { rotation: rotation.clone(), ..BlockOptions::new(fatal.clone()) };
+        Ok(Arc::new(BlockStore::new(Arc::new(MemoryEngine::default()), options)?))
     })
 }
 
@@ -77,9 +83,20 @@ impl Node {
         transport: Arc<dyn Transport>,
         publisher: Arc<dyn Publisher>,
     ) -> Result<Self, StartError> {
+        Self::start_with_storage(disk, options, transport, publisher, None, machine::Options::default()).await
+    }
+
+    async fn start_with_storage(
+        disk: &SimDisk,
+        options: Options,
+        transport: Arc<dyn Transport>,
+        publisher: Arc<dyn Publisher>,
+        rotation: Option<Rotation>,
+        machine: machine::Options,
+    ) -> Result<Self, StartError> {
         let faults = Arc::new(Mutex::new(Vec::new()));
         let (wal, recovered) = open_wal(disk, &faults);
-        let (stores, new_store) = (BlockStores::default(), memory_store_factory(faults.clone()));
+        let (stores, new_store) = (BlockStores::default(), rotating_store_factory(faults.clone(), rotation));
         let disk_driver = DiskDriver::start(wal.clone(), stores.clone());
         let tasks = TaskSet::new();
         let parts = Parts {
@@ -87,7 +104,7 @@ impl Node {
             recovered,
             snapshots: SnapshotStore::open(Arc::new(disk.clone()), "/data/snapshot")?,
             new_store: Arc::new(move || new_store().inspect(|store| stores.lock().push(Arc::downgrade(store)))),
-            machine: machine::Options::default(),
+            machine,
             transport,
             publisher,
             clock: Arc::new(RuntimeClock::new()),

@@ -216,6 +216,15 @@ pub struct Block {
 }
 
 impl Block {
+    pub(crate) const HEADER_BYTES: usize = HEADER_BYTES;
+
+    /// Returns the encoded size of the block whose header `bytes` seem to begin with.
+    pub(crate) fn peek_size(bytes: &[u8]) -> Option<u64> {
+        let [PLAIN_FORMAT | STAMPED_FORMAT, fields @ ..] = bytes else { return None };
+        let Header { length, .. } = Cursor { bytes: fields }.read_header()?;
+        Some(u64::from(length) + length_to_u64(HEADER_BYTES + TRAILER_BYTES))
+    }
+
     /// Verifies the checksum and header of an encoded block.
     ///
     /// # Errors
@@ -338,6 +347,11 @@ impl Block {
         let body = &self.bytes[self.records_at..self.bytes.len() - TRAILER_BYTES];
         RawRecords { cursor: Cursor { bytes: body }, previous: None, first: self.first, remaining: self.count }
     }
+}
+
+/// Whether two encoded blocks have the same length, and end with the same checksum.
+pub(crate) fn has_same_checksum(a: &[u8], b: &[u8]) -> bool {
+    a.len() == b.len() && a.last_chunk::<TRAILER_BYTES>() == b.last_chunk()
 }
 
 /// Decodes what it can of a block that fails its checksum. Any field of any record may be wrong, so the caller must

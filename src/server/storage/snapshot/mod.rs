@@ -17,6 +17,7 @@ mod check;
 mod closable_disk;
 mod format;
 mod leftovers;
+mod lenient;
 mod raw;
 mod reader;
 mod references;
@@ -25,6 +26,7 @@ mod values;
 mod voided;
 mod writer;
 
+pub(crate) use lenient::{Frame, LenientFile};
 pub(crate) use raw::RawSnapshot;
 pub(crate) use reader::{SnapshotBytes, SnapshotReader};
 pub use reader::{read_file, verify_file};

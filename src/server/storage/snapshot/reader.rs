@@ -438,6 +438,11 @@ impl SnapshotBytes {
         self.matches_stream
     }
 
+    /// Returns a handle that goes with other blocks than those in the file.
+    pub(super) fn without_offsets(self) -> Self {
+        Self { matches_stream: false, ..self }
+    }
+
     #[must_use]
     pub(crate) fn display_name(&self) -> &str {
         &self.display_name

@@ -84,9 +84,8 @@ impl RestoredMachines {
         blocks: impl Iterator<Item = Result<Bytes, Fault>>,
         indexing: &dyn Fn(NamespaceId) -> Indexing,
     ) -> Result<Self, Fault> {
-        let file = file.filter(SnapshotBytes::matches_stream);
         let value_files = file.as_ref().and_then(SnapshotBytes::value_files);
-        let places = match file {
+        let places = match file.filter(SnapshotBytes::matches_stream) {
             None => None,
             Some(file) => {
                 let (places, engine) = BlockOffsets::open(file);
