@@ -155,8 +155,8 @@ impl Repair {
         self.store().advance_search(places, search);
     }
 
-    /// Keeps those of the ordered positions whose damaged block is in a value file. What is left of such a block outlasts a
-    /// restart.
+    /// Keeps those of the ordered positions whose damaged block is in a value file. What is left of such a block
+    /// outlasts a restart.
     pub(crate) fn retain_in_value_files(&self, places: &mut Vec<Place>) {
         let mut kept = BTreeSet::<Place>::new();
         for remains in self.store().list_remains().iter().filter(|remains| remains.extent().is_some()) {
@@ -288,8 +288,8 @@ impl Repair {
         Ok(())
     }
 
-    /// Puts back the missing current values that this batch wrote with plain puts. It needs no state to apply the batch to,
-    /// because the index has the rest of each record, and its hash. This is the store of `namespace`.
+    /// Puts back the missing current values that this batch wrote with plain puts. It needs no state to apply the batch
+    /// to, because the index has the rest of each record, and its hash. This is the store of `namespace`.
     pub(crate) fn accept_logged_puts(&self, namespace: NamespaceId, batch: &Batch) -> Result<(), Fault> {
         let mut records = BTreeMap::new();
         for Proposal { caller, command, .. } in batch.proposals.iter().filter(|at| at.command.namespace() == namespace)

@@ -263,8 +263,8 @@ impl SalvagedImage {
         Ok(None)
     }
 
-    /// Returns the donor's records between the blocks on both sides of the hole. If a compaction has removed some of them
-    /// from only one of the two, the image's count comes out wrong.
+    /// Returns the donor's records between the blocks on both sides of the hole. If a compaction has removed some of
+    /// them from only one of the two, the image's count comes out wrong.
     fn copy_between_neighbours(&self, hole: &Range<u64>, donor: &Self) -> Result<Option<Bytes>, Fault> {
         let before = self.blocks.range(..hole.start).next_back().map(|(_, found)| found);
         let after = self.blocks.range(hole.end..).next().map(|(_, found)| found);
@@ -272,7 +272,8 @@ impl SalvagedImage {
         let [before, after] = [before, after].map(|found| found.filter(|found| found.origin == Some(own)));
         let first = before.map_or((0, 0), |found| next_place(*found.span.end()));
         let end = after.map_or((own.revision + 1, 0), |found| *found.span.start());
-        // An older donor must reach the hole's end. A restore, which ends a history, compacts past the earlier revisions.
+        // An older donor must reach the hole's end. A restore, which ends a history, compacts past the earlier
+        // revisions.
         let is_usable = |theirs: Origin| {
             theirs.namespace == own.namespace && theirs.revision >= own.compacted.max(end.0.min(own.revision))
         };

@@ -1,9 +1,9 @@
 //! Repairs the records that damage on this member's disk has made unreadable.
 //!
-//! A round begins with all the damage in the files where a read has failed. It tries the cheap sources first: what is left
-//! of the damaged blocks, then the other members, then this member's own snapshots and log. A record is lost once all of
-//! those have failed, and every other voter has said that it has no copy and has searched its own files. Lost records are
-//! still asked for now and then.
+//! A round begins with all the damage in the files where a read has failed. It tries the cheap sources first: what is
+//! left of the damaged blocks, then the other members, then this member's own snapshots and log. A record is lost once
+//! all of those have failed, and every other voter has said that it has no copy and has searched its own files. Lost
+//! records are still asked for now and then.
 //!
 //! Invariant: no snapshot is written while a record is neither repaired nor lost, so nothing that may have its last copy
 //! is removed. This module must not know how damage is found.

@@ -1,7 +1,7 @@
 //! Makes one good snapshot out of several damaged ones, for a start that has no other.
 //!
-//! Invariant: no snapshot is replaced before the mended snapshot has been loaded, which verifies it. This module must not know
-//! the layout of a snapshot.
+//! Invariant: no snapshot is replaced before the mended snapshot has been loaded, which verifies it. This module must
+//! not know the layout of a snapshot.
 
 use crate::machine::{Machines, SalvagedImage};
 use crate::model::Fault;

@@ -186,8 +186,8 @@ impl OwnFiles {
         self.search_log(self.load_base(base, live)?, repairs, applied, is_stopping)
     }
 
-    /// Looks in the intact blocks of the snapshots that do not load. Then it mends each from the others, to look in the log
-    /// after it. The last resort is the log by itself.
+    /// Looks in the intact blocks of the snapshots that do not load. Then it mends each from the others, to look in the
+    /// log after it. The last resort is the log by itself.
     fn search_damaged_snapshots(
         &self,
         repairs: &[(NamespaceId, Repair)],

@@ -175,8 +175,8 @@ impl<'a> Health<'a> {
             minor("certificate", self.find_certificate_problem()),
             minor("backup", self.describe_backup_alarm()),
         ];
-        // Reads may fail during a repair, so other members should get them. Damage that outlasts it only warns, because all
-        // members may have it.
+        // Reads may fail during a repair, so other members should get them. Damage that outlasts it only warns, because
+        // all members may have it.
         let is_repairing = self
             .list_replicas()
             .iter()

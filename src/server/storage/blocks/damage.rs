@@ -147,7 +147,8 @@ impl BlockStore {
         Ok(())
     }
 
-    /// Queues the damaged blocks of the engines that are no longer written, which include the snapshots that are read from.
+    /// Queues the damaged blocks of the engines that are no longer written, which include the snapshots that are read
+    /// from.
     pub(crate) fn check_older_engines(&self, is_stopping: &dyn Fn() -> bool) -> Result<(), Fault> {
         let numbers = self.shared.state.lock().engines.generations.list_older_numbers();
         numbers.into_iter().try_for_each(|number| self.shared.check_blocks_in(number, is_stopping))

@@ -12,7 +12,7 @@ use std::ops::Range;
 use std::sync::{Arc, OnceLock};
 
 /// After a read error, the file is read in pieces of this size.
-const PAGE_BYTES: u64 = 4096;
+const PAGE_BYTES: usize = 4096;
 
 pub(crate) struct LenientFile {
     file: Arc<dyn DiskFile>,
@@ -73,23 +73,23 @@ impl LenientFile {
     /// Returns zeros for the pages that cannot be read, and nothing beyond the file's end.
     pub(crate) fn read(&self, range: Range<u64>) -> Result<Bytes, Fault> {
         (self.give_way)();
-        let (start, end) = (range.start, range.end.min(self.file_bytes));
-        let mut bytes = vec![0; end.saturating_sub(start) as usize];
+        let (start, length) = (range.start, range.end.min(self.file_bytes).saturating_sub(range.start));
+        let mut bytes = vec![0; usize::try_from(length).map_err(|_| self.corruption_fault("a block is too long"))?];
         if read_fully(&*self.file, &mut bytes, start).is_ok() {
             return Ok(bytes.into());
         }
-        let mut at = start;
-        while at < end {
-            let next = (at + 1).next_multiple_of(PAGE_BYTES).min(end);
-            if let Err(error) = read_fully(&*self.file, &mut bytes[(at - start) as usize..(next - start) as usize], at)
-            {
+        let into_page = usize::try_from(start % PAGE_BYTES as u64).unwrap_or_default();
+        let first_bytes = bytes.len().min(PAGE_BYTES - into_page);
+        let ((first, rest), mut at) = (bytes.split_at_mut(first_bytes), start);
+        for page in std::iter::once(first).chain(rest.chunks_mut(PAGE_BYTES)) {
+            if let Err(error) = read_fully(&*self.file, page, at) {
                 let fault = Fault::io(format!("read {}", self.display_name), &error);
                 if is_host_error(&error) {
                     return Err(fault);
                 }
                 self.read_error.get_or_init(|| fault);
             }
-            at = next;
+            at += page.len() as u64;
         }
         Ok(bytes.into())
     }
@@ -99,7 +99,8 @@ impl LenientFile {
         Frames { file: self, next: Some(first), blocks: 0, payload_bytes: 0 }
     }
 
-    /// Reads the block whose length is at `at`, and says whether it is intact. Returns `None` if no block has that length.
+    /// Reads the block whose length is at `at`, and says whether it is intact. Returns `None` if no block has that
+    /// length.
     fn read_frame(&self, at: u64, number: u64) -> Result<Option<(Bytes, bool)>, Fault> {
         let start = at + FRAME_BYTES as u64;
         let frame = self.read(at..start)?;
