@@ -375,11 +375,21 @@ async fn backups_of_released_versions_restore_with_their_recorded_contents() {
 pub(crate) async fn adopt_restored_revisions(mut contents: RecordedResponses, node: &Node) -> RecordedResponses {
     let stores = contents.keys().filter(|request| *request == "GET /v1/hash" || request.contains("/namespaces/"));
     for store in stores.cloned().collect::<Vec<_>>() {
+        end_holds(node, find_namespace(&store).unwrap_or("default")).await;
         let (then, now) = (contents[&store]["revision"].clone(), send_as_root(node, &store).await);
         let of_store = contents.iter_mut().filter(|(request, _)| find_namespace(request) == find_namespace(&store));
         of_store.for_each(|(_, answer)| replace_revision(answer, &then, &now["revision"]));
     }
     contents
+}
+
+/// Ends the leases that block claims after a restore, which the releases did not have, and removes their history.
+async fn end_holds(node: &Node, namespace: &str) {
+    let leases = send_as_root(node, &format!("GET /v1/leases?ns={namespace}")).await;
+    for hold in leases["items"].as_array().unwrap().iter().filter(|lease| lease["name"] == "restore") {
+        send_as_root(node, &format!("DELETE /v1/leases/{}?ns={namespace}", hold["id"].as_str().unwrap())).await;
+    }
+    send_as_root(node, &format!("POST /v1/compact?keep_revisions=0&ns={namespace}")).await;
 }
 
 /// Returns `None` for a request to the default namespace.
