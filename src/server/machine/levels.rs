@@ -80,6 +80,9 @@ pub(crate) const SEPARATE_CLAIM_LEASES: u32 = 9;
 /// A restore may keep accounts, rules, maintenance and claims. Its entry says whether it does.
 pub(crate) const RESTORES_KEEP_PRESENT: u32 = 9;
 
+/// An instance can be put into maintenance although the quota is used up.
+pub(super) const MAINTENANCE_AT_QUOTA: u32 = 9;
+
 /// The lowest level at which a member serves. Code above the state machine may rely on everything up to here.
 pub(crate) const BASELINE: u32 = 8;
 /// The highest level that this release supports.

@@ -16,9 +16,10 @@ use crate::machine::state::scalars::Numbers;
 use crate::machine::writer::Machine;
 use crate::model::failure::TooMany;
 use crate::model::key::rules::is_rule_key;
+use crate::model::key::services::{is_any_maintenance_entry, is_maintenance_entry};
 use crate::model::log::{OpReply, Txn, TxnReply};
 use crate::model::{Event, LeaseChoice, Rejection, Revision, RevisionEvents, Stamp, limits};
-use crate::storage::record::Record;
+use crate::storage::record::{Record, RecordKind};
 use bytes::Bytes;
 use smallvec::SmallVec;
 use std::sync::Arc;
@@ -183,7 +184,10 @@ impl<'m> OpenTxn<'m> {
         if !self.has_grown {
             return Ok(());
         }
-        self.machine.check_quota(self.machine.root.used_bytes() + self.count_history_bytes())?;
+        let used_bytes = self.machine.root.used_bytes() + self.count_history_bytes();
+        if used_bytes > self.before.numbers.quota_bytes && !self.may_exceed_quota(used_bytes) {
+            self.machine.check_quota(used_bytes)?;
+        }
         let Root { limits, index, leases, .. } = &self.machine.root;
         let number = |count: usize| u64::try_from(count).unwrap_or(u64::MAX);
         let counts = [
@@ -196,6 +200,25 @@ impl<'m> OpenTxn<'m> {
             }
         }
         Ok(())
+    }
+
+    /// Whether the transaction only puts an instance into maintenance. That is bounded: a deleted instance cannot
+    /// register again while the store is full, and the others share an overdraft.
+    fn may_exceed_quota(&self, used_bytes: u64) -> bool {
+        let Numbers { feature_level, quota_bytes, .. } = self.before.numbers;
+        if feature_level < levels::MAINTENANCE_AT_QUOTA || self.machine.root.lease_bytes > self.before.lease_bytes {
+            return false;
+        }
+        match self.list_records() {
+            [deleted, put] if deleted.kind != RecordKind::Put && put.kind == RecordKind::Put => {
+                is_maintenance_entry(&deleted.key, &put.key, &put.value)
+            }
+            [put] if put.kind == RecordKind::Put => {
+                is_any_maintenance_entry(&put.key, &put.value)
+                    && used_bytes - quota_bytes <= limits::MAINTENANCE_OVERDRAFT_BYTES
+            }
+            _ => false,
+        }
     }
 
     /// Returns the bytes that this transaction adds to the history. Compaction frees them.

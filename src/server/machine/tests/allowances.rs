@@ -1,8 +1,9 @@
-//! Tests what feature level 5 adds to accounts: bounds beside the quota, the identity of a user, and guests.
+//! Tests what may exceed the quota and by how much, and what feature level 5 adds to accounts: the identity of a user,
+//! and guests.
 
 use super::groups::Log;
 use super::namespaces::put_in_namespace;
-use super::support::{build_txn, delete_op, idempotent_proposal};
+use super::support::{build_txn, delete_op, idempotent_proposal, put_op};
 use crate::model::log::{AuthCommand, Batch, Command, NamespaceCommand, Proposal};
 use crate::model::{Access, AuthRefusal, Caller, KeyRange, Permission, Rejection};
 
@@ -55,6 +56,28 @@ fn idempotency_records_of_deletes_cannot_outgrow_a_small_quota_from_level_5() {
         assert_eq!(last.result == Err(Rejection::IdempotencyTableFull), is_bounded);
         assert!(log.apply(delete).is_ok(), "a delete without a key");
     }
+}
+
+#[test]
+fn instances_go_into_maintenance_at_the_quota_from_level_9() {
+    let write = |ops| Command::Txn(build_txn(Vec::new(), ops, Vec::new()));
+    let take_out = |name: &str| {
+        let reason = "r".repeat(1_000);
+        write(vec![delete_op(&format!("services/{name}")), put_op(&format!("_tenure/maintenance/{name}"), &reason)])
+    };
+    let mut log = Log::at_level(8);
+    log.apply(write(["web/1", "web/2"].map(|name| put_op(&format!("services/{name}"), "up")).into())).unwrap();
+    log.apply(Command::SetQuota { bytes: 100 }).unwrap();
+    let refused = Err(Rejection::QuotaExceeded { quota_bytes: 100 });
+    assert_eq!(log.apply(take_out("web/1")).map(drop), refused);
+    log.apply(Command::RaiseFeatureLevel { level: 9 }).unwrap();
+    log.apply(take_out("web/1")).unwrap();
+    let with_other_key = write(vec![put_op("other", ""), put_op("_tenure/maintenance/web/3", "")]);
+    assert_eq!(log.apply(with_other_key).map(drop), refused);
+
+    let absent = (0..2_000).take_while(|number| log.apply(take_out(&format!("absent/{number}"))).is_ok()).count();
+    assert!((900..1_000).contains(&absent), "{absent} reasons of 1 kB share an overdraft of 1 MiB");
+    assert!(log.apply(take_out("web/2")).is_ok(), "a registered instance needs no overdraft");
 }
 
 #[test]

@@ -134,6 +134,8 @@ pub(crate) const IDEMPOTENCY_KEY_BYTES_MAX: usize = 255;
 /// How far a store's idempotency records alone may exceed its quota. Deletes and failed comparisons store one even if the
 /// store is full.
 pub(crate) const IDEMPOTENCY_OVERDRAFT_BYTES: u64 = 1 << 20;
+/// How far a store may exceed its quota by putting instances into maintenance that are not registered.
+pub(crate) const MAINTENANCE_OVERDRAFT_BYTES: u64 = 1 << 20;
 /// Default quota on the store's logical bytes. Growth beyond it is refused (`storage-full`).
 pub(crate) const QUOTA_BYTES_DEFAULT: u64 = 2 << 30;
 /// How long, in log time, a write refused by the quota keeps the alarm on. After that it takes another refusal.

@@ -89,7 +89,11 @@ impl Claims<'_> {
                 (None, None) => return Err(claim_not_found_error(of, id)),
             };
             let txn = txns::delete_claims(&[(of.claim_key(lease), token)]);
-            let answer = self.run_txn(context, txn, idempotency.clone()).await?;
+            let answer = match self.run_txn(context, txn.clone(), idempotency.clone()).await {
+                // A full store must not keep a lock held. The token makes the delete safe without a stored outcome.
+                Err(Failure::Rejected(Rejection::IdempotencyTableFull)) => self.run_txn(context, txn, None).await?,
+                answer => answer?,
+            };
             if answer.body && (token != 0 || answer.replayed) {
                 break (answer, lease, ends);
             }

@@ -2,10 +2,11 @@
 
 use super::{Acquired, ClaimRequest, Session};
 use crate::env::TaskSet;
-use crate::model::{Caller, ClaimKind, ClaimName, Failure, LeaseId, Rejection};
+use crate::model::log::{Command, Op};
+use crate::model::{Caller, ClaimKind, ClaimName, Failure, Idempotency, KeyRange, LeaseId, Rejection};
 use crate::raft::tests::{LONG, eventually};
 use crate::service::tests::{ServiceCluster, anonymous_context};
-use crate::service::{LeaseGrant, QueueRequest, Service};
+use crate::service::{Context, LeaseGrant, QueueRequest, Service};
 use bytes::Bytes;
 use std::time::Duration;
 use tokio::sync::oneshot;
@@ -158,5 +159,26 @@ async fn assert_late_release_grants_no_lock(door: LockApi) {
     members.start_watch_hub(3);
     let told = waiter.await.unwrap();
     assert!(matches!(told, Err(Failure::Rejected(_))), "VIOLATION: a waiter whose lease has ended was told {told:?}");
+    members.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn lock_is_released_although_the_store_has_no_room_for_the_outcome() {
+    let (members, of) = start_cluster_with_held_lock().await;
+    let service = &members.services[&1];
+    service.core.propose(&Context::system(LONG), Command::SetQuota { bytes: 1 }, None).await.unwrap();
+    let context = anonymous_context(LONG);
+    let keyed = |number: u32| Some(Idempotency { key: format!("{number:0255}").into(), fingerprint: [0; 16] });
+    let delete = |number| {
+        let op = Op::Delete { range: KeyRange::key("missing"), prev_kv: false };
+        service.kv().run_single_op(&context, op, keyed(number))
+    };
+    for first in (0..3_000).step_by(200) {
+        futures_util::future::join_all((first..first + 200).map(delete)).await;
+    }
+    assert!(matches!(delete(3_000).await, Err(Failure::Rejected(Rejection::IdempotencyTableFull))));
+
+    service.claim().release(&context, &of, HOLDER, keyed(3_001)).await.unwrap();
+    assert!(list_queued_leases(service, &of).is_empty());
     members.stop().await;
 }
