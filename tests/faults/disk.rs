@@ -3,6 +3,7 @@
 use super::server::{LaunchConfig, assert_writes_present, put_numbered_keys, stop};
 use super::{eventually_blocking, report_skipped};
 use std::time::Duration;
+use tenure_test_support::http::Client;
 use tenure_test_support::mount::Mount;
 use tenure_test_support::process::ServerProcess;
 use tenure_test_support::strace::Injection;
@@ -53,6 +54,98 @@ fn full_disk_rejects_only_growth_and_recovers_by_itself() {
     let server = setup.start();
     assert_writes_present(&mut setup.client(), &kept);
     assert_eq!(setup.client().get("/v1/kv/doomed/7").expect("an answer").status, 404);
+    stop(server);
+}
+
+fn assert_succeeds(client: &mut Client, method: &str, path: &str) {
+    let answer = client.request(method, path, &[], b"").expect("an answer");
+    assert!(answer.status < 300, "{method} {path}: {}", String::from_utf8_lossy(&answer.body));
+}
+
+/// Puts `keys_per_txn` new keys at a time from several clients, until each is refused.
+fn write_until_refused(setup: &LaunchConfig, round: u32, keys_per_txn: usize, key_bytes: usize, value_bytes: usize) {
+    let write = |writer: u32| {
+        let (mut client, value) = (setup.long_timeout_client(), "v".repeat(value_bytes));
+        for number in 0.. {
+            let put = |at| {
+                let key = format!("junk/{round}/{writer}/{number}/{at:0key_bytes$}");
+                serde_json::json!({"put": {"key": key, "value": value}})
+            };
+            let txn = serde_json::json!({"then": Vec::from_iter((0..keys_per_txn).map(put))}).to_string();
+            let headers = [("Content-Type", "application/json")];
+            let answer = client.request("POST", "/v1/txn", &headers, txn.as_bytes()).expect("an answer");
+            match answer.status {
+                200 | 429 | 503 => {}
+                507 => return,
+                _ => panic!("{}", String::from_utf8_lossy(&answer.body)),
+            }
+        }
+    };
+    std::thread::scope(|scope| (0..8).for_each(|writer| drop(scope.spawn(move || write(writer)))));
+}
+
+/// Fills a small volume with keys, and empties it as the runbook says. The member is killed before each step.
+fn assert_full_disk_can_be_emptied(keys_per_txn: usize, key_bytes: usize, value_bytes: usize) {
+    let mount = match Mount::new(96 * MIB) {
+        Ok(mount) => mount,
+        Err(why) => return report_skipped("emptying a full disk", &why),
+    };
+    let setup = LaunchConfig::new(&mount.path().join("data"), mount.scratch_dir(), &[]);
+    let mut server = setup.start();
+    let kept = put_numbered_keys(&mut setup.client(), "kept", 50, 100);
+    assert_succeeds(&mut setup.client(), "PUT", "/v1/locks/deploy/claims/me?ttl=10m");
+    for round in 0..3 {
+        // Snapshots free the log after a refusal, which makes room for a few more keys.
+        std::thread::sleep(Duration::from_secs(round.min(1).into()));
+        write_until_refused(&setup, round, keys_per_txn, key_bytes, value_bytes);
+    }
+    assert_succeeds(&mut setup.client(), "PUT", "/v1/services/web/1/maintenance");
+    assert_succeeds(&mut setup.client(), "DELETE", "/v1/locks/deploy/claims/me");
+    for (method, path) in [("DELETE", "/v1/kv?prefix=junk/"), ("POST", "/v1/compact?keep_revisions=0")] {
+        assert!(server.is_running(), "{}", setup.output());
+        drop(server);
+        server = setup.start();
+        assert_succeeds(&mut setup.long_timeout_client(), method, path);
+    }
+    eventually_blocking("growth is accepted again", Duration::from_secs(60), || {
+        (setup.client().request("PUT", "/v1/kv/healed", &[], b"x").expect("an answer").status < 300).then_some(())
+    });
+    assert_writes_present(&mut setup.client(), &kept);
+    assert!(!setup.output().contains("failed to write a snapshot"), "the reserve was too small:\n{}", setup.output());
+    stop(server);
+}
+
+#[test]
+fn disk_that_is_full_of_keys_without_values_can_be_emptied() {
+    assert_full_disk_can_be_emptied(100, 200, 0);
+}
+
+#[test]
+fn disk_that_is_full_of_large_values_can_be_emptied() {
+    assert_full_disk_can_be_emptied(1, 1, 500_000);
+}
+
+#[test]
+fn member_restarts_and_deletes_on_a_disk_without_any_space() {
+    let mount = match Mount::new(256 * MIB) {
+        Ok(mount) => mount,
+        Err(why) => return report_skipped("restart on a full disk", &why),
+    };
+    let setup = LaunchConfig::new(&mount.path().join("data"), mount.scratch_dir(), &[]);
+    let server = setup.start();
+    let kept = put_numbered_keys(&mut setup.client(), "kept", 200, 500);
+    put_numbered_keys(&mut setup.client(), "doomed", 200, 500);
+    stop(server);
+    let ballast = mount.fill(0).expect("the disk can be filled");
+
+    let server = setup.start();
+    assert_succeeds(&mut setup.client(), "DELETE", "/v1/kv?prefix=doomed/");
+    assert_succeeds(&mut setup.client(), "POST", "/v1/compact?keep_revisions=0");
+    assert_writes_present(&mut setup.client(), &kept);
+    std::fs::remove_file(ballast).unwrap();
+    eventually_blocking("growth is accepted again", Duration::from_secs(30), || {
+        (setup.client().request("PUT", "/v1/kv/healed", &[], b"x").expect("an answer").status < 300).then_some(())
+    });
     stop(server);
 }
 

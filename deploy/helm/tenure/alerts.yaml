@@ -247,7 +247,7 @@ groups:
           summary: "{{ $labels.instance }} has only {{ $value | humanize1024 }}B of disk space left"
           description: >-
             Writes that add data are refused unless a majority of voters has more free space than
-            `--disk-reserve-bytes`. Free up disk space, or enlarge the volume.
+            `tenure_disk_reserve_bytes`. Free up disk space, or enlarge the volume.
 
       - alert: TenureMemberDiskFull
         expr: tenure_alarm{alarm="disk-low"} == 1

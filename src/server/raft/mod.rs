@@ -39,6 +39,7 @@ pub use handle::reads::Reads;
 pub(crate) use handle::repair::{DamageReport, LISTED_KEYS_MAX, MendFiles};
 pub use handle::replica::State;
 pub use handle::restore::Restores;
+pub(crate) use handle::retention::SpaceNeed;
 pub(crate) use link::Outages;
 pub(crate) use log::salvage::copy_readable_log;
 pub use log::salvage::{has_had_entries, open_log};

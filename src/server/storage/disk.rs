@@ -50,6 +50,11 @@ pub(super) fn is_disk_full(error: &io::Error) -> bool {
     matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)
 }
 
+/// Like `is_disk_full`.
+pub(crate) fn is_disk_full_fault(fault: &Fault) -> bool {
+    matches!(fault, Fault::Io { errno: Some(errno), .. } if is_disk_full(&io::Error::from_raw_os_error(*errno)))
+}
+
 /// Whether the error is due to a limit of the host or to missing permissions, and so says nothing about the file.
 pub(crate) fn is_host_error(error: &io::Error) -> bool {
     Errno::from_io_error(error).is_some_and(|errno| HOST_ERRORS.contains(&errno))

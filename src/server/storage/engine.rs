@@ -25,3 +25,21 @@ pub trait Engine: Debug + Send + Sync + 'static {
         false
     }
 }
+
+/// Takes the place of an engine that could not be created. It is empty, and every commit fails with that fault.
+#[derive(Debug)]
+pub(crate) struct MissingEngine(pub(crate) Fault);
+
+impl Engine for MissingEngine {
+    fn get(&self, _key: &[u8]) -> Result<Option<Bytes>, Fault> {
+        Ok(None)
+    }
+
+    fn commit(&self, _batch: EngineBatch) -> Result<(), Fault> {
+        Err(self.0.clone())
+    }
+
+    fn disk_bytes(&self) -> Result<u64, Fault> {
+        Ok(0)
+    }
+}

@@ -80,6 +80,7 @@ impl SledEngine {
     fn open_in_new_subdir(dir: &Path, cache_bytes: u64) -> Result<Self, Fault> {
         let path = dir.join(NEXT_DB_NUMBER.fetch_add(1, Ordering::Relaxed).to_string());
         create_private_dir(&path)?;
+        let files = DirGuard(path.clone());
         // `temporary` avoids an fsync of the whole file when the database is dropped.
         let db = ::sled::Config::new()
             .path(&path)
@@ -99,7 +100,7 @@ impl SledEngine {
             cache_bytes,
             unsynced_bytes,
             file,
-            _files: DirGuard(path),
+            _files: files,
         })
     }
 }
@@ -156,7 +157,8 @@ impl Engine for SledEngine {
         let found = self.db.get(key).map_err(|error| sled_error_to_fault("read from the engine", &error))?;
         let length = found.as_ref().map_or(0, |value| value.len() as u64);
         if self.bytes_read.fetch_add(length, Ordering::Relaxed) + length > CACHES_READ_MAX * self.cache_bytes {
-            self.let_go()?;
+            // This writes, which may fail on a full disk. The value has been read all the same.
+            drop(self.let_go());
         }
         Ok(found.map(ivec_to_bytes))
     }
@@ -210,11 +212,10 @@ impl SledFactory {
     /// Wipes `dir`, since nothing from earlier runs is reused.
     ///
     /// # Errors
-    /// A fault if the directory cannot be wiped or created.
+    /// A fault if the directory cannot be wiped.
     pub(crate) fn new(dir: impl Into<PathBuf>) -> Result<Self, Fault> {
         let dir = dir.into();
         wipe_dir(&dir)?;
-        create_private_dir(&dir)?;
         Ok(Self { dir, cache_bytes: limits::ENGINE_CACHE_BYTES })
     }
 

@@ -95,8 +95,8 @@ fn explain_rejection(problem: Problem, rejection: &Rejection, operation: Operati
                 .with_hint(format!("delete keys and compact history, or {raise}; reads and deletes still work"))
         }
         Rejection::DiskFull => problem.with_hint(
-            "free disk space on the members that `tenure doctor` names, or lower `disk-reserve-bytes`; reads and \
-             deletes still work",
+            "free disk space on the members that `tenure doctor` names, or delete keys and compact history; reads \
+             and deletes still work",
         ),
         Rejection::LimitReached { what: TooMany::Namespaces, .. } => {
             problem.with_hint("delete a namespace that you no longer need; this limit is fixed")

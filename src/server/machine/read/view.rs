@@ -83,6 +83,8 @@ impl fmt::Debug for View {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Stats {
     pub keys: u64,
+    /// The total length of the current keys.
+    pub key_bytes: u64,
     /// The number of keys in the index, including deleted keys that still have history.
     pub indexed_keys: u64,
     pub leases: u64,
@@ -669,6 +671,7 @@ impl View {
         let number = |count: usize| u64::try_from(count).unwrap_or(u64::MAX);
         Stats {
             keys: root.index.live_key_count(),
+            key_bytes: root.index.live_key_bytes(),
             indexed_keys: root.index.entry_count(),
             leases: number(root.leases.len()),
             idempotency_records: number(root.idempotency.len()),

@@ -199,7 +199,8 @@ pub const KEYS: &[KeyDef] = &[
         "64MiB",
         "Take a snapshot when the log has grown by this much, or by a quarter of the last snapshot's size if that is \
          more. Members add different margins to this, so that they do not all take one at once. They also take one \
-         when a restart would need long to apply the log",
+         when a restart would need long to apply the log, or the disk is nearly full. At most a sixteenth of the disk \
+         applies",
     ),
     reloadable_key(
         "memory-limit",
@@ -246,8 +247,8 @@ pub const KEYS: &[KeyDef] = &[
         "disk-reserve-bytes",
         "BYTES",
         "256MiB",
-        "Refuse writes that add data unless a majority of the voters have this much free disk space. If you do not \
-         set it, the smaller of 256MiB and 5% of the disk applies",
+        "Refuse writes that add data unless a majority of the voters have this much free disk space, besides what they \
+         need to delete and compact their data. If you do not set it, the smaller of 256MiB and 5% of the disk applies",
     ),
     reloadable_key("disk-stall-abort", "DURATION", "60s", "Exit if the disk hangs for longer than this; 0 means never"),
     key(

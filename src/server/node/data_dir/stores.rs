@@ -9,8 +9,8 @@ use crate::node::fatal;
 use crate::node::tasks::disk_watch;
 use crate::raft::{DiskStall, NewStore, open_log};
 use crate::storage::Fatal;
-use crate::storage::blocks::{BlockOptions, BlockStore, Rotation};
-use crate::storage::engine::Engine;
+use crate::storage::blocks::{BlockOptions, BlockStore, CommitWrapper, Rotation};
+use crate::storage::engine::{Engine, MissingEngine};
 use crate::storage::realdisk::RealDisk;
 use crate::storage::sled::SledFactory;
 use crate::storage::snapshot::{SnapshotStore, YieldHooks};
@@ -20,6 +20,12 @@ use crate::telemetry::Metrics;
 use parking_lot::Mutex;
 use std::sync::Arc;
 use std::time::Duration;
+
+/// A small disk holds at least this many log segments, and this many full engines.
+const SEGMENTS_PER_DISK: u64 = 32;
+const ENGINES_PER_DISK: u64 = 16;
+
+type NewEngine = Arc<dyn Fn() -> Result<Arc<dyn Engine>, Fault> + Send + Sync>;
 
 pub(in crate::node) struct Stores {
     pub(in crate::node) wal: Wal,
@@ -39,8 +45,11 @@ pub(in crate::node) fn open(
     let disk = Arc::new(RealDisk);
     let space =
         disk_watch::read_disk_space(&data.root).map_err(io_error(format!("measure {}", data.root.display()), ""))?;
+    let segment_bytes = disk_watch::scale_to_disk(space, buffers.log_segment_bytes, SEGMENTS_PER_DISK);
+    // This wipes `state/`. It comes first, because on a full disk the log needs that space.
+    let engines = SledFactory::new(data.state())?.with_cache_bytes(buffers.engine_cache_bytes);
     let options = WalOptions {
-        segment_bytes: disk_watch::choose_segment_bytes(space, buffers.log_segment_bytes),
+        segment_bytes,
         cache_bytes: buffers.log_cache_bytes,
         observer: Arc::new(LogWriteTimer {
             clock: Arc::clone(clock),
@@ -61,7 +70,17 @@ pub(in crate::node) fn open(
         scope.spawn(|| drop(snapshots.newest_loadable()));
         open_log(disk, options, &snapshots)
     })?;
-    let new_store = build_store_factory(data, buffers, clock, metrics, stall.clone(), snapshots.clone())?;
+    let root = data.root.clone();
+    let measure_free_bytes = move || disk_watch::read_disk_space(&root).map_or(u64::MAX, |space| space.free);
+    let mut rotation = Rotation::new(build_engine_factory(engines, stall.clone(), snapshots.clone()));
+    rotation.full_bytes_min = disk_watch::scale_to_disk(space, rotation.full_bytes_min, ENGINES_PER_DISK);
+    let options = BlockOptions {
+        around_commit: build_commit_timer(Arc::clone(clock), metrics),
+        pending_bytes_max: buffers.write_behind_bytes,
+        measure_spare_bytes: Arc::new(move || measure_free_bytes().saturating_sub(segment_bytes)),
+        ..BlockOptions::new(ignore_faults_once_closed(snapshots.clone(), fatal))
+    };
+    let new_store = build_store_factory(rotation, options);
     Ok(Stores { wal, recovered, snapshots, new_store })
 }
 
@@ -79,38 +98,36 @@ pub(in crate::node) fn with_offline_log<T>(
     result
 }
 
-/// Returns a factory for stores, each with a fresh engine. Wipes whatever an earlier run left in `state/`.
-fn build_store_factory(
-    data: &DataDir,
-    buffers: GroupShares,
-    clock: &Arc<dyn Clock>,
-    metrics: &Metrics,
-    stall: DiskStall,
-    snapshots: SnapshotStore,
-) -> Result<NewStore, NodeError> {
-    let watching = fatal::build_fault_handler();
-    let fatal = ignore_faults_once_closed(snapshots, Arc::clone(&watching));
-    let factory = SledFactory::new(data.state())?.with_cache_bytes(buffers.engine_cache_bytes);
+fn build_engine_factory(engines: SledFactory, stall: DiskStall, snapshots: SnapshotStore) -> NewEngine {
+    let fatal = fatal::build_fault_handler();
     let on_hang: HangHandler = Arc::new(move |hung_for| stall.report_engine_hang(hung_for));
-    let engine = move || -> Result<Arc<dyn Engine>, Fault> {
-        Ok(Arc::new(WatchdogEngine::with_hang_handler(factory.create_engine()?, watching.clone(), on_hang.clone())?))
-    };
-    let engine: Arc<dyn Fn() -> Result<Arc<dyn Engine>, Fault> + Send + Sync> = Arc::new(engine);
-    let (clock, metrics) = (Arc::clone(clock), metrics.clone());
-    Ok(Arc::new(move || {
-        let (clock, times) = (Arc::clone(&clock), metrics.engine_commit.clone());
-        let options = BlockOptions {
-            around_commit: Arc::new(move |commit| {
-                let begun = clock.monotonic();
-                commit();
-                times.observe(clock.monotonic().saturating_sub(begun).as_secs_f64());
-            }),
-            rotation: Some(Rotation::new(Arc::clone(&engine))),
-            pending_bytes_max: buffers.write_behind_bytes,
-            ..BlockOptions::new(Arc::clone(&fatal))
+    Arc::new(move || {
+        // A new engine would bring back the directory of a replica that was removed.
+        if snapshots.is_closed() {
+            return Err(Fault::Invariant("the replica was removed".into()));
+        }
+        Ok(Arc::new(WatchdogEngine::with_hang_handler(engines.create_engine()?, fatal.clone(), on_hang.clone())?))
+    })
+}
+
+fn build_commit_timer(clock: Arc<dyn Clock>, metrics: &Metrics) -> CommitWrapper {
+    let times = metrics.engine_commit.clone();
+    Arc::new(move |commit| {
+        let begun = clock.monotonic();
+        commit();
+        times.observe(clock.monotonic().saturating_sub(begun).as_secs_f64());
+    })
+}
+
+/// Returns a factory for stores, each with a fresh engine. On a full disk, a store gets its first engine later.
+fn build_store_factory(rotation: Rotation, options: BlockOptions) -> NewStore {
+    Arc::new(move || {
+        let engine = match (rotation.factory)() {
+            Err(fault @ Fault::Io { .. }) => Arc::new(MissingEngine(fault)),
+            engine => engine?,
         };
-        Ok(Arc::new(BlockStore::new(engine()?, options)?))
-    }))
+        Ok(Arc::new(BlockStore::new(engine, BlockOptions { rotation: Some(rotation.clone()), ..options.clone() })?))
+    })
 }
 
 /// Wraps `fatal` so that it only logs once `snapshots` is closed, which happens only when the replica is removed.

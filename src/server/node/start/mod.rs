@@ -27,6 +27,7 @@ use super::recovery::restore_forming;
 use super::recovery::restore_marker::RestoreMarker;
 use super::tasks::announce_urls::{self, AdvertisedUrls};
 use super::tasks::audit_writer;
+use super::tasks::disk_watch;
 use super::tasks::jwt_keys::{self, OidcKeyFetcher};
 use super::tasks::systemd::SystemdNotifier;
 use crate::backup::{Place, check_key_file};
@@ -355,12 +356,15 @@ pub(super) fn build_machine_options(config: &Settings) -> machine::Options {
 }
 
 pub(super) fn build_raft_options(config: &Settings, identity: &Identity, disk: DiskStall) -> Options {
+    // The log reaches back two snapshots, which must leave a small disk room for the data.
+    const SNAPSHOT_LOGS_PER_DISK: u64 = 16;
+    let scale = |space| disk_watch::scale_to_disk(space, config.snapshot_bytes, SNAPSHOT_LOGS_PER_DISK);
     Options {
         cluster_id: identity.cluster_id,
         heartbeat: config.heartbeat,
         election_min: config.election_timeout.min,
         election_max: config.election_timeout.max,
-        snapshot_log_bytes: config.snapshot_bytes,
+        snapshot_log_bytes: disk_watch::read_disk_space(&config.data_dir).map_or(config.snapshot_bytes, scale),
         disk: Some(disk),
         ..Options::new(identity.node_id)
     }

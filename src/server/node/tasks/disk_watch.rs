@@ -1,9 +1,10 @@
-//! Watches free disk space, so that growth is refused while there is still room to recover: for deletes, compaction and
-//! the log itself.
+//! Watches free disk space, so that growth is refused while there is still room to recover: for deletes, compaction,
+//! snapshots and a restart. The reserve is what the replicas need for that, plus a margin.
 
 use crate::env::TaskSet;
 use crate::model::limits::DISK_RESERVE_BYTES_DEFAULT;
 use crate::node::config::Settings;
+use crate::raft::SpaceNeed;
 use crate::service::cluster::capacity::Headroom;
 use crate::service::{DiskSpace, Service};
 use crate::telemetry::Metrics;
@@ -13,12 +14,15 @@ use std::path::Path;
 use std::time::Duration;
 use tokio::sync::watch;
 
-/// Short, because a fast writer fills hundreds of megabytes in a second.
 const INTERVAL: Duration = Duration::from_millis(200);
-/// The directory's size is only informational, so it is measured once per this many polls.
-const POLLS_PER_SIZE_CHECK: u32 = 25;
-/// The default reserve is at most this share of the file system, so that a small one is usable at all.
-const RESERVE_PERCENT_MAX: u64 = 5;
+/// The interval while the headroom changes and is below `CLOSE_BYTES`. Writes through other members do not count
+/// against this one's allowance, and a fast writer fills hundreds of megabytes in a second.
+const CLOSE_INTERVAL: Duration = Duration::from_millis(20);
+const CLOSE_BYTES: u64 = 1 << 30;
+/// The directory's size is only informational, so it is measured less often.
+const SIZE_CHECK_INTERVAL: Duration = Duration::from_secs(5);
+/// The default margin is at most this share of the file system, so that a small one is usable at all.
+const MARGIN_PERCENT_MAX: u64 = 5;
 
 /// Returns the free and total space of the file system that holds `path`.
 pub(in crate::node) fn read_disk_space(path: &Path) -> io::Result<DiskSpace> {
@@ -27,19 +31,19 @@ pub(in crate::node) fn read_disk_space(path: &Path) -> io::Result<DiskSpace> {
     Ok(DiskSpace { free: bytes(stat.f_bavail), total: bytes(stat.f_blocks) })
 }
 
-/// Returns the low watermark: the configured value, or the default.
-fn choose_reserve_bytes(space: DiskSpace, set: Option<u64>) -> u64 {
-    set.unwrap_or_else(|| DISK_RESERVE_BYTES_DEFAULT.min(space.total / 100 * RESERVE_PERCENT_MAX))
+/// Returns the part of the reserve that does not depend on the store: the configured value, or the default.
+fn choose_margin_bytes(space: DiskSpace, set: Option<u64>) -> u64 {
+    set.unwrap_or_else(|| DISK_RESERVE_BYTES_DEFAULT.min(space.total / 100 * MARGIN_PERCENT_MAX))
 }
 
-/// Returns a log segment size that lets a small disk hold several segments.
+/// Returns `usual_bytes`, or less if the disk would not hold that `times` over.
 #[must_use]
-pub(in crate::node) fn choose_segment_bytes(space: DiskSpace, most: u64) -> u64 {
+pub(in crate::node) fn scale_to_disk(space: DiskSpace, usual_bytes: u64, times: u64) -> u64 {
     const LEAST: u64 = 1 << 20;
-    (space.total / 16).clamp(LEAST, most)
+    (space.total / times).max(LEAST).min(usual_bytes)
 }
 
-/// Polls free space until stopped. To avoid flapping, growth is accepted again only at twice the watermark.
+/// Polls free space until stopped. To avoid flapping, growth is accepted again only once the margin is free twice.
 pub(in crate::node) async fn run(
     service: Service,
     metrics: Metrics,
@@ -47,35 +51,54 @@ pub(in crate::node) async fn run(
     settings: watch::Receiver<Settings>,
 ) {
     let root = settings.borrow().data_dir.clone();
-    let mut ticks = tokio::time::interval(INTERVAL);
-    let (mut low, mut used, mut look, mut told) = (false, 0, 0_u32, None);
+    let (mut is_low, mut used_bytes, mut headroom_bytes, mut logged_margin) = (false, 0, 0, None);
+    let (mut pause, mut until_size_check) = (Duration::ZERO, Duration::ZERO);
     loop {
-        ticks.tick().await;
-        let (dir, measure) = (root.clone(), look.is_multiple_of(POLLS_PER_SIZE_CHECK));
-        look = look.wrapping_add(1);
-        let read =
-            move || (read_disk_space(&dir), measure.then(|| measure_dir_bytes(&dir)), memory::read_available_bytes());
-        let Some((space, size, available_bytes)) = tasks.run_blocking(read).await else {
+        service.disk().wait_for_next_measurement(pause).await;
+        until_size_check = until_size_check.saturating_sub(std::mem::replace(&mut pause, INTERVAL));
+        let (dir, is_size_due, replicas) =
+            (root.clone(), until_size_check.is_zero(), service.groups().list_local_replicas());
+        let began = service.disk().begin_measurement();
+        let read = move || {
+            let needs: Vec<_> = replicas.into_iter().map(SpaceNeed::measure).collect();
+            (needs, read_disk_space(&dir), is_size_due.then(|| measure_dir_bytes(&dir)), memory::read_available_bytes())
+        };
+        let Some((needs, space, size, available_bytes)) = tasks.run_blocking(read).await else {
             continue;
         };
-        used = size.unwrap_or(used);
-        match space {
-            Ok(space) => {
-                let reserve = choose_reserve_bytes(space, settings.borrow().disk_reserve_bytes);
-                if told.replace(reserve) != Some(reserve) {
-                    tracing::info!(reserve, free = space.free, "monitoring free disk space");
-                }
-                // Set here instead of during a scrape, which a hung disk would block.
-                metrics.disk_free.set(i64::try_from(space.free).unwrap_or(i64::MAX));
-                metrics.disk_reserve.set(i64::try_from(reserve).unwrap_or(i64::MAX));
-                low = space.free < if low { reserve.saturating_mul(2) } else { reserve };
-                service.disk().note_usage(low, space, used);
-                let disk_bytes = if low { 0 } else { space.free - reserve };
-                let memory_bytes = available_bytes.into_iter().chain(service.memory().growth_bytes()).min();
-                service.disk().note_headroom(Headroom { disk_bytes, memory_bytes });
-            }
-            Err(error) => tracing::warn!(%error, "cannot read the free space of the data directory"),
+        if let Some(size) = size {
+            (used_bytes, until_size_check) = (size, SIZE_CHECK_INTERVAL);
         }
+        let space = match space {
+            Ok(space) => space,
+            Err(error) => {
+                tracing::warn!(%error, "cannot read the free space of the data directory");
+                service.disk().allow_growth(began, u64::MAX);
+                continue;
+            }
+        };
+
+        let margin = choose_margin_bytes(space, settings.borrow().disk_reserve_bytes);
+        let reserve = margin.saturating_add(needs.iter().map(SpaceNeed::bytes).sum());
+        if logged_margin.replace(margin) != Some(margin) {
+            tracing::info!(reserve, free = space.free, "monitoring free disk space");
+        }
+        // Set here instead of during a scrape, which a hung disk would block.
+        metrics.disk_free.set(i64::try_from(space.free).unwrap_or(i64::MAX));
+        metrics.disk_reserve.set(i64::try_from(reserve).unwrap_or(i64::MAX));
+        is_low = space.free < if is_low { reserve.saturating_add(margin) } else { reserve };
+        service.disk().note_usage(is_low, space, used_bytes);
+
+        let beyond_reserve = space.free.saturating_sub(reserve);
+        if std::mem::replace(&mut headroom_bytes, beyond_reserve) != beyond_reserve && beyond_reserve < CLOSE_BYTES {
+            pause = CLOSE_INTERVAL;
+        }
+        let disk_bytes = if is_low { 0 } else { beyond_reserve };
+        needs.iter().for_each(|need| need.report_headroom(disk_bytes));
+        // A member that is low still passes writes on while most voters have space.
+        service.disk().allow_growth(began, disk_bytes.max(choose_margin_bytes(space, None)));
+        let memory_bytes = available_bytes.into_iter().chain(service.memory().growth_bytes()).min();
+        service.disk().note_headroom(Headroom { disk_bytes, memory_bytes });
     }
 }
 
@@ -98,12 +121,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_small_disk_keeps_a_small_reserve() {
+    fn a_small_disk_keeps_a_small_margin_and_small_files() {
         let small = DiskSpace { free: 0, total: 24 << 20 };
-        assert_eq!(choose_reserve_bytes(small, None), (24 << 20) / 100 * 5);
-        assert_eq!(choose_reserve_bytes(small, Some(10 << 20)), 10 << 20, "what was set is what counts");
-        assert_eq!(choose_reserve_bytes(DiskSpace { free: 0, total: 1 << 40 }, None), 256 << 20);
-        assert_eq!(choose_segment_bytes(small, 64 << 20), (24 << 20) / 16);
-        assert_eq!(choose_segment_bytes(DiskSpace { free: 0, total: 1 << 40 }, 64 << 20), 64 << 20);
+        assert_eq!(choose_margin_bytes(small, None), (24 << 20) / 100 * 5);
+        assert_eq!(choose_margin_bytes(small, Some(10 << 20)), 10 << 20, "what was set is what counts");
+        assert_eq!(choose_margin_bytes(DiskSpace { free: 0, total: 1 << 40 }, None), 256 << 20);
+        assert_eq!(scale_to_disk(small, 64 << 20, 16), (24 << 20) / 16);
+        assert_eq!(scale_to_disk(DiskSpace { free: 0, total: 1 << 40 }, 64 << 20, 16), 64 << 20);
     }
 }

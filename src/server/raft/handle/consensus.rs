@@ -244,6 +244,7 @@ impl Consensus {
             batcher,
             backup_work: BackupWork::default(),
             unwanted_index: AtomicU64::new(0),
+            space: watch::Sender::default(),
             last_term_length: Mutex::default(),
             leaderless_since: watch::Sender::default(),
             recovered,
@@ -270,6 +271,7 @@ impl Consensus {
         let keeper = snapshots.clone().run_snapshot_and_purge_loop(link.raft.clone(), limit_purge);
         tasks.spawn_until_stop("snapshot keeper", keeper);
         tasks.spawn_until_stop("unused value files", retention::reclaim_value_files(replica.clone()));
+        tasks.spawn_until_stop("disk space", retention::reclaim_scarce_space(replica.clone(), wal.clone()));
         if let Some(disk) = options.disk.clone() {
             tasks.spawn_until_stop(
                 "stall watch",

@@ -71,7 +71,7 @@ impl<'a> Eraser<'a> {
         Ok(())
     }
 
-    /// A write to a full disk would end the process, and on all members at once.
+    /// An erasure rewrites everything, and must not fill the disks of all members at once.
     pub(crate) async fn ensure_disk_space(self) -> Result<(), EraseError> {
         let Replica { link, snapshots, .. } = self.replica();
         let needed = SPACE_FACTOR * link.applier.block_store().shared_content_bytes() + self.0.wal().segment_bytes();

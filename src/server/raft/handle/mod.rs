@@ -18,7 +18,7 @@ pub(super) mod reads;
 pub(super) mod repair;
 pub(super) mod replica;
 pub(super) mod restore;
-mod retention;
+pub(super) mod retention;
 pub(super) mod roster;
 pub(super) mod storage;
 mod unblock;

@@ -5,6 +5,7 @@
 use crate::env::{Clock, TaskSet};
 use crate::model::{Failure, Outcome, Why, to_millis};
 use crate::raft::handle::backup_work::BackupWork;
+use crate::raft::handle::retention::SpaceReport;
 use crate::raft::link::{LeaderStatus, Link, time_since_quorum_ack};
 use crate::raft::proposals::batcher::Batcher;
 use crate::raft::protocol::types::{Member, MemberId};
@@ -60,8 +61,10 @@ pub(super) struct Replica {
     pub(super) snapshots: Arc<Snapshots>,
     pub(super) batcher: Batcher,
     pub(super) backup_work: BackupWork,
-    /// The log up to this index is erased or damaged, so it must go even if another member still needs it.
+    /// The log up to this index is erased, damaged or in the way, so it must go even if another member still needs it.
     pub(super) unwanted_index: AtomicU64,
+    /// The member's free disk space beyond its reserve, and how this replica uses the disk.
+    pub(super) space: watch::Sender<SpaceReport>,
     /// See `Leadership::last_term_length`.
     pub(super) last_term_length: Mutex<Option<Duration>>,
     /// When this member lost contact with its leader. `None` if it had contact at the last heartbeat interval.

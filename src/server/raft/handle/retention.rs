@@ -1,14 +1,16 @@
-//! How long a large store keeps its log and its unused value files.
+//! How long a store keeps its log, its older snapshots and its unused value files.
 //!
 //! Snapshots come often, to save disk space, so the log behind them is short. But sending one costs as much as all the
-//! data. So the log is kept longer for a follower or a backup that still needs it.
+//! data. So the log is kept longer for a follower or a backup that still needs it, unless the disk is nearly full.
 //!
 //! Invariant: this only ever delays a purge or asks for a snapshot, so it cannot lose data. It must not know files.
 
 use crate::model::group::GroupCommand;
 use crate::model::log::{Command, Proposal};
 use crate::model::{Caller, Failure};
+use crate::raft::handle::consensus::Consensus;
 use crate::raft::handle::replica::Replica;
+use crate::raft::snapshots::space::SpaceUse;
 use crate::storage::wal::Wal;
 use openraft::async_runtime::watch::WatchReceiver;
 use std::sync::Arc;
@@ -23,6 +25,46 @@ const RECLAIM_INTERVAL: Duration = Duration::from_secs(5);
 /// The pause after a failure. Each attempt adds an entry to the log, perhaps on a full disk.
 const RECLAIM_RETRY_PAUSE: Duration = Duration::from_secs(60);
 const RECLAIM_TIMEOUT: Duration = Duration::from_secs(60);
+/// The pause after snapshots that were written for lack of space. The log is purged meanwhile.
+const PURGE_PAUSE: Duration = Duration::from_millis(500);
+/// How long those snapshots wait for a follower or the backup that is behind.
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(10);
+const CATCH_UP_POLL: Duration = Duration::from_millis(50);
+
+/// One measurement of the member's disk.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct SpaceReport {
+    used: SpaceUse,
+    /// The free space beyond the member's reserve.
+    headroom_bytes: u64,
+}
+
+/// What one replica needs of the member's disk.
+#[derive(Debug)]
+pub(crate) struct SpaceNeed {
+    consensus: Consensus,
+    used: SpaceUse,
+}
+
+impl SpaceNeed {
+    /// Lists a directory, so it may block.
+    pub(crate) fn measure(consensus: Consensus) -> Self {
+        let Replica { snapshots, link, .. } = consensus.replica();
+        let used = snapshots.measure_space_use(&link.applier);
+        link.applier.block_store().leave_space_for_snapshot(used.next_snapshot_bytes());
+        Self { consensus, used }
+    }
+
+    /// Returns the free space without which the replica could not be emptied.
+    pub(crate) fn bytes(&self) -> u64 {
+        self.used.needed_bytes() + self.consensus.wal().segment_bytes()
+    }
+
+    /// Tells the replica how much is free beyond the member's reserve. It frees what it can if that is more.
+    pub(crate) fn report_headroom(&self, headroom_bytes: u64) {
+        self.consensus.replica().space.send_replace(SpaceReport { used: self.used, headroom_bytes });
+    }
+}
 
 /// Returns the index up to which the log should be purged, given that two snapshots cover it up to `covered`.
 pub(super) fn limit_purge(replica: &Replica, wal: &Wal, covered: u64) -> u64 {
@@ -30,18 +72,75 @@ pub(super) fn limit_purge(replica: &Replica, wal: &Wal, covered: u64) -> u64 {
     if wal.disk_bytes() >= snapshots.large_file_bytes() + snapshots.referenced_bytes() / KEPT_LOG_DIVISOR {
         return covered;
     }
+    find_needed_after(replica).unwrap_or(covered).max(replica.unwanted_index.load(Ordering::Relaxed)).min(covered)
+}
+
+/// Returns the index after which a follower or the backup still needs the log.
+fn find_needed_after(replica: &Replica) -> Option<u64> {
+    let snapshots = &replica.snapshots;
     let mut reached = Vec::from_iter(replica.backup_work.next_entry().map(|next| next.saturating_sub(1)));
     for (member, matched) in replica.link.raft.metrics().borrow_watched().replication.iter().flatten() {
         reached.extend(matched.map(|id| id.index).max(snapshots.find_sent_index(*member)));
     }
     // One that needs purged entries gets a snapshot anyway.
     let purged = replica.link.log.purged_position().map_or(0, |at| at.index);
-    let needed_after = reached.into_iter().filter(|index| *index >= purged).min().unwrap_or(covered);
-    needed_after.max(replica.unwanted_index.load(Ordering::Relaxed)).min(covered)
+    reached.into_iter().filter(|index| *index >= purged).min()
 }
 
-/// Writes snapshots while only the older ones hold on to much disk space. Otherwise a member that refuses writes for
-/// lack of space would never get back what a compaction has freed.
+/// Writes snapshots while they would free more than the member's headroom. Otherwise a member that refuses writes for
+/// lack of space would never get back its log, or what a compaction has freed.
+pub(super) async fn reclaim_scarce_space(replica: Arc<Replica>, wal: Wal) {
+    let mut reports = replica.space.subscribe();
+    // The estimated size of the last snapshots that were written because the store had shrunk. If the estimate is too
+    // low, they look outdated at once, and must not be written again and again.
+    let mut shrunk_to_bytes = u64::MAX;
+    while reports.changed().await.is_ok() {
+        let SpaceReport { used, headroom_bytes } = *reports.borrow_and_update();
+        let store = replica.snapshots.store().clone();
+        if used.outdated_bytes() <= headroom_bytes {
+            shrunk_to_bytes = u64::MAX;
+        }
+        let has_shrunk = used.outdated_bytes() > headroom_bytes && used.snapshot_bytes_max() < shrunk_to_bytes;
+        let is_log_long = wal.purgeable_bytes() > headroom_bytes;
+        let is_due = has_shrunk || is_log_long || store.value_files().idle_bytes() > headroom_bytes;
+        if is_due && replica.ensure_writable().is_ok() {
+            match replace_both_snapshots(&replica, is_log_long).await {
+                Ok(()) if has_shrunk => shrunk_to_bytes = used.snapshot_bytes_max(),
+                Ok(()) => {}
+                Err(failure) => {
+                    tracing::debug!(%failure, "failed to write snapshots that free disk space, will retry");
+                    tokio::time::sleep(RECLAIM_INTERVAL).await;
+                }
+            }
+            tokio::time::sleep(PURGE_PAUSE).await;
+            // The latest report may be from before the snapshots.
+            reports.mark_unchanged();
+        } else if used.transient_bytes() > headroom_bytes {
+            // The history was still read from a snapshot when that was replaced. If this fails, the next report retries.
+            drop(replica.snapshots.run_low_priority(move || store.free_removed_files()).await);
+        }
+    }
+}
+
+async fn replace_both_snapshots(replica: &Replica, must_purge: bool) -> Result<(), Failure> {
+    for _ in 0..2 {
+        // The next snapshot lets the log go up to this one, which may be only moments old.
+        let newest = replica.snapshots.newest_id().map_or(0, |id| id.index);
+        let caught_up = async {
+            while find_needed_after(replica).is_some_and(|index| index < newest) {
+                tokio::time::sleep(CATCH_UP_POLL).await;
+            }
+        };
+        drop(tokio::time::timeout(CATCH_UP_TIMEOUT, caught_up).await);
+        if must_purge {
+            replica.unwanted_index.fetch_max(newest, Ordering::Relaxed);
+        }
+        write_newer_snapshot(replica).await?;
+    }
+    Ok(())
+}
+
+/// Writes snapshots while only the older ones hold on to large value files, even if the disk has room.
 pub(super) async fn reclaim_value_files(replica: Arc<Replica>) {
     loop {
         tokio::time::sleep(RECLAIM_INTERVAL).await;

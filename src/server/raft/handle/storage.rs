@@ -10,6 +10,7 @@ use crate::raft::settings::DiskStall;
 use crate::raft::snapshots::Snapshots;
 use crate::raft::snapshots::stored::SnapshotHandle;
 use crate::raft::snapshots::temp_export::SavedNamespace;
+use crate::storage::disk::is_disk_full_fault;
 use crate::storage::snapshot::{RawSnapshot, VerifiedImport};
 use crate::storage::wal::WalEntry;
 use std::collections::BTreeMap;
@@ -141,10 +142,14 @@ impl Storage {
         self.replica.tasks.run_blocking(close).await;
     }
 
-    /// Why this member could not write its last snapshot. Its log grows until it can.
+    /// Why this member could not write its last snapshot, or its history. Its log or its memory grows until it can.
     #[must_use]
     pub(crate) fn snapshot_failure(&self) -> Option<String> {
-        self.replica.snapshots.last_write_failure()
+        self.replica.snapshots.last_write_failure().or_else(|| {
+            // A full disk has its own alarm.
+            let fault = self.replica.link.applier.block_store().find_write_failure()?;
+            (!is_disk_full_fault(&fault)).then(|| format!("the history cannot be written: {fault}"))
+        })
     }
 
     /// How long the log's disk has not responded, if that exceeds the limit.

@@ -18,6 +18,10 @@ use openraft::{RaftSnapshotBuilder, Snapshot};
 use std::cell::Cell;
 use std::io;
 use std::sync::Arc;
+use std::time::Duration;
+
+/// The pause after a failed write. Each attempt may fill the disk, and the log needs a chance to take its next segment.
+pub(super) const FAILURE_PAUSE: Duration = Duration::from_secs(1);
 
 /// Writes one snapshot to the store.
 pub(crate) struct Builder {
@@ -58,6 +62,7 @@ impl Builder {
                 tracing::warn!(%fault, at, "failed to write a snapshot");
                 *self.snapshots.failure.lock() = Some(fault.to_string());
                 self.snapshots.tail.finish_snapshot(false);
+                self.snapshots.tasks.stopping().run_until_cancelled(tokio::time::sleep(FAILURE_PAUSE)).await;
             }
         }
     }

@@ -12,6 +12,7 @@ mod mend;
 pub(super) mod own_files;
 mod schedule;
 pub(super) mod seed;
+pub(super) mod space;
 pub(super) mod spool;
 pub(super) mod staging;
 pub(super) mod state_machine;

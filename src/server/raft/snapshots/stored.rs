@@ -4,7 +4,9 @@ use crate::model::Fault;
 use crate::raft::protocol::message::Meta;
 use crate::raft::protocol::types::{MemberId, Types};
 use crate::raft::snapshots::Snapshots;
+use crate::raft::snapshots::builder::FAILURE_PAUSE;
 use crate::raft::state::restored::{Digest, Restored};
+use crate::storage::disk::is_disk_full_fault;
 use crate::storage::snapshot::{RawSnapshot, SnapshotId, SnapshotSummary, VerifiedImport};
 use bytes::Bytes;
 use futures_util::StreamExt;
@@ -177,9 +179,17 @@ impl Snapshots {
         let (restored, local) = self.run_low_priority(load).await?;
 
         prepare(local.meta.clone()).await?;
+        // Raft cannot take the snapshot back, so this waits until the directory has room for its name.
+        loop {
+            let file = import.clone();
+            match self.run_blocking(move || file.publish()).await {
+                Err(fault) if is_disk_full_fault(&fault) => *self.failure.lock() = Some(fault.to_string()),
+                published => break published.map(drop)?,
+            }
+            tokio::time::sleep(FAILURE_PAUSE).await;
+        }
         let this = self.clone();
         self.run_blocking(move || {
-            import.publish()?;
             let replaced = replace_state(restored);
             this.set_newest(local);
             replaced

@@ -361,8 +361,8 @@ async fn full_disk_delays_a_value_file_and_ends_nothing() {
     let node = try_start(&disk).await.unwrap();
     disk.set_capacity(Some(0));
     node.put_values(20..22).await;
-    let files = node.consensus.snapshots().store().value_files();
-    eventually("the write fails", LONG, async || files.is_disk_full()).await;
+    let blocks = node.consensus.link().applier.block_store();
+    eventually("the write fails", LONG, async || blocks.find_write_failure().is_some()).await;
     node.assert_values(0..22);
     disk.set_capacity(None);
     node.age_values().await;

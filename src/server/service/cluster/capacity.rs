@@ -4,8 +4,9 @@
 //! Only members that are low on one of them do anything. Each counts the voters with room and reports the result to all
 //! others, so that a write gets the same answer everywhere. It must not measure, and apply never depends on it.
 
+use super::growth::{AdmittedGrowth, GrowthAllowance, MeasuredWrites};
 use crate::model::group::GROUP_0;
-use crate::model::{Rejection, codec};
+use crate::model::{Failure, Rejection, Why, codec};
 use crate::raft::member_of_replica;
 use crate::service::questions::{Question, Room};
 use crate::service::{Disk, DiskSpace, Service};
@@ -20,6 +21,8 @@ const REPORT_INTERVAL: Duration = Duration::from_millis(250);
 const ASK_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long a report stays valid. This outlasts a round in which both calls time out.
 const REPORT_TTL: Duration = Duration::from_secs(4);
+/// The least time between two measurements of the disk.
+const MEASUREMENT_PAUSE: Duration = Duration::from_millis(2);
 
 /// How much more data a member can take.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
@@ -67,6 +70,7 @@ pub(in crate::service) struct DiskState {
     used_bytes: AtomicU64,
     space: Mutex<Option<DiskSpace>>,
     headroom: Mutex<Option<Headroom>>,
+    growth: GrowthAllowance,
 }
 
 impl DiskState {
@@ -105,7 +109,56 @@ async fn report_shortage(service: &Service, resource: Resource) {
     }
 }
 
-impl Disk<'_> {
+impl<'a> Disk<'a> {
+    /// Admits a write that adds about `bytes` to the store. Hold the result until the write has finished.
+    pub(in crate::service) async fn admit_growth(
+        self,
+        bytes: u64,
+        timeout: Duration,
+    ) -> Result<AdmittedGrowth<'a>, Failure> {
+        self.ensure_cluster_has_space()?;
+        match self.state.growth.try_admit(bytes) {
+            Some(admitted) => Ok(admitted),
+            None => Box::pin(self.wait_for_allowance(bytes, timeout)).await,
+        }
+    }
+
+    async fn wait_for_allowance(self, bytes: u64, timeout: Duration) -> Result<AdmittedGrowth<'a>, Failure> {
+        let growth = &self.state.growth;
+        let mut renewed = growth.renewed.subscribe();
+        let admitted = async {
+            loop {
+                self.ensure_cluster_has_space()?;
+                if let Some(admitted) = growth.try_admit(bytes) {
+                    return Ok(admitted);
+                }
+                growth.used_up.notify_one();
+                // This cannot fail, because `growth` owns the sender.
+                drop(renewed.changed().await);
+            }
+        };
+        let admitted = self.core.shutdown_token().run_until_cancelled(tokio::time::timeout(timeout, admitted)).await;
+        admitted.ok_or(Failure::not_proposed(Why::ShuttingDown))?.map_err(|_| Failure::not_proposed(Why::Timeout))?
+    }
+
+    /// Waits for `pause`, or until a write needs a new measurement of the disk.
+    pub(crate) async fn wait_for_next_measurement(self, pause: Duration) {
+        tokio::time::sleep(pause.min(MEASUREMENT_PAUSE)).await;
+        drop(tokio::time::timeout(pause.saturating_sub(MEASUREMENT_PAUSE), self.state.growth.used_up.notified()).await);
+    }
+
+    pub(crate) fn begin_measurement(self) -> MeasuredWrites {
+        self.state.growth.begin_measurement()
+    }
+
+    /// Lets writes take `disk_bytes` until the next measurement. Call `note_usage` first.
+    pub(crate) fn allow_growth(self, began: MeasuredWrites, disk_bytes: u64) {
+        // Until a member that has run low has counted the voters, it does not know whether to refuse writes.
+        let is_undecided =
+            self.is_low_on(Resource::Disk) && !self.state.disk.reports.lock().contains_key(&self.core.member().id);
+        self.state.growth.renew(began, if is_undecided { 0 } else { disk_bytes });
+    }
+
     /// Records the latest measurement: whether the disk is nearly full, its space, and the data directory's size.
     pub(crate) fn note_usage(self, low: bool, space: DiskSpace, used_bytes: u64) {
         *self.state.space.lock() = Some(space);
@@ -136,11 +189,14 @@ impl Disk<'_> {
     }
 
     pub(in crate::service) fn record_member_report(self, resource: Resource, member: u64, room: Room) {
-        let mut reports = self.state.shortage(resource).reports.lock();
-        match room {
-            Room::Enough => reports.remove(&member),
-            _ => reports.insert(member, (room, self.core.parts().clock.monotonic() + REPORT_TTL)),
-        };
+        let Shortage { reports, changed, .. } = self.state.shortage(resource);
+        let expiry = self.core.parts().clock.monotonic() + REPORT_TTL;
+        if room == Room::Enough {
+            reports.lock().remove(&member);
+        } else if reports.lock().insert(member, (room, expiry)).is_none() && member != self.core.member().id {
+            // Two members that run low together have each counted the other as having room.
+            changed.notify_one();
+        }
     }
 
     async fn check_quorum_has_room(self, resource: Resource) -> Room {
@@ -153,7 +209,7 @@ impl Disk<'_> {
         if with_room.count() < quorum && reachable.count() >= quorum { Room::TooFewVoters } else { Room::LowHere }
     }
 
-    /// Call this before a write that grows the store.
+    /// Call this before a small write that grows the store, and `admit_growth` before any other.
     pub(in crate::service) fn ensure_cluster_has_space(self) -> Result<(), Rejection> {
         let lacking =
             [Resource::Disk, Resource::Memory].into_iter().find(|resource| self.is_cluster_short_of(*resource));

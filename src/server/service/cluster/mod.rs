@@ -3,6 +3,7 @@
 
 pub(crate) mod capacity;
 pub(super) mod feature_level;
+mod growth;
 pub(super) mod join_tokens;
 pub(in crate::service) mod lending;
 pub(super) mod membership;

@@ -78,6 +78,12 @@ impl Groups<'_> {
         self.state.running.read().values().filter_map(Weak::upgrade).map(Service::from_state).collect()
     }
 
+    /// Returns this member's replicas of all groups, including group 0. Call it on the handle of that group.
+    pub(crate) fn list_local_replicas(self) -> Vec<raft::Consensus> {
+        let others = self.list_running();
+        others.iter().chain([self.service]).map(|replica| replica.core.parts().consensus.clone()).collect()
+    }
+
     /// Returns the members that this one cannot exchange calls with although others could, in any of its groups.
     pub(crate) fn list_broken_links(self) -> BTreeSet<u64> {
         let mut broken =

@@ -8,7 +8,7 @@
 use super::duties::TableWatch;
 use super::replica::{ReplicaBackups, ReplicaParts, ReplicaStore, RunningReplica};
 use crate::model::Fault;
-use crate::model::group::{Group, GroupCommand, GroupId, GroupTable};
+use crate::model::group::{Group, GroupCommand, GroupId, GroupTable, ReplicaId};
 use crate::raft::{self, build_replica_node};
 use crate::service::kv::compactor::AutoCompact;
 use crate::service::{PlantedBug, Service};
@@ -21,6 +21,7 @@ use tokio::sync::watch;
 
 const ENROL_TIMEOUT: Duration = Duration::from_secs(5);
 const ENROL_RETRY_PAUSE: Duration = Duration::from_millis(100);
+const CREATE_RETRY_PAUSE: Duration = Duration::from_secs(5);
 /// Entries of group 0 that are applied within this time are checked for changes of the table together.
 const BATCH_DELAY: Duration = Duration::from_millis(5);
 /// The batch delay while the cluster has no groups.
@@ -123,7 +124,7 @@ impl Supervisor {
     async fn start_replica(&self, group: GroupId, table: &mut TableWatch) -> Result<(RunningReplica, bool), Fault> {
         let (parts, is_new) = match self.use_store(move |store| store.open(group)).await? {
             Some(parts) => (parts, false),
-            None => (self.create_replica(group, table).await?, true),
+            None => (self.create_replica(group, table).await, true),
         };
         match RunningReplica::start(&self.service, group, parts, table, self.auto_compact.clone()).await {
             Ok(running) => Ok((running, is_new)),
@@ -131,7 +132,7 @@ impl Supervisor {
         }
     }
 
-    async fn create_replica(&self, group: GroupId, table: &mut TableWatch) -> Result<ReplicaParts, Fault> {
+    async fn create_replica(&self, group: GroupId, table: &mut TableWatch) -> ReplicaParts {
         let member = self.service.core.member().id;
         loop {
             let is_wanted =
@@ -148,11 +149,22 @@ impl Supervisor {
             match enrolled {
                 Ok(id) => {
                     tracing::info!(group, replica = format!("{id:016x}"), "creating a replica");
-                    return self.use_store(move |store| store.create(group, id)).await;
+                    return self.create_replica_files(group, id).await;
                 }
                 Err(failure) => tracing::debug!(group, %failure, "failed to get a replica id, will retry"),
             }
             tokio::time::sleep(ENROL_RETRY_PAUSE).await;
+        }
+    }
+
+    /// Waits while the files cannot be written, as on a full disk. The member's other groups go on meanwhile.
+    async fn create_replica_files(&self, group: GroupId, id: ReplicaId) -> ReplicaParts {
+        loop {
+            match self.use_store(move |store| store.create(group, id)).await {
+                Ok(parts) => return parts,
+                Err(fault) => tracing::warn!(group, %fault, "failed to create a replica, will retry"),
+            }
+            tokio::time::sleep(CREATE_RETRY_PAUSE).await;
         }
     }
 

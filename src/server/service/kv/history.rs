@@ -295,9 +295,12 @@ impl Past<'_> {
         reverts: Vec<Revert>,
         idempotency: Option<Idempotency>,
     ) -> Result<Answer<RevertReply>, Failure> {
-        if reverts.iter().flat_map(|revert| &revert.changes).any(|change| change.value.is_some()) {
-            self.service.disk().ensure_cluster_has_space()?;
-        }
+        let changes = reverts.iter().flat_map(|revert| &revert.changes);
+        let sizes = changes.filter_map(|change| Some(change.key.len() + change.value.as_ref()?.0.len()));
+        let _growth = match sizes.reduce(|sum, bytes| sum + bytes) {
+            Some(bytes) => Some(self.service.disk().admit_growth(bytes as u64, context.timeout).await?),
+            None => None,
+        };
         let command =
             <[Revert; 1]>::try_from(reverts).map_or_else(Command::Reverts, |[revert]| Command::Revert(revert));
         let Answer { header, body, replayed } = self.core.propose(context, command, idempotency).await?;

@@ -12,12 +12,19 @@ use super::{Answer, Consistency, Context, HashReply, Kv, ReadOptions, ReplyEncod
 use crate::machine::View;
 use crate::model::claim::is_valid_name;
 use crate::model::guard::GUARD_PREFIX;
+use crate::model::key::services::is_maintenance_entry;
 use crate::model::log::{Command, Op, Proposal, Reply, Txn};
 use crate::model::{
     Caller, Failure, Guard, HIDDEN_PREFIX, HistoryOp, HistoryPage, Idempotency, KeyPattern, KeyRange, ListOp, ListPage,
     PutOp, RangeOp, RangeReply, Rejection, Revision, Why,
 };
 use bytes::Bytes;
+use tenure_dial::internal::service_names::MAINTENANCE_PREFIX;
+
+/// About what a write adds to the store besides its key and value.
+const WRITE_OVERHEAD_BYTES: u64 = 64;
+/// While disk space or memory is low, an instance that is not registered goes into maintenance only if fewer are in it.
+const MAINTENANCE_KEYS_MAX: u64 = 1_000;
 
 impl Kv<'_> {
     /// Runs a transaction. One that writes nothing is answered like a read.
@@ -38,9 +45,11 @@ impl Kv<'_> {
         txn: Txn,
         idempotency: Option<Idempotency>,
     ) -> Result<Answer<Reply>, Failure> {
-        if can_grow_store(&txn) {
-            self.service.disk().ensure_cluster_has_space()?;
-        }
+        let _growth = match estimate_growth_bytes(&txn) {
+            0 => None,
+            _ if self.is_exempt_maintenance(&txn) => None,
+            bytes => Some(self.service.disk().admit_growth(bytes, context.timeout).await?),
+        };
         if let Some(keys) = self.service.memory().count_large_delete(&txn) {
             Box::pin(self.service.memory().wait_until_delete_fits(keys, context.timeout)).await?;
         }
@@ -59,6 +68,17 @@ impl Kv<'_> {
             self.service.rules().audit_txn_reply(context, reply);
         }
         Ok(answer)
+    }
+
+    /// Whether the transaction takes an instance out of service, which must work while disk space or memory is low.
+    fn is_exempt_maintenance(self, txn: &Txn) -> bool {
+        let ([Op::Delete { range, .. }, Op::Put(put)], []) = (&txn.success[..], &txn.failure[..]) else { return false };
+        if !range.single_key().is_some_and(|instance| is_maintenance_entry(instance, &put.key, &put.value)) {
+            return false;
+        }
+        let view = self.core.view();
+        view.count_keys_in(range) == 1
+            || view.count_keys_in(&KeyRange::prefix(MAINTENANCE_PREFIX)) < MAINTENANCE_KEYS_MAX
     }
 
     /// Checks that the newest state would allow `op` by the caller's rights, its fences and the schemas.
@@ -262,13 +282,18 @@ impl Kv<'_> {
     }
 }
 
-/// Whether the transaction could make the store larger. If so, it is refused while disk space or memory is low.
-fn can_grow_store(txn: &Txn) -> bool {
-    txn.success.iter().chain(&txn.failure).any(|op| match op {
-        Op::Put(_) | Op::Add { .. } | Op::MergePatch { .. } | Op::RateTake { .. } | Op::Session { .. } => true,
-        Op::Txn(inner) => can_grow_store(inner),
-        Op::Delete { .. } | Op::Range(_) => false,
-    })
+/// Returns about how much the transaction can add to the store. Unless that is 0, it is refused while disk space or
+/// memory is low.
+fn estimate_growth_bytes(txn: &Txn) -> u64 {
+    let estimate = |op: &Op| match op {
+        Op::Put(PutOp { key, value, .. }) | Op::MergePatch { key, patch: value, .. } => {
+            WRITE_OVERHEAD_BYTES + (key.len() + value.len()) as u64
+        }
+        Op::Add { .. } | Op::RateTake { .. } | Op::Session { .. } => WRITE_OVERHEAD_BYTES,
+        Op::Txn(inner) => estimate_growth_bytes(inner),
+        Op::Delete { .. } | Op::Range(_) => 0,
+    };
+    txn.success.iter().chain(&txn.failure).map(estimate).sum()
 }
 
 #[cfg(test)]
@@ -352,7 +377,7 @@ mod tests {
         let delete = Op::Delete { range: KeyRange::all(), prev_kv: false };
         let read = Op::Range(RangeOp::at_latest_revision(KeyRange::all()));
         let mut txn = Txn { success: vec![delete, read], ..Txn::default() };
-        assert!(!can_grow_store(&txn));
+        assert_eq!(estimate_growth_bytes(&txn), 0);
         let put = Op::Add {
             key: "a".into(),
             by: 1,
@@ -363,6 +388,6 @@ mod tests {
             lease: LeaseChoice::Detach,
         };
         txn.failure.push(Op::Txn(Box::new(Txn { failure: vec![put], ..Txn::default() })));
-        assert!(can_grow_store(&txn));
+        assert!(estimate_growth_bytes(&txn) > 0);
     }
 }

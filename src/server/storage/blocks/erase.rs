@@ -98,7 +98,7 @@ impl BlockStore {
     /// Whether blocks are left in an engine from before `replace_engines`.
     pub(crate) fn is_replacing_engines(&self) -> Result<bool, Fault> {
         let engines = &self.shared.state.lock().engines;
-        engines.check_usable()?;
+        engines.check_writable()?;
         Ok(engines.is_replacement_wanted || engines.generations.find_replaced_engine().is_some())
     }
 

@@ -69,10 +69,7 @@ impl BlockStore {
         let last_queued = state.engines.pending.last_key_value().map_or(0, |(id, _)| *id);
         state.engines.idle_waiters += 1;
         self.shared.work_available.notify_one();
-        while state.engines.check_usable().is_ok()
-            && !state.engines.is_disk_full
-            && state.engines.pending.range(..=last_queued).next().is_some()
-        {
+        while state.engines.check_writable().is_ok() && state.engines.pending.range(..=last_queued).next().is_some() {
             self.shared.progress.wait(&mut state);
         }
         state.engines.idle_waiters -= 1;
@@ -145,7 +142,7 @@ impl BlockExport {
         let BlockContent::Stored(stored) = loaded else {
             return Err(Fault::Invariant(format!("block {:?} is back in the queue", block.first)));
         };
-        let is_full = |copy: &CopiedFile| self.settings.is_full(copy.engine.file.bytes(), self.large_bytes);
+        let is_full = |copy: &CopiedFile| copy.engine.file.bytes() >= self.settings.full_bytes(self.large_bytes);
         if self.copies.last().is_none_or(is_full) {
             self.copies.push(CopiedFile { engine: FileEngine::new(self.settings.files.create()?), blocks: Vec::new() });
         }

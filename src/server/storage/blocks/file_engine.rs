@@ -21,8 +21,9 @@ pub(super) struct FileSettings {
 }
 
 impl FileSettings {
-    pub(super) fn is_full(&self, file_bytes: u64, all_file_bytes: u64) -> bool {
-        file_bytes >= self.full_bytes_min.max(all_file_bytes / FULL_SHARE)
+    /// Returns the size at which a file is full.
+    pub(super) fn full_bytes(&self, all_file_bytes: u64) -> u64 {
+        self.full_bytes_min.max(all_file_bytes / FULL_SHARE)
     }
 }
 

@@ -129,6 +129,11 @@ impl Generation {
         self.content_bytes * 10_000 / self.measure_bytes().max(1)
     }
 
+    /// Whether this is a value file that can never be made durable.
+    pub(super) fn has_failed_sync(&self) -> bool {
+        self.file.as_ref().is_some_and(|engine| engine.file.has_failed_sync())
+    }
+
     fn is_sparse(&self) -> bool {
         self.content_bytes < self.file_bytes / 100 * SPARSE_PERCENT
     }
@@ -236,6 +241,11 @@ impl Generations {
 
     /// Like `find_engine_to_drain`, for the value files. Their dead bytes may always reach `dead_bytes_min`.
     pub(super) fn find_file_to_drain(&self, dead_bytes_min: u64) -> Option<&Generation> {
+        // No snapshot can refer to such a file.
+        let has_failed = |file: &&Generation| file.has_failed_sync() && Some(file.number) != self.filling_file;
+        if let Some(failed) = self.files.iter().filter(has_failed).find(|file| !file.blocks.is_empty()) {
+            return Some(failed);
+        }
         let is_closed = |file: &&Generation| ![self.open_file, self.filling_file].contains(&Some(file.number));
         let closed = self.files.iter().filter(is_closed);
         if self.files.len() > VALUE_FILES_MAX {

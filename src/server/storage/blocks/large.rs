@@ -46,7 +46,8 @@ impl Shared {
     pub(super) fn open_value_file(&self, files: &Arc<ValueFiles>) -> Result<Destination, Fault> {
         {
             let engines = &mut self.state.lock().engines;
-            if std::mem::take(&mut engines.damage.is_open_file_suspect) {
+            let has_failed = engines.generations.find_open_file().is_some_and(Generation::has_failed_sync);
+            if std::mem::take(&mut engines.damage.is_open_file_suspect) || has_failed {
                 engines.close_open_file();
             }
             if let Some(open) = engines.generations.find_open_file() {
@@ -65,7 +66,7 @@ impl Shared {
         let (Some(settings), Some(open)) = (&engines.file_settings, engines.generations.find_open_file()) else {
             return;
         };
-        if settings.is_full(open.measure_bytes(), engines.generations.value_file_bytes()) {
+        if open.measure_bytes() >= settings.full_bytes(engines.generations.value_file_bytes()) {
             engines.close_open_file();
         }
     }

@@ -12,7 +12,7 @@
 //! Invariants:
 //! - Records arrive in ascending order, and a batch becomes visible atomically.
 //! - Until a trim or an adopted snapshot removes a record, a read returns it or fails. It is never silently absent.
-//! - Only the write-behind thread writes to an engine.
+//! - Only the write-behind thread writes to an engine. A write that fails is tried again, and its blocks stay in memory.
 //!
 //! Nothing here is durable until an export makes it so. It must not know keys, leases, the rules of compaction or which
 //! engine is used.
@@ -29,6 +29,7 @@ mod large;
 mod missing;
 mod read;
 mod rotate;
+mod space;
 mod state;
 mod trim;
 mod writer;
@@ -40,6 +41,7 @@ pub(crate) use export::{BlockExport, LargeBlock};
 pub(crate) use generations::Rotation;
 pub(crate) use missing::{MissingRecord, Remains, Salvage, Search};
 pub(crate) use read::{WalkedBlock, WalkedContent, next_place};
+pub(crate) use space::BlockSizes;
 pub(crate) use state::EncodedBlock;
 
 use super::Fatal;
@@ -58,7 +60,7 @@ pub(crate) type CommitWrapper = Arc<dyn Fn(&mut dyn FnMut()) + Send + Sync>;
 
 #[derive(Clone)]
 pub struct BlockOptions {
-    /// Called when a block cannot be written, or an invariant is violated. The process should end soon afterwards.
+    /// Called when an invariant is violated. The process should end soon afterwards.
     pub fatal: Fatal,
     /// Wraps every engine commit. It must call its argument exactly once.
     pub around_commit: CommitWrapper,
@@ -66,6 +68,8 @@ pub struct BlockOptions {
     pub rotation: Option<Rotation>,
     /// Maximum bytes sealed but not yet written to the engine. At the limit, `append` waits.
     pub pending_bytes_max: usize,
+    /// Returns the free disk space that the log does not need. It is called before every commit.
+    pub measure_spare_bytes: Arc<dyn Fn() -> u64 + Send + Sync>,
 }
 
 impl BlockOptions {
@@ -77,6 +81,7 @@ impl BlockOptions {
             around_commit: Arc::new(|commit| commit()),
             rotation: None,
             pending_bytes_max: limits::WRITE_BEHIND_BYTES_MAX,
+            measure_spare_bytes: Arc::new(|| u64::MAX),
         }
     }
 }
@@ -245,7 +250,7 @@ impl BlockStore {
     /// Waits until every sealed block is in the engine and no copying between engines is left to do.
     ///
     /// # Errors
-    /// A fault if the store has failed or is closed.
+    /// A fault if the store has failed or is closed, or cannot write for now.
     pub fn wait_until_idle(&self) -> Result<(), Fault> {
         let mut state = self.shared.state.lock();
         state.engines.idle_waiters += 1;
@@ -255,11 +260,11 @@ impl BlockStore {
         if has_work(&state) {
             self.shared.work_available.notify_one();
         }
-        while state.engines.check_usable().is_ok() && has_work(&state) {
+        while state.engines.check_writable().is_ok() && has_work(&state) {
             self.shared.progress.wait(&mut state);
         }
         state.engines.idle_waiters -= 1;
-        state.engines.check_usable()
+        state.engines.check_writable()
     }
 
     /// From now on, the thread writes only while a caller waits for it, or the queue is full. For simulations.
@@ -300,13 +305,10 @@ impl Drop for Writer {
 }
 
 impl Shared {
-    /// Does not wait while the disk is full. Deletes must still be applied then, and writes that add data are refused.
+    /// Does not wait while blocks cannot be written, because the deletes that empty a full disk must still be applied.
     fn lock_when_queue_has_room(&self) -> MutexGuard<'_, State> {
         let mut state = self.state.lock();
-        while state.engines.pending_bytes >= self.options.pending_bytes_max
-            && !state.engines.is_disk_full
-            && state.engines.check_usable().is_ok()
-        {
+        while state.engines.pending_bytes >= self.options.pending_bytes_max && state.engines.check_writable().is_ok() {
             self.progress.wait(&mut state);
         }
         state

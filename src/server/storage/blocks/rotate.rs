@@ -4,7 +4,7 @@ use super::Shared;
 use super::generations::{BlockKey, Destination, Generation, Rotation};
 use super::read::BlockLocation;
 use super::state::{Engines, State};
-use super::writer::{OutgoingBlock, ignore_corruption};
+use super::writer::{OutgoingBlock, ignore_disk_faults};
 use crate::model::Fault;
 
 /// The size of one chunk of copying. Writes wait while a chunk is copied.
@@ -90,16 +90,17 @@ impl Shared {
                 state.engines.retired.extend(empty);
             }
         }
-        ignore_corruption(engine.let_go())
+        ignore_disk_faults(engine.let_go())
     }
 
-    /// Has the next block go to a new engine, because the newest is damaged. Returns false if there is no other.
+    /// Has the next block go to a new engine, because the newest has failed. Returns false if there is no other.
     pub(super) fn abandon_newest_engine(&self) -> Result<bool, Fault> {
         let Some(rotation) = &self.options.rotation else { return Ok(false) };
         let next = (rotation.factory)()?;
         let engines = &mut self.state.lock().engines;
         let number = engines.allocate_engine_number();
         engines.generations.push_newest(Generation::new(number, next));
+        engines.has_newest_failed = false;
         engines.retired.extend(engines.generations.take_empty_engines());
         Ok(true)
     }

@@ -204,8 +204,12 @@ pub(super) struct Engines {
     pub(super) large_bytes: u64,
     /// `None` while large blocks go to the engine like all others.
     pub(super) file_settings: Option<FileSettings>,
-    /// Whether the writer waits for disk space.
-    pub(super) is_disk_full: bool,
+    /// Why the writer's last attempt failed, while it has work left.
+    pub(super) write_failure: Option<Fault>,
+    /// Whether a write to the newest engine has failed, after which sled accepts no other.
+    pub(super) has_newest_failed: bool,
+    /// The disk space that the writer leaves for the next snapshot, once it has been told.
+    pub(super) snapshot_bytes: Option<u64>,
     pub(super) damage: Damage,
     next_id: u64,
     pub(super) failed: Option<Fault>,
@@ -406,7 +410,9 @@ impl Engines {
             content_bytes: 0,
             large_bytes: 0,
             file_settings: None,
-            is_disk_full: false,
+            write_failure: None,
+            has_newest_failed: false,
+            snapshot_bytes: None,
             damage: Damage::default(),
             next_id: 1,
             failed: None,
@@ -420,6 +426,11 @@ impl Engines {
             None if self.closed => Err(Fault::Invariant("the block store is closed".into())),
             None => Ok(()),
         }
+    }
+
+    pub(super) fn check_writable(&self) -> Result<(), Fault> {
+        self.check_usable()?;
+        self.write_failure.clone().map_or(Ok(()), Err)
     }
 
     /// Adds an engine that already holds blocks. They are appended afterwards with the ids that they have there.

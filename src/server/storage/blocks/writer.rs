@@ -2,6 +2,9 @@
 //! commits several at once. Between commits it copies blocks between engines, and makes heavily read engines release
 //! their cached pages. Readers leave that to this thread because it takes milliseconds, and they may hold the state
 //! machine's lock.
+//!
+//! An I/O error ends nothing. The log has the records, so their blocks are served from memory until a later attempt
+//! succeeds or a snapshot takes them over.
 
 use super::file_engine::FileSettings;
 use super::generations::{BlockKey, Destination};
@@ -11,7 +14,6 @@ use crate::model::Fault;
 use crate::storage::engine::{Engine, EngineBatch};
 use crate::storage::panic_message;
 use crate::storage::record::encode_block;
-use crate::storage::value_files::ValueFiles;
 use bytes::Bytes;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
@@ -25,8 +27,8 @@ const LINGER: Duration = Duration::from_millis(50);
 const LINGERS_MAX: u32 = 4;
 /// How often the writer checks whether readers have released an emptied engine.
 const RETIRED_POLL: Duration = Duration::from_millis(200);
-/// How often the writer tries again while the disk is full.
-const DISK_FULL_PAUSE: Duration = Duration::from_millis(200);
+/// How often the writer tries again after an I/O error.
+const RETRY_PAUSE: Duration = Duration::from_millis(200);
 
 /// An encoded block on its way to an engine.
 pub(super) struct OutgoingBlock {
@@ -41,9 +43,9 @@ pub(super) fn should_commit_now(pending_bytes: usize) -> bool {
     pending_bytes >= COMMIT_BYTES
 }
 
-/// Ignores damage that an engine meets during its housekeeping. The reader of a damaged block reports it.
-pub(super) fn ignore_corruption(result: Result<(), Fault>) -> Result<(), Fault> {
-    if matches!(result, Err(Fault::Corrupt { .. })) { Ok(()) } else { result }
+/// Ignores damage and I/O errors that an engine meets during its housekeeping. The next read or commit reports them.
+pub(super) fn ignore_disk_faults(result: Result<(), Fault>) -> Result<(), Fault> {
+    if matches!(result, Err(Fault::Corrupt { .. } | Fault::Io { .. })) { Ok(()) } else { result }
 }
 
 enum Task {
@@ -82,7 +84,7 @@ impl Engines {
 }
 
 impl Shared {
-    /// The thread's main function. A panic or fault marks the store as failed.
+    /// The thread's main function. A panic, or a fault other than an I/O error, marks the store as failed.
     pub(super) fn run_writer_thread(&self) {
         let outcome = catch_unwind(AssertUnwindSafe(|| self.write_until_closed())).unwrap_or_else(|panic| {
             Err(Fault::Invariant(format!("the write-behind thread panicked: {}", panic_message(&*panic))))
@@ -94,24 +96,53 @@ impl Shared {
 
     fn write_until_closed(&self) -> Result<(), Fault> {
         while let Some(task) = self.wait_for_task() {
-            match task {
-                Task::Write(writing) => {
-                    self.write_blocks(&writing)?;
-                    self.rotate_engine_if_full()?;
-                    // Copy after every write, so that copying finishes under any load.
-                    self.copy_next_chunk()?;
-                }
-                Task::Copy => {
-                    self.copy_next_chunk()?;
-                    self.rotate_engine_if_full()?;
-                }
-                Task::Housekeeping => {}
-                Task::DropEngines(engines) => drop(engines),
+            match self.run_task(task) {
+                Err(fault @ Fault::Io { .. }) => self.pause_after_failure(fault),
+                done => done?,
             }
             self.evict_one_engine_cache()?;
             self.progress.notify_all();
         }
         Ok(())
+    }
+
+    fn run_task(&self, task: Task) -> Result<(), Fault> {
+        match task {
+            Task::Write(writing) => {
+                self.write_blocks(writing)?;
+                self.rotate_engine_if_full()?;
+                // Copy after every write, so that copying finishes under any load.
+                self.copy_next_chunk()?;
+            }
+            Task::Copy => {
+                self.copy_next_chunk()?;
+                self.rotate_engine_if_full()?;
+            }
+            Task::Housekeeping => return Ok(()),
+            Task::DropEngines(engines) => {
+                drop(engines);
+                return Ok(());
+            }
+        }
+        self.state.lock().engines.write_failure = None;
+        Ok(())
+    }
+
+    fn pause_after_failure(&self, fault: Fault) {
+        let mut state = self.state.lock();
+        let Engines { queue, pending, write_failure, .. } = &mut state.engines;
+        if write_failure.is_none() {
+            tracing::warn!(%fault, "cannot write the history for now, so it stays in memory and in the log");
+        }
+        *write_failure = Some(fault);
+        // The queue would keep the memory of blocks that were trimmed, or taken over by a snapshot.
+        if queue.len() > pending.len() {
+            queue.retain(|sealed| pending.contains_key(&sealed.id));
+        }
+        self.progress.notify_all();
+        if !state.engines.closed {
+            self.work_available.wait_for(&mut state, RETRY_PAUSE);
+        }
     }
 
     /// Waits for something to do; `None` when the store is closed or has failed.
@@ -139,7 +170,9 @@ impl Shared {
                 return Some(Task::DropEngines(unused));
             }
             // A full queue must be written too. `append` blocks on it, and `idle_waiters` does not count that caller.
-            let is_awaited = engines.idle_waiters > 0 || engines.pending_bytes >= self.options.pending_bytes_max;
+            let is_awaited = engines.idle_waiters > 0
+                || engines.pending_bytes >= self.options.pending_bytes_max
+                || engines.write_failure.is_some();
             if engines.writes_on_demand && !is_awaited {
                 self.work_available.wait_for(&mut state, RETIRED_POLL);
                 continue;
@@ -152,6 +185,7 @@ impl Shared {
             if outgrown {
                 return Some(Task::Copy);
             }
+            engines.write_failure = None;
             if engines.generations.find_engine_to_evict().is_some() {
                 return Some(Task::Housekeeping);
             }
@@ -163,33 +197,45 @@ impl Shared {
         }
     }
 
-    fn write_blocks(&self, sealed: &[Arc<SealedBlock>]) -> Result<(), Fault> {
+    fn write_blocks(&self, sealed: Vec<Arc<SealedBlock>>) -> Result<(), Fault> {
         let mut blocks = Vec::with_capacity(sealed.len());
-        for sealed in sealed {
+        for sealed in &sealed {
             let bytes = match &sealed.content {
                 SealedContent::Records(records) => encode_block(records)?,
                 SealedContent::Encoded(bytes) => bytes.clone(),
             };
             blocks.push(OutgoingBlock { place: sealed.place, id: sealed.id, is_large: sealed.is_large, bytes });
         }
-        self.store_blocks(blocks)?;
-        self.state.lock().engines.is_writing = false;
-        Ok(())
+        let stored = self.store_blocks(blocks);
+        let engines = &mut self.state.lock().engines;
+        engines.is_writing = false;
+        if stored.is_err() {
+            // Those that were stored are no longer pending, so they are not written twice.
+            sealed.into_iter().rev().for_each(|sealed| engines.queue.push_front(sealed));
+        }
+        stored
     }
 
     /// Writes large blocks to the open value file if the store uses such files, and all others to the newest engine.
     pub(super) fn store_blocks(&self, mut blocks: Vec<OutgoingBlock>) -> Result<(), Fault> {
+        if blocks.is_empty() {
+            return Ok(());
+        }
+        self.ensure_spare_space()?;
         let settings = self.state.lock().engines.file_settings.clone();
         if let Some(FileSettings { files, .. }) = settings.filter(|_| blocks.iter().any(|block| block.is_large)) {
             let large: Vec<_> = blocks.extract_if(.., |block| block.is_large).collect();
-            self.store_in_value_file(&files, &large)?;
+            self.store_in_engine(&self.open_value_file(&files)?, &large)?;
         }
         if blocks.is_empty() {
             return Ok(());
         }
+        if self.state.lock().engines.has_newest_failed {
+            self.abandon_newest_engine()?;
+        }
         let store = || {
             let newest = self.state.lock().engines.generations.newest().to_destination();
-            self.store_in_engine(&newest, &blocks)
+            self.store_in_engine(&newest, &blocks).inspect_err(|_| self.state.lock().engines.has_newest_failed = true)
         };
         match store() {
             Err(fault @ Fault::Corrupt { .. }) if self.abandon_newest_engine()? => {
@@ -197,25 +243,6 @@ impl Shared {
                 store()
             }
             stored => stored,
-        }
-    }
-
-    /// Waits while the disk is full. The blocks are served from memory meanwhile, and the log has their records.
-    fn store_in_value_file(&self, files: &Arc<ValueFiles>, blocks: &[OutgoingBlock]) -> Result<(), Fault> {
-        loop {
-            let stored = self.open_value_file(files).and_then(|file| self.store_in_engine(&file, blocks));
-            let mut state = self.state.lock();
-            let was_full = std::mem::replace(&mut state.engines.is_disk_full, stored.is_err() && files.is_disk_full());
-            match stored {
-                Err(fault) if state.engines.is_disk_full && !was_full => {
-                    tracing::warn!(%fault, "the disk is full, so new values stay in memory and in the log");
-                }
-                Err(_) if state.engines.is_disk_full => {}
-                stored => return stored,
-            }
-            self.progress.notify_all();
-            self.work_available.wait_for(&mut state, DISK_FULL_PAUSE);
-            state.engines.check_usable()?;
         }
     }
 
@@ -230,7 +257,7 @@ impl Shared {
     /// Makes one heavily read engine release its cached pages. One per turn keeps writes going under a heavy read load.
     fn evict_one_engine_cache(&self) -> Result<(), Fault> {
         let crowded = self.state.lock().engines.generations.find_engine_to_evict();
-        crowded.map_or(Ok(()), |engine| ignore_corruption(engine.let_go()))
+        crowded.map_or(Ok(()), |engine| ignore_disk_faults(engine.let_go()))
     }
 
     fn commit_to_engine(&self, engine: &dyn Engine, batch: EngineBatch) -> Result<(), Fault> {

@@ -26,6 +26,7 @@ mod values;
 mod voided;
 mod writer;
 
+pub(crate) use leftovers::SnapshotSizes;
 pub(crate) use lenient::{Frame, LenientFile};
 pub(crate) use raw::RawSnapshot;
 pub(crate) use reader::{SnapshotBytes, SnapshotReader};

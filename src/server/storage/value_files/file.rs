@@ -83,8 +83,7 @@ impl ValueFile {
             buffer.extend_from_slice(block);
         }
 
-        let written = self.files.note_space(self.file.write_at(&buffer, start));
-        written.map_err(|error| self.io_fault("write", &error))?;
+        self.file.write_at(&buffer, start).map_err(|error| self.io_fault("write", &error))?;
         // The length grows only after a complete write, so a retry on a full disk overwrites the partial one.
         self.length.store(start + buffer.len() as u64, Ordering::Release);
         Ok(slots)
@@ -95,6 +94,11 @@ impl ValueFile {
         // A failed file is always due, so that its writer learns of the failure.
         let is_behind = |synced_to: &u64| self.bytes() - synced_to >= SYNC_INTERVAL_BYTES;
         self.synced_to.try_lock().is_some_and(|synced_to| synced_to.as_ref().map_or(true, is_behind))
+    }
+
+    /// Returns whether a sync has failed. It does not wait for one that is in progress.
+    pub(crate) fn has_failed_sync(&self) -> bool {
+        self.synced_to.try_lock().is_some_and(|synced_to| synced_to.is_err())
     }
 
     /// Makes the file durable, and returns the offset up to which it is.

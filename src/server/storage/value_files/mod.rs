@@ -22,13 +22,12 @@ mod file;
 pub(crate) use extent::{Extent, Slot, StoredBlock};
 pub(crate) use file::{NamedFile, ValueFile};
 
-use super::disk::{Disk, DiskFile, is_disk_full, remove_incrementally};
+use super::disk::{Disk, DiskFile, remove_incrementally};
 use crate::model::Fault;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::io;
 use std::path::PathBuf;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 
 const SUFFIX: &str = ".values";
@@ -40,7 +39,6 @@ pub(crate) struct ValueFiles {
     disk: Arc<dyn Disk>,
     dir: PathBuf,
     registry: Mutex<Registry>,
-    is_disk_full: AtomicBool,
 }
 
 #[derive(Debug, Default)]
@@ -80,7 +78,7 @@ impl ValueFiles {
             registry.files.insert(number, Entry { bytes, is_new: new_number.is_some(), ..Entry::default() });
             registry.last_number = registry.last_number.max(number);
         }
-        Ok(Arc::new(Self { disk, dir, registry: Mutex::new(registry), is_disk_full: AtomicBool::new(false) }))
+        Ok(Arc::new(Self { disk, dir, registry: Mutex::new(registry) }))
     }
 
     fn path(&self, number: u64, is_new: bool) -> PathBuf {
@@ -92,8 +90,7 @@ impl ValueFiles {
         let mut registry = self.registry.lock();
         registry.last_number += 1;
         let (number, path) = (registry.last_number, self.path(registry.last_number, true));
-        let file = self.note_space(self.disk.create(&path));
-        let file = file.map_err(|error| Fault::io(format!("create {}", path.display()), &error))?;
+        let file = self.disk.create(&path).map_err(|error| Fault::io(format!("create {}", path.display()), &error))?;
         let file = Arc::new(ValueFile::new(Arc::clone(self), number, file, 0));
         registry.files.insert(number, Entry { handle: Arc::downgrade(&file), is_new: true, ..Entry::default() });
         Ok(file)
@@ -127,17 +124,6 @@ impl ValueFiles {
         let registry = self.registry.lock();
         let path = self.path(number, registry.files.get(&number).is_some_and(|entry| entry.is_new));
         self.disk.open_read(&path).map_err(|error| Fault::io(format!("open {}", path.display()), &error))
-    }
-
-    /// Records whether a write has failed for lack of space, and passes its result on.
-    fn note_space<T>(&self, result: io::Result<T>) -> io::Result<T> {
-        self.is_disk_full.store(result.as_ref().is_err_and(is_disk_full), Ordering::Relaxed);
-        result
-    }
-
-    /// Whether the last attempt to create or extend a file failed for lack of space. Such an attempt can be repeated.
-    pub(crate) fn is_disk_full(&self) -> bool {
-        self.is_disk_full.load(Ordering::Relaxed)
     }
 
     /// Prepares these files for a snapshot that refers to them: makes their contents and their final names durable.

@@ -39,4 +39,9 @@ impl Wal {
     pub(crate) fn segment_bytes(&self) -> u64 {
         self.inner.options.segment_bytes
     }
+
+    /// Returns the disk space that a purge of all entries would free.
+    pub(crate) fn purgeable_bytes(&self) -> u64 {
+        self.inner.shared.state.lock().files.values().rev().skip(1).map(|open| u64::from(open.allocated)).sum()
+    }
 }

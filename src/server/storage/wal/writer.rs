@@ -17,6 +17,8 @@ use std::sync::Arc;
 const RECYCLED_BYTES_MAX: usize = 4 << 20;
 /// A dropped segment is freed in this many steps. Freeing one at once was measured at 20 ms.
 const FREE_STEPS: u64 = 8;
+/// If the disk had no room for the spare, that is tried again this many times while a segment fills.
+const SPARE_ATTEMPTS: u32 = 8;
 /// Zeros are written this far ahead of the log's end. In space that is only preallocated, each sync needs an extra
 /// write to record which blocks are now in use. On ext4 that took one to two fifths of a sync's time.
 const ZERO_AHEAD_BYTES: usize = 256 << 10;
@@ -167,10 +169,11 @@ impl Writer {
 
     /// Makes a group durable and runs its callbacks, piece by piece. Returns false on failure.
     pub(super) fn write_group(&mut self, group: Vec<SegmentWrite>) -> bool {
-        let mut rotated = false;
+        let mut is_spare_due = false;
         let mut pieces = group.into_iter();
         while let Some(mut piece) = pieces.next() {
-            rotated |= piece.begins_segment();
+            let step = self.options.choose_segment_bytes(0) / SPARE_ATTEMPTS;
+            is_spare_due |= piece.begins_segment() || piece.start / step != piece.end_position().offset / step;
             let result = self.write_piece(&piece);
             let done = std::mem::take(&mut piece.done);
             if let Err(fault) = result {
@@ -192,9 +195,8 @@ impl Writer {
             }
         }
 
-        // Only a rotation uses up the spare. On a full disk, trying after every group would add a failed allocation to
-        // each write.
-        if rotated && let Err(fault) = self.ensure_spare_segment() {
+        // On a full disk, trying after every group would add a failed allocation to each write.
+        if is_spare_due && let Err(fault) = self.ensure_spare_segment() {
             self.fail_log(fault, Vec::new());
             return false;
         }
@@ -355,7 +357,7 @@ impl Writer {
     }
 
     /// Preallocates the next segment. A full disk is not an error here: the space already reserved can still be used,
-    /// and this is retried when segments are deleted.
+    /// and this is retried as it fills and when segments are deleted.
     pub(super) fn ensure_spare_segment(&mut self) -> Result<(), Fault> {
         let Some((active, _)) = self.active_segment.as_ref().filter(|_| self.spare.is_none()) else { return Ok(()) };
         let next = active.saturating_add(1);

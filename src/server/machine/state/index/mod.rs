@@ -24,6 +24,7 @@ use std::sync::Arc;
 pub(crate) struct Index {
     root: Arc<Node>,
     summary: Summary,
+    live_key_bytes: u64,
 }
 
 impl Default for Index {
@@ -35,14 +36,20 @@ impl Default for Index {
 impl Index {
     /// Builds an index from records in strictly increasing key order.
     pub(crate) fn from_sorted(records: Vec<Arc<KeyRecord>>) -> Self {
+        let live_key_bytes = records.iter().map(|record| count_live_key_bytes(record)).sum();
         let root = node::build_tree(records);
         let sum = root.compute_summary();
-        Self { root, summary: sum }
+        Self { root, summary: sum, live_key_bytes }
     }
 
     /// Returns the number of keys that exist now.
     pub(crate) fn live_key_count(&self) -> u64 {
         self.summary.live
+    }
+
+    /// Returns the total length of the keys that exist now.
+    pub(crate) fn live_key_bytes(&self) -> u64 {
+        self.live_key_bytes
     }
 
     /// Returns the number of keys, including deleted keys that still have history.
@@ -73,6 +80,8 @@ impl Index {
         let node::InsertResult { old, split } = node::insert(&mut self.root, record);
         node::grow_root(&mut self.root, split);
         self.summary = self.summary.with_record_replaced(old.as_deref(), Some(&new));
+        self.live_key_bytes += count_live_key_bytes(&new);
+        self.live_key_bytes -= old.as_deref().map_or(0, count_live_key_bytes);
         old
     }
 
@@ -82,6 +91,7 @@ impl Index {
         let old = node::remove(&mut self.root, key)?;
         node::shrink_root(&mut self.root);
         self.summary = self.summary.with_record_replaced(Some(&old), None);
+        self.live_key_bytes -= count_live_key_bytes(&old);
         Some(old)
     }
 
@@ -98,6 +108,10 @@ impl Index {
         }
         count_in_subtree(&self.root, self.summary, Some(&range.start), range.end.as_deref(), revision)
     }
+}
+
+fn count_live_key_bytes(record: &KeyRecord) -> u64 {
+    if record.head.is_live() { record.key.len() as u64 } else { 0 }
 }
 
 /// Counts the keys of a subtree that existed at `revision`. A bound is `None` if the whole subtree lies within it.

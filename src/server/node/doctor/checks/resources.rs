@@ -12,7 +12,7 @@ const QUOTA_URGENT_PERCENT: u64 = 95;
 /// The shares of a member's memory limit that trigger a finding, and an urgent one.
 const MEMORY_PERCENT: u64 = 80;
 const MEMORY_URGENT_PERCENT: u64 = 92;
-/// The server's default disk reserve is the smaller of these two.
+/// The default of `disk-reserve-bytes` is the smaller of these two.
 const RESERVE_BYTES: u64 = 256 << 20;
 const RESERVE_PERCENT: u64 = 5;
 /// The latency above which an fsync counts as slow. Every write waits for one, and so does every vote.
@@ -107,15 +107,18 @@ fn describe_namespace_limit(namespace: &str, what: &str, used: u64, limit: u64, 
 
 fn check_disk_space(name: &str, own: &MemberReport) -> Option<Finding> {
     let (free, total) = (own.status.disk_free_bytes?, own.status.disk_total_bytes?);
-    let reserve = match own.settings.get("disk-reserve-bytes") {
+    let margin = match own.settings.get("disk-reserve-bytes") {
         Some(setting) if setting.source != "default" => {
             setting.value.as_deref().and_then(|text| parse::bytes(text).ok())
         }
         _ => Some(RESERVE_BYTES.min(total / 100 * RESERVE_PERCENT)),
     };
-    let reserve = reserve?;
+    let margin = margin?;
+    // The member adds what its store needs to be emptied.
+    let reserve = own.metrics_after.whole_value("tenure_disk_reserve_bytes").max(margin);
     // The next snapshot is written while the last two are still on disk.
-    let needed = reserve.saturating_mul(4).max(reserve.saturating_add(own.status.db_bytes));
+    let needed =
+        margin.saturating_mul(4).max(margin.saturating_add(own.status.db_bytes)).max(reserve.saturating_mul(2));
     if free >= needed {
         return None;
     }

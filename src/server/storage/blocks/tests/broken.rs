@@ -14,6 +14,7 @@ pub(super) fn store_with_fault_channel(engine: Arc<dyn Engine>) -> (BlockStore, 
 #[derive(Debug, Clone, Copy)]
 enum FailureMode {
     ReturnError,
+    BreakInvariant,
     Panic,
 }
 
@@ -34,6 +35,7 @@ impl Engine for FailingEngine {
         if left == 0 {
             match self.how {
                 FailureMode::ReturnError => return Err(Fault::io("commit", &std::io::Error::other("EIO"))),
+                FailureMode::BreakInvariant => return Err(Fault::Invariant("a bug in the engine".into())),
                 FailureMode::Panic => panic!("a bug in the engine"),
             }
         }
@@ -46,8 +48,8 @@ impl Engine for FailingEngine {
 }
 
 #[test]
-fn failed_commit_fails_the_store_and_wakes_blocked_appends() {
-    for how in [FailureMode::ReturnError, FailureMode::Panic] {
+fn bug_in_a_commit_fails_the_store_and_wakes_blocked_appends() {
+    for how in [FailureMode::BreakInvariant, FailureMode::Panic] {
         let engine = FailingEngine { engine: MemoryEngine::new(), commits_left: AtomicU64::new(3), how };
         let (store, told) = store_with_fault_channel(Arc::new(engine));
         // This is far more than may be pending, so the last appends can only return because the store failed.
@@ -59,6 +61,52 @@ fn failed_commit_fails_the_store_and_wakes_blocked_appends() {
         store.close();
         assert!(told.try_recv().is_err(), "told once");
     }
+}
+
+/// Appends far more than may be pending while nothing can be written, calls `mend`, and waits until all is written.
+fn assert_blocks_wait_in_memory(engine: Arc<dyn Engine>, options: BlockOptions, mend: impl FnOnce()) {
+    let store = BlockStore::new(engine, BlockOptions { pending_bytes_max: 100_000, ..options }).unwrap();
+    let assert_readable =
+        || (1..=2000).for_each(|main| assert_eq!(store.get(main, 0).unwrap(), Some(make_record(main, 0, 1000))));
+    (1..=2000).for_each(|main| store.append(vec![make_record(main, 0, 1000)]).unwrap());
+    assert!(store.wait_until_idle().is_err() && store.find_write_failure().is_some());
+    assert_readable();
+    mend();
+    // Each call returns at once until the writer's next attempt.
+    while store.wait_until_idle().is_err() {
+        std::thread::yield_now();
+    }
+    assert_eq!(store.stats().pending_bytes, 0);
+    assert_readable();
+}
+
+fn options_that_abort_on_a_fault() -> BlockOptions {
+    BlockOptions::new(Arc::new(|_| std::process::abort()))
+}
+
+#[test]
+fn failed_commit_keeps_blocks_in_memory_until_a_new_engine_takes_them() {
+    let broken =
+        FailingEngine { engine: MemoryEngine::new(), commits_left: AtomicU64::new(3), how: FailureMode::ReturnError };
+    let engines_left = Arc::new(AtomicU64::new(0));
+    let left = Arc::clone(&engines_left);
+    let rotation = Rotation::new(Arc::new(move || match left.swap(0, Ordering::Relaxed) {
+        0 => Err(Fault::io("open", &std::io::ErrorKind::StorageFull.into())),
+        _ => Ok(Arc::new(MemoryEngine::new())),
+    }));
+    let options = BlockOptions { rotation: Some(rotation), ..options_that_abort_on_a_fault() };
+    assert_blocks_wait_in_memory(Arc::new(broken), options, || engines_left.store(1, Ordering::Relaxed));
+}
+
+#[test]
+fn blocks_leave_the_last_disk_space_to_the_next_snapshot() {
+    let spare_bytes = Arc::new(AtomicU64::new(500_000));
+    let spare = Arc::clone(&spare_bytes);
+    let measure_spare_bytes = Arc::new(move || spare.load(Ordering::Relaxed));
+    let options = BlockOptions { measure_spare_bytes, ..options_that_abort_on_a_fault() };
+    assert_blocks_wait_in_memory(Arc::new(MemoryEngine::new()), options, || {
+        spare_bytes.store(5_000_000, Ordering::Relaxed)
+    });
 }
 
 fn store_with_written_records(main_max: i64) -> (Arc<MemoryEngine>, BlockStore, Receiver<Fault>) {

@@ -362,3 +362,15 @@ fn log_with_many_short_segments_goes_on_with_long_ones() {
     assert_eq!(lengths.last(), Some(&long));
     assert_eq!(wal.disk_bytes(), lengths.iter().sum::<u64>() + long);
 }
+
+#[test]
+fn spare_that_did_not_fit_is_reserved_before_the_segment_is_full() {
+    let mut driver = Driver::open(&SimDisk::new(), 4096, None).unwrap();
+    driver.disk.set_capacity(Some(0));
+    driver.queue_and_write(&[Call::Append(vec![3500])]);
+    driver.queue_and_write(&[Call::Append(vec![1000])]);
+    assert!(driver.wal.preallocated_free_bytes() < 4096, "the spare was used, and there is no room for the next");
+    driver.disk.set_capacity(None);
+    driver.queue_and_write(&[Call::Append(vec![1000])]);
+    assert!(driver.wal.preallocated_free_bytes() > 4096);
+}
