@@ -13186,6 +13186,10 @@ components:
         max_requests: { type: [integer, 'null'], minimum: 1 }
         max_watches: { type: [integer, 'null'], minimum: 1 }
         hosts: { $ref: '#/components/schemas/NamespaceHosts' }
+        id:
+          description: Tells this namespace from an earlier one of the same name. `default` has none.
+          type: integer
+          minimum: 1
         color:
           description: The colour in which the console shows the namespace.
           type: string

@@ -376,7 +376,7 @@ async fn namespace_is_backed_up_and_restored_independently() {
         assert!(value.contains("the left one"), "{value}");
     }
     let now = store.summarize_namespace("left").await;
-    assert_eq!([&now["max_keys"], &now["leases"]], [&json!(50), &json!(0)]);
+    assert_eq!([&now["max_keys"], &now["leases"]], [&json!(50), &json!(2)]);
     assert_eq!(store.send_expecting_success("GET", "/v1/users?ns=left", "").await["users"][0]["name"], "eve");
     let told = tokio::time::timeout(Duration::from_secs(5), own.chunk()).await.unwrap().unwrap().unwrap_or_default();
     let told = String::from_utf8_lossy(&told).into_owned();

@@ -219,6 +219,7 @@ pub(crate) struct NamespaceList {
 
 #[derive(Debug, Default, Deserialize)]
 pub(crate) struct Namespace {
+    pub(crate) id: Option<u64>,
     pub(crate) name: String,
     pub(crate) revision: i64,
     pub(crate) keys: u64,

@@ -152,13 +152,16 @@ impl ClaimName {
     }
 }
 
+/// Whether a key is a claim on one of our locks, semaphores or elections.
+pub(crate) fn is_own_claim_key(key: &[u8]) -> bool {
+    let has_kind = |kind| ClaimName::parse_key(kind, key).is_some_and(|(_, claim)| claim.is_some());
+    key.starts_with(HIDDEN_PREFIX) && ClaimKind::ALL.into_iter().any(has_kind)
+}
+
 /// Whether a key that is attached to `lease` is a claim. etcd's clients put theirs below any prefix, and name them after
 /// their lease.
 pub(crate) fn is_claim_key(key: &[u8], lease: LeaseId) -> bool {
-    let is_ours = |kind| ClaimName::parse_key(kind, key).is_some_and(|(_, claim)| claim.is_some());
-    let is_named_after_lease = |name: &[u8]| name.len() < key.len() && name == format!("{lease:x}").as_bytes();
-    key.rsplit(|byte| *byte == b'/').next().is_some_and(is_named_after_lease)
-        || (key.starts_with(HIDDEN_PREFIX) && ClaimKind::ALL.into_iter().any(is_ours))
+    key.ends_with(format!("/{lease:x}").as_bytes()) || is_own_claim_key(key)
 }
 
 /// Returns the key of another lease's claim on the same name.

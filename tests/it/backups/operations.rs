@@ -28,20 +28,20 @@ fn create_dir() -> (TempDir, String) {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "heavy: `.ci/run test-heavy` runs it"]
-async fn restored_namespace_stays_protected_if_an_account_can_manage_it() {
+async fn restored_namespace_stays_protected_and_its_own_admins_can_manage_it() {
     let (node, (_guard, dir)) = (Node::start().await, create_dir());
     run(&node, "ns add prod");
     run(&node, "--ns prod put k v");
     // The new cluster refuses this token, so it cannot manage it.
     run(&node, "--ns prod token add ci --role root");
     std::fs::write(format!("{dir}/password"), "new").unwrap();
-    for (admin, flags, state) in
-        [("", "", "off"), ("ann", "", "on"), ("root", "", "on"), ("", " --without-auth", "off")]
+    try_run(&node, "auth enable --user root:cluster");
+    for (admin, flags, state) in [("", "", "on"), ("ann", "", "on"), ("root", "", "on"), ("", " --without-auth", "off")]
     {
         if !admin.is_empty() {
-            run(&node, &format!("--ns prod user add {admin}:pw --role root"));
+            run(&node, &format!("--user root:cluster --ns prod user add {admin}:pw --role root"));
         }
-        run(&node, &format!("--ns prod snapshot save {dir}/s --force"));
+        run(&node, &format!("--user root:cluster --ns prod snapshot save {dir}/s --force"));
         let data = TempDataDir::new();
         let said = run(&node, &format!("snapshot restore {dir}/s --data-dir {}{flags}", data.path().display())).stderr;
         assert!(said.contains(&format!("authentication is {state}")), "{said}");
@@ -92,26 +92,28 @@ async fn restores_name_what_they_affect_and_dry_runs_change_nothing() {
     for line in ["ns add prod", "ns add late", "put k new", "--ns prod token add ci --role reader"] {
         run(&node, line);
     }
-    let effect = |name, action, tokens: &[&str]| json!({ "name": name, "action": action, "revoked_tokens": tokens });
+    let effect = |name, action, tokens: &[&str]| json!({ "name": name, "action": action, "revoked_tokens": tokens, "restores_accounts": false, "leases": 0 });
+    let id = run(&node, "status -o json").json()["cluster_id"].as_str().unwrap().to_owned();
     let prod = effect("prod", "replace", &["ci"]);
     let all =
         json!([effect("default", "replace", &[]), effect("late", "delete", &[]), prod, effect("gone", "create", &[])]);
     for restore in [format!("snapshot restore {dir}/s"), format!("restore --from {dir}/b")] {
         let plan =
             |flags: &str| run(&node, &format!("{restore} {flags} --dry-run -o json")).json()["namespaces"].take();
-        assert_eq!(plan("--confirm tenure"), all);
-        assert_eq!(plan("--ns prod --confirm prod"), json!([prod]));
+        assert_eq!(plan(&format!("--confirm {id} --with-accounts")), all);
+        assert_eq!(plan("--ns prod --confirm prod --with-accounts"), json!([prod]));
         assert_eq!(plan(&format!("--data-dir {dir}/d")).as_array().unwrap().len(), 3);
-        for wrong in ["--confirm prod", "--ns late --confirm late", &format!("--data-dir {dir}")] {
+        for wrong in ["--confirm prod", "--confirm tenure", "--ns late --confirm late", &format!("--data-dir {dir}")] {
             assert_ne!(try_run(&node, &format!("{restore} {wrong} --dry-run")).code, 0, "{wrong}");
         }
     }
-    let keys = run(&node, &format!("restore --from {dir}/b --confirm tenure --prefix k --dry-run -o json")).json();
+    assert_eq!(try_run(&node, &format!("restore --from {dir}/b --confirm tenure --prefix k")).code, 4);
+    let keys = run(&node, &format!("restore --from {dir}/b --confirm {id} --prefix k --dry-run -o json")).json();
     assert_eq!(keys["written"], 1);
     assert_eq!(run(&node, "get k").stdout.trim(), "new");
     assert!(!Path::new(&dir).join("d").exists());
-    let said = run(&node, &format!("snapshot restore {dir}/s --confirm tenure")).stderr;
-    assert!(said.contains("about to replace or delete the namespace prod and revoke its tokens: ci"), "{said}");
+    let said = run(&node, &format!("snapshot restore {dir}/s --confirm {id}")).stderr;
+    assert!(said.contains("about to replace or delete the data in these namespaces: default, late, prod"), "{said}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

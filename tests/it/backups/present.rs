@@ -68,7 +68,7 @@ fn assert_only_data_is_back(cluster: &Cluster, revoked: &str, token: &str) {
     for login in ["--user shop:rotated", &format!("--token={token}")] {
         assert_eq!(read(login).assert_exit_code(0).stdout.trim(), "good");
     }
-    assert!(administer(cluster, &["ttl app/cart"]).contains('d'));
+    assert!(administer(cluster, &["ttl app/cart"]).contains("of 2592000s"));
     assert!(!administer(cluster, &["history app/key"]).contains("good"));
     administer(cluster, &["put old/a free"]);
     run(cluster, &format!("{ROOT} put jobs/a unfenced")).assert_exit_code(4);
@@ -181,7 +181,15 @@ async fn namespace_keeps_authentication_as_a_cluster_of_its_own() {
     }
     run(&cluster, "auth enable --user root:pw");
     administer(&cluster, &[&format!("--ns team snapshot save {closed}")]);
-    for (file, flags, code) in [(&closed, "", 6), (&closed, "--without-auth", 0), (&open, "", 0)] {
+    let whole = path(&cluster, "whole");
+    administer(&cluster, &[&format!("snapshot save {whole}")]);
+    for (file, flags, code) in [
+        (&closed, "", 6),
+        (&whole, "--ns team", 6),
+        (&whole, "--ns team --without-auth", 0),
+        (&closed, "--without-auth", 0),
+        (&open, "", 0),
+    ] {
         cluster.kill(0);
         cluster.delete_data_dir(0);
         let dir = cluster.data_dir(0);

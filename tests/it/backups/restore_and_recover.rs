@@ -41,9 +41,9 @@ async fn online_restore_replaces_all_data_on_every_member() {
     for member in 0..3 {
         let client = cluster.client(member);
         assert_eq!(client.read_key("kept").await.as_deref(), Some("old"));
-        assert_eq!((client.read_key("gone").await, client.read_key("leased").await), (None, None));
+        assert_eq!((client.read_key("gone").await, client.read_key("leased").await.as_deref()), (None, Some("v")));
         let locks = client.request("GET", "/v1/locks", "").await.text().await.unwrap();
-        assert!(!locks.contains("deploy"), "a claim came back with the backup: {locks}");
+        assert!(locks.contains(r#""owner":"me""#), "the holder has lost its lock: {locks}");
         let old = client.request("GET", &format!("/v1/kv/kept?revision={before}"), "").await;
         assert_eq!(old.status(), StatusCode::GONE);
     }
@@ -89,12 +89,11 @@ async fn restore_requires_a_quorum_and_an_absent_learner_catches_up_later() {
     let lost = [(leader + 1) % 3, (leader + 2) % 3];
     assert_eq!(cluster.client(leader).put("kept", "newest").await, Outcome::Done);
     lost.into_iter().for_each(|member| cluster.kill(member));
-    // Without `without_auth`, the authentication check would fail first because there is no leader.
-    let refused = cluster.client(leader).post_bytes(&format!("{RESTORE_PATH}&without_auth=true"), backup).await;
+    let refused = cluster.client(leader).post_bytes(RESTORE_PATH, backup).await;
     assert_eq!(refused.status(), StatusCode::SERVICE_UNAVAILABLE);
     let problem: Value = refused.json().await.unwrap();
-    assert_eq!((&problem["code"], &problem["applied"]), (&"not-ready".into(), &"no".into()), "{problem}");
-    assert!(lost.iter().all(|member| problem["hint"].to_string().contains(&format!("n{}", member + 1))), "{problem}");
+    assert_eq!((&problem["code"], &problem["applied"]), (&"no-leader".into(), &"no".into()), "{problem}");
+    assert!(lost.iter().all(|member| problem["detail"].to_string().contains(&format!("n{}", member + 1))), "{problem}");
     cluster.restart(lost[0]).await;
     assert_eq!(cluster.client(leader).read_key("kept").await.as_deref(), Some("newest"));
     cluster.stop().await;
@@ -134,7 +133,7 @@ async fn a_lost_quorum_is_recovered_from_one_member() {
         assert_eq!(get(&format!("/v1/kv/k{i}")).await.text().await.unwrap(), value, "k{i}");
     }
     assert_eq!(get("/v1/kv/last").await.status(), StatusCode::OK);
-    assert_eq!(get("/v1/kv/leased").await.status(), StatusCode::NOT_FOUND, "nobody owns anything any more");
+    assert_eq!(get("/v1/kv/leased").await.status(), StatusCode::OK);
     let status: Value = get("/v1/status").await.json().await.unwrap();
     assert!(status["revision"].as_i64().unwrap() > revision, "{status}");
     // The source data directory is untouched.

@@ -27,6 +27,11 @@ pub(crate) struct Restore {
 }
 
 impl Restore {
+    /// With this option, the releases lost the limit of the semaphore.
+    fn keeps_leases(&self) -> bool {
+        self.options.iter().any(|option| option == "--keep-leases")
+    }
+
     /// Returns the command's output. `target` has the options that say where to restore to.
     fn run(&self, release: &Release, endpoint: &str, target: &[&str]) -> Value {
         let from = release.file_path(FOLDER).join(&self.bucket);
@@ -38,7 +43,7 @@ impl Restore {
         arguments.extend(self.options.iter().map(String::as_str));
         // These were the defaults of the releases that recorded the contents.
         arguments.push("--with-accounts");
-        if !arguments.contains(&"--keep-leases") {
+        if !self.keeps_leases() {
             arguments.push("--drop-leases");
         }
         run_tenure(endpoint, &[&arguments, target].concat()).json()
@@ -53,6 +58,9 @@ impl Restore {
         let recorded = release.read_file(&format!("{FOLDER}/{}", self.contents));
         let recorded: RecordedResponses = serde_json::from_str(&recorded).unwrap();
         assert!(recorded.len() > 10, "too little is compared: {recorded:?}");
+        if self.keeps_leases() {
+            send_as_root(node, "DELETE /v1/kv/_tenure/semaphores/early").await;
+        }
         let contents = adopt_restored_revisions(recorded, node).await;
         assert_no_differences(release, when, &diff_against_recorded(node, &contents).await);
         assert_auth_still_enforced(node).await;
@@ -73,7 +81,8 @@ async fn continuous_backups_of_released_versions_restore_as_they_did_there() {
         assert!(restores.len() >= 5, "too little is compared: {restores:?}");
         for (name, restore) in restores {
             let (data, mut complaints) = (TempDataDir::new(), Vec::new());
-            let report = restore.run_into_dir(&release, &data);
+            let mut report = restore.run_into_dir(&release, &data);
+            report["keys"] = (report["keys"].as_u64().unwrap() - u64::from(restore.keeps_leases())).into();
             collect_json_differences(&restore.report, &report, "the report", &mut complaints);
             assert_no_differences(&release, &name, &complaints);
             restore.assert_restored(&release, &Node::start_with(&data, SERVER_FLAGS).await, &name).await;

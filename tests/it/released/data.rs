@@ -385,9 +385,14 @@ pub(crate) async fn adopt_restored_revisions(mut contents: RecordedResponses, no
 
 /// Ends the leases that block claims after a restore, which the releases did not have, and removes their history.
 async fn end_holds(node: &Node, namespace: &str) {
-    let leases = send_as_root(node, &format!("GET /v1/leases?ns={namespace}")).await;
-    for hold in leases["items"].as_array().unwrap().iter().filter(|lease| lease["name"] == "restore") {
-        send_as_root(node, &format!("DELETE /v1/leases/{}?ns={namespace}", hold["id"].as_str().unwrap())).await;
+    let mut holds = std::collections::BTreeSet::new();
+    for prefix in ["locks/", "semaphores/", "elections/", "restored"] {
+        let keys = send_as_root(node, &format!("GET /v1/kv?prefix=_tenure/{prefix}&ns={namespace}")).await;
+        holds
+            .extend(keys["items"].as_array().unwrap().iter().filter_map(|key| Some(key["lease"].as_str()?.to_owned())));
+    }
+    for hold in holds {
+        send_as_root(node, &format!("DELETE /v1/leases/{hold}?ns={namespace}")).await;
     }
     send_as_root(node, &format!("POST /v1/compact?keep_revisions=0&ns={namespace}")).await;
 }

@@ -5,7 +5,7 @@
 
 use super::scope::Scope;
 use crate::args::{RestoreTarget, parse_cluster_id};
-use crate::client::replies::{AuthStatus, Items, UserList};
+use crate::client::replies::{AuthStatus, Items, NamespaceList, UserList};
 use crate::client::{Entry, Method, Request};
 use crate::commands::access::tokens::try_fetch;
 use crate::exit::{CONDITION_FAILED, CliError, OTHER};
@@ -14,6 +14,7 @@ use crate::model::namespace::{CLUSTER_NAME, DEFAULT_NAME};
 use crate::service::backup::consent::{self, Accounts, Approval, BackupFacts, Consents, Refusal, TargetFacts};
 use crate::session::Session;
 use serde::Deserialize;
+use std::collections::BTreeMap;
 
 /// What `/v1/status` says about the cluster that is restored.
 #[derive(Debug, Clone, Deserialize)]
@@ -60,8 +61,8 @@ impl ClusterStatus {
                 format!("check your endpoints. If you mean to replace that data, use --confirm {}", self.cluster_id)
             }
             "delete_namespaces" => "add --delete-namespaces, or restore each namespace with --ns NAME".to_owned(),
-            "with_accounts" => "finish the upgrade first, or add --with-accounts to accept that".to_owned(),
-            "without_auth" => "add --without-auth to restore it anyway".to_owned(),
+            "with_accounts" => "to take the backup's accounts, add --with-accounts".to_owned(),
+            "without_auth" => "a backup's own authentication comes with --with-accounts, or in a new --data-dir. To restore it without any, add --without-auth".to_owned(),
             _ => return error,
         };
         error.with_hint(hint)
@@ -119,8 +120,12 @@ async fn fetch_target_facts(session: &Session, scope: &Scope, status: &ClusterSt
         Scope::Cluster => None,
     };
     let name = namespace.as_deref().unwrap_or(DEFAULT_NAME);
-    let mut namespaces = if namespace.is_none() { scope.fetch_namespaces(session).await? } else { Vec::new() };
-    namespaces.retain(|name| name != DEFAULT_NAME);
+    let mut namespaces = BTreeMap::new();
+    if namespace.is_none() {
+        let listed: NamespaceList = session.client.send(&Request::new(Method::Get, "/v1/namespaces")).await?.json()?;
+        namespaces.extend(listed.namespaces.into_iter().map(|found| (found.name, found.id)));
+        namespaces.remove(DEFAULT_NAME);
+    }
     let auth: AuthStatus = session.client.send(&Request::new(Method::Get, "/v1/auth")).await?.json()?;
     Ok(TargetFacts {
         cluster_id,

@@ -52,7 +52,7 @@ impl Effect {
         let Self { name, leases, .. } = self;
         let mut text = match self.action {
             Action::Replace => format!("would replace the data of the namespace {name}"),
-            Action::Create => format!("would create the namespace {name}"),
+            Action::Create => format!("would create the namespace {name} without guests"),
             Action::Delete => format!("would delete the namespace {name}"),
         };
         if *leases > 0 {
@@ -111,7 +111,8 @@ pub(super) async fn announce_restore(session: &Session, scope: &Scope) {
         );
     }
     if let Ok(Ok(names)) = timeout(LISTING_TIMEOUT, scope.fetch_namespaces(session)).await {
-        print_note(&format!("about to replace the data in these namespaces: {}", names.join(", ")));
+        let or_delete = if *scope == Scope::Cluster { " or delete" } else { "" };
+        print_note(&format!("about to replace{or_delete} the data in these namespaces: {}", names.join(", ")));
     }
 }
 
@@ -132,15 +133,17 @@ pub(super) async fn print_dry_run(
     }
     require_readable_by_members(&status, &backup.facts)?;
     if *scope == Scope::Cluster && backup.find_store(DEFAULT_NAME, scope).is_none() {
-        return Err(CliError::other("the backup has only one group"));
+        return Err(CliError::other(
+            "the backup has only the namespaces of one group: restore it with --lost-group or --ns",
+        ));
     }
     let approval = consent::decide(session, scope, &status, &backup.facts, target).await?;
     let mut effects = Vec::new();
     for (name, action) in plan_actions(names, &backup, scope)? {
         let store = backup.find_store(&name, scope);
-        let has_been_used = action != Action::Create
+        let has_been_used = action == Action::Replace
             && !scope.is_lost()
-            && consent::fetch_accounts(session, &name).await.is_ok_and(|accounts| accounts != Accounts::Unused);
+            && consent::fetch_accounts(session, &name).await? != Accounts::Unused;
         let keeps_accounts = action == Action::Replace && approval.keeps_accounts(has_been_used);
         effects.push(Effect {
             restores_accounts: !keeps_accounts && store.is_some_and(|store| store.has_had_accounts),

@@ -22,8 +22,7 @@ pub(super) enum Scope {
 /// `restore --prefix` is an ordinary write, so it goes to the namespace that any other write would.
 pub(crate) fn is_narrowed_only_by_option(command: &Command) -> bool {
     match command {
-        Command::Snapshot(SnapshotCommand::Save(_)) => true,
-        Command::Snapshot(SnapshotCommand::Restore(restore)) => restore.target.data_dir.is_none(),
+        Command::Snapshot(SnapshotCommand::Save(_) | SnapshotCommand::Restore(_)) => true,
         Command::Restore(restore) => restore.prefix.is_none(),
         _ => false,
     }
@@ -40,7 +39,7 @@ pub(crate) fn drop_inherited_namespace(global: &mut Global) {
     global.namespace = Some(String::new());
     if !name.is_empty() && name != DEFAULT_NAME {
         print_note(&format!(
-            "this covers the whole cluster, although {name} is selected. For {name} alone, add --ns {name}"
+            "{name} is selected, but only a typed --ns narrows a backup or a restore. For {name} alone, add --ns {name}"
         ));
     }
 }

@@ -287,13 +287,14 @@ pub(crate) fn restore_to_data_dir(
     file: &Path,
     data_dir: &Path,
     target: &RestoreTarget,
-    mode: Mode,
+    global: &Global,
     out: &mut Printer,
 ) -> Result<(), CliError> {
-    let mode = mode.require_one_of(Mode::BASIC)?;
+    let namespace = global.namespace.as_deref().filter(|name| !name.is_empty());
+    let mode = global.output.unwrap_or_default().require_one_of(Mode::BASIC)?;
     let (plan, trial) = (build_restore_plan(target)?, create_dry_run_dir(target)?);
-    let outcome =
-        restore_file(file, trial.as_ref().map_or(data_dir, TempDir::path), &plan).map_err(restore_error_to_cli)?;
+    let outcome = restore_file(file, namespace, trial.as_ref().map_or(data_dir, TempDir::path), &plan)
+        .map_err(restore_error_to_cli)?;
     if target.dry_run {
         return print_directory_dry_run(&outcome, mode, out);
     }

@@ -17,6 +17,7 @@ use crate::client::{Method, Request};
 use crate::commands::listing::format_count;
 use crate::env::{TaskSet, format_timestamp};
 use crate::exit::{CliError, UNHEALTHY};
+use crate::model::namespace::DEFAULT_NAME;
 use crate::model::quote;
 use crate::node::backups::Place;
 use crate::node::recovery::contents::{Comparison, RebuiltState};
@@ -63,7 +64,8 @@ pub(crate) async fn verify_backup(session: &mut Session, args: &OwnBackups) -> R
         return Err(CliError::other(damage.clone()).with_hint(DAMAGE_HINT.to_owned()));
     }
     print_note("taking a snapshot of the running cluster");
-    download_snapshot(session, &Request::new(Method::Get, "/v1/snapshot").streaming(), &snapshot).await?;
+    let of_cluster = Request::new(Method::Get, "/v1/snapshot").with_namespace(DEFAULT_NAME).streaming();
+    download_snapshot(session, &of_cluster, &snapshot).await?;
     print_note("comparing the backup with the snapshot");
     let compared = restored.compare_with_snapshot(&snapshot, &history_dir).map_err(restore_error_to_cli)?;
     let stalled = find_stalled_groups(&request.place, &restored.summary, &compared).await?;

@@ -2,9 +2,9 @@
 //! moment.
 
 use super::GroupState;
-use crate::model::Revision;
 use crate::model::group::GroupId;
 use crate::model::namespace::{DEFAULT_ID, DEFAULT_NAME};
+use crate::model::{NamespaceId, Revision};
 
 /// Why the replay of a group's log ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -32,6 +32,7 @@ pub struct GroupMoment {
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RestoredNamespace {
+    pub(crate) id: NamespaceId,
     pub name: String,
     pub revision: Revision,
     pub moment: GroupMoment,
@@ -61,7 +62,9 @@ pub(super) fn list_namespaces(state: &GroupState, only: Option<&str>) -> (Vec<Re
     for (name, id) in listed.filter(|(name, _)| only.is_none_or(|only| only == &**name)) {
         let (name, moment) = (name.to_string(), state.added.get(&id).copied().unwrap_or(state.own));
         match state.machines.get(id) {
-            Some(store) => found.push(RestoredNamespace { name, revision: store.reader().view().revision(), moment }),
+            Some(store) => {
+                found.push(RestoredNamespace { id, name, revision: store.reader().view().revision(), moment })
+            }
             None => missing.push(name),
         }
     }

@@ -15,7 +15,7 @@ use crate::machine::state::hash::{ItemHasher, ItemKind};
 use crate::machine::state::index::{Direction, KeyRecord};
 use crate::machine::state::root::Root;
 use crate::machine::writer::Machine;
-use crate::model::claim::{RESTORE_HOLD_KEY, is_claim_key, rename_claim_key};
+use crate::model::claim::{RESTORE_HOLD_KEY, is_claim_key, is_own_claim_key, rename_claim_key};
 use crate::model::guard::GUARD_PREFIX;
 use crate::model::key::rules::{SCHEMA_PREFIX, SECRET_PREFIX, find_ruled_range};
 use crate::model::key::services::to_instance_key;
@@ -144,11 +144,15 @@ impl Machine {
         let mut outdated = if is_same_store { self.root.list_decisions() } else { BTreeMap::new() };
         outdated
             .retain(|key, _| !present.decisions.contains_key(key) && !self.root.covers_older_value(key, &present.root));
-        for instance in present.decisions.keys().filter_map(|key| to_instance_key(key)) {
+        for instance in present
+            .decisions
+            .keys()
+            .filter_map(|key| to_instance_key(key))
+            .filter(|key| !present.decisions.contains_key(&key[..]))
+        {
             outdated
                 .extend(self.root.iter_live(&KeyRange::key(instance)).map(|key| (key.key.clone(), Arc::clone(key))));
         }
-        outdated.retain(|key, _| !present.decisions.contains_key(key));
         self.write_without_log(|txn| {
             outdated.values().try_for_each(|key| txn.delete_key(key, DeleteReason::Deleted))?;
             present.decisions.values().try_for_each(|decision| txn.copy_key(decision, &present.root))
@@ -232,9 +236,10 @@ impl OpenTxn<'_> {
             .map(drop)
     }
 
-    /// Deletes a lease's claims, and returns their keys and values.
+    /// Deletes a lease's claims below `_tenure/`, and returns their keys and values. Other keys keep their names, because
+    /// they may only look like claims.
     fn remove_claims(&mut self, lease: LeaseId) -> Result<Vec<(Bytes, Bytes)>, MachineError> {
-        let keys = self.machine.root.attached.keys(lease).filter(|key| is_claim_key(key, lease));
+        let keys = self.machine.root.attached.keys(lease).filter(|key| is_own_claim_key(key));
         let claims: Vec<_> = keys.filter_map(|key| self.machine.root.index.get(key).cloned()).collect();
         let remove = |claim: Arc<KeyRecord>| {
             let value = match self.read_source().read_current_value(&claim) {

@@ -187,26 +187,25 @@ impl Machines {
         stores.try_for_each(|(_, store)| Present::read(&store.machine.root).map(drop))
     }
 
-    /// Gives this backup the decisions of a later state of its cluster. `extracted` is the former name of its only store,
-    /// if that was taken out of the cluster. Returns the namespaces that keep their old accounts, because
-    /// `newest` lacks them.
+    /// Gives this backup the decisions of a later state of its cluster. `extracted` is the former id of its only store, if
+    /// that was taken out of the cluster. Returns the namespaces that keep their old accounts, because they have been
+    /// deleted since. A later namespace of the same name may belong to other people.
     ///
     /// # Errors
     /// If a value of `newest` cannot be read, or one of this backup cannot be written.
     pub(crate) fn keep_newer_decisions(
         &mut self,
         newest: &Self,
-        extracted: Option<&str>,
+        extracted: Option<NamespaceId>,
         keeps_accounts: bool,
     ) -> Result<Vec<String>, Fault> {
         let cluster = Arc::clone(&self.cluster);
         let others = cluster.namespaces.iter().map(|(name, id)| (&**name, id));
         let mut lacking = Vec::new();
-        for (name, id) in others.chain([(extracted.unwrap_or(DEFAULT_NAME), DEFAULT_ID)]) {
-            let later = if name == DEFAULT_NAME { Some(DEFAULT_ID) } else { newest.cluster.namespaces.find_id(name) };
-            let Some(later) = later.and_then(|later| newest.get(later)).filter(|later| !later.root.is_unused()) else {
+        for (name, id) in others.chain([(DEFAULT_NAME, DEFAULT_ID)]) {
+            let Some(later) = newest.get(extracted.unwrap_or(id)) else {
                 let has_accounts = self.get(id).is_some_and(|store| !store.root.auth.is_unchanged());
-                lacking.extend(has_accounts.then(|| if id == DEFAULT_ID { DEFAULT_NAME } else { name }.to_owned()));
+                lacking.extend(has_accounts.then(|| name.to_owned()));
                 continue;
             };
             let present = Present::read(&later.root)?;

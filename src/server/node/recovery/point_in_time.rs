@@ -60,9 +60,10 @@ impl RestoreRequest {
             (Self { at_ms: None, cluster: Some(state.summary.cluster), ..self.clone() }, dir.join("newest"));
         create_scratch_dir(&dir)?;
         let (only, keeps_accounts) = (self.namespace.as_deref(), present == PresentFrom::Newest);
+        let extracted = state.summary.namespaces.iter().find(|found| Some(&*found.name) == only).map(|found| found.id);
         let machines = &mut state.rebuilt.machines;
         let updated = rebuild_groups(&request, only, &dir, tasks).await.and_then(|(newest, summary)| {
-            let lacking = machines.keep_newer_decisions(&newest.machines, only, keeps_accounts)?;
+            let lacking = machines.keep_newer_decisions(&newest.machines, extracted, keeps_accounts)?;
             let was_enabled = summary.is_cluster_auth_enabled || newest.machines.is_auth_enabled_in(only);
             Ok((lacking, was_enabled))
         });

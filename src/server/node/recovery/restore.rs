@@ -17,6 +17,7 @@ pub use crate::machine::recovery::{RecoveryOutcome, UncertainWrite};
 use crate::machine::{self, Machines};
 use crate::model::group::autopilot::AutopilotSettings;
 use crate::model::log::LeasePolicy;
+use crate::model::namespace::DEFAULT_NAME;
 use crate::model::{Fault, LogPosition, Revision, codec, limits};
 use crate::node::data_dir::identity::{DataDir, Identity, IdentityError};
 use crate::node::data_dir::permissions::RESTORE_MARKER;
@@ -228,21 +229,38 @@ pub(super) fn inspect_and_load(file: &Path) -> Result<(SnapshotReport, Machines)
     Ok((report, machine))
 }
 
-/// Makes a fresh data directory from a snapshot file.
+/// Makes a fresh data directory from a snapshot file, or from one of its namespaces.
 ///
 /// # Errors
 /// If the file is not a whole snapshot, or the directory is not empty or cannot be written.
-pub fn restore_file(file: &Path, data_dir: &Path, plan: &Plan) -> Result<Outcome, RestoreError> {
+pub fn restore_file(
+    file: &Path,
+    namespace: Option<&str>,
+    data_dir: &Path,
+    plan: &Plan,
+) -> Result<Outcome, RestoreError> {
     let target = TargetDir::create(data_dir)?;
     let summary = verify_file(&RealDisk, file).map_err(RestoreError::from_read_fault)?;
     let mut state = load_snapshot_file(file, open_scratch_engine(&target.scratch_dir())?)?;
+    let saved = SavedNamespace::from_meta(&summary.meta);
+    // Before 0.8.0, a namespace's file did not say whether its cluster had authentication on. It may have had.
+    let was_protected = match &saved {
+        Some(saved) => saved.is_cluster_auth_enabled,
+        None => state.is_extracted_namespace() || state.reader().view().auth_status().0,
+    };
+    if let Some(name) = namespace {
+        if let Some(saved) = saved.filter(|saved| saved.name != name) {
+            return Err(RestoreError::BadSnapshot(format!("it holds only the namespace {}", saved.name)));
+        }
+        let is_there = if name == DEFAULT_NAME { Ok(()) } else { state.require_own_namespace(name) };
+        let extracted = is_there.and_then(|()| state.extract_namespace(name));
+        state = extracted.map_err(|rejection| RestoreError::Io(rejection.to_string()))?;
+    }
     if state.is_single_group() {
         return Err(RestoreError::BadSnapshot(machine::SINGLE_GROUP.to_owned()));
     }
     let mut source = Source { file_bytes: summary.file_bytes, ..Source::new(summary.meta.cluster_id, &state) };
     let content = BackupContent::new(&state);
-    // Before 0.8.0, a namespace's file did not say whether its cluster had authentication on. It may have had.
-    let was_protected = SavedNamespace::from_meta(&summary.meta).is_none_or(|saved| saved.is_cluster_auth_enabled);
     source.record_namespace_auth(protect_namespace(&mut state, was_protected && !plan.without_auth)?);
     target.mark_restored(&state, &content, &source, plan)?;
     target.write_state(state, source, plan)

@@ -4,9 +4,11 @@
 //! first of several groups is restored. This module must not know where the facts come from.
 
 use crate::machine::{Machines, levels};
+use crate::model::NamespaceId;
 use crate::model::log::KeptPresent;
 use crate::raft::SavedNamespace;
 use crate::storage::snapshot::SnapshotMeta;
+use std::collections::BTreeMap;
 use std::fmt;
 
 /// What a backup holds.
@@ -19,7 +21,7 @@ pub struct BackupFacts {
     /// `None` for a cluster, and in the files of releases before 0.8.0.
     pub saved_namespace: Option<SavedNamespace>,
     /// The namespaces besides `default`.
-    pub namespaces: Vec<String>,
+    pub namespaces: BTreeMap<String, NamespaceId>,
     /// Whether its `default` has authentication on, and which other namespaces have turned it on for themselves.
     pub is_auth_enabled: bool,
     pub namespaces_with_auth: Vec<String>,
@@ -28,14 +30,15 @@ pub struct BackupFacts {
 impl BackupFacts {
     pub(crate) fn new(meta: &SnapshotMeta, backup: &Machines) -> Self {
         let view = backup.reader().view();
-        let namespaces: Vec<_> = view.namespaces().into_iter().map(|(name, _)| name.to_string()).collect();
+        let namespaces: BTreeMap<_, _> =
+            view.namespaces().into_iter().map(|(name, id)| (name.to_string(), id)).collect();
         Self {
             cluster_id: meta.cluster_id,
             feature_level: view.feature_level(),
             is_single_namespace: backup.is_extracted_namespace(),
             saved_namespace: SavedNamespace::from_meta(meta),
             namespaces_with_auth: namespaces
-                .iter()
+                .keys()
                 .filter(|name| backup.is_auth_enabled_in(Some(name)))
                 .cloned()
                 .collect(),
@@ -52,8 +55,8 @@ pub struct TargetFacts {
     pub feature_level: u32,
     /// `None` for the whole cluster.
     pub namespace: Option<String>,
-    /// The namespaces besides `default`, if the whole cluster is replaced.
-    pub namespaces: Vec<String>,
+    /// The namespaces besides `default`, if the whole cluster is replaced. A member of 0.7.0 does not say their ids.
+    pub namespaces: BTreeMap<String, Option<NamespaceId>>,
     pub has_keys: bool,
     pub accounts: Accounts,
     pub is_auth_enabled: bool,
@@ -69,7 +72,7 @@ impl TargetFacts {
             cluster_id,
             feature_level,
             namespace: Some(name.to_owned()),
-            namespaces: Vec::new(),
+            namespaces: BTreeMap::new(),
             has_keys: true,
             accounts: Accounts::Lost,
             is_auth_enabled: false,
@@ -116,6 +119,7 @@ pub enum Refusal {
     SingleNamespace { name: Option<String> },
     OtherCluster { backup_id: u64, target_id: u64 },
     DeletesNamespaces(Vec<String>),
+    ReusedName(String),
     UpgradeInProgress,
     OpensData,
 }
@@ -128,7 +132,7 @@ impl Refusal {
             Self::SingleNamespace { .. } => "ns",
             Self::OtherCluster { .. } => "confirm",
             Self::DeletesNamespaces(_) => "delete_namespaces",
-            Self::UpgradeInProgress => "with_accounts",
+            Self::ReusedName(_) | Self::UpgradeInProgress => "with_accounts",
             Self::OpensData => "without_auth",
         }
     }
@@ -152,10 +156,15 @@ impl fmt::Display for Refusal {
                 "the backup is from an earlier release, and restoring it deletes the namespaces that it lacks: {}",
                 names.join(", ")
             ),
+            Self::ReusedName(name) => write!(
+                f,
+                "the namespace {name} was deleted and added again since the backup, so its new users would get the old \
+                 one's data. Remove it first, or restore it on its own"
+            ),
             Self::UpgradeInProgress => write!(
                 f,
                 "until all members run 0.8.0, a restore also takes back accounts, guards, secret marks and maintenance, \
-                 and releases all locks"
+                 and releases all locks. Finish the upgrade first, or consent to that with the command line of 0.8.0"
             ),
             Self::OpensData => write!(
                 f,
@@ -198,9 +207,21 @@ pub fn decide(backup: &BackupFacts, target: &TargetFacts, consents: Consents) ->
     if !is_own && has_data && !consents.has_cluster_id {
         return Err(Refusal::OtherCluster { backup_id: backup.cluster_id, target_id: target.cluster_id });
     }
-    let deleted: Vec<_> = target.namespaces.iter().filter(|name| !backup.namespaces.contains(name)).cloned().collect();
+    let deleted: Vec<_> =
+        target.namespaces.keys().filter(|name| !backup.namespaces.contains_key(*name)).cloned().collect();
     if backup.feature_level < levels::RESTORES_KEEP_PRESENT && !deleted.is_empty() && !consents.delete_namespaces {
         return Err(Refusal::DeletesNamespaces(deleted));
+    }
+
+    let is_reused = |name: &String, id: Option<NamespaceId>| {
+        backup.namespaces.get(name).zip(id).is_some_and(|(old, id)| *old != id)
+    };
+    if let Some((name, _)) = target.namespaces.iter().find(|(name, id)| is_reused(name, **id))
+        && is_own
+        && target.is_auth_enabled
+        && !consents.with_accounts
+    {
+        return Err(Refusal::ReusedName(name.clone()));
     }
 
     // A cluster that was set up to receive this backup has made no decision yet, except to require logins.
@@ -217,7 +238,7 @@ pub fn decide(backup: &BackupFacts, target: &TargetFacts, consents: Consents) ->
     let approval = Approval { present, turns_auth_off: false };
 
     let keeps_accounts = approval.keeps_accounts(target.accounts != Accounts::Unused);
-    let brings_auth = match target.namespace.as_ref().filter(|name| backup.namespaces.contains(name)) {
+    let brings_auth = match target.namespace.as_ref().filter(|name| backup.namespaces.contains_key(*name)) {
         Some(name) => backup.namespaces_with_auth.contains(name),
         None => backup.is_auth_enabled,
     };
@@ -247,7 +268,7 @@ mod tests {
             feature_level: levels::MAX,
             is_single_namespace: false,
             saved_namespace: None,
-            namespaces: Vec::new(),
+            namespaces: BTreeMap::new(),
             is_auth_enabled: true,
             namespaces_with_auth: Vec::new(),
         }
@@ -258,7 +279,7 @@ mod tests {
             cluster_id: 1,
             feature_level: levels::MAX,
             namespace: None,
-            namespaces: vec!["billing".to_owned()],
+            namespaces: [("billing".to_owned(), Some(1))].into(),
             has_keys: true,
             accounts: Accounts::InUse,
             is_auth_enabled: true,
@@ -267,7 +288,7 @@ mod tests {
     }
 
     fn new_cluster() -> TargetFacts {
-        TargetFacts { namespaces: Vec::new(), has_keys: false, accounts: Accounts::OnlyRoot, ..production() }
+        TargetFacts { namespaces: BTreeMap::new(), has_keys: false, accounts: Accounts::OnlyRoot, ..production() }
     }
 
     fn keeps_accounts(backup: &BackupFacts, target: &TargetFacts, consents: Consents) -> Result<bool, Refusal> {
@@ -304,6 +325,13 @@ mod tests {
     }
 
     #[test]
+    fn namespace_with_a_reused_name_does_not_get_the_former_ones_data() {
+        let with_id = |id| BackupFacts { namespaces: [("billing".to_owned(), id)].into(), ..backup(1) };
+        assert!(decide(&with_id(1), &production(), NONE).is_ok());
+        assert_eq!(decide(&with_id(7), &production(), NONE), Err(Refusal::ReusedName("billing".to_owned())));
+    }
+
+    #[test]
     fn authentication_stays_on_without_consent() {
         let open = |cluster_id| BackupFacts { is_auth_enabled: false, ..backup(cluster_id) };
         assert_eq!(keeps_accounts(&open(1), &production(), NONE), Ok(true));
@@ -318,7 +346,7 @@ mod tests {
         assert!(decide(&backup(1), &open_target, NONE).is_ok());
 
         // The namespace relied on its cluster's authentication, which does not come along.
-        let with_team = BackupFacts { namespaces: vec!["team".to_owned()], ..backup(2) };
+        let with_team = BackupFacts { namespaces: [("team".to_owned(), 1)].into(), ..backup(2) };
         let (namespace, accounts) = (Some("team".to_owned()), Accounts::Unused);
         let new_team = TargetFacts { namespace, accounts, is_auth_enabled: false, ..new_cluster() };
         assert_eq!(decide(&with_team, &new_team, NONE), Err(Refusal::OpensData));

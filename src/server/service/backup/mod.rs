@@ -19,6 +19,7 @@ use crate::model::log::{LeasePolicy, Restore, RestoreKind};
 use crate::model::namespace::DEFAULT_NAME;
 use crate::model::{Failure, Fault, NamespaceId, Need, Rejection, Revision, Why, codec};
 use crate::raft::SavedNamespace;
+use crate::storage::disk::is_disk_full_fault;
 use crate::storage::snapshot::{RawSnapshot, SnapshotId, SnapshotImport, SnapshotMeta};
 use bytes::Bytes;
 use std::sync::Arc;
@@ -131,7 +132,9 @@ impl Upload {
     pub async fn write(self, chunk: Bytes) -> Result<Self, Failure> {
         let Self { mut import, tasks, _alone } = self;
         let written = run_blocking(&tasks, move || import.write(&chunk).map(|()| import)).await;
-        Ok(Self { import: written.map_err(|problem| fault_to_failure(&problem))?, tasks, _alone })
+        let to_failure =
+            |fault| if is_disk_full_fault(&fault) { Rejection::DiskFull.into() } else { fault_to_failure(&fault) };
+        Ok(Self { import: written.map_err(to_failure)?, tasks, _alone })
     }
 }
 
@@ -345,7 +348,7 @@ impl<'a> Backups<'a> {
                 cluster_id,
                 feature_level: view.feature_level(),
                 namespace: self.service.namespace().map(ToString::to_string),
-                namespaces: view.namespaces().into_iter().map(|(name, _)| name.to_string()).collect(),
+                namespaces: view.namespaces().into_iter().map(|(name, id)| (name.to_string(), Some(id))).collect(),
                 has_keys: view.stats().keys > 0,
                 accounts: Accounts::new(!view.is_unused(), view.has_users_besides_root()),
                 is_auth_enabled: view.auth_status().0,

@@ -384,6 +384,11 @@ impl NamespaceTable<'_> {
         Ok(Answer::new(header, NamespaceDetails { limits, hosts, ..current }))
     }
 
+    /// Returns the id of a namespace other than `default`. No other namespace has it, or will get it.
+    pub(crate) fn find_known_id(self, name: &str) -> Option<NamespaceId> {
+        self.core.table_view().find_namespace_id(name)
+    }
+
     /// Returns a namespace's colour, as far as this member knows.
     pub(crate) fn find_color(self, name: &str) -> Option<NamespaceColor> {
         self.core.table_view().find_namespace_color(name)

@@ -149,6 +149,9 @@ fn write_namespace(
     maybe(json, "max_requests", limits.requests);
     maybe(json, "max_watches", limits.watches);
     write_string_array(json, "hosts", hosts);
+    if let Some(id) = service.namespace_table().find_known_id(name) {
+        json.write_u64("id", id);
+    }
     if let Some(color) = service.namespace_table().find_color(name) {
         json.write_string("color", color.name());
     }
