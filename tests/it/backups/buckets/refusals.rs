@@ -174,10 +174,13 @@ async fn persistent_store_error_raises_an_alarm_with_host_and_cause() {
         let rig = Fixture::new().await;
         rig.server.set_rule(move |call, _| applies(call).then(|| build_error_response(status, code)));
         let node = rig.start_node().await;
-        // A store without writes has no log to upload.
-        write_key(&node).await;
         let cause = format!("{} answered {status} {code}", rig.server.address);
-        wait_for_alarm(&node, &cause).await;
+        eventually(&cause, BACKUP_DEADLINE, async || {
+            // While an image has every write, the backup is not behind.
+            write_key(&node).await;
+            read_backup_alarm(&node).await.is_some_and(|alarm| alarm.contains(&cause))
+        })
+        .await;
         eventually("the cause is logged", BACKUP_DEADLINE, async || node.log().concat().contains(&cause)).await;
         assert_contains(&rig.run_cli(&["--endpoints", &node.url(), "doctor", "-o", "json"]).await.stdout, &cause);
     };
