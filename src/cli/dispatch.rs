@@ -52,6 +52,7 @@ pub fn run() -> ExitCode {
     args::list_after_client_options(&mut cli.command, &definition, &matches);
     hints::set_command_options(args::list_command_options(&definition, &matches));
     cli.apply_precedence_rules(&matches);
+    cli.global.is_namespace_typed = matches.value_source("namespace") == Some(clap::parser::ValueSource::CommandLine);
     if cli.command.uses_context() {
         precedence::override_environment(&mut cli.global, &matches);
     }

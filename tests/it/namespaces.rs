@@ -400,7 +400,7 @@ async fn namespace_is_backed_up_and_restored_independently() {
     let file = data.path().with_extension("snap");
     std::fs::write(&file, &backup).unwrap();
     let mut command = std::process::Command::new(binary_path());
-    command.args(["snapshot", "restore", "--data-dir"]).arg(data.path()).arg(&file);
+    command.args(["snapshot", "restore", "--drop-leases", "--data-dir"]).arg(data.path()).arg(&file);
     let made = command.output().unwrap();
     assert!(made.status.success(), "{}", String::from_utf8_lossy(&made.stderr));
     let node = Node::start_with(&data, &[]).await;

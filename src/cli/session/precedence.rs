@@ -15,7 +15,6 @@ use clap::parser::ValueSource;
 /// A context with endpoints names a cluster. The environment's namespace and credentials were meant for another one, so
 /// they are dropped even if the context has none. A context without endpoints overrides only what it sets.
 pub(crate) fn override_environment(global: &mut Global, matches: &ArgMatches) {
-    global.is_namespace_typed = matches.value_source("namespace") == Some(ValueSource::CommandLine);
     // Our hints pass `--ns ''` to commands about the whole cluster, so those do not warn.
     let is_about_cluster = matches.subcommand().is_some_and(|(name, rest)| {
         CLUSTER_COMMANDS.contains(&name) || (name == "snapshot" && rest.subcommand_name() == Some("save"))

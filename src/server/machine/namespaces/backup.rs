@@ -301,10 +301,10 @@ impl Machines {
         total
     }
 
-    /// Counts the keys that a restore of this backup brings back.
-    pub(crate) fn count_restored_keys(&self, policy: LeasePolicy) -> u64 {
-        let LeftOut { keys, claims, .. } = self.count_dropped_by_restore(policy, None);
-        self.count_keys().saturating_sub(keys + claims)
+    /// Counts the keys of a state that has just started a new history, without those that only block claims.
+    pub(crate) fn count_restored_keys(&self) -> u64 {
+        let holds = u64::try_from(self.stores.len()).unwrap_or(u64::MAX);
+        self.count_keys().saturating_sub(holds + self.count_dropped_by_restore(LeasePolicy::Keep, None).claims)
     }
 
     /// Checks that restoring this backup into the namespace `name`, whose state is `target`, respects its limits.

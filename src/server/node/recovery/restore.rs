@@ -339,7 +339,6 @@ impl TargetDir {
         let identity = Identity { bootstrapped: true, ..Identity::fresh(&SystemEntropy).into_founder(&SystemEntropy) };
         let policy = LeasePolicy::from_keep_flag(!plan.drop_leases);
         let left_out = state.count_dropped_by_restore(policy, None);
-        let keys = state.count_restored_keys(policy);
         let now_ms = SystemClock::new().wall_ms();
         let jump = RevisionJump::choose(state.find_highest_revision(), source.moment.at_ms, now_ms, plan.bump_revision);
         state.skip_to_revision(jump.floor);
@@ -356,7 +355,7 @@ impl TargetDir {
         let revision = planted.map_err(|fault| RestoreError::from_write_fault(&fault))?.meta.revision;
         self.data.save(&identity)?;
         self.is_complete = true;
-        Ok(Outcome { source, revision, keys, left_out })
+        Ok(Outcome { source, revision, keys: state.count_restored_keys(), left_out })
     }
 }
 
