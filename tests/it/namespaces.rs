@@ -408,7 +408,9 @@ async fn namespace_is_backed_up_and_restored_independently() {
     assert!(alone.send_request("GET", "/v1/kv/m/key", "").await.text().await.unwrap().contains("the left one"));
     let all = alone.send_expecting_success("GET", "/v1/namespaces", "").await;
     assert_eq!([&all["namespaces"][0]["max_keys"], &all["namespaces"][1]], [&Value::Null, &Value::Null]);
-    alone.populate_namespace("default").await;
+    alone.send_expecting_success("PUT", "/v1/kv/m/after", "v").await;
+    alone.send_expecting_success("POST", "/v1/namespaces", r#"{"name":"after"}"#).await;
+    alone.populate_namespace("after").await;
 }
 
 fn member_url(cluster: &Cluster, member: usize) -> String {

@@ -1,7 +1,7 @@
 //! How the backup reacts when the object store refuses requests.
 
 use super::server::{CHECKSUM_HEADER, S3Request, build_error_response, build_response, with_delay};
-use super::{BACKUP_DEADLINE, Fixture, LONG_TIMEOUT, assert_contains, read_backup_alarm, wait_for_alarm, write_key};
+use super::{BACKUP_DEADLINE, Fixture, LONG_TIMEOUT, assert_contains, read_backup_alarm, write_key};
 use crate::support::rest_client::Api;
 use crate::support::{Node, eventually};
 use bytes::Bytes;
