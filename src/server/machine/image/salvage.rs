@@ -272,14 +272,14 @@ impl SalvagedImage {
         let [before, after] = [before, after].map(|found| found.filter(|found| found.origin == Some(own)));
         let first = before.map_or((0, 0), |found| next_place(*found.span.end()));
         let end = after.map_or((own.revision + 1, 0), |found| *found.span.start());
-        // An older donor must reach the hole's end. A restore, which ends a history, compacts past the earlier
-        // revisions.
+        // An older donor must reach the hole's end and this image's compaction revision. That does not prove that its
+        // records are right, which is left to the load of the mended image.
         let is_usable = |theirs: Origin| {
             theirs.namespace == own.namespace && theirs.revision >= own.compacted.max(end.0.min(own.revision))
         };
         let (mut records, mut bytes) = (Vec::new(), 0);
         for found in donor.blocks().filter(|found| found.overlaps(&(first..=end))) {
-            if !found.origin.is_some_and(is_usable) {
+            if !found.certain_origin().is_some_and(is_usable) {
                 continue;
             }
             for record in donor.read_records(found)?.into_iter().filter(|record| (first..end).contains(&record.place()))

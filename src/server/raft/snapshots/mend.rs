@@ -75,7 +75,7 @@ impl Snapshots {
         };
         // The blocks are read only once, so that those that are written are those that are verified.
         let blocks = blocks.map(|block| block.and_then(|block| writer.write_block(&block).map(|()| block)));
-        Machines::restore_from_file(file, self.new_block_store()?, &self.restorer.machine, blocks)?;
+        Machines::restore_from_file(file, (self.restorer.new_store)()?, &self.restorer.machine, blocks)?;
         writer.finish()?;
         tracing::info!(at = meta.last.index, "mended a damaged snapshot with the intact blocks of another");
         Ok(())

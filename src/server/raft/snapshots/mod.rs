@@ -72,6 +72,8 @@ pub(crate) struct Snapshots {
     skipped_at_start: Mutex<BTreeSet<PathBuf>>,
     /// Why the last snapshot could not be written.
     failure: Mutex<Option<String>>,
+    /// Wakes those who wait when writing a snapshot has failed.
+    pub(in crate::raft) write_failed: Notify,
     partial: Mutex<Option<PartialSnapshot>>,
     staging: Staging,
 }
@@ -125,9 +127,8 @@ impl fmt::Debug for Snapshots {
 }
 
 impl MachineFactory {
-    fn create_empty(&self) -> Result<Restored, Fault> {
-        let store = (self.new_store)()?;
-        Ok(Restored { machine: Machines::new(store.clone(), &self.machine), store })
+    fn create_empty(&self, store: Arc<BlockStore>) -> Restored {
+        Restored { machine: Machines::new(store.clone(), &self.machine), store }
     }
 
     /// Loads a state machine from a snapshot file into an empty store.
@@ -191,6 +192,7 @@ impl Snapshots {
             health,
             skipped_at_start: Mutex::default(),
             failure: Mutex::new(None),
+            write_failed: Notify::new(),
             partial: Mutex::new(None),
             staging: Staging::default(),
         })
@@ -207,7 +209,7 @@ impl Snapshots {
                 this.set_newest(local);
                 Ok((restored, builder != this.id))
             };
-            let start_empty = || Ok((this.restorer.create_empty()?, false));
+            let start_empty = || Ok((this.restorer.create_empty(this.new_block_store()?), false));
             load_newest(&this.store, &mut this.skipped_at_start.lock(), restore)?.map_or_else(start_empty, Ok)
         })
         .await
@@ -217,9 +219,9 @@ impl Snapshots {
         self.skipped_at_start.lock().len() as u64
     }
 
-    /// Creates an empty block store. Its threads inherit the priority of the calling thread.
+    /// Creates an empty block store for the live state. Its threads inherit the priority of the calling thread.
     pub(crate) fn new_block_store(&self) -> Result<Arc<BlockStore>, Fault> {
-        (self.restorer.new_store)()
+        (self.restorer.new_store)().inspect(|store| store.allow_overfull_queue())
     }
 
     /// Loads a snapshot that this process has verified.

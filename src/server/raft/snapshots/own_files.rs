@@ -14,6 +14,7 @@ use crate::raft::snapshots::seed::{Replayed, RestoreEntry, replay_entry_with, re
 use crate::raft::snapshots::{Snapshots, load_newest};
 use crate::raft::state::restored::{MachineFactory, NewStore};
 use crate::storage::blocks::Search;
+use crate::storage::disk::is_disk_full_fault;
 use crate::storage::record::Record;
 use crate::storage::snapshot::{SnapshotId, SnapshotStore};
 use crate::storage::wal::{Wal, WalEntry};
@@ -91,13 +92,14 @@ impl OwnFiles {
         applied: u64,
         is_stopping: &dyn Fn() -> bool,
     ) -> Result<bool, Fault> {
-        let mut is_conclusive = true;
+        let (mut is_conclusive, mut has_lacked_space) = (true, false);
         for base in self.list_bases()? {
             if !has_open_search(repairs) || is_stopping() {
                 break;
             }
             if let Err(fault) = self.search_from(base, repairs, applied, is_stopping) {
                 tracing::debug!(%fault, ?base, "could not rebuild all records from a snapshot and the log");
+                has_lacked_space |= is_disk_full_fault(&fault);
                 is_conclusive &= !matches!(fault, Fault::Io { .. });
             }
         }
@@ -105,12 +107,13 @@ impl OwnFiles {
             && let Err(fault) = self.search_damaged_snapshots(repairs, applied, is_stopping)
         {
             tracing::debug!(%fault, "could not search all of the damaged snapshots");
+            has_lacked_space |= is_disk_full_fault(&fault);
             is_conclusive &= !matches!(fault, Fault::Io { .. });
         }
 
         for (_, repair) in repairs {
-            // A search that was cut short by shutdown does not show that a record is absent.
-            if is_stopping() {
+            // A search that was cut short by shutdown or a full disk does not show that a record is absent.
+            if is_stopping() || has_lacked_space {
                 break;
             }
             let mut places = repair.list_wanted(Some(Search::NotHere));
@@ -297,7 +300,10 @@ impl OwnFiles {
                 Machines::restore_from_file(file, (self.factory.new_store)()?, &self.factory.machine, blocks)
             })?;
         }
-        let mut machines = loaded.map_or_else(|| self.factory.create_empty().map(|empty| empty.machine), Ok)?;
+        let mut machines = match loaded {
+            Some(machines) => machines,
+            None => self.factory.create_empty((self.factory.new_store)()?).machine,
+        };
 
         let (voided, mut recovery, mut stopped_at) = (self.snapshots.list_voided()?, Recovery::default(), None);
         let mut apply = |machines: &mut Machines, logged: &WalEntry| {

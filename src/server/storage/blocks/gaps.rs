@@ -18,6 +18,9 @@ use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
+/// Damaged blocks are taken out until they have about this many records. Each missing record takes memory.
+const TAKEN_OUT_RECORDS_MAX: u64 = 250_000;
+
 impl Remains {
     fn from_location(located: &BlockLocation) -> Option<Self> {
         let BlockLocation { first, last, id, .. } = *located;
@@ -99,15 +102,23 @@ impl BlockStore {
         state.history_mut(self.number).map(|history| work(&mut history.gaps)).unwrap_or_default()
     }
 
-    /// Empties this history's queue of damaged blocks, except those with records after revision `newest`. `describe`
-    /// gets the spans of the unreadable blocks, in order. It returns their records that the state at `newest` knows.
+    /// Takes this history's damaged blocks out of the queue, except those with records after revision `newest` and
+    /// those beyond `TAKEN_OUT_RECORDS_MAX`. `describe` gets the spans of the unreadable blocks, in order. It returns
+    /// their records that the state at `newest` knows.
     pub(crate) fn take_out_damaged_blocks(
         &self,
         (compacted, newest): (Revision, Revision),
         describe: impl FnOnce(&[RangeInclusive<Place>]) -> BTreeMap<Place, MissingRecord>,
     ) -> Result<(), Fault> {
         let mut blocks = self.rewrite_readable_blocks()?;
-        blocks.retain(|located| located.last.0 <= newest);
+        let (state, mut taken_records) = (self.shared.state.lock(), 0);
+        blocks.retain(|located| {
+            let is_taken = located.last.0 <= newest && taken_records < TAKEN_OUT_RECORDS_MAX;
+            let info = state.block_info((located.history, located.first)).filter(|_| is_taken);
+            taken_records += info.map_or(0, |info| u64::from(info.records));
+            is_taken
+        });
+        drop(state);
         if blocks.is_empty() {
             return Ok(());
         }

@@ -13,6 +13,7 @@
 //! - Records arrive in ascending order, and a batch becomes visible atomically.
 //! - Until a trim or an adopted snapshot removes a record, a read returns it or fails. It is never silently absent.
 //! - Only the write-behind thread writes to an engine. A write that fails is tried again, and its blocks stay in memory.
+//!   Once they fill the queue, `append` fails, except after `allow_overfull_queue`.
 //!
 //! Nothing here is durable until an export makes it so. It must not know keys, leases, the rules of compaction or which
 //! engine is used.
@@ -175,7 +176,7 @@ impl BlockStore {
     /// They are readable on return. Waits while too many bytes are queued for the engine.
     ///
     /// # Errors
-    /// A fault if the order is violated, or the store has failed or is closed.
+    /// A fault if the order is violated, the store has failed or is closed, or the queue is full and cannot be written.
     pub fn append(&self, records: Vec<Arc<Record>>) -> Result<(), Fault> {
         if records.is_empty() { Ok(()) } else { self.append_with_backpressure(|mut opened| opened.append(records)) }
     }
@@ -206,6 +207,9 @@ impl BlockStore {
         append: impl FnOnce(HistoryHandle<'_>) -> Result<(), Fault>,
     ) -> Result<(), Fault> {
         let mut state = self.shared.lock_when_queue_has_room();
+        if state.engines.pending_bytes >= self.shared.options.pending_bytes_max && !state.engines.may_overfill_queue {
+            state.engines.check_writable()?;
+        }
         let (idle, before) = (state.engines.queue.is_empty(), state.engines.pending_bytes);
         let appended = append(state.open_history(self.number)?);
         let added = state.engines.pending_bytes - before;
@@ -267,6 +271,12 @@ impl BlockStore {
         state.engines.check_writable()
     }
 
+    /// From now on, `append` succeeds even if the queue is full and cannot be written. This is only for a member's live
+    /// state: it must apply the deletes that empty a full disk, and its snapshots take the queued blocks over.
+    pub(crate) fn allow_overfull_queue(&self) {
+        self.shared.state.lock().engines.may_overfill_queue = true;
+    }
+
     /// From now on, the thread writes only while a caller waits for it, or the queue is full. For simulations.
     pub fn write_on_demand(&self) {
         self.shared.state.lock().engines.writes_on_demand = true;
@@ -305,7 +315,7 @@ impl Drop for Writer {
 }
 
 impl Shared {
-    /// Does not wait while blocks cannot be written, because the deletes that empty a full disk must still be applied.
+    /// Does not wait while blocks cannot be written, so the queue may still be full.
     fn lock_when_queue_has_room(&self) -> MutexGuard<'_, State> {
         let mut state = self.state.lock();
         while state.engines.pending_bytes >= self.options.pending_bytes_max && state.engines.check_writable().is_ok() {

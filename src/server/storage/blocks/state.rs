@@ -206,6 +206,8 @@ pub(super) struct Engines {
     pub(super) file_settings: Option<FileSettings>,
     /// Why the writer's last attempt failed, while it has work left.
     pub(super) write_failure: Option<Fault>,
+    /// Whether `append` goes on beyond a full queue while there is a `write_failure`.
+    pub(super) may_overfill_queue: bool,
     /// Whether a write to the newest engine has failed, after which sled accepts no other.
     pub(super) has_newest_failed: bool,
     /// The disk space that the writer leaves for the next snapshot, once it has been told.
@@ -411,6 +413,7 @@ impl Engines {
             large_bytes: 0,
             file_settings: None,
             write_failure: None,
+            may_overfill_queue: false,
             has_newest_failed: false,
             snapshot_bytes: None,
             damage: Damage::default(),

@@ -66,6 +66,7 @@ fn bug_in_a_commit_fails_the_store_and_wakes_blocked_appends() {
 /// Appends far more than may be pending while nothing can be written, calls `mend`, and waits until all is written.
 fn assert_blocks_wait_in_memory(engine: Arc<dyn Engine>, options: BlockOptions, mend: impl FnOnce()) {
     let store = BlockStore::new(engine, BlockOptions { pending_bytes_max: 100_000, ..options }).unwrap();
+    store.allow_overfull_queue();
     let assert_readable =
         || (1..=2000).for_each(|main| assert_eq!(store.get(main, 0).unwrap(), Some(make_record(main, 0, 1000))));
     (1..=2000).for_each(|main| store.append(vec![make_record(main, 0, 1000)]).unwrap());
@@ -82,6 +83,17 @@ fn assert_blocks_wait_in_memory(engine: Arc<dyn Engine>, options: BlockOptions, 
 
 fn options_that_abort_on_a_fault() -> BlockOptions {
     BlockOptions::new(Arc::new(|_| std::process::abort()))
+}
+
+#[test]
+fn scratch_store_returns_the_write_error_once_its_queue_is_full() {
+    let engine =
+        FailingEngine { engine: MemoryEngine::new(), commits_left: AtomicU64::new(0), how: FailureMode::ReturnError };
+    let (store, told) = store_with_fault_channel(Arc::new(engine));
+    let refused = (1..=200).find_map(|main| store.append(vec![make_record(main, 0, 1000)]).err());
+    assert!(matches!(refused, Some(Fault::Io { .. })), "{refused:?}");
+    assert_eq!(store.get(1, 0).unwrap(), Some(make_record(1, 0, 1000)));
+    assert!(told.try_recv().is_err(), "the process goes on");
 }
 
 #[test]
