@@ -164,7 +164,7 @@ pub(in crate::node) fn start_background_tasks(
     reception.accept_rejoins(service.clone());
     let watch = memory_watch::run(service.clone(), tasks.clone(), in_effect.clone());
     tasks.spawn_until_stop("memory watch", watch);
-    let watch = disk_watch::run(service.clone(), metrics.clone(), tasks.clone(), in_effect);
+    let watch = disk_watch::run(service.clone(), metrics.clone(), tasks.clone(), node.clock.clone(), in_effect);
     tasks.spawn_until_stop("disk watch", watch);
     tasks.spawn_until_stop("disk room", service::cluster::capacity::run(service.clone()));
     tasks.spawn_until_stop("delayed renewals", service::delays::report_delays(service.clone()));

@@ -1,7 +1,7 @@
 //! Watches free disk space, so that growth is refused while there is still room to recover: for deletes, compaction,
 //! snapshots and a restart. The reserve is what the replicas need for that, plus a margin.
 
-use crate::env::TaskSet;
+use crate::env::{Clock, TaskSet};
 use crate::model::limits::DISK_RESERVE_BYTES_DEFAULT;
 use crate::node::config::Settings;
 use crate::raft::SpaceNeed;
@@ -11,6 +11,7 @@ use crate::telemetry::Metrics;
 use crate::telemetry::memory;
 use std::io;
 use std::path::Path;
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
 
@@ -48,16 +49,16 @@ pub(in crate::node) async fn run(
     service: Service,
     metrics: Metrics,
     tasks: TaskSet,
+    clock: Arc<dyn Clock>,
     settings: watch::Receiver<Settings>,
 ) {
     let root = settings.borrow().data_dir.clone();
     let (mut is_low, mut used_bytes, mut headroom_bytes, mut logged_margin) = (false, 0, 0, None);
-    let (mut pause, mut until_size_check) = (Duration::ZERO, Duration::ZERO);
+    let (mut pause, mut next_size_check) = (Duration::ZERO, Duration::ZERO);
     loop {
-        service.disk().wait_for_next_measurement(pause).await;
-        until_size_check = until_size_check.saturating_sub(std::mem::replace(&mut pause, INTERVAL));
+        service.disk().wait_for_next_measurement(std::mem::replace(&mut pause, INTERVAL)).await;
         let (dir, is_size_due, replicas) =
-            (root.clone(), until_size_check.is_zero(), service.groups().list_local_replicas());
+            (root.clone(), clock.monotonic() >= next_size_check, service.groups().list_local_replicas());
         let began = service.disk().begin_measurement();
         let read = move || {
             let needs: Vec<_> = replicas.into_iter().map(SpaceNeed::measure).collect();
@@ -67,7 +68,7 @@ pub(in crate::node) async fn run(
             continue;
         };
         if let Some(size) = size {
-            (used_bytes, until_size_check) = (size, SIZE_CHECK_INTERVAL);
+            (used_bytes, next_size_check) = (size, clock.monotonic() + SIZE_CHECK_INTERVAL);
         }
         let space = match space {
             Ok(space) => space,
@@ -87,14 +88,14 @@ pub(in crate::node) async fn run(
         metrics.disk_free.set(i64::try_from(space.free).unwrap_or(i64::MAX));
         metrics.disk_reserve.set(i64::try_from(reserve).unwrap_or(i64::MAX));
         is_low = space.free < if is_low { reserve.saturating_add(margin) } else { reserve };
-        service.disk().note_usage(is_low, space, used_bytes);
+        service.disk().note_usage(is_low, space, margin, used_bytes);
 
         let beyond_reserve = space.free.saturating_sub(reserve);
         if std::mem::replace(&mut headroom_bytes, beyond_reserve) != beyond_reserve && beyond_reserve < CLOSE_BYTES {
             pause = CLOSE_INTERVAL;
         }
         let disk_bytes = if is_low { 0 } else { beyond_reserve };
-        needs.iter().for_each(|need| need.report_headroom(disk_bytes));
+        needs.iter().for_each(|need| need.report_headroom(disk_bytes, space.free));
         // A member that is low still passes writes on while most voters have space.
         service.disk().allow_growth(began, disk_bytes.max(choose_margin_bytes(space, None)));
         let memory_bytes = available_bytes.into_iter().chain(service.memory().growth_bytes()).min();

@@ -16,10 +16,14 @@ use openraft::async_runtime::watch::WatchReceiver;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
+use tenure_dial::internal::Backoff;
 
 /// The log is kept until it reaches the size of a large snapshot, plus the size of its referenced values divided by
 /// this. Beyond that, a snapshot is cheaper to send.
 const KEPT_LOG_DIVISOR: u64 = 2;
+/// Snapshots are written early to free the log only once it exceeds their size divided by this. A member that is low
+/// on space in a busy cluster would otherwise write two for each segment.
+const TOLERATED_LOG_DIVISOR: u64 = 4;
 /// How often the unused value files are measured. Under load, the usual snapshots have freed them in the meantime.
 const RECLAIM_INTERVAL: Duration = Duration::from_secs(5);
 /// The pause after a failure. Each attempt adds an entry to the log, perhaps on a full disk.
@@ -37,6 +41,7 @@ pub(super) struct SpaceReport {
     used: SpaceUse,
     /// The free space beyond the member's reserve.
     headroom_bytes: u64,
+    free_bytes: u64,
 }
 
 /// What one replica needs of the member's disk.
@@ -44,6 +49,8 @@ pub(super) struct SpaceReport {
 pub(crate) struct SpaceNeed {
     consensus: Consensus,
     used: SpaceUse,
+    /// What the log may still take before snapshots free it.
+    log_bytes: u64,
 }
 
 impl SpaceNeed {
@@ -52,17 +59,21 @@ impl SpaceNeed {
         let Replica { snapshots, link, .. } = consensus.replica();
         let used = snapshots.measure_space_use(&link.applier);
         link.applier.block_store().leave_space_for_snapshot(used.next_snapshot_bytes());
-        Self { consensus, used }
+        let tolerated_bytes = used.snapshot_bytes_max() / TOLERATED_LOG_DIVISOR;
+        let wal = consensus.wal();
+        let log_bytes = tolerated_bytes.saturating_sub(wal.purgeable_bytes()) + wal.segment_bytes();
+        Self { consensus, used, log_bytes }
     }
 
     /// Returns the free space without which the replica could not be emptied.
     pub(crate) fn bytes(&self) -> u64 {
-        self.used.needed_bytes() + self.consensus.wal().segment_bytes()
+        self.used.needed_bytes() + self.log_bytes
     }
 
-    /// Tells the replica how much is free beyond the member's reserve. It frees what it can if that is more.
-    pub(crate) fn report_headroom(&self, headroom_bytes: u64) {
-        self.consensus.replica().space.send_replace(SpaceReport { used: self.used, headroom_bytes });
+    /// Tells the replica how much is free beyond the member's reserve, and in all. It frees what it can if that is more
+    /// than the headroom.
+    pub(crate) fn report_headroom(&self, headroom_bytes: u64, free_bytes: u64) {
+        self.consensus.replica().space.send_replace(SpaceReport { used: self.used, headroom_bytes, free_bytes });
     }
 }
 
@@ -94,28 +105,37 @@ pub(super) async fn reclaim_scarce_space(replica: Arc<Replica>, wal: Wal) {
     // The estimated size of the last snapshots that were written because the store had shrunk. If the estimate is too
     // low, they look outdated at once, and must not be written again and again.
     let mut shrunk_to_bytes = u64::MAX;
+    let mut failures = 0_u32;
     while reports.changed().await.is_ok() {
-        let SpaceReport { used, headroom_bytes } = *reports.borrow_and_update();
+        let SpaceReport { used, headroom_bytes, free_bytes } = *reports.borrow_and_update();
         let store = replica.snapshots.store().clone();
         if used.outdated_bytes() <= headroom_bytes {
             shrunk_to_bytes = u64::MAX;
         }
         let has_shrunk = used.outdated_bytes() > headroom_bytes && used.snapshot_bytes_max() < shrunk_to_bytes;
-        let is_log_long = wal.purgeable_bytes() > headroom_bytes;
+        let is_log_long =
+            wal.purgeable_bytes().saturating_sub(used.snapshot_bytes_max() / TOLERATED_LOG_DIVISOR) > headroom_bytes;
         let is_due = has_shrunk || is_log_long || store.value_files().idle_bytes() > headroom_bytes;
-        if is_due && replica.ensure_writable().is_ok() {
-            match replace_both_snapshots(&replica, is_log_long).await {
-                Ok(()) if has_shrunk => shrunk_to_bytes = used.snapshot_bytes_max(),
-                Ok(()) => {}
-                Err(failure) => {
-                    tracing::debug!(%failure, "failed to write snapshots that free disk space, will retry");
-                    tokio::time::sleep(RECLAIM_INTERVAL).await;
-                }
+        // A snapshot that does not fit would only take the log's last space.
+        if is_due && free_bytes >= used.next_snapshot_bytes() && replica.ensure_writable().is_ok() {
+            // A failed write would otherwise be repeated until the timeout, and fill the disk each time.
+            let is_replaced = tokio::select! {
+                biased;
+                () = replica.snapshots.write_failed.notified() => false,
+                replaced = replace_both_snapshots(&replica, is_log_long) => replaced
+                    .inspect_err(|failure| tracing::debug!(%failure, "failed to free disk space, will retry"))
+                    .is_ok(),
+            };
+            if !is_replaced {
+                tokio::time::sleep(Backoff::new(RECLAIM_INTERVAL, RECLAIM_RETRY_PAUSE).pause_after(failures)).await;
+            } else if has_shrunk {
+                shrunk_to_bytes = used.snapshot_bytes_max();
             }
+            failures = if is_replaced { 0 } else { failures.saturating_add(1) };
             tokio::time::sleep(PURGE_PAUSE).await;
             // The latest report may be from before the snapshots.
             reports.mark_unchanged();
-        } else if used.transient_bytes() > headroom_bytes {
+        } else if used.removed_bytes() > headroom_bytes {
             // The history was still read from a snapshot when that was replaced. If this fails, the next report retries.
             drop(replica.snapshots.run_low_priority(move || store.free_removed_files()).await);
         }

@@ -61,6 +61,7 @@ impl Builder {
                 // more. Until then openraft keeps using the previous snapshot.
                 tracing::warn!(%fault, at, "failed to write a snapshot");
                 *self.snapshots.failure.lock() = Some(fault.to_string());
+                self.snapshots.write_failed.notify_waiters();
                 self.snapshots.tail.finish_snapshot(false);
                 self.snapshots.tasks.stopping().run_until_cancelled(tokio::time::sleep(FAILURE_PAUSE)).await;
             }
@@ -156,6 +157,7 @@ impl Snapshots {
             Some(_) => self.store.begin_snapshot_with_references(meta)?,
             None => self.store.begin_snapshot(meta)?,
         };
+        writer.count_as_next_snapshot();
 
         let next_offset = Cell::new(writer.next_block_offset());
         // A repair cannot replay the log past a restore, so the first snapshot after one is its only usable copy.

@@ -43,14 +43,14 @@ impl SpaceUse {
         self.files.kept_bytes.saturating_sub(2 * self.snapshot_bytes_max())
     }
 
-    /// Returns the size of the snapshot files that are being written, received or removed.
-    pub(crate) fn transient_bytes(&self) -> u64 {
-        self.files.transient_bytes
+    /// Returns the size of the removed snapshot files that nobody reads any more.
+    pub(crate) fn removed_bytes(&self) -> u64 {
+        self.files.removed_bytes
     }
 
     /// Returns how much more space the next snapshot can take.
     pub(crate) fn next_snapshot_bytes(&self) -> u64 {
-        self.snapshot_bytes_max().saturating_sub(self.files.transient_bytes)
+        self.snapshot_bytes_max().saturating_sub(self.files.written_bytes)
     }
 
     /// Returns how much free space the replica needs, besides its next log segment.
@@ -60,7 +60,7 @@ impl SpaceUse {
         let snapshots = each + (2 * each).saturating_sub(self.files.kept_bytes);
         // A value file is freed only after its live values have been copied.
         let history = ENGINE_FACTOR * self.tombstone_bytes + self.blocks.unwritten_bytes + self.blocks.value_file_bytes;
-        snapshots.saturating_sub(self.files.transient_bytes) + history + self.replay_bytes
+        snapshots.saturating_sub(self.files.written_bytes + self.files.removed_bytes) + history + self.replay_bytes
     }
 }
 
@@ -86,11 +86,11 @@ impl Snapshots {
 mod tests {
     use super::*;
 
-    fn build_use(copied_bytes: u64, tombstone_bytes: u64, kept_bytes: u64, transient_bytes: u64) -> SpaceUse {
+    fn build_use(copied_bytes: u64, tombstone_bytes: u64, kept_bytes: u64, written_bytes: u64) -> SpaceUse {
         let blocks = BlockSizes { copied_bytes, ..BlockSizes::default() };
         SpaceUse {
             blocks,
-            files: SnapshotSizes { kept_bytes, transient_bytes },
+            files: SnapshotSizes { kept_bytes, written_bytes, removed_bytes: 0 },
             tombstone_bytes,
             ..SpaceUse::default()
         }

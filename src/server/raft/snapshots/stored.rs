@@ -179,14 +179,17 @@ impl Snapshots {
         let (restored, local) = self.run_low_priority(load).await?;
 
         prepare(local.meta.clone()).await?;
-        // Raft cannot take the snapshot back, so this waits until the directory has room for its name.
+        // Raft cannot take the snapshot back, so this waits until the directory has room for its name. A shutdown
+        // leaves the same files as a crash here.
         loop {
             let file = import.clone();
             match self.run_blocking(move || file.publish()).await {
-                Err(fault) if is_disk_full_fault(&fault) => *self.failure.lock() = Some(fault.to_string()),
+                Err(fault) if is_disk_full_fault(&fault) && !self.tasks.stopping().is_cancelled() => {
+                    *self.failure.lock() = Some(fault.to_string());
+                }
                 published => break published.map(drop)?,
             }
-            tokio::time::sleep(FAILURE_PAUSE).await;
+            self.tasks.stopping().run_until_cancelled(tokio::time::sleep(FAILURE_PAUSE)).await;
         }
         let this = self.clone();
         self.run_blocking(move || {

@@ -23,6 +23,8 @@ const ASK_TIMEOUT: Duration = Duration::from_secs(1);
 const REPORT_TTL: Duration = Duration::from_secs(4);
 /// The least time between two measurements of the disk.
 const MEASUREMENT_PAUSE: Duration = Duration::from_millis(2);
+/// How many writes a member admits with `try_overdraw` during one shortage.
+const OVERDRAWN_WRITES_MAX: u64 = 1_000;
 
 /// How much more data a member can take.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
@@ -60,6 +62,8 @@ struct Shortage {
     changed: Notify,
     /// The last report of each member that is low, and when that report expires.
     reports: Mutex<BTreeMap<u64, (Room, Duration)>>,
+    /// The calls of `try_overdraw` since no member was low.
+    overdrawn_writes: AtomicU64,
 }
 
 #[derive(Debug, Default)]
@@ -68,6 +72,8 @@ pub(in crate::service) struct DiskState {
     memory: Shortage,
     /// The size of the data directory.
     used_bytes: AtomicU64,
+    /// The part of the reserve that does not depend on the store.
+    margin_bytes: AtomicU64,
     space: Mutex<Option<DiskSpace>>,
     headroom: Mutex<Option<Headroom>>,
     growth: GrowthAllowance,
@@ -94,6 +100,9 @@ async fn report_shortage(service: &Service, resource: Resource) {
         drop(tokio::time::timeout(REPORT_INTERVAL, shortage.changed.notified()).await);
         let now = service.core.parts().clock.monotonic();
         shortage.reports.lock().retain(|_, (_, ends)| *ends > now);
+        if shortage.reports.lock().is_empty() && !disk.is_low_on(resource) {
+            shortage.overdrawn_writes.store(0, Ordering::Relaxed);
+        }
         let room = if disk.is_low_on(resource) { disk.check_quorum_has_room(resource).await } else { Room::Enough };
         if std::mem::replace(&mut reported, room) == Room::Enough && room == Room::Enough {
             continue;
@@ -121,6 +130,13 @@ impl<'a> Disk<'a> {
             Some(admitted) => Ok(admitted),
             None => Box::pin(self.wait_for_allowance(bytes, timeout)).await,
         }
+    }
+
+    /// Admits a small, urgent write that `admit_growth` has refused, unless too many came before it.
+    pub(in crate::service) fn try_overdraw(self) -> bool {
+        let count = |resource| self.state.shortage(resource).overdrawn_writes.fetch_add(1, Ordering::Relaxed);
+        let mut lacking = [Resource::Disk, Resource::Memory].into_iter().filter(|one| self.is_cluster_short_of(*one));
+        lacking.all(|resource| count(resource) < OVERDRAWN_WRITES_MAX)
     }
 
     async fn wait_for_allowance(self, bytes: u64, timeout: Duration) -> Result<AdmittedGrowth<'a>, Failure> {
@@ -159,8 +175,10 @@ impl<'a> Disk<'a> {
         self.state.growth.renew(began, if is_undecided { 0 } else { disk_bytes });
     }
 
-    /// Records the latest measurement: whether the disk is nearly full, its space, and the data directory's size.
-    pub(crate) fn note_usage(self, low: bool, space: DiskSpace, used_bytes: u64) {
+    /// Records the latest measurement: whether the disk is nearly full, its space, the fixed part of the reserve, and
+    /// the data directory's size.
+    pub(crate) fn note_usage(self, low: bool, space: DiskSpace, margin_bytes: u64, used_bytes: u64) {
+        self.state.margin_bytes.store(margin_bytes, Ordering::Relaxed);
         *self.state.space.lock() = Some(space);
         let was = self.set_low_on(Resource::Disk, low);
         self.state.used_bytes.store(used_bytes, Ordering::Relaxed);
@@ -250,9 +268,15 @@ impl<'a> Disk<'a> {
         *self.state.headroom.lock()
     }
 
-    /// Call this before writing a large file on this member.
+    /// Call this before writing a temporary file of about the size of this handle's namespace, or of all of them in
+    /// `default`. It may borrow the store's part of the reserve, so that a full store can be saved before it is emptied.
     pub(in crate::service) fn ensure_local_space(self) -> Result<(), Rejection> {
-        if self.is_low_on(Resource::Disk) { Err(Rejection::DiskFull) } else { Ok(()) }
+        let Some(space) = self.space().filter(|_| self.is_low_on(Resource::Disk)) else { return Ok(()) };
+        let stores = self.core.parts().consensus.readers().all();
+        let included = stores.iter().filter(|(id, _)| self.core.is_default() || **id == self.core.namespace.id);
+        let file_bytes: u64 = included.map(|(_, reader)| reader.view().stats().used_bytes).sum();
+        let needed_bytes = file_bytes.saturating_add(self.state.margin_bytes.load(Ordering::Relaxed));
+        if space.free < needed_bytes { Err(Rejection::DiskFull) } else { Ok(()) }
     }
 
     pub(in crate::service) fn space(self) -> Option<DiskSpace> {

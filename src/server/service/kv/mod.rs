@@ -19,12 +19,9 @@ use crate::model::{
     PutOp, RangeOp, RangeReply, Rejection, Revision, Why,
 };
 use bytes::Bytes;
-use tenure_dial::internal::service_names::MAINTENANCE_PREFIX;
 
 /// About what a write adds to the store besides its key and value.
 const WRITE_OVERHEAD_BYTES: u64 = 64;
-/// While disk space or memory is low, an instance that is not registered goes into maintenance only if fewer are in it.
-const MAINTENANCE_KEYS_MAX: u64 = 1_000;
 
 impl Kv<'_> {
     /// Runs a transaction. One that writes nothing is answered like a read.
@@ -47,8 +44,10 @@ impl Kv<'_> {
     ) -> Result<Answer<Reply>, Failure> {
         let _growth = match estimate_growth_bytes(&txn) {
             0 => None,
-            _ if self.is_exempt_maintenance(&txn) => None,
-            bytes => Some(self.service.disk().admit_growth(bytes, context.timeout).await?),
+            bytes => match self.service.disk().admit_growth(bytes, context.timeout).await {
+                Err(Failure::Rejected(_)) if self.try_admit_maintenance(&txn) => None,
+                admitted => Some(admitted?),
+            },
         };
         if let Some(keys) = self.service.memory().count_large_delete(&txn) {
             Box::pin(self.service.memory().wait_until_delete_fits(keys, context.timeout)).await?;
@@ -70,15 +69,16 @@ impl Kv<'_> {
         Ok(answer)
     }
 
-    /// Whether the transaction takes an instance out of service, which must work while disk space or memory is low.
-    fn is_exempt_maintenance(self, txn: &Txn) -> bool {
+    /// Admits a transaction that takes an instance out of service, although disk space or memory is low. That is
+    /// bounded: a deleted instance cannot register again meanwhile, and the others share an overdraft.
+    fn try_admit_maintenance(self, txn: &Txn) -> bool {
         let ([Op::Delete { range, .. }, Op::Put(put)], []) = (&txn.success[..], &txn.failure[..]) else { return false };
         if !range.single_key().is_some_and(|instance| is_maintenance_entry(instance, &put.key, &put.value)) {
             return false;
         }
         let view = self.core.view();
         view.count_keys_in(range) == 1
-            || view.count_keys_in(&KeyRange::prefix(MAINTENANCE_PREFIX)) < MAINTENANCE_KEYS_MAX
+            || view.count_keys_in(&KeyRange::key(put.key.clone())) == 0 && self.service.disk().try_overdraw()
     }
 
     /// Checks that the newest state would allow `op` by the caller's rights, its fences and the schemas.
@@ -302,12 +302,19 @@ mod tests {
     use crate::model::log::{OpReply, TxnReply};
     use crate::model::{Compare, CompareOp, CompareTarget, LeaseChoice};
     use crate::raft::tests::{LONG, eventually};
-    use crate::service::Service;
+    use crate::service::cluster::capacity::Resource;
+    use crate::service::questions::Room;
     use crate::service::tests::{ServiceCluster, anonymous_context};
+    use crate::service::{DiskSpace, Service};
     use std::time::Duration;
 
     const STALE: ReadOptions =
         ReadOptions { consistency: Consistency::Stale { max_staleness: None }, min_revision: None };
+
+    fn put_zeros(key: String, length: usize) -> Op {
+        let (key, value, lease) = (key.into(), vec![0; length].into(), LeaseChoice::Detach);
+        Op::Put(PutOp { key, value, content_type: None, lease, prev_kv: false, ignore_value: false })
+    }
 
     async fn enable_auth_with_root(service: &Service) {
         let system = Context::system(LONG);
@@ -389,5 +396,40 @@ mod tests {
         };
         txn.failure.push(Op::Txn(Box::new(Txn { failure: vec![put], ..Txn::default() })));
         assert!(estimate_growth_bytes(&txn) > 0);
+    }
+
+    #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+    async fn full_disk_admits_only_a_bounded_amount_of_maintenance() {
+        let members = ServiceCluster::start().await;
+        let (service, context) = (&members.services[&1], anonymous_context(LONG));
+        let take_out = async |name: &str| {
+            let delete = Op::Delete { range: KeyRange::key(format!("services/{name}")), prev_kv: false };
+            let success = vec![delete, put_zeros(format!("_tenure/maintenance/{name}"), 0)];
+            service.kv().run_txn(&context, Txn { success, ..Txn::default() }, None).await.map(drop)
+        };
+        let is_refused = |outcome| matches!(outcome, Err(Failure::Rejected(Rejection::DiskFull)));
+        service.kv().run_single_op(&context, put_zeros("services/web/1".into(), 0), None).await.unwrap();
+        service.disk().record_member_report(Resource::Disk, 2, Room::TooFewVoters);
+
+        take_out("web/2").await.unwrap();
+        service.core.read_barrier(&context).await.unwrap();
+        assert!(is_refused(take_out("web/2").await), "it is in maintenance already");
+        assert!((0..10_000).any(|_| !service.disk().try_overdraw()));
+        assert!(is_refused(take_out("web/3").await), "the overdraft is used up");
+        take_out("web/1").await.unwrap();
+        members.stop().await;
+    }
+
+    #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+    async fn nearly_full_disk_takes_a_backup_that_fits_beside_the_margin() {
+        let members = ServiceCluster::start().await;
+        let (service, context) = (&members.services[&1], anonymous_context(LONG));
+        service.kv().run_single_op(&context, put_zeros("key".into(), 50_000), None).await.unwrap();
+        service.core.read_barrier(&context).await.unwrap();
+        for (free, fits) in [(200_000, true), (140_000, false)] {
+            service.disk().note_usage(true, DiskSpace { free, total: 1 << 30 }, 100_000, 0);
+            assert_eq!(service.disk().ensure_local_space().is_ok(), fits, "{free} bytes are free");
+        }
+        members.stop().await;
     }
 }

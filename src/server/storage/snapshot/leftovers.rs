@@ -8,13 +8,16 @@ use crate::storage::disk::Disk;
 use crate::storage::value_files::parse_file_name;
 use std::path::PathBuf;
 
-/// The disk space that snapshot files take.
+/// The disk space that snapshot files take. Uploads, exports and removed files that are still read count nowhere,
+/// because nothing says when their space comes back.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct SnapshotSizes {
     /// The newest two.
     pub(crate) kept_bytes: u64,
-    /// Files that are being written, received or removed.
-    pub(crate) transient_bytes: u64,
+    /// What has been written of the next snapshot.
+    pub(crate) written_bytes: u64,
+    /// Files that are being removed, or only wait for `free_removed_files`.
+    pub(crate) removed_bytes: u64,
 }
 
 impl SnapshotStore {
@@ -40,13 +43,24 @@ impl SnapshotStore {
     pub(crate) fn measure_sizes(&self) -> SnapshotSizes {
         let mut names = self.inner.list_file_names().unwrap_or_default();
         names.sort_unstable();
-        let measure = |name: &String| {
-            self.inner.disk.open_read(&self.inner.dir.join(name)).and_then(|file| file.len()).unwrap_or(0)
-        };
-        let mut published = names.iter().rev().filter(|name| SnapshotId::parse(name).is_some());
-        let kept_bytes = published.by_ref().take(SNAPSHOTS_KEPT).map(measure).sum();
-        let temporary = names.iter().filter(|name| name.ends_with(TEMPORARY_SUFFIX));
-        SnapshotSizes { kept_bytes, transient_bytes: published.chain(temporary).map(measure).sum() }
+        let to_path = |name: &String| self.inner.dir.join(name);
+        let mut published = names.iter().rev().filter(|name| SnapshotId::parse(name).is_some()).map(to_path);
+        let kept: Vec<_> = published.by_ref().take(SNAPSHOTS_KEPT).collect();
+        let temporary = names.iter().filter(|name| name.ends_with(TEMPORARY_SUFFIX)).map(to_path);
+
+        let state = self.inner.state.lock();
+        let next = state.next_snapshot.clone().filter(|path| state.is_open(path));
+        // A third snapshot is about to be removed only while the writer of the newest one is still at work.
+        let replaced = published.filter(|_| next.is_some());
+        let removed: Vec<_> = replaced.chain(temporary).filter(|path| !state.is_open(path)).collect();
+        drop(state);
+
+        let measure = |path: &PathBuf| self.inner.disk.open_read(path).and_then(|file| file.len()).unwrap_or(0);
+        SnapshotSizes {
+            kept_bytes: kept.iter().map(measure).sum(),
+            written_bytes: next.iter().map(measure).sum(),
+            removed_bytes: removed.iter().map(measure).sum(),
+        }
     }
 
     pub(crate) fn measure_free_bytes(&self) -> Result<u64, Fault> {

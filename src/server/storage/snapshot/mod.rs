@@ -154,7 +154,9 @@ struct Inner {
 struct State {
     verifications: BTreeMap<SnapshotId, Verification>,
     temporary_files: u64,
-    /// Files that were opened for reading and may still have readers, with their current paths.
+    /// The temporary path of the snapshot that was begun last to replace the older one.
+    next_snapshot: Option<PathBuf>,
+    /// Files that were opened and may still have readers or a writer, with their current paths.
     open_files: Vec<(PathBuf, Weak<dyn DiskFile>)>,
     /// Removed files whose space is freed once their readers are gone.
     pending_removals: Vec<PathBuf>,
@@ -164,6 +166,10 @@ impl State {
     fn track_open_file(&mut self, path: &Path, file: &Arc<dyn DiskFile>) {
         self.open_files.retain(|(_, file)| file.strong_count() > 0);
         self.open_files.push((path.to_owned(), Arc::downgrade(file)));
+    }
+
+    fn is_open(&self, path: &Path) -> bool {
+        self.open_files.iter().any(|(opened, file)| opened == path && file.strong_count() > 0)
     }
 
     fn update_open_file_path(&mut self, from: &Path, to: &Path) {
@@ -515,11 +521,13 @@ impl Inner {
         Ok(())
     }
 
-    /// Renames a temporary file, which may have readers, to its final name.
+    /// Renames a temporary file, which may have readers, to its final name, unless an earlier attempt has done that.
     fn rename_to_final_path(&self, temporary: &Path, path: &Path, file: &Arc<dyn DiskFile>) -> std::io::Result<()> {
         let mut state = self.state.lock();
-        self.disk.rename(temporary, path)?;
-        state.track_open_file(path, file);
+        if !state.open_files.iter().any(|(opened, known)| opened == path && known.ptr_eq(&Arc::downgrade(file))) {
+            self.disk.rename(temporary, path)?;
+            state.track_open_file(path, file);
+        }
         Ok(())
     }
 

@@ -40,6 +40,7 @@ impl TemporaryFile {
     pub(super) fn create(inner: Arc<Inner>) -> Result<Self, Fault> {
         let path = inner.next_temporary_path();
         let file = inner.disk.create(&path).map_err(|error| Fault::io("create a snapshot", &error))?;
+        inner.state.lock().track_open_file(&path, &file);
         Ok(Self {
             inner,
             path,

@@ -521,3 +521,36 @@ fn removed_file_is_freed_only_after_its_last_reader_is_dropped() {
     write_snapshot(&store, 50, &sample_blocks(50)).unwrap();
     assert_eq!((list_snapshot_indexes(&store), names().len()), (vec![50, 40], 2), "its space is not freed");
 }
+
+#[test]
+fn only_the_next_snapshot_and_unread_removed_files_count_as_space_that_comes_back() {
+    let store = open_store(&SimDisk::new());
+    let measure = || {
+        let sizes = store.measure_sizes();
+        (sizes.written_bytes, sizes.removed_bytes)
+    };
+    let first = write_snapshot(&store, 1, &sample_blocks(1)).unwrap();
+    let reader = store.read(snapshot_id(1)).unwrap();
+    write_snapshot(&store, 2, &sample_blocks(2)).unwrap();
+    write_snapshot(&store, 3, &sample_blocks(3)).unwrap();
+    let mut upload = store.import().unwrap();
+    upload.write(&vec![0; 1 << 20]).unwrap();
+    assert_eq!(measure(), (0, 0));
+
+    drop(reader);
+    let mut next = store.begin_snapshot(make_meta(4)).unwrap();
+    next.count_as_next_snapshot();
+    next.write_block(&vec![0; 300_000]).unwrap();
+    assert_eq!(measure(), (next.next_block_offset() - format::FRAME_BYTES as u64, first.file_bytes));
+}
+
+#[test]
+fn received_snapshot_can_be_published_again() {
+    let (disk, store) = (SimDisk::new(), open_store(&SimDisk::new()));
+    write_snapshot(&open_store(&disk), 1, &sample_blocks(1)).unwrap();
+    let mut import = store.import().unwrap();
+    import.write(&disk.contents(&snapshot_path(1)).unwrap()).unwrap();
+    let import = import.verify().unwrap();
+    assert_eq!(import.publish().unwrap(), import.publish().unwrap());
+    assert_eq!(newest_index_and_damaged_count(&store), (Some(1), 0));
+}

@@ -29,6 +29,11 @@ impl SnapshotWriter {
         Ok(writer)
     }
 
+    /// Counts this file as `SnapshotSizes::written_bytes`. Use it for a file that will replace the older snapshot.
+    pub(crate) fn count_as_next_snapshot(&self) {
+        self.file.inner.state.lock().next_snapshot = Some(self.file.path.clone());
+    }
+
     /// Stops syncing the file while it is written. Use it for a file that will not be published.
     pub(crate) fn skip_syncs(&mut self) {
         self.file.pacing = Pacing::Never;
@@ -162,7 +167,7 @@ impl VerifiedImport {
         self.file.stage_as_backup(&self.summary.digest)
     }
 
-    /// Publishes the file as this member's newest snapshot.
+    /// Publishes the file as this member's newest snapshot. It can be called again after a fault.
     ///
     /// # Errors
     /// A fault if the disk fails or a newer snapshot exists.
