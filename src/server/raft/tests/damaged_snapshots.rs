@@ -120,9 +120,9 @@ fn assert_values(readers: &machine::Readers, namespaces: &[NamespaceId], is_want
 async fn assert_nothing_is_lost(store: LargeStore, damaged: (NamespaceId, usize), is_wanted: fn(usize) -> bool) {
     let LargeStore { disk, node, namespaces, .. } = store;
     let (stopped, hash) = (disk.fork(), node.consensus.reader().view().state_hash());
-    assert!(read(&node.consensus.readers(), damaged.0, damaged.1, 0).unwrap_err().is_repair_pending());
+    assert!(read(node.consensus.readers(), damaged.0, damaged.1, 0).unwrap_err().is_repair_pending());
     node.consensus.repairs().wait_for_round().await;
-    assert_values(&node.consensus.readers(), &namespaces, is_wanted);
+    assert_values(node.consensus.readers(), &namespaces, is_wanted);
     assert_eq!(node.consensus.repairs().report().lost_versions, 0);
     node.stop().await;
 
@@ -131,7 +131,7 @@ async fn assert_nothing_is_lost(store: LargeStore, damaged: (NamespaceId, usize)
     for _ in 0..2 {
         let node = try_start(&stopped).await.unwrap();
         assert_eq!(node.consensus.reader().view().state_hash(), hash);
-        assert_values(&node.consensus.readers(), &namespaces, is_wanted);
+        assert_values(node.consensus.readers(), &namespaces, is_wanted);
         node.stop().await;
     }
 }
@@ -176,9 +176,9 @@ async fn current_value_comes_from_the_log_although_the_older_snapshot_cannot_be_
     store.damage(&store.older, (DEFAULT_ID, LATE), Harm::Byte);
     store.namespaces.iter().for_each(|id| store.damage(&store.newest, (*id, RECENT), Harm::Zeros(20_000)));
     let readers = store.node.consensus.readers();
-    assert!(read(&readers, DEFAULT_ID, RECENT, 0).unwrap_err().is_repair_pending());
+    assert!(read(readers, DEFAULT_ID, RECENT, 0).unwrap_err().is_repair_pending());
     store.node.consensus.repairs().wait_for_round().await;
-    assert_values(&readers, &store.namespaces, |number| number != LATE);
+    assert_values(readers, &store.namespaces, |number| number != LATE);
     store.node.stop().await;
 }
 
@@ -199,11 +199,11 @@ async fn snapshot_without_its_beginning_supplies_current_values_but_no_older_one
     disk.open(&store.older).unwrap().write_at(&[0; 300_000], 0).unwrap();
 
     let readers = node.consensus.readers();
-    assert!(read(&readers, DEFAULT_ID, LATE, before).unwrap_err().is_repair_pending());
+    assert!(read(readers, DEFAULT_ID, LATE, before).unwrap_err().is_repair_pending());
     node.consensus.repairs().wait_for_round().await;
-    assert!(read(&readers, DEFAULT_ID, LATE, before).unwrap_err().is_value_lost());
-    assert_values(&readers, &namespaces[1..], |_| true);
-    assert_values(&readers, namespaces, |number| number.abs_diff(LATE) > 30);
+    assert!(read(readers, DEFAULT_ID, LATE, before).unwrap_err().is_value_lost());
+    assert_values(readers, &namespaces[1..], |_| true);
+    assert_values(readers, namespaces, |number| number.abs_diff(LATE) > 30);
     store.node.stop().await;
 }
 
@@ -228,14 +228,14 @@ async fn one_round_repairs_a_whole_snapshot_and_the_alarm_lasts_until_then() {
     let LargeStore { node, namespaces, .. } = store;
     let (repairs, readers) = (node.consensus.repairs(), node.consensus.readers());
     assert_eq!(repairs.find_alarm(), None);
-    assert!(read(&readers, DEFAULT_ID, LATE, 0).unwrap_err().is_repair_pending());
+    assert!(read(readers, DEFAULT_ID, LATE, 0).unwrap_err().is_repair_pending());
     assert!(repairs.is_repairing_new_damage());
     let watch_alarm = async {
         while repairs.find_alarm().is_some() {
             assert!(repairs.is_repairing_new_damage());
             tokio::task::yield_now().await;
         }
-        assert_values(&readers, &namespaces, |_| true);
+        assert_values(readers, &namespaces, |_| true);
     };
     tokio::join!(repairs.wait_for_round(), watch_alarm);
     assert!(!repairs.is_repairing_new_damage());
@@ -250,12 +250,12 @@ async fn scrub_has_a_whole_snapshot_repaired_before_any_read_meets_the_damage() 
     let repairs = node.consensus.repairs();
     repairs.request_scrub();
     eventually("a repair ends", LONG, async || repairs.report().repaired > 0).await;
-    assert_values(&node.consensus.readers(), &namespaces, |_| true);
+    assert_values(node.consensus.readers(), &namespaces, |_| true);
     let snapshots = node.consensus.snapshots();
     let is_whole = || snapshots.store().read(snapshots.newest_id().unwrap()).unwrap().all(|block| block.is_ok());
     eventually("the snapshot is replaced", LONG, async || is_whole()).await;
     node.stop().await;
     let node = try_start(&disk).await.unwrap();
-    assert_values(&node.consensus.readers(), &namespaces, |_| true);
+    assert_values(node.consensus.readers(), &namespaces, |_| true);
     node.stop().await;
 }

@@ -168,7 +168,7 @@ async fn lock_is_released_although_the_store_has_no_room_for_the_outcome() {
     let service = &members.services[&1];
     service.core.propose(&Context::system(LONG), Command::SetQuota { bytes: 1 }, None).await.unwrap();
     let context = anonymous_context(LONG);
-    let keyed = |number: u32| Some(Idempotency { key: format!("{number:0255}").into(), fingerprint: [0; 16] });
+    let keyed = |number: u32| Some(Idempotency { key: format!("{number:0255}"), fingerprint: [0; 16] });
     let delete = |number| {
         let op = Op::Delete { range: KeyRange::key("missing"), prev_kv: false };
         service.kv().run_single_op(&context, op, keyed(number))
