@@ -89,8 +89,9 @@ impl Machine {
     ) -> Result<Revision, Fault> {
         // This comes first, so that the blocked claims get tokens which the lost history cannot have had.
         self.raise_revision(bump)?;
+        self.filter_leases(policy)?;
         self.block_claims()?;
-        self.settle_leases(policy)?;
+        self.restart_leases();
         self.raise_revision(1)?;
         self.root.auth.revoke_all_login_tokens(&mut self.root.sum);
         self.root.membership = Some((Some(at), membership));
@@ -107,6 +108,7 @@ impl Machine {
     }
 
     fn forget_history(&mut self, at: LogPosition) -> Revision {
+        self.lease_changes.clear();
         let (revision, root) = (self.root.numbers.revision, &mut self.root);
         root.idempotency.clear(&mut root.sum);
         root.numbers.compacted = revision;
@@ -157,8 +159,9 @@ impl Machine {
         }
         // A namespace that is blank now, but was not in the backup, has been deleted and added again.
         let is_same_store = kept.is_same_cluster && (!present.is_blank() || self.root.is_blank());
+        self.filter_leases(policy)?;
         self.keep_decisions(present, is_same_store)?;
-        self.settle_leases(policy)?;
+        self.restart_leases();
         // A watch that is up to date waits for the next revision, and a watch may start at the compacted revision. So
         // one is skipped, or that watch would go on as if nothing had changed.
         self.raise_revision(2)

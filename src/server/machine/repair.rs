@@ -186,6 +186,17 @@ impl Repair {
         self.root.index.get(key).filter(|key| key.head.is_live() && (key.head.main, key.head.sub) == place)
     }
 
+    /// Repeats `salvage`, which takes a limited number of records, until it finds no more damaged blocks to take.
+    pub(crate) fn salvage_all(&self) -> Result<(), Fault> {
+        loop {
+            let before = self.store().count_damaged_blocks();
+            self.salvage()?;
+            if !(1..before).contains(&self.store().count_damaged_blocks()) {
+                return Ok(());
+            }
+        }
+    }
+
     /// Replaces the blocks that were found damaged by missing records, and saves what it can from them.
     pub(crate) fn salvage(&self) -> Result<(), Fault> {
         let Numbers { revision, compacted, .. } = self.root.numbers;

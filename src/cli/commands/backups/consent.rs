@@ -61,8 +61,9 @@ impl ClusterStatus {
                 format!("check your endpoints. If you mean to replace that data, use --confirm {}", self.cluster_id)
             }
             "delete_namespaces" => "add --delete-namespaces, or restore each namespace with --ns NAME".to_owned(),
-            "with_accounts" => "to take the backup's accounts, add --with-accounts".to_owned(),
-            "without_auth" => "a backup's own authentication comes with --with-accounts, or in a new --data-dir. To restore it without any, add --without-auth".to_owned(),
+            "with_accounts" => "to restore anyway, with all of the backup's accounts, add --with-accounts".to_owned(),
+            "without_auth" => "to keep authentication on, restore into a new --data-dir, or use --with-accounts only if the backup had it on. To \
+                 restore without it, add --without-auth".to_owned(),
             _ => return error,
         };
         error.with_hint(hint)

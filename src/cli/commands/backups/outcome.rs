@@ -148,7 +148,7 @@ fn warn_about_old_accounts(source: &Source) {
     if !namespaces.is_empty() {
         print_warning(&format!(
             "these namespaces have the users, passwords and named tokens of the restored moment, even those that you \
-             removed later: {}",
+             removed later. One that was deleted since also has that moment's guards and secret marks: {}",
             namespaces.join(", ")
         ));
     }

@@ -1,7 +1,7 @@
 //! Carries the decisions about the present over a restore, which takes back only data. These are the accounts, guards,
 //! schemas, secret marks, maintenance and claims.
 //!
-//! Invariants: a claim that stays keeps its token and its lease. A claim from a backup never makes anybody a holder, but
+//! Invariants: a claim that stays keeps its token and its lease. A claim from a backup cannot be renewed, but
 //! it blocks its name for one TTL, because the real holder may still run. A removed secret mark comes back with the
 //! values that it covered. No right, guard or quota is checked. This runs in apply, so what it writes may change only
 //! with a new feature level. It must not know where the backup comes from.
@@ -175,25 +175,24 @@ impl Machine {
         })
     }
 
-    /// Gives every lease its full TTL. With `Drop`, only decisions keep their leases, and other keys with one are deleted.
-    pub(in crate::machine) fn settle_leases(&mut self, policy: LeasePolicy) -> Result<(), Fault> {
-        if policy == LeasePolicy::Drop {
-            let (before, decisions) = (self.root.clone(), self.root.list_decisions());
-            self.write_without_log(|txn| {
-                for id in before.leases.ids() {
-                    let keys = before.attached.keys(id).filter(|key| !decisions.contains_key(*key));
-                    let mut keys = keys.filter_map(|key| before.index.get(key));
-                    keys.try_for_each(|key| txn.delete_key(key, DeleteReason::LeaseRevoked))?;
-                    if txn.machine.root.attached.keys(id).next().is_none() {
-                        txn.machine.remove_lease(id);
-                    }
-                }
-                Ok(())
-            })?;
+    /// With `Drop`, deletes the leases and their keys, except those of decisions. Call it before `block_claims`, after which
+    /// the claim of an etcd client is no longer named after its lease.
+    pub(in crate::machine) fn filter_leases(&mut self, policy: LeasePolicy) -> Result<(), Fault> {
+        if policy == LeasePolicy::Keep {
+            return Ok(());
         }
-        self.restart_leases();
-        self.lease_changes.clear();
-        Ok(())
+        let (before, decisions) = (self.root.clone(), self.root.list_decisions());
+        self.write_without_log(|txn| {
+            for id in before.leases.ids() {
+                let keys = before.attached.keys(id).filter(|key| !decisions.contains_key(*key));
+                let mut keys = keys.filter_map(|key| before.index.get(key));
+                keys.try_for_each(|key| txn.delete_key(key, DeleteReason::LeaseRevoked))?;
+                if txn.machine.root.attached.keys(id).next().is_none() {
+                    txn.machine.remove_lease(id);
+                }
+            }
+            Ok(())
+        })
     }
 
     fn write_without_log(

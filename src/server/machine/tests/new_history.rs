@@ -124,6 +124,17 @@ fn backups_claim_blocks_its_name_for_one_ttl_but_has_no_owner() {
     assert!(list_keys(&rig, "leased/").iter().all(|entry| entry.lease == blocker.lease));
 }
 
+#[test]
+fn etcd_clients_claim_blocks_its_name_even_if_leases_are_dropped() {
+    for policy in [LeasePolicy::Keep, LeasePolicy::Drop] {
+        let mut rig = new_populated_rig();
+        rig.apply_ops(vec![put_op_with_lease("etcd-lock/6", "", LeaseChoice::Attach(6))]).unwrap();
+        rig.machine.start_new_history(policy, BUMP, BEGINNING, Bytes::new()).unwrap();
+        assert_eq!(list_names(&rig, "etcd-lock/"), ["etcd-lock/6"]);
+        assert!(!rig.machine.root.leases.contains(6), "its session cannot keep it for good");
+    }
+}
+
 /// Restores `backup` onto `rig`, and checks that the result survives a snapshot.
 fn restore_onto(rig: &mut Rig, backup: &Rig, leases: LeasePolicy, is_same_cluster: bool) -> Vec<LeaseChange> {
     rig.index += 1;

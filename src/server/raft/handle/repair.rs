@@ -1,6 +1,6 @@
 //! Repairs the records that damage on this member's disk has made unreadable.
 //!
-//! A round begins with all the damage in the files where a read has failed. It tries the cheap sources first: what is
+//! A round begins with the damage in the files where a read has failed, up to a limit of records. It tries the cheap sources first: what is
 //! left of the damaged blocks, then the other members, then this member's own snapshots and log. A record is lost once
 //! all of those have failed, and every other voter has said that it has no copy and has searched its own files. Lost
 //! records are still asked for now and then.

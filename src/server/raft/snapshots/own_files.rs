@@ -92,28 +92,39 @@ impl OwnFiles {
         applied: u64,
         is_stopping: &dyn Fn() -> bool,
     ) -> Result<bool, Fault> {
-        let (mut is_conclusive, mut has_lacked_space) = (true, false);
+        self.search_while_disk_has_room(repairs, applied, is_stopping)?;
+        Ok(!has_open_search(repairs))
+    }
+
+    /// Returns the fault of a full disk, if that has cut the search short.
+    fn search_while_disk_has_room(
+        &self,
+        repairs: &[(NamespaceId, Repair)],
+        applied: u64,
+        is_stopping: &dyn Fn() -> bool,
+    ) -> Result<Option<Fault>, Fault> {
+        let (mut is_conclusive, mut full_disk) = (true, None);
         for base in self.list_bases()? {
             if !has_open_search(repairs) || is_stopping() {
                 break;
             }
             if let Err(fault) = self.search_from(base, repairs, applied, is_stopping) {
                 tracing::debug!(%fault, ?base, "could not rebuild all records from a snapshot and the log");
-                has_lacked_space |= is_disk_full_fault(&fault);
                 is_conclusive &= !matches!(fault, Fault::Io { .. });
+                full_disk = full_disk.or(Some(fault).filter(is_disk_full_fault));
             }
         }
         if has_open_search(repairs)
             && let Err(fault) = self.search_damaged_snapshots(repairs, applied, is_stopping)
         {
             tracing::debug!(%fault, "could not search all of the damaged snapshots");
-            has_lacked_space |= is_disk_full_fault(&fault);
             is_conclusive &= !matches!(fault, Fault::Io { .. });
+            full_disk = full_disk.or(Some(fault).filter(is_disk_full_fault));
         }
 
         for (_, repair) in repairs {
             // A search that was cut short by shutdown or a full disk does not show that a record is absent.
-            if is_stopping() || has_lacked_space {
+            if is_stopping() || full_disk.is_some() {
                 break;
             }
             let mut places = repair.list_wanted(Some(Search::NotHere));
@@ -123,7 +134,7 @@ impl OwnFiles {
             }
             repair.advance_search(&places, Search::NotHere);
         }
-        Ok(!has_open_search(repairs))
+        Ok(full_disk)
     }
 
     /// Returns the puts after the entry `applied`, which the live `stores` have reached. It replays the log in scratch
@@ -328,11 +339,14 @@ impl OwnFiles {
 
     fn repair_or_give_up(&self, machines: &Machines) -> Result<(), Fault> {
         let repairs = machines.readers().list_repairs();
-        repairs.iter().try_for_each(|(_, repair)| repair.salvage())?;
+        repairs.iter().try_for_each(|(_, repair)| repair.salvage_all())?;
         // A read error may pass. One that stays must not prevent the recovery.
         for _ in 0..RECOVERY_SEARCHES_MAX {
-            if self.search(&repairs, machines.applied().map_or(0, |at| at.index), &|| false)? {
-                break;
+            let applied = machines.applied().map_or(0, |at| at.index);
+            match self.search_while_disk_has_room(&repairs, applied, &|| false)? {
+                _ if !has_open_search(&repairs) => break,
+                Some(full_disk) => return Err(full_disk),
+                None => {}
             }
         }
 

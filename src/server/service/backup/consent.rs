@@ -158,13 +158,13 @@ impl fmt::Display for Refusal {
             ),
             Self::ReusedName(name) => write!(
                 f,
-                "the namespace {name} was deleted and added again since the backup, so its new users would get the old \
-                 one's data. Remove it first, or restore it on its own"
+                "the namespace {name} was deleted since the backup, and added again by hand or by a restore. It may \
+                 belong to other people now, so remove it first, or restore each namespace on its own"
             ),
             Self::UpgradeInProgress => write!(
                 f,
                 "until all members run 0.8.0, a restore also takes back accounts, guards, secret marks and maintenance, \
-                 and releases all locks. Finish the upgrade first, or consent to that with the command line of 0.8.0"
+                 and releases all locks. Finish the upgrade first"
             ),
             Self::OpensData => write!(
                 f,

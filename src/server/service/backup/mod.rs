@@ -212,7 +212,7 @@ impl<'a> Backups<'a> {
     /// # Errors
     /// If another backup is being uploaded, or the disk has no room.
     pub async fn begin_upload(self) -> Result<Upload, Failure> {
-        self.service.disk().ensure_local_space()?;
+        self.service.disk().ensure_not_low()?;
         let alone = self.state.upload_permit.clone().try_acquire_owned();
         let alone = alone.map_err(|_| Failure::not_proposed(Why::Overloaded))?;
         let (store, tasks) = (self.core.parts().snapshots.clone(), self.core.parts().tasks.clone());
@@ -221,9 +221,10 @@ impl<'a> Backups<'a> {
         Ok(Upload { import, tasks, _alone: alone })
     }
 
-    /// Refuses an upload of this size if no backup within the namespace's limits can be so large. The cluster's root may
+    /// Refuses to go on with an upload if the disk is low, or if no backup within the namespace's limits can be so large. The cluster's root may
     /// restore a namespace from a file of the whole cluster.
     pub(crate) fn check_upload_size(self, context: &Context, bytes: u64) -> Result<(), Failure> {
+        self.service.disk().ensure_not_low()?;
         let Stats { quota_bytes, used_bytes, .. } = self.core.view().stats();
         let bytes_max = quota_bytes.max(used_bytes).saturating_mul(FILE_QUOTA_FACTOR).saturating_add(FILE_EXTRA_BYTES);
         if bytes <= bytes_max || self.core.table_view().require_access(&context.caller, &Need::Administer).is_ok() {

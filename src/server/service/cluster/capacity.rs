@@ -279,6 +279,11 @@ impl<'a> Disk<'a> {
         if space.free < needed_bytes { Err(Rejection::DiskFull) } else { Ok(()) }
     }
 
+    /// Call this while writing a file of unknown size, which must not use the reserve.
+    pub(in crate::service) fn ensure_not_low(self) -> Result<(), Rejection> {
+        if self.is_low_on(Resource::Disk) { Err(Rejection::DiskFull) } else { Ok(()) }
+    }
+
     pub(in crate::service) fn space(self) -> Option<DiskSpace> {
         *self.state.space.lock()
     }

@@ -310,7 +310,7 @@ fn explain_refusal(refusal: &Refusal) -> Problem {
         Refusal::OtherCluster { target_id, .. } => format!("if you mean to replace it, use confirm={target_id:016x}"),
         Refusal::DeletesNamespaces(_) => "to delete them, add delete_namespaces".to_owned(),
         Refusal::ReusedName(_) | Refusal::UpgradeInProgress => {
-            "to take the backup's accounts, add with_accounts".to_owned()
+            "to restore anyway, with all of the backup's accounts, add with_accounts".to_owned()
         }
         Refusal::OpensData => "to accept that, add without_auth".to_owned(),
     };
