@@ -44,7 +44,7 @@ async def hang_member(store: Store, checks: Checks) -> None:
     commands = {
         "once-discover": "discover marker",
         "once-export": "export app/",
-        "once-save": "snapshot save hung.snap",
+        "once-save": f"--ns {NAMESPACE} snapshot save hung.snap",
     }
 
     async def find_unanswered() -> list[str]:
