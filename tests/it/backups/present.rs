@@ -156,7 +156,9 @@ async fn fresh_directory_grants_no_claim_while_an_old_holder_may_run() {
     let mut cluster = Cluster::start(1, &[]).await;
     let file = path(&cluster, "backup");
     let (_, held) = claim(&cluster, "/v1/locks/known?ttl=1h").await;
-    run(&cluster, &format!("snapshot save {file}")).assert_exit_code(0);
+    for line in ["role add job --take-lock job", "user add job:pw --role job", &format!("snapshot save {file}")] {
+        run(&cluster, line).assert_exit_code(0);
+    }
     cluster.kill(0);
     cluster.delete_data_dir(0);
     run(&cluster, &format!("snapshot restore {file} --data-dir {}", cluster.data_dir(0).display())).assert_exit_code(0);
@@ -165,6 +167,10 @@ async fn fresh_directory_grants_no_claim_while_an_old_holder_may_run() {
     let tries = ["lock unknown --try -- true", "sem pool --limit 3 --try -- true", "lock known --try -- true"];
     tries.iter().for_each(|line| drop(run(&cluster, line).assert_exit_code(5)));
     run(&cluster, &format!("put color red --fence known={}", held["token"])).assert_exit_code(4);
+
+    run(&cluster, "auth enable --user root:pw");
+    run(&cluster, "--user job:pw lock job --try -- true").assert_exit_code(5);
+    administer(&cluster, &["auth disable"]);
 
     // This ends the hold as its expiry would.
     let hold = run(&cluster, "get _tenure/restored -o json").json();

@@ -302,7 +302,7 @@ impl Claims<'_> {
             Session::New { ttl_ms, .. } => Some(ttl_ms),
             Session::Lease(_) => None,
         };
-        self.block_name_after_restore(context, &request.of).await?;
+        self.block_name_after_restore(context, &request.of, &txn).await?;
         let answered = self.propose_and_take_view(context, txn, idempotency).await;
         let is_unknown = matches!(answered, Err(Failure::Unavailable { outcome: Outcome::Unknown, .. }));
         if is_unknown && own_ttl_ms.is_some() && !is_repeatable {
@@ -345,10 +345,15 @@ impl Claims<'_> {
     }
 
     /// Right after a restore, a holder that the backup does not know may still run. This queues a claim in its place,
-    /// which ends with the restore's hold.
-    pub(super) async fn block_name_after_restore(self, context: &Context, name: &ClaimName) -> Result<(), Failure> {
+    /// which ends with the restore's hold. `claim` is the caller's own transaction, which it must have the right to run.
+    pub(super) async fn block_name_after_restore(
+        self,
+        context: &Context,
+        name: &ClaimName,
+        claim: &Txn,
+    ) -> Result<(), Failure> {
         let Some(hold) = self.core.view().find_restore_hold() else { return Ok(()) };
-        self.check_key_permission(context, &name.claim_key(hold))?;
+        self.service.auth().authorize(&context.caller, claim)?;
         let system = Context::system(context.timeout);
         match self.service.kv().run_txn(&system, txns::block_name(name, hold), None).await {
             // The caller's own claim has not been proposed.

@@ -144,9 +144,6 @@ impl Queues<'_> {
 
     async fn enqueue(self, context: &Context, request: QueueRequest) -> Result<Enqueued, Failure> {
         check_etcd_name(&request.name)?;
-        if let Some((name, _)) = ClaimKind::ALL.into_iter().find_map(|kind| ClaimName::parse_key(kind, &request.name)) {
-            self.service.claim().block_name_after_restore(context, &name).await?;
-        }
         let lease = match request.lease {
             Some(lease) => lease,
             None => {
@@ -161,6 +158,9 @@ impl Queues<'_> {
             success: vec![build_put(&key, value.clone(), LeaseChoice::Attach(lease))],
             failure: vec![Op::Range(RangeOp::at_latest_revision(KeyRange::key(key.clone())))],
         };
+        if let Some((name, _)) = ClaimKind::ALL.into_iter().find_map(|kind| ClaimName::parse_key(kind, &request.name)) {
+            self.service.claim().block_name_after_restore(context, &name, &txn).await?;
+        }
         let Reply::Txn(reply) = self.service.kv().run_txn(context, txn, None).await?.body else {
             return Err(unexpected_reply_error());
         };
