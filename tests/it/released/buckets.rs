@@ -41,7 +41,7 @@ impl Restore {
             arguments.extend(["--backup-key-file", key_file.to_str().unwrap()]);
         }
         arguments.extend(self.options.iter().map(String::as_str));
-        // These were the defaults of the releases that recorded the contents.
+        // The recording releases restored the backup's accounts and dropped leases by default, so ask for the same.
         arguments.push("--with-accounts");
         if !self.keeps_leases() {
             arguments.push("--drop-leases");

@@ -82,12 +82,14 @@ impl Root {
         self.index.iter(range, Direction::Forward, 0).filter(|key| key.head.is_live())
     }
 
+    /// Returns the keys that a restore must not take back: guards, schemas, secret marks, maintenance, claims, and the
+    /// instances that are registered on the lease of a claim.
     fn list_decisions(&self) -> BTreeMap<Bytes, Arc<KeyRecord>> {
         let prefixes = RULE_PREFIXES.map(|prefix| prefix.as_bytes().to_vec());
         let prefixes = prefixes.into_iter().chain(ClaimKind::ALL.map(ClaimKind::key_prefix));
         let ranges = prefixes.map(KeyRange::prefix).chain([KeyRange::key(RESTORE_HOLD_KEY)]);
         let hidden = ranges.flat_map(|range| self.iter_live(&range));
-        // A holder's lease goes on, so the holder would not notice that its instance is gone, and register again.
+        // A holder's lease survives the restore. If its instance were deleted, it would never register again.
         let is_kept = |key: &Bytes, id| is_claim_key(key, id) || key.starts_with(SERVICES_PREFIX.as_bytes());
         let claiming = self.leases.ids().filter(|id| self.has_claim(*id));
         let of_holders = claiming.flat_map(|id| self.attached.keys(id).filter(move |key| is_kept(key, id)));
@@ -109,7 +111,7 @@ impl Root {
         parts.iter().flat_map(|part| self.iter_live(part)).any(|key| is_covered(key) && !present.has_same_version(key))
     }
 
-    /// Returns an id that no lease has, and that no client knows.
+    /// Returns an unused lease id. It is derived from the state, so that all members choose the same one.
     fn derive_unused_lease_id(&self) -> LeaseId {
         let seed = ItemHasher::new(ItemKind::Whole).add_number(self.numbers.revision);
         let hash = seed.add_number(self.lease_starts.cast_signed()).finish();

@@ -263,8 +263,9 @@ impl SalvagedImage {
         Ok(None)
     }
 
-    /// Returns the donor's records between the blocks on both sides of the hole. If a compaction has removed some of
-    /// them from only one of the two, the image's count comes out wrong.
+    /// Fills the damaged range `hole` from `donor`, the other snapshot: returns its records that lie between the blocks
+    /// before and after the hole. If a compaction has removed some of them from only one snapshot, the mended image has
+    /// the wrong number of records.
     fn copy_between_neighbours(&self, hole: &Range<u64>, donor: &Self) -> Result<Option<Bytes>, Fault> {
         let before = self.blocks.range(..hole.start).next_back().map(|(_, found)| found);
         let after = self.blocks.range(hole.end..).next().map(|(_, found)| found);

@@ -49,7 +49,7 @@ pub(super) struct SpaceReport {
 pub(crate) struct SpaceNeed {
     consensus: Consensus,
     used: SpaceUse,
-    /// What the log may still take before snapshots free it.
+    /// How many more bytes the log may use on disk until snapshots allow it to be purged.
     log_bytes: u64,
 }
 

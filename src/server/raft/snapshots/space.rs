@@ -55,7 +55,7 @@ impl SpaceUse {
 
     /// Returns how much free space the replica needs, besides its next log segment.
     pub(crate) fn needed_bytes(&self) -> u64 {
-        // Two snapshots stay until a third is complete.
+        // A member keeps two snapshots, and deletes the older one only once the next is complete. So it needs room for three.
         let each = self.snapshot_bytes_max();
         let snapshots = each + (2 * each).saturating_sub(self.files.kept_bytes);
         // A value file is freed only after its live values have been copied.

@@ -85,10 +85,11 @@ impl TargetFacts {
 pub enum Accounts {
     /// There has never been an account, a key or a namespace.
     Unused,
-    /// There is no user, or only root.
+    /// The store has been used, but has no user besides root.
     OnlyRoot,
+    /// There are users besides root.
     InUse,
-    /// They were in a group that is lost.
+    /// The accounts are unknown, because their group is lost.
     Lost,
 }
 

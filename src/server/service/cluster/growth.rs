@@ -6,7 +6,8 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 use tokio::sync::{Notify, watch};
 
-/// A byte of a small key takes up to twelve in the log, the history and the reserve, and several members admit writes.
+/// The disk space that is counted for each byte of a write. One byte of a small key uses up to twelve bytes in the log,
+/// the history and the reserve together. The factor is higher than that, because several members admit writes at once.
 const DISK_BYTES_PER_BYTE: u64 = 32;
 
 #[derive(Debug)]

@@ -17,7 +17,7 @@ use std::sync::Arc;
 const RECYCLED_BYTES_MAX: usize = 4 << 20;
 /// A dropped segment is freed in this many steps. Freeing one at once was measured at 20 ms.
 const FREE_STEPS: u64 = 8;
-/// If the disk had no room for the spare, that is tried again this many times while a segment fills.
+/// How often the writer tries to create the spare segment while the current one fills, if the disk had no room for it.
 const SPARE_ATTEMPTS: u32 = 8;
 /// Zeros are written this far ahead of the log's end. In space that is only preallocated, each sync needs an extra
 /// write to record which blocks are now in use. On ext4 that took one to two fifths of a sync's time.
