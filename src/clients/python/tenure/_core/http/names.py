@@ -16,7 +16,8 @@ from aiohttp.abc import AbstractResolver, ResolveResult
 
 from ..timing import cancel, now
 
-# The system waits five seconds for each silent name server, and has up to three.
+# The system waits five seconds for each silent name server, and has up to three. It does that again for each domain
+# of its search list, so a longer timeout of the client extends this.
 FIRST_LOOKUP_TIMEOUT = 15.0
 # A new connection waits this long for a look-up, and then uses the last addresses.
 REFRESH_TIMEOUT = 0.2
@@ -34,17 +35,17 @@ class Host:
         """Returns how many members the name may stand for. One member can have an address of each IP version."""
         return max(Counter(address["family"] for address in self._addresses).values(), default=1)
 
-    async def wait_until_known(self) -> None:
+    async def wait_until_known(self, timeout: float) -> None:
         """Waits for the first addresses. That must not count against the timeout for connecting."""
         is_address = ":" in self._name or self._name.replace(".", "").isdigit()
         if not is_address and not self._addresses:
-            await self.look_up()
+            await self.look_up(max(timeout, FIRST_LOOKUP_TIMEOUT))
 
-    async def look_up(self) -> list[ResolveResult]:
+    async def look_up(self, first_timeout: float = FIRST_LOOKUP_TIMEOUT) -> list[ResolveResult]:
         if not self._lookup or (self._lookup.done() and now() > self._found_at + FRESH_FOR):
             self._lookup, self._asked_at = asyncio.ensure_future(self._ask()), now()
         lookup = self._lookup
-        timeout = self._asked_at + REFRESH_TIMEOUT - now() if self._addresses else FIRST_LOOKUP_TIMEOUT
+        timeout = self._asked_at + REFRESH_TIMEOUT - now() if self._addresses else first_timeout
         await asyncio.wait([lookup], timeout=timeout)
         if not self._addresses:
             raise OSError(str(lookup.result()) if lookup.done() else f"looking up {self._name} timed out")

@@ -241,7 +241,7 @@ class Transport:
 
         endpoint, tls = route.endpoint, self._settings.tls
         try:
-            await self._hosts[endpoint].wait_until_known()
+            await self._hosts[endpoint].wait_until_known(self.timeout)
         except OSError as error:
             raise Failure(Kind.UNAVAILABLE, f"cannot reach {endpoint}: {error}") from None
         response = await self._find_session(route).request(

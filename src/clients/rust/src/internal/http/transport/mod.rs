@@ -352,8 +352,9 @@ impl Client {
         }
         // Nothing has been sent, and the name server or the token function may work again in a moment.
         let unreachable = |message| Error::Unreachable { endpoint: endpoint.to_string(), message, tls: None };
-        // A timeout that the user has set also limits the look-up.
-        let limit = if self.options.send_timeout { self.options.timeout } else { Duration::MAX };
+        // Only a timeout that the user has set shortens the look-up.
+        let least = if self.options.send_timeout { Duration::ZERO } else { names::FIRST_LOOKUP_TIMEOUT };
+        let limit = self.options.timeout.max(least);
         Box::pin(self.names.wait_until_known(endpoint, limit)).await.map_err(unreachable)?;
         let authorization = Box::pin(self.options.credentials.fetch_authorization(self.options.timeout)).await;
         let authorization = authorization.map_err(unreachable)?;

@@ -13,8 +13,9 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
 
-/// The system waits five seconds for each silent name server, and has up to three.
-const FIRST_LOOKUP_TIMEOUT: Duration = Duration::from_secs(15);
+/// The system waits five seconds for each silent name server, and has up to three. It does that again for each domain
+/// of its search list, so a longer timeout of the client extends this.
+pub(super) const FIRST_LOOKUP_TIMEOUT: Duration = Duration::from_secs(15);
 /// A new connection waits this long for a look-up, and then uses the last addresses.
 const REFRESH_TIMEOUT: Duration = Duration::from_millis(200);
 /// Addresses are not looked up again for this long.
@@ -56,7 +57,7 @@ impl Names {
         let name = endpoint.host();
         let is_known = name.trim_matches(['[', ']']).parse::<IpAddr>().is_ok()
             || self.0.lock().get(name).is_some_and(|host| host.borrow().found_at.is_some());
-        if is_known { Ok(()) } else { self.look_up(name, limit.min(FIRST_LOOKUP_TIMEOUT)).await.map(drop) }
+        if is_known { Ok(()) } else { self.look_up(name, limit).await.map(drop) }
     }
 
     async fn look_up(&self, name: &str, first_timeout: Duration) -> Result<Vec<SocketAddr>, String> {
