@@ -1,6 +1,7 @@
 //! Writes a whole configuration, and its schema. The member plans the change, so this must not know the stored keys.
 
 use crate::internal::http::{Method, Request};
+use crate::keys::empty_prefix_error;
 use crate::txn::to_json_object;
 use crate::{Error, Result, Tenure};
 use futures_util::future::BoxFuture;
@@ -88,6 +89,9 @@ impl IntoFuture for ApplyBuilder {
             Request::new(Method::Post, "/v1/apply").flag("dry_run", self.is_dry_run).with_json_body(&self.body);
         request.read_only = self.is_dry_run;
         Box::pin(async move {
+            if self.body["prefix"] == "" && self.body["keep_extra"].is_null() {
+                return Err(empty_prefix_error());
+            }
             if !self.spares_neighbours {
                 return Err(Error::invalid(
                     "this prefix would delete its neighbours: end it with `/`, or use `keep_extra`",

@@ -136,31 +136,37 @@ impl std::fmt::Debug for Builder {
 impl Builder {
     /// Reads the variables that the `tenure` command reads: `TENURE_ENDPOINTS` (default `127.0.0.1:2379`),
     /// `TENURE_NAMESPACE`, `TENURE_TOKEN`, `TENURE_USER` (`NAME:PASSWORD`, or `NAME` with `TENURE_PASSWORD_FILE`),
-    /// `TENURE_TOKEN_FILE` if none of these is set, `TENURE_CA`, `TENURE_CERT` and `TENURE_KEY_FILE`. An empty variable
-    /// counts as unset. The file of a password or token is read again whenever a member refuses it.
+    /// `TENURE_TOKEN_FILE` if none of these is set, `TENURE_CA`, `TENURE_CERT` and `TENURE_KEY_FILE`. The file of a
+    /// password or token is read again whenever a member refuses it.
     ///
     /// # Errors
-    /// [`Error::Invalid`] if the variables contradict each other, or the password file cannot be read.
+    /// [`Error::Invalid`] if a variable is set but empty, the variables contradict each other, or the password file
+    /// cannot be read.
     pub fn from_env() -> Result<Self> {
         Self::from_variables(|name| std::env::var_os(name).map(|value| value.to_string_lossy().into_owned()))
     }
 
     fn from_variables(lookup: impl Fn(&str) -> Option<String>) -> Result<Self> {
-        let variable = |name: &str| lookup(name).filter(|value| !value.is_empty());
-        let path = |name: &str| variable(name).map(PathBuf::from);
-        let builder = Self {
-            namespace: variable("TENURE_NAMESPACE"),
-            files: ClientFiles {
-                authorities: path("TENURE_CA"),
-                certificate: path("TENURE_CERT"),
-                key: path("TENURE_KEY_FILE"),
-            },
-            ..Tenure::builder(variable("TENURE_ENDPOINTS").as_deref().unwrap_or(DEFAULT_ENDPOINT))
+        let variable = |name: &str| match lookup(name) {
+            Some(value) if value.is_empty() => {
+                Err(Error::invalid(format!("{name} is set but empty: give it a value, or unset it")))
+            }
+            value => Ok(value),
         };
-        let user = variable("TENURE_USER");
+        let path = |name: &str| variable(name).map(|value| value.map(PathBuf::from));
+        let builder = Self {
+            namespace: variable("TENURE_NAMESPACE")?,
+            files: ClientFiles {
+                authorities: path("TENURE_CA")?,
+                certificate: path("TENURE_CERT")?,
+                key: path("TENURE_KEY_FILE")?,
+            },
+            ..Tenure::builder(variable("TENURE_ENDPOINTS")?.as_deref().unwrap_or(DEFAULT_ENDPOINT))
+        };
+        let user = variable("TENURE_USER")?;
         let inline = user.as_deref().and_then(|user| user.split_once(':'));
-        match (variable("TENURE_TOKEN"), &user, inline, path("TENURE_PASSWORD_FILE")) {
-            (None, None, _, None) => Ok(match path("TENURE_TOKEN_FILE") {
+        match (variable("TENURE_TOKEN")?, &user, inline, path("TENURE_PASSWORD_FILE")?) {
+            (None, None, _, None) => Ok(match path("TENURE_TOKEN_FILE")? {
                 Some(file) => Self { credentials: Credentials::from_token_file(&file), ..builder },
                 None => builder,
             }),
@@ -238,6 +244,9 @@ impl Builder {
         if self.timeout.is_zero() || self.timeout > TIMEOUT_MAX {
             return Err(Error::invalid("`timeout` must be more than zero, and at most 5 minutes"));
         }
+        if self.namespace.as_deref() == Some("") {
+            return Err(Error::invalid("`namespace` is empty: name one, such as `default`, or leave it out"));
+        }
         if self.endpoints.contains('@') {
             return Err(Error::invalid("an endpoint cannot contain a user name: use `Builder::user` or TENURE_USER"));
         }
@@ -274,7 +283,7 @@ mod tests {
 
     #[test]
     fn settings_come_from_the_variables_of_the_command_line() {
-        let t = from_variables(&[("TENURE_TOKEN", "")]).unwrap();
+        let t = from_variables(&[]).unwrap();
         assert_eq!(
             (t.http.endpoints()[0].base_url(), t.http.credentials().is_anonymous()),
             ("http://127.0.0.1:2379", true)
@@ -290,6 +299,26 @@ mod tests {
         }
         let t = from_variables(&[("TENURE_ENDPOINTS", "a, b:1,"), ("TENURE_NAMESPACE", "team")]).unwrap();
         assert_eq!((t.http.endpoints().len(), t.http.namespace()), (2, Some("team")));
+    }
+
+    #[test]
+    fn empty_settings_are_refused() {
+        for name in ["ENDPOINTS", "NAMESPACE", "TOKEN", "TOKEN_FILE", "USER", "PASSWORD_FILE", "CA", "CERT", "KEY_FILE"]
+        {
+            let name = format!("TENURE_{name}");
+            let error = from_variables(&[(&name, "")]).unwrap_err();
+            assert!(error.to_string().starts_with(&format!("{name} is set but empty")), "{error}");
+        }
+        let builder = || Tenure::builder("localhost");
+        for empty in [
+            builder().namespace(""),
+            builder().token(""),
+            builder().user("", "pw"),
+            builder().ca(""),
+            Tenure::builder(""),
+        ] {
+            assert!(matches!(empty.build(), Err(Error::Invalid(_))));
+        }
     }
 
     #[test]

@@ -1,7 +1,7 @@
 //! Reads and writes single keys and prefixes.
 
 use crate::internal::http::{self, Body, Method, Request, format_api_duration};
-use crate::{Lease, Result, Tenure};
+use crate::{Error, Lease, Result, Tenure};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use serde::Deserialize;
@@ -150,6 +150,9 @@ impl Tenure {
 
     /// Deletes all keys below a prefix, and returns how many there were. The prefix must not be empty.
     pub async fn delete_prefix(&self, prefix: impl AsRef<[u8]>) -> Result<u64> {
+        if prefix.as_ref().is_empty() {
+            return Err(empty_prefix_error());
+        }
         Ok(self.write(Request::new(Method::Delete, "/v1/kv").with("prefix", prefix)).await?.json::<Deleted>()?.deleted)
     }
 
@@ -177,6 +180,10 @@ impl Tenure {
     }
 }
 
+pub(crate) fn empty_prefix_error() -> Error {
+    Error::invalid("`prefix` is empty, which would delete every key: name one, such as `app/`")
+}
+
 /// A write of one key, from [`Tenure::put`].
 #[derive(Debug)]
 #[must_use = "nothing is written until you await it"]
@@ -186,7 +193,7 @@ pub struct PutBuilder {
 }
 
 impl PutBuilder {
-    /// Writes only if the key is at this revision. Otherwise the result is [`Error::Conflict`](crate::Error::Conflict).
+    /// Writes only if the key is at this revision. Otherwise the result is [`Error::Conflict`].
     pub fn cas(self, revision: i64) -> Self {
         Self { request: self.request.with("cas", revision.to_string()), ..self }
     }
@@ -235,7 +242,7 @@ pub struct DeleteBuilder {
 }
 
 impl DeleteBuilder {
-    /// Deletes only if the key is at this revision. Otherwise the result is [`Error::Conflict`](crate::Error::Conflict).
+    /// Deletes only if the key is at this revision. Otherwise the result is [`Error::Conflict`].
     pub fn cas(self, revision: i64) -> Self {
         Self { request: self.request.with("cas", revision.to_string()), ..self }
     }

@@ -14,7 +14,7 @@ pub struct Status {
     /// Whether the cluster answered the last check. There is one at least every two seconds.
     pub connected: bool,
     /// The time since the cluster last confirmed the value, which is normally a few seconds at most. It also grows while
-    /// the stored configuration does not fit your type. It is `None` for a value that comes from its file.
+    /// the last good value is kept in place of what is stored. It is `None` for a value that comes from its file.
     pub age: Option<Duration>,
 }
 

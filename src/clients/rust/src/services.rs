@@ -40,8 +40,9 @@ impl Tenure {
 
     /// Returns the instances of a service, ordered by name, and keeps the list up to date until you drop it.
     ///
-    /// While no member can be reached, the list stays as it was. After an error that a retry cannot fix, such as a lost
-    /// permission, the error is logged and the channel closes.
+    /// While no member can be reached, the list stays as it was. So it does if the store is replaced by one without
+    /// instances, until one registers. After an error that a retry cannot fix, such as a lost permission, the error is
+    /// logged and the channel closes.
     pub async fn services(&self, name: &str) -> Result<watch::Receiver<Vec<Instance>>> {
         Ok(self.live_services(name).await?.receiver)
     }
@@ -58,10 +59,18 @@ impl Tenure {
         let reporter = freshness.clone();
         spawn(async move {
             let query = ServiceQuery { client: &client, names: &[name], on_notice: log_notice };
-            let publish =
-                |list: &InstanceList| drop(instances.send_replace(list.instances.values().cloned().collect()));
+            let publish = |list: &InstanceList| {
+                let keeps_last = list.is_from_other_store && list.instances.is_empty();
+                reporter.set_rejecting(keeps_last);
+                if keeps_last {
+                    let service = &query.names[0];
+                    tracing::warn!(service, "the store was replaced and has no instances; keeping the last ones");
+                } else {
+                    instances.send_replace(list.instances.values().cloned().collect());
+                }
+            };
             tokio::select! {
-                Err(error) = Box::pin(query.watch_with_freshness(reporter, publish)) => {
+                Err(error) = Box::pin(query.watch_with_freshness(reporter.clone(), publish)) => {
                     if let Err(error) = failed.send(error) {
                         tracing::error!(%error, "the list of instances is no longer updated");
                     }

@@ -1,6 +1,7 @@
 //! Transactions: compares and writes of several keys at one revision.
 
 use crate::internal::http::{Method, Request, bytes_to_json_field, format_api_duration};
+use crate::keys::empty_prefix_error;
 use crate::{Lease, Result, Tenure};
 use futures_util::future::BoxFuture;
 use serde::Deserialize;
@@ -175,6 +176,11 @@ impl IntoFuture for TxnBuilder {
     fn into_future(self) -> Self::IntoFuture {
         let body = json!({ "if": self.compares, "then": self.then, "else": self.otherwise });
         let request = Request::new(Method::Post, "/v1/txn").with_json_body(&body);
-        Box::pin(async move { Ok(self.tenure.write(request).await?.json()?) })
+        Box::pin(async move {
+            if self.then.iter().chain(&self.otherwise).any(|op| op["delete"]["prefix"] == "") {
+                return Err(empty_prefix_error());
+            }
+            Ok(self.tenure.write(request).await?.json()?)
+        })
     }
 }

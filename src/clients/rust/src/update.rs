@@ -18,7 +18,8 @@ impl Tenure {
     /// leave the key alone. The key keeps its TTL, lease and content type. A key that is created here has no TTL.
     ///
     /// # Errors
-    /// [`Error::Conflict`] if others keep writing first for the client's whole timeout.
+    /// [`Error::Conflict`] if others keep writing first for the client's whole timeout. Also if a key with a TTL or
+    /// lease expires or is deleted during the call, and `change` still returns a value, which would never expire.
     ///
     /// ```
     /// # tenure_test_node::run(async |t| {
@@ -33,14 +34,17 @@ impl Tenure {
         mut change: impl FnMut(Option<&Entry>) -> Option<V>,
     ) -> Result<Option<Entry>> {
         let (key, began, mut backoff) = (key.as_ref(), Instant::now(), BACKOFF);
+        let mut had_expiry = false;
         loop {
             let stored = self.fetch_entry(key).await?;
+            had_expiry = stored.as_ref().map_or(had_expiry, |stored| stored.lease.is_some());
             let current = stored.as_ref().map(Entry::from_json);
             let Some(value): Option<Vec<u8>> = change(current.as_ref()).map(Into::into) else { return Ok(current) };
             let put = match stored {
                 Some(stored) => {
                     self.put(key, &value).cas(stored.mod_revision).keep_ttl().content_type(stored.content_type)
                 }
+                None if had_expiry => return Err(Error::Conflict(None)),
                 None => self.put(key, &value).create(),
             };
             match put.await {

@@ -14,6 +14,7 @@ use crate::{Error, Live, Result, Revision, Tenure, Watch};
 use futures_util::future::BoxFuture;
 use serde::de::DeserializeOwned;
 use std::collections::BTreeMap;
+use std::io::ErrorKind;
 use std::marker::PhantomData;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -22,6 +23,9 @@ use tokio::sync::watch;
 use value::Stored;
 
 const RETRY_DELAY: Duration = Duration::from_secs(1);
+/// Unlike a full disk, these errors do not pass.
+const WRONG_PATH_ERRORS: [ErrorKind; 4] =
+    [ErrorKind::NotFound, ErrorKind::NotADirectory, ErrorKind::PermissionDenied, ErrorKind::ReadOnlyFilesystem];
 
 /// The values below the prefix, by the rest of their keys.
 type Values = BTreeMap<String, Stored>;
@@ -34,7 +38,8 @@ impl Tenure {
     /// Reads the keys below a prefix into your type, and keeps the result up to date until you drop it.
     ///
     /// The key `app/db/host` below `app/` is the field `db.host`. A string field takes the value as it is, and other
-    /// fields read it as JSON. A change that does not fit the type is logged, and the last good value stays.
+    /// fields read it as JSON. A change that does not fit the type is logged, and the last good value stays. A prefix
+    /// without any keys does not fit either, unless you call [`ConfigBuilder::allow_empty`].
     ///
     /// Types that accept anything, such as untagged enums and most decimal types, get `1.10` as a float. To keep its
     /// digits, read the field as a string, for example with `#[serde(try_from = "String")]`.
@@ -61,8 +66,9 @@ impl Tenure {
     /// # Ok(()) });
     /// ```
     pub fn config<T>(&self, prefix: impl Into<String>) -> ConfigBuilder<T> {
+        let (tenure, prefix, freshness) = (self.clone(), prefix.into(), Freshness::default());
         ConfigBuilder {
-            source: Source { tenure: self.clone(), prefix: prefix.into(), file: None, freshness: Freshness::default() },
+            source: Source { tenure, prefix, file: None, allows_empty: false, freshness },
             target: PhantomData,
         }
     }
@@ -78,9 +84,17 @@ pub struct ConfigBuilder<T> {
 
 impl<T> ConfigBuilder<T> {
     /// Keeps the last good values in this file, which only its owner can read. Your program then starts from the file if
-    /// no member answers within the timeout, or if the stored values do not fit the type.
+    /// no member answers within the timeout, or if the stored values do not fit the type. If the file cannot be
+    /// created, because its directory is missing or read-only, the result is [`Error::Invalid`].
     pub fn file(mut self, path: impl Into<PathBuf>) -> Self {
         self.source.file = Some(path.into());
+        self
+    }
+
+    /// Accepts a prefix without any keys, and gives your type's defaults. Your program then also gets those if the
+    /// prefix is misspelled or deleted, or if the store has lost its data.
+    pub fn allow_empty(mut self) -> Self {
+        self.source.allows_empty = true;
         self
     }
 
@@ -107,6 +121,7 @@ struct Source {
     tenure: Tenure,
     prefix: String,
     file: Option<PathBuf>,
+    allows_empty: bool,
     freshness: Freshness,
 }
 
@@ -118,7 +133,7 @@ struct Mirror {
 
 impl Source {
     fn origin(&self) -> String {
-        format!("{}:{}", self.tenure.http.namespace().filter(|name| !name.is_empty()).unwrap_or("default"), self.prefix)
+        format!("{}:{}", self.tenure.http.namespace().unwrap_or("default"), self.prefix)
     }
 
     async fn start<T: DeserializeOwned + Send + Sync + 'static>(self) -> Result<Live<T>> {
@@ -126,10 +141,11 @@ impl Source {
         // An open watch waits out every outage, even one that begins before its snapshot is complete.
         let timeout = self.tenure.timeout;
         let timed_out = || Error::unavailable(format!("no member has sent the configuration within {timeout:?}"));
-        let first = tokio::time::timeout(timeout, self.next_value::<T>(&mut mirror)).await;
+        let first = tokio::time::timeout(timeout, self.next_value::<T>(&mut mirror, true)).await;
         let first = match first.unwrap_or_else(|_| Err(timed_out())) {
             Err(error @ (Error::Unavailable(_) | Error::Invalid(_))) => {
-                let Some(saved) = self.file.as_deref().and_then(|file| load(file, &self.origin())) else {
+                let saved = self.file.as_deref().and_then(|file| load(file, &self.origin()));
+                let Some(saved) = saved.and_then(|values| self.parse(&values).ok()) else {
                     return Err(error);
                 };
                 tracing::warn!(prefix = self.prefix, %error, "starting from the last known good configuration");
@@ -152,7 +168,7 @@ impl Source {
 
     async fn follow<T: DeserializeOwned>(&self, mut mirror: Option<Mirror>, sender: &watch::Sender<T>) -> Error {
         loop {
-            match self.next_value(&mut mirror).await {
+            match self.next_value(&mut mirror, false).await {
                 Ok(value) => drop(sender.send_replace(value)),
                 // Without a code, it is a proxy's refusal.
                 Err(Error::Denied(cause)) if cause.code().is_some() => return Error::Denied(cause),
@@ -167,7 +183,7 @@ impl Source {
     }
 
     /// Waits for the next revision, and returns the configuration after it. Opens a watch if `mirror` has none.
-    async fn next_value<T: DeserializeOwned>(&self, mirror: &mut Option<Mirror>) -> Result<T> {
+    async fn next_value<T: DeserializeOwned>(&self, mirror: &mut Option<Mirror>, is_first: bool) -> Result<T> {
         let open = || Mirror {
             watch: self.tenure.watch(&self.prefix).initial().with_freshness(&self.freshness).stream(),
             values: Values::new(),
@@ -176,15 +192,32 @@ impl Source {
         let revision = current.watch.next().await.unwrap_or_else(|| Err(Error::unavailable("the watch has ended")))?;
         self.apply(&mut current.values, &revision);
         let values = &mirror.insert(current).values;
-        let value = tree::deserialize(values);
+        let value = self.parse(values);
         self.freshness.set_rejecting(value.is_err());
-        let value = value.map_err(|why| Error::invalid(format!("{}{why}", self.prefix)))?;
+        let value = value?;
         if let Some(file) = &self.file
             && let Err(error) = save(file, &self.origin(), values)
         {
+            // Otherwise the program would find out only when it has to start during an outage.
+            if is_first && WRONG_PATH_ERRORS.contains(&error.kind()) && !file.exists() {
+                let file = file.display();
+                return Err(Error::invalid(format!(
+                    "cannot create {file}: {error}; put `file` in a writable directory"
+                )));
+            }
             tracing::warn!(file = %file.display(), %error, "cannot save the configuration");
         }
         Ok(value)
+    }
+
+    fn parse<T: DeserializeOwned>(&self, values: &Values) -> Result<T> {
+        if values.is_empty() && !self.allows_empty {
+            return Err(Error::invalid(format!(
+                "there are no keys below {:?}: check the prefix and the namespace, or call `allow_empty()`",
+                self.prefix
+            )));
+        }
+        tree::deserialize(values).map_err(|why| Error::invalid(format!("{}{why}", self.prefix)))
     }
 
     fn apply(&self, values: &mut Values, revision: &Revision) {
@@ -203,7 +236,7 @@ impl Source {
     }
 }
 
-fn load<T: DeserializeOwned>(file: &Path, origin: &str) -> Option<T> {
+fn load(file: &Path, origin: &str) -> Option<Values> {
     let mut texts: BTreeMap<String, String> = serde_json::from_str(&tenure_dial::files::read_text(file).ok()?).ok()?;
     let types = texts.remove(TYPES_NAME).and_then(|types| serde_json::from_str(&types).ok());
     let mut types: BTreeMap<String, String> = types.unwrap_or_default();
@@ -215,7 +248,7 @@ fn load<T: DeserializeOwned>(file: &Path, origin: &str) -> Option<T> {
         let content_type = types.remove(&name);
         (name, Stored { text, content_type })
     };
-    tree::deserialize(&texts.into_iter().map(add_type).collect()).ok()
+    Some(texts.into_iter().map(add_type).collect())
 }
 
 fn save(file: &Path, origin: &str, values: &Values) -> std::io::Result<()> {

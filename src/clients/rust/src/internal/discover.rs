@@ -3,7 +3,7 @@
 //! Invariant: every published list is the state at one revision. Nothing is published while no member responds, so an
 //! outage never looks as if the services had disappeared.
 
-use super::follow::{FollowPlan, Follower, Step};
+use super::follow::{FollowPlan, Follower, Position, Step};
 use super::freshness::Freshness;
 use super::http::{Client, Entry, Error, Lines, Method, Request};
 use super::instance::{Instance, ROLLOUT_RECORD, SERVICES_PREFIX};
@@ -29,6 +29,8 @@ pub struct InstanceList {
     pub revision: i64,
     /// The instances, by key.
     pub instances: BTreeMap<Vec<u8>, Instance>,
+    /// Whether a store that was replaced or set back has just listed these. Missing instances have not deregistered.
+    pub is_from_other_store: bool,
 }
 
 #[derive(Debug, Serialize)]
@@ -96,6 +98,8 @@ impl ServiceQuery<'_> {
         let plan = FollowPlan { parameter: "prefix", targets, initial: true, after: None, freshness };
         let mut follower = Follower::from_plan(self.client.clone(), plan);
         let (mut roster, mut is_away) = (None, false);
+        // Where the previous step has left the roster.
+        let mut position: Option<Position> = None;
         loop {
             match follower.next().await? {
                 Step::Probed(contact) => match (&contact, std::mem::replace(&mut is_away, contact.is_err())) {
@@ -104,7 +108,12 @@ impl ServiceQuery<'_> {
                     _ => {}
                 },
                 step => {
+                    let before = std::mem::replace(&mut position, follower.position());
+                    let before = before.filter(|_| matches!(step, Step::Listing(..)));
                     if let Some(changed) = self.apply_step(&mut roster, step) {
+                        changed.is_from_other_store = before
+                            .zip(position.as_ref())
+                            .is_some_and(|(old, new)| old.store != new.store || old.revision > new.revision);
                         publish(changed);
                     }
                 }
@@ -113,7 +122,7 @@ impl ServiceQuery<'_> {
     }
 
     /// Returns the roster if it is the first one, or has changed.
-    fn apply_step<'r>(&self, roster: &'r mut Option<InstanceList>, step: Step) -> Option<&'r InstanceList> {
+    fn apply_step<'r>(&self, roster: &'r mut Option<InstanceList>, step: Step) -> Option<&'r mut InstanceList> {
         match step {
             Step::Listing(revision, entries) => {
                 let mut listed = InstanceList { revision, ..InstanceList::default() };
