@@ -38,6 +38,7 @@ from ._core.watch import Backlog
 from ._core.with_blocks import OpenBlocks
 from ._errors import Conflict, Fenced, Invalid, TenureError
 from ._values import (
+    NOT_GIVEN,
     ApplyResult,
     Compare,
     Data,
@@ -102,10 +103,10 @@ class Client(Handle):
         key: Data,
         value: Data,
         *,
-        cas: int | None = None,
+        cas: int | None = NOT_GIVEN,
         create: bool = False,
         ttl: float | None = None,
-        lease: Lease | str | None = None,
+        lease: Lease | str | None = NOT_GIVEN,
         keep_ttl: bool = False,
     ) -> int:
         """Writes a key, and returns the write's revision.
@@ -113,10 +114,12 @@ class Client(Handle):
         With `cas` it writes only if the key is at that revision, and with `create` only if the key does not exist.
         Otherwise it raises `Conflict`. With `ttl` the key is deleted after that time, unless it is written again.
         With `lease` it is deleted when that ends. A write removes an earlier TTL or lease, unless you give `keep_ttl`.
+
+        `cas=None` without `create` raises `Invalid`, and so does `lease=None` without `ttl` or `keep_ttl`.
         """
         return self._call(calls.put(self._context, key, value, cas, create, encode_expiry(ttl, lease, keep_ttl)))
 
-    def delete(self, key: Data, *, cas: int | None = None) -> bool:
+    def delete(self, key: Data, *, cas: int = NOT_GIVEN) -> bool:
         """Deletes a key, and returns whether it existed. With `cas` the key must be at that revision."""
         return self._call(calls.delete(self._context, key, cas))
 
@@ -137,7 +140,8 @@ class Client(Handle):
 
         `function` gets `None` for a missing key, and returns `None` to leave the key alone. If somebody else writes
         first, it is called again, so it must have no other effects. After the client's timeout this raises `Conflict`.
-        The key keeps its TTL, lease and content type.
+        The key keeps its TTL, lease and content type. If a key with a TTL or lease expires or is deleted during the
+        call, and `function` still returns a value, this raises `Conflict`. A key that is created here has no TTL.
         """
         check_blocking_function("function", function)
         update = Update(self._context, key, self._engine.settings.timeout)
@@ -146,8 +150,9 @@ class Client(Handle):
             value: Data | None = refuse_coroutine("function", function(current))
             if value is None:
                 return current
+            write = update.write(value)
             try:
-                return self._call(update.write(value))
+                return self._call(write)
             except Conflict as conflict:
                 update.back_off(conflict)
 
@@ -264,19 +269,26 @@ class Client(Handle):
         return Registration(self, plan, registrar, start(self._engine, registrar.keep))
 
     def services(self, name: str) -> Live[builtins.list[Instance]]:
-        """Returns the instances of a service, ordered by name, and keeps the list up to date."""
+        """Returns the instances of a service, ordered by name, and keeps the list up to date.
+
+        If the store is replaced by one without instances, the list stays as it was until one registers.
+        """
         return Live(Subscription(self._engine, name, follow_services(name)))
 
-    def config(self, prefix: str, schema: type[T], *, file: File | None = None) -> Live[T]:
+    def config(self, prefix: str, schema: type[T], *, file: File | None = None, allow_empty: bool = False) -> Live[T]:
         """Reads the keys below a prefix into a dataclass or a pydantic 2 model, and keeps the result up to date.
 
         The key `app/db/host` below `app/` is the field `db.host`. A `str` field takes the value as it is, and other
         fields read it as JSON. A change that does not fit is logged, and the last good value stays.
 
+        A prefix without any keys does not fit either. With `allow_empty` it gives your type's defaults, also if the
+        prefix is misspelled or deleted, or if the store has lost its data.
+
         `file` keeps the last good values, and only its owner can read it. Your program then starts from the file if no
-        member answers within the timeout, or if the stored values do not fit.
+        member answers within the timeout, or if the stored values do not fit. If the file cannot be created, because
+        its directory is missing or read-only, this raises `Invalid`.
         """
-        return Live(Subscription(self._engine, prefix, ConfigSource(prefix, schema, file).follow))
+        return Live(Subscription(self._engine, prefix, ConfigSource(prefix, schema, file, allow_empty).follow))
 
 
 class Tenure(Root, Client):
@@ -294,7 +306,7 @@ class Tenure(Root, Client):
     Without `endpoints`, the settings that you leave out come from the variables of the `tenure` command:
     `TENURE_ENDPOINTS` (default `127.0.0.1:2379`), `TENURE_NAMESPACE`, `TENURE_TOKEN`, `TENURE_USER`,
     `TENURE_PASSWORD_FILE`, `TENURE_TOKEN_FILE`, `TENURE_CA`, `TENURE_CERT` and `TENURE_KEY_FILE`. The file of a
-    password or token is read again whenever a member refuses it.
+    password or token is read again whenever a member refuses it. An empty setting or variable raises `Invalid`.
     """
 
     def close(self) -> None:

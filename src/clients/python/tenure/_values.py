@@ -14,6 +14,15 @@ Data = Union[str, bytes]
 Json = dict[str, Any]
 
 
+class NotGiven:
+    def __repr__(self) -> str:
+        return "..."
+
+
+# The default of a condition. An explicit `None` usually stands for a key or a lease that was not found.
+NOT_GIVEN: Any = NotGiven()
+
+
 def to_bytes(name: str, data: object) -> bytes:
     if isinstance(data, (bytes, bytearray, memoryview)):
         return bytes(data)
@@ -23,6 +32,18 @@ def to_bytes(name: str, data: object) -> bytes:
         return data.encode()
     except UnicodeEncodeError:
         raise Invalid(f"`{name}` has a lone surrogate: pass it as bytes") from None
+
+
+def check_integer(name: str, number: object) -> int:
+    if isinstance(number, bool) or not isinstance(number, int):
+        raise Invalid(f"`{name}` must be an int, not {number!r}")
+    return number
+
+
+def check_deleted_prefix(prefix: Data) -> bytes:
+    if not (raw := to_bytes("prefix", prefix)):
+        raise Invalid("`prefix` is empty, which would delete every key: name one, such as `app/`")
+    return raw
 
 
 def encode_field(name: str, data: Data) -> Json:
@@ -38,7 +59,10 @@ class LeaseLike(Protocol):
     def id(self) -> str: ...
 
 
-def encode_expiry(ttl: float | None, lease: LeaseLike | str | None = None, keep_ttl: bool = False) -> Json:
+def encode_expiry(ttl: float | None, lease: LeaseLike | str | None = NOT_GIVEN, keep_ttl: bool = False) -> Json:
+    if lease == "" or (lease is None and ttl is None and not keep_ttl):
+        raise Invalid(f"`lease` is {lease!r}: pass a Lease or its id, or leave it out for a key that never expires")
+    lease = None if lease is NOT_GIVEN else lease
     if (ttl is not None) + (lease is not None) + bool(keep_ttl) > 1:
         raise Invalid("give only one of `ttl`, `lease` and `keep_ttl`")
     if ttl is not None:
@@ -86,6 +110,7 @@ class Revision:
     number: int
     is_snapshot: bool
     changes: list[Change]
+    _store: str | None = field(default=None, repr=False, compare=False)
 
 
 @dataclass(frozen=True)
@@ -141,8 +166,8 @@ class RateLimit:
 class Status:
     """Whether a live value is in touch with the cluster, and the seconds since it was confirmed to be current.
 
-    `age` is normally below 4. It also grows while the stored configuration does not fit its type. It is infinite for a
-    value that comes from a file.
+    `age` is normally below 4. It also grows while the last good value is kept in place of what is stored. It is
+    infinite for a value that comes from a file.
     """
 
     connected: bool
@@ -173,12 +198,12 @@ class Compare:
     @staticmethod
     def revision(key: Data, revision: int) -> Compare:
         """The key was last written at this revision."""
-        return Compare({**encode_field("key", key), "revision": revision})
+        return Compare({**encode_field("key", key), "revision": check_integer("revision", revision)})
 
     @staticmethod
     def create_revision(key: Data, revision: int) -> Compare:
         """The key was created at this revision."""
-        return Compare({**encode_field("key", key), "create_revision": revision})
+        return Compare({**encode_field("key", key), "create_revision": check_integer("revision", revision)})
 
 
 @dataclass(frozen=True)
@@ -193,7 +218,7 @@ class Op:
         value: Data,
         *,
         ttl: float | None = None,
-        lease: LeaseLike | str | None = None,
+        lease: LeaseLike | str | None = NOT_GIVEN,
         keep_ttl: bool = False,
     ) -> Op:
         """Writes a key. The options are those of `Client.put`."""
@@ -208,7 +233,7 @@ class Op:
     @staticmethod
     def delete_prefix(prefix: Data) -> Op:
         """Deletes all keys below a prefix."""
-        return Op({"delete": encode_field("prefix", prefix)})
+        return Op({"delete": encode_field("prefix", check_deleted_prefix(prefix))})
 
     @staticmethod
     def add(key: Data, amount: int = 1, *, ttl: float | None = None) -> Op:

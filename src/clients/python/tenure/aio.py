@@ -42,6 +42,7 @@ from ._core.watch import Backlog
 from ._core.with_blocks import OpenBlocks
 from ._errors import Compacted, Conflict, Denied, Fenced, Held, Invalid, Other, OutcomeUnknown, TenureError, Unavailable
 from ._values import (
+    NOT_GIVEN,
     ApplyResult,
     Change,
     Compare,
@@ -220,16 +221,16 @@ class Client(Handle):
         key: Data,
         value: Data,
         *,
-        cas: int | None = None,
+        cas: int | None = NOT_GIVEN,
         create: bool = False,
         ttl: float | None = None,
-        lease: Lease | str | None = None,
+        lease: Lease | str | None = NOT_GIVEN,
         keep_ttl: bool = False,
     ) -> int:
         """Writes a key, and returns the write's revision. It raises `Conflict` if `cas` or `create` does not hold."""
         return await self._call(calls.put(self._context, key, value, cas, create, encode_expiry(ttl, lease, keep_ttl)))
 
-    async def delete(self, key: Data, *, cas: int | None = None) -> bool:
+    async def delete(self, key: Data, *, cas: int = NOT_GIVEN) -> bool:
         """Deletes a key, and returns whether it existed."""
         return await self._call(calls.delete(self._context, key, cas))
 
@@ -258,8 +259,9 @@ class Client(Handle):
             value: Data | None = await await_if_needed(function(current))
             if value is None:
                 return current
+            write = update.write(value)
             try:
-                return await self._call(update.write(value))
+                return await self._call(write)
             except Conflict as conflict:
                 update.back_off(conflict)
 
@@ -381,9 +383,11 @@ class Client(Handle):
         """Returns the instances of a service, ordered by name, and keeps the list up to date."""
         return self._follow(name, follow_services(name))
 
-    def config(self, prefix: str, schema: type[T], *, file: File | None = None) -> OpeningStream[Live[T], T]:
+    def config(
+        self, prefix: str, schema: type[T], *, file: File | None = None, allow_empty: bool = False
+    ) -> OpeningStream[Live[T], T]:
         """Reads the keys below a prefix into a dataclass or a pydantic 2 model, and keeps the result up to date."""
-        return self._follow(prefix, ConfigSource(prefix, schema, file).follow)
+        return self._follow(prefix, ConfigSource(prefix, schema, file, allow_empty).follow)
 
     def _follow(self, name: str, source: Source[T]) -> OpeningStream[Live[T], T]:
         async def open() -> Live[T]:

@@ -10,6 +10,7 @@ from urllib.parse import quote
 
 from .._errors import Fenced, Invalid, OutcomeUnknown
 from .._values import (
+    NOT_GIVEN,
     ApplyResult,
     Compare,
     Data,
@@ -18,6 +19,8 @@ from .._values import (
     Op,
     RateLimit,
     TxnResult,
+    check_deleted_prefix,
+    check_integer,
     decode_entry,
     encode_expiry,
     encode_field,
@@ -145,18 +148,14 @@ def list_prefix(prefix: Data) -> Body[list[Entry]]:
     return body
 
 
-def check_integer(name: str, number: object) -> int:
-    if isinstance(number, bool) or not isinstance(number, int):
-        raise Invalid(f"`{name}` must be an int, not {number!r}")
-    return number
-
-
 def with_cas(request: Request, cas: int | None) -> Request:
-    return request if cas is None else request.with_query(cas=check_integer("cas", cas))
+    if cas is None:
+        raise Invalid("`cas` is None: pass a revision, or 0 if the key must not exist. For no condition, leave it out")
+    return request if cas is NOT_GIVEN else request.with_query(cas=check_integer("cas", cas))
 
 
 def put(context: WriteContext, key: Data, value: Data, cas: int | None, create: bool, expiry: Json) -> Body[int]:
-    if create and cas is not None:
+    if create and cas not in (None, NOT_GIVEN):
         raise Invalid("give either `cas` or `create`")
     request = with_cas(replace(key_request("PUT", key), body=to_bytes("value", value)), 0 if create else cas)
     return write(context, request.with_query(**expiry), lambda answer: int(answer["revision"]))
@@ -167,7 +166,7 @@ def delete(context: WriteContext, key: Data, cas: int | None) -> Body[bool]:
 
 
 def delete_prefix(context: WriteContext, prefix: Data) -> Body[int]:
-    request = Request("DELETE", "/v1/kv", {"prefix": to_bytes("prefix", prefix)})
+    request = Request("DELETE", "/v1/kv", {"prefix": check_deleted_prefix(prefix)})
     return write(context, request, lambda answer: int(answer["deleted"]))
 
 
@@ -207,7 +206,7 @@ def rate_limit(
 def apply(
     context: WriteContext, prefix: Data, values: Mapping[str, Data], keep_extra: bool, dry_run: bool
 ) -> Body[ApplyResult]:
-    raw = to_bytes("prefix", prefix)
+    raw = to_bytes("prefix", prefix) if keep_extra else check_deleted_prefix(prefix)
     # The prefix `app` also covers `apple`.
     if raw[-1:].isalnum() and not keep_extra:
         raise Invalid("this `prefix` would delete its neighbours: end it with `/`, or use `keep_extra`")

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import errno
 import functools
 import json
 import os
@@ -42,6 +43,8 @@ TYPES_NAME = "//"
 ORIGIN_NAME = "//"
 # How long the first read in a forked child waits for the current value.
 CATCH_UP_TIMEOUT = 2.0
+# Unlike a full disk, these errors do not pass.
+WRONG_PATH_ERRORS = (errno.ENOENT, errno.ENOTDIR, errno.EACCES, errno.EPERM, errno.EROFS)
 
 
 async def follow_prefix(
@@ -81,8 +84,15 @@ def follow_services(name: str) -> Source[list[Instance]]:
 
     async def body(freshness: Freshness, transport: Transport, job: Job[list[Instance]]) -> None:
         instances: dict[bytes, Instance] = {}
+        # The store and the revision that the published list comes from.
+        store: str | None = None
+        number = 0
 
         async def deliver(revision: Revision) -> None:
+            nonlocal store, number
+            is_other_store = (
+                revision.is_snapshot and number > 0 and (revision._store != store or revision.number < number)
+            )
             if revision.is_snapshot:
                 instances.clear()
             for change in revision.changes:
@@ -93,6 +103,13 @@ def follow_services(name: str) -> Source[list[Instance]]:
                         instances[change.key] = decode_instance(change.key, change.value)
                     except Invalid as error:
                         log.warning("ignoring %r: %s", change.name, error)
+            # In a store that was replaced or set back, missing instances have not deregistered.
+            if not instances and (freshness.is_rejecting or (is_other_store and job.result())):
+                if not freshness.is_rejecting:
+                    log.warning("the store was replaced and has no instances of %r, so the last ones stay", name)
+                freshness.is_rejecting = True
+                return
+            store, number, freshness.is_rejecting = revision._store, revision.number, False
             publish_if_new(job, [instances[key] for key in sorted(instances)])
 
         await follow_prefix(freshness, transport, prefix, deliver, job)
@@ -106,10 +123,11 @@ def publish_if_new(job: Job[T], value: T) -> None:
 
 
 class ConfigSource(Generic[T]):
-    def __init__(self, prefix: str, schema: type[T], file: File | None) -> None:
+    def __init__(self, prefix: str, schema: type[T], file: File | None, allow_empty: bool) -> None:
         check_schema(schema)
         self._prefix, self._raw_prefix, self._schema = prefix, to_bytes("prefix", prefix), schema
         self._file = None if file is None else Path(file).absolute()
+        self._allow_empty = allow_empty
 
     async def follow(self, freshness: Freshness, transport: Transport, job: Job[T]) -> None:
         values: dict[str, str] = {}
@@ -131,7 +149,7 @@ class ConfigSource(Generic[T]):
                     types[name] = change._content_type
             try:
                 # The program's validators and the disk must not delay renewals.
-                read = functools.partial(self._read_and_save, origin, dict(values), dict(types))
+                read = functools.partial(self._read_and_save, origin, dict(values), dict(types), not job.is_ready())
                 publish_if_new(job, await run_blocking(read))
                 freshness.is_rejecting = False
             except Invalid as error:
@@ -164,15 +182,25 @@ class ConfigSource(Generic[T]):
                 if (saved_for := types.pop(ORIGIN_NAME, origin)) != origin:
                     log.warning("not using %s, which is for another namespace or prefix: %s", self._file, saved_for)
                     return None
-                return read_tree(self._schema, self._prefix, values, {name: str(kind) for name, kind in types.items()})
+                return self._read(values, {name: str(kind) for name, kind in types.items()})
         return None
 
-    def _read_and_save(self, origin: str, values: dict[str, str], types: dict[str, str]) -> T:
-        value = read_tree(self._schema, self._prefix, values, types)
+    def _read(self, values: dict[str, str], types: dict[str, str]) -> T:
+        if not values and not self._allow_empty:
+            fix = "check the prefix and the namespace, or pass `allow_empty=True`"
+            raise Invalid(f"there are no keys below {self._prefix!r}: {fix}")
+        return read_tree(self._schema, self._prefix, values, types)
+
+    def _read_and_save(self, origin: str, values: dict[str, str], types: dict[str, str], is_first: bool) -> T:
+        value = self._read(values, types)
         if self._file:
             try:
                 save(self._file, {**values, TYPES_NAME: json.dumps({**types, ORIGIN_NAME: origin})})
             except OSError as error:
+                # Otherwise the program would find out only when it has to start during an outage.
+                if is_first and error.errno in WRONG_PATH_ERRORS and not os.path.exists(self._file):
+                    fix = "put `file` in a writable directory"
+                    raise Invalid(f"cannot create {self._file}: {error.strerror}; {fix}") from None
                 log.warning("cannot save the configuration in %s: %s", self._file, error)
         return value
 

@@ -24,14 +24,21 @@ class Update:
         self._context, self._key = context, to_bytes("key", key)
         self._next_read, self._until, self._pause = now(), now() + timeout, PAUSE_FIRST
         self._stored: Json = {}
+        self._had_expiry = False
 
     async def read(self, transport: Transport, job: Job[Entry | None]) -> None:
         await sleep_until(self._next_read)
         self._stored = await read_key(transport, key_request("GET", self._key).with_query(format="json"))
+        if self._stored:
+            self._had_expiry = "lease" in self._stored
         job.publish(decode_entry(self._stored) if self._stored else None)
 
     def write(self, value: Data) -> Body[Entry | None]:
         raw, stored = to_bytes("value", value), self._stored
+        if self._had_expiry and not stored:
+            raise Conflict(
+                "the key has expired or was deleted during `update`: use `put` to give it a new TTL or lease"
+            )
         headers = {"Content-Type": stored["content_type"]} if "content_type" in stored else {}
         request = key_request("PUT", self._key).with_query(cas=stored.get("mod_revision", 0), keep_ttl=bool(stored))
 

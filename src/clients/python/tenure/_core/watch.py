@@ -168,9 +168,9 @@ class Follower:
                 change = Change(decode_field("key", line), value, line.get("content_type"))
                 (snapshot if line.get("initial") else changes).append(change)
                 if not line.get("initial") and not line.get("partial"):
-                    whole, changes = Revision(line["revision"], False, changes), []
+                    whole, changes = Revision(line["revision"], False, changes, self._store), []
             elif kind == "synced":
-                whole, snapshot = Revision(line["revision"], True, snapshot), []
+                whole, snapshot = Revision(line["revision"], True, snapshot, self._store), []
             elif kind == "bookmark" and line["revision"] > (self._after or 0):
                 self._after = line["revision"]
                 self._reached = max(self._reached, line["revision"])

@@ -62,6 +62,9 @@ def load_settings(
         raise Invalid("`tls` must be an ssl.SSLContext, and cannot be combined with `ca`, `cert` or `key`")
     if check_seconds("timeout", timeout, 0.001) > TIMEOUT_MAX:
         raise Invalid(f"`timeout` must be at most {TIMEOUT_MAX} seconds")
+    for name, value in {"namespace": namespace, "user": user, "ca": ca, "cert": cert, "key": key}.items():
+        if value == "":
+            raise Invalid(f"`{name}` is empty: give it a value, or leave it out")
     read_again = None
     # The environment describes one cluster. Its credentials must not go to another one that the program names.
     if endpoints is None:
@@ -95,7 +98,9 @@ def load_settings(
 
 
 def read_variable(name: str) -> str | None:
-    return os.environ.get(name) or None
+    if (value := os.environ.get(name)) == "":
+        raise Invalid(f"{name} is set but empty: give it a value, or unset it")
+    return value
 
 
 @dataclass(frozen=True)
