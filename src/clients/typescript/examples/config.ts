@@ -1,4 +1,5 @@
-// Follows the settings below `app/`, and starts from a file if the cluster is down. Try `tenure put app/color blue`.
+// Follows the settings below `app/`, and starts from a file if the cluster is down.
+// Run `tenure put app/color red` first.
 
 import { Tenure } from '@tenure/client';
 import { z } from 'zod';

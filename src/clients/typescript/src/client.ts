@@ -25,6 +25,7 @@ import {
 } from './internal/time.js';
 import {
   type ApplyResult,
+  checkDeletedPrefix,
   decodeEntry,
   encodeExpiry,
   type JsonEntry,
@@ -133,6 +134,9 @@ export abstract class Client {
    * Replaces a key's value with what `change` returns, and returns the key's entry. `undefined` leaves the key alone.
    * The key keeps its TTL, lease and content type. If somebody else writes it meanwhile, `change` runs again, until the
    * client's timeout ends that with `Conflict`. It never runs again after `OutcomeUnknown`.
+   *
+   * If a key with a TTL or lease expires or is deleted during the call, and `change` still returns a value, this throws
+   * `Conflict`. A key that is created here has no TTL.
    */
   async update(
     key: Bytes,
@@ -142,11 +146,14 @@ export abstract class Client {
     this.#cluster.checkOptions('update', options);
     checkCallback('change', change);
     const until = now() + this.#cluster.timeout;
+    let hadExpiry = false;
     for (let backoff = BACKOFF_FIRST_MS; ; backoff = Math.min(backoff * 2, BACKOFF_MAX_MS)) {
       const stored = await this.#readEntry(key, options);
       const current = stored && decodeEntry(stored);
       const value = await change(current);
       if (value === undefined) return current;
+      if (stored) hadExpiry = stored.lease !== undefined;
+      else if (hadExpiry) throw new Conflict(undefined);
       try {
         return await this.#replaceEntry(toBytes('key', key), toBytes('value', value), stored, options);
       } catch (error) {
@@ -185,7 +192,7 @@ export abstract class Client {
   /** Deletes all keys below a prefix, and returns how many there were. The prefix must not be empty. */
   async deletePrefix(prefix: Bytes, options: CallOptions = {}): Promise<number> {
     this.#cluster.checkOptions('deletePrefix', options);
-    const request: Request = { method: 'DELETE', path: '/v1/kv', query: { prefix: toBytes('prefix', prefix) } };
+    const request: Request = { method: 'DELETE', path: '/v1/kv', query: { prefix: checkDeletedPrefix(prefix) } };
     return ((await this.#writeJson(request, options)) as { deleted: number }).deleted;
   }
 
@@ -250,6 +257,7 @@ export abstract class Client {
     options: ApplyOptions = {},
   ): Promise<ApplyResult> {
     this.#cluster.checkOptions('apply', options);
+    if (!options.keepExtra) checkDeletedPrefix(prefix);
     // The prefix `app` also covers `apple`.
     if (/[a-z0-9]$/i.test(prefix) && !options.keepExtra) {
       throw new Invalid('this `prefix` would delete its neighbours: end it with `/`, or use `keepExtra`');
@@ -410,7 +418,10 @@ export abstract class Client {
     });
   }
 
-  /** Returns the instances of a service, ordered by name, and keeps the list up to date until `signal` aborts. */
+  /**
+   * Returns the instances of a service, ordered by name, and keeps the list up to date until `signal` aborts. If the
+   * store is replaced by one without instances, the list stays as it was until one registers.
+   */
   async services(name: string, options: CallOptions = {}): Promise<Live<readonly Instance[]>> {
     this.#cluster.checkOptions('services', options, arguments[2]);
     return Live.start(this.#cluster, servicesSource(this.#cluster, name), options.signal);
@@ -419,7 +430,8 @@ export abstract class Client {
   /**
    * Reads the keys below a prefix into your type, and keeps the result up to date until `signal` aborts. The key
    * `app/db/host` below `app/` is the field `db.host`. A schema's string field takes the value as it is, and other fields
-   * read it as JSON. A change that does not fit is reported to `onWarning`, and the last good value stays.
+   * read it as JSON. A change that does not fit is reported to `onWarning`, and the last good value stays. A prefix
+   * without any keys does not fit either, unless you set `allowEmpty`.
    */
   async config<T>(prefix: string, parser: Parser<T>, options: ConfigOptions = {}): Promise<Live<T>> {
     this.#cluster.checkOptions('config', options, arguments[3]);
@@ -530,7 +542,8 @@ export class Tenure extends Client implements AsyncDisposable {
    * Creates a client from the variables that the `tenure` command reads: `TENURE_ENDPOINTS` (default `127.0.0.1:2379`),
    * `TENURE_NAMESPACE`, `TENURE_TOKEN`, `TENURE_USER` (`NAME:PASSWORD`, or `NAME` with `TENURE_PASSWORD_FILE`),
    * `TENURE_TOKEN_FILE` if none of these is set, `TENURE_CA`, `TENURE_CERT` and `TENURE_KEY_FILE`. `settings` take
-   * precedence. The file of a password or token is read again whenever a member refuses it.
+   * precedence. The file of a password or token is read again whenever a member refuses it. A variable that is set but
+   * empty throws `Invalid`.
    */
   static fromEnv(settings: Settings = {}): Tenure {
     return new Tenure(readVariable('ENDPOINTS') ?? '127.0.0.1', addEnvironment(settings));

@@ -6,7 +6,7 @@
 import { Invalid } from './errors.js';
 import { checkCallback } from './internal/callbacks.js';
 import type { Cluster } from './internal/cluster.js';
-import { isObject, parseJson } from './internal/encoding.js';
+import { describeError, isObject, parseJson } from './internal/encoding.js';
 import { platform } from './internal/platform.js';
 import { type Readings, readStoredValue } from './internal/stored-value.js';
 import type { Source } from './live.js';
@@ -148,6 +148,17 @@ async function parse<T>(prefix: string, parser: Parser<T>, values: Values, types
   }
 }
 
+/** Whether the file does not exist, and saving it has failed for a reason that does not pass, unlike a full disk. */
+function isWrongPath(error: unknown, file: string): boolean {
+  if (!/^E(NOENT|NOTDIR|ACCES|PERM|ROFS)$/.test(String((error as { code?: unknown }).code))) return false;
+  try {
+    platform.readFile(file);
+    return false;
+  } catch {
+    return true;
+  }
+}
+
 /** @internal */
 export function configSource<T>(
   cluster: Cluster,
@@ -163,11 +174,16 @@ export function configSource<T>(
   if (file !== undefined && !storage && !platform.hasFiles) {
     throw new Invalid('this runtime has no files: pass `storage: localStorage` with `file`');
   }
-  const origin = `${cluster.namespace?.length ? cluster.namespace : 'default'}:${prefix}`;
+  const origin = `${cluster.namespace ?? 'default'}:${prefix}`;
+  const read = (values: Values, types: Values) => {
+    if (values.size > 0 || options.allowEmpty) return parse(prefix, parser, values, types);
+    const fix = 'check the prefix and the namespace, or set `allowEmpty: true`';
+    throw new Invalid(`there are no keys below ${JSON.stringify(prefix)}: ${fix}`);
+  };
   return {
     prefix,
-    async convert(values, types) {
-      const value = await parse(prefix, parser, values, types);
+    async convert(values, types, step) {
+      const value = await read(values, types);
       if (file === undefined) return value;
       try {
         const typed = JSON.stringify({ ...Object.fromEntries(types), [ORIGIN_NAME]: origin });
@@ -175,6 +191,10 @@ export function configSource<T>(
         if (storage) storage.setItem(file, text);
         else await platform.replaceFile(file, text);
       } catch (error) {
+        // Otherwise the program would find out only when it has to start during an outage.
+        if (step === 'first' && !storage && isWrongPath(error, file)) {
+          throw new Invalid(`cannot create ${file}: ${describeError(error)}; put \`file\` in a writable directory`);
+        }
         cluster.warn(`cannot save the configuration in ${file}`, error);
       }
       return value;
@@ -191,7 +211,7 @@ export function configSource<T>(
           cluster.warn(`not using ${file}`, new Invalid(`it is for another namespace or prefix: ${savedFor}`));
           return undefined;
         }
-        return { value: await parse(prefix, parser, new Map(Object.entries(texts)), types) };
+        return { value: await read(new Map(Object.entries(texts)), types) };
       } catch {
         // The caller reports why the cluster's values could not be used.
         return undefined;

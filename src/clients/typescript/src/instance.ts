@@ -94,7 +94,7 @@ export function servicesSource(cluster: Cluster, service: string): Source<readon
   };
   return {
     prefix: `services/${name}/`,
-    convert(values) {
+    convert(values, _, step) {
       const sorted = [...values].sort(([a], [b]) => (a < b ? -1 : 1));
       known = new Map(
         sorted.map(([key, text]) => {
@@ -103,6 +103,9 @@ export function servicesSource(cluster: Cluster, service: string): Source<readon
         }),
       );
       const next = [...known.values()].flatMap(({ instance }) => instance ?? []);
+      if (step === 'other-store' && next.length === 0 && list.length > 0) {
+        throw new Invalid('the store was replaced, and has no instances');
+      }
       if (next.length !== list.length || next.some((instance, at) => instance !== list[at])) list = next;
       return list;
     },

@@ -2,7 +2,8 @@
 
 import type { Entry } from './entry.js';
 import { Invalid } from './errors.js';
-import { formatInteger, fromJsonField, toJsonField, toText } from './internal/encoding.js';
+import { formatInteger, fromJsonField, toBytes, toJsonField, toText } from './internal/encoding.js';
+import { checkOptions } from './internal/known-options.js';
 import { formatDuration, parseTtl } from './internal/time.js';
 import type { AddOptions, Bytes, ExpiryOptions } from './options.js';
 
@@ -28,6 +29,13 @@ export function encodeExpiry({ ttl, lease, keepTtl }: ExpiryOptions): Record<str
     lease: id,
     keep_ttl: keepTtl ? true : undefined,
   };
+}
+
+/** @internal */
+export function checkDeletedPrefix(prefix: Bytes): Uint8Array {
+  const bytes = toBytes('prefix', prefix);
+  if (bytes.length > 0) return bytes;
+  throw new Invalid('`prefix` is empty, which would delete every key: name one, such as `app/`');
 }
 
 /** @internal */
@@ -92,6 +100,7 @@ export class Op {
 
   /** Writes a key. */
   static put(key: Bytes, value: Bytes, options: ExpiryOptions = {}): Op {
+    checkOptions('Op.put', options);
     return new Op(
       JSON.stringify({ put: { ...toJsonField('key', key), ...toJsonField('value', value), ...encodeExpiry(options) } }),
     );
@@ -104,13 +113,15 @@ export class Op {
 
   /** Deletes all keys below a prefix. */
   static deletePrefix(prefix: Bytes): Op {
+    checkDeletedPrefix(prefix);
     return new Op(JSON.stringify({ delete: toJsonField('prefix', prefix) }));
   }
 
   /** Adds to a counter. */
-  static add(key: Bytes, amount: number | bigint, { ttl }: Pick<AddOptions, 'ttl'> = {}): Op {
+  static add(key: Bytes, amount: number | bigint, options: Pick<AddOptions, 'ttl'> = {}): Op {
+    checkOptions('Op.add', options);
     // `JSON.stringify` cannot write a bigint.
-    const fields = JSON.stringify({ ...toJsonField('key', key), ...encodeExpiry({ ttl }) }).slice(1, -1);
+    const fields = JSON.stringify({ ...toJsonField('key', key), ...encodeExpiry({ ttl: options.ttl }) }).slice(1, -1);
     return new Op(`{"add":{${fields},"by":${formatInteger('amount', amount)}}}`);
   }
 }

@@ -15,11 +15,17 @@ const RETRY_DELAY_MS = 1000;
 /** Extra time for the first value, so that the watch's more precise error can arrive first. */
 const GRACE_MS = 250;
 
+/**
+ * How the keys relate to those of the last result. `other-store` means that the store was replaced or set back since.
+ * @internal
+ */
+export type Step = 'first' | 'next' | 'other-store';
+
 /** @internal */
 export interface Source<T> {
   prefix: string;
   /** Gets the values and content types by the rest of their keys. Throws `Invalid` to keep the last result. */
-  convert(values: ReadonlyMap<string, string>, types: ReadonlyMap<string, string>): T | Promise<T>;
+  convert(values: ReadonlyMap<string, string>, types: ReadonlyMap<string, string>, step: Step): T | Promise<T>;
   /** Returns what to start with if the cluster has nothing usable. */
   load?(): Promise<{ value: T } | undefined>;
 }
@@ -30,7 +36,7 @@ export interface LiveStatus {
   readonly connected: boolean;
   /**
    * The milliseconds since a member last confirmed that the value is current, normally up to about 3000. It also grows
-   * while your parser refuses the stored values. It is `Infinity` for a saved copy.
+   * while the last good value is kept in place of what is stored. It is `Infinity` for a saved copy.
    */
   readonly age: number;
 }
@@ -60,6 +66,9 @@ export class Live<T> implements AsyncIterable<T>, AsyncDisposable {
     const startedAt = now();
     const [values, types] = [new Map<string, string>(), new Map<string, string>()];
     let watch: Watch | undefined;
+    /** Where the last result comes from. */
+    let origin: { store: string | undefined; revision: number } | undefined;
+    let step: Step = 'first';
     const readNext = async (wait?: number) => {
       const current =
         watch ??
@@ -81,7 +90,10 @@ export class Live<T> implements AsyncIterable<T>, AsyncDisposable {
         else types.set(name, type);
       }
       freshness.isAccepted = false;
-      const value = await source.convert(values, types);
+      const isElsewhere = origin && (origin.store !== current.store || origin.revision > revision.number);
+      if (revision.isSnapshot && isElsewhere) step = 'other-store';
+      const value = await source.convert(values, types, step);
+      [origin, step] = [{ store: current.store, revision: revision.number }, 'next'];
       freshness.isAccepted = true;
       return value;
     };
@@ -98,6 +110,7 @@ export class Live<T> implements AsyncIterable<T>, AsyncDisposable {
       cluster.warn(`starting from the last known good copy of ${source.prefix}`, error);
       live = new Live(cluster, task, freshness, saved.value);
     }
+    step = 'next';
     if (watch) freshness.confirm(startedAt);
     else freshness.beginOutage();
     const follow = async () => {

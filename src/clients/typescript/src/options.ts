@@ -36,7 +36,7 @@ export interface Settings {
   tls?: TlsSettings | undefined;
   /** How long a call keeps trying, on all members together. The default is 10 seconds, the limit 5 minutes. */
   timeout?: Duration | undefined;
-  /** Gets problems that end no call, such as a bad configuration or an unknown option. The default is `console.warn`. */
+  /** Gets problems that end no call, such as a bad configuration or an outage. The default is `console.warn`. */
   onWarning?: ((message: string) => void) | undefined;
 }
 
@@ -48,7 +48,10 @@ export interface CallOptions {
 
 /** The options of a delete. */
 export interface DeleteOptions extends CallOptions {
-  /** Writes only if the key is at this revision, and otherwise throws `Conflict`. 0 means that it does not exist. */
+  /**
+   * Writes only if the key is at this revision, and otherwise throws `Conflict`. 0 means that it does not exist.
+   * `cas: undefined` throws `Invalid`, unless `create` is set.
+   */
   cas?: number | undefined;
 }
 
@@ -60,7 +63,10 @@ export interface PutOptions extends DeleteOptions, ExpiryOptions {
 
 /** When a written key expires. Set at most one option. With none, the key loses its TTL or lease. */
 export interface ExpiryOptions {
-  /** Attaches the key to this `Lease`, or to the lease with this id. The write throws `Fenced` if it has ended. */
+  /**
+   * Attaches the key to this `Lease`, or to the lease with this id. The write throws `Fenced` if it has ended.
+   * `lease: undefined` throws `Invalid`, unless `ttl` or `keepTtl` is set.
+   */
   lease?: { readonly id: string } | string | undefined;
   /** Keeps the key's TTL or lease. */
   keepTtl?: boolean | undefined;
@@ -147,9 +153,15 @@ export interface RegisterOptions {
 export interface ConfigOptions extends CallOptions {
   /**
    * Keeps the last good values in this file, which only its owner can read. Your program starts from it if no member
-   * answers within the timeout, or if the stored values do not fit the schema.
+   * answers within the timeout, or if the stored values do not fit the schema. If the file cannot be created, because
+   * its directory is missing or read-only, `config` throws `Invalid`.
    */
   file?: string | undefined;
+  /**
+   * Accepts a prefix without any keys, and gives your parser's defaults. Your program then also gets those if the
+   * prefix is misspelled or deleted, or if the store has lost its data.
+   */
+  allowEmpty?: boolean | undefined;
   /** Keeps that copy here, such as in `localStorage`. `file` is then the item's name, by default `tenure:PREFIX`. */
   storage?: { getItem(name: string): string | null; setItem(name: string, text: string): void } | undefined;
 }

@@ -9,7 +9,6 @@ import { createInterface } from 'node:readline';
 import { Cluster, parseAnswer } from './internal/cluster.js';
 import { describeError, isObject, parseJson } from './internal/encoding.js';
 import { namedRequest, type Request } from './internal/request.js';
-import { readVariable } from './internal/settings.js';
 import { abortable, now, runTask } from './internal/time.js';
 import { Invalid, type Settings, Tenure, TenureError } from './node.js';
 
@@ -23,7 +22,7 @@ interface ServerProcess {
 }
 
 function spawnServer(directory: string, address: string): ServerProcess {
-  const binary = readVariable('BIN') ?? 'tenure';
+  const binary = process.env.TENURE_BIN?.length ? process.env.TENURE_BIN : 'tenure';
   const env = Object.fromEntries(Object.entries(process.env).filter(([name]) => !/^(TENURE_|RUST_LOG$)/.test(name)));
   const addresses = ['--listen-client', address, '--listen-peer', '127.0.0.1:0'];
   const args = ['serve', '--config', CONFIG_FILE, '--end-with', String(process.pid), ...addresses];

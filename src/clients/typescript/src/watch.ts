@@ -167,6 +167,14 @@ export class Watch implements AsyncIterable<Revision>, AsyncDisposable {
     return result.revision;
   }
 
+  /**
+   * The store that the last revision came from, if its member has named it.
+   * @internal
+   */
+  get store(): string | undefined {
+    return this.#store;
+  }
+
   /** Ends the watch, and any loop over it. */
   close(): void {
     this.#closing.abort();

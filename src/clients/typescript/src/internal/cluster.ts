@@ -8,11 +8,18 @@ import type { Settings } from '../options.js';
 import { callListener, checkCallback, refuseCallback } from './callbacks.js';
 import { describeError, isObject, parseJson } from './encoding.js';
 import { decodeProblem, Failure, problemOf, Redirected, toPublicError } from './failure.js';
-import { type CallName, OptionChecker } from './known-options.js';
+import { type CallName, checkOptions } from './known-options.js';
 import { type Incoming, NotSent, platform, type Transport } from './platform.js';
 import { formatTarget, type Request } from './request.js';
 import { RetryState } from './retry.js';
-import { type Authorization, credentialFiles, parseAuthorization, parseEndpoints, parseTimeout } from './settings.js';
+import {
+  type Authorization,
+  checkSettings,
+  credentialFiles,
+  parseAuthorization,
+  parseEndpoints,
+  parseTimeout,
+} from './settings.js';
 import { abortable, addJitter, ignore, Notifier, now, runTask, schedule, Task, TIMED_OUT } from './time.js';
 import { createTransport } from './tls.js';
 
@@ -156,7 +163,6 @@ export class Cluster {
   readonly namespace: string | undefined;
   readonly #onWarning: (message: string) => void;
   readonly #transport: Transport;
-  readonly #options: OptionChecker;
   readonly #closing = new AbortController();
   readonly #background = new Set<Promise<unknown>>();
   readonly #warnedEndpoints = new Set<string>();
@@ -167,6 +173,7 @@ export class Cluster {
   #current = 0;
 
   constructor(endpoints: string | readonly string[], settings: Settings) {
+    checkSettings(settings);
     this.timeout = parseTimeout(settings);
     this.#endpoints = parseEndpoints(endpoints, settings);
     this.#authorization = parseAuthorization(settings);
@@ -177,8 +184,6 @@ export class Cluster {
     this.namespace = settings.namespace;
     this.#onWarning = settings.onWarning ?? ((message) => console.warn(`tenure: ${message}`));
     checkCallback('onWarning', this.#onWarning);
-    this.#options = new OptionChecker(settings.namespace, (message) => this.report(message));
-    this.checkOptions('Tenure', settings);
     this.#transport = createTransport(settings, (message) => this.report(message));
   }
 
@@ -195,7 +200,7 @@ export class Cluster {
   checkOptions(call: CallName, options: unknown, extra?: unknown): void {
     refuseCallback(call, options);
     refuseCallback(call, extra);
-    this.#options.check(call, options);
+    checkOptions(call, options, this.namespace);
   }
 
   warn(what: string, error: unknown): void {

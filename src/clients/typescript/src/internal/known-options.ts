@@ -1,10 +1,9 @@
-// Finds options that a call does not have. The compiler does that only for object literals in TypeScript.
+// Refuses options that a call does not have. The compiler does that only for object literals in TypeScript.
 //
-// Ignoring a condition or a namespace would write what, or where, the program did not mean to, so those are errors. Any
-// other unknown option is only a warning, because programs pass objects that have more fields than a call needs.
+// Ignoring a misspelled condition, TTL or credential would write what the program did not mean to. So would a condition
+// whose value is missing. It must not know how a call uses its options.
 
 import { Invalid } from '../errors.js';
-import { Compare, type Txn } from '../keys.js';
 import type {
   AddOptions,
   ApplyOptions,
@@ -12,12 +11,14 @@ import type {
   ConfigOptions,
   DeleteOptions,
   ElectOptions,
+  ExpiryOptions,
   LockOptions,
   PutOptions,
   RateLimitOptions,
   RegisterOptions,
   SemaphoreOptions,
   Settings,
+  TlsSettings,
   WatchOptions,
 } from '../options.js';
 
@@ -56,6 +57,7 @@ const CALLS = {
     advice: TAKES_NONE,
     isWithoutKey: true,
   },
+  tls: { options: namesOf<TlsSettings>({ ca: 1, cert: 1, key: 1 }), advice: TAKES_NONE, isWithoutKey: true },
   get: { options: SIGNAL, advice: TAKES_NONE },
   list: { options: SIGNAL, advice: TAKES_NONE },
   put: {
@@ -75,8 +77,10 @@ const CALLS = {
   lease: { options: SIGNAL, advice: TAKES_NONE, isWithoutKey: true },
   apply: { options: namesOf<ApplyOptions>({ keepExtra: 1, dryRun: 1, signal: 1 }), advice: TAKES_NONE },
   setSchema: { options: SIGNAL, advice: TAKES_NONE },
-  txn: { options: namesOf<Txn>({ when: 1, then: 1, otherwise: 1 }), advice: 'use `when`' },
+  txn: { options: ['when', 'then', 'otherwise'], advice: 'use `when`' },
   'the second argument of txn': { options: SIGNAL, advice: USE_TXN },
+  'Op.put': { options: namesOf<ExpiryOptions>({ ttl: 1, lease: 1, keepTtl: 1 }), advice: USE_TXN },
+  'Op.add': { options: ['ttl'], advice: USE_TXN },
   watch: { options: WATCH, advice: 'use `after` to start after a revision' },
   watchKey: { options: WATCH, advice: 'use `after` to start after a revision' },
   'Watch.next': { options: ['wait'], advice: TAKES_NONE },
@@ -103,7 +107,7 @@ const CALLS = {
   'Registration.write': { options: SIGNAL, advice: USE_TXN },
   services: { options: SIGNAL, advice: TAKES_NONE, isWithoutKey: true },
   config: {
-    options: namesOf<ConfigOptions>({ file: 1, storage: 1, signal: 1 }),
+    options: namesOf<ConfigOptions>({ file: 1, storage: 1, allowEmpty: 1, signal: 1 }),
     advice: TAKES_NONE,
     isWithoutKey: true,
   },
@@ -125,62 +129,51 @@ const BRANCHES = new Map([
   ['failure', 'otherwise'],
   ['success', 'then'],
 ]);
-/** Limits the memory and the noise if a program passes data as options. */
-const WARNINGS_MAX = 100;
 
 const toSnakeCase = (name: string) => name.replace(/([a-z])([A-Z])|-/g, '$1_$2').toLowerCase();
 
-/** Returns what to do instead, if it is not safe to ignore this option. */
-function findAdvice(call: CallName, name: string, value: unknown, namespace: string | undefined): string | undefined {
+/** Whether the call does what this unknown option asks for anyway. */
+function isHarmless(call: CallName, name: string, value: unknown, namespace: string | undefined): boolean {
+  // A program may use one object for a read and for the write that follows it.
+  if (READS.includes(call) && CALLS.put.options.includes(name)) return true;
+  return name === 'namespace' && value === namespace;
+}
+
+/** Returns what to do instead, if the name is known from elsewhere. */
+function findAdvice(call: CallName, name: string): string | undefined {
   const { advice, isWithoutKey }: Call = CALLS[call];
   const word = toSnakeCase(name);
-  if (NAMESPACE.test(word)) {
-    return value === namespace ? undefined : 'set `namespace` in the settings of `new Tenure`';
-  }
-  // Ignoring a misspelled option would delete keys.
-  if (call === 'apply') return 'use `keepExtra` or `dryRun`';
-  // A program may use one object for a read and for the write that follows it.
-  if (READS.includes(call) && CALLS.put.options.includes(name)) return undefined;
+  if (NAMESPACE.test(word)) return 'set `namespace` in the settings of `new Tenure`';
   if (call === 'txn' && BRANCHES.has(word)) return `use \`${BRANCHES.get(word)}\``;
-  if (CONDITION.test(word) || [value].flat().some((item) => item instanceof Compare)) return advice;
+  if (CONDITION.test(word)) return advice;
   if (isWithoutKey) return undefined;
   if (FENCE.test(word)) return 'make the call through the lock, as in `lock.put(..)`';
   return KEY_CONDITION.test(word) ? advice : undefined;
 }
 
-export class OptionChecker {
-  readonly #warned = new Set<string>();
-
-  constructor(
-    private readonly namespace: string | undefined,
-    private readonly warn: (message: string) => void,
-  ) {}
-
-  /** Throws `Invalid` for an unknown condition or namespace, and warns once about any other unknown option. */
-  check(call: CallName, given: unknown): void {
-    const { options } = CALLS[call];
-    const listKnown = () => `its options are ${options.map((name) => `\`${name}\``).join(', ')}`;
-    if (typeof given !== 'object' || given === null) {
-      this.#warnOnce(`${call} takes an object: ${listKnown()}`);
-      return;
-    }
-    const { cas, create } = given as PutOptions;
-    if (options.includes('cas') && 'cas' in given && cas === undefined && !create) {
-      this.#warnOnce(
-        `${call} with \`cas: undefined\` is unconditional: use \`update\`, or \`cas: entry?.revision ?? 0\``,
-      );
-    }
-    for (const [name, value] of Object.entries(given)) {
-      if (value === undefined || options.includes(name)) continue;
-      const advice = findAdvice(call, name, value, this.namespace);
-      if (advice) throw new Invalid(`${call} has no option \`${name}\`: ${advice}`);
-      this.#warnOnce(`${call} has no option \`${name}\`: ${listKnown()}`);
-    }
+/** Returns what to do instead, if this option must not be left without a value. */
+function findFixForNothing(name: string, given: PutOptions): string | undefined {
+  if (name === 'when') return 'pass the conditions. For none, leave it out';
+  if (name === 'cas' && !given.create) {
+    return 'pass a revision, or 0 if the key must not exist. For no condition, leave it out';
   }
+  if (name === 'lease' && given.ttl === undefined && !given.keepTtl) {
+    return 'pass a Lease or its id, or leave it out for a key that never expires';
+  }
+  return undefined;
+}
 
-  #warnOnce(message: string): void {
-    if (this.#warned.has(message) || this.#warned.size >= WARNINGS_MAX) return;
-    this.#warned.add(message);
-    this.warn(message);
+/** Throws `Invalid` for an unknown option, and for a condition that is named but has no value. */
+export function checkOptions(call: CallName, given: unknown, namespace?: string): void {
+  const { options } = CALLS[call];
+  const listKnown = () => `its options are ${options.map((name) => `\`${name}\``).join(', ')}`;
+  if (typeof given !== 'object' || given === null) throw new Invalid(`${call} takes an object: ${listKnown()}`);
+  for (const [name, value] of Object.entries(given)) {
+    if (options.includes(name)) {
+      const fix = value === undefined || value === null || value === '' ? findFixForNothing(name, given) : undefined;
+      if (fix) throw new Invalid(`\`${name}\` of ${call} is ${value === '' ? 'empty' : String(value)}: ${fix}`);
+    } else if (value !== undefined && !isHarmless(call, name, value, namespace)) {
+      throw new Invalid(`${call} has no option \`${name}\`: ${findAdvice(call, name) ?? listKnown()}`);
+    }
   }
 }

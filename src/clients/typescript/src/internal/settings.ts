@@ -6,6 +6,7 @@ import { Invalid } from '../errors.js';
 import type { Settings } from '../options.js';
 import { checkCallback } from './callbacks.js';
 import { describeError, toBase64, toBytes } from './encoding.js';
+import { checkOptions } from './known-options.js';
 import { platform } from './platform.js';
 import { parseDuration } from './time.js';
 
@@ -16,6 +17,15 @@ const TIMEOUT_MAX_MS = 300_000;
  * addresses, and `localhost`. Other names may resolve differently at any time.
  */
 const LOCAL_HOST = /^(localhost|127(\.\d+){3}|0\.0\.0\.0|\[::(1|ffff:(7f[\da-f]{2}:[\da-f]+|0:0))?\])$/;
+
+/** An empty setting would select another namespace or identity, or turn TLS off. */
+export function checkSettings(settings: Settings): void {
+  checkOptions('Tenure', settings);
+  if (settings.tls) checkOptions('tls', settings.tls);
+  for (const name of ['namespace', 'user', 'token', 'ca', 'certificate', 'key'] as const) {
+    if (settings[name] === '') throw new Invalid(`\`${name}\` is empty: give it a value, or leave it out`);
+  }
+}
 
 export function parseTimeout({ timeout = '10s' }: Settings): number {
   const ms = parseDuration('timeout', timeout);
@@ -94,17 +104,17 @@ export function readFile(setting: string, path: string): string {
   }
 }
 
-/** An empty variable counts as unset. */
 export function readVariable(name: string): string | undefined {
   const value = platform.variable(`TENURE_${name}`);
-  return value === '' ? undefined : value;
+  if (value === '') throw new Invalid(`TENURE_${name} is set but empty: give it a value, or unset it`);
+  return value;
 }
 
 /** Reads the credentials of these settings again. It is no setting, because only the environment names such files. */
 export const credentialFiles = new WeakMap<Settings, () => Settings | undefined>();
 
 function readCredentials(): { first: Settings; readAgain?: () => Settings | undefined } {
-  const [token, user, passwordFile, tokenFile] = ['TOKEN', 'USER', 'PASSWORD_FILE', 'TOKEN_FILE'].map(readVariable);
+  const [token, user, passwordFile] = ['TOKEN', 'USER', 'PASSWORD_FILE'].map(readVariable);
   const followFile = (variable: string, path: string, parse: (text: string) => Settings) => {
     const [first, file] = [parse(readFile(variable, path)), platform.findRegularFile(path)];
     if (!file) return { first };
@@ -116,7 +126,8 @@ function readCredentials(): { first: Settings; readAgain?: () => Settings | unde
     return { first, readAgain };
   };
   if (!user && !passwordFile) {
-    if (token || !tokenFile) return { first: { token } };
+    const tokenFile = token ? undefined : readVariable('TOKEN_FILE');
+    if (!tokenFile) return { first: { token } };
     return followFile('TENURE_TOKEN_FILE', tokenFile, (text) => ({ token: text.trim() }));
   }
   const colon = user?.indexOf(':') ?? -1;
