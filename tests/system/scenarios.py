@@ -55,8 +55,8 @@ async def run_scenario(
 ) -> Outcome:
     """Also prints the outcome."""
     scenario = tomllib.loads(path.read_text())
-    # The steps that manage users know only the default namespace.
-    if is_moving and (scenario.get("by_name") or any("admin" in step for step in scenario["steps"])):
+    # The steps that manage users or wipe the store know only the default namespace.
+    if is_moving and (scenario.get("by_name") or any("admin" in step or "wipe" in step for step in scenario["steps"])):
         return Outcome(True, 0)
     if scenario.get("by_name") and IN_NAMESPACES not in os.environ:
         return await run_in_namespaces(path, programs)

@@ -6,6 +6,7 @@ import fcntl
 import itertools
 import json
 import re
+import shutil
 import termios
 from collections import Counter
 from dataclasses import dataclass
@@ -168,6 +169,10 @@ class Steps:
 
     async def step_restart(self, members: str | list[str]) -> None:
         await self.cluster.start_members(as_list(members))
+
+    async def step_wipe(self, members: str | list[str]) -> None:
+        for member in as_list(members):
+            shutil.rmtree(self.cluster.members[member].data)
 
     async def step_pause(self, name: str) -> None:
         self.cluster.pause(name)

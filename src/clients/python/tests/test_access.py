@@ -117,7 +117,8 @@ def test_files_with_a_byte_order_mark_read_like_clean_ones(tmp_path: Path, monke
         for encoding in encodings:
             for user, variable, secret in [("", "TOKEN", token), ("ann", "PASSWORD", "pä ss ")]:
                 with monkeypatch.context() as variables:
-                    variables.setenv("TENURE_USER", user)
+                    if user:
+                        variables.setenv("TENURE_USER", user)
                     variables.setenv(f"TENURE_{variable}_FILE", str(write("secret", f"{secret}\n", encoding)))
                     with Tenure() as t:
                         t.put("k", "v")
@@ -164,9 +165,9 @@ def test_token_function_outlasts_its_first_token(tmp_path: Path, caplog: pytest.
             return f" {tokens[0]}\n"
 
         with Tenure(member.address, token=supply, timeout=PATIENCE) as t, t.watch("app/") as watch:
-            config = t.config("app/", Settings)
+            config = t.config("app/", Settings, allow_empty=True)
             with Tenure(member.address, token=tokens[0], timeout=PATIENCE) as fixed:
-                ended = fixed.config("app/", Settings)
+                ended = fixed.config("app/", Settings, allow_empty=True)
                 member.run("token", "revoke", first_id, "--user", "root:s3cret")
                 with pytest.raises(Denied):
                     ended.changed()

@@ -62,6 +62,34 @@ def test_update(t: Tenure, member: Member) -> None:
         hasty.update("updated", lambda _: str(t.put("updated", "first")))
 
 
+def test_update_does_not_bring_back_a_key_without_its_ttl(t: Tenure) -> None:
+    def outlast(_: object) -> str:
+        wait_until(lambda: not t.get("expiring"))
+        return "2"
+
+    t.put("expiring", "1", ttl=1, cas=None, create=True, lease=None)
+    with pytest.raises(Conflict, match="expired"):
+        t.update("expiring", outlast)
+    assert t.get("expiring") is None
+
+
+def test_configuration_without_keys_keeps_the_last_good_value_and_file(
+    t: Tenure, tmp_path: Path, caplog: pytest.LogCaptureFixture
+) -> None:
+    file = tmp_path / "saved.json"
+    with pytest.raises(Invalid, match="allow_empty"):
+        t.config("emptied/", dict, file=file)
+    allowing = t.config("emptied/", dict, allow_empty=True)
+    t.put("emptied/n", "3")
+    wait_until(lambda: allowing.value)
+    with pytest.raises(Invalid, match="writable directory"):
+        t.config("emptied/", dict, file=tmp_path / "missing/saved.json")
+    keeping = t.config("emptied/", dict, file=file)
+    t.delete_prefix("emptied/")
+    wait_until(lambda: not allowing.value and "no keys" in caplog.text)
+    assert keeping.value == t.config("emptied/", dict, file=file).value == {"n": 3}
+
+
 def test_apply_with_a_message(t: Tenure, member: Member) -> None:
     revision = t.put("applied/old", "")
     assert t.apply("applied/", {"a": "1"}, dry_run=True).deleted == 1

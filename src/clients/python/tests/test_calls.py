@@ -51,6 +51,17 @@ BAD_CALLS: list[tuple[str, Callable[[Any], object]]] = [
     ("`schema`", lambda t: t.config("app/", int)),
     ("cannot name a user", lambda _: Tenure("ann:secret@localhost")),
     ("`timeout`", lambda _: Tenure(timeout=301)),
+    ("`cas` is None", lambda t: t.put("k", "", cas=None)),
+    ("`cas` is None", lambda t: t.delete("k", cas=None)),
+    ("`lease` is None", lambda t: t.put("k", "", lease=None)),
+    ("`lease` is ''", lambda _: Op.put("k", "", lease="")),
+    ("`prefix` is empty", lambda t: t.delete_prefix("")),
+    ("`prefix` is empty", lambda _: Op.delete_prefix("")),
+    ("`prefix` is empty", lambda t: t.apply("", {"a": "1"})),
+    ("`namespace` is empty", lambda _: Tenure(namespace="")),
+    ("`ca` is empty", lambda _: Tenure(ca="")),
+    ("`token` must not be empty", lambda _: Tenure(token="")),
+    ("`endpoints` is empty", lambda _: Tenure([])),
     ("only one of", lambda _: Tenure(user="ann:pw", token="x")),
 ]
 
@@ -59,6 +70,15 @@ BAD_CALLS: list[tuple[str, Callable[[Any], object]]] = [
 def test_bad_input_is_named(t: Tenure, message: str, call: Callable[[Any], object]) -> None:
     with pytest.raises(Invalid, match=message):
         call(t)
+
+
+@pytest.mark.parametrize(
+    "name", ["ENDPOINTS", "NAMESPACE", "TOKEN", "TOKEN_FILE", "USER", "PASSWORD_FILE", "CA", "CERT", "KEY_FILE"]
+)
+def test_empty_variable_is_refused(monkeypatch: pytest.MonkeyPatch, name: str) -> None:
+    monkeypatch.setenv(f"TENURE_{name}", "")
+    with pytest.raises(Invalid, match=f"TENURE_{name} is set but empty"):
+        Tenure()
 
 
 def test_slow_reader_misses_nothing(t: Tenure) -> None:
@@ -174,6 +194,7 @@ def test_both_modules_have_the_same_names() -> None:
 def test_readme_and_tour_run(member: Member) -> None:
     root = Path(__file__).parent.parent
     blocks = re.findall(r"```python\n(.*?)```", (root / "README.md").read_text(), re.DOTALL)
+    member.run("put", "shop/workers", "8")
     outputs = [member.run_python(block) for block in blocks]
     assert "<h1>Hello</h1>\n1\nserved\ntea,milk\n" in outputs
     (member.directory / "test_readme.py").write_text(next(block for block in blocks if "tenure_server" in block))

@@ -132,7 +132,7 @@ def test_child_has_its_own_client(member: Member) -> None:
 import gc, os, sys, tenure
 t = tenure.Tenure(timeout=40)
 lock, me, watch = t.lock("forked"), t.register("forked/1", "h:1"), t.watch("forked/")
-config = t.config("forked/", dict[str, str])
+config = t.config("forked/", dict[str, str], allow_empty=True)
 if os.fork() == 0:
     gc.collect()
     assert not lock.is_held and not me.is_registered and config.value == {}

@@ -178,7 +178,7 @@ def test_second_block_registers_again(t: Tenure, member: Member) -> None:
 
 
 def test_closed_streams_do_not_look_open(t: Tenure, member: Member) -> None:
-    with t.watch("stream/") as watch, t.config("stream/", dict[str, str]) as config:
+    with t.watch("stream/") as watch, t.config("stream/", dict[str, str], allow_empty=True) as config:
         pass
     with pytest.raises(Invalid, match="closed"), watch:
         pass
@@ -190,7 +190,7 @@ def test_closed_streams_do_not_look_open(t: Tenure, member: Member) -> None:
 
     async def main() -> None:
         async with aio.Tenure(member.address, timeout=PATIENCE) as t:
-            async with t.watch("stream/") as watch, t.config("stream/", dict[str, str]) as config:
+            async with t.watch("stream/") as watch, t.config("stream/", dict[str, str], allow_empty=True) as config:
                 pass
             with pytest.raises(Invalid, match="closed"):
                 await watch.__aenter__()

@@ -120,7 +120,7 @@ class Slow:
         time.sleep(0.001)
 t = tenure.Tenure(timeout=40)
 for _ in range(30):
-    t.config("slow/", Slow).close()
+    t.config("slow/", Slow, allow_empty=True).close()
 assert len(os.listdir("/dev/fd")) < 40
 """)
 

@@ -117,14 +117,59 @@ test('a callback is run or refused', async () => {
   ])
     await assert.rejects(async () => call(), Invalid);
   const onWarning = (): unknown => Promise.reject(new Error('a broken logger'));
-  await server.client({ onWarning }).put('kind', '1', { cas: undefined });
+  await t.put('services/kind/1', 'not an address');
+  await (await server.client({ onWarning }).services('kind')).close();
 });
 
-test('an undefined `cas` gets one warning', async () => {
+test('a condition, a target or an identity without a value is refused before anything is sent', async () => {
+  await using nowhere = new Tenure('127.0.0.1:1');
+  const calls: [() => unknown, RegExp][] = [
+    [() => nowhere.put('k', '', { cas: undefined }), /`cas` of put is undefined/],
+    [() => nowhere.delete('k', { cas: null as never }), /`cas` of delete is null/],
+    [() => nowhere.put('k', '', { lease: undefined }), /`lease` of put is undefined/],
+    [() => Op.put('k', '', { lease: '' }), /`lease` of Op.put is empty/],
+    [() => nowhere.txn({ when: undefined as never, then: [] }), /`when` of txn is undefined/],
+    [() => nowhere.deletePrefix(''), /`prefix` is empty/],
+    [() => Op.deletePrefix(''), /`prefix` is empty/],
+    [() => nowhere.apply('', { a: '1' }), /`prefix` is empty/],
+  ];
+  for (const name of ['namespace', 'user', 'token', 'ca'])
+    calls.push([() => new Tenure('127.0.0.1:1', { [name]: '' }), new RegExp(`${name}. is empty`)]);
+  for (const [call, message] of calls) await assert.rejects(Promise.resolve().then(call), { name: 'Invalid', message });
+  await t.put('nothing/created', '', { cas: undefined, create: true, lease: undefined, ttl: '1h' });
+});
+
+test('a variable that is set but empty is refused', (context) => {
+  const { env } = process;
+  context.after(() => (process.env = env));
+  for (const name of 'ENDPOINTS NAMESPACE TOKEN TOKEN_FILE USER PASSWORD_FILE CA CERT KEY_FILE'.split(' ')) {
+    process.env = { [`TENURE_${name}`]: '' };
+    assert.throws(() => Tenure.fromEnv(), { name: 'Invalid', message: new RegExp(`^TENURE_${name} is set but empty`) });
+  }
+});
+
+test('an update does not bring back a key without its TTL', async () => {
+  await t.put('expiring', '1', { ttl: '1s' });
+  const outlast = () => until(async () => !(await t.get('expiring'))).then(() => '2');
+  await assert.rejects(t.update('expiring', outlast), Conflict);
+  assert.equal(await t.get('expiring'), undefined);
+});
+
+test('a configuration without keys keeps its last good value and file', async () => {
+  await using own = new Member();
   const { warnings, settings } = recordWarnings();
   const client = server.client(settings);
-  for (const value of '12') await client.put('cas', value, { cas: undefined });
-  assert.match(warnings.join('\n'), /^put with `cas: undefined` is unconditional.*$/);
+  const [schema, file] = [z.object({ n: z.int().default(0) }), join(own.directory, 'saved.json')];
+  await assert.rejects(client.config('emptied/', schema, { file }), { name: 'Invalid', message: /allowEmpty/ });
+  await using allowing = await client.config('emptied/', schema, { allowEmpty: true });
+  await t.put('emptied/n', '3');
+  await until(() => allowing.value.n === 3);
+  await assert.rejects(client.config('emptied/', schema, { file: join(file, 'missing') }), /writable directory/);
+  await using keeping = await client.config('emptied/', schema, { file });
+  await t.deletePrefix('emptied/');
+  await until(() => allowing.value.n === 0 && warnings.some((message) => message.includes('no keys')));
+  await using restarted = await client.config('emptied/', schema, { file });
+  assert.deepEqual([keeping.value.n, restarted.value.n], [3, 3]);
 });
 
 test('a deposed leader stands again, and close ends candidates without an error', async () => {
@@ -217,7 +262,7 @@ test('a token function outlasts its own failure and the end of a token', async (
     onWarning: () => undefined,
   });
   await using watch = await client.watch('k').open();
-  await using live = await client.config('app/', (tree) => tree.n);
+  await using live = await client.config('app/', (tree) => tree.n, { allowEmpty: true });
   await using fixed = new Tenure(own.endpoint, { timeout: '60s', token });
   await using ended = await fixed.watch('k').open();
   await asRoot(`token revoke ${first}`);

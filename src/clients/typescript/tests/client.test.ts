@@ -130,7 +130,7 @@ test('an unknown condition or namespace is refused, and nothing is written', asy
   await using me = await t.register('options/1', 'h:1');
   const refusals: [() => Promise<unknown>, RegExp][] = [
     [() => t.txn({ if: when, then } as never), /`if`: use `when`/],
-    [() => t.txn({ wehn: when, then } as never), /`wehn`: use `when`/],
+    [() => t.txn({ wehn: when, then } as never), /`wehn`: its options are `when`/],
     [() => t.txn({ when, else: then } as never), /`else`: use `otherwise`/],
     [() => t.txn({ then }, { when } as never), /`when` in the first argument/],
     [() => t.txn({ then, ns: 'team' } as never), /set `namespace`/],
@@ -167,22 +167,21 @@ test('an unknown condition or namespace is refused, and nothing is written', asy
   assert.equal((await t.get('owner'))?.text, 'ann');
 });
 
-test('any other unknown option gets one warning', async () => {
-  const seen: string[] = [];
-  const settings = { namespace: 'default', version: '1.2', onWarning: (message: string) => seen.push(message) };
-  await using client = new Tenure(member.endpoint, settings);
-  const options = { ttl: '60s', expires: 5, if: undefined, namespace: 'default' };
-  for (const value of ['1', '2']) await client.put('warned', value, options);
-  assert.equal((await client.get('warned', { create: true } as never))?.text, '2');
-  assert.deepEqual(
-    seen.map((message) => message.split(':')[0]),
-    [
-      'Tenure has no option `version`',
-      'put has no option `expires`',
-      'put has no option `namespace`',
-      'get has no option `create`',
-    ],
-  );
+test('a misspelled option is refused, and a harmless one is not', async () => {
+  for (const call of [
+    () => t.put('misspelled', '', { tll: '60s' } as never),
+    () => t.put('misspelled', '', 60 as never),
+    () => t.txn({ then: [Op.put('misspelled', '', { keepTTL: true } as never)] }),
+    () => t.lock('misspelled', { timeout: 0 } as never),
+    () => new Tenure(member.endpoint, { tokn: 'x' } as never).close(),
+    () => new Tenure(member.endpoint, { tls: { certificate: 'x' } } as never).close(),
+  ])
+    await assert.rejects(async () => call(), { name: 'Invalid', message: /its options are `/ });
+  assert.equal(await t.get('misspelled'), undefined);
+  await using client = new Tenure(member.endpoint, { namespace: 'default' });
+  const options = { ttl: '60s', if: undefined, namespace: 'default' };
+  await client.put('harmless', '1', options);
+  assert.equal((await client.get('harmless', options as never))?.text, '1');
 });
 
 test('locks, semaphores and elections fence their writes', async () => {

@@ -56,7 +56,9 @@ async function execute(call: Call): Promise<object> {
     case 'get':
       return { value: (await t.get(key))?.text ?? null };
     case 'put':
-      return { revision: await ((scopes.get(call.via) ?? t) as Tenure).put(key, value, { cas: call.cas }) };
+      return {
+        revision: await ((scopes.get(call.via) ?? t) as Tenure).put(key, value, 'cas' in call ? { cas: call.cas } : {}),
+      };
     case 'delete':
       return { existed: await t.delete(key) };
     case 'add':
