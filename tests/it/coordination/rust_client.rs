@@ -99,7 +99,7 @@ async fn test_server_takes_claims_away_and_live_values_report_its_outage() -> Re
     server.depose("e").await?;
     assert!(matches!((lock.put("k", "").await, leader.put("k", "").await), (Err(Error::Fenced), Err(Error::Fenced))));
 
-    let mut config = t.config::<BTreeMap<String, u8>>("app/").live().await?;
+    let mut config = t.config::<BTreeMap<String, u8>>("app/").allow_empty().live().await?;
     let mut web = t.live_services("web").await?;
     assert!([config.status(), web.status()].iter().all(|status| status.connected && status.age.is_some()));
     server.stop();
@@ -110,6 +110,44 @@ async fn test_server_takes_claims_away_and_live_values_report_its_outage() -> Re
     eventually("the value is confirmed again", TIMEOUT, async || age() < Duration::from_secs(1)).await;
     t.put("app/workers", "many").await?;
     eventually("a value that is kept grows old", TIMEOUT, async || age() > Duration::from_secs(5)).await;
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn configuration_without_keys_keeps_the_last_good_value_and_file() -> Result<()> {
+    let ((_server, t), data) = (start(), TempDataDir::new());
+    std::fs::create_dir_all(data.path()).unwrap();
+    let (file, config) = (data.path().join("app.json"), || t.config::<BTreeMap<String, u8>>("app/"));
+    assert!(config().await.unwrap_err().to_string().contains("allow_empty"));
+    let mut allowing = config().allow_empty().await?;
+    t.put("app/workers", "3").await?;
+    allowing.wait_for(|all| all.len() == 1).await.map(drop).unwrap();
+    assert!(matches!(config().file(data.path().join("missing/app.json")).await, Err(Error::Invalid(_))));
+    let keeping = config().file(&file).await?;
+    t.delete_prefix("app/").await?;
+    allowing.wait_for(BTreeMap::is_empty).await.map(drop).unwrap();
+    let restarted = config().file(&file).await?;
+    assert_eq!((keeping.borrow()["workers"], restarted.borrow()["workers"]), (3, 3));
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn update_does_not_bring_back_a_key_without_its_ttl() -> Result<()> {
+    let (_server, t) = start();
+    t.put("session", "1").ttl(MINUTE).await?;
+    let delete = || tokio::runtime::Handle::current().block_on(t.delete("session").into_future()).unwrap();
+    let updated = t.update("session", |_| Some(tokio::task::block_in_place(delete).to_string())).await;
+    assert!(matches!(updated, Err(Error::Conflict(None))), "{updated:?}");
+    assert_eq!(t.get("session").await?, None);
+    Ok(())
+}
+
+#[tokio::test]
+async fn empty_prefix_is_refused_without_a_request() -> Result<()> {
+    let t = Tenure::connect("127.0.0.1:1")?;
+    assert!(matches!(t.delete_prefix("").await, Err(Error::Invalid(_))));
+    assert!(matches!(t.txn().otherwise(Op::delete_prefix("")).await, Err(Error::Invalid(_))));
+    assert!(matches!(t.apply("", [("a", "1")]).await, Err(Error::Invalid(_))));
     Ok(())
 }
 
@@ -127,7 +165,7 @@ async fn token_function_is_asked_for_each_request() -> Result<()> {
     let log_in = || api.expect_status(200, "POST /v1/auth/login", r#"{"user":"root","password":"long enough"}"#);
     let login = log_in().await;
     *token.lock().unwrap() = Ok(login["token"].as_str().unwrap().to_owned());
-    let mut config = t.config::<BTreeMap<String, u8>>("app/").live().await?;
+    let mut config = t.config::<BTreeMap<String, u8>>("app/").allow_empty().live().await?;
     let bearer = format!("Bearer {}", login["token"].as_str().unwrap());
     api.with_header("authorization", &bearer).expect_status(200, "POST /v1/auth/logout", "").await;
     assert!(!config.status_changed().await?.connected);
