@@ -3,6 +3,7 @@
 //! This module must not know what an operation does.
 
 mod attempt;
+mod empty_values;
 mod half_close;
 mod precheck;
 mod relaying;

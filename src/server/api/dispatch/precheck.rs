@@ -1,6 +1,7 @@
-//! What a REST request's method, path and headers decide: whether it runs at all, and how long it may last. This module
+//! What a REST request's method, URL and headers decide: whether it runs at all, and how long it may last. This module
 //! must not know who the caller is.
 
+use super::empty_values::reject_empty_values;
 use crate::api::State;
 use crate::api::access::browser;
 use crate::api::body::Body;
@@ -52,7 +53,9 @@ pub(super) fn precheck_request(parts: &Parts, found: RouteMatch, state: &State) 
             );
             NextStep::Reject(problem.with_hint(hint))
         }
-        RouteMatch::Operation { operation, rest } => NextStep::Run { operation, rest },
+        RouteMatch::Operation { operation, rest } => {
+            reject_empty_values(parts, operation).map_or_else(NextStep::Reject, |()| NextStep::Run { operation, rest })
+        }
         RouteMatch::OtherMethods(methods) => NextStep::Reject(method_not_allowed_error(&parts.method, path, &methods)),
         RouteMatch::Nothing => {
             let problem = Problem::new(Code::NoSuchRoute, format!("there is nothing at {path}"));
