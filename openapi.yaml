@@ -96,6 +96,8 @@ info:
     - `null` for an optional body or field is treated as omitted. There are two exceptions: `value_json: null` without
       another form of the value stores `null`, and `null` for a namespace's limit removes the limit.
     - A boolean in a query may be `true` or `false` in any letter case, or `1` or `0`.
+    - An empty boolean in a query is `true`. But `all`, `force`, `leased`, `remove` and a restore's consents return 400
+      if they are empty, like every parameter that selects the target of a write, an identity or a condition.
     - A whole number may be written as `5.0` or `1e+06`, and a number of seconds as `15.0`.
 
     Any parameter that takes a revision also accepts a time, regardless of its declared type: `2026-12-17T09:00Z`, or
@@ -339,7 +341,6 @@ paths:
             X-Request-Id: { $ref: '#/components/headers/X-Request-Id' }
             ETag: { $ref: '#/components/headers/ETag' }
             Tenure-Read-Revision: { $ref: '#/components/headers/Tenure-Read-Revision' }
-            Tenure-Oldest-Revision: { $ref: '#/components/headers/Tenure-Oldest-Revision' }
             Tenure-Create-Revision: { $ref: '#/components/headers/Tenure-Create-Revision' }
             Tenure-Version: { $ref: '#/components/headers/Tenure-Version' }
             Tenure-Lease: { $ref: '#/components/headers/Tenure-Lease' }
@@ -414,7 +415,6 @@ paths:
             X-Request-Id: { $ref: '#/components/headers/X-Request-Id' }
             ETag: { $ref: '#/components/headers/ETag' }
             Tenure-Read-Revision: { $ref: '#/components/headers/Tenure-Read-Revision' }
-            Tenure-Oldest-Revision: { $ref: '#/components/headers/Tenure-Oldest-Revision' }
             Tenure-Create-Revision: { $ref: '#/components/headers/Tenure-Create-Revision' }
             Tenure-Version: { $ref: '#/components/headers/Tenure-Version' }
             Tenure-Lease: { $ref: '#/components/headers/Tenure-Lease' }
@@ -2995,7 +2995,7 @@ paths:
         - name: prefix
           in: query
           description: A prefix to add to every key.
-          schema: { type: string, maxLength: 4096 }
+          schema: { type: string, minLength: 1, maxLength: 4096 }
           example: restored/
         - $ref: '#/components/parameters/NamespaceParameter'
         - $ref: '#/components/parameters/Timeout'
@@ -3230,7 +3230,7 @@ paths:
         change in between. A key that was changed and then changed back is not listed.
       x-curl: |
         curl 'localhost:2379/v1/diff?prefix=app/db/&from=1'   # → 200 {"from":{"revision":1},"to":{…},"items":[{"key":"app/db/host","change":"added","after":{"value":…
-        curl 'localhost:2379/v1/diff?prefix=app/&from=2026-12-17T09:00Z&to=1h&keys_only'   # → 200 {"from":…
+        curl 'localhost:2379/v1/diff?prefix=app/&from=2020-12-17T09:00Z&to=1h&keys_only'   # → 410 {…"code":"compacted"…}
       parameters:
         - name: key
           in: query
@@ -3252,9 +3252,7 @@ paths:
         - name: from
           in: query
           required: true
-          description: |
-            The revision or time to compare from. A point before the retained history selects the oldest available
-            revision.
+          description: The revision or time to compare from. One before the history returns 410.
           schema: { $ref: '#/components/schemas/Point' }
           example: 1h
         - name: to
@@ -3334,8 +3332,8 @@ paths:
       x-curl: |
         curl -X PUT localhost:2379/v1/kv/conf/a -d good   # → 201
         curl -X PUT localhost:2379/v1/kv/conf/a -d bad   # → 200
-        curl -X POST 'localhost:2379/v1/revert?prefix=conf/&to=1h&dry_run'   # → 200 {"dry_run":true,"unchanged_since":…
-        curl --json '{"prefix":"conf/","to":"1h"}' localhost:2379/v1/revert   # → 200 {"revision":…
+        curl -X POST 'localhost:2379/v1/revert?prefix=conf/&to=1&dry_run'   # → 200 {"dry_run":true,"unchanged_since":…
+        curl --json '{"prefix":"conf/","to":1}' localhost:2379/v1/revert   # → 200 {"revision":…
         curl -X POST 'localhost:2379/v1/revert?to=1h'   # → 400 {…"code":"range-required"…}
       parameters:
         - $ref: '#/components/parameters/TenureFence'
@@ -3361,9 +3359,7 @@ paths:
           schema: { type: boolean, default: false }
         - name: to
           in: query
-          description: |
-            The revision or time to compare from. A point before the retained history selects the oldest available
-            revision.
+          description: The revision or time to revert to. One before the history returns 410.
           schema: { $ref: '#/components/schemas/Point' }
           example: 1h
         - name: unchanged_since
@@ -3673,7 +3669,8 @@ paths:
         **Another store.** If `Tenure-Store` differs from that of your last stream, your revision means nothing here, so
         start over. The member notices that itself if the cluster has not reached your revision. With `initial` or
         `on_compacted=resync`, it then sends `reset`. Otherwise a stream refuses `Last-Event-ID`, and waits for `after`.
-        A long poll has no `reset`: if its `revision` is below your `after`, replace your state with its events.
+        A long poll returns 410. With `initial` it has no `reset`: if its `revision` is below your `after`, replace your
+        state with its events.
 
         **Initial state.** With `initial`, the stream starts with the current entries as `put` events with
         `initial: true`, in key order and all read at one revision. In a stream, all but the last are `partial`: if it
@@ -3714,8 +3711,8 @@ paths:
         - name: after
           in: query
           description: |
-            Send the events after this revision or time. By default, the watch starts now. A revision below the
-            compacted revision returns 410.
+            Send the events after this revision or time. By default, the watch starts now. If later changes have been
+            compacted, it returns 410.
           schema: { type: integer, format: int64, minimum: 0, maximum: 9007199254740991 }
           example: 42
         - name: Last-Event-ID
@@ -8116,7 +8113,7 @@ paths:
         - name: prefix
           in: query
           description: Compare only the keys with this prefix.
-          schema: { type: string }
+          schema: { type: string, minLength: 1 }
           example: app/
         - $ref: '#/components/parameters/Timeout'
         - $ref: '#/components/parameters/Pretty'
@@ -8664,9 +8661,8 @@ components:
       name: revision
       in: query
       description: |
-        Read at this revision or time. 0, like omitting it, means the latest revision. A time before the retained
-        history selects the oldest available revision. `Tenure-Read-Revision`, or a list's `revision`, reports the
-        revision used, and `Tenure-Oldest-Revision` warns that it may be later.
+        Read at this revision or time. 0, like omitting it, means the latest revision. A time before the history returns
+        410. `Tenure-Read-Revision`, or a list's `revision`, reports the revision used.
       schema: { type: integer, format: int64, minimum: 0, maximum: 9007199254740991 }
     At:
       name: at
@@ -8938,11 +8934,6 @@ components:
     Tenure-Staleness-Ms:
       description: On stale reads, the time since this member last confirmed that it was up to date.
       schema: { type: integer, format: int64, minimum: 0 }
-    Tenure-Oldest-Revision:
-      description: |
-        The request has a time before the retained history, so this revision was used, which may be later. Any
-        operation that reads at a time can send it, also with an error such as 404.
-      schema: { type: integer, format: int64, minimum: 1 }
     Tenure-Wait-Ms:
       description: On blocking reads, the wait limit that was used.
       schema: { type: integer, format: int64, minimum: 0, maximum: 600000 }
@@ -10352,7 +10343,8 @@ components:
                 semaphore: builders
     Compacted:
       description: |
-        The requested revision has been compacted.
+        The requested revision has been compacted, the requested time is before the history, or a long poll is ahead of
+        the store.
         `code` is `compacted`. The problem always has `compacted_revision`.
       headers:
         Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
@@ -10918,7 +10910,6 @@ components:
         ETag: { $ref: '#/components/headers/ETag' }
         Cache-Control: { $ref: '#/components/headers/Cache-Control' }
         Tenure-Read-Revision: { $ref: '#/components/headers/Tenure-Read-Revision' }
-        Tenure-Oldest-Revision: { $ref: '#/components/headers/Tenure-Oldest-Revision' }
         Tenure-Create-Revision: { $ref: '#/components/headers/Tenure-Create-Revision' }
         Tenure-Version: { $ref: '#/components/headers/Tenure-Version' }
         Tenure-Lease: { $ref: '#/components/headers/Tenure-Lease' }
@@ -11317,6 +11308,10 @@ components:
         compacted_before:
           description: History at and below this revision has been compacted.
           $ref: '#/components/schemas/Revision'
+        shortened:
+          description: On the first page, if `since` is before the history, so that earlier changes may be missing.
+          type: boolean
+          enum: [true]
         items:
           type: array
           items: { $ref: '#/components/schemas/LoggedChange' }
@@ -14210,6 +14205,10 @@ components:
           type: string
         key_base64: { $ref: '#/components/schemas/Base64' }
         compacted_revision: { $ref: '#/components/schemas/Revision' }
+        oldest_at:
+          description: The oldest time that can be read (`compacted`, for a time). Absent if the history has no write.
+          type: string
+          format: date-time
         changed_at:
           description: The revision at which another request changed the key (`precondition-failed`).
           $ref: '#/components/schemas/Revision'
@@ -14290,7 +14289,7 @@ components:
           description: The resource whose limit was reached (`limit-reached`).
           enum: [keys, leases, namespaces]
         namespace:
-          description: The namespace that is full or has reached a limit.
+          description: The namespace that is full, has reached a limit, or whose address does not serve this request.
           type: string
         remaining: { type: integer, minimum: 0 }
         retry_after_ms: { type: integer, minimum: 0 }

@@ -14,7 +14,7 @@ use super::rest::codec::{fence, keys};
 use crate::model::Failure;
 use crate::model::limits::KEY_BYTES_MAX;
 use crate::model::limits::{TIMEOUT_DEFAULT_MS, TIMEOUT_MAX_MS};
-use crate::model::{Caller, Fence, Revision};
+use crate::model::{Caller, Fence};
 use crate::service::audit::Trail;
 use crate::service::{Admission, Consistency, Context, DryRun, Header, Priority, ReadOptions, Service};
 use bytes::Bytes;
@@ -22,7 +22,7 @@ use hyper::header::{ACCEPT, CACHE_CONTROL, CONTENT_TYPE, HeaderName, HeaderValue
 use hyper::http::request::Parts;
 use hyper::{Response, StatusCode};
 use std::borrow::Cow;
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 use std::time::Duration;
 use sync_wrapper::SyncWrapper;
 
@@ -48,8 +48,6 @@ pub(crate) struct Call {
     pub(crate) pretty: bool,
     /// Records what a dry-run write would have done.
     pub(crate) dry_run: Option<Arc<DryRun>>,
-    /// The revision that was used in place of a time before the history.
-    pub(crate) oldest_revision: OnceLock<Revision>,
 }
 
 /// A successful response, and the header that says which member served it.

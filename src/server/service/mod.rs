@@ -49,7 +49,7 @@ pub use cluster::replicated;
 pub(crate) use kv::absences::{Absence, AbsenceReason, Absences};
 pub use kv::compactor;
 pub(crate) use kv::dry_run::{DryRun, DryRunEffects, DryRunKey, KeyChange};
-pub(crate) use kv::history::ResolvedPoint;
+pub(crate) use kv::history::{BeforeHistory, ResolvedPoint};
 pub use kv::history::{Point, RevertOp};
 pub(crate) use kv::plans::{ApplyOp, ChangePlan, PlannedChange, TypedValue};
 pub(crate) use kv::ratelimits::RateState;

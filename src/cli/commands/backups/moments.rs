@@ -113,8 +113,15 @@ async fn has_all_writes(session: &mut Session, of: &RestoredNamespace, at_ms: u6
     if session.client.namespace().is_none() && of.name != "default" {
         request = request.with("ns", &of.name);
     }
-    let mut is_covered =
-        async |request: &Request| Some(session.send(request).await.ok()?.json::<Page>().ok()?.revision <= of.revision);
-    // History may have been compacted since that time.
-    Some(is_covered(&request).await? || is_covered(&request.with("at", format_timestamp(at_ms))).await == Some(true))
+    let mut find_revision = async |request: &Request| match session.send(request).await {
+        Ok(answer) => Some(answer.json::<Page>().ok()?.revision),
+        // At a time before its history, the store had at most reached the oldest revision that is left.
+        Err(CliError::Client(error)) => error.problem()?.more.get("compacted_revision")?.as_i64(),
+        Err(_) => None,
+    };
+    let is_covered = |revision: i64| revision <= of.revision;
+    Some(
+        is_covered(find_revision(&request).await?)
+            || find_revision(&request.with("at", format_timestamp(at_ms))).await.is_some_and(is_covered),
+    )
 }

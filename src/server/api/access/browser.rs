@@ -89,7 +89,7 @@ fn allow_origin(headers: &mut HeaderMap, origin: HeaderValue) {
         HeaderValue::from_static(
             "ETag, Link, Tenure-Revision, Tenure-Served-By, Tenure-Leader, Tenure-Term, Tenure-Create-Revision, \
              Tenure-Version, Tenure-Count, Tenure-Lease, Tenure-Wait-Ms, X-Request-Id, Idempotency-Replayed, \
-             Tenure-Store, Tenure-Client-Address, Tenure-On-Disconnect, Tenure-Staleness-Ms, Tenure-Oldest-Revision",
+             Tenure-Store, Tenure-Client-Address, Tenure-On-Disconnect, Tenure-Staleness-Ms",
         ),
     );
 }

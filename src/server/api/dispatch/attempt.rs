@@ -30,7 +30,7 @@ use hyper::header::HeaderValue;
 use hyper::http::request::Parts;
 use hyper::{Method, StatusCode};
 use std::io;
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 use sync_wrapper::SyncWrapper;
 
 pub(super) struct RestApi {
@@ -79,7 +79,6 @@ pub(super) async fn answer_rest_request(api: Arc<RestApi>, found: RouteMatch, re
                     admission: None,
                     pretty: false,
                     dry_run: None,
-                    oldest_revision: OnceLock::new(),
                 };
                 let response = run_operation(operation, call, permission, &token, &access_recheck).await;
                 if matches!(response.status(), StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN)
@@ -142,7 +141,9 @@ async fn identify_caller(
         && query::parse_namespace_param(uri.query())?.is_none()
     {
         let problem = format!("{} applies to the whole cluster and is not served at a namespace's address", uri.path());
-        return Err(Problem::new(Code::NoSuchRoute, problem));
+        return Err(Problem::new(Code::NoSuchRoute, problem)
+            .with_string_field("namespace", named.unwrap_or_default())
+            .with_hint("send it to a member's own client address"));
     }
     let check = AccessCheck {
         protocol: Protocol::Rest,

@@ -16,7 +16,6 @@ const TENURE_REVISION: HeaderName = HeaderName::from_static("tenure-revision");
 pub(super) const TENURE_SERVED_BY: HeaderName = HeaderName::from_static("tenure-served-by");
 const TENURE_LEADER: HeaderName = HeaderName::from_static("tenure-leader");
 const TENURE_TERM: HeaderName = HeaderName::from_static("tenure-term");
-pub(super) const TENURE_OLDEST_REVISION: HeaderName = HeaderName::from_static("tenure-oldest-revision");
 const TENURE_STALENESS_MS: HeaderName = HeaderName::from_static("tenure-staleness-ms");
 
 pub(super) fn reject_before_routing(state: &State, request: &Request, problem: Problem) -> Response {

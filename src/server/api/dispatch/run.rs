@@ -1,7 +1,7 @@
 //! Runs the handler of a REST operation for a caller that is identified, and turns its outcome into a response. This
 //! module must not know how the request was routed.
 
-use super::response::{TENURE_OLDEST_REVISION, add_member_headers, error_response};
+use super::response::{add_member_headers, error_response};
 use crate::api::access::credentials::{Credentials, find_certified_name};
 use crate::api::access::recheck::AccessRecheck;
 use crate::api::access::token_expiry::TokenLimits;
@@ -44,7 +44,7 @@ pub(super) async fn run_operation(
                 .with_applied(Applied::Unknown))
         }
     };
-    let mut response = match outcome {
+    match outcome {
         Ok(Reply { header, mut response }) => {
             let header = header.unwrap_or_else(|| service.header());
             add_member_headers(response.headers_mut(), &header);
@@ -61,11 +61,7 @@ pub(super) async fn run_operation(
             }
             error_response(&service, problem, &request_id, mutates, call.pretty)
         }
-    };
-    if let Some(revision) = call.oldest_revision.get() {
-        response.headers_mut().insert(TENURE_OLDEST_REVISION, (*revision).into());
     }
-    response
 }
 
 /// A restore, or a change of the account, refuses the user's requests that are under way. A password or a certificate

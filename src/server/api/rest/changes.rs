@@ -63,6 +63,8 @@ struct LogBounds {
     /// A revision and the index of a write within it, as in `ChangesOp`.
     before: Option<(Revision, u32)>,
     oldest: Option<Revision>,
+    /// Whether changes after `since` may have been discarded. Only the first page knows.
+    is_shortened: bool,
 }
 
 impl LogBounds {
@@ -75,13 +77,15 @@ impl LogBounds {
                 Some(call.service.past().find_first_revision_after(call.resolve_point(context, read, point).await?))
             }
         };
-        let oldest = match query.get_revision_or_time("since")? {
+        let (oldest, is_shortened) = match query.get_revision_or_time("since")? {
             Some(point) => {
-                Some(call.service.past().find_first_revision_after(call.resolve_point(context, read, point).await?))
+                let (past, since) = (call.service.past(), call.resolve_point(context, read, point).await?);
+                let is_shortened = since.is_compacted() || since.revision.max(1) < past.compacted_revision();
+                (Some(past.find_first_revision_after(since)), is_shortened)
             }
-            None => None,
+            None => (None, false),
         };
-        Ok(Self { before: before.map(|revision| (revision, 0)), oldest })
+        Ok(Self { before: before.map(|revision| (revision, 0)), oldest, is_shortened })
     }
 
     fn from_cursor(cursor: &Cursor) -> Result<Self, Problem> {
@@ -90,7 +94,7 @@ impl LogBounds {
             [] => None,
             bytes => Some(Revision::from_be_bytes(bytes.try_into().map_err(|_| truncated_cursor_error())?)),
         };
-        Ok(Self { before: Some((cursor.revision, u32::from_be_bytes(*sub))), oldest })
+        Ok(Self { before: Some((cursor.revision, u32::from_be_bytes(*sub))), oldest, is_shortened: false })
     }
 }
 
@@ -106,7 +110,7 @@ pub(crate) async fn list_change_log(call: &mut Call) -> Outcome {
     // These count only if they are given, so that other cursors stay valid on members that do not know them.
     names.extend(["since", "until"].into_iter().filter(|name| query.contains(name)));
     let filter = hash_query_params(&query, &names);
-    let LogBounds { before, oldest } = match query.get_string("cursor")? {
+    let LogBounds { before, oldest, is_shortened } = match query.get_string("cursor")? {
         Some(text) => LogBounds::from_cursor(&Cursor::decode(text, filter)?)?,
         None => Box::pin(LogBounds::from_query(call, &query, &context, read)).await?,
     };
@@ -120,6 +124,9 @@ pub(crate) async fn list_change_log(call: &mut Call) -> Outcome {
     json.begin_object();
     json.write_i64("revision", answer.header.revision);
     json.write_i64("compacted_before", page.compacted_revision);
+    if is_shortened {
+        json.write_bool("shortened", true);
+    }
     json.write_field_name("items");
     json.begin_array();
     let mut secrets = policy.build_filter(&call.service);

@@ -28,8 +28,10 @@ pub(crate) async fn get(call: &mut Call) -> Outcome {
     let keys_only = query.get_flag("keys_only")?;
     let policy = SecretPolicy::from_request(call)?;
     let limit = query.get_positive_int("limit")?.unwrap_or(HISTORY_PAGE_DEFAULT).min(HISTORY_PAGE_MAX);
-    let before = query.get_revision_or_time("before")?;
-    let before = if before.is_some() { Some(call.resolve_revision(&context, read, before).await?) } else { None };
+    let before = match query.get_revision_or_time("before")? {
+        Some(point) => Some(call.resolve_point(&context, read, point).await?.revision),
+        None => None,
+    };
     let request = HistoryOp { key: key.clone(), limit, before, keys_only };
     let answer = read_page(&call.service, &context, read, request).await?;
     let Some(page) = answer.body else { return Err(key_not_found_error(&key).with_header(answer.header)) };

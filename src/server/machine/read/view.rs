@@ -453,13 +453,16 @@ impl View {
         self.read_source().revision_at_time(at_ms)
     }
 
-    /// Whether the oldest retained revision may have been written after a log time.
-    pub(crate) fn is_before_history(&self, at_ms: u64) -> bool {
-        let (current, compacted) = (self.root.numbers.revision, self.root.numbers.compacted);
-        let written_ms = self.find_revision_time(compacted).ok().flatten();
-        let may_be_earlier =
-            || self.now_ms() > at_ms && self.root.timeline.revision_at_time(at_ms, current) < Some(compacted);
-        compacted > 1 && written_ms.map_or_else(may_be_earlier, |written_ms| written_ms > at_ms)
+    /// Returns the earliest log time whose state is known, or `None` if nothing was written since the history began.
+    ///
+    /// A store's creation and a restore leave no time, so after them this is the time of the first write.
+    ///
+    /// # Errors
+    /// A fault of the store.
+    pub(crate) fn find_history_start_time(&self) -> Result<Option<u64>, Fault> {
+        let oldest = self.root.numbers.compacted.max(1);
+        let written_ms = self.root.values.store.first_write_time_from(oldest)?.map(|(_, at_ms)| at_ms);
+        Ok(written_ms.filter(|at_ms| *at_ms != 0).or_else(|| self.root.timeline.find_start_time(oldest)))
     }
 
     /// Returns the log time at which a revision was created, or `None` if that time is not stored.

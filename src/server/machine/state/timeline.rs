@@ -136,6 +136,11 @@ impl Timeline {
         Some(if bucket.last_ms <= at_ms { self.bucket_last_revision(at, current) } else { bucket.first })
     }
 
+    /// Returns the earliest log time by which `oldest`, the oldest retained revision, is known to have been reached.
+    pub(crate) fn find_start_time(&self, oldest: Revision) -> Option<u64> {
+        self.buckets.front().map(|bucket| if bucket.first >= oldest { bucket.first_ms } else { bucket.last_ms })
+    }
+
     /// Checks the invariants that a damaged image could violate.
     pub(crate) fn is_valid(&self) -> bool {
         let rising = self.buckets.iter().zip(self.buckets.iter().skip(1));

@@ -26,8 +26,24 @@ pub(crate) struct ResolvedPoint {
     pub(crate) revision: Revision,
     /// The time in ms since 1970, if the point was given as a time.
     at_ms: Option<u64>,
-    /// Whether the revision is only the oldest that is left, and may be later than the time.
-    pub(crate) is_before_history: bool,
+    /// Set if the time is before the history. `revision` is then only the oldest that is left.
+    pub(crate) before_history: Option<BeforeHistory>,
+}
+
+/// A time whose state the store does not know. All times are in ms since 1970.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct BeforeHistory {
+    pub(crate) requested_ms: u64,
+    pub(crate) oldest_revision: Revision,
+    /// `None` if nothing was written since the history began.
+    pub(crate) oldest_ms: Option<u64>,
+}
+
+impl ResolvedPoint {
+    /// Whether some changes after this point may have been discarded.
+    pub(crate) fn is_compacted(&self) -> bool {
+        self.before_history.is_some_and(|before| before.oldest_revision > 1)
+    }
 }
 
 /// A request to revert a range of keys to an earlier revision.
@@ -114,7 +130,7 @@ impl Past<'_> {
         point: Point,
     ) -> Result<ResolvedPoint, Failure> {
         let (at_ms, ago_ms) = match point {
-            Point::Revision(revision) => return Ok(ResolvedPoint { revision, at_ms: None, is_before_history: false }),
+            Point::Revision(revision) => return Ok(ResolvedPoint { revision, at_ms: None, before_history: None }),
             Point::At(at_ms) => (Some(at_ms), 0),
             Point::Ago(ago) => (None, to_millis(ago)),
         };
@@ -123,8 +139,13 @@ impl Past<'_> {
         let now_ms = view.now_ms().max(self.core.parts().clock.wall_ms());
         let at_ms = at_ms.unwrap_or_else(|| now_ms.saturating_sub(ago_ms));
         let revision = view.revision_at(at_ms)?;
-        let is_before_history = revision <= view.compacted_revision() && view.is_before_history(at_ms);
-        Ok(ResolvedPoint { revision, at_ms: Some(at_ms), is_before_history })
+        let mut before_history = None;
+        if revision <= view.compacted_revision().max(1) {
+            let oldest_ms = view.find_history_start_time()?;
+            let before = BeforeHistory { requested_ms: at_ms, oldest_revision: revision, oldest_ms };
+            before_history = (at_ms < oldest_ms.unwrap_or(now_ms)).then_some(before);
+        }
+        Ok(ResolvedPoint { revision, at_ms: Some(at_ms), before_history })
     }
 
     /// Returns when a revision was written, if that is known.

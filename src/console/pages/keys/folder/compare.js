@@ -9,7 +9,7 @@ import { shownNamespace } from "../../../core/session.js";
 import { ChangeList } from "../../../parts/change-list.js";
 import { Button, Field } from "../../../parts/controls.js";
 import { Empty, Loaded } from "../../../parts/feedback.js";
-import { AN_HOUR_AGO, MomentFields, describeRevision, markIfOldest, toPoint } from "./moment.js";
+import { AN_HOUR_AGO, MomentFields, describeRevision, toPoint } from "./moment.js";
 import { Preview, toFolder } from "./preview.js";
 import { NamespaceDifferences } from "./promote.js";
 import { LISTED_MAX, compareTrees } from "./trees.js";
@@ -71,10 +71,7 @@ export const Differences = ({ changes, more }) => html`
 
 /** @param {{ prefix: string, point: string | number, onRestore: (revision: number) => void }} props */
 function PastDifferences({ prefix, point, onRestore }) {
-  const state = useLoaded(async (signal) => {
-    const found = await loadDifferences(prefix, { from: point }, signal);
-    return { ...found, from: await markIfOldest(found.from, prefix, signal) };
-  }, [prefix, point], { watch: prefix });
+  const state = useLoaded((signal) => loadDifferences(prefix, { from: point }, signal), [prefix, point], { watch: prefix });
   return html`<${Loaded} state=${state}>${(/** @type {NonNullable<typeof state.data>} */ { from, changes, more }) => changes.length === 0
     ? html`<${Empty} icon="git-compare" title="No differences"><p>Every key is as it was at ${describeRevision(from)}.</p><//>`
     : html`

@@ -10,7 +10,7 @@ import { FormDialog } from "../../../parts/controls.js";
 import { Command, CopyAsCurl, saveFile } from "../../../parts/copy.js";
 import { Loaded } from "../../../parts/feedback.js";
 import { Facts } from "../../../parts/layout.js";
-import { MomentFields, markIfOldest, toPoint } from "./moment.js";
+import { MomentFields, toPoint } from "./moment.js";
 
 const PROBLEM_BYTES_MAX = 16_384;
 
@@ -38,8 +38,7 @@ async function planDownload(prefix, point, signal) {
   const past = point === "now" ? undefined : await get("/v1/diff", { prefix, from: point, to: point, limit: 1, keys_only: true }, signal);
   /** @type {import("./trees.js").Listing} */
   const listing = await get("/v1/kv", { prefix, count_only: true, revision: past?.from.revision }, signal);
-  const { revision, isOldest } = past ? await markIfOldest(past.from, prefix, signal) : { revision: listing.revision, isOldest: false };
-  return { revision, isOldest, total: listing.count };
+  return { revision: past?.from.revision ?? listing.revision, total: listing.count };
 }
 
 /** @param {{ prefix: string, onClose: () => void }} props */
@@ -58,8 +57,8 @@ export function DownloadDialog({ prefix, onClose }) {
   return html`<${FormDialog} title=${`Download ${prefix || "all keys"}`} submit="Download" disabled=${!plan?.total} onSubmit=${download} onClose=${onClose}
     actions=${plan && html`<${CopyAsCurl} path="/v1/kv" options=${exportOptions(prefix, plan.revision)} />`}>
     <div class="row folder-fields"><${MomentFields} hasNow label="State" value=${moment} onChange=${setMoment} /></div>
-    ${point !== undefined && html`<${Loaded} state=${state}>${(/** @type {NonNullable<typeof plan>} */ { revision, isOldest, total }) => html`
-      <${Facts} items=${{ Keys: count(total), Revision: `${revision}${isOldest ? " (the oldest)" : ""}`, File: fileName(prefix, revision) }} />
+    ${point !== undefined && html`<${Loaded} state=${state}>${(/** @type {NonNullable<typeof plan>} */ { revision, total }) => html`
+      <${Facts} items=${{ Keys: count(total), Revision: String(revision), File: fileName(prefix, revision) }} />
       <p class="dim">The file has one key per line, with its value and content type, all from one revision. Secret values are not masked in it. To load it again:</p>
       <${Command} text=${tenureCommand(`import ${shellQuote(fileName(prefix, revision))}`)} />
     `}<//>`}

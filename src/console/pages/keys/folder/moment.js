@@ -1,12 +1,11 @@
 // Choosing a moment of the past, and saying which revision it turned out to be.
-import { get } from "../../../core/api.js";
 import { parseLocalTime, time } from "../../../core/format.js";
 import { html } from "../../../core/html.js";
 import { Field, TimeField } from "../../../parts/controls.js";
 
 /**
  * @typedef {{ kind: string, text: string }} Moment `kind` is an age such as `1h`, or `now`, `time` or `revision`.
- * @typedef {{ revision: number, at?: string, isOldest?: boolean }} PastRevision
+ * @typedef {{ revision: number, at?: string }} PastRevision
  */
 
 const KINDS = [
@@ -41,16 +40,5 @@ export function MomentFields({ label, value, onChange, hasNow }) {
   `;
 }
 
-/**
- * Finds out whether a revision is the oldest one. The member answers with that for any earlier time.
- * @param {PastRevision} past @param {string} prefix @param {AbortSignal} signal @returns {Promise<PastRevision>}
- */
-export async function markIfOldest(past, prefix, signal) {
-  /** @type {{ compacted_before: number }} */
-  const { compacted_before } = await get("/v1/log", { prefix, limit: 1, keys_only: true }, signal);
-  return { ...past, isOldest: past.revision <= Math.max(1, compacted_before) };
-}
-
 /** @param {PastRevision} past */
-export const describeRevision = ({ revision, at, isOldest }) =>
-  `revision ${revision}${at ? ` (${time(at)})` : ""}${isOldest ? ", the oldest state in the history" : ""}`;
+export const describeRevision = ({ revision, at }) => `revision ${revision}${at ? ` (${time(at)})` : ""}`;

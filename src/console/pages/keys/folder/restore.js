@@ -8,7 +8,7 @@ import { html } from "../../../core/html.js";
 import { FormDialog } from "../../../parts/controls.js";
 import { Loaded, Notice } from "../../../parts/feedback.js";
 import { MessageField, withMessage } from "../message.js";
-import { AN_HOUR_AGO, MomentFields, describeRevision, markIfOldest, toPoint } from "./moment.js";
+import { AN_HOUR_AGO, MomentFields, describeRevision, toPoint } from "./moment.js";
 import { OutdatedNotice, Preview, renewOnConflict, usePreview } from "./preview.js";
 import { LISTED_MAX } from "./trees.js";
 import { toChange } from "./values.js";
@@ -40,7 +40,7 @@ async function planRestore(prefix, to, signal) {
   });
   const missing = items.filter(({ before }) => !before).length;
   const changes = items.slice(0, LISTED_MAX).map((item) => toChange(item, { before: plan.unchanged_since, after: plan.to.revision }));
-  return { ...plan, to: await markIfOldest(plan.to, prefix, signal), missing, changes };
+  return { ...plan, missing, changes };
 }
 
 /** Labels the button. A restore deletes the keys that were created later. @param {number} written @param {number} deleted */

@@ -54,7 +54,7 @@ pub(crate) async fn compact(call: &mut Call) -> Outcome {
     scalars.reject_unknown_fields()?;
     let target = match targets {
         (Some(point), None, None) => {
-            // A time before the history leaves nothing to compact, which needs no warning.
+            // A time before the history leaves nothing to compact.
             CompactTarget::Revision(call.service.past().find_revision(&context, ReadOptions::default(), point).await?)
         }
         (None, Some(revisions), None) => CompactTarget::KeepRevisions(revisions),

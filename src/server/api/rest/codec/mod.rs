@@ -11,6 +11,6 @@ pub(super) mod media;
 pub(crate) mod message;
 pub(in crate::api) mod query;
 pub(super) mod response;
-mod revision;
+pub(super) mod revision;
 pub(super) mod secrets;
 pub(super) mod streaming;

@@ -3,11 +3,12 @@
 use super::query::{Query, parse_duration};
 use crate::api::call::Call;
 use crate::api::errors::problem::Problem;
+use crate::api::errors::status::Code;
 use crate::api::json::Writer;
 use crate::env::{format_timestamp, parse_timestamp};
 use crate::model::Revision;
 use crate::model::limits::REVISION_MAX;
-use crate::service::{Context, Point, ReadOptions, ResolvedPoint};
+use crate::service::{BeforeHistory, Context, Point, ReadOptions, ResolvedPoint};
 
 /// Parses a revision (`812`), a time (`2026-12-17T09:00Z`) or an age (`2h`, meaning two hours ago).
 pub(crate) fn parse_revision_or_time(text: &str) -> Option<Point> {
@@ -30,6 +31,25 @@ pub(crate) fn invalid_revision_or_time_error(name: &str) -> Problem {
     Problem::invalid_parameter(name, detail)
 }
 
+/// Returns a `compacted` problem. Clients that get one read the current state again.
+pub(crate) fn compacted_error(detail: String, compacted: Revision) -> Problem {
+    Problem::new(Code::Compacted, detail).with_u64_field("compacted_revision", compacted.unsigned_abs())
+}
+
+fn before_history_error(BeforeHistory { requested_ms, oldest_revision, oldest_ms }: BeforeHistory) -> Problem {
+    let (requested, oldest_at) = (format_timestamp(requested_ms), oldest_ms.map(format_timestamp));
+    let oldest = match &oldest_at {
+        Some(at) => format!("the oldest readable time is {at}, and the oldest readable revision is {oldest_revision}"),
+        None => format!("it has only the current state, revision {oldest_revision}"),
+    };
+    let problem = compacted_error(format!("the history does not reach back to {requested}: {oldest}"), oldest_revision)
+        .with_hint("give a later time or a revision. Only a backup can have an earlier state");
+    match oldest_at {
+        Some(at) => problem.with_string_field("oldest_at", &at),
+        None => problem,
+    }
+}
+
 impl Query {
     pub(crate) fn get_revision_or_time(&self, name: &str) -> Result<Option<Point>, Problem> {
         let Some(text) = self.get_string(name)? else { return Ok(None) };
@@ -46,7 +66,10 @@ impl Query {
 }
 
 impl Call {
-    /// Resolves a point to a revision. Returns 0, meaning the newest, if there is no point.
+    /// Returns the revision that has the state of a point. Returns 0, meaning the newest, if there is no point.
+    ///
+    /// # Errors
+    /// `compacted` for a time before the history.
     pub(crate) async fn resolve_revision(
         &self,
         context: &Context,
@@ -56,23 +79,38 @@ impl Call {
         match point {
             None => Ok(0),
             Some(Point::Revision(revision)) => Ok(revision),
-            // Boxed, so that the many requests without a time do not pay for this future's size.
-            Some(time) => Ok(Box::pin(self.resolve_point(context, read, time)).await?.revision),
+            Some(time) => {
+                let resolved = self.resolve_point(context, read, time).await?;
+                resolved.before_history.map_or(Ok(resolved.revision), |before| Err(before_history_error(before)))
+            }
         }
     }
 
-    /// Makes the response say so if the point is a time before the history.
+    /// Returns the revision after which all changes since a point follow. Unlike `resolve_revision`, it accepts a time
+    /// before the first write, as long as no change has been discarded.
+    ///
+    /// # Errors
+    /// `compacted` if some of those changes may be missing.
+    pub(crate) async fn resolve_start_of_changes(
+        &self,
+        context: &Context,
+        read: ReadOptions,
+        point: Point,
+    ) -> Result<Revision, Problem> {
+        let resolved = self.resolve_point(context, read, point).await?;
+        let before = resolved.before_history.filter(|_| resolved.is_compacted());
+        before.map_or(Ok(resolved.revision), |before| Err(before_history_error(before)))
+    }
+
+    /// Resolves a time before the history to the oldest revision. Only a listing of changes may go on with that.
     pub(crate) async fn resolve_point(
         &self,
         context: &Context,
         read: ReadOptions,
         point: Point,
     ) -> Result<ResolvedPoint, Problem> {
-        let resolved = self.service.past().resolve_point(context, read, point).await?;
-        if resolved.is_before_history {
-            self.oldest_revision.get_or_init(|| resolved.revision);
-        }
-        Ok(resolved)
+        // Boxed, so that the many requests without a time do not pay for this future's size.
+        Ok(Box::pin(self.service.past().resolve_point(context, read, point)).await?)
     }
 
     /// Writes a revision as an object, with its time if that is known.

@@ -48,7 +48,14 @@ pub(crate) async fn get(call: &mut Call) -> Outcome {
     let context = Context { trail, ..Context::new(call.caller.clone(), Duration::from_millis(TIMEOUT_DEFAULT_MS)) };
     if let (WatchStart::Now, Some(point)) = (request.start, query.get_revision_or_time("after")?) {
         let read = ReadOptions { min_revision: request.min_revision, ..ReadOptions::default() };
-        request.start = WatchStart::After(call.resolve_revision(&context, read, Some(point)).await?);
+        request.start = WatchStart::After(match request.on_compacted {
+            OnCompacted::Fail => call.resolve_start_of_changes(&context, read, point).await?,
+            OnCompacted::Resync => {
+                // A start below the oldest revision makes the watch begin with a reset.
+                let resolved = call.resolve_point(&context, read, point).await?;
+                resolved.revision - Revision::from(resolved.is_compacted())
+            }
+        });
     }
     let mut reply = match query.get_duration("wait")? {
         Some(wait) => {

@@ -1,6 +1,7 @@
 //! Long-polling. Responds with the first available changes, or with none when the wait ends. Either way, the response
 //! has the revision to continue from. A member that is cut off responds with an error, and not with "no changes".
 
+use super::super::codec::revision::compacted_error;
 use super::super::kv::TENURE_WAIT_MS;
 use super::encode::{EventOptions, write_change_items, write_initial_item};
 use crate::api::call::{Call, Outcome};
@@ -8,7 +9,7 @@ use crate::api::errors::problem::Problem;
 use crate::api::json::Writer;
 use crate::model::limits::{SMALL_MESSAGE_BYTES_MAX, WAIT_MAX_MS, WATCH_POLL_BYTES_MAX};
 use crate::model::{Failure, Rejection, Revision, Why};
-use crate::service::{Change, Context, WatchRequest, WatchStep, WatchStream};
+use crate::service::{Change, Context, WatchRequest, WatchStart, WatchStep, WatchStream};
 use hyper::StatusCode;
 use std::time::Duration;
 
@@ -37,6 +38,7 @@ pub(super) async fn serve_long_poll(
 ) -> Outcome {
     let answer = call.service.watches().open(context, request).await?;
     let (mut header, mut stream) = (answer.header, answer.body);
+    reject_start_ahead_of_store(call, context, stream.start_revision()).await?;
     let mut gathered = CollectedEvents { json: Writer::with_capacity(512), events: 0, revision: None, more: false };
     let (watches, wait) = (call.service.watches(), call.continuation().remaining_wait(bounds.wait));
     let first = tokio::select! {
@@ -50,7 +52,7 @@ pub(super) async fn serve_long_poll(
     }
     let first = match first {
         Ok(first) => Some(first),
-        // A watch that starts at a future revision has no progress to report yet.
+        // The revision at which the watch starts has been applied, but not yet published.
         Err(_) if stream.progress().is_none() => None,
         // However short the wait was, return the events that are already available.
         Err(_) => {
@@ -78,6 +80,16 @@ pub(super) async fn serve_long_poll(
     let wait_ms = u64::try_from(bounds.wait.as_millis()).unwrap_or(WAIT_MAX_MS);
     answered.response.headers_mut().insert(TENURE_WAIT_MS, wait_ms.into());
     Ok(answered)
+}
+
+/// A client polls after a revision that it has seen. If the whole cluster has not reached it, it saw it in another store.
+async fn reject_start_ahead_of_store(call: &Call, context: &Context, after: Revision) -> Result<(), Problem> {
+    if !call.service.watches().is_ahead_of_store(context, WatchStart::After(after)).await? {
+        return Ok(());
+    }
+    let detail = format!("revision {after} is ahead of this store, which is at {}", call.service.header().revision);
+    Err(compacted_error(detail, call.service.past().compacted_revision())
+        .with_hint("the store was probably set up anew: read the keys again, and poll after their revision"))
 }
 
 fn too_many_entries_error() -> Failure {
