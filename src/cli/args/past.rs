@@ -94,7 +94,7 @@ pub(crate) struct Revert {
     /// Only show what would change
     #[arg(long)]
     pub(crate) dry_run: bool,
-    /// Do not ask for confirmation, which `revert` does only on a terminal
+    /// Do not ask for confirmation. Without a terminal, nothing is changed unless you give this
     #[arg(short, long)]
     pub(crate) yes: bool,
     #[command(flatten)]

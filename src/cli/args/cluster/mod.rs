@@ -99,7 +99,7 @@ pub(crate) struct MemberRemove {
     /// replica of a group
     #[arg(long)]
     pub(crate) force: bool,
-    /// Do not ask on a terminal, even if a group would lose its majority
+    /// Do not ask for confirmation if a group would lose its majority. Without a terminal, you then need this
     #[arg(long, requires = "force")]
     pub(crate) yes: bool,
 }
@@ -150,6 +150,9 @@ pub(crate) struct Compact {
     /// namespaces and lost replicas too. Backups are not changed. You need the cluster's role `root`.
     #[arg(long)]
     pub(crate) erase: bool,
+    /// Do not ask for confirmation of --erase. Without a terminal, nothing is erased unless you give this
+    #[arg(short, long, requires = "erase")]
+    pub(crate) yes: bool,
     #[command(flatten)]
     pub(crate) fence: Fence,
 }

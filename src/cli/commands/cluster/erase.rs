@@ -7,6 +7,7 @@
 
 use crate::client::replies::Compaction;
 use crate::client::{Answer, Error, Kind, Method, Request};
+use crate::commands::history::approval::require_approval;
 use crate::env::host_time;
 use crate::exit::{CliError, UNHEALTHY};
 use crate::output::Mode;
@@ -40,7 +41,11 @@ struct MemberErasure {
     deleted_replicas: Vec<String>,
 }
 
-pub(super) async fn compact_and_erase(session: &mut Session, compaction: &Request) -> Result<(), CliError> {
+pub(super) async fn compact_and_erase(
+    session: &mut Session,
+    compaction: &Request,
+    has_yes: bool,
+) -> Result<(), CliError> {
     let mode = session.mode.require_one_of(Mode::BASIC)?;
     let start = Request::new(Method::Post, PATH);
     if session.print_if_curl(compaction)? {
@@ -48,6 +53,11 @@ pub(super) async fn compact_and_erase(session: &mut Session, compaction: &Reques
     }
     // A user who may compact but not erase must find out before any history is gone.
     session.client.send(&Request::new(Method::Get, PATH)).await?;
+    let namespace = session.client.namespace().unwrap_or("default");
+    require_approval(
+        has_yes,
+        &format!("Discard and erase history of the namespace {namespace}? This cannot be undone."),
+    )?;
     let compacted = compact(session, compaction).await?;
     let answer = erase(session, &start).await.map_err(|error| error.with_hint(RETRY_HINT.to_owned()))?;
     let (status, mut document) = (answer.json::<Erasure>()?, answer.json::<Value>()?);

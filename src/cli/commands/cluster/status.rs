@@ -314,7 +314,7 @@ pub(crate) async fn compact_history(session: &mut Session, args: &Compact) -> Re
         .with_optional_param("keep", args.up_to.keep.map(format_api_duration));
     let request = args.fence.add_to_request(request);
     if args.erase {
-        return super::erase::compact_and_erase(session, &request).await;
+        return super::erase::compact_and_erase(session, &request, args.yes).await;
     }
     let Some(compacted) = session.fetch_or_print_json::<Compaction>(&request).await? else { return Ok(()) };
     session.out.print_line(match compacted.compacted_revision {

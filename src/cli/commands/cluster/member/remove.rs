@@ -8,16 +8,14 @@ use crate::client::replies::{Group, NamespaceList};
 use crate::client::{Method, Request};
 use crate::commands::access::tokens::{send_and_report, try_get};
 use crate::commands::cluster::groups::fetch_groups;
-use crate::commands::keys::write::{ask_confirmation, can_prompt};
-use crate::exit::{self, CliError};
-use crate::session::{Session, print_note, print_warning};
+use crate::commands::history::approval::require_approval;
+use crate::exit::CliError;
+use crate::session::{Session, print_warning};
 
 pub(super) async fn remove_member(session: &mut Session, args: &MemberRemove) -> Result<(), CliError> {
     let MemberRemove { member, force, yes } = args;
-    let loses_data = *force && warn_about_lost_groups(session, member).await;
-    if loses_data && !yes && can_prompt() && !ask_confirmation(&format!("remove {member} anyway?"))? {
-        print_note("nothing was removed");
-        return Err(CliError::SilentExit(exit::OTHER));
+    if *force && warn_about_lost_groups(session, member).await {
+        require_approval(*yes, &format!("remove {member} anyway?"))?;
     }
     let request = Request::for_named_resource(Method::Delete, MEMBERS, member, "").flag("force", *force);
     send_and_report(session, &request, &format!("removed member {member} from the cluster")).await

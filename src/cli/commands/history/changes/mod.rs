@@ -2,22 +2,21 @@
 
 mod namespaces;
 
+use super::approval::require_approval;
 use super::versions::{describe_event_type, print_diff as line_diff, print_message, print_table_with_messages};
 use crate::args::{Below, Diff, Log, Revert, Undelete};
 use crate::client::replies::Items;
 use crate::client::{Answer, Method, Request, TextOrBase64};
 use crate::commands::exclusions::warn_about_secrets;
 use crate::commands::folder_hints::{folder_hint, note_folder_hint};
-use crate::commands::keys::write::{
-    Summary, ask_confirmation, can_prompt, describe_writes, format_key_count, print_response,
-};
+use crate::commands::keys::write::{Summary, describe_writes, format_key_count, print_response};
 use crate::commands::masking::{MASK, print_masked_diff, warn_about_unmarked_copy};
 use crate::env::{Clock as _, SystemClock};
 use crate::exit::{self, CliError};
 use crate::output::units::format_duration_ms;
 use crate::output::{Mode, escape_bytes};
 use crate::parse_time::RevisionOrTime;
-use crate::session::{Session, print_note, print_warning, with_idempotency_key};
+use crate::session::{Session, print_note, with_idempotency_key};
 use owo_colors::Style;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -91,9 +90,11 @@ struct Page {
     to: Option<Point>,
     items: Vec<Value>,
     next: Option<String>,
-    /// Set only in a page of the log.
+    /// This field and the next are set only in a page of the log.
     #[serde(default)]
     compacted_before: i64,
+    #[serde(default)]
+    shortened: bool,
 }
 
 #[derive(Debug, Deserialize)]
@@ -192,7 +193,8 @@ pub(crate) async fn show_change_log(session: &mut Session, args: &Log) -> Result
     loop {
         let page: Page = session.send(&request).await?.json()?;
         items.extend(page.items);
-        if mode == Mode::Human && items.is_empty() && page.next.is_none() && page.compacted_before > 0 {
+        let is_empty = items.is_empty() && page.next.is_none();
+        if page.shortened || mode == Mode::Human && is_empty && page.compacted_before > 0 {
             print_note(&format!("changes up to revision {} have been compacted", page.compacted_before));
         }
         let left = args.limit.saturating_sub(u64::try_from(items.len()).unwrap_or(u64::MAX));
@@ -332,14 +334,6 @@ pub(crate) async fn revert(session: &mut Session, args: &Revert) -> Result<(), C
         planned.items.iter().try_for_each(|item| print_key_diff(session, item, false))?;
         session.out.flush()?;
     }
-    if planned.to.at.as_deref().is_some_and(|at| args.to.is_time_before(at)) {
-        print_warning(&format!(
-            "the history does not reach back to {}. Its oldest state is {}, which may already have the change \
-             that you want to revert. `tenure restore --prefix` gets older values from a backup",
-            args.to,
-            planned.to.describe_with_time()
-        ));
-    }
     let secrets = args.secrets.find_touched_secrets(session, &trial, &answer).await?;
     // The key may have lost its mark since it had the earlier value.
     warn_about_unmarked_copy(session, secrets.written.into_iter()).await;
@@ -370,13 +364,7 @@ pub(crate) async fn revert(session: &mut Session, args: &Revert) -> Result<(), C
             .out
             .print_line(format!("would write {writes} and delete {}, as at {to}", format_key_count(deleted)));
     }
-    if !args.yes
-        && can_prompt()
-        && !ask_confirmation(&format!("Revert to {}? This will {changes}.", to.describe_with_age()))?
-    {
-        print_note("nothing was changed");
-        return Err(CliError::SilentExit(exit::OTHER));
-    }
+    require_approval(args.yes, &format!("Revert to {}? This will {changes}.", to.describe_with_age()))?;
     // Apply exactly the plan that was shown, or nothing.
     let request = request.with("to", to.revision.to_string()).with("unchanged_since", unchanged_since.to_string());
     let answer = session.send(&request).await?;
