@@ -385,3 +385,16 @@ async fn top_requires_the_root_role() {
     let curl = run_tenure(&node.url(), &["--curl", "top", "--for", "3s"]).assert_exit_code(0).stdout;
     assert!(curl.contains("/v1/top?for=3s&sizes"), "{curl}");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn address_of_a_namespace_gives_no_false_alarm() {
+    let address = format!("127.0.0.1:{}", tenure_test_support::ports::free_port());
+    let node = Node::start_with(&TempDataDir::new(), &["--listen-namespace", &format!("team={address}")]).await;
+    run_tenure(&node.url(), &["ns", "add", "team"]).assert_exit_code(0);
+    for command in [&["doctor"][..], &["top", "--once"]] {
+        let refused = run_tenure(&address, command).assert_exit_code(2);
+        assert!(refused.stdout.is_empty() && refused.stderr.contains("only the namespace team"), "{}", refused.stderr);
+    }
+    assert!(run_tenure(&address, &["status"]).assert_exit_code(0).stdout.contains("leader"));
+    assert!(run_tenure(&address, &["health"]).assert_exit_code(0).stdout.contains("is healthy"));
+}

@@ -205,8 +205,17 @@ pub(in crate::commands) async fn fetch_cluster_view(
 /// Returns the text that explains why a member did not respond.
 ///
 /// # Errors
-/// The request was denied. A user denied by one member is denied by all.
+/// The request was denied. A user denied by one member is denied by all. Or it went to a namespace's address, whose
+/// refusal says nothing about the member's health.
 pub(in crate::commands) fn describe_unless_denied(error: Error) -> Result<String, CliError> {
+    let refusal = error.problem().filter(|problem| problem.code == "no-such-route");
+    if let Some(namespace) = refusal.and_then(|problem| problem.more.get("namespace")?.as_str()) {
+        let problem =
+            format!("this command covers the whole cluster, but an endpoint serves only the namespace {namespace}");
+        let hint =
+            "give the members' own client addresses in --endpoints; `tenure health` works at a namespace's address";
+        return Err(CliError::Usage(problem).with_hint(hint.to_owned()));
+    }
     match (&error, error.kind()) {
         (_, Kind::Denied) => Err(error.into()),
         (Error::Unreachable { message, .. } | Error::Insecure { message, .. } | Error::NoAnswer { message, .. }, _) => {
