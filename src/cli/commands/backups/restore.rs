@@ -10,6 +10,7 @@ use super::status::open_location;
 use crate::args::{Global, Restore, parse_cluster_id};
 use crate::backup::rebuild::RestoreRequest;
 use crate::backup::rebuild::summary::RestoreSummary;
+use crate::backup::survey::describe_location;
 use crate::backup::timeline::TimelineChoice;
 use crate::client::replies::BackupStatus;
 use crate::client::{Method, Request};
@@ -26,7 +27,7 @@ use crate::node::restore::Outcome;
 use crate::output::progress::Progress;
 use crate::output::{Mode, Printer, escape_bytes};
 use crate::service::backup::consent::Refusal;
-use crate::session::{Session, print_note, print_warning};
+use crate::session::{Session, print_note};
 use crate::temp_dir::TempDir;
 use serde_json::{Map, Value, json};
 use std::sync::atomic::Ordering;
@@ -68,10 +69,10 @@ async fn choose_backup(args: &Restore, namespace: Option<String>, global: &Globa
         }
         Some(when) => crate::env::parse_timestamp(&when.to_string()),
     };
-    if let Some(at_ms) = at_ms.filter(|at_ms| *at_ms > SystemClock::new().wall_ms()) {
-        print_warning(&format!("--at {} is in the future, so the latest state is restored", format_timestamp(at_ms)));
-    }
     let place = open_location(&args.backups.from)?;
+    if let Some(at_ms) = at_ms {
+        reject_future_time(at_ms, &place, args).await?;
+    }
     Ok(RestoreRequest {
         cluster: match args.cluster {
             None => choose_running_cluster(&place, global).await?,
@@ -82,6 +83,22 @@ async fn choose_backup(args: &Restore, namespace: Option<String>, global: &Globa
         timeline: args.timeline.map_or(TimelineChoice::Obvious, TimelineChoice::Exactly),
         ..RestoreRequest::new(place, args.backups.backup_key_file.clone())
     })
+}
+
+/// A mistyped date or time zone would restore the newest state, which has the damage that the user wants to undo.
+async fn reject_future_time(at_ms: u64, place: &Place, args: &Restore) -> Result<(), CliError> {
+    if at_ms <= SystemClock::new().wall_ms() {
+        return Ok(());
+    }
+    // The cluster's clock may be ahead of this host's.
+    let found = describe_location(place, args.backups.backup_key_file.as_deref()).await;
+    let timelines = found.map_err(|error| restore_error_to_cli(error.into()))?;
+    if timelines.iter().flat_map(|timeline| &timeline.images).any(|image| at_ms <= image.period.to_ms) {
+        return Ok(());
+    }
+    let problem = format!("nothing was restored: --at {} is in the future", format_timestamp(at_ms));
+    let hint = "check the date and the time zone, or omit --at to restore the newest state";
+    Err(CliError::Usage(problem).with_hint(hint.to_owned()))
 }
 
 /// Returns the running cluster's id if it is one of several that have backups in this place.
