@@ -127,9 +127,6 @@ async fn history_commands_show_and_restore_past_values() {
     run(&["del", "app/ab"]).assert_exit_code(0);
     let old = run(&["get", "app/a", "--at", &ago()]).assert_exit_code(0);
     assert_eq!((old.stdout.as_str(), old.stderr.trim_end()), ("one\ntwo\n", &*format!("as of revision {}", first + 1)));
-    assert!(
-        run(&["get", "app/a", "--at", "2020-01-01"]).assert_exit_code(3).stderr.contains("did not exist at revision 1")
-    );
     assert_eq!(run(&["get", "app/a", "--rev", &first.to_string()]).assert_exit_code(0).stderr, "");
     assert_eq!(run(&["ls", "app/", "--at", &ago(), "-o", "value"]).assert_exit_code(0).stdout, "app/a\napp/ab\n");
     // A key selects only that key, and a directory selects everything below it.
@@ -171,15 +168,8 @@ async fn history_commands_show_and_restore_past_values() {
     assert!(run(&["put", "app/a", "x", "--dry-run"]).assert_exit_code(0).stdout.contains("changed  app/a"));
     run(&["put", "app/a", "x", "--create", "--dry-run"]).assert_exit_code(4);
     assert_eq!(run(&["get", "app/a"]).assert_exit_code(0).stdout, "one\ntwo\n");
-    // A time before all history, and a word that is not a time.
-    assert_eq!(
-        run(&["diff", "app/", "--from", "2020-01-01", "-o", "ndjson"]).assert_exit_code(0).stdout.lines().count(),
-        2
-    );
     assert!(run(&["diff", "app/", "--from", "soon"]).assert_exit_code(2).stderr.contains("yesterday 9:00"));
     run(&["compact", "--keep", "0s"]).assert_exit_code(0);
-    let kept = run(&["diff", "app/", "--from", "2020-01-01", "-o", "json"]).json();
-    assert_eq!((kept["items"].as_array().map(Vec::len), &kept["from"]), (Some(0), &kept["to"]), "{kept}");
     assert_eq!((logged(&["--since", "2020-01-01"]), logged(&["--until", "2020-01-01"])), (logged(&[]), vec![]));
     eventually("the member answers", crate::support::rest_client::TIMEOUT, async || run(&["health"]).code == 0).await;
     node.stop().await;

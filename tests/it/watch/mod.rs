@@ -418,8 +418,8 @@ async fn long_poll_returns_whole_revisions_and_a_resume_revision() {
         let partial: Vec<bool> = events.iter().map(|event| event.get("partial").is_some()).collect();
         assert_eq!(partial[..3], [true, true, false]);
     }
-    let (_, future) = rig.get_json(&format!("/v1/watch?after={}&wait=20ms", last + 100)).await;
-    assert_eq!((revision(&future), &future["events"]), (last + 100, &json!([])));
+    let (status, ahead) = rig.get_json(&format!("/v1/watch?after={}&wait=20ms", last + 1)).await;
+    assert_eq!((status, &ahead["code"]), (410, &json!("compacted")));
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -157,14 +157,16 @@ test("a restore says when it is too large, and when the history does not go back
   await put("young/a", "1");
   const { page, panel, dialog } = await open("vast/");
   await press(panel, "Restore");
+  await dialog.getByLabel("Restore to").selectOption("revision");
+  await dialog.getByLabel("Revision", { exact: true }).fill("1");
   await see(dialog, "Restore one subfolder at a time");
   await page.evaluate(() => (location.hash = "#/keys/young%2F"));
   await dialog.waitFor({ state: "detached" });
   await press(panel, "Restore");
   await dialog.getByLabel("Restore to").selectOption("time");
   await dialog.getByLabel("Date and time").fill("2001-02-03T04:05:06");
-  await see(dialog, "the oldest state in the history");
-  await see(dialog, "1 to delete");
+  await see(dialog, /history does not reach back to 2001.*the oldest readable time is/);
+  assert.ok(await dialog.getByRole("button", { name: "Restore", exact: true }).isDisabled());
 });
 
 test("a delete spares keys that were created or changed after its preview", async () => {
