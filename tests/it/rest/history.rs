@@ -1,6 +1,7 @@
 //! History: finding and undoing a bad change while members come and go, and the commands for it.
 
 use crate::support::members::Cluster;
+use crate::support::rest_client::{Api, start_node};
 use crate::support::run::run_tenure;
 use crate::support::{Node, check_duration, eventually, http_client, http_client_builder};
 use serde_json::{Value, json};
@@ -205,4 +206,97 @@ async fn keys_are_searched_and_compared_between_namespaces() {
     assert!(deleted.stdout.starts_with("deleted 0") && deleted.stderr.contains(" --ns prod del --prefix app/`"));
     assert!(run(&["undelete", "app/"]).assert_exit_code(3).stderr.contains("revert"));
     node.stop().await;
+}
+
+/// Checks that no state is read or restored at `early`, and that the error's time and revision work. Returns that revision.
+async fn expect_before_history(api: &Api, early: &str) -> i64 {
+    let mut problem = Value::Null;
+    for request in [
+        "GET /v1/kv/k?at=",
+        "GET /v1/kv?revision=",
+        "GET /v1/diff?from=",
+        "GET /v1/diff?from=0s&to=",
+        "POST /v1/revert?all&to=",
+    ] {
+        problem = api.expect_problem((410, "compacted"), &format!("{request}{early}"), "").await;
+    }
+    let (at, revision) = (problem["oldest_at"].as_str().unwrap(), problem["compacted_revision"].as_i64().unwrap());
+    let detail = problem["detail"].as_str().unwrap();
+    assert!(detail.contains(at) && detail.ends_with(&format!("revision is {revision}")), "{detail}");
+    for request in [format!("GET /v1/kv?at={at}"), format!("GET /v1/kv?at={revision}")] {
+        api.expect_status(200, &request, "").await;
+    }
+    for request in ["GET /v1/log?since=", "GET /v1/log?until="] {
+        api.expect_status(200, &format!("{request}{early}"), "").await;
+    }
+    revision
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn time_before_the_history_is_refused_like_a_compacted_revision() {
+    let (node, api) = start_node().await;
+    let run = |line: &str| run_tenure(&node.url(), &line.split(' ').collect::<Vec<_>>());
+    let changes_since = ["GET /v1/watch?wait=1ms&after=1h", "GET /v1/kv?modified_after=1h"];
+
+    // The store is younger than the time. All its changes are known.
+    api.expect_problem((410, "compacted"), "GET /v1/kv?at=1h", "").await;
+    api.expect_status(201, "PUT /v1/kv/k", "good").await;
+    assert_eq!(expect_before_history(&api, "1h").await, 1);
+    for request in changes_since {
+        assert!(api.expect_status(200, request, "").await.to_string().contains("good"), "{request}");
+    }
+    assert_eq!(api.get("/v1/log?since=1h").await["shortened"], Value::Null);
+    for line in ["get k --at 1h", "ls --at 1h", "export --at 1h", "diff k --from 1h", "revert k --to 1h --yes"] {
+        assert!(run(line).assert_exit_code(9).stderr.contains("the oldest readable time is"), "{line}");
+    }
+    assert_eq!(api.read_key("k").await.as_deref(), Some("good"));
+
+    // So is a new namespace.
+    let while_good = api.get("/v1/log").await["items"][0]["at"].as_str().unwrap().to_owned();
+    tokio::time::sleep(Duration::from_millis(20)).await;
+    api.expect_status(201, "POST /v1/namespaces", r#"{"name":"team"}"#).await;
+    let team = api.with_header("tenure-namespace", "team");
+    team.expect_status(201, "PUT /v1/kv/k", "v").await;
+    expect_before_history(&team, &while_good).await;
+
+    // A compaction discards the time.
+    api.expect_status(200, "PUT /v1/kv/k", "bad").await;
+    assert_eq!(api.get(&format!("/v1/kv/k?at={while_good}")).await, "good");
+    let compacted = api.expect_status(200, "POST /v1/compact?keep_revisions=0", "").await;
+    assert_eq!(compacted["compacted_revision"], expect_before_history(&api, &while_good).await);
+    for request in changes_since {
+        api.expect_problem((410, "compacted"), request, "").await;
+    }
+    let resynced = api.open("GET /v1/watch?after=1h&on_compacted=resync&timeout=200ms", "").await;
+    assert!(resynced.text().await.unwrap().starts_with(r#"{"type":"reset""#));
+    assert!(run("log --since 1h").assert_exit_code(0).stderr.contains("have been compacted"));
+
+    // So does a restore, both before and after the next write.
+    let while_bad = api.get("/v1/log").await["items"][0]["at"].as_str().unwrap().to_owned();
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("saved").display().to_string();
+    run(&format!("snapshot save {file}")).assert_exit_code(0);
+    run(&format!("snapshot restore {file} --confirm tenure")).assert_exit_code(0);
+    let refused = run(&format!("get k --at {while_bad}")).assert_exit_code(9).stderr;
+    assert!(refused.contains("only the current state"), "{refused}");
+    assert_eq!(api.get("/v1/kv/k?at=0s").await, "bad");
+    api.expect_status(200, "PUT /v1/kv/k", "later").await;
+    expect_before_history(&api, &while_bad).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn revert_and_erase_need_yes_without_a_terminal() {
+    let (node, api) = start_node().await;
+    let run = |line: &str| run_tenure(&node.url(), &line.split(' ').collect::<Vec<_>>());
+    api.expect_status(201, "PUT /v1/kv/k", "old").await;
+    api.expect_status(200, "PUT /v1/kv/k", "new").await;
+    for line in ["revert k --to 2", "compact --erase"] {
+        let refused = run(line).assert_exit_code(2).stderr;
+        assert!(refused.trim_end().ends_with(&format!(" {line} --yes")), "{refused}");
+    }
+    assert_eq!((api.get("/v1/kv/k?at=2").await, api.get("/v1/kv/k").await), (json!("old"), json!("new")));
+    run("revert k --to 2 --yes").assert_exit_code(0);
+    run("compact --erase --yes").assert_exit_code(0);
+    assert_eq!(api.get("/v1/kv/k").await, "old");
+    api.expect_problem((410, "compacted"), "GET /v1/kv/k?at=2", "").await;
 }

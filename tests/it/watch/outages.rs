@@ -90,3 +90,28 @@ async fn member_that_is_cut_off_does_not_look_current_and_goes_on_afterwards() {
     cluster.net().heal();
     tokio::join!(read_until(&mut watch, "missed"), read_until(&mut observer, "bookmark"));
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn long_poll_gets_410_only_if_it_is_ahead_of_the_whole_cluster() {
+    let mut cluster = Cluster::start(3, &[]).await;
+    let leader = cluster.wait_for_leader().await;
+    let (writer, lagging) = (cluster.client(leader), (leader + 1) % 3);
+    let follower = cluster.client(lagging);
+    cluster.pause(lagging);
+    for _ in 0..50 {
+        writer.request("PUT", "/v1/kv/k", &"x".repeat(100_000)).await.error_for_status().unwrap();
+    }
+    let seen = writer.read_revision().await.as_i64().unwrap();
+    // The poll waits in the member's socket, and so arrives before the member has caught up.
+    let poll = follower.spawn(&format!("GET /v1/watch?after={seen}&wait=1ms"));
+    tokio::time::sleep(Duration::from_millis(100)).await;
+    cluster.resume(lagging);
+    let (status, answer) = poll.await.unwrap();
+    assert!(status >= 503 || status == 200 && answer["revision"] == seen, "{status} {answer}");
+
+    let ahead = format!("GET /v1/watch?after={}&wait=30s", seen + 1);
+    let problem = follower.expect_problem((410, "compacted"), &ahead, "").await;
+    assert!(problem["detail"].as_str().unwrap().ends_with(&format!("which is at {seen}")), "{problem}");
+    assert_eq!(follower.expect_status(200, &format!("{ahead}&initial&key=none"), "").await["revision"], seen);
+    cluster.stop().await;
+}
