@@ -23,11 +23,6 @@ impl RevisionOrTime {
     pub(crate) fn revision(&self) -> Option<i64> {
         self.0.parse().ok()
     }
-
-    /// Whether the user typed a time, and it is earlier than this one in RFC 3339.
-    pub(crate) fn is_time_before(&self, other: &str) -> bool {
-        matches!((self.0.parse::<Timestamp>(), other.parse::<Timestamp>()), (Ok(own), Ok(other)) if own < other)
-    }
 }
 
 impl std::fmt::Display for RevisionOrTime {

@@ -508,7 +508,8 @@ async fn namespace_header_must_name_exactly_one_existing_namespace() {
     assert_eq!(put("", &[b"team-a"]).await, 201);
     assert_eq!(put("?ns=default", &[b"team-a"]).await, 400);
     assert_eq!(put("", &[b"team-a", b"default"]).await, 400);
-    for name in [b"team-b".as_slice(), b"", b"\xff"] {
+    assert_eq!(put("", &[b""]).await, 400);
+    for name in [b"team-b".as_slice(), b"\xff"] {
         assert_eq!(put("", &[name]).await, 404, "{name:?}");
     }
     assert_eq!(store.send_request("GET", "/v1/kv/a", "").await.status(), 404);

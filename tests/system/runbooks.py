@@ -448,7 +448,7 @@ def lose_group(cluster: Cluster) -> None:
     wait_until("doctor reports group 2", lambda: "group 2 has no leader" in cluster.tenure("doctor", code=None))
     cluster.writer.await_writes("default", "one")
     for name in ("n5", "n6"):
-        cluster.tenure(f"member remove {name} --force")
+        cluster.tenure(f"member remove {name} --force --yes")
     wait_until("group 2 is lost", lambda: "lost" in cluster.tenure("group ls").split())
 
 

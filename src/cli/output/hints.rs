@@ -77,6 +77,9 @@ pub(crate) fn hint_for_problem(problem: &Problem) -> Option<String> {
             "bring the unreachable voters back first, or add --force to remove the member anyway"
         }
         "would-lose-quorum" => "bring the unreachable voters back first; `tenure member ls` shows them",
+        "no-such-route" if problem.more.contains_key("namespace") => {
+            "give a member's own client address in --endpoints"
+        }
         "no-such-route" => "the member may be older than this program; `tenure status` shows its version",
         "in-maintenance" => "`tenure discover --absent` says why, and `tenure maintenance NAME/INSTANCE --end` ends it",
         "auth-off" => "turn authentication on with `tenure auth enable`; until then, every request is allowed",

@@ -292,11 +292,12 @@ async fn restore_defaults_to_the_running_clusters_own_backups() {
     let count_images =
         || run_cli(&cluster, 0, &format!("backup status --from {place} -o ndjson")).stdout.lines().count();
     eventually("both are backed up", TIMEOUT, async || count_images() >= 2).await;
-    let ran =
-        run_cli(&cluster, 0, &format!("restore --from {place} --confirm tenure --at 2999-01-01")).assert_exit_code(0);
+    let restore = |more: &str| run_cli(&cluster, 0, &format!("restore --from {place} --confirm tenure{more}"));
+    assert!(restore(" --at 2999-01-01").assert_exit_code(2).stderr.contains("is in the future"));
+    let ran = restore("").assert_exit_code(0);
     assert!(ran.stdout.starts_with(&format!("restored {place}: revision")), "{}", ran.stdout);
     let id = cluster.status(0).await["cluster_id"].as_str().unwrap().trim_start_matches('0').to_owned();
-    assert!(ran.stderr.contains("is in the future") && ran.stderr.contains(&id), "{}", ran.stderr);
+    assert!(ran.stderr.contains(&id), "{}", ran.stderr);
 
     cluster.kill(0);
     let fresh = path_beside_data_dir(&cluster, "fresh");

@@ -385,18 +385,6 @@ fn history_shows_versions_and_diffs() {
 }
 
 #[test]
-fn revert_warns_if_its_time_is_before_the_history() {
-    let server = support::start_server();
-    let shell = Shell::new(&server.url());
-    shell.put("k", "good");
-    let damaged = shell.put("k", "bad");
-    shell.run(&["compact", &damaged.to_string()]).assert_success();
-    let revert = |to: &str| shell.run(&["revert", "k", "--to", to, "--dry-run"]).assert_success().stderr;
-    assert!(revert("1h").contains("the history does not reach back"), "{}", revert("1h"));
-    assert!(!revert(&damaged.to_string()).contains("warning") && !revert("0s").contains("warning"));
-}
-
-#[test]
 fn incr_respects_min_and_max_bounds() {
     let server = support::start_server();
     let shell = Shell::new(&server.url());

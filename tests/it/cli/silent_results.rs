@@ -4,17 +4,13 @@ use super::configuration::{start_shop, write_file};
 use super::delivery::WAIT_FOR;
 
 #[test]
-fn empty_arguments_and_a_time_before_the_history_get_a_warning() {
+fn empty_arguments_get_a_warning() {
     let (_node, shell) = start_shop();
     let script = r#"
         warns() { word=$1; shift; $TENURE "$@" </dev/null 2>&1 | grep -q "^warning: .*$word"; }
         warns empty put a && warns empty put a -march=native && ! warns empty put a '' || exit 1
         echo piped | $TENURE put a 2>said; [ ! -s said ] && [ "$($TENURE get a)" = piped ] || exit 2
-        warns default --ns '' get a && ! warns default --ns '' member ls || exit 3
-        ! warns compacted get a --at 1h || exit 4
-        $TENURE del a; $TENURE put b 1; $TENURE compact --keep-revisions 0
-        warns compacted get a --at 1h && warns compacted ls --at 1h && warns compacted log --since 1h || exit 5
-        sleep 0.1; ! warns compacted get b --at 1ms"#;
+        warns default --ns '' get a && ! warns default --ns '' member ls || exit 3"#;
     shell.run_script(script).assert_success();
 }
 

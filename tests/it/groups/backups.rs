@@ -210,7 +210,8 @@ async fn lost_group_comes_back_from_a_survivor_or_the_backup_while_the_others_se
     fixture.expect(1, "snapshot restore DIR/one --data-dir DIR/wrong", "only the namespaces of one group");
     let restore_team = "snapshot restore DIR/one --lost-namespace team --confirm tenure";
     fixture.expect(1, restore_team, "may still serve");
-    fixture.expect(0, "member remove n2 --force", "namespaces (other, team) are lost");
+    fixture.expect(2, "member remove n2 --force", "member remove n2 --force --yes");
+    fixture.expect(0, "member remove n2 --force --yes", "namespaces (other, team) are lost");
     fixture.expect(10, "doctor", "/backups --lost-group 1 --confirm ");
     fixture.expect(1, "group remove 1", "still has namespaces");
     fixture.expect(0, restore_team, "restored");

@@ -72,10 +72,10 @@ async fn printed_commands_work_as_they_are() {
     let verify = format!("{tenure} backup verify --backup-key-file {dir}key");
     eventually("the backup has all writes", 2 * TIMEOUT, async || run(&verify).0).await;
     pair.cluster.kill(HOLDER);
-    assert!(!run(&format!("{tenure} compact --erase")).0);
+    assert!(!run(&format!("{tenure} compact --erase --yes")).0);
     let is_reported = async || run(&format!("{tenure} doctor")).1.contains("erasure");
     eventually("the erasure is reported", TIMEOUT, is_reported).await;
-    send("member remove n2 --force");
+    send("member remove n2 --force --yes");
     follow_advice(&tenure, "Raft group 1").await;
     assert!(send("--ns team get color").starts_with("blue"));
     send("group remove 1");

@@ -30,7 +30,7 @@ fn run(cluster: &Cluster, member: usize, arguments: &[&str]) -> CommandOutput {
 }
 
 fn erase(cluster: &Cluster, member: usize, more: &[&str]) -> CommandOutput {
-    run(cluster, member, &[&["compact", "--erase"], more].concat())
+    run(cluster, member, &[&["compact", "--erase", "--yes"], more].concat())
 }
 
 pub(super) async fn connect(cluster: &Cluster, member: usize) -> Api {
@@ -114,13 +114,13 @@ async fn incomplete_erasure_is_reported_after_a_restart_until_one_succeeds() {
     let is_reported = |cluster: &Cluster| run(cluster, 0, &["doctor"]).stdout.contains("erasure is incomplete");
     cluster.kill(2);
     cluster.wait_for_leader().await;
-    run(&cluster, 0, &["compact", "--erase"]).assert_exit_code(10);
+    run(&cluster, 0, &["compact", "--erase", "--yes"]).assert_exit_code(10);
     cluster.kill(0);
     cluster.restart(0).await;
     cluster.restart(2).await;
     cluster.wait_for_leader().await;
     assert!(is_reported(&cluster));
-    run(&cluster, 1, &["compact", "--erase"]).assert_exit_code(0);
+    run(&cluster, 1, &["compact", "--erase", "--yes"]).assert_exit_code(0);
     cluster.kill(0);
     cluster.restart(0).await;
     cluster.wait_for_leader().await;

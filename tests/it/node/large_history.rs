@@ -64,7 +64,7 @@ async fn history_leaves_sled_and_survives_damage_an_erasure_and_a_kill() {
     meet_damage.join().unwrap();
     assert!(node.log().iter().any(|line| line.contains("found damaged data")));
 
-    run(&node, "compact --erase");
+    run(&node, "compact --erase --yes");
     assert_eq!(run_shell(&data.path(), &format!("LC_ALL=C grep -rlF {MARKER} .")), "");
     wait_until_sled_has_one_engine(&data).await;
     assert!(run(&node, "export b/") == keys);

@@ -4,6 +4,7 @@
 mod apply;
 mod bad_clients;
 mod connections;
+mod empty_values;
 mod generated_requests;
 mod history;
 mod schemas;

@@ -3,15 +3,14 @@
 use super::sources::Sources;
 use crate::args::Approval;
 use crate::client::{Answer, Entry};
+use crate::commands::history::approval::require_approval;
 use crate::commands::history::versions::print_diff;
-use crate::commands::keys::write::{ask_confirmation, can_prompt};
 use crate::commands::listing::format_count;
 use crate::commands::masking::{MASK, mask_change, note_unmarked_copy};
-use crate::exit::{self, CliError};
+use crate::exit::CliError;
 use crate::output::units::format_size;
 use crate::output::{Printer, escape_bytes};
 use crate::schema::scalars::is_type_hint;
-use crate::session::print_note;
 use owo_colors::Style;
 use serde::Deserialize;
 use serde_json::Value;
@@ -191,17 +190,6 @@ impl Plan {
 
     /// Asks even if the plan itself is empty.
     pub(super) fn ask_for_approval(&self, approval: &Approval, question: &str) -> Result<(), CliError> {
-        if approval.yes {
-            return Ok(());
-        }
-        if !can_prompt() {
-            let problem = "nothing was changed: cannot ask for confirmation without a terminal; add --yes or --dry-run";
-            return Err(CliError::Usage(problem.to_owned()));
-        }
-        if ask_confirmation(&format!("{question}{}", self.describe_rest()))? {
-            return Ok(());
-        }
-        print_note("nothing was changed");
-        Err(CliError::SilentExit(exit::OTHER))
+        require_approval(approval.yes, &format!("{question}{}", self.describe_rest()))
     }
 }

@@ -406,13 +406,6 @@ impl Client {
         body: Option<reqwest::Body>,
     ) -> Result<Stream, Error> {
         let (stream, endpoint) = (self.send_raw(route, request, body).await?, || route.endpoint.to_string());
-        // The only write that takes a time is `revert`, which has a warning of its own.
-        if let Some(revision) = stream.header("tenure-oldest-revision").filter(|_| request.read_only) {
-            (self.warn)(&format!(
-                "the history does not reach back to that time, because it was compacted or restored. Its oldest state, \
-                 revision {revision}, is used instead. Only a backup has the values of that time"
-            ));
-        }
         // A member sends `Tenure-Served-By`, except before it has joined a cluster. Then it sends a retryable problem.
         let names_member = stream.header("tenure-served-by").is_some();
         match stream.head.status {
