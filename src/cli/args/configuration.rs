@@ -6,7 +6,7 @@ use crate::formats::{Documents, Form, parse_encoding};
 use crate::model::KeyPattern;
 use crate::session::fence::Fence;
 use clap::builder::NonEmptyStringValueParser;
-use clap::{ArgGroup, ArgMatches, Args, Subcommand};
+use clap::{ArgGroup, ArgMatches, Args, Subcommand, ValueEnum};
 use encoding_rs::Encoding;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -55,6 +55,9 @@ pub(crate) struct Apply {
     /// Accept a source without keys
     #[arg(long)]
     pub(crate) allow_empty: bool,
+    /// What to do if an export has keys outside --prefix [default: fail]
+    #[arg(long, value_name = "WHAT")]
+    pub(crate) outside_prefix: Option<OutsidePrefix>,
     #[command(flatten)]
     pub(crate) format: SourceFormat,
     /// Give the prefix this JSON Schema in the same revision
@@ -103,6 +106,17 @@ pub(crate) struct SourceFormat {
     /// Encoding of the files, such as gbk, shift_jis or latin1 [default: UTF-8 or UTF-16]
     #[arg(long, value_name = "NAME", value_parser = parse_encoding)]
     pub(crate) encoding: Option<&'static Encoding>,
+    /// Accept an export that lacks its last line, as after grep, or a listing that has left out keys
+    #[arg(long)]
+    pub(crate) allow_partial: bool,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub(crate) enum OutsidePrefix {
+    /// Take only the keys that begin with the prefix
+    Skip,
+    /// Put the prefix before every key of the export
+    Nest,
 }
 
 /// How a plan is approved and carried out.
@@ -190,6 +204,9 @@ pub(crate) struct SchemaCheck {
     /// The prefix that the files are for. An export needs it, because its keys begin with it
     #[arg(long, value_parser = raw_bytes_parser(), value_name = "PREFIX")]
     pub(crate) prefix: Option<RawBytes>,
+    /// What to do if an export has keys outside --prefix [default: fail]
+    #[arg(long, value_name = "WHAT")]
+    pub(crate) outside_prefix: Option<OutsidePrefix>,
     #[command(flatten)]
     pub(crate) format: SourceFormat,
     /// Quote the wrong values, except those that the schema marks as writeOnly

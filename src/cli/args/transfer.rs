@@ -27,6 +27,9 @@ pub(crate) struct Import {
     pub(crate) file: PathBuf,
     #[command(flatten)]
     pub(crate) format: SourceFormat,
+    /// Accept an export without keys
+    #[arg(long)]
+    pub(crate) allow_empty: bool,
     /// Only show which keys would be created or changed
     #[arg(long)]
     pub(crate) dry_run: bool,
@@ -39,7 +42,7 @@ pub(crate) struct Import {
     #[command(flatten)]
     pub(crate) fence: Fence,
     /// Copy the data of a running etcd, and keep copying its changes until you cut over with Ctrl-C or SIGTERM
-    #[arg(long, value_name = "URL,…", value_delimiter = ',', conflicts_with_all = ["file", "from", "separator", "profile", "encoding", "documents", "dry_run", "on_conflict", "prefix"])]
+    #[arg(long, value_name = "URL,…", value_delimiter = ',', conflicts_with_all = ["file", "from", "separator", "profile", "encoding", "documents", "allow_partial", "allow_empty", "dry_run", "on_conflict", "prefix"])]
     pub(crate) from_etcd: Option<Vec<String>>,
     /// With --from-etcd: exit as soon as all of etcd's data is copied, instead of continuing to copy its changes
     #[arg(long, requires = "from_etcd")]

@@ -26,12 +26,10 @@ impl Exclusions {
         self.exclude.iter().flat_map(|typed| expand(typed, prefix)).collect()
     }
 
-    /// `unused` has those of `to_patterns` that have matched no key.
-    pub(super) fn warn_about_unused(&self, prefix: &[u8], unused: &[String]) {
-        let is_unused = |typed: &&String| expand(typed, prefix).iter().all(|pattern| unused.contains(pattern));
-        for typed in self.exclude.iter().filter(is_unused) {
-            print_warning(&format!("--exclude {typed} matches no key"));
-        }
+    /// Returns the exclusions, as typed, that match no key. `unused` has those of `to_patterns` that match none.
+    pub(super) fn find_unmatched(&self, prefix: &[u8], unused: &[String]) -> Vec<&str> {
+        let is_unused = |typed: &&str| expand(typed, prefix).iter().all(|pattern| unused.contains(pattern));
+        self.exclude.iter().map(String::as_str).filter(is_unused).collect()
     }
 
     pub(super) fn remove_entries(&self, prefix: &[u8], entries: &mut Vec<Entry>) -> Result<(), CliError> {
@@ -42,7 +40,9 @@ impl Exclusions {
             entries.retain(|entry| !pattern.matches(&entry.key_bytes()));
             unused.extend((!keys.iter().any(|key| pattern.matches(key))).then_some(text));
         }
-        self.warn_about_unused(prefix, &unused);
+        for typed in self.find_unmatched(prefix, &unused) {
+            print_warning(&format!("--exclude {typed} matches no key"));
+        }
         Ok(())
     }
 }

@@ -23,11 +23,21 @@ pub(crate) struct Pair {
     pub(crate) content_type: Option<&'static str>,
     /// Where the name of each map around the value ends, counted from the key's end. `None` if the format has no maps.
     pub(crate) folders: Option<Vec<usize>>,
+    /// Whether it is null only because nothing follows its name, as in YAML's `db:`.
+    pub(crate) is_implicit_null: bool,
 }
 
 impl Pair {
     pub(super) fn new(line: usize, key: impl Into<Vec<u8>>, value: impl Into<Vec<u8>>) -> Self {
-        Self { key: key.into(), value: value.into(), line, fields: Map::new(), content_type: None, folders: None }
+        Self {
+            key: key.into(),
+            value: value.into(),
+            line,
+            fields: Map::new(),
+            content_type: None,
+            folders: None,
+            is_implicit_null: false,
+        }
     }
 
     pub(super) fn with_field(mut self, field: &str, value: Option<impl Into<Value>>) -> Self {
@@ -63,6 +73,8 @@ pub(crate) struct Converted {
     pub(super) notes: BTreeMap<&'static str, Vec<usize>>,
     /// Whether the file has nothing but comments.
     pub(super) is_blank: bool,
+    /// Whether the file is a listing that says that it has left out keys.
+    pub(crate) is_partial: bool,
     /// An error for each chosen profile that the file does not mention. `None` if it has no documents to choose from.
     pub(crate) unknown_profiles: Option<BTreeMap<String, String>>,
 }

@@ -12,8 +12,6 @@ use serde_json::value::RawValue;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-const INCOMPLETE: &str = "the listing is incomplete: there were more keys than the file holds";
-
 /// An object's members in their original order and text, so that numbers keep their digits.
 struct ObjectMembers<'t>(Vec<(String, &'t RawValue)>);
 
@@ -151,9 +149,7 @@ pub(super) fn parse_etcdctl_output(text: &str) -> Result<Converted, String> {
         let value = decode_base64_field(line, "value", &pair.value.unwrap_or_default())?;
         converted.pairs.push(Pair::new(line, decode_base64_field(line, "key", &pair.key)?, value));
     }
-    if let Some(more) = answer.more.filter(|more| more.get() == "true") {
-        converted.add_note(source.line_of_slice(more.get()), INCOMPLETE);
-    }
+    converted.is_partial = answer.more.is_some_and(|more| more.get() == "true");
     Ok(converted)
 }
 
@@ -188,9 +184,7 @@ pub(super) fn parse_entries(text: &str) -> Result<Converted, String> {
         parse_part(first_line, whole)?
     } else {
         let listing: Listing<'_> = parse_part(first_line, whole)?;
-        if let Some(sign) = listing.more.filter(|more| more.get() == "true").or(listing.prefixes.first().copied()) {
-            converted.add_note(source.line_of_slice(sign.get()), INCOMPLETE);
-        }
+        converted.is_partial = listing.more.is_some_and(|more| more.get() == "true") || !listing.prefixes.is_empty();
         listing.items.unwrap_or_else(|| vec![whole])
     };
     converted.pairs =

@@ -8,6 +8,7 @@ mod detect;
 mod documents;
 mod encoding;
 mod env;
+pub(crate) mod export_marks;
 pub(crate) mod indexed;
 mod ini;
 mod json;
@@ -281,6 +282,19 @@ mod tests {
     }
 
     #[test]
+    fn listing_that_has_left_out_keys_is_partial() {
+        for (form, text, is_partial) in [
+            (Form::Entries, r#"{"items":[],"more":true}"#, true),
+            (Form::Entries, r#"{"items":[],"prefixes":["a/"]}"#, true),
+            (Form::Entries, r#"{"items":[],"more":false}"#, false),
+            (Form::Etcdctl, r#"{"kvs":[],"more":true}"#, true),
+            (Form::Etcdctl, r#"{"kvs":[]}"#, false),
+        ] {
+            assert_eq!(convert(text, form, SLASHES).unwrap().is_partial, is_partial, "{text}");
+        }
+    }
+
+    #[test]
     fn unsupported_content_is_reported_with_its_line() {
         let padding = "\n".repeat(300);
         for (form, text, note) in [
@@ -291,8 +305,6 @@ mod tests {
             (Form::Consul, "[\n{\"key\":\"a\",\"flags\":7,\"value\":\"\"}]", "flags"),
             (Form::Consul, "[\n{\"key\":\"a\",\"namespace\":\"b\",\"value\":\"\"}]", "namespace"),
             (Form::Etcdctl, "{\"kvs\":[\n{\"key\":\"YQ==\",\"lease\":5}]}", "lease"),
-            (Form::Entries, "{\"items\":[],\n\"more\":true}", "incomplete"),
-            (Form::Entries, "{\"items\":[],\n\"prefixes\":[\"a/\"]}", "incomplete"),
         ] {
             let notes: Vec<String> =
                 convert(&(padding.clone() + text), form, SLASHES).unwrap().format_notes().collect();

@@ -2,6 +2,7 @@
 
 use super::converted::Converted;
 use super::documents::{Document, Layout, combine};
+use super::line_numbers::normalize_line_endings;
 use super::tree::{check_total_key_bytes, flatten};
 use crate::schema::yaml::{YamlDocument, YamlReader};
 
@@ -9,8 +10,12 @@ pub(super) const COPIED_BYTES_MAX: usize = 32 << 20;
 
 pub(super) fn convert(text: &str, layout: Layout<'_>) -> Result<Converted, String> {
     let (mut reader, mut documents, mut key_bytes) = (YamlReader::new(text, COPIED_BYTES_MAX), Vec::new(), 0);
+    let bare_names = find_bare_names(text);
     while let Some(YamlDocument { start_line, line, tree, unknown_tags }) = reader.read_document()? {
         let mut converted = flatten(tree, line, layout.separator)?;
+        for pair in &mut converted.pairs {
+            pair.is_implicit_null = pair.value.is_empty() && bare_names.binary_search(&pair.line).is_ok();
+        }
         for line in unknown_tags {
             converted.add_note(line, "the tag is ignored, and the value is stored as written");
         }
@@ -19,6 +24,13 @@ pub(super) fn convert(text: &str, layout: Layout<'_>) -> Result<Converted, Strin
         documents.push(Document::new(start_line, converted, layout));
     }
     if documents.is_empty() { Ok(Converted::from_blank_file()) } else { combine(documents, layout) }
+}
+
+/// Returns the numbers of the lines that end with a colon, apart from a comment.
+fn find_bare_names(text: &str) -> Vec<usize> {
+    let is_bare = |line: &str| line.split('#').next().is_some_and(|code| code.trim_end().ends_with(':'));
+    let text = normalize_line_endings(text);
+    text.lines().zip(1..).filter(|(line, _)| is_bare(line)).map(|(_, number)| number).collect()
 }
 
 #[cfg(test)]

@@ -3,7 +3,7 @@
 //! This module must not know a cluster.
 
 use super::layers::{Layer, warn_about_slashes};
-use super::sources::{merge_files, read_schema};
+use super::sources::{Target, merge_files, read_schema};
 use crate::args::SchemaCheck;
 use crate::commands::listing::format_count;
 use crate::exit::{CliError, OTHER};
@@ -22,7 +22,8 @@ pub(crate) fn check_files(args: &SchemaCheck, mode: Mode, out: &mut Printer) -> 
     }
     let schema = read_schema(&args.schema)?.schema;
     let reads_manifests = false;
-    let sources = merge_files(Layer::new(), &args.sources, reads_manifests, &args.format, &prefix, |_, _| Ok(()))?;
+    let target = Target { prefix: &prefix, outside: args.outside_prefix };
+    let sources = merge_files(Layer::new(), &args.sources, reads_manifests, &args.format, target, |_, _| Ok(()))?;
     let entries: Vec<_> = sources.keys.into_iter().map(|(key, entry)| to_key_value(key, &entry)).collect();
     // The cluster's secret patterns are not known here, so any value could be secret.
     let violations = if args.sources.is_empty() {

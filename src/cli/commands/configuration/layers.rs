@@ -22,11 +22,13 @@ pub(super) struct Setting {
     pub(super) folders: Option<Vec<usize>>,
     /// Whether a name such as `hosts[0]` is an item of a list, as it is in a settings file.
     pub(super) may_be_item: bool,
+    /// Whether it is null only because nothing follows its name.
+    pub(super) is_implicit_null: bool,
 }
 
 impl From<Entry> for Setting {
     fn from(entry: Entry) -> Self {
-        Self { entry, folders: None, may_be_item: false }
+        Self { entry, folders: None, may_be_item: false, is_implicit_null: false }
     }
 }
 
@@ -84,19 +86,20 @@ pub(super) fn add_layer(all: &mut Layer, mut later: Layer, separator: &str) {
     all.extend(later);
 }
 
-/// Warns where a null in `later` replaces a map. That is rarely meant if only comments are left of a section.
-pub(super) fn warn_about_empty_sections(all: &Layer, later: &Layer, separator: &str) -> Vec<String> {
+/// Fails if a name without a value in `later` would replace a map, as when only comments are left of a section.
+pub(super) fn reject_empty_sections(all: &Layer, later: &Layer, separator: &str) -> Result<(), String> {
     let separator = separator.as_bytes();
-    let warn = |(key, _): (&Vec<u8>, _)| {
+    let describe = |(key, _): (&Vec<u8>, _)| {
         let below = iter_below(all, [key, separator].concat());
         let mut below = below.filter(|(inner, earlier)| earlier.is_in_folder(inner, key, separator));
         let (example, key) = (escape_bytes(below.next()?.0), escape_bytes(key));
         Some(format!(
-            "{key} is empty or null, so it deletes what earlier files have below it, such as {example}. To keep that, \
-             remove it or set it to {{}}"
+            "{key} has no value, which would delete what earlier files have below it, such as {example}. Set it to \
+             {{}} to keep those keys, or to null to delete them"
         ))
     };
-    later.iter().filter(|(_, setting)| setting.is_null()).filter_map(warn).collect()
+    let mut empty = later.iter().filter(|(_, setting)| setting.is_implicit_null && setting.is_null());
+    empty.find_map(describe).map_or(Ok(()), Err)
 }
 
 /// Warns where `server.port` stands beside `server/port`. Spring takes them for one setting.

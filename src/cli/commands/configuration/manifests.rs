@@ -7,6 +7,7 @@ use crate::args::Approval;
 use crate::client::replies::SchemaList;
 use crate::client::{Entry, Method, Request, quote};
 use crate::commands::keys::copy::with_bytes;
+use crate::commands::transfer::refusals::reject_glued_prefix;
 use crate::exit::{CliError, DENIED};
 use crate::formats::Pair;
 use crate::formats::manifest::Manifest;
@@ -36,6 +37,7 @@ impl ManifestKeys {
         for object in manifest.objects {
             let origin = format!("{} in {shown}", object.title);
             for Pair { key: name, value, content_type, .. } in object.pairs {
+                reject_glued_prefix(prefix, &name, "/")?;
                 let key = [prefix, &name].concat();
                 if let Some(other) = self.origins.insert(key.clone(), origin.clone()) {
                     let problem = format!("{other} and {origin} both have the key {}", escape_bytes(&name));

@@ -3,6 +3,7 @@
 pub(crate) mod check;
 mod layers;
 mod manifests;
+mod omissions;
 mod plan;
 pub(crate) mod rules;
 mod sources;
@@ -21,32 +22,25 @@ use crate::formats::prefix_schema::PrefixSchema;
 use crate::output::{Mode, escape_bytes};
 use crate::schema::scalars::is_type_hint;
 use crate::session::{Session, print_note, print_warning, with_idempotency_key};
+use omissions::Omissions;
 use plan::Plan;
 use serde_json::{Value, json};
 
 pub(crate) async fn apply(session: &mut Session, args: &Apply, global: &Global) -> Result<(), CliError> {
     let mode = session.mode.require_one_of(Mode::WITH_VALUE)?;
     let prefix = args.prefix.as_ref().map_or(&b""[..], |prefix| &prefix.0);
-    if prefix.is_empty() && !args.all {
-        return Err(CliError::Usage(
-            "an empty prefix matches every key; use --all if that is what you want".to_owned(),
-        ));
-    }
+    check_prefix(args, prefix)?;
     if args.from_ns.is_some() || args.from_context.is_some() {
         session.reject_curl("apply with --from-ns or --from-context")?;
-        if args.unchanged_since.is_some() && args.from_revision.is_none() {
-            print_warning("the source may have changed since the review; add the plan's --from-revision");
+        if args.unchanged_since.is_some() && args.from_revision.is_none() && !args.approval.dry_run && !args.check {
+            let problem = "--unchanged-since does not cover the source, which may have changed since the review: add \
+                           the --from-revision that --dry-run has printed";
+            return Err(CliError::Usage(problem.to_owned()));
         }
     } else if args.from_revision.is_some() {
         return Err(CliError::Usage("--from-revision needs --from-ns or --from-context".to_owned()));
     }
-    if prefix.last().is_some_and(u8::is_ascii_alphanumeric) && !args.keep_extra {
-        let shown = escape_bytes(prefix);
-        return Err(CliError::Usage(format!(
-            "this would also delete keys such as {shown}2/a: use --prefix {shown}/, or add --keep-extra"
-        )));
-    }
-    let sources = sources::read_sources(session, args, global, prefix).await?;
+    let mut sources = sources::read_sources(session, args, global, prefix).await?;
     if !sources.manifest_secrets.is_empty() {
         session.reject_curl("apply with a Secret")?;
     }
@@ -90,8 +84,12 @@ pub(crate) async fn apply(session: &mut Session, args: &Apply, global: &Global) 
     let secrets = approval.secrets.find_touched_secrets(session, &trial, &answer).await?;
     plan::describe_promotion(&mut answer, &sources)?;
     keys_to_mask.map_or(Ok(()), |keys| plan::mask_keys(&mut answer, keys))?;
-    let plan = show_plan(session, mode, &answer, is_preview)?;
-    warn_about_plan(args, prefix, &plan);
+    let plan: Plan = answer.json()?;
+    plan.remove_changed_keys(&mut sources.leased_keys);
+    let omissions = Omissions::new(args, prefix, &plan, &sources.leased_keys);
+    omissions.add_to_answer(&mut answer)?;
+    show_plan(session, mode, &answer, is_preview)?;
+    omissions.print(mode, &mut session.out)?;
     warn_about_secrets("this deletes", secrets.deleted.into_iter());
     let unmarked = manifests::find_unmarked(session, prefix, &sources.manifest_secrets).await?;
     if !unmarked.is_empty() {
@@ -129,9 +127,26 @@ pub(crate) async fn apply(session: &mut Session, args: &Apply, global: &Global) 
     if !is_repeatable(approval) {
         body["unchanged_since"] = plan.unchanged_since.into();
     }
-    let answer =
+    let mut answer =
         session.client.send(&request.with_json_body(&body)).await.map_err(hide).map_err(explain_failed_apply)?;
+    // A key may have got a lease since the plan was made.
+    Omissions::new(args, prefix, &answer.json()?, &sources.leased_keys).add_to_answer(&mut answer)?;
     print_result(session, mode, &answer)
+}
+
+fn check_prefix(args: &Apply, prefix: &[u8]) -> Result<(), CliError> {
+    if prefix.is_empty() && !args.all {
+        return Err(CliError::Usage(
+            "an empty prefix matches every key; use --all if that is what you want".to_owned(),
+        ));
+    }
+    if prefix.last().is_some_and(u8::is_ascii_alphanumeric) && !args.keep_extra {
+        let shown = escape_bytes(prefix);
+        return Err(CliError::Usage(format!(
+            "this would also delete keys such as {shown}2/a: use --prefix {shown}/, or add --keep-extra"
+        )));
+    }
+    Ok(())
 }
 
 async fn warn_about_slashes(
@@ -187,14 +202,6 @@ fn is_repeatable(approval: &Approval) -> bool {
 
 fn needs_fence(error: &CliError) -> bool {
     matches!(error, CliError::Client(error) if error.has_code("fence-required"))
-}
-
-fn warn_about_plan(args: &Apply, prefix: &[u8], plan: &Plan) {
-    for key in &plan.blocked_keys {
-        let key = escape_bytes(key.as_bytes());
-        print_warning(&format!("{key} differs from the sources, but is skipped because it has a TTL or a lease"));
-    }
-    args.exclusions.warn_about_unused(prefix, &plan.unused_exclude);
 }
 
 fn build_apply(args: &Apply, prefix: &[u8], keys: &sources::Keys) -> Value {

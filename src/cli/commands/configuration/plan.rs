@@ -161,6 +161,12 @@ impl Plan {
         out.flush()
     }
 
+    pub(super) fn remove_changed_keys(&self, keys: &mut BTreeSet<Vec<u8>>) {
+        for change in &self.items {
+            keys.remove(&change.name.key_bytes());
+        }
+    }
+
     pub(super) fn count_changes(&self) -> String {
         format_count(self.items.len() as u64, "change", "changes")
     }

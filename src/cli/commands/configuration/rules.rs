@@ -5,7 +5,7 @@
 use super::sources::read_schema;
 use crate::args::{History, RawBytes, Reveal, SchemaCommand, SchemaSet, SecretCommand};
 use crate::client::replies::{SchemaInfo, SchemaList, WriteResult};
-use crate::client::{Body, Method, Request, bytes_to_json_field};
+use crate::client::{Body, Method, Request, bytes_to_json_field, quote};
 use crate::commands::history::versions::show_history;
 use crate::commands::keys::pages::Pager;
 use crate::commands::keys::write::{Summary, print_response};
@@ -13,7 +13,7 @@ use crate::exit::{CliError, NOT_FOUND};
 use crate::model::KeyPattern;
 use crate::model::key::rules::{SCHEMA_PREFIX, SECRET_PREFIX, find_pattern_range};
 use crate::output::{Mode, escape_bytes};
-use crate::session::{Session, print_note, print_warning};
+use crate::session::{Session, print_note};
 use serde_json::{Value, json};
 
 const KV: &str = "/v1/kv/";
@@ -55,6 +55,7 @@ pub(crate) async fn run_schema_command(session: &mut Session, command: &SchemaCo
 
 async fn set_schema(session: &mut Session, args: &SchemaSet) -> Result<(), CliError> {
     let (scope, shown) = (&args.name.scope.0, escape_bytes(&args.name.scope.0));
+    reject_folder_without_slash(session, scope).await?;
     let request = Request::for_key(Method::Put, KV, &to_key(SCHEMA_PREFIX, scope)).flag("dry_run", args.dry_run);
     let request =
         request.header("Content-Type", "application/json").body(Body::Inline(read_schema(&args.file)?.text.into()));
@@ -69,17 +70,29 @@ async fn set_schema(session: &mut Session, args: &SchemaSet) -> Result<(), CliEr
                 .to_owned(),
         ),
         _ => error,
-    })?;
-    let folder = Request::new(Method::Get, "/v1/kv").with("prefix", [scope, &b"/"[..]].concat());
-    if !scope.ends_with(b"/") && has_any_key(session, folder).await == Some(true) {
-        print_warning(&format!("this schema covers only the key {shown}; for the keys below it, use {shown}/"));
-    }
-    Ok(())
+    })
 }
 
-/// It serves only warnings, so it returns `None` on an error and where nobody would read them.
+/// A schema for `shop` checks none of the keys under `shop/`.
+async fn reject_folder_without_slash(session: &mut Session, scope: &[u8]) -> Result<(), CliError> {
+    let folder = [scope, b"/"].concat();
+    let listing = Request::new(Method::Get, "/v1/kv").with("prefix", &folder);
+    if scope.ends_with(b"/") || has_any_key(session, listing).await != Some(true) {
+        return Ok(());
+    }
+    match session.client.send(&Request::for_key(Method::Get, KV, scope)).await {
+        Err(error) if error.has_code("key-not-found") => Err(CliError::Usage(format!(
+            "{} is a folder and not a key, so this schema would check nothing: use `tenure schema set {} FILE`",
+            escape_bytes(scope),
+            quote(&folder)
+        ))),
+        _ => Ok(()),
+    }
+}
+
+/// Returns `None` on an error, because whoever sets a rule may lack the right to list its keys.
 async fn has_any_key(session: &mut Session, listing: Request) -> Option<bool> {
-    if session.is_curl_mode() || session.mode != Mode::Human {
+    if session.is_curl_mode() {
         return None;
     }
     let mut pager = Pager::new(listing.flag("keys_only", true).with("limit", "1"));
@@ -136,7 +149,7 @@ async fn add_secret(session: &mut Session, pattern: &KeyPattern) -> Result<(), C
     put_rule(session, &request, &format!("keys matching {} are now treated as secret", escape_bytes(pattern))).await?;
     let search =
         Request::new(Method::Get, "/v1/kv").with("prefix", find_pattern_range(pattern).start).with("match", pattern);
-    if has_any_key(session, search).await == Some(false) {
+    if session.mode == Mode::Human && has_any_key(session, search).await == Some(false) {
         session.out.flush()?;
         print_note("note: no such key exists yet. Patterns are case-sensitive and must match the whole key");
     }

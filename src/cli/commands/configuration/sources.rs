@@ -4,11 +4,14 @@
 
 use super::layers::{self, Layer, Setting};
 use super::manifests::ManifestKeys;
-use crate::args::{Apply, Global, SourceFormat};
+use crate::args::{Apply, Global, OutsidePrefix, SourceFormat};
 use crate::client::{Entry, Method, Request, bytes_to_json_field};
 use crate::commands::keys::pages::{Page, Pager};
-use crate::commands::keys::write::format_key_count;
+use crate::commands::transfer::refusals::{
+    empty_source_error, reject_cut_export, reject_glued_prefix, reject_partial_listing,
+};
 use crate::exit::CliError;
+use crate::formats::export_marks::Ending;
 use crate::formats::manifest::{Manifest, has_manifest_data, read_manifest};
 use crate::formats::{self, Form, Layout, Pair};
 use crate::model::limits::{APPLY_BODY_BYTES_MAX, KEY_BYTES_MAX};
@@ -40,6 +43,15 @@ pub(super) struct Sources {
     pub(super) manifest_secrets: BTreeSet<Vec<u8>>,
     /// The paths that have a slash in one of their names.
     pub(super) paths_with_slashes: Vec<Vec<String>>,
+    /// The keys that are left out because they have a TTL or a lease in their source.
+    pub(super) leased_keys: BTreeSet<Vec<u8>>,
+}
+
+/// Where the keys of the files go.
+#[derive(Clone, Copy)]
+pub(super) struct Target<'a> {
+    pub(super) prefix: &'a [u8],
+    pub(super) outside: Option<OutsidePrefix>,
 }
 
 pub(super) struct SchemaFile {
@@ -54,10 +66,10 @@ pub(super) async fn read_sources(
     prefix: &[u8],
 ) -> Result<Sources, CliError> {
     let (mut promoted, mut secret_keys, mut revision) = (Layer::new(), BTreeSet::new(), None);
+    let mut leased_keys = BTreeSet::new();
     let check = |shown: &str, keys: &Layer| {
         if keys.is_empty() && !args.allow_empty {
-            let error = CliError::other(format!("{shown} has no keys, so nothing was changed"));
-            return Err(error.with_hint("if that is intended, add --allow-empty".to_owned()));
+            return Err(empty_source_error(shown));
         }
         if let Some(key) = keys.keys().find(|key| key.is_empty() || key.len() > KEY_BYTES_MAX) {
             let problem = format!("{shown}: the key {:?} must have 1 to {KEY_BYTES_MAX} bytes", escape_bytes(key));
@@ -74,10 +86,21 @@ pub(super) async fn read_sources(
         secret_keys = page.items.iter().filter(|entry| entry.is_secret).map(Entry::key_bytes).collect();
         revision = args.from_revision.or(Some(page.revision));
         promoted = page.items.into_iter().map(|entry| (entry.key_bytes(), entry.into())).collect();
+        leased_keys = remove_leased(&mut promoted);
         check(&shown, &promoted)?;
     }
-    let files = merge_files(promoted, &args.ordered_sources, args.reads_manifests(), &args.format, prefix, check)?;
+    let target = Target { prefix, outside: args.outside_prefix };
+    let mut files = merge_files(promoted, &args.ordered_sources, args.reads_manifests(), &args.format, target, check)?;
+    files.leased_keys.append(&mut leased_keys);
+    files.leased_keys.retain(|key| !files.keys.contains_key(key));
+    secret_keys.retain(|key| !files.leased_keys.contains(key));
     Ok(Sources { secret_keys, revision, ..files })
+}
+
+/// Returns the keys that it has removed.
+fn remove_leased(layer: &mut Layer) -> BTreeSet<Vec<u8>> {
+    let leased = layer.extract_if(.., |_, Setting { entry, .. }| entry.lease.is_some() || entry.ttl_ms.is_some());
+    leased.map(|(key, _)| key).collect()
 }
 
 fn show_path(path: &Path) -> String {
@@ -90,9 +113,10 @@ pub(super) fn merge_files(
     paths: &[PathBuf],
     reads_manifests: bool,
     format: &SourceFormat,
-    prefix: &[u8],
+    target: Target<'_>,
     check: impl Fn(&str, &Layer) -> Result<(), CliError>,
 ) -> Result<Sources, CliError> {
+    let (prefix, mut leased_keys) = (target.prefix, BTreeSet::new());
     let (mut unknown_profiles, mut manifest_keys, mut empty_manifest) = (None, ManifestKeys::default(), None);
     for path in paths {
         let (shown, mut layer) = (show_path(path), Layer::new());
@@ -100,7 +124,7 @@ pub(super) fn merge_files(
         let is_manifest = matches!(contents, Contents::Manifests(_));
         match contents {
             Contents::Directory => layer = read_directory(path, prefix)?,
-            Contents::File(file) => layer = convert_file(&file, &shown, format, prefix, &mut unknown_profiles)?,
+            Contents::File(file) => layer = convert_file(&file, &shown, format, target, &mut unknown_profiles)?,
             Contents::Manifests(manifests) => {
                 for (shown, manifest) in manifests {
                     layer.extend(manifest_keys.add_manifest(manifest, &shown, prefix)?);
@@ -112,10 +136,10 @@ pub(super) fn merge_files(
             empty_manifest = Some(shown);
             continue;
         }
+        leased_keys.append(&mut remove_leased(&mut layer));
         check(&shown, &layer)?;
-        for warning in layers::warn_about_empty_sections(&all, &layer, &format.separator) {
-            print_warning(&format!("{shown}: {warning}"));
-        }
+        layers::reject_empty_sections(&all, &layer, &format.separator)
+            .map_err(|why| CliError::other(format!("{shown}: {why}")))?;
         layers::add_layer(&mut all, layer, &format.separator);
     }
     // If no source has any key, that manifest is named as the empty one.
@@ -129,7 +153,13 @@ pub(super) fn merge_files(
     }
     let paths_with_slashes = layers::list_names_with_slashes(&all, prefix, &format.separator);
     let keys = all.into_iter().map(|(key, setting)| (key, setting.entry)).collect();
-    Ok(Sources { keys, paths_with_slashes, manifest_secrets: manifest_keys.of_secrets, ..Sources::default() })
+    Ok(Sources {
+        keys,
+        paths_with_slashes,
+        leased_keys,
+        manifest_secrets: manifest_keys.of_secrets,
+        ..Sources::default()
+    })
 }
 
 enum Contents {
@@ -228,7 +258,7 @@ async fn read_other_store(
 ) -> Result<Page, CliError> {
     let request = Request::new(Method::Get, "/v1/kv").with("prefix", prefix);
     let request = args.approval.secrets.mark_unless_set(request.with_optional_param("revision", args.from_revision));
-    let mut page = match (&args.from_context, args.from_ns.as_deref()) {
+    let page = match (&args.from_context, args.from_ns.as_deref()) {
         (Some(context), namespace) => {
             Pager::new(request).read_all(&mut Session::open(&global.for_other_context(context, namespace))?).await?
         }
@@ -236,7 +266,6 @@ async fn read_other_store(
             Pager::new(request.with_namespace(namespace.unwrap_or_default())).read_all(session).await?
         }
     };
-    page.drop_leased_items();
     Ok(page)
 }
 
@@ -244,6 +273,7 @@ async fn read_other_store(
 fn read_directory(directory: &Path, prefix: &[u8]) -> Result<Layer, CliError> {
     let read = |path: PathBuf| {
         let name = path.strip_prefix(directory).unwrap_or(&path).as_os_str().as_encoded_bytes();
+        reject_glued_prefix(prefix, name, "/")?;
         let bytes = read_bytes(&path, &show_path(&path))?;
         if has_manifest_extension(&path) && str::from_utf8(&bytes).is_ok_and(has_manifest_data) {
             let notice = "this Kubernetes manifest becomes one key; `tenure apply -f DIR` takes its data instead";
@@ -304,7 +334,7 @@ fn convert_file(
     TextFile { text, named_form: named }: &TextFile,
     shown: &str,
     args: &SourceFormat,
-    prefix: &[u8],
+    target: Target<'_>,
     unknown_profiles: &mut Option<BTreeMap<String, String>>,
 ) -> Result<Layer, CliError> {
     let refused = |why: String| CliError::other(format!("{shown}: {why}"));
@@ -317,12 +347,14 @@ fn convert_file(
         None => refused(why).with_hint("the format was guessed; set it with --from, as in --from yaml".to_owned()),
     };
     let parse = |line: &str, number: usize| parse_entry(line).map_err(|why| misread(format!("line {number}: {why}")));
-    let mut settings: Vec<Setting> = if form == Form::Ndjson {
+    let settings: Vec<Setting> = if form == Form::Ndjson {
+        reject_cut_export(shown, &Ending::from_bytes(text.as_bytes()), args)?;
         let lines = text.lines().zip(1..).filter(|(line, _)| !line.trim().is_empty());
         lines.map(|(line, number)| parse(line, number).map(Setting::from)).collect::<Result<_, _>>()?
     } else {
         let layout = Layout { separator: &args.separator, profiles: &args.profile, documents: args.documents };
         let converted = formats::convert_layer(text, form, layout).map_err(misread)?;
+        reject_partial_listing(shown, &converted, args)?;
         converted.format_notes().for_each(|note| print_note(&format!("{shown}, {note}")));
         if let Some(unknown) = converted.unknown_profiles {
             let name_file = |(name, why): (&String, _)| (name.clone(), format!("{shown}: {why}"));
@@ -332,22 +364,48 @@ fn convert_file(
         let to_setting = |pair: Pair| {
             let mut entry = parse(&pair.to_ndjson(), pair.line)?;
             entry.content_type = entry.content_type.or(pair.content_type.map(str::to_owned));
-            Ok(Setting { entry, folders: pair.folders, may_be_item: !form.is_export() })
+            Ok(Setting {
+                entry,
+                folders: pair.folders,
+                may_be_item: !form.is_export(),
+                is_implicit_null: pair.is_implicit_null,
+            })
         };
         converted.pairs.into_iter().map(to_setting).collect::<Result<_, CliError>>()?
     };
-    let leased =
-        settings.extract_if(.., |Setting { entry, .. }| entry.lease.is_some() || entry.ttl_ms.is_some()).count();
-    if leased > 0 {
-        print_note(&format!("{shown}: skipped {} with a TTL or a lease", format_key_count(leased as u64)));
+    if form.is_export() {
+        return place_export(settings, shown, target);
     }
-    let is_export = form.is_export();
-    let has_prefix = is_export && settings.iter().all(|setting| setting.entry.key_bytes().starts_with(prefix));
-    if is_export && !has_prefix {
-        print_warning(&format!("{shown} has keys outside {0}, so {0} is added to all its keys", escape_bytes(prefix)));
+    if let Some(first) = settings.first() {
+        reject_glued_prefix(target.prefix, &first.entry.key_bytes(), &args.separator)?;
     }
-    let prefix = if has_prefix { b"" } else { prefix };
-    Ok(settings.into_iter().map(|setting| ([prefix, &setting.entry.key_bytes()].concat(), setting)).collect())
+    Ok(add_prefix(settings, target.prefix))
+}
+
+fn add_prefix(settings: Vec<Setting>, prefix: &[u8]) -> Layer {
+    settings.into_iter().map(|setting| ([prefix, &setting.entry.key_bytes()].concat(), setting)).collect()
+}
+
+/// An export has whole keys, so they stay as they are unless the user says otherwise.
+fn place_export(mut settings: Vec<Setting>, shown: &str, target: Target<'_>) -> Result<Layer, CliError> {
+    let is_inside = |setting: &Setting| setting.entry.key_bytes().starts_with(target.prefix);
+    match target.outside {
+        Some(OutsidePrefix::Nest) => return Ok(add_prefix(settings, target.prefix)),
+        Some(OutsidePrefix::Skip) => settings.retain(is_inside),
+        None => {
+            if let Some(outside) = settings.iter().find(|setting| !is_inside(setting)) {
+                let (prefix, key) = (escape_bytes(target.prefix), escape_bytes(&outside.entry.key_bytes()));
+                let hint = if settings.iter().any(is_inside) {
+                    format!("to take only the keys under {prefix}, add --outside-prefix skip")
+                } else {
+                    format!("check --prefix. To store that key as {prefix}{key}, add --outside-prefix nest")
+                };
+                let problem = format!("{shown} has keys outside {prefix}, such as {key}, so nothing was changed");
+                return Err(CliError::other(problem).with_hint(hint));
+            }
+        }
+    }
+    Ok(add_prefix(settings, b""))
 }
 
 fn parse_entry(line: &str) -> Result<Entry, String> {

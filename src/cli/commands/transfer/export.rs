@@ -4,6 +4,7 @@ use crate::args::Export;
 use crate::client::{Lines, Method, Request, Upload};
 use crate::commands::keys::write::format_key_count;
 use crate::exit::CliError;
+use crate::formats::export_marks::add_mark;
 use crate::output::Mode;
 use crate::output::progress::Progress;
 use crate::session::{Session, print_note, with_read_options};
@@ -32,12 +33,17 @@ pub(crate) async fn export(session: &mut Session, args: &Export) -> Result<(), C
     }
     let stream = session.open_stream(&request).await?;
     let revision = stream.header("tenure-revision").map(str::to_owned);
+    // On a terminal, the marks would show as gaps.
+    let is_marked = args.file.is_some() || !session.out.is_terminal();
+    let total = stream.header("tenure-count").and_then(|count| count.parse().ok()).filter(|_| is_marked);
     let mut lines = Lines::new(stream);
     let mut target = args.file.as_deref().map(AtomicFile::create).transpose()?;
     // On standard output, the data itself shows the progress.
     let mut progress = target.is_some().then(|| Progress::for_bytes("exporting", None));
     let mut count: u64 = 0;
     while let Some(line) = lines.next().await? {
+        count += 1;
+        let line = add_mark(&line, count, total.unwrap_or(0));
         match &mut target {
             Some(target) => target.write_line(&line)?,
             None => session.out.print_raw_json_line(&line)?,
@@ -45,7 +51,6 @@ pub(crate) async fn export(session: &mut Session, args: &Export) -> Result<(), C
         if let Some(progress) = &mut progress {
             progress.advance(line.len() + 1);
         }
-        count += 1;
     }
     drop(progress);
     if let Some(target) = target {

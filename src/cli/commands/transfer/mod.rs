@@ -3,3 +3,4 @@
 mod etcd;
 pub(crate) mod export;
 pub(crate) mod import;
+pub(super) mod refusals;

@@ -1,24 +1,28 @@
 //! `import`: streams NDJSON as `export` writes it, or converts other file formats first.
 
 mod dry_run;
+mod read_ahead;
 
 use super::export::{NDJSON, ProgressReader, open_with_length};
+use super::refusals::{empty_source_error, reject_cut_export, reject_glued_prefix, reject_partial_listing};
 use crate::args::{Import, OnConflict};
 use crate::client::{Body, Error, Method, Request, Upload};
 use crate::commands::keys::write::format_key_count;
 use crate::commands::listing::format_count;
 use crate::exit::CliError;
+use crate::formats::export_marks::{Ending, starts_with_total};
 use crate::formats::{self, FILE_BYTES_MAX, Form, Layout, Pair};
 use crate::output::{Mode, escape_bytes};
 use crate::session::{Session, print_note, print_warning};
 use bytes::Bytes;
 use clap::ValueEnum as _;
 use encoding_rs::{Encoding, UTF_8};
+use read_ahead::Reader;
 use serde::Deserialize;
 use std::io::Cursor;
 use std::path::Path;
 use tenure_dial::files::decode_text_lossy;
-use tokio::io::{AsyncBufReadExt as _, AsyncRead, AsyncReadExt as _, BufReader};
+use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, BufReader};
 
 const EXAMPLE_LINE: &str = r#"{"key":"app/host","value":"db1"}"#;
 /// How much is read before and after the end of the first line, to tell NDJSON from other formats.
@@ -53,7 +57,9 @@ impl PreparedUpload {
 pub(crate) async fn import(session: &mut Session, args: &Import) -> Result<(), CliError> {
     if let Some(urls) = &args.from_etcd {
         if args.fence.header_value().is_some() {
-            print_note("an import from etcd is not fenced: it continues even if the claim is lost");
+            let problem = "an import from etcd cannot be fenced, so it would go on after the claim is lost; leave out \
+                           --fence, and unset TENURE_FENCE";
+            return Err(CliError::Usage(problem.to_owned()));
         }
         return Box::pin(super::etcd::import(session, urls, args)).await;
     }
@@ -79,10 +85,12 @@ pub(crate) async fn import(session: &mut Session, args: &Import) -> Result<(), C
     }
     let read_input = async || {
         if from_stdin {
-            return prepare_upload(args, named, &shown, tokio::io::stdin(), None).await;
+            return prepare_upload(args, named, &shown, Box::new(tokio::io::stdin()), None).await;
         }
-        let (file, length) = open_with_length(&args.file).await?;
-        prepare_upload(args, named, &shown, file, length).await
+        let file = open_with_length(&args.file).await?.0;
+        let second = file.try_clone().await.map_err(|error| CliError::io(&shown, &error))?.into_std().await;
+        let regular_file = second.metadata().is_ok_and(|metadata| metadata.is_file()).then_some(second);
+        prepare_upload(args, named, &shown, Box::new(file), regular_file).await
     };
     if let Err(refusal) = session.reject_curl("an import that needs conversion") {
         let form = if named.is_none() && args.file.is_file() { Some(read_input().await?.form) } else { named };
@@ -97,7 +105,7 @@ pub(crate) async fn import(session: &mut Session, args: &Import) -> Result<(), C
         print_warning(&format!("--separator has no effect on the format {}", form_name(form)));
     }
     if let (Some(prefix), Some(first), false) = (&args.prefix, pairs.first(), form.is_export()) {
-        warn_if_prefix_is_glued(&prefix.0, &first.key, &args.format.separator);
+        reject_glued_prefix(&prefix.0, &first.key, &args.format.separator)?;
     }
     // The upload stream can be sent only once, so first find a member that responds.
     session.send(&Request::new(Method::Get, "/v1/status")).await?;
@@ -126,29 +134,33 @@ pub(crate) async fn import(session: &mut Session, args: &Import) -> Result<(), C
     session.out.print_line(format!("imported {imported}, skipped {skipped}, revision {revision}"))
 }
 
-fn warn_if_prefix_is_glued(prefix: &[u8], name: &[u8], separator: &str) {
-    let (prefix, name) = (escape_bytes(prefix), escape_bytes(name));
-    if prefix.ends_with(char::is_alphanumeric) && !name.starts_with(separator) {
-        print_warning(&format!("this makes keys like {prefix}{name}; for a folder, use --prefix {prefix}{separator}"));
+fn reject_incomplete(args: &Import, shown: &str, ending: &Ending) -> Result<(), CliError> {
+    // A failed export leaves nothing, just as an export of no keys does.
+    if *ending == Ending::Empty && !args.allow_empty {
+        return Err(empty_source_error(shown));
     }
+    reject_cut_export(shown, ending, &args.format)
 }
 
 fn form_name(form: Form) -> String {
     form.to_possible_value().map_or_else(String::new, |value| value.get_name().to_owned())
 }
 
+/// `regular_file` is the file that `reader` reads, unless that is a pipe.
 async fn prepare_upload(
     args: &Import,
     named: Option<Form>,
     shown: &str,
-    reader: impl AsyncRead + Unpin + Send + 'static,
-    length: Option<u64>,
+    reader: Reader,
+    regular_file: Option<std::fs::File>,
 ) -> Result<PreparedUpload, CliError> {
+    let length = regular_file.as_ref().and_then(|file| Some(file.metadata().ok()?.len()));
     let (mut reader, mut bytes) = (BufReader::new(reader), Vec::new());
     let unreadable = |error| CliError::io(shown, &error);
     let refused = |why: String| CliError::other(format!("{shown}: {why}"));
     (&mut reader).take(HEAD_BYTES).read_to_end(&mut bytes).await.map_err(unreadable)?;
-    if named.is_none() && bytes.len() as u64 == HEAD_BYTES {
+    let is_long = bytes.len() as u64 == HEAD_BYTES;
+    if is_long && matches!(named, None | Some(Form::Ndjson)) {
         (&mut reader).take(FIRST_LINE_BYTES_MAX).read_until(b'\n', &mut bytes).await.map_err(unreadable)?;
         (&mut reader).take(HEAD_BYTES).read_to_end(&mut bytes).await.map_err(unreadable)?;
     }
@@ -157,7 +169,18 @@ async fn prepare_upload(
     let is_streamable =
         is_utf8 && named.map_or_else(|| formats::is_ndjson(&decode_text_lossy(&bytes)), |form| form == Form::Ndjson);
     if is_streamable && !args.dry_run {
-        let upload = Upload::from_reader(ProgressReader::new(Cursor::new(bytes).chain(reader), length));
+        let is_export = starts_with_total(&bytes);
+        let (ending, reader): (Ending, Reader) = match regular_file {
+            _ if !is_long => (Ending::from_bytes(&bytes), Box::new(Cursor::new(bytes))),
+            Some(file) => {
+                (read_ahead::check_file(&file).map_err(unreadable)?, Box::new(Cursor::new(bytes).chain(reader)))
+            }
+            None if is_export => read_ahead::check_pipe(shown, Box::new(Cursor::new(bytes).chain(reader))).await?,
+            // Other lines say nothing about their end, so there is no reason to wait for it.
+            None => (Ending::Whole, Box::new(Cursor::new(bytes).chain(reader))),
+        };
+        reject_incomplete(args, shown, &ending)?;
+        let upload = Upload::from_reader(ProgressReader::new(reader, length));
         return Ok(PreparedUpload { form: Form::Ndjson, upload, pairs: Vec::new(), ndjson: Bytes::new() });
     }
     let remedy = if args.dry_run { " for --dry-run" } else { ", or use --from ndjson if `export` wrote it" };
@@ -170,12 +193,14 @@ async fn prepare_upload(
         return Err(refused(format!("it is too long, {limit}")));
     }
     if is_streamable {
+        reject_incomplete(args, shown, &Ending::from_bytes(&bytes))?;
         return Ok(PreparedUpload::from_lines(Form::Ndjson, bytes, Vec::new()));
     }
     let warn = |text| print_warning(&format!("{shown}: {text}"));
     let text = formats::decode_text(&bytes, named, args.format.encoding, warn).map_err(refused)?;
     let form = named.map_or_else(|| formats::detect_by_content(&text), Ok).map_err(refused)?;
     if form == Form::Ndjson {
+        reject_incomplete(args, shown, &Ending::from_bytes(text.as_bytes()))?;
         return Ok(PreparedUpload::from_lines(form, text, Vec::new()));
     }
     let layout =
@@ -188,6 +213,7 @@ async fn prepare_upload(
             error.with_hint("to read it as another format, use --from".to_owned())
         }
     })?;
+    reject_partial_listing(shown, &converted, &args.format)?;
     // The member would refuse this only after it has stored the entries before it.
     if let Some(pair) = converted.pairs.iter().find(|pair| pair.key.is_empty()) {
         return Err(refused(format!("line {}: the name is empty; write one, or remove the entry", pair.line)));
