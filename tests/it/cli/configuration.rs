@@ -49,9 +49,7 @@ fn apply_shows_a_plan_and_carries_out_exactly_that() {
     assert_eq!(run(&shell, "log shop/", 0).matches("Raise the pool size").count(), 3);
     assert_eq!(run(&shell, "get shop/instance", 0), "up");
 
-    assert!(
-        apply("--dry-run --exclude db --exclude db/hots", 0).ends_with("warning: --exclude db/hots matches no key\n")
-    );
+    assert!(apply("--dry-run --exclude db --exclude db/hots", 0).starts_with("! --exclude db/hots matches no key\nNo"));
     run(&shell, "put shop/db/pool 99 --ttl 1h", 0);
     assert!(apply("--check --exclude db/host", 4).contains("shop/db/pool differs from the sources"));
     run(&shell, "apply base.yaml --prefix shop --yes", 2);

@@ -213,7 +213,7 @@ fn schema_keeps_the_slashes_in_names() {
 }
 
 #[test]
-fn apply_warns_about_an_empty_section_and_an_ambiguous_number_in_a_list() {
+fn apply_refuses_an_empty_section_and_warns_about_an_ambiguous_number_in_a_list() {
     let (_node, shell) = start();
     write_file(&shell, "base.yaml", "db:\n  host: db1\nmodes: [0o644, '0644']\n");
     let apply = |text| {
@@ -222,7 +222,11 @@ fn apply_warns_about_an_empty_section_and_an_ambiguous_number_in_a_list() {
     };
     assert_eq!(apply("db: {}\nbanner:\nmode: 0644\n"), "");
     assert_eq!(read_json(&shell, "get p/modes"), json!([420, "0644"]));
-    assert!(apply("db:\n  # host: db2\n").contains("prod.yaml: p/db is empty or null, so it deletes"));
+    write_file(&shell, "bare.yaml", "db: # none\n  # host: db2\n");
+    assert!(run(&shell, "apply base.yaml bare.yaml --prefix p/ --yes", 1).contains("bare.yaml: p/db has no value"));
+    assert_eq!(run(&shell, "get p/db/host", 0), "db1");
+    assert_eq!(apply("db: null\n"), "");
+    run(&shell, "get p/db/host", 3);
     assert!(apply("volumes:\n- name: a\n  mode: 0644\n").contains("line 3: in a list"));
 }
 

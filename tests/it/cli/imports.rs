@@ -10,8 +10,8 @@ fn import_and_apply_take_an_encoding_and_report_a_guess() {
     let node = start_server();
     let shell = Shell::new(&node.url());
     std::fs::write(shell.file_path("a.properties"), b"city=\xb1\xb1\xbe\xa9\r\n").unwrap();
-    let notes = shell.run_script("$TENURE import a.properties --prefix shop").assert_success().stderr;
-    assert!(notes.contains("ISO 8859-1") && notes.contains("keys like shopcity"), "{notes}");
+    let notes = shell.run_script("$TENURE import a.properties --prefix shop/").assert_success().stderr;
+    assert!(notes.contains("ISO 8859-1"), "{notes}");
     for command in ["import", "apply --yes"] {
         shell.put("shop/city", "");
         shell.run_script(&format!("$TENURE {command} a.properties --prefix shop/ --encoding gbk")).assert_success();
