@@ -63,6 +63,54 @@ fn apply_shows_a_plan_and_carries_out_exactly_that() {
 }
 
 #[test]
+fn plan_and_json_name_skipped_keys_and_exclusions_that_match_nothing() {
+    let (_node, shell) = start_shop();
+    run(&shell, "ns add prod && $TENURE --ns prod put shop/db/pool 1 --ttl 1h", 0);
+    run(&shell, "put shop/instance up --ttl 1h && $TENURE export shop/ --file shop.ndjson", 0);
+    for source in ["--from-ns default", "shop.ndjson"] {
+        let apply = |options: &str| {
+            let line = format!("$TENURE --ns prod apply {source} --prefix shop/ --exclude legacy --exclude prots");
+            shell.run_script(&format!("{line} {options}")).assert_success()
+        };
+        let lines = "! shop/db/pool differs from the sources, but is skipped because it has a TTL or a lease\n\
+                     ! shop/instance is skipped because it has a TTL or a lease in its source\n\
+                     ! --exclude prots matches no key\n";
+        assert!(apply("--dry-run").stdout_text().contains(lines), "{source}");
+        for options in ["--dry-run -o json", "--yes -o json"] {
+            let answer = apply(options).stdout_json();
+            assert_eq!(
+                answer["skipped"],
+                json!([{"key": "shop/db/pool", "reason": "leased"}, {"key": "shop/instance", "reason": "leased-in-source"}])
+            );
+            assert_eq!(answer["unmatched_exclude"], json!(["prots"]));
+        }
+    }
+}
+
+#[test]
+fn export_with_keys_outside_the_prefix_is_not_moved() {
+    let (_node, shell) = start_shop();
+    run(&shell, "put other/a 1 && $TENURE export --file all.ndjson", 0);
+    assert!(run(&shell, "apply all.ndjson --prefix shop/ --yes", 1).contains("--outside-prefix skip"));
+    assert!(run(&shell, "apply all.ndjson --prefix shop/ --yes --outside-prefix skip", 0).starts_with("No changes"));
+    assert!(run(&shell, "apply all.ndjson --prefix old/ --yes", 1).contains("--outside-prefix nest"));
+    run(&shell, "apply all.ndjson --prefix old/ --yes --outside-prefix nest", 0);
+    assert_eq!(run(&shell, "get old/other/a", 0), "1");
+}
+
+#[test]
+fn folder_without_its_slash_is_refused() {
+    let (_node, shell) = start_shop();
+    write_file(&shell, "any.json", "{}");
+    for line in ["import base.yaml --prefix shop", "apply base.yaml --prefix shop --keep-extra --yes"] {
+        assert!(run(&shell, line, 2).contains("such as shopdb/host: use --prefix shop/"), "{line}");
+    }
+    assert!(run(&shell, "schema set shop any.json -o json", 2).contains("schema set shop/ FILE"));
+    run(&shell, "schema show shop", 3);
+    run(&shell, "put shop 1 && $TENURE schema set shop any.json", 0);
+}
+
+#[test]
 fn every_way_out_can_be_applied_again_without_a_change() {
     let (_node, shell) = start_shop();
     run(&shell, r#"put shop/db '{"a": 1.10}' --content-type application/json"#, 0);
@@ -107,6 +155,8 @@ fn promotion_applies_the_source_that_was_reviewed() {
     let plan = run(&shell, &format!("{promote} --dry-run"), 0);
     let options = plan.split_once("--dry-run with ").unwrap().1.trim_end_matches(['.', '\n']);
     shell.put("shop/db/pool", "100");
+    let (unchanged_since, _) = options.split_once(" --from-revision").unwrap();
+    assert!(run(&shell, &format!("{promote} --yes {unchanged_since}"), 2).contains("--from-revision"));
     assert!(run(&shell, &format!("{promote} --yes {options}"), 0).contains("keys in prod, revision"));
     assert_eq!(run(&shell, "--ns prod get shop/db/pool", 0), "20");
     assert!(run(&shell, &format!("{promote} --dry-run -o json"), 0).contains(r#""from_revision":3"#));

@@ -1,6 +1,7 @@
 //! Imports of what other tools write: foreign encodings, etcd's long keys and snapshots, and files above a limit.
 
 use super::Shell;
+use super::configuration::{run, start_shop};
 use crate::auth::b64;
 use crate::support::start_server;
 use serde_json::json;
@@ -17,6 +18,60 @@ fn import_and_apply_take_an_encoding_and_report_a_guess() {
         shell.run_script(&format!("$TENURE {command} a.properties --prefix shop/ --encoding gbk")).assert_success();
         shell.run(&["get", "shop/city"]).assert_stdout("\u{5317}\u{4eac}");
     }
+}
+
+#[test]
+fn export_that_was_cut_short_changes_nothing() {
+    let (_node, shell) = start_shop();
+    // It is longer than what an import reads at once, and than one of its batches.
+    shell.run_script("seq 1000 | sed 's/$/=v/' | $TENURE import --from env --prefix shop/n/").assert_success();
+    run(&shell, "export shop/ --file all && $TENURE ns add copy", 0);
+    for (cut, problem, hint) in [
+        ("head -n 2", "it has 2 of 1004 keys", "--allow-partial"),
+        ("head -n 1003", "it has 1003 of 1004 keys", "--allow-partial"),
+        ("head -c 150", "breaks off in line 2", "export the keys again"),
+        ("head -c 0", "has no keys", "--allow-empty"),
+    ] {
+        for command in ["import", "import --dry-run", "apply --prefix shop/ --yes"] {
+            for script in ["$CUT all >cut; $RUN cut", "$CUT all | $RUN -"] {
+                let script = format!("CUT='{cut}'; RUN=\"$TENURE --ns copy {command}\"; {script}");
+                let refusal = shell.run_script(&script).assert_exit_code(1);
+                assert!(
+                    refusal.stderr.contains(problem) && refusal.stderr.contains(hint),
+                    "{script}: {}",
+                    refusal.stderr
+                );
+            }
+        }
+    }
+    assert_eq!(run(&shell, "--ns copy ls --count", 0), "0\n");
+    for (script, imported) in [
+        ("cat all | $TENURE import", 1004),
+        ("grep -v legacy all | $TENURE import", 1003),
+        ("grep legacy all | $TENURE import", 1),
+        ("grep db/ all | $TENURE import --allow-partial", 2),
+        ("$TENURE export none/ | $TENURE import --allow-empty", 0),
+    ] {
+        let output = shell.run_script(script).assert_success();
+        assert!(output.stdout_text().starts_with(&format!("imported {imported},")), "{script}");
+    }
+}
+
+#[test]
+fn listing_that_has_left_out_keys_is_refused() {
+    let (_node, shell) = start_shop();
+    let listing = json!({"revision": 2, "items": [{"key": "shop/legacy", "value": "old"}], "more": true});
+    std::fs::write(shell.file_path("page.json"), listing.to_string()).unwrap();
+    for line in ["import page.json", "apply page.json --prefix shop/ --keep-extra --yes"] {
+        assert!(run(&shell, line, 1).contains("--allow-partial"), "{line}");
+        run(&shell, &format!("{line} --allow-partial"), 0);
+    }
+}
+
+#[test]
+fn import_from_etcd_refuses_a_fence() {
+    let shell = Shell::new("127.0.0.1:1");
+    assert!(run(&shell, "import --from-etcd 127.0.0.1:1 --fence deploy=1", 2).contains("cannot be fenced"));
 }
 
 #[test]
