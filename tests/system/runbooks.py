@@ -726,7 +726,8 @@ def way_back(cluster: Cluster) -> None:
             cluster.tenure(f"--ns {namespace} del --prefix _tenure/{kind}/ --yes")
         cluster.tenure(f"--ns {namespace} del --all --yes")
         for kind in ("secrets", "keys", "schemas", "guards"):
-            cluster.tenure(f"--ns {namespace} import {namespace}.{kind}.ndjson")
+            if Path(f"{namespace}.{kind}.ndjson").stat().st_size:
+                cluster.tenure(f"--ns {namespace} import {namespace}.{kind}.ndjson")
     cluster.add_others()
     assert cluster.tenure("--ns later get color").strip() == "blue"
     for tenant in cluster.tenants.values():

@@ -13,6 +13,7 @@ import { Facts } from "../../../parts/layout.js";
 import { MomentFields, toPoint } from "./moment.js";
 
 const PROBLEM_BYTES_MAX = 16_384;
+const NEWLINE = 10;
 
 /** @param {string} prefix @param {number} revision */
 const exportOptions = (prefix, revision) => ({ query: { prefix, revision }, headers: { accept: "application/x-ndjson" } });
@@ -30,6 +31,21 @@ async function readExport(prefix, revision, signal) {
   const lastLine = (await file.slice(-PROBLEM_BYTES_MAX).text()).trimEnd().split("\n").pop() ?? "";
   if (lastLine.startsWith('{"type":"problem"')) throw new ApiError(JSON.parse(lastLine).problem);
   return file;
+}
+
+/**
+ * Adds the marks by which `tenure import` notices a file that was cut short, as `cli/formats/export_marks.rs` defines them.
+ * @param {Blob} file @param {number} total
+ */
+async function addMarks(file, total) {
+  const bytes = new Uint8Array(await file.arrayBuffer());
+  let lines = 0;
+  for (let at = bytes.indexOf(NEWLINE); at >= 0; at = bytes.indexOf(NEWLINE, at + 1)) lines += 1;
+  if (lines < total) throw new Error("The download was interrupted, so no file was saved. Try again.");
+  if (lines < 2) return file;
+  const firstBrace = bytes.indexOf(NEWLINE) - 1;
+  const mark = lines.toString(2).replaceAll("1", "\t").replaceAll("0", " ");
+  return new Blob([file.slice(0, firstBrace), mark, file.slice(firstBrace, -2), " }\n"], { type: file.type });
 }
 
 /** @param {string} prefix @param {string | number} point @param {AbortSignal} signal */
@@ -51,7 +67,7 @@ export function DownloadDialog({ prefix, onClose }) {
   const plan = state.data;
   const download = async () => {
     const { revision, total } = /** @type {NonNullable<typeof plan>} */ (plan);
-    saveFile(fileName(prefix, revision), await readExport(prefix, revision, closed));
+    saveFile(fileName(prefix, revision), await addMarks(await readExport(prefix, revision, closed), total));
     toast(`Downloaded ${plural(total, "key")} at revision ${revision}.`);
   };
   return html`<${FormDialog} title=${`Download ${prefix || "all keys"}`} submit="Download" disabled=${!plan?.total} onSubmit=${download} onClose=${onClose}
