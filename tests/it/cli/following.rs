@@ -49,10 +49,10 @@ async fn followers_report_an_outage_and_notice_another_store() {
     // The new store has a higher revision, so only its name shows that it is a different store.
     Shell::new(&new.url()).run_script("$TENURE put k new && $TENURE put other 1").assert_success();
     let (url, target) = start_proxy(&old).await;
-    let resume = format!("watch k --after 1 --checkpoint {} -- false", shell.file_path("seen").display());
+    let resume = format!("watch k --after 1 --checkpoint {} -- echo handled", shell.file_path("seen").display());
     let [mut plain, listing, observer] =
         [&resume, "watch k --initial", "elect e --observe"].map(|line| Running::start(&url, line));
-    plain.wait_for("the checkpoint moves past").await;
+    plain.wait_for("handled").await;
     listing.wait_for("k old").await;
     observer.wait_for("vacant").await;
     old.kill();

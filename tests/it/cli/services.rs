@@ -416,7 +416,7 @@ async fn documented_nginx_and_haproxy_templates_render_correctly() {
     let filled = |template: &str| {
         let file = bench.file_path("template");
         std::fs::write(&file, template).unwrap();
-        run_tenure(bench.node.address(), &["discover", "web", "--template", file.to_str().unwrap()])
+        run_tenure(bench.node.address(), &["discover", "web", "--template", file.to_str().unwrap(), "--allow-empty"])
             .assert_exit_code(0)
             .stdout
     };
@@ -533,10 +533,12 @@ async fn discover_signals_a_process_and_keeps_the_file_if_too_few_instances() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn register_warns_about_a_wildcard_address_and_a_repeated_label() {
+async fn register_warns_about_a_wildcard_address_and_refuses_a_repeated_label() {
     let rig = Fixture::start().await;
-    let instance = rig.spawn_register(&["web/1", "0.0.0.0:80", "--meta", "tags=a", "--meta", "tags=b"]);
-    for text in ["cannot connect to 0.0.0.0", "--meta tags is repeated", "is registered"] {
+    let repeated = run_tenure(rig.node.address(), &["register", "web/1", "--meta", "tags=a", "--meta", "tags=b"]);
+    assert!(repeated.assert_exit_code(2).stderr.contains("write --meta tags=a,b"));
+    let instance = rig.spawn_register(&["web/1", "0.0.0.0:80"]);
+    for text in ["cannot connect to 0.0.0.0", "is registered"] {
         instance.wait_for_output(text).await;
     }
 }
@@ -619,7 +621,8 @@ async fn discover_says_why_an_instance_is_absent() {
     assert_eq!(run(&["discover", "web", "--absent", "-o", "ndjson"]), "");
 
     run(&["namespace", "add", "team"]);
-    run(&["--ns", "team", "maintenance", "web/1", "elsewhere"]);
+    run_tenure(rig.node.address(), &["maintenance", "web/l", "a typo"]).assert_exit_code(3);
+    run(&["--ns", "team", "maintenance", "web/1", "elsewhere", "--allow-unknown"]);
     assert!(run(&["--ns", "team", "discover", "--absent"]).contains("elsewhere"));
     assert!(rig.client.read_key("services/web/1").await.is_some());
     run(&["maintenance", "web/1", "new\ndisk"]);
