@@ -31,8 +31,8 @@ pub(crate) struct Watch {
     /// Include the key's previous value with each change
     #[arg(long)]
     pub(crate) prev: bool,
-    /// Save the last revision seen in this file, and resume after it on the next run; it moves past a change even if
-    /// COMMAND fails
+    /// Save the last revision seen in this file, and resume after it on the next run. If COMMAND fails, tenure exits
+    /// with its exit code, and the next run begins with that change
     ///
     /// FILE.store records which store the revision is from.
     #[arg(long, value_name = "FILE")]

@@ -292,3 +292,26 @@ async fn long_running_command_is_restarted_or_signalled_on_change() {
     store.put("r", "4").await;
     assert_eq!(watch.wait_for_exit().await, 7, "the command's end is ours");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn change_whose_command_failed_is_offered_again() {
+    let node = Node::start().await;
+    let store = RestClient::new(node.url());
+    for mode in ["each", "latest", "restart"] {
+        let folder = tempfile::tempdir().unwrap();
+        let file = folder.path().join("position");
+        let start = |script| {
+            let options = ["watch", mode, "--checkpoint", file.to_str().unwrap(), "--mode", mode];
+            WatchProcess::start(&store.url, &[&options[..], &["--", "sh", "-c", script]].concat())
+        };
+        store.wait_for_watch_count(0).await;
+        let failing = start("exit 42");
+        store.wait_for_watch_count(1).await;
+        store.put(mode, "order").await;
+        assert_eq!(failing.wait_for_exit().await, 42, "{mode}");
+        assert_eq!(start("exit 43").wait_for_exit().await, 43, "{mode}");
+        let mut working = start("echo $TENURE_VALUE");
+        assert_eq!(working.read_line().await, "order", "{mode}");
+        assert_eq!(working.stop_with_signal(Signal::TERM).await, 143);
+    }
+}

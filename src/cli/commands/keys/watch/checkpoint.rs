@@ -59,6 +59,15 @@ impl Checkpoint {
         Ok(())
     }
 
+    /// Returns to an earlier position. `None` is that of a watch which has not finished its first listing.
+    pub(super) fn go_back_to(&mut self, position: Option<Position>) -> Result<(), CliError> {
+        self.position = position;
+        if self.position.is_none() && self.written.take().is_some() {
+            std::fs::remove_file(&self.path).map_err(|error| CliError::io(&self.path.display().to_string(), &error))?;
+        }
+        self.flush()
+    }
+
     pub(super) fn flush(&mut self) -> Result<(), CliError> {
         let Some(position) = self.position.as_ref().filter(|_| self.position != self.written) else { return Ok(()) };
         // The revision comes first. After a crash in between, an old revision must not pass for one of the new store.

@@ -1,7 +1,8 @@
 //! Runs a command on changes, in the mode that `--mode` selects.
 //!
-//! Invariant: the checkpoint moves past a change only after the command has had its chance to handle it. In the modes
-//! `each` and `latest` that is when it has exited, in the others when it has been started or signalled.
+//! Invariant: the checkpoint never stays past a change whose command has failed. In the modes `each` and `latest` it
+//! moves when the command has succeeded. In the others it moves when the command has been started or signalled, and in
+//! `restart` it moves back if that command fails.
 
 use super::checkpoint::Checkpoint;
 use super::child::Running;
@@ -38,6 +39,14 @@ fn advance_checkpoint(checkpoint: &mut Option<Checkpoint>, position: Option<Posi
     }
 }
 
+/// Gives a new checkpoint the position before the first change. Otherwise the next run would begin after that change.
+fn start_checkpoint(checkpoint: &mut Option<Checkpoint>, follow: &Feed, events: &[WatchEvent]) -> Result<(), CliError> {
+    let is_new = checkpoint.as_ref().is_some_and(|checkpoint| checkpoint.position().is_none());
+    let first = events.first().filter(|first| is_new && !first.initial);
+    let before = first.zip(follow.position()).map(|(first, now)| Position { revision: first.revision - 1, ..now });
+    advance_checkpoint(checkpoint, before)
+}
+
 async fn run_for_each_event(
     follow: &mut Feed,
     args: &Watch,
@@ -50,11 +59,12 @@ async fn run_for_each_event(
             followed = follow.next() => followed?,
         };
         if let WatchUpdate::Events(events) = followed {
+            start_checkpoint(checkpoint, follow, &events)?;
             for event in &events {
                 let mut child = Running::start(args, Some(event)).await?;
                 let stop = tokio::select! {
                     status = child.wait_for_exit() => {
-                        report_if_failed(status?, args);
+                        check_exit(status?, args)?;
                         continue;
                     }
                     stop = signals.next() => stop,
@@ -67,12 +77,24 @@ async fn run_for_each_event(
     }
 }
 
-/// Reports a failed command. The watch continues.
-fn report_if_failed(status: ExitStatus, args: &Watch) {
-    if !status.success() {
-        let consequence = args.checkpoint.as_ref().map_or("", |_| "; the checkpoint moves past this change anyway");
-        print_note(&format!("watch: the command failed: {status}{consequence}"));
+/// A failed command ends a watch that has a checkpoint, so that no later change moves it. Any other watch continues.
+fn check_exit(status: ExitStatus, args: &Watch) -> Result<(), CliError> {
+    match &args.checkpoint {
+        _ if status.success() => {}
+        None => print_note(&format!("watch: the command failed: {status}")),
+        Some(path) => {
+            return Err(CliError::Failed {
+                message: format!("the command failed: {status}; {} stays before that change", path.display()),
+                hint: Some(
+                    "run the watch again to retry the change. To skip changes that fail, make the command exit with 0, \
+                     as with `sh -c 'COMMAND || true'`"
+                        .to_owned(),
+                ),
+                code: status_to_exit_code(status),
+            });
+        }
     }
+    Ok(())
 }
 
 /// The state of the modes that merge many changes into one run or signal.
@@ -88,6 +110,8 @@ struct CoalescingRunner<'a> {
     /// signalled.
     position: Option<Position>,
     delivered_position: Option<Position>,
+    /// Where the checkpoint was before the command was last started.
+    checkpoint_before_start: Option<Position>,
 }
 
 enum RunnerEvent {
@@ -110,6 +134,7 @@ impl<'a> CoalescingRunner<'a> {
             debounce_timer: None,
             position: None,
             delivered_position: None,
+            checkpoint_before_start: None,
         })
     }
 
@@ -131,6 +156,9 @@ impl<'a> CoalescingRunner<'a> {
                     // The new listing may be empty, and a signal needs no event.
                     if matches!((&followed, self.args.mode), (WatchUpdate::Reset(_), RunMode::Signal(_))) {
                         self.debounce_timer = Some(Box::pin(tokio::time::sleep(self.args.debounce)));
+                    }
+                    if let WatchUpdate::Events(events) = &followed {
+                        start_checkpoint(self.checkpoint, follow, events)?;
                     }
                     if let WatchUpdate::Events(events) = followed
                         && let Some(newest) = events.into_iter().last()
@@ -184,7 +212,10 @@ impl<'a> CoalescingRunner<'a> {
             RunMode::Signal(_) if status.success() => Err(CliError::SilentExit(0)),
             RunMode::Signal(_) => Err(CliError::SilentExit(status_to_exit_code(status))),
             RunMode::Each | RunMode::Latest | RunMode::Restart => {
-                report_if_failed(status, self.args);
+                if let Some(checkpoint) = self.checkpoint.as_mut().filter(|_| !status.success()) {
+                    checkpoint.go_back_to(self.checkpoint_before_start.take())?;
+                }
+                check_exit(status, self.args)?;
                 if self.args.mode == RunMode::Latest {
                     advance_checkpoint(self.checkpoint, self.delivered_position.clone())
                 } else {
@@ -207,6 +238,7 @@ impl<'a> CoalescingRunner<'a> {
             }
             RunMode::Each | RunMode::Latest | RunMode::Restart => {
                 self.stop_child(Signal::TERM).await?;
+                self.checkpoint_before_start = self.checkpoint.as_ref().and_then(Checkpoint::position);
                 self.child = Some(Running::start(self.args, event.as_ref()).await?);
             }
         }
