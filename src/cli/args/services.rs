@@ -46,7 +46,7 @@ pub(crate) struct Register {
     /// CA certificates to trust for an https check, in PEM format [default: the system's CA certificates]
     #[arg(long, value_name = "FILE", requires = "check")]
     pub(crate) check_ca: Option<PathBuf>,
-    /// Metadata for clients that discover the service, such as version=1.4; may be repeated
+    /// Metadata for clients that discover the service, such as version=1.4; may be repeated for other keys
     #[arg(long, value_name = "KEY=VALUE", value_parser = parse_meta)]
     pub(crate) meta: Vec<(String, String)>,
     /// How long the instance stays registered once it is cut off from a working cluster
@@ -95,6 +95,9 @@ pub(crate) struct Maintenance {
     /// End the maintenance, so that the instance can register again
     #[arg(long)]
     pub(crate) end: bool,
+    /// Accept a name that is neither registered nor listed by `tenure discover --absent`, such as that of a new instance
+    #[arg(long, conflicts_with = "end")]
+    pub(crate) allow_unknown: bool,
     #[command(flatten)]
     pub(crate) fence: Fence,
 }

@@ -12,13 +12,15 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use std::time::Duration;
 use tenure_client::Instance;
-use tenure_client::internal::instance::SERVICES_PREFIX;
+use tenure_client::internal::instance::{InstanceName, SERVICES_PREFIX};
 
 const LOST_CONTACT: &str = "lost-contact";
 
 #[derive(Debug, Deserialize)]
 struct AbsentList {
     revision: i64,
+    #[serde(default)]
+    items: Vec<Value>,
     absent: Vec<Value>,
     more_absent: bool,
 }
@@ -72,6 +74,17 @@ fn format_row(item: &Value, is_terminal: bool) -> Vec<String> {
     };
     let name = format!("{}/{}", absent.name, absent.instance);
     vec![name, format_optional(absent.address), absent.reason, since, escape_bytes(absent.message.as_bytes())]
+}
+
+/// Whether an instance is certainly neither registered nor listed as absent.
+pub(super) async fn is_unknown(client: &Client, name: &InstanceName) -> Result<bool, Error> {
+    let list: AbsentList = match client.send(&build_request(Some(&name.service))).await {
+        Err(error) if error.is_transient() => return Err(error),
+        // The user may have rights only for the instance itself.
+        Err(_) => return Ok(false),
+        Ok(answer) => answer.json()?,
+    };
+    Ok(!list.more_absent && !list.items.iter().chain(&list.absent).any(|item| item["instance"] == *name.instance))
 }
 
 /// Returns the instances that may stand in for those that a service, or each service, lacks at a revision.

@@ -70,7 +70,7 @@ impl<'a> NewFile<'a> {
         };
         staged.write_bytes(contents)?;
         let losses = match (&former, args.mode) {
-            (Some(former), _) if former.is_file() && !is_in_place => copy_metadata(&path, former, staged.file()),
+            (Some(former), _) if former.is_file() && !is_in_place => copy_metadata(&path, former, staged.file())?,
             (None, Some(mode)) => {
                 let set = staged.file().set_permissions(Permissions::from_mode(mode));
                 set.err().map(|error| format!("the mode {mode:o} ({error})")).into_iter().collect()
@@ -114,12 +114,27 @@ fn overwrite(path: &Path, contents: &[u8]) -> std::io::Result<()> {
     file.sync_all()
 }
 
-/// Returns what could not be copied. `AtomicFile` copies the mode, afterwards, because a change of owner can clear bits.
-fn copy_metadata(path: &Path, former: &Metadata, new: &File) -> Vec<String> {
-    let mut losses = Vec::new();
+/// Whether somebody other than root could read a file of this mode only as its lost owner, or through its lost group.
+fn locks_out_a_reader(mode: u32, lost_owner: Option<u32>, lost_group: Option<u32>) -> bool {
+    mode & 0o004 == 0 && (lost_owner.is_some_and(|owner| owner != 0) || (lost_group.is_some() && mode & 0o040 != 0))
+}
+
+/// Returns what could not be copied, or fails if a reader needs it. `AtomicFile` copies the mode, afterwards, because a
+/// change of owner can clear bits.
+fn copy_metadata(path: &Path, former: &Metadata, new: &File) -> Result<Vec<String>, CliError> {
     // Anybody may give a file to one of their groups, but only root to another owner.
-    losses.extend(fchown(new, None, Some(former.gid())).is_err().then(|| format!("its group {}", former.gid())));
-    losses.extend(fchown(new, Some(former.uid()), None).is_err().then(|| format!("its owner {}", former.uid())));
+    let lost_group = fchown(new, None, Some(former.gid())).is_err().then(|| former.gid());
+    let lost_owner = fchown(new, Some(former.uid()), None).is_err().then(|| former.uid());
+    let mut losses = Vec::new();
+    losses.extend(lost_group.map(|group| format!("its group {group}")));
+    losses.extend(lost_owner.map(|owner| format!("its owner {owner}")));
+    // A file system without owners refuses the change, but gives the new file the same ones.
+    let has_other_owners = new.metadata().is_ok_and(|new| (new.uid(), new.gid()) != (former.uid(), former.gid()));
+    if has_other_owners && locks_out_a_reader(former.mode(), lost_owner, lost_group) {
+        let (shown, losses) = (path.display(), losses.join(" and "));
+        return Err(CliError::other(format!("{shown} would lose {losses}, so its program might no longer read it"))
+            .with_hint("add --in-place, or run tenure as the file's owner and in its group".to_owned()));
+    }
     losses.extend((former.nlink() > 1).then(|| "its hard links".to_owned()));
     fremovexattr(new, ACCESS_LIST).ok();
     let (mut names, mut value) = (vec![0_u8; ATTRIBUTE_BYTES_MAX], vec![0_u8; ATTRIBUTE_BYTES_MAX]);
@@ -130,5 +145,19 @@ fn copy_metadata(path: &Path, former: &Metadata, new: &File) -> Vec<String> {
             .and_then(|length| fsetxattr(new, name, &value[..length], XattrFlags::empty()));
         losses.extend(copied.is_err().then(|| format!("its attribute {}", String::from_utf8_lossy(name))));
     }
-    losses
+    Ok(losses)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::locks_out_a_reader;
+
+    #[test]
+    fn owner_or_group_may_be_lost_only_if_no_reader_needs_it() {
+        assert!(locks_out_a_reader(0o640, None, Some(33)));
+        assert!(locks_out_a_reader(0o600, Some(33), None));
+        assert!(!locks_out_a_reader(0o644, Some(33), Some(33)));
+        assert!(!locks_out_a_reader(0o660, Some(0), None));
+        assert!(!locks_out_a_reader(0o600, None, Some(33)));
+    }
 }

@@ -22,6 +22,7 @@ use tokio::sync::watch;
 
 pub(crate) async fn register(session: &mut Session, args: &Register) -> Result<(), CliError> {
     session.reject_curl("registering an instance")?;
+    reject_repeated_labels(args)?;
     warn_about_mistakes(args);
     let check = args.check.as_ref().map(|at| HealthCheck::from_args(args, at)).transpose()?;
     let plan = RegisterPlan {
@@ -52,11 +53,13 @@ fn warn_about_mistakes(args: &Register) {
     if host.trim_matches(['[', ']']).parse::<IpAddr>().is_ok_and(|address| address.is_unspecified()) {
         print_warning(&format!("other hosts cannot connect to {host}; register this host's own address instead"));
     }
+}
+
+fn reject_repeated_labels(args: &Register) -> Result<(), CliError> {
     let mut seen = BTreeSet::new();
-    let repeated: BTreeSet<_> = args.meta.iter().map(|(name, _)| name).filter(|name| !seen.insert(*name)).collect();
-    for name in repeated {
-        print_warning(&format!("--meta {name} is repeated, and only the last counts; for a list, use {name}=a,b"));
-    }
+    let Some((name, _)) = args.meta.iter().find(|(name, _)| !seen.insert(name)) else { return Ok(()) };
+    let values: Vec<_> = args.meta.iter().filter(|(other, _)| other == name).map(|(_, value)| value.as_str()).collect();
+    Err(CliError::Usage(format!("--meta {name} is repeated; for a list, write --meta {name}={}", values.join(","))))
 }
 
 /// Registers the instance, or with `only_look` only checks that the name is free and returns `None`. Also returns `None`
