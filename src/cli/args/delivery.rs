@@ -12,9 +12,10 @@ use tenure_client::internal::instance::{Address, InstanceName};
 
 const RUN_HELP: &str = "\
 Variables are named as in `tenure get -o env`: with --prefix app/, the key app/db/host becomes DB_HOST. They \
-replace inherited variables of the same name. COMMAND is not started if two keys under one prefix map to the same \
-name, if a value is not text or is longer than 100 kB, or if the total exceeds 1 MB. With --restart, such a change \
-or an outage is reported, and COMMAND keeps running with its current environment.
+replace inherited variables of the same name. COMMAND is not started if a prefix has no keys, if a key would set a \
+variable such as PATH or LD_PRELOAD, if two keys under one prefix map to the same name, if a value is not text or is \
+longer than 100 kB, or if the total exceeds 1 MB. With --restart, such a change or an outage is reported, and COMMAND \
+keeps running with its current environment.
 
 With --rolling, instances restart in turns. If COMMAND exits or stays unhealthy, it is started again with the last \
 variables that worked, and the other instances do not take that change.
@@ -38,10 +39,19 @@ pub(crate) struct RunArgs {
     /// Give each item of a list its own variable, such as HOSTS_0, as Spring needs
     #[arg(long)]
     pub(crate) indexed_lists: bool,
-    /// Do not start or restart COMMAND if a prefix has no keys
+    /// Run COMMAND even if this prefix has no keys, as an optional overlay may; may be repeated. Without PREFIX, any
+    /// prefix may be empty
+    #[arg(long, value_parser = raw_bytes_parser(), value_name = "PREFIX", num_args = 0..=1)]
+    pub(crate) allow_empty: Option<Vec<RawBytes>>,
+    /// If a prefix has no keys at the start, fail instead of starting COMMAND from --cache
     #[arg(long)]
     pub(crate) fail_if_empty: bool,
-    /// Save the variables in this file, and start COMMAND from it if no member responds, or with --rolling if a change is bad and the history is gone. Only you can read a new file
+    /// Let a key set this variable although it decides which code runs, such as PATH, LD_PRELOAD or NODE_OPTIONS; may be
+    /// repeated
+    #[arg(long = "allow-variable", value_name = "NAME", value_delimiter = ',')]
+    pub(crate) allowed_variables: Vec<String>,
+    /// Save the variables in this file, and start COMMAND from it if no member responds, if a prefix has lost its keys, or
+    /// with --rolling if a change is bad and the history is gone. Only you can read a new file
     #[arg(long, value_name = "FILE")]
     pub(crate) cache: Option<PathBuf>,
     /// Restart COMMAND whenever its environment changes
@@ -72,8 +82,8 @@ The template is Jinja. It reads keys and services, all at one revision:
 A value that is more than a plain word needs a filter: `| quote`, `| tojson`, or `| safe` to insert it unchanged. \
 `| quote` leaves `$` and backticks alone, so it does not protect a value in a script.
 
-The --to file is replaced atomically, and only if its contents change. On any error, the last good file stays. After \
-each update, COMMAND is run or the signal is sent, with retries until that succeeds. With --rolling, a failure puts the \
+The --to file is replaced atomically, and only if its contents change. On any error, or if the store comes back \
+empty, the last good file stays. After each update, COMMAND is run or the signal is sent, with retries until that succeeds. With --rolling, a failure puts the \
 last good file back instead.
 
 With --prefix, --to is a directory, and all its files change at once. They have --mode, by default 644, but only you can \
@@ -116,6 +126,10 @@ pub(crate) struct Delivery {
     /// the instances that lost it together stay in the file
     #[arg(long, value_name = "COUNT", default_value = "0", requires = "to")]
     pub(crate) at_least: usize,
+    /// Write the result even if the store has no keys for it, or a service's instances have vanished without
+    /// deregistering or expiring
+    #[arg(long)]
+    pub(crate) allow_empty: bool,
     /// Update the --to file once nothing has changed for this long, or after ten times as long if changes keep coming
     #[arg(long, value_name = "DURATION", default_value = "200ms", value_parser = parse_duration, requires = "to")]
     pub(crate) debounce: Duration,

@@ -123,3 +123,63 @@ fn run_forwards_the_signals_that_control_servers() {
         for s in WINCH ALRM USR2; do kill -s $s $!; wait_for $s out; done"#;
     shell.run_script(&format!("{WAIT_FOR}{script}")).assert_success();
 }
+
+#[test]
+fn run_needs_keys_in_each_prefix_unless_it_is_optional() {
+    let (_node, shell) = start_shop();
+    let start = |options: &str, code| run(&shell, &format!("run --prefix shop/ {options} -- printenv DB_HOST"), code);
+    assert!(start("--prefix prdo/", 125).contains("add --allow-empty prdo/"));
+    assert_eq!(start("--prefix prod/ --allow-empty prod/", 0), "db1\n");
+    assert_eq!(start("--prefix prod/ --allow-empty", 0), "db1\n");
+    start("--prefix prod/ --prefix prdo/ --allow-empty prod/", 125);
+    start("--allow-empty prod/", 2);
+    start("--cache absent/cache", 125);
+
+    start("--cache cache", 0);
+    run(&shell, "del --prefix shop/ --yes", 0);
+    assert!(start("--cache cache", 0).starts_with("db1\n"));
+    start("--cache cache --fail-if-empty", 125);
+    // Once the prefix may be empty, the cache does not bring the deleted keys back.
+    start("--cache cache --allow-empty", 1);
+    start("--cache cache", 1);
+}
+
+#[test]
+fn key_sets_a_reserved_variable_only_if_it_is_named() {
+    let (_node, shell) = start_shop();
+    let script = r#"
+        $TENURE run --prefix shop/ --restart --debounce 1ms -- sh -c 'echo "up $DB_HOST"; exec sleep 1000' >log 2>&1 &
+        trap "kill $!" EXIT
+        wait_for 'up db1' log
+        $TENURE put shop/home /data; wait_for 'add --allow-variable HOME' log
+        $TENURE put shop/db/host db2; $TENURE del shop/home; wait_for 'up db2' log
+        [ "$(grep -c '^up' log)" = 2 ]"#;
+    shell.run_script(&format!("{WAIT_FOR}{script}")).assert_success();
+    shell.put("shop/home", "/data");
+    let start =
+        |options: &str, code| run(&shell, &format!("{options} --prefix shop/ --cache c -- printenv HOME"), code);
+    start("run --allow-variable PATH", 125);
+    assert_eq!(start("run --allow-variable PATH,HOME", 0), "/data\n");
+    assert!(start("--endpoints 127.0.0.1:1 --timeout 1s run", 125).contains("it would set HOME"));
+}
+
+#[test]
+fn no_keys_at_all_write_no_file_unless_that_is_allowed() {
+    let (_node, shell) = start_shop();
+    write_file(&shell, "t.j2", "{{ services.web | length }}");
+    let template = "discover web --template t.j2";
+    for command in ["render --prefix shpo/", "render --prefix shpo/ --rolling r", template, "render t.j2 --once"] {
+        assert!(run(&shell, &format!("{command} --to out"), 3).contains("add --allow-empty"), "{command}");
+        assert!(!shell.file_path("out").exists());
+    }
+    run(&shell, template, 3);
+    assert_eq!(run(&shell, &format!("{template} --allow-empty"), 0), "0");
+
+    shell.put("services/web/1", "h:81");
+    run(&shell, "del services/web/1", 0);
+    run(&shell, &format!("{template} --to out --once"), 0);
+    // The history forgets the delete, but the file is empty already.
+    run(&shell, "put other 1 && $TENURE compact 5", 0);
+    run(&shell, template, 3);
+    run(&shell, &format!("{template} --to out --once"), 0);
+}

@@ -29,11 +29,12 @@ impl Running {
         Self { child, dir }
     }
 
+    fn read_output(&self) -> String {
+        std::fs::read_to_string(self.dir.path().join("output")).unwrap()
+    }
+
     async fn wait_for(&self, text: &str) {
-        eventually(text, TIMEOUT, async || {
-            std::fs::read_to_string(self.dir.path().join("output")).unwrap().contains(text)
-        })
-        .await;
+        eventually(text, TIMEOUT, async || self.read_output().contains(text)).await;
     }
 
     async fn wait_for_exit(&mut self) -> Option<i32> {
@@ -70,6 +71,56 @@ async fn followers_report_an_outage_and_notice_another_store() {
     // Release 0.5.0 saved only a revision.
     shell.run_script("rm seen.store; echo 99 >seen").assert_success();
     assert_eq!(Running::start(&url, &resume).wait_for_exit().await, Some(9));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn followers_keep_their_state_while_a_new_store_is_empty() {
+    let (mut old, new) = tokio::join!(Node::start(), Node::start());
+    let (shell, new_shell) = (Shell::new(&old.url()), Shell::new(&new.url()));
+    let setup = r#"
+        $TENURE put shop/host db1 && $TENURE put services/web/1 h:81 && $TENURE put services/api/1 h:91
+        echo 'echo "started with $HOST"; exec sleep 1000' >app
+        echo '{{ key("shop/host", "localhost") }}' >host.j2
+        echo '{% for i in services.web + services.api %}{{ i.port }};{% endfor %}.' >ports.j2"#;
+    shell.run_script(setup).assert_success();
+    let (url, target) = start_proxy(&old).await;
+    let here = shell.file_path("app").with_file_name("").display().to_string();
+    let [run, directory, defaults, ports, listing, dns] = [
+        "run --prefix shop/ --restart -- /bin/sh ./app",
+        "render --prefix shop/ --to ./files",
+        "render ./host.j2 --to ./host",
+        "discover web api --template ./ports.j2 --to ./ports",
+        "discover web --watch",
+        "dns --listen 127.0.0.1:0 --cache ./dns",
+    ]
+    .map(|line| Running::start(&url, &line.replace("./", &format!("{here}/"))));
+    let read = |name: &str| std::fs::read_to_string(shell.file_path(name)).unwrap_or_default().trim().to_owned();
+    let wait_for_files = async |expected: [&str; 3]| {
+        eventually(expected[2], TIMEOUT, async || ["files/host", "host", "ports"].map(read) == expected).await;
+    };
+    run.wait_for("started with db1").await;
+    listing.wait_for("h:81").await;
+    wait_for_files(["db1", "db1", "81;91;."]).await;
+    eventually("the cache is saved", TIMEOUT, async || read("dns").contains("h:81")).await;
+
+    *target.lock().unwrap() = new.address().to_owned();
+    old.kill();
+    let restarted_dns = Running::start(&url, &format!("dns --listen 127.0.0.1:0 --cache {here}/dns"));
+    for follower in [&run, &directory, &defaults, &ports, &listing, &dns, &restarted_dns] {
+        follower.wait_for("--allow-empty").await;
+    }
+    wait_for_files(["db1", "db1", "81;91;."]).await;
+    assert!(read("dns").contains("h:81"));
+
+    // The first service to come back does not drop the other.
+    new_shell.run_script("$TENURE put shop/host db2 && $TENURE put services/web/2 h:82").assert_success();
+    wait_for_files(["db2", "db2", "82;91;."]).await;
+    run.wait_for("started with db2").await;
+    assert_eq!(run.read_output().matches("started with").count(), 2);
+    new_shell.run_script("$TENURE put services/api/1 h:91 && $TENURE del --prefix services/").assert_success();
+    new_shell.run_script("$TENURE del shop/host").assert_success();
+    wait_for_files(["db2", "localhost", "."]).await;
+    listing.wait_for("gone    web/1").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

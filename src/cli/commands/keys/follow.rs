@@ -88,12 +88,14 @@ pub(in crate::commands) struct Followed<'a> {
 
 /// Returns when the keys should be read again. `revision` is that of the last read, if there was one.
 ///
-/// Returns the error if an outage has begun, because the next read may take long to fail.
+/// Returns the error if an outage has begun, because the next read may take long to fail. `on_delete` gets each key
+/// that is deleted or expires meanwhile.
 pub(in crate::commands) async fn wait_for_changes_to_settle(
     client: &Client,
     targets: &[Followed<'_>],
     revision: Option<i64>,
     debounce: Duration,
+    mut on_delete: impl FnMut(&[u8]),
 ) -> Option<Error> {
     // Without a watch, this falls back to polling. If the cause is an outage, the next read reports it.
     let Some((revision, first)) = revision.zip(targets.first()) else {
@@ -103,12 +105,15 @@ pub(in crate::commands) async fn wait_for_changes_to_settle(
     let request = Request::new(Method::Get, "/v1/watch").with("values", "false");
     let request = targets.iter().fold(request, |request, target| request.append_param(target.parameter, target.name));
     let mut watch = Follower::from_position(client.clone(), request, first.name, Position { revision, store: None });
-    let outage = match timeout(RECHECK_INTERVAL, wait_for_news(&mut watch)).await.ok()? {
+    let outage = match timeout(RECHECK_INTERVAL, wait_for_news(&mut watch, &mut on_delete)).await.ok()? {
         Ok(Step::Probed(result)) => result.err().filter(Error::is_transient),
         Err(_) => None,
         Ok(_) => {
-            let settle =
-                async { while let Ok(Ok(Step::Changes(..))) = timeout(debounce, wait_for_news(&mut watch)).await {} };
+            let settle = async {
+                while let Ok(Ok(Step::Changes(..))) = timeout(debounce, wait_for_news(&mut watch, &mut on_delete)).await
+                {
+                }
+            };
             timeout(debounce.saturating_mul(DEBOUNCE_PERIODS_MAX), settle).await.ok();
             return None;
         }
@@ -117,11 +122,14 @@ pub(in crate::commands) async fn wait_for_changes_to_settle(
     outage
 }
 
-async fn wait_for_news(watch: &mut Follower) -> Result<Step, Error> {
+async fn wait_for_news(watch: &mut Follower, on_delete: &mut impl FnMut(&[u8])) -> Result<Step, Error> {
     loop {
-        match watch.next().await? {
-            Step::Probed(Ok(())) => {}
-            step => return Ok(step),
+        let step = watch.next().await?;
+        if let Step::Changes(_, events) = &step {
+            events.iter().filter(|event| !event.is_put).for_each(|event| on_delete(&event.key));
+        }
+        if !matches!(step, Step::Probed(Ok(()))) {
+            return Ok(step);
         }
     }
 }

@@ -2,7 +2,10 @@
 //! template.
 
 use super::absent::print_absent;
+use super::vanished::{LastInstances, describe_vanished};
 use crate::args::Discover;
+use crate::client::Client;
+use crate::commands::keys::follow::RETRY_DELAY;
 use crate::commands::map_diff::{ChangeKind, Difference, diff_maps};
 use crate::commands::rolling::wait::wait_for_rollout;
 use crate::commands::templates;
@@ -13,7 +16,7 @@ use crate::signals::{Signals, signal_exit_code};
 use owo_colors::Style;
 use serde::Serialize;
 use tenure_client::internal::discover::{self, InstanceList, Notice, ServiceQuery};
-use tenure_client::internal::instance::Instance;
+use tenure_client::internal::instance::{Instance, SERVICES_PREFIX};
 use tokio::sync::watch;
 
 pub(crate) async fn discover(session: &mut Session, args: &Discover) -> Result<(), CliError> {
@@ -37,9 +40,11 @@ pub(crate) async fn discover(session: &mut Session, args: &Discover) -> Result<(
     }
     let mut signals = Signals::listen_for_stop()?;
     let (published, rosters) = watch::channel(None);
+    let last = (!args.delivery.allow_empty).then(LastInstances::default);
+    let rosters = Rosters { client: &session.client, published: rosters, last, vanished: Vec::new() };
     tokio::select! {
         refused = services.watch(|roster| drop(published.send_replace(Some(roster.clone())))) => match refused? {},
-        error = print_changes(&mut session.out, mode, rosters) => Err(error),
+        error = Box::pin(print_changes(&mut session.out, mode, rosters)) => Err(error),
         stop = signals.next() => Err(CliError::SilentExit(signal_exit_code(stop))),
     }
 }
@@ -74,15 +79,49 @@ fn instance_table_row(instance: &Instance) -> [String; 4] {
     [name, or_none(&instance.address), or_none(&instance.node), escape_bytes(instance.format_meta().as_bytes())]
 }
 
+/// The lists that a watch publishes, with the instances of services that have vanished.
+struct Rosters<'a> {
+    client: &'a Client,
+    published: watch::Receiver<Option<InstanceList>>,
+    /// `None` with `--allow-empty`.
+    last: Option<LastInstances>,
+    /// The services that were last reported as vanished.
+    vanished: Vec<String>,
+}
+
+impl Rosters<'_> {
+    /// Returns `None` if the watch has ended.
+    async fn next(&mut self) -> Option<InstanceList> {
+        self.published.changed().await.ok()?;
+        loop {
+            let mut roster = self.published.borrow_and_update().clone().unwrap_or_default();
+            let Some(last) = &mut self.last else { return Some(roster) };
+            let mut instances = roster.instances.values().cloned().collect();
+            // The watch reports the outage.
+            let Ok(vanished) = last.add_vanished(self.client, None, roster.revision, &mut instances).await else {
+                tokio::time::sleep(RETRY_DELAY).await;
+                continue;
+            };
+            for service in vanished.iter().filter(|service| !self.vanished.contains(service)) {
+                print_note(&format!("discover: {}", describe_vanished(service)));
+            }
+            for kept in instances.into_iter().filter(|instance| vanished.contains(&instance.name)) {
+                roster.instances.insert(format!("{SERVICES_PREFIX}{}/{}", kept.name, kept.instance).into_bytes(), kept);
+            }
+            self.vanished = vanished;
+            return Some(roster);
+        }
+    }
+}
+
 /// Prints a line for each instance that appears, changes or disappears. In JSON mode, prints the full list after each
 /// change.
-async fn print_changes(out: &mut Printer, mode: Mode, mut rosters: watch::Receiver<Option<InstanceList>>) -> CliError {
+async fn print_changes(out: &mut Printer, mode: Mode, mut rosters: Rosters<'_>) -> CliError {
     let mut known = InstanceList::default();
     loop {
-        if rosters.changed().await.is_err() {
+        let Some(now) = rosters.next().await else {
             return CliError::other("the watch for changes stopped unexpectedly");
-        }
-        let now = rosters.borrow_and_update().clone().unwrap_or_default();
+        };
         let told = if mode == Mode::Json {
             out.print_json_line(&now.to_json_document())
         } else {

@@ -6,3 +6,4 @@ pub(crate) mod dns;
 pub(in crate::commands) mod lost;
 pub(crate) mod maintenance;
 pub(crate) mod register;
+pub(in crate::commands) mod vanished;

@@ -17,7 +17,7 @@ use crate::args::{Delivery, Render};
 use crate::exit::CliError;
 use crate::session::{Session, print_note};
 use crate::signals::{Signals, signal_exit_code};
-use source::{Input, RenderJob, Renderer};
+use source::{Input, RenderJob, Renderer, is_no_keys_error};
 use std::path::Path;
 use std::time::Duration;
 use target::{Target, listen_for_stop};
@@ -85,7 +85,7 @@ async fn deliver(session: &mut Session, job: &RenderJob<'_>, args: &Delivery) ->
     let Some(fleet) = fleet else {
         return Err(program.supervise(Box::pin(updater.keep_updated())).await?);
     };
-    let current = program.supervise(Box::pin(updater.find_first_version(&fleet))).await?;
+    let current = program.supervise(Box::pin(updater.find_first_version(&fleet))).await??;
     Err(fleet.follow(&mut updater, &mut program, Beginning::Running(current)).await)
 }
 
@@ -122,9 +122,11 @@ impl Updater<'_> {
         self.problem = problem;
     }
 
-    /// Returns only if the cluster refuses `discover`. `render` waits for its rights instead.
+    /// Returns only if there are no keys for the first file, or if the cluster refuses `discover`. `render` waits for its
+    /// rights instead.
     async fn keep_updated(&mut self) -> CliError {
         let mut backoff = Backoff::new(RETRY_DELAY * 2, RELOAD_DELAY_MAX);
+        let mut has_file = self.target.read_last_good().is_some();
         loop {
             let update = async { self.target.write(&self.renderer.render().await?).await };
             match update.await {
@@ -133,7 +135,11 @@ impl Updater<'_> {
                 {
                     return error.into();
                 }
-                updated => self.report(updated.err().as_ref()),
+                Err(error) if !has_file && is_no_keys_error(&error) => return error,
+                updated => {
+                    has_file |= updated.is_ok();
+                    self.report(updated.err().as_ref());
+                }
             }
             if let Err(error) = self.target.reload_if_due().await {
                 print_note(&format!("{}: {}; retrying", self.job.label, error.message()));
@@ -146,19 +152,31 @@ impl Updater<'_> {
         }
     }
 
-    async fn find_first_version(&mut self, fleet: &Fleet<'_>) -> Version<Vec<u8>> {
+    async fn try_read(&mut self) -> Result<Version<Vec<u8>>, CliError> {
+        // This also removes replaced files, for which a rollout may not write again.
+        self.target.update_links().ok();
+        let text = self.renderer.render().await?;
+        self.renderer.build_version(text).await
+    }
+
+    /// Fails only if there are no keys for the first file.
+    async fn find_first_version(&mut self, fleet: &Fleet<'_>) -> Result<Version<Vec<u8>>, CliError> {
         loop {
             if let Some(value) = self.target.read_last_good() {
-                return Version { value, change: Change::default(), origin: None };
+                return Ok(Version { value, change: Change::default(), origin: None });
             }
             // Without a file, the program is not serving yet, so the first one takes no turn.
-            let newest = self.read().await;
-            let safer = fleet.find_safer_start(self, newest.as_ref()).await;
-            if let Some(first) = safer.or(newest) {
+            let newest = self.try_read().await;
+            let safer = fleet.find_safer_start(self, newest.as_ref().ok()).await;
+            if safer.is_none() && newest.as_ref().is_err_and(is_no_keys_error) {
+                return newest;
+            }
+            self.report(newest.as_ref().err());
+            if let Some(first) = safer.or(newest.ok()) {
                 let written = self.target.write(&first.value).await;
                 self.report(written.as_ref().err());
                 if written.is_ok() {
-                    return first;
+                    return Ok(first);
                 }
             }
             self.wait_for_change().await;
@@ -172,13 +190,7 @@ impl Source<Vec<u8>> for Updater<'_> {
     }
 
     async fn read(&mut self) -> Option<Version<Vec<u8>>> {
-        let read = async {
-            // This also removes replaced files, for which a rollout may not write again.
-            self.target.update_links().ok();
-            let text = self.renderer.render().await?;
-            self.renderer.build_version(text).await
-        };
-        let read: Result<_, CliError> = read.await;
+        let read = self.try_read().await;
         self.report(read.as_ref().err());
         read.ok()
     }

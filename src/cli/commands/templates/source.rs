@@ -1,10 +1,12 @@
 //! Reads what a template asks for, or a prefix, and follows it.
 //!
 //! The template says which keys it needs only while it is rendered, so it is rendered until it asks for no more.
-//! Invariant: all keys of one rendering are read at one revision. This module must not know where the text goes.
+//! Invariants: all keys of one rendering are read at one revision. A store that has nothing for a rendering does not
+//! empty the result, unless the user allows that. This module must not know how the text is delivered.
 
 use super::file_set::FileSet;
 use super::jinja::{self, KeyData, Lookup, Rendering};
+use super::replace::read_regular_file;
 use crate::args::Delivery;
 use crate::client::{Entry, Error, Method, Request};
 use crate::commands::configuration::stored_schemas::fetch_prefix_schema;
@@ -14,7 +16,8 @@ use crate::commands::listing::format_count;
 use crate::commands::masking::{hide_values, mark_secrets};
 use crate::commands::rolling::{Change, KeyRevisions, Origin, Version, hash_source};
 use crate::commands::services::absent::fetch_stand_ins;
-use crate::exit::CliError;
+use crate::commands::services::vanished::{LastInstances, describe_vanished};
+use crate::exit::{CliError, NOT_FOUND};
 use crate::formats::nested::{Nested, is_folder_marker, is_json, parse_stored_file, read_document, require_text};
 use crate::formats::numbers::keep_digits;
 use crate::formats::prefix_schema::PrefixSchema;
@@ -66,19 +69,52 @@ impl Reading {
     }
 }
 
+fn no_keys_error(message: String) -> CliError {
+    let hint = "check the names and the namespace; to write an empty result, add --allow-empty".to_owned();
+    CliError::Failed { message, hint: Some(hint), code: NOT_FOUND }
+}
+
+pub(super) fn is_no_keys_error(error: &CliError) -> bool {
+    matches!(error, CliError::Failed { code: NOT_FOUND, .. })
+}
+
+/// Returns all that the template has read, or its common prefix if that is too much for one watch.
+fn list_targets<'a>(targets: &'a BTreeSet<(&'static str, String)>) -> Vec<Followed<'a>> {
+    let targets = targets.iter().map(|(parameter, name)| Followed { parameter, name: name.as_bytes() });
+    if targets.len() <= WATCH_TARGETS_MAX {
+        return targets.collect();
+    }
+    let common = targets
+        .map(|target| target.name)
+        .reduce(|one, other| &one[..one.iter().zip(other).take_while(|(mine, theirs)| mine == theirs).count()]);
+    vec![Followed { parameter: "prefix", name: common.unwrap_or_default() }]
+}
+
 pub(super) struct Renderer<'a> {
     session: &'a mut Session,
     job: &'a RenderJob<'a>,
     args: &'a Delivery,
     reading: Reading,
     last_change: LastChange,
+    last_instances: LastInstances,
+    /// Whether the watch has seen the last of the template's keys deleted. This outlasts a compaction.
+    has_seen_last_delete: bool,
     /// The hash of the template as it was last read.
     pub(super) source: u32,
 }
 
 impl<'a> Renderer<'a> {
     pub(super) fn new(session: &'a mut Session, job: &'a RenderJob<'a>, args: &'a Delivery) -> Self {
-        Self { session, job, args, reading: Reading::default(), last_change: LastChange::default(), source: 0 }
+        Self {
+            session,
+            job,
+            args,
+            reading: Reading::default(),
+            last_change: LastChange::default(),
+            last_instances: LastInstances::default(),
+            has_seen_last_delete: false,
+            source: 0,
+        }
     }
 
     /// The template is read on every call, so it can be edited at any time.
@@ -105,9 +141,41 @@ impl<'a> Renderer<'a> {
 
     async fn build_contents(&mut self) -> Result<Vec<u8>, CliError> {
         match self.job.input {
-            Input::Template(path) => self.read_until_rendered(path).await.map(String::into_bytes),
+            Input::Template(path) => {
+                let text = self.read_until_rendered(path).await?.into_bytes();
+                self.require_keys(&text).await?;
+                let data = &self.reading.data;
+                self.last_instances.retain(|name| data.contains_key(&Lookup::Service(name.to_owned())));
+                Ok(text)
+            }
             Input::Prefix(prefix) => self.read_files(prefix).await.map(|files| files.encode()),
         }
+    }
+
+    /// Refuses a text for which the store had no key at all, unless its keys were deleted or nothing would be lost.
+    async fn require_keys(&mut self, text: &[u8]) -> Result<(), CliError> {
+        let Reading { data, targets, keys, revision, .. } = &self.reading;
+        self.has_seen_last_delete &= keys.is_empty();
+        let (Some((_, first)), Some(revision)) = (targets.first(), *revision) else { return Ok(()) };
+        if !keys.is_empty() || self.args.allow_empty || self.has_seen_last_delete {
+            return Ok(());
+        }
+        // The template has a default for each key that it reads, or it would have failed. A service needs none.
+        let has_services = data.keys().any(|lookup| matches!(lookup, Lookup::Service(_) | Lookup::ServiceNames));
+        let is_harmless = match self.args.to.as_deref().and_then(read_regular_file) {
+            Some(there) => there == text || (there.is_empty() && !has_services),
+            None => !has_services,
+        };
+        if is_harmless {
+            return Ok(());
+        }
+        let others = if targets.len() > 1 { ", or for anything else that the template reads" } else { "" };
+        let refusal = no_keys_error(format!("the store has no keys for {first}{others}"));
+        // One by one, because a common prefix would cover other keys too.
+        let targets: Vec<_> =
+            targets.iter().map(|(parameter, name)| Followed { parameter, name: name.as_bytes() }).collect();
+        let deleted = find_last_change(&self.session.client, &targets, revision).await;
+        deleted.inspect_err(|_| self.reading.revision = None)?.map(drop).ok_or(refusal)
     }
 
     async fn read_files(&mut self, prefix: &str) -> Result<FileSet, CliError> {
@@ -122,7 +190,9 @@ impl<'a> Renderer<'a> {
             let count = format_count(files.0.len() as u64, "key", "keys");
             return Err(CliError::other(format!("{prefix} has {count}, but needs at least {}", self.args.at_least)));
         }
-        self.reading.notes.extend(files.0.is_empty().then(|| format!("warning: no key begins with {prefix}")));
+        if files.0.is_empty() && !self.args.allow_empty {
+            return Err(no_keys_error(format!("no key begins with {prefix}")));
+        }
         Ok(files)
     }
 
@@ -182,6 +252,7 @@ impl<'a> Renderer<'a> {
         let value = match (&lookup, page.items.first()) {
             (Lookup::Service(service), _) => {
                 let mut instances = self.parse_instances(&page.items);
+                self.add_vanished(Some(service), &mut instances).await?;
                 if instances.len() < self.args.at_least {
                     self.add_stand_ins(Some(service), &mut instances).await?;
                 }
@@ -214,6 +285,7 @@ impl<'a> Renderer<'a> {
     async fn add_all_services(&mut self, entries: &[Entry]) -> Result<serde_json::Value, CliError> {
         let mut names = BTreeSet::new();
         let mut instances = self.parse_instances(entries);
+        self.add_vanished(None, &mut instances).await?;
         self.add_stand_ins(None, &mut instances).await?;
         for instances in instances.chunk_by(|one, next| one.name == next.name) {
             let name = &instances[0].name;
@@ -240,6 +312,17 @@ impl<'a> Renderer<'a> {
             }
         }
         instances
+    }
+
+    /// Gives a service that the store has forgotten its last instances. The rest of the file can then still change, and
+    /// the first service that registers in a new store does not drop the others.
+    async fn add_vanished(&mut self, service: Option<&str>, instances: &mut Vec<Instance>) -> Result<(), CliError> {
+        let Some(revision) = self.reading.revision.filter(|_| !self.args.allow_empty) else { return Ok(()) };
+        let vanished = self.last_instances.add_vanished(&self.session.client, service, revision, instances).await;
+        let vanished = vanished.inspect_err(|_| self.reading.revision = None)?;
+        self.reading.notes.extend(vanished.iter().map(|service| describe_vanished(service)));
+        instances.sort_by_cached_key(|instance| format!("{}/{}", instance.name, instance.instance));
+        Ok(())
     }
 
     /// Gives a service with too few instances those that lost contact together, if that makes enough. Otherwise the
@@ -274,41 +357,27 @@ impl<'a> Renderer<'a> {
         Ok(serde_json::json!(instances))
     }
 
-    /// Returns all that the template has read, or its common prefix if that is too much for one watch.
-    fn list_targets(&self) -> Vec<Followed<'_>> {
-        let targets =
-            self.reading.targets.iter().map(|(parameter, name)| Followed { parameter, name: name.as_bytes() });
-        if targets.len() <= WATCH_TARGETS_MAX {
-            return targets.collect();
-        }
-        let common = targets
-            .map(|target| target.name)
-            .reduce(|one, other| &one[..one.iter().zip(other).take_while(|(mine, theirs)| mine == theirs).count()]);
-        vec![Followed { parameter: "prefix", name: common.unwrap_or_default() }]
-    }
-
     /// Finds out where the text of the last rendering stands in the history.
     pub(super) async fn build_version(&mut self, text: Vec<u8>) -> Result<Version<Vec<u8>>, CliError> {
         let mut in_history = None;
         if let Some(revision) = self.reading.revision {
-            let found = find_last_change(&self.session.client, &self.list_targets(), revision).await;
+            let found = find_last_change(&self.session.client, &list_targets(&self.reading.targets), revision).await;
             in_history = found.inspect_err(|_| self.reading.revision = None)?;
         }
-        let keys = std::mem::take(&mut self.reading.keys);
+        let keys = self.reading.keys.clone();
         let revision = self.last_change.update(keys.values().copied().max(), in_history, self.reading.revision);
         let origin = self.reading.revision.map(|store_revision| Origin { store_revision, keys: keys.into() });
         Ok(Version { value: text, change: Change { revision, source: self.source }, origin })
     }
 
     /// Returns the error if an outage ends the wait.
-    pub(super) async fn wait_for_change(&self) -> Option<CliError> {
-        wait_for_changes_to_settle(
-            &self.session.client,
-            &self.list_targets(),
-            self.reading.revision,
-            self.args.debounce,
-        )
-        .await
-        .map(CliError::from)
+    pub(super) async fn wait_for_change(&mut self) -> Option<CliError> {
+        let Reading { targets, keys, revision, .. } = &mut self.reading;
+        let on_delete = |key: &[u8]| {
+            self.last_instances.record_delete(key);
+            self.has_seen_last_delete |= keys.remove(key).is_some() && keys.is_empty();
+        };
+        let (client, targets) = (&self.session.client, list_targets(targets));
+        wait_for_changes_to_settle(client, &targets, *revision, self.args.debounce, on_delete).await.map(CliError::from)
     }
 }

@@ -1,31 +1,47 @@
-//! The file from which `run` starts its command during an outage, or with `--rolling` during a bad change.
+//! The file from which `run` starts its command during an outage, while a prefix is empty, or with `--rolling` during a
+//! bad change.
 //!
 //! Invariant: the file is used only with the options that it was written with.
 
-use super::environment::Environment;
+use super::environment::{Environment, explain_reservation};
 use crate::args::RunArgs;
 use crate::commands::rolling::{Change, Version};
 use crate::commands::transfer::export::AtomicFile;
-use crate::exit::CliError;
+use crate::exit::{CliError, WRAPPER_FAILED};
 use crate::output::escape_bytes;
 use serde_json::{Value, json};
 use std::path::Path;
+
+const FOREIGN_FILE: &str = "it is another kind of file; remove it, or choose another";
 
 pub(super) struct Cache<'a> {
     pub(super) path: &'a Path,
     options: Value,
     source: u32,
+    allowed_variables: &'a [String],
+}
+
+fn is_foreign(contents: &[u8]) -> bool {
+    !contents.is_empty() && !serde_json::from_slice::<Value>(contents).is_ok_and(|saved| saved["variables"].is_object())
 }
 
 impl<'a> Cache<'a> {
-    pub(super) fn new(path: &'a Path, namespace: Option<&str>, args: &RunArgs) -> Self {
+    /// Fails if the path is mistyped, which would otherwise show only in the outage that the cache is meant for.
+    pub(super) fn new(path: &'a Path, namespace: Option<&str>, args: &'a RunArgs) -> Result<Self, CliError> {
+        let refuse = |problem| CliError::new(WRAPPER_FAILED, format!("--cache {}: {problem}", path.display()));
+        if !path.with_file_name(".").is_dir() {
+            return Err(refuse("its directory does not exist; create it, or choose another file"));
+        }
+        if path.is_dir() || is_foreign(&std::fs::read(path).unwrap_or_default()) {
+            return Err(refuse(FOREIGN_FILE));
+        }
         let prefixes: Vec<_> = args.prefixes.iter().map(|prefix| escape_bytes(&prefix.0)).collect();
         let mut options = json!({ "namespace": namespace, "prefixes": prefixes, "keep_case": args.keep_case });
         // Files that were saved before this option existed must still match.
         if args.indexed_lists {
             options["indexed_lists"] = true.into();
         }
-        Self { path, source: super::hash_prefixes(args), options }
+        Ok(Self { path, source: super::hash_prefixes(args), options, allowed_variables: &args.allowed_variables })
     }
 
     pub(super) fn save(
@@ -35,16 +51,11 @@ impl<'a> Cache<'a> {
         let text = json!({ "options": self.options, "revision": change.revision, "variables": environment.variables() })
             .to_string() + "\n";
         let there = std::fs::read(self.path).unwrap_or_default();
-        if there == text.as_bytes() || environment.variables().is_empty() {
+        if there == text.as_bytes() {
             return Ok(());
         }
-        if !there.is_empty()
-            && !serde_json::from_slice::<Value>(&there).is_ok_and(|saved| saved["variables"].is_object())
-        {
-            return Err(CliError::other(format!(
-                "{} is another kind of file; remove it, or choose another",
-                self.path.display()
-            )));
+        if is_foreign(&there) {
+            return Err(CliError::other(format!("{}: {FOREIGN_FILE}", self.path.display())));
         }
         let mut file = AtomicFile::create(self.path)?;
         file.write_bytes(text.as_bytes())?;
@@ -63,6 +74,11 @@ impl<'a> Cache<'a> {
         }
         let value =
             serde_json::from_value(saved["variables"].clone()).map(Environment::from_variables).map_err(damaged)?;
+        if let Some(problem) =
+            value.variables().keys().find_map(|name| explain_reservation(name, self.allowed_variables))
+        {
+            return Err(CliError::other(format!("{shown}: {problem}")));
+        }
         Ok(Version {
             value,
             change: Change { revision: saved["revision"].as_i64(), source: self.source },

@@ -3,6 +3,7 @@
 //! A key that an environment cannot hold is an error, and is never skipped or altered to fit. This module must not know
 //! about members or processes.
 
+use super::reserved::find_effect;
 use crate::client::Entry;
 use crate::commands::map_diff::diff_maps;
 use crate::exit::CliError;
@@ -23,16 +24,16 @@ const CHANGES_NAMED_MAX: usize = 5;
 pub(super) struct Environment {
     variables: BTreeMap<String, String>,
     bytes: usize,
-    /// The prefixes under which no key was found.
-    empty_prefixes: BTreeSet<Vec<u8>>,
     /// With `--indexed-lists`, the variables that stand for each setting: `HOSTS_0` and `HOSTS_1` for `HOSTS`.
     names_by_setting: BTreeMap<String, Vec<String>>,
 }
 
 #[derive(Debug, Clone, Copy, Default)]
-pub(super) struct Naming {
+pub(super) struct Naming<'a> {
     pub(super) keeps_case: bool,
     pub(super) indexes_lists: bool,
+    /// The reserved variables that keys may set.
+    pub(super) allowed: &'a [String],
 }
 
 /// Adds the keys of one prefix. They override those of earlier prefixes, but not each other.
@@ -40,8 +41,9 @@ pub(super) struct Naming {
 pub(super) struct Layer<'a> {
     environment: &'a mut Environment,
     prefix: &'a [u8],
-    naming: Naming,
+    naming: Naming<'a>,
     keys_by_name: BTreeMap<String, Vec<u8>>,
+    key_count: usize,
 }
 
 impl PartialEq for Environment {
@@ -59,26 +61,12 @@ impl Environment {
         &self.variables
     }
 
-    pub(super) fn require_keys_in_every_prefix(&self) -> Result<(), CliError> {
-        let problem = self.empty_prefixes.first().map(|prefix| format!("no key begins with {}", escape_bytes(prefix)));
-        problem.map_or(Ok(()), |problem| Err(CliError::other(problem)))
-    }
-
-    pub(super) fn add_layer<'a>(&'a mut self, prefix: &'a [u8], naming: Naming) -> Layer<'a> {
-        self.empty_prefixes.insert(prefix.to_vec());
-        Layer { environment: self, prefix, naming, keys_by_name: BTreeMap::new() }
+    pub(super) fn add_layer<'a>(&'a mut self, prefix: &'a [u8], naming: Naming<'a>) -> Layer<'a> {
+        Layer { environment: self, prefix, naming, keys_by_name: BTreeMap::new(), key_count: 0 }
     }
 
     pub(super) fn to_pairs(&self) -> Vec<(&str, String)> {
         self.variables.iter().map(|(name, value)| (name.as_str(), value.clone())).collect()
-    }
-
-    /// Lists what is allowed but probably a mistake.
-    pub(super) fn warnings(&self) -> impl Iterator<Item = String> {
-        let empty = self.empty_prefixes.iter().map(|prefix| format!("no key begins with {}", escape_bytes(prefix)));
-        let path =
-            self.variables.contains_key("PATH").then_some("a key overrides PATH, which is used to find programs");
-        empty.chain(path.map(str::to_owned))
     }
 
     /// Names the variables that differ. Values are left out, because they may be secrets.
@@ -93,8 +81,20 @@ impl Environment {
     }
 }
 
+/// Says why a key may not set this variable, if it may not.
+pub(super) fn explain_reservation(name: &str, allowed: &[String]) -> Option<String> {
+    let effect = find_effect(name).filter(|_| !allowed.iter().any(|allowed| allowed == name))?;
+    Some(format!("it would set {name}, which {effect}, so rename the key, or add --allow-variable {name}"))
+}
+
 impl Layer<'_> {
+    /// Whether no key was added.
+    pub(super) fn is_empty(&self) -> bool {
+        self.key_count == 0
+    }
+
     pub(super) fn add(&mut self, entry: &Entry) -> Result<(), CliError> {
+        self.key_count += 1;
         if !self.naming.indexes_lists {
             return self.add_variable(entry.key_bytes(), entry.value_bytes()).map(drop);
         }
@@ -122,6 +122,9 @@ impl Layer<'_> {
         let Some(name) = self.to_name(&key) else {
             return refuse("the key cannot be converted to a variable name, so rename it");
         };
+        if let Some(problem) = explain_reservation(&name, self.naming.allowed) {
+            return refuse(&problem);
+        }
         let Some(value) = String::from_utf8(value).ok().filter(|value| !value.contains('\0')) else {
             return refuse("the value is not text, so store it as base64 or under another prefix");
         };
@@ -135,8 +138,7 @@ impl Layer<'_> {
         if let Some(other) = self.keys_by_name.insert(name.clone(), key.clone()) {
             return refuse(&format!("{} maps to the same name, {name}, so rename one of them", escape_bytes(&other)));
         }
-        let Environment { variables, bytes, empty_prefixes, .. } = &mut *self.environment;
-        empty_prefixes.remove(self.prefix);
+        let Environment { variables, bytes, .. } = &mut *self.environment;
         let overhead = name.len() + VARIABLE_OVERHEAD_BYTES;
         *bytes += overhead + value.len();
         *bytes -= variables.insert(name.clone(), value).map_or(0, |replaced| overhead + replaced.len());
@@ -169,9 +171,8 @@ mod tests {
     #[test]
     fn later_prefixes_override_earlier_ones() {
         let pairs = [("all/db/host", "a"), ("all/port", "1"), ("app/db-host", "b")];
-        let environment = build(&["all/", "app/", "typo/"], &pairs).unwrap();
+        let environment = build(&["all/", "app/"], &pairs).unwrap();
         assert_eq!(environment.to_pairs(), [("DB_HOST", "b".to_owned()), ("PORT", "1".to_owned())]);
-        assert_eq!(environment.warnings().collect::<Vec<_>>(), ["no key begins with typo/"]);
         assert_eq!(environment.describe_changes(&build(&["all/"], &pairs).unwrap()), "DB_HOST");
     }
 
@@ -181,6 +182,7 @@ mod tests {
         let many = ["a/0", "a/1", "a/2", "a/3", "a/4", "a/5", "a/6", "a/7", "a/8", "a/9"].map(|key| (key, &*longest));
         for (pairs, problem) in [
             (&[("a/b/c", "1"), ("a/b_c", "2")][..], "a/b_c: a/b/c maps to the same name, B_C"),
+            (&[("a/ld/preload", "x.so")], "a/ld/preload: it would set LD_PRELOAD"),
             (&[("a//", "1")], "a//: the key cannot be converted"),
             (&[("a/b", "x\0")], "a/b: the value is not text"),
             (&[("a/b", &*long)], "a/b: the value has 100001 bytes"),

@@ -6,16 +6,18 @@
 mod cache;
 mod environment;
 mod process;
+mod reserved;
 
 use super::follow::{Followed, LastChange, find_last_change, wait_for_changes_to_settle};
 use super::pages::Pager;
-use crate::args::RunArgs;
+use crate::args::{RawBytes, RunArgs};
 use crate::client::{Method, Request};
 use crate::commands::rolling::{
     Beginning, Change, Fleet, KeyRevisions, Origin, Program as _, Source, Version, hash_source,
 };
-use crate::exit::{CliError, OUTCOME_UNKNOWN, UNAVAILABLE, WRAPPER_FAILED};
+use crate::exit::{CliError, NOT_FOUND, OUTCOME_UNKNOWN, UNAVAILABLE, WRAPPER_FAILED};
 use crate::formats::nested::is_folder_marker;
+use crate::output::escape_bytes;
 use crate::session::{Session, print_note};
 use cache::Cache;
 use environment::{Environment, Naming};
@@ -23,10 +25,14 @@ use process::Process;
 
 pub(crate) async fn run(session: &mut Session, args: &RunArgs) -> Result<(), CliError> {
     session.reject_curl("run")?;
+    if let Some(stray) = args.allow_empty.iter().flatten().find(|prefix| !args.prefixes.contains(prefix)) {
+        let stray = escape_bytes(&stray.0);
+        return Err(CliError::Usage(format!("--allow-empty {stray} must match a --prefix exactly")));
+    }
     session.client.keep_serving();
     session.client.repeat_reads();
     let fleet = Fleet::new(&args.rollout, "run", &session.client)?;
-    let cache = args.cache.as_deref().map(|path| Cache::new(path, session.client.namespace(), args));
+    let cache = args.cache.as_deref().map(|path| Cache::new(path, session.client.namespace(), args)).transpose()?;
     let mut keys = Keys {
         session,
         args,
@@ -57,6 +63,31 @@ fn hash_prefixes(args: &RunArgs) -> u32 {
     hash_source(&args.prefixes.iter().map(|prefix| &prefix.0[..]).collect::<Vec<_>>().join(&0))
 }
 
+/// Each prefix needs keys of its own: without a mistyped overlay, the command would run with the wrong settings.
+fn check_empty_prefix(args: &RunArgs, prefix: &RawBytes) -> Result<(), CliError> {
+    if args.allow_empty.as_ref().is_some_and(|named| named.is_empty() || named.contains(prefix)) {
+        return Ok(());
+    }
+    let prefix = escape_bytes(&prefix.0);
+    Err(CliError::Failed {
+        message: format!("no key begins with {prefix}"),
+        hint: Some(format!("check the prefix and the namespace; if it may be empty, add --allow-empty {prefix}")),
+        code: NOT_FOUND,
+    })
+}
+
+fn is_empty_prefix(error: &CliError) -> bool {
+    matches!(error, CliError::Failed { code: NOT_FOUND, .. })
+}
+
+/// Returns the message, with the hint if it is one of our own.
+fn describe_problem(error: &CliError) -> String {
+    match error {
+        CliError::Failed { message, hint: Some(hint), .. } => format!("{message} ({hint})"),
+        error => error.message(),
+    }
+}
+
 /// Reads and watches the prefixes.
 struct Keys<'a> {
     session: &'a mut Session,
@@ -74,8 +105,8 @@ impl<'a> Keys<'a> {
         self.args.prefixes.iter().map(|prefix| Followed { parameter: "prefix", name: &prefix.0 }).collect()
     }
 
-    /// Falls back to the cache in an outage. With `--rolling`, it falls back to the last good revision or the cache if the
-    /// keys make no valid environment. A refusal is neither: the cache must not get around it.
+    /// Falls back to the cache in an outage, or if a prefix is empty. With `--rolling`, it falls back to the last good
+    /// revision or the cache if the keys make no valid environment. The cache must not get around a refusal.
     async fn read_or_load(&mut self, fleet: Option<&Fleet<'_>>) -> Result<Version<Environment>, CliError> {
         let read = self.try_read(None).await;
         let is_bad_change = |error: &CliError| fleet.is_some() && !matches!(error, CliError::Client(_));
@@ -85,15 +116,19 @@ impl<'a> Keys<'a> {
             print_note(&format!("run: {}; starting with the last revision that worked", error.message()));
             return Ok(good);
         }
-        let allows_cache =
-            |error: &CliError| matches!(error.exit_code(), UNAVAILABLE | OUTCOME_UNKNOWN) || is_bad_change(error);
+        let allows_cache = |error: &CliError| {
+            matches!(error.exit_code(), UNAVAILABLE | OUTCOME_UNKNOWN)
+                || is_bad_change(error)
+                || (is_empty_prefix(error) && !self.args.fail_if_empty)
+        };
         match (read, self.cache) {
             (Err(error), Some(cache)) if allows_cache(&error) => match cache.load() {
                 Ok(cached) => {
-                    let (problem, path) = (error.message(), cache.path.display());
+                    let (problem, path) = (describe_problem(&error), cache.path.display());
                     print_note(&format!("run: {problem}; starting with the cached variables in {path}"));
                     Ok(cached)
                 }
+                Err(_) if is_empty_prefix(&error) => Err(error),
                 Err(unusable) => Err(error.with_hint(format!("the cache cannot be used: {}", unusable.message()))),
             },
             (read, _) => read,
@@ -112,11 +147,13 @@ impl<'a> Keys<'a> {
     /// Reads all prefixes at one revision, by default the newest.
     async fn try_read(&mut self, mut revision: Option<i64>) -> Result<Version<Environment>, CliError> {
         let (mut environment, mut keys, mut in_history) = (Environment::default(), KeyRevisions::new(), None);
+        let RunArgs { keep_case, indexed_lists, allowed_variables, .. } = self.args;
+        let naming = Naming { keeps_case: *keep_case, indexes_lists: *indexed_lists, allowed: allowed_variables };
+        let mut empty_prefixes = Vec::new();
         self.revision = None;
         for prefix in &self.args.prefixes {
             let request = Request::new(Method::Get, "/v1/kv").with("prefix", &prefix.0);
             let mut pager = Pager::new(request.with_optional_param("revision", revision));
-            let naming = Naming { keeps_case: self.args.keep_case, indexes_lists: self.args.indexed_lists };
             let mut layer = environment.add_layer(&prefix.0, naming);
             while let Some(page) = pager.next_page(self.session).await? {
                 revision = revision.or(Some(page.revision));
@@ -127,15 +164,14 @@ impl<'a> Keys<'a> {
                     return Err(error);
                 }
             }
+            empty_prefixes.extend(layer.is_empty().then_some(prefix));
         }
         // The keys do not show a delete, and only a rollout needs to know of it.
         if let Some(revision) = revision.filter(|_| self.args.rollout.rolling.is_some()) {
             in_history = find_last_change(&self.session.client, &self.list_targets(), revision).await?;
         }
         self.revision = revision;
-        if self.args.fail_if_empty {
-            environment.require_keys_in_every_prefix()?;
-        }
+        empty_prefixes.into_iter().try_for_each(|prefix| check_empty_prefix(self.args, prefix))?;
         let last_change = self.last_change.update(keys.values().copied().max(), in_history, revision);
         let origin = revision.map(|store_revision| Origin { store_revision, keys: keys.into() });
         Ok(Version { value: environment, change: Change { revision: last_change, source: self.source_hash() }, origin })
@@ -162,7 +198,7 @@ impl Source<Environment> for Keys<'_> {
 
     async fn read(&mut self) -> Option<Version<Environment>> {
         let read = self.try_read(None).await;
-        self.report(read.as_ref().err().map(CliError::message));
+        self.report(read.as_ref().err().map(describe_problem));
         read.ok()
     }
 
@@ -175,7 +211,9 @@ impl Source<Environment> for Keys<'_> {
 
     async fn wait_for_change(&mut self) {
         let (client, targets) = (&self.session.client, self.list_targets());
-        if let Some(outage) = wait_for_changes_to_settle(client, &targets, self.revision, self.args.debounce).await {
+        if let Some(outage) =
+            wait_for_changes_to_settle(client, &targets, self.revision, self.args.debounce, |_| {}).await
+        {
             self.report(Some(CliError::from(outage).message()));
         }
     }

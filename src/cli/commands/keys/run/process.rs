@@ -65,7 +65,6 @@ impl Program<Environment> for Process<'_> {
             print_note(&format!("run: {} changed; restarting the command", former.describe_changes(environment)));
             self.stop_for_restart(command).await.map_err(Setback::Stopped)?;
         }
-        environment.warnings().for_each(|warning| print_note(&format!("run: {warning}")));
         let command = WrappedCommand::start(&self.args.command, &environment.to_pairs(), self.args.grace, NO_DEADLINE);
         let failed = |error| Setback::from_error(CliError::new(WRAPPER_FAILED, format!("start the command: {error}")));
         self.running = Some((command.map_err(failed)?, environment.clone()));

@@ -1,4 +1,4 @@
-//! The file from which `dns` answers if it starts during an outage.
+//! The file from which `dns` answers if it starts during an outage, or with a store that came back empty.
 //!
 //! Invariants: the file is used only for the namespace that it was written for, and no other kind of file is replaced.
 //! This module must not know DNS.
@@ -51,6 +51,10 @@ impl<'a> Cache<'a> {
         Ok(Self { path, namespace, saved })
     }
 
+    pub(super) fn has_instances(&self) -> bool {
+        self.saved.as_ref().is_ok_and(|saved| !saved.instances.is_empty())
+    }
+
     pub(super) fn load_into(&self, registry: &mut Registry) {
         let path = self.path.display();
         match &self.saved {
@@ -59,7 +63,7 @@ impl<'a> Cache<'a> {
                     .instances
                     .iter()
                     .for_each(|(key, value)| registry.put_if_readable(key.as_bytes(), value.as_bytes()));
-                print_note(&format!("dns: answering with the instances in {path} until a member responds"));
+                print_note(&format!("dns: answering with the instances that were saved in {path}"));
             }
             Err(why) => print_note(&format!("dns: cannot use {path}: {why}")),
         }

@@ -44,7 +44,7 @@ pub(crate) async fn serve_dns(session: &mut Session, args: &Dns) -> Result<(), C
     // There is nothing to reload, but logrotate and `systemctl reload` send SIGHUP anyway.
     let stopped = async { while signals.next().await == Signal::HUP {} };
     tokio::select! {
-        error = Box::pin(source::follow_services(&session.client, &zone.registry, cache.as_ref())) => Err(error.into()),
+        error = Box::pin(source::follow_services(&session.client, &zone.registry, cache.as_ref(), args.allow_empty)) => Err(error.into()),
         never = keep_saved => match never {},
         () = stopped => Ok(()),
     }

@@ -5,6 +5,7 @@
 
 use super::records::{InstanceRecords, RecordBuilder};
 use crate::commands::services::lost::{KEPT_FOR, LostInstances};
+use crate::commands::services::vanished::describe_vanished;
 use crate::output::escape_bytes;
 use crate::session::print_note;
 use hickory_proto::op::ResponseCode;
@@ -36,6 +37,8 @@ struct Service {
     live: BTreeMap<Vec<u8>, Registered>,
     /// Instances that have lost contact. They are published while `live` is empty.
     lost: LostInstances<Registered>,
+    /// Whether the store has forgotten the instances in `live`. They stay until one registers.
+    has_vanished: bool,
 }
 
 #[derive(Debug)]
@@ -118,7 +121,7 @@ impl Registry {
         let before = self.prefixes.take().unwrap_or_default();
         self.prefixes =
             Some(prefixes.iter().map(|prefix| (prefix.clone(), before.get(prefix) == Some(&true))).collect());
-        self.services.retain(|_, Service { live, lost }| {
+        self.services.retain(|_, Service { live, lost, .. }| {
             live.retain(|key, _| is_under(key, prefixes));
             lost.retain(|key| is_under(key, prefixes));
             !live.is_empty() || !lost.is_empty()
@@ -142,12 +145,35 @@ impl Registry {
         });
     }
 
-    /// Replaces everything under `prefixes`. An instance that is missing counts as lost: after a restore, all are
-    /// missing until they have registered again.
+    /// Returns the services under `prefixes` that have instances here, and no key in `entries`.
+    pub(super) fn list_missing(&self, prefixes: &[String], entries: &BTreeMap<Vec<u8>, Vec<u8>>) -> Vec<String> {
+        let listed: BTreeSet<_> = entries.keys().map(|key| ServiceName::from_key(key)).collect();
+        let missing = self.services.iter().filter(|(name, service)| {
+            !listed.contains(*name) && service.live.keys().any(|key| is_under(key, prefixes))
+        });
+        missing.map(|(name, _)| name.exact.clone()).collect()
+    }
+
+    /// Decides whether `replace` keeps a missing service as it is.
+    pub(super) fn set_vanished(&mut self, name: &str, has_vanished: bool) {
+        let Some(service) = self.services.get_mut(&ServiceName::new(name)) else { return };
+        if !std::mem::replace(&mut service.has_vanished, has_vanished) && has_vanished {
+            print_note(&format!("dns: {}", describe_vanished(name)));
+        }
+    }
+
+    pub(super) fn remove_service(&mut self, name: &str) {
+        self.version += 1;
+        self.services.remove(&ServiceName::new(name));
+    }
+
+    /// Replaces everything under `prefixes`, except the services that have vanished. Any other instance that is missing
+    /// counts as lost, because a listing does not say why it has left.
     pub(super) fn replace(&mut self, prefixes: &[String], entries: &BTreeMap<Vec<u8>, Vec<u8>>, now: Duration) {
         self.has_listing = true;
         entries.iter().for_each(|(key, value)| self.put(key, value));
-        let known = self.services.values().flat_map(|service| service.live.keys());
+        let known =
+            self.services.values().filter(|service| !service.has_vanished).flat_map(|service| service.live.keys());
         let missing: Vec<_> =
             known.filter(|key| is_under(key, prefixes) && !entries.contains_key(*key)).cloned().collect();
         missing.iter().for_each(|key| self.record_loss(key, now));
@@ -170,6 +196,10 @@ impl Registry {
         };
         let Some(records) = records else { return self.remove(key) };
         let service = self.services.entry(ServiceName::from_key(key)).or_default();
+        if std::mem::take(&mut service.has_vanished) {
+            print_note(&format!("dns: {} has registered; dropping the instances that had vanished", escape_bytes(key)));
+            *service = Service::default();
+        }
         if service.live.is_empty() && !service.lost.is_empty() {
             print_note(&format!("dns: {} has registered; dropping the instances that lost contact", escape_bytes(key)));
         }
@@ -199,7 +229,7 @@ impl Registry {
             service.lost.forget_earlier_losses(now);
             let (name, count, minutes) = (name.exact, service.lost.iter().len(), KEPT_FOR.as_secs() / 60);
             print_note(&format!(
-                "dns: all instances of {name} have lost contact or vanished; answering with the last {count} for \
+                "dns: all instances of {name} have lost contact; answering with the last {count} for \
                  {minutes} minutes, or until one registers"
             ));
         }

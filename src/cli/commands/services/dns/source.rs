@@ -1,12 +1,14 @@
 //! Keeps the registry up to date with the services that the user may read.
 //!
-//! Invariant: an outage changes nothing in the registry. This module must not know DNS.
+//! Invariant: an outage, or a store that came back empty, changes nothing in the registry.
+//! This module must not know DNS.
 
 use super::cache::Cache;
 use super::registry::Registry;
 use crate::client::{Client, Error, Method, Request};
 use crate::commands::access::auth::WHOAMI;
-use crate::commands::keys::follow::RETRY_DELAY;
+use crate::commands::keys::follow::{Followed, RETRY_DELAY, find_last_change};
+use crate::commands::services::vanished::has_departures;
 use crate::env::{Clock as _, SystemClock};
 use crate::model::limits::WATCH_TARGETS_MAX;
 use crate::session::print_note;
@@ -60,20 +62,33 @@ struct Source<'a> {
     is_in_outage: Cell<bool>,
     /// `None` once it is loaded.
     cache: Cell<Option<&'a Cache<'a>>>,
+    allows_empty: bool,
 }
 
 /// Returns only an error that a retry cannot fix, such as a revoked token.
-pub(super) async fn follow_services(client: &Client, registry: &RwLock<Registry>, cache: Option<&Cache<'_>>) -> Error {
-    let source =
-        Source { client, registry, clock: SystemClock::new(), is_in_outage: Cell::new(false), cache: Cell::new(cache) };
+pub(super) async fn follow_services(
+    client: &Client,
+    registry: &RwLock<Registry>,
+    cache: Option<&Cache<'_>>,
+    allows_empty: bool,
+) -> Error {
+    let source = Source {
+        client,
+        registry,
+        clock: SystemClock::new(),
+        is_in_outage: Cell::new(false),
+        cache: Cell::new(cache),
+        allows_empty,
+    };
     loop {
         match source.follow_until_rights_change().await {
             Err(error) if error.is_transient() || error.has_code("forbidden") => source.report_contact(Err(error)),
             // A store that is set up anew lacks the namespace for a while. That counts as an empty list.
             Err(error) if error.has_code("namespace-not-found") && registry.read().has_started() => {
-                let (all, now) = ([SERVICES_PREFIX.to_owned()], source.clock.monotonic());
-                registry.write().replace(&all, &BTreeMap::new(), now);
-                registry.write().confirm(&all, now);
+                let all = [SERVICES_PREFIX.to_owned()];
+                // Without a revision, this asks no member, so it cannot fail.
+                source.apply_listing(&all, &BTreeMap::new(), None).await.ok();
+                registry.write().confirm(&all, source.clock.monotonic());
                 source.report_contact(Err(error));
             }
             Err(error) if client.should_retry(&error) => source.report_contact(Err(error)),
@@ -133,29 +148,69 @@ impl Source<'_> {
         let request = prefixes.iter().fold(request, |request, prefix| request.append_param("prefix", prefix));
         let mut follower = Follower::from_request(self.client.clone(), request, prefixes[0].as_bytes(), None);
         loop {
-            let step = follower.next().await?;
-            self.apply_step(step, prefixes);
+            match follower.next().await? {
+                Step::Listing(revision, entries) => {
+                    let entries: BTreeMap<_, _> = entries.into_iter().map(|entry| (entry.key, entry.value)).collect();
+                    if entries.is_empty() {
+                        self.load_cache_if_store_is_new(prefixes, revision).await?;
+                    }
+                    self.apply_listing(prefixes, &entries, Some(revision)).await?;
+                }
+                Step::Changes(_, events) => self.apply_changes(&events),
+                Step::Probed(contact) => {
+                    if contact.is_ok() {
+                        self.registry.write().confirm(prefixes, self.clock.monotonic());
+                    }
+                    self.report_contact(contact);
+                }
+            }
         }
     }
 
-    fn apply_step(&self, step: Step, prefixes: &[String]) {
-        let (mut registry, now) = (self.registry.write(), self.clock.monotonic());
-        match step {
-            Step::Listing(_, entries) => {
-                registry.replace(prefixes, &entries.into_iter().map(|entry| (entry.key, entry.value)).collect(), now);
+    /// Call it if the prefixes have no keys at `revision`.
+    async fn load_cache_if_store_is_new(&self, prefixes: &[String], revision: i64) -> Result<(), Error> {
+        if self.allows_empty || self.registry.read().has_listing || !self.cache.get().is_some_and(Cache::has_instances)
+        {
+            return Ok(());
+        }
+        let targets: Vec<_> =
+            prefixes.iter().map(|prefix| Followed { parameter: "prefix", name: prefix.as_bytes() }).collect();
+        if find_last_change(self.client, &targets, revision).await?.is_none() {
+            self.fall_back_to_cache();
+        }
+        Ok(())
+    }
+
+    /// `revision` is `None` if the namespace does not exist.
+    async fn apply_listing(
+        &self,
+        prefixes: &[String],
+        entries: &BTreeMap<Vec<u8>, Vec<u8>>,
+        revision: Option<i64>,
+    ) -> Result<(), Error> {
+        let missing = self.registry.read().list_missing(prefixes, entries);
+        for name in missing {
+            if self.allows_empty {
+                self.registry.write().remove_service(&name);
+                continue;
             }
-            Step::Changes(_, events) => events.iter().for_each(|event| match event {
+            let have_left = match revision {
+                Some(revision) => has_departures(self.client, &name, revision).await?,
+                None => false,
+            };
+            self.registry.write().set_vanished(&name, !have_left);
+        }
+        self.registry.write().replace(prefixes, entries, self.clock.monotonic());
+        Ok(())
+    }
+
+    fn apply_changes(&self, events: &[WatchEvent]) {
+        let (mut registry, now) = (self.registry.write(), self.clock.monotonic());
+        for event in events {
+            match event {
                 _ if event.is_put => registry.put(&event.key, &event.value),
                 _ if is_loss_of_contact(event) => registry.record_loss(&event.key, now),
                 _ => registry.remove(&event.key),
-            }),
-            Step::Probed(contact) => {
-                if contact.is_ok() {
-                    registry.confirm(prefixes, now);
-                }
-                // The fall-back to the cache takes this lock too.
-                drop(registry);
-                self.report_contact(contact);
             }
         }
     }

@@ -146,11 +146,23 @@ fn instances_are_kept_only_if_all_expire_together() {
 
     put(&zone, "web/1", "10.0.0.1:80");
     zone.registry.write().replace(&["services/".to_owned()], &BTreeMap::new(), end + KEPT_FOR);
-    assert_eq!(list(), "10.0.0.1", "a new store has no instances at first");
+    assert_eq!(list(), "10.0.0.1", "a listing does not say why an instance has left");
     put(&zone, "web/2", "10.0.0.2:80");
     assert_eq!(list(), "10.0.0.2");
     zone.registry.write().remove(b"services/web/2");
     assert_eq!(list(), "NXDomain");
+}
+
+#[test]
+fn vanished_service_stays_until_an_instance_registers() {
+    let (zone, all, nothing) = (build_zone(2), ["services/".to_owned()], BTreeMap::new());
+    assert_eq!(zone.registry.read().list_missing(&all, &nothing), ["web"]);
+    zone.registry.write().set_vanished("web", true);
+    zone.registry.write().replace(&all, &nothing, SECOND);
+    confirm(&zone, 100 * KEPT_FOR);
+    assert_eq!(ask(&zone, "web.service.tenure A"), "10.0.0.0, 10.0.0.1");
+    put(&zone, "web/7", "10.0.0.7:80");
+    assert_eq!(ask(&zone, "web.service.tenure A"), "10.0.0.7");
 }
 
 #[test]
