@@ -52,7 +52,7 @@ fn decide_and_damage(cluster: &Cluster, token: &str) -> String {
             "guard old/ --remove",
             "guard jobs/ --lock jobs",
             "secret add app/key",
-            "maintenance web/1 patching",
+            "maintenance web/1 patching --allow-unknown",
             "put app/key bad",
             "del app/cart",
             "token add second --as app",

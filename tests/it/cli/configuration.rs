@@ -251,6 +251,6 @@ fn run_starts_from_its_cache_in_an_outage() {
     assert_eq!(run(&shell, line, 0), "north\n");
     assert!(run(&shell, &format!("{offline} {line}"), 0).starts_with("north\n"));
     run(&shell, &format!("{offline} --ns other {line}"), 125);
-    assert!(run(&shell, "run --prefix shop/ --cache base.yaml -- true", 0).contains("another kind of file"));
+    assert!(run(&shell, "run --prefix shop/ --cache base.yaml -- true", 125).contains("another kind of file"));
     run(&shell, "run --prefix shop/ --prefix shpo/ --fail-if-empty -- true", 125);
 }

@@ -123,13 +123,13 @@ fn every_child_reaches_the_cluster_and_namespace_of_its_parent() {
     {
         for command in [
             "watch where --mode signal=HUP -- sh child",
-            "run --prefix none/ -- sh child",
+            "run --prefix none/ --allow-empty -- sh child",
             "lock l -- sh child",
             "sem s --limit 1 -- sh child",
             "elect e -- sh child",
             "lease hold -- sh child",
             "register web/1 -- sh child",
-            "discover web --template template --to rendered --once -- sh child",
+            "discover web --template template --to rendered --once --allow-empty -- sh child",
             "edit where",
         ] {
             let line = format!("rm -f rendered; EDITOR='sh child' TENURE_NAMESPACE=other $TENURE {options} {command}");
@@ -145,7 +145,7 @@ fn child_gets_the_credentials_of_its_parent_with_absolute_paths() {
     let shell = Shell::new(&node.url());
     shell.run_script("echo secret >pw; $TENURE auth enable --password-file pw && $TENURE put k v").assert_success();
     let line = "rm .config/tenure/logins.json; TENURE_TOKEN=stale $TENURE --user root --password-file pw \
-                run --prefix none/ -- sh -c 'cd /; $TENURE get k'";
+                run --prefix none/ --allow-empty -- sh -c 'cd /; $TENURE get k'";
     shell.run_script(line).assert_success().assert_stdout("v");
 }
 

@@ -50,7 +50,9 @@ fn directory_follows_the_keys_and_leaves_other_files_alone() {
     run(&shell, "del --prefix shop/ --yes", 0);
     assert!(render(&shell, "--at-least 1", 1).contains("needs at least 1"));
     shell.run_script("touch -t 202001010000 out/..tenure.*").assert_exit_code(0);
-    assert!(render(&shell, "", 0).contains("no key begins with shop/"));
+    assert!(render(&shell, "", 3).contains("no key begins with shop/"));
+    assert!(list_files(&shell).contains("db/host=db1"));
+    render(&shell, "--allow-empty", 0);
     assert_eq!(list_files(&shell), "db/mine=mine");
     assert_eq!(shell.run_script("ls -d out/..tenure.*").stdout_text().lines().count(), 2);
 }
@@ -113,6 +115,7 @@ async fn reader_never_sees_two_revisions_although_render_is_killed() {
         seen.len()
     };
     let writer = async {
+        write(1000).await;
         for round in (0..120).step_by(2) {
             let mut render = start_render();
             write(round).await;
