@@ -28,7 +28,8 @@ impl CommandOutput {
 /// contacts no member refuses the option.
 pub fn run_tenure(endpoints: &str, arguments: &[&str]) -> CommandOutput {
     let mut command = Command::new(binary_path());
-    let output = command.env_clear().env("TENURE_ENDPOINTS", endpoints).args(arguments).output().unwrap();
+    let variable = (!endpoints.is_empty()).then_some(("TENURE_ENDPOINTS", endpoints));
+    let output = command.env_clear().envs(variable).args(arguments).output().unwrap();
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
     CommandOutput {
         code: output.status.code().unwrap_or(-1),

@@ -114,7 +114,7 @@ fn every_child_reaches_the_cluster_and_namespace_of_its_parent() {
     let clusters = TwoClusters::start();
     let shell = &clusters.shell;
     // The second command ignores the contexts, as a client library does.
-    let child = "cd /; $TENURE get where; TENURE_CONTEXT= TENURE_CLIENT_CONFIG=/dev/null $TENURE get where";
+    let child = "cd /; $TENURE get where; env -u TENURE_CONTEXT TENURE_CLIENT_CONFIG=/dev/null $TENURE get where";
     std::fs::write(shell.file_path("child"), child).unwrap();
     std::fs::write(shell.file_path("template"), "text").unwrap();
     let flags = format!("--endpoints {} --ns team", clusters.staging.url());
@@ -151,19 +151,21 @@ fn child_gets_the_credentials_of_its_parent_with_absolute_paths() {
 
 #[test]
 #[ignore = "heavy: `.ci/run test-heavy` runs it"]
-fn suggested_commands_work_later_in_another_environment() {
+fn suggested_commands_repeat_only_the_typed_options() {
     let clusters = TwoClusters::start();
     let (shell, url) = (&clusters.shell, clusters.staging.url());
     shell.run(&["--context", "team", "put", "dir/a", "found"]).assert_success();
-    for start in [
-        "$TENURE --context team".to_owned(),
-        "TENURE_ENDPOINTS= TENURE_CONTEXT=team $TENURE".to_owned(),
-        format!("TENURE_ENDPOINTS={url} TENURE_NAMESPACE=team $TENURE"),
-        format!("$TENURE --endpoints {url} --ns team"),
+    for (environment, typed) in [
+        (":".to_owned(), "--context team ".to_owned()),
+        ("unset TENURE_ENDPOINTS; export TENURE_CONTEXT=team".to_owned(), String::new()),
+        (format!("export TENURE_ENDPOINTS={url} TENURE_NAMESPACE=team"), String::new()),
+        ("export TENURE_NAMESPACE=default".to_owned(), format!("--endpoints {url} --ns team ")),
     ] {
-        let hint = shell.run_script(&format!("{start} get dir/")).assert_exit_code(3).stderr;
-        let suggested = hint.split('`').nth(1).unwrap().replacen("tenure", "$TENURE", 1);
-        shell.run_script(&format!("TENURE_NAMESPACE=default {suggested} -o value")).assert_stdout("found\n");
+        let hint = shell.run_script(&format!("{environment}; $TENURE {typed} get dir/")).assert_exit_code(3).stderr;
+        let suggested = hint.split('`').nth(1).unwrap();
+        assert_eq!(suggested, format!("tenure {typed}get --prefix dir/"));
+        let suggested = suggested.replacen("tenure", "$TENURE", 1);
+        shell.run_script(&format!("{environment}; {suggested} -o value")).assert_stdout("found\n");
     }
     // This hint is the server's.
     shell.run(&["--context", "staging", "ns", "set", "team", "--max-keys", "2"]).assert_success();
@@ -171,7 +173,7 @@ fn suggested_commands_work_later_in_another_environment() {
     assert!(refused.contains("`tenure --context team namespace set team --max-keys N`"), "{refused}");
     let findings = shell.run(&["--context", "team", "doctor"]);
     let findings = findings.stdout_text();
-    assert!(findings.contains("$ tenure --context team --ns '' snapshot save"), "{findings}");
+    assert!(findings.contains("$ tenure --context team --ns default snapshot save"), "{findings}");
 }
 
 #[test]

@@ -38,7 +38,7 @@ fn run_passes_the_environment_and_restarts_on_change() {
 fn usage_errors_do_not_depend_on_the_environment() {
     let shell = Shell::new("127.0.0.1:1");
     for (words, expected) in [
-        (&[][..], "Keys:"),
+        (&[][..], "Everyday commands:"),
         (&["lease"], "Commands:"),
         (&["put"], "Usage: tenure put <KEY>"),
         (&["lease", "grant"], "Usage: tenure lease grant <TTL>"),

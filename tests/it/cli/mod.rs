@@ -91,7 +91,7 @@ impl Shell {
             .env("PATH", std::env::var_os("PATH").unwrap_or_default())
             .env("HOME", self.dir.path())
             .env("TMPDIR", self.dir.path())
-            .env("TENURE_ENDPOINTS", &self.url)
+            .envs((!self.url.is_empty()).then_some(("TENURE_ENDPOINTS", &self.url)))
             .current_dir(self.dir.path());
         command
     }
@@ -713,7 +713,7 @@ fn every_write_command_honors_fences() {
     run_to_completion(shell.build_command().args(["get", "k"]).env("TENURE_FENCE", "deploy=1"), b"")
         .assert_success()
         .assert_stdout("2");
-    run_to_completion(shell.build_command().args(["put", "k", "5"]).env("TENURE_FENCE", ""), b"").assert_success();
+    run_to_completion(shell.build_command().args(["put", "k", "5"]).env("TENURE_FENCE", ""), b"").assert_exit_code(2);
     let wrong = shell.run(&["put", "k", "6", "--fence", "deploy"]).assert_exit_code(1);
     assert!(wrong.stderr.contains("name=token"), "{}", wrong.stderr);
 }
