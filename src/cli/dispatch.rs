@@ -46,13 +46,17 @@ pub fn run() -> ExitCode {
         stderr::start_queue();
     }
     let reporter = errors::Reporter::new(cli.global.output, cli.global.color);
-    if let Err(error) = args::refuse_ineffective_options(&definition, &matches, print_warning) {
+    let checked = args::refuse_empty_values(&definition, &matches)
+        .and_then(|()| args::refuse_ineffective_options(&definition, &matches, print_warning));
+    if let Err(error) = checked {
         return reporter.print_error(&error);
     }
     args::list_after_client_options(&mut cli.command, &definition, &matches);
     hints::set_command_options(args::list_command_options(&definition, &matches));
     cli.apply_precedence_rules(&matches);
-    cli.global.is_namespace_typed = matches.value_source("namespace") == Some(clap::parser::ValueSource::CommandLine);
+    if let Command::Put(put) = &mut cli.command {
+        put.separator = args::Separator::find(&arguments, &put.key);
+    }
     if cli.command.uses_context() {
         precedence::override_environment(&mut cli.global, &matches);
     }

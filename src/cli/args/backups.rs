@@ -53,13 +53,19 @@ pub(crate) struct Restore {
     pub(crate) target: RestoreTarget,
     /// Make the keys with this prefix in the running cluster match the backup, deleting those that it lacks. Keys with
     /// a lease and all other keys are not changed
-    #[arg(long, value_parser = raw_bytes_parser(), value_name = "PREFIX", requires = "confirm")]
-    #[arg(conflicts_with_all = ["keep_leases", "drop_leases", "with_accounts", "delete_namespaces", "lost_group", "lost_namespace"])]
+    #[arg(long, value_parser = raw_bytes_parser(), value_name = "PREFIX", requires = "confirm", group = "keys")]
+    #[arg(conflicts_with_all = WHOLE_RESTORE_OPTIONS, default_value_if("all_keys", "true", ""))]
     pub(crate) prefix: Option<RawBytes>,
-    /// With --prefix, restore only the values that are lost to disk damage, and change no other key
-    #[arg(long, requires = "prefix")]
+    /// Like --prefix, for all keys of the namespace
+    #[arg(long, requires = "confirm", group = "keys", conflicts_with_all = WHOLE_RESTORE_OPTIONS)]
+    all_keys: bool,
+    /// With --prefix or --all-keys, restore only the values that are lost to disk damage, and change no other key
+    #[arg(long, requires = "keys")]
     pub(crate) lost_values: bool,
 }
+
+const WHOLE_RESTORE_OPTIONS: [&str; 6] =
+    ["keep_leases", "drop_leases", "with_accounts", "delete_namespaces", "lost_group", "lost_namespace"];
 
 /// Where a former state goes.
 #[derive(Debug, Args)]

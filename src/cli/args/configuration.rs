@@ -5,7 +5,6 @@ use crate::completion::key_completer;
 use crate::formats::{Documents, Form, parse_encoding};
 use crate::model::KeyPattern;
 use crate::session::fence::Fence;
-use clap::builder::NonEmptyStringValueParser;
 use clap::{ArgGroup, ArgMatches, Args, Subcommand, ValueEnum};
 use encoding_rs::Encoding;
 use std::collections::BTreeMap;
@@ -39,10 +38,10 @@ pub(crate) struct Apply {
     #[arg(long, conflicts_with = "prefix")]
     pub(crate) all: bool,
     /// Take the keys under the same prefix in this namespace as the first source
-    #[arg(long, value_name = "NAMESPACE", value_parser = NonEmptyStringValueParser::new())]
+    #[arg(long, value_name = "NAMESPACE")]
     pub(crate) from_ns: Option<String>,
     /// Take the keys under the same prefix in this context's cluster as the first source
-    #[arg(long, value_name = "CONTEXT", value_parser = NonEmptyStringValueParser::new())]
+    #[arg(long, value_name = "CONTEXT")]
     pub(crate) from_context: Option<String>,
     /// Read --from-ns or --from-context at this revision, which an earlier --dry-run has printed
     #[arg(long, value_name = "REVISION", value_parser = clap::value_parser!(i64).range(1..))]

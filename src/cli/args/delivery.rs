@@ -31,8 +31,12 @@ be run.";
 pub(crate) struct RunArgs {
     /// Turn the keys with this prefix into environment variables; may be repeated, and later prefixes override earlier
     /// ones
-    #[arg(long = "prefix", value_parser = raw_bytes_parser(), add = key_completer(), value_name = "PREFIX", required = true)]
+    #[arg(long = "prefix", value_parser = raw_bytes_parser(), add = key_completer(), value_name = "PREFIX")]
+    #[arg(required_unless_present = "all", default_value_if("all", "true", ""))]
     pub(crate) prefixes: Vec<RawBytes>,
+    /// Take all keys of the namespace, instead of a prefix
+    #[arg(long, conflicts_with = "prefixes")]
+    all: bool,
     /// Keep the case of the keys' names, as TF_VAR_region and http_proxy need
     #[arg(long)]
     pub(crate) keep_case: bool,
@@ -94,11 +98,14 @@ read secret ones. Other files in the directory stay. For --check, {} is the new 
 #[command(mut_arg("rolling", |arg| arg.requires("to")))]
 pub(crate) struct Render {
     /// The Jinja template
-    #[arg(value_name = "TEMPLATE", required_unless_present = "prefix")]
+    #[arg(value_name = "TEMPLATE", required_unless_present_any = ["prefix", "all"])]
     pub(crate) template: Option<PathBuf>,
     /// Use no template, and keep the directory --to equal to this prefix, with one file for each key
     #[arg(long, value_name = "PREFIX", add = key_completer(), requires = "to", conflicts_with_all = ["template", "in_place"])]
     pub(crate) prefix: Option<String>,
+    /// Like --prefix, for all keys of the namespace
+    #[arg(long, requires = "to", conflicts_with_all = ["template", "in_place", "prefix"])]
+    all: bool,
     #[command(flatten)]
     pub(crate) delivery: Delivery,
 }

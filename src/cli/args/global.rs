@@ -4,7 +4,6 @@ use super::shared::Secret;
 use crate::completion::context_completer;
 use crate::env::parse_duration;
 use crate::output::{Colour, Mode};
-use clap::builder::NonEmptyStringValueParser;
 use clap::parser::ValueSource;
 use clap::{ArgMatches, Args, Subcommand};
 use std::path::PathBuf;
@@ -103,14 +102,22 @@ pub(crate) struct Global {
     /// Also print each attempt and its request id
     #[arg(short, long, global = true)]
     pub(crate) verbose: bool,
-    /// Whether the context was named on the command line, and not by TENURE_CONTEXT.
+    /// The names of the fields that were set on the command line, and not by a variable.
     #[arg(skip)]
-    pub(crate) is_context_typed: bool,
-    #[arg(skip)]
-    pub(crate) is_namespace_typed: bool,
+    pub(crate) typed_fields: Vec<String>,
 }
 
 impl Global {
+    pub(super) fn record_typed_options(&mut self, matches: &ArgMatches) {
+        let ids = matches.ids().map(clap::Id::as_str);
+        let typed = ids.filter(|id| matches.value_source(id) == Some(ValueSource::CommandLine));
+        self.typed_fields = typed.map(str::to_owned).collect();
+    }
+
+    pub(crate) fn is_typed(&self, field: &str) -> bool {
+        self.typed_fields.iter().any(|typed| typed == field)
+    }
+
     /// Returns the options for a second cluster. It must not get the endpoints or credentials of the first.
     pub(crate) fn for_other_context(&self, context: &str, namespace: Option<&str>) -> Self {
         Self {
@@ -209,7 +216,7 @@ pub(crate) enum ContextCommand {
 #[derive(Debug, Args)]
 pub(crate) struct ContextSet {
     /// Name of the context, such as prod
-    #[arg(value_parser = NonEmptyStringValueParser::new(), add = context_completer())]
+    #[arg(add = context_completer())]
     pub(crate) name: String,
     /// Remove this setting from the context; may be repeated
     #[arg(long, value_name = "NAME")]

@@ -253,9 +253,10 @@ const RULES: &[Rule] = &[
     rule(&["discover"], &["--pid-file"], &[Without("--signal")]),
     rule(&["restore", "snapshot restore"], &["--lost-group"], &[With("--data-dir")]),
     rule(&["restore", "snapshot restore"], ETCDUTL_OPTIONS, &[]),
-    rule(&["restore"], &["--prefix", "--curl", "--verbose"], &[With("--data-dir")]),
+    rule(&["restore"], &["--prefix", "--all-keys", "--curl", "--verbose"], &[With("--data-dir")]),
     rule(&["snapshot restore"], &["--with-accounts"], &[With("--data-dir")]),
     rule(&["restore"], &["--without-auth"], &[With("--prefix")]),
+    rule(&["restore"], &["--without-auth"], &[With("--all-keys")]),
     rule(&["bench put", "bench mixed"], &["--clients"], &[Without("--grpc")]),
     rule(READ_BENCHES, &["--clients"], &[Without("--grpc")]),
     rule(READ_BENCHES, &["--value-size", "--random-values"], &[With("--no-fill")]),
@@ -287,25 +288,14 @@ pub(crate) fn refuse_ineffective_options(
 }
 
 pub(super) fn find_ineffective_options(definition: &Command, matches: &ArgMatches) -> Vec<IneffectiveOption> {
-    let (mut typed, mut path) = (TypedCommand { definition, matches }, Vec::new());
-    while let Some((name, matches)) = typed.matches.subcommand()
-        && let Some(definition) = typed.definition.find_subcommand(name)
-    {
-        path.push(name);
-        typed = TypedCommand { definition, matches };
-    }
-    let path = path.join(" ");
-    let rules: Vec<&Rule> = RULES
-        .iter()
-        .filter(|rule| rule.commands.is_empty() || rule.commands.contains(&path.as_str()))
-        .filter(|rule| rule.conditions.iter().all(|condition| typed.meets(condition)))
-        .collect();
+    let typed = TypedCommand::new(definition, matches);
+    let rules = typed.list_rules();
     let describe = |arg: &Arg| {
         let covering = rules.iter().filter(|rule| rule.covers(arg));
         let rule = covering.min_by_key(|rule| typed.depends_on_environment(rule))?;
         let name = display_name(arg);
         let is_error = !typed.depends_on_environment(rule) && !ETCDUTL_OPTIONS.contains(&name.as_str());
-        let problem = format!("{name} has no effect {}", rule.describe_mode(&path));
+        let problem = format!("{name} has no effect {}", rule.describe_mode(&typed.path));
         Some(IneffectiveOption { problem, fix: is_error.then(|| rule.describe_fix(arg)) })
     };
     typed.definition.get_arguments().filter(|arg| typed.has(arg)).filter_map(describe).collect()
@@ -353,14 +343,42 @@ impl Rule {
 }
 
 /// The innermost subcommand of a command line.
-struct TypedCommand<'a> {
-    definition: &'a Command,
-    matches: &'a ArgMatches,
+pub(super) struct TypedCommand<'a> {
+    pub(super) definition: &'a Command,
+    pub(super) matches: &'a ArgMatches,
+    /// Its name with those of its parents, such as `lease grant`.
+    pub(super) path: String,
 }
 
-impl TypedCommand<'_> {
-    fn has(&self, arg: &Arg) -> bool {
+impl<'a> TypedCommand<'a> {
+    pub(super) fn new(mut definition: &'a Command, mut matches: &'a ArgMatches) -> Self {
+        let mut path = Vec::new();
+        while let Some((name, inner)) = matches.subcommand()
+            && let Some(subcommand) = definition.find_subcommand(name)
+        {
+            path.push(name);
+            (definition, matches) = (subcommand, inner);
+        }
+        Self { definition, matches, path: path.join(" ") }
+    }
+
+    pub(super) fn has(&self, arg: &Arg) -> bool {
         self.matches.value_source(arg.get_id().as_str()) == Some(ValueSource::CommandLine)
+    }
+
+    pub(super) fn has_argument(&self, name: &str) -> bool {
+        find_argument(self.definition, name).is_some_and(|arg| self.has(arg))
+    }
+
+    /// Whether the option has no effect in the chosen mode.
+    pub(super) fn ignores(&self, arg: &Arg) -> bool {
+        self.list_rules().iter().any(|rule| rule.covers(arg))
+    }
+
+    /// Returns the rules that apply to the chosen mode.
+    fn list_rules(&self) -> Vec<&'static Rule> {
+        let rules = RULES.iter().filter(|rule| rule.commands.is_empty() || rule.commands.contains(&self.path.as_str()));
+        rules.filter(|rule| rule.conditions.iter().all(|condition| self.meets(condition))).collect()
     }
 
     fn depends_on_environment(&self, rule: &Rule) -> bool {
@@ -372,7 +390,7 @@ impl TypedCommand<'_> {
     }
 
     fn meets(&self, condition: &Condition) -> bool {
-        let is_typed = |name| find_argument(self.definition, name).is_some_and(|arg| self.has(arg));
+        let is_typed = |name| self.has_argument(name);
         match condition {
             With(name) => is_typed(name),
             Without(name) => !is_typed(name),
@@ -386,11 +404,11 @@ impl TypedCommand<'_> {
     }
 }
 
-fn find_argument<'a>(definition: &'a Command, name: &str) -> Option<&'a Arg> {
+pub(super) fn find_argument<'a>(definition: &'a Command, name: &str) -> Option<&'a Arg> {
     definition.get_arguments().find(|arg| display_name(arg) == name)
 }
 
-fn display_name(arg: &Arg) -> String {
+pub(super) fn display_name(arg: &Arg) -> String {
     match (arg.get_long(), arg.get_value_names()) {
         (Some(long), _) => format!("--{long}"),
         (None, Some([name, ..])) => name.to_string(),

@@ -8,6 +8,7 @@ use crate::model::KeyPattern;
 use crate::session::fence::Fence;
 use clap::Args;
 use clap::builder::{OsStringValueParser, TypedValueParser as _, ValueParser};
+use std::ffi::OsString;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -15,11 +16,14 @@ use std::time::Duration;
 #[derive(Debug, Args)]
 pub(crate) struct Target {
     /// The key, exactly as typed
-    #[arg(value_parser = raw_bytes_parser(), add = key_completer(), value_name = "KEY", required_unless_present = "prefix")]
+    #[arg(value_parser = raw_bytes_parser(), add = key_completer(), value_name = "KEY", required_unless_present = "range")]
     pub(crate) key: Option<RawBytes>,
     /// Apply the command to all keys with this prefix
-    #[arg(long, value_parser = raw_bytes_parser(), add = key_completer(), value_name = "PREFIX", num_args = 0..=1)]
+    #[arg(long, value_parser = raw_bytes_parser(), add = key_completer(), value_name = "PREFIX", num_args = 0..=1, group = "range")]
     pub(crate) prefix: Option<Option<RawBytes>>,
+    /// Apply the command to all keys
+    #[arg(long, conflicts_with = "key", group = "range")]
+    pub(crate) all: bool,
 }
 
 #[derive(Debug, Args)]
@@ -29,20 +33,23 @@ pub(crate) struct Get {
     #[command(flatten)]
     pub(crate) read: ReadFrom,
     /// Also show revisions, version and content type
-    #[arg(long, conflicts_with = "prefix")]
+    #[arg(long, conflicts_with_all = ["prefix", "all"])]
     pub(crate) meta: bool,
     /// If the key does not exist, wait up to this long for it to be created
-    #[arg(short, long, value_name = "DURATION", value_parser = parse_duration, conflicts_with_all = ["prefix", "rev"])]
+    #[arg(short, long, value_name = "DURATION", value_parser = parse_duration, conflicts_with_all = ["prefix", "all", "rev"])]
     pub(crate) wait: Option<Duration>,
     /// With --prefix: print nested YAML, or JSON with -o json, which `tenure apply` reads back
-    #[arg(long, requires = "prefix", conflicts_with_all = ["meta", "wait"])]
+    #[arg(long, requires = "range", conflicts_with_all = ["meta", "wait"])]
     pub(crate) tree: bool,
     /// With --prefix: print a ConfigMap with this name for `kubectl apply`, and a Secret for the secret keys
-    #[arg(long, value_name = "NAME", value_parser = parse_object_name, requires = "prefix", conflicts_with_all = ["meta", "wait", "tree"])]
+    #[arg(long, value_name = "NAME", value_parser = parse_object_name, requires = "range", conflicts_with_all = ["meta", "wait", "tree"])]
     pub(crate) manifest: Option<String>,
     /// With -o properties or -o env: give each item of a list its own line, such as hosts[0]=a, as Spring needs
     #[arg(long, conflicts_with_all = ["tree", "manifest"])]
     pub(crate) indexed_lists: bool,
+    /// With --tree, --manifest or -o env, yaml or properties: succeed even if the prefix has no keys
+    #[arg(long, requires = "range")]
+    pub(crate) allow_empty: bool,
     #[command(flatten)]
     pub(crate) exclusions: Exclusions,
 }
@@ -71,9 +78,11 @@ pub(crate) struct Put {
     /// The key, exactly as typed
     #[arg(value_parser = raw_bytes_parser(), add = key_completer(), value_name = "KEY")]
     pub(crate) key: RawBytes,
-    /// The value; `-` (or nothing) reads standard input, `@FILE` reads a file
+    /// The value; `-` reads standard input, `@FILE` reads a file. After `--`, it is stored exactly as typed
     #[arg(value_parser = raw_bytes_parser(), value_name = "VALUE|-|@FILE", allow_negative_numbers = true)]
     pub(crate) value: Option<RawBytes>,
+    #[arg(skip)]
+    pub(crate) separator: Option<Separator>,
     /// Write only if the key was last changed at this revision; 0 means that the key must not exist
     #[arg(long, value_name = "REVISION")]
     pub(crate) cas: Option<u64>,
@@ -100,37 +109,43 @@ pub(crate) struct Put {
     pub(crate) retry: Retry,
 }
 
+/// Where the `--` of a `put` stands. Clap does not record that.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Separator {
+    BeforeKey,
+    BeforeValue,
+}
+
+impl Separator {
+    /// No option can follow a `--`, so the value is then the last argument.
+    pub(crate) fn find(arguments: &[OsString], key: &RawBytes) -> Option<Self> {
+        match arguments {
+            [.., dashes, typed_key, _] if dashes == "--" && typed_key.as_encoded_bytes() == key.0 => {
+                Some(Self::BeforeKey)
+            }
+            [.., dashes, _] if dashes == "--" => Some(Self::BeforeValue),
+            _ => None,
+        }
+    }
+}
+
 #[derive(Debug, Args)]
 pub(crate) struct Del {
     #[command(flatten)]
-    pub(crate) target: OptionalTarget,
-    /// Delete all keys
-    #[arg(long, conflicts_with_all = ["key", "prefix"])]
-    pub(crate) all: bool,
+    pub(crate) target: Target,
     /// Delete only if the key was last changed at this revision
     #[arg(long, value_name = "REVISION", conflicts_with_all = ["prefix", "all"])]
     pub(crate) cas: Option<u64>,
     /// Delete nothing; show which keys would be deleted and who watches them
     #[arg(long)]
     pub(crate) dry_run: bool,
-    /// Do not ask for confirmation before deleting many keys
+    /// Do not ask for confirmation before deleting many keys. Without a terminal, --all needs this
     #[arg(short, long)]
     pub(crate) yes: bool,
     #[command(flatten)]
     pub(crate) fence: Fence,
     #[command(flatten)]
     pub(crate) retry: Retry,
-}
-
-/// As `Target`, where something else may stand in for it.
-#[derive(Debug, Args)]
-pub(crate) struct OptionalTarget {
-    /// The key, exactly as typed
-    #[arg(value_parser = raw_bytes_parser(), add = key_completer(), value_name = "KEY", required_unless_present_any = ["prefix", "all"])]
-    pub(crate) key: Option<RawBytes>,
-    /// Apply the command to all keys with this prefix
-    #[arg(long, value_parser = raw_bytes_parser(), add = key_completer(), value_name = "PREFIX", num_args = 0..=1)]
-    pub(crate) prefix: Option<Option<RawBytes>>,
 }
 
 #[derive(Debug, Args)]
@@ -184,7 +199,7 @@ pub(crate) struct Txn {
     /// Prompt for conditions and operations line by line, as etcdctl does
     #[arg(short, long, conflicts_with = "file")]
     pub(crate) interactive: bool,
-    /// Exit with code 4 if the transaction's conditions are not met
+    /// Exit with code 4 if the conditions are not met, even if the transaction has an `else`, which then does not run
     #[arg(long)]
     pub(crate) strict: bool,
     #[command(flatten)]

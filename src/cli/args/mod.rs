@@ -63,6 +63,7 @@ const OFFLINE_COMMANDS: [&str; 6] = ["serve", "cert", "completion", "man", "vers
 
 impl Cli {
     pub(crate) fn apply_precedence_rules(&mut self, matches: &ArgMatches) {
+        self.global.record_typed_options(matches);
         self.global.resolve_credential_conflicts(matches);
         if matches!(self.command, Command::Context(ContextCommand::Set(_))) {
             self.global.drop_inherited_settings(matches);
@@ -82,6 +83,7 @@ impl Cli {
         // Clap propagates global options to subcommands only when the definition is built.
         definition.build();
         // Empty variables count as unset, because Compose files pass missing variables on as empty ones.
+        // `refuse_empty_values` has the exceptions.
         definition = detach_env_vars(definition, |arg| {
             arg.get_env().and_then(std::env::var_os).is_some_and(|text| text.is_empty())
         });

@@ -1,5 +1,5 @@
 //! The output of `tenure --help`: one line for each command, grouped by topic, with a newcomer's commands first. It
-//! also explains the client options, which the help of a command only names.
+//! also explains the client options, which the help of a command only names. `tenure -h` has only the everyday commands.
 //!
 //! Clap cannot group subcommands, so this module writes the list into the help template. The descriptions still come
 //! from the commands' own definitions.
@@ -22,6 +22,9 @@ const TOPICS: [(&str, &str); 10] = [
     ("Backups", "backup restore snapshot recover"),
     ("Other", "context completion man openapi version help"),
 ];
+
+/// With the text around them, these fill a screen of 24 lines.
+const EVERYDAY_COMMANDS: &str = "serve put get ls del watch log apply run lock register discover status doctor";
 
 const INTRODUCTION: &str = "\
 A strongly consistent store for configuration, services, leaders and locks
@@ -47,14 +50,26 @@ sem and elect, only list is such a verb, and the others are names.";
 pub(super) fn with_overview(root: Command) -> Command {
     let mut text = StyledStr::from(INTRODUCTION);
     for (heading, names) in TOPICS {
-        let commands = names.split(' ').filter_map(|name| root.find_subcommand(name));
-        write_section(&mut text, &root, heading, &commands.map(describe_command).collect::<Vec<_>>());
+        write_commands(&mut text, &root, heading, names);
     }
     write_section(&mut text, &root, CLIENT_OPTIONS, &[]);
     text.push_str("{options}\n");
     write_section(&mut text, &root, "Exit codes", &[]);
     text.push_str(&format!("{EXIT_CODES}\n{CLOSING}"));
     root.help_template(text).max_term_width(80)
+}
+
+/// Returns the output of `tenure -h`. Clap has only one template for the short and the long help.
+pub(super) fn render_short_overview(root: Command) -> StyledStr {
+    let mut text = StyledStr::from(INTRODUCTION);
+    write_commands(&mut text, &root, "Everyday commands", EVERYDAY_COMMANDS);
+    text.push_str("`tenure --help` lists all commands, the options and the exit codes.");
+    root.help_template(text).render_help()
+}
+
+fn write_commands(text: &mut StyledStr, root: &Command, heading: &str, names: &str) {
+    let commands = names.split(' ').filter_map(|name| root.find_subcommand(name));
+    write_section(text, root, heading, &commands.map(describe_command).collect::<Vec<_>>());
 }
 
 struct Row {
@@ -110,6 +125,13 @@ mod tests {
         defined.sort_unstable();
         listed.sort_unstable();
         assert_eq!(listed, defined);
+    }
+
+    #[test]
+    fn the_short_overview_leaves_a_line_for_the_prompt() {
+        let help = render_short_overview(Cli::build_command()).to_string();
+        assert!(help.lines().count() < 24 && help.lines().all(|line| line.chars().count() <= 80), "{help}");
+        assert!(EVERYDAY_COMMANDS.split(' ').all(|name| help.contains(&format!("\n  {name} "))), "{help}");
     }
 
     #[test]

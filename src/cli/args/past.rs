@@ -5,7 +5,6 @@ use crate::completion::key_completer;
 use crate::parse_time::RevisionOrTime;
 use crate::session::fence::Fence;
 use clap::Args;
-use clap::builder::NonEmptyStringValueParser;
 
 /// A key, or with a slash at its end everything below it; or any other prefix.
 #[derive(Debug, Args)]
@@ -64,7 +63,7 @@ pub(crate) struct Diff {
     #[arg(long, value_name = "REVISION|TIME", value_parser = RevisionOrTime::parse)]
     pub(crate) to: Option<RevisionOrTime>,
     /// Compare with the same keys in this namespace, instead of with an earlier time
-    #[arg(long, value_name = "NAMESPACE", value_parser = NonEmptyStringValueParser::new(), conflicts_with_all = ["from", "to"])]
+    #[arg(long, value_name = "NAMESPACE", conflicts_with_all = ["from", "to"])]
     pub(crate) with: Option<String>,
     /// Show only the keys that differ, not their values
     #[arg(long)]

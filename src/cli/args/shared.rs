@@ -2,7 +2,7 @@
 
 use crate::parse_time::RevisionOrTime;
 use clap::Args;
-use clap::builder::{NonEmptyStringValueParser, OsStringValueParser, TypedValueParser, ValueParser};
+use clap::builder::{OsStringValueParser, TypedValueParser, ValueParser};
 use rustix::process::Signal;
 
 /// Text that may contain a password. `Debug` does not show it.
@@ -42,7 +42,7 @@ pub(crate) struct ReadFrom {
 #[derive(Debug, Args)]
 pub(crate) struct Exclusions {
     /// Leave these keys out: a key, a folder, or a pattern with * and ?. You can omit the prefix, and repeat the option
-    #[arg(long, value_name = "PATTERN", value_parser = NonEmptyStringValueParser::new())]
+    #[arg(long, value_name = "PATTERN")]
     pub(crate) exclude: Vec<String>,
 }
 

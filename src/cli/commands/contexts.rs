@@ -15,6 +15,7 @@ use crate::output::{Mode, Printer};
 use crate::session::context::{self, Context, ContextFile};
 use crate::session::credentials::user_name_part;
 use crate::session::destination::make_absolute;
+use crate::session::precedence::strip_endpoints;
 use crate::session::print_note;
 use serde_json::{Value, json};
 use std::path::Path;
@@ -223,22 +224,39 @@ fn collect_settings(global: &Global, name: &str) -> Result<Vec<(&'static str, to
     Ok(settings)
 }
 
+/// Fails if variables would send the next command to another cluster or namespace than the context names.
+fn require_effective_switch(name: &str, context: &Context) -> Result<(), CliError> {
+    let read = |variable| std::env::var(variable).ok().filter(|value| !value.is_empty());
+    let endpoints: Option<Vec<String>> =
+        read("TENURE_ENDPOINTS").map(|list| list.split(',').map(str::to_owned).collect());
+    let has_other_endpoints = context.endpoints.is_some()
+        && endpoints
+            .is_some_and(|other| strip_endpoints(Some(&other)) != strip_endpoints(context.endpoints.as_deref()));
+    let has_other_namespace =
+        context.namespace.as_ref().is_some_and(|own| read("TENURE_NAMESPACE").is_some_and(|other| other != *own));
+    let variables = [
+        ("TENURE_CONTEXT", read("TENURE_CONTEXT").is_some_and(|other| other != name)),
+        ("TENURE_ENDPOINTS", has_other_endpoints),
+        ("TENURE_NAMESPACE", has_other_namespace),
+    ];
+    let names: Vec<&str> =
+        variables.into_iter().filter(|(_, differs)| *differs).map(|(variable, _)| variable).collect();
+    if names.is_empty() {
+        return Ok(());
+    }
+    let problem = format!("{} would override the context {name}: nothing was changed", names.join(" and "));
+    Err(CliError::Usage(problem).with_hint(format!("run `unset {}` first", names.join(" "))))
+}
+
 fn use_context(path: &Path, name: Option<&str>) -> Result<Change, CliError> {
     edit_file(path, |file, document| {
         let Some(name) = name else {
             remove_current(document);
             return Ok(Change { name: None, summary: "no context is selected now".to_owned(), note: None });
         };
-        context::select_context(file, Some(name), &path.display().to_string())?;
+        require_effective_switch(name, &context::select_context(file, Some(name), &path.display().to_string())?)?;
         set_entry(document.as_item_mut(), "current", name.into());
-        let note = if is_variable_set("TENURE_CONTEXT") {
-            Some(
-                "warning: TENURE_CONTEXT overrides this choice. To use this context, run: unset TENURE_CONTEXT"
-                    .to_owned(),
-            )
-        } else {
-            describe_overrides()
-        };
+        let note = describe_overrides();
         Ok(Change { name: Some(name.to_owned()), summary: format!("switched to context {name}"), note })
     })
 }

@@ -22,25 +22,23 @@ pub(crate) mod services;
 pub(crate) mod templates;
 pub(crate) mod transfer;
 
-use super::args::RawBytes;
+use super::args::Target;
 use super::exit::CliError;
 
-/// The key or prefix selected by `KEY`, `--prefix P` or `P --prefix`.
+/// The key or prefix selected by `KEY`, `--prefix P` or `P --prefix`. `--all` selects the empty prefix.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum KeyOrPrefix<'a> {
     Key(&'a [u8]),
     Prefix(&'a [u8]),
 }
 
-fn select_key_or_prefix<'a>(
-    key: Option<&'a RawBytes>,
-    prefix: Option<&'a Option<RawBytes>>,
-) -> Result<KeyOrPrefix<'a>, CliError> {
-    match (key, prefix) {
+fn select_key_or_prefix(target: &Target) -> Result<KeyOrPrefix<'_>, CliError> {
+    match (&target.key, &target.prefix) {
         (Some(key), None) => Ok(KeyOrPrefix::Key(&key.0)),
         (None, Some(Some(prefix))) | (Some(prefix), Some(None)) => Ok(KeyOrPrefix::Prefix(&prefix.0)),
         (Some(_), Some(Some(_))) => Err(CliError::Usage("specify a key or a prefix, not both".to_owned())),
         (None, Some(None)) => Err(CliError::Usage("--prefix needs a prefix".to_owned())),
+        (None, None) if target.all => Ok(KeyOrPrefix::Prefix(b"")),
         (None, None) => Err(CliError::Usage("specify a key or --prefix".to_owned())),
     }
 }
@@ -48,15 +46,18 @@ fn select_key_or_prefix<'a>(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::args::RawBytes;
 
     #[test]
     fn prefix_may_come_before_or_after_the_flag() {
-        let text = RawBytes(b"app/".to_vec());
-        assert_eq!(select_key_or_prefix(Some(&text), None).unwrap(), KeyOrPrefix::Key(b"app/"));
-        assert_eq!(select_key_or_prefix(Some(&text), Some(&None)).unwrap(), KeyOrPrefix::Prefix(b"app/"));
-        assert_eq!(select_key_or_prefix(None, Some(&Some(text.clone()))).unwrap(), KeyOrPrefix::Prefix(b"app/"));
-        for (key, prefix) in [(Some(&text), Some(&Some(text.clone()))), (None, Some(&None)), (None, None)] {
-            assert_eq!(select_key_or_prefix(key, prefix).unwrap_err().exit_code(), 2);
+        let text = || RawBytes(b"app/".to_vec());
+        let target = |key, prefix| Target { key, prefix, all: false };
+        assert_eq!(select_key_or_prefix(&target(Some(text()), None)).unwrap(), KeyOrPrefix::Key(b"app/"));
+        for prefix in [target(Some(text()), Some(None)), target(None, Some(Some(text())))] {
+            assert_eq!(select_key_or_prefix(&prefix).unwrap(), KeyOrPrefix::Prefix(b"app/"));
+        }
+        for wrong in [target(Some(text()), Some(Some(text()))), target(None, Some(None)), target(None, None)] {
+            assert_eq!(select_key_or_prefix(&wrong).unwrap_err().exit_code(), 2);
         }
     }
 }

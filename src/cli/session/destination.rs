@@ -1,7 +1,8 @@
 //! Passes the cluster and namespace of this process on to the commands that it starts or suggests.
 //!
 //! Invariants: a process has one destination, which its first session sets. A child reaches it through variables that
-//! both `tenure` and the client libraries read, from any directory. A suggested command never contains a secret.
+//! both `tenure` and the client libraries read, from any directory. A suggested command repeats only the options that the
+//! user typed, and never contains a secret.
 
 use super::context::{self, Context};
 use crate::args::{Command, Global};
@@ -34,17 +35,19 @@ const COMMAND_OPENINGS: [&str; 4] = ["`", ": ", "| ", "$ "];
 const LOCAL_COMMANDS: [&str; 9] =
     ["serve", "dev", "cert", "context", "completion", "man", "version", "openapi", "recover"];
 /// Commands that act on the whole cluster, whatever the namespace.
-pub(super) const CLUSTER_COMMANDS: [&str; 9] =
+const CLUSTER_COMMANDS: [&str; 9] =
     ["namespace", "ns", "member", "leader", "group", "doctor", "top", "config", "backup"];
 
 static DESTINATION: OnceLock<Destination> = OnceLock::new();
 
 #[derive(Debug, Default)]
 pub(crate) struct Destination {
-    /// The options that select the cluster, quoted for a shell, each followed by a space.
+    /// The typed options that select the cluster.
     cluster_options: Vec<(&'static str, String)>,
-    /// The value for `--ns`. It is empty if the user turned a namespace off with `--ns ''`.
+    /// The value for `--ns` in a suggested command.
     namespace: Option<String>,
+    /// Whether an option, a variable or the context selects a namespace.
+    has_namespace: bool,
     variables: ChildVariables,
 }
 
@@ -96,31 +99,28 @@ impl Destination {
         let is_named = global.endpoints.is_some() || context.endpoints.is_some();
         let urls = is_named.then(|| endpoints.iter().map(Endpoint::as_argument).collect::<Vec<_>>().join(","));
 
-        // A context that the user typed brings its own credentials. Any other may have changed by the next command.
-        let typed_context = context.name.as_ref().filter(|_| global.is_context_typed);
-        let is_implied = |has_own_value: bool| typed_context.is_some() && !has_own_value;
-        let to_text = |path: &PathBuf| make_absolute(path).to_string_lossy().into_owned();
-        let ca = files.authorities.as_ref().map(to_text);
-        let [cert, key, password_file, token_file] =
-            [&global.client_cert, &global.client_key, &global.password_file, &global.token_file]
-                .map(|path| path.as_ref().map(to_text));
-        // In NAME:PASSWORD, the two may have been swapped, so neither is repeated.
-        let typed_user = global.user.as_ref().filter(|user| std::env::var("TENURE_USER").as_ref() != Ok(&user.0));
-        let user = typed_user.map(|user| user.0.clone()).filter(|user| !user.contains(':'));
+        let typed_path = |field, path: &Option<PathBuf>| {
+            path.as_deref()
+                .filter(|_| global.is_typed(field))
+                .map(|path| make_absolute(path).to_string_lossy().into_owned())
+        };
         // An option without effect would make the suggested command a usage error.
         let may_use_tls = !urls.as_ref().is_some_and(|urls| urls.split(',').all(|url| url.starts_with("http://")));
-        let [ca, cert, key] = [ca, cert, key].map(|path| path.filter(|_| may_use_tls));
+        let tls_path = |field, path| typed_path(field, path).filter(|_| may_use_tls);
+        let readable_path = |field, path| typed_path(field, path).filter(|file| Path::new(file).is_file());
+        let user = global.user.as_ref().filter(|_| global.is_typed("user")).map(|user| user.0.clone());
         let options = [
-            ("context", typed_context),
-            ("endpoints", urls.as_ref().filter(|_| !is_implied(global.endpoints.is_some()))),
-            ("ca", ca.as_ref().filter(|_| !is_implied(global.ca.is_some()))),
-            ("cert", cert.as_ref()),
-            ("key", key.as_ref()),
-            ("user", user.as_ref()),
-            ("password-file", password_file.as_ref().filter(|file| user.is_some() && Path::new(file).is_file())),
-            ("token-file", token_file.as_ref().filter(|file| Path::new(file).is_file())),
+            ("context", context.name.clone().filter(|_| global.is_typed("context"))),
+            ("endpoints", urls.clone().filter(|_| global.is_typed("endpoints"))),
+            ("ca", tls_path("ca", &global.ca)),
+            ("cert", tls_path("client_cert", &global.client_cert)),
+            ("key", tls_path("client_key", &global.client_key)),
+            // In NAME:PASSWORD, the two may have been swapped, so neither is repeated.
+            ("user", user.filter(|user| !user.contains(':'))),
+            ("password-file", readable_path("password_file", &global.password_file)),
+            ("token-file", readable_path("token_file", &global.token_file)),
         ];
-        let cluster_options = options.iter().filter_map(|(name, value)| Some((*name, (*value)?.clone()))).collect();
+        let cluster_options = options.into_iter().filter_map(|(name, value)| Some((name, value?))).collect();
 
         let mut variables = ChildVariables::default();
         // Without this, a child would fill the unset variables from the `current` context.
@@ -129,13 +129,18 @@ impl Destination {
             variables.add(context::FILE_VARIABLE, context::config_file_path().map(|path| make_absolute(&path)));
         }
         variables.add("TENURE_ENDPOINTS", urls);
-        // An empty variable counts as unset, so it cannot turn off the context's namespace as `--ns ''` does.
         variables.add("TENURE_NAMESPACE", namespace.or(context.namespace.as_ref().map(|_| DEFAULT_NAME)));
         variables.add("TENURE_CA", files.authorities.as_ref());
         variables.add("TENURE_CERT", files.certificate.as_ref());
         variables.add("TENURE_KEY_FILE", files.key.as_ref());
         variables.add_credentials(global, context);
-        Self { cluster_options, namespace: global.namespace.clone().or(context.namespace.clone()), variables }
+        let has_namespace = global.namespace.is_some() || context.namespace.is_some();
+        let namespace = match namespace {
+            Some(name) => global.is_typed("namespace").then_some(name),
+            // This command has ignored the selected namespace, so what it suggests must do so too.
+            None => has_namespace.then_some(DEFAULT_NAME),
+        };
+        Self { cluster_options, namespace: namespace.map(str::to_owned), has_namespace, variables }
     }
 
     /// Makes this the destination of the process, unless it already has one.
@@ -195,14 +200,16 @@ pub(crate) fn make_absolute(path: &Path) -> PathBuf {
     std::path::absolute(path).unwrap_or_else(|_| path.to_owned())
 }
 
-/// Adds the options that select this cluster and namespace to each `tenure` command that `text` suggests.
+/// Adds the typed options that select this cluster and namespace to each `tenure` command that `text` suggests.
 pub(crate) fn qualify_commands(text: &str) -> String {
     DESTINATION.get().map_or_else(|| text.to_owned(), |to| to.qualify_commands(text, to.namespace.as_deref()))
 }
 
-/// Like `qualify_commands`, for advice about the whole cluster. If a namespace is selected, `--ns ''` turns it off.
+/// Like `qualify_commands`, for advice about the whole cluster. If a namespace is selected, it adds `--ns default`.
 pub(crate) fn qualify_cluster_commands(text: &str) -> String {
-    DESTINATION.get().map_or_else(|| text.to_owned(), |to| to.qualify_commands(text, to.namespace.as_ref().map(|_| "")))
+    DESTINATION
+        .get()
+        .map_or_else(|| text.to_owned(), |to| to.qualify_commands(text, to.has_namespace.then_some(DEFAULT_NAME)))
 }
 
 /// Gives a child this cluster, namespace and credentials, in place of any that it would inherit.

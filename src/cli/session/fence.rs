@@ -8,7 +8,7 @@ use clap::Args;
 pub(crate) struct Fence {
     /// Write only if the lock NAME is still held with the fencing token TOKEN, as in `--fence deploy=42`; otherwise
     /// exit with code 4. Use `sem:NAME` for a semaphore and `election:NAME` for an election. `tenure lock` gives its
-    /// command the token in TENURE_FENCING_TOKEN. `--fence ''` turns the check off
+    /// command the token in TENURE_FENCING_TOKEN
     #[arg(long, value_name = "NAME=TOKEN,…", env = "TENURE_FENCE", hide_env_values = true)]
     fence: Option<String>,
 }
@@ -19,9 +19,9 @@ impl Fence {
         Self { fence: std::env::var("TENURE_FENCE").ok() }
     }
 
-    /// Returns the claims as typed. An empty value counts as unset, for places where the variable cannot be removed.
+    /// Returns the claims as typed.
     pub(crate) fn header_value(&self) -> Option<&str> {
-        self.fence.as_deref().filter(|fence| !fence.trim().is_empty())
+        self.fence.as_deref()
     }
 
     pub(crate) fn add_to_request(&self, request: Request) -> Request {

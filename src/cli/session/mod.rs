@@ -214,7 +214,7 @@ impl Session {
     }
 }
 
-/// Prints a line on stderr, ignoring write errors. Commands that it suggests get this cluster and namespace.
+/// Prints a line on stderr, ignoring write errors. Commands that it suggests get the typed cluster and namespace.
 pub(crate) fn print_note(text: &str) {
     stderr::write(format!("{}\n", escape_multiline(&qualify_commands(text))).as_bytes(), Priority::Normal);
 }

@@ -3,8 +3,7 @@
 //! It must not know the format of the client's configuration file.
 
 use super::context;
-use super::destination::CLUSTER_COMMANDS;
-use super::{print_note, print_warning};
+use super::print_note;
 use crate::args::{Global, Secret};
 use crate::model::namespace::DEFAULT_NAME;
 use clap::ArgMatches;
@@ -15,18 +14,7 @@ use clap::parser::ValueSource;
 /// A context with endpoints names a cluster. The environment's namespace and credentials were meant for another one, so
 /// they are dropped even if the context has none. A context without endpoints overrides only what it sets.
 pub(crate) fn override_environment(global: &mut Global, matches: &ArgMatches) {
-    // Our hints pass `--ns ''` to commands about the whole cluster, so those do not warn.
-    let is_about_cluster = matches.subcommand().is_some_and(|(name, rest)| {
-        CLUSTER_COMMANDS.contains(&name) || (name == "snapshot" && rest.subcommand_name() == Some("save"))
-    });
-    if global.is_namespace_typed && global.namespace.as_deref() == Some("") && !is_about_cluster {
-        print_warning(
-            "--ns is empty, so it counts as not given, and also turns off TENURE_NAMESPACE. Most commands then \
-             use the namespace default, or that of your token. If you mean that, give its name",
-        );
-    }
-    global.is_context_typed = matches.value_source("context") == Some(ValueSource::CommandLine);
-    let Some(name) = global.context.clone().filter(|_| global.is_context_typed) else { return };
+    let Some(name) = global.context.clone().filter(|_| global.is_typed("context")) else { return };
     // A command that needs the context reports this error when it opens its session.
     let Ok(context) = context::load(Some(&name)) else { return };
     let mut differing = Vec::new();
@@ -62,7 +50,7 @@ pub(crate) fn override_environment(global: &mut Global, matches: &ArgMatches) {
 }
 
 /// Strips the optional parts of each endpoint, so that two spellings of one address compare equal.
-fn strip_endpoints(endpoints: Option<&[String]>) -> Vec<&str> {
+pub(crate) fn strip_endpoints(endpoints: Option<&[String]>) -> Vec<&str> {
     let endpoints = endpoints.unwrap_or_default().iter();
     endpoints.map(|endpoint| endpoint.trim().trim_start_matches("http://").trim_end_matches('/')).collect()
 }

@@ -56,6 +56,15 @@ fn an_edit_keeps_comments_and_saves_nothing_from_the_environment() {
 }
 
 #[test]
+fn switch_that_a_variable_would_override_is_refused() {
+    let shell = Shell::new("127.0.0.1:1");
+    shell.run(&["context", "set", "staging", "--endpoints", "127.0.0.1:2"]).assert_success();
+    assert!(shell.run(&["context", "use", "staging"]).assert_exit_code(2).stderr.contains("unset TENURE_ENDPOINTS"));
+    assert!(!fs::read_to_string(shell.file_path(FILE)).unwrap().contains("current"));
+    shell.run_script("TENURE_ENDPOINTS=http://127.0.0.1:2 $TENURE context use staging").assert_success();
+}
+
+#[test]
 fn a_refused_edit_changes_nothing() {
     let shell = Shell::new("");
     shell.run(&["context", "set", "prod", "--ns", "default"]).assert_success();

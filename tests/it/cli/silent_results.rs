@@ -1,17 +1,91 @@
-//! Commands that succeed with something else than was meant must say so.
+//! A slip of the hand is refused, or does what was meant. It never succeeds with something else.
 
-use super::configuration::{start_shop, write_file};
+use super::configuration::{run, start_shop, write_file};
 use super::delivery::WAIT_FOR;
 
 #[test]
-fn empty_arguments_get_a_warning() {
+fn put_stores_an_empty_value_only_if_it_is_given() {
     let (_node, shell) = start_shop();
-    let script = r#"
-        warns() { word=$1; shift; $TENURE "$@" </dev/null 2>&1 | grep -q "^warning: .*$word"; }
-        warns empty put a && warns empty put a -march=native && ! warns empty put a '' || exit 1
-        echo piped | $TENURE put a 2>said; [ ! -s said ] && [ "$($TENURE get a)" = piped ] || exit 2
-        warns default --ns '' get a && ! warns default --ns '' member ls || exit 3"#;
-    shell.run_script(script).assert_success();
+    let stored = || shell.run(&["get", "a"]).stdout_text().to_string();
+    write_file(&shell, "daily", "from the file");
+    run(&shell, "put a old", 0);
+    for (line, advice) in [
+        ("put a $UNSET </dev/null", "`tenure put a ''`"),
+        ("put a -march=native </dev/null", "`tenure put a -- VALUE`"),
+        ("put -- a @daily", "`tenure put -- a < daily`"),
+        ("put -- a - <daily", "`tenure put a -- -`"),
+    ] {
+        assert!(run(&shell, line, 2).contains(advice), "{line}");
+        assert_eq!(stored(), "old");
+    }
+    for (line, value) in [
+        ("put a ''", ""),
+        ("put a <daily", "from the file"),
+        ("put a - </dev/null", ""),
+        ("put a @daily", "from the file"),
+        ("put a -- @daily", "@daily"),
+        ("put -- a @weekly", "@weekly"),
+        ("put a -- -", "-"),
+        ("put a -- -march=native", "-march=native"),
+        ("put -- a <daily", "from the file"),
+    ] {
+        run(&shell, line, 0);
+        assert_eq!(stored(), value, "{line}");
+    }
+}
+
+#[test]
+fn unset_variable_selects_no_other_target() {
+    let (_node, shell) = start_shop();
+    run(&shell, "put a old", 0);
+    for start in ["TENURE_NAMESPACE=", "TENURE_TOKEN=", "TENURE_FENCE=", "TENURE_CONTEXT="] {
+        let refusal = shell.run_script(&format!("{start} $TENURE put a new")).assert_exit_code(2).stderr;
+        assert!(refusal.contains(&format!("unset {}", start.trim_end_matches('='))), "{refusal}");
+    }
+    for line in ["--ns '' put a new", "put a new --fence ''", "del --prefix ''", "del --all </dev/null"] {
+        run(&shell, line, 2);
+    }
+    assert!(run(&shell, "get --all -o env", 0).contains("A=old"));
+    assert!(run(&shell, "run --all -- sh -c 'echo $A'", 0).contains("old"));
+}
+
+#[test]
+fn settings_of_a_misspelled_prefix_are_an_error() {
+    let (_node, shell) = start_shop();
+    for format in ["-o env", "-o yaml", "-o properties", "--tree", "--manifest shop"] {
+        let refused = shell.run_script(&format!("$TENURE get --prefix shpo/ {format}")).assert_exit_code(3);
+        assert!(refused.stdout.is_empty() && refused.stderr.contains("--allow-empty"), "{format}");
+        run(&shell, &format!("get --prefix shpo/ {format} --allow-empty"), 0);
+    }
+    run(&shell, "get --prefix shpo/ -o json", 0);
+}
+
+#[test]
+fn transaction_without_else_fails_with_its_conditions() {
+    let (_node, shell) = start_shop();
+    let fields = r#""if":[{"key":"owner","exists":false}],"then":[{"put":{"key":"owner","value":"ann"}}]"#;
+    write_file(&shell, "plain.json", &format!("{{{fields}}}"));
+    write_file(&shell, "with-else.json", &format!(r#"{{{fields},"else":[]}}"#));
+    run(&shell, "txn -f plain.json", 0);
+    run(&shell, "txn -f plain.json --dry-run", 4);
+    let failed = shell.run_script("$TENURE txn -o json <plain.json").assert_exit_code(4);
+    assert_eq!(failed.json()["succeeded"], false);
+    run(&shell, "txn -f with-else.json", 0);
+}
+
+#[test]
+fn unknown_option_gets_the_nearest_ones() {
+    let (_node, shell) = start_shop();
+    for (line, nearest) in [
+        ("ls --recurse", "--recursive"),
+        ("put k v --expire 5", "--lease"),
+        ("apply --confirm", "--yes"),
+        ("get k --revision 3", "--rev"),
+    ] {
+        let refusal = run(&shell, line, 2);
+        assert!(refusal.contains(&format!("there is {nearest}")) && refusal.contains("coming-from.md"), "{refusal}");
+        assert!(!refusal.contains("as a value"), "{refusal}");
+    }
 }
 
 #[test]

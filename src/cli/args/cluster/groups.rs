@@ -3,7 +3,6 @@
 //! This module must not know which requests the commands send.
 
 use crate::env::parse_duration;
-use clap::builder::NonEmptyStringValueParser;
 use clap::{Args, Subcommand};
 use std::time::Duration;
 
@@ -70,7 +69,6 @@ pub(crate) enum GroupCommand {
 pub(crate) struct GroupPlacement {
     /// Names or ids of the 1, 3 or 5 members to run the group on, separated by commas
     #[arg(long = "on", value_name = "MEMBER,…", value_delimiter = ',', required = true)]
-    #[arg(value_parser = NonEmptyStringValueParser::new())]
     pub(crate) members: Vec<String>,
     /// How long to wait for the group to be ready, at most 10m
     #[arg(long, value_name = "DURATION", default_value = "30s", value_parser = parse_wait)]

@@ -76,9 +76,12 @@ pub(crate) struct NamespaceSet {
     /// Maximum number of open watches on each member, or `none` for no limit
     #[arg(long, value_name = "COUNT", value_parser = limit_parser(parse_count))]
     pub(crate) max_watches: Option<Limit<u64>>,
-    /// Host names that select this namespace, separated by commas; an empty value removes them all
-    #[arg(long = "host", value_name = "HOST,…", value_delimiter = ',')]
+    /// Host names that select this namespace, separated by commas
+    #[arg(long = "host", value_name = "HOST,…", value_delimiter = ',', default_value_if("no_hosts", "true", ""))]
     pub(crate) hosts: Option<Vec<String>>,
+    /// Remove all host names
+    #[arg(long, conflicts_with = "hosts")]
+    no_hosts: bool,
     /// The color in which the console shows the namespace
     #[arg(long, value_name = "COLOR", value_parser = ["red", "orange", "yellow", "green", "blue", "purple", "none"])]
     pub(crate) console_color: Option<String>,

@@ -19,6 +19,7 @@ pub(super) const HABITS: &[(&str, &str)] = &[
     // etcdctl
     ("get … --prefix, --keys-only", "ls --recursive …"),
     ("get … --prefix, --count-only", "ls --count …"),
+    ("ls … ''", "ls …"),
     ("get … --print-value-only", "get … -o value"),
     ("get … --consistency s", "get … --stale"),
     ("put … --ignore-lease", "put … --keep-ttl"),
@@ -83,13 +84,14 @@ pub(super) const HABITS: &[(&str, &str)] = &[
     ("hgetall {key} …", "get --prefix {key}/ …"),
     ("rename …", "mv …"),
     ("subscribe …", "watch …"),
-    ("monitor …", "watch --prefix '' …"),
+    ("monitor …", "watch …"),
     ("multi", "txn --interactive"),
     ("ping …", "health …"),
     ("info|cluster-info …", "status …"),
     // kubectl
     ("get configmap|configmaps|cm {name} … -o yaml", "get --prefix {name}/ --manifest {name} …"),
     ("get|describe configmap|configmaps|cm {name} …", "get --prefix {name}/ …"),
+    ("get configmap|configmaps|cm …", "ls …"),
     ("create configmap|cm {name} … --from-literal {key}={value}", "put {name}/{key} {value} …"),
     ("create namespace|ns …", "namespace add …"),
     ("apply … --dry-run client|server", "apply … --dry-run"),

@@ -2,26 +2,35 @@
 //! options that are of use.
 //!
 //! Clap treats an option from the environment as typed: it lists the option in the usage line as if it were required,
-//! and no longer answers a bare command with its help. Only `habits` may know individual commands and options.
+//! and no longer answers a bare command with its help. Only `habits` and `empty` may know individual commands and
+//! options.
 
+mod empty;
 mod habits;
+mod nearest;
 mod translate;
 
-use super::{Cli, detach_env_vars, ineffective};
+pub(crate) use empty::refuse_empty_values;
+
+use super::{Cli, detach_env_vars, overview};
 use crate::exit::USAGE;
 use crate::output::escape_multiline;
+use clap::builder::StyledStr;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{ArgMatches, Command};
 use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::io::Write as _;
 
+const OTHER_TOOLS_TIP: &str = "if you come from etcd, Consul or ZooKeeper, see docs/coming-from.md";
+
 /// Prints the error that parsing `arguments` gave, and returns the exit code. `--help` and `--version` end here too.
 pub(crate) fn print_parse_error(error: clap::Error, arguments: &[OsString]) -> u8 {
     let code = u8::try_from(error.exit_code()).unwrap_or(USAGE);
     // If printing fails, there is nowhere to report that.
-    match find_help_for_missing_command(&error, arguments) {
-        Some(help) => write!(anstream::stderr(), "{}", help.render().ansi()).ok(),
+    match find_help(&error, arguments) {
+        Some(help) if error.use_stderr() => write!(anstream::stderr(), "{}", help.ansi()).ok(),
+        Some(help) => write!(anstream::stdout(), "{}", help.ansi()).ok(),
         None => {
             let error = with_useful_suggestions(with_typed_usage(error, arguments), arguments);
             with_translation(error, arguments).print().ok()
@@ -46,12 +55,19 @@ fn with_translation(mut error: clap::Error, arguments: &[OsString]) -> clap::Err
     error
 }
 
-fn find_help_for_missing_command(error: &clap::Error, arguments: &[OsString]) -> Option<clap::Error> {
-    if error.kind() != ErrorKind::MissingSubcommand {
-        return None;
-    }
-    let help = Cli::build_command().try_get_matches_from([arguments, &["-h".into()]].concat()).err()?;
-    (help.kind() == ErrorKind::DisplayHelp).then_some(help)
+/// Returns the help to print, if the user has asked for it or has left out the command.
+fn find_help(error: &clap::Error, arguments: &[OsString]) -> Option<StyledStr> {
+    let help = match error.kind() {
+        ErrorKind::DisplayHelp | ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand => error.render(),
+        ErrorKind::MissingSubcommand => {
+            let help = Cli::build_command().try_get_matches_from([arguments, &["-h".into()]].concat()).err();
+            help.filter(|help| help.kind() == ErrorKind::DisplayHelp)?.render()
+        }
+        _ => return None,
+    };
+    let root = Cli::build_command();
+    let is_long_or_of_command = |word: &OsString| word == "--help" || root.find_subcommand(word).is_some();
+    Some(if arguments.iter().skip(1).any(is_long_or_of_command) { help } else { overview::render_short_overview(root) })
 }
 
 /// Replaces the error's usage line with one that lists only what the user typed and what is required.
@@ -66,7 +82,8 @@ fn with_typed_usage(mut error: clap::Error, arguments: &[OsString]) -> clap::Err
     error
 }
 
-/// Removes suggestions that are far-fetched or that the command would ignore, and replaces aliases by the help's names.
+/// Replaces clap's suggestions, which can be far-fetched, name an alias or an option that the command would ignore, or
+/// advise passing an unknown option as a value.
 fn with_useful_suggestions(mut error: clap::Error, arguments: &[OsString]) -> clap::Error {
     if !matches!(error.kind(), ErrorKind::UnknownArgument | ErrorKind::InvalidSubcommand) {
         return error;
@@ -81,13 +98,16 @@ fn with_useful_suggestions(mut error: clap::Error, arguments: &[OsString]) -> cl
     }
     let typed = error.get(ContextKind::InvalidArg).or(error.get(ContextKind::InvalidSubcommand));
     let typed = typed.map(ToString::to_string).unwrap_or_default();
-    if let Some(ContextValue::String(flag)) = error.get(ContextKind::SuggestedArg)
-        && let Some(option) = command.get_arguments().find(|arg| arg.get_long() == flag.strip_prefix("--"))
-        && (!is_likely_typo(&typed, flag) || ineffective::is_always_ignored(&path.join(" "), option))
-    {
-        error.remove(ContextKind::SuggestedArg);
-        // Clap has put the suggested option into the usage line too.
-        error.insert(ContextKind::Usage, ContextValue::StyledStr(command.clone().render_usage()));
+    let line = ["tenure"].into_iter().chain(path.iter().copied()).collect::<Vec<_>>().join(" ");
+    let mut tips = Vec::new();
+    if typed.starts_with('-') {
+        let nearest = nearest::describe_nearest_options(command, &path.join(" "), &typed);
+        tips.extend(nearest.iter().map(|option| format!("there is {option}")));
+        tips.push(format!("`{line} --help` lists all options"));
+        if error.remove(ContextKind::SuggestedArg).is_some() {
+            // Clap has put the suggested option into the usage line too.
+            error.insert(ContextKind::Usage, ContextValue::StyledStr(command.clone().render_usage()));
+        }
     }
     if let Some(ContextValue::Strings(words)) = error.remove(ContextKind::SuggestedSubcommand) {
         let words = words.iter().filter(|word| is_likely_typo(&typed, word));
@@ -100,10 +120,12 @@ fn with_useful_suggestions(mut error: clap::Error, arguments: &[OsString]) -> cl
     }
     // A command that also takes a name, such as `lock`, may have read an unknown verb as that name.
     if command.has_subcommands() && !typed.starts_with('-') && error.get(ContextKind::SuggestedSubcommand).is_none() {
-        let line = ["tenure"].into_iter().chain(path).collect::<Vec<_>>().join(" ");
-        let tip = format!("`{line} --help` lists the subcommands");
-        error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![tip.into()]));
+        tips.push(format!("`{line} --help` lists the subcommands"));
     }
+    if error.get(ContextKind::SuggestedSubcommand).is_none() {
+        tips.push(OTHER_TOOLS_TIP.to_owned());
+    }
+    error.insert(ContextKind::Suggested, ContextValue::StyledStrs(tips.into_iter().map(Into::into).collect()));
     error
 }
 

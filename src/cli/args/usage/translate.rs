@@ -1,8 +1,9 @@
 //! Rewrites a command line of another tool by the rows of `habits`, until Tenure accepts it.
 //!
-//! Invariants: a result parses, has no option without effect, and is only shown. It has no password or token. This
-//! module must not know individual commands.
+//! Invariants: a result parses, has no option without effect and no empty argument, and is only shown. It has no
+//! password or token. This module must not know individual commands.
 
+use super::empty::has_empty_argument;
 use super::habits::HABITS;
 use crate::args::Cli;
 use crate::args::ineffective::find_ineffective_options;
@@ -40,7 +41,9 @@ fn translate_and_trace(words: Vec<String>, mut on_row: impl FnMut(&'static str))
         let joined = rejoin_option_values(&words, &typed);
         if let Ok(matches) = root.clone().try_get_matches_from(["tenure".to_owned()].iter().chain(&joined)) {
             let is_effective = find_ineffective_options(&root, &matches).is_empty();
-            return format_line(&joined, &list_logins(&root, &matches)).filter(|_| is_effective);
+            if !is_effective || !has_empty_argument(&root, &matches) {
+                return format_line(&joined, &list_logins(&root, &matches)).filter(|_| is_effective);
+            }
         }
     }
     None
@@ -132,6 +135,9 @@ fn match_word(pattern: &'static str, word: &str, captures: &mut Captures) -> boo
         let matches = |(name, value)| match_word(left, name, captures) && match_word(right, value, captures);
         return word.split_once('=').is_some_and(matches);
     }
+    if pattern == "''" {
+        return word.is_empty();
+    }
     if pattern.starts_with('{') {
         captures.insert(pattern, word.to_owned());
         return !word.starts_with('-') || word == "-";
@@ -141,9 +147,6 @@ fn match_word(pattern: &'static str, word: &str, captures: &mut Captures) -> boo
 }
 
 fn fill_word(word: &str, captures: &Captures) -> Option<String> {
-    if word == "''" {
-        return Some(String::new());
-    }
     let Some((start, end)) = word.find('{').zip(word.find('}')) else { return Some(word.to_owned()) };
     let value = match word[start..end].strip_suffix("-1") {
         Some(name) => captures.get(&*format!("{name}}}"))?.parse::<u64>().ok()?.checked_sub(1)?.to_string(),

@@ -67,7 +67,7 @@ async fn show_role(session: &mut Session, name: &str) -> Result<(), CliError> {
 }
 
 async fn replace_rules(session: &mut Session, RoleReplace { role, none }: &RoleReplace) -> Result<(), CliError> {
-    let is_empty = options_to_rules(role)?.is_empty();
+    let is_empty = options_to_rules(role).is_empty();
     if *none && !is_empty {
         return Err(CliError::Usage("--none and permissions are both given: use only one".to_owned()));
     }
@@ -94,7 +94,7 @@ async fn may_have_rules(session: &Session, name: &str) -> Result<bool, CliError>
 
 /// Sends the rules as `field`, and shows which rights were added and removed.
 async fn change_rules(session: &mut Session, set: &RoleSet, method: Method, field: &str) -> Result<(), CliError> {
-    let (name, rules) = (&set.name, options_to_rules(set)?);
+    let (name, rules) = (&set.name, options_to_rules(set));
     if rules.is_empty() && method == Method::Patch {
         return Err(CliError::Usage(format!(
             "specify the permission to {field}, such as --read app/ or --take-lock deploy"

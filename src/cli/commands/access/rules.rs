@@ -6,7 +6,6 @@ use crate::args::RoleSet;
 use crate::client::quote;
 use crate::client::replies::Rule;
 use crate::commands::listing::{format_cell, join_cells};
-use crate::exit::CliError;
 use crate::model::key::{COMPACT_KEY, RATE_LIMIT_PREFIX};
 use serde_json::{Value, json};
 
@@ -21,24 +20,7 @@ pub(super) fn parse_key_pattern(text: &str) -> (&'static str, Value) {
     }
 }
 
-/// Refuses an empty value, which usually comes from an unset variable.
-pub(super) fn options_to_rules(set: &RoleSet) -> Result<Vec<Value>, CliError> {
-    for (option, values) in [
-        ("read", &set.read),
-        ("write", &set.write),
-        ("ratelimit", &set.ratelimit),
-        ("lock", &set.lock),
-        ("semaphore", &set.semaphore),
-        ("election", &set.election),
-        ("take-lock", &set.take_lock),
-        ("take-semaphore", &set.take_semaphore),
-        ("take-election", &set.take_election),
-    ] {
-        if values.iter().any(String::is_empty) {
-            let hint = format!("give a name, or --{option} '*' for all");
-            return Err(CliError::Usage(format!("--{option} is empty: nothing was changed")).with_hint(hint));
-        }
-    }
+pub(super) fn options_to_rules(set: &RoleSet) -> Vec<Value> {
     let mut rules = Vec::new();
     let limits = set.ratelimit.iter().map(|keys| format!("{RATE_LIMIT_PREFIX}{keys}")).collect();
     for (actions, all) in [(&["read"][..], &set.read), (&["write"], &set.write), (&["read", "write"], &limits)] {
@@ -60,7 +42,7 @@ pub(super) fn options_to_rules(set: &RoleSet) -> Result<Vec<Value>, CliError> {
     }
     rules.extend(set.compact.then(|| json!({"actions": ["write"], "key": COMPACT_KEY})));
     rules.extend_from_slice(&set.rule);
-    Ok(rules)
+    rules
 }
 
 /// Turns a list of rules into rules with one action each.

@@ -30,14 +30,15 @@ pub(crate) fn is_narrowed_only_by_option(command: &Command) -> bool {
 
 /// Turns off the namespace that the environment or a context has selected.
 pub(crate) fn drop_inherited_namespace(global: &mut Global) {
-    if global.is_namespace_typed {
+    if global.is_typed("namespace") {
         return;
     }
     // A command that needs the context reports an error in it when it opens its session.
     let inherited = global.namespace.take().or_else(|| context::load(global.context.as_deref()).ok()?.namespace);
     let Some(name) = inherited else { return };
+    // The user cannot give an empty name. It keeps the session from falling back to the context's namespace.
     global.namespace = Some(String::new());
-    if !name.is_empty() && name != DEFAULT_NAME {
+    if name != DEFAULT_NAME {
         print_note(&format!(
             "{name} is selected, but only a typed --ns narrows a backup or a restore. For {name} alone, add --ns {name}"
         ));

@@ -135,11 +135,6 @@ pub(crate) async fn apply(session: &mut Session, args: &Apply, global: &Global) 
 }
 
 fn check_prefix(args: &Apply, prefix: &[u8]) -> Result<(), CliError> {
-    if prefix.is_empty() && !args.all {
-        return Err(CliError::Usage(
-            "an empty prefix matches every key; use --all if that is what you want".to_owned(),
-        ));
-    }
     if prefix.last().is_some_and(u8::is_ascii_alphanumeric) && !args.keep_extra {
         let shown = escape_bytes(prefix);
         return Err(CliError::Usage(format!(

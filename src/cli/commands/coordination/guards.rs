@@ -25,9 +25,6 @@ pub(crate) async fn run_guard_command(session: &mut Session, args: &GuardArgs) -
 
 async fn set_guard(session: &mut Session, prefix: &[u8], claim: &ClaimName) -> Result<(), CliError> {
     let mode = session.mode.require_one_of(Mode::WITH_VALUE)?;
-    if prefix.is_empty() {
-        return Err(CliError::Usage("an empty prefix would guard every key: name a prefix, such as app/".to_owned()));
-    }
     let request =
         Request::for_key(Method::Put, "/v1/kv/", &Guard::key(prefix)).body(Body::Inline(claim.to_tagged().into()));
     let Some(answer) = session.send_or_print_curl(&request).await? else { return Ok(()) };

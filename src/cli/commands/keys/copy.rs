@@ -157,9 +157,6 @@ impl<'a> Plan<'a> {
     fn new(args: &'a CopyArgs, action: Action) -> Result<Self, CliError> {
         let (source, mut destination) = (args.source.0.as_slice(), args.destination.0.clone());
         let refuse = |problem: String| Err(CliError::Usage(problem));
-        if source.is_empty() || destination.is_empty() {
-            return refuse("SOURCE and DESTINATION cannot be empty: name a key, or a tree such as app/".to_owned());
-        }
         let is_tree = args.prefix || source.ends_with(b"/");
         if !is_tree && destination.ends_with(b"/") {
             destination.extend(source.rsplit(|byte| *byte == b'/').next().unwrap_or(source));

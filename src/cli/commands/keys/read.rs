@@ -52,7 +52,7 @@ pub(crate) async fn get(session: &mut Session, args: &Get) -> Result<(), CliErro
     if args.indexed_lists && !matches!(session.mode, Mode::Properties | Mode::Env) {
         return Err(CliError::Usage("--indexed-lists needs -o properties or -o env".to_owned()));
     }
-    match select_key_or_prefix(args.target.key.as_ref(), args.target.prefix.as_ref())? {
+    match select_key_or_prefix(&args.target)? {
         KeyOrPrefix::Key(key) => get_key(session, args, key).await,
         KeyOrPrefix::Prefix(prefix) if is_export => export_configuration(session, args, prefix).await,
         KeyOrPrefix::Prefix(prefix) => get_prefix(session, args, prefix).await,
@@ -187,10 +187,20 @@ async fn get_prefix(session: &mut Session, args: &Get, prefix: &[u8]) -> Result<
             session.out.print_table(&["KEY", "VALUE"], gathered.iter().map(row).collect())
         }
         Mode::Env | Mode::Yaml | Mode::Properties => {
+            require_settings(args, &gathered, prefix)?;
             gathered.retain(|entry| session.mode != Mode::Env || !is_folder_marker(entry));
             print_in_config_format(session, args, &gathered, prefix)
         }
     }
+}
+
+/// Output that is meant as a program's settings would replace the good ones, if the prefix is misspelled.
+fn require_settings(args: &Get, entries: &[Entry], prefix: &[u8]) -> Result<(), CliError> {
+    if args.allow_empty || !entries.iter().all(is_folder_marker) {
+        return Ok(());
+    }
+    let hint = "check the prefix with `tenure ls`, or add --allow-empty if it may have no keys";
+    Err(CliError::new(NOT_FOUND, describe_empty_prefix(prefix)).with_hint(hint.to_owned()))
 }
 
 /// Prints the prefix as a tree, or as a Kubernetes manifest.
@@ -210,11 +220,9 @@ async fn export_configuration(session: &mut Session, args: &Get, prefix: &[u8]) 
     note_resolved_revision(read, page.revision);
     exclusions.remove_entries(prefix, &mut page.items)?;
     page.drop_leased_items();
+    require_settings(args, &page.items, prefix)?;
     if let Some(name) = manifest {
         page.items.retain(|entry| !is_folder_marker(entry));
-        if page.items.is_empty() {
-            print_warning(&describe_empty_prefix(prefix));
-        }
         let text = write_manifest(name, &page.items, prefix, print_warning)?;
         return session.out.print_value(text.as_bytes());
     }

@@ -5,11 +5,13 @@ use super::txn_prompt;
 use super::write::{format_key_count, print_dry_run, read_text_body};
 use crate::args::Txn;
 use crate::client::{Body, Entry, Method, Request};
-use crate::exit::CliError;
+use crate::exit::{CONDITION_FAILED, CliError};
 use crate::output::{Mode, escape_bytes};
 use crate::session::{Session, with_idempotency_key};
 use serde::Deserialize;
+use serde::de::IgnoredAny;
 use serde_json::Value;
+use std::collections::BTreeMap;
 use std::io::IsTerminal as _;
 use std::path::Path;
 
@@ -20,6 +22,12 @@ struct TxnResult {
     failed_if: Vec<u64>,
     revision: i64,
     results: Vec<Value>,
+}
+
+/// What the answers to a transaction and to its dry run have in common.
+#[derive(Debug, Deserialize)]
+struct Outcome {
+    succeeded: bool,
 }
 
 pub(crate) async fn txn(session: &mut Session, args: &Txn) -> Result<(), CliError> {
@@ -33,10 +41,12 @@ pub(crate) async fn txn(session: &mut Session, args: &Txn) -> Result<(), CliErro
     } else {
         Body::File(args.file.clone())
     };
+    let body = read_text_body(session, body)?;
+    let has_else = has_else_branch(&body);
     let request = Request::new(Method::Post, "/v1/txn")
         .flag("strict", args.strict)
         .header("Content-Type", "application/json")
-        .body(read_text_body(session, body)?);
+        .body(body);
     let request =
         args.fence.add_to_request(with_idempotency_key(request, &args.retry)).flag("dry_run", args.trial.dry_run);
     let Some(answer) = session.send_or_print_curl(&request).await? else { return Ok(()) };
@@ -44,11 +54,23 @@ pub(crate) async fn txn(session: &mut Session, args: &Txn) -> Result<(), CliErro
         _ if args.trial.dry_run => print_dry_run(session, mode, &answer),
         Mode::Json => session.out.print_raw_json(&answer.body),
         Mode::Ndjson => session.out.print_json_line(&answer.json::<Value>()?),
-        _ => print_txn_result(session, &answer.json()?),
+        _ => print_txn_result(session, &answer.json()?, has_else),
+    }?;
+    if has_else || answer.json::<Outcome>()?.succeeded {
+        return Ok(());
     }
+    session.out.flush()?;
+    let hint = r#"if that is no failure, add "else": [] to the transaction"#;
+    Err(CliError::new(CONDITION_FAILED, "the conditions are not met: nothing was written").with_hint(hint.to_owned()))
 }
 
-fn print_txn_result(session: &mut Session, txn: &TxnResult) -> Result<(), CliError> {
+/// An empty `else` counts, because it says that the author expects the conditions to fail at times.
+fn has_else_branch(body: &Body) -> bool {
+    let Body::Inline(json) = body else { return false };
+    serde_json::from_slice::<BTreeMap<String, IgnoredAny>>(json).is_ok_and(|fields| fields.contains_key("else"))
+}
+
+fn print_txn_result(session: &mut Session, txn: &TxnResult, has_else: bool) -> Result<(), CliError> {
     let is_terminal = session.out.is_terminal();
     let outcome = match (txn.succeeded, is_terminal) {
         (true, true) => "the transaction succeeded".to_owned(),
@@ -56,7 +78,8 @@ fn print_txn_result(session: &mut Session, txn: &TxnResult) -> Result<(), CliErr
         (false, true) => {
             let failed: Vec<String> = txn.failed_if.iter().map(|index| format!("if[{index}]")).collect();
             let noun = if failed.len() == 1 { "condition" } else { "conditions" };
-            format!("{noun} {} failed, so the `else` branch ran", failed.join(", "))
+            let effect = if has_else { ", so the `else` branch ran" } else { "" };
+            format!("{noun} {} failed{effect}", failed.join(", "))
         }
         (false, false) => {
             let failed: Vec<String> = txn.failed_if.iter().map(u64::to_string).collect();

@@ -32,7 +32,10 @@ pub(super) fn read_interactive_txn(
     )?;
     let success = part("Operations to run if all conditions are met (get, put, del):", parse_operation)?;
     let failure = part("Operations to run otherwise (get, put, del):", parse_operation)?;
-    Ok(json!({ "if": compares, "then": success, "else": failure }))
+    Ok(match failure.is_empty() {
+        true => json!({ "if": compares, "then": success }),
+        false => json!({ "if": compares, "then": success, "else": failure }),
+    })
 }
 
 /// Parses `TARGET("KEY") OP "OPERAND"`, with etcdctl's targets.

@@ -1,14 +1,15 @@
 //! `put`, `patch`, `del` and `incr`.
 
-use crate::args::{Del, Incr, Patch, Put};
+use crate::args::{Del, Incr, Patch, Put, RawBytes, Separator};
 use crate::client::replies::Items;
 use crate::client::{self, Answer, Body, Entry, Method, Request, TextOrBase64, format_api_duration};
 use crate::commands::access::rights::can_read_key;
 use crate::commands::folder_hints::note_folder_hint;
+use crate::commands::history::approval::require_approval;
 use crate::commands::listing::format_count;
 use crate::commands::masking::{hide_secret_counter, mask_secrets};
 use crate::commands::{KeyOrPrefix, select_key_or_prefix};
-use crate::exit::{self, CliError};
+use crate::exit::CliError;
 use crate::formats::FILE_BYTES_MAX;
 use crate::output::{Mode, escape_bytes};
 use crate::session::{Session, print_note, print_warning, with_idempotency_key};
@@ -39,7 +40,7 @@ struct Counter {
 
 pub(crate) async fn put(session: &mut Session, args: &Put) -> Result<(), CliError> {
     let mode = session.mode.require_one_of(Mode::WITH_VALUE)?;
-    let body = args.value.as_ref().map_or(Body::Stdin, |value| parse_body(&value.0));
+    let body = choose_put_body(args)?;
     let mut request =
         Request::for_key(Method::Put, "/v1/kv/", &args.key.0).with_optional_param("cas", args.cas).body(body);
     request = request
@@ -58,26 +59,15 @@ pub(crate) async fn put(session: &mut Session, args: &Put) -> Result<(), CliErro
     if session.print_if_curl(&request)? {
         return Ok(());
     }
-    if args.value.is_none() && std::io::stdin().is_terminal() {
-        print_note("reading the value from standard input; press Ctrl-D to finish");
+    if args.value.is_none() {
+        require_standard_input(&args.key.0)?;
     }
-    let stdin = std::io::stdin();
-    let lacks_value =
-        args.value.is_none() && !stdin.is_terminal() && stdin.lock().fill_buf().is_ok_and(<[u8]>::is_empty);
     let answer =
         session.send(&request).await.map_err(|error| explain_failed_precondition(error, &args.key.0, args.cas))?;
     if args.trial.dry_run {
         return print_dry_run(session, mode, &answer);
     }
     print_response(session, mode, &answer, summarize_put)?;
-    if lacks_value {
-        session.out.flush()?;
-        print_warning(&format!(
-            "the key is now empty, because there was no value and no standard input. To take that back, run \
-             `tenure undo {}`. If you mean it, give '' as the value. Put -- before a value that begins with a dash",
-            answer.json::<PutResult>()?.revision
-        ));
-    }
     if mode == Mode::Human
         && args.content_type.is_none()
         && let Some(dropped) = find_former_content_type(session, &args.key.0, &answer).await
@@ -90,6 +80,43 @@ pub(crate) async fn put(session: &mut Session, args: &Put) -> Result<(), CliErro
         ));
     }
     Ok(())
+}
+
+fn choose_put_body(args: &Put) -> Result<Body, CliError> {
+    let Some(RawBytes(value)) = &args.value else { return Ok(Body::Stdin) };
+    let (key, typed) = (client::quote(&args.key.0), client::quote(value));
+    let refuse = |source: &str, command: String| {
+        let hint = format!("to read {source}, run `{command}`. To store the text, run `tenure put {key} -- {typed}`");
+        Err(CliError::Usage(format!("after --, {typed} could be the value or {source}: nothing was written"))
+            .with_hint(hint))
+    };
+    // A script writes `put -- "$KEY" -` for the sake of the key, and may still mean standard input.
+    match (args.separator, parse_body(value)) {
+        (None, body) => Ok(body),
+        (Some(Separator::BeforeKey), Body::Stdin) => refuse("standard input", format!("tenure put -- {key}")),
+        (Some(Separator::BeforeKey), Body::File(path)) if path.exists() => {
+            refuse("the file", format!("tenure put -- {key} < {}", client::quote(&value[1..])))
+        }
+        (Some(_), _) => Ok(Body::Inline(value.clone().into())),
+    }
+}
+
+/// In CI and cron, standard input is empty, so `put KEY $UNSET` would empty the key.
+fn require_standard_input(key: &[u8]) -> Result<(), CliError> {
+    let stdin = std::io::stdin();
+    if stdin.is_terminal() {
+        print_note("reading the value from standard input; press Ctrl-D to finish");
+    }
+    if !stdin.lock().fill_buf().map_err(|error| CliError::io("standard input", &error))?.is_empty() {
+        return Ok(());
+    }
+    let key = client::quote(key);
+    let hint = format!(
+        "for an empty value, run `tenure put {key} ''`. For one that begins with a dash, `tenure put {key} -- VALUE`. \
+         If standard input may be empty, `tenure put {key} -`"
+    );
+    Err(CliError::Usage("there is no value, and standard input is empty: nothing was written".to_owned())
+        .with_hint(hint))
 }
 
 /// It serves only a warning, so it returns `None` on an error. It reads no value, so that no secret is audited.
@@ -173,25 +200,14 @@ fn explain_failed_precondition(error: CliError, key: &[u8], cas: Option<u64>) ->
 pub(crate) async fn del(session: &mut Session, args: &Del) -> Result<(), CliError> {
     let mode = session.mode.require_one_of(Mode::WITH_VALUE)?;
     let range = Request::new(Method::Delete, "/v1/kv");
-    let (request, question) = if args.all {
-        (range.flag("all", true), Some("all keys".to_owned()))
-    } else {
-        match select_key_or_prefix(args.target.key.as_ref(), args.target.prefix.as_ref())? {
-            KeyOrPrefix::Key(key) => {
-                let request = Request::for_key(Method::Delete, "/v1/kv/", key).with_optional_param("cas", args.cas);
-                (mask_current_value(request, args.cas.is_some()), None)
-            }
-            KeyOrPrefix::Prefix(b"") => {
-                return Err(CliError::Usage(
-                    "an empty prefix matches every key; use --all if that is what you want".to_owned(),
-                ));
-            }
-            KeyOrPrefix::Prefix(_) if args.cas.is_some() => {
-                return Err(CliError::Usage("--cas works only with a single key".to_owned()));
-            }
-            KeyOrPrefix::Prefix(prefix) => {
-                (range.with("prefix", prefix), Some(format!("all keys that begin with {}", escape_bytes(prefix))))
-            }
+    let (request, question) = match select_key_or_prefix(&args.target)? {
+        KeyOrPrefix::Key(key) => {
+            let request = Request::for_key(Method::Delete, "/v1/kv/", key).with_optional_param("cas", args.cas);
+            (mask_current_value(request, args.cas.is_some()), None)
+        }
+        KeyOrPrefix::Prefix(_) if args.target.all => (range.flag("all", true), Some("all keys".to_owned())),
+        KeyOrPrefix::Prefix(prefix) => {
+            (range.with("prefix", prefix), Some(format!("all keys that begin with {}", escape_bytes(prefix))))
         }
     };
     let request = args.fence.add_to_request(with_idempotency_key(request, &args.retry));
@@ -199,14 +215,12 @@ pub(crate) async fn del(session: &mut Session, args: &Del) -> Result<(), CliErro
     if session.print_if_curl(&final_request)? {
         return Ok(());
     }
-    if let Some(question) = question.filter(|_| !args.yes && !args.dry_run && can_prompt()) {
+    // `--prefix` says what it deletes, so a script needs no --yes for it.
+    if let Some(keys) = question.filter(|_| !args.yes && !args.dry_run && (args.target.all || can_prompt())) {
         let mut trial = request.flag("dry_run", true);
         trial.headers.clear();
         let found: DeleteResult = session.send(&trial).await?.json()?;
-        if !ask_confirmation(&format!("Delete {question} ({})?", format_key_count(found.deleted)))? {
-            print_note("nothing was deleted");
-            return Err(CliError::SilentExit(exit::OTHER));
-        }
+        require_approval(false, &format!("Delete {keys} ({})?", format_key_count(found.deleted)))?;
     }
     let key = args.target.key.as_ref().map_or(&b""[..], |key| &key.0);
     let answer =
