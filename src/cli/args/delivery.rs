@@ -84,7 +84,7 @@ The template is Jinja. It reads keys and services, all at one revision:
   {% for i in services.web %}        the registered instances of a service
 
 A value that is more than a plain word needs a filter: `| quote`, `| tojson`, or `| safe` to insert it unchanged. \
-`| quote` leaves `$` and backticks alone, so it does not protect a value in a script.
+`| quote` escapes for the --to file's extension: .sh, .env, .json, .yaml or .toml. Otherwise name it, as in quote(\"sh\").
 
 The --to file is replaced atomically, and only if its contents change. On any error, or if the store comes back \
 empty, the last good file stays. After each update, COMMAND is run or the signal is sent, with retries until that succeeds. With --rolling, a failure puts the \

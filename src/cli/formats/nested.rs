@@ -3,6 +3,7 @@
 //! Invariant: reading the YAML or JSON gives the same keys and values, except that JSON respells words such as `True`.
 //! Where a key is also a folder, the keys in that folder keep the slash in their names.
 
+use super::numbers::{YAML_COPIED_BYTES_MAX, spell_value};
 use super::prefix_schema::PrefixSchema;
 use super::render::{YAML_NAME_CHARS_MAX, escape_for_yaml, quote_for_yaml};
 use super::{Form, Layout, convert};
@@ -11,6 +12,7 @@ use crate::exit::CliError;
 use crate::output::escape_bytes;
 use crate::schema::literals::{read_ambiguous_number, to_json_literal};
 use crate::schema::scalars::is_type_hint;
+use crate::schema::yaml::YamlReader;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::Value;
@@ -41,15 +43,23 @@ pub(crate) fn read_document(entries: &[Entry], prefix: &[u8], schema: &PrefixSch
 }
 
 /// Returns the settings of a key that is named like a YAML or TOML file, or null if it is not valid.
-/// A list or an empty file has none.
+/// A list, an empty file or one with several documents has none.
 pub(crate) fn parse_stored_file(entry: &Entry) -> Option<Value> {
     let extension = entry.key.as_deref()?.rsplit_once('.')?.1.to_ascii_lowercase();
     let content_type = matches!(&*extension, "yaml" | "yml" | "toml").then(|| format!("application/{extension}"))?;
     let file = Entry { content_type: Some(content_type), ..entry.clone() };
-    let settings = PrefixSchema::default().read([("file", &file)].into_iter()).json["file"].take();
+    let mut settings = PrefixSchema::default().read([("file", &file)].into_iter()).json["file"].take();
     // A file that cannot be parsed comes back as its text.
     let is_invalid = settings.as_str().is_some_and(|text| Some(text) == entry.value.as_deref());
+    spell_value(&mut settings, entry);
+    let is_invalid = is_invalid && (extension == "toml" || !has_several_documents(entry.value.as_deref()?));
     if is_invalid { Some(Value::Null) } else { Some(settings).filter(Value::is_object) }
+}
+
+fn has_several_documents(yaml: &str) -> bool {
+    let mut reader = YamlReader::new(yaml, YAML_COPIED_BYTES_MAX);
+    let mut documents = std::iter::from_fn(|| reader.read_document().transpose());
+    documents.try_fold(0, |count, document| document.map(|_| count + 1)).is_ok_and(|count| count > 1)
 }
 
 impl<'a> Nested<'a> {
@@ -153,7 +163,7 @@ pub(crate) fn require_text(entry: &Entry) -> Result<&str, CliError> {
     entry.value.as_deref().ok_or_else(problem)
 }
 
-pub(crate) fn is_json(entry: &Entry) -> bool {
+fn is_json(entry: &Entry) -> bool {
     entry.content_type.as_deref() == Some("application/json")
 }
 

@@ -1,112 +1,130 @@
 //! Protects values that would change if they were parsed as numbers, such as `3.10` or an id with 20 digits.
 //!
-//! This module must not know the syntax of any file format but JSON.
+//! This module must not know the syntax of any file format, or how a template uses a value.
 
 use super::converted::{Converted, Pair};
+use super::nested::Nested;
+use super::prefix_schema::PrefixSchema;
 use crate::client::Entry;
-use crate::output::escape_bytes;
+use crate::schema::literals::{read_ambiguous_number, to_json_literal};
 use crate::schema::scalars::choose_type_hint;
 use crate::schema::tree::Tree;
-use serde_json::Number;
+use crate::schema::yaml::YamlReader;
+use serde_json::{Number, Value, json};
+use tenure_client::internal::instance::SERVICES_PREFIX;
 
-const RESPELLED_NOTE: &str = "a value such as 3.10 or 8812e03 is read as a number, so a template writes it as 3.1 or \
-    8812000.0. If it is text, declare it as a string in a schema, or in an .env or INI file put it in quotes";
+/// A JSON number has no spelling. So the data of a template has a map with only this name in place of a number or a
+/// boolean that JSON would spell differently.
+const SPELLING: &str = "~tenure:spelling";
+
+/// What YAML's aliases may copy in one value. A document allows as much.
+pub(super) const YAML_COPIED_BYTES_MAX: usize = 8 << 20;
 
 impl Converted {
     /// Adds an entry of a format that has only text. A value that comes back as it was written stays without a type,
     /// so that `PORT="8080"` is still a number.
     pub(super) fn add_untyped(&mut self, mut pair: Pair, is_quoted: bool) {
         let number = serde_json::from_slice::<Number>(&pair.value).ok();
-        if number.is_some_and(|number| number.to_string().as_bytes() != pair.value) {
-            if is_quoted {
-                pair.content_type = choose_type_hint(&Tree::Text(pair.value.clone()));
-            } else if !str::from_utf8(&pair.value).is_ok_and(is_whole) {
-                self.add_note(pair.line, RESPELLED_NOTE);
-            }
+        if is_quoted && number.is_some_and(|number| number.to_string().as_bytes() != pair.value) {
+            pair.content_type = choose_type_hint(&Tree::Text(pair.value.clone()));
         }
         self.pairs.push(pair);
     }
 }
 
-fn is_whole(number: &str) -> bool {
-    !number.contains(['.', 'e', 'E'])
+/// Returns the stored text of a number or a boolean, if one of the functions below has kept it.
+pub(crate) fn find_spelling(json: &Value) -> Option<&str> {
+    let text = json.as_object().filter(|members| members.len() == 1)?.get(SPELLING)?.as_str()?;
+    parse_literal(text).map(|_| text)
 }
 
-fn loses_digits(word: &str) -> bool {
-    let find_significant = |text: &str| {
-        let digits = text.split(['e', 'E']).next().unwrap_or_default().replace(['-', '.'], "");
-        digits.trim_matches('0').to_owned()
-    };
-    let is_rounded = |number: Number| is_whole(word) || find_significant(&number.to_string()) != find_significant(word);
-    word.parse().is_ok_and(|number: Number| number.is_f64() && word != "-0" && is_rounded(number))
+fn parse_literal(text: &str) -> Option<Value> {
+    to_json_literal(text).and_then(|json| json.parse().ok()).or_else(|| read_ambiguous_number(text))
 }
 
-/// Turns each whole number of more than 64 bits into a string, because a template would round it. A template may well
-/// calculate with a long fraction, so that only gets the warning that is returned. `is_parsed` says whether the
-/// template would get anything but the text.
-pub(crate) fn keep_digits(entry: &mut Entry, is_parsed: impl FnOnce(&Entry) -> bool) -> Option<String> {
-    let json = entry.value.as_deref().filter(|text| serde_json::from_str::<serde::de::IgnoredAny>(text).is_ok())?;
-    let (mut kept, mut rest, mut is_rounded) = (String::new(), json, false);
-    while let Some(start) = rest.find(|c: char| c == '"' || c == '-' || c.is_ascii_digit()) {
-        let (before, from_word) = rest.split_at(start);
-        let word = &from_word[..measure_word(from_word)];
-        let is_long = loses_digits(word);
-        is_rounded |= is_long && !is_whole(word);
-        let quote = if is_long && is_whole(word) { "\"" } else { "" };
-        kept.extend([before, quote, word, quote]);
-        rest = &from_word[word.len()..];
+/// Keeps the spellings in the document of a prefix.
+pub(crate) fn spell_document(mut document: Value, entries: &[Entry], prefix: &str, schema: &PrefixSchema) -> Value {
+    for entry in entries {
+        let path = schema.split_key(entry.key.as_deref().and_then(|key| key.get(prefix.len()..)).unwrap_or_default());
+        let mut names = path.iter().filter(|name| !name.is_empty());
+        if let Some(json) = names.try_fold(&mut document, |json, name| json.get_mut(name)) {
+            spell_value(json, entry);
+        }
     }
-    kept.push_str(rest);
-    let has_changed = kept.len() > json.len();
-    if !(has_changed || is_rounded) || !is_parsed(entry) {
-        return None;
-    }
-    if has_changed {
-        (entry.value, entry.content_type) = (Some(kept), Some("application/json".to_owned()));
-    }
-    let key = escape_bytes(&entry.key_bytes());
-    is_rounded.then(|| format!("warning: {key} has a fraction that is rounded to 17 digits; key() gives it as it is"))
+    document
 }
 
-/// Returns the length of the string or number with which this JSON begins.
-fn measure_word(json: &str) -> usize {
-    let mut is_escaped = true;
-    let is_closing_quote = |c: char| {
-        let was_escaped = is_escaped;
-        is_escaped = !was_escaped && c == '\\';
-        !was_escaped && c == '"'
-    };
-    let end = match json.starts_with('"') {
-        true => json.find(is_closing_quote).map(|at| at + 1),
-        false => json.find(|c: char| !c.is_ascii_digit() && !"+-.eE".contains(c)),
-    };
-    end.unwrap_or(json.len())
+/// Keeps the spellings in the data that was made from `nested`.
+pub(crate) fn spell_nested(json: &mut Value, nested: &Nested<'_>) {
+    match nested {
+        Nested::Leaf { entry, .. } => spell_value(json, entry),
+        Nested::Map(members) => members.iter().for_each(|(name, inner)| spell_nested(&mut json[name], inner)),
+    }
+}
+
+/// Keeps the spellings in a list of instances, whose labels can be any JSON. `entries` are sorted by key.
+pub(crate) fn spell_instances(mut instances: Value, entries: &[Entry]) -> Value {
+    for instance in instances.as_array_mut().into_iter().flatten() {
+        let [service, name] = ["name", "instance"].map(|field| instance[field].as_str().unwrap_or_default());
+        let key = format!("{SERVICES_PREFIX}{service}/{name}").into_bytes();
+        if let Ok(at) = entries.binary_search_by(|entry| entry.key_bytes().cmp(&key)) {
+            spell_value(instance, &entries[at]);
+        }
+    }
+    instances
+}
+
+/// Keeps the spellings in the JSON that was parsed from an entry.
+pub(super) fn spell_value(json: &mut Value, entry: &Entry) {
+    let Some(text) = entry.value.as_deref().filter(|_| !json.is_string()) else { return };
+    let text = text.trim_start_matches('\u{feff}');
+    let read_yaml = || Some(YamlReader::new(text, YAML_COPIED_BYTES_MAX).read_document().ok()??.tree);
+    // A schema may have chosen the format. YAML comes last, because it accepts almost any text.
+    let tree = super::json::parse_tree(text).or_else(|_| super::toml::parse_tree(text)).ok().or_else(read_yaml);
+    if let Some(tree) = tree {
+        copy_spellings(json, &tree);
+    }
+}
+
+fn copy_spellings(json: &mut Value, tree: &Tree) {
+    match (json, tree) {
+        (Value::Array(items), Tree::List(trees)) => {
+            items.iter_mut().zip(trees).for_each(|(item, tree)| copy_spellings(item, tree));
+        }
+        (Value::Object(members), Tree::Map(trees)) => {
+            for tree in trees {
+                if let Some(member) = members.get_mut(&*String::from_utf8_lossy(&tree.name)) {
+                    copy_spellings(member, &tree.value);
+                }
+            }
+        }
+        (json, Tree::Literal(text) | Tree::Ambiguous(text)) => {
+            let usual = json.to_string();
+            if usual != *text && parse_literal(text).as_ref() == Some(json) {
+                *json = json!({ SPELLING: text });
+            }
+        }
+        _ => {}
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::env::{Entropy as _, SeededEntropy};
-    use crate::formats::nested::{Nested, read_document};
-    use crate::formats::prefix_schema::PrefixSchema;
+    use crate::formats::nested::read_document;
     use crate::formats::{Form, Layout, convert};
-    use serde_json::Value;
 
-    /// Stores a file with the one key `v` as `apply` does. Returns what a template's `config()` prints for it, what
-    /// `get --tree` prints, and whether anything has warned.
-    fn store_and_read(file: &str, form: Form) -> (String, String, bool) {
+    /// Stores a file with the one key `v` as `apply` does. Returns the text that a template's `config()` gets for it,
+    /// and what `get --tree` prints.
+    fn store_and_read(file: &str, form: Form) -> (String, String) {
         let converted = convert(file, form, Layout { separator: "/", profiles: &[], documents: None }).unwrap();
         let mut entry: Entry = serde_json::from_str(&converted.pairs[0].to_ndjson()).unwrap();
         entry.content_type = entry.content_type.or(converted.pairs[0].content_type.map(str::to_owned));
-        let (mut entries, schema) = ([entry], PrefixSchema::default());
+        let (entries, schema) = ([entry], PrefixSchema::default());
         let tree = Nested::from_entries(&entries, b"", &schema).unwrap().to_json_text().unwrap();
-        let has_warned = keep_digits(&mut entries[0], |entry| schema.is_parsed(entry, b"")).is_some()
-            || converted.notes.contains_key(RESPELLED_NOTE);
-        let printed = match read_document(&entries, b"", &schema).unwrap()["v"].take() {
-            Value::String(text) => text,
-            other => other.to_string(),
-        };
-        (printed, tree, has_warned)
+        let json = &spell_document(read_document(&entries, b"", &schema).unwrap(), &entries, "", &schema)["v"];
+        (find_spelling(json).or(json.as_str()).map_or_else(|| json.to_string(), str::to_owned), tree)
     }
 
     #[test]
@@ -124,22 +142,24 @@ mod tests {
                 (format!("v: \"{text}\""), Form::Yaml),
                 (format!("{{\"v\": \"{text}\"}}"), Form::Json),
             ] {
-                let (printed, tree, _) = store_and_read(&file, form);
+                let (printed, tree) = store_and_read(&file, form);
                 assert!(printed == text && tree.contains(&text), "{file} gives {printed} and {tree}");
             }
             for form in [Form::Env, Form::Ini, Form::Properties] {
-                let (printed, tree, has_warned) = store_and_read(&format!("v={text}"), form);
-                assert!((printed == text || has_warned) && tree.contains(&text), "{text} gives {printed} and {tree}");
+                let (printed, tree) = store_and_read(&format!("v={text}"), form);
+                assert!(printed == text && tree.contains(&text), "{text} gives {printed} and {tree}");
             }
-            if is_whole(&text) && text.parse::<Number>().is_ok() {
+            if text.parse::<Number>().is_ok() {
                 for file in [format!("v: {text}"), format!("v: ['\\', '\"{text}', {text}]")] {
-                    let (printed, ..) = store_and_read(&file, Form::Yaml);
+                    let (printed, _) = store_and_read(&file, Form::Yaml);
                     assert_eq!(printed.matches(&text).count(), file.matches(&text).count(), "{file} gives {printed}");
                 }
             }
         }
         let payload = r#"{"id": 40817810099910004312}"#;
         assert_eq!(store_and_read(&format!("v: '{payload}'"), Form::Yaml).0, payload);
-        assert!(store_and_read("v: 3.14159265358979323846", Form::Yaml).2 && !store_and_read("v: 3.10", Form::Yaml).2);
+        for text in ["3.14159265358979323846", "0x1F", "True", ".5"] {
+            assert_eq!(store_and_read(&format!("v: {text}"), Form::Yaml).0, text);
+        }
     }
 }

@@ -48,12 +48,6 @@ impl PrefixSchema {
         self.schema.split_key(&whole).into_iter().filter_map(cut_folder).collect()
     }
 
-    /// Whether the document has anything but the text of this entry.
-    pub(crate) fn is_parsed(&self, entry: &Entry, prefix: &[u8]) -> bool {
-        let name = entry.key.as_deref().and_then(|key| key.get(prefix.len()..));
-        !self.read(name.map(|name| (name, entry)).into_iter()).typed_keys.is_empty()
-    }
-
     /// Both `entries` and the result name keys without the prefix.
     pub(crate) fn read<'a>(&self, entries: impl Iterator<Item = (&'a str, &'a Entry)>) -> PrefixDocument {
         // Any scope will do, because the keys are only cut off after it.

@@ -165,7 +165,7 @@ fn keys_without_marks_pass_a_check_and_get_them_from_the_next_apply() {
     run(&shell, "apply app.yaml --prefix app/ --yes", 0);
     assert_eq!(run(&shell, "get --prefix app/ --tree 2>/dev/null", 0), "flag: True\npassword: null\ntag: \"1.10\"\n");
     write_file(&shell, "flags.j2", "{{ config('app/').flag }} {{ tree('app/').flag }} {{ 'false' | bool }}");
-    assert_eq!(run(&shell, "render flags.j2", 0), "true True false");
+    assert_eq!(run(&shell, "render flags.j2", 0), "True True false");
     for changed in ["tag: 1.10\npassword:\nflag: True\n", "tag: '1.10'\npassword: '7'\nflag: True\n"] {
         write_file(&shell, "app.yaml", changed);
         run(&shell, "apply app.yaml --prefix app/ --check", 4);

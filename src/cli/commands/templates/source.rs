@@ -18,8 +18,8 @@ use crate::commands::rolling::{Change, KeyRevisions, Origin, Version, hash_sourc
 use crate::commands::services::absent::fetch_stand_ins;
 use crate::commands::services::vanished::{LastInstances, describe_vanished};
 use crate::exit::{CliError, NOT_FOUND};
-use crate::formats::nested::{Nested, is_folder_marker, is_json, parse_stored_file, read_document, require_text};
-use crate::formats::numbers::keep_digits;
+use crate::formats::nested::{Nested, is_folder_marker, parse_stored_file, read_document, require_text};
+use crate::formats::numbers::{spell_document, spell_instances, spell_nested};
 use crate::formats::prefix_schema::PrefixSchema;
 use crate::output::escape_bytes;
 use crate::session::{Session, print_note};
@@ -213,7 +213,7 @@ impl<'a> Renderer<'a> {
             for lookup in needed {
                 self.read(lookup).await?;
             }
-            needed = match jinja::render(&name, &source, &self.reading.data, services) {
+            needed = match jinja::render(&name, &source, &self.reading.data, services, self.args.to.as_deref()) {
                 Rendering::Done(text) => return Ok(text),
                 Rendering::Failed(error) => return Err(error),
                 Rendering::Needs(needed) => needed,
@@ -242,13 +242,6 @@ impl<'a> Renderer<'a> {
         self.reading.record_page(revision, (parameter, name), &page);
         let secrets = page.items.iter().filter(|entry| entry.is_secret);
         self.reading.secret_values.extend(secrets.filter_map(|entry| entry.value.clone()));
-        for entry in &mut page.items {
-            self.reading.notes.extend(match &lookup {
-                Lookup::Config(prefix) => keep_digits(entry, |entry| schema.is_parsed(entry, prefix.as_bytes())),
-                Lookup::Tree(_) => keep_digits(entry, is_json),
-                _ => None,
-            });
-        }
         let value = match (&lookup, page.items.first()) {
             (Lookup::Service(service), _) => {
                 let mut instances = self.parse_instances(&page.items);
@@ -256,14 +249,17 @@ impl<'a> Renderer<'a> {
                 if instances.len() < self.args.at_least {
                     self.add_stand_ins(Some(service), &mut instances).await?;
                 }
-                Some(self.require_enough(service, &instances)?)
+                Some(spell_instances(self.require_enough(service, &instances)?, &page.items))
             }
             (Lookup::ServiceNames, _) => Some(self.add_all_services(&page.items).await?),
             (_, None) => None,
             (Lookup::Key(_) | Lookup::StoredFile(_), Some(entry)) => Some(require_text(entry)?.into()),
             (Lookup::Tree(prefix), _) => {
                 page.items.retain(|entry| !is_folder_marker(entry));
-                Some(Nested::from_entries(&page.items, prefix.as_bytes(), &schema)?.to_data()?)
+                let nested = Nested::from_entries(&page.items, prefix.as_bytes(), &schema)?;
+                let mut data = nested.to_data()?;
+                spell_nested(&mut data, &nested);
+                Some(data)
             }
             (Lookup::Config(prefix), _) => {
                 for (entry, settings) in page.items.iter().filter_map(|entry| Some((entry, parse_stored_file(entry)?)))
@@ -274,7 +270,8 @@ impl<'a> Renderer<'a> {
                     );
                     self.reading.data.insert(Lookup::StoredFile(key), Some(file));
                 }
-                Some(read_document(&page.items, prefix.as_bytes(), &schema)?)
+                let document = read_document(&page.items, prefix.as_bytes(), &schema)?;
+                Some(spell_document(document, &page.items, prefix, &schema))
             }
         };
         self.reading.data.insert(lookup, value);
@@ -289,7 +286,7 @@ impl<'a> Renderer<'a> {
         self.add_stand_ins(None, &mut instances).await?;
         for instances in instances.chunk_by(|one, next| one.name == next.name) {
             let name = &instances[0].name;
-            let list = self.require_enough(name, instances)?;
+            let list = spell_instances(self.require_enough(name, instances)?, entries);
             self.reading.data.insert(Lookup::Service(name.clone()), Some(list));
             names.insert(name.clone());
         }

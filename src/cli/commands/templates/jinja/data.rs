@@ -5,8 +5,10 @@
 use super::Pass;
 use super::mask::Mask;
 use super::missing::{Optional, list_members};
-use minijinja::value::{Enumerator, Object, Rest, Serde, Value};
-use minijinja::{Error, ErrorKind, State};
+use super::stored::{Stored, Type, replace_members};
+use crate::formats::numbers::find_spelling;
+use minijinja::value::{Enumerator, Object, Rest, Value, ValueKind};
+use minijinja::{Error, ErrorKind};
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -24,9 +26,6 @@ pub(in crate::commands::templates) enum Lookup {
     /// are null if it is not valid. It comes with the `Config`, and no template asks for it.
     StoredFile(String),
 }
-
-/// The name of a variable that no template can write. It maps the text of each stored file to its `key` and `settings`.
-pub(super) const STORED_FILES: &str = "stored files";
 
 /// The results of lookups. `None` means that no key was found.
 pub(in crate::commands::templates) type KeyData = BTreeMap<Lookup, Option<serde_json::Value>>;
@@ -49,17 +48,25 @@ pub(super) struct Reader {
 impl Reader {
     pub(super) fn new(data: &KeyData, services: &[String], pass: Pass, mask: Option<&Mask>) -> Arc<Self> {
         let misses = Misses::default();
-        let convert = |lookup: &Lookup, json: &serde_json::Value| {
-            let json = mask.map_or_else(|| json.clone(), |mask| mask.apply_to_json(json));
+        let mut converter = Converter { mask, misses: &misses, strings: Type::String, files: BTreeMap::new() };
+        for (lookup, file) in data {
+            if let (Lookup::StoredFile(key), Some(file)) = (lookup, file) {
+                let settings = match &file["settings"] {
+                    serde_json::Value::Null => Err(format!("the file in {key} is not valid")),
+                    settings => Ok(converter.convert(settings, Some(&format!("{key}/")))),
+                };
+                converter.files.insert(file["text"].as_str().unwrap_or_default(), settings);
+            }
+        }
+        let mut convert = |lookup: &Lookup, json: &serde_json::Value| {
+            converter.strings = if matches!(lookup, Lookup::Config(_)) { Type::String } else { Type::Unknown };
             match lookup {
-                Lookup::Tree(prefix) | Lookup::Config(prefix) => Folder::convert(json, prefix, &misses),
-                Lookup::StoredFile(key) => {
-                    let settings = Folder::convert(json["settings"].clone(), &format!("{key}/"), &misses);
-                    let text = Value::from(json["text"].as_str());
-                    Value::from_pairs([("text", text), ("key", key.as_str().into()), ("settings", settings)])
-                }
-                Lookup::Service(_) if pass == Pass::Check => convert_instances(json, 0),
-                Lookup::Key(_) | Lookup::Service(_) | Lookup::ServiceNames => Value::from(Serde(json)),
+                Lookup::Tree(prefix) | Lookup::Config(prefix) => converter.convert(json, Some(prefix)),
+                Lookup::Service(_) if pass == Pass::Check => make_optional(&converter.convert(json, None), 0),
+                Lookup::Key(_) | Lookup::Service(_) => converter.convert(json, None),
+                // Names of services are names in a map, and those are plain text.
+                Lookup::ServiceNames => json.as_array().into_iter().flatten().map(serde_json::Value::as_str).collect(),
+                Lookup::StoredFile(_) => Value::UNDEFINED,
             }
         };
         let found = data.iter().map(|(lookup, json)| (lookup.clone(), json.as_ref().map(|json| convert(lookup, json))));
@@ -76,7 +83,7 @@ impl Reader {
                 let problem = match (reader.look_up(to_lookup(name.clone())), &default[..], to_lookup(name.clone())) {
                     (_, [_, _, ..], _) => return Err(ErrorKind::TooManyArguments.into()),
                     (Some(value), ..) => return Ok(value),
-                    (None, [default], _) if !default.is_undefined() => return Ok(default.clone()),
+                    (None, [default], _) if !default.is_undefined() => return Ok(convert_default(default)),
                     (None, _, Lookup::Tree(prefix) | Lookup::Config(prefix)) => {
                         format!("no key begins with {prefix:?}")
                     }
@@ -86,10 +93,7 @@ impl Reader {
                 Err(Error::new(ErrorKind::InvalidOperation, problem + advice))
             })
         };
-        let files = self.found.iter().filter(|(lookup, _)| matches!(lookup, Lookup::StoredFile(_)));
-        let files = files.filter_map(|(_, file)| Some((file.as_ref()?.get_attr("text").ok()?, file.clone()?)));
         Value::from_pairs([
-            (STORED_FILES, Value::from_pairs(files)),
             ("key", function(Lookup::Key)),
             ("tree", function(Lookup::Tree)),
             ("config", function(Lookup::Config)),
@@ -126,21 +130,51 @@ impl Reader {
     }
 }
 
-/// A stored file is text, so that it can be printed. This returns its settings, and any other value unchanged.
-pub(super) fn open_stored_file(state: &State<'_, '_>, value: &Value) -> Result<Value, Error> {
-    let files = value.as_str().and_then(|_| state.lookup(STORED_FILES));
-    let Some(file) = files.and_then(|files| files.get_item(value).ok()).filter(|file| !file.is_undefined()) else {
-        return Ok(value.clone());
-    };
-    let (key, settings) = (file.get_attr("key")?, file.get_attr("settings")?);
-    if settings.is_none() {
-        return Err(Error::new(ErrorKind::InvalidOperation, format!("the file in {key} is not valid")));
+/// A default such as `"10"` must behave like the key that it stands in for.
+fn convert_default(default: &Value) -> Value {
+    let text = default.as_str().filter(|_| !default.is_safe());
+    text.map_or_else(|| default.clone(), |text| Value::from_object(Stored::new(text, Type::Unknown, None)))
+}
+
+/// Turns JSON into values in which every string, number and boolean is `Stored`.
+struct Converter<'a> {
+    mask: Option<&'a Mask>,
+    misses: &'a Misses,
+    /// The type that strings get.
+    strings: Type,
+    /// The settings of each stored file, by its text.
+    files: BTreeMap<&'a str, Result<Value, String>>,
+}
+
+impl Converter<'_> {
+    /// With a `prefix`, maps are folders of keys.
+    fn convert(&self, json: &serde_json::Value, prefix: Option<&str>) -> Value {
+        let literal = |text: &str| Value::from_object(Stored::new(text, Type::Literal, None));
+        if let Some(spelling) = find_spelling(json) {
+            return literal(spelling);
+        }
+        match json {
+            serde_json::Value::Null => Value::from(()),
+            serde_json::Value::Bool(_) | serde_json::Value::Number(_) => literal(&json.to_string()),
+            serde_json::Value::String(text) => {
+                let mut stored = Stored::new(text, self.strings, self.mask);
+                stored.settings = self.files.get(text.as_str()).cloned();
+                Value::from_object(stored)
+            }
+            serde_json::Value::Array(items) => items.iter().map(|item| self.convert(item, None)).collect(),
+            serde_json::Value::Object(members) => {
+                let members = members.iter().map(|(name, inner)| {
+                    let inner = self.convert(inner, prefix.map(|prefix| format!("{prefix}{name}/")).as_deref());
+                    (self.mask.map_or_else(|| name.clone(), |mask| mask.apply(name)), inner)
+                });
+                let Some(prefix) = prefix.map(str::to_owned) else { return Value::from_pairs(members) };
+                Value::from_object(Folder { prefix, members: members.collect(), misses: Arc::clone(self.misses) })
+            }
+        }
     }
-    Ok(settings)
 }
 
 /// Returns what `in` should search for an item. `services` and an `Optional` have a value for every name.
-/// `==` and `!=` get the same operand, which does not change their result.
 pub(super) fn narrow_container(container: &Value, item: &Value) -> Value {
     match container.downcast_object_ref::<Services>() {
         Some(Services(reader)) if item.as_str().is_some() => {
@@ -154,18 +188,14 @@ pub(super) fn narrow_container(container: &Value, item: &Value) -> Value {
 }
 
 /// Makes instances and their metadata optional. An instance's other fields are fixed, so a missing one is mistyped.
-fn convert_instances(json: serde_json::Value, depth: usize) -> Value {
-    let convert = |inner| convert_instances(inner, depth + 1);
-    let converted = match json {
-        serde_json::Value::Array(items) => items.into_iter().map(convert).collect(),
-        serde_json::Value::Object(members) => {
-            Value::from_pairs(members.into_iter().map(|(name, inner)| (name, convert(inner))))
-        }
-        json => return Value::from(Serde(json)),
-    };
+fn make_optional(value: &Value, depth: usize) -> Value {
+    if !matches!(value.kind(), ValueKind::Seq | ValueKind::Map) {
+        return value.clone();
+    }
+    let members = list_members(value).iter().map(|member| make_optional(member, depth + 1)).collect();
     // The list of instances has depth 0.
     let is_instance = depth == 1;
-    Optional::wrap(converted, is_instance.then_some("node"))
+    Optional::wrap(replace_members(value, members), is_instance.then_some("node"))
 }
 
 #[derive(Debug)]
@@ -193,20 +223,6 @@ struct Folder {
     prefix: String,
     members: BTreeMap<String, Value>,
     misses: Misses,
-}
-
-impl Folder {
-    fn convert(json: serde_json::Value, prefix: &str, misses: &Misses) -> Value {
-        let serde_json::Value::Object(members) = json else {
-            return Value::from(Serde(json));
-        };
-        let convert = |(name, inner): (String, _)| {
-            let inner = Self::convert(inner, &format!("{prefix}{name}/"), misses);
-            (name, inner)
-        };
-        let members = members.into_iter().map(convert).collect();
-        Value::from_object(Self { prefix: prefix.to_owned(), members, misses: Arc::clone(misses) })
-    }
 }
 
 impl Object for Folder {

@@ -1,14 +1,18 @@
-//! The filters and methods of templates. Every filter is called through `apply_filter`.
+//! The filters, tests, methods and functions of templates, with the view that each takes of its arguments.
 //!
-//! Invariant: a missing key is never written as empty text or as null, and a boolean becomes the same text as when it
-//! is printed. This module must not know where values come from.
+//! Invariant: a missing key is never written as empty text or as null, and nothing built into minijinja looks into a
+//! stored value except through a `View`. This module must not know where values come from.
 
 use super::Pass;
-use super::data::{narrow_container, open_stored_file};
+use super::compare::{Relation, arrange_by_keys, count_equal, split_keywords};
 use super::mask::Mask;
-use super::missing::{Optional, list_members, require_defined, require_itself_defined};
+use super::missing::{Optional, find_attribute, list_members, require_defined, require_itself_defined};
+use super::quote::Syntax;
+use super::stored::View::{self, Declared, Kept, Number, NumberItems, Printed, PrintedItems, Text, Typed};
+use super::stored::{Stored, choose_exact_form, choose_index, is_list, prepare_output, prepare_python_syntax};
+use super::stored::{replace_scalars, write_json};
 use minijinja::value::{Kwargs, Rest, Serde, Value, ValueKind, ValueOrKwargs};
-use minijinja::{AutoEscape, Environment, Error, ErrorKind, State, UndefinedBehavior, filters, tests};
+use minijinja::{AutoEscape, Environment, Error, ErrorKind, State, UndefinedBehavior, filters, functions, tests};
 use minijinja_contrib::pycompat::unknown_method_callback;
 use std::sync::LazyLock;
 
@@ -26,98 +30,205 @@ pub(super) enum Role {
     Defaults,
     /// It picks, counts or arranges items. Some may be missing, because a later filter can still drop them.
     Arranges,
-    /// It uses the whole value, and decides by itself what becomes of a boolean.
+    /// It uses the whole value.
     Converts,
-    /// It takes its value as text.
-    EditsText,
-    /// It puts its items or arguments into a text.
-    BuildsText,
 }
 
+/// Each filter with the views of its value and its positional arguments. The last view also counts for further ones.
 /// A test fails if minijinja has a filter that is not here.
-pub(super) const FILTERS: [(Role, &str); 6] = [
-    (Role::Defaults, "bool d default"),
-    (Role::Arranges, "attr batch chain count dictsort first groupby items last length list map"),
-    (Role::Arranges, "reject rejectattr reverse select selectattr slice sort unique zip"),
-    (Role::Converts, "abs capitalize float int lines lower max min pprint round split sum title tojson upper"),
-    (Role::EditsText, "e escape indent quote safe string trim"),
-    (Role::BuildsText, "format join replace"),
+pub(super) const FILTERS: &[(Role, &[View], &str)] = &[
+    (Role::Defaults, &[Kept], "d default"),
+    (Role::Defaults, &[Number], "bool"),
+    (Role::Arranges, &[Kept], "attr"),
+    (Role::Arranges, &[Declared], "chain count first items last length list reverse zip"),
+    (Role::Arranges, &[Declared, Number, Kept], "batch slice"),
+    (Role::Arranges, &[Declared, Text, Kept], "dictsort groupby map reject select sort unique"),
+    (Role::Arranges, &[Declared, Text, Text, Kept], "rejectattr selectattr"),
+    (Role::Converts, &[Declared], "max min"),
+    (Role::Converts, &[Number, Number, Text], "abs round"),
+    (Role::Converts, &[Number, Kept, Number], "float int"),
+    (Role::Converts, &[NumberItems, Text, Number], "sum"),
+    (Role::Converts, &[Kept, Number], "e escape pprint tojson"),
+    (Role::Converts, &[Text, Text, Number], "capitalize lines lower split title upper"),
+    (Role::Converts, &[Printed, Text], "quote safe string trim"),
+    (Role::Converts, &[Printed, Number], "indent"),
+    (Role::Converts, &[Printed, Printed, Printed, Number], "replace"),
+    (Role::Converts, &[Printed, Kept], "format"),
+    (Role::Converts, &[PrintedItems, Text], "join"),
 ];
 
+/// A test fails if minijinja has a test that is neither here nor in `RELATIONS`.
+pub(super) const TESTS: [(View, &str); 4] = [
+    (Declared, "defined escaped iterable lower mapping none safe sequence string undefined upper"),
+    (Typed, "boolean false float int integer number sameas true"),
+    (Number, "divisibleby even odd"),
+    (Text, "endingwith filter startingwith test"),
+];
+
+pub(super) const RELATIONS: [(Relation, &str); 7] = [
+    (Relation::Equal, "eq equalto =="),
+    (Relation::NotEqual, "ne !="),
+    (Relation::Less, "lt lessthan <"),
+    (Relation::LessOrEqual, "le <="),
+    (Relation::Greater, "gt greaterthan >"),
+    (Relation::GreaterOrEqual, "ge >="),
+    (Relation::In, "in"),
+];
+
+pub(super) fn find_relation(test: &str) -> Option<Relation> {
+    RELATIONS.iter().find(|(_, names)| names.split(' ').any(|name| name == test)).map(|(relation, _)| *relation)
+}
+
 /// If `mask` is set, the filters that escape text unmask their input.
-pub(super) fn add_filters(environment: &mut Environment<'_>, pass: Pass, mask: Option<&Mask>) {
-    for (role, names) in FILTERS {
+pub(super) fn add_filters(environment: &mut Environment<'_>, pass: Pass, mask: Option<&Mask>, syntax: Syntax) {
+    for &(role, views, names) in FILTERS {
         for name in names.split(' ') {
-            let filter = Filter { name, role, pass, mask: mask.cloned() };
+            let filter = Filter { name, role, views, pass, mask: mask.cloned(), syntax };
             environment.add_filter(name, move |state: &mut State<'_, '_>, arguments: Rest<ValueOrKwargs>| {
                 apply_filter(state, &filter, arguments.into_values())
             });
         }
     }
-    environment.add_test("in", |state: &State<'_, '_>, value: &Value, container: &Value| {
-        tests::is_in(state, value, &narrow_container(container, value))
+    add_tests(environment, mask);
+    environment.add_function("range", |state: &mut State<'_, '_>, bounds: Rest<Value>| {
+        Value::from_function(functions::range).call(state, &apply_views(&[Number], &bounds))
     });
     let mask = mask.cloned();
     environment.set_unknown_method_callback(move |state, value, method, arguments| {
-        let is_of_map = matches!(method, "get" | "items" | "keys" | "values");
-        let value = &if is_of_map { open_stored_file(state, value)? } else { value.clone() };
-        let is_text = value.kind() == ValueKind::String;
-        if is_text && pass == Pass::Check {
-            arguments.iter().try_for_each(|argument| require_defined(state, argument))?;
-        }
-        let mut call = |arguments: &[Value]| match &mask {
-            Some(mask) => apply_unmasked(mask, value, |real| unknown_method_callback(state, &real, method, arguments)),
-            None if method == "get" => {
-                unknown_method_callback(state, &Optional::remove_wrapper(value), method, arguments)
-            }
-            None => unknown_method_callback(state, value, method, arguments),
-        };
-        if is_text { build_text(method, arguments, call) } else { call(arguments) }
+        call_method(state, value, method, arguments, pass, mask.as_ref())
     });
+}
+
+fn add_tests(environment: &mut Environment<'_>, mask: Option<&Mask>) {
+    for (view, names) in TESTS {
+        for name in names.split(' ') {
+            environment.add_test(name, move |state: &mut State<'_, '_>, arguments: Rest<Value>| {
+                match (name, &apply_views(&[view], &arguments)[..]) {
+                    ("filter", [filter]) => Ok(tests::is_filter(state, &filter.to_string())),
+                    (_, arguments) => BUILTINS.empty_state().perform_test(name, arguments),
+                }
+            });
+        }
+    }
+    for (relation, names) in RELATIONS {
+        for name in names.split(' ') {
+            let mask = mask.cloned();
+            environment.add_test(name, move |left: &Value, right: &Value| relation.holds(left, right, mask.as_ref()));
+        }
+    }
+}
+
+fn call_method(
+    state: &mut State<'_, '_>,
+    value: &Value,
+    method: &str,
+    arguments: &[Value],
+    pass: Pass,
+    mask: Option<&Mask>,
+) -> Result<Value, Error> {
+    let value = match Stored::from_value(value).map(|stored| &stored.settings) {
+        Some(Some(settings)) if matches!(method, "get" | "items" | "keys" | "values") => {
+            settings.clone().map_err(|problem| Error::new(ErrorKind::InvalidOperation, problem))?
+        }
+        Some(_) => Text.apply(value),
+        None if method == "get" => Optional::remove_wrapper(value),
+        None => value.clone(),
+    };
+    if value.kind() == ValueKind::String && pass == Pass::Check {
+        arguments.iter().try_for_each(|argument| require_defined(state, argument))?;
+    }
+    let mut call = |arguments: &[Value]| match mask {
+        Some(mask) => apply_unmasked(mask, &value, |real| unknown_method_callback(state, &real, method, arguments)),
+        None => unknown_method_callback(state, &value, method, arguments),
+    };
+    match (method, arguments) {
+        ("format", _) => format_values(arguments, call),
+        ("count", [item]) if is_list(&value) => count_equal(&value, item).map(Value::from),
+        ("get", [name, default @ ..]) => call(&[&[choose_index(&value, name)], default].concat()),
+        ("join" | "startswith" | "endswith", _) => call(&apply_views(&[PrintedItems], arguments)),
+        ("replace", _) => call(&apply_views(&[Printed, Printed, Number], arguments)),
+        ("splitlines", _) => call(&apply_views(&[Number], arguments)),
+        _ => call(&apply_views(&[Text, Number], arguments)),
+    }
 }
 
 struct Filter {
     name: &'static str,
     role: Role,
+    views: &'static [View],
     pass: Pass,
     mask: Option<Mask>,
+    syntax: Syntax,
 }
 
-fn apply_filter(state: &mut State<'_, '_>, filter: &Filter, mut arguments: Vec<Value>) -> Result<Value, Error> {
-    let &Filter { name, role, pass, .. } = filter;
+/// Keyword arguments mean the same in every filter, so their names choose the view.
+fn apply_views(views: &[View], arguments: &[Value]) -> Vec<Value> {
+    let choose_view = |keyword: &str| match keyword {
+        "default" => Kept,
+        "attribute" | "by" | "d" | "method" => Text,
+        _ => Number,
+    };
+    let apply = |(at, argument): (usize, &Value)| match argument.is_kwargs() {
+        true => change_keywords(argument, |name, value| Some(choose_view(name).apply(value))),
+        false => views[at.min(views.len() - 1)].apply(argument),
+    };
+    arguments.iter().enumerate().map(apply).collect()
+}
+
+fn apply_filter(state: &mut State<'_, '_>, filter: &Filter, mut given: Vec<Value>) -> Result<Value, Error> {
+    let &Filter { name, role, views, pass, .. } = filter;
     if matches!(name, "join" | "sum") {
-        resolve_attribute(name, &mut arguments);
-    }
-    if let ("max" | "min", [items]) = (name, &arguments[..]) {
-        let has = |kind| list_members(items).iter().any(|item| item.kind() == kind);
-        if items.kind() != ValueKind::Map && has(ValueKind::String) && has(ValueKind::Number) {
-            let problem = format!("`{name}` cannot order text against a number; convert the text with `| int`");
-            return Err(Error::new(ErrorKind::InvalidOperation, problem));
-        }
+        resolve_attribute(name, &mut given);
     }
     if pass == Pass::Check {
-        arguments.iter().try_for_each(|argument| match role {
+        given.iter().try_for_each(|argument| match role {
             Role::Defaults => Ok(()),
             Role::Arranges if !argument.is_kwargs() => require_itself_defined(state, argument),
             _ => require_defined(state, argument),
         })?;
     }
+    let mut arguments = apply_views(views, &given);
+    let (positional, mut keywords) = split_keywords(&given);
+    match (name, positional) {
+        ("e" | "escape", [value]) => arguments[0] = prepare_output(state, value)?,
+        ("pprint", [value]) => arguments[0] = prepare_python_syntax(value),
+        ("attr", [container, index]) => arguments[1] = choose_index(container, index),
+        // Digits in another base are text.
+        ("int", [value, rest @ ..]) if rest.len() > 1 || keywords.contains_key("base") => {
+            arguments[0] = Declared.apply(value);
+        }
+        _ => {}
+    }
     let mut call = |arguments: &[Value]| match &filter.mask {
-        Some(mask) => call_masked(state, mask, name, arguments),
-        None => call_filter(state, name, arguments),
+        Some(mask) => call_masked(state, filter, mask, arguments),
+        None => call_filter(state, filter, arguments),
     };
-    let result = match (role, &arguments[..]) {
-        (Role::EditsText, [value, rest @ ..]) => call(&[&[spell_as_safe_text(value)], rest].concat()),
-        (Role::BuildsText, _) => build_text(name, &arguments, call),
+    let result = match (name, &arguments[..]) {
+        ("tojson", [value, rest @ ..]) => {
+            write_json(value, |value| call(&[std::slice::from_ref(value), rest].concat()))
+        }
+        ("format", [text, ..]) => {
+            format_values(&given[1..], |values| call(&[std::slice::from_ref(text), values].concat()))
+        }
+        ("groupby" | "max" | "min" | "sort" | "unique", _) => arrange_by_keys(name, &arguments, call),
+        ("dictsort", [map, _]) if keywords.remove("by").is_some_and(|by| by.to_string() == "value") => {
+            keywords.insert("attribute".to_owned(), "1".into());
+            let (pairs, keywords) = (filters::items(map)?, keywords.into_iter().collect::<Kwargs>());
+            state.apply_filter("sort", &[pairs, keywords.into()])
+        }
         _ => call(&arguments),
     }?;
     Ok(if pass == Pass::Check { keep_optional(state, name, arguments, result) } else { result })
 }
 
-fn call_filter(state: &mut State<'_, '_>, name: &str, arguments: &[Value]) -> Result<Value, Error> {
+fn call_filter(state: &mut State<'_, '_>, filter: &Filter, arguments: &[Value]) -> Result<Value, Error> {
+    let &Filter { name, syntax, .. } = filter;
     match name {
         "bool" => Value::from_function(convert_to_bool).call(state, arguments),
-        "quote" => Value::from_function(quote).call(state, arguments),
+        "quote" => {
+            let quote = move |text: String, named: Option<String>| syntax.quote(&text, named.as_deref());
+            Value::from_function(quote).call(state, arguments)
+        }
         // It calls other filters by their names, and must find ours.
         "map" => Value::from_function(filters::map).call(state, arguments),
         // These four look tests up by their names, and must find ours.
@@ -134,25 +245,47 @@ fn call_filter(state: &mut State<'_, '_>, name: &str, arguments: &[Value]) -> Re
     }
 }
 
-/// Calls a filter or a method with text in place of the booleans that it would write.
-fn build_text(
-    name: &str,
-    arguments: &[Value],
-    mut call: impl FnMut(&[Value]) -> Result<Value, Error>,
-) -> Result<Value, Error> {
-    let spell = |argument: &Value| match argument.kind() {
-        ValueKind::Seq | ValueKind::Iterable if name == "join" => {
-            list_members(argument).iter().map(spell_as_text).collect()
-        }
-        ValueKind::Map if name == "format" && argument.is_kwargs() => {
-            change_keywords(argument, |_, value| Some(spell_as_text(value)))
-        }
-        // Elsewhere, `none` stands for an argument's default.
-        _ if matches!(name, "format" | "replace") => spell_as_text(argument),
-        _ => argument.clone(),
+/// Calls `format` with the text of each value, or with its number where the format needs one, as `%d` does.
+fn format_values(arguments: &[Value], mut call: impl FnMut(&[Value]) -> Result<Value, Error>) -> Result<Value, Error> {
+    let (arguments, mut scalars) = (Value::from(arguments.to_vec()), Vec::new());
+    replace_scalars(&arguments, &mut |scalar| {
+        scalars.push(scalar.clone());
+        None
+    });
+    let mut call_with = |chosen: &[Value]| {
+        let mut chosen = chosen.iter().cloned();
+        call(&list_members(&replace_scalars(&arguments, &mut |_| chosen.next())))
     };
-    // A format such as `%d` needs the boolean itself.
-    call(&arguments.iter().map(spell).collect::<Vec<_>>()).or_else(|_| call(arguments))
+    // `{:05}` takes text too, but pads only a number correctly.
+    let choose_text = |scalar: &Value| {
+        let view = if Number.apply(scalar).is_integer() { Number } else { Declared };
+        Printed.apply(&choose_exact_form(scalar, view))
+    };
+    let texts: Vec<_> = scalars.iter().map(choose_text).collect();
+    // A precision such as `{:.2}` takes text too, but cuts a fraction off where it would round the number.
+    let is_cut = |result: &Value, scalar: &Value| {
+        let text = scalar.to_string();
+        Number.apply(scalar).is_number() && text.contains('.') && !result.to_string().contains(&text)
+    };
+    match call_with(&texts) {
+        Ok(result) if !scalars.iter().any(|scalar| is_cut(&result, scalar)) => return Ok(result),
+        _ => {}
+    }
+    let mut chosen: Vec<_> = scalars.iter().map(|scalar| Number.apply(scalar)).collect();
+    let Ok(mut result) = call_with(&chosen) else {
+        // `{:s}` takes no number.
+        return call_with(&scalars.iter().map(|scalar| Declared.apply(scalar)).collect::<Vec<_>>());
+    };
+    for (at, text) in texts.into_iter().enumerate() {
+        if text != chosen[at] {
+            let number = std::mem::replace(&mut chosen[at], text);
+            match call_with(&chosen) {
+                Ok(with_text) if !is_cut(&with_text, &scalars[at]) => result = with_text,
+                _ => chosen[at] = number,
+            }
+        }
+    }
+    Ok(result)
 }
 
 fn change_keywords(keywords: &Value, change: impl Fn(&str, &Value) -> Option<Value>) -> Value {
@@ -166,21 +299,19 @@ fn change_keywords(keywords: &Value, change: impl Fn(&str, &Value) -> Option<Val
 /// Returns `None` if there is no such argument.
 fn resolve_attribute(name: &str, arguments: &mut [Value]) -> Option<()> {
     let items = arguments.first().filter(|items| !items.is_undefined())?.try_iter().ok()?;
+    let is_path = |path: &Value| Text.apply(path).as_str().is_some();
     // The forms are `join(items, separator, attribute)` and `sum(items, attribute)`. `map` takes it only by name.
     let position = if name == "join" { 2 } else { 1 };
-    let path = if name != "map" && arguments.get(position).and_then(Value::as_str).is_some() {
+    let path = if name != "map" && arguments.get(position).is_some_and(is_path) {
         std::mem::replace(&mut arguments[position], Value::from(()))
     } else {
         let keywords = arguments.last_mut().filter(|last| last.is_kwargs())?;
-        let path = keywords.get_attr("attribute").ok().filter(|path| path.as_str().is_some())?;
+        let path = keywords.get_attr("attribute").ok().filter(is_path)?;
         *keywords = change_keywords(keywords, |name, value| (name != "attribute").then(|| value.clone()));
         path
     };
-    let descend = |item: Value, part: &str| {
-        item.get_item(&part.parse::<usize>().map_or_else(|_| part.into(), Value::from)).unwrap_or(item)
-    };
-    let path = path.as_str()?;
-    arguments[0] = items.map(|item| path.split('.').fold(item, descend)).collect();
+    let path = path.to_string();
+    arguments[0] = items.map(|item| find_attribute(&item, &path)).collect();
     Some(())
 }
 
@@ -210,9 +341,9 @@ fn apply_unmasked(
     Ok(Value::from(Serde(mask.apply_to_json(&changed))))
 }
 
-fn call_masked(state: &mut State<'_, '_>, mask: &Mask, name: &str, arguments: &[Value]) -> Result<Value, Error> {
-    let mut call = |first: &[Value]| call_filter(state, name, &[first, &arguments[first.len()..]].concat());
-    match (name, arguments) {
+fn call_masked(state: &mut State<'_, '_>, filter: &Filter, mask: &Mask, arguments: &[Value]) -> Result<Value, Error> {
+    let mut call = |first: &[Value]| call_filter(state, filter, &[first, &arguments[first.len()..]].concat());
+    match (filter.name, arguments) {
         ("quote" | "safe" | "e" | "escape", [value, ..]) => call(&[mask.unmask(&value.to_string()).into()]),
         ("tojson", [value, ..]) => {
             call(&[Serde(mask.unmask_json(&serde_json::to_value(value).unwrap_or_default())).into()])
@@ -226,44 +357,8 @@ fn call_masked(state: &mut State<'_, '_>, mask: &Mask, name: &str, arguments: &[
     }
 }
 
-/// minijinja would write `True` and `None`, as Python does.
-fn find_json_word(value: &Value) -> Option<&'static str> {
-    match value.kind() {
-        ValueKind::Bool => Some(if value.is_true() { "true" } else { "false" }),
-        ValueKind::None => Some("null"),
-        _ => None,
-    }
-}
-
-pub(super) fn spell_as_text(value: &Value) -> Value {
-    find_json_word(value).map_or_else(|| value.clone(), Value::from)
-}
-
-/// Like `spell_as_text`, but `autoescape` adds no quotes to the word.
-pub(super) fn spell_as_safe_text(value: &Value) -> Value {
-    find_json_word(value).map_or_else(|| value.clone(), |word| Value::from_safe_string(word.to_owned()))
-}
-
 /// The built-in `bool` takes any text as true, even `false`.
 fn convert_to_bool(value: &Value) -> bool {
     let is_no = |text: &str| ["", "0", "false", "no", "off"].iter().any(|no| no.eq_ignore_ascii_case(text.trim()));
     value.as_str().map_or_else(|| value.is_true(), |text| !is_no(text))
-}
-
-/// Quotes a string in the syntax of nginx, HAProxy and many others.
-fn quote(text: String) -> Value {
-    let mut quoted = String::with_capacity(text.len() + 2);
-    quoted.push('"');
-    for c in text.chars() {
-        match c {
-            '"' | '\\' => quoted.extend(['\\', c]),
-            '\n' => quoted.push_str("\\n"),
-            '\r' => quoted.push_str("\\r"),
-            '\t' => quoted.push_str("\\t"),
-            c if c.is_control() => quoted.push(char::REPLACEMENT_CHARACTER),
-            c => quoted.push(c),
-        }
-    }
-    quoted.push('"');
-    Value::from_safe_string(quoted)
 }

@@ -8,10 +8,10 @@ use minijinja::{Environment, Error, State, filters};
 use std::sync::{Arc, LazyLock};
 
 /// Stored JSON is no deeper than this. Only a template's own loops and namespaces can be endless.
-const DEPTH_MAX: usize = 128;
+pub(super) const DEPTH_MAX: usize = 128;
 
 /// The result of an `if` without `else`, which is the only undefined value that minijinja does not refuse.
-pub(super) static ABSENT: LazyLock<Value> = LazyLock::new(|| {
+static ABSENT: LazyLock<Value> = LazyLock::new(|| {
     Environment::empty().compile_expression("0 if false").and_then(|absent| absent.eval(())).unwrap_or_default()
 });
 
@@ -41,6 +41,13 @@ pub(super) fn list_members(value: &Value) -> Vec<Value> {
         ValueKind::Map => items().filter_map(|name| value.get_item(&name).ok()).collect(),
         _ => Vec::new(),
     }
+}
+
+/// Follows a path such as `meta.zone`. An undefined value on the way is the result.
+pub(super) fn find_attribute(item: &Value, path: &str) -> Value {
+    path.split('.').fold(item.clone(), |item, part| {
+        item.get_item(&part.parse::<usize>().map_or_else(|_| part.into(), Value::from)).unwrap_or(item)
+    })
 }
 
 /// A list or a map whose missing members are `ABSENT`.

@@ -8,25 +8,33 @@
 //! The string is allowed only if the masked rendering prints it too, because then the template wrote it or asked for
 //! it. `Pass::Check` looks for missing keys.
 
+mod compare;
 mod data;
 mod filters;
 mod mask;
 mod missing;
 mod operators;
+mod quote;
+#[cfg(test)]
+mod rule_tests;
+mod stored;
 
 pub(super) use data::{KeyData, Lookup};
 
 use crate::exit::CliError;
 use data::Reader;
-use filters::{add_filters, spell_as_safe_text};
+use filters::add_filters;
 use mask::Mask;
 use minijinja::syntax::SyntaxConfig;
 use minijinja::{AutoEscape, Environment, Error, ErrorKind, UndefinedBehavior, escape_formatter};
 use missing::require_defined;
 use operators::{add_operand_filters, run_template};
 use parking_lot::Mutex;
+use quote::Syntax;
 use std::collections::BTreeSet;
+use std::path::Path;
 use std::sync::Arc;
+use stored::prepare_output;
 
 pub(super) enum Rendering {
     Done(String),
@@ -44,9 +52,15 @@ enum Pass {
     Check,
 }
 
-/// If `services` is not empty, the template gets only those.
-pub(super) fn render(name: &str, source: &str, data: &KeyData, services: &[String]) -> Rendering {
-    let input = Input { name, source, data, services };
+/// If `services` is not empty, the template gets only those. `output` is the file that will be written.
+pub(super) fn render(
+    name: &str,
+    source: &str,
+    data: &KeyData,
+    services: &[String],
+    output: Option<&Path>,
+) -> Rendering {
+    let input = Input { name, source, data, services, syntax: Syntax::from_file_names(output, Path::new(name)) };
     let reader = Reader::new(data, services, Pass::Write, None);
     let (mask, suspects) = (Mask::new(data.values().flatten()), Arc::new(Mutex::new(BTreeSet::new())));
     let recorder = Arc::clone(&suspects);
@@ -84,14 +98,16 @@ struct Input<'a> {
     source: &'a str,
     data: &'a KeyData,
     services: &'a [String],
+    syntax: Syntax,
 }
 
 impl Input<'_> {
     fn check(&self, reader: &Arc<Reader>) -> Result<String, Error> {
-        let mut environment = new_environment(Pass::Check, None)?;
+        let mut environment = new_environment(Pass::Check, None, self.syntax)?;
         environment.set_formatter(|out, state, value| {
             require_defined(state, value)?;
-            escape_formatter(out, state, &spell_as_safe_text(value))
+            let value = &prepare_output(state, value)?;
+            escape_formatter(out, state, value)
         });
         run_template(&environment, self.source, reader.to_context())
     }
@@ -103,8 +119,9 @@ impl Input<'_> {
         mask: &Mask,
         allows: impl Fn(String) -> bool + Send + Sync + 'static,
     ) -> Result<String, Error> {
-        let (mut environment, mask) = (new_environment(Pass::Write, None)?, mask.clone());
+        let (mut environment, mask) = (new_environment(Pass::Write, None, self.syntax)?, mask.clone());
         environment.set_formatter(move |out, state, value| {
+            let value = &prepare_output(state, value)?;
             let text = value.to_string();
             let is_escaped = value.is_safe() || !matches!(state.auto_escape(), AutoEscape::None);
             if !is_escaped && mask.has_special_chars(&text) && !allows(text) {
@@ -113,19 +130,20 @@ impl Input<'_> {
                     "a value needs quoting: add `| quote`, `| tojson` for JSON, or `| safe` to insert it unchanged";
                 return Err(Error::new(ErrorKind::InvalidOperation, problem));
             }
-            escape_formatter(out, state, &spell_as_safe_text(value))
+            escape_formatter(out, state, value)
         });
         run_template(&environment, self.source, reader.to_context())
     }
 
     /// Renders with masked text, and returns the strings that the template's expressions printed.
     fn render_masked(&self, mask: &Mask) -> Result<BTreeSet<String>, Error> {
-        let mut environment = new_environment(Pass::Write, Some(mask))?;
+        let mut environment = new_environment(Pass::Write, Some(mask), self.syntax)?;
         let printed = Arc::new(Mutex::new(BTreeSet::new()));
         let recorder = Arc::clone(&printed);
         environment.set_formatter(move |out, state, value| {
+            let value = &prepare_output(state, value)?;
             recorder.lock().insert(value.to_string());
-            escape_formatter(out, state, &spell_as_safe_text(value))
+            escape_formatter(out, state, value)
         });
         let reader = Reader::new(self.data, self.services, Pass::Write, Some(mask));
         // The real rendering reports errors. One that only happens here just leaves fewer strings allowed.
@@ -136,19 +154,22 @@ impl Input<'_> {
     fn describe_failure(&self, error: &Error, reader: &Reader) -> Rendering {
         let line = error.line().map(|line| format!(":{line}")).unwrap_or_default();
         let detail = error.detail().map_or_else(|| error.kind().to_string(), str::to_owned);
+        // minijinja quotes the operands. A secret's number may be spelled differently, and would not be masked.
+        let is_arithmetic = detail.starts_with("unable to calculate");
+        let detail = if is_arithmetic { "a calculation overflows or divides by zero" } else { &detail };
         let key = reader.find_missing_key(error).map(|key| format!(": the key {key:?} does not exist"));
         Rendering::Failed(CliError::other(format!("{}{line}: {detail}{}", self.name, key.unwrap_or_default())))
     }
 }
 
-fn new_environment<'a>(pass: Pass, mask: Option<&Mask>) -> Result<Environment<'a>, Error> {
+fn new_environment<'a>(pass: Pass, mask: Option<&Mask>, syntax: Syntax) -> Result<Environment<'a>, Error> {
     let mut environment = Environment::new();
     environment
         .set_syntax(SyntaxConfig::builder().trim_blocks(true).lstrip_blocks(true).keep_trailing_newline(true).build()?);
     // Without this, an error does not say which name is undefined.
     environment.set_debug(true);
     environment.set_undefined_behavior(UndefinedBehavior::SemiStrict);
-    add_filters(&mut environment, pass, mask);
+    add_filters(&mut environment, pass, mask, syntax);
     add_operand_filters(&mut environment, pass, mask);
     Ok(environment)
 }
@@ -159,7 +180,7 @@ mod tests {
     use serde_json::json;
 
     fn render_with(source: &str, data: KeyData, services: &[String]) -> Result<String, String> {
-        match render("t", source, &data, services) {
+        match render("t", source, &data, services, None) {
             Rendering::Done(text) => Ok(text),
             Rendering::Failed(error) => Err(error.message()),
             Rendering::Needs(needed) => panic!("{needed:?}"),
@@ -244,7 +265,7 @@ mod tests {
         ("join", "", "rows | join(d=' ', attribute='n')"),
         ("last", "", ""),
         ("length", "", ""),
-        ("lines", "", ""),
+        ("lines", "['true']", ""),
         ("list", "", ""),
         ("lower", "'true'", ""),
         ("map('int')", "", "rows | map(attribute='m', default=true)"),
@@ -262,7 +283,7 @@ mod tests {
         ("selectattr('n')", "", ""),
         ("slice(2)", "", ""),
         ("sort", "", "rows | sort(attribute='n', reverse=false)"),
-        ("split", "", ""),
+        ("split", "['true']", ""),
         ("string", "'true'", ""),
         ("sum", "", "rows | sum(attribute='n', start=4)"),
         ("title", "'True'", ""),
@@ -278,14 +299,9 @@ mod tests {
     }
 
     #[test]
-    fn every_filter_has_a_role_and_a_test_case() {
-        // Only an environment's debug output lists its filters.
-        let shown = format!("{:?}", new_environment(Pass::Write, None).unwrap());
-        let (_, rest) = shown.split_once("filters: ").unwrap();
-        let (list, _) = rest.split_once("templates: ").unwrap();
-        let all: BTreeSet<_> = list.split('"').filter(|name| name.starts_with(char::is_alphabetic)).collect();
-        assert_eq!(all, filters::FILTERS.iter().flat_map(|(_, names)| names.split(' ')).collect());
-        assert_eq!(all, FILTER_CASES.iter().map(|(call, ..)| strip_arguments(call)).collect());
+    fn every_filter_has_a_test_case() {
+        let with_cases = FILTER_CASES.iter().map(|(call, ..)| strip_arguments(call).to_owned());
+        assert_eq!(rule_tests::list_builtins("filters"), with_cases.collect());
     }
 
     #[test]

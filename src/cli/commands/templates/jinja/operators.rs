@@ -1,130 +1,200 @@
-//! Runs a template so that `~`, slices, comparisons and attributes follow the same rules as filters.
+//! Runs a template so that its operators take the same views of stored values as filters do.
 //!
 //! minijinja has no hook for operators. So each is replaced, in the compiled template, by a jump to instructions that
-//! pass its operands through a filter and then run it. This is the only module that uses minijinja's unstable API.
+//! pass its operands through a filter. `classify` names every instruction, so a new one does not compile until it has a
+//! rule. This is the only module that uses minijinja's unstable API.
 
 use super::Pass;
-use super::data::{STORED_FILES, narrow_container, open_stored_file};
-use super::filters::spell_as_text;
+use super::compare::{Relation, refuse};
+use super::filters::find_relation;
 use super::mask::Mask;
-use super::missing::{ABSENT, require_defined, require_itself_defined};
+use super::missing::{require_defined, require_itself_defined};
+use super::stored::{Stored, View, choose_exact_form, choose_index, prepare_output};
 use minijinja::machinery::{CodeGenerator, Instruction, Instructions, eval, make_string_output, parse};
 use minijinja::value::{Rest, Value, ValueKind};
 use minijinja::{AutoEscape, Environment, Error, ErrorKind, State};
-use std::ops::RangeInclusive;
+use std::collections::BTreeSet;
 
-/// The names of the filters for operands. No template can write them after a `|`.
-const CONCATENATE: &str = "~";
-const SLICE: &str = "[:]";
-const COMPARE: &str = "==";
-const ORDER: &str = "<";
-const DESCEND: &str = ".";
 /// Tells minijinja to look a filter up by its name.
 const NO_CACHE_SLOT: u8 = u8::MAX;
 
-/// The numbers of `<`, `<=`, `>` and `>=` in a chain of comparisons. minijinja does not export their type.
-const ORDER_OPERATORS: RangeInclusive<u8> = 2..=5;
+#[derive(Clone, Copy, PartialEq)]
+enum Operator {
+    Add,
+    Multiply,
+    /// Any other operator that takes only numbers.
+    Calculate,
+    Concatenate,
+    Slice,
+    Index,
+    BuildMap,
+    /// A test such as `is gt`, which refuses a missing key as `>` does.
+    OrderTest,
+    /// Its filter also computes the result, and returns it after the right operand, which a chain uses again.
+    Compare(Relation),
+}
 
-type Relation = fn(&Value, &Value) -> bool;
-
-/// The tests that order two values, with all their names. Filters such as `selectattr` call them too.
-const ORDER_TESTS: [(&str, Relation); 4] =
-    [("lt lessthan <", Value::lt), ("le <=", Value::le), ("gt greaterthan >", Value::gt), ("ge >=", Value::ge)];
+/// The name of each operator's filter. No template can write these after a `|`.
+const OPERATORS: [(&str, Operator); 16] = [
+    // These eight are in the order of minijinja's `CompareOp`, which it does not export.
+    ("==", Operator::Compare(Relation::Equal)),
+    ("!=", Operator::Compare(Relation::NotEqual)),
+    ("<", Operator::Compare(Relation::Less)),
+    ("<=", Operator::Compare(Relation::LessOrEqual)),
+    (">", Operator::Compare(Relation::Greater)),
+    (">=", Operator::Compare(Relation::GreaterOrEqual)),
+    ("?in", Operator::Compare(Relation::In)),
+    ("!in", Operator::Compare(Relation::NotIn)),
+    ("+", Operator::Add),
+    ("*", Operator::Multiply),
+    ("-", Operator::Calculate),
+    ("~", Operator::Concatenate),
+    ("[:]", Operator::Slice),
+    ("[]", Operator::Index),
+    ("{}", Operator::BuildMap),
+    ("?is", Operator::OrderTest),
+];
 
 pub(super) fn add_operand_filters(environment: &mut Environment<'_>, pass: Pass, mask: Option<&Mask>) {
-    for operator in [CONCATENATE, SLICE, COMPARE, ORDER] {
+    for (name, operator) in OPERATORS {
         let mask = mask.cloned();
-        environment.add_filter(operator, move |state: &mut State<'_, '_>, operands: Rest<Value>| {
-            // Next to safe text, `autoescape` prints a boolean by itself, and would put quotes around its text.
-            let is_printed = !matches!(state.auto_escape(), AutoEscape::None) && operands.iter().any(Value::is_safe);
-            let prepared = operands.iter().map(|operand| match operand.kind() {
-                ValueKind::Bool | ValueKind::None if is_printed => Ok(operand.clone()),
-                _ => prepare_operand(state, pass, operator, operand),
-            });
-            let mut prepared = prepared.collect::<Result<Vec<_>, _>>()?;
-            match (operator, &mut prepared[..]) {
-                (COMPARE, [item, container]) => *container = narrow_container(container, item),
-                (ORDER, [left, right]) => (*left, *right) = make_comparable(left, right, mask.as_ref())?,
-                _ => {}
+        environment.add_filter(name, move |state: &mut State<'_, '_>, operands: Rest<Value>| {
+            if pass == Pass::Check {
+                operands.iter().try_for_each(|operand| match operator {
+                    Operator::Concatenate => require_defined(state, operand),
+                    Operator::Slice | Operator::OrderTest | Operator::Compare(_) => {
+                        require_itself_defined(state, operand)
+                    }
+                    _ => Ok(()),
+                })?;
             }
+            let mut prepared = prepare_operands(state, operator, &operands, mask.as_ref())?;
             // Unpacking a list reverses it.
             prepared.reverse();
             Ok::<_, Error>(prepared)
         });
     }
-    environment.add_filter(DESCEND, |state: &mut State<'_, '_>, value: &Value, name: Rest<Value>| {
-        let is_by_name = name.iter().all(|name| name.kind() == ValueKind::String);
-        let value = if is_by_name { open_stored_file(state, value)? } else { value.clone() };
-        Ok::<_, Error>(Vec::from_iter(name.iter().cloned().chain([value])))
-    });
-    for (names, holds) in ORDER_TESTS {
-        for name in names.split(' ') {
-            let mask = mask.cloned();
-            environment.add_test(name, move |left: &Value, right: &Value| {
-                make_comparable(left, right, mask.as_ref()).map(|(left, right)| holds(&left, &right))
-            });
+}
+
+fn prepare_operands(
+    state: &mut State<'_, '_>,
+    operator: Operator,
+    operands: &[Value],
+    mask: Option<&Mask>,
+) -> Result<Vec<Value>, Error> {
+    let apply = |view: View| operands.iter().map(|operand| view.apply(operand)).collect();
+    let is_text = |operand: &Value| View::Number.apply(operand).kind() == ValueKind::String;
+    Ok(match (operator, operands) {
+        (Operator::Compare(relation), [left, right]) => vec![right.clone(), relation.holds(left, right, mask)?.into()],
+        (Operator::Add, _) if operands.iter().any(is_text) => apply(View::Declared),
+        (Operator::Multiply, _) if operands.iter().any(|it| Stored::from_value(it).is_some() && is_text(it)) => {
+            return Err(refuse("a value that is not a number cannot be multiplied; to repeat it, add `| string`"));
         }
-    }
-}
-
-/// Reads text as a number if the other value is one. minijinja would take any text for greater than any number.
-fn make_comparable(left: &Value, right: &Value, mask: Option<&Mask>) -> Result<(Value, Value), Error> {
-    let convert = |own: &Value, other: &Value| {
-        let Some(text) = own.as_str().filter(|_| other.kind() == ValueKind::Number) else { return Ok(own.clone()) };
-        let text = mask.map_or_else(|| text.to_owned(), |mask| mask.unmask(text));
-        let fraction = || text.trim().parse::<f64>().ok().filter(|number| number.is_finite()).map(Value::from);
-        // The text may be a secret, so it is not quoted.
-        let problem = "text that is not a number cannot be ordered against one; give a default with `| int(default=0)`";
-        let number = text.trim().parse::<i128>().ok().map(Value::from).or_else(fraction);
-        number.ok_or_else(|| Error::new(ErrorKind::InvalidOperation, problem))
-    };
-    Ok((convert(left, right)?, convert(right, left)?))
-}
-
-fn prepare_operand(state: &State<'_, '_>, pass: Pass, operator: &str, operand: &Value) -> Result<Value, Error> {
-    match (pass, operator) {
-        (Pass::Check, CONCATENATE) => require_defined(state, operand)?,
-        (Pass::Check, _) => require_itself_defined(state, operand)?,
-        (_, COMPARE | ORDER) if operand.is_undefined() => return Ok(ABSENT.clone()),
-        _ => {}
-    }
-    Ok(if operator == CONCATENATE { spell_as_text(operand) } else { operand.clone() })
+        (Operator::Add | Operator::Multiply | Operator::Calculate, _) => apply(View::Number),
+        // Next to safe text, `autoescape` prints the other operand by itself.
+        (Operator::Concatenate, [left, right])
+            if !matches!(state.auto_escape(), AutoEscape::None) && (left.is_safe() || right.is_safe()) =>
+        {
+            vec![prepare_output(state, left)?, prepare_output(state, right)?]
+        }
+        (Operator::Concatenate, _) => apply(View::Printed),
+        (Operator::Slice, [whole, bounds @ ..]) => {
+            let whole = if Stored::from_value(whole).is_some() { View::Text.apply(whole) } else { whole.clone() };
+            [whole].into_iter().chain(bounds.iter().map(|bound| View::Number.apply(bound))).collect()
+        }
+        (Operator::Index, [container, index]) => vec![container.clone(), choose_index(container, index)],
+        (Operator::BuildMap, _) => {
+            let mut prepared = operands.to_vec();
+            for name in prepared.iter_mut().step_by(2).filter(|name| Stored::from_value(name).is_some()) {
+                *name = choose_exact_form(name, View::Declared);
+            }
+            prepared
+        }
+        (Operator::OrderTest, _) => operands.to_vec(),
+        _ => return Err(ErrorKind::UnknownFilter.into()),
+    })
 }
 
 pub(super) fn run_template(environment: &Environment<'_>, source: &str, context: Value) -> Result<String, Error> {
     let mut generator = CodeGenerator::new("template", source);
     generator.compile_stmt(&parse(source, "template", environment.syntax().clone())?);
     let (mut instructions, blocks) = generator.finish();
-    divert_operators(&mut instructions, context.get_attr(STORED_FILES).is_ok_and(|files| files.is_true()));
+    divert_operators(&mut instructions);
     let mut text = String::new();
     eval(environment, &instructions, context, &blocks, &mut make_string_output(&mut text), AutoEscape::None)?;
     Ok(text)
 }
 
-fn divert_operators(instructions: &mut Instructions<'_>, has_stored_files: bool) {
-    use Instruction::{CompareAndPreserve, Eq, GetAttr, GetItem, Gt, Gte, In, Jump, Lt, Lte, Ne};
-    use Instruction::{PerformTest, Slice, StringConcat};
-    let is_order_test = |name: &str| ORDER_TESTS.iter().any(|(names, _)| names.split(' ').any(|known| known == name));
+/// Returns an instruction's operator and its number of operands, if it looks into them.
+#[rustfmt::skip]
+fn classify(instruction: &Instruction<'_>) -> Option<(Operator, u16)> {
+    use Instruction as I;
+    let compare = |relation| (Operator::Compare(relation), 2);
+    Some(match instruction {
+        I::Add => (Operator::Add, 2),
+        I::Mul => (Operator::Multiply, 2),
+        I::Sub | I::Div | I::IntDiv | I::Rem | I::Pow => (Operator::Calculate, 2),
+        I::Neg | I::PushAutoEscape => (Operator::Calculate, 1),
+        I::StringConcat => (Operator::Concatenate, 2),
+        I::Slice => (Operator::Slice, 4),
+        I::GetItem => (Operator::Index, 2),
+        I::BuildMap(pairs) => (Operator::BuildMap, u16::try_from(2 * pairs).ok()?),
+        I::Eq => compare(Relation::Equal),
+        I::Ne => compare(Relation::NotEqual),
+        I::Lt => compare(Relation::Less),
+        I::Lte => compare(Relation::LessOrEqual),
+        I::Gt => compare(Relation::Greater),
+        I::Gte => compare(Relation::GreaterOrEqual),
+        I::In => compare(Relation::In),
+        I::CompareAndPreserve(relation) => (OPERATORS[*relation as usize].1, 2),
+        I::PerformTest(name, Some(2), _) if find_relation(name).is_some_and(Relation::is_order) => {
+            (Operator::OrderTest, 2)
+        }
+        // `Stored` answers these itself.
+        I::Not | I::JumpIfFalse(_) | I::JumpIfFalseOrPop(_) | I::JumpIfTrueOrPop(_) | I::GetAttr(_) | I::PushLoop(_)
+        | I::FastRecurse | I::UnpackList(_) | I::UnpackLists(_)
+        // These call the formatter, a macro, or a function that takes its own views.
+        | I::Emit | I::ApplyFilter(..) | I::PerformTest(..) | I::CallFunction(..) | I::CallMethod(..) | I::CallObject(_)
+        // These only move values, or have none.
+        | I::EmitRaw(_) | I::StoreLocal(_) | I::Lookup(_) | I::SetAttr(_) | I::LoadConst(_) | I::BuildKwargs(_)
+        | I::MergeKwargs(_) | I::BuildList(_) | I::BuildTuple(_) | I::PushWith | I::Iterate(_) | I::PushDidNotIterate
+        | I::PopFrame | I::PopLoopFrame | I::Jump(_) | I::PopAutoEscape | I::BeginCapture(_) | I::EndCapture | I::DupTop
+        | I::DiscardTop | I::Swap | I::BuildMacro(..) | I::Return | I::IsUndefined | I::Enclose(_) | I::GetClosure => {
+            return None;
+        }
+    })
+}
+
+fn divert_operators(instructions: &mut Instructions<'_>) {
+    use Instruction::{ApplyFilter, CompareAndPreserve, DiscardTop, LoadConst, Swap, UnpackList};
+    use Instruction::{Jump, JumpIfFalseOrPop, JumpIfTrueOrPop};
     // The template must end before the instructions that are appended.
     let end = instructions.add(Jump(u32::MAX));
+    let find_target = |at| match instructions.get(at)? {
+        Jump(target) | JumpIfFalseOrPop(target) | JumpIfTrueOrPop(target) => Some(*target),
+        _ => None,
+    };
+    let targets: BTreeSet<_> = (0..end).filter_map(find_target).collect();
     for at in 0..end {
-        let (filter, operands) = match instructions.get(at) {
-            Some(StringConcat) => (CONCATENATE, 2),
-            Some(Slice) => (SLICE, 4),
-            Some(Lt | Lte | Gt | Gte) => (ORDER, 2),
-            Some(CompareAndPreserve(operator)) if ORDER_OPERATORS.contains(&(*operator as u8)) => (ORDER, 2),
-            Some(PerformTest(name, Some(2), _)) if is_order_test(name) => (ORDER, 2),
-            Some(Eq | Ne | In | CompareAndPreserve(_)) => (COMPARE, 2),
-            Some(GetAttr(_)) if has_stored_files => (DESCEND, 1),
-            Some(GetItem) if has_stored_files => (DESCEND, 2),
-            _ => continue,
-        };
-        let line = instructions.get_line(at).and_then(|line| line.try_into().ok()).unwrap_or_default();
-        let start = instructions.add_with_line(Instruction::ApplyFilter(filter, Some(operands), NO_CACHE_SLOT), line);
-        instructions.add(Instruction::UnpackList(operands.into()));
-        if let Some(operator) = instructions.get_mut(at).map(|operator| std::mem::replace(operator, Jump(start))) {
-            instructions.add(operator);
+        let Some((operator, operands)) = instructions.get(at).and_then(classify) else { continue };
+        let Some((filter, _)) = OPERATORS.iter().find(|(_, known)| *known == operator) else { continue };
+        // A constant index needs no view, and an error can name `a["b"]` only if its instructions stay together.
+        if operator == Operator::Index
+            && !targets.contains(&at)
+            && matches!(instructions.get(at - 1), Some(LoadConst(_)))
+        {
+            continue;
         }
-        instructions.add(Jump(at + 1));
+        let line = instructions.get_line(at).and_then(|line| line.try_into().ok()).unwrap_or_default();
+        let start = instructions.add_with_line(ApplyFilter(filter, Some(operands), NO_CACHE_SLOT), line);
+        let Some(original) = instructions.get_mut(at).map(|it| std::mem::replace(it, Jump(start))) else { continue };
+        let rest = match (operator, original) {
+            (_, CompareAndPreserve(_)) => Vec::new(),
+            (Operator::Compare(_), _) => vec![Swap, DiscardTop],
+            (_, original) => vec![original],
+        };
+        for instruction in [UnpackList(operands.into())].into_iter().chain(rest).chain([Jump(at + 1)]) {
+            instructions.add(instruction);
+        }
     }
 }
