@@ -114,7 +114,7 @@ pub(crate) struct SourceFormat {
 pub(crate) enum OutsidePrefix {
     /// Take only the keys that begin with the prefix
     Skip,
-    /// Put the prefix before every key of the export
+    /// Put the prefix before every key of an export that has such keys
     Nest,
 }
 

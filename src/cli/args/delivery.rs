@@ -35,6 +35,7 @@ pub(crate) struct RunArgs {
     #[arg(required_unless_present = "all", default_value_if("all", "true", ""))]
     pub(crate) prefixes: Vec<RawBytes>,
     /// Take all keys of the namespace, instead of a prefix
+    // It gives `prefixes` the empty prefix, which you cannot type.
     #[arg(long, conflicts_with = "prefixes")]
     all: bool,
     /// Keep the case of the keys' names, as TF_VAR_region and http_proxy need
@@ -104,6 +105,7 @@ pub(crate) struct Render {
     #[arg(long, value_name = "PREFIX", add = key_completer(), requires = "to", conflicts_with_all = ["template", "in_place"])]
     pub(crate) prefix: Option<String>,
     /// Like --prefix, for all keys of the namespace
+    // With neither a template nor a prefix, `render` takes the empty prefix.
     #[arg(long, requires = "to", conflicts_with_all = ["template", "in_place", "prefix"])]
     all: bool,
     #[command(flatten)]

@@ -440,7 +440,7 @@ mod tests {
         assert_eq!((watch.prefixes.len(), watch.mode), (1, RunMode::Signal(Signal::HUP)));
         assert_eq!(watch.command, ["x", "--prefix"]);
         let Command::Watch(watch) = parse_args(&["watch", "a/", "--prefix"]).unwrap().command else { unreachable!() };
-        assert_eq!((watch.keys.len(), &watch.prefixes), (1, &vec![RawBytes(Vec::new())]));
+        assert_eq!((watch.keys.len(), &watch.prefixes), (1, &vec![RawBytes(BARE_PREFIX.into())]));
     }
 
     #[test]

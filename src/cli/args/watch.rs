@@ -10,6 +10,9 @@ use std::ffi::OsString;
 use std::path::PathBuf;
 use std::time::Duration;
 
+/// The value of a `--prefix` that has none. No argument can contain this character.
+pub(crate) const BARE_PREFIX: &str = "\0";
+
 #[derive(Debug, Args)]
 #[command(after_help = WATCH_HELP)]
 pub(crate) struct Watch {
@@ -17,7 +20,7 @@ pub(crate) struct Watch {
     #[arg(value_parser = raw_bytes_parser(), add = key_completer(), value_name = "KEY")]
     pub(crate) keys: Vec<RawBytes>,
     /// Watch all keys with this prefix; may be repeated
-    #[arg(long = "prefix", value_parser = raw_bytes_parser(), add = key_completer(), value_name = "PREFIX", num_args = 0..=1, default_missing_value = "")]
+    #[arg(long = "prefix", value_parser = raw_bytes_parser(), add = key_completer(), value_name = "PREFIX", num_args = 0..=1, default_missing_value = BARE_PREFIX)]
     pub(crate) prefixes: Vec<RawBytes>,
     /// Start with the changes after this revision or time, instead of now
     #[arg(long, value_name = "REVISION|TIME", value_parser = RevisionOrTime::parse)]

@@ -35,7 +35,8 @@ impl Converted {
 /// Returns the stored text of a number or a boolean, if one of the functions below has kept it.
 pub(crate) fn find_spelling(json: &Value) -> Option<&str> {
     let text = json.as_object().filter(|members| members.len() == 1)?.get(SPELLING)?.as_str()?;
-    parse_literal(text).map(|_| text)
+    // A label can have this form too, and a spelling is printed without quoting.
+    (text == text.trim() && parse_literal(text).is_some()).then_some(text)
 }
 
 fn parse_literal(text: &str) -> Option<Value> {

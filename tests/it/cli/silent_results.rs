@@ -69,7 +69,7 @@ fn transaction_without_else_fails_with_its_conditions() {
     run(&shell, "txn -f plain.json", 0);
     run(&shell, "txn -f plain.json --dry-run", 4);
     let failed = shell.run_script("$TENURE txn -o json <plain.json").assert_exit_code(4);
-    assert_eq!(failed.json()["succeeded"], false);
+    assert_eq!(failed.stdout_json()["succeeded"], false);
     run(&shell, "txn -f with-else.json", 0);
 }
 

@@ -8,27 +8,30 @@ use crate::exit::CliError;
 use clap::{Arg, ArgMatches, Command};
 use std::ffi::OsStr;
 
-/// These are data. They select no target, identity or condition.
-const MAY_BE_EMPTY: [&str; 8] =
-    ["VALUE|-|@FILE", "VALUE", "--value", "--owner", "--message", "REASON", "--separator", "COMMAND"];
+/// The ids of the arguments that are data. They select no target, identity or condition.
+const MAY_BE_EMPTY: [&str; 7] = ["value", "owner", "message", "reason", "separator", "command", "command_line"];
 /// The member checks its own settings, because they can also come from a file.
 const COMMANDS_WITH_SERVER_FLAGS: [&str; 2] = ["serve", "config show"];
 
 /// The variables that select a target, an identity or a condition, each with its option. Any other empty variable
 /// counts as unset.
-const SELECTING_VARIABLES: [(&str, &str); 9] = [
+const SELECTING_VARIABLES: [(&str, &str); 13] = [
     ("TENURE_ENDPOINTS", "--endpoints"),
     ("TENURE_CONTEXT", "--context"),
+    ("TENURE_CLIENT_CONFIG", "--context"),
     ("TENURE_NAMESPACE", "--ns"),
     ("TENURE_USER", "--user"),
     ("TENURE_TOKEN", "--token"),
     ("TENURE_TOKEN_FILE", "--token-file"),
+    ("TENURE_PASSWORD_FILE", "--password-file"),
+    ("TENURE_CA", "--ca"),
     ("TENURE_CERT", "--cert"),
+    ("TENURE_KEY_FILE", "--key"),
     ("TENURE_FENCE", "--fence"),
     ("TENURE_DATA_DIR", "--data-dir"),
 ];
 /// If one of these is typed, it overrides the variables of the others.
-const CREDENTIAL_OPTIONS: [&str; 3] = ["--user", "--token", "--token-file"];
+const CREDENTIAL_OPTIONS: [&str; 4] = ["--user", "--password-file", "--token", "--token-file"];
 /// Other commands have a `--data-dir` too, but do not read its variable.
 const COMMANDS_WITH_DATA_DIR_VARIABLE: [&str; 2] = ["serve", "auth reset-root"];
 
@@ -54,10 +57,7 @@ fn check_arguments(typed: &TypedCommand<'_>) -> Result<(), CliError> {
 }
 
 fn is_wrongly_empty(typed: &TypedCommand<'_>, arg: &Arg) -> bool {
-    let name = display_name(arg);
-    // In `watch a/ --prefix`, the option has no value of its own.
-    let is_bare_prefix = typed.path == "watch" && name == "--prefix" && typed.has_argument("KEY");
-    if is_bare_prefix || MAY_BE_EMPTY.contains(&name.as_str()) {
+    if MAY_BE_EMPTY.contains(&arg.get_id().as_str()) {
         return false;
     }
     typed.matches.get_raw_occurrences(arg.get_id().as_str()).into_iter().flatten().any(|values| {
@@ -136,7 +136,7 @@ mod tests {
             ("del '' --prefix", "KEY: if you mean all keys, use --all instead"),
             ("run --prefix a/ --prefix '' -- true", "--prefix: if you mean all keys, use --all instead"),
             ("restore --from b --confirm c --prefix ''", "--prefix: if you mean all keys, use --all-keys instead"),
-            ("watch --prefix", "--prefix: give it a value, or leave it out"),
+            ("watch k --prefix ''", "--prefix: give it a value, or leave it out"),
             ("export ''", "PREFIX: give it a value, or leave it out"),
             ("user roles ann a ''", "ROLES: give it a value, or leave it out"),
             ("role add r --read ''", "--read: give a name, or --read '*' for all"),

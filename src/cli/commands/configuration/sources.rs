@@ -390,6 +390,7 @@ fn add_prefix(settings: Vec<Setting>, prefix: &[u8]) -> Layer {
 fn place_export(mut settings: Vec<Setting>, shown: &str, target: Target<'_>) -> Result<Layer, CliError> {
     let is_inside = |setting: &Setting| setting.entry.key_bytes().starts_with(target.prefix);
     match target.outside {
+        _ if settings.iter().all(is_inside) => {}
         Some(OutsidePrefix::Nest) => return Ok(add_prefix(settings, target.prefix)),
         Some(OutsidePrefix::Skip) => settings.retain(is_inside),
         None => {

@@ -60,7 +60,10 @@ pub(crate) async fn txn(session: &mut Session, args: &Txn) -> Result<(), CliErro
         return Ok(());
     }
     session.out.flush()?;
-    let hint = r#"if that is no failure, add "else": [] to the transaction"#;
+    let hint = match args.interactive {
+        true => "if that is no failure, give an operation to run otherwise, such as `get KEY`",
+        false => r#"if that is no failure, add "else": [] to the transaction"#,
+    };
     Err(CliError::new(CONDITION_FAILED, "the conditions are not met: nothing was written").with_hint(hint.to_owned()))
 }
 

@@ -32,7 +32,7 @@ pub(crate) async fn render(session: &mut Session, args: &Render) -> Result<(), C
             std::fs::metadata(path).map_err(|error| CliError::io(&path.display().to_string(), &error))?;
             Input::Template(path)
         }
-        (None, prefix) if prefix.ends_with('/') => Input::Prefix(prefix),
+        (None, prefix) if prefix.is_empty() || prefix.ends_with('/') => Input::Prefix(prefix),
         (None, _) => return Err(CliError::Usage("--prefix must end in a slash, as in shop/".to_owned())),
     };
     session.reject_curl("render")?;

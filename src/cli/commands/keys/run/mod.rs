@@ -76,6 +76,7 @@ fn check_empty_prefix(args: &RunArgs, prefix: &RawBytes) -> Result<(), CliError>
     })
 }
 
+/// Only `check_empty_prefix` makes such an error. One from a member is a `CliError::Client`.
 fn is_empty_prefix(error: &CliError) -> bool {
     matches!(error, CliError::Failed { code: NOT_FOUND, .. })
 }

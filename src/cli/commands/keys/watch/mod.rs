@@ -6,7 +6,7 @@ mod run;
 mod show;
 
 use super::follow::Feed;
-use crate::args::{RawBytes, Watch};
+use crate::args::{BARE_PREFIX, RawBytes, Watch};
 use crate::client::{Method, Request};
 use crate::commands::folder_hints::note_folder_hint;
 use crate::exit::{COMPACTED, CliError};
@@ -19,6 +19,9 @@ pub(in crate::commands) use show::format_event;
 use tenure_client::internal::follow::Follower;
 
 pub(crate) async fn watch(session: &mut Session, args: &Watch) -> Result<(), CliError> {
+    if has_bare_prefix(args) && args.keys.is_empty() {
+        return Err(CliError::Usage("--prefix needs a prefix; to watch all keys, leave it out".to_owned()));
+    }
     let mode = session.mode.require_one_of(Mode::WITH_VALUE)?;
     let mut checkpoint = args.checkpoint.as_deref().map(Checkpoint::open).transpose()?;
     // A saved checkpoint takes precedence over `--after`.
@@ -62,7 +65,7 @@ pub(crate) async fn watch(session: &mut Session, args: &Watch) -> Result<(), Cli
 
 /// Whether the keys are prefixes: `watch a/ --prefix` is `watch --prefix a/`, as with the other commands.
 fn has_bare_prefix(args: &Watch) -> bool {
-    args.prefixes.iter().any(|prefix| prefix.0.is_empty()) && !args.keys.is_empty()
+    args.prefixes.iter().any(|prefix| prefix.0 == BARE_PREFIX.as_bytes())
 }
 
 fn build_watch_request(args: &Watch) -> Request {
@@ -71,7 +74,7 @@ fn build_watch_request(args: &Watch) -> Request {
     let add = |request: Request, name, items: &[RawBytes]| {
         items
             .iter()
-            .filter(|item| !(bare && item.0.is_empty()))
+            .filter(|item| item.0 != BARE_PREFIX.as_bytes())
             .fold(request, |request, item| request.append_param(name, &item.0))
     };
     request = add(request, if bare { "prefix" } else { "key" }, &args.keys);
@@ -101,7 +104,6 @@ mod tests {
         assert_eq!(request_target(&[]), "/v1/watch");
         assert_eq!(request_target(&["a", "b c", "--prefix", "p/"]), "/v1/watch?key=a&key=b%20c&prefix=p/");
         assert_eq!(request_target(&["a/", "b/", "--prefix"]), "/v1/watch?prefix=a/&prefix=b/");
-        assert_eq!(request_target(&["--prefix", ""]), "/v1/watch?prefix=");
         assert_eq!(
             request_target(&["a", "--initial", "--types", "delete,put"]),
             "/v1/watch?key=a&types=delete,put&initial"

@@ -16,11 +16,13 @@ pub(super) struct Mask {
 }
 
 impl Mask {
-    pub(super) fn new<'a>(values: impl Iterator<Item = &'a Value>) -> Self {
+    /// `also_special` has the characters that a plain word may have, but that this file's syntax gives a meaning.
+    pub(super) fn new<'a>(values: impl Iterator<Item = &'a Value>, also_special: &str) -> Self {
+        let is_special = |c: &char| also_special.contains(*c) || !is_plain_word(c.encode_utf8(&mut [0; 4]));
         let mut special = BTreeSet::new();
         for value in values {
             map_json_strings(value, &mut |text| {
-                special.extend(text.chars().filter(|c| !is_plain_word(c.encode_utf8(&mut [0; 4]))));
+                special.extend(text.chars().filter(is_special));
                 String::new()
             });
         }

@@ -62,7 +62,9 @@ pub(super) fn render(
 ) -> Rendering {
     let input = Input { name, source, data, services, syntax: Syntax::from_file_names(output, Path::new(name)) };
     let reader = Reader::new(data, services, Pass::Write, None);
-    let (mask, suspects) = (Mask::new(data.values().flatten()), Arc::new(Mutex::new(BTreeSet::new())));
+    // In a script, `URL=a&b` runs `b`.
+    let mask = Mask::new(data.values().flatten(), if input.syntax == Syntax::Shell { "&" } else { "" });
+    let suspects = Arc::new(Mutex::new(BTreeSet::new()));
     let recorder = Arc::clone(&suspects);
     let mut rendered = input.write(&reader, &mask, move |text| {
         recorder.lock().insert(text);
@@ -126,8 +128,8 @@ impl Input<'_> {
             let is_escaped = value.is_safe() || !matches!(state.auto_escape(), AutoEscape::None);
             if !is_escaped && mask.has_special_chars(&text) && !allows(text) {
                 // The text may be made from a secret, so it is not quoted.
-                let problem =
-                    "a value needs quoting: add `| quote`, `| tojson` for JSON, or `| safe` to insert it unchanged";
+                let problem = "a value needs quoting: add `| quote` or, for JSON, `| tojson`, and remove your own quotes \
+                               around it. `| safe` inserts it unchanged";
                 return Err(Error::new(ErrorKind::InvalidOperation, problem));
             }
             escape_formatter(out, state, value)
@@ -185,6 +187,14 @@ mod tests {
             Rendering::Failed(error) => Err(error.message()),
             Rendering::Needs(needed) => panic!("{needed:?}"),
         }
+    }
+
+    #[test]
+    fn ampersand_needs_quoting_only_in_a_shell_script() {
+        let data = KeyData::from([(Lookup::Key("url".to_owned()), Some(json!("a?b=1&reboot")))]);
+        let is_done = |name, source| matches!(render(name, source, &data, &[], None), Rendering::Done(_));
+        assert!(is_done("t.conf", "{{ key('url') }}") && is_done("t.sh", "{{ key('url') | quote }}"));
+        assert!(!is_done("t.sh", "{{ key('url') }}"));
     }
 
     fn render_with_test_instances(source: &str) -> Result<String, String> {

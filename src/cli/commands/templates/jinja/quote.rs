@@ -70,15 +70,16 @@ fn would_expand(text: &str) -> bool {
 
 /// Shells and dotenv libraries agree on no escape sequence, so this uses none.
 fn quote_for_env(text: &str) -> Result<String, &'static str> {
-    // python-dotenv reads `\\` and `${…}` even between single quotes, and libraries change line endings.
-    let is_disputed = text.contains('\r') || text.contains("${") || text.contains(r"\\") || text.ends_with('\\');
+    // python-dotenv reads `\\` and `${…}` even between single quotes. Docker takes a second line for another variable.
+    let is_disputed =
+        text.contains(['\r', '\n']) || text.contains("${") || text.contains(r"\\") || text.ends_with('\\');
     match (text.contains(['$', '`', '"', '\\']), text.contains('\'')) {
         (false, _) if !is_disputed => Ok(format!("\"{text}\"")),
         (true, false) if !is_disputed => Ok(format!("'{text}'")),
-        _ => {
-            Err("the readers of .env files do not agree on how to quote this value; if a shell reads the file, write \
-                  `| quote(\"sh\")`, or else pass the value with `tenure run`")
-        }
+        _ => Err(
+            "the readers of .env files do not agree on how to quote this value; write `| quote(\"sh\")` if a shell \
+                 reads the file, or `| quote(\"json\")` for a library that reads escapes such as \\n",
+        ),
     }
 }
 
