@@ -86,6 +86,7 @@ fn unknown_option_gets_the_nearest_ones() {
         assert!(refusal.contains(&format!("there is {nearest}")) && refusal.contains("coming-from.md"), "{refusal}");
         assert!(!refusal.contains("as a value"), "{refusal}");
     }
+    assert!(run(&shell, "del k -r", 2).contains("`tenure del` has --prefix, --all"));
 }
 
 #[test]

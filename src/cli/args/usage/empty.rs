@@ -63,8 +63,8 @@ fn is_wrongly_empty(typed: &TypedCommand<'_>, arg: &Arg) -> bool {
     typed.matches.get_raw_occurrences(arg.get_id().as_str()).into_iter().flatten().any(|values| {
         let values: Vec<&OsStr> = values.collect();
         let empty_count = values.iter().filter(|value| value.is_empty()).count();
-        // A list may end in a comma.
-        empty_count > 0 && (arg.get_value_delimiter().is_none() || empty_count == values.len())
+        // A list of endpoints is often generated, and may end in a comma.
+        empty_count > 0 && (arg.get_id() != "endpoints" || empty_count == values.len())
     })
 }
 
@@ -137,6 +137,8 @@ mod tests {
             ("run --prefix a/ --prefix '' -- true", "--prefix: if you mean all keys, use --all instead"),
             ("restore --from b --confirm c --prefix ''", "--prefix: if you mean all keys, use --all-keys instead"),
             ("watch k --prefix ''", "--prefix: give it a value, or leave it out"),
+            ("group add --on n1,,n2", "--on: give it a value"),
+            ("mv '' b", "SOURCE: give it a value"),
             ("export ''", "PREFIX: give it a value, or leave it out"),
             ("user roles ann a ''", "ROLES: give it a value, or leave it out"),
             ("role add r --read ''", "--read: give a name, or --read '*' for all"),

@@ -103,7 +103,9 @@ fn with_useful_suggestions(mut error: clap::Error, arguments: &[OsString]) -> cl
     if typed.starts_with('-') {
         let nearest = nearest::describe_nearest_options(command, &path.join(" "), &typed);
         tips.extend(nearest.iter().map(|option| format!("there is {option}")));
-        tips.push(format!("`{line} --help` lists all options"));
+        let own = nearest::list_own_options(command).filter(|_| nearest.is_empty());
+        tips.extend(own.map(|names| format!("`{line}` has {names}")));
+        tips.push(format!("`{line} --help` explains all options"));
         if error.remove(ContextKind::SuggestedArg).is_some() {
             // Clap has put the suggested option into the usage line too.
             error.insert(ContextKind::Usage, ContextValue::StyledStr(command.clone().render_usage()));

@@ -6,6 +6,7 @@ use clap::{Arg, Command};
 use std::cmp::Reverse;
 
 const OPTIONS_MAX: usize = 3;
+const LISTED_MAX: usize = 30;
 /// Words that begin alike for this many letters count as the same, such as `recurse` and `recursive`.
 const STEM_LETTERS: usize = 5;
 /// Below this Jaro-Winkler similarity, two names have nothing to do with each other.
@@ -18,6 +19,13 @@ pub(super) fn describe_nearest_options(command: &Command, path: &str, typed: &st
     let mut ranked: Vec<_> = usable.filter_map(|arg| Some((rank_option(arg, &typed)?, arg))).collect();
     ranked.sort_by_key(|(rank, arg)| (Reverse(*rank), arg.is_global_set()));
     ranked.iter().take(OPTIONS_MAX).map(|(_, arg)| format!("{arg}: {}", summarize_help(arg))).collect()
+}
+
+/// Returns the names of the command's own options, unless there are none or too many for a tip.
+pub(super) fn list_own_options(command: &Command) -> Option<String> {
+    let own = command.get_arguments().filter(|arg| !arg.is_hide_set() && !arg.is_global_set());
+    let names = Vec::from_iter(own.filter_map(Arg::get_long).filter(|name| !["help", "version"].contains(name)));
+    (1..=LISTED_MAX).contains(&names.len()).then(|| format!("--{}", names.join(", --")))
 }
 
 /// From the worst reason to suggest an option to the best.
@@ -35,7 +43,9 @@ fn rank_option(arg: &Arg, typed: &str) -> Option<Nearness> {
     if names.iter().any(|name| super::is_likely_typo(typed, name)) {
         return Some(Nearness::Misspelled);
     }
-    let typed_stems = list_stems(typed);
+    // Every command has the client options, so a short word such as `key` says too little about them.
+    let mut typed_stems = list_stems(typed);
+    typed_stems.retain(|stem| !arg.is_global_set() || stem.len() == STEM_LETTERS);
     let count_shared = |text: &str| {
         let stems = list_stems(text);
         typed_stems.iter().filter(|stem| stems.contains(stem)).count()
@@ -43,7 +53,8 @@ fn rank_option(arg: &Arg, typed: &str) -> Option<Nearness> {
     if names.iter().any(|name| count_shared(name) > 0) {
         return Some(Nearness::WordInName);
     }
-    match count_shared(&summarize_help(arg)) {
+    let help = summarize_help(arg);
+    match count_shared(if arg.is_global_set() { help.split(',').next().unwrap_or_default() } else { &help }) {
         0 => (strsim::jaro_winkler(typed, long) >= SIMILARITY_MIN).then_some(Nearness::SimilarName),
         count => Some(Nearness::WordsInHelp(count)),
     }

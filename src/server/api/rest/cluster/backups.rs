@@ -121,7 +121,7 @@ pub(crate) async fn dry_run_restore(call: &mut Call) -> Outcome {
         "{} --confirm {}{}",
         format_restore_command(&service, Some(found.target_ms)),
         service.namespace().map_or(CLUSTER_NAME, |name| &**name),
-        format_flag("prefix", prefix)
+        if prefix.is_empty() { " --all-keys".to_owned() } else { format_flag("prefix", prefix) }
     );
     json.write_string("command", &command);
     json.end_object();

@@ -49,10 +49,11 @@ fn describe_lost_key(lost: &LostKey, backup_options: Option<&str>, cluster: &str
          backup can be taken"
     );
     let finding = Finding::new(Level::Now, "values-damaged", problem);
+    let keys = if text.is_empty() { "--all-keys".to_owned() } else { format!("--prefix={word}") };
     match backup_options {
         Some(backups) => finding
             .with_advice("write it again, delete the key, or get the value from the backup:")
-            .with_command(format!("tenure{option} restore{backups} --prefix={word} --lost-values --confirm {cluster}")),
+            .with_command(format!("tenure{option} restore{backups} {keys} --lost-values --confirm {cluster}")),
         None if is_text => {
             let end_of_options = if text.starts_with('-') { "-- " } else { "" };
             finding
