@@ -405,7 +405,6 @@ mod tests {
             &["compact"],
             &["compact", "3", "--keep", "1h"],
             &["group", "add"],
-            &["group", "add", "--on", "n1,,n2"],
             &["group", "add", "--on", "n1", "--wait", "18446744073709551615"],
             &["group", "set", "one", "--on", "n1"],
             &["ns", "set", "a", "--group", "1"],

@@ -22,7 +22,7 @@ fn random_special_bytes(rng: &mut StdRng) -> Vec<u8> {
 }
 
 fn export_key_values(shell: &Shell, prefix: &str) -> KeyValues {
-    let export = shell.run(&["export", prefix]).assert_success();
+    let export = shell.run(&["export", prefix][..if prefix.is_empty() { 1 } else { 2 }]).assert_success();
     let entries = export.stdout_text().lines().map(|line| serde_json::from_str::<Entry>(line).unwrap());
     entries.map(|entry| (entry.key_bytes()[prefix.len()..].to_vec(), entry.value_bytes())).collect()
 }

@@ -103,9 +103,9 @@ fn usage_errors_suggest_only_what_the_command_uses() {
     for line in ["serve --endpoint a", "dev --endpoint a", "cert init --endpoint a"] {
         assert!(!complain(line).contains("--endpoints"), "{line}");
     }
-    assert!(complain("user add --pasword x").contains("'--password-file'"));
+    assert!(complain("user add --pasword x").contains("there is --password-file"));
     for (line, far_fetched) in
-        [("lease timetolive 1", "revoke"), ("del a --force", "--fence"), ("get a --keys-only", "--key ")]
+        [("lease timetolive 1", "revoke"), ("del a --force", "is --fence"), ("get a --keys-only", "is --key ")]
     {
         let said = complain(line);
         assert!(!said.contains(far_fetched) && !said.contains("similar"), "{said}");

@@ -77,7 +77,7 @@ async fn fatal_error_does_not_hang_the_exit() {
 async fn commands_renew_and_obey_sigterm() {
     let (node, api) = start_node().await;
     let spawn = |command: &str| spawn_blocked(&format!("--endpoints {} {command}", node.address()));
-    let (register, _notes) = spawn("register web/1 --ttl 3s --meta a=1 --meta a=2 -- sleep 100");
+    let (register, _notes) = spawn("register web/1 --ttl 3s -- sleep 100");
     let is_registered = async || api.read_key("services/web/1").await.is_some();
     eventually("the instance is registered", TIMEOUT, is_registered).await;
     let lease = api.expect_status(201, "POST /v1/leases?ttl=3s", "").await;

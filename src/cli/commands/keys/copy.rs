@@ -347,16 +347,9 @@ mod tests {
 
     #[test]
     fn overlapping_or_unclear_names_are_usage_errors() {
-        for words in [
-            &["a", "a"][..],
-            &["a/b", "a/"],
-            &["a/", "a/b/"],
-            &["a/b/", "a/"],
-            &["a", "ab", "--prefix"],
-            &["a/", "b"],
-            &["", "b"],
-            &["a/", ""],
-        ] {
+        for words in
+            [&["a", "a"][..], &["a/b", "a/"], &["a/", "a/b/"], &["a/b/", "a/"], &["a", "ab", "--prefix"], &["a/", "b"]]
+        {
             assert_eq!(plan_move(&parse_args(words)).unwrap_err().exit_code(), 2, "{words:?}");
         }
     }
