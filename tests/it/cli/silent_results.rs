@@ -10,10 +10,14 @@ fn put_stores_an_empty_value_only_if_it_is_given() {
     write_file(&shell, "daily", "from the file");
     run(&shell, "put a old", 0);
     for (line, advice) in [
-        ("put a $UNSET </dev/null", "`tenure put a ''`"),
-        ("put a -march=native </dev/null", "`tenure put a -- VALUE`"),
-        ("put -- a @daily", "`tenure put -- a < daily`"),
-        ("put -- a - <daily", "`tenure put a -- -`"),
+        ("put a $UNSET </dev/null", "add '' to the command"),
+        ("put a -march=native </dev/null", "Put -- before"),
+        ("put a -Xmx2g", "put -- before"),
+        ("put a @$UNSET", "names no file"),
+        ("put a new -m $UNSET --dry-run", "--message has no value"),
+        ("put a -- new --ttl 5s", "--ttl must come before --"),
+        ("put -- a @daily", "write < daily instead"),
+        ("put -- a - <daily", "move -- behind the key"),
     ] {
         assert!(run(&shell, line, 2).contains(advice), "{line}");
         assert_eq!(stored(), "old");
@@ -58,6 +62,9 @@ fn settings_of_a_misspelled_prefix_are_an_error() {
         run(&shell, &format!("get --prefix shpo/ {format} --allow-empty"), 0);
     }
     run(&shell, "get --prefix shpo/ -o json", 0);
+    run(&shell, "export shop/ --file saved", 0);
+    run(&shell, "export shpo/ --file saved", 3);
+    assert!(run(&shell, "apply saved --prefix copy/ --outside-prefix skip", 1).contains("check --prefix"));
 }
 
 #[test]

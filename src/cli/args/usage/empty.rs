@@ -3,6 +3,7 @@
 //! Invariant: an argument may be empty only if `MAY_BE_EMPTY` lists it, so a new one is safe without a check of its own.
 //! This module must not know what a command does with its arguments.
 
+use super::translate::find_option;
 use crate::args::ineffective::{TypedCommand, display_name, find_argument};
 use crate::exit::CliError;
 use clap::{Arg, ArgMatches, Command};
@@ -50,10 +51,23 @@ fn check_arguments(typed: &TypedCommand<'_>) -> Result<(), CliError> {
     if COMMANDS_WITH_SERVER_FLAGS.contains(&typed.path.as_str()) {
         return Ok(());
     }
+    if let Some((arg, option)) =
+        typed.definition.get_arguments().find_map(|arg| Some((arg, find_swallowed(typed, arg)?)))
+    {
+        let problem = format!("{} has no value, and would take {option} for it: nothing was done", display_name(arg));
+        return Err(CliError::Usage(problem).with_hint("give it a value, or leave it out".to_owned()));
+    }
     match typed.definition.get_arguments().find(|arg| typed.has(arg) && is_wrongly_empty(typed, arg)) {
         Some(arg) => Err(refusal(&display_name(arg), describe_fix(typed, arg))),
         None => Ok(()),
     }
+}
+
+/// A value that may begin with a dash can be the next option, as in `-m $UNSET --dry-run`. Returns that option.
+fn find_swallowed(typed: &TypedCommand<'_>, arg: &Arg) -> Option<String> {
+    let may_swallow = typed.has(arg) && arg.is_allow_hyphen_values_set() && !arg.is_positional();
+    let value = typed.matches.get_raw(arg.get_id().as_str()).filter(|_| may_swallow)?.next()?.to_str()?;
+    find_option(typed.definition, value.split('=').next()?).map(display_name)
 }
 
 fn is_wrongly_empty(typed: &TypedCommand<'_>, arg: &Arg) -> bool {

@@ -95,6 +95,7 @@ pub(super) const HABITS: &[(&str, &str)] = &[
     ("create configmap|cm {name} … --from-literal {key}={value}", "put {name}/{key} {value} …"),
     ("create namespace|ns …", "namespace add …"),
     ("apply … --dry-run client|server", "apply … --dry-run"),
+    ("apply … --prune false", "apply … --keep-extra"),
     ("apply … -R|--recursive|--prune", "apply …"),
     ("diff … -f {file}, --prefix {prefix}", "apply -f {file} --prefix {prefix} --dry-run …"),
     ("diff … -f {file}", "apply -f {file} --prefix PREFIX/ --dry-run …"),

@@ -101,7 +101,18 @@ fn with_useful_suggestions(mut error: clap::Error, arguments: &[OsString]) -> cl
     let line = ["tenure"].into_iter().chain(path.iter().copied()).collect::<Vec<_>>().join(" ");
     let mut tips = Vec::new();
     if typed.starts_with('-') {
-        let nearest = nearest::describe_nearest_options(command, &path.join(" "), &typed);
+        // Clap reports only the first letter of `-Xmx2g`, which is near to too much.
+        let is_short = !typed.starts_with("--");
+        let nearest =
+            if is_short { Vec::new() } else { nearest::describe_nearest_options(command, &path.join(" "), &typed) };
+        if translate::find_option(command, &typed).is_some() {
+            tips.push(format!("{typed} must come before --"));
+        } else if is_short
+            && !arguments.contains(&typed.as_str().into())
+            && command.get_positionals().any(|arg| arg.get_id() == "value")
+        {
+            tips.push("put -- before a value that begins with a dash".to_owned());
+        }
         tips.extend(nearest.iter().map(|option| format!("there is {option}")));
         let own = nearest::list_own_options(command).filter(|_| nearest.is_empty());
         tips.extend(own.map(|names| format!("`{line}` has {names}")));

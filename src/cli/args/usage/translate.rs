@@ -73,7 +73,7 @@ fn rejoin_option_values(words: &[String], typed: &[String]) -> Vec<String> {
     joined
 }
 
-fn find_option<'a>(command: &'a Command, word: &str) -> Option<&'a Arg> {
+pub(super) fn find_option<'a>(command: &'a Command, word: &str) -> Option<&'a Arg> {
     command.get_arguments().find(|option| match word.strip_prefix("--") {
         Some(name) => {
             option.get_long() == Some(name) || option.get_all_aliases().is_some_and(|all| all.contains(&name))

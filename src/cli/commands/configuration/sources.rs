@@ -392,8 +392,8 @@ fn place_export(mut settings: Vec<Setting>, shown: &str, target: Target<'_>) -> 
     match target.outside {
         _ if settings.iter().all(is_inside) => {}
         Some(OutsidePrefix::Nest) => return Ok(add_prefix(settings, target.prefix)),
-        Some(OutsidePrefix::Skip) => settings.retain(is_inside),
-        None => {
+        Some(OutsidePrefix::Skip) if settings.iter().any(is_inside) => settings.retain(is_inside),
+        Some(OutsidePrefix::Skip) | None => {
             if let Some(outside) = settings.iter().find(|setting| !is_inside(setting)) {
                 let (prefix, key) = (escape_bytes(target.prefix), escape_bytes(&outside.entry.key_bytes()));
                 let hint = if settings.iter().any(is_inside) {

@@ -60,7 +60,7 @@ pub(crate) async fn put(session: &mut Session, args: &Put) -> Result<(), CliErro
         return Ok(());
     }
     if args.value.is_none() {
-        require_standard_input(&args.key.0)?;
+        require_standard_input()?;
     }
     let answer =
         session.send(&request).await.map_err(|error| explain_failed_precondition(error, &args.key.0, args.cas))?;
@@ -82,27 +82,30 @@ pub(crate) async fn put(session: &mut Session, args: &Put) -> Result<(), CliErro
     Ok(())
 }
 
+/// Its hints name a change to the typed command, because a new one would lack options such as `--cas`.
 fn choose_put_body(args: &Put) -> Result<Body, CliError> {
     let Some(RawBytes(value)) = &args.value else { return Ok(Body::Stdin) };
-    let (key, typed) = (client::quote(&args.key.0), client::quote(value));
-    let refuse = |source: &str, command: String| {
-        let hint = format!("to read {source}, run `{command}`. To store the text, run `tenure put {key} -- {typed}`");
-        Err(CliError::Usage(format!("after --, {typed} could be the value or {source}: nothing was written"))
-            .with_hint(hint))
+    let typed = client::quote(value);
+    let refuse =
+        |problem: String, hint: String| Err(CliError::Usage(format!("{problem}: nothing was written")).with_hint(hint));
+    let refuse_ambiguous = |source: &str, fix: String| {
+        let hint = format!("to read {source}, {fix}. To store the text, move -- behind the key");
+        refuse(format!("after --, {typed} could be the value or {source}"), hint)
     };
     // A script writes `put -- "$KEY" -` for the sake of the key, and may still mean standard input.
     match (args.separator, parse_body(value)) {
+        (None, _) if value == b"@" => refuse("@ names no file".to_owned(), "to store @, put -- before it".to_owned()),
         (None, body) => Ok(body),
-        (Some(Separator::BeforeKey), Body::Stdin) => refuse("standard input", format!("tenure put -- {key}")),
+        (Some(Separator::BeforeKey), Body::Stdin) => refuse_ambiguous("standard input", "leave out the -".to_owned()),
         (Some(Separator::BeforeKey), Body::File(path)) if path.exists() => {
-            refuse("the file", format!("tenure put -- {key} < {}", client::quote(&value[1..])))
+            refuse_ambiguous("the file", format!("write < {} instead", client::quote(&value[1..])))
         }
         (Some(_), _) => Ok(Body::Inline(value.clone().into())),
     }
 }
 
 /// In CI and cron, standard input is empty, so `put KEY $UNSET` would empty the key.
-fn require_standard_input(key: &[u8]) -> Result<(), CliError> {
+fn require_standard_input() -> Result<(), CliError> {
     let stdin = std::io::stdin();
     if stdin.is_terminal() {
         print_note("reading the value from standard input; press Ctrl-D to finish");
@@ -110,13 +113,10 @@ fn require_standard_input(key: &[u8]) -> Result<(), CliError> {
     if !stdin.lock().fill_buf().map_err(|error| CliError::io("standard input", &error))?.is_empty() {
         return Ok(());
     }
-    let key = client::quote(key);
-    let hint = format!(
-        "for an empty value, run `tenure put {key} ''`. For one that begins with a dash, `tenure put {key} -- VALUE`. \
-         If standard input may be empty, `tenure put {key} -`"
-    );
+    let hint = "for an empty value, add '' to the command, or add - if standard input may be empty. Put -- before a \
+                value that begins with a dash";
     Err(CliError::Usage("there is no value, and standard input is empty: nothing was written".to_owned())
-        .with_hint(hint))
+        .with_hint(hint.to_owned()))
 }
 
 /// It serves only a warning, so it returns `None` on an error. It reads no value, so that no secret is audited.

@@ -3,7 +3,7 @@
 use crate::args::Export;
 use crate::client::{Lines, Method, Request, Upload};
 use crate::commands::keys::write::format_key_count;
-use crate::exit::CliError;
+use crate::exit::{CliError, NOT_FOUND};
 use crate::formats::export_marks::add_mark;
 use crate::output::Mode;
 use crate::output::progress::Progress;
@@ -53,6 +53,12 @@ pub(crate) async fn export(session: &mut Session, args: &Export) -> Result<(), C
         }
     }
     drop(progress);
+    let has_data = |path: &&Path| std::fs::metadata(path).is_ok_and(|file| file.is_file() && file.len() > 0);
+    if let Some(path) = args.file.as_deref().filter(|_| count == 0).filter(has_data) {
+        let problem = format!("there are no keys to export, so {} was left as it is", path.display());
+        let hint = "check the prefix and the namespace, or remove the file if the export may be empty";
+        return Err(CliError::new(NOT_FOUND, problem).with_hint(hint.to_owned()));
+    }
     if let Some(target) = target {
         target.commit()?;
         let at = revision.map(|revision| format!(" at revision {revision}")).unwrap_or_default();
