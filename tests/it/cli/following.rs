@@ -78,10 +78,10 @@ async fn followers_keep_their_state_while_a_new_store_is_empty() {
     let (mut old, new) = tokio::join!(Node::start(), Node::start());
     let (shell, new_shell) = (Shell::new(&old.url()), Shell::new(&new.url()));
     let setup = r#"
-        $TENURE put shop/host db1 && $TENURE put services/web/1 h:81 && $TENURE put services/api/1 h:91
+        $TENURE put shop/host db1 && $TENURE put services/web/1 h:81 && $TENURE put services/api/1 '{"address": "h:91", "meta": {"v": 3.10}}'
         echo 'echo "started with $HOST"; exec sleep 1000' >app
         echo '{{ key("shop/host", "localhost") }}' >host.j2
-        echo '{% for i in services.web + services.api %}{{ i.port }};{% endfor %}.' >ports.j2"#;
+        echo '{% for i in services.web + services.api %}{{ i.port }}{{ i.meta.v | default("") }};{% endfor %}.' >ports.j2"#;
     shell.run_script(setup).assert_success();
     let (url, target) = start_proxy(&old).await;
     let here = shell.file_path("app").with_file_name("").display().to_string();
@@ -100,7 +100,7 @@ async fn followers_keep_their_state_while_a_new_store_is_empty() {
     };
     run.wait_for("started with db1").await;
     listing.wait_for("h:81").await;
-    wait_for_files(["db1", "db1", "81;91;."]).await;
+    wait_for_files(["db1", "db1", "81;913.10;."]).await;
     eventually("the cache is saved", TIMEOUT, async || read("dns").contains("h:81")).await;
 
     *target.lock().unwrap() = new.address().to_owned();
@@ -109,18 +109,54 @@ async fn followers_keep_their_state_while_a_new_store_is_empty() {
     for follower in [&run, &directory, &defaults, &ports, &listing, &dns, &restarted_dns] {
         follower.wait_for("--allow-empty").await;
     }
-    wait_for_files(["db1", "db1", "81;91;."]).await;
+    wait_for_files(["db1", "db1", "81;913.10;."]).await;
     assert!(read("dns").contains("h:81"));
 
     // The first service to come back does not drop the other.
     new_shell.run_script("$TENURE put shop/host db2 && $TENURE put services/web/2 h:82").assert_success();
-    wait_for_files(["db2", "db2", "82;91;."]).await;
+    wait_for_files(["db2", "db2", "82;913.10;."]).await;
     run.wait_for("started with db2").await;
     assert_eq!(run.read_output().matches("started with").count(), 2);
     new_shell.run_script("$TENURE put services/api/1 h:91 && $TENURE del --prefix services/").assert_success();
     new_shell.run_script("$TENURE del shop/host").assert_success();
     wait_for_files(["db2", "localhost", "."]).await;
     listing.wait_for("gone    web/1").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn followers_drop_instances_that_left_the_same_store_without_a_trace() {
+    let node = Node::start().await;
+    let shell = Shell::new(&node.url());
+    let setup = r"
+        $TENURE snapshot save empty && $TENURE put services/web/1 h:81
+        echo '{% for i in services.web %}{{ i.port }};{% endfor %}.' >ports.j2";
+    shell.run_script(setup).assert_success();
+    let here = shell.file_path("ports").with_file_name("").display().to_string();
+    let start = |line: &str| Running::start(&node.url(), &line.replace("./", &format!("{here}/")));
+    let wait_for_file = async |name: &str, is_right: fn(&str) -> bool| {
+        let read = || std::fs::read_to_string(shell.file_path(name)).unwrap_or_default();
+        eventually(name, TIMEOUT, async || is_right(read().trim())).await;
+    };
+    let [_ports, listing, allowing, mut cached] = [
+        "discover web --template ./ports.j2 --to ./ports",
+        "discover web --watch",
+        "dns --listen 127.0.0.1:0 --allow-empty --cache ./allowing",
+        "dns --listen 127.0.0.1:0 --cache ./dns",
+    ]
+    .map(start);
+    listing.wait_for("h:81").await;
+    wait_for_file("ports", |text| text == "81;.").await;
+    wait_for_file("allowing", |text| text.contains("h:81")).await;
+    wait_for_file("dns", |text| text.contains("h:81")).await;
+    cached.child.kill().await.unwrap();
+
+    // Like a compaction, a restore leaves no delete in the history.
+    shell.run_script("$TENURE snapshot restore empty --confirm tenure").assert_success();
+    let _restarted = start("dns --listen 127.0.0.1:0 --cache ./dns");
+    listing.wait_for("gone    web/1").await;
+    allowing.wait_for("for 5 minutes").await;
+    wait_for_file("ports", |text| text == ".").await;
+    wait_for_file("dns", |text| text.contains(r#""instances":{}"#)).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

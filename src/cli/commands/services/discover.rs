@@ -2,10 +2,8 @@
 //! template.
 
 use super::absent::print_absent;
-use super::vanished::{LastInstances, describe_vanished};
+use super::vanished::describe_vanished;
 use crate::args::Discover;
-use crate::client::Client;
-use crate::commands::keys::follow::RETRY_DELAY;
 use crate::commands::map_diff::{ChangeKind, Difference, diff_maps};
 use crate::commands::rolling::wait::wait_for_rollout;
 use crate::commands::templates;
@@ -15,8 +13,9 @@ use crate::session::{Session, print_note};
 use crate::signals::{Signals, signal_exit_code};
 use owo_colors::Style;
 use serde::Serialize;
+use std::collections::BTreeSet;
 use tenure_client::internal::discover::{self, InstanceList, Notice, ServiceQuery};
-use tenure_client::internal::instance::{Instance, SERVICES_PREFIX};
+use tenure_client::internal::instance::Instance;
 use tokio::sync::watch;
 
 pub(crate) async fn discover(session: &mut Session, args: &Discover) -> Result<(), CliError> {
@@ -40,11 +39,17 @@ pub(crate) async fn discover(session: &mut Session, args: &Discover) -> Result<(
     }
     let mut signals = Signals::listen_for_stop()?;
     let (published, rosters) = watch::channel(None);
-    let last = (!args.delivery.allow_empty).then(LastInstances::default);
-    let rosters = Rosters { client: &session.client, published: rosters, last, vanished: Vec::new() };
+    let mut vanished = BTreeSet::new();
+    let publish = |roster: &InstanceList| {
+        let mut roster = roster.clone();
+        if let Some(last) = published.borrow().as_ref().filter(|_| !args.delivery.allow_empty) {
+            vanished = add_vanished(&mut roster, last, &vanished);
+        }
+        published.send_replace(Some(roster));
+    };
     tokio::select! {
-        refused = services.watch(|roster| drop(published.send_replace(Some(roster.clone())))) => match refused? {},
-        error = Box::pin(print_changes(&mut session.out, mode, rosters)) => Err(error),
+        refused = services.watch(publish) => match refused? {},
+        error = print_changes(&mut session.out, mode, rosters) => Err(error),
         stop = signals.next() => Err(CliError::SilentExit(signal_exit_code(stop))),
     }
 }
@@ -79,49 +84,31 @@ fn instance_table_row(instance: &Instance) -> [String; 4] {
     [name, or_none(&instance.address), or_none(&instance.node), escape_bytes(instance.format_meta().as_bytes())]
 }
 
-/// The lists that a watch publishes, with the instances of services that have vanished.
-struct Rosters<'a> {
-    client: &'a Client,
-    published: watch::Receiver<Option<InstanceList>>,
-    /// `None` with `--allow-empty`.
-    last: Option<LastInstances>,
-    /// The services that were last reported as vanished.
-    vanished: Vec<String>,
-}
-
-impl Rosters<'_> {
-    /// Returns `None` if the watch has ended.
-    async fn next(&mut self) -> Option<InstanceList> {
-        self.published.changed().await.ok()?;
-        loop {
-            let mut roster = self.published.borrow_and_update().clone().unwrap_or_default();
-            let Some(last) = &mut self.last else { return Some(roster) };
-            let mut instances = roster.instances.values().cloned().collect();
-            // The watch reports the outage.
-            let Ok(vanished) = last.add_vanished(self.client, None, roster.revision, &mut instances).await else {
-                tokio::time::sleep(RETRY_DELAY).await;
-                continue;
-            };
-            for service in vanished.iter().filter(|service| !self.vanished.contains(service)) {
-                print_note(&format!("discover: {}", describe_vanished(service)));
-            }
-            for kept in instances.into_iter().filter(|instance| vanished.contains(&instance.name)) {
-                roster.instances.insert(format!("{SERVICES_PREFIX}{}/{}", kept.name, kept.instance).into_bytes(), kept);
-            }
-            self.vanished = vanished;
-            return Some(roster);
+/// Adds the last instances of the services that have vanished, now or earlier. Returns the names of these services.
+fn add_vanished(roster: &mut InstanceList, last: &InstanceList, earlier: &BTreeSet<String>) -> BTreeSet<String> {
+    let listed: BTreeSet<_> = roster.instances.values().map(|instance| instance.name.clone()).collect();
+    let mut vanished = BTreeSet::new();
+    for (key, instance) in &last.instances {
+        if !listed.contains(&instance.name) && (roster.is_from_other_store || earlier.contains(&instance.name)) {
+            roster.instances.insert(key.clone(), instance.clone());
+            vanished.insert(instance.name.clone());
         }
     }
+    for service in vanished.difference(earlier) {
+        print_note(&format!("discover: {}", describe_vanished(service)));
+    }
+    vanished
 }
 
 /// Prints a line for each instance that appears, changes or disappears. In JSON mode, prints the full list after each
 /// change.
-async fn print_changes(out: &mut Printer, mode: Mode, mut rosters: Rosters<'_>) -> CliError {
+async fn print_changes(out: &mut Printer, mode: Mode, mut rosters: watch::Receiver<Option<InstanceList>>) -> CliError {
     let mut known = InstanceList::default();
     loop {
-        let Some(now) = rosters.next().await else {
+        if rosters.changed().await.is_err() {
             return CliError::other("the watch for changes stopped unexpectedly");
-        };
+        }
+        let now = rosters.borrow_and_update().clone().unwrap_or_default();
         let told = if mode == Mode::Json {
             out.print_json_line(&now.to_json_document())
         } else {

@@ -1,73 +1,104 @@
-//! Tells a service whose instances have left from one that the store has forgotten.
+//! Keeps the instances of a service that has vanished, because the store was replaced by one that lacks it.
 //!
-//! An instance that deregisters or expires leaves a delete, which a watch delivers and the history keeps. A store that
-//! was set up anew, or restored without its leases, has no such record. Neither has one that was compacted since, so
-//! without a record we do not know, and keep the instances. This module must not know a clock, or who uses them.
+//! Invariant: only the store's identity shows that. A service that is missing from the same store has left, whatever the
+//! history says. This module must not know a clock, or who uses the instances.
 
-use crate::client::{Client, Error};
-use crate::commands::keys::follow::{Followed, find_last_change};
+use crate::client::{Client, Entry, Error, Method, Request};
 use std::collections::BTreeMap;
 use tenure_client::Instance;
-use tenure_client::internal::instance::SERVICES_PREFIX;
-
-/// Whether the history shows that instances have left a service which has none at `revision`.
-pub(super) async fn has_departures(client: &Client, service: &str, revision: i64) -> Result<bool, Error> {
-    let prefix = format!("{SERVICES_PREFIX}{service}/");
-    let target = Followed { parameter: "prefix", name: prefix.as_bytes() };
-    Ok(find_last_change(client, &[target], revision).await?.is_some())
-}
+use tenure_client::internal::discover::is_other_store;
+use tenure_client::internal::follow::Position;
+use tenure_client::internal::instance::{ROLLOUT_RECORD, SERVICES_PREFIX};
 
 pub(in crate::commands) fn describe_vanished(service: &str) -> String {
     format!(
-        "the store has no instance of {service}, and no record that they have left; keeping the last ones until one \
-         registers (to drop them, restart with --allow-empty)"
+        "the store was replaced and has no instance of {service}; keeping the last ones until one registers (to drop \
+         them, restart with --allow-empty)"
     )
 }
 
-/// The instances that each service had when it last had any, unless they are known to have left.
+/// Asks for the store's identity, which only a watch reports. The user must be able to read `prefix`.
+pub(in crate::commands) async fn fetch_position(
+    client: &Client,
+    prefix: &str,
+    revision: i64,
+) -> Result<Position, Error> {
+    let request = Request::new(Method::Get, "/v1/watch").with("prefix", prefix).with("values", "false");
+    let store = match client.open_stream(&request.with("wait", "1ms")).await {
+        Ok(answer) => answer.header("tenure-store").map(Into::into),
+        // A limit on watches must not stop the updates.
+        Err(error) if error.has_code("throttled") => None,
+        Err(error) => return Err(error),
+    };
+    Ok(Position { revision, store })
+}
+
+#[derive(Debug)]
+struct LastListing {
+    position: Position,
+    /// The stored values, because a parsed instance has lost the spelling of its numbers.
+    entries: Vec<Entry>,
+    has_vanished: bool,
+}
+
+/// The instances that each service had when it last had any, unless they have left.
 #[derive(Debug, Default)]
-pub(in crate::commands) struct LastInstances(BTreeMap<String, Vec<Instance>>);
+pub(in crate::commands) struct LastInstances {
+    services: BTreeMap<String, LastListing>,
+    /// Set when a listing shows that a service's last instance has left. The caller resets it.
+    pub(in crate::commands) has_seen_departure: bool,
+}
 
 impl LastInstances {
-    /// Takes the instances that the store has at `revision`, of one service or of all. Adds those of the services that
-    /// have vanished, and returns the names of these services.
-    pub(in crate::commands) async fn add_vanished(
+    /// Takes the entries that `prefix` has at `position`. Adds those of the services that have vanished, and returns
+    /// the names of these services.
+    pub(in crate::commands) fn add_vanished(
         &mut self,
-        client: &Client,
-        service: Option<&str>,
-        revision: i64,
-        instances: &mut Vec<Instance>,
-    ) -> Result<Vec<String>, Error> {
-        let is_covered = |name: &str| service.is_none_or(|service| service == name);
-        let mut found = BTreeMap::<_, Vec<_>>::new();
-        for instance in &*instances {
-            found.entry(instance.name.clone()).or_default().push(instance.clone());
-        }
-        let mut vanished = Vec::new();
-        for (name, last) in self.0.iter().filter(|(name, _)| is_covered(name) && !found.contains_key(*name)) {
-            if !has_departures(client, name, revision).await? {
-                vanished.push(name.clone());
-                instances.extend_from_slice(last);
+        prefix: &str,
+        position: &Position,
+        entries: &mut Vec<Entry>,
+    ) -> Vec<String> {
+        let mut found = BTreeMap::new();
+        for entry in &*entries {
+            if let Ok(instance) = Instance::from_entry(&entry.key_bytes(), &entry.value_bytes()) {
+                let empty = || LastListing { position: position.clone(), entries: Vec::new(), has_vanished: false };
+                found.entry(instance.name).or_insert_with(empty).entries.push(entry.clone());
             }
         }
-        self.0.retain(|name, _| !is_covered(name) || vanished.contains(name));
-        self.0.append(&mut found);
-        Ok(vanished)
+        let mut vanished = Vec::new();
+        self.services.retain(|name, last| {
+            if found.contains_key(name) || !format!("{SERVICES_PREFIX}{name}/").starts_with(prefix) {
+                return true;
+            }
+            last.has_vanished |= is_other_store(&last.position, position);
+            if last.has_vanished {
+                vanished.push(name.clone());
+                entries.extend_from_slice(&last.entries);
+            }
+            self.has_seen_departure |= !last.has_vanished;
+            last.has_vanished
+        });
+        self.services.append(&mut found);
+        entries.sort_by_cached_key(Entry::key_bytes);
+        vanished
     }
 
+    /// Takes a delete from a watch. For a service that has vanished, it shows that an instance had registered.
     pub(in crate::commands) fn record_delete(&mut self, key: &[u8]) {
         let name = std::str::from_utf8(key).ok().and_then(|key| key.strip_prefix(SERVICES_PREFIX)?.split_once('/'));
-        if let Some((service, instance)) = name
-            && let Some(last) = self.0.get_mut(service)
+        if let Some((service, _)) = name
+            && !key.ends_with(ROLLOUT_RECORD.as_bytes())
+            && let Some(last) = self.services.get_mut(service)
         {
-            last.retain(|other| other.instance != instance);
-            if last.is_empty() {
-                self.0.remove(service);
+            last.entries.retain(|entry| entry.key_bytes() != key);
+            if last.has_vanished || last.entries.is_empty() {
+                self.services.remove(service);
+                self.has_seen_departure = true;
             }
         }
     }
 
     pub(in crate::commands) fn retain(&mut self, is_wanted: impl Fn(&str) -> bool) {
-        self.0.retain(|name, _| is_wanted(name));
+        self.services.retain(|name, _| is_wanted(name));
     }
 }

@@ -16,7 +16,7 @@ use crate::commands::listing::format_count;
 use crate::commands::masking::{hide_values, mark_secrets};
 use crate::commands::rolling::{Change, KeyRevisions, Origin, Version, hash_source};
 use crate::commands::services::absent::fetch_stand_ins;
-use crate::commands::services::vanished::{LastInstances, describe_vanished};
+use crate::commands::services::vanished::{LastInstances, describe_vanished, fetch_position};
 use crate::exit::{CliError, NOT_FOUND};
 use crate::formats::nested::{Nested, is_folder_marker, parse_stored_file, read_document, require_text};
 use crate::formats::numbers::{spell_document, spell_instances, spell_nested};
@@ -25,6 +25,7 @@ use crate::output::escape_bytes;
 use crate::session::{Session, print_note};
 use std::collections::BTreeSet;
 use std::path::Path;
+use tenure_client::internal::follow::Position;
 use tenure_client::internal::instance::{Instance, ROLLOUT_RECORD, SERVICES_PREFIX};
 
 /// The number of keys and prefixes that one watch can have.
@@ -58,6 +59,8 @@ struct Reading {
     keys: KeyRevisions,
     /// `None` if a read failed.
     revision: Option<i64>,
+    /// `None` until a service is read.
+    position: Option<Position>,
 }
 
 impl Reading {
@@ -97,7 +100,7 @@ pub(super) struct Renderer<'a> {
     reading: Reading,
     last_change: LastChange,
     last_instances: LastInstances,
-    /// Whether the watch has seen the last of the template's keys deleted. This outlasts a compaction.
+    /// Whether the last of the template's keys is known to have been deleted. This outlasts a compaction.
     has_seen_last_delete: bool,
     /// The hash of the template as it was last read.
     pub(super) source: u32,
@@ -156,12 +159,15 @@ impl<'a> Renderer<'a> {
     async fn require_keys(&mut self, text: &[u8]) -> Result<(), CliError> {
         let Reading { data, targets, keys, revision, .. } = &self.reading;
         self.has_seen_last_delete &= keys.is_empty();
+        self.last_instances.has_seen_departure &= keys.is_empty();
+        let is_service = |lookup: &Lookup| matches!(lookup, Lookup::Service(_) | Lookup::ServiceNames);
+        self.has_seen_last_delete |= self.last_instances.has_seen_departure && data.keys().all(is_service);
         let (Some((_, first)), Some(revision)) = (targets.first(), *revision) else { return Ok(()) };
         if !keys.is_empty() || self.args.allow_empty || self.has_seen_last_delete {
             return Ok(());
         }
         // The template has a default for each key that it reads, or it would have failed. A service needs none.
-        let has_services = data.keys().any(|lookup| matches!(lookup, Lookup::Service(_) | Lookup::ServiceNames));
+        let has_services = data.keys().any(is_service);
         let is_harmless = match self.args.to.as_deref().and_then(read_regular_file) {
             Some(there) => there == text || (there.is_empty() && !has_services),
             None => !has_services,
@@ -239,13 +245,15 @@ impl<'a> Renderer<'a> {
             Lookup::Config(prefix) => fetch_prefix_schema(self.session, prefix.as_bytes(), false).await?,
             _ => PrefixSchema::default(),
         };
-        self.reading.record_page(revision, (parameter, name), &page);
+        self.reading.record_page(revision, (parameter, name.clone()), &page);
+        if matches!(lookup, Lookup::Service(_) | Lookup::ServiceNames) {
+            self.add_vanished(&name, &mut page.items).await?;
+        }
         let secrets = page.items.iter().filter(|entry| entry.is_secret);
         self.reading.secret_values.extend(secrets.filter_map(|entry| entry.value.clone()));
         let value = match (&lookup, page.items.first()) {
             (Lookup::Service(service), _) => {
                 let mut instances = self.parse_instances(&page.items);
-                self.add_vanished(Some(service), &mut instances).await?;
                 if instances.len() < self.args.at_least {
                     self.add_stand_ins(Some(service), &mut instances).await?;
                 }
@@ -282,7 +290,6 @@ impl<'a> Renderer<'a> {
     async fn add_all_services(&mut self, entries: &[Entry]) -> Result<serde_json::Value, CliError> {
         let mut names = BTreeSet::new();
         let mut instances = self.parse_instances(entries);
-        self.add_vanished(None, &mut instances).await?;
         self.add_stand_ins(None, &mut instances).await?;
         for instances in instances.chunk_by(|one, next| one.name == next.name) {
             let name = &instances[0].name;
@@ -313,12 +320,18 @@ impl<'a> Renderer<'a> {
 
     /// Gives a service that the store has forgotten its last instances. The rest of the file can then still change, and
     /// the first service that registers in a new store does not drop the others.
-    async fn add_vanished(&mut self, service: Option<&str>, instances: &mut Vec<Instance>) -> Result<(), CliError> {
-        let Some(revision) = self.reading.revision.filter(|_| !self.args.allow_empty) else { return Ok(()) };
-        let vanished = self.last_instances.add_vanished(&self.session.client, service, revision, instances).await;
-        let vanished = vanished.inspect_err(|_| self.reading.revision = None)?;
+    async fn add_vanished(&mut self, prefix: &str, entries: &mut Vec<Entry>) -> Result<(), CliError> {
+        let may_keep = self.args.to.is_some() && !self.args.once && !self.args.allow_empty;
+        let Some(revision) = self.reading.revision.filter(|_| may_keep) else { return Ok(()) };
+        let position = match self.reading.position.take() {
+            Some(position) => position,
+            None => fetch_position(&self.session.client, prefix, revision)
+                .await
+                .inspect_err(|_| self.reading.revision = None)?,
+        };
+        let vanished = self.last_instances.add_vanished(prefix, &position, entries);
         self.reading.notes.extend(vanished.iter().map(|service| describe_vanished(service)));
-        instances.sort_by_cached_key(|instance| format!("{}/{}", instance.name, instance.instance));
+        self.reading.position = Some(position);
         Ok(())
     }
 

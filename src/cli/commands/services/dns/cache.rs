@@ -15,6 +15,7 @@ use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::path::Path;
 use std::time::Duration;
+use tenure_client::internal::follow::Position;
 
 const SAVE_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -23,6 +24,21 @@ struct Contents {
     namespace: String,
     /// The stored values, by their keys.
     instances: BTreeMap<String, String>,
+    /// The identity of the store that each service comes from, by the service's name. Files of 0.7.0 have none.
+    #[serde(default)]
+    stores: BTreeMap<String, String>,
+}
+
+impl Contents {
+    fn load_into(&self, registry: &mut Registry, is_wanted_store: impl Fn(Option<&str>) -> bool) {
+        for (key, value) in &self.instances {
+            let store = key.split('/').nth(1).and_then(|service| self.stores.get(service)).map(String::as_str);
+            if is_wanted_store(store) {
+                registry.position = Some(Position { revision: 0, store: store.map(Into::into) });
+                registry.put_if_readable(key.as_bytes(), value.as_bytes());
+            }
+        }
+    }
 }
 
 pub(super) struct Cache<'a> {
@@ -51,21 +67,22 @@ impl<'a> Cache<'a> {
         Ok(Self { path, namespace, saved })
     }
 
-    pub(super) fn has_instances(&self) -> bool {
-        self.saved.as_ref().is_ok_and(|saved| !saved.instances.is_empty())
-    }
-
+    /// Loads all services, as in an outage.
     pub(super) fn load_into(&self, registry: &mut Registry) {
         let path = self.path.display();
         match &self.saved {
             Ok(saved) => {
-                saved
-                    .instances
-                    .iter()
-                    .for_each(|(key, value)| registry.put_if_readable(key.as_bytes(), value.as_bytes()));
-                print_note(&format!("dns: answering with the instances that were saved in {path}"));
+                saved.load_into(registry, |_| true);
+                print_note(&format!("dns: answering with the instances in {path} until a member responds"));
             }
             Err(why) => print_note(&format!("dns: cannot use {path}: {why}")),
+        }
+    }
+
+    /// Loads only the services that are known to come from another store.
+    pub(super) fn load_other_stores_into(&self, registry: &mut Registry, store: &str) {
+        if let Ok(saved) = &self.saved {
+            saved.load_into(registry, |origin| origin.is_some_and(|origin| origin != store));
         }
     }
 
@@ -73,14 +90,15 @@ impl<'a> Cache<'a> {
         let mut saved_version = None;
         loop {
             tokio::time::sleep(SAVE_INTERVAL).await;
-            let (version, instances) = {
+            let (version, instances, stores) = {
                 let registry = registry.read();
                 if !registry.has_listing || saved_version == Some(registry.version) {
                     continue;
                 }
-                (registry.version, registry.list_published())
+                (registry.version, registry.list_published(), registry.list_stores())
             };
-            let (path, contents) = (self.path.to_owned(), Contents { namespace: self.namespace.clone(), instances });
+            let (path, contents) =
+                (self.path.to_owned(), Contents { namespace: self.namespace.clone(), instances, stores });
             match tasks.run_blocking(move || save(&path, &contents)).await {
                 Some(Err(problem)) => registry.read().warn_once(&format!("cannot save the instances: {problem}")),
                 _ => saved_version = Some(version),

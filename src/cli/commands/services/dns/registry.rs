@@ -13,6 +13,8 @@ use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tenure_client::Instance;
+use tenure_client::internal::discover::is_other_store;
+use tenure_client::internal::follow::Position;
 use tenure_client::internal::instance::{ROLLOUT_RECORD, SERVICES_PREFIX};
 
 const WARNINGS_REMEMBERED_MAX: usize = 10_000;
@@ -29,6 +31,8 @@ pub(super) struct Registry {
     pub(super) has_listing: bool,
     /// Increases whenever `list_published` may have changed.
     pub(super) version: u64,
+    /// Where the entries that are being added come from, if that is known.
+    pub(super) position: Option<Position>,
 }
 
 #[derive(Debug, Default)]
@@ -37,7 +41,9 @@ struct Service {
     live: BTreeMap<Vec<u8>, Registered>,
     /// Instances that have lost contact. They are published while `live` is empty.
     lost: LostInstances<Registered>,
-    /// Whether the store has forgotten the instances in `live`. They stay until one registers.
+    /// Where an instance was last seen.
+    position: Option<Position>,
+    /// Whether the instances in `live` are from a store that was replaced. They stay until one registers.
     has_vanished: bool,
 }
 
@@ -78,6 +84,7 @@ impl Registry {
             warnings: Mutex::default(),
             has_listing: false,
             version: 0,
+            position: None,
         }
     }
 
@@ -98,6 +105,12 @@ impl Registry {
     pub(super) fn list_published(&self) -> BTreeMap<String, String> {
         let published = self.services.values().flat_map(Service::list_published);
         published.map(|(key, instance)| (String::from_utf8_lossy(key).into_owned(), instance.value.clone())).collect()
+    }
+
+    /// Returns the identity of the store that each service comes from, by the service's name.
+    pub(super) fn list_stores(&self) -> BTreeMap<String, String> {
+        let find_store = |service: &Service| Some(service.position.as_ref()?.store.as_deref()?.to_owned());
+        self.services.iter().filter_map(|(name, service)| Some((name.exact.clone(), find_store(service)?))).collect()
     }
 
     /// Whether the store has answered since the start, or the cache has stood in for it.
@@ -145,26 +158,24 @@ impl Registry {
         });
     }
 
-    /// Returns the services under `prefixes` that have instances here, and no key in `entries`.
-    pub(super) fn list_missing(&self, prefixes: &[String], entries: &BTreeMap<Vec<u8>, Vec<u8>>) -> Vec<String> {
-        let listed: BTreeSet<_> = entries.keys().map(|key| ServiceName::from_key(key)).collect();
-        let missing = self.services.iter().filter(|(name, service)| {
-            !listed.contains(*name) && service.live.keys().any(|key| is_under(key, prefixes))
-        });
-        missing.map(|(name, _)| name.exact.clone()).collect()
-    }
-
-    /// Decides whether `replace` keeps a missing service as it is.
-    pub(super) fn set_vanished(&mut self, name: &str, has_vanished: bool) {
-        let Some(service) = self.services.get_mut(&ServiceName::new(name)) else { return };
-        if !std::mem::replace(&mut service.has_vanished, has_vanished) && has_vanished {
-            print_note(&format!("dns: {}", describe_vanished(name)));
+    /// Marks the services under `prefixes` that come from another store than the one at `now`, so that `replace` keeps
+    /// those that it lacks. `now` is `None` if the namespace does not exist.
+    pub(super) fn mark_vanished(
+        &mut self,
+        prefixes: &[String],
+        entries: &BTreeMap<Vec<u8>, Vec<u8>>,
+        now: Option<&Position>,
+    ) {
+        let instances = entries.keys().filter(|key| !key.ends_with(ROLLOUT_RECORD.as_bytes()));
+        let listed: BTreeSet<_> = instances.map(|key| ServiceName::from_key(key)).collect();
+        for (name, service) in &mut self.services {
+            let is_missing = !listed.contains(name) && service.live.keys().any(|key| is_under(key, prefixes));
+            let is_replaced =
+                now.is_none_or(|now| service.position.as_ref().is_some_and(|old| is_other_store(old, now)));
+            if is_missing && !std::mem::replace(&mut service.has_vanished, is_replaced) && is_replaced {
+                print_note(&format!("dns: {}", describe_vanished(&name.exact)));
+            }
         }
-    }
-
-    pub(super) fn remove_service(&mut self, name: &str) {
-        self.version += 1;
-        self.services.remove(&ServiceName::new(name));
     }
 
     /// Replaces everything under `prefixes`, except the services that have vanished. Any other instance that is missing
@@ -203,6 +214,7 @@ impl Registry {
         if service.live.is_empty() && !service.lost.is_empty() {
             print_note(&format!("dns: {} has registered; dropping the instances that lost contact", escape_bytes(key)));
         }
+        service.position.clone_from(&self.position);
         service.lost.remove(key);
         service.live.insert(key.to_vec(), Registered { value: String::from_utf8_lossy(value).into_owned(), records });
         self.version += 1;

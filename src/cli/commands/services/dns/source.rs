@@ -7,8 +7,7 @@ use super::cache::Cache;
 use super::registry::Registry;
 use crate::client::{Client, Error, Method, Request};
 use crate::commands::access::auth::WHOAMI;
-use crate::commands::keys::follow::{Followed, RETRY_DELAY, find_last_change};
-use crate::commands::services::vanished::has_departures;
+use crate::commands::keys::follow::RETRY_DELAY;
 use crate::env::{Clock as _, SystemClock};
 use crate::model::limits::WATCH_TARGETS_MAX;
 use crate::session::print_note;
@@ -19,7 +18,7 @@ use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::time::Duration;
-use tenure_client::internal::follow::{Follower, Step};
+use tenure_client::internal::follow::{Follower, Position, Step};
 use tenure_client::internal::http::WatchEvent;
 use tenure_dial::internal::service_names::{LOST_CONTACT_TAG, SERVICES_PREFIX};
 use tokio::time::sleep;
@@ -86,8 +85,7 @@ pub(super) async fn follow_services(
             // A store that is set up anew lacks the namespace for a while. That counts as an empty list.
             Err(error) if error.has_code("namespace-not-found") && registry.read().has_started() => {
                 let all = [SERVICES_PREFIX.to_owned()];
-                // Without a revision, this asks no member, so it cannot fail.
-                source.apply_listing(&all, &BTreeMap::new(), None).await.ok();
+                source.apply_listing(&all, &BTreeMap::new(), None);
                 registry.write().confirm(&all, source.clock.monotonic());
                 source.report_contact(Err(error));
             }
@@ -151,12 +149,11 @@ impl Source<'_> {
             match follower.next().await? {
                 Step::Listing(revision, entries) => {
                     let entries: BTreeMap<_, _> = entries.into_iter().map(|entry| (entry.key, entry.value)).collect();
-                    if entries.is_empty() {
-                        self.load_cache_if_store_is_new(prefixes, revision).await?;
-                    }
-                    self.apply_listing(prefixes, &entries, Some(revision)).await?;
+                    let position =
+                        Position { revision, store: follower.position().and_then(|position| position.store) };
+                    self.apply_listing(prefixes, &entries, Some(position));
                 }
-                Step::Changes(_, events) => self.apply_changes(&events),
+                Step::Changes(_, events) => self.apply_changes(&events, follower.position()),
                 Step::Probed(contact) => {
                     if contact.is_ok() {
                         self.registry.write().confirm(prefixes, self.clock.monotonic());
@@ -167,45 +164,24 @@ impl Source<'_> {
         }
     }
 
-    /// Call it if the prefixes have no keys at `revision`.
-    async fn load_cache_if_store_is_new(&self, prefixes: &[String], revision: i64) -> Result<(), Error> {
-        if self.allows_empty || self.registry.read().has_listing || !self.cache.get().is_some_and(Cache::has_instances)
-        {
-            return Ok(());
-        }
-        let targets: Vec<_> =
-            prefixes.iter().map(|prefix| Followed { parameter: "prefix", name: prefix.as_bytes() }).collect();
-        if find_last_change(self.client, &targets, revision).await?.is_none() {
-            self.fall_back_to_cache();
-        }
-        Ok(())
-    }
-
-    /// `revision` is `None` if the namespace does not exist.
-    async fn apply_listing(
-        &self,
-        prefixes: &[String],
-        entries: &BTreeMap<Vec<u8>, Vec<u8>>,
-        revision: Option<i64>,
-    ) -> Result<(), Error> {
-        let missing = self.registry.read().list_missing(prefixes, entries);
-        for name in missing {
-            if self.allows_empty {
-                self.registry.write().remove_service(&name);
-                continue;
+    /// `position` is `None` if the namespace does not exist.
+    fn apply_listing(&self, prefixes: &[String], entries: &BTreeMap<Vec<u8>, Vec<u8>>, position: Option<Position>) {
+        let mut registry = self.registry.write();
+        if !self.allows_empty {
+            if let Some(store) = position.as_ref().and_then(|position| position.store.as_deref())
+                && let Some(cache) = self.cache.take().filter(|_| !registry.has_listing)
+            {
+                cache.load_other_stores_into(&mut registry, store);
             }
-            let have_left = match revision {
-                Some(revision) => has_departures(self.client, &name, revision).await?,
-                None => false,
-            };
-            self.registry.write().set_vanished(&name, !have_left);
+            registry.mark_vanished(prefixes, entries, position.as_ref());
         }
-        self.registry.write().replace(prefixes, entries, self.clock.monotonic());
-        Ok(())
+        registry.position = position;
+        registry.replace(prefixes, entries, self.clock.monotonic());
     }
 
-    fn apply_changes(&self, events: &[WatchEvent]) {
+    fn apply_changes(&self, events: &[WatchEvent], position: Option<Position>) {
         let (mut registry, now) = (self.registry.write(), self.clock.monotonic());
+        registry.position = position;
         for event in events {
             match event {
                 _ if event.is_put => registry.put(&event.key, &event.value),

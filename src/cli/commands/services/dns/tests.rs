@@ -156,8 +156,7 @@ fn instances_are_kept_only_if_all_expire_together() {
 #[test]
 fn vanished_service_stays_until_an_instance_registers() {
     let (zone, all, nothing) = (build_zone(2), ["services/".to_owned()], BTreeMap::new());
-    assert_eq!(zone.registry.read().list_missing(&all, &nothing), ["web"]);
-    zone.registry.write().set_vanished("web", true);
+    zone.registry.write().mark_vanished(&all, &nothing, None);
     zone.registry.write().replace(&all, &nothing, SECOND);
     confirm(&zone, 100 * KEPT_FOR);
     assert_eq!(ask(&zone, "web.service.tenure A"), "10.0.0.0, 10.0.0.1");

@@ -45,6 +45,12 @@ impl InstanceList {
     }
 }
 
+/// Whether the store was replaced or set back between two positions.
+#[must_use]
+pub fn is_other_store(old: &Position, new: &Position) -> bool {
+    old.store.as_ref().zip(new.store.as_ref()).is_some_and(|(old, new)| old != new) || old.revision > new.revision
+}
+
 /// Returns one list request per named service, or one for all services if `names` is empty.
 pub fn build_list_requests(names: &[String]) -> Vec<Request> {
     let list = |prefix: &String| Request::new(Method::Get, "/v1/kv").with("prefix", prefix);
@@ -111,9 +117,8 @@ impl ServiceQuery<'_> {
                     let before = std::mem::replace(&mut position, follower.position());
                     let before = before.filter(|_| matches!(step, Step::Listing(..)));
                     if let Some(changed) = self.apply_step(&mut roster, step) {
-                        changed.is_from_other_store = before
-                            .zip(position.as_ref())
-                            .is_some_and(|(old, new)| old.store != new.store || old.revision > new.revision);
+                        changed.is_from_other_store =
+                            before.zip(position.as_ref()).is_some_and(|(old, new)| is_other_store(&old, new));
                         publish(changed);
                     }
                 }
