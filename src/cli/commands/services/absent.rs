@@ -2,13 +2,14 @@
 //! This module must not know templates.
 
 use super::lost::{KEPT_FOR, LOST_TOGETHER_WITHIN, LostInstances};
-use crate::client::{Client, Error, Method, Request};
+use crate::client::{Client, Entry, Error, Method, Request};
 use crate::commands::listing::format_optional;
 use crate::exit::CliError;
 use crate::output::units::format_duration_ms;
 use crate::output::{Mode, escape_bytes};
 use crate::session::{Session, print_warning};
 use serde::Deserialize;
+use serde_json::value::RawValue;
 use serde_json::{Value, json};
 use std::time::Duration;
 use tenure_client::Instance;
@@ -87,14 +88,26 @@ pub(super) async fn is_unknown(client: &Client, name: &InstanceName) -> Result<b
     Ok(!list.more_absent && !list.items.iter().chain(&list.absent).any(|item| item["instance"] == *name.instance))
 }
 
-/// Returns the instances that may stand in for those that a service, or each service, lacks at a revision.
+/// Returns the instances that may stand in for those that a service, or each service, lacks at a revision. Adds the
+/// text of the absent instances to `entries`, because parsing loses the spelling of numbers.
 pub(in crate::commands) async fn fetch_stand_ins(
     client: &Client,
     service: Option<&str>,
     revision: Option<i64>,
+    entries: &mut Vec<Entry>,
 ) -> Result<Vec<Instance>, Error> {
-    let list: AbsentList =
-        client.send(&build_request(service).with_optional_param("revision", revision)).await?.json()?;
+    #[derive(Deserialize)]
+    struct Texts {
+        absent: Vec<Box<RawValue>>,
+    }
+    let answer = client.send(&build_request(service).with_optional_param("revision", revision)).await?;
+    let (list, texts): (AbsentList, Texts) = (answer.json()?, answer.json()?);
+    for (item, text) in list.absent.iter().zip(texts.absent) {
+        let absent = AbsentInstance::deserialize(item).unwrap_or_default();
+        let key = format!("{SERVICES_PREFIX}{}/{}", absent.name, absent.instance);
+        entries.push(Entry { key: Some(key), value: Some(text.get().to_owned()), ..Entry::default() });
+    }
+    entries.sort_by_cached_key(Entry::key_bytes);
     Ok(list.absent.chunk_by(|one, next| one["name"] == next["name"]).flat_map(choose_stand_ins).collect())
 }
 

@@ -255,11 +255,11 @@ impl<'a> Renderer<'a> {
             (Lookup::Service(service), _) => {
                 let mut instances = self.parse_instances(&page.items);
                 if instances.len() < self.args.at_least {
-                    self.add_stand_ins(Some(service), &mut instances).await?;
+                    self.add_stand_ins(Some(service), &mut instances, &mut page.items).await?;
                 }
                 Some(spell_instances(self.require_enough(service, &instances)?, &page.items))
             }
-            (Lookup::ServiceNames, _) => Some(self.add_all_services(&page.items).await?),
+            (Lookup::ServiceNames, _) => Some(self.add_all_services(&mut page.items).await?),
             (_, None) => None,
             (Lookup::Key(_) | Lookup::StoredFile(_), Some(entry)) => Some(require_text(entry)?.into()),
             (Lookup::Tree(prefix), _) => {
@@ -287,10 +287,10 @@ impl<'a> Renderer<'a> {
     }
 
     /// Returns the names of the services, and keeps their instances so that they need no read of their own.
-    async fn add_all_services(&mut self, entries: &[Entry]) -> Result<serde_json::Value, CliError> {
+    async fn add_all_services(&mut self, entries: &mut Vec<Entry>) -> Result<serde_json::Value, CliError> {
         let mut names = BTreeSet::new();
         let mut instances = self.parse_instances(entries);
-        self.add_stand_ins(None, &mut instances).await?;
+        self.add_stand_ins(None, &mut instances, entries).await?;
         for instances in instances.chunk_by(|one, next| one.name == next.name) {
             let name = &instances[0].name;
             let list = spell_instances(self.require_enough(name, instances)?, entries);
@@ -337,14 +337,19 @@ impl<'a> Renderer<'a> {
 
     /// Gives a service with too few instances those that lost contact together, if that makes enough. Otherwise the
     /// file would stay as it was just before the last of them expired, and that one would get all traffic.
-    async fn add_stand_ins(&mut self, service: Option<&str>, instances: &mut Vec<Instance>) -> Result<(), CliError> {
+    async fn add_stand_ins(
+        &mut self,
+        service: Option<&str>,
+        instances: &mut Vec<Instance>,
+        entries: &mut Vec<Entry>,
+    ) -> Result<(), CliError> {
         let at_least = self.args.at_least;
         if self.args.once || at_least == 0 {
             return Ok(());
         }
         // An error leaves the revision unset, so that the caller retries without waiting for a change.
         let revision = self.reading.revision.take();
-        let stand_ins = fetch_stand_ins(&self.session.client, service, revision).await?;
+        let stand_ins = fetch_stand_ins(&self.session.client, service, revision, entries).await?;
         self.reading.revision = revision;
         for lost in stand_ins.chunk_by(|one, next| one.name == next.name) {
             let name = &lost[0].name;
