@@ -135,8 +135,7 @@ pub(crate) struct Delivery {
     /// the instances that lost it together stay in the file
     #[arg(long, value_name = "COUNT", default_value = "0", requires = "to")]
     pub(crate) at_least: usize,
-    /// Write the result even if the store has no keys for it, or a service's instances have vanished without
-    /// deregistering or expiring
+    /// Write the result even if the store has no keys for it, or was replaced by one that lacks a service
     #[arg(long)]
     pub(crate) allow_empty: bool,
     /// Update the --to file once nothing has changed for this long, or after ten times as long if changes keep coming

@@ -172,10 +172,10 @@ pub(crate) struct Dns {
     /// Multiply the weights in SRV records by this, because HAProxy divides them by 256. Results are capped at 65535
     #[arg(long, value_name = "COUNT", default_value = "1", value_parser = clap::value_parser!(u16).range(1..))]
     pub(crate) weight_factor: u16,
-    /// Drop a service whose instances have vanished without deregistering or expiring, as in a store that came back empty
+    /// If a new store lacks a service, keep its last instances only for five minutes, and not until one registers
     #[arg(long)]
     pub(crate) allow_empty: bool,
-    /// Save the instances in this file, and answer from it if the cluster is unreachable or empty at the start
+    /// Save the instances in this file, and answer from it if the cluster is unreachable at the start, or was replaced
     #[arg(long, value_name = "FILE")]
     pub(crate) cache: Option<PathBuf>,
 }
