@@ -3,12 +3,14 @@
 //!
 //! A warden process (`process`) sits in between, as the command's parent. It reads the command's deadline from a socket
 //! whose other end only this process has. So it acts in time even if this process is paused, and notices its exit even
-//! after SIGKILL. The warden is transparent: the command has the same terminal, process group and files as without it.
+//! after SIGKILL. The command has the same terminal and files as without the warden.
 //!
 //! Invariants:
-//! - A signal is never lost. The command gets a signal to the wrapper alone once, and on Linux also Ctrl-C. It gets a
-//!   signal to the whole process group twice, because that looks the same to the wrapper. A Ctrl-C at the very start
-//!   may also arrive twice: until the warden has left the group, it cannot tell whether the command got it.
+//! - A signal is never lost. Without a terminal, the command has a process group of its own, so it gets each signal once,
+//!   from the wrapper.
+//! - On a terminal, the command must share the wrapper's group. It gets a signal to the wrapper alone once, and on Linux
+//!   also Ctrl-C. It gets a signal to the whole group twice, because that looks the same to the wrapper. A Ctrl-C at the
+//!   very start may also arrive twice: until the warden has left the group, it cannot tell whether the command got it.
 //! - An interrupted command counts as ended only when its whole process tree has. A command is interrupted if a signal
 //!   killed it, or if a signal reached the wrapper or the warden while it ran. Only Linux guarantees that every process
 //!   of the tree is found; see `tracker`.
@@ -22,7 +24,7 @@ mod tree;
 use super::exit::{CliError, WRAPPER_FAILED, status_to_exit_code};
 use super::signals::{Signals, TerminalKeys};
 use crate::session::destination;
-use protocol::{Channel, Order, Report, WARDEN_ARGUMENT, WARDEN_PROCESS_NAME};
+use protocol::{Channel, Group, Order, Report, WARDEN_ARGUMENT, WARDEN_PROCESS_NAME};
 use rustix::net::{SendAncillaryBuffer, SendAncillaryMessage, SendFlags, sendmsg};
 use rustix::process::Signal;
 use std::ffi::OsString;
@@ -50,7 +52,7 @@ pub(crate) struct WrappedCommand {
     channel: Channel,
     /// Kept here so that `wait_for_exit` is cancel safe.
     last_report: Option<Report>,
-    /// Signals since the start, if the command shares our process group. Those sent to the group bypass the warden.
+    /// Signals since the start. They tell whether a command that has left processes behind was interrupted.
     signals: Option<Signals>,
     /// Present if the command shares our process group.
     terminal_keys: Option<TerminalKeys>,
@@ -93,7 +95,7 @@ pub(crate) fn map_to_wrapper_failure(outcome: Result<(), CliError>) -> Result<()
 }
 
 impl WrappedCommand {
-    /// Starts a command in our process group, without a shell. `grace` is the time between SIGTERM and SIGKILL.
+    /// Starts a command without a shell, in our process group if there is a terminal. `grace` is the time between SIGTERM and SIGKILL.
     pub(crate) fn start(
         words: &[OsString],
         environment: &[(&str, String)],
@@ -110,11 +112,13 @@ impl WrappedCommand {
         grace: Duration,
     ) -> std::io::Result<Self> {
         let signals = Some(Signals::listen().map_err(std::io::Error::other)?);
-        let mut warden = build_warden_command(words, false, grace)?;
+        let group = if std::fs::File::open("/dev/tty").is_ok() { Group::Shared } else { Group::Own };
+        let mut warden = build_warden_command(words, group, grace)?;
         warden.envs(environment.iter().map(|(name, value)| (*name, value)));
         let prepared = Self::spawn(warden, std::io::stdin().as_fd())?;
         // From here on, Ctrl-C reaches the command, or the warden, which forwards it.
-        Ok(Self { signals, terminal_keys: Some(TerminalKeys::record()?), ..prepared })
+        let terminal_keys = (group == Group::Shared).then(TerminalKeys::record).transpose()?;
+        Ok(Self { signals, terminal_keys, ..prepared })
     }
 
     /// Starts a command in a new process group, which gets forwarded signals as a whole, and waits until it runs.
@@ -126,7 +130,7 @@ impl WrappedCommand {
         grace: Duration,
     ) -> Result<Self, CliError> {
         let failed = |error| CliError::io("start the command", &error);
-        let mut warden = build_warden_command(words, true, grace).map_err(failed)?;
+        let mut warden = build_warden_command(words, Group::OwnAndSignalled, grace).map_err(failed)?;
         for (name, value) in environment {
             match value {
                 Some(value) => warden.env(name, value),
@@ -231,16 +235,15 @@ impl WrappedCommand {
     }
 }
 
-/// `leads_group` gives the command a process group of its own.
-fn build_warden_command(words: &[OsString], leads_group: bool, grace: Duration) -> std::io::Result<Command> {
+fn build_warden_command(words: &[OsString], group: Group, grace: Duration) -> std::io::Result<Command> {
     let mut command = Command::new(current_binary_path()?);
     command
         .arg0(WARDEN_PROCESS_NAME)
         .arg(WARDEN_ARGUMENT)
-        .arg(leads_group.to_string())
+        .arg(serde_json::to_string(&group)?)
         .arg(grace.as_millis().to_string())
         .args(words);
-    if leads_group {
+    if group != Group::Shared {
         // Signals from the terminal or to our group must not reach the warden either.
         command.process_group(0);
     }

@@ -5,7 +5,7 @@
 //! Users do not run it. A special first argument selects it before normal argument parsing, so it appears in neither
 //! help nor completions.
 
-use super::protocol::{Channel, Order, Report, Revocation, WARDEN_ARGUMENT};
+use super::protocol::{Channel, Group, Order, Report, Revocation, WARDEN_ARGUMENT};
 use super::revoker::{REVOKE_TIMEOUT, revoke_lease};
 use super::tracker::Tracker;
 use super::tree;
@@ -18,6 +18,7 @@ use rustix::net::{RecvAncillaryBuffer, RecvAncillaryMessage, RecvFlags, recvmsg}
 use rustix::process::{
     Pid, Signal, WaitOptions, kill_process, kill_process_group, setpgid, setsid, test_kill_process_group, wait,
 };
+use serde::de::DeserializeOwned;
 use std::ffi::OsString;
 use std::io::{ErrorKind, IoSliceMut};
 use std::mem::MaybeUninit;
@@ -25,7 +26,6 @@ use std::os::fd::{AsFd as _, OwnedFd};
 use std::os::unix::net::UnixStream;
 use std::os::unix::process::{CommandExt as _, ExitStatusExt as _};
 use std::process::{Command, ExitCode, ExitStatus};
-use std::str::FromStr;
 use std::time::Duration;
 use tokio::signal::unix::{SignalKind, signal};
 
@@ -50,8 +50,7 @@ pub(crate) fn run(arguments: &[OsString]) -> ExitCode {
 }
 
 async fn run_warden(arguments: &[OsString]) -> std::io::Result<()> {
-    let (Some(leads_group), Some(grace_ms)) = (parse_argument::<bool>(arguments, 0), parse_argument(arguments, 1))
-    else {
+    let (Some(group), Some(grace_ms)) = (parse_argument::<Group>(arguments, 0), parse_argument(arguments, 1)) else {
         return Err(ErrorKind::InvalidInput.into());
     };
     let grace = Duration::from_millis(grace_ms);
@@ -70,11 +69,12 @@ async fn run_warden(arguments: &[OsString]) -> std::io::Result<()> {
     let mut wrapper = Wrapper { channel: Channel::new(socket)?, revocation: None };
     let report = match (wrapper.wait_for_start().await, &arguments[2..]) {
         (Some(gone_by), [program, rest @ ..]) if host_time() + grace < gone_by => {
-            match start_command(Command::new(program).args(rest).stdin(stdin), leads_group) {
+            match start_command(Command::new(program).args(rest).stdin(stdin), group) {
                 Ok(command) => {
                     wrapper.channel.send(&Report::Started);
-                    let tracker = cfg!(not(target_os = "linux")).then(|| Tracker::new(leads_group.then_some(command)));
-                    let warden = Warden { command, leads_group, grace, signals, child_signals, status: None, tracker };
+                    let own_group = (group != Group::Shared).then_some(command);
+                    let tracker = cfg!(not(target_os = "linux")).then(|| Tracker::new(own_group));
+                    let warden = Warden { command, group, grace, signals, child_signals, status: None, tracker };
                     warden.supervise(&mut wrapper, gone_by).await
                 }
                 Err(error) => {
@@ -98,8 +98,8 @@ pub(super) fn print_note(text: &str) {
     crate::session::print_note(text);
 }
 
-fn start_command(command: &mut Command, leads_group: bool) -> std::io::Result<Pid> {
-    if leads_group {
+fn start_command(command: &mut Command, group: Group) -> std::io::Result<Pid> {
+    if group != Group::Shared {
         return Ok(Pid::from_child(&command.process_group(0).spawn()?));
     }
     // The command inherits the wrapper's process group from us. It could not join it by id after `unshare --pid`.
@@ -112,8 +112,8 @@ fn start_command(command: &mut Command, leads_group: bool) -> std::io::Result<Pi
     Ok(Pid::from_child(&child))
 }
 
-fn parse_argument<T: FromStr>(arguments: &[OsString], at: usize) -> Option<T> {
-    arguments.get(at)?.to_str()?.parse().ok()
+fn parse_argument<T: DeserializeOwned>(arguments: &[OsString], at: usize) -> Option<T> {
+    serde_json::from_str(arguments.get(at)?.to_str()?).ok()
 }
 
 /// Receives the command's standard input, which `WrappedCommand::spawn` sends.
@@ -165,8 +165,7 @@ impl Wrapper {
 
 struct Warden {
     command: Pid,
-    /// Whether the command was started in a process group of its own, and not in the wrapper's.
-    leads_group: bool,
+    group: Group,
     grace: Duration,
     signals: Signals,
     child_signals: tokio::signal::unix::Signal,
@@ -261,7 +260,7 @@ impl Warden {
     fn signal_command(&self, signal: Signal) {
         // Once the command is reaped, its id may belong to another process.
         if self.status.is_none() {
-            let kill = if self.leads_group { kill_process_group } else { kill_process };
+            let kill = if self.group == Group::OwnAndSignalled { kill_process_group } else { kill_process };
             kill(self.command, signal).ok();
         }
     }

@@ -15,6 +15,17 @@ pub(super) const WARDEN_PROCESS_NAME: &str = "command-guard";
 /// The first argument that starts a warden. It is not a command that users would type.
 pub(super) const WARDEN_ARGUMENT: &str = "__guard";
 
+/// The process group of a command.
+#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
+pub(super) enum Group {
+    /// The wrapper's, so that the command can use the terminal.
+    Shared,
+    /// One of its own. Only the command gets forwarded signals, because it may pass them on to its children.
+    Own,
+    /// One of its own, which gets forwarded signals as a whole.
+    OwnAndSignalled,
+}
+
 /// A message from the wrapper to the warden.
 #[derive(Serialize, Deserialize)]
 pub(super) enum Order {

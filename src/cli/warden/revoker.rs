@@ -1,7 +1,7 @@
 //! Has a warden revoke the lease of this process if the process is killed. Unlike a member, a warden can tell that from
 //! a broken connection, also behind a proxy. This module must not know what the lease is for.
 
-use super::protocol::{Order, Revocation, send_message};
+use super::protocol::{Group, Order, Revocation, send_message};
 use super::{WrappedCommand, build_warden_command};
 use crate::client::{Client, Credentials, Endpoint, Error, Options};
 use crate::net::tls::ClientFiles;
@@ -28,7 +28,7 @@ impl Revoker {
     /// Uses the warden of `command`, or else starts one that has no command.
     pub(crate) fn start(client: &Client, command: Option<&WrappedCommand>) -> Self {
         let start_warden = || {
-            let mut warden = build_warden_command(&[], true, Duration::ZERO)?;
+            let mut warden = build_warden_command(&[], Group::Own, Duration::ZERO)?;
             // It does not get our output, so that it keeps no pipeline waiting.
             warden.stdout(Stdio::null()).stderr(Stdio::null());
             Ok(WrappedCommand::spawn(warden, std::fs::File::open("/dev/null")?.as_fd())?.channel.socket)

@@ -4,7 +4,7 @@
 use super::{Fixture, TIMEOUT, read_lines, send_signal, wait_for_exit, wait_for_line_count};
 use crate::support::eventually;
 use futures_util::future::join_all;
-use rustix::process::{Pid, Signal, kill_process, kill_process_group};
+use rustix::process::{Pid, Signal, kill_process, kill_process_group, test_kill_process};
 use std::os::unix::process::CommandExt as _;
 use std::process::{Command, Stdio};
 use std::time::Duration;
@@ -61,6 +61,32 @@ async fn command_gets_each_signal_once_unless_it_is_ignored() {
         ("run --prefix app/", "app/"),
     ];
     join_all(wrappers.map(|(wrapper, prefix)| assert_signals_arrive_once(&bench, wrapper, prefix))).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn without_a_terminal_only_the_wrapper_passes_on_a_signal_to_its_group() {
+    if is_skipped_unless_linux("leaving the terminal", "setsid") {
+        return;
+    }
+    let bench = Fixture::start().await;
+    let (log, mut command) = (bench.file_path("log"), Command::new("setsid"));
+    command.args([binary(), "--endpoints", bench.node.address(), "lock", "l", "--", "sh", "-c", SERVER_SCRIPT]);
+    let mut child = command.current_dir(log.parent().unwrap()).stdout(Stdio::null()).spawn().unwrap();
+    let signal_group = |signal| kill_process_group(Pid::from_child(&child), signal).unwrap();
+    wait_for_line_count(&log, 1).await;
+    let script = Pid::from_raw(list_children(list_children(child.id())[0])[0].try_into().unwrap()).unwrap();
+    // While the wrapper is paused, a copy from the group would arrive alone, and could not merge with the forwarded one.
+    send_signal(&child, Signal::STOP);
+    signal_group(Signal::USR1);
+    tokio::time::sleep(Duration::from_millis(300)).await;
+    assert_eq!(read_lines(&log), ["up"]);
+    send_signal(&child, Signal::CONT);
+    wait_for_line_count(&log, 2).await;
+
+    signal_group(Signal::KILL);
+    child.wait().unwrap();
+    eventually("the command has ended", TIMEOUT, async || test_kill_process(script).is_err()).await;
+    assert_eq!(read_lines(&log), ["up", "USR1"]);
 }
 
 #[tokio::test(flavor = "multi_thread")]
