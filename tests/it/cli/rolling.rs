@@ -153,6 +153,33 @@ fn deploy_and_crash_loop_do_not_keep_a_change_out() {
 
 #[test]
 #[ignore = "heavy: `.ci/run test-heavy` runs it"]
+fn turn_that_is_cut_short_halts_the_rollout_until_a_new_instance_passes() {
+    let (_node, shell) = start_shop();
+    let app = "import os, socket, sys, time
+while os.environ['DB_POOL'] == '30' and not os.path.exists('database'): time.sleep(0.1)
+server = socket.create_server(('127.0.0.1', int(sys.argv[1])))
+while True: server.accept()[0].close()";
+    write_file(&shell, "app", app);
+    let script = r#"
+        start() {
+            $TENURE run --prefix shop/ --restart --rolling shop --settle 1s --ttl 3s --health tcp://127.0.0.1:$1 -- \
+                python3 app $1 >log$1 2>&1 &
+            pids="$pids $!"
+        }
+        start $ONE; start $OTHER; fleet state=current 2
+        $TENURE put shop/db/pool 30; fleet state=changing 1
+        hung=$($TENURE discover rolling.shop | sed -n 's/^[^ 	]*:\([0-9]*\).*state=changing.*/\1/p')
+        sleep 1; kill $hung; wait $hung; fleet 'revision=2 state=held' 1
+        $TENURE discover rolling.shop --rollout shop/ --wait 2s 2>said; [ $? = 8 ] || exit 2
+        grep -q ":$hung was cut short" said && grep -q 'put one of its values again' said || exit 3
+        touch database; start $THIRD
+        $TENURE discover rolling.shop --rollout shop/ --wait 30s && fleet state=current 2"#;
+    let ports = format!("ONE={} OTHER={} THIRD={}", free_port(), free_port(), free_port());
+    shell.run_script(&format!("{ports}{FLEET}{script}")).assert_success();
+}
+
+#[test]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 fn restored_value_that_fails_is_not_in_effect() {
     let (_node, shell) = start_shop();
     write_file(&shell, "app", "[ ! -e revoked-$PW ] && exec sleep 1000");

@@ -1,17 +1,18 @@
 //! Carries out the planner's decisions for one instance: it reads versions, checks the program, holds the turn and stores
 //! the record.
 //!
-//! Invariants: a healthy program is stopped only after its attempt is stored, and for a version that was read during the
+//! Invariants: a program that serves is stopped only after its turn is stored, and for a version that was read during the
 //! turn. An outcome is stored before the turn ends. A program that does not work waits for the store only briefly.
 
-use super::planner::{Plan, Planner};
-use super::record::{Cause, Failure, View};
+use super::planner::{Access, Plan, Planner};
+use super::record::{Halt, View};
 use super::registry::{fetch_view, is_outage};
 use super::status::State;
 use super::turn::Turn;
 use super::{Fleet, Program, Setback, Source, Version, describe_revision};
 use crate::client::Error;
 use crate::env::host_time;
+use crate::exit::DONE;
 use std::cell::{Cell, RefCell};
 use std::convert::Infallible;
 use std::time::Duration;
@@ -39,7 +40,7 @@ pub(super) struct Instance<'a, V> {
     /// The good revision that `read_replacement` has dealt with.
     replacement_revision: Cell<Option<i64>>,
     /// What was last said, so that it is said once.
-    held_by: RefCell<Option<Failure>>,
+    held_by: RefCell<Option<Halt>>,
     has_noted_wait: Cell<bool>,
     has_noted_refusal: Cell<bool>,
 }
@@ -94,7 +95,7 @@ impl<'a, V: Clone + PartialEq> Instance<'a, V> {
         loop {
             match self.take_next_step(program).await {
                 Err(Setback::Failed { why, exit }) => {
-                    if !self.planner.borrow_mut().on_exit(&why, host_time()) {
+                    if !self.planner.borrow_mut().on_exit(&why, exit.exit_code() == DONE, host_time()) {
                         return Err(Setback::Stopped(exit));
                     }
                     self.note_failure(&why);
@@ -117,10 +118,13 @@ impl<'a, V: Clone + PartialEq> Instance<'a, V> {
             program.start(&version.value).await?;
             self.planner.borrow_mut().on_started(host_time());
         } else {
-            let version = self.planner.borrow().running_version().clone();
-            program.keep(&version)?;
-            if self.plan().status.state != State::Starting {
-                self.fleet.note(&format!("{} is in effect", describe_revision(version.change.revision)));
+            // A program that has recovered has nothing new to keep.
+            if !self.planner.borrow().has_settled() {
+                let version = self.planner.borrow().running_version().clone();
+                program.keep(&version)?;
+                if self.plan().status.state != State::Starting {
+                    self.fleet.note(&format!("{} is in effect", describe_revision(version.change.revision)));
+                }
             }
             self.planner.borrow_mut().on_settled();
         }
@@ -182,11 +186,11 @@ impl<'a, V: Clone + PartialEq> Instance<'a, V> {
                 None if self.planner.borrow().has_settled() => std::future::pending().await,
                 None => Ok(()),
             };
-            let (now, was_healthy) = (host_time(), self.planner.borrow().is_healthy());
+            let (now, was_serving) = (host_time(), self.planner.borrow().is_serving());
             let failure = self.planner.borrow_mut().on_check(result, now);
             failure.inspect(|why| self.note_failure(why));
             // What to do with a program that does not work also depends on the time.
-            if !was_healthy || !self.planner.borrow().is_healthy() {
+            if !was_serving || !self.planner.borrow().is_serving() {
                 self.replan.notify_one();
             }
             let pause = match self.planner.borrow().time_to_settle(now) {
@@ -204,7 +208,8 @@ impl<'a, V: Clone + PartialEq> Instance<'a, V> {
     }
 
     fn plan(&self) -> Plan<V> {
-        self.planner.borrow().plan(&self.view.borrow(), self.may_use_turn(), host_time())
+        let access = if self.may_use_turn() { Access::FirstInQueue } else { Access::Connected };
+        self.planner.borrow().plan(&self.view.borrow(), access, host_time())
     }
 
     /// Keeps the status and the record current, until the program is to get a version.
@@ -230,12 +235,12 @@ impl<'a, V: Clone + PartialEq> Instance<'a, V> {
     }
 
     async fn plan_with_store(&self) -> Option<Version<V>> {
-        let patience = if self.planner.borrow().is_healthy() { self.fleet.args.ttl } else { STORE_PATIENCE };
+        let patience = if self.planner.borrow().is_serving() { self.fleet.args.ttl } else { STORE_PATIENCE };
         let Ok(Ok(Plan { start, wants_turn, held_by, is_idle, .. })) = timeout(patience, self.store_plan()).await
         else {
             // The reader of the keys reports an outage.
             self.next_fetch.set(host_time() + POLL_INTERVAL);
-            return self.plan().start.filter(|_| !self.planner.borrow().is_healthy());
+            return self.planner.borrow().plan(&self.view.borrow(), Access::StoreIsDown, host_time()).start;
         };
         if let Some(wanted) = wants_turn {
             self.wants_turn.send_if_modified(|wants| std::mem::replace(wants, wanted) != wanted);
@@ -246,15 +251,11 @@ impl<'a, V: Clone + PartialEq> Instance<'a, V> {
             self.fleet.note("waiting with the change until more of the other instances are healthy");
         }
         if self.held_by.replace(held_by.clone()) != held_by
-            && let Some(Failure { instance, candidate, why, cause }) = held_by
+            && let Some(Halt { instance, candidate, why, is_cut_short }) = held_by
         {
             let revision = describe_revision(candidate.change.revision);
-            self.fleet.note(&match cause {
-                Cause::Caught | Cause::Died => format!("not taking {revision}, because it failed on {instance}: {why}"),
-                Cause::Vanished | Cause::Stopped => {
-                    format!("not taking {revision} for now, because its turn on {instance} had no result: {why}")
-                }
-            });
+            let cause = if is_cut_short { "its turn was cut short" } else { "it failed" };
+            self.fleet.note(&format!("not taking {revision}, because {cause} on {instance}: {why}"));
         }
         let pause = if waits_for_others { POLL_INTERVAL } else { self.fleet.args.ttl };
         self.next_fetch.set(if is_idle { Duration::MAX } else { host_time().saturating_add(pause) });
@@ -273,7 +274,7 @@ impl<'a, V: Clone + PartialEq> Instance<'a, V> {
             let fetched = self.ignore_refusal(fetch_view(client, &registry.name().service).await)?;
             let has_rights = fetched.is_some() && !registry.is_refused.get();
             let (view, revision) = fetched.unwrap_or_default();
-            if has_rights && view.find_peer(registry.process).is_none() {
+            if has_rights && !view.is_registered(registry.process) {
                 registry.publish_again();
                 sleep(POLL_INTERVAL).await;
                 continue;
@@ -282,14 +283,17 @@ impl<'a, V: Clone + PartialEq> Instance<'a, V> {
             self.view.replace(view);
 
             let plan = self.plan();
-            if has_rights && plan.record != stored {
-                let is_stored = self.ignore_refusal(registry.store_record(&plan.record, revision).await)?;
-                if is_stored == Some(false) {
-                    continue;
-                }
+            let is_stored = match has_rights {
+                true if plan.record == stored => Some(true),
+                true => self.ignore_refusal(registry.store_record(&plan.record, revision).await)?,
+                false => None,
+            };
+            if is_stored == Some(false) {
+                continue;
             }
             self.view.borrow_mut().record.clone_from(&plan.record);
-            self.planner.borrow_mut().on_saved(&self.view.borrow(), host_time());
+            // Results that the store has refused must go on counting here.
+            self.planner.borrow_mut().on_saved(&self.view.borrow(), is_stored.map_or(0, |_| plan.result_count));
             // The program, the keys or the turn may have changed meanwhile.
             let latest = self.plan();
             if latest.status == status && latest.start == plan.start {

@@ -1,9 +1,12 @@
 //! `--rolling`: the instances of a service take a change in turns, and fall back if it leaves them unhealthy.
 //!
 //! The fleet shares a semaphore (`turn`), a registration for each instance (`status`), and one durable `record` of what
-//! was tried. The `planner` decides from those, and `instance` carries that out. For whoever `wait`s, `verdict`
-//! decides. This module must not know whether a `version` is an environment or a file.
+//! was tried. The `planner` decides from those and the program's `health`, and `instance` carries that out. For
+//! whoever `wait`s, `verdict` decides.
+//!
+//! This module must not know whether a `version` is an environment or a file.
 
+mod health;
 mod instance;
 #[cfg(test)]
 mod model_tests;
@@ -23,7 +26,7 @@ use crate::exit::CliError;
 use crate::session::print_note;
 use instance::{Instance, STORE_PATIENCE};
 use planner::{Planner, Rules};
-use record::{Candidate, View};
+use record::{Candidate, Standing, View};
 use registry::{Registry, fetch_view};
 use sha2::{Digest, Sha256};
 use std::time::Duration;
@@ -95,7 +98,7 @@ pub(super) trait Program<V> {
 pub(super) enum Beginning<V> {
     /// The program already has this version.
     Running(Version<V>),
-    /// The program must be started, which takes no turn because it is not serving yet.
+    /// The program must be started.
     Starting { newest: Version<V>, cached: Option<Version<V>> },
 }
 
@@ -135,8 +138,9 @@ impl<'a> Fleet<'a> {
             let planner = match beginning {
                 Beginning::Running(current) => Planner::running(rules, process, current),
                 Beginning::Starting { newest, cached } => {
-                    let fallback = self.read_good_before(source, &view, Some(newest.change)).await.or(cached);
-                    Planner::starting(rules, process, newest, fallback)
+                    let cached = cached.filter(|_| !view.record.is_good(newest.change));
+                    let good = self.read_good_before(source, &view, Some(newest.change)).await.or(cached);
+                    Planner::starting(rules, process, newest, good)
                 }
             };
             Instance::new(self, planner, view)
@@ -158,9 +162,8 @@ impl<'a> Fleet<'a> {
         let good = self.read_good_before(source, &view, newest.map(|newest| newest.change)).await?;
         let Some(newest) = newest else { return Some(good) };
         let candidate = Candidate { change: newest.change, is_source_proven: true, key_count: newest.count_keys() };
-        // It could not fall back, so it leaves the attempt to the others.
-        let has_room = false;
-        view.should_start_with(good.change, candidate, has_room).then_some(good)
+        // It could not fall back, so it leaves the turns to the others.
+        (view.find_standing(candidate) != Standing::Proven).then_some(good)
     }
 
     async fn try_fetch_view(&self) -> View {

@@ -1,8 +1,10 @@
-//! Drives the planners of a whole fleet, with programs that crash, hang and start slowly, and values that go bad later.
-//! Instances are deployed, stopped, killed and restarted, and the store is compacted and restored. Each seed has its
-//! own choice of these faults. Any step can come between an instance's read of the record and its write.
+//! Drives the planners of a whole fleet, with programs that crash, hang, start slowly or exit with 0, and a database that
+//! goes down. Instances are deployed, probed, killed and restarted, and the store is compacted and restored. Each seed
+//! has its own choice of these faults. Any step can come between an instance's read of the record and its write.
+//!
+//! Rules 1 and 2 are checked after every step against `Truth`, which follows the programs and not the record.
 
-use super::planner::{Plan, Planner, Rules};
+use super::planner::{Access, Plan, Planner, Rules};
 use super::record::{Record, View};
 use super::status::{Peer, ProcessId, State};
 use super::verdict::{Question, judge};
@@ -19,9 +21,9 @@ const TTL: Duration = Duration::from_secs(4);
 /// A liveness probe stops a program that has hung for this long, which is before the planner would give up.
 const LIVENESS_LIMIT: Duration = Duration::from_secs(7);
 const FAULT_TICKS: u32 = 120;
-/// After a kill, the longest pause before a retry is an hour. The clock jumps while every program is healthy.
 const HEALING_TICKS: u32 = 1500;
-const IDLE_JUMP: Duration = Duration::from_secs(200);
+/// The clock jumps while every program serves, because time must not let a halted rollout go on.
+const IDLE_JUMP: Duration = Duration::from_secs(3600);
 /// The first two are in one prefix, and only the second is ever deleted.
 const KEYS: [&str; 3] = ["a/1", "a/2", "b/1"];
 
@@ -41,6 +43,8 @@ enum Behaviour {
 enum Fault {
     BadChanges,
     ValuesGoBad,
+    Outages,
+    CleanExits,
     Deploys,
     Kills,
     LivenessProbes,
@@ -60,6 +64,41 @@ struct Configuration {
     changed: Option<&'static str>,
 }
 
+/// The revision and the number of keys, by which an instance knows a change.
+type ChangeId = (Option<i64>, Option<usize>);
+
+fn identify(version: &Version<usize>) -> ChangeId {
+    (version.change.revision, version.count_keys())
+}
+
+/// How the last try of a change has ended.
+#[derive(Debug, Clone, Copy, PartialEq)]
+enum Truth {
+    Passed,
+    CutShort,
+    /// Only a try that begins after this step can prove it again.
+    Failed(u64),
+}
+
+/// A start of a program that has neither settled nor failed yet.
+#[derive(Debug, Clone, Copy)]
+struct Try {
+    step: u64,
+    /// Whether the instance has given up values with which it was serving.
+    is_takedown: bool,
+    /// Whether it began with a change that was not proven.
+    is_unproven: bool,
+}
+
+/// The others cannot know how a try has ended until its instance has reached the store.
+#[derive(Debug, Clone, Copy)]
+struct Ending {
+    change: ChangeId,
+    value: usize,
+    truth: Truth,
+    began: Option<Try>,
+}
+
 struct Host {
     process: ProcessId,
     planner: Planner<usize>,
@@ -67,11 +106,37 @@ struct Host {
     /// The value, and when it was started.
     program: Option<(usize, Duration)>,
     hangs_since: Option<Duration>,
-    /// A plan that is not stored yet, and the record that it was made from.
-    pending: Option<(Plan<usize>, Record)>,
-    is_taken_down: bool,
+    pending: Option<PendingPlan>,
+    /// The value that it began with, for lack of good ones.
+    only_value: Option<usize>,
+    current_try: Option<Try>,
+    endings: Vec<Ending>,
     /// The index in the history that it has last read, and the revision by which it knows that.
     last_read: (usize, Option<i64>),
+}
+
+struct PendingPlan {
+    plan: Plan<usize>,
+    /// What it was made from.
+    record: Record,
+    ending_count: usize,
+}
+
+impl Host {
+    fn change(&self) -> ChangeId {
+        identify(self.planner.running_version())
+    }
+
+    fn end_try(&mut self, truth: Truth) {
+        let value = self.planner.running_version().value;
+        self.endings.push(Ending { change: self.change(), value, truth, began: self.current_try.take() });
+    }
+}
+
+struct Backup {
+    configuration: Configuration,
+    record: Record,
+    truths: BTreeMap<ChangeId, Truth>,
 }
 
 struct Fleet {
@@ -84,22 +149,25 @@ struct Fleet {
     history: Vec<Configuration>,
     revision: i64,
     compacted: i64,
-    backup: Option<(Configuration, Record)>,
+    backup: Option<Backup>,
     store: View,
     /// The first `at_once` hold a turn.
     queue: Vec<ProcessId>,
     hosts: Vec<Host>,
     /// When the registration and the turn of a killed instance expire.
-    expiries: Vec<(Duration, ProcessId)>,
+    expiries: Vec<(Duration, Host)>,
     /// When the supervisor starts an instance again.
     restarts: Vec<Duration>,
     /// The instances that a deploy has yet to replace.
     outdated: Vec<ProcessId>,
     last_process: ProcessId,
-    /// The indices in the history whose values have failed while they were the newest.
-    failed: BTreeSet<usize>,
-    /// When the newest values last ended an instance without any evidence.
-    interrupted: Option<(usize, Duration)>,
+    /// What every program does until the given time, because its database is down.
+    outage: Option<(Behaviour, Duration)>,
+    steps: u64,
+    truths: BTreeMap<ChangeId, Truth>,
+    /// The values that have reached everybody at some time.
+    good_values: BTreeSet<usize>,
+    halt_count: usize,
 }
 
 impl Fleet {
@@ -108,8 +176,10 @@ impl Fleet {
     }
 
     fn describe(&self) -> String {
-        let Self { seed, faults, behaviours, history, compacted, store, now, .. } = self;
-        format!("seed {seed} at {now:?} with {faults:?}\n{behaviours:?}\n{history:?}\ncompacted {compacted}\n{store:?}")
+        let Self { seed, faults, behaviours, history, compacted, store, now, truths, .. } = self;
+        format!(
+            "seed {seed} at {now:?} with {faults:?}\n{behaviours:?}\n{history:?}\ncompacted {compacted}\n{truths:?}\n{store:?}"
+        )
     }
 
     fn newest(&self) -> &Configuration {
@@ -158,14 +228,16 @@ impl Fleet {
     }
 
     /// Leases are dropped, so each instance reads the keys again before it registers.
-    fn restore(&mut self, (saved, record): (Configuration, Record)) {
+    fn restore(&mut self, Backup { configuration, record, truths }: Backup) {
         self.revision += 1;
-        self.history.push(Configuration { since: self.revision, changed: None, ..saved });
+        self.history.push(Configuration { since: self.revision, changed: None, ..configuration });
         (self.compacted, self.store) = (self.revision, View { record, peers: Vec::new() });
         (self.queue, self.expiries) = (Vec::new(), Vec::new());
+        self.truths = truths;
         for mut host in std::mem::take(&mut self.hosts) {
             self.read_newest(&mut host);
-            host.pending = None;
+            (host.pending, host.endings) = (None, Vec::new());
+            host.current_try.iter_mut().for_each(|own| own.is_unproven = false);
             self.publish(&host);
             self.hosts.push(host);
         }
@@ -176,6 +248,7 @@ impl Fleet {
         let newest = self.read_at(self.revision);
         let last_read = (self.history.len() - 1, newest.change.revision);
         let fallback = self.find_good().filter(|good| good.change.revision < newest.change.revision);
+        let only_value = fallback.is_none().then_some(newest.value);
         let mut planner = Planner::starting(self.rules, self.last_process, newest, fallback);
         planner.name = self.last_process.to_string();
         self.hosts.push(Host {
@@ -185,7 +258,9 @@ impl Fleet {
             program: None,
             hangs_since: None,
             pending: None,
-            is_taken_down: false,
+            only_value,
+            current_try: None,
+            endings: Vec::new(),
             last_read,
         });
     }
@@ -196,83 +271,118 @@ impl Fleet {
     }
 
     fn depart(&mut self, mut host: Host) {
+        if host.current_try.is_some() && host.planner.time_to_settle(self.now).is_none() {
+            host.end_try(Truth::CutShort);
+        }
         host.planner.on_stop();
         self.store.record = host.planner.plan_departure(&self.store);
+        self.learn_endings(&mut host, usize::MAX);
         self.forget(host.process);
         self.restarts.push(self.now + TICK * [0, 0, 3][self.below(3)]);
     }
 
-    fn kill(&mut self, host: &Host) {
-        self.expiries.push((self.now + TTL, host.process));
+    fn kill(&mut self, host: Host) {
+        self.expiries.push((self.now + TTL, host));
         self.restarts.push(self.now);
     }
 
-    /// Whether the program runs the newest values, and knows them as such.
-    fn is_on_newest(&self, host: &Host) -> bool {
-        let at = self.history.len() - 1;
-        host.program.is_some_and(|(value, _)| value == self.newest().value) && host.last_read.0 == at
+    fn is_old(&self, host: &Host, value: usize) -> bool {
+        self.good_values.contains(&value) || host.only_value == Some(value)
+    }
+
+    fn learn_endings(&mut self, host: &mut Host, count: usize) {
+        for Ending { change, value, truth, began } in
+            Vec::from_iter(host.endings.drain(..count.min(host.endings.len())))
+        {
+            // Old values are never withdrawn, but an instance that serves must still not take them after a failure.
+            let is_evidence = !self.is_old(host, value) || began.is_some_and(|began| began.is_takedown);
+            let truth = match (self.truths.get(&change), truth) {
+                (Some(Truth::Failed(step)), Truth::Passed)
+                    if is_evidence && began.is_some_and(|it| it.step < *step) =>
+                {
+                    continue;
+                }
+                (_, Truth::Passed) => Truth::Passed,
+                (Some(Truth::Failed(_)), _) => continue,
+                _ if !is_evidence => continue,
+                (_, Truth::Failed(_)) => Truth::Failed(self.steps),
+                (_, Truth::CutShort) => Truth::CutShort,
+            };
+            self.halt_count += usize::from(truth != Truth::Passed);
+            self.truths.insert(change, truth);
+            let proven = self.hosts.iter_mut().filter(|other| truth == Truth::Passed && other.change() == change);
+            proven.filter_map(|other| other.current_try.as_mut()).for_each(|own| own.is_unproven = false);
+        }
+    }
+
+    /// Returns `None` if the instance has ended.
+    fn run_program(&mut self, mut host: Host) -> Option<Host> {
+        use Behaviour::{Crashes, CrashesLater, ExhaustsMemory, Hangs, HangsLater};
+        let Some((value, started)) = host.program else { return Some(host) };
+        let age = self.now.checked_sub(started + host.start_time);
+        let is_late = age > Some(SETTLE + 2 * TICK);
+        let outage = self.outage.filter(|(_, until)| self.now < *until);
+        let behaviour = outage.map_or(self.behaviours[value], |(behaviour, _)| behaviour);
+        let has_crashed = behaviour == Crashes || (behaviour == CrashesLater && is_late);
+        let may_finish = self.faults.contains(&Fault::CleanExits) && host.planner.is_serving();
+        let has_finished = may_finish && self.below(15 * (self.hosts.len() + 1)) == 0;
+        if has_crashed || has_finished {
+            if has_crashed {
+                host.end_try(Truth::Failed(0));
+            }
+            (host.program, host.pending) = (None, None);
+            if host.planner.on_exit("it exited", !has_crashed, self.now) {
+                return Some(host);
+            }
+            self.depart(host);
+            return None;
+        }
+        if behaviour == ExhaustsMemory && is_late {
+            self.kill(host);
+            return None;
+        }
+
+        let passes = age.is_some() && behaviour != Hangs && !(behaviour == HangsLater && is_late);
+        let was_serving = host.planner.is_serving();
+        let failure = host.planner.on_check(if passes { Ok(()) } else { Err("it hangs".to_owned()) }, self.now);
+        if failure.is_some() || (was_serving && !host.planner.is_serving()) {
+            host.end_try(Truth::Failed(0));
+        }
+        let since = host.hangs_since.unwrap_or(self.now).max(started);
+        host.hangs_since = (!passes).then_some(since);
+        if !passes && self.faults.contains(&Fault::LivenessProbes) && self.now >= since + LIVENESS_LIMIT {
+            self.depart(host);
+            return None;
+        }
+        if host.planner.time_to_settle(self.now) == Some(Duration::ZERO) {
+            host.end_try(Truth::Passed);
+            host.planner.on_settled();
+            host.pending = None;
+        }
+        Some(host)
     }
 
     fn step(&mut self, mut host: Host) {
-        use Behaviour::{Crashes, CrashesLater, ExhaustsMemory, Hangs, HangsLater};
+        self.steps += 1;
         if self.below(3) > 0 && host.pending.is_none() {
             self.read_newest(&mut host);
         }
-        let (at, is_on_newest) = (self.history.len() - 1, self.is_on_newest(&host));
-        let (value, started) = host.program.unwrap_or((0, self.now + TICK));
-        let age = self.now.checked_sub(started + host.start_time);
-        let is_late = age > Some(SETTLE + 2 * TICK);
-        let behaviour = self.behaviours[value];
-        if host.program.is_some() && (behaviour == Crashes || (behaviour == CrashesLater && is_late)) {
-            // An instance that has never had other values cannot blame these.
-            let is_evidence = host.planner.has_settled() && self.has_evidence(&host);
-            self.failed.extend((is_on_newest && is_evidence).then_some(at));
-            (host.program, host.pending) = (None, None);
-            if !host.planner.on_exit("it crashed", self.now) {
-                return self.depart(host);
-            }
-        } else if behaviour == ExhaustsMemory && is_late {
-            return self.kill(&host);
-        } else {
-            let passes = age.is_some() && behaviour != Hangs && !(behaviour == HangsLater && is_late);
-            host.planner.on_check(if passes { Ok(()) } else { Err("it hangs".to_owned()) }, self.now);
-            let since = host.hangs_since.unwrap_or(self.now).max(started.min(self.now));
-            host.hangs_since = (!passes).then_some(since);
-            if !passes && self.faults.contains(&Fault::LivenessProbes) && self.now >= since + LIVENESS_LIMIT {
-                if is_on_newest && host.is_taken_down && behaviour == Hangs && host.last_read.0 == at {
-                    self.interrupted = Some((at, self.now));
-                }
-                return self.depart(host);
-            }
-        }
-        if host.planner.time_to_settle(self.now) == Some(Duration::ZERO) {
-            host.planner.on_settled();
-            (host.is_taken_down, host.pending) = (false, None);
-        }
-
+        let Some(mut host) = self.run_program(host) else { return };
         if host.pending.is_none() {
             self.publish(&host);
-            host.pending = Some((self.plan(&host), self.store.record.clone()));
+            let (record, ending_count) = (self.store.record.clone(), host.endings.len());
+            host.pending = Some(PendingPlan { plan: self.plan(&host), record, ending_count });
         }
         if self.below(4) > 0 {
             self.carry_out(&mut host);
         }
         self.hosts.push(host);
-    }
-
-    /// Whether the record has this instance's attempt, or calls its values good.
-    fn has_evidence(&self, host: &Host) -> bool {
-        let change = host.planner.running_version().change;
-        let mut attempts = self.store.record.attempts.iter();
-        let is_known_to_all =
-            self.hosts.iter().all(|other| other.last_read.0 != host.last_read.0 || other.last_read == host.last_read);
-        is_known_to_all
-            && (self.store.record.is_good(change) || attempts.any(|attempt| attempt.process == host.process))
+        self.check_rule_one();
     }
 
     fn plan(&self, host: &Host) -> Plan<usize> {
-        let has_turn = self.queue.iter().zip(0..self.rules.at_once).any(|(process, _)| *process == host.process);
-        host.planner.plan(&self.store, has_turn, self.now)
+        let is_first = self.queue.iter().zip(0..self.rules.at_once).any(|(process, _)| *process == host.process);
+        host.planner.plan(&self.store, if is_first { Access::FirstInQueue } else { Access::Connected }, self.now)
     }
 
     fn publish(&mut self, host: &Host) {
@@ -282,14 +392,14 @@ impl Fleet {
     }
 
     fn carry_out(&mut self, host: &mut Host) {
-        let Some((plan, _)) = host.pending.take().filter(|(_, read)| *read == self.store.record) else { return };
+        let pending = host.pending.take().filter(|pending| pending.record == self.store.record);
+        let Some(PendingPlan { plan, ending_count, .. }) = pending else { return };
         self.store.record = plan.record;
-        host.planner.on_saved(&self.store, self.now);
-        let is_current = host.last_read.0 == self.history.len() - 1;
-        if plan.status.state == State::FellBack && is_current && self.behaviour() == Behaviour::Crashes {
-            let has_failed_now = plan.status.failure.is_some_and(|(revision, _)| revision == Some(self.newest().since));
-            self.failed.extend(has_failed_now.then_some(host.last_read.0));
-        }
+        host.planner.on_saved(&self.store, plan.result_count);
+        self.learn_endings(host, ending_count);
+        let running = host.planner.running_version();
+        self.good_values.extend(self.store.record.is_good(running.change).then_some(running.value));
+        self.good_values.extend(self.find_good().map(|good| good.value));
         if self.plan(host).start != plan.start {
             return;
         }
@@ -300,24 +410,34 @@ impl Fleet {
         }
 
         let Some(version) = plan.start else { return };
-        if host.planner.is_healthy() {
-            self.check_takedown(host);
-            host.is_taken_down = true;
+        let (change, is_takedown) = (identify(&version), host.planner.is_serving());
+        if is_takedown {
+            self.check_rule_two(change);
         }
+        let is_unproven = !self.is_old(host, version.value) && self.truths.get(&change) != Some(&Truth::Passed);
+        host.current_try = Some(Try { step: self.steps, is_takedown, is_unproven });
         host.program = Some((version.value, self.now));
         host.planner.on_start(version, self.now);
         self.publish(host);
     }
 
-    fn check_takedown(&self, host: &Host) {
-        let is_down = |other: &&Host| other.is_taken_down || (other.program.is_some() && !other.planner.has_settled());
+    fn check_rule_one(&self) {
+        let is_trying = |host: &&Host| host.current_try.is_some_and(|own| own.is_unproven);
+        let count = self.hosts.iter().filter(is_trying).count() as u64;
+        assert!(count <= self.rules.at_once, "rule 1: {count} instances try an unproven change: {}", self.describe());
+    }
+
+    fn check_rule_two(&self, change: ChangeId) {
+        let is_down =
+            |other: &&Host| other.current_try.is_some() || (other.program.is_some() && !other.planner.has_settled());
         let down = self.hosts.iter().filter(is_down).count() as u64;
-        assert!(down < self.rules.at_once, "{down} instances are down already: {}", self.describe());
-        let at = host.last_read.0;
-        let is_current = at == self.history.len() - 1 && self.behaviour() != Behaviour::Works;
-        assert!(!(is_current && self.failed.contains(&at)), "a failed change spreads: {}", self.describe());
-        let is_recent = self.interrupted.is_some_and(|(hung, when)| hung == at && self.now < when + 3 * LIVENESS_LIMIT);
-        assert!(!(is_current && is_recent), "a change that hangs spreads: {}", self.describe());
+        assert!(down < self.rules.at_once, "rule 2: {down} instances are down already: {}", self.describe());
+        let truth = self.truths.get(&change).filter(|truth| **truth != Truth::Passed);
+        assert!(
+            truth.is_none(),
+            "rule 2: an instance that serves takes {change:?} after {truth:?}: {}",
+            self.describe()
+        );
     }
 
     /// Returns whether the wait for a prefix succeeds, and whether it should.
@@ -336,7 +456,7 @@ impl Fleet {
             // An undo gives equal values other revisions. The instance knows them by those that it has read.
             let last_write = |it: &&Configuration| it.keys.values().copied().max();
             let own = own.filter(|it| last_write(it) <= host.planner.running_version().change.revision);
-            host.planner.is_healthy()
+            host.planner.is_serving()
                 && own.max_by_key(last_write).is_some_and(|it| select(it) == select(self.newest()))
         };
         (judge(&self.store, question).has_succeeded, self.store.peers.iter().all(has_values))
@@ -369,7 +489,7 @@ impl Fleet {
     fn may_lag(&self, prefix: &str) -> bool {
         let last = self.history.iter().rfind(|it| it.changed.is_some_and(|key| key.starts_with(prefix)));
         let is_deleted = |it: &&Configuration| it.changed == Some(KEYS[1]) && !it.keys.contains_key(KEYS[1]);
-        self.store.list_failures().any(|it| it.candidate.change.revision == last.map(|it| it.since))
+        self.store.list_halts().iter().any(|it| it.candidate.change.revision == last.map(|it| it.since))
             || (prefix == "a/" && self.history.iter().filter(is_deleted).count() > 1)
     }
 
@@ -378,8 +498,13 @@ impl Fleet {
         self.now += TICK;
         self.revision += i64::from(self.below(4) == 0);
         let now = self.now;
-        for (_, process) in Vec::from_iter(self.expiries.extract_if(.., |(at, _)| *at <= now)) {
-            self.forget(process);
+        for (_, mut host) in Vec::from_iter(self.expiries.extract_if(.., |(at, _)| *at <= now)) {
+            // What it had not stored is lost.
+            if host.endings.is_empty() && host.current_try.is_some() {
+                host.end_try(Truth::CutShort);
+                self.learn_endings(&mut host, 1);
+            }
+            self.forget(host.process);
         }
         (0..self.restarts.extract_if(.., |at| *at <= now).count()).for_each(|_| self.join());
         for left in (1..=self.hosts.len()).rev() {
@@ -406,7 +531,7 @@ impl Fleet {
         if self.hosts.is_empty() {
             return;
         }
-        let in_turn = self.hosts.iter().position(|host| host.is_taken_down);
+        let in_turn = self.hosts.iter().position(|host| host.current_try.is_some());
         let victim = in_turn.filter(|_| self.below(2) == 0).unwrap_or_else(|| self.below(self.hosts.len()));
         let has = |fault| self.faults.contains(&fault);
         let bad = [Crashes, Hangs, CrashesLater, HangsLater][self.below(4)];
@@ -419,7 +544,7 @@ impl Fleet {
             8 if self.hosts.len() < 50 => self.join(),
             9..12 if has(Fault::Kills) => {
                 let host = self.hosts.remove(victim);
-                self.kill(&host);
+                self.kill(host);
             }
             12..15 if has(Fault::Deploys) => self.outdated.push(self.hosts[victim].process),
             15 if has(Fault::Deploys) => self.outdated = self.hosts.iter().map(|host| host.process).collect(),
@@ -430,9 +555,29 @@ impl Fleet {
                 self.behaviours[value] = bad;
             }
             19 | 20 if has(Fault::Compaction) => self.compacted = self.revision,
-            21..24 if self.backup.is_none() => self.backup = Some((self.newest().clone(), self.store.record.clone())),
+            21..24 if self.backup.is_none() => {
+                let (configuration, record) = (self.newest().clone(), self.store.record.clone());
+                self.backup = Some(Backup { configuration, record, truths: self.truths.clone() });
+            }
             24..27 if has(Fault::Restores) => self.backup.take().into_iter().for_each(|backup| self.restore(backup)),
+            27 | 28 if has(Fault::Outages) => self.begin_outage(),
             _ => {}
+        }
+    }
+
+    fn begin_outage(&mut self) {
+        let behaviour = [Behaviour::Crashes, Behaviour::Hangs][self.below(2)];
+        self.outage = Some((behaviour, self.now + TICK * [2, 6, 30][self.below(3)]));
+    }
+
+    fn pass_time(&mut self) {
+        self.tick();
+        let is_resting = |peer: &Peer| matches!(peer.status.state, State::Current | State::Held | State::FellBack);
+        if self.outage.is_none()
+            && self.do_all_run(|value| self.works(value))
+            && self.store.peers.iter().all(is_resting)
+        {
+            self.now += IDLE_JUMP;
         }
     }
 
@@ -441,11 +586,7 @@ impl Fleet {
             if holds(self) {
                 return;
             }
-            self.tick();
-            let is_resting = |peer: &Peer| matches!(peer.status.state, State::Current | State::Held | State::FellBack);
-            if self.do_all_run(|value| self.works(value)) && self.store.peers.iter().all(is_resting) {
-                self.now += IDLE_JUMP;
-            }
+            self.pass_time();
         }
         panic!("never {what}: {}", self.describe());
     }
@@ -459,7 +600,7 @@ impl Fleet {
     }
 
     fn do_all_run(&self, is_wanted: impl Fn(usize) -> bool) -> bool {
-        let runs_it = |host: &Host| host.planner.is_healthy() && is_wanted(host.planner.running_version().value);
+        let runs_it = |host: &Host| host.planner.is_serving() && is_wanted(host.planner.running_version().value);
         self.restarts.is_empty() && self.hosts.iter().all(runs_it)
     }
 
@@ -469,9 +610,12 @@ impl Fleet {
 }
 
 fn create_fleet(seed: u64) -> Fleet {
-    use Fault::{BadChanges, Compaction, Deletes, Deploys, Kills, LivenessProbes, Restores, ValuesGoBad};
+    use Fault::{
+        BadChanges, CleanExits, Compaction, Deletes, Deploys, Kills, LivenessProbes, Outages, Restores, ValuesGoBad,
+    };
     let random = SeededEntropy::new(seed);
-    let all = [BadChanges, ValuesGoBad, Deploys, Kills, LivenessProbes, Deletes, Compaction, Restores];
+    let all =
+        [BadChanges, ValuesGoBad, Outages, CleanExits, Deploys, Kills, LivenessProbes, Deletes, Compaction, Restores];
     let at_once = [1, 1, 2, 5][usize::try_from(seed % 4).unwrap()];
     Fleet {
         seed,
@@ -491,13 +635,17 @@ fn create_fleet(seed: u64) -> Fleet {
         restarts: Vec::new(),
         outdated: Vec::new(),
         last_process: 0,
-        failed: BTreeSet::new(),
-        interrupted: None,
+        outage: None,
+        steps: 0,
+        truths: BTreeMap::new(),
+        good_values: BTreeSet::new(),
+        halt_count: 0,
     }
 }
 
-/// Returns how many changes have failed.
+/// Returns how often a rollout was halted while there were faults.
 fn run_seed(seed: u64) -> usize {
+    use Behaviour::{Crashes, CrashesLater, Hangs, HangsLater, Works};
     let mut fleet = create_fleet(seed);
     (0..=fleet.below(if seed.is_multiple_of(7) { 50 } else { 8 })).for_each(|_| fleet.join());
     fleet.run_until("started", |fleet| fleet.find_good().is_some());
@@ -505,52 +653,40 @@ fn run_seed(seed: u64) -> usize {
         fleet.inject_fault();
         fleet.tick();
     }
-    fleet.outdated.clear();
-    if fleet.behaviour() == Behaviour::Works {
-        fleet.run_until_all_have_newest("on the newest values, although they work");
-    }
-    // A version that breaks down late can reach the last instance of a small fleet first, and then counts as good.
-    fleet.run_until("healthy, although a version works", |fleet| {
-        let is_older = |good: &Version<usize>| good.change.revision < fleet.read_at(fleet.revision).change.revision;
-        let has_way = fleet.find_good().is_some_and(|good| fleet.works(good.value) && is_older(&good));
-        !has_way || fleet.do_all_run(|value| fleet.works(value))
-    });
+    let halt_count = fleet.halt_count;
+    (fleet.outdated, fleet.outage) = (Vec::new(), None);
+    (0..30).for_each(|_| fleet.pass_time());
+
+    // Whatever has happened, a new write lets the rollout go on.
+    fleet.write(Works);
+    fleet.run_until_all_have_newest("on a change that works");
+    fleet.run_until("done", |fleet| fleet.find_good().is_some_and(|good| good.value == fleet.newest().value));
+
+    // A bad change is held, and then the database is down for a while.
+    fleet.write(Crashes);
+    (0..20).for_each(|_| fleet.tick());
+    fleet.begin_outage();
+    (0..40).for_each(|_| fleet.tick());
+    fleet.outage = None;
+    fleet.run_until("back on the good values", |fleet| fleet.do_all_run(|value| fleet.works(value)));
 
     // The values in use begin to fail, and the fix must get past the crash loops.
-    if fleet.faults.contains(&Fault::ValuesGoBad) {
-        let bad = [Behaviour::CrashesLater, Behaviour::HangsLater][fleet.below(2)];
-        fleet.behaviours.fill(bad);
-        (0..fleet.below(30)).for_each(|_| fleet.tick());
-        fleet.write(Behaviour::Works);
-        fleet.run_until_all_have_newest("on the fix");
-    }
+    let bad = [CrashesLater, HangsLater][fleet.below(2)];
+    fleet.behaviours.fill(bad);
+    (0..fleet.below(30)).for_each(|_| fleet.tick());
+    fleet.write(Works);
+    fleet.run_until_all_have_newest("on the fix");
 
-    // The database is down for a long time. When it comes back, few instances may be on a change that has failed.
-    fleet.faults.remove(&Fault::LivenessProbes);
-    let (newest, is_behind) =
-        (fleet.newest().value, |peer: &Peer| matches!(peer.status.state, State::Held | State::FellBack));
-    if fleet.behaviour() == Behaviour::Hangs && fleet.restarts.is_empty() && fleet.store.peers.iter().all(is_behind) {
-        fleet.behaviours.fill(Behaviour::Hangs);
-        for _ in 0..60 {
-            fleet.tick();
-            let trying = fleet.hosts.iter().filter(|host| host.planner.running_version().value == newest).count();
-            assert!(
-                trying as u64 <= fleet.rules.at_once,
-                "{trying} instances retry a bad change: {}",
-                fleet.describe()
-            );
-        }
-    }
-
-    // The database fails over, and the new one comes up only after the first attempts have failed.
-    fleet.behaviours.fill(Behaviour::Hangs);
-    fleet.write(Behaviour::Hangs);
+    // The database fails over, and the new one comes up only after the first tries have failed.
+    let [old, new] = [(); 2].map(|()| [Hangs, Crashes][fleet.below(2)]);
+    fleet.behaviours.fill(old);
+    fleet.write(new);
     (0..fleet.below(40)).for_each(|_| fleet.tick());
-    *fleet.behaviours.last_mut().unwrap() = Behaviour::Works;
+    *fleet.behaviours.last_mut().unwrap() = Works;
     fleet.run_until_all_have_newest("on the new database");
 
     // A pipeline applies a change, and then deploys.
-    fleet.write(Behaviour::Works);
+    fleet.write(Works);
     if fleet.faults.contains(&Fault::Deploys) {
         (0..fleet.below(6)).for_each(|_| fleet.tick());
         fleet.outdated = fleet.hosts.iter().map(|host| host.process).collect();
@@ -560,12 +696,12 @@ fn run_seed(seed: u64) -> usize {
             && fleet.find_good() == Some(fleet.read_at(fleet.revision))
             && fleet.ask("") == (true, true)
     });
-    fleet.failed.len()
+    halt_count
 }
 
 #[test]
 #[ignore = "heavy: `.ci/run test-heavy` runs it"]
 fn fleet_keeps_serving_stops_bad_changes_and_heals() {
     let seeds: u64 = std::env::var("TENURE_ROLLOUT_SEEDS").map_or(150, |count| count.parse().unwrap());
-    assert!((0..seeds).map(run_seed).sum::<usize>() as u64 > seeds / 4, "too few changes have failed");
+    assert!((0..seeds).map(run_seed).sum::<usize>() as u64 > seeds / 4, "too few rollouts were halted");
 }

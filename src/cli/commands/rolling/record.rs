@@ -8,18 +8,13 @@ use super::status::{Peer, ProcessId, State};
 use super::version::Change;
 use serde::{Deserialize, Serialize};
 
-/// How many good changes, passed attempts and failed attempts are kept, each. It bounds the record in a large fleet.
+/// The record keeps this many good changes, and the results of this many others.
 const KEPT_MAX: usize = 16;
 /// The source of a failure that the record lacks, and of a file that was there before the command.
 const UNKNOWN_SOURCE: u32 = 0;
-/// This text and the next are part of the stored format: they stand for outcomes that it has no name for.
+/// These two texts are part of the stored format. A failure whose reason begins with one is a turn that was cut short.
 const VANISHED: &str = "the instance has vanished";
-/// How the reason begins if an instance was stopped before its program had settled.
-pub(super) const STOPPED: &str = "it was stopped while";
-/// With this much doubt, new instances leave a change alone too. A stop counts 1, and a vanished instance all of it.
-const HALTING_DOUBT: u32 = 3;
-/// After this many failures of the last good version, a new instance prefers even a change that has failed.
-const GOOD_FAILURES_MAX: usize = 2;
+const STOPPED: &str = "it was stopped while";
 
 /// A change that an instance takes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -49,12 +44,39 @@ impl Candidate {
 pub(super) enum Outcome {
     Trying,
     Passed,
-    /// It never became healthy, or was stopped first.
+    /// Stored records of 0.7.0 have another name for a failure after the program had settled.
+    #[serde(alias = "died")]
     Failed(String),
-    /// It passed, and broke down later.
-    Died(String),
 }
 
+impl Outcome {
+    pub(super) fn stopped_while(state: &str) -> Self {
+        Self::Failed(format!("{STOPPED} {state}"))
+    }
+
+    fn to_standing(&self) -> Standing {
+        match self {
+            Self::Trying => Standing::Untried,
+            Self::Passed => Standing::Proven,
+            Self::Failed(why) if why.starts_with(STOPPED) || why == VANISHED => Standing::CutShort,
+            Self::Failed(_) => Standing::Failed,
+        }
+    }
+}
+
+/// What is known about a change. Only a result changes it, and time never does.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Standing {
+    Untried,
+    /// It has passed on an instance, and has not failed since.
+    Proven,
+    /// Its last turn ended while the check was not passing. A deploy does that in the same way as a liveness probe.
+    CutShort,
+    /// It stays so if a retry is cut short.
+    Failed,
+}
+
+/// A turn that is going on, or a result.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Attempt {
     pub(super) instance: String,
@@ -66,45 +88,71 @@ pub(super) struct Attempt {
 }
 
 impl Attempt {
-    pub(super) fn has_failed(&self) -> bool {
-        matches!(self.outcome, Outcome::Failed(_) | Outcome::Died(_))
+    fn is_turn(&self) -> bool {
+        self.outcome == Outcome::Trying
     }
 
-    pub(super) fn was_stopped(&self) -> bool {
-        matches!(&self.outcome, Outcome::Failed(why) if why.starts_with(STOPPED))
+    fn has_failed(&self) -> bool {
+        self.outcome.to_standing() == Standing::Failed
     }
+}
+
+/// The result that keeps the instances which serve from a change.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Halt {
+    pub(super) instance: String,
+    pub(super) candidate: Candidate,
+    pub(super) why: String,
+    pub(super) is_cut_short: bool,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Record {
-    /// For each source, the last change that reached all instances. A later failure in `attempts` withdraws that
-    /// evidence. In both lists, the newest is last.
+    /// For each source, the last change that reached all instances. In both lists, the newest is last.
     good: Vec<Change>,
+    /// The turns that are going on, and the last result of each change.
     pub(super) attempts: Vec<Attempt>,
 }
 
 impl Record {
-    pub(super) fn find_good(&self, source: u32) -> Option<Change> {
-        self.good.iter().copied().find(|good| good.source == source)
-    }
-
     pub(super) fn is_good(&self, change: Change) -> bool {
         self.good.contains(&change)
     }
 
-    /// Adds an attempt. While an instance tries a change again, its earlier failure still counts.
-    pub(super) fn add(&mut self, new: Attempt) {
-        let is_replaced = |old: &Attempt| {
-            let is_same_change = old.candidate.change == new.candidate.change;
-            old.process == new.process && (!old.has_failed() || is_same_change && new.outcome != Outcome::Trying)
+    pub(super) fn has_turn(&self, process: ProcessId, candidate: Candidate) -> bool {
+        self.find_turn(process, candidate).is_some()
+    }
+
+    pub(super) fn end_turn(&mut self, process: ProcessId) {
+        self.attempts.retain(|attempt| !attempt.is_turn() || attempt.process != process);
+    }
+
+    fn find_turn(&self, process: ProcessId, candidate: Candidate) -> Option<usize> {
+        self.attempts.iter().position(|it| it.is_turn() && it.process == process && it.candidate.is_like(candidate))
+    }
+
+    fn find_good(&self, source: u32) -> Option<Change> {
+        self.good.iter().copied().find(|good| good.source == source)
+    }
+
+    /// Ends the turn that has given the result. A failure is replaced only by another, or by the pass of a later turn.
+    fn store_result(&mut self, result: Attempt) {
+        let turn = self.find_turn(result.process, result.candidate);
+        let is_former = |old: &Attempt| !old.is_turn() && old.candidate.is_like(result.candidate);
+        let failure = self.attempts.iter().rposition(|old| is_former(old) && old.has_failed());
+        let is_overruled = match result.outcome.to_standing() {
+            Standing::CutShort => failure.is_some(),
+            Standing::Proven => turn.is_some() && turn < failure,
+            Standing::Untried | Standing::Failed => false,
         };
-        if !self.attempts.contains(&new) {
-            self.attempts.retain(|old| !is_replaced(old));
-            self.attempts.push(new);
+        if let Some(at) = turn {
+            self.attempts.remove(at);
         }
-        for is_of_kind in [Attempt::has_failed, |attempt: &Attempt| attempt.outcome == Outcome::Passed] {
-            let excess = self.attempts.iter().filter(|attempt| is_of_kind(attempt)).count().saturating_sub(KEPT_MAX);
-            self.attempts.extract_if(.., |attempt| is_of_kind(attempt)).take(excess).for_each(drop);
+        if !is_overruled {
+            self.attempts.retain(|old| !is_former(old));
+            self.attempts.push(result);
+            let excess = self.attempts.iter().filter(|it| !it.is_turn()).count().saturating_sub(KEPT_MAX);
+            self.attempts.extract_if(.., |it| !it.is_turn()).take(excess).for_each(drop);
         }
     }
 
@@ -115,38 +163,13 @@ impl Record {
         if former.is_none_or(|good| good.revision < change.revision) {
             self.good.retain(|good| good.source != change.source);
             self.good.push(change);
-            // The former change did reach all instances, whatever became of it later.
-            self.attempts.retain(|own| !own.has_failed() || Some(own.candidate.change) != former);
-            // These keys work, so an earlier template was at fault.
-            self.attempts.retain(|own| !own.has_failed() || own.candidate.change.revision != change.revision);
             self.good.drain(..self.good.len().saturating_sub(KEPT_MAX));
+            // The former change did reach all instances. And these keys work, so an earlier template was at fault.
+            let is_over = |tried: Change| Some(tried) == former || tried.revision == change.revision;
+            self.attempts.retain(|attempt| attempt.is_turn() || !is_over(attempt.candidate.change));
         }
-        self.attempts.retain(|attempt| {
-            let tried = attempt.candidate.change;
-            let is_over = attempt.outcome == Outcome::Passed && tried.revision <= change.revision;
-            !(is_over || attempt.has_failed() && tried == change)
-        });
+        self.attempts.retain(|it| it.outcome != Outcome::Passed || it.candidate.change.revision > change.revision);
     }
-}
-
-/// Why an attempt has not passed. The order counts: the strongest evidence is first, and what follows `Died` is none.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Cause {
-    /// The program failed before it had settled. The cause may be this host, and not the change.
-    Caught,
-    Died,
-    /// The change may have exhausted the memory, or a host may have failed.
-    Vanished,
-    /// A liveness probe stops a program in the same way as a deploy.
-    Stopped,
-}
-
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Failure {
-    pub(super) instance: String,
-    pub(super) candidate: Candidate,
-    pub(super) why: String,
-    pub(super) cause: Cause,
 }
 
 /// The record and the instances at one revision.
@@ -157,135 +180,132 @@ pub(super) struct View {
 }
 
 impl View {
-    pub(super) fn find_peer(&self, process: ProcessId) -> Option<&Peer> {
-        self.peers.iter().find(|peer| peer.process == process)
+    pub(super) fn is_registered(&self, process: ProcessId) -> bool {
+        self.peers.iter().any(|peer| peer.process == process)
     }
 
-    /// Records a change as good, and closes the attempts whose instances have not come back by now.
-    pub(super) fn finish_rollout(&mut self, change: Change) {
-        let is_open = |attempt: &&Attempt| attempt.outcome == Outcome::Trying && self.has_vanished(attempt);
-        for attempt in Vec::from_iter(self.record.attempts.iter().filter(is_open).cloned()) {
-            self.record.add(Attempt { outcome: Outcome::Died(VANISHED.to_owned()), ..attempt });
-        }
-        self.record.set_good(change);
+    pub(super) fn find_standing(&self, candidate: Candidate) -> Standing {
+        self.find_last_result(candidate).map_or(Standing::Untried, |result| result.outcome.to_standing())
     }
 
-    /// Forgets the failures of a change that has worked for a long time. A change that has never reached all instances
-    /// keeps those that are evidence.
-    pub(super) fn forget_failures(&mut self, change: Change) {
-        let mut attempts = self.record.attempts.clone();
-        attempts.retain(|attempt| {
-            let is_over = self.has_vanished(attempt) || (attempt.has_failed() && self.record.is_good(change));
-            attempt.candidate.change != change || !is_over
-        });
-        self.record.attempts = attempts;
+    pub(super) fn find_halt(&self, candidate: Candidate) -> Option<Halt> {
+        let Attempt { instance, candidate, outcome, .. } = self.find_last_result(candidate)?;
+        let is_cut_short = outcome.to_standing() == Standing::CutShort;
+        let Outcome::Failed(why) = outcome else { return None };
+        Some(Halt { instance, candidate, why, is_cut_short })
     }
 
-    /// Whether the attempt's instance is gone. This is not stored at once, because it may only be cut off.
-    fn has_vanished(&self, attempt: &Attempt) -> bool {
-        match &attempt.outcome {
-            Outcome::Trying | Outcome::Passed => self.find_peer(attempt.process).is_none(),
-            Outcome::Failed(why) | Outcome::Died(why) => why == VANISHED,
-        }
+    /// Returns the halts of all changes, some of them more than once.
+    pub(super) fn list_halts(&self) -> Vec<Halt> {
+        self.list_results().filter_map(|result| self.find_halt(result.candidate)).collect()
     }
 
-    /// The newest is last.
-    pub(super) fn list_failures(&self) -> impl DoubleEndedIterator<Item = Failure> {
-        let recorded = self.record.attempts.iter().filter_map(|attempt| {
-            let (why, cause) = match &attempt.outcome {
-                _ if self.has_vanished(attempt) => (VANISHED, Cause::Vanished),
-                Outcome::Failed(why) if attempt.was_stopped() => (why.as_str(), Cause::Stopped),
-                Outcome::Failed(why) => (why.as_str(), Cause::Caught),
-                Outcome::Died(why) => (why.as_str(), Cause::Died),
-                Outcome::Trying | Outcome::Passed => return None,
-            };
-            Some(Failure {
-                instance: attempt.instance.clone(),
-                candidate: attempt.candidate,
-                why: why.to_owned(),
-                cause,
-            })
-        });
-        // An instance's writes to the record may be refused, and a restore takes attempts away.
-        let unrecorded = self.peers.iter().filter_map(|peer| {
-            let (revision, why) = peer.status.find_own_failure()?;
-            let mut own = self.record.attempts.iter().filter(|own| own.process == peer.process);
-            if own.any(|own| own.candidate.change.revision == revision) {
-                return None;
-            }
-            let change = Change { revision, source: UNKNOWN_SOURCE };
-            let candidate = Candidate { change, is_source_proven: true, key_count: None };
-            Some(Failure { instance: peer.name.clone(), candidate, why, cause: Cause::Caught })
-        });
-        recorded.chain(unrecorded)
-    }
-
-    /// Returns the failures that keep further instances from a change.
-    fn list_obstacles(&self, candidate: Candidate) -> impl Iterator<Item = Failure> {
-        self.list_failures().filter(move |failure| {
-            let may_be_local = matches!(failure.cause, Cause::Caught | Cause::Stopped);
-            failure.candidate.is_like(candidate) && !(may_be_local && self.is_proven(candidate))
+    fn find_last_result(&self, candidate: Candidate) -> Option<Attempt> {
+        let results = self.list_results().filter(|result| result.candidate.is_like(candidate));
+        results.reduce(|former, next| match next.outcome.to_standing() {
+            Standing::CutShort if former.has_failed() => former,
+            _ => next,
         })
     }
 
-    /// Returns why no further instance should take a change, if there is a reason.
-    pub(super) fn find_failure(&self, candidate: Candidate) -> Option<Failure> {
-        self.list_obstacles(candidate).min_by_key(|failure| failure.cause)
+    /// Returns the stored results, and then those that only the registrations show.
+    fn list_results(&self) -> impl Iterator<Item = Attempt> {
+        let stored = || self.record.attempts.iter().filter(|attempt| !attempt.is_turn());
+        // An instance's writes to the record may be refused, and a restore takes results away.
+        let unrecorded = self.peers.iter().filter_map(move |peer| {
+            let (revision, why) = peer.status.find_own_failure()?;
+            let change = Change { revision, source: UNKNOWN_SOURCE };
+            let candidate = Candidate { change, is_source_proven: true, key_count: None };
+            let result = Attempt {
+                instance: peer.name.clone(),
+                process: peer.process,
+                candidate,
+                outcome: Outcome::Failed(why),
+            };
+            stored().all(|stored| stored.candidate.change.revision != revision).then_some(result)
+        });
+        stored().cloned().chain(unrecorded).chain(self.list_vanished_turns())
     }
 
-    /// Adds up the attempts that ended without a result. Returns `None` if there is evidence against the change.
-    pub(super) fn measure_doubt(&self, candidate: Candidate) -> Option<u32> {
-        let weigh = |failure: Failure| match failure.cause {
-            Cause::Caught | Cause::Died => None,
-            Cause::Vanished => Some(HALTING_DOUBT),
-            Cause::Stopped => Some(1),
+    /// An instance that was killed cannot say whether its check was passing.
+    fn list_vanished_turns(&self) -> impl Iterator<Item = Attempt> {
+        let vanished = self.record.attempts.iter().filter(|it| it.is_turn() && !self.is_registered(it.process));
+        vanished.map(|turn| Attempt { outcome: Outcome::Failed(VANISHED.to_owned()), ..turn.clone() })
+    }
+
+    /// This waits for another write to the record, because an instance may only be cut off for a moment.
+    fn close_vanished_turns(&mut self, own: ProcessId) {
+        for result in Vec::from_iter(self.list_vanished_turns().filter(|result| result.process != own)) {
+            self.record.store_result(result);
+        }
+    }
+
+    /// Does nothing if the turn has begun already.
+    pub(super) fn begin_turn(&mut self, turn: Attempt) {
+        if self.record.has_turn(turn.process, turn.candidate) {
+            return;
+        }
+        self.close_vanished_turns(turn.process);
+        self.record.end_turn(turn.process);
+        // Each failure of the good values lets one new instance retry. The next one tries the good values again.
+        if self.find_standing(turn.candidate) == Standing::Failed {
+            let Record { good, attempts } = &mut self.record;
+            attempts.retain(|it| {
+                it.is_turn() || it.candidate.is_like(turn.candidate) || !good.contains(&it.candidate.change)
+            });
+        }
+        self.record.attempts.push(turn);
+    }
+
+    /// Outside a turn, a result is stored only if it changes what others do. If a database fails, the whole fleet must
+    /// not compete for the record.
+    pub(super) fn add_result(&mut self, result: Attempt, newest: Candidate) {
+        let is_halted = self.find_halt(result.candidate).is_some();
+        let is_news = match result.outcome.to_standing() {
+            Standing::Proven => is_halted,
+            _ if self.record.is_good(result.candidate.change) => {
+                !is_halted && self.find_standing(newest) == Standing::Failed
+            }
+            Standing::Failed => {
+                let mut stored = self.record.attempts.iter().filter(|it| it.candidate.is_like(result.candidate));
+                // A turn that has begun since the last failure must not prove the change either.
+                result.candidate.change.revision.is_some() && !stored.next_back().is_some_and(Attempt::has_failed)
+            }
+            Standing::Untried | Standing::CutShort => false,
         };
-        self.list_obstacles(candidate).map(weigh).sum()
+        if is_news || self.record.has_turn(result.process, result.candidate) {
+            self.close_vanished_turns(result.process);
+            self.record.store_result(result);
+        }
     }
 
-    /// Whether even a new instance, which has nothing to lose, leaves the change alone.
-    pub(super) fn is_halted(&self, candidate: Candidate) -> bool {
-        self.measure_doubt(candidate).is_none_or(|doubt| doubt >= HALTING_DOUBT)
-    }
-
-    /// Whether a further failure of the last good version would tell the others anything. If a database fails, the
-    /// whole fleet must not compete for the record.
-    pub(super) fn needs_failure_of_good(&self, change: Change) -> bool {
-        let known = self.list_failures().rev().take_while(|failure| failure.candidate.change == change).count();
-        self.record.is_good(change) && known < GOOD_FAILURES_MAX
-    }
-
-    /// Whether a healthy instance runs the change, and has passed its check with it.
-    fn is_proven(&self, candidate: Candidate) -> bool {
-        let has_passed = |process| {
-            let mut own = self.record.attempts.iter().filter(|attempt| attempt.process == process);
-            own.any(|attempt| attempt.outcome == Outcome::Passed && attempt.candidate.is_like(candidate))
+    /// Records a change as good if every instance that is going to take it has it. One may not have noticed it yet.
+    pub(super) fn finish_if_everywhere(&mut self, candidate: Candidate) {
+        let change = candidate.change;
+        let is_done = |Peer { status, .. }: &Peer| match status.state {
+            State::Starting => true,
+            _ if status.change.source == change.source => status.is_current_at(change.revision),
+            state => state == State::FellBack || status.is_current_at(None),
         };
-        let mut running = self.peers.iter().filter(|peer| peer.status.is_current_at(candidate.change.revision));
-        running.any(|peer| has_passed(peer.process) || self.record.is_good(candidate.change))
+        if self.peers.iter().all(is_done) && self.find_halt(candidate).is_none() {
+            self.record.set_good(change);
+        }
     }
 
     /// Counts the other instances that do not serve, or are about to stop.
     pub(super) fn count_others_down(&self, own: ProcessId) -> u64 {
-        let is_trying = |peer: &Peer| {
-            let mut attempts = self.record.attempts.iter();
-            attempts.any(|attempt| attempt.process == peer.process && attempt.outcome == Outcome::Trying)
-        };
+        let is_in_turn = |peer: &Peer| self.record.attempts.iter().any(|it| it.is_turn() && it.process == peer.process);
         let others = self.peers.iter().filter(|peer| peer.process != own);
-        others.filter(|peer| !peer.status.is_serving() || is_trying(peer)).count() as u64
+        others.filter(|peer| !peer.status.is_serving() || is_in_turn(peer)).count() as u64
     }
 
-    /// Counts the other instances that are trying a change.
-    pub(super) fn count_other_attempts(&self, candidate: Candidate, own: ProcessId) -> u64 {
-        let is_running = |attempt: &&Attempt| attempt.outcome == Outcome::Trying && !self.has_vanished(attempt);
-        let others = self.record.attempts.iter().filter(is_running).filter(|attempt| attempt.process != own);
-        others.filter(|attempt| attempt.candidate.is_like(candidate)).count() as u64
-    }
-
-    /// Like `count_other_attempts`, but only for a change which has failed, and has not worked anywhere since.
-    pub(super) fn count_other_retries(&self, candidate: Candidate, own: ProcessId) -> u64 {
-        let is_bad = self.find_failure(candidate).is_some() && !self.is_proven(candidate);
-        if is_bad { self.count_other_attempts(candidate, own) } else { 0 }
+    /// Counts the other instances that are trying a change which is not proven.
+    pub(super) fn count_other_turns(&self, own: ProcessId) -> u64 {
+        let turns = self.record.attempts.iter().filter(|it| it.is_turn() && it.process != own);
+        let is_counted = |turn: &&Attempt| {
+            self.is_registered(turn.process) && self.find_standing(turn.candidate) != Standing::Proven
+        };
+        turns.filter(is_counted).count() as u64
     }
 
     /// Whether a change has reached all instances. The record alone does not show it, because a restore brings back an
@@ -295,36 +315,45 @@ impl View {
         self.record.is_good(change) && self.peers.iter().all(agrees)
     }
 
-    /// Whether every instance that is going to take a change has it. One may not have noticed the change yet.
-    pub(super) fn has_reached_all(&self, change: Change) -> bool {
-        self.peers.iter().all(|Peer { status, .. }| {
-            let has_other_source = status.change.source != change.source;
-            matches!(status.state, State::Starting | State::FellBack)
-                || status.is_current_at(if has_other_source { None } else { change.revision })
-        })
-    }
-
     /// Returns the revision that an instance with this source can fall back to.
     pub(super) fn find_good_revision(&self, source: u32) -> Option<i64> {
         // The record may lack it, because writes to it were refused or a restore has replaced it.
         let held = || self.peers.iter().find(|peer| matches!(peer.status.state, State::Held | State::FellBack));
         self.record.find_good(source).or_else(|| Some(held()?.status.change))?.revision
     }
+}
 
-    /// Whether a new instance should start with the `earlier` version. It is down anyway, so with `has_room` it tries
-    /// the newest without a turn. Otherwise instances that restart all the time would keep the others from taking a
-    /// fix.
-    pub(super) fn should_start_with(&self, earlier: Change, newest: Candidate, has_room: bool) -> bool {
-        let since_newest = self.list_failures().rev().take_while(|failure| !failure.candidate.is_like(newest));
-        let own_failures = Vec::from_iter(since_newest.filter(|failure| failure.candidate.change == earlier));
-        if self.record.is_good(newest.change) {
-            return false;
-        }
-        if self.is_halted(newest) {
-            return own_failures.len() < GOOD_FAILURES_MAX;
-        }
-        let is_withdrawn = own_failures.iter().any(|failure| failure.cause <= Cause::Died);
-        let is_behind = |peer: &Peer| peer.status.is_serving() && peer.status.change == earlier;
-        !has_room && !is_withdrawn && (self.peers.iter().any(is_behind) || self.find_failure(newest).is_some())
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    #[test]
+    fn stored_record_of_the_last_release_keeps_its_meaning() {
+        let attempt = |revision: i64, outcome: &str, why: Option<&str>| {
+            let mut attempt =
+                json!({"instance": "a", "process": 1, "revision": revision, "source": 7, "is_source_proven": true});
+            attempt["outcome"] = outcome.into();
+            why.inspect(|why| attempt["why"] = (*why).into());
+            attempt
+        };
+        let attempts = [
+            attempt(3, "died", Some("the command ended")),
+            attempt(3, "failed", Some("it was stopped while the program was starting")),
+            attempt(4, "failed", Some("it was stopped while the health check fails: refused")),
+            attempt(5, "died", Some("the instance has vanished")),
+            attempt(6, "trying", None),
+            attempt(7, "passed", None),
+        ];
+        let record = serde_json::from_value(json!({"good": [{"revision": 2, "source": 7}], "attempts": attempts}));
+        let view = View { record: record.unwrap(), peers: Vec::new() };
+        let standings = [2, 3, 4, 5, 6, 7].map(|revision| {
+            let change = Change { revision: Some(revision), source: 7 };
+            view.find_standing(Candidate { change, is_source_proven: true, key_count: None })
+        });
+        let cut = Standing::CutShort;
+        assert_eq!(standings, [Standing::Untried, Standing::Failed, cut, cut, cut, Standing::Proven]);
+        assert_eq!(view.find_good_revision(7), Some(2));
+        assert_eq!(json!(view.record.attempts[2..3]), json!(attempts[2..3]));
     }
 }

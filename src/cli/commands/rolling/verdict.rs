@@ -1,6 +1,6 @@
 //! Decides whether a change has reached the instances, or has failed. It must not know the store or a clock.
 
-use super::record::{Cause, Failure, View};
+use super::record::{Halt, View};
 use super::status::{Peer, State};
 use super::version::Divergence;
 
@@ -10,7 +10,7 @@ pub(super) struct Question<'a> {
     /// For a prefix, it is the last revision that is known to have changed it.
     pub(super) revision: i64,
     pub(super) prefix: Option<&'a str>,
-    /// A delete or a restore up to this revision may have changed the prefix unseen. Without a prefix, it is 0.
+    /// The history begins here, so it does not show an earlier delete or restore of the prefix. Without a prefix, it is 0.
     pub(super) compacted_revision: i64,
 }
 
@@ -30,7 +30,8 @@ impl Question<'_> {
 pub(super) struct Verdict<'a> {
     /// The instances that do not have the change.
     pub(super) behind: Vec<&'a Peer>,
-    pub(super) failure: Option<Failure>,
+    /// A failure ends the wait. After a turn that was cut short, a new instance may still take the change up.
+    pub(super) halt: Option<Halt>,
     pub(super) has_succeeded: bool,
 }
 
@@ -39,19 +40,20 @@ pub(super) fn judge<'a>(view: &'a View, question: Question<'_>) -> Verdict<'a> {
     let is_stuck =
         behind.iter().any(|peer| matches!(peer.status.state, State::Held | State::FellBack | State::Failing));
     // A change to other keys can make the values of a prefix work.
-    let is_overtaken =
-        |peer: &Peer| question.prefix.is_some() && peer.status.is_current_at(question.revision.checked_add(1));
+    let is_overtaken = |Peer { status, .. }: &Peer| {
+        question.prefix.is_some() && status.is_serving() && status.change.revision > Some(question.revision)
+    };
     let is_open = question.revision > question.compacted_revision && !view.peers.iter().any(is_overtaken);
-    let counts = |Failure { candidate, cause, .. }: &Failure| {
+    let counts = |Halt { candidate, is_cut_short, .. }: &Halt| {
         let failed = candidate.change;
         let latest = view.record.attempts.iter().rfind(|attempt| attempt.candidate.change.revision == failed.revision);
         let is_template_replaced =
             !candidate.is_source_proven && latest.is_some_and(|latest| latest.candidate.change != failed);
-        // Any other failure counts only if it keeps an instance behind.
-        let is_certain = is_open && failed.revision == Some(question.revision) && !view.record.is_good(failed);
-        let is_relevant = is_certain || (is_stuck && failed.revision >= Some(question.revision));
-        is_relevant && !is_template_replaced && (*cause != Cause::Stopped || (is_stuck && view.is_halted(*candidate)))
+        // Any other halt counts only if it keeps an instance behind.
+        let is_certain =
+            !is_cut_short && is_open && failed.revision == Some(question.revision) && !view.record.is_good(failed);
+        (is_certain || (is_stuck && failed.revision >= Some(question.revision))) && !is_template_replaced
     };
-    let failure = view.list_failures().filter(counts).min_by_key(|failure| failure.cause);
-    Verdict { has_succeeded: behind.is_empty() && !view.peers.is_empty() && failure.is_none(), behind, failure }
+    let halt = view.list_halts().into_iter().filter(counts).min_by_key(|halt| halt.is_cut_short);
+    Verdict { has_succeeded: behind.is_empty() && !view.peers.is_empty() && halt.is_none(), behind, halt }
 }

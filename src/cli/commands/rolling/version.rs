@@ -53,7 +53,8 @@ impl<V: PartialEq> Version<V> {
         self.origin.as_ref().map(|origin| origin.keys.len())
     }
 
-    /// Returns `None` if only writes lie between this version and the newest.
+    /// Tells whoever waits that this version's revision does not prove that it has the present values. Returns `None` if
+    /// only writes lie between this version and the newest, because those show in the keys' revisions.
     pub(super) fn find_divergence(&self, newest: Option<&Self>) -> Option<Divergence> {
         let until = self.origin.as_ref().map(|own| own.store_revision).or(self.change.revision).unwrap_or_default();
         let anywhere =

@@ -1,6 +1,6 @@
 //! `discover --rollout`: waits until a change has reached every instance, or has failed. It only reads.
 
-use super::record::{Cause, Failure, View};
+use super::record::{Halt, View};
 use super::registry::fetch_view;
 use super::status::{Peer, State};
 use super::verdict::{Question, Verdict, judge};
@@ -17,8 +17,11 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
-/// An instance can also be blocked or unregistered for a moment, as after an outage.
+/// An instance is also blocked for a moment after an outage, and its registration does not say why.
 const OUTAGE_PATIENCE: Duration = Duration::from_secs(10);
+
+const RETRY_ADVICE: &str =
+    "the next instance of `run` that starts tries the change. To retry it now, put one of its values again";
 
 /// `change` is a revision, or a prefix whose last change is meant.
 pub(in crate::commands) async fn wait_for_rollout(
@@ -31,7 +34,7 @@ pub(in crate::commands) async fn wait_for_rollout(
         [service] if service.starts_with(super::SERVICE_PREFIX) => service,
         _ => return Err(CliError::Usage("--rollout needs one service: rolling.NAME for `--rolling NAME`".to_owned())),
     };
-    let mut progress = "no member has responded".to_owned();
+    let mut progress = Progress { text: "no member has responded".to_owned(), is_halted: false };
     let wait = async {
         let question = loop {
             match build_question(session, change).await {
@@ -45,9 +48,31 @@ pub(in crate::commands) async fn wait_for_rollout(
     };
     let outcome = tokio::time::timeout(limit, wait).await;
     outcome.unwrap_or_else(|_| {
-        let hint = format!("see `tenure discover {service}`, and the logs of the instances that are behind");
-        Err(CliError::new(OUTCOME_UNKNOWN, format!("the rollout has not ended in time: {progress}")).with_hint(hint))
+        let hint = match progress.is_halted {
+            true => RETRY_ADVICE.to_owned(),
+            false => format!("see `tenure discover {service}`, and the logs of the instances that are behind"),
+        };
+        let message = format!("the rollout has not ended in time: {}", progress.text);
+        Err(CliError::new(OUTCOME_UNKNOWN, message).with_hint(hint))
     })
+}
+
+/// What was last reported.
+struct Progress {
+    text: String,
+    is_halted: bool,
+}
+
+impl Progress {
+    fn report(&mut self, text: String, is_halted: bool) {
+        if self.text != text {
+            print_note(&text);
+        }
+        if is_halted && !self.is_halted {
+            print_note(&format!("hint: {RETRY_ADVICE}"));
+        }
+        *self = Self { text, is_halted };
+    }
 }
 
 async fn build_question<'a>(session: &mut Session, change: &'a str) -> Result<Question<'a>, CliError> {
@@ -80,36 +105,33 @@ async fn find_last_revision(session: &mut Session, prefix: &str) -> Result<i64, 
     })
 }
 
-async fn follow(client: &Client, service: &str, question: Question<'_>, progress: &mut String) -> Result<(), CliError> {
-    let (revision, mut last_without_doubt) = (question.revision, host_time());
+async fn follow(
+    client: &Client,
+    service: &str,
+    question: Question<'_>,
+    progress: &mut Progress,
+) -> Result<(), CliError> {
+    let (revision, mut last_unblocked) = (question.revision, host_time());
     loop {
         let view = match fetch_view(client, service).await {
             Err(error) if error.is_transient() || client.should_retry(&error) => {
-                report(progress, format!("cannot read the instances: {error}"));
+                progress.report(format!("cannot read the instances: {error}"), false);
                 tokio::time::sleep(POLL_INTERVAL).await;
-                last_without_doubt = host_time();
+                last_unblocked = host_time();
                 continue;
             }
             fetched => fetched?.0,
         };
-        let Verdict { behind, failure, has_succeeded } = judge(&view, question);
-        let blocked = behind.iter().find(|peer| peer.status.state == State::Blocked);
-        let has_lasted = host_time().saturating_sub(last_without_doubt) > OUTAGE_PATIENCE;
-        match (&failure, blocked) {
-            (Some(Failure { instance, candidate, why, cause }), _) if *cause != Cause::Vanished || has_lasted => {
-                return Err(build_failure(client, &view, candidate.change.revision.unwrap_or(revision), instance, why));
+        let Verdict { behind, halt, has_succeeded } = judge(&view, question);
+        if let Some(Halt { instance, candidate, why, is_cut_short: false }) = &halt {
+            return Err(build_failure(&view, candidate.change.revision.unwrap_or(revision), instance, why));
+        }
+        match behind.iter().find(|peer| peer.status.state == State::Blocked) {
+            Some(peer) if host_time().saturating_sub(last_unblocked) > OUTAGE_PATIENCE => {
+                return Err(build_failure(&view, revision, &peer.name, "it cannot use the keys, and its log says why"));
             }
-            (_, Some(peer)) if has_lasted => {
-                return Err(build_failure(
-                    client,
-                    &view,
-                    revision,
-                    &peer.name,
-                    "it cannot use the keys, and its log says why",
-                ));
-            }
-            (None, None) => last_without_doubt = host_time(),
-            _ => {}
+            Some(_) => {}
+            None => last_unblocked = host_time(),
         }
 
         let all = format_count(view.peers.len() as u64, "instance", "instances");
@@ -118,7 +140,9 @@ async fn follow(client: &Client, service: &str, question: Question<'_>, progress
             0 => format!("{service} has no instances: check the name and --ns, and whether they keep exiting"),
             _ => format!("revision {revision} is in effect on {done} of {all}{}", describe_states(&behind)),
         };
-        report(progress, text);
+        let cut =
+            halt.as_ref().map(|Halt { instance, why, .. }| format!("; its turn on {instance} was cut short: {why}"));
+        progress.report(text + &escape_bytes(cut.unwrap_or_default().as_bytes()), halt.is_some());
         if has_succeeded {
             return Ok(());
         }
@@ -126,18 +150,11 @@ async fn follow(client: &Client, service: &str, question: Question<'_>, progress
     }
 }
 
-fn report(progress: &mut String, now: String) {
-    if *progress != now {
-        print_note(&now);
-        *progress = now;
-    }
-}
-
-fn build_failure(client: &Client, view: &View, revision: i64, instance: &str, why: &str) -> CliError {
-    let namespace = client.namespace().map(|name| format!(" --ns {name}")).unwrap_or_default();
+fn build_failure(view: &View, revision: i64, instance: &str, why: &str) -> CliError {
     let message = escape_bytes(format!("revision {revision} has failed on {instance}: {why}").as_bytes());
     let oldest_in_use = view.peers.iter().filter_map(|peer| peer.status.change.revision).min();
-    let failed = view.list_failures().filter_map(|failure| failure.candidate.change.revision);
+    let failed =
+        view.list_halts().into_iter().filter(|it| !it.is_cut_short).filter_map(|it| it.candidate.change.revision);
     // An undo would change the restored keys, and would not bring back the ones that the instances have.
     if view.peers.iter().any(|peer| peer.status.has_abandoned_version()) {
         return CliError::new(UNHEALTHY, message)
@@ -150,8 +167,7 @@ fn build_failure(client: &Client, view: &View, revision: i64, instance: &str, wh
         Some(first) if first < revision => format!("The fault may be in revision {first}, which has failed too"),
         _ => "If the change is not at fault, put one of its values again to retry it".to_owned(),
     };
-    CliError::new(UNHEALTHY, message)
-        .with_hint(format!("to take it back, run `tenure{namespace} undo {revision}`. {advice}"))
+    CliError::new(UNHEALTHY, message).with_hint(format!("to take it back, run `tenure undo {revision}`. {advice}"))
 }
 
 fn describe_states(peers: &[&Peer]) -> String {
