@@ -27,6 +27,7 @@ use crate::session::destination;
 use protocol::{Channel, Group, Order, Report, WARDEN_ARGUMENT, WARDEN_PROCESS_NAME};
 use rustix::net::{SendAncillaryBuffer, SendAncillaryMessage, SendFlags, sendmsg};
 use rustix::process::Signal;
+use rustix::termios::tcgetpgrp;
 use std::ffi::OsString;
 use std::io::IoSlice;
 use std::mem::MaybeUninit;
@@ -112,7 +113,7 @@ impl WrappedCommand {
         grace: Duration,
     ) -> std::io::Result<Self> {
         let signals = Some(Signals::listen().map_err(std::io::Error::other)?);
-        let group = if std::fs::File::open("/dev/tty").is_ok() { Group::Shared } else { Group::Own };
+        let group = if has_terminal() { Group::Shared } else { Group::Own };
         let mut warden = build_warden_command(words, group, grace)?;
         warden.envs(environment.iter().map(|(name, value)| (*name, value)));
         let prepared = Self::spawn(warden, std::io::stdin().as_fd())?;
@@ -130,7 +131,7 @@ impl WrappedCommand {
         grace: Duration,
     ) -> Result<Self, CliError> {
         let failed = |error| CliError::io("start the command", &error);
-        let mut warden = build_warden_command(words, Group::OwnAndSignalled, grace).map_err(failed)?;
+        let mut warden = build_warden_command(words, Group::OwnSignalAll, grace).map_err(failed)?;
         for (name, value) in environment {
             match value {
                 Some(value) => warden.env(name, value),
@@ -233,6 +234,13 @@ impl WrappedCommand {
         let Some(signals) = &mut self.signals else { return false };
         signals.take_pending().await.is_some()
     }
+}
+
+/// A chroot can have a terminal without `/dev/tty`.
+fn has_terminal() -> bool {
+    std::fs::File::open("/dev/tty").is_ok()
+        || tcgetpgrp(std::io::stdin()).is_ok()
+        || tcgetpgrp(std::io::stderr()).is_ok()
 }
 
 fn build_warden_command(words: &[OsString], group: Group, grace: Duration) -> std::io::Result<Command> {

@@ -260,7 +260,7 @@ impl Warden {
     fn signal_command(&self, signal: Signal) {
         // Once the command is reaped, its id may belong to another process.
         if self.status.is_none() {
-            let kill = if self.group == Group::OwnAndSignalled { kill_process_group } else { kill_process };
+            let kill = if self.group == Group::OwnSignalAll { kill_process_group } else { kill_process };
             kill(self.command, signal).ok();
         }
     }

@@ -23,7 +23,7 @@ pub(super) enum Group {
     /// One of its own. Only the command gets forwarded signals, because it may pass them on to its children.
     Own,
     /// One of its own, which gets forwarded signals as a whole.
-    OwnAndSignalled,
+    OwnSignalAll,
 }
 
 /// A message from the wrapper to the warden.

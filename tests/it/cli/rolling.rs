@@ -180,6 +180,22 @@ while True: server.accept()[0].close()";
 
 #[test]
 #[ignore = "heavy: `.ci/run test-heavy` runs it"]
+fn instance_that_may_not_register_still_takes_turns_and_falls_back() {
+    let (_node, shell) = start_shop();
+    write_file(&shell, "app", "echo $DB_POOL >>started; [ $DB_POOL -gt 0 ] && exec sleep 1000");
+    let script = r#"
+        $TENURE auth enable --user root:secret && $TENURE role add app --read shop/ --take-semaphore rolling.shop &&
+            $TENURE user add app:secret --role app || exit 1
+        $TENURE --user app:secret run --prefix shop/ --restart --rolling shop --settle 200ms -- sh app >log 2>&1 &
+        pids=$!
+        wait_for 20 started; $TENURE put shop/db/pool 30; wait_for 'is in effect' log
+        $TENURE put shop/db/pool 0; wait_for 'does not work' log; sleep 2
+        [ "$(xargs <started)" = '20 30 0 30' ] || { cat started log >&2; exit 2; }"#;
+    shell.run_script(&format!("{WAIT_FOR}{FLEET}{script}")).assert_success();
+}
+
+#[test]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 fn restored_value_that_fails_is_not_in_effect() {
     let (_node, shell) = start_shop();
     write_file(&shell, "app", "[ ! -e revoked-$PW ] && exec sleep 1000");

@@ -168,7 +168,7 @@ impl<'a, V: Clone + PartialEq> Instance<'a, V> {
 
     /// Each good version is offered once, because it may fail on this host.
     async fn read_replacement(&self, source: &mut impl Source<V>) {
-        let view = self.fleet.try_fetch_view().await;
+        let view = self.fleet.try_fetch_view(STORE_PATIENCE).await;
         let revision = view.find_good_revision(source.source_hash());
         if revision.is_none() || self.replacement_revision.replace(revision) == revision {
             return;
@@ -251,7 +251,7 @@ impl<'a, V: Clone + PartialEq> Instance<'a, V> {
             self.fleet.note("waiting with the change until more of the other instances are healthy");
         }
         if self.held_by.replace(held_by.clone()) != held_by
-            && let Some(Halt { instance, candidate, why, is_cut_short }) = held_by
+            && let Some(Halt { instance, candidate, why, is_cut_short, .. }) = held_by
         {
             let revision = describe_revision(candidate.change.revision);
             let cause = if is_cut_short { "its turn was cut short" } else { "it failed" };
@@ -291,7 +291,10 @@ impl<'a, V: Clone + PartialEq> Instance<'a, V> {
             if is_stored == Some(false) {
                 continue;
             }
-            self.view.borrow_mut().record.clone_from(&plan.record);
+            // Without a registration, its own turn would look as if it had vanished.
+            if has_rights {
+                self.view.borrow_mut().record.clone_from(&plan.record);
+            }
             // Results that the store has refused must go on counting here.
             self.planner.borrow_mut().on_saved(&self.view.borrow(), is_stored.map_or(0, |_| plan.result_count));
             // The program, the keys or the turn may have changed meanwhile.

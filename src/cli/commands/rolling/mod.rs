@@ -134,7 +134,11 @@ impl<'a> Fleet<'a> {
         let &args::Rollout { at_once, settle, healthy_within, .. } = self.args;
         let (rules, process) = (Rules { at_once, settle, healthy_within }, self.registry.process);
         let prepare = async {
-            let view = self.try_fetch_view().await;
+            // A store that has just given the keys is only busy, as when the whole fleet starts. Without the record, this
+            // instance would take the newest values for good ones.
+            let is_store_up = matches!(&beginning, Beginning::Starting { newest, .. } if newest.origin.is_some());
+            let view =
+                self.try_fetch_view(if is_store_up { self.args.ttl.max(STORE_PATIENCE) } else { STORE_PATIENCE }).await;
             let planner = match beginning {
                 Beginning::Running(current) => Planner::running(rules, process, current),
                 Beginning::Starting { newest, cached } => {
@@ -158,7 +162,7 @@ impl<'a> Fleet<'a> {
         source: &mut impl Source<V>,
         newest: Option<&Version<V>>,
     ) -> Option<Version<V>> {
-        let view = self.try_fetch_view().await;
+        let view = self.try_fetch_view(self.args.ttl.max(STORE_PATIENCE)).await;
         let good = self.read_good_before(source, &view, newest.map(|newest| newest.change)).await?;
         let Some(newest) = newest else { return Some(good) };
         let candidate = Candidate { change: newest.change, is_source_proven: true, key_count: newest.count_keys() };
@@ -166,8 +170,8 @@ impl<'a> Fleet<'a> {
         (view.find_standing(candidate) != Standing::Proven).then_some(good)
     }
 
-    async fn try_fetch_view(&self) -> View {
-        let fetched = timeout(STORE_PATIENCE, fetch_view(&self.client, &self.registry.name().service)).await;
+    async fn try_fetch_view(&self, patience: Duration) -> View {
+        let fetched = timeout(patience, fetch_view(&self.client, &self.registry.name().service)).await;
         fetched.ok().and_then(Result::ok).unwrap_or_default().0
     }
 

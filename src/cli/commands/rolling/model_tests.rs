@@ -591,10 +591,6 @@ impl Fleet {
         panic!("never {what}: {}", self.describe());
     }
 
-    fn behaviour(&self) -> Behaviour {
-        self.behaviours[self.newest().value]
-    }
-
     fn works(&self, value: usize) -> bool {
         self.behaviours[value] == Behaviour::Works
     }

@@ -19,12 +19,24 @@ pub(super) struct Rules {
     pub(super) healthy_within: Duration,
 }
 
-/// Instances that serve queue for their turns. One that does not serve takes a free turn at once, through the record.
+/// Whether an instance can begin a turn.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(super) enum Access {
+    /// No turn begins.
     StoreIsDown,
+    /// An instance that does not serve can take a free turn, through the record.
     Connected,
+    /// It holds the semaphore, for which the instances that serve queue.
     FirstInQueue,
+}
+
+/// A result that the record does not have yet.
+#[derive(Debug)]
+struct Unsaved {
+    candidate: Candidate,
+    outcome: Outcome,
+    /// Whether the program had settled with these values before.
+    is_repeat: bool,
 }
 
 pub(super) struct Plan<V> {
@@ -70,7 +82,7 @@ pub(super) struct Planner<V> {
     rejection: Option<String>,
     /// Whether `good` has failed here since the program last served.
     has_good_failed: bool,
-    unsaved: Vec<(Candidate, Outcome)>,
+    unsaved: Vec<Unsaved>,
 }
 
 impl<V: Clone + PartialEq> Planner<V> {
@@ -234,7 +246,8 @@ impl<V: Clone + PartialEq> Planner<V> {
     /// A result ends the turn.
     fn add_result(&mut self, outcome: Outcome) {
         self.unsaved.drain(..self.unsaved.len().saturating_sub(UNSAVED_MAX));
-        self.unsaved.push((self.to_candidate(&self.running), outcome));
+        let is_repeat = self.health.has_served && self.running.value == self.served.value;
+        self.unsaved.push(Unsaved { candidate: self.to_candidate(&self.running), outcome, is_repeat });
         self.is_in_turn = false;
     }
 
@@ -258,6 +271,10 @@ impl<V: Clone + PartialEq> Planner<V> {
         let held_by = held_by.filter(|_| self.is_behind() && self.rejection.is_none());
         let status = self.describe(wanted.is_some(), held_by.is_some());
 
+        let is_first_start = self.health.condition == Condition::NotStarted && start == Some(&self.newest);
+        if is_first_start && view.find_standing(self.to_candidate(&self.newest)) == Standing::Failed {
+            view.record.forget_results_of_good(self.to_candidate(&self.newest));
+        }
         let current_turn = Some(&self.running).filter(|_| self.is_in_turn);
         match start.map_or(current_turn, |next| Some(next).filter(|next| self.needs_turn(next))) {
             Some(version) => view.begin_turn(self.to_attempt(self.to_candidate(version), Outcome::Trying)),
@@ -301,15 +318,15 @@ impl<V: Clone + PartialEq> Planner<V> {
         if is_good || view.record.has_turn(self.process, candidate) {
             return true;
         }
-        let is_turn_free = access != Access::StoreIsDown && view.count_other_turns(self.process) < self.rules.at_once;
+        let is_turn_free = || access != Access::StoreIsDown && view.has_free_turn(self.process, self.rules.at_once);
         // If a liveness probe or a late crash has ended its predecessor, only the record knows of that.
         let has_good_failed = self.has_good_failed
             || (self.health.condition == Condition::NotStarted
                 && view.find_halt(self.to_candidate(&self.good)).is_some());
         match view.find_standing(candidate) {
             Standing::Proven => true,
-            Standing::Untried | Standing::CutShort => is_turn_free,
-            Standing::Failed => is_turn_free && has_good_failed,
+            Standing::Untried | Standing::CutShort => is_turn_free(),
+            Standing::Failed => has_good_failed && is_turn_free(),
         }
     }
 
@@ -372,8 +389,12 @@ impl<V: Clone + PartialEq> Planner<V> {
 
     fn add_unsaved(&self, view: &View) -> View {
         let mut view = view.clone();
-        for (candidate, outcome) in self.unsaved.iter().cloned() {
-            view.add_result(self.to_attempt(candidate, outcome), self.to_candidate(&self.newest));
+        for Unsaved { candidate, outcome, is_repeat } in &self.unsaved {
+            // Rule 4: a program that recovers, or whose file is repaired, does not overrule another instance.
+            let is_others = |halt: Halt| halt.process != self.process && !view.record.is_good(candidate.change);
+            if !(*is_repeat && *outcome == Outcome::Passed && view.find_halt(*candidate).is_some_and(is_others)) {
+                view.add_result(self.to_attempt(*candidate, outcome.clone()), self.to_candidate(&self.newest));
+            }
         }
         view
     }
@@ -386,5 +407,57 @@ impl<V: Clone + PartialEq> Planner<V> {
 
     fn to_attempt(&self, candidate: Candidate, outcome: Outcome) -> Attempt {
         Attempt { instance: self.name.clone(), process: self.process, candidate, outcome }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::status::Peer;
+    use super::*;
+
+    fn version(revision: i64) -> Version<i64> {
+        Version { value: revision, change: Change { revision: Some(revision), source: 1 }, origin: None }
+    }
+
+    /// Stores the instance's plan, and starts what that asks for.
+    fn step(planner: &mut Planner<i64>, view: &mut View) {
+        for _ in 0..2 {
+            let status = planner.plan(view, Access::FirstInQueue, Duration::ZERO).status;
+            view.peers.retain(|peer| peer.process != planner.process);
+            view.peers.push(Peer { name: String::new(), process: planner.process, status });
+            let plan = planner.plan(view, Access::FirstInQueue, Duration::ZERO);
+            view.record = plan.record;
+            planner.on_saved(view, plan.result_count);
+            plan.start.into_iter().for_each(|version| planner.on_start(version, Duration::ZERO));
+        }
+    }
+
+    #[test]
+    fn neither_a_recovery_nor_a_repaired_file_lets_a_halted_rollout_go_on() {
+        let rules = Rules { at_once: 1, settle: Duration::ZERO, healthy_within: Duration::MAX };
+        let [mut first, mut second] = [1, 2].map(|process| Planner::running(rules, process, version(1)));
+        let mut view = View::default();
+        step(&mut second, &mut view);
+        first.set_newest(Some(version(2)));
+        step(&mut first, &mut view);
+        first.on_settled();
+        step(&mut first, &mut view);
+        second.set_newest(Some(version(2)));
+        step(&mut second, &mut view);
+        second.on_exit("it crashed", false, Duration::ZERO);
+        step(&mut second, &mut view);
+        second.on_settled();
+        step(&mut second, &mut view);
+
+        (0..3).for_each(|_| drop(first.on_check(Err("the database is down".to_owned()), Duration::ZERO)));
+        step(&mut first, &mut view);
+        first.on_settled();
+        first.has_drifted = true;
+        step(&mut first, &mut view);
+        assert!(!first.is_serving(), "it reloads its file");
+        first.on_settled();
+        step(&mut first, &mut view);
+        step(&mut second, &mut view);
+        assert_eq!(second.plan(&view, Access::FirstInQueue, Duration::ZERO).status.state, State::FellBack);
     }
 }

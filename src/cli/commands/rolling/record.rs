@@ -101,6 +101,7 @@ impl Attempt {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Halt {
     pub(super) instance: String,
+    pub(super) process: ProcessId,
     pub(super) candidate: Candidate,
     pub(super) why: String,
     pub(super) is_cut_short: bool,
@@ -140,9 +141,10 @@ impl Record {
         let turn = self.find_turn(result.process, result.candidate);
         let is_former = |old: &Attempt| !old.is_turn() && old.candidate.is_like(result.candidate);
         let failure = self.attempts.iter().rposition(|old| is_former(old) && old.has_failed());
+        let has_failed_during_turn = turn.zip(failure).is_some_and(|(turn, failure)| turn < failure);
         let is_overruled = match result.outcome.to_standing() {
             Standing::CutShort => failure.is_some(),
-            Standing::Proven => turn.is_some() && turn < failure,
+            Standing::Proven => has_failed_during_turn,
             Standing::Untried | Standing::Failed => false,
         };
         if let Some(at) = turn {
@@ -154,6 +156,12 @@ impl Record {
             let excess = self.attempts.iter().filter(|it| !it.is_turn()).count().saturating_sub(KEPT_MAX);
             self.attempts.extract_if(.., |it| !it.is_turn()).take(excess).for_each(drop);
         }
+    }
+
+    /// Each failure of the good values lets one new instance retry a change. The next one tries the good values again.
+    pub(super) fn forget_results_of_good(&mut self, retried: Candidate) {
+        let Self { good, attempts } = self;
+        attempts.retain(|it| it.is_turn() || it.candidate.is_like(retried) || !good.contains(&it.candidate.change));
     }
 
     /// Ends the rollout of a change. The failures of other changes stay, for whoever asks what became of those.
@@ -189,10 +197,10 @@ impl View {
     }
 
     pub(super) fn find_halt(&self, candidate: Candidate) -> Option<Halt> {
-        let Attempt { instance, candidate, outcome, .. } = self.find_last_result(candidate)?;
+        let Attempt { instance, process, candidate, outcome } = self.find_last_result(candidate)?;
         let is_cut_short = outcome.to_standing() == Standing::CutShort;
         let Outcome::Failed(why) = outcome else { return None };
-        Some(Halt { instance, candidate, why, is_cut_short })
+        Some(Halt { instance, process, candidate, why, is_cut_short })
     }
 
     /// Returns the halts of all changes, some of them more than once.
@@ -201,7 +209,11 @@ impl View {
     }
 
     fn find_last_result(&self, candidate: Candidate) -> Option<Attempt> {
-        let results = self.list_results().filter(|result| result.candidate.is_like(candidate));
+        // A registration does not name the template that has failed, so it says nothing about one that is good.
+        let is_good = self.record.is_good(candidate.change);
+        let results = self.list_results().filter(|result| {
+            result.candidate.is_like(candidate) && !(is_good && result.candidate.change.source == UNKNOWN_SOURCE)
+        });
         results.reduce(|former, next| match next.outcome.to_standing() {
             Standing::CutShort if former.has_failed() => former,
             _ => next,
@@ -233,7 +245,8 @@ impl View {
         vanished.map(|turn| Attempt { outcome: Outcome::Failed(VANISHED.to_owned()), ..turn.clone() })
     }
 
-    /// This waits for another write to the record, because an instance may only be cut off for a moment.
+    /// Stores the turns of vanished instances as cut short. Call it only with another change to the record, because an
+    /// instance may only be cut off for a moment.
     fn close_vanished_turns(&mut self, own: ProcessId) {
         for result in Vec::from_iter(self.list_vanished_turns().filter(|result| result.process != own)) {
             self.record.store_result(result);
@@ -247,13 +260,6 @@ impl View {
         }
         self.close_vanished_turns(turn.process);
         self.record.end_turn(turn.process);
-        // Each failure of the good values lets one new instance retry. The next one tries the good values again.
-        if self.find_standing(turn.candidate) == Standing::Failed {
-            let Record { good, attempts } = &mut self.record;
-            attempts.retain(|it| {
-                it.is_turn() || it.candidate.is_like(turn.candidate) || !good.contains(&it.candidate.change)
-            });
-        }
         self.record.attempts.push(turn);
     }
 
@@ -299,13 +305,13 @@ impl View {
         others.filter(|peer| !peer.status.is_serving() || is_in_turn(peer)).count() as u64
     }
 
-    /// Counts the other instances that are trying a change which is not proven.
-    pub(super) fn count_other_turns(&self, own: ProcessId) -> u64 {
+    /// Whether fewer than `at_once` other instances are trying a change that is not proven.
+    pub(super) fn has_free_turn(&self, own: ProcessId, at_once: u64) -> bool {
         let turns = self.record.attempts.iter().filter(|it| it.is_turn() && it.process != own);
         let is_counted = |turn: &&Attempt| {
             self.is_registered(turn.process) && self.find_standing(turn.candidate) != Standing::Proven
         };
-        turns.filter(is_counted).count() as u64
+        turns.filter(is_counted).zip(1..).all(|(_, count)| count < at_once)
     }
 
     /// Whether a change has reached all instances. The record alone does not show it, because a restore brings back an

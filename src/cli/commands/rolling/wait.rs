@@ -21,7 +21,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 const OUTAGE_PATIENCE: Duration = Duration::from_secs(10);
 
 const RETRY_ADVICE: &str =
-    "the next instance of `run` that starts tries the change. To retry it now, put one of its values again";
+    "to retry the change, put one of its values again. With `run`, the next instance that starts tries it too";
 
 /// `change` is a revision, or a prefix whose last change is meant.
 pub(in crate::commands) async fn wait_for_rollout(
@@ -123,7 +123,7 @@ async fn follow(
             fetched => fetched?.0,
         };
         let Verdict { behind, halt, has_succeeded } = judge(&view, question);
-        if let Some(Halt { instance, candidate, why, is_cut_short: false }) = &halt {
+        if let Some(Halt { instance, candidate, why, is_cut_short: false, .. }) = &halt {
             return Err(build_failure(&view, candidate.change.revision.unwrap_or(revision), instance, why));
         }
         match behind.iter().find(|peer| peer.status.state == State::Blocked) {
