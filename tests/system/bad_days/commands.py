@@ -50,7 +50,8 @@ COMMANDS = {
     "watch": Command("watch", "app/ --prefix --initial", shows="NAME.out"),
     "watch-handler": Command(
         "watch",
-        "app/color --initial --checkpoint UNIQUE.seen -- printenv TENURE_VALUE",
+        # A key that a new store lacks has no value.
+        "app/color --initial --checkpoint UNIQUE.seen -- sh -c 'printenv TENURE_VALUE || true'",
         shows="NAME.out",
     ),
     "ls": Command("ls", "listed/ --watch", shows="NAME.out", ends_with=Loss.HISTORY, exit_code=9),
