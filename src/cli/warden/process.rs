@@ -260,7 +260,9 @@ impl Warden {
     fn signal_command(&self, signal: Signal) {
         // Once the command is reaped, its id may belong to another process.
         if self.status.is_none() {
-            let kill = if self.group == Group::OwnSignalAll { kill_process_group } else { kill_process };
+            // Bash ignores a SIGINT that its foreground child has not got too, and goes on with its script.
+            let is_for_group = self.group == Group::OwnSignalAll || (self.group == Group::Own && signal == Signal::INT);
+            let kill = if is_for_group { kill_process_group } else { kill_process };
             kill(self.command, signal).ok();
         }
     }

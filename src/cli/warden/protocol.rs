@@ -20,7 +20,7 @@ pub(super) const WARDEN_ARGUMENT: &str = "__guard";
 pub(super) enum Group {
     /// The wrapper's, so that the command can use the terminal.
     Shared,
-    /// One of its own. Only the command gets forwarded signals, because it may pass them on to its children.
+    /// One of its own. Except for SIGINT, only the command gets forwarded signals, because it may pass them on.
     Own,
     /// One of its own, which gets forwarded signals as a whole.
     OwnSignalAll,

@@ -90,6 +90,22 @@ async fn without_a_terminal_only_the_wrapper_passes_on_a_signal_to_its_group() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn sigint_to_the_group_stops_a_bash_script() {
+    if is_skipped_unless_linux("leaving the terminal", "setsid") {
+        return;
+    }
+    let bench = Fixture::start().await;
+    let (log, mut command) = (bench.file_path("log"), Command::new("setsid"));
+    let script = "sh -c 'echo first >>log; exec sleep 5'; echo second >>log";
+    command.args([binary(), "--endpoints", bench.node.address(), "lock", "l", "--", "bash", "-c", script]);
+    let child = command.current_dir(log.parent().unwrap()).spawn().unwrap();
+    wait_for_line_count(&log, 1).await;
+    kill_process_group(Pid::from_child(&child), Signal::INT).unwrap();
+    assert_eq!(wait_for_exit(child).await.0, 130);
+    assert_eq!(read_lines(&log), ["first"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn sigterm_to_the_wrapper_and_its_warden_reaches_the_command() {
     if is_skipped_unless_linux("finding the warden", "/proc") {
         return;
