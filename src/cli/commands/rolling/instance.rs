@@ -280,6 +280,7 @@ impl<'a, V: Clone + PartialEq> Instance<'a, V> {
                 continue;
             }
             let stored = view.record.clone();
+            self.planner.borrow_mut().on_fetched(&view);
             self.view.replace(view);
 
             let plan = self.plan();
@@ -322,6 +323,7 @@ impl<'a, V: Clone + PartialEq> Instance<'a, V> {
         let Fleet { client, registry, .. } = self.fleet;
         loop {
             let (view, revision) = fetch_view(client, &registry.name().service).await?;
+            self.planner.borrow_mut().on_fetched(&view);
             let record = self.planner.borrow().plan_departure(&view);
             if record == view.record || registry.store_record(&record, revision).await? {
                 return Ok(());

@@ -76,9 +76,16 @@ fn identify(version: &Version<usize>) -> ChangeId {
 enum Truth {
     Passed,
     CutShort,
-    /// Only a try that begins after this step can prove it again.
-    Failed(u64),
+    Failed {
+        /// Only a try that begins after this step can prove it again.
+        step: u64,
+        /// The instance, if its failure is all that speaks against the change.
+        only_on: Option<ProcessId>,
+    },
 }
+
+/// `learn_endings` fills it in.
+const FAILED: Truth = Truth::Failed { step: 0, only_on: None };
 
 /// A start of a program that has neither settled nor failed yet.
 #[derive(Debug, Clone, Copy)]
@@ -111,6 +118,8 @@ struct Host {
     only_value: Option<usize>,
     current_try: Option<Try>,
     endings: Vec<Ending>,
+    has_served: bool,
+    has_old_value_failed: bool,
     /// The index in the history that it has last read, and the revision by which it knows that.
     last_read: (usize, Option<i64>),
 }
@@ -261,6 +270,8 @@ impl Fleet {
             only_value,
             current_try: None,
             endings: Vec::new(),
+            has_served: false,
+            has_old_value_failed: false,
             last_read,
         });
     }
@@ -275,8 +286,13 @@ impl Fleet {
             host.end_try(Truth::CutShort);
         }
         host.planner.on_stop();
+        host.planner.on_fetched(&self.store);
         self.store.record = host.planner.plan_departure(&self.store);
         self.learn_endings(&mut host, usize::MAX);
+        if !host.has_served && host.has_old_value_failed {
+            self.truths
+                .retain(|_, truth| !matches!(truth, Truth::Failed { only_on, .. } if *only_on == Some(host.process)));
+        }
         self.forget(host.process);
         self.restarts.push(self.now + TICK * [0, 0, 3][self.below(3)]);
     }
@@ -294,18 +310,23 @@ impl Fleet {
         for Ending { change, value, truth, began } in
             Vec::from_iter(host.endings.drain(..count.min(host.endings.len())))
         {
+            host.has_served |= truth == Truth::Passed;
+            host.has_old_value_failed |= truth == FAILED && self.is_old(host, value);
             // Old values are never withdrawn, but an instance that serves must still not take them after a failure.
             let is_evidence = !self.is_old(host, value) || began.is_some_and(|began| began.is_takedown);
             let truth = match (self.truths.get(&change), truth) {
-                (Some(Truth::Failed(step)), Truth::Passed)
+                (Some(Truth::Failed { step, .. }), Truth::Passed)
                     if is_evidence && began.is_some_and(|it| it.step < *step) =>
                 {
                     continue;
                 }
                 (_, Truth::Passed) => Truth::Passed,
-                (Some(Truth::Failed(_)), _) => continue,
+                (Some(Truth::Failed { .. }), _) => continue,
                 _ if !is_evidence => continue,
-                (_, Truth::Failed(_)) => Truth::Failed(self.steps),
+                (former, Truth::Failed { .. }) => Truth::Failed {
+                    step: self.steps,
+                    only_on: (former != Some(&Truth::CutShort)).then_some(host.process),
+                },
                 (_, Truth::CutShort) => Truth::CutShort,
             };
             self.halt_count += usize::from(truth != Truth::Passed);
@@ -328,7 +349,7 @@ impl Fleet {
         let has_finished = may_finish && self.below(15 * (self.hosts.len() + 1)) == 0;
         if has_crashed || has_finished {
             if has_crashed {
-                host.end_try(Truth::Failed(0));
+                host.end_try(FAILED);
             }
             (host.program, host.pending) = (None, None);
             if host.planner.on_exit("it exited", !has_crashed, self.now) {
@@ -346,7 +367,7 @@ impl Fleet {
         let was_serving = host.planner.is_serving();
         let failure = host.planner.on_check(if passes { Ok(()) } else { Err("it hangs".to_owned()) }, self.now);
         if failure.is_some() || (was_serving && !host.planner.is_serving()) {
-            host.end_try(Truth::Failed(0));
+            host.end_try(FAILED);
         }
         let since = host.hangs_since.unwrap_or(self.now).max(started);
         host.hangs_since = (!passes).then_some(since);
@@ -370,6 +391,7 @@ impl Fleet {
         let Some(mut host) = self.run_program(host) else { return };
         if host.pending.is_none() {
             self.publish(&host);
+            host.planner.on_fetched(&self.store);
             let (record, ending_count) = (self.store.record.clone(), host.endings.len());
             host.pending = Some(PendingPlan { plan: self.plan(&host), record, ending_count });
         }

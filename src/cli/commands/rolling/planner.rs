@@ -82,6 +82,8 @@ pub(super) struct Planner<V> {
     rejection: Option<String>,
     /// Whether `good` has failed here since the program last served.
     has_good_failed: bool,
+    /// Whether another instance has halted `newest`. A failure here replaces that in the record.
+    was_halted: bool,
     unsaved: Vec<Unsaved>,
 }
 
@@ -110,6 +112,7 @@ impl<V: Clone + PartialEq> Planner<V> {
             is_in_turn: false,
             rejection: None,
             has_good_failed: false,
+            was_halted: false,
             unsaved: Vec::new(),
         }
     }
@@ -143,7 +146,7 @@ impl<V: Clone + PartialEq> Planner<V> {
         let Some(newest) = newest else { return };
         self.label_equal_versions(&newest);
         if newest != self.newest {
-            (self.rejection, self.has_news) = (None, true);
+            (self.rejection, self.was_halted, self.has_news) = (None, false, true);
         }
         self.newest = newest;
     }
@@ -226,6 +229,11 @@ impl<V: Clone + PartialEq> Planner<V> {
         }
     }
 
+    /// Called with each view that is read, before a plan is made from it.
+    pub(super) fn on_fetched(&mut self, view: &View) {
+        self.was_halted |= view.find_halt(self.to_candidate(&self.newest)).is_some_and(|it| it.process != self.process);
+    }
+
     /// Called once the record of a plan is stored. `view` must contain that record.
     pub(super) fn on_saved(&mut self, view: &View, result_count: usize) {
         self.unsaved.drain(..result_count.min(self.unsaved.len()));
@@ -255,6 +263,12 @@ impl<V: Clone + PartialEq> Planner<V> {
     pub(super) fn plan_departure(&self, view: &View) -> Record {
         let mut view = self.add_unsaved(view);
         view.record.end_turn(self.process);
+        // A host on which nothing has ever worked shows nothing about a change. It goes first under rule 3, so it would
+        // halt every rollout.
+        let is_broken = !self.health.has_served && self.has_good_failed && self.good.value != self.newest.value;
+        if is_broken && !self.was_halted {
+            view.record.withdraw_failure(self.process, self.to_candidate(&self.newest));
+        }
         view.record
     }
 
@@ -425,10 +439,34 @@ mod tests {
             let status = planner.plan(view, Access::FirstInQueue, Duration::ZERO).status;
             view.peers.retain(|peer| peer.process != planner.process);
             view.peers.push(Peer { name: String::new(), process: planner.process, status });
+            planner.on_fetched(view);
             let plan = planner.plan(view, Access::FirstInQueue, Duration::ZERO);
             view.record = plan.record;
             planner.on_saved(view, plan.result_count);
             plan.start.into_iter().for_each(|version| planner.on_start(version, Duration::ZERO));
+        }
+    }
+
+    #[test]
+    fn broken_host_leaves_no_failure_behind_unless_the_change_was_halted() {
+        let rules = Rules { at_once: 1, settle: Duration::ZERO, healthy_within: Duration::MAX };
+        for is_cut_short in [false, true] {
+            let (mut first, mut view) = (Planner::running(rules, 1, version(1)), View::default());
+            step(&mut first, &mut view);
+            if is_cut_short {
+                first.set_newest(Some(version(2)));
+                step(&mut first, &mut view);
+                first.on_stop();
+                view = View { record: first.plan_departure(&view), peers: Vec::new() };
+            }
+            let mut broken = Planner::starting(rules, 2, version(2), Some(version(1)));
+            for (revision, goes_on) in [(2, true), (1, false)] {
+                step(&mut broken, &mut view);
+                assert_eq!(broken.running_version().value, revision);
+                assert_eq!(broken.on_exit("it crashed", false, Duration::ZERO), goes_on);
+            }
+            let view = View { record: broken.plan_departure(&view), peers: Vec::new() };
+            assert_eq!(view.find_halt(broken.to_candidate(&version(2))).is_some(), is_cut_short);
         }
     }
 

@@ -128,6 +128,10 @@ impl Record {
         self.attempts.retain(|attempt| !attempt.is_turn() || attempt.process != process);
     }
 
+    pub(super) fn withdraw_failure(&mut self, process: ProcessId, candidate: Candidate) {
+        self.attempts.retain(|it| !(it.process == process && it.has_failed() && it.candidate.is_like(candidate)));
+    }
+
     fn find_turn(&self, process: ProcessId, candidate: Candidate) -> Option<usize> {
         self.attempts.iter().position(|it| it.is_turn() && it.process == process && it.candidate.is_like(candidate))
     }

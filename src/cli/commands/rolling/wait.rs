@@ -20,8 +20,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// An instance is also blocked for a moment after an outage, and its registration does not say why.
 const OUTAGE_PATIENCE: Duration = Duration::from_secs(10);
 
-const RETRY_ADVICE: &str =
-    "to retry the change, put one of its values again. With `run`, the next instance that starts tries it too";
+const RETRY_ADVICE: &str = "if the change hangs, undo it. If a liveness probe stops the instance, set --healthy-within \
+                            below its limit. To retry the change, put one of its values again, or start an instance of `run`";
 
 /// `change` is a revision, or a prefix whose last change is meant.
 pub(in crate::commands) async fn wait_for_rollout(
@@ -69,7 +69,7 @@ impl Progress {
             print_note(&text);
         }
         if is_halted && !self.is_halted {
-            print_note(&format!("hint: {RETRY_ADVICE}"));
+            print_note("waiting for a new instance to try the change. To retry it now, put one of its values again");
         }
         *self = Self { text, is_halted };
     }
@@ -124,7 +124,14 @@ async fn follow(
         };
         let Verdict { behind, halt, has_succeeded } = judge(&view, question);
         if let Some(Halt { instance, candidate, why, is_cut_short: false, .. }) = &halt {
-            return Err(build_failure(&view, candidate.change.revision.unwrap_or(revision), instance, why));
+            let failed = candidate.change.revision.unwrap_or(revision);
+            let failure = build_failure(&view, failed, instance, why);
+            return Err(match failure.hint().filter(|_| !candidate.is_source_proven) {
+                Some(hint) => {
+                    failure.with_hint(format!("if you have changed the template, correct that. Otherwise, {hint}"))
+                }
+                None => failure,
+            });
         }
         match behind.iter().find(|peer| peer.status.state == State::Blocked) {
             Some(peer) if host_time().saturating_sub(last_unblocked) > OUTAGE_PATIENCE => {
@@ -165,7 +172,9 @@ fn build_failure(view: &View, revision: i64, instance: &str, why: &str) -> CliEr
             return CliError::new(UNHEALTHY, message + "; a later one is in effect");
         }
         Some(first) if first < revision => format!("The fault may be in revision {first}, which has failed too"),
-        _ => "If the change is not at fault, put one of its values again to retry it".to_owned(),
+        _ => {
+            "If a host or a database is at fault, mend or stop it, and put one of the values again to retry".to_owned()
+        }
     };
     CliError::new(UNHEALTHY, message).with_hint(format!("to take it back, run `tenure undo {revision}`. {advice}"))
 }
