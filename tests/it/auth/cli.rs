@@ -135,7 +135,7 @@ async fn every_command_sends_credentials() {
     let (_, said) = shell.run(&[], &["ls"]).await;
     assert!(said.contains("--user (TENURE_USER)"), "{said}");
     // Commands that run until they are stopped.
-    for line in ["watch --prefix --initial", "ls --watch", "lease hold b1"] {
+    for line in ["watch --initial", "ls --watch", "lease hold b1"] {
         if line.starts_with("lease") {
             shell.run(&[("TENURE_USER", "root:rootpw")], &split_args("lease grant 60s --id b1")).await;
         }
