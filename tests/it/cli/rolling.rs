@@ -433,10 +433,16 @@ async fn four_of_five_instances_always_serve_behind_nginx() {
     let stop_in_turn = async {
         for (pool, signal, delay_ms) in [("70", "-KILL", 0), ("0", "-TERM", 2000)] {
             api.put("shop/pool", pool).await;
-            let victim = instances[wait_for_a_turn(&api, &instances).await].id().unwrap();
+            let at = wait_for_a_turn(&api, &instances).await;
             tokio::time::sleep(Duration::from_millis(delay_ms)).await;
-            Command::new("kill").args([signal, &victim.to_string()]).status().await.unwrap();
-            restart_until_held(&api, &mut instances, &ports, "60", start).await;
+            Command::new("kill").args([signal, &instances[at].id().unwrap().to_string()]).status().await.unwrap();
+            eventually("the others hold back", TIMEOUT, async || {
+                list_states(&api).await.iter().map(|(_, state)| state).eq(["held"; 4])
+            })
+            .await;
+            // Its successor tries the change again. The good one then reaches all, and the one that hangs fails.
+            instances[at] = start(ports[at]);
+            wait_for_fleet(&api, &ports, "70", usize::from(pool == "0")).await;
         }
     };
     require_service_during(proxy, &ports, 0, stop_in_turn).await;
@@ -445,7 +451,7 @@ async fn four_of_five_instances_always_serve_behind_nginx() {
     let crash_late = async {
         api.put("shop/pool", "500").await;
         wait_for_a_turn(&api, &instances).await;
-        restart_until_held(&api, &mut instances, &ports, "60", start).await;
+        restart_until_held(&api, &mut instances, &ports, "70", start).await;
     };
     require_service_during(proxy, &ports, 1, crash_late).await;
 
