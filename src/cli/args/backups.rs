@@ -57,7 +57,7 @@ pub(crate) struct Restore {
     #[arg(conflicts_with_all = WHOLE_RESTORE_OPTIONS, default_value_if("all_keys", "true", ""))]
     pub(crate) prefix: Option<RawBytes>,
     /// Like --prefix, for all keys of the namespace
-    // It gives `prefix` the empty prefix, which you cannot type.
+    // No code reads this field: the flag makes `prefix` default to the empty prefix.
     #[arg(long, requires = "confirm", group = "keys", conflicts_with_all = WHOLE_RESTORE_OPTIONS)]
     all_keys: bool,
     /// With --prefix or --all-keys, restore only the values that are lost to disk damage, and change no other key

@@ -35,7 +35,7 @@ pub(crate) struct RunArgs {
     #[arg(required_unless_present = "all", default_value_if("all", "true", ""))]
     pub(crate) prefixes: Vec<RawBytes>,
     /// Take all keys of the namespace, instead of a prefix
-    // It gives `prefixes` the empty prefix, which you cannot type.
+    // No code reads this field: the flag makes `prefixes` default to the empty prefix.
     #[arg(long, conflicts_with = "prefixes")]
     all: bool,
     /// Keep the case of the keys' names, as TF_VAR_region and http_proxy need

@@ -80,7 +80,7 @@ pub(crate) struct NamespaceSet {
     #[arg(long = "host", value_name = "HOST,…", value_delimiter = ',', default_value_if("no_hosts", "true", ""))]
     pub(crate) hosts: Option<Vec<String>>,
     /// Remove all host names
-    // It gives `hosts` an empty name, which you cannot type.
+    // No code reads this field: the flag makes `hosts` default to one empty name, which means no hosts.
     #[arg(long, conflicts_with = "hosts")]
     no_hosts: bool,
     /// The color in which the console shows the namespace

@@ -101,7 +101,7 @@ fn with_useful_suggestions(mut error: clap::Error, arguments: &[OsString]) -> cl
     let line = ["tenure"].into_iter().chain(path.iter().copied()).collect::<Vec<_>>().join(" ");
     let mut tips = Vec::new();
     if typed.starts_with('-') {
-        // Clap reports only the first letter of `-Xmx2g`, which is near to too much.
+        // Clap reports only the first letter of `-Xmx2g`, and one letter resembles too many options.
         let is_short = !typed.starts_with("--");
         let nearest =
             if is_short { Vec::new() } else { nearest::describe_nearest_options(command, &path.join(" "), &typed) };

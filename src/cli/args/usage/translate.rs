@@ -1,7 +1,7 @@
 //! Rewrites a command line of another tool by the rows of `habits`, until Tenure accepts it.
 //!
-//! Invariants: a result parses, has no option without effect and no empty argument, and is only shown. It has no
-//! password or token. This module must not know individual commands.
+//! Invariants: the rewritten command is shown and never run. Tenure accepts it, each of its options has an effect, and it
+//! contains no password or token. This module must not know individual commands.
 
 use super::empty::has_empty_argument;
 use super::habits::HABITS;

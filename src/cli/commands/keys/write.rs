@@ -82,7 +82,8 @@ pub(crate) async fn put(session: &mut Session, args: &Put) -> Result<(), CliErro
     Ok(())
 }
 
-/// Its hints name a change to the typed command, because a new one would lack options such as `--cas`.
+/// Decides where the value comes from. The hints say how to edit the typed command, because a suggested new command
+/// would lack options such as `--cas`.
 fn choose_put_body(args: &Put) -> Result<Body, CliError> {
     let Some(RawBytes(value)) = &args.value else { return Ok(Body::Stdin) };
     let typed = client::quote(value);

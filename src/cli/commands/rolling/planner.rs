@@ -24,7 +24,7 @@ pub(super) struct Rules {
 pub(super) enum Access {
     /// No turn begins.
     StoreIsDown,
-    /// An instance that does not serve can take a free turn, through the record.
+    /// The store responds. An instance that does not serve can claim a free turn by writing it to the record.
     Connected,
     /// It holds the semaphore, for which the instances that serve queue.
     FirstInQueue,
@@ -80,7 +80,7 @@ pub(super) struct Planner<V> {
     is_in_turn: bool,
     /// Why `newest` has failed here.
     rejection: Option<String>,
-    /// Whether `good` has failed here since the program last served.
+    /// Whether the program has failed with the `good` version on this instance since it last served.
     has_good_failed: bool,
     /// Whether another instance has halted `newest`. A failure here replaces that in the record.
     was_halted: bool,
@@ -347,7 +347,7 @@ impl<V: Clone + PartialEq> Planner<V> {
     fn choose_while_down(&self, view: &View, access: Access, now: Duration) -> Option<&Version<V>> {
         let may_try = |version: &&Version<V>| self.may_try(version, view, access);
         let newest = Some(&self.newest).filter(|_| self.is_behind() && self.rejection.is_none()).filter(may_try);
-        // A program that does not work gets each version in turn.
+        // A program that keeps failing cycles through the known versions, from the newest to the good one.
         let versions = self.list_versions();
         let at = versions.iter().position(|version| version.value == self.running.value).unwrap_or(0);
         let next = || versions.iter().copied().cycle().skip(at + 1).take(versions.len()).find(may_try);

@@ -64,11 +64,11 @@ impl Outcome {
     }
 }
 
-/// What is known about a change. Only a result changes it, and time never does.
+/// Whether a change is known to work. It follows from the results of turns and health checks, and never from a timer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Standing {
     Untried,
-    /// It has passed on an instance, and has not failed since.
+    /// The change's last result is a pass.
     Proven,
     /// Its last turn ended while the check was not passing. A deploy does that in the same way as a liveness probe.
     CutShort,
