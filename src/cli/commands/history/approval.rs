@@ -3,10 +3,11 @@
 //! Invariant: the command that a refusal suggests contains no token or password. This module must not know what is
 //! approved.
 
-use crate::commands::keys::write::{ask_confirmation, can_prompt};
 use crate::exit::{self, CliError};
 use crate::model::quote;
+use crate::output::escape_bytes;
 use crate::session::print_note;
+use std::io::{BufRead as _, IsTerminal as _, Write as _};
 
 /// Returns only if the command may go on. `has_yes` is the value of its `--yes`.
 pub(in crate::commands) fn require_approval(has_yes: bool, question: &str) -> Result<(), CliError> {
@@ -26,6 +27,21 @@ pub(in crate::commands) fn require_approval(has_yes: bool, question: &str) -> Re
     }
     print_note("nothing was changed");
     Err(CliError::SilentExit(exit::OTHER))
+}
+
+/// Checks whether we can prompt the user, which requires a terminal.
+pub(in crate::commands) fn can_prompt() -> bool {
+    std::io::stdin().is_terminal() && std::io::stderr().is_terminal()
+}
+
+fn ask_confirmation(question: &str) -> Result<bool, CliError> {
+    let mut stderr = std::io::stderr();
+    write!(stderr, "{} [y/N] ", escape_bytes(question.as_bytes()))
+        .and_then(|()| stderr.flush())
+        .map_err(|error| CliError::io("stderr", &error))?;
+    let mut answer = String::new();
+    std::io::stdin().lock().read_line(&mut answer).map_err(|error| CliError::io("standard input", &error))?;
+    Ok(matches!(answer.trim(), "y" | "Y" | "yes"))
 }
 
 /// Returns the typed command with `--yes`, and with placeholders for its secrets.

@@ -5,7 +5,7 @@ use crate::client::replies::Items;
 use crate::client::{self, Answer, Body, Entry, Method, Request, TextOrBase64, format_api_duration};
 use crate::commands::access::rights::can_read_key;
 use crate::commands::folder_hints::note_folder_hint;
-use crate::commands::history::approval::require_approval;
+use crate::commands::history::approval::{can_prompt, require_approval};
 use crate::commands::listing::format_count;
 use crate::commands::masking::{hide_secret_counter, mask_secrets};
 use crate::commands::{KeyOrPrefix, select_key_or_prefix};
@@ -16,7 +16,7 @@ use crate::session::{Session, print_note, print_warning, with_idempotency_key};
 use serde::Deserialize;
 use serde_json::Value;
 use std::ffi::OsStr;
-use std::io::{BufRead as _, IsTerminal as _, Write as _};
+use std::io::{BufRead as _, IsTerminal as _};
 use std::os::unix::ffi::OsStrExt as _;
 use tenure_dial::files::{read_text, read_text_from};
 
@@ -241,21 +241,6 @@ pub(crate) async fn del(session: &mut Session, args: &Del) -> Result<(), CliErro
             },
         )
     })
-}
-
-/// Checks whether we can prompt the user, which requires a terminal.
-pub(in crate::commands) fn can_prompt() -> bool {
-    std::io::stdin().is_terminal() && std::io::stderr().is_terminal()
-}
-
-pub(in crate::commands) fn ask_confirmation(question: &str) -> Result<bool, CliError> {
-    let mut stderr = std::io::stderr();
-    write!(stderr, "{} [y/N] ", escape_bytes(question.as_bytes()))
-        .and_then(|()| stderr.flush())
-        .map_err(|error| CliError::io("stderr", &error))?;
-    let mut answer = String::new();
-    std::io::stdin().lock().read_line(&mut answer).map_err(|error| CliError::io("standard input", &error))?;
-    Ok(matches!(answer.trim(), "y" | "Y" | "yes"))
 }
 
 pub(crate) async fn incr(session: &mut Session, args: &Incr) -> Result<(), CliError> {
