@@ -3324,7 +3324,8 @@ paths:
       description: |
         Reverts up to 10000 keys and 8 MiB, all at one revision. The whole request fails with 412 if a selected key has
         changed since this request read it, or since `unchanged_since`. Keys attached to leases, such as those of locks
-        and services, are skipped unless you pass `leased`.
+        and services, are skipped unless you pass `leased`. So are secrets, unless `key` or `prefix` is exactly their
+        name, or you pass `include_secrets`. A secret value that comes back is marked again if its mark was removed.
 
         Run it with `dry_run` first to see every difference. Then pass the `unchanged_since` from that response, so that
         exactly those changes are applied. You can also pass the parameters in a JSON body. Requires exactly one of
@@ -3369,6 +3370,10 @@ paths:
         - name: leased
           in: query
           description: Also revert keys that are attached to leases. Restored keys have no lease.
+          schema: { type: boolean, default: false }
+        - name: include_secrets
+          in: query
+          description: Also write and delete secret keys.
           schema: { type: boolean, default: false }
         - name: dry_run
           in: query
@@ -3433,8 +3438,9 @@ paths:
       summary: Make a prefix equal to a list of keys
       description: |
         Writes the `items` that differ and deletes the other keys under `prefix`, all at one revision or not at all. If
-        nothing differs, there is no revision and no event. Keys attached to leases are left alone. Up to 10000 keys and
-        8 MiB can change, and the body can have 16 MiB. It needs the rights to read and write the whole prefix.
+        nothing differs, there is no revision and no event. Keys attached to leases are left alone, and so are secrets
+        that are not among the items. Up to 10000 keys and 8 MiB can change, and the body can have 16 MiB. It needs the
+        rights to read and write the whole prefix.
 
         Run it with `dry_run` first to see the plan. Then add the `unchanged_since` from that response, so that the request
         fails with 412 if the prefix has changed meanwhile.
@@ -3509,8 +3515,8 @@ paths:
       summary: Reverse the changes of one revision
       description: |
         Gives the keys that a revision changed their earlier values, at one new revision. It fails with 412 if one of them has
-        changed since. Keys attached to leases are left alone. It needs the rights to read and write only those keys.
-        Requires `revision`, `prefix`, or both.
+        changed since. It skips secrets and keys attached to leases as `revert` does, and keeps the secret marks that were
+        written together with values. It needs the rights to read and write only those keys. Requires `revision`, `prefix`, or both.
       x-curl: |
         curl -X PUT localhost:2379/v1/kv/oops/a -d bad   # → 201
         curl -X POST 'localhost:2379/v1/undo?prefix=oops/'   # → 200 {"undoes":{"revision":…"deleted":1,…
@@ -3526,6 +3532,10 @@ paths:
             Alone, it selects the newest revision that changed this prefix or its schema, and all of that revision is
             reversed. With `revision`, only the changes under this prefix are.
           schema: { type: string }
+        - name: include_secrets
+          in: query
+          description: Also write and delete secret keys.
+          schema: { type: boolean, default: false }
         - name: dry_run
           in: query
           description: Show the plan, and check that it would be accepted, without changing anything.
@@ -8846,7 +8856,8 @@ components:
       in: header
       description: |
         `mask` replaces the value and size of each secret key with `"secret":true`. `mark` adds that field and keeps the
-        value. Neither affects a raw value, or one that you ask for with `prev`.
+        value. Neither affects a raw value, or one that you ask for with `prev`. An NDJSON listing is
+        marked by default.
       schema: { type: string, enum: [mask, mark] }
     RequestId:
       name: X-Request-Id
@@ -11021,6 +11032,7 @@ components:
           maxItems: 256
           items: { type: string, minLength: 1, maxLength: 127 }
         leased: { type: boolean }
+        include_secrets: { type: boolean }
         dry_run: { type: boolean }
       additionalProperties: false
     RevertResult:
@@ -11041,10 +11053,11 @@ components:
           description: Keys that differ but were skipped because they are attached to leases.
           type: integer
           minimum: 0
+        skipped_secrets: { $ref: '#/components/schemas/SkippedSecrets' }
         items:
-          description: All changes. `before` is the state before the revert.
+          description: All changes. `before` is the state before the revert. After 8 MiB of those, it has only a `size`.
           type: array
-          items: { $ref: '#/components/schemas/Difference' }
+          items: { $ref: '#/components/schemas/PlannedChange' }
         keys: { $ref: '#/components/schemas/TriedKeys' }
         watched: { $ref: '#/components/schemas/Watched' }
       additionalProperties: false
@@ -11053,6 +11066,15 @@ components:
       else:
         required: [revision]
         properties: { items: { not: {} }, keys: { not: {} }, watched: { not: {} }, unchanged_since: { not: {} } }
+    SkippedSecrets:
+      description: The first 10000 keys that differ, but were skipped because they are secret. Absent if there are none.
+      type: array
+      items: { type: string }
+    SecretValue:
+      description: |
+        The value is secret. Unless a rule makes the key secret already, the mark `_tenure/secrets/<key>` is written at
+        the same revision. That needs the right to write the mark, and counts as one more operation or change.
+      type: boolean
     RevisionMessage:
       description: The `Tenure-Message` of the write.
       type: string
@@ -11084,6 +11106,9 @@ components:
         leased:
           description: Also write and delete keys that are attached to leases. A key that is written keeps its lease.
           type: boolean
+        include_secrets:
+          description: Also delete the secret keys that are not among the items. `delete_prefix` with `keep_extra` implies it.
+          type: boolean
         delete_prefix:
           description: Another prefix, whose keys are deleted at the same revision. This moves a tree.
           type: string
@@ -11104,6 +11129,9 @@ components:
         A whole key, including the prefix, and its value. Without `content_type`, a key with this value counts as
         unchanged, unless its stored content type is one with which `tenure apply` marks a single value:
         `text/plain; type=string`, or `application/yaml` for null, a boolean or a number.
+
+        An item with `secret` and no value stands for one that you could read only masked. It can be planned, but not
+        applied.
       type: object
       properties:
         key: { type: string, minLength: 1, maxLength: 4096 }
@@ -11112,6 +11140,10 @@ components:
         value_base64: { $ref: '#/components/schemas/Base64' }
         value_json: { description: A JSON value to store as it is written. }
         content_type: { type: string }
+        secret: { $ref: '#/components/schemas/SecretValue' }
+        expires:
+          description: The key has a TTL or a lease in its source. It needs no value, and the stored key is left alone.
+          type: boolean
       additionalProperties: false
     Undo:
       type: object
@@ -11119,6 +11151,7 @@ components:
         revision: { type: integer, format: int64, minimum: 2, maximum: 9007199254740991 }
         prefix: { type: string }
         prefix_base64: { $ref: '#/components/schemas/Base64' }
+        include_secrets: { type: boolean }
       additionalProperties: false
     ChangeResult:
       type: object
@@ -11137,7 +11170,7 @@ components:
         unchanged: { type: integer, minimum: 0 }
         excluded: { type: integer, minimum: 0 }
         blocked_keys:
-          description: Items that were not written, because the key is attached to a lease and has another value.
+          description: Items that were not written, because the key has a lease on only one side.
           type: array
           items: { type: string }
         unused_exclude:
@@ -11148,6 +11181,7 @@ components:
           description: Keys that differ but were skipped because they are attached to leases.
           type: integer
           minimum: 0
+        skipped_secrets: { $ref: '#/components/schemas/SkippedSecrets' }
         items:
           description: The plan, in a dry run. After 8 MiB of earlier values, `before` has only their `size`.
           type: array
@@ -11171,8 +11205,12 @@ components:
         change: { type: string, enum: [added, removed, changed] }
         before: { $ref: '#/components/schemas/State' }
         after: { $ref: '#/components/schemas/State' }
+        compared:
+          description: One of the two values is masked for you, so the key may already have the new one.
+          type: boolean
+          enum: [false]
         revision:
-          description: The revision that wrote `before`. The fields below describe that write too.
+          description: The revision that last wrote or deleted the key. The fields below describe that write too.
           $ref: '#/components/schemas/Revision'
         at: { type: string, format: date-time }
         by: { type: string }
@@ -11622,7 +11660,8 @@ components:
         Requires exactly one of `key` and `key_base64`, and exactly one of the three forms of the value. An entry is
         attached to its `lease` if a client has granted that lease in this store. Otherwise, `ttl_ms` becomes the key's
         own TTL. An entry with an unknown lease and no `ttl_ms` is rejected with 404 `lease-not-found`. The revisions
-        and version of an exported entry are ignored.
+        and version of an exported entry are ignored. An entry with `secret` and no value was exported masked, and is
+        skipped.
       type: object
       properties:
         key: { type: string, minLength: 1 }
@@ -11637,21 +11676,28 @@ components:
         version: { type: integer, format: int64, minimum: 1 }
         lease: { $ref: '#/components/schemas/LeaseId' }
         ttl_ms: { type: integer, format: int64, minimum: 1000, maximum: 31536000000 }
+        secret: { $ref: '#/components/schemas/SecretValue' }
       additionalProperties: false
       allOf:
         - oneOf:
             - required: [key]
             - required: [key_base64]
-        - oneOf:
-            - required: [value]
-            - required: [value_base64]
-            - required: [value_json]
+        - anyOf:
+            - required: [secret]
+            - oneOf:
+                - required: [value]
+                - required: [value_base64]
+                - required: [value_json]
     ImportResult:
       type: object
       required: [imported, skipped, revision]
       properties:
         imported: { type: integer, minimum: 0 }
         skipped: { type: integer, minimum: 0 }
+        skipped_secrets:
+          description: The first 100 entries that were skipped because their value is masked. Absent if there are none.
+          type: array
+          items: { type: string }
         revision: { $ref: '#/components/schemas/Revision' }
         dry_run:
           description: This was a dry run, so nothing was stored.
@@ -12189,6 +12235,7 @@ components:
         ttl: { $ref: '#/components/schemas/DurationOrSeconds' }
         lease: { $ref: '#/components/schemas/LeaseIdGiven' }
         keep_ttl: { type: boolean }
+        secret: { $ref: '#/components/schemas/SecretValue' }
       additionalProperties: false
       allOf:
         - oneOf:
@@ -13588,6 +13635,11 @@ components:
         unchanged: { type: integer, format: int64, minimum: 0 }
         left_alone:
           description: Keys that differ, but stay as they are because they have a lease or a TTL.
+          type: integer
+          format: int64
+          minimum: 0
+        skipped_secrets:
+          description: Keys that differ, but stay as they are because they are secret, now or in the backup.
           type: integer
           format: int64
           minimum: 0

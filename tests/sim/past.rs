@@ -5,6 +5,7 @@ use super::ledger::HistoryQuery;
 use bytes::Bytes;
 use tenure::model::log::Op;
 use tenure::model::{DiffOp, KeyRange, KeyValue, LeaseChoice, Revision};
+use tenure::service::planner::Planner;
 use tenure::service::{Answer, Point, ReadOptions, RevertOp};
 
 const KEYS: u64 = 12;
@@ -85,11 +86,11 @@ impl Client {
         let (to, range) = (self.pick_recent_revision(), KeyRange::prefix(OWN));
         let Some(member) = self.pick_running_member() else { return };
         let (context, who) = (self.random_timeout_context(), self.unique_name("takes back"));
-        let op = RevertOp { range: range.clone(), to, seen: None, leased: false };
+        let op = RevertOp { range: range.clone(), to, seen: None, planner: Planner::default() };
         let asked = self.send_request(member, move |home| {
             Box::pin(async move {
                 let plan = home.service.past().plan_revert(&context, op).await?.body;
-                home.service.past().revert(&context, plan, None).await
+                home.service.past().carry_out(&context, &plan, None).await
             })
         });
         let RequestOutcome::Answer(answer) = asked.await else { return };

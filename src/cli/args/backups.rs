@@ -63,6 +63,9 @@ pub(crate) struct Restore {
     /// With --prefix or --all-keys, restore only the values that are lost to disk damage, and change no other key
     #[arg(long, requires = "keys")]
     pub(crate) lost_values: bool,
+    /// With --prefix or --all-keys, also restore secret keys. Without this, they are skipped unless --prefix names one
+    #[arg(long, requires = "keys", conflicts_with = "lost_values")]
+    pub(crate) include_secrets: bool,
 }
 
 const WHOLE_RESTORE_OPTIONS: [&str; 6] =

@@ -111,7 +111,7 @@ impl Preview {
     }
 
     pub(crate) fn count_secret_patterns(&self) -> usize {
-        self.machine.root.list_secret_patterns().len()
+        self.machine.root.count_secret_patterns()
     }
 
     pub(crate) fn read_schema(&self, scope: &Scope) -> Result<Option<KeyValue>, Fault> {

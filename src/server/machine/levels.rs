@@ -83,6 +83,10 @@ pub(crate) const RESTORES_KEEP_PRESENT: u32 = 9;
 /// An instance can be put into maintenance although the quota is used up.
 pub(super) const MAINTENANCE_AT_QUOTA: u32 = 9;
 
+/// Secret marks without a wildcard are not limited in number, because no member parses them any more. Apply does not
+/// depend on it.
+pub(super) const UNLIMITED_PLAIN_MARKS: u32 = 9;
+
 /// The lowest level at which a member serves. Code above the state machine may rely on everything up to here.
 pub(crate) const BASELINE: u32 = 8;
 /// The highest level that this release supports.

@@ -9,7 +9,7 @@ use std::fmt;
 type Positions = u128;
 
 /// The longest pattern. With the start, that makes one position for each bit of `Positions`.
-const PATTERN_BYTES_MAX: usize = 127;
+pub(super) const PATTERN_BYTES_MAX: usize = 127;
 
 /// A pattern that a whole key must match. `*` stands for any bytes, including `/`, and `?` for one UTF-8 character. A
 /// backslash makes the next character literal.

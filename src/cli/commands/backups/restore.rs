@@ -238,15 +238,25 @@ pub(crate) async fn restore_to_cluster(session: &mut Session, args: &Restore, gl
         if mode == Mode::Human {
             let prefix = escape_bytes(&prefix.0);
             print_note(&format!(
-                "this affects only keys under '{prefix}' in the namespace {namespace}, and no tokens, guards or secret marks"
+                "this affects only keys under '{prefix}' in the namespace {namespace}, and no tokens, guards or schemas"
             ));
         }
         moments.extend(is_dry_run.then(|| ("dry_run".to_owned(), Value::Bool(true))));
-        let RestoreCounts { written, deleted, skipped_leased: left_alone } = if args.lost_values {
+        let RestoreCounts { written, deleted, skipped_leased: left_alone, skipped_secrets } = if args.lost_values {
             restore_keys::restore_lost_values(session, &prefix.0, keys, is_dry_run).await?
         } else {
-            restore_keys::restore_prefix(session, &prefix.0, keys, is_dry_run).await?
+            restore_keys::restore_prefix(session, &prefix.0, keys, args).await?
         };
+        for key in &skipped_secrets {
+            print_note(&format!(
+                "! {} is skipped because it is secret; --include-secrets includes it",
+                escape_bytes(key)
+            ));
+        }
+        if !skipped_secrets.is_empty() {
+            let names: Vec<_> = skipped_secrets.iter().map(|key| String::from_utf8_lossy(key)).collect();
+            moments.insert("skipped_secrets".to_owned(), json!(names));
+        }
         let at = format_timestamp(at.at_ms);
         if mode != Mode::Human {
             let done = json!({ "written": written, "deleted": deleted, "left_alone": left_alone, "backup_time": at });

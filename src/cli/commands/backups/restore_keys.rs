@@ -1,24 +1,29 @@
-//! `restore --prefix`: makes the keys under a prefix in a running cluster match a backup exactly.
+//! `restore --prefix`: makes the keys under a prefix in a running cluster match a backup, by the planner's rule.
 //!
 //! The restore is atomic if it fits into one transaction or one apply. Otherwise it takes several transactions, each of
-//! which succeeds only if its keys have not changed in the meantime. Keys attached to leases are left alone, both in the
-//! cluster and in the backup, because a backup must not grant ownership.
+//! which succeeds only if its keys have not changed in the meantime. A secret is sent as one, so the member marks it.
 
+use crate::args::Restore;
+use crate::client::replies::SchemaList;
 use crate::client::{Answer, Entry, Error, Lines, Method, Request, bytes_to_json_field};
 use crate::commands::keys::copy::{build_item, with_bytes};
-use crate::commands::keys::pages::Page;
+use crate::commands::keys::pages::{DecodedEntry, Page};
+use crate::commands::masking::mark_secrets;
 use crate::exit::{CONDITION_FAILED, CliError};
 use crate::model::KeyValue;
-use crate::model::limits::APPLY_BODY_BYTES_MAX;
-use crate::model::limits::TXN_OPS_MAX;
-use crate::node::backups::{KeyAction, KeyContent};
+use crate::model::limits::{APPLY_BODY_BYTES_MAX, KEY_BYTES_MAX, TXN_OPS_MAX};
+use crate::node::recovery::point_in_time::BackupEntry;
 use crate::output::escape_bytes;
+use crate::service::planner::{Action, KeyState, Planner};
 use crate::session::fence::Fence;
 use crate::session::{Session, print_warning};
+use futures_util::{TryStreamExt as _, stream};
 use serde_json::{Map, Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use tenure_client::TxnResult;
 
+/// How many keys are looked up at once.
+const LOOKUPS_MAX: usize = 16;
 /// Well below the default limit of a request.
 const BATCH_BYTES: usize = 1 << 20;
 
@@ -29,6 +34,7 @@ pub(super) struct RestoreCounts {
     pub(in crate::commands) deleted: usize,
     /// Keys that differ but were skipped because they are attached to leases.
     pub(super) skipped_leased: usize,
+    pub(super) skipped_secrets: Vec<Vec<u8>>,
 }
 
 fn key_json_field(key: &[u8]) -> Map<String, Value> {
@@ -40,7 +46,7 @@ type Entries = BTreeMap<Vec<u8>, Entry>;
 
 /// Also returns the keys whose value is lost to disk damage. Their entries have no value.
 async fn fetch_current_entries(session: &mut Session, prefix: &[u8]) -> Result<(Entries, BTreeSet<Vec<u8>>), CliError> {
-    let list = |prefix: &[u8]| Request::new(Method::Get, "/v1/kv").with("prefix", prefix);
+    let list = |prefix: &[u8]| mark_secrets(Request::new(Method::Get, "/v1/kv").with("prefix", prefix));
     // A listing that breaks off does not say why. Any other cause fails the requests below too.
     if let Ok(entries) = stream_entries(session, list(prefix)).await {
         return Ok((entries, BTreeSet::new()));
@@ -74,79 +80,94 @@ async fn stream_entries(session: &mut Session, request: Request) -> Result<Entri
     Ok(entries)
 }
 
+/// Also counts the cluster's marks for the keys that it lacks. A secret may have been marked after the backup, and
+/// deleted because it had leaked.
+async fn add_current_marks(session: &Session, now: &Entries, then: &mut [BackupEntry]) -> Result<(), CliError> {
+    let missing = then.iter_mut().filter(|then| !then.is_secret && !now.contains_key(&*then.entry.key));
+    // A key that is too long to be asked about is restored by the backup's marks alone.
+    let missing = missing.filter(|then| then.entry.lease == 0 && then.entry.key.len() <= KEY_BYTES_MAX);
+    let look_up = async |then: &mut BackupEntry| {
+        let request = Request::new(Method::Get, "/v1/schemas").with("key", &then.entry.key);
+        then.is_secret = session.client.send(&request).await?.json::<SchemaList>()?.secret == Some(true);
+        Ok(())
+    };
+    stream::iter(missing.map(Ok)).try_for_each_concurrent(LOOKUPS_MAX, |then| look_up(then)).await
+}
+
 /// The part of a transaction that restores one key.
 struct Change {
     compare: Value,
     op: Value,
+    /// Its mark may take one more operation.
+    is_secret: bool,
 }
 
-fn choose_action(before: Option<&Entry>, after: Option<&KeyValue>) -> KeyAction {
-    let value = before.map(Entry::value_bytes).unwrap_or_default();
-    let current = before.map(|before| KeyContent {
-        value: &value,
-        content_type: before.content_type.as_deref(),
-        has_lease: before.lease.is_some(),
-    });
-    KeyAction::choose(current, after.map(KeyContent::from))
-}
-
-fn build_put(key: &[u8], entry: &KeyValue) -> Value {
-    let mut put = key_json_field(key);
+fn build_put(entry: &KeyValue, is_secret: bool) -> Value {
+    let mut put = key_json_field(&entry.key);
     let (name, text) = bytes_to_json_field("value", &entry.value);
     put.insert(name, text.into());
     put.extend(entry.content_type.clone().map(|declared| ("content_type".to_owned(), declared.into())));
+    put.extend(is_secret.then(|| ("secret".to_owned(), true.into())));
     put.into()
 }
 
 /// Returns the change that restores a key which differs from the backup.
-fn plan_key_change(key: &[u8], before: Option<&Entry>, after: Option<&KeyValue>) -> Change {
+fn plan_key_change(key: &[u8], before: Option<&Entry>, after: Option<&KeyValue>, is_secret: bool) -> Change {
     let mut compare = key_json_field(key);
     match before {
         Some(before) => compare.insert("revision".to_owned(), before.mod_revision.into()),
         None => compare.insert("exists".to_owned(), false.into()),
     };
     let op = match after {
-        Some(after) => json!({ "put": build_put(key, after) }),
+        Some(after) => json!({ "put": build_put(after, is_secret) }),
         None => json!({ "delete": key_json_field(key) }),
     };
-    Change { compare: compare.into(), op }
+    Change { compare: compare.into(), op, is_secret }
 }
 
 pub(super) async fn restore_prefix(
     session: &mut Session,
     prefix: &[u8],
-    then: Vec<KeyValue>,
-    is_dry_run: bool,
+    mut then: Vec<BackupEntry>,
+    args: &Restore,
 ) -> Result<RestoreCounts, CliError> {
     let (now, lost) = fetch_current_entries(session, prefix).await?;
-    let then: BTreeMap<Vec<u8>, KeyValue> = then.into_iter().map(|entry| (entry.key.to_vec(), entry)).collect();
+    let (includes_secrets, is_dry_run) = (args.include_secrets, args.target.dry_run);
+    if !includes_secrets {
+        add_current_marks(session, &now, &mut then).await?;
+    }
+    let then: BTreeMap<Vec<u8>, BackupEntry> = then.into_iter().map(|then| (then.entry.key.to_vec(), then)).collect();
+    let planner = Planner { includes_secrets, named_key: Some(prefix.to_vec().into()), ..Planner::default() };
     let mut done = RestoreCounts::default();
     let (mut changes, mut items) = (Vec::new(), Vec::new());
     let mut can_apply = true;
-    let keys = now.keys().chain(then.keys().filter(|key| !now.contains_key(*key)));
-    for key in keys {
+    for key in now.keys().chain(then.keys()).collect::<BTreeSet<_>>() {
         let (before, after) = (now.get(key), then.get(key));
-        let action = match choose_action(before, after) {
-            KeyAction::Keep if lost.contains(key) => KeyAction::Write,
-            action => action,
-        };
+        let decoded = before.map(DecodedEntry::new);
+        let current = decoded.as_ref().map(DecodedEntry::to_state);
+        let wanted = after.map(|after| KeyState::from_entry(&after.entry, after.is_secret));
+        let is_secret = wanted.is_some_and(|wanted| wanted.is_secret || current.is_some_and(|it| it.is_secret));
+        let (action, after) = (planner.choose_action(key, current, wanted), after.map(|after| &after.entry));
         match action {
-            KeyAction::Keep => {}
-            KeyAction::SkipLeased => done.skipped_leased += 1,
-            KeyAction::Write => done.written += 1,
-            KeyAction::Delete => done.deleted += 1,
+            Action::Keep | Action::Exclude => {}
+            Action::SkipLeased => done.skipped_leased += 1,
+            Action::SkipSecret => done.skipped_secrets.push(key.clone()),
+            Action::Write => done.written += 1,
+            Action::Delete => done.deleted += 1,
         }
-        if matches!(action, KeyAction::Write | KeyAction::Delete) {
-            changes.push(plan_key_change(key, before, after));
+        if matches!(action, Action::Write | Action::Delete) {
+            changes.push(plan_key_change(key, before, after, is_secret));
         }
         match (action, before, after) {
-            (KeyAction::Write, _, Some(after)) => {
+            (Action::Write, _, Some(after)) => {
                 // An apply does not write a key only to remove its content type.
-                can_apply &=
-                    after.content_type.is_some() || before.is_none_or(|kept| kept.value_bytes() != after.value);
-                items.push(build_put(key, after));
+                can_apply &= after.content_type.is_some() || current.is_none_or(|it| it.value != Some(&after.value));
+                items.push(build_put(after, is_secret));
             }
-            (KeyAction::Keep | KeyAction::SkipLeased, Some(kept), _) if kept.lease.is_none() => {
+            // An apply would skip the secret that the prefix names.
+            (Action::Delete, Some(deleted), _) => can_apply &= includes_secrets || !deleted.is_secret,
+            // An apply skips the others by itself, whatever their values are by then.
+            (_, Some(kept), _) if kept.lease.is_none() && (includes_secrets || !kept.is_secret) => {
                 // An apply would replace a lost value that has to stay with an empty one.
                 can_apply &= !lost.contains(key);
                 items.push(build_item(key, kept));
@@ -159,7 +180,7 @@ pub(super) async fn restore_prefix(
     }
     let batches = split_into_batches(&changes).len();
     if batches > 1 {
-        if can_apply && try_apply(session, prefix, items).await? {
+        if can_apply && try_apply(session, prefix, items, includes_secrets).await? {
             return Ok(done);
         }
         print_warning(&format!("this restore does not fit into one apply, so it is made in {batches} steps"));
@@ -168,8 +189,14 @@ pub(super) async fn restore_prefix(
 }
 
 /// Makes the prefix equal to `items` at one revision. Returns false if transactions may succeed where this cannot.
-async fn try_apply(session: &mut Session, prefix: &[u8], items: Vec<Value>) -> Result<bool, CliError> {
-    let body = json!({ "items": items, "allow_empty": true, "all": prefix.is_empty() });
+async fn try_apply(
+    session: &mut Session,
+    prefix: &[u8],
+    items: Vec<Value>,
+    includes_secrets: bool,
+) -> Result<bool, CliError> {
+    let body =
+        json!({ "items": items, "allow_empty": true, "include_secrets": includes_secrets, "all": prefix.is_empty() });
     let body = if prefix.is_empty() { body } else { with_bytes(body, "prefix", prefix) };
     if body.to_string().len() > APPLY_BODY_BYTES_MAX {
         return Ok(false);
@@ -185,14 +212,16 @@ async fn try_apply(session: &mut Session, prefix: &[u8], items: Vec<Value>) -> R
 
 /// Splits changes into runs that fit into one transaction each.
 fn split_into_batches(changes: &[Change]) -> Vec<&[Change]> {
-    let (mut batches, mut start, mut bytes) = (Vec::new(), 0, 0);
+    let (mut batches, mut start, mut bytes, mut operations) = (Vec::new(), 0, 0, 0);
     for (at, change) in changes.iter().enumerate() {
         let size = change.compare.to_string().len() + change.op.to_string().len();
-        if at - start == TXN_OPS_MAX || (at > start && bytes + size > BATCH_BYTES) {
+        let needed = 1 + usize::from(change.is_secret);
+        if operations + needed > TXN_OPS_MAX || (at > start && bytes + size > BATCH_BYTES) {
             batches.push(&changes[start..at]);
-            (start, bytes) = (at, 0);
+            (start, bytes, operations) = (at, 0, 0);
         }
         bytes += size;
+        operations += needed;
     }
     batches.extend(Some(&changes[start..]).filter(|rest| !rest.is_empty()));
     batches
@@ -202,15 +231,15 @@ fn split_into_batches(changes: &[Change]) -> Vec<&[Change]> {
 pub(super) async fn restore_lost_values(
     session: &mut Session,
     prefix: &[u8],
-    then: Vec<KeyValue>,
+    then: Vec<BackupEntry>,
     is_dry_run: bool,
 ) -> Result<RestoreCounts, CliError> {
     let (now, mut lost) = fetch_current_entries(session, prefix).await?;
     let mut changes = Vec::new();
-    for after in &then {
+    for after in then.iter().map(|then| &then.entry).filter(|after| after.lease == 0) {
         let before = now.get(&*after.key).filter(|before| before.mod_revision == after.mod_revision);
         if before.is_some() && lost.remove(&*after.key) {
-            changes.push(plan_key_change(&after.key, before, Some(after)));
+            changes.push(plan_key_change(&after.key, before, Some(after), before.is_some_and(|it| it.is_secret)));
         }
     }
     if !is_dry_run {

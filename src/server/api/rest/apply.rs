@@ -7,9 +7,8 @@ use super::codec::fields::{Fields, QueryOrBodyParams};
 use super::codec::idempotency;
 use super::codec::message::{TENURE_MESSAGE, write_message};
 use super::codec::query::AllowedParams;
-use super::codec::response::write_time_and_author;
+use super::codec::response::{ValueDisplay, write_time_and_author};
 use super::codec::secrets::SecretPolicy;
-use super::revert::write_counts;
 use super::txn::parse_content_type;
 use crate::api::call::{ALWAYS, Call, NAMESPACE, Outcome, WRITE};
 use crate::api::errors::problem::Problem;
@@ -17,14 +16,16 @@ use crate::api::errors::status::Code;
 use crate::api::json::Writer;
 use crate::api::receive;
 use crate::model::limits::APPLY_BODY_BYTES_MAX;
-use crate::model::{HIDDEN_PREFIX, Idempotency, KeyPattern};
-use crate::service::{Answer, ApplyOp, ChangePlan, Context, PlannedChange, TypedValue};
+use crate::model::{HIDDEN_PREFIX, Idempotency, KeyPattern, KeyValue};
+use crate::service::planner::{Planner, Source};
+use crate::service::{Answer, ApplyItem, ApplyOp, ChangePlan, Context, PlannedChange};
 use bytes::Bytes;
 use hyper::StatusCode;
 use std::collections::BTreeMap;
 
 const APPLY: AllowedParams = AllowedParams { allowed: &[&["plan_only"], WRITE, NAMESPACE, ALWAYS] };
-const UNDO: AllowedParams = AllowedParams { allowed: &[&["revision", "prefix"], WRITE, NAMESPACE, ALWAYS] };
+const UNDO: AllowedParams =
+    AllowedParams { allowed: &[&["revision", "prefix", "include_secrets"], WRITE, NAMESPACE, ALWAYS] };
 const PARSED_VALUE_BYTES: usize = 200;
 
 pub(crate) async fn apply(call: &mut Call) -> Outcome {
@@ -36,7 +37,9 @@ pub(crate) async fn apply(call: &mut Call) -> Outcome {
     let _memory = call.service.memory().admit_plan(&context, estimate_parsed_bytes(&body)).await?;
     let planned = call.service.past().plan_apply(&context, parse_apply(&body)?).await?;
     let ChangePlan { seen, unchanged, excluded, .. } = planned.body;
-    let is_plan_only = query.get_flag("plan_only")?;
+    // A plan that lacks a value cannot be tried.
+    let is_plan_only =
+        query.get_flag("plan_only")? || (context.dry_run.is_some() && !planned.body.missing_values.is_empty());
     let mut json = Writer::with_capacity(256);
     json.begin_object();
     json.write_u64("unchanged", unchanged);
@@ -46,20 +49,21 @@ pub(crate) async fn apply(call: &mut Call) -> Outcome {
     write_list_if_any(&mut json, "unused_exclude", unused_patterns.iter().map(KeyPattern::as_bytes));
     if is_plan_only || context.dry_run.is_some() {
         json.write_i64("unchanged_since", seen);
+        json.write_i64("revision", planned.header.revision);
     }
     if !is_plan_only {
         return try_or_carry_out(call, &context, planned, idempotency, json).await;
     }
     call.dry_run = None;
     call.trail.iter().for_each(|trail| trail.mark_dry_run());
-    call.service.rules().validate_plan(&context, planned.body.to_reverts()).await?;
-    write_plan(call, &mut json, &planned)?;
+    call.service.rules().validate_plan(&context, &planned.body).await?;
+    write_plan(call, &mut json, &planned.body)?;
     json.end_object();
     call.json_response(StatusCode::OK, Some(planned.header), json)
 }
 
 /// The names are for people, so bytes that are not UTF-8 are replaced.
-fn write_list_if_any<'a>(json: &mut Writer, field: &str, names: impl Iterator<Item = &'a [u8]>) {
+pub(super) fn write_list_if_any<'a>(json: &mut Writer, field: &str, names: impl Iterator<Item = &'a [u8]>) {
     let names: Vec<_> = names.map(String::from_utf8_lossy).collect();
     if !names.is_empty() {
         json.write_raw_json(field, serde_json::json!(names).to_string().as_bytes());
@@ -73,6 +77,8 @@ pub(crate) async fn undo(call: &mut Call) -> Outcome {
     let idempotency = idempotency::from_request(call, &query, &body, &context.caller)?;
     let mut scalars = QueryOrBodyParams::new(&query, &body)?;
     let (revision, prefix) = (scalars.take_int("revision")?, scalars.take_bytes("prefix", "prefix_base64")?);
+    let includes_secrets = scalars.take_flag("include_secrets")?;
+    let planner = Planner { includes_secrets, named_key: prefix.clone(), ..Planner::default() };
     scalars.reject_unknown_fields()?;
     let (revision, prefix) = match (revision, prefix) {
         (Some(..2), _) => return Err(Problem::invalid_parameter("revision", "`revision` must be 2 or more")),
@@ -81,7 +87,7 @@ pub(crate) async fn undo(call: &mut Call) -> Outcome {
         (None, None) => return Err(Problem::invalid_parameter("revision", "give `revision`, `prefix`, or both")),
     };
     let _memory = call.service.memory().admit_plan(&context, 0).await?;
-    let planned = call.service.past().plan_undo(&context, revision, prefix).await?;
+    let planned = call.service.past().plan_undo(&context, revision, prefix, &planner).await?;
     if !call.parts.headers.contains_key(TENURE_MESSAGE) {
         call.service = call.service.with_message(&format!("Undo revision {revision}"));
     }
@@ -91,15 +97,18 @@ pub(crate) async fn undo(call: &mut Call) -> Outcome {
     json.begin_object();
     json.write_i64("revision", revision);
     // Only a key in the plan shows that the caller may read the message.
-    if !planned.body.changes.is_empty() {
+    if !planned.body.changes.is_empty() || !planned.body.skipped_secrets.is_empty() {
         write_message(&mut json, &call.service, revision);
     }
     json.end_object();
+    if context.dry_run.is_some() {
+        json.write_i64("revision", planned.header.revision);
+    }
     try_or_carry_out(call, &context, planned, idempotency, json).await
 }
 
 /// Completes the object that `json` has begun.
-async fn try_or_carry_out(
+pub(super) async fn try_or_carry_out(
     call: &mut Call,
     context: &Context,
     planned: Answer<ChangePlan>,
@@ -109,23 +118,26 @@ async fn try_or_carry_out(
     // Skip the generic dry-run response, because this one reports the changes in full.
     let dry_run = call.dry_run.take();
     let idempotency = idempotency.filter(|_| dry_run.is_none());
-    let answer = call.service.past().propose_reverts(context, planned.body.to_reverts(), idempotency).await?;
+    let answer = call.service.past().carry_out(context, &planned.body, idempotency).await?;
     if let Some(dry_run) = dry_run {
-        write_plan(call, &mut json, &planned)?;
+        write_plan(call, &mut json, &planned.body)?;
         write_keys_and_watchers(call, &mut json, &dry_run.take().unwrap_or_default()).await;
     } else {
         json.write_i64("revision", answer.body.revision);
-        write_counts(&mut json, answer.body.written, answer.body.deleted, planned.body.left_alone);
+        write_counts(&mut json, answer.body.written, answer.body.deleted, &planned.body);
     }
     json.end_object();
     idempotency::respond_to_write(call, StatusCode::OK, answer.header, answer.replayed, json)
 }
 
-fn write_plan(
-    call: &Call,
-    json: &mut Writer,
-    Answer { header, body: plan, .. }: &Answer<ChangePlan>,
-) -> Result<(), Problem> {
+fn write_counts(json: &mut Writer, written: u64, deleted: u64, plan: &ChangePlan) {
+    json.write_u64("written", written);
+    json.write_u64("deleted", deleted);
+    json.write_u64("left_alone", plan.left_alone);
+    write_list_if_any(json, "skipped_secrets", plan.skipped_secrets.iter().map(|key| &key[..]));
+}
+
+fn write_plan(call: &Call, json: &mut Writer, plan: &ChangePlan) -> Result<(), Problem> {
     let policy = SecretPolicy::from_request(call)?;
     let mut secrets = policy.build_filter(&call.service);
     for PlannedChange { key, after, .. } in &plan.changes {
@@ -133,12 +145,11 @@ fn write_plan(
     }
     let written = plan.changes.iter().filter(|change| change.after.is_some()).count() as u64;
     json.write_bool("dry_run", true);
-    json.write_i64("revision", header.revision);
-    write_counts(json, written, plan.changes.len() as u64 - written, plan.left_alone);
+    write_counts(json, written, plan.changes.len() as u64 - written, plan);
     json.write_field_name("items");
     json.begin_array();
     let mut stamps = BTreeMap::new();
-    for PlannedChange { key, before, after, written_at } in &plan.changes {
+    for PlannedChange { key, before, after, written_at, undone, is_uncompared } in &plan.changes {
         json.begin_object();
         json.write_store_key(key);
         let change = match (before, after) {
@@ -147,13 +158,20 @@ fn write_plan(
             _ => "changed",
         };
         json.write_string("change", change);
-        if let Some(before) = before {
-            let revision = before.mod_revision;
+        if *is_uncompared {
+            json.write_bool("compared", false);
+        }
+        // Most keys were written together, and a stamp is read from the history.
+        let find_write = |before: &KeyValue| {
+            let stamp = stamps.entry(before.mod_revision).or_insert_with(|| call.service.past().find_stamp(before));
+            (before.mod_revision, stamp.clone().unwrap_or_default())
+        };
+        if let Some((revision, stamp)) = undone.clone().or_else(|| before.as_ref().map(find_write)) {
             json.write_i64("revision", revision);
-            // Most keys were written together, and a stamp is read from the history.
-            let stamp = stamps.entry(revision).or_insert_with(|| call.service.past().find_stamp(before));
-            stamp.iter().for_each(|stamp| write_time_and_author(json, stamp));
+            write_time_and_author(json, &stamp);
             write_message(json, &call.service, revision);
+        }
+        if let Some(before) = before {
             json.write_field_name("before");
             write_value_object(
                 json,
@@ -164,7 +182,10 @@ fn write_plan(
         if let Some((value, content_type)) = after {
             json.write_field_name("after");
             json.begin_object();
-            secrets.choose_display(key, *written_at, false).write_value(json, value, value.len() as u64);
+            let is_missing = plan.missing_values.binary_search(key).is_ok();
+            let display =
+                if is_missing { ValueDisplay::Masked } else { secrets.choose_display(key, *written_at, false) };
+            display.write_value(json, value, value.len() as u64);
             content_type.iter().for_each(|content_type| json.write_string("content_type", content_type));
             json.end_object();
         }
@@ -214,13 +235,17 @@ fn parse_apply(body: &[u8]) -> Result<ApplyOp, Problem> {
     }
     let mut take_flag = |name| fields.take_bool(name).map(Option::unwrap_or_default);
     let (keeps_extra, includes_leased) = (take_flag("keep_extra")?, take_flag("leased")?);
-    let may_be_empty = take_flag("allow_empty")?;
+    let (includes_secrets, may_be_empty) = (take_flag("include_secrets")?, take_flag("allow_empty")?);
     fields.reject_unknown_fields()?;
     if items.is_empty() && !may_be_empty {
         let problem = Problem::invalid_body("`items` is missing or empty").with_string_field("parameter", "items");
         return Err(problem.with_hint("to delete all keys under the prefix, add `allow_empty`"));
     }
-    Ok(ApplyOp { prefix, items, exclude, keeps_extra, includes_leased, delete_prefix, schema, seen })
+    let source = Source::Items { kept_prefix: keeps_extra.then(|| prefix.clone()) };
+    // A move that skipped the secrets of its source would leave them in both places.
+    let includes_secrets = includes_secrets || (keeps_extra && delete_prefix.is_some());
+    let planner = Planner { source, exclude, includes_leased, includes_secrets, named_key: None };
+    Ok(ApplyOp { prefix, items, planner, delete_prefix, schema, seen })
 }
 
 fn take_prefix(
@@ -234,7 +259,7 @@ fn take_prefix(
     }
 }
 
-fn take_items(fields: &mut Fields<'_>, prefix: &Bytes) -> Result<BTreeMap<Bytes, TypedValue>, Problem> {
+fn take_items(fields: &mut Fields<'_>, prefix: &Bytes) -> Result<BTreeMap<Bytes, ApplyItem>, Problem> {
     let mut items = BTreeMap::new();
     for (at, node) in fields.take_array("items")?.enumerate() {
         let mut item = Fields::from_object(node, format!("items[{at}]"))?;
@@ -242,9 +267,15 @@ fn take_items(fields: &mut Fields<'_>, prefix: &Bytes) -> Result<BTreeMap<Bytes,
         if !key.starts_with(prefix) || key.starts_with(HIDDEN_PREFIX) {
             return Err(item.invalid_field_error("key", "under the prefix, and outside _tenure/"));
         }
-        let value = item.take_value()?.ok_or_else(|| item.invalid_field_error("value", "given"))?;
-        let content_type = parse_content_type(&mut item, value.is_json)?;
-        if items.insert(key, (value.value, content_type)).is_some() {
+        let mut take_flag = |name| item.take_bool(name).map(Option::unwrap_or_default);
+        let (is_secret, has_lease) = (take_flag("secret")?, take_flag("expires")?);
+        let value = item.take_value()?;
+        if value.is_none() && !is_secret && !has_lease {
+            return Err(item.invalid_field_error("value", "given"));
+        }
+        let content_type = parse_content_type(&mut item, value.as_ref().is_some_and(|value| value.is_json))?;
+        let value = value.map(|value| value.value);
+        if items.insert(key, ApplyItem { value, content_type, has_lease, is_secret }).is_some() {
             return Err(item.invalid_field_error("key", "unique: an earlier item has the same key"));
         }
         item.reject_unknown_fields()?;

@@ -194,7 +194,7 @@ pub(crate) async fn diff_revisions(call: &mut Call) -> Outcome {
     call.json_response(StatusCode::OK, Some(answer.header), json)
 }
 
-pub(super) fn write_differences(
+fn write_differences(
     json: &mut Writer,
     service: &Service,
     items: &[Difference],

@@ -1,5 +1,6 @@
 //! `POST /v1/import`: reads NDJSON entries line by line and writes them in batched transactions.
 
+use super::apply::write_list_if_any;
 use super::codec::fields::{Fields, RequestValue, parse_json_body};
 use super::codec::idempotency;
 use super::codec::query::AllowedParams;
@@ -37,6 +38,8 @@ const ENTRY_OVERHEAD_BYTES: usize = 8 << 10;
 /// The initial share of the byte budget, enough for ordinary lines. A longer line reserves more, or is refused as
 /// `throttled`.
 const INITIAL_BUDGET_BYTES: usize = 2 * BATCH_BYTES;
+/// The most masked entries that the response names.
+const NAMED_SECRETS_MAX: usize = 100;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum OnConflict {
@@ -71,6 +74,7 @@ pub(crate) async fn post(call: &mut Call) -> Outcome {
         revision: None,
         header: None,
         batch: Batch::default(),
+        skipped_secrets: Vec::new(),
         reserved_bytes: INITIAL_BUDGET_BYTES,
     };
     if let Err(problem) = import.run(call, &mut reader).await {
@@ -80,6 +84,7 @@ pub(crate) async fn post(call: &mut Call) -> Outcome {
     json.begin_object();
     json.write_u64("imported", import.done.imported);
     json.write_u64("skipped", import.done.skipped);
+    write_list_if_any(&mut json, "skipped_secrets", import.skipped_secrets.iter().map(|key| &key[..]));
     json.write_i64("revision", import.revision.unwrap_or(call.service.header().revision));
     if call.dry_run.take().is_some() {
         json.write_bool("dry_run", true);
@@ -116,6 +121,10 @@ struct LinePosition {
 struct Batch {
     puts: Vec<(u64, PutOp)>,
     keys: BTreeSet<Bytes>,
+    /// Each may take one more operation, for its mark.
+    secret_keys: Vec<Bytes>,
+    /// The lines that are skipped, because their value is masked.
+    masked_lines: u64,
     bytes: usize,
     last_line: LinePosition,
 }
@@ -128,6 +137,7 @@ struct Import {
     revision: Option<Revision>,
     header: Option<Header>,
     batch: Batch,
+    skipped_secrets: Vec<Bytes>,
     /// The bytes currently reserved in the byte budget.
     reserved_bytes: usize,
 }
@@ -183,8 +193,14 @@ impl Import {
             return Ok(());
         }
         let number = at.number;
-        let Entry { mut put, lease, ttl_ms } =
+        let Entry { mut put, lease, ttl_ms, is_secret, is_masked } =
             parse_entry(line, &self.prefix).map_err(|problem| problem.with_u64_field("line", number))?;
+        if is_masked {
+            self.skipped_secrets.extend((self.skipped_secrets.len() < NAMED_SECRETS_MAX).then_some(put.key));
+            self.batch.masked_lines += 1;
+            self.batch.last_line = at;
+            return Ok(());
+        }
         let service = &call.service;
         put.lease = match (lease, ttl_ms) {
             (Some(lease), _) if service.lease().is_shared(lease) => LeaseChoice::Attach(lease),
@@ -208,7 +224,8 @@ impl Import {
             return Err(Problem::from(too_long).with_u64_field("line", number));
         }
         let bytes = put.key.len() + put.value.len();
-        let full = self.batch.puts.len() == BATCH_ENTRIES || self.batch.bytes + bytes > BATCH_BYTES;
+        let operations = self.batch.puts.len() + self.batch.secret_keys.len() + 1 + usize::from(is_secret);
+        let full = operations > BATCH_ENTRIES || self.batch.bytes + bytes > BATCH_BYTES;
         // A transaction can write a key only once, so a repeated key starts a new batch.
         if full || self.batch.keys.contains(&put.key) {
             self.flush_batch(call, reader).await?;
@@ -216,6 +233,7 @@ impl Import {
         self.batch.bytes += bytes;
         self.batch.last_line = at;
         self.batch.keys.insert(put.key.clone());
+        self.batch.secret_keys.extend(is_secret.then(|| put.key.clone()));
         self.batch.puts.push((number, put));
         Ok(())
     }
@@ -223,12 +241,15 @@ impl Import {
     async fn flush_batch(&mut self, call: &Call, reader: &mut BodyReader) -> Result<(), Problem> {
         let batch = std::mem::take(&mut self.batch);
         if batch.puts.is_empty() {
+            self.done.skipped += batch.masked_lines;
             return Ok(());
         }
         let (lines, puts): (Vec<u64>, Vec<PutOp>) = batch.puts.into_iter().unzip();
         let keys: Vec<Bytes> = puts.iter().map(|put| put.key.clone()).collect();
         let began = call.state.clock.monotonic();
-        let answer = call.service.kv().run_txn(&self.context, build_batch_txn(self.on_conflict, puts), None).await;
+        let mut txn = build_batch_txn(self.on_conflict, puts);
+        call.service.rules().append_marks(&self.context, &mut txn.success, &batch.secret_keys).await?;
+        let answer = call.service.kv().run_txn(&self.context, txn, None).await;
         let answer = answer.map_err(|failure| add_line_to_maintenance_error(failure.into(), &lines, &keys))?;
         reader.extend_deadline(call.state.clock.monotonic().saturating_sub(began));
         let Reply::Txn(reply) = answer.body else { return Err(unexpected_reply_error("another command's reply")) };
@@ -240,7 +261,7 @@ impl Import {
             return Err(Problem::new(Code::KeyExists, detail).with_u64_field("line", line).with_store_key(&key));
         }
         let skipped = reply.results.iter().filter(|result| was_skipped(result)).count() as u64;
-        self.done.skipped += skipped;
+        self.done.skipped += skipped + batch.masked_lines;
         self.done.imported += lines.len() as u64 - skipped;
         (self.done.lines, self.done.body_bytes) = (batch.last_line.number, batch.last_line.end);
         self.revision = Some(reply.revision);
@@ -289,6 +310,9 @@ struct Entry {
     put: PutOp,
     lease: Option<LeaseId>,
     ttl_ms: Option<u64>,
+    is_secret: bool,
+    /// The export has no value for this secret, so `put` must not be written.
+    is_masked: bool,
 }
 
 /// Parses an `Entry` as a listing writes it. Ignores the revisions and the version, which the store assigns again.
@@ -309,15 +333,17 @@ fn parse_entry(line: &[u8], prefix: &Bytes) -> Result<Entry, Problem> {
     };
     let key = fields.require_key_of_any_length()?;
     let key = if prefix.is_empty() { key } else { [&prefix[..], &key[..]].concat().into() };
-    let RequestValue { value, is_json } =
-        fields.take_value()?.ok_or_else(|| Problem::invalid_body("the entry has no value"))?;
+    let (is_secret, value) = (fields.take_bool("secret")?.unwrap_or(false), fields.take_value()?);
+    let is_masked = is_secret && value.is_none();
+    let value = value.or_else(|| is_masked.then(|| RequestValue { value: Bytes::new(), is_json: false }));
+    let RequestValue { value, is_json } = value.ok_or_else(|| Problem::invalid_body("the entry has no value"))?;
     let content_type = parse_content_type(&mut fields, is_json)?;
     for assigned in ["create_revision", "mod_revision", "version"] {
         fields.take_int(assigned)?;
     }
     fields.reject_unknown_fields()?;
     let put = PutOp { key, value, content_type, lease: LeaseChoice::Detach, prev_kv: false, ignore_value: false };
-    Ok(Entry { put, lease, ttl_ms })
+    Ok(Entry { put, lease, ttl_ms, is_secret, is_masked })
 }
 
 /// Splits chunks into lines.

@@ -12,10 +12,10 @@ use crate::machine::state::index::{History, KeyRecord, VersionRef};
 use crate::machine::state::leases::{AttachedKeys, Leases};
 use crate::machine::state::messages;
 use crate::machine::state::root::Root;
+use crate::machine::state::rules::RuleIndex;
 use crate::machine::state::scalars::Numbers;
 use crate::machine::writer::Machine;
 use crate::model::failure::TooMany;
-use crate::model::key::rules::is_rule_key;
 use crate::model::key::services::{is_any_maintenance_entry, is_maintenance_entry};
 use crate::model::log::{OpReply, Txn, TxnReply};
 use crate::model::{Event, LeaseChoice, Rejection, Revision, RevisionEvents, Stamp, limits};
@@ -303,7 +303,7 @@ impl Machine {
     }
 
     fn reset_rule_index_for(&mut self, changed_key: &[u8]) {
-        if is_rule_key(changed_key) {
+        if RuleIndex::depends_on(changed_key) {
             self.root.rules = Arc::default();
         }
     }

@@ -3,12 +3,13 @@
 //! These reads check no rights: the member makes them for itself. This module must not know what a schema says.
 
 use super::{ReadSource, View, current_key_value, iter_live_keys};
-use crate::machine::state::index::Direction;
+use crate::machine::state::index::{Direction, KeyRecord};
 use crate::machine::state::rules::find_covering_scopes;
-use crate::model::key::rules::{Scope, is_rule_key};
+use crate::model::key::prefix_end;
+use crate::model::key::rules::{SECRET_PREFIX, Scope, is_plain_name, is_rule_key};
 use crate::model::limits::{CHECKED_BYTES_MAX, CHECKED_KEYS_MAX};
 use crate::model::log::{Command, Op, Txn};
-use crate::model::{Fault, KeyPattern, KeyRange, KeyValue, PutOp, Revision};
+use crate::model::{Fault, HIDDEN_PREFIX, KeyPattern, KeyRange, KeyValue, PutOp, Revision};
 use bytes::Bytes;
 use std::collections::BTreeSet;
 
@@ -145,7 +146,31 @@ impl View {
         found
     }
 
-    /// Returns the secret patterns that have existed since a revision.
+    /// Whether a mark with just this key's name has existed since a revision.
+    pub(crate) fn has_plain_mark(&self, key: &[u8], since: Revision) -> bool {
+        let find_mark = || self.root.index.get(&[SECRET_PREFIX.as_bytes(), key].concat());
+        is_plain_name(key) && find_mark().is_some_and(|mark| self.has_mark_lasted_until(mark, since))
+    }
+
+    /// Whether a key in the range has a mark with just its name, or had one in the history.
+    pub(crate) fn has_plain_mark_in(&self, range: &KeyRange) -> bool {
+        let shift = |key: &Bytes| Bytes::from([SECRET_PREFIX.as_bytes(), key].concat());
+        let end = range.end.as_ref().map(shift).or_else(|| prefix_end(SECRET_PREFIX.as_bytes()));
+        let mut marks = self.root.index.iter(&KeyRange { start: shift(&range.start), end }, Direction::Forward, 0);
+        !range.start.starts_with(HIDDEN_PREFIX)
+            && marks.any(|mark| is_plain_name(&mark.key[SECRET_PREFIX.len()..]) && self.has_mark_lasted_until(mark, 0))
+    }
+
+    fn has_mark_lasted_until(&self, mark: &KeyRecord, revision: Revision) -> bool {
+        mark.head.is_live() || self.has_lasted_until(mark.head.main, revision)
+    }
+
+    /// Counts the marks that `SECRET_PATTERNS_MAX` limits.
+    pub(crate) fn count_secret_patterns(&self) -> usize {
+        self.root.count_secret_patterns()
+    }
+
+    /// Returns the secret patterns that have existed since a revision, other than plain names.
     pub(crate) fn list_secret_patterns(&self, since: Revision) -> impl Iterator<Item = &KeyPattern> {
         let patterns = self.root.list_secret_patterns().iter();
         patterns.take_while(move |rule| self.has_lasted_until(rule.removed_at, since)).map(|rule| &rule.pattern)

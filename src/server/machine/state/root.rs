@@ -16,9 +16,10 @@ use super::scalars::Numbers;
 use super::timeline::Timeline;
 use super::values::ValueCache;
 use crate::machine::levels;
+use crate::model::key::rules::SECRET_PREFIX;
 use crate::model::key::rules::Scope;
 use crate::model::log::NamespaceLimits;
-use crate::model::{LogPosition, Revision, limits};
+use crate::model::{KeyRange, LogPosition, Revision, limits};
 use crate::storage::blocks::MissingRecord;
 use crate::storage::record::Place;
 use arc_swap::ArcSwap;
@@ -235,6 +236,15 @@ impl Root {
     /// Returns the patterns that exist, followed by those that were removed last.
     pub(crate) fn list_secret_patterns(&self) -> &[SecretPattern] {
         self.rules.list_secret_patterns(&self.index)
+    }
+
+    /// Counts the marks that `SECRET_PATTERNS_MAX` limits.
+    pub(crate) fn count_secret_patterns(&self) -> usize {
+        if self.numbers.feature_level < levels::UNLIMITED_PLAIN_MARKS {
+            let marks = self.index.count_at_revision(&KeyRange::prefix(SECRET_PREFIX), self.numbers.revision);
+            return usize::try_from(marks).unwrap_or(usize::MAX);
+        }
+        self.list_secret_patterns().partition_point(|pattern| pattern.removed_at == Revision::MAX)
     }
 }
 

@@ -6,19 +6,20 @@
 //! This module must not know what a schema says.
 
 use super::index::{Direction, Head, Index};
-use crate::model::key::rules::{SCHEMA_PREFIX, SECRET_PREFIX, Scope};
+use crate::model::key::rules::{SCHEMA_PREFIX, SECRET_PREFIX, Scope, is_plain_name};
 use crate::model::limits::{SCHEMA_QUEUE_MAX, SCHEMA_TURN_MS, SECRET_PATTERNS_MAX};
 use crate::model::{KeyPattern, KeyRange, Revision};
 use std::cmp::Reverse;
 use std::sync::{Arc, OnceLock};
 
 /// The names of the rules, so that a write outside them needs no lookup in the index of all keys. It is filled on first
-/// use, and replaced whenever the key of a rule changes.
+/// use, and replaced whenever one of those rules changes.
 #[derive(Debug, Default)]
 pub(crate) struct RuleIndex {
     scopes: OnceLock<Vec<Scope>>,
     /// Also has the scopes whose schema was removed. It may outlast their compaction.
     known_scopes: OnceLock<Vec<Scope>>,
+    /// Marks that are just the name of a key are left out, and looked up in the index.
     secrets: OnceLock<Vec<SecretPattern>>,
 }
 
@@ -46,6 +47,12 @@ pub(crate) fn find_covering_scopes<'a>(scopes: &'a [Scope], key: &[u8]) -> impl 
 }
 
 impl RuleIndex {
+    /// Whether a change of this key makes the index out of date.
+    pub(crate) fn depends_on(key: &[u8]) -> bool {
+        key.starts_with(SCHEMA_PREFIX.as_bytes())
+            || key.strip_prefix(SECRET_PREFIX.as_bytes()).is_some_and(|pattern| !is_plain_name(pattern))
+    }
+
     pub(super) fn list_scopes(&self, index: &Index) -> &[Scope] {
         self.scopes.get_or_init(|| collect_scopes(index, Head::is_live))
     }
@@ -57,7 +64,7 @@ impl RuleIndex {
     pub(super) fn list_secret_patterns(&self, index: &Index) -> &[SecretPattern] {
         self.secrets.get_or_init(|| {
             let find_end = |head: &Head| if head.is_live() { Revision::MAX } else { head.main };
-            let rules = iter_rules(index, SECRET_PREFIX);
+            let rules = iter_rules(index, SECRET_PREFIX).filter(|(name, _)| !is_plain_name(name));
             let mut names: Vec<_> = rules.map(|(name, head)| (Reverse(find_end(head)), name)).collect();
             names.sort_unstable();
             let existing = names.partition_point(|(end, _)| end.0 == Revision::MAX);

@@ -6,10 +6,12 @@
 //! Invariant: no rule covers keys below `_tenure/`. This module must not know how rules are looked up or enforced.
 
 use super::{HIDDEN_PREFIX, KeyRange};
+use crate::model::pattern::PATTERN_BYTES_MAX;
 use bytes::Bytes;
 
 pub const SCHEMA_PREFIX: &str = "_tenure/schemas/";
 pub const SECRET_PREFIX: &str = "_tenure/secrets/";
+const SPECIAL_BYTES: &[u8] = b"*?\\";
 
 /// The keys that one schema describes.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -46,10 +48,26 @@ pub(crate) fn is_rule_key(key: &[u8]) -> bool {
     key.starts_with(SCHEMA_PREFIX.as_bytes()) || key.starts_with(SECRET_PREFIX.as_bytes())
 }
 
+/// Whether a pattern is just the name of a key. Such a mark is looked up and not matched, so any number of them is cheap.
+pub(crate) fn is_plain_name(pattern: &[u8]) -> bool {
+    (1..=PATTERN_BYTES_MAX).contains(&pattern.len()) && !pattern.iter().any(|byte| SPECIAL_BYTES.contains(byte))
+}
+
+/// Returns the key of the mark for exactly this key, or for its beginning if a pattern cannot be that long.
+pub(crate) fn to_mark_key(key: &[u8]) -> Bytes {
+    let escape = |text: &[u8]| -> Vec<u8> {
+        text.iter().flat_map(|byte| SPECIAL_BYTES.contains(byte).then_some(b'\\').into_iter().chain([*byte])).collect()
+    };
+    let ends = (0..key.len().min(PATTERN_BYTES_MAX)).rev();
+    let beginnings = ends.map(|end| [escape(&key[..end]), b"*".to_vec()].concat());
+    let pattern = [escape(key)].into_iter().chain(beginnings).find(|pattern| pattern.len() <= PATTERN_BYTES_MAX);
+    [SECRET_PREFIX.as_bytes(), &pattern.unwrap_or_default()].concat().into()
+}
+
 /// Returns a range that contains every key that a `KeyPattern` can match.
 #[must_use]
 pub fn find_pattern_range(pattern: &[u8]) -> KeyRange {
-    match pattern.iter().position(|byte| b"*?\\".contains(byte)) {
+    match pattern.iter().position(|byte| SPECIAL_BYTES.contains(byte)) {
         Some(wildcard) => KeyRange::prefix(pattern[..wildcard].to_vec()),
         None => KeyRange::key(pattern.to_vec()),
     }
@@ -59,4 +77,24 @@ pub fn find_pattern_range(pattern: &[u8]) -> KeyRange {
 pub(crate) fn find_ruled_range(key: &[u8]) -> Option<KeyRange> {
     let secrets = || key.strip_prefix(SECRET_PREFIX.as_bytes()).map(find_pattern_range);
     Scope::from_schema_key(key).map(|scope| scope.to_range()).or_else(secrets)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::model::KeyPattern;
+    use proptest::prelude::*;
+
+    proptest! {
+        #[test]
+        fn mark_of_a_key_matches_that_key(key in r"[ab*?\\€]{1,200}") {
+            let mark = to_mark_key(key.as_bytes());
+            prop_assert!(KeyPattern::parse(&mark[SECRET_PREFIX.len()..]).unwrap().matches(key.as_bytes()));
+        }
+    }
+
+    #[test]
+    fn wildcards_in_a_key_are_escaped() {
+        assert_eq!(to_mark_key(b"a/*"), "_tenure/secrets/a/\\*");
+    }
 }

@@ -2,11 +2,12 @@
 //!
 //! It must not know where the backup came from, or who asks.
 
-use crate::backup::{KeyAction, KeyContent};
 use crate::env::yield_if_background;
 use crate::machine::View;
 use crate::model::{Caller, Failure, KeyRange, KeyValue, RangeOp, Revision, Why};
+use crate::service::Secrets;
 use crate::service::backup::continuous::{RestoreDryRun, RestoredKey};
+use crate::service::planner::{Action, KeyState, Pair, Planner};
 use bytes::Bytes;
 use std::collections::VecDeque;
 use tokio_util::sync::CancellationToken;
@@ -32,7 +33,7 @@ impl<'a> KeyCursor<'a> {
         Self { view, revision: 0, page: VecDeque::new(), rest: Some(range.clone()) }
     }
 
-    fn peek_key(&mut self) -> Result<Option<Bytes>, Failure> {
+    fn refill(&mut self) -> Result<(), Failure> {
         if self.page.is_empty()
             && let Some(range) = self.rest.take()
         {
@@ -48,12 +49,14 @@ impl<'a> KeyCursor<'a> {
             self.rest = next_start.map(|start| KeyRange { start, end: op.range.end });
             self.page = reply.kvs.into();
         }
-        Ok(self.page.front().map(|entry| entry.key.clone()))
+        Ok(())
     }
+}
 
-    fn take_if_next(&mut self, key: &Bytes) -> Option<KeyValue> {
-        if self.page.front()?.key == *key { self.page.pop_front() } else { None }
-    }
+fn take_next_pair(before: &mut KeyCursor<'_>, after: &mut KeyCursor<'_>) -> Result<Option<Pair<KeyValue>>, Failure> {
+    before.refill()?;
+    after.refill()?;
+    Ok(Pair::take_next(&mut before.page, &mut after.page, |entry| entry.key.clone()))
 }
 
 #[derive(Debug, Clone, Default)]
@@ -69,12 +72,13 @@ pub(super) fn find_differences(later: &View, backup: &View) -> Result<KeyDiffere
     let (mut backup, mut found) = (KeyCursor::new(backup, &KeyRange::all()), KeyDifferences::default());
     // A key's lease can change without a new revision.
     let without_lease = |entry: KeyValue| KeyValue { lease: 0, ..entry };
-    while let Some(key) = later.peek_key()?.into_iter().chain(backup.peek_key()?).min() {
-        let (expected, restored) = (later.take_if_next(&key), backup.take_if_next(&key));
+    while let Some(pair) = take_next_pair(&mut later, &mut backup)? {
+        let key = pair.find_either().map(|entry| entry.key.clone());
+        let Pair { before: expected, after: restored } = pair;
         found.keys_in_backup += u64::from(restored.is_some());
         if expected.map(without_lease) != restored.map(without_lease) {
             found.count += 1;
-            found.first_keys.extend((found.first_keys.len() < DIFFERING_KEYS_LISTED).then_some(key));
+            found.first_keys.extend(key.filter(|_| found.first_keys.len() < DIFFERING_KEYS_LISTED));
         }
     }
     Ok(found)
@@ -87,39 +91,37 @@ pub(super) fn compare_keys(
     range: &KeyRange,
     cancelled: &CancellationToken,
 ) -> Result<RestoreDryRun, Failure> {
+    let [mut current_secrets, mut backup_secrets] = [current, backup].map(|view| Secrets::from_view(view.clone()));
     let (mut current, mut backup) = (KeyCursor::new(current, range), KeyCursor::new(backup, range));
+    let planner = Planner { named_key: Some(range.start.clone()), ..Planner::default() };
     let mut found = RestoreDryRun::default();
-    while let Some(key) = current.peek_key()?.into_iter().chain(backup.peek_key()?).min() {
+    while let Some(pair) = take_next_pair(&mut current, &mut backup)? {
         if cancelled.is_cancelled() {
             return Err(Failure::not_proposed(Why::ShuttingDown));
         }
         yield_if_background();
-        let (now, then) = (current.take_if_next(&key), backup.take_if_next(&key));
-        let restored = match KeyAction::choose(now.as_ref().map(KeyContent::from), then.as_ref().map(KeyContent::from))
-        {
-            KeyAction::Keep => {
-                found.unchanged += u64::from(now.is_some());
-                continue;
-            }
-            KeyAction::SkipLeased => {
-                found.skipped_leased += 1;
-                continue;
-            }
-            KeyAction::Write => {
-                found.written += 1;
-                then
-            }
-            KeyAction::Delete => {
-                found.deleted += 1;
-                None
-            }
-        };
+        let key = pair.find_either().map(|entry| entry.key.clone()).unwrap_or_default();
+        let Pair { before: now, after: restored } = pair;
+        let is_secret = current_secrets.contains(&key) || (restored.is_some() && backup_secrets.contains(&key));
+        let [before, after] = [&now, &restored].map(|side| side.as_ref().map(|it| KeyState::from_entry(it, is_secret)));
+        let action = planner.choose_action(&key, before, after);
+        *match action {
+            Action::Keep | Action::Exclude => &mut found.unchanged,
+            Action::SkipLeased => &mut found.skipped_leased,
+            Action::SkipSecret => &mut found.skipped_secrets,
+            Action::Write => &mut found.written,
+            Action::Delete => &mut found.deleted,
+        } += 1;
+        if !matches!(action, Action::Write | Action::Delete) {
+            continue;
+        }
         if found.changes.len() == CHANGES_MAX {
             found.has_more = true;
             continue;
         }
         found.changes.push(RestoredKey {
             key: Bytes::copy_from_slice(&key),
+            is_secret,
             is_truncated: restored.iter().chain(&now).any(|entry| entry.value.len() > VALUE_BYTES_MAX),
             restored: restored.map(|entry| truncate_value(&entry.value)),
             current: now.map(|entry| truncate_value(&entry.value)),

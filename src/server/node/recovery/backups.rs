@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 pub(crate) use crate::backup::RestorePoint;
-pub use crate::backup::{KeyAction, KeyContent, Place, list_cluster_ids};
+pub use crate::backup::{Place, list_cluster_ids};
 
 /// Subdirectory of the data directory for backup images that are read back.
 pub(in crate::node) const SCRATCH_DIR: &str = "backup";

@@ -11,7 +11,16 @@ use crate::env::TaskSet;
 use crate::model::namespace::DEFAULT_NAME;
 use crate::model::{Caller, KeyRange, KeyValue, RangeOp};
 use crate::raft::SavedNamespace;
+use crate::service::Secrets;
 use std::path::{Path, PathBuf};
+
+/// A key as a backup has it.
+#[derive(Debug)]
+pub struct BackupEntry {
+    pub entry: KeyValue,
+    /// By the backup's own rules.
+    pub is_secret: bool,
+}
 
 /// Which accounts, guards, schemas, secret marks, maintenance and claims go with the data of an earlier moment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -133,8 +142,7 @@ impl RestoreRequest {
         written.await.unwrap_or_else(|| Err(RestoreError::Io("writing the file panicked".to_owned())))
     }
 
-    /// Returns the keys that start with `prefix`. Skips keys attached to leases, because a backup must not make anybody
-    /// an owner.
+    /// Returns the keys under a prefix, in key order.
     ///
     /// # Errors
     /// As `write_file`.
@@ -143,15 +151,17 @@ impl RestoreRequest {
         prefix: &[u8],
         dir: &Path,
         tasks: &TaskSet,
-    ) -> Result<((Vec<KeyValue>, RestorePoint), RestoreSummary), RestoreError> {
+    ) -> Result<((Vec<BackupEntry>, RestorePoint), RestoreSummary), RestoreError> {
         create_scratch_dir(dir)?;
         let (Rebuilt { machines, moment, .. }, summary) = match self.namespace {
             Some(_) => rebuild_with_summary(self, dir, tasks).await?,
             None => rebuild_groups(self, Some(DEFAULT_NAME), dir, tasks).await?,
         };
         let range = RangeOp::at_latest_revision(KeyRange::prefix(prefix.to_vec()));
-        let found = machines.reader().view().range(&Caller::System, &range);
-        let found = found.map_err(|failure| RestoreError::Io(failure.to_string()))?;
-        Ok(((found.kvs.into_iter().filter(|entry| entry.lease == 0).collect(), moment), summary))
+        let view = machines.reader().view();
+        let found = view.range(&Caller::System, &range).map_err(|failure| RestoreError::Io(failure.to_string()))?;
+        let mut secrets = Secrets::from_view(view);
+        let entries = found.kvs.into_iter().map(|entry| BackupEntry { is_secret: secrets.contains(&entry.key), entry });
+        Ok(((entries.collect(), moment), summary))
     }
 }

@@ -114,6 +114,7 @@ pub(crate) struct RestoreDryRun {
     pub(crate) deleted: u64,
     pub(crate) unchanged: u64,
     pub(crate) skipped_leased: u64,
+    pub(crate) skipped_secrets: u64,
     /// The first changes, in key order.
     pub(crate) changes: Vec<RestoredKey>,
     pub(crate) has_more: bool,
@@ -127,6 +128,8 @@ pub(crate) struct RestoredKey {
     /// `None` if the key does not exist now.
     pub(crate) current: Option<Bytes>,
     pub(crate) is_truncated: bool,
+    /// It may be secret only in the backup.
+    pub(crate) is_secret: bool,
 }
 
 #[derive(Debug)]

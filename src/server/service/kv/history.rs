@@ -1,15 +1,12 @@
 //! The history of keys: finds the revision at a given time, lists changes, reverts them, and compacts.
 
-use super::exclusions::{build_reverts, list_compared_ranges};
 use crate::machine::View;
-use crate::model::failure::TooMany;
 use crate::model::log::{Command, Reply};
 use crate::model::{
     Caller, Changed, ChangesOp, ChangesPage, DiffOp, DiffPage, Difference, Failure, HistoryItem, Idempotency,
-    KeyPattern, KeyRange, KeyValue, Rejection, Revert, Reverted, Revision, limits, to_millis,
+    Rejection, Revert, Revision, to_millis,
 };
-use crate::service::{Answer, CompactTarget, Consistency, Context, Past, ReadOptions};
-use bytes::Bytes;
+use crate::service::{Answer, ChangePlan, CompactTarget, Consistency, Context, Past, ReadOptions};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -46,64 +43,12 @@ impl ResolvedPoint {
     }
 }
 
-/// A request to revert a range of keys to an earlier revision.
-#[derive(Debug, Clone)]
-pub struct RevertOp {
-    pub range: KeyRange,
-    pub to: Revision,
-    /// The revision that the caller last saw. The revert is refused if the range has changed since. `None` uses the
-    /// current one.
-    pub seen: Option<Revision>,
-    /// Also reverts keys that are attached to leases.
-    pub leased: bool,
-}
-
-/// The changes that a revert would make.
-#[derive(Debug, Clone)]
-pub struct RevertPlan {
-    pub range: KeyRange,
-    pub seen: Revision,
-    pub to: Revision,
-    pub leased: bool,
-    /// The differences from `seen` to `to`, in key order.
-    pub changes: Vec<Difference>,
-    /// The number of keys that also differ, but are skipped because they are attached to leases.
-    pub left: u64,
-}
-
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct RevertReply {
     pub written: u64,
     pub deleted: u64,
     /// The revision of the revert, or the store's current one if there was nothing to do.
     pub revision: Revision,
-}
-
-/// The size of a plan. It goes on counting beyond the limits, so that the error reports the real size.
-#[derive(Debug, Default)]
-pub(super) struct PlanSize {
-    keys: usize,
-    bytes: usize,
-}
-
-impl PlanSize {
-    /// Returns whether the plan is still within the limits.
-    pub(super) fn add_change(&mut self, key: &Bytes, value: Option<&Bytes>) -> bool {
-        self.keys += 1;
-        self.bytes += key.len() + value.map_or(0, Bytes::len);
-        self.check().is_ok()
-    }
-
-    pub(super) fn check(&self) -> Result<(), Rejection> {
-        if self.keys > limits::REVERT_KEYS_MAX {
-            let (count, limit) = (self.keys as u64, limits::REVERT_KEYS_MAX as u64);
-            return Err(Rejection::TooManyOps { what: TooMany::Keys, count, limit });
-        }
-        if self.bytes > limits::REVERT_BYTES_MAX {
-            return Err(Rejection::TooLarge { bytes: self.bytes as u64, limit: limits::REVERT_BYTES_MAX as u64 });
-        }
-        Ok(())
-    }
 }
 
 /// Past revisions never change, so reading them needs no further barrier.
@@ -228,94 +173,24 @@ impl Past<'_> {
         Ok(Answer::new(header, page))
     }
 
-    /// Works out what a revert would change.
+    /// Carries out a plan atomically, at one revision.
     ///
     /// # Errors
-    /// `TooManyOps` or `TooLarge` if that is more than one revert may change.
-    pub async fn plan_revert(self, context: &Context, op: RevertOp) -> Result<Answer<RevertPlan>, Failure> {
-        self.plan_revert_except(context, op, &[]).await
-    }
-
-    pub(crate) async fn plan_revert_except(
+    /// `ChangedMeanwhile` if its keys have changed since the plan was made.
+    pub async fn carry_out(
         self,
         context: &Context,
-        op: RevertOp,
-        exclude: &[KeyPattern],
-    ) -> Result<Answer<RevertPlan>, Failure> {
-        let (header, view) = self.core.read_view(context, ReadOptions::default()).await?;
-        let seen = op.seen.unwrap_or(view.revision());
-        drop(view);
-        let mut diff = DiffOp {
-            range: op.range.clone(),
-            from: seen,
-            to: op.to,
-            resume: None,
-            limit: limits::LIST_PAGE_DEFAULT,
-            bytes_max: limits::LIST_PAGE_BYTES_MAX,
-        };
-        let (range, to, leased) = (op.range, op.to, op.leased);
-        let mut plan = RevertPlan { range, seen, to, leased, changes: Vec::new(), left: 0 };
-        let (mut size, mut former_bytes) = (PlanSize::default(), 0);
-        let largest_bytes = self.service.memory().find_largest_bytes();
-        loop {
-            let page = self.diff_with(context, STALE_READ, diff.clone(), View::diff_for_overwrite).await?.body;
-            let is_included = |difference: &Difference| !exclude.iter().any(|pattern| pattern.matches(&difference.key));
-            for difference in page.items.into_iter().filter(is_included) {
-                if !leased && is_attached_to_lease(&difference) {
-                    plan.left += 1;
-                } else if size.add_change(&difference.key, difference.after.as_ref().map(|kv| &kv.value)) {
-                    // A dry run copies the current values into its response.
-                    former_bytes += 3 * difference.before.as_ref().map_or(0, |kv| kv.value_size);
-                    self.service.memory().ensure_fits(former_bytes, largest_bytes)?;
-                    plan.changes.push(difference);
-                }
-            }
-            diff.resume = page.next;
-            if diff.resume.is_none() {
-                break;
-            }
+        plan: &ChangePlan,
+        idempotency: Option<Idempotency>,
+    ) -> Result<Answer<RevertReply>, Failure> {
+        if let Some(key) = plan.missing_values.first() {
+            let problem = format!(
+                "{} is secret, and its source has no value for it: read the source with a full right, or exclude the key",
+                String::from_utf8_lossy(key)
+            );
+            return Err(Rejection::invalid("items", problem).into());
         }
-        size.check()?;
-        Ok(Answer::new(header, plan))
-    }
-
-    /// Applies a plan atomically, at one revision.
-    ///
-    /// # Errors
-    /// `ChangedMeanwhile` if the range has changed since the plan was made.
-    pub async fn revert(
-        self,
-        context: &Context,
-        plan: RevertPlan,
-        idempotency: Option<Idempotency>,
-    ) -> Result<Answer<RevertReply>, Failure> {
-        self.revert_except(context, plan, &[], idempotency).await
-    }
-
-    /// Applies a plan that was made with `exclude`.
-    pub(crate) async fn revert_except(
-        self,
-        context: &Context,
-        plan: RevertPlan,
-        exclude: &[KeyPattern],
-        idempotency: Option<Idempotency>,
-    ) -> Result<Answer<RevertReply>, Failure> {
-        let RevertPlan { range, seen, leased, changes, .. } = plan;
-        let reverted = |change: Difference| Reverted {
-            key: change.key,
-            value: change.after.map(|KeyValue { value, content_type, .. }| (value, content_type)),
-        };
-        let ranges = list_compared_ranges(&self.core.view(), &range, exclude, seen);
-        let reverts = build_reverts(&ranges, changes.into_iter().map(reverted), seen, leased);
-        self.propose_reverts(context, reverts, idempotency).await
-    }
-
-    pub(crate) async fn propose_reverts(
-        self,
-        context: &Context,
-        reverts: Vec<Revert>,
-        idempotency: Option<Idempotency>,
-    ) -> Result<Answer<RevertReply>, Failure> {
+        let reverts = plan.to_reverts();
         let changes = reverts.iter().flat_map(|revert| &revert.changes);
         let sizes = changes.filter_map(|change| Some(change.key.len() + change.value.as_ref()?.0.len()));
         let _growth = match sizes.reduce(|sum, bytes| sum + bytes) {
@@ -363,11 +238,6 @@ impl Past<'_> {
     pub fn compacted_revision(self) -> Revision {
         self.core.view().compacted_revision()
     }
-}
-
-/// Whether the key is attached to a lease now or, if it has been deleted, was at the target revision.
-pub(super) fn is_attached_to_lease(difference: &Difference) -> bool {
-    difference.before.as_ref().or(difference.after.as_ref()).is_some_and(|kv| kv.lease != 0)
 }
 
 fn len_as_u64<T>(items: &[T]) -> u64 {

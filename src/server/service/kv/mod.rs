@@ -5,6 +5,7 @@ pub mod compactor;
 pub(super) mod dry_run;
 mod exclusions;
 pub(super) mod history;
+pub mod planner;
 pub(super) mod plans;
 pub(super) mod ratelimits;
 

@@ -1,33 +1,42 @@
-//! Plans an apply or an undo as reverts, which carry their values and fail if their ranges have changed since the plan.
+//! Plans an apply, a revert or an undo. It reads both sides, asks the `planner` about each key, and turns the result into
+//! reverts, which carry their values and fail if their ranges have changed since the plan.
 //!
-//! Invariants: a plan reads at one revision and changes nothing. Its memory is bounded by the limits of a revert.
+//! Invariants: a plan reads at one revision and changes nothing. Its memory is bounded by the limits of a revert. A
+//! secret value that it writes is marked by the same revision.
 
 use super::exclusions::{build_reverts, list_compared_ranges};
-use super::history::{PlanSize, STALE_READ, is_attached_to_lease};
+use super::history::STALE_READ;
+use super::planner::{Action, KeyState, Planner};
 use crate::machine::View;
+use crate::model::failure::TooMany;
 use crate::model::key::rules::{SCHEMA_PREFIX, SECRET_PREFIX, Scope};
 use crate::model::{
-    Caller, ChangesOp, DeleteReason, DiffOp, Difference, Failure, HistoryItem, HistoryOp, KeyPattern, KeyRange,
-    KeyValue, ListOp, Need, Rejection, Revert, Reverted, Revision, Stamp, limits,
+    Caller, ChangesOp, DeleteReason, DiffOp, Difference, Failure, HIDDEN_PREFIX, HistoryItem, HistoryOp, KeyPattern,
+    KeyRange, KeyValue, ListOp, Need, Rejection, Revert, Reverted, Revision, Stamp, limits,
 };
-use crate::schema::scalars::is_type_hint;
-use crate::service::{Answer, Context, Past, ReadOptions};
+use crate::service::{Answer, Context, Past, ReadOptions, Secrets};
 use bytes::Bytes;
 use std::collections::BTreeMap;
 
 /// A value and its content type.
-pub(crate) type TypedValue = (Bytes, Option<String>);
+type TypedValue = (Bytes, Option<String>);
+
+/// What an apply wants a key to be.
+#[derive(Debug)]
+pub(crate) struct ApplyItem {
+    /// `None` if the source has masked it, or if the key has a lease there.
+    pub(crate) value: Option<Bytes>,
+    pub(crate) content_type: Option<String>,
+    pub(crate) has_lease: bool,
+    pub(crate) is_secret: bool,
+}
 
 /// A request to make the keys under a prefix equal to `items`.
 #[derive(Debug)]
 pub(crate) struct ApplyOp {
     pub(crate) prefix: Bytes,
-    pub(crate) items: BTreeMap<Bytes, TypedValue>,
-    /// Keys that are neither written nor deleted.
-    pub(crate) exclude: Vec<KeyPattern>,
-    pub(crate) keeps_extra: bool,
-    /// Keys on leases are treated like any other.
-    pub(crate) includes_leased: bool,
+    pub(crate) items: BTreeMap<Bytes, ApplyItem>,
+    pub(crate) planner: Planner,
     /// Another prefix, whose keys are deleted in the same revision.
     pub(crate) delete_prefix: Option<Bytes>,
     /// The schema that the prefix gets in the same revision.
@@ -36,7 +45,18 @@ pub(crate) struct ApplyOp {
     pub(crate) seen: Option<Revision>,
 }
 
-#[derive(Debug)]
+/// A request to revert a range of keys to an earlier revision.
+#[derive(Debug, Clone)]
+pub struct RevertOp {
+    pub range: KeyRange,
+    pub to: Revision,
+    /// The revision that the caller last saw. The revert is refused if the range has changed since. `None` uses the
+    /// current one.
+    pub seen: Option<Revision>,
+    pub planner: Planner,
+}
+
+#[derive(Debug, Default)]
 pub(crate) struct PlannedChange {
     pub(crate) key: Bytes,
     /// Once the plan holds too many bytes of former values, the others have only their size. So has a lost one.
@@ -44,16 +64,40 @@ pub(crate) struct PlannedChange {
     pub(crate) after: Option<TypedValue>,
     /// The revision that wrote the older of the two values, if one is stored.
     pub(crate) written_at: Option<Revision>,
+    /// The write or deletion that this change takes back. An apply leaves it to `Past::find_stamp`.
+    pub(crate) undone: Option<(Revision, Stamp)>,
+    /// The key may already have this value, because one of the two is masked for the caller.
+    pub(crate) is_uncompared: bool,
 }
 
 impl PlannedChange {
     fn new(key: Bytes, before: Option<KeyValue>, after: Option<TypedValue>) -> Self {
-        Self { key, written_at: before.as_ref().map(|kv| kv.mod_revision), before, after }
+        Self { key, written_at: before.as_ref().map(|kv| kv.mod_revision), before, after, ..Self::default() }
+    }
+}
+
+/// The size of a plan. It goes on counting beyond the limits, so that the error reports the real size.
+#[derive(Debug, Default)]
+struct PlanSize {
+    keys: usize,
+    bytes: usize,
+}
+
+impl PlanSize {
+    fn check(&self) -> Result<(), Rejection> {
+        if self.keys > limits::REVERT_KEYS_MAX {
+            let (count, limit) = (self.keys as u64, limits::REVERT_KEYS_MAX as u64);
+            return Err(Rejection::TooManyOps { what: TooMany::Keys, count, limit });
+        }
+        if self.bytes > limits::REVERT_BYTES_MAX {
+            return Err(Rejection::TooLarge { bytes: self.bytes as u64, limit: limits::REVERT_BYTES_MAX as u64 });
+        }
+        Ok(())
     }
 }
 
 #[derive(Debug, Default)]
-pub(crate) struct ChangePlan {
+pub struct ChangePlan {
     pub(crate) seen: Revision,
     /// In key order.
     pub(crate) changes: Vec<PlannedChange>,
@@ -61,49 +105,55 @@ pub(crate) struct ChangePlan {
     pub(crate) excluded: u64,
     /// Keys that differ, but are attached to leases.
     pub(crate) left_alone: u64,
-    /// Those of them for which an apply has another value.
+    /// Those of them that have a lease on only one side of an apply.
     pub(crate) blocked_keys: Vec<Bytes>,
+    /// At most `REVERT_KEYS_MAX` of them.
+    pub(crate) skipped_secrets: Vec<Bytes>,
+    /// The items to write that have no value, in key order. Such a plan has empty values for them, and can only be shown.
+    pub(crate) missing_values: Vec<Bytes>,
     /// The patterns of `exclude` that have matched no key.
     pub(crate) unused_patterns: Vec<KeyPattern>,
     /// The ranges that must not have changed since `seen`, in key order.
     ranges: Vec<KeyRange>,
+    /// The keys that must be secret afterwards.
+    secret_keys: Vec<Bytes>,
+    /// The new marks among `changes`, in key order. They are planned at the newest revision, and not at `seen`.
+    marks: Vec<Revert>,
     includes_leased: bool,
     size: PlanSize,
     former_bytes: usize,
 }
 
-/// A key that an apply may overwrite.
-#[derive(Default)]
-struct Stored {
-    entry: Option<KeyValue>,
-    is_lost: bool,
-}
-
-impl Stored {
-    fn read(view: &View, caller: &Caller, key: &Bytes, seen: Revision) -> Result<Self, Failure> {
-        match view.get(caller, key, seen) {
-            Err(failure) if failure.is_value_lost() => {
-                Ok(Self { entry: Some(view.find_lost_entry(key, seen).ok_or(failure)?), is_lost: true })
-            }
-            entry => Ok(Self { entry: entry?, is_lost: false }),
-        }
+/// Reads a key that an apply may overwrite. A lost value has only its size.
+fn read_stored(view: &View, caller: &Caller, key: &Bytes, seen: Revision) -> Result<Option<KeyValue>, Failure> {
+    match view.get(caller, key, seen) {
+        Err(failure) if failure.is_value_lost() => Ok(Some(view.find_lost_entry(key, seen).ok_or(failure)?)),
+        entry => entry,
     }
 }
 
-fn has_wanted_type(stored: &KeyValue, wanted: Option<&str>) -> bool {
-    let is_hint = |content_type| is_type_hint(content_type, &stored.value);
-    match (stored.content_type.as_deref(), wanted) {
-        // Most sources have no content types, so leaving one out is no reason to write a key.
-        (stored, None) => !stored.is_some_and(is_hint),
-        // `get --tree` prints JSON as a string if that is the only way to keep its bytes.
-        (Some("application/json"), Some(wanted)) if is_hint(wanted) => true,
-        (stored, wanted) => stored == wanted,
-    }
+fn to_state<'a>(secrets: &mut Secrets, entry: Option<&'a KeyValue>) -> Option<KeyState<'a>> {
+    entry.map(|entry| KeyState::from_entry(entry, secrets.contains_version(&entry.key, entry.mod_revision)))
+}
+
+fn to_diff_op(range: KeyRange, from: Revision, to: Revision) -> DiffOp {
+    DiffOp { range, from, to, resume: None, limit: limits::LIST_PAGE_DEFAULT, bytes_max: limits::LIST_PAGE_BYTES_MAX }
 }
 
 impl ChangePlan {
+    fn new(planner: &Planner, seen: Revision) -> Self {
+        Self {
+            seen,
+            includes_leased: planner.includes_leased,
+            unused_patterns: planner.exclude.clone(),
+            ..Self::default()
+        }
+    }
+
     fn add_change(&mut self, mut change: PlannedChange) {
-        if !self.size.add_change(&change.key, change.after.as_ref().map(|(value, _)| value)) {
+        self.size.keys += 1;
+        self.size.bytes += change.key.len() + change.after.as_ref().map_or(0, |(value, _)| value.len());
+        if self.size.check().is_err() {
             return;
         }
         if let Some(before) = &mut change.before {
@@ -115,29 +165,101 @@ impl ChangePlan {
         self.changes.push(change);
     }
 
-    /// Plans one key of an apply.
-    fn add_key(&mut self, op: &ApplyOp, key: Bytes, stored: Stored, wanted: Option<TypedValue>) {
-        let Stored { entry: stored, is_lost } = stored;
-        let is_same = stored.as_ref().zip(wanted.as_ref()).is_some_and(|(stored, (value, content_type))| {
-            !is_lost && stored.value == value && has_wanted_type(stored, content_type.as_deref())
-        });
-        if op.exclude.iter().any(|pattern| pattern.matches(&key)) {
-            self.excluded += 1;
-            self.unused_patterns.retain(|pattern| !pattern.matches(&key));
-        } else if is_same || (wanted.is_none() && op.keeps_extra && key.starts_with(&op.prefix)) {
-            self.unchanged += 1;
-        } else if !op.includes_leased && stored.as_ref().is_some_and(|stored| stored.lease != 0) {
-            self.left_alone += 1;
-            self.blocked_keys.extend(wanted.map(|_| key));
-        } else {
-            self.add_change(PlannedChange::new(key, stored, wanted));
+    /// Makes the change, or records why it is left out.
+    fn add_action(&mut self, action: Action, change: PlannedChange) {
+        match action {
+            Action::Write | Action::Delete => self.add_change(change),
+            Action::Keep => self.unchanged += 1,
+            Action::Exclude => {
+                self.excluded += 1;
+                self.unused_patterns.retain(|pattern| !pattern.matches(&change.key));
+            }
+            Action::SkipLeased => self.left_alone += 1,
+            Action::SkipSecret if self.skipped_secrets.len() == limits::REVERT_KEYS_MAX => {}
+            Action::SkipSecret => self.skipped_secrets.push(Bytes::copy_from_slice(&change.key)),
         }
     }
 
-    pub(crate) fn to_reverts(&self) -> Vec<Revert> {
-        let changes =
-            self.changes.iter().map(|change| Reverted { key: change.key.clone(), value: change.after.clone() });
-        build_reverts(&self.ranges, changes, self.seen, self.includes_leased)
+    /// Plans one key of an apply.
+    fn add_item(
+        &mut self,
+        planner: &Planner,
+        secrets: &mut Secrets,
+        key: Bytes,
+        stored: Option<KeyValue>,
+        item: Option<ApplyItem>,
+    ) {
+        let current = to_state(secrets, stored.as_ref());
+        let wanted = item.as_ref().map(|item| KeyState {
+            value: item.value.as_deref(),
+            content_type: item.content_type.as_deref(),
+            has_lease: item.has_lease,
+            is_secret: item.is_secret,
+        });
+        let action = planner.choose_action(&key, current, wanted);
+        let is_missing = action == Action::Write && wanted.is_some_and(|wanted| wanted.value.is_none());
+        match (action, current, wanted) {
+            (Action::Write | Action::Keep, _, Some(wanted)) if wanted.is_secret => self.secret_keys.push(key.clone()),
+            (Action::SkipLeased, None, _) => return,
+            (Action::SkipLeased, Some(current), Some(wanted)) if current.has_lease != wanted.has_lease => {
+                self.blocked_keys.push(key.clone());
+            }
+            _ => {}
+        }
+        self.missing_values.extend(is_missing.then(|| key.clone()));
+        let after = item.map(|item| (item.value.unwrap_or_default(), item.content_type));
+        self.add_action(action, PlannedChange { is_uncompared: is_missing, ..PlannedChange::new(key, stored, after) });
+    }
+
+    /// Plans one key of a revert or an undo.
+    fn add_difference(&mut self, planner: &Planner, secrets: &mut Secrets, difference: Difference) {
+        let Difference { key, before, after, revision, stamp } = difference;
+        let (current, wanted) = (to_state(secrets, before.as_ref()), to_state(secrets, after.as_ref()));
+        let action = planner.choose_action(&key, current, wanted);
+        let must_be_secret = match action {
+            Action::Write => wanted.is_some_and(|wanted| wanted.is_secret),
+            // An undo may take away the schema that marks the value which stays.
+            Action::SkipSecret => current.is_some() && secrets.contains_version(&key, Revision::MAX),
+            _ => false,
+        };
+        if must_be_secret && self.secret_keys.len() < 2 * limits::REVERT_KEYS_MAX {
+            self.secret_keys.push(key.clone());
+        }
+        let written_at = before.iter().chain(&after).map(|kv| kv.mod_revision).min();
+        let (after, undone) = (after.map(|kv| (kv.value, kv.content_type)), Some((revision, stamp)));
+        self.add_action(action, PlannedChange { key, before, after, written_at, undone, is_uncompared: false });
+    }
+
+    /// Adds the marks that the plan's secrets lack, puts the changes in order, and checks the limits.
+    fn finish(&mut self, mut secrets: Secrets, newest: Revision) -> Result<(), Rejection> {
+        for PlannedChange { key, after, .. } in &self.changes {
+            secrets.plan_rule(key, after.as_ref().map(|(value, _)| &value[..]));
+        }
+        for key in secrets.plan_marks(&std::mem::take(&mut self.secret_keys)) {
+            let (range, value) = (KeyRange::key(key.clone()), Some((Bytes::new(), None)));
+            self.add_change(PlannedChange::new(key.clone(), None, value.clone()));
+            self.marks.push(Revert { range, seen: newest, leased: false, changes: vec![Reverted { key, value }] });
+        }
+        self.changes.sort_by(|one, other| one.key.cmp(&other.key));
+        self.ranges.sort();
+        self.missing_values.sort();
+        self.size.check()
+    }
+
+    pub(in crate::service) fn to_reverts(&self) -> Vec<Revert> {
+        let is_mark = |key: &Bytes| self.marks.binary_search_by(|mark| mark.range.start.cmp(key)).is_ok();
+        let changes = self.changes.iter().filter(|change| !is_mark(&change.key));
+        let changes = changes.map(|change| Reverted { key: change.key.clone(), value: change.after.clone() });
+        if self.marks.is_empty() {
+            return build_reverts(&self.ranges, changes, self.seen, self.includes_leased);
+        }
+        // A range must not overlap those of the marks, which are hidden keys.
+        let mut ranges: Vec<_> = self.ranges.iter().flat_map(KeyRange::visible_parts).collect();
+        ranges.sort();
+        let mut reverts = build_reverts(&ranges, changes, self.seen, self.includes_leased);
+        reverts.extend(self.marks.iter().cloned());
+        reverts.sort_by(|one, other| one.range.cmp(&other.range));
+        reverts
     }
 }
 
@@ -147,20 +269,14 @@ impl Past<'_> {
     pub(crate) async fn plan_apply(self, context: &Context, mut op: ApplyOp) -> Result<Answer<ChangePlan>, Failure> {
         let (header, view) = self.core.read_view(context, ReadOptions::default()).await?;
         let seen = op.seen.unwrap_or(view.revision());
-        let mut plan = ChangePlan {
-            seen,
-            includes_leased: op.includes_leased,
-            unused_patterns: op.exclude.clone(),
-            ..ChangePlan::default()
-        };
+        let mut plan = ChangePlan::new(&op.planner, seen);
         let ranges: Vec<_> = op.delete_prefix.iter().chain([&op.prefix]).cloned().map(KeyRange::prefix).collect();
-        let mut schema_range = None;
         if let Some(schema) = op.schema.take() {
             let key = Scope(op.prefix.clone()).to_schema_key();
-            let stored = Stored::read(&view, &context.caller, &key, seen)?.entry;
+            let stored = read_stored(&view, &context.caller, &key, seen)?;
             // An unchanged schema is left out, so that it needs no right to write.
             if stored.as_ref().is_none_or(|stored| stored.value != schema) {
-                schema_range = Some(KeyRange::key(key.clone()));
+                plan.ranges.push(KeyRange::key(key.clone()));
                 plan.add_change(PlannedChange::new(key, stored, Some((schema, Some("application/json".to_owned())))));
             } else if let Some(revision) = view.find_last_change(&key).filter(|revision| *revision > seen) {
                 return Err(Rejection::ChangedMeanwhile { key, revision }.into());
@@ -179,34 +295,71 @@ impl Past<'_> {
                     }
                     page => page?.body,
                 };
+                let mut secrets = self.service.rules().find_secrets();
                 for entry in page.items {
                     let key = entry.key.clone();
                     let stored = if list.keys_only {
-                        let read = |view: &View| Stored::read(view, &context.caller, &key, seen);
+                        let read = |view: &View| read_stored(view, &context.caller, &key, seen);
                         self.core.read(context, STALE_READ, read).await?.body
                     } else {
-                        Stored { entry: Some(entry), is_lost: false }
+                        Some(entry)
                     };
-                    let wanted = op.items.remove(&key);
-                    plan.add_key(&op, key, stored, wanted);
+                    let item = op.items.remove(&key);
+                    plan.add_item(&op.planner, &mut secrets, key, stored, item);
                 }
                 list.resume = page.next;
                 if list.resume.is_none() {
                     break;
                 }
+                drop(secrets);
                 tokio::task::yield_now().await;
             }
         }
-        for (key, wanted) in std::mem::take(&mut op.items) {
-            plan.add_key(&op, key, Stored::default(), Some(wanted));
+        let (view, mut secrets) = (self.core.view(), self.service.rules().find_secrets());
+        for (key, item) in op.items {
+            plan.add_item(&op.planner, &mut secrets, key, None, Some(item));
         }
-        plan.size.check()?;
-        plan.changes.sort_by(|one, other| one.key.cmp(&other.key));
-        let view = self.core.view();
-        let compared = ranges.iter().flat_map(|range| list_compared_ranges(&view, range, &op.exclude, seen));
-        plan.ranges = compared.chain(schema_range).collect();
-        plan.ranges.sort();
+        plan.ranges
+            .extend(ranges.iter().flat_map(|range| list_compared_ranges(&view, range, &op.planner.exclude, seen)));
+        plan.finish(secrets, view.revision())?;
         Ok(Answer::new(header, plan))
+    }
+
+    /// Works out what a revert would change.
+    ///
+    /// # Errors
+    /// `TooManyOps` or `TooLarge` if that is more than one revert may change.
+    pub async fn plan_revert(self, context: &Context, op: RevertOp) -> Result<Answer<ChangePlan>, Failure> {
+        let (header, view) = self.core.read_view(context, ReadOptions::default()).await?;
+        let mut plan = ChangePlan::new(&op.planner, op.seen.unwrap_or(view.revision()));
+        drop(view);
+        let diff = to_diff_op(op.range.clone(), plan.seen, op.to);
+        self.visit_differences(context, diff, |secrets, difference| {
+            plan.add_difference(&op.planner, secrets, difference);
+            Ok(())
+        })
+        .await?;
+        let view = self.core.view();
+        plan.ranges = list_compared_ranges(&view, &op.range, &op.planner.exclude, plan.seen);
+        plan.finish(self.service.rules().find_secrets(), view.revision())?;
+        Ok(Answer::new(header, plan))
+    }
+
+    async fn visit_differences(
+        self,
+        context: &Context,
+        mut diff: DiffOp,
+        mut visit: impl FnMut(&mut Secrets, Difference) -> Result<(), Rejection>,
+    ) -> Result<(), Failure> {
+        loop {
+            let page = self.diff_with(context, STALE_READ, diff.clone(), View::diff_for_overwrite).await?.body;
+            let mut secrets = self.service.rules().find_secrets();
+            page.items.into_iter().try_for_each(|difference| visit(&mut secrets, difference))?;
+            diff.resume = page.next;
+            if diff.resume.is_none() {
+                return Ok(());
+            }
+        }
     }
 
     /// Returns when and by whom a version was written, unless it has been compacted or lost. It checks no rights.
@@ -250,6 +403,7 @@ impl Past<'_> {
         context: &Context,
         revision: Revision,
         prefix: Bytes,
+        planner: &Planner,
     ) -> Result<Answer<ChangePlan>, Failure> {
         let range = KeyRange::prefix(prefix.clone());
         let (header, view) = self.core.read_view(context, ReadOptions::default()).await?;
@@ -257,37 +411,28 @@ impl Past<'_> {
         let may_read_all = view.require_access(&context.caller, &Need::Read(range.clone()));
         drop(view);
         let system = Context::new(Caller::System, context.timeout);
-        let (limit, bytes_max) = (limits::LIST_PAGE_DEFAULT, limits::LIST_PAGE_BYTES_MAX);
-        let mut plan = ChangePlan { seen: revision, ..ChangePlan::default() };
+        let mut plan = ChangePlan::new(planner, revision);
         // Rules are hidden from `range`, but old data may not fit the schema that was set with the new.
         let rules = [SCHEMA_PREFIX, SECRET_PREFIX].map(|rules| KeyRange::prefix([rules.as_bytes(), &prefix].concat()));
         for searched in [range].into_iter().chain(rules) {
-            let mut diff = DiffOp { range: searched, from: revision, to: revision - 1, resume: None, limit, bytes_max };
-            loop {
-                let page = self.diff_with(&system, STALE_READ, diff.clone(), View::diff_for_overwrite).await?.body;
-                let view = self.core.view();
-                for difference in page.items {
-                    let key = KeyRange::key(difference.key.clone());
-                    context.audit_read(&key);
-                    view.require_access(&context.caller, &Need::Read(key)).or_else(|_| may_read_all.clone())?;
-                    if is_attached_to_lease(&difference) {
-                        plan.left_alone += 1;
-                    } else {
-                        let Difference { key, before, after, .. } = difference;
-                        let written_at = after.as_ref().or(before.as_ref()).map(|kv| kv.mod_revision);
-                        let after = after.map(|kv| (kv.value, kv.content_type));
-                        plan.add_change(PlannedChange { key, before, after, written_at });
-                    }
+            let has_values = plan.changes.iter().any(|change| !change.key.starts_with(HIDDEN_PREFIX))
+                || !plan.skipped_secrets.is_empty()
+                || plan.left_alone > 0;
+            self.visit_differences(&system, to_diff_op(searched, revision, revision - 1), |secrets, difference| {
+                // A mark that came with values stays, because they stay too, at least in the history.
+                if has_values && difference.after.is_none() && difference.key.starts_with(SECRET_PREFIX.as_bytes()) {
+                    return Ok(());
                 }
-                diff.resume = page.next;
-                if diff.resume.is_none() {
-                    break;
-                }
-            }
+                let key = KeyRange::key(difference.key.clone());
+                context.audit_read(&key);
+                self.core.view().require_access(&context.caller, &Need::Read(key)).or_else(|_| may_read_all.clone())?;
+                plan.add_difference(planner, secrets, difference);
+                Ok(())
+            })
+            .await?;
         }
-        plan.changes.sort_by(|one, other| one.key.cmp(&other.key));
-        plan.size.check()?;
-        let ranges = plan.changes.iter().map(|change| KeyRange::key(change.key.clone())).collect();
-        Ok(Answer::new(header, ChangePlan { ranges, ..plan }))
+        plan.ranges = plan.changes.iter().map(|change| KeyRange::key(change.key.clone())).collect();
+        plan.finish(self.service.rules().find_secrets(), self.core.view().revision())?;
+        Ok(Answer::new(header, plan))
     }
 }

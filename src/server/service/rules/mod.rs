@@ -1,12 +1,13 @@
 //! Schemas and secrets (`model::key::rules`).
 //!
-//! `propose` takes a write under a schema through the log, `validate` judges its result, and `secrets` tells which values
-//! are masked and audited. Invariant: apply refuses a write under a schema that has not come this way, so a member that is
-//! behind, or a code path that forgets the check, cannot store a broken value.
+//! `propose` takes a write under a schema through the log, `validate` judges its result, `secrets` tells which values
+//! are masked and audited, and `marks` keeps a copy secret. Invariant: apply refuses a write under a schema that has not
+//! come this way, so a member that is behind, or a code path that forgets the check, cannot store a broken value.
 //!
 //! This module must not know which API a request came from.
 
 pub(super) mod cache;
+mod marks;
 mod propose;
 pub(super) mod scope_locks;
 pub(super) mod secrets;

@@ -7,14 +7,15 @@
 
 use super::cache::SchemaCache;
 use crate::machine::View;
-use crate::model::key::rules::{SECRET_PREFIX, Scope, find_pattern_range};
+use crate::model::key::rules::{SECRET_PREFIX, Scope, find_pattern_range, is_plain_name, to_mark_key};
+use crate::model::limits::SECRET_PATTERNS_MAX;
 use crate::model::log::{OpReply, TxnReply};
 use crate::model::{Caller, Failure, HIDDEN_PREFIX, KeyPattern, KeyRange, KeyValue, Rejection, Revision};
 use crate::schema::Schema;
 use crate::service::audit::Trail;
 use crate::service::{Context, Rules};
 use bytes::Bytes;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// How many bytes of schemas one response keeps. The cache may have evicted them, and then nothing else counts them.
@@ -25,8 +26,28 @@ const LOADED_BYTES_MAX: usize = 8 << 20;
 pub(crate) struct Secrets {
     view: View,
     schemas: StoredSchemas,
-    planned_schemas: Vec<(Scope, Arc<Schema>)>,
-    planned_patterns: Vec<KeyPattern>,
+    planned: PlannedRules,
+}
+
+/// The rules that a write is about to set.
+#[derive(Debug, Default)]
+struct PlannedRules {
+    /// `None` for a scope that loses its schema.
+    schemas: BTreeMap<Scope, Option<Arc<Schema>>>,
+    patterns: Vec<KeyPattern>,
+    plain_names: BTreeSet<Vec<u8>>,
+}
+
+impl PlannedRules {
+    fn covers(&self, key: &[u8]) -> bool {
+        self.plain_names.contains(key)
+            || self.patterns.iter().any(|pattern| pattern.matches(key))
+            || self.schemas.iter().any(|(scope, schema)| schema.as_ref().is_some_and(|it| marks_key(scope, it, key)))
+    }
+}
+
+fn marks_key(scope: &Scope, schema: &Schema, key: &[u8]) -> bool {
+    scope.strip_from(key).is_some_and(|rest| schema.is_secret(rest))
 }
 
 #[derive(Debug)]
@@ -56,16 +77,34 @@ impl StoredSchemas {
 impl Secrets {
     pub(super) fn new(view: View, cache: SchemaCache) -> Self {
         let schemas = StoredSchemas { cache, loaded: BTreeMap::new(), loaded_bytes: 0 };
-        Self { view, schemas, planned_schemas: Vec::new(), planned_patterns: Vec::new() }
+        Self { view, schemas, planned: PlannedRules::default() }
     }
 
-    /// Also counts a rule that is about to be written. Other keys are ignored.
-    pub(crate) fn add_planned_rule(&mut self, key: &[u8], value: &[u8]) {
+    /// For a state that no member serves, such as that of a backup.
+    pub(crate) fn from_view(view: View) -> Self {
+        Self::new(view, SchemaCache::default())
+    }
+
+    /// Also counts a rule that is about to be written, or a schema that is about to be deleted. Other keys are ignored.
+    pub(crate) fn plan_rule(&mut self, key: &[u8], value: Option<&[u8]>) {
         if let Some(scope) = Scope::from_schema_key(key) {
-            self.planned_schemas.extend(self.schemas.cache.compile(value).ok().map(|schema| (scope, schema)));
-        } else if let Some(pattern) = key.strip_prefix(SECRET_PREFIX.as_bytes()) {
-            self.planned_patterns.extend(KeyPattern::parse(pattern).ok());
+            self.planned.schemas.insert(scope, value.and_then(|value| self.schemas.cache.compile(value).ok()));
+        } else if let Some(pattern) = key.strip_prefix(SECRET_PREFIX.as_bytes()).filter(|_| value.is_some()) {
+            if is_plain_name(pattern) {
+                self.planned.plain_names.insert(pattern.to_vec());
+            } else if self.planned.patterns.len() <= SECRET_PATTERNS_MAX {
+                // A write with more is refused, and each takes 8 KiB.
+                self.planned.patterns.extend(KeyPattern::parse(pattern).ok());
+            }
         }
+    }
+
+    /// Returns the keys of the marks that these keys need in order to be secret once the planned rules are written.
+    pub(in crate::service) fn plan_marks(&mut self, keys: &[Bytes]) -> BTreeSet<Bytes> {
+        let replaced: Vec<_> = self.planned.schemas.keys().cloned().collect();
+        let is_uncovered =
+            |key: &&Bytes| !key.starts_with(HIDDEN_PREFIX) && !self.is_covered(key, Revision::MAX, &replaced);
+        keys.iter().filter(is_uncovered).map(|key| to_mark_key(key)).collect()
     }
 
     /// Whether the key's newest version, or the next one, is secret.
@@ -74,15 +113,17 @@ impl Secrets {
     }
 
     pub(crate) fn contains_version(&mut self, key: &[u8], written_at: Revision) -> bool {
-        if key.starts_with(HIDDEN_PREFIX) {
-            return false;
-        }
-        let Self { view, schemas, planned_schemas, planned_patterns } = self;
-        let is_secret =
-            |scope: &Scope, schema: &Schema| scope.strip_from(key).is_some_and(|rest| schema.is_secret(rest));
-        view.list_secret_patterns(written_at).chain(&*planned_patterns).any(|pattern| pattern.matches(key))
-            || view.find_known_scopes(key).any(|scope| schemas.test(view, scope, written_at, |of| is_secret(scope, of)))
-            || planned_schemas.iter().any(|(scope, schema)| is_secret(scope, schema))
+        !key.starts_with(HIDDEN_PREFIX) && self.is_covered(key, written_at, &[])
+    }
+
+    /// The stored schemas of `ignored_scopes` do not count.
+    fn is_covered(&mut self, key: &[u8], since: Revision, ignored_scopes: &[Scope]) -> bool {
+        let Self { view, schemas, planned } = self;
+        let mut scopes = view.find_known_scopes(key).filter(|scope| !ignored_scopes.contains(scope));
+        view.has_plain_mark(key, since)
+            || view.list_secret_patterns(since).any(|pattern| pattern.matches(key))
+            || scopes.any(|scope| schemas.test(view, scope, since, |schema| marks_key(scope, schema, key)))
+            || planned.covers(key)
     }
 
     /// Whether the range could have a secret version, in the history or in the future.
@@ -92,7 +133,8 @@ impl Secrets {
         }
         let Self { view, schemas, .. } = self;
         let overlaps = |other: KeyRange| other.contains_visible(&range.start) || range.contains(&other.start);
-        view.list_secret_patterns(0).any(|pattern| overlaps(find_pattern_range(pattern.as_bytes())))
+        view.has_plain_mark_in(range)
+            || view.list_secret_patterns(0).any(|pattern| overlaps(find_pattern_range(pattern.as_bytes())))
             || view.find_known_scopes_in(range).any(|scope| schemas.test(view, scope, 0, Schema::has_secrets))
     }
 }

@@ -13,11 +13,11 @@ use crate::model::key::rules::{SECRET_PREFIX, Scope};
 use crate::model::limits::memory_shares::SCHEMA_CHECK_BYTES;
 use crate::model::limits::{SCHEMAS_MAX, SCHEMAS_PER_WRITE_MAX, SECRET_PATTERNS_MAX};
 use crate::model::log::{Command, Proposal};
-use crate::model::{Caller, Failure, HIDDEN_PREFIX, KeyPattern, KeyRange, KeyValue, Rejection, Revert, Revision, Why};
+use crate::model::{Caller, Failure, HIDDEN_PREFIX, KeyPattern, KeyRange, KeyValue, Rejection, Revision, Why};
 use crate::schema::Schema;
 use crate::service::cluster::memory_pools::explain_oversized_tree;
 use crate::service::core::Core;
-use crate::service::{Context, Rules};
+use crate::service::{ChangePlan, Context, Rules};
 use bytes::Bytes;
 use std::cell::Cell;
 use std::sync::Arc;
@@ -81,7 +81,7 @@ impl Validation {
         self.reserve(kept_bytes)?;
         for (key, value) in preview.iter_new_rules() {
             self.check_rule(preview, key, value)?;
-            secrets.add_planned_rule(key, value);
+            secrets.plan_rule(key, Some(value));
         }
         let mut can_show = |key: &Bytes| {
             self.view.require_access(&self.caller, &KeyRange::key(key.clone())).is_ok() && !secrets.contains(key)
@@ -136,9 +136,7 @@ impl Validation {
             if pattern.starts_with(HIDDEN_PREFIX) {
                 return Err(invalid("key", "keys below _tenure/ cannot be secret".to_owned()));
             }
-            if preview.count_secret_patterns()
-                > SECRET_PATTERNS_MAX.max(self.view.list_secret_patterns(Revision::MAX).count())
-            {
+            if preview.count_secret_patterns() > SECRET_PATTERNS_MAX.max(self.view.count_secret_patterns()) {
                 return too_many(SECRET_PATTERNS_MAX, "secret patterns");
             }
             KeyPattern::parse(pattern).map_err(|why| invalid("key", why))?;
@@ -212,13 +210,20 @@ impl Rules<'_> {
     }
 
     /// Validates a plan without asking for the right to write or for fences. The caller has read the plan's ranges.
-    pub(crate) async fn validate_plan(self, context: &Context, reverts: Vec<Revert>) -> Result<(), Failure> {
-        let command = Command::Reverts(reverts);
+    pub(crate) async fn validate_plan(self, context: &Context, plan: &ChangePlan) -> Result<(), Failure> {
+        let command = Command::Reverts(plan.to_reverts());
         if !self.core.needs_validation(&self.core.view(), &command) {
             return Ok(());
         }
         let work =
             move |validation: &Validation| validation.check(&validation.view.preview_reverts(command.list_reverts())?);
-        self.core.run_validation(context, work).await
+        match self.core.run_validation(context, work).await {
+            // A missing value was checked as an empty one, which says nothing about the real one.
+            Err(Failure::Rejected(Rejection::SchemaViolation(mut found))) => {
+                found.remove_keys(&plan.missing_values);
+                if found.is_empty() { Ok(()) } else { Err(Rejection::SchemaViolation(found).into()) }
+            }
+            result => result,
+        }
     }
 }

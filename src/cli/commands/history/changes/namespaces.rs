@@ -6,14 +6,14 @@
 use crate::args::{Below, Diff};
 use crate::client::{Entry, Method, Request};
 use crate::commands::history::versions::print_diff;
-use crate::commands::keys::pages::Pager;
+use crate::commands::keys::pages::{DecodedEntry, Pager};
 use crate::commands::masking::{mask_change, print_masked_diff};
 use crate::exit::{CliError, DENIED};
 use crate::output::{Mode, escape_bytes};
+use crate::service::planner;
 use crate::session::{Session, print_note};
 use owo_colors::Style;
 use serde_json::{Value, json};
-use std::cmp::Ordering;
 use std::collections::VecDeque;
 
 /// The keys of one namespace that have not been compared yet.
@@ -47,16 +47,8 @@ struct Pair {
 }
 
 impl Pair {
-    /// Takes the smallest key from the front of two sorted queues.
     fn take_next(from: &mut VecDeque<Entry>, to: &mut VecDeque<Entry>) -> Option<Self> {
-        let order = match (from.front(), to.front()) {
-            (None, None) => return None,
-            (Some(_), None) => Ordering::Less,
-            (None, Some(_)) => Ordering::Greater,
-            (Some(before), Some(after)) => before.key_bytes().cmp(&after.key_bytes()),
-        };
-        let before = if order.is_le() { from.pop_front() } else { None };
-        let after = if order.is_ge() { to.pop_front() } else { None };
+        let planner::Pair { before, after } = planner::Pair::take_next(from, to, Entry::key_bytes)?;
         Some(Self { before, after })
     }
 
@@ -66,10 +58,19 @@ impl Pair {
             (None, _) => Some("added"),
             (_, None) => Some("removed"),
             (Some(before), Some(after)) => {
-                let differs = before.content_type != after.content_type || before.value_bytes() != after.value_bytes();
-                differs.then_some("changed")
+                let [before, after] = [before, after].map(DecodedEntry::new);
+                (!before.to_state().has_same_content(&after.to_state())).then_some("changed")
             }
         }
+    }
+
+    /// Whether the two values may be the same after all, because the caller may read one only masked.
+    fn is_uncompared(&self) -> bool {
+        let is_unknown = |entry: &Entry| DecodedEntry::new(entry).to_state().value.is_none();
+        self.before
+            .as_ref()
+            .zip(self.after.as_ref())
+            .is_some_and(|(before, after)| is_unknown(before) || is_unknown(after))
     }
 
     fn either_entry(&self) -> Option<&Entry> {
@@ -89,6 +90,7 @@ impl Pair {
             "key": self.either_entry().and_then(|entry| entry.key.as_ref()),
             "key_base64": self.either_entry().and_then(|entry| entry.key_base64.as_ref()),
             "change": self.change(),
+            "compared": self.is_uncompared().then_some(false),
             "before": self.before.as_ref().map(state),
             "after": self.after.as_ref().map(state),
         }))
@@ -103,6 +105,7 @@ impl Pair {
             (Some(before), Some(after)) if before.content_type != after.content_type => {
                 format!("  content type {} in {from}, {} in {to}", content_type(before), content_type(after))
             }
+            _ if self.is_uncompared() => "  not compared, because you may read it only masked".to_owned(),
             _ => String::new(),
         };
         let key = escape_bytes(&self.either_entry().map(Entry::key_bytes).unwrap_or_default());

@@ -4,10 +4,12 @@
 
 use crate::args::{Import, OnConflict};
 use crate::client::{Entry, Method, Request, bytes_to_json_field};
+use crate::commands::keys::pages::DecodedEntry;
 use crate::commands::keys::write::format_key_count;
 use crate::commands::listing::format_count;
 use crate::exit::{CONDITION_FAILED, CliError, DENIED};
 use crate::output::{Mode, escape_bytes};
+use crate::service::planner::KeyState;
 use crate::session::Session;
 use base64::Engine as _;
 use base64::engine::general_purpose::{STANDARD, STANDARD_NO_PAD};
@@ -32,6 +34,7 @@ struct Line {
     content_type: Option<String>,
     lease: Option<String>,
     ttl_ms: Option<Number>,
+    secret: Option<bool>,
 }
 
 /// `"value_json": null` is a value, not a missing field.
@@ -42,7 +45,8 @@ fn keep_null<'de, D: Deserializer<'de>>(json: D) -> Result<Option<Box<RawValue>>
 /// What an import would store under a key.
 #[derive(Debug)]
 struct NewEntry {
-    value: Vec<u8>,
+    /// `None` for a secret that the export has masked. The import skips it.
+    value: Option<Vec<u8>>,
     content_type: Option<String>,
     lease: Option<String>,
     ttl_ms: Option<Number>,
@@ -55,8 +59,9 @@ impl NewEntry {
             Some(_) => self.lease == stored.lease,
             None => self.ttl_ms == stored.ttl_ms.map(Number::from),
         };
+        let wanted = KeyState { value: self.value.as_deref(), ..KeyState::default() };
         let fields = [
-            ("value", self.value == stored.value_bytes()),
+            ("value", DecodedEntry::new(stored).to_state().has_same_value(&wanted)),
             ("content_type", self.content_type == stored.content_type),
             ("lease", has_same_lease),
         ];
@@ -104,6 +109,7 @@ pub(super) async fn print_changes(
     for batch in entries.chunks(KEYS_PER_READ) {
         for ((key, entry), stored) in batch.iter().zip(read_stored(session, batch).await?) {
             match stored.get.map(|stored| entry.differences(&stored)) {
+                _ if entry.value.is_none() => skipped += 1,
                 Some(_) if args.on_conflict == OnConflict::Skip => skipped += 1,
                 Some(differences) if differences.is_empty() => unchanged += 1,
                 differences => changes.push(Change { key, differences: differences.unwrap_or_default() }),
@@ -180,10 +186,11 @@ fn parse_entries(
 fn parse_line(text: &[u8]) -> Option<(Vec<u8>, NewEntry)> {
     let line: Line = serde_json::from_slice(text).ok()?;
     let (value, content_type) = match decode_field(line.value, line.value_base64) {
-        Some(value) => (value, line.content_type),
+        Some(value) => (Some(value), line.content_type),
+        None if line.value_json.is_none() && line.secret == Some(true) => (None, None),
         None => {
             let value = line.value_json?.get().as_bytes().to_vec();
-            (value, line.content_type.or_else(|| Some("application/json".to_owned())))
+            (Some(value), line.content_type.or_else(|| Some("application/json".to_owned())))
         }
     };
     let entry = NewEntry { value, content_type, lease: line.lease, ttl_ms: line.ttl_ms };
@@ -217,7 +224,8 @@ mod tests {
     #[test]
     fn repeated_key_follows_the_conflict_option() {
         let ndjson = "\u{feff}{\"key\":\"a\",\"value\":\"1\"}\r\n\r\n{\"key\":\"a\",\"value\":\"2\"}".as_bytes();
-        let value = |on_conflict| parse_entries(ndjson, b"p/", on_conflict).map(|all| all[&b"p/a"[..]].value.clone());
+        let value =
+            |on_conflict| parse_entries(ndjson, b"p/", on_conflict).map(|all| all[&b"p/a"[..]].value.clone().unwrap());
         assert_eq!(value(OnConflict::Overwrite).unwrap(), b"2");
         assert_eq!(value(OnConflict::Skip).unwrap(), b"1");
         assert!(value(OnConflict::Fail).unwrap_err().to_string().starts_with("line 3: p/a is given twice"));

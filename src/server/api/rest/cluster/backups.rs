@@ -11,6 +11,7 @@ use crate::api::rest::codec::response::ValueDisplay;
 use crate::api::rest::codec::secrets::SecretPolicy;
 use crate::env::format_timestamp;
 use crate::model::backup_periods::{Period, Restorable};
+use crate::model::key::rules::to_mark_key;
 use crate::model::namespace::CLUSTER_NAME;
 use crate::model::{KeyRange, quote};
 use crate::service::Service;
@@ -107,11 +108,15 @@ pub(crate) async fn dry_run_restore(call: &mut Call) -> Outcome {
     json.write_u64("deleted", found.deleted);
     json.write_u64("unchanged", found.unchanged);
     json.write_u64("left_alone", found.skipped_leased);
+    json.write_u64("skipped_secrets", found.skipped_secrets);
     json.write_bool("more", found.has_more);
     json.write_field_name("changes");
     json.begin_array();
     let mut secrets = policy.build_filter(&service);
     for change in &found.changes {
+        if change.is_secret {
+            secrets.add_planned_rule(&to_mark_key(&change.key), b"");
+        }
         // The backup's value may be older than any rule.
         write_change(&mut json, change, secrets.choose_display(&change.key, Some(0), false));
     }

@@ -1,6 +1,6 @@
 //! `Tenure-Secrets`: a client that only displays values asks for secret ones to be left out, or to be marked.
 //!
-//! Invariants: without the header, a response is the same whether or not a key is secret. A masked value has no stand-in
+//! Invariants: without the header, only an export says whether a key is secret. A masked value has no stand-in
 //! that a program could store. A secret value that is written to a response is audited.
 //!
 //! This module must not know how secret patterns are stored.
@@ -34,6 +34,11 @@ impl SecretPolicy {
         Ok(Self { display, trail: call.trail.clone().filter(|trail| trail.is_auditing_secrets()) })
     }
 
+    /// For an export, whose marks must reach the import even if nobody has asked for them.
+    pub(in crate::api::rest) fn with_marks(self) -> Self {
+        if self.is_requested() { self } else { Self { display: ValueDisplay::Marked, ..self } }
+    }
+
     /// Keeps the service from auditing what it reads, because every value of the response goes through a `SecretFilter`.
     pub(in crate::api::rest) fn take_over_audit(&self) {
         self.trail.iter().for_each(|trail| trail.leave_secrets_to_api());
@@ -62,7 +67,7 @@ pub(in crate::api::rest) struct SecretFilter<'a> {
 
 impl SecretFilter<'_> {
     pub(in crate::api::rest) fn add_planned_rule(&mut self, key: &[u8], value: &[u8]) {
-        self.secrets.iter_mut().for_each(|secrets| secrets.add_planned_rule(key, value));
+        self.secrets.iter_mut().for_each(|secrets| secrets.plan_rule(key, Some(value)));
     }
 
     /// Returns how to write the value that a key got at a revision, and audits it if a secret is about to be shown. Two

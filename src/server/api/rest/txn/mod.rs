@@ -31,8 +31,16 @@ pub(crate) async fn post(call: &mut Call) -> Outcome {
     let strict = query.get_flag("strict")?;
     let context = call.build_context(&query)?;
     let body = receive::read_whole_body(call).await?;
-    let request = parse_txn_request(&body, call.service.settings().txn_ops_max(), &|| call.service.lease().new_id())?;
+    let mut request =
+        parse_txn_request(&body, call.service.settings().txn_ops_max(), &|| call.service.lease().new_id())?;
     let idempotency = idempotency::from_request(call, &query, &body, &context.caller)?;
+    for (branch, shapes) in [(&mut request.txn.success, &request.success), (&mut request.txn.failure, &request.failure)]
+    {
+        let secret_keys = list_secret_keys(branch, shapes);
+        if !secret_keys.is_empty() {
+            Box::pin(call.service.rules().append_marks(&context, branch, &secret_keys)).await?;
+        }
+    }
     let answer = call.service.kv().run_txn(&context, request.txn, idempotency).await?;
     let (reply, outcome_only) = match answer.body {
         Reply::Txn(reply) => (reply, false),
@@ -75,6 +83,11 @@ pub(crate) async fn post(call: &mut Call) -> Outcome {
     idempotency::respond_to_write(call, StatusCode::OK, answer.header, answer.replayed, json)
 }
 
+fn list_secret_keys(branch: &[Op], shapes: &[ResultShape]) -> Vec<Bytes> {
+    let secret = branch.iter().zip(shapes).filter(|(_, shape)| **shape == ResultShape::Put { is_secret: true });
+    secret.filter_map(|(op, _)| if let Op::Put(put) = op { Some(put.key.clone()) } else { None }).collect()
+}
+
 /// A transaction, with the format of each branch's results.
 #[derive(Debug)]
 struct TxnRequest {
@@ -86,7 +99,7 @@ struct TxnRequest {
 /// The part of an operation that is needed to encode its result.
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum ResultShape {
-    Put,
+    Put { is_secret: bool },
     Delete { prev: bool },
     Get,
     List { values: ValueDisplay, count_only: bool },
@@ -330,7 +343,7 @@ fn parse_put(fields: &mut Fields<'_>, new_id: LeaseIdGenerator<'_>) -> Result<(O
     let content_type = parse_content_type(fields, is_json)?;
     let prev_kv = fields.take_bool("prev")?.unwrap_or(false);
     let op = PutOp { key, value, content_type, lease, prev_kv, ignore_value: false };
-    Ok((Op::Put(op), ResultShape::Put))
+    Ok((Op::Put(op), ResultShape::Put { is_secret: fields.take_bool("secret")?.unwrap_or(false) }))
 }
 
 fn parse_delete(fields: &mut Fields<'_>) -> Result<(Op, ResultShape), Problem> {
@@ -421,7 +434,8 @@ fn encode_txn_reply(
     }
     json.write_field_name("results");
     json.begin_array();
-    if !extent.outcome_only && reply.results.len() != shapes.len() {
+    // The results of new marks follow those that the caller has asked for.
+    if !extent.outcome_only && reply.results.len() < shapes.len() {
         return Err(unexpected_reply_error("another number of results"));
     }
     for (result, shape) in reply.results.iter().zip(shapes) {
@@ -447,7 +461,7 @@ fn encode_op_result(
         response::write_entry_with_ttl(json, kv, values, (times.ttl_ms)(kv.lease))
     };
     match (shape, result) {
-        (ResultShape::Put, OpReply::Put { key, version, created, lease, prev }) => {
+        (ResultShape::Put { .. }, OpReply::Put { key, version, created, lease, prev }) => {
             json.write_field_name("put");
             let (version, created, lease, previous) = (*version, *created, *lease, prev.as_ref());
             let expires_at = (times.expires_at)(lease);

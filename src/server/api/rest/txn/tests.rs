@@ -138,7 +138,7 @@ fn result_json_matches_the_documented_format() {
         OpReply::Add { key: "n".into(), value: 2, previous: 1, existed: true, clamped: false, version: 2, lease: 0 },
     ];
     let shapes = [
-        ResultShape::Put,
+        ResultShape::Put { is_secret: false },
         ResultShape::Delete { prev: true },
         ResultShape::Get,
         ResultShape::List { values: ValueDisplay::Omitted, count_only: false },
@@ -188,7 +188,7 @@ fn results_include_ttl_and_expiry_of_leased_keys() {
     encode_txn_reply(
         &mut members,
         &reply,
-        &[ResultShape::Put, ResultShape::Get],
+        &[ResultShape::Put { is_secret: false }, ResultShape::Get],
         ResponseOptions { include_revision: true, outcome_only: false, times },
     )
     .unwrap();
@@ -204,7 +204,7 @@ fn reply_with_wrong_result_count_is_an_error() {
         encode_txn_reply(
             &mut Writer::default(),
             &reply,
-            &[ResultShape::Put],
+            &[ResultShape::Put { is_secret: false }],
             ResponseOptions { include_revision: true, outcome_only, times: NO_LEASE_TIMES },
         )
     };
