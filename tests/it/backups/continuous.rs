@@ -215,6 +215,43 @@ async fn prefix_is_restored_at_one_revision_and_only_if_confirmed() {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "heavy: `.ci/run test-heavy` runs it"]
+async fn prefix_is_restored_without_its_secrets_unless_they_are_asked_for() {
+    let dir = TempDir::new().unwrap();
+    let from = dir.path().display().to_string();
+    let node = Node::start_with(&TempDataDir::new(), &["--backup-to", &from]).await;
+    let client = Api::new(&node.url());
+    let run = |line: &str| run_tenure(&node.url(), &line.split(' ').collect::<Vec<_>>()).assert_exit_code(0);
+    let run_all = |lines: &str| lines.split("; ").for_each(|line| drop(run(line)));
+    wait_until_backed_up(&from, &client.mark_log_time().await).await;
+    // This many keys need an apply, which must leave the same keys alone as a transaction.
+    let items: Vec<_> = (0..200).map(|at| serde_json::json!({"key": format!("app/n/{at}"), "value": "1"})).collect();
+    let apply = serde_json::json!({"prefix": "app/", "items": items});
+    client.expect_status(200, "POST /v1/apply", &apply.to_string()).await;
+    run_all("secret add app/rotated; secret add app/unmarked; put app/twin short --ttl 1h");
+    run_all("put app/rotated leaked; put app/unmarked leaked; put app/late leaked");
+    let before = client.mark_log_time().await;
+    run_all("put app/rotated new; secret add app/late; del app/late; del app/unmarked; secret remove app/unmarked");
+    run_all(
+        "del app/twin; put app/twin permanent; del --prefix app/n/ --yes; put other 1; compact --keep-revisions 0",
+    );
+    wait_until_backed_up(&from, &client.mark_log_time().await).await;
+
+    let restore = format!("restore --from {from} --at {before} --confirm tenure -o json --prefix app/");
+    let done: Value = serde_json::from_str(&run(&restore).stdout).unwrap();
+    assert_eq!(done["skipped_secrets"], serde_json::json!(["app/late", "app/rotated", "app/unmarked"]));
+    assert_eq!(done["written"], 200);
+    for (key, value) in [("rotated", Some("new")), ("late", None), ("unmarked", None), ("twin", Some("permanent"))] {
+        assert_eq!(client.read_key(&format!("app/{key}")).await.as_deref(), value, "{key}");
+    }
+    run(&format!("{restore}rotated"));
+    assert_eq!(client.read_key("app/rotated").await.as_deref(), Some("leaked"));
+    run(&format!("{restore} --include-secrets"));
+    assert_eq!(client.read_key("app/unmarked").await.as_deref(), Some("leaked"));
+    assert!(!run("log app/").stdout.contains("leaked"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn namespace_is_not_restored_from_before_it_existed() {
     let dir = TempDir::new().unwrap();
     let [from, file, unused] =

@@ -7,6 +7,7 @@ mod connections;
 mod empty_values;
 mod generated_requests;
 mod history;
+mod marks;
 mod schemas;
 mod secrets;
 mod services;
