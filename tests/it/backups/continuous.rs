@@ -231,9 +231,7 @@ async fn prefix_is_restored_without_its_secrets_unless_they_are_asked_for() {
     run_all("put app/rotated leaked; put app/unmarked leaked; put app/late leaked");
     let before = client.mark_log_time().await;
     run_all("put app/rotated new; secret add app/late; del app/late; del app/unmarked; secret remove app/unmarked");
-    run_all(
-        "del app/twin; put app/twin permanent; del --prefix app/n/ --yes; put other 1; compact --keep-revisions 0",
-    );
+    run_all("del app/twin; put app/twin permanent; del --prefix app/n/ --yes; put other 1; compact --keep-revisions 0");
     wait_until_backed_up(&from, &client.mark_log_time().await).await;
 
     let restore = format!("restore --from {from} --at {before} --confirm tenure -o json --prefix app/");

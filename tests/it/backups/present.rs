@@ -99,6 +99,22 @@ async fn running_cluster_keeps_its_accounts_and_rules() {
 }
 
 #[tokio::test]
+async fn restored_value_stays_secret_after_its_schema_has_dropped_the_field() {
+    let cluster = Cluster::start(1, &[]).await;
+    let (file, schema) = (path(&cluster, "backup"), "put _tenure/schemas/app/");
+    let hiding = format!(r#"{schema} {{"properties":{{"pw":{{"writeOnly":true}}}}}}"#);
+    administer(&cluster, &[&hiding, "put app/pw canary", "put app/host plain", &format!("snapshot save {file}")]);
+    administer(
+        &cluster,
+        &["del app/pw", &format!("{schema} {{}}"), &format!("snapshot restore {file} --confirm tenure")],
+    );
+    administer(&cluster, &["put other 1", "compact --keep-revisions 0"]);
+    let listing = cluster.client(0).with_header("tenure-secrets", "mask").get("/v1/kv?prefix=app/").await;
+    assert_eq!((&listing["items"][0]["value"], &listing["items"][1]["secret"]), (&json!("plain"), &json!(true)));
+    assert!(administer(&cluster, &["put app/pw public", "history app/pw"]).contains("public"));
+}
+
+#[tokio::test]
 async fn fresh_directory_gets_the_newest_accounts_and_rules_for_an_earlier_moment() {
     let place = tempfile::tempdir().unwrap();
     let place = place.path().to_str().unwrap();

@@ -2,9 +2,9 @@
 //! schemas, secret marks, maintenance and claims.
 //!
 //! Invariants: a claim that stays keeps its token and its lease. A claim from a backup cannot be renewed, but
-//! it blocks its name for one TTL, because the real holder may still run. A removed secret mark comes back with the
-//! values that it covered. No right, guard or quota is checked. This runs in apply, so what it writes may change only
-//! with a new feature level. It must not know where the backup comes from.
+//! it blocks its name for one TTL, because the real holder may still run. A value that was secret in the backup stays
+//! secret, even if its mark has been removed or its schema replaced. No right, guard or quota is checked. This runs in
+//! apply, so what it writes may change only with a new feature level. It must not know where the backup comes from.
 
 use super::txn_in_progress::OpenTxn;
 use super::write::{KeyOrigin, KeyWrite};
@@ -17,7 +17,7 @@ use crate::machine::state::root::Root;
 use crate::machine::writer::Machine;
 use crate::model::claim::{RESTORE_HOLD_KEY, is_claim_key, is_own_claim_key, rename_claim_key};
 use crate::model::guard::GUARD_PREFIX;
-use crate::model::key::rules::{SCHEMA_PREFIX, SECRET_PREFIX, find_ruled_range};
+use crate::model::key::rules::{SCHEMA_PREFIX, SECRET_PREFIX, Scope, find_ruled_range};
 use crate::model::key::services::to_instance_key;
 use crate::model::log::LeasePolicy;
 use crate::model::{
@@ -111,6 +111,24 @@ impl Root {
         parts.iter().flat_map(|part| self.iter_live(part)).any(|key| is_covered(key) && !present.has_same_version(key))
     }
 
+    /// Returns the schemas of this backup that `present` replaces, if they may mark one of its older values as secret.
+    fn list_replaced_schemas(&self, present: &Present) -> Result<Vec<(Scope, Bytes)>, Fault> {
+        let mut found = Vec::new();
+        for scope in self.list_scopes() {
+            let Some(newer) = present.decisions.get(&scope.to_schema_key()) else { continue };
+            let schema = match self.read_source().read_schema(scope) {
+                Err(fault) if fault.is_value_damaged() => None,
+                read => read?,
+            };
+            // Apply cannot parse a schema, but none marks a secret without this keyword.
+            let may_mark = |schema: &KeyValue| str::from_utf8(&schema.value).is_ok_and(|it| it.contains("writeOnly"));
+            let schema = schema.filter(|schema| schema.value != newer.value && may_mark(schema));
+            let schema = schema.filter(|schema| self.covers_older_value(&schema.key, &present.root));
+            found.extend(schema.map(|schema| (scope.clone(), schema.value)));
+        }
+        Ok(found)
+    }
+
     /// Returns an unused lease id. It is derived from the state, so that all members choose the same one.
     fn derive_unused_lease_id(&self) -> LeaseId {
         let seed = ItemHasher::new(ItemKind::Whole).add_number(self.numbers.revision);
@@ -155,7 +173,11 @@ impl Machine {
             outdated
                 .extend(self.root.iter_live(&KeyRange::key(instance)).map(|key| (key.key.clone(), Arc::clone(key))));
         }
+        let replaced_schemas = self.root.list_replaced_schemas(present)?;
         self.write_without_log(|txn| {
+            for (scope, schema) in replaced_schemas {
+                txn.put_key(&scope.to_restored_schema_key(), schema, LeaseChoice::Detach)?;
+            }
             outdated.values().try_for_each(|key| txn.delete_key(key, DeleteReason::Deleted))?;
             present.decisions.values().try_for_each(|decision| txn.copy_key(decision, &present.root))
         })

@@ -133,14 +133,21 @@ impl View {
         find_covering_scopes(self.root.list_known_scopes(), key)
     }
 
-    /// For each schema that the scope has had since a revision, returns a revision at which it can be read, newest first.
-    pub(crate) fn list_schema_revisions(&self, scope: &Scope, since: Revision) -> Vec<Revision> {
+    /// For each schema that has applied to the scope's values since a revision, returns its key and a revision at which it
+    /// can be read.
+    pub(crate) fn list_schema_versions(&self, scope: &Scope, since: Revision) -> Vec<(Bytes, Revision)> {
         let (mut found, mut ended_at) = (Vec::new(), Revision::MAX);
-        for version in self.root.index.get(&scope.to_schema_key()).into_iter().flat_map(|key| key.versions()) {
+        let locate = |key: &KeyRecord, revision: Revision| (key.key.clone(), revision.max(self.compacted_revision()));
+        let restored = self.root.index.get(&scope.to_restored_schema_key());
+        found.extend(
+            restored.filter(|it| it.head.is_live() && it.head.main >= since).map(|it| locate(it, it.head.main)),
+        );
+        let Some(key) = self.root.index.get(&scope.to_schema_key()) else { return found };
+        for version in key.versions() {
             if !self.has_lasted_until(ended_at, since) {
                 break;
             }
-            found.extend((!version.tombstone).then_some(version.main.max(self.compacted_revision())));
+            found.extend((!version.tombstone).then(|| locate(key, version.main)));
             ended_at = version.main;
         }
         found

@@ -54,22 +54,22 @@ fn marks_key(scope: &Scope, schema: &Schema, key: &[u8]) -> bool {
 struct StoredSchemas {
     cache: SchemaCache,
     /// `None` for a schema that cannot be read.
-    loaded: BTreeMap<(Scope, Revision), Option<Arc<Schema>>>,
+    loaded: BTreeMap<(Bytes, Revision), Option<Arc<Schema>>>,
     loaded_bytes: usize,
 }
 
 impl StoredSchemas {
     /// Tests each schema that the scope has had since a revision. If one cannot be read, all its keys count as secret.
     fn test(&mut self, view: &View, scope: &Scope, since: Revision, is_secret: impl Fn(&Schema) -> bool) -> bool {
-        view.list_schema_revisions(scope, since).into_iter().any(|revision| {
-            let read = || view.get(&Caller::System, &scope.to_schema_key(), revision).ok().flatten();
-            if self.loaded_bytes > LOADED_BYTES_MAX && !self.loaded.contains_key(&(scope.clone(), revision)) {
+        view.list_schema_versions(scope, since).into_iter().any(|(key, revision)| {
+            let read = || view.get(&Caller::System, &key, revision).ok().flatten();
+            if self.loaded_bytes > LOADED_BYTES_MAX && !self.loaded.contains_key(&(key.clone(), revision)) {
                 (self.loaded, self.loaded_bytes) = (BTreeMap::new(), 0);
             }
             let load = || {
                 self.cache.compile(&read()?.value).ok().inspect(|schema| self.loaded_bytes += schema.estimate_bytes())
             };
-            self.loaded.entry((scope.clone(), revision)).or_insert_with(load).as_deref().is_none_or(&is_secret)
+            self.loaded.entry((key.clone(), revision)).or_insert_with(load).as_deref().is_none_or(&is_secret)
         })
     }
 }
