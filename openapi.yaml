@@ -66,6 +66,11 @@ info:
     have their real values unless you send `Tenure-Secrets: mask`. To change either kind of key, you need permission to
     write it, and to read and write the keys that it is about.
 
+    If your right to a key is only `read-masked`, its secret versions have `"secret":true` and neither a value nor a size,
+    whatever `Tenure-Secrets` says. You get 403 for a read of that one key, and for a comparison with its value. A transaction
+    that can write needs `read` to compare any value, to return previous values, to add, and to get or list in a branch
+    that also writes. A dry run or a plan is checked against its schemas without the secrets' stored values.
+
     ## Errors
     Every error under `/v1` is an RFC 9457 problem document. `code` is the stable name for programs to check. `applied`
     says whether the request changed the store. `no` means that it did not. `unknown` (with 504 `outcome-unknown` and
@@ -11255,7 +11260,9 @@ components:
             - required: [key]
             - required: [key_base64]
     SecretMark:
-      description: Present only with `Tenure-Secrets`, if the key is secret. With `mask`, there is neither a value nor a size.
+      description: |
+        Present if the key is secret, and you sent `Tenure-Secrets` or may read it only masked. A masked entry has neither a
+        value nor a size.
       type: boolean
     Violation:
       type: object
@@ -11754,6 +11761,7 @@ components:
         key_base64: { $ref: '#/components/schemas/Base64' }
         value: { type: string }
         value_base64: { $ref: '#/components/schemas/Base64' }
+        secret: { $ref: '#/components/schemas/SecretMark' }
         size: { type: integer, minimum: 0 }
         content_type: { type: string }
         version: { type: integer, format: int64, minimum: 1 }
@@ -11822,10 +11830,12 @@ components:
               - required: [value]
               - required: [value_base64]
               - required: [size]
+              - { required: [secret], not: { anyOf: [{ required: [value] }, { required: [value_base64] }] } }
           else:
             properties:
               value: { not: {} }
               value_base64: { not: {} }
+              secret: { not: {} }
               size: { not: {} }
               content_type: { not: {} }
               version: { not: {} }
@@ -12878,7 +12888,7 @@ components:
       type: object
       required: [action]
       properties:
-        action: { enum: [read, write, take, lock, admin, operate, on-call, backup] }
+        action: { enum: [read, read-masked, write, take, lock, admin, operate, on-call, backup] }
         user: { type: string, minLength: 1 }
         key: { type: string, minLength: 1 }
         key_base64: { $ref: '#/components/schemas/Base64' }
@@ -12967,13 +12977,14 @@ components:
     Rule:
       description: |
         An action and its target. The target is one of `key`, `prefix`, `start` with or without `end`, `all`, `locks`,
-        `semaphores` and `elections`. `take` lets users view claims, and create and release their own. On keys, it
+        `semaphores` and `elections`. `read-masked` is `read` without the values of secrets; `read` on a key wins over it.
+        `take` lets users view claims, and create and release their own. On keys, it
         covers the locks and elections of etcd's clients. `lock` also lets them release other users' claims. `admin`,
         `operate`, `on-call` and `backup` belong to built-in roles.
       type: object
       required: [actions]
       properties:
-        actions: { type: array, minItems: 1, items: { enum: [read, write, take, lock, admin, operate, on-call, backup] } }
+        actions: { type: array, minItems: 1, items: { enum: [read, read-masked, write, take, lock, admin, operate, on-call, backup] } }
         key: { type: string, minLength: 1 }
         key_base64: { $ref: '#/components/schemas/Base64' }
         prefix: { type: string }

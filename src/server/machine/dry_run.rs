@@ -4,7 +4,7 @@
 //! must not change, so it gets a `ValueCache` that does no accounting.
 
 use crate::machine::apply::CoveredWrites;
-use crate::machine::read::View;
+use crate::machine::read::{Mask, ReadSource, View};
 use crate::machine::state::values::ValueCache;
 use crate::machine::writer::Machine;
 use crate::model::key::rules::{Scope, is_rule_key};
@@ -118,12 +118,16 @@ impl Preview {
         self.machine.read_source().read_schema(scope)
     }
 
-    pub(crate) fn read_scope(&self, scope: &Scope) -> Result<Vec<KeyValue>, Fault> {
-        self.machine.read_source().read_scope(scope, false)
+    pub(crate) fn read_scope(&self, scope: &Scope, mask: Option<&dyn Mask>) -> Result<Vec<KeyValue>, Fault> {
+        ReadSource { mask, ..self.machine.read_source() }.read_scope(scope, false)
     }
 
-    pub(crate) fn read_scope_without_lost_values(&self, scope: &Scope) -> Result<Vec<KeyValue>, Fault> {
-        self.machine.read_source().read_scope(scope, true)
+    pub(crate) fn read_scope_without_lost_values(
+        &self,
+        scope: &Scope,
+        mask: Option<&dyn Mask>,
+    ) -> Result<Vec<KeyValue>, Fault> {
+        ReadSource { mask, ..self.machine.read_source() }.read_scope(scope, true)
     }
 
     /// Returns the keys that were written or deleted under a scope, and that of its schema if it was.

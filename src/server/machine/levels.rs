@@ -87,6 +87,9 @@ pub(super) const MAINTENANCE_AT_QUOTA: u32 = 9;
 /// depend on it.
 pub(super) const UNLIMITED_PLAIN_MARKS: u32 = 9;
 
+/// A role can have the right `read-masked`.
+pub(crate) const MASKED_READS: u32 = 9;
+
 /// The lowest level at which a member serves. Code above the state machine may rely on everything up to here.
 pub(crate) const BASELINE: u32 = 8;
 /// The highest level that this release supports.

@@ -41,8 +41,8 @@ pub use namespaces::{Changes, Machines, Readers};
 pub(crate) use namespaces::{DetachedEntry, EntryResult, Images, SINGLE_GROUP, must_wait_for, recovery};
 pub use new_history::LeftOut;
 pub(crate) use read::{
-    AccountChange, Coverage, LeaseInfo, LimitUsage, NamedTokenInfo, NarrowRight, NeedsRights, QueueOrder, QueuedKey,
-    RequiredRights, RoleCoverage, Stats, TokenInfo, TokenLife, UserInfo, UserResources,
+    AccountChange, Coverage, LeaseInfo, LimitUsage, Mask, MaskedView, NamedTokenInfo, NarrowRight, NeedsRights,
+    QueueOrder, QueuedKey, RequiredRights, RoleCoverage, Stats, TokenInfo, TokenLife, UserInfo, UserResources,
 };
 pub use read::{Credentials, Reader, View};
 pub(crate) use repair::{Copies, Losses, Repair};

@@ -119,7 +119,7 @@ impl Machine {
 
     /// Reads the working state, between two proposals.
     pub(super) fn read_source(&self) -> ReadSource<'_> {
-        ReadSource { root: &self.root, pending: &self.pending_records, newest: self.root.numbers.revision }
+        ReadSource { root: &self.root, pending: &self.pending_records, newest: self.root.numbers.revision, mask: None }
     }
 
     pub(super) fn publish(&mut self) {

@@ -10,6 +10,7 @@ pub struct KeyValue {
     pub key: Bytes,
     /// The value. Empty with `keys_only`, but `value_size` still gives its length.
     pub value: Bytes,
+    /// `MASKED_SIZE` if the value is masked.
     pub value_size: u64,
     pub content_type: Option<String>,
     pub create_revision: Revision,
@@ -17,6 +18,20 @@ pub struct KeyValue {
     /// 1 at creation, one more with every put.
     pub version: i64,
     pub lease: LeaseId,
+}
+
+impl KeyValue {
+    /// The `value_size` of a masked entry. No value is this long, so the entry never passes for a whole, empty value.
+    pub(crate) const MASKED_SIZE: u64 = u64::MAX;
+
+    /// Removes the value and its size, for a caller who must not see them. Apply never does that.
+    pub(crate) fn into_masked(self) -> Self {
+        Self { value: Bytes::new(), value_size: Self::MASKED_SIZE, ..self }
+    }
+
+    pub(crate) fn is_masked(&self) -> bool {
+        self.value_size == Self::MASKED_SIZE
+    }
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]

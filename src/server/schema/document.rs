@@ -52,6 +52,8 @@ pub(super) struct Reading {
     pub(super) ambiguous: BTreeSet<Path>,
     /// The keys whose values were not read as text.
     pub(super) typed_keys: BTreeSet<Bytes>,
+    /// The places of masked values. They are `null` in `json`.
+    pub(super) masked: BTreeSet<Path>,
     /// YAML's aliases have used up what they may copy.
     pub(super) is_copy_limit_reached: bool,
 }
@@ -127,6 +129,10 @@ impl Reader<'_> {
     fn read_node(&mut self, node: &KeyNode<'_>, field: &Field<'_>) -> Value {
         if node.is_duplicate {
             self.report("is set by two keys that differ only in their slashes");
+        }
+        if node.entry.is_some_and(KeyValue::is_masked) && node.children.is_empty() {
+            self.reading.masked.insert(self.path.clone());
+            return Value::Null;
         }
         if let Some(entry) = node.entry {
             let value = self.read_value(entry, field);

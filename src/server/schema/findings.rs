@@ -59,17 +59,20 @@ pub(super) fn join_options(options: &[String]) -> String {
     }
 }
 
-/// Returns one finding for each place, in the order of the places.
-pub(super) fn from_errors(errors: &[ValidationError<'_>]) -> Vec<Finding> {
-    let mut findings: Vec<_> = errors.iter().flat_map(from_error).collect();
+/// Returns one finding for each place, in the order of the places. The values at the places in `masked` count as valid.
+pub(super) fn from_errors(errors: &[ValidationError<'_>], masked: &BTreeSet<Path>) -> Vec<Finding> {
+    let mut findings: Vec<_> = errors.iter().flat_map(|error| from_error(error, masked)).collect();
     findings.sort();
     findings.dedup_by(|later, first| later.path == first.path);
     findings
 }
 
-fn from_error(error: &ValidationError<'_>) -> Vec<Finding> {
+fn from_error(error: &ValidationError<'_>, masked: &BTreeSet<Path>) -> Vec<Finding> {
     let names = error.instance_path().as_str().split('/').skip(1);
     let path: Path = names.map(|name| name.replace("~1", "/").replace("~0", "~")).collect();
+    if masked.contains(&path) {
+        return Vec::new();
+    }
     let below = |name: &str, flaw| Finding { path: [&path[..], &[name.to_owned()]].concat(), flaw, value: None };
     let literals = |values: &[Value]| Flaw::Expected {
         is_type: false,
@@ -77,7 +80,9 @@ fn from_error(error: &ValidationError<'_>) -> Vec<Finding> {
     };
     let flaw = match error.kind() {
         Kind::AnyOf { context } | Kind::OneOfNotValid { context } => {
-            return choose_branch(path, context.iter().map(|errors| from_errors(errors)).collect());
+            let branches: Vec<_> = context.iter().map(|errors| from_errors(errors, masked)).collect();
+            let may_match = !masked.is_empty() && branches.iter().any(Vec::is_empty);
+            return if may_match { Vec::new() } else { choose_branch(path, branches) };
         }
         Kind::AdditionalProperties { unexpected } | Kind::UnevaluatedProperties { unexpected } => {
             return unexpected.iter().map(|name| below(name, Flaw::UnknownName)).collect();

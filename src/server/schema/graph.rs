@@ -124,6 +124,27 @@ impl SchemaGraph {
         }
         field.has_secret()
     }
+
+    /// Whether an `if`, `not`, `const` or `enum` of a folder above this place looks at its value.
+    pub(super) fn is_tested_from_above<'n>(&self, path: impl IntoIterator<Item = &'n str>) -> bool {
+        // Each subschema of the current place, and whether it is part of a test.
+        let mut pending = vec![(0, false)];
+        for name in path {
+            let (mut seen, mut below) = (BTreeSet::new(), Vec::new());
+            while let Some((id, is_test)) = pending.pop() {
+                let node = &self.nodes[id];
+                if node.allowed.iter().any(Value::is_object) {
+                    return true;
+                }
+                if seen.insert((id, is_test)) {
+                    pending.extend(node.links.iter().map(|(link, id)| (*id, is_test || *link == Link::Test)));
+                    below.extend(node.find_property(name).into_iter().map(|id| (id, is_test)));
+                }
+            }
+            pending = below;
+        }
+        pending.iter().any(|(_, is_test)| *is_test)
+    }
 }
 
 impl<'a> Field<'a> {

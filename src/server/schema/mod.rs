@@ -5,7 +5,8 @@
 //! memory, and `findings` and `violation` word its errors.
 //!
 //! Invariants: nothing is fetched. Time, memory and stack depth are bounded by the limits in `model::limits`. A violation
-//! shows a value only if the caller allows it and the schema does not call it secret. This module must not know the
+//! shows a value only if the caller allows it and the schema does not call it secret. A masked entry passes every
+//! rule about its value. This module must not know the
 //! store, and apply never calls it.
 
 mod cost;
@@ -170,7 +171,7 @@ impl Schema {
             if !reading.findings.is_empty() {
                 break;
             }
-            reading.findings = self.validate(&reading.json, can_use);
+            reading.findings = self.validate(&reading, can_use);
             // A value such as `8080` was read as JSON, but the branch of a union that applies may ask for text.
             let mistyped = reading.findings.iter().filter(|finding| matches!(finding.flaw, Flaw::Expected { .. }));
             let before = flipped.len();
@@ -184,21 +185,28 @@ impl Schema {
         reading
     }
 
-    fn validate(&self, json: &Value, can_use: MemoryGate<'_>) -> Vec<Finding> {
+    fn validate(&self, Reading { json, masked, .. }: &Reading, can_use: MemoryGate<'_>) -> Vec<Finding> {
         if let Err(finding) = cost::bound_validation(&self.graph, json) {
             return vec![finding];
         }
         if self.validator.is_valid(json) {
             return Vec::new();
         }
-        let mut findings = Vec::new();
         if cost::estimate_error_bytes(&self.graph, json).is_some_and(can_use) {
-            findings = findings::from_errors(&self.validator.iter_errors(json).collect::<Vec<_>>());
+            let findings = findings::from_errors(&self.validator.iter_errors(json).collect::<Vec<_>>(), masked);
+            if !findings.is_empty() || !masked.is_empty() {
+                return findings;
+            }
         }
-        if findings.is_empty() {
-            findings.push(Finding::new(Vec::new(), "does not match its schema, and is too large to say where"));
-        }
-        findings
+        vec![Finding::new(Vec::new(), "does not match its schema, and is too large to say where")]
+    }
+
+    /// Finds a masked key on whose value the rules for other keys depend. Without that value, there is no verdict.
+    pub(crate) fn find_tested_masked_key<'e>(&self, scope: &Scope, entries: &'e [KeyValue]) -> Option<&'e Bytes> {
+        entries.iter().filter(|entry| entry.is_masked()).map(|entry| &entry.key).find(|key| {
+            let rest = String::from_utf8_lossy(scope.strip_from(key).unwrap_or_default());
+            self.graph.is_tested_from_above(self.list_names(&rest))
+        })
     }
 
     /// Whether `writeOnly` applies to the key `rest` below the schema's scope, or to a part of its value.
@@ -244,7 +252,7 @@ fn is_duration(text: &str) -> bool {
 }
 
 fn explain_invalid_schema(error: ValidationError<'_>) -> String {
-    let reason = match findings::from_errors(std::slice::from_ref(&error)).pop() {
+    let reason = match findings::from_errors(std::slice::from_ref(&error), &BTreeSet::new()).pop() {
         Some(Finding { flaw: Flaw::Expected { options, .. }, .. }) => {
             format!("expected {}", findings::join_options(&options))
         }

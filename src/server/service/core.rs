@@ -7,6 +7,7 @@ use super::audit::Audit;
 use super::kv::dry_run::DryRun;
 use super::leases::lessor::Lessor;
 use super::namespaces::member_usage::NamespaceShare;
+use super::rules::Purpose;
 use super::rules::cache::SchemaCache;
 use super::{Answer, Consistency, Context, Header, ReadOptions};
 use crate::env::{Clock, Entropy, TaskSet};
@@ -440,7 +441,7 @@ impl Core {
         self.read_barrier(context).await?;
         let view = self.view();
         let (trial, seen) = if self.needs_validation(&view, &proposal.command) {
-            let valid = Box::pin(self.simulate_and_validate(context, proposal)).await?;
+            let valid = Box::pin(self.simulate_and_validate(context, proposal, Purpose::DryRun)).await?;
             (valid.result, valid.seen)
         } else {
             (view.simulate(proposal, self.parts().clock.wall_ms())?, view.revision())

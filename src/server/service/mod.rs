@@ -73,6 +73,7 @@ pub(crate) use observe::health::{
 pub use observe::top;
 pub(crate) use observe::top::PrefixSize;
 pub use observe::top::Top;
+pub(crate) use rules::masking::OnSecret;
 pub(crate) use rules::secrets::Secrets;
 pub use types::*;
 pub(crate) use watch::WatchGroup;

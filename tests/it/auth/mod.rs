@@ -10,6 +10,7 @@ mod cli;
 mod flood;
 mod limits;
 mod logout;
+mod masked;
 pub(crate) mod matrix;
 mod open_access;
 mod plain_text;

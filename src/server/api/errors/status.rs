@@ -3,7 +3,7 @@
 
 use crate::api::json::Writer;
 use crate::model::Violations;
-use crate::model::{AuthRefusal, Failure, Need, Outcome, Rejection, Why};
+use crate::model::{AuthRefusal, Failure, KeyRange, Need, Outcome, Rejection, Why};
 
 /// Defines `Code`, and a list of all codes for the tests.
 macro_rules! codes {
@@ -400,8 +400,11 @@ fn classify_rejection(rejection: &Rejection, members: &mut Writer) -> Code {
         Rejection::IdempotencyTableFull => Code::Throttled,
         Rejection::PermissionDenied(need) => {
             members.write_string("action", need.action());
-            if let Need::Read(range) | Need::Write(range) = need {
-                members.write_store_key(&range.start);
+            if let Need::Read(KeyRange { start: key, .. })
+            | Need::Write(KeyRange { start: key, .. })
+            | Need::Secret(key) = need
+            {
+                members.write_store_key(key);
             }
             Code::Forbidden
         }

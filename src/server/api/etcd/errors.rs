@@ -3,7 +3,7 @@
 
 use crate::api::headers::find_header;
 use crate::api::relay::Progress;
-use crate::model::{AuthRefusal, Failure, Outcome, Rejection, Why};
+use crate::model::{AuthRefusal, Failure, Need, Outcome, Rejection, Why};
 use hyper::header::HeaderMap;
 use tonic::metadata::MetadataMap;
 use tonic::{Code, Status};
@@ -169,6 +169,9 @@ fn rejection_to_status(rejection: &Rejection) -> Status {
         Rejection::LeaseNotFound(_) => LEASE_NOT_FOUND,
         Rejection::LeaseExists(_) => LEASE_EXISTS,
         Rejection::QuotaExceeded { .. } | Rejection::DiskFull | Rejection::LimitReached { .. } => NO_SPACE,
+        Rejection::PermissionDenied(Need::Secret(_)) => {
+            return Status::permission_denied(format!("etcdserver: {rejection}"));
+        }
         Rejection::PermissionDenied(_) => PERMISSION_DENIED,
         Rejection::Auth(refusal) if refusal.is_lasting_limit() => {
             return Status::failed_precondition(format!("etcdserver: limit reached: with this request, {refusal}"));

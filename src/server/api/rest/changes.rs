@@ -133,7 +133,7 @@ pub(crate) async fn list_change_log(call: &mut Call) -> Outcome {
     for Changed { key, item } in &page.items {
         json.begin_object();
         json.write_store_key(key);
-        write_item(&mut json, item, |written_at| secrets.choose_display(key, Some(written_at), keys_only));
+        write_item(&mut json, item, |kv| secrets.choose_entry_display(kv, keys_only));
         write_message(&mut json, &call.service, item_revision(item));
         json.end_object();
     }
@@ -217,8 +217,9 @@ fn write_differences(
         for (name, state) in [("before", before), ("after", after)] {
             if let Some(kv) = state {
                 json.write_field_name(name);
-                let is_lost = kv.value.len() as u64 != kv.value_size;
-                write_value_object(json, kv, secrets.choose_display(key, written_at, keys_only || is_lost));
+                // A lost or masked value is not there to be shown.
+                let is_missing = kv.value.len() as u64 != kv.value_size;
+                write_value_object(json, kv, secrets.choose_display(key, written_at, keys_only || is_missing));
             }
         }
         json.write_i64("revision", *revision);

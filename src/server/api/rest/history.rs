@@ -38,7 +38,7 @@ pub(crate) async fn get(call: &mut Call) -> Outcome {
     let mut json = Writer::with_capacity(512 + estimate_json_size(&page.items));
     let write_more = |json: &mut Writer, item: &HistoryItem| write_message(json, &call.service, item_revision(item));
     let mut secrets = policy.build_filter(&call.service);
-    let choose_display = |written_at| secrets.choose_display(&key, Some(written_at), keys_only);
+    let choose_display = |kv: &KeyValue| secrets.choose_entry_display(kv, keys_only);
     write_page(&mut json, answer.header.revision, &key, &page, choose_display, write_more);
     call.json_response(StatusCode::OK, Some(answer.header), json)
 }
@@ -93,7 +93,7 @@ fn write_page(
     revision: Revision,
     key: &[u8],
     page: &HistoryPage,
-    mut choose_display: impl FnMut(Revision) -> ValueDisplay,
+    mut choose_display: impl FnMut(&KeyValue) -> ValueDisplay,
     write_more: impl Fn(&mut Writer, &HistoryItem),
 ) {
     json.begin_object();
@@ -123,10 +123,14 @@ pub(super) fn item_revision(item: &HistoryItem) -> Revision {
     }
 }
 
-pub(super) fn write_item(json: &mut Writer, item: &HistoryItem, choose_display: impl FnOnce(Revision) -> ValueDisplay) {
+pub(super) fn write_item(
+    json: &mut Writer,
+    item: &HistoryItem,
+    choose_display: impl FnOnce(&KeyValue) -> ValueDisplay,
+) {
     match item {
         HistoryItem::Put(kv, stamp) => {
-            write_put(json, kv, choose_display(kv.mod_revision));
+            write_put(json, kv, choose_display(kv));
             response::write_time_and_author(json, stamp);
         }
         HistoryItem::Delete { revision, reason, stamp } => {

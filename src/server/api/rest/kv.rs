@@ -386,10 +386,8 @@ impl ConditionalWrite {
         let detail = self.conditions.describe_failure(&self.key, current.as_ref(), failed_if);
         let problem = Problem::new(Code::PreconditionFailed, detail);
         match current {
-            Some(kv) => problem.with_json_field(
-                "current",
-                &response::entry_to_json(&kv, secrets.choose_display(&kv.key, Some(kv.mod_revision), false)),
-            ),
+            Some(kv) => problem
+                .with_json_field("current", &response::entry_to_json(&kv, secrets.choose_entry_display(&kv, false))),
             None => problem,
         }
     }

@@ -247,7 +247,7 @@ fn write_page(
             response::write_entry_with_ttl(
                 json,
                 kv,
-                secrets.choose_display(&kv.key, Some(kv.mod_revision), op.keys_only),
+                secrets.choose_entry_display(kv, op.keys_only),
                 service.lease().ttl_ms(kv.lease),
             );
         }
@@ -341,7 +341,7 @@ fn page_to_ndjson(service: &Service, policy: &SecretPolicy, page: &ListPage, key
         response::write_entry_with_ttl(
             &mut json,
             kv,
-            secrets.choose_display(&kv.key, Some(kv.mod_revision), keys_only),
+            secrets.choose_entry_display(kv, keys_only),
             service.lease().ttl_ms(kv.lease),
         );
         json.end_line();

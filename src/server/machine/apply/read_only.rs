@@ -6,8 +6,8 @@
 use super::compare::BranchPlan;
 use super::txn_in_progress::set_reply_revision;
 use crate::machine::error::MachineError;
-use crate::machine::read::View;
 use crate::machine::read::authority::{Authorized, AuthorizedOp};
+use crate::machine::read::{Mask, MaskedView, ReadSource, View};
 use crate::model::log::{Op, OpReply, Txn, TxnReply};
 use crate::model::{Caller, Failure};
 
@@ -29,16 +29,35 @@ impl View {
     /// As `range`.
     pub(crate) fn run_read_only_txn(&self, caller: &Caller, txn: &Txn) -> Result<Option<TxnReply>, Failure> {
         let Ok(txn) = self.authorize(caller, txn) else { return Ok(None) };
-        let source = self.read_source();
-        let plan = source.plan_branches(txn)?;
+        self.read_source().run_read_only_txn(txn)
+    }
+}
+
+impl<M: Mask> MaskedView<'_, M> {
+    /// Runs a transaction that has no write in any branch.
+    ///
+    /// # Errors
+    /// As `range`. A comparison with a hidden value is refused, also in a branch that would not run.
+    pub(crate) fn run_read_only_txn(&self, txn: &Txn) -> Result<TxnReply, Failure> {
+        let (source, authorized) = self.authorize(txn)?;
+        source.reject_hidden_compares(txn)?;
+        let reply = source.run_read_only_txn(authorized)?;
+        reply.ok_or_else(|| Failure::Fault("a transaction that writes was run as a read".to_owned()))
+    }
+}
+
+impl ReadSource<'_> {
+    /// Returns `None` if the transaction would write.
+    fn run_read_only_txn(&self, txn: Authorized<&Txn>) -> Result<Option<TxnReply>, Failure> {
+        let plan = self.plan_branches(txn)?;
         if plan.has_writes(txn) {
             return Ok(None);
         }
         let mut reply = plan.run_txn(txn, None, &mut |op, _| match op {
-            AuthorizedOp::Range(range) => Ok(OpReply::Range(source.read_range(range)?)),
+            AuthorizedOp::Range(range) => Ok(OpReply::Range(self.read_range(range)?)),
             AuthorizedOp::Write(_) | AuthorizedOp::Txn(_) => Err(MachineError::invariant("not a read")),
         })?;
-        set_reply_revision(&mut reply, self.revision());
+        set_reply_revision(&mut reply, self.newest);
         Ok(Some(reply))
     }
 }

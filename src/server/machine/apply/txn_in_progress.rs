@@ -94,7 +94,7 @@ impl<'m> OpenTxn<'m> {
     pub(super) fn read_source(&self) -> ReadSource<'_> {
         let root = &self.machine.root;
         let newest = if self.superseded.is_empty() { root.numbers.revision } else { self.main };
-        ReadSource { root, pending: &self.machine.pending_records, newest }
+        ReadSource { root, pending: &self.machine.pending_records, newest, mask: None }
     }
 
     pub(super) fn numbers_before(&self) -> Numbers {

@@ -13,6 +13,7 @@ use crate::model::auth::ON_CALL;
 use crate::model::auth::guest::Guest;
 use crate::model::auth::qualified_names::{SEPARATOR, format_deleted_owner, is_same_owner, strip_account_revision};
 use crate::model::auth::rule::{Action, CLAIM_KINDS, Rule, Target, list_rules};
+use crate::model::key::union;
 use crate::model::log::AuthCommand;
 use crate::model::{Access, BuiltinRole, Caller, ClaimName, KeyRange, LeaseId, NamedTokenId, Need, ROOT, TokenHash};
 use std::borrow::Cow;
@@ -113,6 +114,23 @@ impl View {
         }
     }
 
+    /// Whether one of the caller's roles has `read-masked`, on any keys.
+    pub(crate) fn has_masked_right(&self, caller: &Caller) -> bool {
+        matches!(self.authorizer().find_access_level(caller), Ok(AccessLevel::Limited(rights)) if rights.has_masked_right())
+    }
+
+    /// Returns the parts of `range` that the caller may read in full.
+    pub(crate) fn list_readable_parts(&self, caller: &Caller, range: &KeyRange) -> Vec<KeyRange> {
+        match self.authorizer().find_access_level(caller) {
+            Ok(level) if level.find_missing_right(range).is_none() => vec![range.clone()],
+            Ok(AccessLevel::Limited(rights)) => {
+                let readable = self.root.auth.list_readable_ranges(&rights.user);
+                union(&readable.filter_map(|part| part.intersect(range)).collect::<Vec<_>>())
+            }
+            Ok(AccessLevel::Everything | AccessLevel::Nothing) | Err(_) => Vec::new(),
+        }
+    }
+
     fn is_allowed_by_role(&self, user: &str, role: &str, request: &dyn NeedsRights) -> bool {
         let rights = UserRights {
             root: &self.root,
@@ -156,26 +174,26 @@ impl View {
         }
         match self.builtin_role(role) {
             Some(BuiltinRole::Operator) if self.scope.is_none() => return Some(Coverage::Indirect),
-            Some(BuiltinRole::Backup) if demand.needs.iter().all(|need| matches!(need, Need::Read(_))) => {
+            Some(BuiltinRole::Backup)
+                if demand.needs.iter().all(|need| matches!(need, Need::Read(_) | Need::ReadMasked(_))) =>
+            {
                 return Some(Coverage::Indirect);
             }
             _ => {}
         }
         // Two ranges overlap if they share the first key of one of them.
-        let granted = self
-            .root
-            .auth
-            .role(role)?
-            .permissions
-            .iter()
-            .map(|rule| rule.to_take_range().unwrap_or_else(|| rule.range.clone()));
+        let granted = self.root.auth.role(role)?.permissions.iter().map(|rule| rule.to_action_and_range().1);
         let granted: Vec<KeyRange> = granted.flat_map(|range| range.visible_parts()).collect();
         let is_partly_met = |need: &Need| {
-            let (Need::Read(asked) | Need::Write(asked)) = need else { return false };
+            let (asked, to_need): (_, fn(KeyRange) -> Need) = match need {
+                Need::Read(asked) => (asked, Need::Read),
+                Need::ReadMasked(asked) => (asked, Need::ReadMasked),
+                Need::Write(asked) => (asked, Need::Write),
+                _ => return false,
+            };
             granted.iter().chain(&asked.visible_parts()).filter(|part| asked.contains_visible(&part.start)).any(
                 |part| {
-                    let key = KeyRange::key(part.start.clone());
-                    let needs = vec![if matches!(need, Need::Read(_)) { Need::Read(key) } else { Need::Write(key) }];
+                    let needs = vec![to_need(KeyRange::key(part.start.clone()))];
                     self.is_allowed_by_role("", role, &RequiredRights { needs, narrow_right: demand.narrow_right })
                 },
             )

@@ -138,6 +138,15 @@ impl NeedsRights for RequiredRights {
     }
 }
 
+/// A request whose reads are masked.
+struct WithMask<'a, T>(&'a T);
+
+impl<T: NeedsRights> NeedsRights for WithMask<'_, T> {
+    fn needs(&self, need: &mut dyn FnMut(Need)) {
+        self.0.needs(&mut |asked| need(if let Need::Read(range) = asked { Need::ReadMasked(range) } else { asked }));
+    }
+}
+
 /// What a caller may do in one namespace.
 pub(super) enum AccessLevel<'a> {
     Everything,
@@ -158,7 +167,7 @@ impl AccessLevel<'_> {
             |op: &Op, guards: &[Compare]| rights.is_some_and(|rights| rights.allows_as_own_claim(op, guards));
         request.needs_except(&is_waived, &mut |need| {
             if missing.is_none() && !rights.is_some_and(|rights| rights.allows(&need, narrow_right)) {
-                missing = Some(need);
+                missing = Some(if let Need::ReadMasked(range) = need { Need::Read(range) } else { need });
             }
         });
         missing
@@ -236,6 +245,15 @@ impl<'a> Authorizer<'a> {
             Some(need) => Err(Rejection::PermissionDenied(need)),
             None => Ok(Authorized(request)),
         }
+    }
+
+    /// Like `authorize`, but `read-masked` is enough for every read. Use the result only with a mask.
+    pub(super) fn authorize_masked<'r, T: NeedsRights>(
+        self,
+        caller: &Caller,
+        request: &'r T,
+    ) -> Result<Authorized<&'r T>, Rejection> {
+        self.authorize(caller, &WithMask(request)).map(|_| Authorized(request))
     }
 
     pub(super) fn find_access_level<'c>(self, caller: &'c Caller) -> Result<AccessLevel<'c>, Rejection>
@@ -372,7 +390,9 @@ impl NeedsRights for Command {
             Self::LeaseRevoke { id, .. } => need(Need::Lease(*id)),
             Self::Revert(_) | Self::Reverts(_) => {
                 for revert in self.list_reverts() {
-                    list_write_needs(revert.range.clone(), true, LeaseChoice::Keep, need);
+                    // A conflict names a key, and the reply has only counts.
+                    need(Need::ReadMasked(revert.range.clone()));
+                    need(Need::Write(revert.range.clone()));
                 }
             }
             Self::Annotated { command, .. } | Self::Checked { command, .. } => command.needs_except(is_waived, need),
@@ -392,10 +412,15 @@ impl NeedsRights for Txn {
 
     fn needs_except(&self, is_waived: ExemptionCheck<'_>, need: &mut dyn FnMut(Need)) {
         for Compare { range, target, .. } in &self.compares {
-            need(Need::Read(match target {
-                CompareTarget::Holder(fence) => fence.of.claims_range(),
-                _ => range.clone(),
-            }));
+            need(match target {
+                CompareTarget::Holder(fence) => Need::Read(fence.of.claims_range()),
+                // Apply cannot tell which values are secret.
+                CompareTarget::Value(_) => Need::Read(range.clone()),
+                CompareTarget::Version(_)
+                | CompareTarget::CreateRevision(_)
+                | CompareTarget::ModRevision(_)
+                | CompareTarget::Lease(_) => Need::ReadMasked(range.clone()),
+            });
         }
         for (ops, guards) in [(&self.success, &self.compares[..]), (&self.failure, &[])] {
             for op in ops {
@@ -433,7 +458,8 @@ impl NeedsRights for Op {
 
 impl NeedsRights for RangeOp {
     fn needs(&self, need: &mut dyn FnMut(Need)) {
-        need(Need::Read(self.range.clone()));
+        // Even an entry without its value has the value's size.
+        need(if self.count_only { Need::ReadMasked(self.range.clone()) } else { Need::Read(self.range.clone()) });
     }
 }
 
@@ -526,10 +552,10 @@ mod tests {
         assert_eq!(
             needs,
             [
-                read(KeyRange::key("if")),
+                Need::ReadMasked(KeyRange::key("if")),
                 read(KeyRange::prefix("then")),
                 Need::Write(KeyRange::prefix("then")),
-                read(KeyRange::key("inner-if")),
+                Need::ReadMasked(KeyRange::key("inner-if")),
                 read(KeyRange::key("inner-then")),
                 Need::Write(KeyRange::key("inner-then")),
                 Need::Lease(7),

@@ -38,6 +38,10 @@ impl ReadSource<'_> {
             if !is_lost && has_same_content(before.as_ref(), after.as_ref()) {
                 continue;
             }
+            let [before, after] = [before, after].map(|state| match self.mask {
+                Some(mask) => state.map(|kv| mask.apply_to(kv)),
+                None => state,
+            });
             bytes += [&before, &after].into_iter().flatten().map(entry_bytes).sum::<usize>();
             let stamp = match self.fetch_record(last) {
                 Err(fault) if allows_loss && fault.is_value_lost() => Stamp::default(),
@@ -48,9 +52,10 @@ impl ReadSource<'_> {
         Ok(page)
     }
 
+    /// Ignores the mask, because the caller may learn whether two stored versions differ.
     fn read_live_version(&self, key: &KeyRecord, place: Option<VersionRef>) -> Result<Option<KeyValue>, MachineError> {
         let live = place.filter(|place| !place.tombstone);
-        live.map(|place| self.read_key_value(key, place, false)).transpose()
+        live.map(|place| Self { mask: None, ..*self }.read_key_value(key, place, false)).transpose()
     }
 }
 

@@ -12,6 +12,7 @@ mod guards;
 mod history;
 mod key_count;
 mod list;
+mod masked;
 mod queue;
 mod range;
 mod revision_at_time;
@@ -23,6 +24,7 @@ mod view;
 pub(crate) use accounts::{AccountChange, Coverage, RoleCoverage, UserResources};
 pub(crate) use authority::{NeedsRights, RequiredRights};
 pub(crate) use events::build_event;
+pub(crate) use masked::{Mask, MaskedView};
 pub(crate) use queue::{QueueOrder, QueuedKey};
 pub(crate) use range::{LiveKey, iter_live_keys};
 pub(crate) use rights::NarrowRight;
@@ -47,6 +49,8 @@ pub(crate) struct ReadSource<'a> {
     pub(crate) pending: &'a [Arc<Record>],
     /// The newest revision. Inside a transaction that has written, this is the revision being created.
     pub(crate) newest: Revision,
+    /// Set if the caller may read only masked. Apply never has one.
+    pub(crate) mask: Option<&'a dyn Mask>,
 }
 
 impl ReadSource<'_> {
@@ -108,17 +112,19 @@ impl ReadSource<'_> {
         place: VersionRef,
         keys_only: bool,
     ) -> Result<KeyValue, MachineError> {
-        if key.head.place() != place {
-            return Ok(record_to_key_value(&*self.fetch_record(place)?, keys_only));
-        }
-        let value = if keys_only { Bytes::new() } else { self.read_current_value(key)? };
-        Ok(current_key_value(key, value))
+        let is_hidden = self.hides(&key.key, place.main);
+        let kv = if key.head.place() == place {
+            current_key_value(key, if keys_only || is_hidden { Bytes::new() } else { self.read_current_value(key)? })
+        } else {
+            record_to_key_value(&*self.fetch_record(place)?, keys_only)
+        };
+        Ok(if is_hidden { kv.into_masked() } else { kv })
     }
 }
 
 impl Root {
     pub(in crate::machine) fn read_source(&self) -> ReadSource<'_> {
-        ReadSource { root: self, pending: &[], newest: self.numbers.revision }
+        ReadSource { root: self, pending: &[], newest: self.numbers.revision, mask: None }
     }
 }
 

@@ -6,7 +6,7 @@ use crate::machine::error::MachineError;
 use crate::machine::state::index::{Direction, KeyRecord, VersionRef};
 use crate::machine::state::root::Root;
 use crate::machine::state::scalars::Numbers;
-use crate::model::{KeyRange, KeyValue, RangeOp, RangeReply, RangeSort, Revision, SortOrder};
+use crate::model::{KeyRange, KeyValue, RangeOp, RangeReply, RangeSort, Rejection, Revision, SortOrder};
 use bytes::Bytes;
 use std::cmp::Ordering;
 use std::sync::Arc;
@@ -50,13 +50,15 @@ pub(crate) fn count_live_keys(root: &Root, range: &KeyRange, revision: Revision)
 
 /// Estimates the memory that the reply to a range takes, from the index alone. An older version counts with the size of
 /// the key's newest.
-pub(super) fn estimate_reply_bytes(root: &Root, op: &RangeOp) -> u64 {
+pub(super) fn estimate_reply_bytes(source: &ReadSource<'_>, op: &RangeOp) -> u64 {
+    let root = source.root;
     let Numbers { revision: newest, compacted, .. } = root.numbers;
     let revision = if (compacted.max(1)..newest).contains(&op.revision) { op.revision } else { newest };
     let reads_values = !op.keys_only || op.sort == RangeSort::Value;
     let measure = |live: LiveKey<'_>| {
         let candidate = Candidate { live, create: live.key.head.create, rank: 0, value: Bytes::new() };
-        let value_bytes = if reads_values { u64::from(live.key.head.value_size) } else { 0 };
+        let has_value = reads_values && !source.hides(&live.key.key, live.place.main);
+        let value_bytes = if has_value { u64::from(live.key.head.value_size) } else { 0 };
         matches_revision_filters(op, &candidate)
             .then_some((size_of::<KeyValue>() + live.key.key.len()) as u64 + value_bytes)
     };
@@ -150,6 +152,9 @@ impl ReadSource<'_> {
         sort: RangeSort,
         needs_create: bool,
     ) -> Result<Candidate<'a>, MachineError> {
+        if sort == RangeSort::Value && self.hides(&live.key.key, live.place.main) {
+            return Err(Rejection::secret_hidden(&live.key.key).into());
+        }
         let head = &live.key.head;
         let mut candidate = Candidate { live, create: head.create, rank: 0, value: Bytes::new() };
         let is_head = head.place() == live.place;

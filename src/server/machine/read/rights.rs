@@ -1,7 +1,7 @@
 //! Decides whether a user other than root has one right.
 //!
 //! Invariants: narrow rights apply from feature level 4 on. The right to take claims never ends, changes or displaces
-//! another user's claim. This module must not know how the user was authenticated.
+//! another user's claim. `read-masked` never meets `Need::Read` for a key that could be secret. This module must not know how the user was authenticated.
 
 use super::iter_live_keys;
 use crate::machine::levels;
@@ -42,6 +42,11 @@ pub(super) struct UserRights<'a> {
     pub(super) user: Cow<'a, User>,
 }
 
+/// No rule is about hidden keys.
+fn is_outside_hidden(ruled: &KeyRange) -> bool {
+    !ruled.start.starts_with(HIDDEN_PREFIX)
+}
+
 impl UserRights<'_> {
     pub(super) fn allows(&self, need: &Need, narrow_right: Option<NarrowRight<'_>>) -> bool {
         self.has_right(need)
@@ -66,6 +71,12 @@ impl UserRights<'_> {
                 || self.can_take_claims(range)
                 || find_instances(range).is_some_and(|instances| root.auth.can_read(user, &instances))
         };
+        let reads_masked = |range: &KeyRange| {
+            reads(range)
+                || self.has_masked_right()
+                    && (root.auth.can_read_masked(user, range)
+                        || find_instances(range).is_some_and(|instances| root.auth.can_read_masked(user, &instances)))
+        };
         let writes = |range: &KeyRange| {
             root.auth.can_write(user, range)
                 || find_instances(range).is_some_and(|instances| root.auth.can_write(user, &instances))
@@ -78,28 +89,36 @@ impl UserRights<'_> {
                     && keys.all(|key| may(&KeyRange::key(key.clone())))
         };
         match need {
-            // Whoever may read all keys that a rule is about may read the rule.
-            Need::Read(range) => {
-                reads(range)
+            Need::Read(range) if !range.has_only_hidden_keys() => reads(range),
+            Need::Secret(key) => reads(&KeyRange::key(key.clone())),
+            // No hidden key is secret, so both rights are the same there. Whoever may read all keys that a rule is about
+            // may read the rule.
+            Need::Read(range) | Need::ReadMasked(range) => {
+                reads_masked(range)
                     || range.single_key().is_some()
-                        && self.list_ruled_ranges(range).iter().any(|ruled| self.can_read_ruled(ruled))
+                        && self
+                            .list_ruled_ranges(range)
+                            .iter()
+                            .any(|ruled| is_outside_hidden(ruled) && reads_masked(ruled))
             }
             // Writing this key raises the revision permanently. A rule for `_tenure/` is meant for locks, not for that.
             Need::Write(range) if range.start == REVISION_KEY && self.has_level(levels::REVISION_JUMPS) => {
                 writes(range) && root.auth.can_write_all_keys(user)
             }
             // A guard decides who may write below its prefix, so only those who may write there can change it.
-            // The same goes for an instance's maintenance, and for a rule. A rule also needs the right to read, because
+            // The same goes for an instance's maintenance, and for a rule. A rule also needs the full right to read, because
             // a schema could probe the values.
             Need::Write(range) => {
                 writes(range)
                     && self.list_guarded_prefixes(range).iter().all(writes)
                     && self.list_maintained_instances(range).iter().all(writes)
-                    && self.list_ruled_ranges(range).iter().all(|ruled| writes(ruled) && self.can_read_ruled(ruled))
+                    && self.list_ruled_ranges(range).iter().all(|ruled| {
+                        writes(ruled) && is_outside_hidden(ruled) && self.has_right(&Need::Read(ruled.clone()))
+                    })
             }
             Need::Lease(id) => on_lease(*id, &writes),
-            Need::Session(id) => on_lease(*id, &writes) || on_lease(*id, &reads),
-            Need::LeaseKeys(id) => root.attached.keys(*id).all(|key| reads(&KeyRange::key(key.clone()))),
+            Need::Session(id) => on_lease(*id, &writes) || on_lease(*id, &reads_masked),
+            Need::LeaseKeys(id) => root.attached.keys(*id).all(|key| reads_masked(&KeyRange::key(key.clone()))),
             Need::Grant => true,
             Need::Administer | Need::Operate | Need::Backup | Need::Namespace(_) => false,
             Need::User(asked) => asked == name,
@@ -150,9 +169,8 @@ impl UserRights<'_> {
         rules.filter(|rule| range.contains(&rule.key.key)).filter_map(|rule| find_ruled_range(&rule.key.key)).collect()
     }
 
-    /// No rule is about other rules, so the recursion ends here.
-    fn can_read_ruled(&self, ruled: &KeyRange) -> bool {
-        !ruled.start.starts_with(HIDDEN_PREFIX) && self.has_right(&Need::Read(ruled.clone()))
+    pub(super) fn has_masked_right(&self) -> bool {
+        self.has_level(levels::MASKED_READS) && self.root.auth.has_masked_right(&self.user)
     }
 
     fn has_narrow_right(&self, need: &Need, right: NarrowRight<'_>) -> bool {

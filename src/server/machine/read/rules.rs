@@ -73,7 +73,10 @@ impl ReadSource<'_> {
             if skips_lost && self.is_value_lost(live.key) {
                 continue;
             }
-            let entry = current_key_value(live.key, self.read_current_value(live.key)?);
+            let entry = match self.hides(&live.key.key, live.place.main) {
+                true => current_key_value(live.key, Bytes::new()).into_masked(),
+                false => current_key_value(live.key, self.read_current_value(live.key)?),
+            };
             bytes += entry.key.len() + entry.value.len();
             entries.push(entry);
             if entries.len() > CHECKED_KEYS_MAX || bytes > CHECKED_BYTES_MAX {

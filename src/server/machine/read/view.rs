@@ -20,9 +20,8 @@ use crate::model::namespace::DEFAULT_ID;
 use crate::model::namespace::NamespaceColor;
 use crate::model::{
     Access, AuthRefusal, BuiltinRole, Caller, ChangesOp, ChangesPage, DiffOp, DiffPage, EventPage, Failure, Fault,
-    HistoryOp, HistoryPage, KeyPattern, KeyRange, KeyValue, LeaseId, LeaseLabel, ListOp, ListPage, LogPosition,
-    NamedTokenId, NamespaceId, Need, PasswordHash, Permission, ROOT, RangeOp, RangeReply, Rejection, Revision,
-    TokenHash,
+    HistoryOp, HistoryPage, KeyRange, KeyValue, LeaseId, LeaseLabel, ListOp, ListPage, LogPosition, NamedTokenId,
+    NamespaceId, Need, PasswordHash, Permission, ROOT, RangeOp, RangeReply, Rejection, Revision, TokenHash,
 };
 use arc_swap::ArcSwap;
 use bytes::Bytes;
@@ -350,11 +349,6 @@ impl View {
         Ok(self.read_source().list_keys(self.authorize(caller, op)?)?)
     }
 
-    /// Lists the keys that match `pattern`. The caller needs the same rights as for listing the whole range.
-    pub(crate) fn search(&self, caller: &Caller, op: &ListOp, pattern: &KeyPattern) -> Result<ListPage, Failure> {
-        Ok(self.read_source().search_keys(self.authorize(caller, op)?, pattern)?)
-    }
-
     /// Returns a page of a key's versions, or `None` if the key has not existed since the last compaction.
     ///
     /// # Errors
@@ -546,7 +540,7 @@ impl View {
     #[must_use]
     pub(crate) fn lease_keys(&self, caller: &Caller, id: LeaseId, limit: usize) -> Vec<Bytes> {
         let keys = self.root.attached.keys(id);
-        keys.filter(|key| self.require_access(caller, &KeyRange::key((*key).clone())).is_ok())
+        keys.filter(|key| self.require_access(caller, &Need::ReadMasked(KeyRange::key((*key).clone()))).is_ok())
             .take(limit)
             .cloned()
             .collect()
@@ -655,12 +649,6 @@ impl View {
     #[must_use]
     pub(crate) fn builtin_role(&self, name: &str) -> Option<BuiltinRole> {
         self.root.auth.builtin_role(name).filter(|_| self.feature_level() >= levels::BUILTIN_ROLES)
-    }
-
-    /// Estimates the memory that the reply to a range takes. It is 0 if the caller may not read the range.
-    pub(crate) fn estimate_reply_bytes(&self, caller: &Caller, op: &RangeOp) -> u64 {
-        let has_values = !op.count_only && self.require_access(caller, op).is_ok();
-        if has_values { super::range::estimate_reply_bytes(&self.root, op) } else { 0 }
     }
 
     /// Counts the keys in `range`, whatever the caller's rights. The count must not be shown to a client.

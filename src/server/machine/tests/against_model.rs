@@ -317,7 +317,7 @@ fn assert_whole_state_matches(rig: &Rig, model: &Model) {
 
 fn assert_recomputed_hash_matches(rig: &Rig) {
     let root = &rig.machine.root;
-    let source = ReadSource { root, pending: &[], newest: root.numbers.revision };
+    let source = ReadSource { root, pending: &[], newest: root.numbers.revision, mask: None };
     let mut sum = HashSum::default();
     for range in [KeyRange::all(), KeyRange::prefix("_tenure/")] {
         for live in iter_live_keys(root, &range, Direction::Forward, root.numbers.revision, 0) {

@@ -2,6 +2,7 @@
 
 use super::support::{Rig, put_op, put_op_with_lease, restore_machine};
 use crate::machine::{NeedsRights, View};
+use crate::model::auth::rule::{Action, Target};
 use crate::model::log::{AuthCommand, Batch, Command, Op, Proposal, Reply, Txn};
 use crate::model::{
     Access, AuthRefusal, Caller, Compare, CompareOp, CompareTarget, KeyRange, LeaseChoice, LogPosition, Need,
@@ -94,6 +95,28 @@ pub(super) fn txn_command(success: Vec<Op>) -> Command {
 
 pub(super) fn missing_right(result: &Result<Reply, Rejection>) -> Option<&Need> {
     if let Err(Rejection::PermissionDenied(need)) = result { Some(need) } else { None }
+}
+
+#[test]
+fn masked_right_starts_at_its_level_and_never_gives_apply_a_value() {
+    let (mut rig, ann) = (new_rig_with_users(), user_caller("ann"));
+    for permission in Action::ReadMasked.to_permissions(&Target::Keys(KeyRange::prefix("m"))) {
+        change_auth(&mut rig, AuthCommand::RoleGrant { role: "app".into(), permission }).unwrap();
+    }
+    let range = KeyRange::key("m");
+    let compare = |target| {
+        let compares = vec![Compare { range: range.clone(), op: CompareOp::Equal, target }];
+        Command::Txn(Txn { compares, ..Txn::default() })
+    };
+    let by_revision = compare(CompareTarget::ModRevision(1));
+    apply_as(&mut rig, &Caller::System, Command::RaiseFeatureLevel { level: 8 }).unwrap();
+    assert_eq!(missing_right(&apply_as(&mut rig, &ann, by_revision.clone())), Some(&Need::Read(range.clone())));
+    apply_as(&mut rig, &Caller::System, Command::RaiseFeatureLevel { level: 9 }).unwrap();
+    apply_as(&mut rig, &ann, by_revision).unwrap();
+    let keys = RangeOp { keys_only: true, ..RangeOp::at_latest_revision(range.clone()) };
+    for command in [compare(CompareTarget::Value("guess".into())), txn_command(vec![Op::Range(keys)])] {
+        assert_eq!(missing_right(&apply_as(&mut rig, &ann, command)), Some(&Need::Read(range.clone())));
+    }
 }
 
 #[test]

@@ -42,7 +42,7 @@ fn is_unchecked(result: &Result<Reply, Rejection>) -> bool {
 fn list_documents(rig: &Rig, command: &Command) -> Vec<String> {
     let preview = preview(rig, command);
     let describe = |scope| {
-        let entries = preview.read_schema(scope).unwrap().into_iter().chain(preview.read_scope(scope).unwrap());
+        let entries = preview.read_schema(scope).unwrap().into_iter().chain(preview.read_scope(scope, None).unwrap());
         entries.map(|KeyValue { key, value, .. }| format!("{key:?}={value:?} ")).collect()
     };
     preview.list_scopes().iter().map(describe).collect()

@@ -10,6 +10,7 @@ pub(crate) mod qualified_names;
 pub(crate) mod rule;
 
 use super::{KeyRange, LeaseId, NamespaceId};
+use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 use std::fmt;
@@ -53,7 +54,9 @@ impl BuiltinRole {
     #[must_use]
     pub(crate) fn allows(self, need: &Need) -> bool {
         match need {
-            Need::Read(_) | Need::LeaseKeys(_) | Need::Session(_) => self == Self::Reader,
+            Need::Read(_) | Need::ReadMasked(_) | Need::Secret(_) | Need::LeaseKeys(_) | Need::Session(_) => {
+                self == Self::Reader
+            }
             Need::Backup => self == Self::Backup,
             Need::Operate => self == Self::Operator,
             Need::Write(_)
@@ -187,6 +190,11 @@ pub enum Need {
     Backup,
     /// The right to do anything at all in a namespace other than `default`.
     Namespace(NamespaceId),
+    /// The right to read these keys, but perhaps not the values of secrets. A refusal names `Read` instead, which earlier
+    /// releases can decode.
+    ReadMasked(KeyRange),
+    /// The full right to read this key, for a caller who may read it masked. Only refusals name it, and none of apply's.
+    Secret(Bytes),
 }
 
 impl Need {
@@ -194,7 +202,13 @@ impl Need {
     #[must_use]
     pub(crate) fn action(&self) -> &'static str {
         match self {
-            Self::Read(_) | Self::LeaseKeys(_) | Self::User(_) | Self::Role(_) | Self::Session(_) => "read",
+            Self::Read(_)
+            | Self::ReadMasked(_)
+            | Self::Secret(_)
+            | Self::LeaseKeys(_)
+            | Self::User(_)
+            | Self::Role(_)
+            | Self::Session(_) => "read",
             Self::Write(_) | Self::Lease(_) | Self::Grant => "write",
             Self::Administer | Self::Operate | Self::Backup | Self::Namespace(_) => "admin",
         }

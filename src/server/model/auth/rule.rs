@@ -12,6 +12,9 @@ pub(crate) const CLAIM_KINDS: [ClaimKind; 3] = [ClaimKind::Lock, ClaimKind::Sema
 pub(crate) const ON_CALL_ROLES: &str = "the role root, operator or on-call";
 /// A read permission under this prefix encodes the right to take claims on the keys that follow the prefix.
 const TAKE_PREFIX: &[u8] = b"_tenure/take/";
+/// Like `TAKE_PREFIX`, for the right to read with secrets masked.
+const MASKED_PREFIX: &[u8] = b"_tenure/read-masked/";
+pub(crate) const READ_MASKED: &str = "read-masked";
 
 /// What a rule applies to.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -29,6 +32,8 @@ pub(crate) enum Action {
     Access(Access),
     /// The right to see all claims, and to create and release one's own.
     Take,
+    /// The right to read everything but the values of secrets.
+    ReadMasked,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -67,13 +72,10 @@ impl Target {
 
 impl Action {
     pub(crate) fn to_permissions(self, target: &Target) -> Vec<Permission> {
-        let shift = |key: &Bytes| Bytes::from([TAKE_PREFIX, key].concat());
         let store = |range: KeyRange| match self {
             Self::Access(access) => Permission { range, access },
-            Self::Take => {
-                let end = range.end.as_ref().map(shift).or_else(|| prefix_end(TAKE_PREFIX));
-                Permission { range: KeyRange { start: shift(&range.start), end }, access: Access::Read }
-            }
+            Self::Take => Permission::encode_below(TAKE_PREFIX, &range),
+            Self::ReadMasked => Permission::encode_below(MASKED_PREFIX, &range),
         };
         target.to_ranges().into_iter().map(store).collect()
     }
@@ -82,9 +84,33 @@ impl Action {
 impl Permission {
     /// Returns the keys on which this permission lets a user take claims.
     pub(crate) fn to_take_range(&self) -> Option<KeyRange> {
-        let unshift = |key: &Bytes| key.strip_prefix(TAKE_PREFIX).map(|rest| key.slice_ref(rest));
+        self.decode_below(TAKE_PREFIX)
+    }
+
+    /// Returns the keys that this permission lets a user read with secrets masked.
+    pub(crate) fn to_masked_range(&self) -> Option<KeyRange> {
+        self.decode_below(MASKED_PREFIX)
+    }
+
+    /// Returns what this permission allows, and on which keys.
+    pub(crate) fn to_action_and_range(&self) -> (Action, KeyRange) {
+        match (self.to_take_range(), self.to_masked_range()) {
+            (Some(range), _) => (Action::Take, range),
+            (_, Some(range)) => (Action::ReadMasked, range),
+            (None, None) => (Action::Access(self.access), self.range.clone()),
+        }
+    }
+
+    fn encode_below(prefix: &[u8], range: &KeyRange) -> Self {
+        let shift = |key: &Bytes| Bytes::from([prefix, key].concat());
+        let end = range.end.as_ref().map(shift).or_else(|| prefix_end(prefix));
+        Self { range: KeyRange { start: shift(&range.start), end }, access: Access::Read }
+    }
+
+    fn decode_below(&self, prefix: &[u8]) -> Option<KeyRange> {
+        let unshift = |key: &Bytes| key.strip_prefix(prefix).map(|rest| key.slice_ref(rest));
         let start = unshift(&self.range.start).filter(|start| !start.is_empty() && self.access == Access::Read)?;
-        let is_open = self.range.end == prefix_end(TAKE_PREFIX);
+        let is_open = self.range.end == prefix_end(prefix);
         let end = if is_open { None } else { Some(unshift(self.range.end.as_ref()?)?) };
         Some(KeyRange { start, end })
     }
@@ -93,10 +119,7 @@ impl Permission {
 /// Converts a role's permissions to rules. `permissions` must be sorted.
 pub(crate) fn list_rules(permissions: &[Permission]) -> Vec<Rule> {
     let to_rule = |permission: &Permission| {
-        let (action, range) = match permission.to_take_range() {
-            Some(range) => (Action::Take, range),
-            None => (Action::Access(permission.access), permission.range.clone()),
-        };
+        let (action, range) = permission.to_action_and_range();
         let target = Target::from_range(&range);
         let parts = action.to_permissions(&target);
         if !parts.contains(permission) || parts.iter().any(|part| permissions.binary_search(part).is_err()) {
@@ -113,6 +136,7 @@ impl Rule {
         match self {
             Self::Global(action) => std::slice::from_ref(action),
             Self::On { action: Action::Take, .. } => &["take"],
+            Self::On { action: Action::ReadMasked, .. } => &[READ_MASKED],
             Self::On { action: Action::Access(Access::Read), .. } => &["read"],
             Self::On { action: Action::Access(Access::Write), .. } => &["write"],
             Self::On { target: Target::Claims { .. }, .. } => &["lock"],
@@ -123,6 +147,9 @@ impl Rule {
 
 impl fmt::Display for Rule {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if let Self::On { action: Action::ReadMasked, target } = self {
+            return write!(f, "read {target}, with secrets masked");
+        }
         match self.action_names() {
             ["take"] => f.write_str("acquire")?,
             ["lock"] => f.write_str("manage")?,
@@ -157,7 +184,10 @@ impl fmt::Display for Target {
 impl fmt::Display for Need {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Read(keys) => describe_right(f, "read", keys),
+            Self::Read(keys) | Self::ReadMasked(keys) => describe_right(f, "read", keys),
+            Self::Secret(key) => {
+                write!(f, "the right to read the secret {}, which `{READ_MASKED}` does not give", format_key(key))
+            }
             Self::Write(keys) => describe_right(f, "write", keys),
             Self::Lease(id) => {
                 write!(f, "ownership of lease {id:x}, or the right to write every key that is attached to it")

@@ -226,6 +226,11 @@ impl Rejection {
         Self::Invalid { field: field.to_owned(), problem: problem.into() }
     }
 
+    /// Returns the rejection of a request that needs the value of a secret that its caller may read only masked.
+    pub(crate) fn secret_hidden(key: &Bytes) -> Self {
+        Self::PermissionDenied(Need::Secret(key.clone()))
+    }
+
     /// Returns the rejection of a request that needs a higher feature level.
     pub(crate) fn upgrade_needed() -> Self {
         Self::Invalid {

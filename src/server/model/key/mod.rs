@@ -87,6 +87,17 @@ impl KeyRange {
         [below, above].into_iter().filter(|part| !part.is_empty()).collect()
     }
 
+    /// Returns whether the range has no keys but hidden ones.
+    pub(crate) fn has_only_hidden_keys(&self) -> bool {
+        self.start.starts_with(HIDDEN_PREFIX) && self.end.as_ref().is_some_and(|end| &end[..] <= HIDDEN_END)
+    }
+
+    /// Returns the keys that are in both ranges, or `None` if there are none.
+    pub(crate) fn intersect(&self, other: &Self) -> Option<Self> {
+        let (start, end) = ((&self.start).max(&other.start).clone(), self.end.iter().chain(&other.end).min().cloned());
+        Some(Self { start, end }).filter(|common| !common.is_empty())
+    }
+
     /// Returns whether `key` is in the range and is not cut out as a hidden key.
     #[must_use]
     pub fn contains_visible(&self, key: &[u8]) -> bool {

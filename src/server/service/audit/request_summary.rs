@@ -56,11 +56,12 @@ impl AuditTarget {
 
     pub(super) fn from_need(need: &Need) -> Option<Self> {
         match need {
-            Need::Read(range) | Need::Write(range) => Some(match Target::from_range(range) {
+            Need::Read(range) | Need::ReadMasked(range) | Need::Write(range) => Some(match Target::from_range(range) {
                 Target::Keys(_) => Self::from_range(range),
                 Target::Claims { kind, pattern } => Self::Claims { kind: kind.singular(), name: pattern },
             }),
             Need::Lease(id) | Need::LeaseKeys(id) | Need::Session(id) => Some(Self::Lease(*id)),
+            Need::Secret(key) => Some(Self::Key(key.clone())),
             Need::User(name) => Some(Self::User(name.clone())),
             Need::Role(name) => Some(Self::Role(name.clone())),
             Need::Grant | Need::Administer | Need::Operate | Need::Backup | Need::Namespace(_) => None,

@@ -5,7 +5,7 @@
 
 use crate::machine::{Coverage, NarrowRight, RequiredRights, RoleCoverage};
 use crate::model::auth::qualified_names::qualify_name;
-use crate::model::auth::rule::ON_CALL_ROLES;
+use crate::model::auth::rule::{ON_CALL_ROLES, READ_MASKED};
 use crate::model::namespace::DEFAULT_ID;
 use crate::model::{AuthRefusal, Caller, Failure, Need, ROOT, Rejection};
 use crate::service::{Answer, Auth, Context, ReadOptions};
@@ -56,6 +56,11 @@ impl Auth<'_> {
             Err(Rejection::PermissionDenied(Need::Operate)) if demand.narrow_right == Some(NarrowRight::OnCall) => {
                 format!("this requires {ON_CALL_ROLES}")
             }
+            Err(Rejection::PermissionDenied(Need::Read(keys)))
+                if view.require_access(&caller, &Need::ReadMasked(keys.clone())).is_ok() =>
+            {
+                format!("this requires {}; `{READ_MASKED}` allows all but the values of secrets", Need::Read(keys))
+            }
             Err(Rejection::PermissionDenied(need)) => format!("this requires {need}"),
             Err(rejection) => return Err(rejection.into()),
             Ok(()) if demand.needs.is_empty() => "no permission is required".to_owned(),
@@ -86,7 +91,8 @@ impl Auth<'_> {
             view.list_covering_roles(demand).into_iter().map(|role| self.describe_grant(role)).collect();
         if !self.core.is_default() {
             let cluster = self.service.default_namespace_handle();
-            let only_reads = demand.needs.iter().all(|need| matches!(need, Need::Read(_) | Need::Backup));
+            let only_reads =
+                demand.needs.iter().all(|need| matches!(need, Need::Read(_) | Need::ReadMasked(_) | Need::Backup));
             let is_visible = cluster.auth().authorize(&context.caller, &Need::Administer).is_ok();
             let reach = RequiredRights::new(vec![if only_reads { Need::Backup } else { Need::Administer }]);
             for role in cluster.core.view().list_covering_roles(&reach) {

@@ -4,9 +4,9 @@
 //! applies only to that revision, so concurrent changes cannot undo each other. It must not know JSON.
 
 use super::reject_auth;
-use crate::machine::View;
+use crate::machine::{View, levels};
 use crate::model::auth::ON_CALL;
-use crate::model::auth::rule::{Rule, list_rules};
+use crate::model::auth::rule::{READ_MASKED, Rule, list_rules};
 use crate::model::log::AuthCommand;
 use crate::model::{
     Access, AuthRefusal, BuiltinRole, Caller, Failure, KeyRange, Need, Permission, ROOT, Rejection, Why,
@@ -220,6 +220,17 @@ impl RoleEdit {
     }
 }
 
+/// Refuses to grant `read-masked` while a member may not know it. Apply cannot: earlier releases store any range.
+pub(super) fn check_grants(change: &AuthCommand, feature_level: u32) -> Result<(), Rejection> {
+    let is_masked = |change: &AuthCommand| matches!(change, AuthCommand::RoleGrant { permission, .. } if permission.to_masked_range().is_some());
+    if feature_level < levels::MASKED_READS && change.list_changes().iter().any(is_masked) {
+        let problem =
+            format!("`{READ_MASKED}` needs level {}: upgrade all members to this release first", levels::MASKED_READS);
+        return Err(Rejection::invalid("feature_level", problem));
+    }
+    Ok(())
+}
+
 /// Returns the commands that give a role the `new` permissions. They create the role if `old` is `None`.
 fn plan_permission_changes(role: &str, old: Option<&[Permission]>, new: &[Permission]) -> Vec<AuthCommand> {
     let add = old.is_none().then(|| AuthCommand::RoleAdd { name: role.to_owned() });
@@ -237,4 +248,18 @@ fn read_role_info(view: &View, caller: &Caller, name: String) -> Result<RoleInfo
         return Ok(RoleInfo { name, permissions: None, ready: None });
     }
     Ok(RoleInfo { permissions: view.role_permissions(caller, &name)?, ready: view.builtin_role(&name), name })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::model::auth::rule::{Action, Target};
+
+    #[test]
+    fn masked_right_is_granted_only_from_its_level_on() {
+        let permissions = Action::ReadMasked.to_permissions(&Target::Keys(KeyRange::prefix("shop/")));
+        let change = AuthCommand::All { changes: plan_permission_changes("ci", None, &permissions) };
+        assert!(check_grants(&change, 8).unwrap_err().to_string().contains("upgrade all members"));
+        assert_eq!(check_grants(&change, 9), Ok(()));
+    }
 }

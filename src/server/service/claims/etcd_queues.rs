@@ -12,7 +12,7 @@ use crate::machine::{QueueOrder, View};
 use crate::model::claim::check_etcd_name;
 use crate::model::log::{Op, OpReply, Reply, Txn};
 use crate::model::{
-    ClaimKind, ClaimName, Compare, CompareOp, CompareTarget, Failure, KeyRange, KeyValue, LeaseChoice, LeaseId,
+    ClaimKind, ClaimName, Compare, CompareOp, CompareTarget, Failure, KeyRange, KeyValue, LeaseChoice, LeaseId, Need,
     RangeOp, Rejection, Revision, Why,
 };
 use crate::service::{Answer, Context, Header, LeaseGrant, Queues, Service, mark_outcome_unknown};
@@ -177,7 +177,7 @@ impl Queues<'_> {
         let Some(OpReply::Range(found)) = reply.results.first() else { return Err(unexpected_reply_error()) };
         let kv = found.kvs.first().ok_or_else(unexpected_reply_error)?;
         let entry = QueueEntry { key, token: kv.create_revision, lease };
-        let rewrites = request.value.is_some() && kv.value != value;
+        let rewrites = request.value.is_some() && (kv.is_masked() || kv.value != value);
         if rewrites && !self.set_value(context, &entry, value).await?.body {
             return Err(entry_gone_error(&entry));
         }
@@ -319,7 +319,7 @@ impl Queues<'_> {
         check_etcd_name(&name)?;
         let range = queue_key_range(&name);
         context.audit_read(&range);
-        self.core.view().require_access(&context.caller, &range)?;
+        self.core.view().require_access(&context.caller, &Need::ReadMasked(range.clone()))?;
         let spec = WatchSpec { targets: vec![range.clone()], after: None, kinds: Kinds::ALL };
         let watcher = self.core.watch_hub()?.watch(spec)?;
         Ok(QueueObserver {

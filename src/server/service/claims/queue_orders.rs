@@ -3,7 +3,7 @@
 //! Invariant: answers do not depend on what is cached. It must not know what a queue is for.
 
 use crate::machine::{QueueOrder, Reader, View};
-use crate::model::{Caller, Failure, KeyRange, Revision};
+use crate::model::{Caller, Failure, KeyRange, Need, Revision};
 use bytes::Bytes;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
@@ -28,7 +28,7 @@ impl QueueOrders {
         revision: Revision,
         read: impl FnOnce(&QueueOrder) -> T,
     ) -> Result<T, Failure> {
-        view.require_access(caller, range)?;
+        view.require_access(caller, &Need::ReadMasked(range.clone()))?;
         let cache = &self.0;
         if view.queue_length(range) < CACHED_LENGTH_MIN {
             cache.lock().remove(&range.start);

@@ -183,9 +183,13 @@ impl Memory<'_> {
         self.service.admission().admit_request(bytes).map(Some)
     }
 
+    fn estimate_reply_bytes(self, context: &Context, op: &RangeOp) -> u64 {
+        self.core.mask_view(&self.core.view(), &context.caller).estimate_reply_bytes(op)
+    }
+
     /// Takes the memory for a reply that is read in one go. Hold it until the reply is built.
     pub(in crate::service) fn admit_range_reply(self, context: &Context, op: &RangeOp) -> Result<Admission, Failure> {
-        let bytes = self.core.view().estimate_reply_bytes(&context.caller, op);
+        let bytes = self.estimate_reply_bytes(context, op);
         self.ensure_fits(bytes, self.find_largest_bytes())?;
         self.service.admission().admit(usize::try_from(bytes).unwrap_or(usize::MAX))
     }
@@ -197,7 +201,7 @@ impl Memory<'_> {
         txn: &Txn,
         encoding: ReplyEncoding,
     ) -> Result<Option<Admission>, Failure> {
-        let bytes = sum_over_reads(txn, &|op| self.core.view().estimate_reply_bytes(&context.caller, op));
+        let bytes = sum_over_reads(txn, &|op| self.estimate_reply_bytes(context, op));
         if bytes <= SMALL_MESSAGE_BYTES_MAX as u64 {
             return Ok(None);
         }

@@ -4,12 +4,12 @@
 //! deletion in the history. This module must not know what an instance's value means.
 
 use super::history::STALE_READ;
-use crate::machine::View;
+use crate::machine::{MaskedView, View};
 use crate::model::limits::{HISTORY_PAGE_MAX, LIST_PAGE_BYTES_MAX};
 use crate::model::{
-    Caller, Changed, ChangesOp, DeleteReason, Failure, HistoryItem, HistoryOp, KeyRange, KeyValue, ListOp, Revision,
-    Stamp,
+    Changed, ChangesOp, DeleteReason, Failure, HistoryItem, HistoryOp, KeyRange, KeyValue, ListOp, Revision, Stamp,
 };
+use crate::service::rules::masking::HiddenSecrets;
 use crate::service::{Context, Past};
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
@@ -64,7 +64,8 @@ impl Past<'_> {
         let wall_ms = self.core.parts().clock.wall_ms();
         let search = |view: &View| -> Result<Absences, Failure> {
             let found = Absences { now_ms: view.now_ms().max(wall_ms), ..Absences::default() };
-            let mut search = Search { view, caller: &context.caller, scope, revision, found, bytes: 0 };
+            let masked = self.core.mask_view(view, &context.caller);
+            let mut search = Search { view, masked, scope, revision, found, bytes: 0 };
             search.add_departures()?;
             search.add_recorded(FAILING_PREFIX, AbsenceReason::CheckFailed)?;
             search.add_recorded(MAINTENANCE_PREFIX, AbsenceReason::Maintenance)?;
@@ -76,7 +77,7 @@ impl Past<'_> {
 
 struct Search<'a> {
     view: &'a View,
-    caller: &'a Caller,
+    masked: MaskedView<'a, HiddenSecrets<'a>>,
     scope: &'a str,
     revision: Revision,
     found: Absences,
@@ -92,7 +93,7 @@ impl Search<'_> {
             ChangesOp { range, before: Some((self.revision + 1, 0)), limit: HISTORY_PAGE_MAX, keys_only: true };
         let mut seen = BTreeSet::new();
         for _ in 0..HISTORY_PAGES_MAX {
-            let page = self.view.changes(self.caller, &op)?;
+            let page = self.masked.changes(&op)?;
             for Changed { key, item } in page.items {
                 let (HistoryItem::Put(_, stamp) | HistoryItem::Delete { stamp, .. }) = &item;
                 if stamp.at_ms.saturating_add(LISTED_FOR_MS) < self.found.now_ms {
@@ -119,7 +120,7 @@ impl Search<'_> {
     /// Adds the instances that have a key below `prefix`. That takes precedence over the reasons found so far.
     fn add_recorded(&mut self, prefix: &str, reason: AbsenceReason) -> Result<(), Failure> {
         let op = ListOp::at_latest_revision(KeyRange::prefix(format!("{prefix}{}", self.scope)), ABSENCES_MAX as u64);
-        let page = match self.view.list(self.caller, &ListOp { revision: self.revision, keys_only: true, ..op }) {
+        let page = match self.masked.list(&ListOp { revision: self.revision, keys_only: true, ..op }) {
             // Below feature level 8, the right to read `services/` does not include the keys below `prefix`.
             Err(failure) if failure.is_access_denied() => return Ok(()),
             page => page?,
@@ -150,13 +151,13 @@ impl Search<'_> {
 
     fn is_registered(&self, key: &Bytes) -> Result<bool, Failure> {
         let op = ListOp::at_latest_revision(KeyRange::key(key.clone()), 1);
-        Ok(!self.view.list(self.caller, &ListOp { revision: self.revision, keys_only: true, ..op })?.items.is_empty())
+        Ok(!self.masked.list(&ListOp { revision: self.revision, keys_only: true, ..op })?.items.is_empty())
     }
 
     /// Returns a key's version at the revision, or the one before its deletion.
     fn find_last_put(&self, key: &Bytes) -> Result<Option<(KeyValue, Stamp)>, Failure> {
         let op = HistoryOp { key: key.clone(), limit: 2, before: Some(self.revision + 1), keys_only: false };
-        let versions = self.view.history(self.caller, &op)?.unwrap_or_default().items;
+        let versions = self.masked.history(&op)?.unwrap_or_default().items;
         Ok(versions.into_iter().find_map(|version| match version {
             HistoryItem::Put(entry, stamp) => Some((entry, stamp)),
             HistoryItem::Delete { .. } => None,

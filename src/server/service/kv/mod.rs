@@ -5,11 +5,13 @@ pub mod compactor;
 pub(super) mod dry_run;
 mod exclusions;
 pub(super) mod history;
+mod masked_txn;
 pub mod planner;
 pub(super) mod plans;
 pub(super) mod ratelimits;
 
-use super::{Answer, Consistency, Context, HashReply, Kv, ReadOptions, ReplyEncoding, WaitOp};
+use super::rules::Purpose;
+use super::{Answer, Consistency, Context, HashReply, Kv, OnSecret, ReadOptions, ReplyEncoding, WaitOp};
 use crate::machine::View;
 use crate::model::claim::is_valid_name;
 use crate::model::guard::GUARD_PREFIX;
@@ -35,7 +37,7 @@ impl Kv<'_> {
         self.run_txn_for(ReplyEncoding::Json, context, txn, idempotency)
     }
 
-    /// Like `run_txn`. `encoding` decides how much memory the reply needs.
+    /// Like `run_txn`. `encoding` decides how much memory the reply needs, and whether it can have masked entries.
     pub(crate) async fn run_txn_for(
         self,
         encoding: ReplyEncoding,
@@ -55,17 +57,41 @@ impl Kv<'_> {
         }
         let _reply_memory = self.service.memory().admit_txn_reply(context, &txn, encoding)?;
         self.validate_new_guards(&txn)?;
-        // Only apply can handle idempotency keys, fences and dry runs.
-        let may_be_read = idempotency.is_none() && context.fences.is_empty() && context.dry_run.is_none();
-        let command = Command::Txn(txn);
-        let answer = if may_be_read && let Some(answer) = self.try_txn_as_read(context, &command).await? {
-            answer
+        let answer = if self.needs_masking(&context.caller, &txn) {
+            let on_secret = match encoding {
+                ReplyEncoding::Json => OnSecret::Mask,
+                ReplyEncoding::Streamed => OnSecret::Refuse,
+            };
+            Box::pin(self.run_masked_txn(context, txn, idempotency, on_secret)).await?
         } else {
-            let proposed = self.core.propose(context, command, idempotency).await;
-            proposed.inspect_err(|failure| self.service.rules().audit_failure(context, failure))?
+            self.run_txn_unmasked(context, txn, idempotency).await?
         };
         if let Reply::Txn(reply) = &answer.body {
             self.service.rules().audit_txn_reply(context, reply);
+        }
+        Ok(answer)
+    }
+
+    async fn run_txn_unmasked(
+        self,
+        context: &Context,
+        txn: Txn,
+        idempotency: Option<Idempotency>,
+    ) -> Result<Answer<Reply>, Failure> {
+        // Only apply can handle idempotency keys, fences and dry runs.
+        let may_be_read = idempotency.is_none() && context.fences.is_empty() && context.dry_run.is_none();
+        let (on_success, on_failure) = (txn.success.len(), txn.failure.len());
+        let command = Command::Txn(txn);
+        if may_be_read && let Some(answer) = self.try_txn_as_read(context, &command).await? {
+            return Ok(answer);
+        }
+        let proposed = self.core.propose(context, command, idempotency).await;
+        let mut answer = proposed.inspect_err(|failure| self.service.rules().audit_failure(context, failure))?;
+        // If the first attempt was masked, apply has no results of its reads.
+        if let (true, Reply::Txn(reply)) = (answer.replayed, &answer.body)
+            && reply.results.len() < if reply.succeeded { on_success } else { on_failure }
+        {
+            masked_txn::drop_results(&mut answer.body);
         }
         Ok(answer)
     }
@@ -90,7 +116,7 @@ impl Kv<'_> {
         self.core.view().check_write(&context.caller, &command)?;
         if self.core.needs_validation(&self.core.view(), &command) {
             let proposal = Proposal { caller: context.caller.clone(), idempotency: None, command };
-            self.core.simulate_and_validate(context, &proposal).await?;
+            self.core.simulate_and_validate(context, &proposal, Purpose::DryRun).await?;
         }
         Ok(())
     }
@@ -119,22 +145,31 @@ impl Kv<'_> {
         self.core.read(context, read, |view| self.read_for_caller(view, context, &range)).await
     }
 
-    /// Reads entries whose values go to the caller as they are, and audits the secret ones.
+    /// Reads entries whose values go to the caller as they are, and audits the secret ones. A value that is hidden
+    /// from the caller is refused.
     pub(super) fn read_for_caller(
         self,
         view: &View,
         context: &Context,
         range: &RangeOp,
     ) -> Result<RangeReply, Failure> {
-        let reply = view.range(&context.caller, range)?;
+        let reply = self.read_without_audit(view, &context.caller, range)?;
         self.service.rules().audit_entries(context, &reply.kvs);
         Ok(reply)
     }
 
-    /// Reads one page of a listing.
+    fn read_without_audit(self, view: &View, caller: &Caller, range: &RangeOp) -> Result<RangeReply, Failure> {
+        let reply = self.core.mask_view(view, caller).range(range)?;
+        if !range.keys_only {
+            OnSecret::Refuse.check(&reply.kvs)?;
+        }
+        Ok(reply)
+    }
+
+    /// Reads one page of a listing. Like the other paged reads, it masks the secrets that are hidden from the caller.
     pub async fn list(self, context: &Context, read: ReadOptions, list: ListOp) -> Result<Answer<ListPage>, Failure> {
         context.audit_read(&list.range);
-        self.core.read(context, read, |view| view.list(&context.caller, &list)).await
+        self.core.read(context, read, |view| self.core.mask_view(view, &context.caller).list(&list)).await
     }
 
     /// Reads one page of the keys that match `pattern`, in key order and without a count. A page examines a limited
@@ -147,7 +182,7 @@ impl Kv<'_> {
         pattern: &KeyPattern,
     ) -> Result<Answer<ListPage>, Failure> {
         context.audit_read(&list.range);
-        self.core.read(context, read, |view| view.search(&context.caller, list, pattern)).await
+        self.core.read(context, read, |view| self.core.mask_view(view, &context.caller).search(list, pattern)).await
     }
 
     /// Lists a key's versions, newest first, including deletions. `None` if the retained history has none.
@@ -158,7 +193,7 @@ impl Kv<'_> {
         request: HistoryOp,
     ) -> Result<Answer<Option<HistoryPage>>, Failure> {
         context.audit_read(&KeyRange::key(request.key.clone()));
-        self.core.read(context, read, |view| view.history(&context.caller, &request)).await
+        self.core.read(context, read, |view| self.core.mask_view(view, &context.caller).history(&request)).await
     }
 
     /// Waits while the key's mod revision is `wait.known` (`None`: while it does not exist), at most `wait.wait`.
@@ -177,7 +212,8 @@ impl Kv<'_> {
         let over = tokio::time::sleep(wait.wait);
         tokio::pin!(over);
         loop {
-            let body = self.core.read_despite_damage(context, || view.range(&context.caller, &range)).await?;
+            let read_key = || self.read_without_audit(&view, &context.caller, &range);
+            let body = self.core.read_despite_damage(context, read_key).await?;
             let unchanged = body.kvs.first().map(|kv| kv.mod_revision) == wait.known;
             if !unchanged || over.is_elapsed() {
                 self.service.rules().audit_entries(context, &body.kvs);
@@ -261,7 +297,7 @@ impl Kv<'_> {
     /// Whether this member has the key, and the caller may read it.
     pub(crate) fn is_visible_locally(self, caller: &Caller, key: &Bytes) -> bool {
         let read = RangeOp::at_latest_revision(KeyRange::key(key.clone()));
-        self.core.view().range(caller, &read).is_ok_and(|found| !found.kvs.is_empty())
+        self.core.mask_view(&self.core.view(), caller).range(&read).is_ok_and(|found| !found.kvs.is_empty())
     }
 
     /// Answers a transaction that writes nothing like a read, so that losing a race for a key adds nothing to the log.

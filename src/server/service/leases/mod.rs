@@ -440,7 +440,7 @@ impl Leases<'_> {
         let (header, view) = self.core.read_view(context, read).await?;
         let range = RangeOp { keys_only: true, ..RangeOp::at_latest_revision(KeyRange::key(key.clone())) };
         context.audit_read(&range.range);
-        let found = view.range(&context.caller, &range)?;
+        let found = self.core.mask_view(&view, &context.caller).range(&range)?;
         let Some(kv) = found.kvs.first() else { return Err(Rejection::KeyNotFound { key }.into()) };
         let mut body = Self::read_key_ttl(&view, kv.lease);
         if body.ttl_ms > 0 {

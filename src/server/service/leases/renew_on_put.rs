@@ -6,6 +6,7 @@
 use crate::machine::View;
 use crate::model::log::{Op, Txn};
 use crate::model::{Failure, KeyValue, LeaseChoice, PutOp, Rejection};
+use crate::service::core::Core;
 use crate::service::{Answer, Context, Leases, ReadOptions, mark_outcome_unknown};
 
 impl Leases<'_> {
@@ -19,7 +20,7 @@ impl Leases<'_> {
         let LeaseChoice::Implicit { ttl_ms, .. } = put.lease else { return Ok(None) };
         let (_, view) = self.core.read_view(context, ReadOptions::default()).await?;
         view.require_access(&context.caller, &Txn { success: vec![Op::Put(put.clone())], ..Txn::default() })?;
-        let Some(mut found) = find_unchanged(&view, context, put)? else { return Ok(None) };
+        let Some(mut found) = find_unchanged(self.core, &view, context, put)? else { return Ok(None) };
         // Only apply can change a TTL, and check fences and guards.
         let needs_log = view.lease(found.lease).is_none_or(|lease| lease.ttl_ms != ttl_ms)
             || !context.fences.is_empty()
@@ -39,18 +40,18 @@ impl Leases<'_> {
             renewed => renewed?,
         };
         self.core.wait_for_own_write(header.revision, context.timeout).await.map_err(mark_outcome_unknown)?;
-        let current = self.core.view().get(&context.caller, &put.key, 0)?;
+        let current = self.core.mask_view(&self.core.view(), &context.caller).get(&put.key, 0)?;
         found.lease = lease;
         Ok(current.is_some_and(|kv| kv.mod_revision == found.mod_revision).then(|| Answer::new(header, found)))
     }
 }
 
 /// Returns the key if it has the value of `put`, and either no lease or one that exists for this key alone.
-fn find_unchanged(view: &View, context: &Context, put: &PutOp) -> Result<Option<KeyValue>, Failure> {
-    let found = match view.get(&context.caller, &put.key, 0) {
-        // A caller that may only write must not learn whether it has guessed the value.
+fn find_unchanged(core: &Core, view: &View, context: &Context, put: &PutOp) -> Result<Option<KeyValue>, Failure> {
+    let found = match core.mask_view(view, &context.caller).get(&put.key, 0) {
+        // A caller that may not read the value must not learn whether it has guessed it.
         Err(failure) if failure.is_access_denied() => None,
-        found => found?,
+        found => found?.filter(|kv| !kv.is_masked()),
     };
     Ok(found.filter(|kv| {
         let is_own =

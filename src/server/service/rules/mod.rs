@@ -1,21 +1,26 @@
 //! Schemas and secrets (`model::key::rules`).
 //!
 //! `propose` takes a write under a schema through the log, `validate` judges its result, `secrets` tells which values
-//! are masked and audited, and `marks` keeps a copy secret. Invariant: apply refuses a write under a schema that has not
-//! come this way, so a member that is behind, or a code path that forgets the check, cannot store a broken value.
+//! are secret, `masking` which of them a caller must not see, and `marks` keeps a copy secret.
+//!
+//! Invariant: apply refuses a write under a schema that has not come this way, so a member that is behind, or a code path
+//! that forgets the check, cannot store a broken value.
 //!
 //! This module must not know which API a request came from.
 
 pub(super) mod cache;
 mod marks;
+pub(super) mod masking;
 mod propose;
 pub(super) mod scope_locks;
 pub(super) mod secrets;
 mod validate;
 
+pub(super) use validate::Purpose;
+
 use super::{Answer, Context, ReadOptions, Rules};
 use crate::model::key::rules::Scope;
-use crate::model::{Failure, KeyRange, Revision};
+use crate::model::{Failure, KeyRange, Need, Revision};
 use crate::schema::FieldDescription;
 use bytes::Bytes;
 
@@ -45,7 +50,7 @@ impl Rules<'_> {
         key: Option<&Bytes>,
     ) -> Result<Answer<SchemaList>, Failure> {
         let (header, view) = self.core.read_view(context, read).await?;
-        let check_read = |key| view.require_access(&context.caller, &KeyRange::key(key));
+        let check_read = |key| view.require_access(&context.caller, &Need::ReadMasked(KeyRange::key(key)));
         let scopes: Vec<&Scope> = match key {
             Some(key) => check_read(key.clone()).map(|()| view.find_scopes(key).collect())?,
             None => view.list_scopes().iter().filter(|scope| check_read(scope.to_schema_key()).is_ok()).collect(),

@@ -6,6 +6,7 @@
 //!
 //! This module must not know the rules of JSON Schema.
 
+use super::Purpose;
 use crate::machine::View;
 use crate::model::key::rules::Scope;
 use crate::model::limits::SCHEMA_TURN_MS;
@@ -56,7 +57,7 @@ impl Core {
             self.read_barrier(&with_time_left()?).await?;
             self.ensure_exists()?;
             self.wait_for_turn(writer, &find_scopes(), with_time_left()?.timeout).await;
-            let trial = match self.simulate_and_validate(&with_time_left()?, proposal).await {
+            let trial = match self.simulate_and_validate(&with_time_left()?, proposal, Purpose::Write).await {
                 Err(Failure::Rejected(rejection)) => return Ok(Outcome::new(Err(rejection))),
                 trial => trial?,
             };

@@ -1,19 +1,21 @@
 //! Judges the state that a write would leave: the rules that it sets, and the keys under each schema that it touches.
 //!
 //! Invariants: validation runs off the async workers, and each namespace runs one at a time. A violation quotes a value
-//! only if the caller may read it, and it is secret neither before nor after the write.
+//! only if the caller may read it, and it is secret neither before nor after the write. A dry run and a plan are judged
+//! without the stored values that their caller may read only masked.
 //!
 //! This module must not know how the write is proposed.
 
 use super::cache::SchemaCache;
+use super::masking::HiddenSecrets;
 use super::secrets::Secrets;
-use crate::machine::{DryRunOutcome, Preview, View};
+use crate::machine::{DryRunOutcome, Mask, Preview, View};
 use crate::model::Violations;
 use crate::model::key::rules::{SECRET_PREFIX, Scope};
 use crate::model::limits::memory_shares::SCHEMA_CHECK_BYTES;
 use crate::model::limits::{SCHEMAS_MAX, SCHEMAS_PER_WRITE_MAX, SECRET_PATTERNS_MAX};
 use crate::model::log::{Command, Proposal};
-use crate::model::{Caller, Failure, HIDDEN_PREFIX, KeyPattern, KeyRange, KeyValue, Rejection, Revision, Why};
+use crate::model::{Caller, Failure, HIDDEN_PREFIX, KeyPattern, KeyRange, KeyValue, Need, Rejection, Revision, Why};
 use crate::schema::Schema;
 use crate::service::cluster::memory_pools::explain_oversized_tree;
 use crate::service::core::Core;
@@ -27,6 +29,28 @@ pub(in crate::service) struct ValidTrial {
     pub(in crate::service) result: DryRunOutcome,
     pub(in crate::service) seen: Revision,
     pub(super) digest: u128,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(in crate::service) enum Purpose {
+    Write,
+    DryRun,
+}
+
+/// Hides the secrets that a write leaves alone, and that its caller may read only masked.
+#[derive(Debug)]
+struct UntouchedSecrets<'a> {
+    view: &'a View,
+    caller: &'a Caller,
+    hidden: HiddenSecrets<'a>,
+}
+
+impl Mask for UntouchedSecrets<'_> {
+    fn hides(&self, key: &[u8], written_at: Revision) -> bool {
+        written_at <= self.view.revision()
+            && self.hidden.hides(key, written_at)
+            && self.view.require_access(self.caller, &Need::ReadMasked(KeyRange::key(key.to_vec()))).is_ok()
+    }
 }
 
 fn invalid(field: &str, problem: String) -> Failure {
@@ -69,12 +93,32 @@ impl Validation {
         let schema_bytes = kept_bytes + self.cache.estimate_compile_bytes(source);
         self.reserve(schema_bytes)?;
         let Ok(schema) = self.cache.compile(source) else { return Ok(None) };
+        if let Some(key) = schema.find_tested_masked_key(scope, entries) {
+            return Err(Rejection::secret_hidden(key));
+        }
         let can_use = |bytes: usize| self.can_use(bytes.saturating_add(schema_bytes));
         let found = schema.check_within(&scope.0, entries, can_show, &can_use);
         found.map(Some).ok_or_else(|| explain_oversized_tree(self.largest_bytes))
     }
 
-    fn check(&self, preview: &Preview) -> Result<(), Failure> {
+    fn check(&self, preview: &Preview, purpose: Purpose) -> Result<(), Failure> {
+        let Self { view, caller, cache, .. } = self;
+        if !view.has_masked_right(caller) {
+            return self.check_with(preview, None).map(drop);
+        }
+        let mask = UntouchedSecrets { view, caller, hidden: HiddenSecrets::new(view, caller, cache) };
+        let (Some(masked_key), Purpose::Write) = (self.check_with(preview, Some(&mask))?, purpose) else {
+            return Ok(());
+        };
+        // A write must leave the real values valid too. If it does not, the caller learns no more than that.
+        match self.check_with(preview, None) {
+            Err(Failure::Rejected(Rejection::SchemaViolation(_))) => Err(Rejection::secret_hidden(&masked_key).into()),
+            checked => checked.map(drop),
+        }
+    }
+
+    /// Returns the first key whose value the mask has kept from being checked.
+    fn check_with(&self, preview: &Preview, mask: Option<&dyn Mask>) -> Result<Option<Bytes>, Failure> {
         let mut secrets = Secrets::new(self.view.clone(), self.cache.clone());
         // `secrets` keeps all new schemas until the end.
         let kept_bytes = preview.iter_new_rules().map(|(_, value)| Schema::estimate_compile_bytes(value)).sum();
@@ -84,12 +128,13 @@ impl Validation {
             secrets.plan_rule(key, Some(value));
         }
         let mut can_show = |key: &Bytes| {
-            self.view.require_access(&self.caller, &KeyRange::key(key.clone())).is_ok() && !secrets.contains(key)
+            self.view.require_access(&self.caller, &Need::ReadMasked(KeyRange::key(key.clone()))).is_ok()
+                && !secrets.contains(key)
         };
-        let (mut violations, mut checked) = (Violations::default(), 0);
+        let (mut violations, mut checked, mut masked_key) = (Violations::default(), 0, None);
         for scope in preview.list_scopes() {
             let Some(stored) = preview.read_schema(scope)? else { continue };
-            let (entries, repaired) = match preview.read_scope(scope) {
+            let (entries, repaired) = match preview.read_scope(scope, mask) {
                 // Lost values would block each other's repair. So a write that replaces nothing else is judged only by
                 // its own keys, and the last such write by the whole scope.
                 Err(fault) if fault.is_value_lost() => {
@@ -97,7 +142,7 @@ impl Validation {
                     if written.iter().any(|key| self.view.find_lost_entry(key, Revision::MAX).is_none()) {
                         return Err(fault.into());
                     }
-                    (preview.read_scope_without_lost_values(scope)?, Some(written))
+                    (preview.read_scope_without_lost_values(scope, mask)?, Some(written))
                 }
                 entries => (entries?, None),
             };
@@ -105,6 +150,7 @@ impl Validation {
             if entries.is_empty() && !(scope.is_prefix() && preview.has_written_under(scope)) {
                 continue;
             }
+            masked_key = masked_key.or_else(|| entries.iter().find(|kv| kv.is_masked()).map(|kv| kv.key.clone()));
             checked += 1;
             if checked > SCHEMAS_PER_WRITE_MAX {
                 return Err(invalid("keys", format!("one write can touch {SCHEMAS_PER_WRITE_MAX} schemas: split it")));
@@ -115,7 +161,7 @@ impl Validation {
                 violations.append(found);
             }
         }
-        if violations.is_empty() { Ok(()) } else { Err(Rejection::SchemaViolation(violations).into()) }
+        if violations.is_empty() { Ok(masked_key) } else { Err(Rejection::SchemaViolation(violations).into()) }
     }
 
     fn check_rule(&self, preview: &Preview, key: &[u8], value: &[u8]) -> Result<(), Failure> {
@@ -152,11 +198,12 @@ impl Core {
         &self,
         context: &Context,
         proposal: &Proposal,
+        purpose: Purpose,
     ) -> Result<ValidTrial, Failure> {
         let (proposal, wall_ms) = (proposal.clone(), self.parts().clock.wall_ms());
         let work = move |validation: &Validation| {
             let (result, preview) = validation.view.preview_proposal(&proposal, wall_ms)?;
-            validation.check(&preview)?;
+            validation.check(&preview, purpose)?;
             Ok(ValidTrial { result, seen: validation.view.revision(), digest: preview.digest() })
         };
         self.run_validation(context, work).await
@@ -215,8 +262,9 @@ impl Rules<'_> {
         if !self.core.needs_validation(&self.core.view(), &command) {
             return Ok(());
         }
-        let work =
-            move |validation: &Validation| validation.check(&validation.view.preview_reverts(command.list_reverts())?);
+        let work = move |validation: &Validation| {
+            validation.check(&validation.view.preview_reverts(command.list_reverts())?, Purpose::DryRun)
+        };
         match self.core.run_validation(context, work).await {
             // A missing value was checked as an empty one, which says nothing about the real one.
             Err(Failure::Rejected(Rejection::SchemaViolation(mut found))) => {

@@ -3,7 +3,8 @@
 //! They are served from this member's applied state, and only bookmarks need the leader. Invariants: the listing and the changes
 //! after it meet without a gap or an overlap; rights are checked at the start and again for everything that is sent; a
 //! stream holds only what it sent last, within the member's budget; nothing is skipped silently, and events that are no
-//! longer available are reported as missing.
+//! longer available are reported as missing. A watch is audited when it opens, so a secret that is hidden from its
+//! caller then stays hidden.
 
 pub(super) mod buffers;
 pub(super) mod liveness;
@@ -11,14 +12,16 @@ pub(super) mod publisher;
 
 use super::auth::RightsVersion;
 use super::questions::Question;
+use super::rules::masking::HiddenSecrets;
 use super::{
-    Admission, Answer, Change, Context, OnCompacted, Priority, Service, WatchRequest, WatchStart, WatchStep, Watches,
+    Admission, Answer, Change, Context, OnCompacted, OnSecret, Priority, Service, WatchRequest, WatchStart, WatchStep,
+    Watches,
 };
-use crate::machine::View;
+use crate::machine::{Mask, View};
 use crate::model::limits::memory_shares::WATCH_BYTES;
 use crate::model::{
-    Caller, DeleteReason, Event, EventKind, Failure, KeyRange, KeyValue, ListOp, Rejection, Revision, RevisionEvents,
-    Why, codec, key, limits,
+    Caller, DeleteReason, Event, EventKind, Failure, KeyRange, KeyValue, ListOp, Need, Rejection, Revision,
+    RevisionEvents, Why, codec, key, limits,
 };
 use crate::storage::mutant::PlantedBug;
 use crate::telemetry::watch::WatchLag;
@@ -47,6 +50,9 @@ pub struct WatchStream {
     service: Service,
     caller: Caller,
     request: WatchRequest,
+    on_secret: OnSecret,
+    /// The parts of the targets that the caller could read in full when the watch opened. `None` if that was all of them.
+    shown: Option<Box<[KeyRange]>>,
     watcher: Watcher,
     /// Signals that rights may have changed, so that they are rechecked even on an idle stream.
     rights: tokio::sync::watch::Receiver<RightsVersion>,
@@ -72,9 +78,10 @@ struct Listing {
 
 impl Listing {
     /// Drops leading ranges without keys, so that `has_more_to_list` is false after the last entry.
-    fn skip_empty_ranges(&mut self, view: &View, caller: &Caller) -> Result<(), Failure> {
+    fn skip_empty_ranges(&mut self, service: &Service, view: &View, caller: &Caller) -> Result<(), Failure> {
+        let view = service.core.mask_view(view, caller);
         while let Some(range) = self.ranges.front().cloned()
-            && view.list(caller, &ListOp { limit: 1, ..build_list_op(range, self, true) })?.items.is_empty()
+            && view.list(&ListOp { limit: 1, ..build_list_op(range, self, true) })?.items.is_empty()
         {
             self.ranges.pop_front();
         }
@@ -85,11 +92,25 @@ impl Listing {
 impl Watches<'_> {
     /// Opens a watch. The answer's revision is its starting point: the stream begins with the state at that revision,
     /// or with later changes. A start that is ahead of this member waits for it. With a resync, one that is
-    /// ahead of the whole cluster starts over.
+    /// ahead of the whole cluster starts over. The stream fails at the first value that is hidden from the caller.
     ///
     /// # Errors
     /// `Compacted` unless the request asks for a resync, a missing right, or too many streams.
-    pub async fn open(self, context: &Context, request: WatchRequest) -> Result<Answer<WatchStream>, Failure> {
+    pub fn open(
+        self,
+        context: &Context,
+        request: WatchRequest,
+    ) -> impl Future<Output = Result<Answer<WatchStream>, Failure>> {
+        self.open_with(context, request, OnSecret::Refuse)
+    }
+
+    /// Like `open`. `on_secret` decides what the stream does with a value that is hidden from the caller.
+    pub(crate) async fn open_with(
+        self,
+        context: &Context,
+        request: WatchRequest,
+        on_secret: OnSecret,
+    ) -> Result<Answer<WatchStream>, Failure> {
         if let Some(revision) = request.min_revision {
             self.core.wait_for_revision(revision, context.timeout).await?;
         }
@@ -100,7 +121,11 @@ impl Watches<'_> {
         // Subscribe before the first check, so that no change is missed.
         let rights = self.service.auth().subscribe_to_rights();
         let view = self.core.view();
-        authorize_targets(&view, &context.caller, &request.targets)?;
+        let list_parts = |target| view.list_readable_parts(&context.caller, target);
+        let shown: Option<Box<[KeyRange]>> = match authorize_targets(&view, &context.caller, &request.targets)? {
+            Right::Full => None,
+            Right::Masked => Some(request.targets.iter().flat_map(list_parts).collect()),
+        };
         if let Some(limit) = view.namespace_limits().watches
             && self.count_in_namespace() as u64 >= limit
         {
@@ -110,14 +135,15 @@ impl Watches<'_> {
         let key_bytes = |target: &KeyRange| {
             3 * (ITEM_OVERHEAD_BYTES + target.start.len() + target.end.as_ref().map_or(0, Bytes::len))
         };
-        let own_bytes = request.targets.iter().map(key_bytes).sum::<usize>().max(WATCH_BYTES);
+        let own_bytes =
+            request.targets.iter().chain(shown.iter().flatten()).map(key_bytes).sum::<usize>().max(WATCH_BYTES);
         let own_memory = self.service.memory().admit_long_request(Priority::Ordinary, own_bytes)?;
         let (watcher, listing) = match is_from_other_store {
             true => self.start_with_listing(&view, &request, true)?,
             false => self.start_watcher(&view, &request)?,
         };
         if !request.keys_only {
-            self.service.rules().audit_watch(context, &request.targets);
+            self.service.rules().audit_watch(context, shown.as_deref().unwrap_or(&request.targets));
         }
         let revision = watcher.start_revision();
         let ticks = request.progress_every.map(|every| BookmarkTimer::new(self.service.clone(), every));
@@ -125,6 +151,8 @@ impl Watches<'_> {
             service: self.service.clone(),
             caller: context.caller.clone(),
             request,
+            on_secret,
+            shown,
             watcher,
             rights,
             listing,
@@ -238,8 +266,18 @@ impl Watches<'_> {
     }
 }
 
-fn authorize_targets(view: &View, caller: &Caller, targets: &[KeyRange]) -> Result<(), Rejection> {
-    targets.iter().try_for_each(|target| view.require_access(caller, target))
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Right {
+    Full,
+    Masked,
+}
+
+fn authorize_targets(view: &View, caller: &Caller, targets: &[KeyRange]) -> Result<Right, Rejection> {
+    if targets.iter().all(|target| view.require_access(caller, target).is_ok()) {
+        return Ok(Right::Full);
+    }
+    targets.iter().try_for_each(|target| view.require_access(caller, &Need::ReadMasked(target.clone())))?;
+    Ok(Right::Masked)
 }
 
 /// One caller's watches, served by one task. Their changes are read together while they are caught up. Each watch's own
@@ -268,8 +306,8 @@ impl WatchGroup {
         self.group.progress_and_member_ids()
     }
 
-    /// Passes the available changes to `hand`, watch by watch with its id, without waiting. If a watch has lost its
-    /// permission, or `hand` returns false for lack of room, its own stream takes over. Returns true if there is more,
+    /// Passes the available changes to `hand`, watch by watch with its id, without waiting. If a watch has lost the
+    /// full right to read, or `hand` returns false for lack of room, its own stream takes over. Returns true if there is more,
     /// in which case `wait_for_changes` completes again.
     pub(crate) fn deliver_changes(&self, mut hand: impl FnMut(i64, Vec<Change>) -> bool) -> bool {
         // Take the view after the changes were published, so that a caller whose rights ended earlier does not receive
@@ -277,12 +315,14 @@ impl WatchGroup {
         let view = OnceCell::new();
         self.group.deliver_events(|Delivery { tag, targets, revisions }| {
             let view = view.get_or_init(|| self.service.core.ensure_not_diverged().map(|()| self.service.core.view()));
-            let Some(view) = view.as_ref().ok().filter(|view| authorize_targets(view, &self.caller, targets).is_ok())
+            let Some(view) =
+                view.as_ref().ok().filter(|view| authorize_targets(view, &self.caller, targets) == Ok(Right::Full))
             else {
                 return false;
             };
             let changes = revisions.into_iter().map(|events| {
-                let previous = if tag.prev { read_previous_values(&self.service, view, &events)? } else { Vec::new() };
+                let previous =
+                    if tag.prev { read_previous_values(&self.service, view, &events, None)? } else { Vec::new() };
                 Ok(Change { events, previous })
             });
             match changes.collect::<Result<_, Failure>>() {
@@ -298,13 +338,15 @@ fn read_previous_values(
     service: &Service,
     view: &View,
     events: &RevisionEvents,
+    mask: Option<&HiddenSecrets<'_>>,
 ) -> Result<Vec<Option<KeyValue>>, Failure> {
     let (memory, mut bytes) = (service.memory(), 0);
     // One revision may have deleted any amount of data.
     let largest_bytes = if events.events.len() > 1 { memory.find_largest_bytes() } else { u64::MAX };
     let read = |event: &Event| match event.prev.map(|prev| view.read_previous_version(prev)) {
         Some(Ok(kv)) => {
-            bytes += ENCODED_COPIES * kv.value_size;
+            let kv = if let Some(mask) = mask { mask.apply_to(kv) } else { kv };
+            bytes += ENCODED_COPIES * kv.value.len() as u64;
             memory.ensure_fits(bytes, largest_bytes)?;
             Ok(Some(kv))
         }
@@ -316,9 +358,12 @@ fn read_previous_values(
 }
 
 impl WatchStream {
-    /// Joins a group, which delivers this watch's changes under `id` while it is caught up.
+    /// Joins a group, which delivers this watch's changes under `id` while it is caught up. A group masks nothing, so a
+    /// masked watch stays on its own.
     pub fn join(&mut self, group: &WatchGroup, id: i64) {
-        self.watcher.join(&group.group, Tag { id, prev: self.request.prev });
+        if self.shown.is_none() {
+            self.watcher.join(&group.group, Tag { id, prev: self.request.prev });
+        }
     }
 
     /// Counts this watch's buffers as that client's.
@@ -470,18 +515,57 @@ impl WatchStream {
             return Ok(());
         }
         self.rights.mark_unchanged();
-        authorize_targets(&self.service.core.view(), &self.caller, &self.request.targets)
+        authorize_targets(&self.service.core.view(), &self.caller, &self.request.targets).map(drop)
+    }
+
+    fn build_mask<'a>(&'a self, view: &'a View) -> HiddenSecrets<'a> {
+        HiddenSecrets::new(view, &self.caller, self.service.core.schema_cache()).show_only_in(self.shown.as_deref())
+    }
+
+    fn build_change(&self, view: &View, mut events: RevisionEvents, right: Right) -> Result<Change, Failure> {
+        let (mask, compacted) = (
+            (right == Right::Masked || self.shown.is_some()).then(|| self.build_mask(view)),
+            view.compacted_revision(),
+        );
+        // The rules that made older values secret may have been compacted with them.
+        if mask.is_some() && events.revision < compacted {
+            return Err(Rejection::Compacted { requested: events.revision, compacted, current: view.revision() }.into());
+        }
+        let has_previous = self.request.prev && (mask.is_none() || events.revision > compacted);
+        let previous =
+            if has_previous { read_previous_values(&self.service, view, &events, mask.as_ref())? } else { Vec::new() };
+        if let Some(mask) = mask {
+            let mask_event = |event: &Event| match event.kind {
+                EventKind::Put => Event { kv: mask.apply_to(event.kv.clone()), ..event.clone() },
+                EventKind::Delete(_) => event.clone(),
+            };
+            // Other watchers share the events, so this makes a copy.
+            events.events = events.events.iter().map(mask_event).collect();
+            self.on_secret.check(events.events.iter().map(|event| &event.kv).chain(previous.iter().flatten()))?;
+        }
+        Ok(Change { events, previous })
     }
 
     /// Adds the events that are ready, up to a stream's byte limit. Returns `None` if there is no room for them.
     fn build_changes_step(&mut self, first: RevisionEvents) -> Result<Option<WatchStep>, Failure> {
-        let view = self.service.core.view();
-        authorize_targets(&view, &self.caller, &self.request.targets)?;
+        let mut view = self.service.core.view();
+        let mut right = authorize_targets(&view, &self.caller, &self.request.targets)?;
         let (mut changes, mut bytes, mut next) = (Vec::new(), 0, Some(first));
         while let Some(events) = next {
-            let previous =
-                if self.request.prev { read_previous_values(&self.service, &view, &events)? } else { Vec::new() };
-            changes.push(Change { events, previous });
+            let revision = events.revision;
+            // The view must have the rules of the revision, and more events may have arrived since it was taken.
+            if revision > view.revision() {
+                view = self.service.core.view();
+                right = authorize_targets(&view, &self.caller, &self.request.targets)?;
+            }
+            match self.build_change(&view, events, right) {
+                // The changes before a refused one are delivered first.
+                Err(failure) if failure.is_access_denied() && !changes.is_empty() => {
+                    self.watcher.rewind_to(revision);
+                    break;
+                }
+                change => changes.push(change?),
+            }
             bytes += measure_changes(&changes[changes.len() - 1..]);
             next = if bytes < limits::WATCH_QUEUE_BYTES_MAX { self.watcher.next_ready() } else { None };
         }
@@ -505,7 +589,13 @@ impl WatchStream {
                 self.listing = None;
                 return Ok(Some(WatchStep::Synced(revision)));
             };
-            let page = view.list(&self.caller, &build_list_op(range, listing, self.request.keys_only))?;
+            let op = build_list_op(range, listing, self.request.keys_only);
+            let mut page = self.service.core.mask_view(&view, &self.caller).list(&op)?;
+            if self.shown.is_some() {
+                let mask = self.build_mask(&view);
+                page.items = page.items.into_iter().map(|kv| mask.apply_to(kv)).collect();
+            }
+            self.on_secret.check(&page.items)?;
             if !page.items.is_empty() && !self.try_reserve_buffer(page.items.iter().map(entry_bytes).sum()) {
                 return Ok(None);
             }
@@ -513,7 +603,7 @@ impl WatchStream {
                 listing.resume = page.next.filter(|_| !page.items.is_empty());
                 if listing.resume.is_none() {
                     listing.ranges.pop_front();
-                    listing.skip_empty_ranges(&view, &self.caller)?;
+                    listing.skip_empty_ranges(&self.service, &view, &self.caller)?;
                 }
             }
             if !page.items.is_empty() {

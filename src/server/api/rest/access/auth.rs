@@ -11,7 +11,7 @@ use crate::api::rest::codec::query::AllowedParams;
 use crate::api::rest::ttl::format_expiry_time;
 use crate::model::auth::ON_CALL;
 use crate::model::auth::qualified_names::SEPARATOR;
-use crate::model::auth::rule::Action;
+use crate::model::auth::rule::{Action, READ_MASKED};
 use crate::model::limits::{AUTH_TOKEN_TTL_MAX_S, AUTH_TOKEN_TTL_MIN_S};
 use crate::model::namespace::DEFAULT_NAME;
 use crate::model::{Access, Caller, Need, ROOT, to_millis};
@@ -263,7 +263,7 @@ fn parse_required_permissions(mut fields: Fields<'_>) -> Result<RequiredRights, 
             "operate" => Ok(RequiredRights::new(vec![Need::Operate])),
             "backup" => Ok(RequiredRights::new(vec![Need::Backup])),
             ON_CALL => Ok(RequiredRights::for_on_call_role()),
-            "read" | "write" | "lock" | "take" => Err(accounts::missing_field_error("key")),
+            "read" | READ_MASKED | "write" | "lock" | "take" => Err(accounts::missing_field_error("key")),
             _ => Err(unknown_action_error(&action)),
         };
     };
@@ -271,6 +271,9 @@ fn parse_required_permissions(mut fields: Fields<'_>) -> Result<RequiredRights, 
         match rules::parse_action(&action, &target).ok_or_else(|| unknown_action_error(&action))? {
             Action::Access(access) => (access, None),
             Action::Take => (Access::ReadWrite, Some(NarrowRight::Take)),
+            Action::ReadMasked => {
+                return Ok(RequiredRights::new(target.to_ranges().into_iter().map(Need::ReadMasked).collect()));
+            }
         };
     let ranges = target.to_ranges();
     let read = ranges.iter().filter(|_| access.allows_read()).cloned().map(Need::Read);
@@ -279,6 +282,6 @@ fn parse_required_permissions(mut fields: Fields<'_>) -> Result<RequiredRights, 
 }
 
 fn unknown_action_error(action: &str) -> Problem {
-    let known = "`read` or `write` with keys, `take` or `lock` with `locks`, `semaphores` or `elections`, and `admin`, `operate`, `on-call` or `backup` alone";
+    let known = "`read`, `read-masked` or `write` with keys, `take` or `lock` with `locks`, `semaphores` or `elections`, and `admin`, `operate`, `on-call` or `backup` alone";
     Problem::invalid_body(format!("`{action}` is not valid here: use {known}")).with_string_field("parameter", "action")
 }

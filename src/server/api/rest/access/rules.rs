@@ -7,7 +7,7 @@ use crate::api::errors::problem::Problem;
 use crate::api::json::{Items, Value, Writer};
 use crate::api::rest::codec::fields::Fields;
 use crate::model::auth::ON_CALL;
-use crate::model::auth::rule::{Action, CLAIM_KINDS, Rule, Target};
+use crate::model::auth::rule::{Action, CLAIM_KINDS, READ_MASKED, Rule, Target};
 use crate::model::limits::AUTH_ROLE_PERMISSIONS_MAX;
 use crate::model::{Access, BuiltinRole, KeyRange, Permission};
 use bytes::Bytes;
@@ -51,6 +51,7 @@ pub(super) fn parse_target(fields: &mut Fields<'_>) -> Result<Option<Target>, Pr
 pub(super) fn parse_action(action: &str, target: &Target) -> Option<Action> {
     match (action, target) {
         ("read", _) => Some(Action::Access(Access::Read)),
+        (READ_MASKED, _) => Some(Action::ReadMasked),
         ("write", _) => Some(Action::Access(Access::Write)),
         ("lock", Target::Claims { .. }) => Some(Action::Access(Access::ReadWrite)),
         ("take", _) => Some(Action::Take),
@@ -70,7 +71,7 @@ pub(super) fn parse_permissions(name: &str, rules: Items<'_>) -> Result<Vec<Perm
             Problem::invalid_body(format!("`{place}`: {problem}")).with_string_field("parameter", &place)
         };
         if actions.is_empty() {
-            return Err(wrong("give at least one action: `read`, `write`, `take` or `lock`".to_owned()));
+            return Err(wrong("give at least one action: `read`, `read-masked`, `write`, `take` or `lock`".to_owned()));
         }
         for action in actions {
             let Value::String(action) = action.value else {
@@ -89,7 +90,7 @@ pub(super) fn parse_permissions(name: &str, rules: Items<'_>) -> Result<Vec<Perm
                 let of = if matches!(target, Target::Claims { .. }) {
                     "`take`, `lock` or `read`"
                 } else {
-                    "`read` or `write`"
+                    "`read`, `read-masked` or `write`"
                 };
                 wrong(format!("`{action}` does not apply to this target: use {of}"))
             })?;
@@ -182,7 +183,9 @@ mod tests {
     fn rules_round_trip_through_permissions() {
         let rules = concat!(
             r#"[{"actions":["read"],"all":true},{"actions":["lock"],"elections":"*"},{"actions":["read"],"locks":"a/b"},"#,
-            r#"{"actions":["lock"],"locks":"deploy*"},{"actions":["lock"],"semaphores":"builds"},"#,
+            r#"{"actions":["lock"],"locks":"deploy*"},"#,
+            r#"{"actions":["read-masked"],"all":true},{"actions":["read-masked"],"prefix":"app/"},"#,
+            r#"{"actions":["lock"],"semaphores":"builds"},"#,
             r#"{"actions":["take"],"semaphores":"ci"},{"actions":["take"],"start":"jobs"},"#,
             r#"{"actions":["read","write"],"prefix":"app/"},{"actions":["write"],"key":"b"},"#,
             r#"{"actions":["read"],"start":"c","end":"e"},{"actions":["read"],"start":"x"}]"#
@@ -218,7 +221,7 @@ mod tests {
         fn any_permission_round_trips_through_rules(
             start in prop_oneof![
                 "[a/*%]{0,6}".prop_map(String::into_bytes),
-                "(_tenure/take/)?_tenure/(locks|semaphores|elections)/[a/*%2F]{0,6}".prop_map(String::into_bytes),
+                "(_tenure/take/|_tenure/read-masked/)?_tenure/(locks|semaphores|elections)/[a/*%2F]{0,6}".prop_map(String::into_bytes),
                 prop::collection::vec(any::<u8>(), 1..4),
             ],
             shape in 0..3,

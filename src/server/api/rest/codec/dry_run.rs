@@ -2,7 +2,7 @@
 
 use crate::api::call::{Call, Outcome};
 use crate::api::json::Writer;
-use crate::model::{HIDDEN_PREFIX, KeyRange};
+use crate::model::{HIDDEN_PREFIX, KeyRange, Need};
 use crate::service::{DryRunEffects, DryRunKey, KeyChange, Watched};
 use hyper::StatusCode;
 use hyper::header::{CONTENT_TYPE, ETAG, HeaderValue};
@@ -34,8 +34,9 @@ pub(in crate::api::rest) async fn write_keys_and_watchers(call: &Call, json: &mu
     json.write_field_name("keys");
     json.begin_array();
     // Deleting a range or a lease needs no read permission, so it must not reveal keys that the caller cannot read.
-    let can_read =
-        |tried: &DryRunKey| call.service.auth().authorize(&call.caller, &KeyRange::key(tried.key.clone())).is_ok();
+    let can_read = |tried: &DryRunKey| {
+        call.service.auth().authorize(&call.caller, &Need::ReadMasked(KeyRange::key(tried.key.clone()))).is_ok()
+    };
     let shown: Vec<&DryRunKey> =
         tried.keys.iter().filter(|tried| tried.change != KeyChange::Deleted || can_read(tried)).collect();
     for DryRunKey { key, change } in &shown {

@@ -23,13 +23,15 @@ impl ValueDisplay {
         if keys_only { Self::Omitted } else { Self::Shown }
     }
 
+    /// A value that the service has masked is always written as masked.
     pub(crate) fn write_value(self, json: &mut Writer, value: &[u8], size: u64) {
-        match self {
+        let display = if size == KeyValue::MASKED_SIZE { Self::Masked } else { self };
+        match display {
             Self::Shown | Self::Marked => json.write_utf8_or_base64("value", "value_base64", value),
             Self::Omitted => json.write_u64("size", size),
             Self::Masked => {}
         }
-        self.write_secret_flag(json);
+        display.write_secret_flag(json);
     }
 
     pub(crate) fn write_secret_flag(self, json: &mut Writer) {

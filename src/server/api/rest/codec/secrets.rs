@@ -1,6 +1,6 @@
 //! `Tenure-Secrets`: a client that only displays values asks for secret ones to be left out, or to be marked.
 //!
-//! Invariants: without the header, only an export says whether a key is secret. A masked value has no stand-in
+//! Invariants: without the header, only an export and a masked entry say that a key is secret. A masked value has no stand-in
 //! that a program could store. A secret value that is written to a response is audited.
 //!
 //! This module must not know how secret patterns are stored.
@@ -8,7 +8,7 @@
 use super::response::ValueDisplay;
 use crate::api::call::Call;
 use crate::api::errors::problem::Problem;
-use crate::model::{KeyRange, Revision};
+use crate::model::{KeyRange, KeyValue, Revision};
 use crate::service::audit::Trail;
 use crate::service::{Secrets, Service};
 use std::sync::Arc;
@@ -68,6 +68,15 @@ pub(in crate::api::rest) struct SecretFilter<'a> {
 impl SecretFilter<'_> {
     pub(in crate::api::rest) fn add_planned_rule(&mut self, key: &[u8], value: &[u8]) {
         self.secrets.iter_mut().for_each(|secrets| secrets.plan_rule(key, Some(value)));
+    }
+
+    /// Like `choose_display`, for a stored entry. The service may have masked it already.
+    pub(in crate::api::rest) fn choose_entry_display(&mut self, kv: &KeyValue, keys_only: bool) -> ValueDisplay {
+        if kv.is_masked() {
+            ValueDisplay::Masked
+        } else {
+            self.choose_display(&kv.key, Some(kv.mod_revision), keys_only)
+        }
     }
 
     /// Returns how to write the value that a key got at a revision, and audits it if a secret is about to be shown. Two

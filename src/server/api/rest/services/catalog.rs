@@ -13,7 +13,7 @@ use crate::api::rest::codec::secrets::{SecretFilter, SecretPolicy};
 use crate::model::limits::{LIST_PAGE_MAX, WAIT_MAX_MS};
 use crate::model::{Failure, KeyRange, KeyValue, ListOp, Rejection, Revision, Why};
 use crate::service::{
-    Absence, AbsenceReason, Absences, Context, Kinds, OnCompacted, WatchRequest, WatchStart, WatchStep,
+    Absence, AbsenceReason, Absences, Context, Kinds, OnCompacted, OnSecret, WatchRequest, WatchStart, WatchStep,
 };
 use hyper::StatusCode;
 use std::collections::BTreeMap;
@@ -121,7 +121,7 @@ async fn wait_for_change(
         min_revision: None,
     };
     let change = async {
-        match watches.open(context, request).await?.body.next().await {
+        match watches.open_with(context, request, OnSecret::Mask).await?.body.next().await {
             Some(WatchStep::Failed(failure)) => Err(failure),
             Some(_) => Ok(()),
             None => Err(Failure::not_proposed(Why::ShuttingDown)),
@@ -162,8 +162,11 @@ impl<'a> ListWriter<'a> {
 
     /// An instance whose value is masked has only its name.
     fn read_instance<'e>(&mut self, entry: &'e KeyValue) -> Option<Instance<'e>> {
+        if entry.is_masked() {
+            return InstanceName::from_key(&entry.key).map(Instance::from_name);
+        }
         let instance = Instance::from_entry(&entry.key, &entry.value)?;
-        match self.secrets.choose_display(&entry.key, Some(entry.mod_revision), false) {
+        match self.secrets.choose_entry_display(entry, false) {
             ValueDisplay::Masked => Some(Instance::from_name(instance.name)),
             _ => Some(instance),
         }

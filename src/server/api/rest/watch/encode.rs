@@ -170,11 +170,7 @@ fn write_event_fields(
 fn write_put_fields(json: &mut Writer, kv: &KeyValue, shape: EventOptions) {
     json.write_i64("revision", kv.mod_revision);
     json.write_store_key(&kv.key);
-    if shape.values {
-        json.write_utf8_or_base64("value", "value_base64", &kv.value);
-    } else {
-        json.write_u64("size", kv.value_size);
-    }
+    ValueDisplay::from_keys_only(!shape.values).write_value(json, &kv.value, kv.value_size);
     if let Some(content_type) = &kv.content_type {
         json.write_string("content_type", content_type);
     }

@@ -9,7 +9,7 @@ use crate::api::errors::problem::Problem;
 use crate::api::json::Writer;
 use crate::model::limits::{SMALL_MESSAGE_BYTES_MAX, WAIT_MAX_MS, WATCH_POLL_BYTES_MAX};
 use crate::model::{Failure, Rejection, Revision, Why};
-use crate::service::{Change, Context, WatchRequest, WatchStart, WatchStep, WatchStream};
+use crate::service::{Change, Context, OnSecret, WatchRequest, WatchStart, WatchStep, WatchStream};
 use hyper::StatusCode;
 use std::time::Duration;
 
@@ -36,7 +36,7 @@ pub(super) async fn serve_long_poll(
     shape: EventOptions,
     bounds: PollLimits,
 ) -> Outcome {
-    let answer = call.service.watches().open(context, request).await?;
+    let answer = call.service.watches().open_with(context, request, OnSecret::Mask).await?;
     let (mut header, mut stream) = (answer.header, answer.body);
     reject_start_ahead_of_store(call, context, stream.start_revision()).await?;
     let mut gathered = CollectedEvents { json: Writer::with_capacity(512), events: 0, revision: None, more: false };

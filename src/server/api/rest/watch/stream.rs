@@ -17,7 +17,7 @@ use crate::api::rest::codec::streaming::{NDJSON, SSE, SSE_RETRY, reply_with_stre
 use crate::env::Clock;
 use crate::model::limits::SMALL_MESSAGE_BYTES_MAX;
 use crate::model::{Failure, Rejection, Why};
-use crate::service::{Context, OnCompacted, WatchRequest, WatchStart, WatchStep, WatchStream, attach_guard};
+use crate::service::{Context, OnCompacted, OnSecret, WatchRequest, WatchStart, WatchStep, WatchStream, attach_guard};
 use bytes::Bytes;
 use futures_util::future::{BoxFuture, OptionFuture};
 use futures_util::{FutureExt as _, Stream, stream};
@@ -79,7 +79,7 @@ async fn open_stream(
     {
         return Err(Rejection::FutureRevision { requested, current: call.service.header().revision }.into());
     }
-    let mut answer = watches.open(context, request).await?;
+    let mut answer = watches.open_with(context, request, OnSecret::Mask).await?;
     let (hangup, client) = register_watch_client(&call.service);
     answer.body.set_client(client);
     answer.body.record_client_address(client_ip(&call.parts.extensions));

@@ -89,10 +89,11 @@ pub(crate) struct User {
 pub(crate) struct Role {
     /// The permissions, sorted by range. No range appears twice.
     pub(crate) permissions: Vec<Permission>,
-    /// The key ranges that the permissions add up to, here and in the next two fields.
+    /// The key ranges that the permissions add up to, here and in the next three fields.
     readable_ranges: Vec<KeyRange>,
     writable_ranges: Vec<KeyRange>,
     claimable_ranges: Vec<KeyRange>,
+    masked_ranges: Vec<KeyRange>,
 }
 
 impl Role {
@@ -100,7 +101,8 @@ impl Role {
         let reads = merge_permission_ranges(permissions.iter().filter(|one| one.access.allows_read()));
         let writes = merge_permission_ranges(permissions.iter().filter(|one| one.access.allows_write()));
         let takes = union(&permissions.iter().filter_map(Permission::to_take_range).collect::<Vec<_>>());
-        Self { permissions, readable_ranges: reads, writable_ranges: writes, claimable_ranges: takes }
+        let masked_ranges = union(&permissions.iter().filter_map(Permission::to_masked_range).collect::<Vec<_>>());
+        Self { permissions, readable_ranges: reads, writable_ranges: writes, claimable_ranges: takes, masked_ranges }
     }
 }
 
@@ -217,6 +219,22 @@ impl AuthState {
     /// Whether the permissions of a user's roles let it read all of a range.
     pub(crate) fn can_read(&self, user: &User, range: &KeyRange) -> bool {
         is_covered(range, || self.user_roles(user).map(|role| &role.readable_ranges[..]))
+    }
+
+    /// Like `can_read`, but `read-masked` is enough for any part of the range.
+    pub(crate) fn can_read_masked(&self, user: &User, range: &KeyRange) -> bool {
+        is_covered(range, || {
+            self.user_roles(user).flat_map(|role| [&role.readable_ranges[..], &role.masked_ranges[..]])
+        })
+    }
+
+    pub(crate) fn has_masked_right(&self, user: &User) -> bool {
+        self.user_roles(user).any(|role| !role.masked_ranges.is_empty())
+    }
+
+    /// Returns the ranges whose values a user's permissions let it read. They may overlap.
+    pub(crate) fn list_readable_ranges(&self, user: &User) -> impl Iterator<Item = &KeyRange> {
+        self.user_roles(user).flat_map(|role| role.readable_ranges.iter().chain(&role.claimable_ranges))
     }
 
     pub(crate) fn can_write(&self, user: &User, range: &KeyRange) -> bool {

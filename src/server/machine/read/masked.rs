@@ -1,0 +1,111 @@
+//! The reads that accept the right `read-masked`. The methods of `View` itself accept only the full right.
+//!
+//! Invariants: a hidden version is masked before its bytes are counted, so not even the end of a page depends on its value.
+//! A request whose outcome would depend on a hidden value is refused. This module must not know what makes a key secret.
+
+use super::authority::{Authorized, NeedsRights};
+use super::range::estimate_reply_bytes;
+use super::{ReadSource, View, iter_live_keys};
+use crate::machine::state::index::Direction;
+use crate::model::log::{Op, Txn};
+use crate::model::{
+    Caller, ChangesOp, ChangesPage, CompareTarget, DiffOp, DiffPage, Failure, HistoryOp, HistoryPage, KeyPattern,
+    KeyRange, KeyValue, ListOp, ListPage, RangeOp, RangeReply, Rejection, Revision,
+};
+use bytes::Bytes;
+use std::fmt::Debug;
+
+/// Decides which versions a caller must not see.
+pub(crate) trait Mask: Debug {
+    fn hides(&self, key: &[u8], written_at: Revision) -> bool;
+
+    fn apply_to(&self, kv: KeyValue) -> KeyValue {
+        if self.hides(&kv.key, kv.mod_revision) { kv.into_masked() } else { kv }
+    }
+}
+
+/// A view as one caller sees it. If the caller has the full right to what it reads, the mask is never asked.
+#[derive(Debug)]
+pub(crate) struct MaskedView<'a, M> {
+    view: &'a View,
+    caller: &'a Caller,
+    mask: M,
+}
+
+impl<'a, M: Mask> MaskedView<'a, M> {
+    pub(crate) fn new(view: &'a View, caller: &'a Caller, mask: M) -> Self {
+        Self { view, caller, mask }
+    }
+
+    pub(in crate::machine) fn authorize<'r, T: NeedsRights>(
+        &self,
+        request: &'r T,
+    ) -> Result<(ReadSource<'_>, Authorized<&'r T>), Rejection> {
+        let source = self.view.read_source();
+        if let Ok(request) = self.view.authorize(self.caller, request) {
+            return Ok((source, request));
+        }
+        let request = self.view.authorizer().authorize_masked(self.caller, request)?;
+        Ok((ReadSource { mask: Some(&self.mask), ..source }, request))
+    }
+
+    pub(crate) fn range(&self, op: &RangeOp) -> Result<RangeReply, Failure> {
+        let (source, op) = self.authorize(op)?;
+        Ok(source.read_range(op)?)
+    }
+
+    /// Reads one key at `revision`, or at the newest revision if that is 0.
+    pub(crate) fn get(&self, key: &Bytes, revision: Revision) -> Result<Option<KeyValue>, Failure> {
+        Ok(self.range(&RangeOp { revision, ..RangeOp::at_latest_revision(KeyRange::key(key.clone())) })?.kvs.pop())
+    }
+
+    pub(crate) fn list(&self, op: &ListOp) -> Result<ListPage, Failure> {
+        let (source, op) = self.authorize(op)?;
+        Ok(source.list_keys(op)?)
+    }
+
+    /// Lists the keys that match `pattern`. The caller needs the same rights as for listing the whole range.
+    pub(crate) fn search(&self, op: &ListOp, pattern: &KeyPattern) -> Result<ListPage, Failure> {
+        let (source, op) = self.authorize(op)?;
+        Ok(source.search_keys(op, pattern)?)
+    }
+
+    pub(crate) fn history(&self, op: &HistoryOp) -> Result<Option<HistoryPage>, Failure> {
+        let (source, op) = self.authorize(op)?;
+        Ok(source.read_key_history(op)?)
+    }
+
+    pub(crate) fn changes(&self, op: &ChangesOp) -> Result<ChangesPage, Failure> {
+        let (source, op) = self.authorize(op)?;
+        Ok(source.list_changes(op)?)
+    }
+
+    pub(crate) fn diff(&self, op: &DiffOp) -> Result<DiffPage, Failure> {
+        let (source, op) = self.authorize(op)?;
+        Ok(source.diff(op, false)?)
+    }
+
+    /// Estimates the memory that the reply to a range takes. It is 0 if the caller may not read the range.
+    pub(crate) fn estimate_reply_bytes(&self, op: &RangeOp) -> u64 {
+        if op.count_only { 0 } else { self.authorize(op).map_or(0, |(source, _)| estimate_reply_bytes(&source, op)) }
+    }
+}
+
+impl ReadSource<'_> {
+    pub(super) fn hides(&self, key: &[u8], written_at: Revision) -> bool {
+        self.mask.is_some_and(|mask| mask.hides(key, written_at))
+    }
+
+    pub(in crate::machine) fn reject_hidden_compares(&self, txn: &Txn) -> Result<(), Rejection> {
+        for compare in txn.compares.iter().filter(|compare| matches!(compare.target, CompareTarget::Value(_))) {
+            let mut keys = iter_live_keys(self.root, &compare.range, Direction::Forward, self.newest, 0);
+            if let Some(hidden) = keys.find(|live| self.hides(&live.key.key, live.place.main)) {
+                return Err(Rejection::secret_hidden(&hidden.key.key));
+            }
+        }
+        txn.success.iter().chain(&txn.failure).try_for_each(|op| match op {
+            Op::Txn(inner) => self.reject_hidden_compares(inner),
+            _ => Ok(()),
+        })
+    }
+}

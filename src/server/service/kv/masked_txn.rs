@@ -1,0 +1,101 @@
+//! Transactions of a caller who may read some of their keys only masked.
+//!
+//! Apply cannot tell which keys are secret, so it returns and compares values only for the full right. A transaction that
+//! never writes is therefore answered outside the log. Of any other, a branch that only reads is left out of the proposal,
+//! and is read here at the revision that apply reports. Such a branch writes nothing, so that is the state it would have seen.
+//!
+//! This module must not know which API a transaction came from.
+
+use crate::machine::View;
+use crate::model::log::{Command, Op, OpReply, Reply, Txn, TxnReply};
+use crate::model::{Caller, Failure, Idempotency, Need, RangeOp};
+use crate::service::{Answer, Context, Kv, OnSecret, ReadOptions};
+
+fn never_writes(txn: &Txn) -> bool {
+    txn.success.iter().chain(&txn.failure).all(|op| match op {
+        Op::Txn(inner) => never_writes(inner),
+        op => matches!(op, Op::Range(_)),
+    })
+}
+
+/// Takes the operations out of a branch if all of them are reads that the caller may make.
+fn take_reads(branch: &mut Vec<Op>, view: &View, caller: &Caller) -> Option<Vec<RangeOp>> {
+    let to_read = |op: &Op| match op {
+        Op::Range(op) if view.require_access(caller, &Need::ReadMasked(op.range.clone())).is_ok() => Some(op.clone()),
+        _ => None,
+    };
+    let reads: Vec<RangeOp> = branch.iter().map(to_read).collect::<Option<_>>()?;
+    branch.clear();
+    Some(reads).filter(|reads| !reads.is_empty())
+}
+
+fn check_results(txn: &Txn, reply: &TxnReply, on_secret: OnSecret) -> Result<(), Failure> {
+    let branch = if reply.succeeded { &txn.success } else { &txn.failure };
+    branch.iter().zip(&reply.results).try_for_each(|pair| match pair {
+        (Op::Range(op), OpReply::Range(found)) if !op.keys_only => Ok(on_secret.check(&found.kvs)?),
+        (Op::Txn(inner), OpReply::Txn(reply)) => check_results(inner, reply, on_secret),
+        _ => Ok(()),
+    })
+}
+
+/// Turns a replay into one without results.
+pub(super) fn drop_results(reply: &mut Reply) {
+    if let Reply::Txn(TxnReply { succeeded, revision, .. }) = *reply {
+        *reply = Reply::Outcome { succeeded, revision };
+    }
+}
+
+impl Kv<'_> {
+    pub(super) fn needs_masking(self, caller: &Caller, txn: &Txn) -> bool {
+        let view = self.core.view();
+        view.has_masked_right(caller) && view.require_access(caller, txn).is_err()
+    }
+
+    pub(super) async fn run_masked_txn(
+        self,
+        context: &Context,
+        mut txn: Txn,
+        idempotency: Option<Idempotency>,
+        on_secret: OnSecret,
+    ) -> Result<Answer<Reply>, Failure> {
+        let (caller, command) = (&context.caller, Command::Txn(txn.clone()));
+        self.core.validate_command(&command)?;
+        // Only apply can handle fences and dry runs. Without writes, an idempotency key has nothing to protect.
+        if never_writes(&txn) && context.fences.is_empty() && context.dry_run.is_none() {
+            let run = |view: &View| self.core.mask_view(view, caller).run_read_only_txn(&txn);
+            let Answer { header, body, .. } = self.core.read(context, ReadOptions::default(), run).await?;
+            check_results(&txn, &body, on_secret)?;
+            let reply = Reply::Txn(body);
+            if let Some(trail) = &context.trail {
+                trail.record_proposal(&command, Some(&reply), Some(header.revision), false);
+            }
+            return Ok(Answer::new(header, reply));
+        }
+        drop(command);
+
+        let [on_success, on_failure] =
+            [&mut txn.success, &mut txn.failure].map(|branch| take_reads(branch, &self.core.view(), caller));
+        let mut answer = self.run_txn_unmasked(context, txn, idempotency).await?;
+        let Reply::Txn(reply) = &mut answer.body else { return Ok(answer) };
+        let Some(reads) = (if reply.succeeded { on_success } else { on_failure }) else { return Ok(answer) };
+        if answer.replayed {
+            // The stored results may be from a time when the caller had the full right.
+            drop_results(&mut answer.body);
+            return Ok(answer);
+        }
+        reads.iter().for_each(|op| context.audit_read(&op.range));
+        let applied_at = reply.revision;
+        let read_all = |view: &View| -> Result<Vec<OpReply>, Failure> {
+            let view = self.core.mask_view(view, caller);
+            let read = |op: &RangeOp| {
+                let revision = if op.revision > 0 { op.revision } else { applied_at };
+                let found = view.range(&RangeOp { revision, ..op.clone() })?;
+                on_secret.check(found.kvs.iter().filter(|_| !op.keys_only))?;
+                Ok(OpReply::Range(found))
+            };
+            reads.iter().map(read).collect()
+        };
+        reply.results = self.core.read(context, ReadOptions::default(), read_all).await?.body;
+        Ok(answer)
+    }
+}
