@@ -69,7 +69,8 @@ info:
     If your right to a key is only `read-masked`, its secret versions have `"secret":true` and neither a value nor a size,
     whatever `Tenure-Secrets` says. You get 403 for a read of that one key, and for a comparison with its value. A transaction
     that can write needs `read` to compare any value, to return previous values, to add, and to get or list in a branch
-    that also writes. A dry run or a plan is checked against its schemas without the secrets' stored values.
+    that also writes. A dry run or a plan is checked against its schemas without the secrets' stored values. A revert
+    or an undo that would bring back a secret gets 403.
 
     ## Errors
     Every error under `/v1` is an RFC 9457 problem document. `code` is the stable name for programs to check. `applied`

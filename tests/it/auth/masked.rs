@@ -63,11 +63,10 @@ impl Shop {
 
     /// Sends a request as `ci`. Returns the status and the body, without what differs between any two requests.
     async fn send_with(&self, method: Method, target: &str, headers: &[(&str, &str)], body: String) -> (u16, Value) {
-        let may_echo = body.contains("hunter") && target.starts_with("/v1/apply");
         let response = self.open(method, target, headers, body).await;
         let (status, text) = (response.status().as_u16(), response.text().await.unwrap());
         let has_secret = [OLD, SECRET].iter().any(|value| text.contains(value) || text.contains(&b64(value)));
-        assert!(may_echo || !has_secret, "{target}: {text}");
+        assert!(!has_secret, "{target}: {text}");
         let mut body = serde_json::from_str(&text).unwrap_or(Value::String(text));
         body.as_object_mut().map(|fields| fields.remove("request_id"));
         (status, body)
@@ -387,6 +386,66 @@ async fn write_under_a_schema_is_judged_without_showing_secrets() {
 }
 
 #[tokio::test]
+async fn plan_never_tells_whether_a_guess_is_right() {
+    let shop = Shop::start(&[]).await;
+    let name = json!({"key": "shop/name", "value": "corner"});
+    let with_item = |guess: &str| json!({"prefix": "shop/", "items": [{"key": KEY, "value": guess}, name]});
+    let (_, plan) = shop.guess("/v1/apply?plan_only", with_item).await;
+    assert_eq!((&plan["unchanged"], &plan["items"][0]["compared"]), (&json!(1), &json!(false)), "{plan}");
+    assert_masked(&plan["items"][0]["before"]);
+    assert_masked(&plan["items"][0]["after"]);
+
+    let password = |rule: Value| json!({"properties": {"db": {"properties": {"password": rule}}}});
+    let fails = json!({"required": ["missing"]});
+    let schemas: [(u16, &dyn Fn(&str) -> Value); 7] = [
+        (200, &|guess| password(json!({"const": guess}))),
+        (200, &|guess| password(json!({"type": "object", "not": {"const": guess}}))),
+        (200, &|guess| json!({"oneOf": [fails, password(json!({"const": guess}))]})),
+        (422, &|guess| json!({"allOf": [fails, password(json!({"pattern": guess}))]})),
+        (403, &|guess| json!({"const": {"db": {"password": guess}, "name": "corner"}})),
+        (403, &|guess| json!({"not": password(json!({"const": guess}))})),
+        (403, &|guess| json!({"if": password(json!({"const": guess})), "then": fails})),
+    ];
+    for (status, build_schema) in schemas {
+        let mut responses = Vec::new();
+        for guess in [SECRET, WRONG] {
+            let body = json!({"prefix": "shop/", "items": [name], "schema": build_schema(guess).to_string()});
+            let response = shop.open(Method::POST, "/v1/apply?plan_only", &[], body.to_string()).await;
+            assert_eq!(response.status(), status, "{body}");
+            // A plan has its own schema, and with it the guess.
+            let text = response.text().await.unwrap().replace(guess, "GUESS");
+            let mut plan: Value = serde_json::from_str(&text).unwrap();
+            plan.as_object_mut().unwrap().remove("request_id");
+            responses.push(plan);
+        }
+        assert_eq!(responses[0], responses[1]);
+    }
+
+    shop.allow_writes().await;
+    assert_eq!(shop.guess("/v1/apply?dry_run", with_item).await.1["written"], 1);
+    assert_eq!(shop.post("/v1/apply", with_item(SECRET)).await.1["written"], 1);
+}
+
+#[tokio::test]
+async fn revert_and_undo_neither_show_nor_bring_back_a_secret() {
+    let shop = Shop::start(&[]).await;
+    shop.allow_writes().await;
+    for (target, body) in [("/v1/revert", json!({"prefix": "shop/", "to": 3})), ("/v1/undo", json!({"revision": 4}))] {
+        for query in ["?dry_run", "?dry_run&include_secrets", "?include_secrets", ""] {
+            let response = shop.post(&format!("{target}{query}"), body.clone()).await;
+            match query.contains("include_secrets") {
+                true => assert_refused(&response),
+                false => assert_eq!(response.1["skipped_secrets"], json!([KEY]), "{response:?}"),
+            }
+        }
+    }
+    assert_eq!(shop.get("/v1/kv/shop/name").await.0, 404);
+    assert_eq!(shop.as_root("GET", &format!("/v1/kv/{KEY}"), "").await, SECRET);
+    let (_, plan) = shop.post("/v1/revert?dry_run", json!({"key": KEY, "to": 2})).await;
+    assert_masked(&plan["items"][0]["before"]);
+}
+
+#[tokio::test]
 async fn masked_entry_is_not_audited_as_the_read_of_a_secret() {
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("audit.log");
@@ -397,6 +456,8 @@ async fn masked_entry_is_not_audited_as_the_read_of_a_secret() {
         assert_eq!(shop.get(&format!("/v1/{target}")).await.0, 200);
     }
     assert_eq!(shop.post("/v1/txn", json!({"then": [{"get": {"key": KEY}}]})).await.0, 200);
+    let apply = json!({"prefix": "shop/", "items": [{"key": KEY, "value": WRONG}]});
+    assert_eq!(shop.post("/v1/apply?plan_only", apply).await.0, 200);
     shop.as_root("GET", &format!("/v1/kv/{KEY}"), "").await;
     let list_readers = || -> Vec<Value> {
         let log = std::fs::read_to_string(&file).unwrap();

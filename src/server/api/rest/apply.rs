@@ -16,7 +16,7 @@ use crate::api::errors::status::Code;
 use crate::api::json::Writer;
 use crate::api::receive;
 use crate::model::limits::APPLY_BODY_BYTES_MAX;
-use crate::model::{HIDDEN_PREFIX, Idempotency, KeyPattern, KeyValue};
+use crate::model::{HIDDEN_PREFIX, Idempotency, KeyPattern, KeyRange, KeyValue};
 use crate::service::planner::{Planner, Source};
 use crate::service::{Answer, ApplyItem, ApplyOp, ChangePlan, Context, PlannedChange};
 use bytes::Bytes;
@@ -139,10 +139,16 @@ fn write_counts(json: &mut Writer, written: u64, deleted: u64, plan: &ChangePlan
 
 fn write_plan(call: &Call, json: &mut Writer, plan: &ChangePlan) -> Result<(), Problem> {
     let policy = SecretPolicy::from_request(call)?;
-    let mut secrets = policy.build_filter(&call.service);
-    for PlannedChange { key, after, .. } in &plan.changes {
-        after.iter().for_each(|(value, _)| secrets.add_planned_rule(key, value));
-    }
+    // A caller who may read a secret only masked does not get its own new value back either.
+    let masking = call.service.auth().has_masked_right(&call.caller).then(|| policy.clone().with_masks());
+    let build_filter = |policy| {
+        let mut secrets = SecretPolicy::build_filter(policy, &call.service);
+        for PlannedChange { key, after, .. } in &plan.changes {
+            after.iter().for_each(|(value, _)| secrets.add_planned_rule(key, value));
+        }
+        secrets
+    };
+    let (mut as_requested, mut always_masked) = (build_filter(&policy), masking.as_ref().map(build_filter));
     let written = plan.changes.iter().filter(|change| change.after.is_some()).count() as u64;
     json.write_bool("dry_run", true);
     write_counts(json, written, plan.changes.len() as u64 - written, plan);
@@ -150,6 +156,8 @@ fn write_plan(call: &Call, json: &mut Writer, plan: &ChangePlan) -> Result<(), P
     json.begin_array();
     let mut stamps = BTreeMap::new();
     for PlannedChange { key, before, after, written_at, undone, is_uncompared } in &plan.changes {
+        let can_read = || call.service.auth().authorize(&call.caller, &KeyRange::key(key.clone())).is_ok();
+        let secrets = always_masked.as_mut().filter(|_| !can_read()).unwrap_or(&mut as_requested);
         json.begin_object();
         json.write_store_key(key);
         let change = match (before, after) {

@@ -80,9 +80,10 @@ impl<'a, M: Mask> MaskedView<'a, M> {
         Ok(source.list_changes(op)?)
     }
 
-    pub(crate) fn diff(&self, op: &DiffOp) -> Result<DiffPage, Failure> {
+    /// With `allows_loss`, a current value at `op.from` may be lost. It then has only its size, and always differs.
+    pub(crate) fn diff(&self, op: &DiffOp, allows_loss: bool) -> Result<DiffPage, Failure> {
         let (source, op) = self.authorize(op)?;
-        Ok(source.diff(op, false)?)
+        Ok(source.diff(op, allows_loss)?)
     }
 
     /// Estimates the memory that the reply to a range takes. It is 0 if the caller may not read the range.

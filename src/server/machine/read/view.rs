@@ -373,11 +373,6 @@ impl View {
         Ok(self.read_source().diff(self.authorize(caller, op)?, false)?)
     }
 
-    /// Like `diff`, but a current value at `op.from` may be lost. It then has only its size, and always differs.
-    pub(crate) fn diff_for_overwrite(&self, caller: &Caller, op: &DiffOp) -> Result<DiffPage, Failure> {
-        Ok(self.read_source().diff(self.authorize(caller, op)?, true)?)
-    }
-
     /// Returns a key without its value, if that is lost and has been current since `revision`. It checks no rights.
     pub(crate) fn find_lost_entry(&self, key: &[u8], revision: Revision) -> Option<KeyValue> {
         self.read_source().find_lost_entry(self.root.index.get(key)?, revision)

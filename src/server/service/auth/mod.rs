@@ -307,6 +307,11 @@ impl<'a> Auth<'a> {
         Ok(self.core.view().require_access(caller, request)?)
     }
 
+    /// Whether one of the caller's roles has `read-masked`, on any keys.
+    pub(crate) fn has_masked_right(self, caller: &Caller) -> bool {
+        self.core.view().has_masked_right(caller)
+    }
+
     /// Fails unless the caller has the right, as far as this member knows.
     pub fn require(self, context: &Context, need: &Need) -> Result<(), Failure> {
         self.authorize(&context.caller, need)

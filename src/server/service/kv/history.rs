@@ -3,8 +3,8 @@
 use crate::machine::View;
 use crate::model::log::{Command, Reply};
 use crate::model::{
-    Caller, Changed, ChangesOp, ChangesPage, DiffOp, DiffPage, Difference, Failure, HistoryItem, Idempotency,
-    Rejection, Revert, Revision, to_millis,
+    Changed, ChangesOp, ChangesPage, DiffOp, DiffPage, Difference, Failure, HistoryItem, Idempotency, Rejection,
+    Revert, Revision, to_millis,
 };
 use crate::service::{Answer, ChangePlan, CompactTarget, Consistency, Context, Past, ReadOptions};
 use std::sync::Arc;
@@ -112,7 +112,7 @@ impl Past<'_> {
         op: ChangesOp,
     ) -> Result<Answer<ChangesPage>, Failure> {
         context.audit_read(&op.range);
-        self.core.read(context, read, |view| view.changes(&context.caller, &op)).await
+        self.core.read(context, read, |view| self.core.mask_view(view, &context.caller).changes(&op)).await
     }
 
     /// Like `list_changes`, but ends the listing at revision `oldest`.
@@ -129,12 +129,13 @@ impl Past<'_> {
         };
         context.audit_read(&op.range);
         let (header, view) = self.core.read_view(context, read).await?;
-        let mut page = self.core.read_despite_damage(context, || view.changes(&context.caller, &op)).await?;
+        let list = |op: &ChangesOp| self.core.mask_view(&view, &context.caller).changes(op);
+        let mut page = self.core.read_despite_damage(context, || list(&op)).await?;
         page.items.retain(is_wanted);
         if page.next.is_some() {
             // Offer another page only if it would not be empty.
             let following = ChangesOp { before: page.next, limit: 1, keys_only: true, ..op };
-            if !view.changes(&context.caller, &following)?.items.iter().any(is_wanted) {
+            if !list(&following)?.items.iter().any(is_wanted) {
                 page.next = None;
             }
         }
@@ -143,19 +144,21 @@ impl Past<'_> {
 
     /// Compares a range at two revisions. Returns one page, which is either full or the last.
     pub async fn diff(self, context: &Context, read: ReadOptions, op: DiffOp) -> Result<Answer<DiffPage>, Failure> {
-        self.diff_with(context, read, op, View::diff).await
+        self.diff_with(context, read, op, false).await
     }
 
+    /// With `allows_loss`, a lost current value counts as different, and does not fail the read.
     pub(super) async fn diff_with(
         self,
         context: &Context,
         read: ReadOptions,
         op: DiffOp,
-        diff: fn(&View, &Caller, &DiffOp) -> Result<DiffPage, Failure>,
+        allows_loss: bool,
     ) -> Result<Answer<DiffPage>, Failure> {
+        let diff = |view: &View, op: &DiffOp| self.core.mask_view(view, &context.caller).diff(op, allows_loss);
         context.audit_read(&op.range);
         let (header, mut view) = self.core.read_view(context, read).await?;
-        let mut page = self.core.read_despite_damage(context, || diff(&view, &context.caller, &op)).await?;
+        let mut page = self.core.read_despite_damage(context, || diff(&view, &op)).await?;
         while page.next.is_some() {
             let left = op.limit.saturating_sub(len_as_u64(&page.items));
             let room = op.bytes_max.saturating_sub(page.items.iter().map(difference_bytes).sum());
@@ -166,7 +169,7 @@ impl Past<'_> {
             tokio::task::yield_now().await;
             view = self.core.view();
             let step = DiffOp { resume: page.next.take(), limit: left, bytes_max: room, ..op.clone() };
-            let step = self.core.read_despite_damage(context, || diff(&view, &context.caller, &step)).await?;
+            let step = self.core.read_despite_damage(context, || diff(&view, &step)).await?;
             page.items.extend(step.items);
             page.next = step.next;
         }

@@ -2,7 +2,7 @@
 //! reverts, which carry their values and fail if their ranges have changed since the plan.
 //!
 //! Invariants: a plan reads at one revision and changes nothing. Its memory is bounded by the limits of a revert. A
-//! secret value that it writes is marked by the same revision.
+//! secret value that it writes is marked by the same revision. It never has a value that is hidden from its caller.
 
 use super::exclusions::{build_reverts, list_compared_ranges};
 use super::history::STALE_READ;
@@ -14,6 +14,7 @@ use crate::model::{
     Caller, ChangesOp, DeleteReason, DiffOp, Difference, Failure, HIDDEN_PREFIX, HistoryItem, HistoryOp, KeyPattern,
     KeyRange, KeyValue, ListOp, Need, Rejection, Revert, Reverted, Revision, Stamp, limits,
 };
+use crate::service::core::Core;
 use crate::service::{Answer, Context, Past, ReadOptions, Secrets};
 use bytes::Bytes;
 use std::collections::BTreeMap;
@@ -124,16 +125,24 @@ pub struct ChangePlan {
     former_bytes: usize,
 }
 
-/// Reads a key that an apply may overwrite. A lost value has only its size.
-fn read_stored(view: &View, caller: &Caller, key: &Bytes, seen: Revision) -> Result<Option<KeyValue>, Failure> {
-    match view.get(caller, key, seen) {
+/// Reads a key that an apply may overwrite. A lost value has only its size, and a hidden one is masked.
+fn read_stored(
+    core: &Core,
+    view: &View,
+    caller: &Caller,
+    key: &Bytes,
+    seen: Revision,
+) -> Result<Option<KeyValue>, Failure> {
+    match core.mask_view(view, caller).get(key, seen) {
         Err(failure) if failure.is_value_lost() => Ok(Some(view.find_lost_entry(key, seen).ok_or(failure)?)),
         entry => entry,
     }
 }
 
 fn to_state<'a>(secrets: &mut Secrets, entry: Option<&'a KeyValue>) -> Option<KeyState<'a>> {
-    entry.map(|entry| KeyState::from_entry(entry, secrets.contains_version(&entry.key, entry.mod_revision)))
+    entry.map(|entry| {
+        KeyState::from_entry(entry, entry.is_masked() || secrets.contains_version(&entry.key, entry.mod_revision))
+    })
 }
 
 fn to_diff_op(range: KeyRange, from: Revision, to: Revision) -> DiffOp {
@@ -207,15 +216,24 @@ impl ChangePlan {
             _ => {}
         }
         self.missing_values.extend(is_missing.then(|| key.clone()));
+        let is_uncompared = is_missing || (item.is_some() && stored.as_ref().is_some_and(KeyValue::is_masked));
         let after = item.map(|item| (item.value.unwrap_or_default(), item.content_type));
-        self.add_action(action, PlannedChange { is_uncompared: is_missing, ..PlannedChange::new(key, stored, after) });
+        self.add_action(action, PlannedChange { is_uncompared, ..PlannedChange::new(key, stored, after) });
     }
 
-    /// Plans one key of a revert or an undo.
-    fn add_difference(&mut self, planner: &Planner, secrets: &mut Secrets, difference: Difference) {
+    /// Plans one key of a revert or an undo. Only a caller who may see a secret may bring it back.
+    fn add_difference(
+        &mut self,
+        planner: &Planner,
+        secrets: &mut Secrets,
+        difference: Difference,
+    ) -> Result<(), Rejection> {
         let Difference { key, before, after, revision, stamp } = difference;
         let (current, wanted) = (to_state(secrets, before.as_ref()), to_state(secrets, after.as_ref()));
         let action = planner.choose_action(&key, current, wanted);
+        if action == Action::Write && after.as_ref().is_some_and(KeyValue::is_masked) {
+            return Err(Rejection::secret_hidden(&key));
+        }
         let must_be_secret = match action {
             Action::Write => wanted.is_some_and(|wanted| wanted.is_secret),
             // An undo may take away the schema that marks the value which stays.
@@ -228,6 +246,7 @@ impl ChangePlan {
         let written_at = before.iter().chain(&after).map(|kv| kv.mod_revision).min();
         let (after, undone) = (after.map(|kv| (kv.value, kv.content_type)), Some((revision, stamp)));
         self.add_action(action, PlannedChange { key, before, after, written_at, undone, is_uncompared: false });
+        Ok(())
     }
 
     /// Adds the marks that the plan's secrets lack, puts the changes in order, and checks the limits.
@@ -273,7 +292,7 @@ impl Past<'_> {
         let ranges: Vec<_> = op.delete_prefix.iter().chain([&op.prefix]).cloned().map(KeyRange::prefix).collect();
         if let Some(schema) = op.schema.take() {
             let key = Scope(op.prefix.clone()).to_schema_key();
-            let stored = read_stored(&view, &context.caller, &key, seen)?;
+            let stored = read_stored(self.core, &view, &context.caller, &key, seen)?;
             // An unchanged schema is left out, so that it needs no right to write.
             if stored.as_ref().is_none_or(|stored| stored.value != schema) {
                 plan.ranges.push(KeyRange::key(key.clone()));
@@ -299,7 +318,7 @@ impl Past<'_> {
                 for entry in page.items {
                     let key = entry.key.clone();
                     let stored = if list.keys_only {
-                        let read = |view: &View| read_stored(view, &context.caller, &key, seen);
+                        let read = |view: &View| read_stored(self.core, view, &context.caller, &key, seen);
                         self.core.read(context, STALE_READ, read).await?.body
                     } else {
                         Some(entry)
@@ -335,8 +354,7 @@ impl Past<'_> {
         drop(view);
         let diff = to_diff_op(op.range.clone(), plan.seen, op.to);
         self.visit_differences(context, diff, |secrets, difference| {
-            plan.add_difference(&op.planner, secrets, difference);
-            Ok(())
+            plan.add_difference(&op.planner, secrets, difference)
         })
         .await?;
         let view = self.core.view();
@@ -352,7 +370,7 @@ impl Past<'_> {
         mut visit: impl FnMut(&mut Secrets, Difference) -> Result<(), Rejection>,
     ) -> Result<(), Failure> {
         loop {
-            let page = self.diff_with(context, STALE_READ, diff.clone(), View::diff_for_overwrite).await?.body;
+            let page = self.diff_with(context, STALE_READ, diff.clone(), true).await?.body;
             let mut secrets = self.service.rules().find_secrets();
             page.items.into_iter().try_for_each(|difference| visit(&mut secrets, difference))?;
             diff.resume = page.next;
@@ -408,7 +426,7 @@ impl Past<'_> {
         let range = KeyRange::prefix(prefix.clone());
         let (header, view) = self.core.read_view(context, ReadOptions::default()).await?;
         // This refusal names no key that the caller may not read.
-        let may_read_all = view.require_access(&context.caller, &Need::Read(range.clone()));
+        let may_read_all = view.require_access(&context.caller, &Need::ReadMasked(range.clone()));
         drop(view);
         let system = Context::new(Caller::System, context.timeout);
         let mut plan = ChangePlan::new(planner, revision);
@@ -418,16 +436,22 @@ impl Past<'_> {
             let has_values = plan.changes.iter().any(|change| !change.key.starts_with(HIDDEN_PREFIX))
                 || !plan.skipped_secrets.is_empty()
                 || plan.left_alone > 0;
-            self.visit_differences(&system, to_diff_op(searched, revision, revision - 1), |secrets, difference| {
+            self.visit_differences(&system, to_diff_op(searched, revision, revision - 1), |secrets, mut difference| {
                 // A mark that came with values stays, because they stay too, at least in the history.
                 if has_values && difference.after.is_none() && difference.key.starts_with(SECRET_PREFIX.as_bytes()) {
                     return Ok(());
                 }
                 let key = KeyRange::key(difference.key.clone());
                 context.audit_read(&key);
-                self.core.view().require_access(&context.caller, &Need::Read(key)).or_else(|_| may_read_all.clone())?;
-                plan.add_difference(planner, secrets, difference);
-                Ok(())
+                let view = self.core.view();
+                if view.require_access(&context.caller, &key).is_err() {
+                    view.require_access(&context.caller, &Need::ReadMasked(key)).or_else(|_| may_read_all.clone())?;
+                    for state in [&mut difference.before, &mut difference.after] {
+                        let secret = state.take_if(|kv| secrets.contains_version(&kv.key, kv.mod_revision));
+                        *state = secret.map(KeyValue::into_masked).or(state.take());
+                    }
+                }
+                plan.add_difference(planner, secrets, difference)
             })
             .await?;
         }

@@ -39,6 +39,10 @@ impl SecretPolicy {
         if self.is_requested() { self } else { Self { display: ValueDisplay::Marked, ..self } }
     }
 
+    pub(in crate::api::rest) fn with_masks(self) -> Self {
+        Self { display: ValueDisplay::Masked, ..self }
+    }
+
     /// Keeps the service from auditing what it reads, because every value of the response goes through a `SecretFilter`.
     pub(in crate::api::rest) fn take_over_audit(&self) {
         self.trail.iter().for_each(|trail| trail.leave_secrets_to_api());
