@@ -116,7 +116,8 @@ impl View {
 
     /// Whether one of the caller's roles has `read-masked`, on any keys.
     pub(crate) fn has_masked_right(&self, caller: &Caller) -> bool {
-        matches!(self.authorizer().find_access_level(caller), Ok(AccessLevel::Limited(rights)) if rights.has_masked_right())
+        let level = self.authorizer().find_access_level(caller);
+        matches!(level, Ok(AccessLevel::Limited(rights)) if rights.has_masked_right())
     }
 
     /// Returns the parts of `range` that the caller may read in full.

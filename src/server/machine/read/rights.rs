@@ -1,7 +1,8 @@
 //! Decides whether a user other than root has one right.
 //!
 //! Invariants: narrow rights apply from feature level 4 on. The right to take claims never ends, changes or displaces
-//! another user's claim. `read-masked` never meets `Need::Read` for a key that could be secret. This module must not know how the user was authenticated.
+//! another user's claim. `read-masked` never meets `Need::Read` for a key that could be secret. This module must not
+//! know how the user was authenticated.
 
 use super::iter_live_keys;
 use crate::machine::levels;
@@ -91,8 +92,8 @@ impl UserRights<'_> {
         match need {
             Need::Read(range) if !range.has_only_hidden_keys() => reads(range),
             Need::Secret(key) => reads(&KeyRange::key(key.clone())),
-            // No hidden key is secret, so both rights are the same there. Whoever may read all keys that a rule is about
-            // may read the rule.
+            // No hidden key is secret, so both rights are the same there. Whoever may read all keys that a rule is
+            // about may read the rule.
             Need::Read(range) | Need::ReadMasked(range) => {
                 reads_masked(range)
                     || range.single_key().is_some()
@@ -106,8 +107,8 @@ impl UserRights<'_> {
                 writes(range) && root.auth.can_write_all_keys(user)
             }
             // A guard decides who may write below its prefix, so only those who may write there can change it.
-            // The same goes for an instance's maintenance, and for a rule. A rule also needs the full right to read, because
-            // a schema could probe the values.
+            // The same goes for an instance's maintenance, and for a rule. A rule also needs the full right to read,
+            // because a schema could probe the values.
             Need::Write(range) => {
                 writes(range)
                     && self.list_guarded_prefixes(range).iter().all(writes)

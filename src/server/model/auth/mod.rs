@@ -190,10 +190,11 @@ pub enum Need {
     Backup,
     /// The right to do anything at all in a namespace other than `default`.
     Namespace(NamespaceId),
-    /// The right to read these keys, but perhaps not the values of secrets. A refusal names `Read` instead, which earlier
-    /// releases can decode.
+    /// The right to read these keys, but perhaps not the values of secrets. A refusal names `Read` instead, which
+    /// earlier releases can decode.
     ReadMasked(KeyRange),
-    /// The full right to read this key, for a caller who may read it masked. Only refusals name it, and none of apply's.
+    /// The full right to read this key, for a caller who may read it masked. Only refusals name it, and none of
+    /// apply's.
     Secret(Bytes),
 }
 

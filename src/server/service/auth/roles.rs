@@ -222,7 +222,10 @@ impl RoleEdit {
 
 /// Refuses to grant `read-masked` while a member may not know it. Apply cannot: earlier releases store any range.
 pub(super) fn check_grants(change: &AuthCommand, feature_level: u32) -> Result<(), Rejection> {
-    let is_masked = |change: &AuthCommand| matches!(change, AuthCommand::RoleGrant { permission, .. } if permission.to_masked_range().is_some());
+    let is_masked = |change: &AuthCommand| match change {
+        AuthCommand::RoleGrant { permission, .. } => permission.to_masked_range().is_some(),
+        _ => false,
+    };
     if feature_level < levels::MASKED_READS && change.list_changes().iter().any(is_masked) {
         let problem =
             format!("`{READ_MASKED}` needs level {}: upgrade all members to this release first", levels::MASKED_READS);

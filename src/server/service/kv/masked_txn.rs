@@ -1,8 +1,9 @@
 //! Transactions of a caller who may read some of their keys only masked.
 //!
-//! Apply cannot tell which keys are secret, so it returns and compares values only for the full right. A transaction that
-//! never writes is therefore answered outside the log. Of any other, a branch that only reads is left out of the proposal,
-//! and is read here at the revision that apply reports. Such a branch writes nothing, so that is the state it would have seen.
+//! Apply cannot tell which keys are secret, so it returns and compares values only for the full right. A transaction
+//! that never writes is therefore answered outside the log. Of any other, a branch that only reads is left out of the
+//! proposal, and is read here at the revision that apply reports. Such a branch writes nothing, so that is the state it
+//! would have seen.
 //!
 //! This module must not know which API a transaction came from.
 

@@ -1,7 +1,7 @@
 //! The right `read-masked`: which versions are hidden from a caller.
 //!
-//! Invariant: a version is hidden if it is secret and the caller lacks the full right to read its key. The rights and the
-//! rules come from one view, which is at least as new as the version. This module must not know which API asks.
+//! Invariant: a version is hidden if it is secret and the caller lacks the full right to read its key. The rights and
+//! the rules come from one view, which is at least as new as the version. This module must not know which API asks.
 
 use super::cache::SchemaCache;
 use super::secrets::Secrets;

@@ -3,8 +3,8 @@
 //! `propose` takes a write under a schema through the log, `validate` judges its result, `secrets` tells which values
 //! are secret, `masking` which of them a caller must not see, and `marks` keeps a copy secret.
 //!
-//! Invariant: apply refuses a write under a schema that has not come this way, so a member that is behind, or a code path
-//! that forgets the check, cannot store a broken value.
+//! Invariant: apply refuses a write under a schema that has not come this way, so a member that is behind, or a code
+//! path that forgets the check, cannot store a broken value.
 //!
 //! This module must not know which API a request came from.
 

@@ -51,7 +51,8 @@ pub struct WatchStream {
     caller: Caller,
     request: WatchRequest,
     on_secret: OnSecret,
-    /// The parts of the targets that the caller could read in full when the watch opened. `None` if that was all of them.
+    /// The parts of the targets that the caller could read in full when the watch opened. `None` if that was all of
+    /// them.
     shown: Option<Box<[KeyRange]>>,
     watcher: Watcher,
     /// Signals that rights may have changed, so that they are rechecked even on an idle stream.
@@ -307,8 +308,8 @@ impl WatchGroup {
     }
 
     /// Passes the available changes to `hand`, watch by watch with its id, without waiting. If a watch has lost the
-    /// full right to read, or `hand` returns false for lack of room, its own stream takes over. Returns true if there is more,
-    /// in which case `wait_for_changes` completes again.
+    /// full right to read, or `hand` returns false for lack of room, its own stream takes over. Returns true if there
+    /// is more, in which case `wait_for_changes` completes again.
     pub(crate) fn deliver_changes(&self, mut hand: impl FnMut(i64, Vec<Change>) -> bool) -> bool {
         // Take the view after the changes were published, so that a caller whose rights ended earlier does not receive
         // them.

@@ -1,7 +1,7 @@
 //! `Tenure-Secrets`: a client that only displays values asks for secret ones to be left out, or to be marked.
 //!
-//! Invariants: without the header, only an export and a masked entry say that a key is secret. A masked value has no stand-in
-//! that a program could store. A secret value that is written to a response is audited.
+//! Invariants: without the header, only an export and a masked entry say that a key is secret. A masked value has no
+//! stand-in that a program could store. A secret value that is written to a response is audited.
 //!
 //! This module must not know how secret patterns are stored.
 
