@@ -157,6 +157,8 @@ const UNCHECKED_VALUES: &[(&str, &[&str])] = &[
     ("view().get", UNAUDITED_READERS),
     ("view.range", UNAUDITED_READERS),
     ("view().range", UNAUDITED_READERS),
+    ("caller).get", UNAUDITED_READERS),
+    ("caller).range", UNAUDITED_READERS),
 ];
 /// Each audits what it reads, or reads only hidden keys, or returns no value.
 const UNAUDITED_READERS: &[&str] = &[
@@ -164,6 +166,7 @@ const UNAUDITED_READERS: &[&str] = &[
     "src/server/service/claims/queue.rs",
     "src/server/service/claims/queue_position.rs",
     "src/server/service/claims/release.rs",
+    "src/server/service/kv/masked_txn.rs",
     "src/server/service/kv/mod.rs",
     "src/server/service/kv/plans.rs",
     "src/server/service/leases/mod.rs",
