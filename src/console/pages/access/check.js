@@ -31,9 +31,11 @@ export function Check({ accounts }) {
   const [chosenAction, setAction] = useState("read");
   const [target, setTarget] = useState(/** @type {import("./rules.js").Target} */ ({ kind: "prefix", name: "", end: "" }));
   const [asked, setAsked] = useState("");
-  const keyActions = ["read", "write", "take", ...(isClaimKind(target.kind) ? ["lock"] : [])].map((value) => [value, ACTION_TITLES[value]]);
+  const actions = isClaimKind(target.kind) ? ["read", "write", "take", "lock"] : ["read", "read-masked", "write", "take"];
+  const keyActions = actions.map((value) => [value, ACTION_TITLES[value]]);
   const options = [...keyActions, ...Object.entries(GLOBAL_ACTIONS)].map(([value, title]) => ({ value, title }));
-  const action = options.some(({ value }) => value === chosenAction) ? chosenAction : "take";
+  const nearestAction = chosenAction === "lock" ? "take" : "read";
+  const action = options.some(({ value }) => value === chosenAction) ? chosenAction : nearestAction;
   const hasTarget = !(action in GLOBAL_ACTIONS);
   const question = { user: user || undefined, action, ...(hasTarget && targetFields(target)) };
   return html`

@@ -22,7 +22,14 @@ const KINDS = {
 };
 
 /** @type {Record<string, string>} */
-export const ACTION_TITLES = { read: "read", "read,write": "read and write", write: "write", take: "acquire", lock: "acquire and break" };
+export const ACTION_TITLES = {
+  read: "read",
+  "read,write": "read and write",
+  "read-masked": "read masked",
+  write: "write",
+  take: "acquire",
+  lock: "acquire and break",
+};
 
 /** What the actions of the built-in roles allow. @type {Record<string, string>} */
 const GLOBAL_ACTIONS = {
@@ -105,6 +112,7 @@ export function RuleEditor({ drafts, onChange }) {
       <${Button} icon="plus" onClick=${() => onChange([...drafts, { ...NEW_DRAFT }])}>Add a rule<//>
     </div>
     <p class="dim small">
+      <strong>Read masked</strong> lets a user read everything but the values of secrets.${" "}
       <strong>Acquire</strong> lets a user hold a lock, a semaphore or an election; <strong>break</strong> lets them end other users' claims. In a name,
       a final <code>*</code> matches any suffix. Write a binary key as <code>base64:…</code>
     </p>

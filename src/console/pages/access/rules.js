@@ -11,6 +11,7 @@ import { toBase64 } from "../../core/entries.js";
 /** @type {Kind[]} */
 const CLAIM_KINDS = ["locks", "semaphores", "elections"];
 const KEY_FIELDS = ["key", "prefix", "start", "end"];
+const KEY_ACTIONS = ["read", "read,write", "read-masked", "write", "take"];
 const KNOWN_FIELDS = ["actions", "all", ...CLAIM_KINDS, ...KEY_FIELDS.flatMap((field) => [field, `${field}_base64`])];
 const BASE64 = "base64:";
 
@@ -18,7 +19,7 @@ const BASE64 = "base64:";
 export const isClaimKind = (kind) => CLAIM_KINDS.includes(kind);
 
 /** Returns the choices of actions for a kind of target. @param {Kind} kind */
-export const actionsFor = (kind) => (isClaimKind(kind) ? ["read", "write", "take", "lock"] : ["read", "read,write", "write", "take"]);
+export const actionsFor = (kind) => (isClaimKind(kind) ? ["read", "write", "take", "lock"] : KEY_ACTIONS);
 
 /** @type {Draft} */
 export const NEW_DRAFT = { actions: "read", kind: "prefix", name: "", end: "" };

@@ -40,7 +40,7 @@ export const claimsPrefix = (kind, { name, isPrefix }) => baseKey(kind, name) + 
  */
 export function visibleScopes(kind, rules) {
   const root = baseKey(kind, "");
-  const patterns = rules.filter(({ actions }) => actions.some((action) => ["read", "take", "lock"].includes(action))).flatMap((rule) => {
+  const patterns = rules.filter(({ actions }) => actions.some((action) => ["read", "read-masked", "take", "lock"].includes(action))).flatMap((rule) => {
     const coversAll = rule.prefix?.startsWith("_tenure/") && root.startsWith(rule.prefix);
     return coversAll ? "*" : (rule[kind.path] ?? []);
   });
