@@ -7,8 +7,8 @@ import { identity, namespace, shownNamespace } from "./session.js";
  *   current?: import("./entries.js").Entry, violations?: Violation[], more_violations?: number, [field: string]: unknown }} Problem
  * @typedef {Record<string, string | string[] | number | boolean | undefined>} Query
  * @typedef {{ query?: Query, headers?: Record<string, string>, body?: string | Uint8Array, signal?: AbortSignal,
- *   timeoutMs?: number, secrets?: "mask" | "mark" | "plain" }} Options `timeoutMs` limits the whole exchange; 0 sets no limit.
- *   By default, the member masks secret values. `mark` returns and flags them, and `plain` returns them like any other value.
+ *   timeoutMs?: number, secrets?: "mask" | "mark" }} Options `timeoutMs` limits the whole exchange; 0 sets no limit.
+ *   By default, the member masks secret values. `mark` returns and flags them, unless the user may read them only masked.
  */
 
 /** A request that was refused or got no answer. */
@@ -59,7 +59,7 @@ export const buildSharedUrl = (path, query) => buildUrl(path, query, shownNamesp
  * @throws {ApiError}
  */
 export async function call(method, path, { query, headers: given, body, signal, timeoutMs = TIMEOUT_MS, secrets = "mask" } = {}) {
-  const headers = secrets === "plain" ? given : { ...given, "Tenure-Secrets": secrets };
+  const headers = { ...given, "Tenure-Secrets": secrets };
   // A browser declares a content type for a string, and a stored value would keep that type.
   const bytes = typeof body === "string" ? new TextEncoder().encode(body) : body;
   const signals = [signal ?? [], timeoutMs > 0 ? AbortSignal.timeout(timeoutMs) : []].flat();

@@ -23,6 +23,12 @@ const textToBase64 = (text) => toBase64(new TextEncoder().encode(text));
 /** @param {string} base64 */
 const toBase64url = (base64) => base64.replaceAll("+", "-").replaceAll("/", "_").replaceAll("=", "");
 
+/** Returns one character per UTF-8 byte. Such strings sort as the member sorts keys. @param {string} text */
+export const toByteString = (text) => (/^[ -~]*$/.test(text) ? text : String.fromCharCode(...new TextEncoder().encode(text)));
+
+/** @param {Named} named */
+export const keyBytes = ({ key, key_base64 = "" }) => (key === undefined ? atob(key_base64) : toByteString(key));
+
 /** Returns a key as one string. A binary key, or one that looks like it, becomes `base64:…`. @param {Named} named */
 export function nameOf({ key, key_base64 }) {
   if (key === undefined) return `base64:${key_base64}`;

@@ -1,7 +1,10 @@
 // What the user's rules allow. Pages use this to ask for the right keys; the member still decides.
+import { keyBytes } from "./entries.js";
 import { identity } from "./session.js";
 
 /** @typedef {import("./session.js").Rule} Rule */
+
+const READ_ACTIONS = ["read", "read-masked"];
 
 /** Whether authentication is off, or the user has the role `root` here. */
 export function isRoot() {
@@ -15,17 +18,18 @@ export const isClusterUser = () => (identity.value?.user_namespace ?? "default")
 /** Whether one of the user's rules has this action, such as `operate` or `backup`. @param {string} action */
 export const hasAction = (action) => isRoot() || rulesFor(action).length > 0;
 
-/** @param {string} action @returns {Rule[]} */
-const rulesFor = (action) => (identity.value?.rules ?? []).filter(({ actions }) => actions.includes(action));
+/** Returns the rules that have one of these actions. @param {string[]} wanted @returns {Rule[]} */
+const rulesFor = (...wanted) => (identity.value?.rules ?? []).filter(({ actions }) => actions.some((action) => wanted.includes(action)));
 
 /**
  * Returns the parts below a prefix that the user may read, without overlaps. A range counts only if it holds the whole
  * prefix. Rules for binary keys are left out.
  * @param {string} below
+ * @param {string[]} actions The actions that count as reading.
  * @returns {{ prefixes: string[], keys: string[] }}
  */
-export function readableParts(below) {
-  const rules = isRoot() ? [{ actions: ["read"], all: true }] : rulesFor("read");
+export function readableParts(below, actions = READ_ACTIONS) {
+  const rules = isRoot() ? [{ actions: ["read"], all: true }] : rulesFor(...actions);
   const granted = rules.flatMap(({ all, prefix }) => (all ? [""] : (prefix ?? [])));
   const isCovered = granted.some((prefix) => below.startsWith(prefix)) || rules.some((rule) => rangeHolds(rule, below));
   if (isCovered) return { prefixes: [below], keys: [] };
@@ -56,9 +60,29 @@ function rangeHolds({ start, end, end_base64 }, prefix) {
   return !end || (prefix < end && !end.startsWith(prefix));
 }
 
+/** @param {Rule} rule @param {import("./entries.js").Named} named */
+function coversKey(rule, named) {
+  const bytes = keyBytes(named);
+  const [key, prefix, start, end] = /** @type {const} */ (["key", "prefix", "start", "end"]).map((field) => {
+    const bound = { key: rule[field], key_base64: rule[`${field}_base64`] };
+    return (bound.key ?? bound.key_base64) === undefined ? undefined : keyBytes(bound);
+  });
+  if (start !== undefined) return start <= bytes && (!end || bytes < end);
+  return rule.all === true || bytes === key || (prefix !== undefined && bytes.startsWith(prefix));
+}
+
+/** Whether the user may read a key, but not its value if that is secret. @param {import("./entries.js").Named} named */
+export function readsOnlyMasked(named) {
+  const isGranted = (/** @type {string} */ action) => rulesFor(action).some((rule) => coversKey(rule, named));
+  return !isRoot() && isGranted("read-masked") && !isGranted("read");
+}
+
+/** Whether the user may lack the right to read secret values somewhere below a prefix. @param {string} prefix */
+export const mayMissSecrets = (prefix) => rulesFor("read-masked").length > 0 && !readableParts(prefix, ["read"]).prefixes.includes(prefix);
+
 /** Whether the user may read a range or binary keys, which `readableParts` cannot list. */
 export const hasUnlistedParts = () =>
-  rulesFor("read").some((rule) => (rule.start ?? rule.start_base64 ?? rule.key_base64 ?? rule.prefix_base64) !== undefined);
+  rulesFor(...READ_ACTIONS).some((rule) => (rule.start ?? rule.start_base64 ?? rule.key_base64 ?? rule.prefix_base64) !== undefined);
 
 /** Drops the prefixes and keys that another prefix covers, and sorts the rest. @param {string[]} prefixes @param {string[]} keys */
 export function withoutOverlaps(prefixes, keys) {

@@ -10,6 +10,9 @@ import { Problem } from "./feedback.js";
 /** Every value gets the same mask, so that it does not give away the length. */
 export const Mask = () => html`<span class="mask mono dim" role="img" aria-label="Secret value">••••••••</span>`;
 
+/** Stands for a secret that the user cannot reveal. */
+export const Withheld = () => html`<div class="row"><${Mask} /><span class="dim small">This value is secret. You may read it only masked.</span></div>`;
+
 /**
  * Keeps a secret in memory from the click that reveals it until it is hidden again, or `version` changes.
  * @template T @param {() => Promise<T>} read @param {unknown} version
@@ -29,14 +32,19 @@ export function RevealButton({ state: { revealed, toggle, isBusy }, name }) {
   return html`<${Button} kind=${name && "quiet"} icon=${icon} label=${name && `${verb} ${name}`} aria-busy=${isBusy} onClick=${toggle}>${!name && verb}<//>`;
 }
 
-/** A `Diff` of secret values. `version` identifies the pair. @param {{ title?: string, read: () => Promise<Texts>, version: unknown }} props */
-export function SecretDiff({ title, read, version }) {
+/**
+ * A `Diff` of secret values. `version` identifies the pair.
+ * @param {{ title?: string, read: () => Promise<Texts>, version: unknown, isWithheld?: boolean }} props
+ */
+export function SecretDiff({ title, read, version, isWithheld }) {
   const state = useReveal(read, version);
   const { revealed } = state;
   return html`<div class="diff-view">
     ${title && html`<h3>${title}</h3>`}
-    <div class="row"><${RevealButton} state=${state} />${!revealed && html`<${Mask} />`}<span class="dim small">This value is secret.</span></div>
-    <${Problem} error=${state.error} />
-    ${revealed && html`<${Diff} before=${revealed.before ?? ""} after=${revealed.after ?? ""} />`}
+    ${isWithheld ? html`<${Withheld} />` : html`
+      <div class="row"><${RevealButton} state=${state} />${!revealed && html`<${Mask} />`}<span class="dim small">This value is secret.</span></div>
+      <${Problem} error=${state.error} />
+      ${revealed && html`<${Diff} before=${revealed.before ?? ""} after=${revealed.after ?? ""} />`}
+    `}
   </div>`;
 }

@@ -16,8 +16,8 @@ import { Card, Facts } from "../../parts/layout.js";
 /**
  * @typedef {import("../../core/entries.js").Named & import("../../core/entries.js").Valued &
  *   { type: "put" | "delete", current?: string, current_base64?: string, truncated?: boolean }} Change
- * @typedef {{ at: string, written: number, deleted: number, unchanged: number, left_alone: number, more: boolean, changes: Change[],
- *   command: string }} Outcome
+ * @typedef {{ at: string, written: number, deleted: number, unchanged: number, left_alone: number, skipped_secrets?: number,
+ *   more: boolean, changes: Change[], command: string }} Outcome
  * @typedef {import("../../core/api.js").Query} Query
  */
 
@@ -70,18 +70,21 @@ function toMasks(change, query, signal) {
 }
 
 /** @param {{ outcome: Outcome, comparedAt: number, query: Query, leaving: AbortSignal }} props */
-function Result({ outcome: { at, written, deleted, unchanged, left_alone, more, changes, command }, comparedAt, query, leaving }) {
+function Result({ outcome: { at, written, deleted, unchanged, left_alone, skipped_secrets = 0, more, changes, command }, comparedAt, query, leaving }) {
   const listed = changes.map((change) => ({ name: nameOf(change), ...(change.secret ? toMasks(change, query, leaving) : toTexts(change)) }));
-  const facts = { Written: count(written), Deleted: count(deleted), Unchanged: count(unchanged), "Skipped (on a lease)": count(left_alone) };
+  const skipped = { "Skipped (on a lease)": count(left_alone), "Skipped (secret)": count(skipped_secrets) };
+  const facts = { Written: count(written), Deleted: count(deleted), Unchanged: count(unchanged), ...skipped };
   return html`<section class="stack result">
     <h3>The backup as of ${time(at)}, compared with your keys as of ${time(comparedAt)}</h3>
     <${Facts} items=${facts} />
-    ${listed.length === 0 ? html`<${Notice} tone="good" title="A restore would change nothing" />` : html`
+    ${listed.length === 0 && html`<${Notice} tone=${skipped_secrets > 0 ? "accent" : "good"} title="A restore would change nothing" />`}
+    ${listed.length + skipped_secrets > 0 && html`
       <${ChangeList} changes=${listed} />
       ${more && html`<p class="dim">These are the first ${count(listed.length)} changes. Enter a prefix to see others.</p>`}
       ${changes.some(({ truncated }) => truncated) && html`<p class="dim">Only the beginning of long values is shown.</p>`}
       <p>To perform the restore, run this on a host that can read the backup:</p>
       <${Command} text=${completeCommand(command)} />
     `}
+    ${skipped_secrets > 0 && html`<p class="dim">To restore a secret, enter its whole key above. To restore all of them, add <code>--include-secrets</code> to the command.</p>`}
   </section>`;
 }

@@ -5,7 +5,7 @@ import { time } from "../../core/format.js";
 import { useLoaded } from "../../core/hooks.js";
 import { html } from "../../core/html.js";
 import { keyLink } from "../../core/key-links.js";
-import { unmask } from "../../core/secrets.js";
+import { canUnmask, unmask } from "../../core/secrets.js";
 import { Button } from "../../parts/controls.js";
 import { Loaded } from "../../parts/feedback.js";
 import { Diff } from "../../parts/diff.js";
@@ -89,7 +89,7 @@ function Values({ change, previous }) {
       before: previous ? textOf(await unmask(change, previous, change.revision - 1)) : "",
       after: textOf(await unmask(change, next, change.revision)),
     });
-    return html`<${SecretDiff} read=${read} version=${change.revision} />`;
+    return html`<${SecretDiff} read=${read} version=${change.revision} isWithheld=${!canUnmask(change, previous, next)} />`;
   }
   const after = textOf(next);
   return previous ? html`<${Diff} before=${textOf(previous)} after=${after} />` : after && html`<pre>${after}</pre>`;

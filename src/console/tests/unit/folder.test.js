@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { excerptDifference } from "../../core/format.js";
-import { byteLength, expandExclusion, findUnusedExclusions, isSameContent, nameWithin, toChange } from "../../pages/keys/folder/values.js";
+import { byteLength, expandExclusion, findUnusedExclusions, isSameContent, nameWithin, summarizePlan, toChange } from "../../pages/keys/folder/values.js";
 
 // The shared watch listens to the document as soon as it is imported.
 globalThis.document = new EventTarget();
@@ -17,6 +17,21 @@ test("sizes count bytes", () => {
 
 test("an empty value is not a missing key", () => {
   assert.deepEqual(toChange({ key: "a", after: { value: "" } }), { name: "a", before: undefined, after: "" });
+});
+
+test("a masked value equals no other", () => {
+  assert.equal(isSameContent({ secret: true }, { secret: true }), false);
+  assert.equal(isSameContent({ value: "" }, { secret: true }), false);
+});
+
+test("a plan's new marks are named by their keys, and counted apart from them", () => {
+  const added = (named) => ({ ...named, after: { value: "" } });
+  const marks = [{ key: String.raw`_tenure/secrets/a/\*é\\` }, { key_base64: btoa("_tenure/secrets/a/\xff") }].map(added);
+  const others = [added({ key: "_tenure/secrets/a/*" }), { key: "a/b", before: { secret: true }, after: { secret: true }, compared: false }];
+  const { keys, ...counts } = summarizePlan([...marks, ...others], "a/");
+  assert.deepEqual(keys, others);
+  assert.deepEqual(counts, { marked: ["a/*é\\", `base64:${btoa("a/\xff")}`], created: 1, changed: 0, uncertain: 1, deleted: 0 });
+  assert.deepEqual(summarizePlan(marks, "_tenure/secrets/").keys, marks);
 });
 
 test("a difference that the texts do not show gets a note", () => {

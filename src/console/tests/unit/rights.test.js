@@ -1,7 +1,7 @@
 // Which keys the console asks for, given a user's rules.
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { findWritablePrefix, hasUnlistedParts, readableParts } from "../../core/rights.js";
+import { findWritablePrefix, hasUnlistedParts, mayMissSecrets, readableParts, readsOnlyMasked } from "../../core/rights.js";
 import { identity } from "../../core/session.js";
 
 test("a range makes the prefixes readable that lie wholly within it", () => {
@@ -9,6 +9,16 @@ test("a range makes the prefixes readable that lie wholly within it", () => {
   const readable = ["", "a", "b", "c/", "d", "da", "dog", "e", "x"].flatMap((prefix) => readableParts(prefix).prefixes);
   assert.deepEqual(readable, ["b", "c/", "da"]);
   assert.ok(hasUnlistedParts());
+});
+
+test("the masked right makes keys readable, and a full right to a key wins over it", () => {
+  const full = [{ prefix: "shop/dév/" }, { key: "shop/a" }, { key_base64: btoa("shop/\xff") }, { start: "shop/m", end: "shop/p" }];
+  identity.set({ user: "ann", roles: [], rules: [{ actions: ["read-masked"], prefix: "shop/" }, ...full.map((target) => ({ actions: ["read"], ...target }))] });
+  assert.deepEqual(readableParts(""), { prefixes: ["shop/"], keys: [] });
+  const keys = ["other", "shop/a", "shop/ab", "shop/dév/x", "shop/m", "shop/p"];
+  assert.deepEqual(keys.filter((key) => readsOnlyMasked({ key })), ["shop/ab", "shop/p"]);
+  assert.deepEqual(["shop/\xfe", "shop/\xff"].map((bytes) => readsOnlyMasked({ key_base64: btoa(bytes) })), [true, false]);
+  assert.deepEqual(["shop/", "shop/dév/"].map(mayMissSecrets), [true, false]);
 });
 
 test("a new key begins where the user may write", () => {

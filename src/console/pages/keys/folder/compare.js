@@ -87,16 +87,17 @@ function PastDifferences({ prefix, point, onRestore }) {
 function FolderDifferences({ prefix, other }) {
   const only = (/** @type {{ key?: string }} */ { key }) => key === undefined || key.startsWith(prefix) || key.startsWith(other);
   const state = useLoaded((signal) => compareTrees(prefix, other, signal), [prefix, other], { watch: "", only, every: FOLDERS_EVERY_MS });
-  return html`<${Loaded} state=${state}>${(/** @type {NonNullable<typeof state.data>} */ { onlySource, onlyTarget, different, same, changes }) => {
+  return html`<${Loaded} state=${state}>${(/** @type {NonNullable<typeof state.data>} */ { onlySource, onlyTarget, different, uncertain, same, changes }) => {
     if (changes.length === 0) return html`<${Empty} icon="git-compare" title="No differences"><p>${other} has the same keys and values.</p><//>`;
     const counts = [
       { number: different, text: "different", tone: "warn" },
+      { number: uncertain, text: "not compared (secret)", tone: "warn" },
       { number: onlySource, text: `only in ${prefix}`, tone: "bad" },
       { number: onlyTarget, text: `only in ${other}`, tone: "good" },
       { number: same, text: "identical" },
     ];
     return html`
-      <${Preview} counts=${counts} total=${different + onlySource + onlyTarget} changes=${changes} labels=${FOLDER_LABELS} />
+      <${Preview} counts=${counts} total=${different + uncertain + onlySource + onlyTarget} changes=${changes} labels=${FOLDER_LABELS} />
       <p class="dim small">Lines with a minus are from <code>${prefix}</code>, and lines with a plus from <code>${other}</code>.</p>
     `;
   }}<//>`;

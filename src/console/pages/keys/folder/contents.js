@@ -7,7 +7,7 @@ import { useLoaded } from "../../../core/hooks.js";
 import { html } from "../../../core/html.js";
 import { folderLink, keyLink, newKeyLink } from "../../../core/key-links.js";
 import { findWritablePrefix } from "../../../core/rights.js";
-import { unmask } from "../../../core/secrets.js";
+import { canUnmask, unmask } from "../../../core/secrets.js";
 import { Button } from "../../../parts/controls.js";
 import { Command, CopyAsCurl } from "../../../parts/copy.js";
 import { Empty } from "../../../parts/feedback.js";
@@ -27,6 +27,7 @@ const PlainValue = ({ entry: { value } }) =>
 /** @param {{ entry: Entry }} props */
 function SecretValue({ entry }) {
   const state = useReveal(() => unmask(entry, entry, entry.mod_revision), entry.mod_revision);
+  if (!canUnmask(entry, entry)) return html`<${Mask} />`;
   return html`
     ${state.revealed ? html`<${PlainValue} entry=${state.revealed} />` : html`<${Mask} />`}
     <${RevealButton} state=${state} name=${nameOf(entry)} />

@@ -82,9 +82,7 @@ function CopyPreview({ plan: { target, revision, created, overwritten, unchanged
   return html`
     <${Preview} counts=${counts} total=${created + overwritten} changes=${changes} labels=${LABELS} />
     ${leased > 0 && html`<${Notice}><p>Copies never expire. This affects ${plural(leased, "key")} with a lease or a TTL.</p><//>`}
-    ${secrets > 0 && html`<${Notice} tone="warn" title=${`This copies ${plural(secrets, "secret value")}`}>
-      <p>A copy is masked only if its own name is marked as secret.</p>
-    <//>`}
+    ${secrets > 0 && html`<${Notice}><p>This copies ${plural(secrets, "secret")}. Each copy is marked as secret, unless it already is.</p><//>`}
     ${steps === 1
       ? html`<p class="dim">These keys are written all at once. If someone changes one of them first, nothing is written.</p>`
       : html`<${Notice} tone="warn" title=${`This copy is not atomic: it needs ${count(steps)} transactions`}>

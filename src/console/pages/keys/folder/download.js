@@ -6,9 +6,10 @@ import { shellQuote, tenureCommand } from "../../../core/commands.js";
 import { count, plural } from "../../../core/format.js";
 import { useDebounced, useLoaded, useUnmountSignal } from "../../../core/hooks.js";
 import { html } from "../../../core/html.js";
+import { mayMissSecrets } from "../../../core/rights.js";
 import { FormDialog } from "../../../parts/controls.js";
 import { Command, CopyAsCurl, saveFile } from "../../../parts/copy.js";
-import { Loaded } from "../../../parts/feedback.js";
+import { Loaded, Notice } from "../../../parts/feedback.js";
 import { Facts } from "../../../parts/layout.js";
 import { MomentFields, toPoint } from "./moment.js";
 
@@ -23,7 +24,7 @@ const fileName = (prefix, revision) => `${prefix.match(/[\p{L}\p{N}_]+/gu)?.join
 
 /** Returns the whole file, or throws. @param {string} prefix @param {number} revision @param {AbortSignal} signal */
 async function readExport(prefix, revision, signal) {
-  const response = await call("GET", "/v1/kv", { ...exportOptions(prefix, revision), signal, timeoutMs: 0, secrets: "plain" });
+  const response = await call("GET", "/v1/kv", { ...exportOptions(prefix, revision), signal, timeoutMs: 0, secrets: "mark" });
   const file = await response.blob().catch((cause) => {
     throw new Error("The download was interrupted, so no file was saved. Try again.", { cause });
   });
@@ -75,7 +76,12 @@ export function DownloadDialog({ prefix, onClose }) {
     <div class="row folder-fields"><${MomentFields} hasNow label="State" value=${moment} onChange=${setMoment} /></div>
     ${point !== undefined && html`<${Loaded} state=${state}>${(/** @type {NonNullable<typeof plan>} */ { revision, total }) => html`
       <${Facts} items=${{ Keys: count(total), Revision: String(revision), File: fileName(prefix, revision) }} />
-      <p class="dim">The file has one key per line, with its value and content type, all from one revision. Secret values are not masked in it. To load it again:</p>
+      ${mayMissSecrets(prefix)
+        ? html`<${Notice} tone="warn" title="Secret values will be missing">
+          <p>You may read secrets here only masked. The file names them without their values, and an import skips them.</p>
+        <//>`
+        : html`<p class="dim">Secrets are in the file with their real values, and an import marks them as secret again.</p>`}
+      <p class="dim">The file has one key per line, with its value and content type, all from one revision. To load it again:</p>
       <${Command} text=${tenureCommand(`import ${shellQuote(fileName(prefix, revision))}`)} />
     `}<//>`}
   <//>`;

@@ -1,14 +1,16 @@
 // What the previews share. A preview stands still, so that an action does exactly what the user has seen.
 import { useMemo, useState } from "../../../vendor/hooks.js";
 import { ask, get, problemOf } from "../../../core/api.js";
-import { count } from "../../../core/format.js";
+import { count, plural } from "../../../core/format.js";
 import { useLoaded } from "../../../core/hooks.js";
 import { html } from "../../../core/html.js";
 import { ChangeList } from "../../../parts/change-list.js";
-import { Button } from "../../../parts/controls.js";
+import { Button, Checkbox } from "../../../parts/controls.js";
 import { Notice } from "../../../parts/feedback.js";
 import { Badge } from "../../../parts/figures.js";
 import { isConflict } from "./trees.js";
+
+const NAMES_MAX = 20;
 
 /**
  * Like `useLoaded`, but keeps its first result until `inputs` change or `reload` is called.
@@ -22,9 +24,9 @@ export function usePreview(load, inputs) {
   return { ...state, reload: () => setRound((known) => known + 1) };
 }
 
-/** Asks what a write would change. @param {string} path @param {import("../../../core/api.js").Options} options */
+/** Asks what a write would change, by default with `dry_run`. @param {string} path @param {import("../../../core/api.js").Options} options */
 export const askDryRun = (path, options) =>
-  ask("POST", path, { ...options, query: { dry_run: true } }).catch((error) => {
+  ask("POST", path, { ...options, query: options.query ?? { dry_run: true } }).catch((error) => {
     // A dry run changes nothing, even if its answer is lost.
     delete problemOf(error)?.applied;
     throw error;
@@ -60,6 +62,26 @@ export const Preview = ({ counts, total, changes, labels }) => html`
   ${changes.length > 0 && html`<div class="folder-preview"><${ChangeList} changes=${changes} labels=${labels} /></div>`}
   ${total > changes.length && html`<p class="dim small">Showing the first ${count(changes.length)} of ${count(total)} keys.</p>`}
 `;
+
+/** Lists the first of some keys. @param {{ names: string[] }} props */
+export const KeyNames = ({ names }) => html`<p>
+  ${names.slice(0, NAMES_MAX).map((name, at) => html`${at > 0 && ", "}<code>${name}</code>`)}
+  ${names.length > NAMES_MAX && ` and ${count(names.length - NAMES_MAX)} more`}
+</p>`;
+
+/** Names the keys that a plan marks as secret, and the secrets that it skips. @param {{ marked: string[], skipped?: string[] }} props */
+export const SecretNotices = ({ marked, skipped = [] }) => html`
+  ${marked.length > 0 && html`<${Notice} title=${`${plural(marked.length, "key")} will be marked as secret`}><${KeyNames} names=${marked} /><//>`}
+  ${skipped.length > 0 && html`<${Notice} title=${`${plural(skipped.length, "secret is", "secrets are")} skipped`}><${KeyNames} names=${skipped} /><//>`}
+`;
+
+/**
+ * Appears once a plan skips secrets. `choice` is undefined until the user has made one. From then on, the checkbox stays
+ * while a plan loads, so that it keeps the focus.
+ * @param {{ skipped?: string[], choice: boolean | undefined, onChange: (choice: boolean) => void }} props
+ */
+export const IncludeSecrets = ({ skipped = [], choice, onChange }) =>
+  (skipped.length > 0 || choice !== undefined) && html`<${Checkbox} checked=${choice === true} onChange=${onChange}>Include secrets<//>`;
 
 /** Returns what the user has typed as a folder's prefix. @param {string} text */
 export const toFolder = (text) => (text === "" || text.endsWith("/") ? text : `${text}/`);

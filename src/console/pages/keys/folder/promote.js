@@ -6,50 +6,63 @@ import { nameOf } from "../../../core/entries.js";
 import { plural } from "../../../core/format.js";
 import { useDebounced } from "../../../core/hooks.js";
 import { html } from "../../../core/html.js";
+import { findWritablePrefix } from "../../../core/rights.js";
+import { isMasked } from "../../../core/secrets.js";
 import { shownNamespace } from "../../../core/session.js";
 import { Button, Checkbox, FormDialog } from "../../../parts/controls.js";
 import { Empty, Loaded, Notice } from "../../../parts/feedback.js";
 import { MessageField, withMessage } from "../message.js";
-import { OutdatedNotice, Preview, askDryRun, renewOnConflict, usePreview } from "./preview.js";
+import { IncludeSecrets, KeyNames, OutdatedNotice, Preview, SecretNotices, askDryRun, renewOnConflict, usePreview } from "./preview.js";
 import { LISTED_MAX, readEntries } from "./trees.js";
-import { expandExclusion, findUnusedExclusions, toChange } from "./values.js";
+import { expandExclusion, findUnusedExclusions, summarizePlan, toChange } from "./values.js";
 
 /**
  * @typedef {{ unchanged_since: number, written: number, deleted: number, left_alone: number, unchanged: number, excluded: number,
- *   items: import("./values.js").Difference[], watched?: { watchers: number }[], unused_exclude?: string[] }} DryRun
- * @typedef {Omit<DryRun, "items"> & { request: object, created: number, skipped: number, exposed: number, unused: string[],
- *   changes: import("../../../parts/change-list.js").Change[] }} Plan `skipped` counts the source's keys that have a lease.
- *   `exposed` counts the written keys that are secret only in the source. `unused` lists the exclusions that match no key.
+ *   items: import("./values.js").Difference[], watched?: { watchers: number }[], unused_exclude?: string[],
+ *   skipped_secrets?: string[] }} DryRun
+ * @typedef {Omit<DryRun, "items"> & Omit<ReturnType<typeof summarizePlan>, "keys"> & { request: object, skipped: number, withheld: string[],
+ *   unused: string[], changes: import("../../../parts/change-list.js").Change[] }} Plan `skipped` counts the source's keys that have a lease.
+ *   `withheld` names the keys to write that the user may read only masked in the source. `unused` lists the exclusions that match no key.
+ * @typedef {{ exclusions: string[], keepsExtra: boolean, includesSecrets?: boolean }} Choices
  * @typedef {{ prefix: string, source: string }} Props `source` is the other namespace. The target is the one on the screen.
  * @typedef {import("../../../core/hooks.js").Loaded<Plan | null | undefined>} PlanState
  */
 
 const LABELS = { added: "Create", changed: "Overwrite", removed: "Delete" };
 
+/** @param {string} prefix */
+const canWriteFolder = (prefix) => findWritablePrefix(prefix) === prefix;
+
+/** A key with a lease is named without its value, so that its twin in the target is left alone. @param {import("../../../core/entries.js").Entry} entry */
+const toItem = ({ key, key_base64, lease, value, value_base64, content_type, secret }) =>
+  (lease ? { key, key_base64, expires: true } : { key, key_base64, value, value_base64, content_type, secret });
+
 /**
- * Returns `null` if the source has no keys, because promoting it would empty the folder.
- * @param {Props} from @param {{ exclusions: string[], keepsExtra: boolean }} choices @param {AbortSignal} signal @returns {Promise<Plan | null>}
+ * Returns `null` if the source has no lasting keys, because promoting it would empty the folder.
+ * @param {Props} from @param {Choices} choices @param {AbortSignal} signal @returns {Promise<Plan | null>}
  */
-async function planPromotion({ prefix, source }, { exclusions, keepsExtra }, signal) {
+async function planPromotion({ prefix, source }, { exclusions, keepsExtra, includesSecrets }, signal) {
   const entries = await readEntries(prefix, source, signal);
-  const lasting = entries.filter(({ lease }) => !lease);
-  if (lasting.length === 0) return null;
+  const skipped = entries.filter(({ lease }) => lease).length;
+  if (skipped === entries.length) return null;
   const request = {
     ...(prefix ? { prefix } : { all: true }),
     exclude: exclusions.flatMap((typed) => expandExclusion(typed, prefix)),
     keep_extra: keepsExtra,
-    items: lasting.map(({ key, key_base64, value, value_base64, content_type }) => ({ key, key_base64, value, value_base64, content_type })),
+    include_secrets: includesSecrets,
+    items: entries.map(toItem),
   };
+  const query = canWriteFolder(prefix) ? undefined : { plan_only: true };
   /** @type {DryRun} */
-  const { items, ...counts } = await askDryRun("/v1/apply", { ...jsonBody(request), signal });
-  const created = items.filter(({ before }) => !before).length;
-  // The source's entries have the real values, and know which of them are secret there.
-  const sources = new Map(lasting.map((entry) => [nameOf(entry), entry]));
-  const exposed = items.filter((item) => item.after && !item.after.secret && sources.get(nameOf(item))?.secret).length;
-  const changes = items.slice(0, LISTED_MAX).map((item) =>
-    toChange({ ...item, after: item.after && { ...item.after, ...sources.get(nameOf(item)) } }, { before: counts.unchanged_since }));
-  const unused = findUnusedExclusions(exclusions, prefix, counts.unused_exclude ?? []);
-  return { ...counts, request, created, skipped: entries.length - lasting.length, exposed, unused, changes };
+  const { items, ...dryRun } = await askDryRun("/v1/apply", { ...jsonBody(request), query, signal });
+  const { keys, ...counts } = summarizePlan(items, prefix);
+  // Only the source's entries have the values that Reveal shows.
+  const sources = new Map(entries.map((entry) => [nameOf(entry), entry]));
+  const changes = keys.slice(0, LISTED_MAX).map((item) =>
+    toChange({ ...item, after: item.after && { ...item.after, ...sources.get(nameOf(item)) } }, { before: dryRun.unchanged_since }));
+  const withheld = keys.map(nameOf).filter((name) => isMasked(sources.get(name)));
+  const unused = findUnusedExclusions(exclusions, prefix, dryRun.unused_exclude ?? []);
+  return { ...dryRun, ...counts, request, skipped, withheld, unused, changes };
 }
 
 /** @param {Props} props */
@@ -57,11 +70,13 @@ export function NamespaceDifferences({ prefix, source }) {
   const id = useId();
   const [patterns, setPatterns] = useState("");
   const [keepsExtra, setKeepsExtra] = useState(false);
+  const [includesSecrets, setIncludesSecrets] = useState(/** @type {boolean | undefined} */ (undefined));
   const [isConfirming, setConfirming] = useState(false);
   const isSettled = useDebounced(patterns, 400) === patterns;
-  const choices = { exclusions: [...new Set(patterns.split("\n").map((line) => line.trim()).filter(Boolean))], keepsExtra };
+  const choices = { exclusions: [...new Set(patterns.split("\n").map((line) => line.trim()).filter(Boolean))], keepsExtra, includesSecrets };
   const load = async (/** @type {AbortSignal} */ signal) => (isSettled ? planPromotion({ prefix, source }, choices, signal) : undefined);
-  const preview = usePreview(load, [prefix, source, patterns, keepsExtra, isSettled]);
+  const preview = usePreview(load, [prefix, source, patterns, keepsExtra, includesSecrets, isSettled]);
+  const plan = preview.data;
   const onInput = (/** @type {{ currentTarget: HTMLTextAreaElement }} */ event) => setPatterns(event.currentTarget.value);
   return html`
     <div class="field">
@@ -74,9 +89,11 @@ export function NamespaceDifferences({ prefix, source }) {
     </div>
     <${Checkbox} checked=${keepsExtra} onChange=${setKeepsExtra}>Delete nothing<//>
     <${PlanView} prefix=${prefix} source=${source} preview=${preview} />
+    <${IncludeSecrets} skipped=${plan?.skipped_secrets} choice=${includesSecrets} onChange=${setIncludesSecrets} />
+    ${!canWriteFolder(prefix) && html`<p class="dim">To promote, you need permission to write ${prefix ? html`<code>${prefix}</code>` : "all keys"}.</p>`}
     <div class="row">
-      <${Button} kind="primary" aria-disabled=${countChanges(preview.data) === 0}
-        onClick=${() => setConfirming(countChanges(preview.data) > 0)}>Promote to ${shownNamespace()}…<//>
+      <${Button} kind="primary" aria-disabled=${!canPromote(prefix, plan)}
+        onClick=${() => setConfirming(canPromote(prefix, plan))}>Promote to ${shownNamespace()}…<//>
       <${Button} icon="refresh-cw" onClick=${preview.reload}>Compare again<//>
     </div>
     ${isConfirming && html`<${PromoteDialog} prefix=${prefix} source=${source} preview=${preview} onClose=${() => setConfirming(false)} />`}
@@ -85,6 +102,9 @@ export function NamespaceDifferences({ prefix, source }) {
 
 /** @param {PlanState["data"]} plan */
 const countChanges = (plan) => (plan ? plan.written + plan.deleted : 0);
+
+/** @param {string} prefix @param {PlanState["data"]} plan */
+const canPromote = (prefix, plan) => canWriteFolder(prefix) && countChanges(plan) > 0 && plan?.withheld.length === 0;
 
 /** @param {Props & { preview: PlanState, onClose: () => void }} props */
 function PromoteDialog({ prefix, source, preview, onClose }) {
@@ -99,7 +119,7 @@ function PromoteDialog({ prefix, source, preview, onClose }) {
     preview.reload();
   };
   return html`<${FormDialog} wide title=${`Promote ${prefix || "all keys"} from ${source} to ${target}`} kind="danger"
-    submit=${total ? `Apply ${plural(total, "change")}` : "Apply"} disabled=${total === 0} onSubmit=${promote} onClose=${onClose}>
+    submit=${total ? `Apply ${plural(total, "change")}` : "Apply"} disabled=${!canPromote(prefix, plan)} onSubmit=${promote} onClose=${onClose}>
     <${PlanView} prefix=${prefix} source=${source} preview=${preview} />
     <${MessageField} value=${message} onChange=${setMessage} />
   <//>`;
@@ -117,16 +137,17 @@ const PlanView = ({ prefix, source, preview }) => html`<${Loaded} state=${previe
 
 /** @param {{ source: string, plan: Plan }} props */
 function PlanPreview({ source, plan }) {
-  const { created, written, deleted, unchanged, excluded, left_alone, skipped, exposed, unused, changes, watched = [] } = plan;
+  const { created, changed, uncertain, deleted, unchanged, excluded, left_alone, skipped, marked, withheld, unused, changes, watched = [] } = plan;
   const watchers = watched.reduce((sum, { watchers }) => sum + watchers, 0);
   const counts = [
     { number: created, text: "to create", tone: "good" },
-    { number: written - created, text: "to overwrite", tone: "warn" },
+    { number: changed, text: "to overwrite", tone: "warn" },
+    { number: uncertain, text: "possibly unchanged", tone: "warn" },
     { number: deleted, text: "to delete", tone: "bad" },
     { number: unchanged, text: "unchanged" },
     { number: excluded, text: "excluded" },
     { number: skipped, text: `skipped in ${source} (lease or TTL)` },
-    { number: left_alone, text: `left alone in ${shownNamespace()} (lease or TTL)` },
+    { number: left_alone, text: `left alone in ${shownNamespace()} (lease or TTL on either side)` },
   ];
   return html`
     ${unused.length > 0 && html`<${Notice} tone="warn" title=${`${plural(unused.length, "exclusion matches", "exclusions match")} no key`}>
@@ -138,9 +159,11 @@ function PlanPreview({ source, plan }) {
         Promoting from <strong>${source}</strong> makes these changes in <strong>${shownNamespace()}</strong>, all at once.
         ${watchers > 0 && ` ${plural(watchers, "watcher")} will be notified, including open consoles.`}
       </p>`}
-    <${Preview} counts=${counts} total=${countChanges(plan)} changes=${changes} labels=${LABELS} />
-    ${exposed > 0 && html`<${Notice} tone="warn" title=${`${plural(exposed, "key is", "keys are")} secret in ${source}, but not in ${shownNamespace()}`}>
-      <p>To keep the values masked, run <code>tenure secret add</code> in ${shownNamespace()} first.</p>
+    <${Preview} counts=${counts} total=${countChanges(plan) - marked.length} changes=${changes} labels=${LABELS} />
+    <${SecretNotices} marked=${marked} skipped=${plan.skipped_secrets} />
+    ${withheld.length > 0 && html`<${Notice} tone="warn" title=${`You may read ${plural(withheld.length, "secret")} in ${source} only masked`}>
+      <${KeyNames} names=${withheld} />
+      <p>A secret cannot be promoted without its value. Exclude it, or ask for permission to read it.</p>
     <//>`}
   `;
 }

@@ -9,13 +9,13 @@ import { FormDialog } from "../../../parts/controls.js";
 import { Loaded, Notice } from "../../../parts/feedback.js";
 import { MessageField, withMessage } from "../message.js";
 import { AN_HOUR_AGO, MomentFields, describeRevision, toPoint } from "./moment.js";
-import { OutdatedNotice, Preview, renewOnConflict, usePreview } from "./preview.js";
+import { IncludeSecrets, OutdatedNotice, Preview, SecretNotices, renewOnConflict, usePreview } from "./preview.js";
 import { LISTED_MAX } from "./trees.js";
-import { toChange } from "./values.js";
+import { summarizePlan, toChange } from "./values.js";
 
 /**
- * @typedef {{ to: import("./moment.js").PastRevision, unchanged_since: number, written: number, deleted: number,
- *   left_alone: number, items: import("./values.js").Difference[] }} DryRun
+ * @typedef {{ to: import("./moment.js").PastRevision, unchanged_since: number, left_alone: number,
+ *   skipped_secrets?: string[], items: import("./values.js").Difference[] }} DryRun
  * @typedef {Awaited<ReturnType<typeof planRestore>>} RestorePlan
  */
 
@@ -25,10 +25,10 @@ const LABELS = { added: "Recreate", changed: "Revert", removed: "Delete" };
 const revert = (prefix, fields, { signal, message = "" }) =>
   ask("POST", "/v1/revert", withMessage({ signal, ...jsonBody({ ...(prefix ? { prefix } : { all: true }), ...fields }) }, message));
 
-/** @param {string} prefix @param {string | number} to @param {AbortSignal} signal */
-async function planRestore(prefix, to, signal) {
+/** @param {string} prefix @param {{ to: string | number, include_secrets?: boolean }} fields @param {AbortSignal} signal */
+async function planRestore(prefix, fields, signal) {
   /** @type {DryRun} */
-  const { items, ...plan } = await revert(prefix, { to, dry_run: true }, { signal }).catch((error) => {
+  const { items, ...plan } = await revert(prefix, { ...fields, dry_run: true }, { signal }).catch((error) => {
     const problem = problemOf(error);
     // A dry run changes nothing, even if its answer is lost.
     if (problem) delete problem.applied;
@@ -38,9 +38,9 @@ async function planRestore(prefix, to, signal) {
     }
     throw error;
   });
-  const missing = items.filter(({ before }) => !before).length;
-  const changes = items.slice(0, LISTED_MAX).map((item) => toChange(item, { before: plan.unchanged_since, after: plan.to.revision }));
-  return { ...plan, missing, changes };
+  const { keys, ...counts } = summarizePlan(items, prefix);
+  const changes = keys.slice(0, LISTED_MAX).map((item) => toChange(item, { before: plan.unchanged_since, after: plan.to.revision }));
+  return { ...plan, ...counts, written: keys.length - counts.deleted, changes };
 }
 
 /** Labels the button. A restore deletes the keys that were created later. @param {number} written @param {number} deleted */
@@ -53,15 +53,18 @@ function describeAction(written, deleted) {
 export function RestoreDialog({ prefix, moment: first = AN_HOUR_AGO, onClose }) {
   const [moment, setMoment] = useState(first);
   const [message, setMessage] = useState("");
+  const [includesSecrets, setIncludesSecrets] = useState(/** @type {boolean | undefined} */ (undefined));
   const point = toPoint(moment);
   const isSettled = useDebounced(point) === point && point !== undefined;
-  const preview = usePreview(async (signal) => (isSettled ? planRestore(prefix, point, signal) : undefined), [prefix, point, isSettled]);
+  const choices = { include_secrets: includesSecrets };
+  const load = async (/** @type {AbortSignal} */ signal) => (isSettled ? planRestore(prefix, { ...choices, to: point }, signal) : undefined);
+  const preview = usePreview(load, [prefix, point, isSettled, includesSecrets]);
   const plan = preview.data;
   const { written = 0, deleted = 0 } = plan ?? {};
   const restore = async () => {
     // An age such as "1h" would mean a later revision by now.
     const to = plan?.to.revision;
-    await renewOnConflict(revert(prefix, { to, unchanged_since: plan?.unchanged_since }, { message }), preview.reload, "restored");
+    await renewOnConflict(revert(prefix, { ...choices, to, unchanged_since: plan?.unchanged_since }, { message }), preview.reload, "restored");
     toast(`Restored ${prefix || "all keys"} to revision ${to}: ${plural(written, "key")} written, ${count(deleted)} deleted.`);
   };
   return html`<${FormDialog} wide title=${`Restore ${prefix || "all keys"}`} kind="danger" submit=${describeAction(written, deleted)}
@@ -71,15 +74,17 @@ export function RestoreDialog({ prefix, moment: first = AN_HOUR_AGO, onClose }) 
       <${OutdatedNotice} prefix=${prefix} revision=${plan.unchanged_since} onRenew=${preview.reload} />
       <${RestorePreview} plan=${plan} />
     `}<//>`}
+    <${IncludeSecrets} skipped=${plan?.skipped_secrets} choice=${includesSecrets} onChange=${setIncludesSecrets} />
     <${MessageField} value=${message} onChange=${setMessage} />
   <//>`;
 }
 
 /** @param {{ plan: RestorePlan }} props */
-function RestorePreview({ plan: { to, written, deleted, missing, left_alone, changes } }) {
+function RestorePreview({ plan: { to, written, created, changed, uncertain, deleted, marked, skipped_secrets, left_alone, changes } }) {
   const counts = [
-    { number: missing, text: "to recreate", tone: "good" },
-    { number: written - missing, text: "to revert", tone: "warn" },
+    { number: created, text: "to recreate", tone: "good" },
+    { number: changed, text: "to revert", tone: "warn" },
+    { number: uncertain, text: "possibly unchanged", tone: "warn" },
     { number: deleted, text: "to delete", tone: "bad" },
   ];
   return html`
@@ -87,6 +92,7 @@ function RestorePreview({ plan: { to, written, deleted, missing, left_alone, cha
       ? html`<p>There is nothing to restore to ${describeRevision(to)}.</p>`
       : html`<p>These changes return the keys to ${describeRevision(to)}. They are applied all at once, and you can undo them.</p>
         <${Preview} counts=${counts} total=${written + deleted} changes=${changes} labels=${LABELS} />`}
+    <${SecretNotices} marked=${marked} skipped=${skipped_secrets} />
     ${left_alone > 0 && html`<${Notice}><p>The restore skips ${plural(left_alone, "key")} with a lease or a TTL.</p><//>`}
   `;
 }

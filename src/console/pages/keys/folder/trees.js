@@ -1,8 +1,9 @@
 // Compares and copies trees of any size, a page at a time. Both trees are read at one revision.
 import { ask, call, get, hasCode, jsonBody } from "../../../core/api.js";
-import { fromBase64, keyAddress } from "../../../core/entries.js";
+import { fromBase64, keyAddress, keyBytes, toByteString } from "../../../core/entries.js";
+import { describeWithheld, isMasked } from "../../../core/secrets.js";
 import { withMessage } from "../message.js";
-import { isSameContent, toChange } from "./values.js";
+import { isSameContent, isUncertain, toChange } from "./values.js";
 
 /**
  * @typedef {import("../../../core/entries.js").Entry} Entry
@@ -14,7 +15,7 @@ import { isSameContent, toChange } from "./values.js";
  * @typedef {{ source?: Entry, target?: Entry }} Pair The entries that have the same name within their trees.
  * @typedef {{ name: Named, source: Entry, target?: Entry }} Write
  * @typedef {Trees & { created: number, overwritten: number, unchanged: number, leased: number, secrets: number, steps: number,
- *   changes: Change[] }} CopyPlan `secrets` counts the secret values whose copies are not known to be secret.
+ *   changes: Change[] }} CopyPlan `secrets` counts the secret values that it writes.
  */
 
 /** How many keys a preview lists. */
@@ -26,12 +27,6 @@ const TXN_OPS_MAX = 128;
 const TXN_BYTES_MAX = 1_500_000;
 
 const encoder = new TextEncoder();
-
-/** Returns one character per UTF-8 byte. Such strings sort as the member sorts keys. @param {string} text */
-const toByteString = (text) => (/^[ -~]*$/.test(text) ? text : String.fromCharCode(...encoder.encode(text)));
-
-/** @param {Named} named */
-const keyBytes = ({ key, key_base64 = "" }) => (key === undefined ? atob(key_base64) : toByteString(key));
 
 /** Returns the name that a key of the source has in the target. @param {Named} named @param {Trees} trees @returns {Named} */
 function rename(named, { source, target }) {
@@ -111,24 +106,29 @@ async function pinRevision(source, target, signal) {
   return { source, target, revision };
 }
 
+/** A listing masks only the values that the user may not read. @param {Named} named @param {Entry} [before] @param {Entry} [after] */
+const toDifference = ({ key, key_base64 }, before, after) => ({ key, key_base64, before, after, compared: !isMasked(before) && !isMasked(after) });
+
 /** Finds the keys that differ, with `source` as the state before. @param {string} source @param {string} target @param {AbortSignal} signal */
 export async function compareTrees(source, target, signal) {
   const trees = await pinRevision(source, target, signal);
-  const result = { onlySource: 0, onlyTarget: 0, different: 0, same: 0, changes: /** @type {Change[]} */ ([]) };
+  const result = { onlySource: 0, onlyTarget: 0, different: 0, uncertain: 0, same: 0, changes: /** @type {Change[]} */ ([]) };
   for await (const { source: before, target: after } of readPairs(trees, signal)) {
-    const kind = !after ? "onlySource" : !before ? "onlyTarget" : isSameContent(before, after) ? "same" : "different";
+    const difference = toDifference(/** @type {Entry} */ (before ?? after), before, after);
+    const kind = !after ? "onlySource" : !before ? "onlyTarget" : isUncertain(difference) ? "uncertain" : isSameContent(before, after) ? "same" : "different";
     result[kind]++;
-    if (kind === "same" || result.changes.length === LISTED_MAX) continue;
-    const { key, key_base64 } = /** @type {Entry} */ (before ?? after);
-    result.changes.push(toChange({ key, key_base64, before, after }));
+    if (kind !== "same" && result.changes.length < LISTED_MAX) result.changes.push(toChange(difference));
   }
   return result;
 }
 
+/** The member marks the copy of a secret in the same revision, or refuses. @param {Write} write */
+const toPut = ({ name, source: { value, value_base64, content_type, secret } }) => ({ ...name, value, value_base64, content_type, secret });
+
 /** Each key is written only if it is still what the preview has shown. @param {Write[]} writes */
 const buildTxn = (writes) => ({
   if: writes.map(({ name, target }) => ({ ...name, revision: target?.mod_revision ?? 0 })),
-  then: writes.map(({ name, source: { value, value_base64, content_type } }) => ({ put: { ...name, value, value_base64, content_type } })),
+  then: writes.map((write) => ({ put: toPut(write) })),
 });
 
 /** @param {Write[]} writes */
@@ -138,17 +138,22 @@ const txnBytes = (writes) => encoder.encode(JSON.stringify(buildTxn(writes))).le
 async function* readSteps(trees, signal) {
   /** @type {Write[]} */
   let step = [];
-  let bytes = 0;
+  let [operations, bytes] = [0, 0];
   for await (const { source, target } of readPairs(trees, signal)) {
-    if (!source || (target && isSameContent(source, target))) continue;
+    if (!source) continue;
+    if (isMasked(source)) throw new Error(`${describeWithheld(source)} To copy this folder, you need permission to read its secrets.`);
+    // A plain key that already has a secret's value still needs the mark.
+    if (target && isSameContent(source, target) && (target.secret || !source.secret)) continue;
     const write = { name: rename(source, trees), source, target };
-    const added = txnBytes([write]);
-    if (step.length === TXN_OPS_MAX || (step.length > 0 && bytes + added > TXN_BYTES_MAX)) {
+    // A new mark counts as an operation, and only the member knows whether one is needed.
+    const [addedOperations, addedBytes] = [source.secret ? 2 : 1, txnBytes([write])];
+    if (step.length > 0 && (operations + addedOperations > TXN_OPS_MAX || bytes + addedBytes > TXN_BYTES_MAX)) {
       yield step;
-      [step, bytes] = [[], 0];
+      [step, operations, bytes] = [[], 0, 0];
     }
     step.push(write);
-    bytes += added;
+    operations += addedOperations;
+    bytes += addedBytes;
   }
   if (step.length > 0) yield step;
 }
@@ -165,20 +170,28 @@ export async function planCopy(source, target, signal) {
     for (const { name, source: after, target: before } of step) {
       plan[before ? "overwritten" : "created"]++;
       if (after.lease || before?.lease) plan.leased++;
-      if (after.secret && !before?.secret) plan.secrets++;
-      if (plan.changes.length < LISTED_MAX) plan.changes.push(toChange({ ...name, before, after }));
+      if (after.secret) plan.secrets++;
+      if (plan.changes.length < LISTED_MAX) plan.changes.push(toChange(toDifference(name, before, after)));
     }
   }
   return plan;
 }
 
-/** @param {Write[]} step @param {string} message */
-function writeStep(step, message) {
+/** @param {Write[]} step @param {number} revision The revision of the preview. @param {string} message */
+async function writeStep(step, revision, message) {
   if (step.length > 1 || txnBytes(step) <= TXN_BYTES_MAX) {
     return ask("POST", "/v1/txn", withMessage({ query: { strict: true }, ...jsonBody(buildTxn(step)) }, message));
   }
-  // A value that is too long as JSON still fits into a request as it is.
   const [{ name, source, target }] = step;
+  if (source.secret) {
+    // A PUT cannot carry the mark, and an apply takes a longer body than a transaction.
+    const scope = { prefix: name.key, prefix_base64: name.key_base64, keep_extra: true, leased: true, unchanged_since: revision };
+    await ask("POST", "/v1/apply", withMessage(jsonBody({ ...scope, items: step.map(toPut) }), message));
+    // An apply keeps the key's lease, but a copy never expires.
+    const ttl = keyAddress(name, "/v1/ttl/");
+    return target?.lease && call("DELETE", ttl.path, { query: ttl.query });
+  }
+  // A value that is too long as JSON still fits into a request as it is.
   const { path, query } = keyAddress(name);
   /** @type {Record<string, string>} */
   const headers = target ? { "if-match": `"${target.mod_revision}"` } : { "if-none-match": "*" };
@@ -201,7 +214,7 @@ export async function copyTree(plan, message, onProgress, signal) {
   let written = 0;
   for await (const step of readSteps(plan, signal)) {
     signal.throwIfAborted();
-    await writeStep(step, message);
+    await writeStep(step, plan.revision, message);
     onProgress((written += step.length));
     // Reading on could fail, although the copy is complete.
     if (written === plan.created + plan.overwritten) return;

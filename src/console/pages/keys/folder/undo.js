@@ -8,20 +8,17 @@ import { html } from "../../../core/html.js";
 import { FormDialog } from "../../../parts/controls.js";
 import { Loaded, Notice } from "../../../parts/feedback.js";
 import { MessageField, withMessage } from "../message.js";
-import { Preview, askDryRun, usePreview } from "./preview.js";
+import { IncludeSecrets, Preview, SecretNotices, askDryRun, usePreview } from "./preview.js";
 import { LISTED_MAX } from "./trees.js";
-import { toChange } from "./values.js";
+import { summarizePlan, toChange } from "./values.js";
 
 /**
  * @typedef {{ undoes: { revision: number, message?: string }, written: number, deleted: number, left_alone: number,
- *   items: import("./values.js").Difference[] }} DryRun
+ *   skipped_secrets?: string[], items: import("./values.js").Difference[] }} DryRun
  * @typedef {{ plan?: DryRun, conflict?: string }} Outcome `conflict` says why the revision cannot be undone.
  */
 
 const LABELS = { added: "Recreate", changed: "Revert", removed: "Delete" };
-
-/** @param {string} prefix @param {number} revision */
-const undoRequest = (prefix, revision) => jsonBody({ revision, prefix: prefix || undefined });
 
 /** Names the key whose later change prevents the undo, and throws any other error. @param {unknown} error */
 function describeConflict(error) {
@@ -30,18 +27,20 @@ function describeConflict(error) {
   return problem.changed_at ? `${nameOf(problem)} was changed again at revision ${problem.changed_at}.` : "One of its keys was changed again.";
 }
 
-/** @param {string} prefix @param {number} revision @param {AbortSignal} signal @returns {Promise<Outcome>} */
-const planUndo = (prefix, revision, signal) =>
-  askDryRun("/v1/undo", { ...undoRequest(prefix, revision), signal }).then((plan) => ({ plan }), (error) => ({ conflict: describeConflict(error) }));
+/** @param {import("../../../core/api.js").Options} request @param {AbortSignal} signal @returns {Promise<Outcome>} */
+const planUndo = (request, signal) =>
+  askDryRun("/v1/undo", { ...request, signal }).then((plan) => ({ plan }), (error) => ({ conflict: describeConflict(error) }));
 
 /** @param {{ prefix: string, revision: number, onClose: () => void }} props */
 export function UndoDialog({ prefix, revision, onClose }) {
   const [message, setMessage] = useState("");
-  const preview = usePreview((signal) => planUndo(prefix, revision, signal), [prefix, revision]);
+  const [includesSecrets, setIncludesSecrets] = useState(/** @type {boolean | undefined} */ (undefined));
+  const request = jsonBody({ revision, prefix: prefix || undefined, include_secrets: includesSecrets });
+  const preview = usePreview((signal) => planUndo(request, signal), [request.body]);
   const plan = preview.data?.plan;
   const total = plan ? plan.written + plan.deleted : 0;
   const undo = async () => {
-    await ask("POST", "/v1/undo", withMessage(undoRequest(prefix, revision), message)).catch((error) => {
+    await ask("POST", "/v1/undo", withMessage(request, message)).catch((error) => {
       const conflict = describeConflict(error);
       preview.reload();
       throw new Error(`Nothing was undone: ${conflict}`);
@@ -55,25 +54,28 @@ export function UndoDialog({ prefix, revision, onClose }) {
       : html`<${Notice} tone="warn" title="This revision cannot be undone">
         <p>${conflict} Edit the keys, or restore the folder to just before this revision.</p>
       <//>`}<//>
+    <${IncludeSecrets} skipped=${plan?.skipped_secrets} choice=${includesSecrets} onChange=${setIncludesSecrets} />
     <${MessageField} value=${message} onChange=${setMessage} />
   <//>`;
 }
 
 /** @param {{ prefix: string, plan: DryRun }} props */
-function UndoPreview({ prefix, plan: { undoes, written, deleted, left_alone, items } }) {
-  const missing = items.filter(({ before }) => !before).length;
-  const changes = items.slice(0, LISTED_MAX).map((item) => toChange(item, { before: undoes.revision, after: undoes.revision - 1 }));
+function UndoPreview({ prefix, plan: { undoes, left_alone, skipped_secrets, items } }) {
+  const { keys, marked, created, changed, uncertain, deleted } = summarizePlan(items, prefix);
+  const changes = keys.slice(0, LISTED_MAX).map((item) => toChange(item, { before: undoes.revision, after: undoes.revision - 1 }));
   const counts = [
-    { number: missing, text: "to recreate", tone: "good" },
-    { number: written - missing, text: "to revert", tone: "warn" },
+    { number: created, text: "to recreate", tone: "good" },
+    { number: changed, text: "to revert", tone: "warn" },
+    { number: uncertain, text: "possibly unchanged", tone: "warn" },
     { number: deleted, text: "to delete", tone: "bad" },
   ];
   return html`
     ${undoes.message && html`<p class="folder-message">${undoes.message}</p>`}
-    ${written + deleted === 0
+    ${items.length === 0
       ? html`<p>There is nothing to undo.</p>`
       : html`<p>This reverses what the revision changed${prefix && html` in <code>${prefix}</code>`}, all at once. Other keys stay as they are.</p>
-        <${Preview} counts=${counts} total=${written + deleted} changes=${changes} labels=${LABELS} />`}
+        <${Preview} counts=${counts} total=${keys.length} changes=${changes} labels=${LABELS} />`}
+    <${SecretNotices} marked=${marked} skipped=${skipped_secrets} />
     ${left_alone > 0 && html`<${Notice}><p>The undo skips ${plural(left_alone, "key")} with a lease or a TTL.</p><//>`}
   `;
 }

@@ -2,7 +2,7 @@
 import { useMemo } from "../../../vendor/hooks.js";
 import { parseName } from "../../../core/entries.js";
 import { html } from "../../../core/html.js";
-import { unmask } from "../../../core/secrets.js";
+import { canUnmask, unmask } from "../../../core/secrets.js";
 import { Diff } from "../../../parts/diff.js";
 import { Ago } from "../../../parts/figures.js";
 import { SecretDiff } from "../../../parts/secret.js";
@@ -28,7 +28,7 @@ export function StoredChanges({ name, ...props }) {
     const [before, after] = await Promise.all(sides.map((side, at) => unmask(parseName(name), side, revisions[at]).then(comparableText)));
     return { before, after };
   };
-  return html`<${SecretDiff} title=${props.title} read=${read} version=${revisions.join()} />`;
+  return html`<${SecretDiff} title=${props.title} read=${read} version=${revisions.join()} isWithheld=${!canUnmask(parseName(name), ...sides)} />`;
 }
 
 /** Says in one sentence what somebody else did to the key. @param {Version | undefined} version */

@@ -3,7 +3,7 @@ import { useEffect, useState } from "../../../vendor/hooks.js";
 import { ask, get, hasCode, jsonBody, problemOf, rephrase } from "../../../core/api.js";
 import { keyAddress, nameOf, parseName } from "../../../core/entries.js";
 import { useLoaded } from "../../../core/hooks.js";
-import { isRoot, readableParts } from "../../../core/rights.js";
+import { isRoot, readableParts, readsOnlyMasked } from "../../../core/rights.js";
 import { identity } from "../../../core/session.js";
 import { withMessage } from "../message.js";
 import { bytesOf } from "./text.js";
@@ -16,12 +16,15 @@ import { bytesOf } from "./text.js";
  * @typedef {{ items: Version[], more: boolean, compacted_before?: number }} History
  * @typedef {{ entry: Entry | null, latest?: Version, revision: number }} Snapshot
  *   `latest` is the change that left the key in this state. `revision` orders snapshots.
- * @typedef {{ put: (content: Content, over: Entry | null, message: string) => Promise<Entry>,
- *   remove: (entry: Entry, message: string) => Promise<void> }} Writer
+ * @typedef {(content: Content, over: Entry | null, message: string) => Promise<Entry>} Put
+ * @typedef {{ put: Put, restore: Put, remove: (entry: Entry, message: string) => Promise<void> }} Writer
+ *   `restore` writes a value that was read. If that value is secret, so is the key afterwards.
+ * @typedef {{ revision: number, version?: number }} Written
  */
 
 const UNWATCHED_EVERY_MS = 3000;
-const OUTDATED = { "precondition-failed": "Someone else changed this key just before you. Nothing was overwritten." };
+const OUTDATED_TEXT = "Someone else changed this key just before you. Nothing was overwritten.";
+const OUTDATED = { "precondition-failed": OUTDATED_TEXT, "txn-not-succeeded": OUTDATED_TEXT };
 
 /** The options of `useLoaded` that follow one key. @param {string} name */
 export function following(name) {
@@ -44,14 +47,23 @@ export function readHistory(name, options, signal) {
   return get(path, { ...query, ...options }, signal).catch(ifMissing({ items: [], more: false }));
 }
 
-/** @param {string} name @param {AbortSignal} signal @returns {Promise<Snapshot>} */
-async function readKey(name, signal) {
-  const { path, query } = keyAddress(parseName(name));
-  /** @type {Snapshot} */
-  const found = await get(path, { ...query, format: "json" }, signal).then(
+/** @param {import("../../../core/entries.js").Named} named @param {AbortSignal} signal @returns {Promise<Snapshot>} */
+async function readEntry(named, signal) {
+  if (readsOnlyMasked(named)) {
+    // The member refuses this user a GET of a secret. A transaction returns it masked, and unlike a listing takes a binary key.
+    const { results: [{ get: entry }], revision } = await ask("POST", "/v1/txn", { ...jsonBody({ then: [{ get: named }] }), signal });
+    return { entry, revision: entry?.mod_revision ?? revision };
+  }
+  const { path, query } = keyAddress(named);
+  return get(path, { ...query, format: "json" }, signal).then(
     (entry) => ({ entry, revision: entry.mod_revision }),
     (error) => ({ entry: ifMissing(null)(error), revision: Number(problemOf(error)?.revision) }),
   );
+}
+
+/** @param {string} name @param {AbortSignal} signal @returns {Promise<Snapshot>} */
+async function readKey(name, signal) {
+  const found = await readEntry(parseName(name), signal);
   const { items } = await readHistory(name, { before: found.revision + 1, limit: 1, keys_only: true }, signal);
   return { ...found, latest: items[0] };
 }
@@ -69,6 +81,26 @@ export function putRequest(name, content, over, { ttl = "", message = "" } = {})
   return { path, options: withMessage(options, message) };
 }
 
+/** @param {string} name @param {Content} content @param {Entry | null} over @param {string} message @returns {Promise<Written>} */
+function putValue(name, content, over, message) {
+  const { path, options } = putRequest(name, content, over, { message });
+  return ask("PUT", path, options);
+}
+
+/** Like `putValue`, but marks the key as secret in the same revision, which needs a transaction. @type {typeof putValue} */
+async function putSecret(name, { value, value_base64, content_type }, over, message) {
+  const named = parseName(name);
+  const put = { ...named, value, value_base64, content_type, keep_ttl: over !== null, secret: true };
+  const txn = { if: [{ ...named, revision: over?.mod_revision ?? 0 }], then: [{ put }] };
+  return (await ask("POST", "/v1/txn", withMessage({ query: { strict: true }, ...jsonBody(txn) }, message))).results[0].put;
+}
+
+/** @param {string} name @param {Entry} entry @param {string} message @returns {Promise<Written>} */
+function deleteKey(name, entry, message) {
+  const { path, query } = keyAddress(parseName(name));
+  return ask("DELETE", path, withMessage({ query, headers: { "If-Match": `"${entry.mod_revision}"` } }, message));
+}
+
 /**
  * Follows a key. The user's own write shows at once, and never looks like somebody else's: `ownRevision` names it, and
  * the snapshot stands still while it is under way.
@@ -81,18 +113,15 @@ export function useKey(name) {
   const data = own.frozen ?? (isBehind ? own.written : loaded.data);
   useEffect(() => void (isBehind || setOwn((now) => ({ ...now, written: undefined }))), [isBehind]);
 
-  /** @param {"PUT" | "DELETE"} method @param {Content} content @param {Entry | null} over @param {string} message */
-  const send = async (method, content, over, message) => {
-    const { path, options } = putRequest(name, content, over, { message });
-    const sent = method === "PUT" ? options : { query: { ...options.query, keep_ttl: false }, headers: options.headers };
+  /** @param {Version["type"]} type @param {Content} content @param {Entry | null} over @param {Promise<Written>} request */
+  const track = async (type, content, over, request) => {
     setOwn((now) => ({ ...now, frozen: data }));
     try {
-      /** @type {{ revision: number, version?: number }} */
-      const { revision, version = 0 } = await rephrase(ask(method, path, sent), OUTDATED);
+      const { revision, version = 0 } = await rephrase(request, OUTDATED);
       const entry = { ...content, create_revision: over?.create_revision ?? revision, mod_revision: revision, version };
       const change = { revision, version, at: new Date().toISOString(), by: identity.value?.user ?? undefined };
       /** @type {Snapshot} */
-      const written = { revision, entry: method === "PUT" ? entry : null, latest: { ...change, type: method === "PUT" ? "put" : "delete" } };
+      const written = { revision, entry: type === "put" ? entry : null, latest: { ...change, type } };
       setOwn({ written, revision });
       return entry;
     } catch (error) {
@@ -104,8 +133,9 @@ export function useKey(name) {
   };
   /** @type {Writer} */
   const writer = {
-    put: (content, over, message) => send("PUT", content, over, message),
-    remove: async (entry, message) => void (await send("DELETE", {}, entry, message)),
+    put: (content, over, message) => track("put", content, over, putValue(name, content, over, message)),
+    restore: (content, over, message) => track("put", content, over, (content.secret ? putSecret : putValue)(name, content, over, message)),
+    remove: async (entry, message) => void (await track("delete", {}, entry, deleteKey(name, entry, message))),
   };
   return { state: { ...loaded, data }, writer, ownRevision: own.revision };
 }

@@ -50,7 +50,7 @@ export function RestoreDialog({ name, snapshot, version, writer, onClose }) {
   const { content_type, revision } = version;
   const restore = async () => {
     const { value, value_base64, secret } = await unmask(parseName(name), version, revision);
-    await writer.put({ value, value_base64, content_type, secret }, shown, message);
+    await writer.restore({ value, value_base64, content_type, secret }, shown, message);
     toast(`Restored revision ${count(revision)} of ${name}.`);
   };
   return html`<${FormDialog} title=${`Restore revision ${count(revision)}?`} wide kind="danger" submit="Restore" disabled=${isOutdated}
@@ -60,6 +60,7 @@ export function RestoreDialog({ name, snapshot, version, writer, onClose }) {
         ? html`This replaces revision ${count(shown.mod_revision)} of <strong class="mono">${name}</strong> with a new version. The key keeps its TTL, if it has one.`
         : html`This creates <strong class="mono">${name}</strong> again, without a TTL.`}
       ${shown && shown.content_type !== content_type && ` Its type changes from ${shown.content_type ?? "none"} to ${content_type ?? "none"}.`}
+      ${version.secret && " This value is secret, so the key is marked as secret unless it already is."}
     </p>
     ${notice}
     <${StoredChanges} name=${name} title="Changes to the value" before=${shown} after=${version} />

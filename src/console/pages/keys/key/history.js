@@ -1,8 +1,10 @@
 // The tab "History": the versions of a key, the difference between any two, and the way back to one.
 import { useId, useState } from "../../../vendor/hooks.js";
+import { parseName } from "../../../core/entries.js";
 import { count, size, time } from "../../../core/format.js";
 import { useLoaded } from "../../../core/hooks.js";
 import { html } from "../../../core/html.js";
+import { canUnmask } from "../../../core/secrets.js";
 import { Button, Checkbox, Field } from "../../../parts/controls.js";
 import { Empty, Loaded } from "../../../parts/feedback.js";
 import { Badge } from "../../../parts/figures.js";
@@ -79,11 +81,12 @@ function Comparison({ name, chosen, against, current, onRestore, children }) {
   const load = (/** @type {AbortSignal} */ signal) => Promise.all([against, chosen].map((version) => readVersion(name, version, signal)));
   const state = useLoaded(load, [name, chosen.revision, against?.revision]);
   const version = state.data?.[1];
+  const canRestore = version && chosen.revision !== current && canUnmask(parseName(name), version);
   const title = against ? `From revision ${count(against.revision)} to ${count(chosen.revision)}` : `Revision ${count(chosen.revision)}`;
   return html`<div class="stack">
     <div class="row key-compare">
       ${children}
-      ${onRestore && html`<${Button} icon="rotate-ccw" disabled=${!version || chosen.revision === current}
+      ${onRestore && html`<${Button} icon="rotate-ccw" disabled=${!canRestore}
         onClick=${() => version && onRestore(version)}>Restore this version<//>`}
     </div>
     <${Loaded} state=${state}>${(/** @type {(Version | null)[]} */ [before, after]) =>

@@ -2,9 +2,9 @@
 import { useLayoutEffect, useRef } from "../../../vendor/hooks.js";
 import { parseName } from "../../../core/entries.js";
 import { html } from "../../../core/html.js";
-import { unmask } from "../../../core/secrets.js";
+import { canUnmask, unmask } from "../../../core/secrets.js";
 import { Notice, Problem } from "../../../parts/feedback.js";
-import { Mask, RevealButton, useReveal } from "../../../parts/secret.js";
+import { Mask, RevealButton, Withheld, useReveal } from "../../../parts/secret.js";
 import { FieldHelp } from "./schema.js";
 import { ValueTab } from "./value.js";
 
@@ -17,6 +17,9 @@ export function SecretValueTab(props) {
   const hadFocus = root.current?.contains(document.activeElement);
   // The focus must not disappear with the editor. On the button, a space that the user is still typing would reveal the new value.
   useLayoutEffect(() => void (hadFocus && document.activeElement === document.body && root.current?.focus()), [revealed]);
+  if (!canUnmask(parseName(name), source)) {
+    return html`<div class="stack"><${Withheld} />${news && html`<${Notice} title=${news} />`}<${FieldHelp} schemas=${schemas} /></div>`;
+  }
   return html`<div class="stack key-secret" tabindex="-1" ref=${root}>
     <div class="row">
       <${RevealButton} state=${state} />
