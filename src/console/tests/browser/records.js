@@ -67,6 +67,11 @@ describe("with an audit log and a backup", () => {
 
     await page.getByLabel("Only keys that begin with").fill("vault/");
     await page.getByRole("button", { name: "Show what would change" }).click();
+    await page.getByText("--include-secrets").waitFor();
+    assert.match(await page.locator(".result").innerText(), /Written\s+0[^]*Skipped \(secret\)\s+1\b/);
+
+    await page.getByLabel("Only keys that begin with").fill("vault/pin");
+    await page.getByRole("button", { name: "Show what would change" }).click();
     await page.getByRole("img", { name: "Secret value" }).first().click();
     assert.doesNotMatch(await page.content(), /(old|new)-pin/);
     await page.getByRole("button", { name: "Reveal" }).click();

@@ -135,10 +135,12 @@ test("a folder's history and previews reveal the right versions", async () => {
   await assertReveals(panel, ["- hunter1", "+ hunter2"]);
   for (const [action, lines] of [["Delete", ["- hunter2"]], [`Restore to revision ${revision - 1}`, ["- hunter2", "+ hunter1"]]]) {
     await button(panel, action).click();
+    if (action !== "Delete") await field(dialog, "Include secrets").check();
     await assertReveals(dialog, lines);
     await button(dialog, "Cancel").click();
   }
   await button(panel, `Undo revision ${revision}`).click();
+  await field(dialog, "Include secrets").check();
   await assertReveals(dialog, ["- hunter2", "+ hunter1"]);
   await checkAccessibility(page);
   await button(dialog, "Undo 1 change").click();
@@ -177,11 +179,11 @@ test("a promotion masks what is secret on either side, and writes the real value
   await assertReveals(panel, ["- hunter1", "+ hunter2"]);
   await put("up/token?ns=staging", "hunter3");
   await button(panel, "Compare again").click();
-  await see(panel, "1 key is secret in staging, but not in default");
+  await see(panel, "1 key will be marked as secret");
   await button(panel, "Promote to default…").click();
   await assertMasked(dialog);
-  await button(dialog, "Apply 2 changes").click();
-  await see(page, "Promoted 2 changes");
+  await button(dialog, "Apply 3 changes").click();
+  await see(page, "Promoted 3 changes");
   assert.deepEqual([await read("up/password"), await read("up/token")], ["hunter2", "hunter3"]);
 });
 
