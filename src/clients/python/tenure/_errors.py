@@ -52,7 +52,7 @@ class Compacted(TenureError):
 
 
 class Denied(TenureError):
-    """The credentials are wrong, or lack the permission."""
+    """The credentials are wrong, or lack the permission. That includes a secret that you may read only masked."""
 
 
 class Invalid(TenureError, ValueError):

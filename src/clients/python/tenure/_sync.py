@@ -172,15 +172,23 @@ class Client(Handle):
         return self._call(calls.rate_limit(self._context, name, limit, per, cost, burst))
 
     def apply(
-        self, prefix: Data, values: Mapping[str, Data], *, keep_extra: bool = False, dry_run: bool = False
+        self,
+        prefix: Data,
+        values: Mapping[str, Data],
+        *,
+        keep_extra: bool = False,
+        include_secrets: bool = False,
+        dry_run: bool = False,
     ) -> ApplyResult:
         """Makes the keys below a prefix equal to `values`, at one revision. **Other keys there are deleted.**
 
         Each key is the prefix followed by a name. `keep_extra` deletes nothing, and `dry_run` only counts. Keys with a
         TTL or a lease are left alone: check the result's `blocked`. Without `keep_extra`, empty `values` raise
         `Invalid`. So does a prefix that ends with a letter or digit, so end it with `/`.
+
+        Secrets that `values` lack are deleted only with `include_secrets`.
         """
-        return self._call(calls.apply(self._context, prefix, values, keep_extra, dry_run))
+        return self._call(calls.apply(self._context, prefix, values, keep_extra, include_secrets, dry_run))
 
     def set_schema(self, prefix: str, schema: Mapping[str, Any] | type) -> int:
         """Makes the cluster refuse writes below a prefix that do not match `schema`, and returns the revision.

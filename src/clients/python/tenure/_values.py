@@ -8,7 +8,7 @@ from typing import Any, Protocol, Union
 
 from ._core.timing import format_ttl
 from ._entry import Entry as Entry
-from ._errors import Invalid
+from ._errors import Denied, Invalid
 
 Data = Union[str, bytes]
 Json = dict[str, Any]
@@ -79,7 +79,18 @@ def decode_field(name: str, fields: Json) -> bytes:
     return base64.b64decode(fields.get(f"{name}_base64", "")) if text is None else text.encode()
 
 
+def find_masking(fields: Json) -> Denied | None:
+    """Returns an error if the member has left the value out because it is secret. That is not an empty value."""
+    if not fields.get("secret") or "value" in fields or "value_base64" in fields:
+        return None
+    key = decode_field("key", fields).decode(errors="replace")
+    fix = "its value needs the right `read`, not `read-masked`"
+    return Denied(f"permission denied: {key} is secret, and you may read it only masked ({fix})", "forbidden")
+
+
 def decode_entry(fields: Json) -> Entry:
+    if denied := find_masking(fields):
+        raise denied
     key, value = decode_field("key", fields), decode_field("value", fields)
     return Entry(key, value, fields["mod_revision"], fields["create_revision"], fields["version"])
 
@@ -142,12 +153,14 @@ class ApplyResult:
     """How many keys `apply` has written and deleted, or would in a dry run, and the store's revision after it.
 
     `blocked` is how many of your values were not written, because their keys have a TTL or a lease.
+    `skipped_secrets` is how many secrets were kept although your values lack them.
     """
 
     written: int
     deleted: int
     revision: int
     blocked: int
+    skipped_secrets: int = 0
 
 
 @dataclass(frozen=True)

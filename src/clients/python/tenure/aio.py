@@ -280,10 +280,16 @@ class Client(Handle):
         return await self._call(calls.rate_limit(self._context, name, limit, per, cost, burst))
 
     async def apply(
-        self, prefix: Data, values: Mapping[str, Data], *, keep_extra: bool = False, dry_run: bool = False
+        self,
+        prefix: Data,
+        values: Mapping[str, Data],
+        *,
+        keep_extra: bool = False,
+        include_secrets: bool = False,
+        dry_run: bool = False,
     ) -> ApplyResult:
         """Makes the keys below a prefix equal to `values`, at one revision. **Other keys there are deleted.**"""
-        return await self._call(calls.apply(self._context, prefix, values, keep_extra, dry_run))
+        return await self._call(calls.apply(self._context, prefix, values, keep_extra, include_secrets, dry_run))
 
     async def set_schema(self, prefix: str, schema: Mapping[str, Any] | type) -> int:
         """Makes the cluster refuse writes below a prefix that do not match `schema`, and returns the revision."""

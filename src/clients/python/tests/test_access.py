@@ -13,7 +13,7 @@ from typing import Any
 import pytest
 from conftest import PATIENCE, Member, free_address, wait_until
 
-from tenure import Denied, Invalid, Tenure, Unavailable
+from tenure import Conflict, Denied, Invalid, Tenure, Unavailable
 
 
 @pytest.mark.parametrize("login", [{"user": "ann:canary"}, {"token": "canary"}, {"token": lambda: "canary"}])
@@ -99,6 +99,31 @@ def test_users_tokens_and_namespaces(tmp_path: Path, monkeypatch: pytest.MonkeyP
 @dataclass
 class Settings:
     k: str = ""
+
+
+def test_masked_secret_is_never_taken_for_an_empty_value(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:
+    with Member(tmp_path).serving() as member:
+        member.run("secret", "add", "app/password")
+        member.run("role", "set", "plan", "--read-masked", "app/", "--write", "app/")
+        token = member.run("token", "add", "ci", "--role", "plan").strip()
+        member.run("auth", "enable", "--user", "root:s3cret")
+        with Tenure(member.address, token=token) as t:
+            t.put("app/k", "plain")
+            with pytest.raises(Conflict):
+                t.put("app/k", "other", create=True)
+            live = t.config("app/", Settings)
+            with t.watch("app/") as watch:
+                t.put("app/password", "hunter2")
+                with pytest.raises(Denied, match="app/password is secret"):
+                    next(watch)
+            wait_until(lambda: "no longer followed" in caplog.text)
+            assert live.value == Settings("plain")
+            with pytest.raises(Denied, match="app/password is secret"):
+                t.list("app/")
+            with pytest.raises(Denied, match="app/password is secret"):
+                t.config("app/", Settings)
+            with pytest.raises(Denied, match="app/password"):
+                t.put("app/password", "other", create=True)
 
 
 def test_files_with_a_byte_order_mark_read_like_clean_ones(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -109,6 +109,15 @@ def test_apply_with_a_message(t: Tenure, member: Member) -> None:
     assert t.apply("applied/", {"a": "3"}).blocked == 1
 
 
+def test_apply_deletes_a_secret_only_on_request(t: Tenure, member: Member) -> None:
+    member.run("secret", "add", "guarded/password")
+    t.put("guarded/password", "hunter2")
+    kept = t.apply("guarded/", {"a": "1"})
+    assert (kept.deleted, kept.skipped_secrets) == (0, 1)
+    deleted = t.apply("guarded/", {"a": "1"}, include_secrets=True)
+    assert (deleted.deleted, deleted.skipped_secrets) == (1, 0)
+
+
 def test_asyncio_calls(member: Member) -> None:
     async def main() -> None:
         async with aio.Tenure(member.address, timeout=PATIENCE) as t:

@@ -31,7 +31,8 @@ def describe_class(module: Any, name: str) -> Iterator[str]:
         yield "Fields: " + ", ".join(f"`{field.name}: {field.type}`" for field in fields)
     documented = {base for parent in kind.__mro__[1:] if parent.__name__ in module.__all__ for base in parent.__mro__}
     for owner in (base for base in kind.__mro__ if base not in documented and base.__module__.startswith("tenure")):
-        for member in (member for member in vars(owner) if not member.startswith("_")):
+        listed = getattr(owner, "__dataclass_fields__", ())
+        for member in (member for member in vars(owner) if not member.startswith("_") and member not in listed):
             value = getattr(kind, member)
             if isinstance(value, property):
                 yield f"**`{member}: {inspect.signature(getattr(value, 'fget')).return_annotation}`**"  # noqa: B009

@@ -20,6 +20,9 @@ pub struct ApplyResult {
     /// How many of your values were not written, because their keys have a TTL or a lease.
     #[serde(default, rename = "blocked_keys", deserialize_with = "count_items")]
     pub blocked: u64,
+    /// How many secrets were kept although your values lack them. See [`ApplyBuilder::include_secrets`].
+    #[serde(default, deserialize_with = "count_items")]
+    pub skipped_secrets: u64,
     /// The revision of the change, or the store's if nothing has changed.
     pub revision: i64,
 }
@@ -30,7 +33,7 @@ fn count_items<'de, D: Deserializer<'de>>(list: D) -> Result<u64, D::Error> {
 
 impl Tenure {
     /// Makes the keys below a prefix equal to these names and values, at one revision. **Other keys there are deleted.**
-    /// Keys with a TTL or a lease are left alone.
+    /// Keys with a TTL or a lease are left alone, and so are secrets that the values lack.
     pub fn apply(
         &self,
         prefix: impl AsRef<[u8]>,
@@ -72,6 +75,12 @@ impl ApplyBuilder {
         self.body["keep_extra"] = true.into();
         self.body["allow_empty"] = true.into();
         Self { spares_neighbours: true, ..self }
+    }
+
+    /// Also deletes the secrets that the values lack.
+    pub fn include_secrets(mut self) -> Self {
+        self.body["include_secrets"] = true.into();
+        self
     }
 
     /// Only counts what would change.

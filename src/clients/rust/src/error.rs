@@ -41,7 +41,7 @@ pub enum Error {
     /// The revision that a watch needs is no longer in the history.
     #[error("{0}")]
     Compacted(Cause),
-    /// The credentials are wrong, or lack the permission.
+    /// The credentials are wrong, or lack the permission. That includes a secret that you may read only masked.
     #[error("{0}")]
     Denied(Cause),
     /// An argument, a setting or a configuration is not valid.
@@ -123,7 +123,10 @@ impl From<http::Error> for Error {
             (_, Kind::OutcomeUnknown) => Self::OutcomeUnknown,
             ("precondition-failed", _) => {
                 let current = field("current").and_then(|current| serde_json::from_value(current.clone()).ok());
-                return Self::Conflict(current.map(|entry| Box::new(Entry::from_json(&entry))));
+                return match current.as_ref().map(Entry::from_json).transpose() {
+                    Ok(current) => Self::Conflict(current.map(Box::new)),
+                    Err(masked) => masked,
+                };
             }
             ("fenced" | "claim-lost" | "not-leader", _) => return Self::Fenced,
             ("lock-held" | "leader-exists", _) => {

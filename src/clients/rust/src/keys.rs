@@ -39,9 +39,9 @@ impl Entry {
         String::from_utf8_lossy(&self.value)
     }
 
-    pub(crate) fn from_json(entry: &http::Entry) -> Self {
-        let http::Entry { mod_revision: revision, create_revision, version, .. } = *entry;
-        Self { key: entry.key_bytes(), value: entry.value_bytes(), revision, create_revision, version }
+    pub(crate) fn from_json(entry: &http::Entry) -> Result<Self> {
+        let http::Entry { mod_revision: revision, create_revision, version, .. } = *entry.require_unmasked()?;
+        Ok(Self { key: entry.key_bytes(), value: entry.value_bytes(), revision, create_revision, version })
     }
 }
 
@@ -82,7 +82,7 @@ impl Tenure {
     /// # Ok(()) });
     /// ```
     pub async fn get(&self, key: impl AsRef<[u8]>) -> Result<Option<Entry>> {
-        Ok(self.fetch_entry(key.as_ref()).await?.as_ref().map(Entry::from_json))
+        self.fetch_entry(key.as_ref()).await?.as_ref().map(Entry::from_json).transpose()
     }
 
     pub(crate) async fn fetch_entry(&self, key: &[u8]) -> Result<Option<http::Entry>> {
@@ -114,7 +114,9 @@ impl Tenure {
         let mut entries = Vec::new();
         loop {
             let page: Page = self.read(&request).await?.json()?;
-            entries.extend(page.items.iter().map(Entry::from_json));
+            for item in &page.items {
+                entries.push(Entry::from_json(item)?);
+            }
             let Some(cursor) = page.next else { return Ok(entries) };
             request = request.with("cursor", cursor);
         }

@@ -38,7 +38,7 @@ impl Tenure {
         loop {
             let stored = self.fetch_entry(key).await?;
             had_expiry = stored.as_ref().map_or(had_expiry, |stored| stored.lease.is_some());
-            let current = stored.as_ref().map(Entry::from_json);
+            let current = stored.as_ref().map(Entry::from_json).transpose()?;
             let Some(value): Option<Vec<u8>> = change(current.as_ref()).map(Into::into) else { return Ok(current) };
             let put = match stored {
                 Some(stored) => {

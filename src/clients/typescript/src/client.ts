@@ -250,6 +250,7 @@ export abstract class Client {
   /**
    * Makes the keys below a prefix equal to `values` at one revision. Each name is appended to the prefix. Keys with a
    * TTL or lease are left alone: check the result's `blocked`. Empty `values` are refused, unless you set `keepExtra`.
+   * Secrets that `values` lack are deleted only with `includeSecrets`.
    */
   async apply(
     prefix: string,
@@ -270,7 +271,8 @@ export abstract class Client {
       ...toJsonField('key', prefix + name),
       ...toJsonField('value', value),
     }));
-    const body = JSON.stringify({ prefix, items, keep_extra: options.keepExtra, allow_empty: options.keepExtra });
+    const { keepExtra: keep_extra, includeSecrets: include_secrets } = options;
+    const body = JSON.stringify({ prefix, items, keep_extra, allow_empty: keep_extra, include_secrets });
     const request: Request = {
       method: 'POST',
       path: '/v1/apply',
@@ -278,8 +280,9 @@ export abstract class Client {
       isRead: options.dryRun === true,
     };
     const json = await this.#writeJson(withJsonBody(request, body), options);
-    const { written, deleted, revision, blocked_keys } = json as ApplyResult & { blocked_keys?: string[] };
-    return { written, deleted, blocked: blocked_keys?.length ?? 0, revision };
+    const { written, deleted, revision } = json as ApplyResult;
+    const { blocked_keys = [], skipped_secrets = [] } = json as { blocked_keys?: string[]; skipped_secrets?: string[] };
+    return { written, deleted, blocked: blocked_keys.length, skippedSecrets: skipped_secrets.length, revision };
   }
 
   /**

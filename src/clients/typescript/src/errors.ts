@@ -64,7 +64,7 @@ export class Compacted extends TenureError {
   override name = 'Compacted';
 }
 
-/** The credentials are wrong, or lack the permission. */
+/** The credentials are wrong, or lack the permission. That includes a secret that you may read only masked. */
 export class Denied extends TenureError {
   override name = 'Denied';
 }

@@ -1,7 +1,7 @@
 // The JSON form of entries, the parts of a transaction, and the results of writes.
 
 import type { Entry } from './entry.js';
-import { Invalid } from './errors.js';
+import { Denied, Invalid } from './errors.js';
 import { formatInteger, fromJsonField, toBytes, toJsonField, toText } from './internal/encoding.js';
 import { checkOptions } from './internal/known-options.js';
 import { formatDuration, parseTtl } from './internal/time.js';
@@ -18,6 +18,7 @@ export interface JsonEntry {
   version: number;
   lease?: string;
   content_type?: string;
+  secret?: boolean;
 }
 
 /** @internal */
@@ -38,10 +39,29 @@ export function checkDeletedPrefix(prefix: Bytes): Uint8Array {
   throw new Invalid('`prefix` is empty, which would delete every key: name one, such as `app/`');
 }
 
+/**
+ * Returns an error if the member has left the value out because it is secret. That is not an empty value.
+ * @internal
+ */
+export function findMasking(json: Partial<JsonEntry>): Denied | undefined {
+  if (!json.secret || json.value !== undefined || json.value_base64 !== undefined) return undefined;
+  const key = toText(fromJsonField(json.key, json.key_base64));
+  const fix = 'its value needs the right `read`, not `read-masked`';
+  const message = `permission denied: ${key} is secret, and you may read it only masked (${fix})`;
+  return new Denied(message, { code: 'forbidden' });
+}
+
+/** @internal */
+export function decodeValue(json: Partial<JsonEntry>): Uint8Array {
+  const denied = findMasking(json);
+  if (denied) throw denied;
+  return fromJsonField(json.value, json.value_base64);
+}
+
 /** @internal */
 export function decodeEntry(json: JsonEntry): Entry {
   const key = fromJsonField(json.key, json.key_base64);
-  const value = fromJsonField(json.value, json.value_base64);
+  const value = decodeValue(json);
   const { mod_revision: revision, create_revision: createRevision, version } = json;
   return {
     key,
@@ -152,6 +172,8 @@ export interface ApplyResult {
   readonly deleted: number;
   /** How many of your values were not written, because their keys have a TTL or a lease. */
   readonly blocked: number;
+  /** How many secrets were kept although your values lack them. */
+  readonly skippedSecrets: number;
   /** The revision of the change, or the store's revision if nothing has changed. */
   readonly revision: number;
 }

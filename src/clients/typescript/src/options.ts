@@ -96,6 +96,8 @@ export interface RateLimitOptions extends CallOptions {
 export interface ApplyOptions extends CallOptions {
   /** Keeps the other keys below the prefix instead of deleting them. */
   keepExtra?: boolean | undefined;
+  /** Also deletes the secrets that the values lack. */
+  includeSecrets?: boolean | undefined;
   /** Only counts what would change. */
   dryRun?: boolean | undefined;
 }

@@ -21,7 +21,7 @@ import {
   sleep,
   Task,
 } from './internal/time.js';
-import type { JsonEntry } from './keys.js';
+import { decodeValue, type JsonEntry } from './keys.js';
 import type { Duration, WatchOptions } from './options.js';
 
 const PROBE_INTERVAL_MS = 2000;
@@ -77,7 +77,7 @@ export const contentTypes = new WeakMap<Change, string>();
 
 function decodeChange(line: Line): Change {
   const key = fromJsonField(line.key, line.key_base64);
-  const value = line.type === 'put' ? fromJsonField(line.value, line.value_base64) : undefined;
+  const value = line.type === 'put' ? decodeValue(line) : undefined;
   const change = { key, name: line.key ?? toText(key), value, text: value && (line.value ?? toText(value)) };
   if (value && line.content_type) contentTypes.set(change, line.content_type);
   return change;

@@ -218,7 +218,8 @@ test('an exported schema accepts what config accepts', async () => {
   await assert.rejects(t.apply('shop/', values, { dry_run: true } as never), Invalid);
   await assert.rejects(t.apply('shop/', {}), /Invalid: `values` is empty/);
   await assert.rejects(t.apply('shop', values), /neighbours/);
-  assert.deepEqual(await t.apply('shop/', values), { written: 0, deleted: 1, blocked: 0, revision: revision + 1 });
+  const expected = { written: 0, deleted: 1, blocked: 0, skippedSecrets: 0, revision: revision + 1 };
+  assert.deepEqual(await t.apply('shop/', values), expected);
   await t.put('blocked/a', '1', { ttl: '1h' });
   assert.equal((await t.apply('blocked/', { a: '2' })).blocked, 1);
   await assert.rejects(t.setSchema('shop/', String), Invalid);
@@ -274,6 +275,28 @@ test('a token function outlasts its own failure and the end of a token', async (
   assert.equal((await watch.next())?.number, revision);
   await client.put('app/n', '1');
   await until(() => live.value === 1);
+});
+
+test('a masked secret is never taken for an empty value, and apply keeps it', async () => {
+  await using own = await new Member().start();
+  await own.command('secret add app/password');
+  await own.command('role set plan --read-masked app/ --write app/');
+  const token = await own.command('token add ci --role plan');
+  await own.command('auth enable --user root:s3cret');
+  const { warnings, settings } = recordWarnings();
+  await using client = new Tenure(own.endpoint, { ...settings, token });
+  await client.put('app/n', '1');
+  await using live = await client.config('app/', (tree) => tree);
+  await using watch = await client.watch('app/').open();
+  await client.put('app/password', 'hunter2');
+  const denied = /Denied: .*app\/password/;
+  await assert.rejects(watch.next(), denied);
+  await assert.rejects(client.list('app/'), denied);
+  await assert.rejects(client.put('app/password', 'other', { create: true }), denied);
+  await until(() => warnings.some((warning) => warning.includes('no longer updated')));
+  assert.deepEqual({ ...live.value }, { n: 1 });
+  assert.equal((await client.apply('app/', { n: '1' })).skippedSecrets, 1);
+  assert.equal((await client.apply('app/', { n: '1' }, { includeSecrets: true })).deleted, 1);
 });
 
 test('TLS files are reloaded, and TLS data needs no files', async () => {

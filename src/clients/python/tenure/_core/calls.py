@@ -204,7 +204,12 @@ def rate_limit(
 
 
 def apply(
-    context: WriteContext, prefix: Data, values: Mapping[str, Data], keep_extra: bool, dry_run: bool
+    context: WriteContext,
+    prefix: Data,
+    values: Mapping[str, Data],
+    keep_extra: bool,
+    include_secrets: bool,
+    dry_run: bool,
 ) -> Body[ApplyResult]:
     raw = to_bytes("prefix", prefix) if keep_extra else check_deleted_prefix(prefix)
     # The prefix `app` also covers `apple`.
@@ -218,10 +223,12 @@ def apply(
     ]
     request = Request("POST", "/v1/apply", {"dry_run": bool(dry_run)}, is_like_read=dry_run)
     fields = {**encode_field("prefix", raw), "items": items, "keep_extra": keep_extra, "allow_empty": keep_extra}
+    if include_secrets:
+        fields["include_secrets"] = True
 
     def decode(answer: Json) -> ApplyResult:
-        blocked = len(answer.get("blocked_keys", ()))
-        return ApplyResult(answer["written"], answer["deleted"], answer["revision"], blocked)
+        blocked, skipped = len(answer.get("blocked_keys", ())), len(answer.get("skipped_secrets", ()))
+        return ApplyResult(answer["written"], answer["deleted"], answer["revision"], blocked, skipped)
 
     return write(context, request.with_json(fields), decode)
 

@@ -16,7 +16,7 @@ from collections.abc import Awaitable
 from typing import Callable
 
 from .._errors import Invalid
-from .._values import Change, Revision, decode_field
+from .._values import Change, Revision, decode_field, find_masking
 from .engine import Job
 from .freshness import Freshness
 from .http.failure import Failure, Kind
@@ -163,6 +163,8 @@ class Follower:
             async with time_limit(SILENCE_MAX):
                 line = await stream.read_line()
             self._pause, kind, whole = PAUSE_FIRST, line.get("type"), None
+            if kind == "put" and (denied := find_masking(line)):
+                raise Failure(Kind.DENIED, str(denied), {"code": denied.code, "status": 403})
             if kind in ("put", "delete"):
                 value = decode_field("value", line) if kind == "put" else None
                 change = Change(decode_field("key", line), value, line.get("content_type"))

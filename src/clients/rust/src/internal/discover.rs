@@ -84,7 +84,7 @@ impl ServiceQuery<'_> {
             let mut lines = Lines::new(stream);
             while let Some(line) = lines.next().await? {
                 let entry: Entry = serde_json::from_slice(&line).map_err(|error| invalid_json_error(&error))?;
-                self.apply_put(&mut roster, entry.key_bytes(), &entry.value_bytes());
+                self.apply_put(&mut roster, entry.key_bytes(), &entry.require_unmasked()?.value_bytes());
             }
         }
         Ok(roster)

@@ -158,6 +158,11 @@ impl Follower {
         Self::new(client, request("/observe"), request(""), None)
     }
 
+    /// Delivers events whose values are masked, instead of failing on the first.
+    pub fn allow_masked(&mut self) {
+        self.watch.allow_masked();
+    }
+
     /// Follows keys, and waits for as long as it takes to reach the cluster.
     pub(crate) fn from_plan(client: Client, plan: FollowPlan) -> Self {
         let request = Request::new(Method::Get, "/v1/watch").flag("initial", plan.initial);

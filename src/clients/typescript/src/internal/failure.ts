@@ -11,7 +11,7 @@ import {
   TenureError,
   Unavailable,
 } from '../errors.js';
-import { decodeEntry, type JsonEntry } from '../keys.js';
+import { decodeEntry, findMasking, type JsonEntry } from '../keys.js';
 import { isObject, parseJson } from './encoding.js';
 
 /** An RFC 9457 problem document, with the API's extra fields. */
@@ -142,7 +142,10 @@ export function toPublicError(error: unknown): unknown {
   const code = problem?.code === '' ? undefined : problem?.code;
   const message = problem?.hint ? `${error.message} (${problem.hint})` : error.message;
   if (kind === 'unknown') return new OutcomeUnknown(message, { code });
-  if (code === 'precondition-failed') return new Conflict(problem?.current ? decodeEntry(problem.current) : undefined);
+  if (code === 'precondition-failed') {
+    const current = problem?.current;
+    return current ? (findMasking(current) ?? new Conflict(decodeEntry(current))) : new Conflict(undefined);
+  }
   if (code === 'fenced' || code === 'claim-lost' || code === 'not-leader') return new Fenced();
   if (code === 'lock-held' || code === 'leader-exists') return new Held(error.message, problem?.holder?.owner);
   if (kind === 'unavailable') return new Unavailable(message, { code });

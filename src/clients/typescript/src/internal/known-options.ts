@@ -75,7 +75,10 @@ const CALLS = {
     advice: TAKES_NONE,
   },
   lease: { options: SIGNAL, advice: TAKES_NONE, isWithoutKey: true },
-  apply: { options: namesOf<ApplyOptions>({ keepExtra: 1, dryRun: 1, signal: 1 }), advice: TAKES_NONE },
+  apply: {
+    options: namesOf<ApplyOptions>({ keepExtra: 1, includeSecrets: 1, dryRun: 1, signal: 1 }),
+    advice: TAKES_NONE,
+  },
   setSchema: { options: SIGNAL, advice: TAKES_NONE },
   txn: { options: ['when', 'then', 'otherwise'], advice: 'use `when`' },
   'the second argument of txn': { options: SIGNAL, advice: USE_TXN },

@@ -1,5 +1,7 @@
-//! Entries in the API's JSON form. Each has `key` or `key_base64`, and `value` or `value_base64`, never both.
+//! Entries in the API's JSON form. Each has `key` or `key_base64`, and `value` or `value_base64`, never both. A
+//! masked entry has no value, which is not the same as an empty one.
 
+use super::Error;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde::{Deserialize, Serialize};
@@ -26,8 +28,8 @@ pub struct Entry {
     pub lease: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ttl_ms: Option<u64>,
-    /// A member says this only if the request has `Tenure-Secrets`.
-    #[serde(rename = "secret", skip_serializing)]
+    /// A member says this only in an NDJSON listing, if it masks the value, or if the request has `Tenure-Secrets`.
+    #[serde(rename = "secret", skip_serializing_if = "std::ops::Not::not")]
     pub is_secret: bool,
 }
 
@@ -37,6 +39,18 @@ impl Entry {
         TextOrBase64 { text: self.key.as_deref(), base64: self.key_base64.as_deref() }.to_bytes()
     }
 
+    /// Whether the member has left the value out because it is secret.
+    #[must_use]
+    pub fn is_masked(&self) -> bool {
+        self.is_secret && self.value.is_none() && self.value_base64.is_none() && self.size.is_none()
+    }
+
+    /// Fails with a permission error if the entry is masked.
+    pub fn require_unmasked(&self) -> Result<&Self, Error> {
+        if self.is_masked() { Err(Error::from_masked_key(&self.key_bytes())) } else { Ok(self) }
+    }
+
+    /// This is empty for a masked entry, so call `require_unmasked` first.
     #[must_use]
     pub fn value_bytes(&self) -> Vec<u8> {
         TextOrBase64 { text: self.value.as_deref(), base64: self.value_base64.as_deref() }.to_bytes()
@@ -91,5 +105,14 @@ mod tests {
         assert_eq!(bytes_to_json_field("key", b"k"), ("key".to_owned(), "k".to_owned()));
         let listed: Entry = serde_json::from_str(r#"{"key":"k","size":70}"#).unwrap();
         assert_eq!(listed.value_len(), 70);
+    }
+
+    #[test]
+    fn masked_entry_differs_from_an_empty_secret() {
+        let parse = |text: &str| serde_json::from_str::<Entry>(text).unwrap();
+        assert!(parse(r#"{"key":"k","secret":true,"value":""}"#).require_unmasked().is_ok());
+        let masked = parse(r#"{"key":"k","secret":true}"#);
+        assert!(masked.require_unmasked().unwrap_err().to_string().contains("k is secret"));
+        assert!(parse(&serde_json::to_string(&masked).unwrap()).is_masked());
     }
 }

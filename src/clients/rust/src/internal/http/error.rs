@@ -6,6 +6,8 @@ use tenure_dial::internal::TlsProblem;
 use tenure_dial::root_cause;
 use thiserror::Error;
 
+const MASKED_KEY: &str = "masked_key";
+
 /// Whether a refused or lost write may have been applied.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "lowercase")]
@@ -191,6 +193,24 @@ impl Error {
             Self::Refused(problem) => problem.retryable && (read_only || problem.applied == Some(Applied::No)),
             Self::Lost { .. } | Self::NotTenure { .. } | Self::Local { .. } | Self::Usage(_) => false,
         }
+    }
+
+    /// Refuses an entry whose value a member has left out, in the way that a member refuses a read of that key.
+    #[must_use]
+    pub fn from_masked_key(key: &[u8]) -> Self {
+        let key = String::from_utf8_lossy(key);
+        let problem = serde_json::json!({
+            "code": "forbidden", "title": "Forbidden", "status": 403, "retryable": false, MASKED_KEY: key,
+            "detail": format!("permission denied: {} is secret, and you may read it only masked", key.escape_debug()),
+            "hint": "its value needs the right `read`, not `read-masked`",
+        });
+        Self::Refused(Box::new(Problem::decode(403, problem.to_string().as_bytes())))
+    }
+
+    /// Whether `from_masked_key` has made this error.
+    #[must_use]
+    pub fn is_about_masked_key(&self) -> bool {
+        self.problem().is_some_and(|problem| problem.more.contains_key(MASKED_KEY))
     }
 
     pub fn from_local_error(context: impl Into<String>, error: &(dyn std::error::Error + 'static)) -> Self {

@@ -2,7 +2,8 @@
 //!
 //! Invariants: each revision is delivered exactly once and whole, however often the connection breaks. If revisions
 //! were compacted in the meantime, or another store answers, the result is an error or an explicit `Reset`, never a
-//! silent gap. It does not notice a member that lags: `internal::follow` adds that.
+//! silent gap. A masked value ends the watch with an error, unless the caller has allowed it. This module does not notice
+//! a member that lags: `internal::follow` adds that.
 
 use super::{Client, Entry, Error, Lines, Problem, Request, Stream, TextOrBase64};
 use crate::internal::time::{Instant, add_jitter};
@@ -30,6 +31,8 @@ pub struct WatchEvent {
     pub revision: i64,
     pub key: Vec<u8>,
     pub value: Vec<u8>,
+    /// Whether `value` is empty only because it is secret.
+    pub is_masked: bool,
     pub content_type: Option<String>,
     /// The reason for a delete.
     pub reason: Option<String>,
@@ -61,6 +64,7 @@ struct Line {
     key_base64: Option<String>,
     value: Option<String>,
     value_base64: Option<String>,
+    secret: bool,
     content_type: Option<String>,
     reason: Option<String>,
     message: Option<String>,
@@ -75,6 +79,7 @@ impl Line {
         WatchEvent {
             line,
             is_put: self.r#type == "put",
+            is_masked: self.r#type == "put" && self.secret && self.value.is_none() && self.value_base64.is_none(),
             revision: self.revision,
             key: TextOrBase64 { text: self.key.as_deref(), base64: self.key_base64.as_deref() }.to_bytes(),
             value: TextOrBase64 { text: self.value.as_deref(), base64: self.value_base64.as_deref() }.to_bytes(),
@@ -103,6 +108,7 @@ pub(crate) struct ReconnectingWatch {
     client: Client,
     /// The `GET /v1/watch` request without `after`, or the request that observes an election.
     request: Request,
+    allows_masked: bool,
     /// The revision up to which everything has been delivered.
     after: Option<i64>,
     /// The store that `after` belongs to.
@@ -132,6 +138,8 @@ impl ReconnectingWatch {
     pub(crate) fn new(client: Client, request: Request, after: Option<i64>) -> Self {
         Self {
             client,
+            // The parameter is only ever sent as `values=false`.
+            allows_masked: request.has_param("values"),
             request: request.streaming(),
             after,
             store: None,
@@ -162,6 +170,10 @@ impl ReconnectingWatch {
     /// An election's stream does not resume, because each one starts with the current leader.
     pub(crate) fn is_election(&self) -> bool {
         self.request.path.ends_with("/observe")
+    }
+
+    pub(crate) fn allow_masked(&mut self) {
+        self.allows_masked = true;
     }
 
     pub(crate) fn store(&self) -> Option<Arc<str>> {
@@ -348,6 +360,16 @@ impl ReconnectingWatch {
         self.requested_at + since_start
     }
 
+    /// After an error, a new connection delivers the same revision again.
+    fn decode_event(&mut self, line: Line, text: Bytes) -> Result<WatchEvent, Error> {
+        let event = line.into_event(text);
+        if !self.allows_masked && (event.is_masked || event.previous.as_ref().is_some_and(Entry::is_masked)) {
+            self.reset_connection();
+            return Err(Error::from_masked_key(&event.key));
+        }
+        Ok(event)
+    }
+
     fn process_line(&mut self, text: Bytes) -> Result<Option<WatchUpdate>, Error> {
         let line: Line = serde_json::from_slice(&text).map_err(|error| Error::NotTenure {
             endpoint: "the watched member".to_owned(),
@@ -355,10 +377,11 @@ impl ReconnectingWatch {
         })?;
         let revision = line.revision;
         Ok(match line.r#type.as_str() {
-            "put" | "delete" if line.initial => Some(WatchUpdate::Events(vec![line.into_event(text)])),
+            "put" | "delete" if line.initial => Some(WatchUpdate::Events(vec![self.decode_event(line, text)?])),
             "put" | "delete" | "leader" | "vacant" => {
                 let whole = !line.partial;
-                self.partial.push(line.into_event(text));
+                let event = self.decode_event(line, text)?;
+                self.partial.push(event);
                 whole.then(|| {
                     self.after = Some(revision);
                     WatchUpdate::Events(std::mem::take(&mut self.partial))
