@@ -59,6 +59,7 @@ pub(crate) struct Can {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Action {
     Read,
+    ReadMasked,
     Write,
     Lock,
     Admin,
@@ -219,6 +220,9 @@ pub(crate) struct RoleSet {
     /// Permission to read a key, or all keys under `PREFIX/` or `PREFIX*`; may be repeated
     #[arg(long, value_name = "KEYS")]
     pub(crate) read: Vec<String>,
+    /// Like --read, but without the values of secrets. Use it for plans and reviews. May be repeated
+    #[arg(long, value_name = "KEYS")]
+    pub(crate) read_masked: Vec<String>,
     /// Permission to write a key, or all keys under `PREFIX/` or `PREFIX*`; may be repeated
     #[arg(long, value_name = "KEYS")]
     pub(crate) write: Vec<String>,

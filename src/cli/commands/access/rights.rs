@@ -105,7 +105,7 @@ fn build_permission_query(action: Action, what: Option<&str>) -> Result<Value, C
             let (field, value) = parse_key_pattern(keys);
             Ok(json!({"action": name, field: value}))
         }
-        (None, Action::Read | Action::Write | Action::Lock | Action::Take) => {
+        (None, Action::Read | Action::ReadMasked | Action::Write | Action::Lock | Action::Take) => {
             Err(CliError::Usage(format!("specify what to check: tenure can {name} WHAT")))
         }
         (None, _) => Ok(json!({"action": name})),

@@ -23,7 +23,12 @@ pub(super) fn parse_key_pattern(text: &str) -> (&'static str, Value) {
 pub(super) fn options_to_rules(set: &RoleSet) -> Vec<Value> {
     let mut rules = Vec::new();
     let limits = set.ratelimit.iter().map(|keys| format!("{RATE_LIMIT_PREFIX}{keys}")).collect();
-    for (actions, all) in [(&["read"][..], &set.read), (&["write"], &set.write), (&["read", "write"], &limits)] {
+    for (actions, all) in [
+        (&["read"][..], &set.read),
+        (&["read-masked"], &set.read_masked),
+        (&["write"], &set.write),
+        (&["read", "write"], &limits),
+    ] {
         rules.extend(
             all.iter()
                 .map(|keys| parse_key_pattern(keys))
@@ -61,9 +66,11 @@ pub(super) fn rule_to_option(rule: &Rule) -> String {
         _ if name.is_empty() || name.contains(char::is_control) || name.starts_with('-') => {
             ("rule".to_owned(), json!(rule).to_string())
         }
-        ("read" | "write", "all") => (action, "*".to_owned()),
-        ("read" | "write", "key" | "prefix") if parse_key_pattern(&name) == (kind, json!(name)) => (action, name),
-        ("read" | "write", "prefix") => (action, format!("{name}*")),
+        ("read" | "read-masked" | "write", "all") => (action, "*".to_owned()),
+        ("read" | "read-masked" | "write", "key" | "prefix") if parse_key_pattern(&name) == (kind, json!(name)) => {
+            (action, name)
+        }
+        ("read" | "read-masked" | "write", "prefix") => (action, format!("{name}*")),
         ("lock", _) => (kind.trim_end_matches('s').to_owned(), name),
         ("take", "locks" | "semaphores" | "elections") => (format!("take-{}", kind.trim_end_matches('s')), name),
         _ => ("rule".to_owned(), json!(rule).to_string()),
@@ -88,6 +95,7 @@ pub(super) fn format_rule(rule: &Rule) -> String {
 
 fn describe_action(action: &str) -> &str {
     match action {
+        "read-masked" => "read (secrets masked)",
         "take" => "acquire",
         "lock" => "acquire and break",
         "admin" => "perform all operations",
@@ -159,5 +167,12 @@ mod tests {
         );
         assert_eq!(format_permissions_field(Some(&[])), ["permissions  none"]);
         assert_eq!(format_rule(&rules[1]), "take locks deploy");
+    }
+
+    #[test]
+    fn masked_right_has_its_own_option() {
+        let rule: Rule = serde_json::from_value(json!({"actions": ["read-masked"], "prefix": "shop/"})).unwrap();
+        assert_eq!(rule_to_option(&rule), "--read-masked shop/");
+        assert_eq!(describe_rule(&rule), "read (secrets masked) shop/*");
     }
 }
