@@ -4,13 +4,14 @@ use super::pages::Page;
 use super::txn_prompt;
 use super::write::{format_key_count, print_dry_run, read_text_body};
 use crate::args::Txn;
-use crate::client::{Body, Entry, Method, Request};
-use crate::exit::{CONDITION_FAILED, CliError};
+use crate::client::{Body, Entry, Error, Method, Request};
+use crate::commands::masking::MASK;
+use crate::exit::{CONDITION_FAILED, CliError, DENIED};
 use crate::output::{Mode, escape_bytes};
 use crate::session::{Session, with_idempotency_key};
 use serde::Deserialize;
-use serde::de::IgnoredAny;
 use serde_json::Value;
+use serde_json::value::RawValue;
 use std::collections::BTreeMap;
 use std::io::IsTerminal as _;
 use std::path::Path;
@@ -28,6 +29,8 @@ struct TxnResult {
 #[derive(Debug, Deserialize)]
 struct Outcome {
     succeeded: bool,
+    #[serde(default)]
+    results: Vec<Value>,
 }
 
 pub(crate) async fn txn(session: &mut Session, args: &Txn) -> Result<(), CliError> {
@@ -42,7 +45,9 @@ pub(crate) async fn txn(session: &mut Session, args: &Txn) -> Result<(), CliErro
         Body::File(args.file.clone())
     };
     let body = read_text_body(session, body)?;
-    let has_else = has_else_branch(&body);
+    let fields = parse_fields(&body);
+    // An empty `else` counts, because it says that the author expects the conditions to fail at times.
+    let has_else = fields.contains_key("else");
     let request = Request::new(Method::Post, "/v1/txn")
         .flag("strict", args.strict)
         .header("Content-Type", "application/json")
@@ -56,7 +61,13 @@ pub(crate) async fn txn(session: &mut Session, args: &Txn) -> Result<(), CliErro
         Mode::Ndjson => session.out.print_json_line(&answer.json::<Value>()?),
         _ => print_txn_result(session, &answer.json()?, has_else),
     }?;
-    if has_else || answer.json::<Outcome>()?.succeeded {
+    let outcome: Outcome = answer.json()?;
+    if let Some(key) = find_masked_key(&fields, &outcome).filter(|_| !args.trial.dry_run) {
+        session.out.flush()?;
+        let hint = "the transaction has run, and only that value is missing from its results";
+        return Err(CliError::new(DENIED, Error::from_masked_key(&key).to_string()).with_hint(hint.to_owned()));
+    }
+    if has_else || outcome.succeeded {
         return Ok(());
     }
     session.out.flush()?;
@@ -67,10 +78,36 @@ pub(crate) async fn txn(session: &mut Session, args: &Txn) -> Result<(), CliErro
     Err(CliError::new(CONDITION_FAILED, "the conditions are not met: nothing was written").with_hint(hint.to_owned()))
 }
 
-/// An empty `else` counts, because it says that the author expects the conditions to fail at times.
-fn has_else_branch(body: &Body) -> bool {
-    let Body::Inline(json) = body else { return false };
-    serde_json::from_slice::<BTreeMap<String, IgnoredAny>>(json).is_ok_and(|fields| fields.contains_key("else"))
+/// The fields of a transaction. They stay unparsed, because a `value_json` may be nested deeper than `Value` allows.
+type Fields = BTreeMap<String, Box<RawValue>>;
+
+fn parse_fields(body: &Body) -> Fields {
+    let Body::Inline(json) = body else { return Fields::new() };
+    serde_json::from_slice(json).unwrap_or_default()
+}
+
+/// Returns the first key whose value an operation has asked for, but got masked.
+fn find_masked_key(fields: &Fields, outcome: &Outcome) -> Option<Vec<u8>> {
+    #[derive(Deserialize)]
+    struct Operation {
+        list: Option<Value>,
+    }
+    let branch = fields.get(if outcome.succeeded { "then" } else { "else" })?;
+    let operations: Vec<Operation> = serde_json::from_str(branch.get()).ok()?;
+    let wants_values = |operation: &Operation| operation.list.as_ref().is_none_or(|list| list["keys_only"] != true);
+    let mut results = operations.iter().zip(&outcome.results).filter(|(operation, _)| wants_values(operation));
+    results.find_map(|(_, result)| find_masked_entry(result)).as_ref().map(Entry::key_bytes)
+}
+
+fn find_masked_entry(result: &Value) -> Option<Entry> {
+    match result {
+        Value::Object(fields) if fields.contains_key("secret") => {
+            Entry::deserialize(result).ok().filter(Entry::is_masked)
+        }
+        Value::Object(fields) => fields.values().find_map(find_masked_entry),
+        Value::Array(items) => items.iter().find_map(find_masked_entry),
+        _ => None,
+    }
 }
 
 fn print_txn_result(session: &mut Session, txn: &TxnResult, has_else: bool) -> Result<(), CliError> {
@@ -112,8 +149,10 @@ enum OperationResult {
 fn format_operation_result(result: &Value, is_terminal: bool) -> Vec<String> {
     use OperationResult::{Add, Delete, Get, List, Put};
     let format_key = |key, key_base64| escape_bytes(&Entry { key, key_base64, ..Entry::default() }.key_bytes());
-    let format_entry =
-        |entry: &Entry| format!("{} = {}", escape_bytes(&entry.key_bytes()), escape_bytes(&entry.value_bytes()));
+    let format_entry = |entry: &Entry| match entry.is_masked() {
+        true => format!("{} {MASK}", escape_bytes(&entry.key_bytes())),
+        false => format!("{} = {}", escape_bytes(&entry.key_bytes()), escape_bytes(&entry.value_bytes())),
+    };
     let Ok(known) = OperationResult::deserialize(result) else { return vec![result.to_string()] };
     vec![match known {
         Put { key, key_base64, created: true, .. } => format!("put {}: created", format_key(key, key_base64)),

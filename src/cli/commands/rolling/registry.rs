@@ -35,6 +35,7 @@ pub(super) async fn fetch_view(client: &Client, service: &str) -> Result<(View, 
     while let Some(line) = lines.next().await? {
         let entry: Entry =
             serde_json::from_slice(&line).map_err(|error| Error::from_local_error("a listing", &error))?;
+        entry.require_unmasked()?;
         let name = String::from_utf8_lossy(entry.key_bytes().get(prefix.len()..).unwrap_or_default()).into_owned();
         if name == ROLLOUT_RECORD {
             (view.record, revision) =

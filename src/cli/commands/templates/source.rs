@@ -190,6 +190,7 @@ impl<'a> Renderer<'a> {
         let request =
             Request::new(Method::Get, "/v1/kv").with_optional_param("revision", revision).with("prefix", prefix);
         let page = Pager::new(mark_secrets(request)).read_all(self.session).await?;
+        page.require_unmasked()?;
         self.reading.record_page(revision, ("prefix", prefix.to_owned()), &page);
         let files = FileSet::from_entries(&page.items, prefix, self.args.mode)?;
         if files.0.len() < self.args.at_least {
@@ -241,6 +242,7 @@ impl<'a> Renderer<'a> {
             _ => request.with("prefix", &name),
         };
         let mut page = Pager::new(mark_secrets(request)).read_all(self.session).await?;
+        page.require_unmasked()?;
         let schema = match &lookup {
             Lookup::Config(prefix) => fetch_prefix_schema(self.session, prefix.as_bytes(), false).await?,
             _ => PrefixSchema::default(),

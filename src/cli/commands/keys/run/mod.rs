@@ -157,6 +157,7 @@ impl<'a> Keys<'a> {
             let mut pager = Pager::new(request.with_optional_param("revision", revision));
             let mut layer = environment.add_layer(&prefix.0, naming);
             while let Some(page) = pager.next_page(self.session).await? {
+                page.require_unmasked()?;
                 revision = revision.or(Some(page.revision));
                 keys.extend(page.items.iter().map(|entry| (entry.key_bytes(), entry.mod_revision)));
                 let mut settings = page.items.iter().filter(|entry| !is_folder_marker(entry));

@@ -6,7 +6,7 @@ mod run;
 mod show;
 
 use super::follow::Feed;
-use crate::args::{BARE_PREFIX, RawBytes, Watch};
+use crate::args::{BARE_PREFIX, RawBytes, RunMode, Watch};
 use crate::client::{Method, Request};
 use crate::commands::folder_hints::note_folder_hint;
 use crate::exit::{COMPACTED, CliError};
@@ -39,10 +39,13 @@ pub(crate) async fn watch(session: &mut Session, args: &Watch) -> Result<(), Cli
         }
     }
     let target = args.keys.iter().chain(&args.prefixes).next().map_or(&[][..], |target| &target.0);
-    let follower = match reached {
+    let mut follower = match reached {
         Some(position) => Follower::from_position(session.client.clone(), request, target, position),
         None => Follower::from_request(session.client.clone(), request, target, after),
     };
+    if !needs_values(args, mode) {
+        follower.allow_masked();
+    }
     let mut follow = Feed::new("watch", follower);
     if args.initial && (args.types.is_empty() || args.types.iter().any(|kind| kind.name() == "delete")) {
         follow.report_vanished_keys();
@@ -61,6 +64,11 @@ pub(crate) async fn watch(session: &mut Session, args: &Watch) -> Result<(), Cli
         )),
         _ => error,
     })
+}
+
+/// Whether values are passed on in a form that cannot say that one is masked.
+fn needs_values(args: &Watch, mode: Mode) -> bool {
+    if args.command.is_empty() { mode == Mode::Value } else { !matches!(args.mode, RunMode::Signal(_)) }
 }
 
 /// Whether the keys are prefixes: `watch a/ --prefix` is `watch --prefix a/`, as with the other commands.

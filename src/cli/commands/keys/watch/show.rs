@@ -3,6 +3,7 @@
 use super::checkpoint::Checkpoint;
 use crate::client::{WatchEvent, WatchUpdate};
 use crate::commands::keys::follow::Feed;
+use crate::commands::masking::MASK;
 use crate::exit::CliError;
 use crate::output::{Mode, Printer, escape_bytes};
 use crate::signals::{Signals, signal_exit_code};
@@ -57,7 +58,8 @@ pub(in crate::commands) fn format_event(out: &Printer, event: &WatchEvent) -> St
     if event.is_put {
         let kind = out.colourize("put   ", Style::new().green());
         let line = format!("{} {kind} {key}", event.revision);
-        return if event.value.is_empty() { line } else { line + " " + &escape_bytes(&event.value) };
+        let value = if event.is_masked { MASK.to_owned() } else { escape_bytes(&event.value) };
+        return if value.is_empty() { line } else { line + " " + &value };
     }
     let kind = out.colourize("delete", Style::new().red());
     match event.reason.as_deref() {

@@ -46,7 +46,8 @@ impl Caller {
                 .strip_prefix(SERVICES_PREFIX)
                 .is_some_and(|name| !name.strip_suffix('/').unwrap_or(name).contains('/'))
         };
-        let readable = self.rules.iter().filter(|rule| rule.actions.iter().any(|action| action == "read"));
+        let is_read = |action: &String| action == "read" || action == "read-masked";
+        let readable = self.rules.iter().filter(|rule| rule.actions.iter().any(is_read));
         let mut prefixes: Vec<_> = readable.filter_map(|rule| rule.prefix.clone()).filter(covers_services).collect();
         prefixes.sort();
         prefixes.dedup_by(|longer, shorter| longer.starts_with(shorter.as_str()));
@@ -110,7 +111,7 @@ impl Source<'_> {
     async fn follow_until_rights_change(&self) -> Result<(), Error> {
         // Try all services first. If that is forbidden, follow the readable prefixes.
         let Err(error) = Box::pin(self.follow(&[SERVICES_PREFIX.to_owned()])).await;
-        if !error.has_code("forbidden") {
+        if !error.has_code("forbidden") || error.is_about_masked_key() {
             return Err(error);
         }
 
