@@ -11,7 +11,7 @@ use tokio::process::Command;
 
 /// How long a command may run. Some wait forever.
 const PATIENCE: Duration = Duration::from_secs(3);
-const FILES: [(&str, &str); 8] = [
+pub(super) const FILES: [(&str, &str); 8] = [
     ("schema.json", SCHEMA),
     ("strict.json", r#"{"additionalProperties": {"type": "boolean"}}"#),
     ("app.yaml", "pool: 6\npassword: other\n"),
@@ -22,11 +22,12 @@ const FILES: [(&str, &str); 8] = [
     ("input", r#"{"then": [{"get": {"key": "s/text"}}]}"#),
 ];
 
-struct Row {
-    command: String,
-    arguments: String,
+#[derive(Clone)]
+pub(super) struct Row {
+    pub(super) command: String,
+    pub(super) arguments: String,
     /// Its standard output has real values by design.
-    returns_values: bool,
+    pub(super) returns_values: bool,
     refuses_with_value: bool,
 }
 
@@ -39,7 +40,7 @@ fn list_commands(path: &str, found: &mut Vec<String>) {
 }
 
 /// Reads `commands.txt`, and checks that it has every command.
-fn read_rows() -> Vec<Row> {
+pub(super) fn read_rows() -> Vec<Row> {
     let lines = include_str!("commands.txt").lines().filter(|line| !line.is_empty() && !line.starts_with('#'));
     let parse = |line: &str| {
         let (command, arguments) = line.trim_start_matches(['>', '!', ' ']).split_once(':').unwrap();
@@ -63,18 +64,22 @@ async fn start_vault() -> Vault {
     vault
 }
 
-struct Output {
-    stdout: String,
-    stderr: String,
+pub(super) struct Output {
+    pub(super) stdout: String,
+    pub(super) stderr: String,
     /// `None` if the command did not end by itself.
-    code: Option<i32>,
+    pub(super) code: Option<i32>,
 }
 
-async fn run(endpoint: &str, dir: &Path, options: &[&str], row: &Row) -> Output {
+pub(super) fn build_command(endpoint: &str, dir: &Path) -> Command {
     let mut command = Command::new(binary_path());
     command.env_clear().env("PATH", "/usr/bin:/bin").env("HOME", dir).env("TENURE_ENDPOINTS", endpoint);
     command.env("EDITOR", "sed -i s/^/x/").current_dir(dir).kill_on_drop(true);
-    command.args(options).args(row.command.split(' ')).args(row.arguments.split_whitespace());
+    command
+}
+
+pub(super) async fn run(command: &mut Command, dir: &Path, row: &Row) -> Output {
+    command.args(row.command.split(' ')).args(row.arguments.split_whitespace());
     let [stdout, stderr] = ["stdout", "stderr"].map(|name| dir.join(name));
     command.stdin(Stdio::from(std::fs::File::open(dir.join("input")).unwrap()));
     command.stdout(std::fs::File::create(&stdout).unwrap()).stderr(std::fs::File::create(&stderr).unwrap());
@@ -91,7 +96,7 @@ async fn no_command_shows_a_secret_unless_it_is_asked_for_values() {
     for (row, options) in read_rows().iter().flat_map(|row| [(row, &["-v"][..]), (row, &["-o", "json"])]) {
         let (label, mut stderr) = (format!("{options:?} {}{}", row.command, row.arguments), String::new());
         let run_row = async || {
-            let output = run(&url, &dir, options, row).await;
+            let output = run(build_command(&url, &dir).args(options), &dir, row).await;
             if row.refuses_with_value && options != ["-v"] {
                 return output.stderr;
             }
@@ -131,7 +136,7 @@ async fn common_options_take_effect_or_are_refused() {
             &["--message", "why-so"],
         ] {
             let before = vault.read_audit_log().await.len();
-            let Output { stdout, stderr, code } = run(&url, &dir, options, row).await;
+            let Output { stdout, stderr, code } = run(build_command(&url, &dir).args(options), &dir, row).await;
             let has_effect = match options[0] {
                 "--curl" => stdout.contains("curl "),
                 "--verbose" => stderr.contains(": status "),

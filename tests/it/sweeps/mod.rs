@@ -4,6 +4,7 @@
 //! come out only where a table here says so, and then the audit log must have recorded it.
 
 mod commands;
+mod masked;
 mod requests;
 
 use crate::support::rest_client::{Api, TIMEOUT};
@@ -11,8 +12,8 @@ use crate::support::{Node, TempDataDir, eventually};
 use serde_json::json;
 use std::path::PathBuf;
 
-/// What the secrets contain, as text and in base64.
-const MARKERS: [&str; 4] = ["canary", "Y2FuYXJ5", "739184620", "NzM5MTg0NjIw"];
+/// What the secrets contain, as text and in base64. That has three forms, depending on where the text starts.
+const MARKERS: [&str; 6] = ["canary", "Y2FuYXJ5", "NhbmFy", "jYW5hcn", "739184620", "NzM5MTg0NjIw"];
 /// Secret by a pattern (text, a number, bytes), by a schema (a field, part of a JSON value), and by a removed schema.
 const SECRET_KEYS: [&str; 6] = ["s/text", "s/pin", "s/bytes", "s/password", "s/doc", "old/password"];
 const SCHEMA: &str = r#"{"properties": {"password": {"writeOnly": true, "type": "string", "minLength": 4},
@@ -54,7 +55,11 @@ impl Vault {
         let (api, round) = (&self.api, self.plantings);
         let patterns = ["s/text", "s/pin", "s/byt*"]
             .map(|name| json!({"put": {"key": format!("_tenure/secrets/{name}"), "value": ""}}));
-        api.expect_status(200, "POST /v1/txn", &json!({"then": patterns}).to_string()).await;
+        // A copy or a revert leaves these marks behind.
+        let marks =
+            ["s/pool", "old/password"].map(|name| json!({"delete": {"key": format!("_tenure/secrets/{name}")}}));
+        let operations = [&patterns[..], &marks].concat();
+        api.expect_status(200, "POST /v1/txn", &json!({"then": operations}).to_string()).await;
         let old = json!({"prefix": "old/", "schema": SCHEMA, "leased": true, "items": [{"key": "old/password", "value": format!("canary{round}")}]});
         api.expect_status(200, "POST /v1/apply", &old.to_string()).await;
         api.expect_status(200, "DELETE /v1/kv/_tenure/schemas/old/", "").await;

@@ -22,7 +22,8 @@ const MAY_RETURN: &str = "snapshotGet backupsDryRun Maintenance.Snapshot";
 /// Each operation gets all queries whose parameters it has.
 const QUERIES: &str = "prefix=s/ prefix=old/ key=s/text prefix=s/&from=1 prefix=old/&from=1 prefix=s/&to=2&dry_run \
     prefix=s/&dry_run prefix=s/&prev prefix=s/&after=1&wait=1s prefix=old/&after=1 prev prev&dry_run cas=0 format=json \
-    max=1 limit=1&per=1m ttl=1h dry_run plan_only";
+    max=1 limit=1&per=1m ttl=1h dry_run plan_only prefix=s/&to=2&dry_run&include_secrets prefix=s/&dry_run&include_secrets \
+    prefix=s/&initial&wait=1s";
 /// How long a stream may be silent before it counts as read.
 const SILENCE: Duration = Duration::from_millis(250);
 
@@ -42,6 +43,7 @@ fn list_bodies(operation: &Operation) -> Vec<String> {
             .collect(),
         "apply" => vec![
             json!({"prefix": "s/", "allow_empty": true}),
+            json!({"prefix": "s/", "allow_empty": true, "include_secrets": true}),
             json!({"prefix": "old/", "items": [{"key": "old/password", "value": "other"}]}),
             // The stored secrets break these schemas.
             apply(json!({"additionalProperties": {"type": "boolean"}})),
@@ -65,8 +67,14 @@ fn list_targets(operation: &Operation) -> Vec<String> {
     keys.iter().flat_map(|key| queries.iter().map(|query| format!("{}?{query}", path.replace("{key}", key)))).collect()
 }
 
+/// Returns each target with each body.
+pub(super) fn list_requests(operation: &Operation) -> Vec<(String, String)> {
+    let bodies = list_bodies(operation);
+    list_targets(operation).iter().flat_map(|target| bodies.iter().map(|body| (target.clone(), body.clone()))).collect()
+}
+
 /// Returns the headers and the body.
-async fn fetch(api: &Api, method: &str, target: &str, body: &str) -> String {
+pub(super) async fn fetch(api: &Api, method: &str, target: &str, body: &str) -> String {
     let patching = api.with_header("content-type", "application/merge-patch+json");
     let api = if method == "PATCH" { &patching } else { api };
     // An election without a leader sends not even headers.
@@ -90,18 +98,15 @@ async fn no_operation_gives_out_a_secret_unaudited() {
     for operation in &CONTRACT.operations {
         let (id, method, mut has_returned) = (operation.id.as_str(), operation.method.as_str(), false);
         let must_return = is_listed(MASKING, id) || is_listed(RETURNING, id);
-        for (target, body) in list_targets(operation)
-            .iter()
-            .flat_map(|target| list_bodies(operation).into_iter().map(move |body| (target, body)))
-        {
+        for (target, body) in &list_requests(operation) {
             let label = format!("{method} {target} {body}");
             if is_listed(MASKING, id) {
-                vault.expect_no_secret(&label, &fetch(&masked, method, target, &body).await);
+                vault.expect_no_secret(&label, &fetch(&masked, method, target, body).await);
             }
             if must_return || is_listed(MAY_RETURN, id) {
-                has_returned |= vault.expect_audit(&label, async || fetch(&plain, method, target, &body).await).await;
+                has_returned |= vault.expect_audit(&label, async || fetch(&plain, method, target, body).await).await;
             } else {
-                vault.expect_no_secret(&label, &fetch(&plain, method, target, &body).await);
+                vault.expect_no_secret(&label, &fetch(&plain, method, target, body).await);
             }
             if !["GET", "HEAD"].contains(&method) {
                 vault.plant().await;
@@ -122,6 +127,30 @@ fn aim_at(request: &mut Value, key: &str) {
     }
 }
 
+/// Returns the gateway's path and the body of a call that is aimed at a key.
+pub(super) fn build_etcd_request(method: &str, key: &str) -> (String, String) {
+    let (path, mut body) = sample_etcd_request(method);
+    let range = json!({"key": STANDARD.encode(key), "range_end": "AA=="});
+    match method {
+        "KV.DeleteRange" => body = json!({"key": "", "prev_kv": true}),
+        "KV.Txn" => body = json!({"success": [{"request_range": range}]}),
+        "Watch.Watch" => body = json!({"create_request": {"key": "", "start_revision": "1"}}),
+        _ => {}
+    }
+    aim_at(&mut body, key);
+    (format!("/v3/{path}"), body.to_string())
+}
+
+/// Calls `KV.RangeStream`, which the gateway lacks, and returns the first message or the error.
+pub(super) async fn stream_range(client: &EtcdClient, key: &str, metadata: &[(&'static str, &str)]) -> String {
+    let mut request = tonic::Request::new(etcd::RangeRequest { key: key.to_owned().into(), ..Default::default() });
+    for (name, value) in metadata {
+        request.metadata_mut().insert(*name, value.parse().unwrap());
+    }
+    let first = async { client.kv().range_stream(request).await?.into_inner().message().await };
+    format!("{:?}", first.await)
+}
+
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn no_etcd_method_gives_out_a_secret_unaudited() {
@@ -130,22 +159,13 @@ async fn no_etcd_method_gives_out_a_secret_unaudited() {
     for method in &list_grpc_methods() {
         let call = async |key: &str| {
             if method == "KV.RangeStream" {
-                let request = etcd::RangeRequest { key: key.to_owned().into(), ..Default::default() };
-                return format!("{:?}", client.kv().range_stream(request).await.unwrap().into_inner().message().await);
+                return stream_range(&client, key, &[]).await;
             }
             if GRPC_ONLY.contains(&method.as_str()) {
                 return String::new();
             }
-            let (path, mut body) = sample_etcd_request(method);
-            let range = json!({"key": STANDARD.encode(key), "range_end": "AA=="});
-            match method.as_str() {
-                "KV.DeleteRange" => body = json!({"key": "", "prev_kv": true}),
-                "KV.Txn" => body = json!({"success": [{"request_range": range}]}),
-                "Watch.Watch" => body = json!({"create_request": {"key": "", "start_revision": "1"}}),
-                _ => {}
-            }
-            aim_at(&mut body, key);
-            fetch(&api, "POST", &format!("/v3/{path}"), &body.to_string()).await
+            let (path, body) = build_etcd_request(method, key);
+            fetch(&api, "POST", &path, &body).await
         };
         let (must_return, mut has_returned) = (is_listed(RETURNING_IN_ETCD, method), false);
         // An election is a prefix without its slash.
