@@ -1,6 +1,6 @@
 //! The arguments of `apply`, `undo`, `schema` and `secret`.
 
-use super::shared::{Exclusions, RawBytes, Retry, Reveal, raw_bytes_parser};
+use super::shared::{Exclusions, IncludeSecrets, RawBytes, Retry, Reveal, raw_bytes_parser};
 use crate::completion::key_completer;
 use crate::formats::{Documents, Form, parse_encoding};
 use crate::model::KeyPattern;
@@ -12,8 +12,8 @@ use std::path::PathBuf;
 
 const APPLY_HELP: &str = "\
 Keys that differ from the sources are written, and keys that the sources lack are deleted, all at one revision or not \
-at all. Unchanged keys are not written, and excluded keys and keys on leases are left alone. One apply can change up to 10,000 keys or \
-8 MiB.
+at all. Unchanged keys are not written, and excluded keys and keys on leases are left alone. So are secret keys that the \
+sources lack, unless a Kubernetes Secret is among the sources. One apply can change up to 10,000 keys or 8 MiB.
 
 Exit codes: 4 if somebody has changed the prefix since the plan was made, or if --check finds a difference.";
 
@@ -21,16 +21,8 @@ Exit codes: 4 if somebody has changed the prefix since the plan was made, or if 
 #[command(after_help = APPLY_HELP)]
 #[command(group = ArgGroup::new("origin").required(true).multiple(true).args(["sources", "files", "from_ns", "from_context"]))]
 pub(crate) struct Apply {
-    /// Files in any format that `import` reads, or directories in which each file is a key. Later ones override earlier
-    /// ones, and `-` reads standard input
-    #[arg(value_name = "FILE|DIR")]
-    sources: Vec<PathBuf>,
-    /// Like FILE|DIR, but takes the data of ConfigMaps and Secrets from Kubernetes manifests; may be repeated
-    #[arg(short = 'f', long = "file", value_name = "FILE|DIR")]
-    files: Vec<PathBuf>,
-    /// Both kinds of source, in the order in which they were typed.
-    #[arg(skip)]
-    pub(crate) ordered_sources: Vec<PathBuf>,
+    #[command(flatten)]
+    pub(crate) paths: SourcePaths,
     /// The prefix to make equal to the sources, such as shop/
     #[arg(long, value_parser = raw_bytes_parser(), add = key_completer(), value_name = "PREFIX", required_unless_present = "all")]
     pub(crate) prefix: Option<RawBytes>,
@@ -51,6 +43,8 @@ pub(crate) struct Apply {
     /// Keep the keys that the sources lack, so that nothing is deleted
     #[arg(long)]
     pub(crate) keep_extra: bool,
+    #[command(flatten)]
+    pub(crate) inclusion: IncludeSecrets,
     /// Accept a source without keys
     #[arg(long)]
     pub(crate) allow_empty: bool,
@@ -72,17 +66,32 @@ pub(crate) struct Apply {
     pub(crate) approval: Approval,
 }
 
-impl Apply {
+#[derive(Debug, Args)]
+pub(crate) struct SourcePaths {
+    /// Files in any format that `import` reads, such as Kubernetes manifests, or directories in which each file is a
+    /// key. Later ones override earlier ones, and `-` reads standard input
+    #[arg(value_name = "FILE|DIR")]
+    sources: Vec<PathBuf>,
+    /// Like FILE|DIR, but a directory of Kubernetes manifests gives the data of their ConfigMaps and Secrets; may be
+    /// repeated
+    #[arg(short = 'f', long = "file", value_name = "FILE|DIR")]
+    files: Vec<PathBuf>,
+    /// Both kinds of source, in the order in which they were typed.
+    #[arg(skip)]
+    pub(crate) ordered: Vec<PathBuf>,
+}
+
+impl SourcePaths {
     pub(super) fn order_sources(&mut self, matches: &ArgMatches) {
         let mut by_position = BTreeMap::new();
         for (name, paths) in [("sources", &self.sources), ("files", &self.files)] {
             by_position.extend(matches.indices_of(name).into_iter().flatten().zip(paths.iter().cloned()));
         }
-        self.ordered_sources = by_position.into_values().collect();
+        self.ordered = by_position.into_values().collect();
     }
 
-    /// One `-f` counts for all sources, because the shell turns `-f *.yaml` into one option and several other words.
-    pub(crate) fn reads_manifests(&self) -> bool {
+    /// One `-f` counts for all sources, because the shell turns `-f */` into one option and several other words.
+    pub(crate) fn has_manifest_directories(&self) -> bool {
         !self.files.is_empty()
     }
 }
@@ -147,6 +156,8 @@ pub(crate) struct Undo {
     #[arg(long, value_parser = raw_bytes_parser(), add = key_completer(), value_name = "PREFIX")]
     pub(crate) prefix: Option<RawBytes>,
     #[command(flatten)]
+    pub(crate) inclusion: IncludeSecrets,
+    #[command(flatten)]
     pub(crate) approval: Approval,
 }
 
@@ -194,12 +205,11 @@ pub(crate) struct SchemaSet {
 
 #[derive(Debug, Args)]
 pub(crate) struct SchemaCheck {
-    /// The JSON Schema
+    /// The JSON Schema. Without any other file, only the schema is checked
     #[arg(value_name = "SCHEMA")]
     pub(crate) schema: PathBuf,
-    /// Files or directories, as you would give them to `apply`. Without any, only the schema is checked
-    #[arg(value_name = "FILE|DIR")]
-    pub(crate) sources: Vec<PathBuf>,
+    #[command(flatten)]
+    pub(crate) paths: SourcePaths,
     /// The prefix that the files are for. An export needs it, because its keys begin with it
     #[arg(long, value_parser = raw_bytes_parser(), value_name = "PREFIX")]
     pub(crate) prefix: Option<RawBytes>,
@@ -208,7 +218,7 @@ pub(crate) struct SchemaCheck {
     pub(crate) outside_prefix: Option<OutsidePrefix>,
     #[command(flatten)]
     pub(crate) format: SourceFormat,
-    /// Quote the wrong values, except those that the schema marks as writeOnly
+    /// Quote the wrong values, except secret ones, such as those that the schema marks as writeOnly
     #[arg(long)]
     pub(crate) reveal: bool,
 }

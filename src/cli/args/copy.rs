@@ -7,7 +7,7 @@ use clap::Args;
 
 const COPY_HELP: &str = "\
 All keys are written at one revision, or none are. That works for up to 8 MiB, and 10,000 keys for cp or 5,000 for mv. \
-Values and content types are kept. History stays with the old names.
+Values and content types are kept, and the copy of a secret is secret. History stays with the old names.
 
 Exit codes: 3 if SOURCE does not exist; 4 if DESTINATION exists, if another client changed SOURCE in the meantime, \
 or if a lock, permit or leadership that the write requires is not held.";

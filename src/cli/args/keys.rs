@@ -1,6 +1,6 @@
 //! The arguments of the commands that read and write keys.
 
-use super::shared::{Exclusions, RawBytes, ReadFrom, Retry, Trial, raw_bytes_parser};
+use super::shared::{Exclusions, IncludeSecrets, RawBytes, ReadFrom, Retry, Trial, raw_bytes_parser};
 use crate::completion::key_completer;
 use crate::env::parse_duration;
 use crate::formats::manifest::parse_object_name;
@@ -38,7 +38,7 @@ pub(crate) struct Get {
     /// If the key does not exist, wait up to this long for it to be created
     #[arg(short, long, value_name = "DURATION", value_parser = parse_duration, conflicts_with_all = ["prefix", "all", "rev"])]
     pub(crate) wait: Option<Duration>,
-    /// With --prefix: print nested YAML, or JSON with -o json, which `tenure apply` reads back
+    /// With --prefix: print nested YAML, or JSON with -o json, which `tenure apply` reads back. Secret keys are skipped
     #[arg(long, requires = "range", conflicts_with_all = ["meta", "wait"])]
     pub(crate) tree: bool,
     /// With --prefix: print a ConfigMap with this name for `kubectl apply`, and a Secret for the secret keys
@@ -52,6 +52,8 @@ pub(crate) struct Get {
     pub(crate) allow_empty: bool,
     #[command(flatten)]
     pub(crate) exclusions: Exclusions,
+    #[command(flatten)]
+    pub(crate) inclusion: IncludeSecrets,
 }
 
 #[derive(Debug, Args)]

@@ -69,7 +69,11 @@ impl Cli {
             self.global.drop_inherited_settings(matches);
         }
         if let (Command::Apply(apply), Some((_, matches))) = (&mut self.command, matches.subcommand()) {
-            apply.order_sources(matches);
+            apply.paths.order_sources(matches);
+        }
+        let inner = matches.subcommand().and_then(|(_, matches)| matches.subcommand());
+        if let (Command::Schema(SchemaCommand::Check(check)), Some((_, matches))) = (&mut self.command, inner) {
+            check.paths.order_sources(matches);
         }
         // With --endpoints, the user asks for the settings of a running member.
         if let Command::Config(ConfigCommand::Show(show)) = &mut self.command {

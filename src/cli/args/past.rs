@@ -1,6 +1,6 @@
 //! The arguments of the commands that show and undo changes.
 
-use super::shared::{Exclusions, RawBytes, Retry, Reveal, raw_bytes_parser};
+use super::shared::{Exclusions, IncludeSecrets, RawBytes, Retry, Reveal, raw_bytes_parser};
 use crate::completion::key_completer;
 use crate::parse_time::RevisionOrTime;
 use crate::session::fence::Fence;
@@ -90,6 +90,8 @@ pub(crate) struct Revert {
     /// Also revert keys that are attached to leases, such as those of locks and services
     #[arg(long)]
     pub(crate) leased: bool,
+    #[command(flatten)]
+    pub(crate) inclusion: IncludeSecrets,
     /// Only show what would change
     #[arg(long)]
     pub(crate) dry_run: bool,

@@ -84,3 +84,10 @@ pub(crate) struct Reveal {
     #[arg(long)]
     pub(crate) reveal: bool,
 }
+
+#[derive(Debug, Clone, Copy, Args)]
+pub(crate) struct IncludeSecrets {
+    /// Treat secret keys like any other. Without this, they are skipped unless you name them
+    #[arg(long)]
+    pub(crate) include_secrets: bool,
+}

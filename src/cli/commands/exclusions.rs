@@ -1,16 +1,12 @@
-//! `--exclude`, and the warning about the secrets that a command touches without it.
+//! `--exclude`.
 //!
 //! This module must not know what a command does with the other keys.
 
 use crate::args::Exclusions;
-use crate::client::{Entry, quote};
+use crate::client::Entry;
 use crate::exit::CliError;
 use crate::model::KeyPattern;
-use crate::output::escape_bytes;
 use crate::session::print_warning;
-
-/// A warning names at most this many keys.
-const NAMED_KEYS_MAX: usize = 20;
 
 /// It is safer to exclude too much, so a name counts as a key and as a folder, both as it is and below the prefix.
 fn expand(typed: &str, prefix: &[u8]) -> Vec<String> {
@@ -44,17 +40,5 @@ impl Exclusions {
             print_warning(&format!("--exclude {typed} matches no key"));
         }
         Ok(())
-    }
-}
-
-/// `effect` says what happens to the keys, as in "this deletes".
-pub(super) fn warn_about_secrets(effect: &str, keys: impl Iterator<Item = Vec<u8>>) {
-    let keys: Vec<_> = keys.collect();
-    for key in keys.iter().take(NAMED_KEYS_MAX) {
-        let (shown, typed) = (escape_bytes(key), quote(key));
-        print_warning(&format!("{effect} the secret {shown}; to leave it out, add --exclude {typed}"));
-    }
-    if keys.len() > NAMED_KEYS_MAX {
-        print_warning(&format!("{effect} {} secrets in all", keys.len()));
     }
 }

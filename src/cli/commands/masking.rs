@@ -5,19 +5,18 @@
 //! This module must not know the patterns of secrets.
 
 use crate::args::Reveal;
-use crate::client::replies::{Items, SchemaList};
-use crate::client::{Answer, Entry, Error, Method, Problem, Request, quote};
+use crate::client::replies::SchemaList;
+use crate::client::{Entry, Error, Method, Problem, Request, quote};
 use crate::exit::CliError;
-use crate::model::Violations;
+use crate::model::key::rules::SECRET_PREFIX;
 use crate::output::{Printer, escape_bytes};
-use crate::session::{Session, print_warning};
-use serde::Deserialize;
-use serde_json::{Value, json};
+use crate::session::Session;
+use serde_json::Value;
 
 pub(super) const MASK: &str = "(secret)";
+/// Follows the name of a key.
+pub(super) const SKIPPED_SECRET: &str = "is skipped because it is secret; --include-secrets includes it";
 const TENURE_SECRETS: &str = "Tenure-Secrets";
-/// Each takes a request.
-const COPIES_CHECKED_MAX: usize = 100;
 const HIDDEN_VALUE_BYTES_MIN: usize = 4;
 
 /// Asks the member to leave secret values out.
@@ -40,45 +39,52 @@ impl Reveal {
     }
 }
 
-/// An item of the plan of an apply or a revert.
-#[derive(Debug, Deserialize)]
-struct PlannedChange {
-    #[serde(flatten)]
-    name: Entry,
-    before: Option<Entry>,
-    after: Option<Entry>,
+/// Fails if one of the entries is a secret without its value, which must never pass for an empty one.
+pub(super) fn require_values(entries: &[Entry]) -> Result<(), CliError> {
+    Ok(entries.iter().try_for_each(|entry| entry.require_unmasked().map(drop))?)
 }
 
-/// The secret values that a plan would replace, delete or write, by their keys.
-#[derive(Debug, Default)]
-pub(super) struct TouchedSecrets {
-    pub(super) replaced: Vec<Vec<u8>>,
-    pub(super) deleted: Vec<Vec<u8>>,
-    pub(super) written: Vec<Vec<u8>>,
+/// Returns a line of a plan that adds or removes `key`, if that is a secret mark.
+pub(super) fn describe_mark(key: &[u8], is_removed: bool) -> Option<String> {
+    let pattern = key.strip_prefix(SECRET_PREFIX.as_bytes())?;
+    let (sign, state) = if is_removed { ('-', "no longer marked") } else { ('+', "marked") };
+    Some(match unescape_single_key(pattern) {
+        Some(key) => format!("{sign} {} is {state} as secret", escape_bytes(&key)),
+        None => format!("{sign} keys matching {} are {state} as secret", escape_bytes(pattern)),
+    })
 }
 
-impl Reveal {
-    /// `answer` is the plan that `trial` has returned. With `--reveal` it has no marks, so it is fetched again.
-    pub(super) async fn find_touched_secrets(
-        self,
-        session: &Session,
-        trial: &Request,
-        answer: &Answer,
-    ) -> Result<TouchedSecrets, CliError> {
-        let plan: Items<PlannedChange> = if self.reveal {
-            session.client.send(&mask_secrets(trial.clone())).await?.json()?
-        } else {
-            answer.json()?
-        };
-        let mut found = TouchedSecrets::default();
-        for item in &plan.items {
-            let key = item.name.key_bytes();
-            found.written.extend(item.after.as_ref().is_some_and(|after| after.is_secret).then(|| key.clone()));
-            if item.before.as_ref().is_some_and(|before| before.is_secret) {
-                if item.after.is_none() { found.deleted.push(key) } else { found.replaced.push(key) }
-            }
-        }
-        Ok(found)
+/// Returns `None` if the pattern has a wildcard.
+fn unescape_single_key(pattern: &[u8]) -> Option<Vec<u8>> {
+    let (mut bytes, mut key) = (pattern.iter(), Vec::new());
+    while let Some(byte) = bytes.next() {
+        key.push(match byte {
+            b'*' | b'?' => return None,
+            b'\\' => *bytes.next()?,
+            _ => *byte,
+        });
+    }
+    Some(key)
+}
+
+/// Returns the way out, if the member has refused a write because the caller may not mark its key as secret.
+pub(super) fn hint_for_refused_mark(problem: &Problem) -> Option<String> {
+    let key = problem.more.get("key").filter(|_| problem.status == 403)?.as_str()?;
+    let pattern = key.strip_prefix(SECRET_PREFIX)?;
+    let folder = pattern.rfind('/').map_or(key, |at| &key[..=SECRET_PREFIX.len() + at]);
+    Some(format!(
+        "the value is secret, so its key must be marked too: ask an administrator for --write {}, or to run \
+         `tenure secret add {}`",
+        quote(folder.as_bytes()),
+        quote(pattern.as_bytes())
+    ))
+}
+
+pub(super) fn explain_refused_mark(error: CliError) -> CliError {
+    let CliError::Client(refusal) = &error else { return error };
+    match refusal.problem().and_then(hint_for_refused_mark) {
+        Some(hint) => error.with_hint(hint),
+        None => error,
     }
 }
 
@@ -106,19 +112,6 @@ pub(super) fn print_masked_diff(out: &mut Printer) -> Result<(), CliError> {
     out.print_line("  (secret; --reveal shows it)")
 }
 
-/// Takes the values out of a schema's refusal. The member does not know that they were copied from secret keys.
-pub(super) fn hide_copied_values(error: Error) -> Error {
-    let hide = |problem: &Problem| {
-        let mut document: Value = serde_json::from_str(&problem.document).ok()?;
-        let mut violations = Violations::deserialize(&document).ok()?;
-        violations.hide_values();
-        (document["detail"], document["violations"]) =
-            (violations.to_string().into(), json!(violations)["violations"].take());
-        Some(Problem { document: document.to_string(), ..serde_json::from_value(document).ok()? })
-    };
-    error.problem().and_then(hide).map_or(error, |problem| Error::Refused(problem.into()))
-}
-
 /// Takes the value out of a counter's refusal, unless the member says that the key is not secret.
 pub(super) async fn hide_secret_counter(session: &Session, key: &[u8], error: CliError) -> CliError {
     let refusal = match &error {
@@ -135,24 +128,4 @@ pub(super) async fn hide_secret_counter(session: &Session, key: &[u8], error: Cl
     };
     let hidden = refusal.problem().filter(|_| is_secret != Some(false)).and_then(hide);
     hidden.map_or(error, |problem| Error::Refused(problem.into()).into())
-}
-
-/// Warns about the first copy of a secret that is not secret itself.
-pub(super) async fn warn_about_unmarked_copy(session: &mut Session, copies: impl Iterator<Item = Vec<u8>>) {
-    for key in copies.take(COPIES_CHECKED_MAX) {
-        let Ok(answer) = session.send(&Request::new(Method::Get, "/v1/schemas").with("key", &key)).await else {
-            return;
-        };
-        if answer.json::<SchemaList>().is_ok_and(|found| found.secret == Some(false)) {
-            return note_unmarked_copy(&key);
-        }
-    }
-}
-
-pub(super) fn note_unmarked_copy(key: &[u8]) {
-    print_warning(&format!(
-        "{} is not secret, but its source is; mark it as secret with `tenure secret add {}`",
-        escape_bytes(key),
-        quote(key)
-    ));
 }

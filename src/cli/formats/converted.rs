@@ -25,6 +25,8 @@ pub(crate) struct Pair {
     pub(crate) folders: Option<Vec<usize>>,
     /// Whether it is null only because nothing follows its name, as in YAML's `db:`.
     pub(crate) is_implicit_null: bool,
+    /// Whether it is a secret whose value the file leaves out. `value` is then empty.
+    pub(super) is_masked: bool,
 }
 
 impl Pair {
@@ -37,12 +39,17 @@ impl Pair {
             content_type: None,
             folders: None,
             is_implicit_null: false,
+            is_masked: false,
         }
     }
 
     pub(super) fn with_field(mut self, field: &str, value: Option<impl Into<Value>>) -> Self {
         self.fields.extend(value.map(|value| (field.to_owned(), value.into())));
         self
+    }
+
+    pub(super) fn with_secret(self, is_secret: bool) -> Self {
+        self.with_field("secret", is_secret.then_some(true))
     }
 
     /// Fails if the file has set this key before, on `earlier_line`.
@@ -58,7 +65,8 @@ impl Pair {
     /// Returns the NDJSON line to send to the import API.
     pub(crate) fn to_ndjson(&self) -> String {
         let mut members = self.fields.clone();
-        for (name, bytes) in [("key", &self.key), ("value", &self.value)] {
+        let value = (!self.is_masked).then_some(("value", &self.value));
+        for (name, bytes) in [("key", &self.key)].into_iter().chain(value) {
             let (name, text) = bytes_to_json_field(name, bytes);
             members.insert(name, text.into());
         }

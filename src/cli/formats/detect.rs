@@ -130,7 +130,7 @@ fn detect_object_format(object: &Object<'_>, has_several_lines: bool) -> Result<
         return Ok(Form::Json);
     }
     let has_value = ["value", "value_base64", "value_json"].iter().any(|name| object.contains_key(*name));
-    match (has_several_lines, has_value, has_only_fields(object, &ENTRY_FIELDS)) {
+    match (has_several_lines, has_value, has_only_entry_fields(object)) {
         (false, true, _) | (false, _, true) => Ok(Form::Ndjson),
         (true, _, true) if object.contains_key("mod_revision") => Ok(Form::Entries),
         (true, true, true) | (false, false, false) => {
@@ -153,6 +153,7 @@ fn detect_array_format(text: &str) -> Result<Form, String> {
         is_consul &= has_consul_fields && item.contains_key("flags");
         could_be_consul &= item.get("value").is_none_or(|value| is_base64(value))
             && !item.contains_key("mod_revision")
+            && !item.contains_key("secret")
             && !item.contains_key("key_base64")
             && !item.contains_key("value_base64");
     }
@@ -172,6 +173,17 @@ fn parse_object(text: &str) -> Option<Object<'_>> {
 
 fn has_only_fields(object: &Object<'_>, names: &[&str]) -> bool {
     object.keys().all(|name| names.contains(&name.as_str()))
+}
+
+/// Settings often have a `secret` beside a `key`, but then it is no boolean.
+fn has_only_entry_fields(object: &Object<'_>) -> bool {
+    let is_mark = |name: &str, value: &RawValue| name == "secret" && matches!(value.get(), "true" | "false");
+    object.iter().all(|(name, value)| ENTRY_FIELDS.contains(&name.as_str()) || is_mark(name, value))
+}
+
+/// Whether the first line is an entry, as in an export.
+pub(super) fn starts_with_entry(head: &str) -> bool {
+    head.trim_start().lines().next().and_then(parse_object).is_some_and(|object| has_key_field(&object))
 }
 
 fn has_key_field(object: &Object<'_>) -> bool {
@@ -204,6 +216,9 @@ mod tests {
             (r#"[{"key":"a","flags":0,"value":"5432"}]"#, Form::Consul),
             (r#"[{"key":"a","value":"5432"},{"key":"b","value":"db1"}]"#, Form::Entries),
             (r#"[{"key":"a","value":"5432","mod_revision":2}]"#, Form::Entries),
+            (r#"{"key":"a","secret":true}"#, Form::Ndjson),
+            ("{\n\"key\":\"a\",\"value\":\"1\",\"secret\":\"b\"}", Form::Json),
+            ("{\n\"key\":\"a\",\"value\":\"1\",\"secret\":true,\"mod_revision\":2}", Form::Entries),
             (r#"{"revision":2,"items":[],"more":false}"#, Form::Entries),
             ("{\n\"key\":\"a\",\"value\":\"1\",\"mod_revision\":2}", Form::Entries),
         ] {

@@ -171,6 +171,8 @@ struct Entry {
     content_type: Option<String>,
     lease: Option<String>,
     ttl_ms: Option<u64>,
+    #[serde(default)]
+    secret: bool,
     #[serde(flatten)]
     others: BTreeMap<String, IgnoredAny>,
 }
@@ -203,9 +205,11 @@ fn read_entry(line: usize, item: &RawValue) -> Result<Pair, String> {
         (None, Some(base64)) => decode_base64_field(line, field, &base64),
         _ => Err(format!("line {line}: an entry needs either `{field}` or `{field}_base64`")),
     };
-    let pair =
-        Pair::new(line, bytes("key", entry.key, entry.key_base64)?, bytes("value", entry.value, entry.value_base64)?);
-    Ok(pair
+    let key = bytes("key", entry.key, entry.key_base64)?;
+    let is_masked = entry.secret && entry.value.is_none() && entry.value_base64.is_none();
+    let value = if is_masked { Vec::new() } else { bytes("value", entry.value, entry.value_base64)? };
+    Ok(Pair { is_masked, ..Pair::new(line, key, value) }
+        .with_secret(entry.secret)
         .with_field("content_type", entry.content_type)
         .with_field("lease", entry.lease)
         .with_field("ttl_ms", entry.ttl_ms))

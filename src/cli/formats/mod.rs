@@ -60,20 +60,7 @@ fn reject_conflict_markers(text: &str) -> Result<(), String> {
     }
 }
 
-/// A Kubernetes manifest is converted like any other file, with a notice.
 fn convert_any(text: &str, form: Form, layout: Layout<'_>) -> Result<Converted, String> {
-    const NOTICE: &str = "this is a Kubernetes manifest, but its fields are taken as keys, and base64 is not decoded; \
-        `tenure apply -f FILE` takes its data instead";
-    let converted = convert_text(text, form, layout);
-    if !matches!(form, Form::Json | Form::Yaml) || !manifest::has_manifest_data(text) {
-        return converted;
-    }
-    let mut converted = converted.map_err(|why| format!("{why}. Note that {NOTICE}"))?;
-    converted.add_note(line_numbers::first_content_line(text), NOTICE);
-    Ok(converted)
-}
-
-fn convert_text(text: &str, form: Form, layout: Layout<'_>) -> Result<Converted, String> {
     let (separator, first_line) = (layout.separator, line_numbers::first_content_line(text));
     if matches!(form, Form::Env | Form::Ini | Form::Properties) {
         reject_conflict_markers(text)?;
@@ -279,6 +266,15 @@ mod tests {
         assert_eq!(pair.to_ndjson(), "{\"key\":\"a\",\"value_base64\":\"/w==\"}\n");
         pair = Pair::new(1, "a", "[1]").with_field("content_type", Some("application/json"));
         assert_eq!(pair.to_ndjson(), "{\"content_type\":\"application/json\",\"key\":\"a\",\"value\":\"[1]\"}\n");
+    }
+
+    #[test]
+    fn secret_entries_of_a_listing_stay_secret_with_or_without_a_value() {
+        let text = r#"[{"key":"a","value":"1","secret":true},{"key":"b","secret":true},{"key":"c","value":""}]"#;
+        assert_eq!(detect_by_content(text), Ok(Form::Entries));
+        let lines: String = convert(text, Form::Entries, SLASHES).unwrap().pairs.iter().map(Pair::to_ndjson).collect();
+        let expected = r#"{"key":"a","secret":true,"value":"1"} {"key":"b","secret":true} {"key":"c","value":""} "#;
+        assert_eq!(lines.replace('\n', " "), expected);
     }
 
     #[test]

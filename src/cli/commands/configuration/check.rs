@@ -2,14 +2,14 @@
 //!
 //! This module must not know a cluster.
 
-use super::layers::{Layer, warn_about_slashes};
-use super::sources::{Target, merge_files, read_schema};
+use super::layers::warn_about_slashes;
+use super::sources::{Merged, Target, merge_files, read_schema};
 use crate::args::SchemaCheck;
 use crate::commands::listing::format_count;
 use crate::exit::{CliError, OTHER};
 use crate::formats::prefix_schema::{PrefixSchema, to_key_value};
 use crate::model::Violations;
-use crate::output::{Mode, Printer};
+use crate::output::{Mode, Printer, escape_bytes};
 use crate::session::print_warning;
 use bytes::Bytes;
 use serde_json::json;
@@ -21,15 +21,20 @@ pub(crate) fn check_files(args: &SchemaCheck, mode: Mode, out: &mut Printer) -> 
         return Err(CliError::Usage("--prefix must end in a slash, as in shop/".to_owned()));
     }
     let schema = read_schema(&args.schema)?.schema;
-    let reads_manifests = false;
+    let allows_empty = true;
     let target = Target { prefix: &prefix, outside: args.outside_prefix };
-    let sources = merge_files(Layer::new(), &args.sources, reads_manifests, &args.format, target, |_, _| Ok(()))?;
-    let entries: Vec<_> = sources.keys.into_iter().map(|(key, entry)| to_key_value(key, &entry)).collect();
+    let sources = merge_files(Merged::new(allows_empty), &args.paths, &args.format, target)?;
+    if let Some((key, _)) = sources.keys.iter().find(|(_, entry)| entry.is_masked()) {
+        let problem = format!("{} is a secret without its value, so it cannot be checked", escape_bytes(key));
+        return Err(CliError::other(problem).with_hint("give it a value in a later file".to_owned()));
+    }
+    let entries: Vec<_> = sources.keys.iter().map(|(key, entry)| to_key_value(key.clone(), entry)).collect();
+    let is_secret = |key: &[u8]| sources.keys.get(key).is_some_and(|entry| entry.is_secret);
     // The cluster's secret patterns are not known here, so any value could be secret.
-    let violations = if args.sources.is_empty() {
+    let violations = if args.paths.ordered.is_empty() {
         Violations::default()
     } else {
-        schema.check(&prefix, &entries, &mut |_| args.reveal)
+        schema.check(&prefix, &entries, &mut |key| args.reveal && !is_secret(key))
     };
     if let Some(warning) = warn_about_slashes(&sources.paths_with_slashes, &PrefixSchema::new(schema, String::new())) {
         print_warning(&warning);
@@ -40,7 +45,7 @@ pub(crate) fn check_files(args: &SchemaCheck, mode: Mode, out: &mut Printer) -> 
         Mode::Json => out.print_json(&report)?,
         Mode::Ndjson => out.print_json_line(&report)?,
         _ if !violations.is_empty() => return Err(CliError::other(violations.to_string())),
-        _ if args.sources.is_empty() => out.print_line("the schema is valid")?,
+        _ if args.paths.ordered.is_empty() => out.print_line("the schema is valid")?,
         _ => {
             out.print_line(format!("{} the schema", format_count(entries.len() as u64, "key matches", "keys match")))?
         }

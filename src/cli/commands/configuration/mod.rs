@@ -2,8 +2,7 @@
 
 pub(crate) mod check;
 mod layers;
-mod manifests;
-mod omissions;
+pub(super) mod omissions;
 mod plan;
 pub(crate) mod rules;
 mod sources;
@@ -11,12 +10,10 @@ pub(crate) mod stored_schemas;
 
 use crate::args::{Apply, Approval, Global, Undo};
 use crate::client::{Answer, Entry, Method, Request, quote};
-use crate::commands::exclusions::warn_about_secrets;
 use crate::commands::history::changes::Done;
 use crate::commands::keys::copy::{build_item, with_bytes};
-use crate::commands::keys::write::{Summary, format_key_count, print_response};
-use crate::commands::listing::format_count;
-use crate::commands::masking::{hide_copied_values, warn_about_unmarked_copy};
+use crate::commands::keys::write::{Summary, print_response};
+use crate::commands::masking::explain_refused_mark;
 use crate::exit::{COMPACTED, CONDITION_FAILED, CliError, DENIED, OUTCOME_UNKNOWN};
 use crate::formats::prefix_schema::PrefixSchema;
 use crate::output::{Mode, escape_bytes};
@@ -40,11 +37,8 @@ pub(crate) async fn apply(session: &mut Session, args: &Apply, global: &Global) 
     } else if args.from_revision.is_some() {
         return Err(CliError::Usage("--from-revision needs --from-ns or --from-context".to_owned()));
     }
-    let mut sources = sources::read_sources(session, args, global, prefix).await?;
-    if !sources.manifest_secrets.is_empty() {
-        session.reject_curl("apply with a Secret")?;
-    }
-    let mut body = build_apply(args, prefix, &sources.keys);
+    let sources = sources::read_sources(session, args, global, prefix).await?;
+    let mut body = build_apply(args, prefix, &sources);
     let schema = args.schema.as_deref().map(sources::read_schema).transpose()?.map(|file| {
         body["schema"] = file.text.into();
         PrefixSchema::new(file.schema, String::new())
@@ -58,14 +52,11 @@ pub(crate) async fn apply(session: &mut Session, args: &Apply, global: &Global) 
     if session.is_curl_mode() {
         return session.print_if_curl(&if is_preview { trial } else { request.with_json_body(&body) }).map(drop);
     }
-    let keys_to_mask = (!approval.secrets.reveal).then_some(&sources.manifest_secrets);
-    let has_secrets = !sources.secret_keys.is_empty() || keys_to_mask.is_some_and(|keys| !keys.is_empty());
-    let hide = |error| CliError::from(if has_secrets { hide_copied_values(error) } else { error });
-    let mut answer = match session.client.send(&trial).await.map_err(hide) {
+    let mut answer = match session.send(&trial).await {
         // A pipeline that shows plans in pull requests should need neither the right to write nor a guard's lock.
         Err(error) if approval.dry_run && (error.exit_code() == DENIED || needs_fence(&error)) => {
             trial = trial.flag("plan_only", true);
-            let answer = session.client.send(&trial).await.map_err(hide)?;
+            let answer = session.send(&trial).await?;
             if needs_fence(&error) {
                 print_warning(&format!("applying this plan would be refused: {}", error.message()));
             }
@@ -74,30 +65,25 @@ pub(crate) async fn apply(session: &mut Session, args: &Apply, global: &Global) 
         answer => answer.map_err(explain_failed_apply)?,
     };
     if args.check
-        && let Some(without_types) = plan_without_types(session, args, prefix, &sources, &body, &answer).await?
+        && let Some(without_types) = plan_without_types(session, args, &sources, &body, &answer).await?
     {
         print_note(
             "note: the keys were stored without the files' types. The next apply adds them: --dry-run shows where",
         );
         answer = without_types;
     }
-    let secrets = approval.secrets.find_touched_secrets(session, &trial, &answer).await?;
-    plan::describe_promotion(&mut answer, &sources)?;
-    keys_to_mask.map_or(Ok(()), |keys| plan::mask_keys(&mut answer, keys))?;
-    let plan: Plan = answer.json()?;
-    plan.remove_changed_keys(&mut sources.leased_keys);
-    let omissions = Omissions::new(args, prefix, &plan, &sources.leased_keys);
-    omissions.add_to_answer(&mut answer)?;
-    show_plan(session, mode, &answer, is_preview)?;
-    omissions.print(mode, &mut session.out)?;
-    warn_about_secrets("this deletes", secrets.deleted.into_iter());
-    let unmarked = manifests::find_unmarked(session, prefix, &sources.manifest_secrets).await?;
-    if !unmarked.is_empty() {
-        print_note(&format!("note: applying this marks {} as secret", format_key_count(unmarked.len() as u64)));
+    if let Some(revision) = sources.revision {
+        let mut json = answer.json::<Value>()?;
+        json["from_revision"] = revision.into();
+        answer.body = json.to_string().into();
     }
-    let has_changes = !plan.items.is_empty() || !unmarked.is_empty();
-    let count = if plan.items.is_empty() { unmarked.len() } else { plan.items.len() };
-    let changes = format_count(count as u64, "change", "changes");
+    let find_omissions =
+        |answer: &Answer| Omissions::from_apply(answer, &args.exclusions, prefix, &sources.leased_keys);
+    let omissions = find_omissions(&answer)?;
+    omissions.add_to_answer(&mut answer)?;
+    let plan = show_plan(session, mode, &answer, is_preview)?;
+    omissions.print(mode, &mut session.out)?;
+    let (has_changes, changes) = (!plan.items.is_empty(), plan.count_changes());
     let mut place = if prefix.is_empty() { "all keys".to_owned() } else { escape_bytes(prefix) };
     place.extend(session.client.namespace().map(|name| format!(" in {name}")));
     if mode == Mode::Human && (is_preview || !has_changes) {
@@ -106,7 +92,7 @@ pub(crate) async fn apply(session: &mut Session, args: &Apply, global: &Global) 
         session.out.print_line(format!("{changes} to {place}, as of revision {revision}.{rest}"))?;
         session.out.flush()?;
     }
-    if args.check && (has_changes || !plan.blocked_keys.is_empty()) {
+    if args.check && (has_changes || omissions.has_blocked_keys()) {
         return Err(CliError::SilentExit(CONDITION_FAILED));
     }
     if is_preview || (mode == Mode::Human && !has_changes) {
@@ -120,18 +106,24 @@ pub(crate) async fn apply(session: &mut Session, args: &Apply, global: &Global) 
         }
         return Ok(());
     }
-    if has_changes {
-        plan.ask_for_approval(approval, &format!("Apply {changes} to {place}?"))?;
-    }
-    manifests::mark_as_secret(session, approval, prefix, &unmarked).await?;
+    reject_masked_sources(&plan, &sources.keys)?;
+    plan.require_approval(approval, &format!("Apply {changes} to {place}?"))?;
     if !is_repeatable(approval) {
         body["unchanged_since"] = plan.unchanged_since.into();
     }
-    let mut answer =
-        session.client.send(&request.with_json_body(&body)).await.map_err(hide).map_err(explain_failed_apply)?;
-    // A key may have got a lease since the plan was made.
-    Omissions::new(args, prefix, &answer.json()?, &sources.leased_keys).add_to_answer(&mut answer)?;
+    let mut answer = session.send(&request.with_json_body(&body)).await.map_err(explain_failed_apply)?;
+    // A key may have got a lease or a mark since the plan was made.
+    find_omissions(&answer)?.add_to_answer(&mut answer)?;
     print_result(session, mode, &answer)
+}
+
+/// A plan can show a secret whose value its source has left out, but no apply can write it.
+fn reject_masked_sources(plan: &Plan, keys: &sources::Keys) -> Result<(), CliError> {
+    let mut changed = plan.items.iter().map(plan::Change::key);
+    let Some(key) = changed.find(|key| keys.get(key).is_some_and(Entry::is_masked)) else { return Ok(()) };
+    let problem = format!("{} is secret, and was read without its value, so nothing was applied", escape_bytes(&key));
+    let hint = format!("read the source as a user who may see its secrets, or add --exclude {}", quote(&key));
+    Err(CliError::other(problem).with_hint(hint))
 }
 
 fn check_prefix(args: &Apply, prefix: &[u8]) -> Result<(), CliError> {
@@ -169,7 +161,6 @@ async fn warn_about_slashes(
 async fn plan_without_types(
     session: &Session,
     args: &Apply,
-    prefix: &[u8],
     sources: &sources::Sources,
     body: &Value,
     answer: &Answer,
@@ -183,7 +174,7 @@ async fn plan_without_types(
         return Ok(None);
     }
     let mut body = body.clone();
-    body["items"] = build_apply(args, prefix, &keys)["items"].take();
+    body["items"] = build_items(&keys, sources).into();
     let request = Request::new(Method::Post, "/v1/apply").with_json_body(&body).flag("plan_only", true);
     let answer = session.client.send(&args.approval.secrets.mask_unless_set(request)).await.ok();
     Ok(answer.filter(|answer| answer.json::<Plan>().is_ok_and(|plan| plan.items.is_empty())))
@@ -199,15 +190,25 @@ fn needs_fence(error: &CliError) -> bool {
     matches!(error, CliError::Client(error) if error.has_code("fence-required"))
 }
 
-fn build_apply(args: &Apply, prefix: &[u8], keys: &sources::Keys) -> Value {
-    let body = json!({
-        "items": keys.iter().map(|(key, entry)| build_item(key, entry)).collect::<Vec<_>>(),
+/// The keys that expire in their source are named too, so that the member does not delete their twins.
+fn build_items(keys: &sources::Keys, sources: &sources::Sources) -> Vec<Value> {
+    let expiring = sources.leased_keys.iter().map(|key| with_bytes(json!({ "expires": true }), "key", key));
+    keys.iter().map(|(key, entry)| build_item(key, entry)).chain(expiring).collect()
+}
+
+fn build_apply(args: &Apply, prefix: &[u8], sources: &sources::Sources) -> Value {
+    let mut body = json!({
+        "items": build_items(&sources.keys, sources),
         "exclude": args.exclusions.to_patterns(prefix),
         "keep_extra": args.keep_extra,
         "allow_empty": args.allow_empty,
         "unchanged_since": args.unchanged_since,
         "all": args.all,
     });
+    // As in Kubernetes, a key that a Secret no longer has is deleted.
+    if args.inclusion.include_secrets || sources.has_secret_object {
+        body["include_secrets"] = true.into();
+    }
     if args.all { body } else { with_bytes(body, "prefix", prefix) }
 }
 
@@ -250,13 +251,14 @@ fn explain_failed_apply(error: CliError) -> CliError {
     match error.exit_code() {
         COMPACTED => error.with_hint("the plan is too old to be checked; make a new one with --dry-run".to_owned()),
         OUTCOME_UNKNOWN => error.with_hint("either all changes were applied or none: --check shows which".to_owned()),
-        _ => error,
+        _ => explain_refused_mark(error),
     }
 }
 
 pub(crate) async fn undo(session: &mut Session, args: &Undo) -> Result<(), CliError> {
     let (mode, approval) = (session.mode.require_one_of(Mode::WITH_VALUE)?, &args.approval);
-    let bare = approval.fence.add_to_request(Request::new(Method::Post, "/v1/undo"));
+    let bare = Request::new(Method::Post, "/v1/undo").flag("include_secrets", args.inclusion.include_secrets);
+    let bare = approval.fence.add_to_request(bare);
     let mut request = approval.secrets.mask_unless_set(bare.clone()).with_optional_param("revision", args.revision);
     if let Some(prefix) = &args.prefix {
         request = request.with("prefix", &prefix.0);
@@ -267,12 +269,18 @@ pub(crate) async fn undo(session: &mut Session, args: &Undo) -> Result<(), CliEr
         return Ok(());
     }
     // A retry with an idempotency key skips the plan, which would conflict with the first attempt's changes.
-    if approval.dry_run || !is_repeatable(approval) {
+    let has_plan = approval.dry_run || !is_repeatable(approval);
+    if has_plan {
         let trial = request.clone().flag("dry_run", true);
-        let answer = session.send(&trial).await.map_err(explain_failed_undo)?;
+        let mut answer = session.send(&trial).await.map_err(explain_failed_undo)?;
+        if args.revision.is_none() {
+            request = pin_undo(session, args, bare, &mut answer).await?;
+        }
+        let omissions = Omissions::from_answer(&answer)?;
+        omissions.add_to_answer(&mut answer)?;
+        reject_undo_of_only_secrets(session, mode, &answer, &omissions)?;
         let plan = show_plan(session, mode, &answer, approval.dry_run)?;
-        let secrets = approval.secrets.find_touched_secrets(session, &trial, &answer).await?;
-        warn_about_unmarked_copy(session, secrets.written.into_iter()).await;
+        omissions.print(mode, &mut session.out)?;
         let mut name = format!("revision {}", plan.undoes.revision);
         name.extend(
             plan.undoes.message.as_ref().and_then(|text| text.lines().next()).map(|line| format!(" ({line:?})")),
@@ -285,16 +293,52 @@ pub(crate) async fn undo(session: &mut Session, args: &Undo) -> Result<(), CliEr
             return Ok(());
         }
         plan.require_approval(approval, &format!("Undo {name}? This will make {}.", plan.count_changes()))?;
-        if args.revision.is_none() {
-            request = bare.with("revision", plan.undoes.revision.to_string());
-        }
     }
-    let answer = session.send(&with_idempotency_key(request, &approval.retry)).await.map_err(explain_failed_undo)?;
+    let request = with_idempotency_key(request, &approval.retry);
+    let mut answer = session.send(&request).await.map_err(explain_failed_undo)?;
+    let omissions = Omissions::from_answer(&answer)?;
+    omissions.add_to_answer(&mut answer)?;
+    reject_undo_of_only_secrets(session, mode, &answer, &omissions)?;
+    if !has_plan {
+        omissions.print(mode, &mut session.out)?;
+    }
     print_result(session, mode, &answer)
 }
 
+/// Returns a request for the revision that `plan` has found, because a newer one may follow. That request has no prefix,
+/// so it no longer names a secret. If it cannot have the same effect, `plan` is replaced by its own.
+async fn pin_undo(session: &mut Session, args: &Undo, bare: Request, plan: &mut Answer) -> Result<Request, CliError> {
+    let Plan { items, undoes, .. } = plan.json()?;
+    let request = bare.with("revision", undoes.revision.to_string());
+    if !args.prefix.as_ref().is_some_and(|prefix| items.iter().any(|change| change.key() == prefix.0)) {
+        return Ok(request);
+    }
+    if !Omissions::from_answer(plan)?.has_secrets() {
+        return Ok(request.flag("include_secrets", true));
+    }
+    let trial = args.approval.secrets.mask_unless_set(request.clone()).flag("dry_run", true);
+    *plan = session.send(&trial).await.map_err(explain_failed_undo)?;
+    Ok(request)
+}
+
+/// Such an undo would report success, although all that the revision did is still in effect.
+fn reject_undo_of_only_secrets(
+    session: &mut Session,
+    mode: Mode,
+    answer: &Answer,
+    omissions: &Omissions,
+) -> Result<(), CliError> {
+    if !omissions.has_secrets() || answer.json::<Done>()?.has_changes() {
+        return Ok(());
+    }
+    omissions.print(mode, &mut session.out)?;
+    let revision = answer.json::<Plan>()?.undoes.revision;
+    let error = CliError::other(format!("revision {revision} has changed only secrets, so nothing was undone"));
+    Err(error.with_hint(format!("add --include-secrets, or name one of them: `tenure undo {revision} --prefix KEY`")))
+}
+
 fn explain_failed_undo(error: CliError) -> CliError {
-    let Some((key, revision)) = find_conflict(&error) else { return error };
+    let Some((key, revision)) = find_conflict(&error) else { return explain_refused_mark(error) };
     let message =
         format!("{} was changed again at revision {revision}, so nothing was undone", escape_bytes(key.as_bytes()));
     error

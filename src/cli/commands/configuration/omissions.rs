@@ -1,48 +1,87 @@
-//! What an apply was told and does not do: keys that it skips, and exclusions that match nothing.
+//! What an apply, a revert or an undo does not do: keys that it skips, and exclusions that match nothing.
 //!
 //! They are part of the plan and of the result, because nobody reads the standard error of a pipeline. This module must
 //! not know how a plan is made.
 
-use super::plan::Plan;
-use crate::args::Apply;
+use crate::args::Exclusions;
 use crate::client::{Answer, bytes_to_json_field};
+use crate::commands::masking::SKIPPED_SECRET;
 use crate::exit::CliError;
 use crate::output::{Mode, Printer, escape_bytes};
 use crate::session::print_warning;
 use owo_colors::Style;
+use serde::Deserialize;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The side on which a skipped key has a TTL or a lease.
-#[derive(Debug, Clone, Copy)]
-enum Leased {
-    InStore,
-    InSource,
+/// Why a key is skipped.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Reason {
+    LeasedInStore,
+    LeasedInSource,
+    Secret,
+}
+
+/// The member's lists, in a plan or a result.
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+struct Lists {
+    blocked_keys: Vec<String>,
+    skipped_secrets: Vec<String>,
+    unused_exclude: Vec<String>,
 }
 
 #[derive(Debug)]
-pub(super) struct Omissions<'a> {
-    skipped: BTreeMap<&'a [u8], Leased>,
+pub(in crate::commands) struct Omissions {
+    skipped: BTreeMap<Vec<u8>, Reason>,
     /// As they were typed.
-    unmatched_exclusions: Vec<&'a str>,
+    unmatched_exclusions: Vec<String>,
 }
 
-impl<'a> Omissions<'a> {
-    pub(super) fn new(args: &'a Apply, prefix: &[u8], plan: &'a Plan, leased_in_source: &'a BTreeSet<Vec<u8>>) -> Self {
-        let in_source = leased_in_source.iter().map(|key| (&key[..], Leased::InSource));
-        let in_store = plan.blocked_keys.iter().map(|key| (key.as_bytes(), Leased::InStore));
-        Self {
-            skipped: in_source.chain(in_store).collect(),
-            unmatched_exclusions: args.exclusions.find_unmatched(prefix, &plan.unused_exclude),
+impl Omissions {
+    pub(in crate::commands) fn from_answer(answer: &Answer) -> Result<Self, CliError> {
+        Ok(Self::from_lists(&answer.json()?))
+    }
+
+    fn from_lists(lists: &Lists) -> Self {
+        let leased = lists.blocked_keys.iter().map(|key| (key.as_bytes().to_vec(), Reason::LeasedInStore));
+        let secret = lists.skipped_secrets.iter().map(|key| (key.as_bytes().to_vec(), Reason::Secret));
+        Self { skipped: leased.chain(secret).collect(), unmatched_exclusions: Vec::new() }
+    }
+
+    pub(super) fn from_apply(
+        answer: &Answer,
+        exclusions: &Exclusions,
+        prefix: &[u8],
+        leased_in_source: &BTreeSet<Vec<u8>>,
+    ) -> Result<Self, CliError> {
+        let lists: Lists = answer.json()?;
+        let mut skipped = Self::from_lists(&lists).skipped;
+        for key in leased_in_source {
+            // The member names the stored twin of such a key too, as text.
+            skipped.remove(String::from_utf8_lossy(key).as_bytes());
+            skipped.insert(key.clone(), Reason::LeasedInSource);
         }
+        let unmatched = exclusions.find_unmatched(prefix, &lists.unused_exclude);
+        Ok(Self { skipped, unmatched_exclusions: unmatched.into_iter().map(str::to_owned).collect() })
+    }
+
+    pub(in crate::commands) fn has_secrets(&self) -> bool {
+        self.skipped.values().any(|reason| *reason == Reason::Secret)
+    }
+
+    /// Whether a key keeps another value than the sources give it.
+    pub(super) fn has_blocked_keys(&self) -> bool {
+        self.skipped.values().any(|reason| *reason == Reason::LeasedInStore)
     }
 
     /// Prints them as lines of the plan, or as warnings if the output is for a program.
-    pub(super) fn print(&self, mode: Mode, out: &mut Printer) -> Result<(), CliError> {
-        let skipped = self.skipped.iter().map(|(key, leased)| {
-            let reason = match leased {
-                Leased::InStore => "differs from the sources, but is skipped because it has a TTL or a lease",
-                Leased::InSource => "is skipped because it has a TTL or a lease in its source",
+    pub(in crate::commands) fn print(&self, mode: Mode, out: &mut Printer) -> Result<(), CliError> {
+        let skipped = self.skipped.iter().map(|(key, reason)| {
+            let reason = match reason {
+                Reason::LeasedInStore => "differs from the sources, but is skipped because it has a TTL or a lease",
+                Reason::LeasedInSource => "is skipped because it has a TTL or a lease in its source",
+                Reason::Secret => SKIPPED_SECRET,
             };
             format!("{} {reason}", escape_bytes(key))
         });
@@ -59,12 +98,13 @@ impl<'a> Omissions<'a> {
     }
 
     /// Adds `skipped` and `unmatched_exclude`, each only if it has an item, like the member's own lists.
-    pub(super) fn add_to_answer(&self, answer: &mut Answer) -> Result<(), CliError> {
-        let to_json = |(key, leased): (&&[u8], &Leased)| {
+    pub(in crate::commands) fn add_to_answer(&self, answer: &mut Answer) -> Result<(), CliError> {
+        let to_json = |(key, reason): (&Vec<u8>, &Reason)| {
             let (field, key) = bytes_to_json_field("key", key);
-            let reason = match leased {
-                Leased::InStore => "leased",
-                Leased::InSource => "leased-in-source",
+            let reason = match reason {
+                Reason::LeasedInStore => "leased",
+                Reason::LeasedInSource => "leased-in-source",
+                Reason::Secret => "secret",
             };
             json!({field: key, "reason": reason})
         };

@@ -1,20 +1,17 @@
 //! Shows the plan of an apply or an undo, and asks whether to carry it out.
 
-use super::sources::Sources;
 use crate::args::Approval;
-use crate::client::{Answer, Entry};
+use crate::client::Entry;
 use crate::commands::history::approval::require_approval;
 use crate::commands::history::versions::print_diff;
 use crate::commands::listing::format_count;
-use crate::commands::masking::{MASK, mask_change, note_unmarked_copy};
+use crate::commands::masking::{MASK, describe_mark};
 use crate::exit::CliError;
 use crate::output::units::format_size;
 use crate::output::{Printer, escape_bytes};
 use crate::schema::scalars::is_type_hint;
 use owo_colors::Style;
 use serde::Deserialize;
-use serde_json::Value;
-use std::collections::BTreeSet;
 
 /// A longer value is shown as a diff below its key.
 const INLINE_VALUE_BYTES_MAX: usize = 60;
@@ -26,8 +23,6 @@ pub(super) struct Plan {
     pub(super) items: Vec<Change>,
     pub(super) unchanged_since: i64,
     pub(super) undoes: Undone,
-    pub(super) blocked_keys: Vec<String>,
-    pub(super) unused_exclude: Vec<String>,
     unchanged: u64,
     excluded: u64,
     left_alone: u64,
@@ -52,39 +47,13 @@ pub(super) struct Change {
     name: Entry,
     before: Option<Entry>,
     after: Option<Entry>,
+    /// `false` if the caller may read one of the values only masked.
+    compared: Option<bool>,
     /// This field and those below describe the write of `before`.
     revision: Option<i64>,
     at: Option<String>,
     by: Option<String>,
     message: Option<String>,
-}
-
-/// Adds the revision of a promotion's source to its plan. Masks the keys that are secret only there, and warns about each.
-pub(super) fn describe_promotion(answer: &mut Answer, sources: &Sources) -> Result<(), CliError> {
-    let Sources { revision: Some(revision), secret_keys, .. } = sources else { return Ok(()) };
-    let (plan, mut json) = (answer.json::<Plan>()?, answer.json::<Value>()?);
-    json["from_revision"] = (*revision).into();
-    for (change, item) in plan.items.iter().zip(json["items"].as_array_mut().into_iter().flatten()) {
-        let key = change.name.key_bytes();
-        if secret_keys.contains(&key) && change.after.as_ref().is_some_and(|after| !after.is_secret) {
-            mask_change(item);
-            note_unmarked_copy(&key);
-        }
-    }
-    answer.body = json.to_string().into();
-    Ok(())
-}
-
-/// Masks keys that the member does not know to be secret yet.
-pub(super) fn mask_keys(answer: &mut Answer, keys: &BTreeSet<Vec<u8>>) -> Result<(), CliError> {
-    if keys.is_empty() {
-        return Ok(());
-    }
-    let (plan, mut json) = (answer.json::<Plan>()?, answer.json::<Value>()?);
-    let items = plan.items.iter().zip(json["items"].as_array_mut().into_iter().flatten());
-    items.filter(|(change, _)| keys.contains(&change.name.key_bytes())).for_each(|(_, item)| mask_change(item));
-    answer.body = json.to_string().into();
-    Ok(())
 }
 
 /// Returns a value that fits on its key's line.
@@ -107,11 +76,27 @@ fn format_inline(entry: &Entry, is_terminal: bool) -> Option<String> {
 }
 
 impl Change {
+    pub(super) fn key(&self) -> Vec<u8> {
+        self.name.key_bytes()
+    }
+
+    fn describe_mark(&self) -> Option<String> {
+        describe_mark(&self.key(), self.after.is_none())
+    }
+
     fn print(&self, out: &mut Printer, width: usize) -> Result<(), CliError> {
-        let is_secret = self.after.as_ref().is_some_and(|after| after.is_secret);
+        if let Some(line) = self.describe_mark() {
+            let line =
+                out.colourize(&line, if self.after.is_none() { Style::new().red() } else { Style::new().green() });
+            return out.print_raw_line(line);
+        }
+        let is_secret = self.before.iter().chain(&self.after).any(Entry::is_masked);
         let (sign, style, values) = match (&self.before, &self.after) {
             (_, None) => ('-', Style::new().red(), Some(String::new())),
             (None, _) if is_secret => ('+', Style::new().green(), Some(MASK.to_owned())),
+            (Some(_), _) if self.compared == Some(false) => {
+                ('~', Style::new().yellow(), Some(format!("{MASK}, possibly unchanged")))
+            }
             _ if is_secret => ('~', Style::new().yellow(), Some(MASK.to_owned())),
             (None, Some(after)) => ('+', Style::new().green(), format_inline(after, out.is_terminal())),
             (Some(before), Some(after)) if before.size.is_none() && before.value_bytes() == after.value_bytes() => {
@@ -124,7 +109,7 @@ impl Change {
                 ('~', Style::new().yellow(), values.map(|(old, new)| format!("{old} → {new}")))
             }
         };
-        let key = escape_bytes(&self.name.key_bytes());
+        let key = escape_bytes(&self.key());
         let line = format!("{sign} {key:<width$}  {}", values.as_deref().unwrap_or_default());
         let line = out.colourize(line.trim_end(), style);
         out.print_raw_line(line)?;
@@ -149,7 +134,8 @@ impl Change {
 
 impl Plan {
     pub(super) fn print_changes(&self, out: &mut Printer) -> Result<(), CliError> {
-        let widths = self.items.iter().map(|change| escape_bytes(&change.name.key_bytes()).chars().count());
+        let values = self.items.iter().filter(|change| change.describe_mark().is_none());
+        let widths = values.map(|change| escape_bytes(&change.key()).chars().count());
         let width = widths.max().unwrap_or(0).min(KEY_COLUMN_CHARS_MAX);
         for change in &self.items {
             change.print(out, width)?;
@@ -159,12 +145,6 @@ impl Plan {
             }
         }
         out.flush()
-    }
-
-    pub(super) fn remove_changed_keys(&self, keys: &mut BTreeSet<Vec<u8>>) {
-        for change in &self.items {
-            keys.remove(&change.name.key_bytes());
-        }
     }
 
     pub(super) fn count_changes(&self) -> String {
@@ -191,11 +171,9 @@ impl Plan {
 
     /// Returns only if the plan may be carried out.
     pub(super) fn require_approval(&self, approval: &Approval, question: &str) -> Result<(), CliError> {
-        if self.items.is_empty() { Ok(()) } else { self.ask_for_approval(approval, question) }
-    }
-
-    /// Asks even if the plan itself is empty.
-    pub(super) fn ask_for_approval(&self, approval: &Approval, question: &str) -> Result<(), CliError> {
+        if self.items.is_empty() {
+            return Ok(());
+        }
         require_approval(approval.yes, &format!("{question}{}", self.describe_rest()))
     }
 }

@@ -1,18 +1,22 @@
 //! Reads the sources of an apply: files, directories, manifests, and the same prefix in another namespace or cluster.
 //!
-//! Invariant: a source is read completely, or the apply fails, because a key that is missed would be deleted.
+//! Invariants: a source is read completely, or the apply fails, because a key that is missed would be deleted. A key that
+//! is secret in one source stays secret, whichever source gives its value.
 
 use super::layers::{self, Layer, Setting};
-use super::manifests::ManifestKeys;
-use crate::args::{Apply, Global, OutsidePrefix, SourceFormat};
+use crate::args::{Apply, Global, OutsidePrefix, SourceFormat, SourcePaths};
 use crate::client::{Entry, Method, Request, bytes_to_json_field};
 use crate::commands::keys::pages::{Page, Pager};
+use crate::commands::masking::mark_secrets;
+use crate::commands::transfer::manifests::{
+    ManifestKeys, has_manifest_extension, kustomization_error, parse_if_manifest, reject_kustomization_name, show_path,
+};
 use crate::commands::transfer::refusals::{
     empty_source_error, reject_cut_export, reject_glued_prefix, reject_partial_listing,
 };
 use crate::exit::CliError;
 use crate::formats::export_marks::Ending;
-use crate::formats::manifest::{Manifest, has_manifest_data, read_manifest};
+use crate::formats::manifest::{Manifest, ManifestError, has_secret, read_manifest};
 use crate::formats::{self, Form, Layout, Pair};
 use crate::model::limits::{APPLY_BODY_BYTES_MAX, KEY_BYTES_MAX};
 use crate::output::escape_bytes;
@@ -25,6 +29,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::io::Read;
 use std::path::{Path, PathBuf};
+use tenure_dial::files::decode_text_lossy;
 
 /// A deeper directory is probably a loop of symbolic links.
 const DIRECTORY_DEPTH_MAX: usize = 32;
@@ -32,15 +37,12 @@ const DIRECTORY_DEPTH_MAX: usize = 32;
 /// The values of whole keys.
 pub(super) type Keys = BTreeMap<Vec<u8>, Entry>;
 
-#[derive(Default)]
 pub(super) struct Sources {
     pub(super) keys: Keys,
-    /// The keys that are secret in the namespace or cluster that they come from.
-    pub(super) secret_keys: BTreeSet<Vec<u8>>,
-    /// The revision at which that namespace or cluster was read.
+    /// The revision at which another namespace or cluster was read.
     pub(super) revision: Option<i64>,
-    /// The keys that come from the Secrets of manifests.
-    pub(super) manifest_secrets: BTreeSet<Vec<u8>>,
+    /// Whether a Kubernetes Secret is among them, even an empty one.
+    pub(super) has_secret_object: bool,
     /// The paths that have a slash in one of their names.
     pub(super) paths_with_slashes: Vec<Vec<String>>,
     /// The keys that are left out because they have a TTL or a lease in their source.
@@ -65,85 +67,84 @@ pub(super) async fn read_sources(
     global: &Global,
     prefix: &[u8],
 ) -> Result<Sources, CliError> {
-    let (mut promoted, mut secret_keys, mut revision) = (Layer::new(), BTreeSet::new(), None);
-    let mut leased_keys = BTreeSet::new();
-    let check = |shown: &str, keys: &Layer| {
-        if keys.is_empty() && !args.allow_empty {
-            return Err(empty_source_error(shown));
-        }
-        if let Some(key) = keys.keys().find(|key| key.is_empty() || key.len() > KEY_BYTES_MAX) {
-            let problem = format!("{shown}: the key {:?} must have 1 to {KEY_BYTES_MAX} bytes", escape_bytes(key));
-            return Err(CliError::other(problem));
-        }
-        Ok(())
-    };
+    let (mut merged, mut revision) = (Merged::new(args.allow_empty), None);
     if let Some(name) = args.from_context.as_ref().or(args.from_ns.as_ref()) {
         let shown = format!("{} in {name}", escape_bytes(prefix));
         let page = read_other_store(session, args, global, prefix).await.map_err(|error| {
             let message = format!("cannot read {shown}: {}", error.message());
             error.with_message(message)
         })?;
-        secret_keys = page.items.iter().filter(|entry| entry.is_secret).map(Entry::key_bytes).collect();
         revision = args.from_revision.or(Some(page.revision));
-        promoted = page.items.into_iter().map(|entry| (entry.key_bytes(), entry.into())).collect();
-        leased_keys = remove_leased(&mut promoted);
-        check(&shown, &promoted)?;
+        let promoted = page.items.into_iter().map(|entry| (entry.key_bytes(), entry.into())).collect();
+        merged.add_layer(&shown, promoted, &args.format.separator)?;
     }
     let target = Target { prefix, outside: args.outside_prefix };
-    let mut files = merge_files(promoted, &args.ordered_sources, args.reads_manifests(), &args.format, target, check)?;
-    files.leased_keys.append(&mut leased_keys);
-    files.leased_keys.retain(|key| !files.keys.contains_key(key));
-    secret_keys.retain(|key| !files.leased_keys.contains(key));
-    Ok(Sources { secret_keys, revision, ..files })
+    Ok(Sources { revision, ..merge_files(merged, &args.paths, &args.format, target)? })
 }
 
-/// Returns the keys that it has removed.
-fn remove_leased(layer: &mut Layer) -> BTreeSet<Vec<u8>> {
-    let leased = layer.extract_if(.., |_, Setting { entry, .. }| entry.lease.is_some() || entry.ttl_ms.is_some());
-    leased.map(|(key, _)| key).collect()
+/// The sources that have been read so far.
+#[derive(Default)]
+pub(super) struct Merged {
+    all: Layer,
+    secret_keys: BTreeSet<Vec<u8>>,
+    leased_keys: BTreeSet<Vec<u8>>,
+    allows_empty: bool,
 }
 
-fn show_path(path: &Path) -> String {
-    if path == Path::new("-") { "standard input".to_owned() } else { path.display().to_string() }
+impl Merged {
+    pub(super) fn new(allows_empty: bool) -> Self {
+        Self { allows_empty, ..Self::default() }
+    }
+
+    fn add_layer(&mut self, shown: &str, mut layer: Layer, separator: &str) -> Result<(), CliError> {
+        let secrets = layer.iter().filter(|(_, setting)| setting.entry.is_secret);
+        self.secret_keys.extend(secrets.map(|(key, _)| key.clone()));
+        let leased = layer.extract_if(.., |_, Setting { entry, .. }| entry.lease.is_some() || entry.ttl_ms.is_some());
+        self.leased_keys.extend(leased.map(|(key, _)| key));
+        if layer.is_empty() && !self.allows_empty {
+            return Err(empty_source_error(shown));
+        }
+        if let Some(key) = layer.keys().find(|key| key.is_empty() || key.len() > KEY_BYTES_MAX) {
+            let problem = format!("{shown}: the key {:?} must have 1 to {KEY_BYTES_MAX} bytes", escape_bytes(key));
+            return Err(CliError::other(problem));
+        }
+        layers::reject_empty_sections(&self.all, &layer, separator)
+            .map_err(|why| CliError::other(format!("{shown}: {why}")))?;
+        layers::add_layer(&mut self.all, layer, separator);
+        Ok(())
+    }
 }
 
-/// Merges files and directories over `all`, in order. `check` gets each of them with its name.
+/// Merges files and directories over the earlier sources, in order.
 pub(super) fn merge_files(
-    mut all: Layer,
-    paths: &[PathBuf],
-    reads_manifests: bool,
+    mut merged: Merged,
+    paths: &SourcePaths,
     format: &SourceFormat,
     target: Target<'_>,
-    check: impl Fn(&str, &Layer) -> Result<(), CliError>,
 ) -> Result<Sources, CliError> {
-    let (prefix, mut leased_keys) = (target.prefix, BTreeSet::new());
+    let prefix = target.prefix;
     let (mut unknown_profiles, mut manifest_keys, mut empty_manifest) = (None, ManifestKeys::default(), None);
-    for path in paths {
-        let (shown, mut layer) = (show_path(path), Layer::new());
-        let contents = read_contents(path, reads_manifests, format)?;
-        let is_manifest = matches!(contents, Contents::Manifests(_));
-        match contents {
-            Contents::Directory => layer = read_directory(path, prefix)?,
-            Contents::File(file) => layer = convert_file(&file, &shown, format, target, &mut unknown_profiles)?,
+    for path in &paths.ordered {
+        let shown = show_path(path);
+        let layer = match read_contents(path, paths.has_manifest_directories(), format)? {
+            Contents::Directory => read_directory(path, prefix)?,
+            Contents::File(file) => convert_file(&file, &shown, format, target, &mut unknown_profiles)?,
             Contents::Manifests(manifests) => {
-                for (shown, manifest) in manifests {
-                    layer.extend(manifest_keys.add_manifest(manifest, &shown, prefix)?);
+                let layer = convert_manifests(manifests, &mut manifest_keys, prefix)?;
+                // A manifest with only other kinds may stand beside those with data.
+                if layer.is_empty() {
+                    empty_manifest = Some(shown);
+                    continue;
                 }
+                layer
             }
-        }
-        // A manifest with only other kinds may stand beside those with data.
-        if is_manifest && layer.is_empty() {
-            empty_manifest = Some(shown);
-            continue;
-        }
-        leased_keys.append(&mut remove_leased(&mut layer));
-        check(&shown, &layer)?;
-        layers::reject_empty_sections(&all, &layer, &format.separator)
-            .map_err(|why| CliError::other(format!("{shown}: {why}")))?;
-        layers::add_layer(&mut all, layer, &format.separator);
+        };
+        merged.add_layer(&shown, layer, &format.separator)?;
     }
-    // If no source has any key, that manifest is named as the empty one.
-    empty_manifest.map_or(Ok(()), |shown| check(&shown, &all))?;
+    let Merged { all, secret_keys, mut leased_keys, allows_empty } = merged;
+    if let Some(shown) = empty_manifest.filter(|_| all.is_empty() && !allows_empty) {
+        return Err(manifest_keys.empty_error(&shown));
+    }
     if let Some(problem) = unknown_profiles.and_then(|unknown| unknown.into_values().next()) {
         return Err(CliError::other(problem));
     }
@@ -152,14 +153,28 @@ pub(super) fn merge_files(
         print_warning(&warning);
     }
     let paths_with_slashes = layers::list_names_with_slashes(&all, prefix, &format.separator);
-    let keys = all.into_iter().map(|(key, setting)| (key, setting.entry)).collect();
-    Ok(Sources {
-        keys,
-        paths_with_slashes,
-        leased_keys,
-        manifest_secrets: manifest_keys.of_secrets,
-        ..Sources::default()
-    })
+    leased_keys.retain(|key| !all.contains_key(key));
+    let keep_mark = |(key, setting): (Vec<u8>, Setting)| {
+        let is_secret = secret_keys.contains(&key);
+        (key, Entry { is_secret, ..setting.entry })
+    };
+    let keys = all.into_iter().map(keep_mark).collect();
+    Ok(Sources { keys, revision: None, has_secret_object: manifest_keys.has_secret, paths_with_slashes, leased_keys })
+}
+
+fn convert_manifests(
+    manifests: Vec<(String, Manifest)>,
+    keys: &mut ManifestKeys,
+    prefix: &[u8],
+) -> Result<Layer, CliError> {
+    let mut layer = Layer::new();
+    for (shown, manifest) in manifests {
+        for pair in keys.add_manifest(manifest, &shown)? {
+            reject_glued_prefix(prefix, &pair.key, "/")?;
+            layer.insert([prefix, &pair.key].concat(), convert_pair(&pair).map_err(CliError::other)?.into());
+        }
+    }
+    Ok(layer)
 }
 
 enum Contents {
@@ -176,36 +191,30 @@ struct TextFile {
     named_form: Option<Form>,
 }
 
-fn read_contents(path: &Path, reads_manifests: bool, format: &SourceFormat) -> Result<Contents, CliError> {
+fn read_contents(path: &Path, has_manifest_directories: bool, format: &SourceFormat) -> Result<Contents, CliError> {
     if path.is_dir() {
-        return if reads_manifests { read_manifests_in(path, format) } else { Ok(Contents::Directory) };
+        return if has_manifest_directories { read_manifests_in(path, format) } else { Ok(Contents::Directory) };
     }
+    reject_kustomization_name(path)?;
     let file = read_text(path, format)?;
-    let manifest = if reads_manifests { parse_if_manifest(path, &file)? } else { None };
+    let manifest = parse_if_manifest(path, file.named_form, &file.text)?;
     Ok(manifest.map_or(Contents::File(file), |manifest| Contents::Manifests(vec![(show_path(path), manifest)])))
-}
-
-fn parse_if_manifest(path: &Path, file: &TextFile) -> Result<Option<Manifest>, CliError> {
-    if !matches!(file.named_form, None | Some(Form::Yaml | Form::Json)) {
-        return Ok(None);
-    }
-    read_manifest(&file.text).transpose().map_err(|why| CliError::other(format!("{}: {why}", show_path(path))))
 }
 
 /// A directory without any manifest is an ordinary one.
 fn read_manifests_in(directory: &Path, format: &SourceFormat) -> Result<Contents, CliError> {
     let (mut manifests, mut other, mut skipped) = (Vec::new(), None, Vec::new());
-    for file in list_files(directory, 0)? {
-        if file.file_stem().is_some_and(|name| name.eq_ignore_ascii_case("kustomization")) {
-            let hint = "pipe the output of `kubectl kustomize` into `tenure apply -f -`".to_owned();
-            return Err(CliError::other(format!("{} needs kustomize", file.display())).with_hint(hint));
-        }
+    let files = list_files(directory, 0)?;
+    files.iter().try_for_each(|file| reject_kustomization_name(file))?;
+    for file in files {
         if !has_manifest_extension(&file) {
             skipped.push(file);
-        } else if let Some(manifest) = parse_if_manifest(&file, &read_text(&file, format)?)? {
-            manifests.push((show_path(&file), manifest));
-        } else {
-            other = Some(file);
+            continue;
+        }
+        let TextFile { text, named_form } = read_text(&file, format)?;
+        match parse_if_manifest(&file, named_form, &text)? {
+            Some(manifest) => manifests.push((show_path(&file), manifest)),
+            None => other = Some(file),
         }
     }
     let Some((first, _)) = manifests.first() else { return Ok(Contents::Directory) };
@@ -219,11 +228,6 @@ fn read_manifests_in(directory: &Path, format: &SourceFormat) -> Result<Contents
     Ok(Contents::Manifests(manifests))
 }
 
-/// In a directory, kubectl reads only these files.
-fn has_manifest_extension(file: &Path) -> bool {
-    file.extension().is_some_and(|end| ["yaml", "yml", "json"].iter().any(|known| end == *known))
-}
-
 fn read_text(path: &Path, format: &SourceFormat) -> Result<TextFile, CliError> {
     let (shown, named_form) = (show_path(path), format.from.or_else(|| formats::detect_by_file_name(path)));
     let warn = |text| print_warning(&format!("{shown}: {text}"));
@@ -231,7 +235,7 @@ fn read_text(path: &Path, format: &SourceFormat) -> Result<TextFile, CliError> {
     Ok(TextFile { text: text.map_err(|why| CliError::other(format!("{shown}: {why}")))?, named_form })
 }
 
-pub(super) fn to_entry(value: &[u8]) -> Entry {
+fn to_entry(value: &[u8]) -> Entry {
     let (field, text) = bytes_to_json_field("value", value);
     let (value, value_base64) = if field == "value" { (Some(text), None) } else { (None, Some(text)) };
     Entry { value, value_base64, ..Entry::default() }
@@ -257,7 +261,7 @@ async fn read_other_store(
     prefix: &[u8],
 ) -> Result<Page, CliError> {
     let request = Request::new(Method::Get, "/v1/kv").with("prefix", prefix);
-    let request = args.approval.secrets.mark_unless_set(request.with_optional_param("revision", args.from_revision));
+    let request = mark_secrets(request.with_optional_param("revision", args.from_revision));
     let page = match (&args.from_context, args.from_ns.as_deref()) {
         (Some(context), namespace) => {
             Pager::new(request).read_all(&mut Session::open(&global.for_other_context(context, namespace))?).await?
@@ -275,13 +279,32 @@ fn read_directory(directory: &Path, prefix: &[u8]) -> Result<Layer, CliError> {
         let name = path.strip_prefix(directory).unwrap_or(&path).as_os_str().as_encoded_bytes();
         reject_glued_prefix(prefix, name, "/")?;
         let bytes = read_bytes(&path, &show_path(&path))?;
-        if has_manifest_extension(&path) && str::from_utf8(&bytes).is_ok_and(has_manifest_data) {
-            let notice = "this Kubernetes manifest becomes one key; `tenure apply -f DIR` takes its data instead";
-            print_note(&format!("{}: {notice}", path.display()));
-        }
+        check_whole_file(&path, &decode_text_lossy(&bytes))?;
         Ok(([prefix, name].concat(), to_entry(&bytes).into()))
     };
-    list_files(directory, 0)?.into_iter().map(read).collect()
+    let files = list_files(directory, 0)?;
+    files.iter().try_for_each(|file| reject_kustomization_name(file))?;
+    files.into_iter().map(read).collect()
+}
+
+/// Refuses a file that would show passwords if it became one key.
+fn check_whole_file(path: &Path, text: &str) -> Result<(), CliError> {
+    let is_named_as_manifest = has_manifest_extension(path);
+    if has_secret(text, is_named_as_manifest) {
+        let problem = format!("{} has a Kubernetes Secret, which would become one unmasked key", path.display());
+        let hint = "to take its data, give the file itself, or a directory of manifests with -f. To store it whole, \
+                    move it out of the directory, and run `tenure secret add KEY` and `tenure put KEY @FILE`";
+        return Err(CliError::other(problem).with_hint(hint.to_owned()));
+    }
+    match is_named_as_manifest.then(|| read_manifest(text)) {
+        Some(Err(ManifestError::Kustomization)) => return Err(kustomization_error(path)),
+        Some(Ok(Some(manifest))) if !manifest.objects.is_empty() => {
+            let notice = "this Kubernetes manifest becomes one key; with -f, the directory gives its data instead";
+            print_note(&format!("{}: {notice}", path.display()));
+        }
+        _ => {}
+    }
+    Ok(())
 }
 
 /// Lists the files of inner directories too. Names that begin with a dot, such as `.git`, are skipped.
@@ -362,10 +385,8 @@ fn convert_file(
             so_far.retain(|name, _| unknown.contains_key(name));
         }
         let to_setting = |pair: Pair| {
-            let mut entry = parse(&pair.to_ndjson(), pair.line)?;
-            entry.content_type = entry.content_type.or(pair.content_type.map(str::to_owned));
             Ok(Setting {
-                entry,
+                entry: convert_pair(&pair).map_err(misread)?,
                 folders: pair.folders,
                 may_be_item: !form.is_export(),
                 is_implicit_null: pair.is_implicit_null,
@@ -380,6 +401,12 @@ fn convert_file(
         reject_glued_prefix(target.prefix, &first.entry.key_bytes(), &args.separator)?;
     }
     Ok(add_prefix(settings, target.prefix))
+}
+
+fn convert_pair(pair: &Pair) -> Result<Entry, String> {
+    let mut entry = parse_entry(&pair.to_ndjson()).map_err(|why| format!("line {}: {why}", pair.line))?;
+    entry.content_type = entry.content_type.or(pair.content_type.map(str::to_owned));
+    Ok(entry)
 }
 
 fn add_prefix(settings: Vec<Setting>, prefix: &[u8]) -> Layer {
@@ -419,7 +446,7 @@ fn parse_entry(line: &str) -> Result<Entry, String> {
     let is_given = |text: &Option<String>, base64: &Option<String>| {
         text.is_some() || base64.as_ref().is_some_and(|encoded| STANDARD.decode(encoded).is_ok())
     };
-    if !is_given(&entry.key, &entry.key_base64) || !is_given(&entry.value, &entry.value_base64) {
+    if !is_given(&entry.key, &entry.key_base64) || !(is_given(&entry.value, &entry.value_base64) || entry.is_masked()) {
         return Err("an entry needs a key and a value, as text or as valid base64".to_owned());
     }
     Ok(entry)

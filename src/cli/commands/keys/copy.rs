@@ -1,15 +1,15 @@
 //! `cp` and `mv`: read the source, then write the destination in one transaction, or with an apply if it is too large.
 //!
 //! Invariant: the transaction succeeds only if the source still has exactly the keys and values that were read. So a
-//! move never deletes a key that it has not copied. This module must not know about guards or rights; the member checks
-//! them.
+//! move never deletes a key that it has not copied. A secret is sent as one, so the member marks the copy or refuses it.
+//! This module must not know about guards or rights; the member checks them.
 
 use super::pages::{Page, Pager};
 use super::write::{format_key_count, print_dry_run};
 use crate::args::CopyArgs;
 use crate::client::replies::WriteResult;
 use crate::client::{Entry, Error, Method, Request, bytes_to_json_field, quote};
-use crate::commands::masking::{hide_copied_values, mark_secrets, warn_about_unmarked_copy};
+use crate::commands::masking::{explain_refused_mark, mark_secrets, require_values};
 use crate::exit::{CONDITION_FAILED, CliError, NOT_FOUND, OTHER, OUTCOME_UNKNOWN};
 use crate::model::KeyRange;
 use crate::model::limits::{REQUEST_BYTES_CEILING, REVERT_KEYS_MAX, TXN_OPS_MAX};
@@ -51,6 +51,7 @@ pub(crate) async fn copy_or_move(session: &mut Session, args: &CopyArgs, action:
         let request = Request::new(Method::Post, "/v1/txn").flag("strict", true);
         sent = Some(session.client.send(&prepare(request.with_json_body(&plan.build_txn(&entries)))).await);
     }
+    // Each new secret mark counts as an operation too.
     let is_too_large = |error: &Error| plan.is_tree() && error.problem().is_some_and(|problem| problem.status == 413);
     let sent = match sent.filter(|sent| !sent.as_ref().is_err_and(is_too_large)) {
         Some(sent) => sent,
@@ -60,10 +61,7 @@ pub(crate) async fn copy_or_move(session: &mut Session, args: &CopyArgs, action:
             session.client.send(&prepare(request)).await
         }
     };
-    let secrets = || entries.iter().filter(|entry| entry.is_secret);
-    let sent = if secrets().next().is_some() { sent.map_err(hide_copied_values) } else { sent };
     let answer = sent.map_err(|error| plan.explain_txn_error(error))?;
-    warn_about_unmarked_copy(session, secrets().map(|entry| plan.rename(&entry.key_bytes()))).await;
     if args.trial.dry_run {
         return print_dry_run(session, mode, &answer);
     }
@@ -124,6 +122,7 @@ async fn read_tree(session: &mut Session, plan: &Plan<'_>) -> Result<Source, Cli
     let mut pager = Pager::new(mark_secrets(listing.clone()));
     let (mut entries, mut bytes, mut seen) = (Vec::new(), 0, 0);
     while let Some(page) = pager.next_page(session).await? {
+        require_values(&page.items)?;
         bytes += page.items.iter().map(Entry::value_len).sum::<u64>();
         entries.extend(page.items);
         seen = page.revision;
@@ -234,7 +233,10 @@ impl<'a> Plan<'a> {
 
     fn build_apply(&self, entries: &[Entry], seen: i64) -> Value {
         let items: Vec<_> = entries.iter().map(|entry| build_item(&self.rename(&entry.key_bytes()), entry)).collect();
-        let apply = json!({ "items": items, "keep_extra": true, "leased": true, "unchanged_since": seen });
+        // Without `include_secrets`, a move would leave its secrets behind.
+        let apply = json!({
+            "items": items, "keep_extra": true, "leased": true, "include_secrets": true, "unchanged_since": seen,
+        });
         let apply = with_bytes(apply, "prefix", &self.destination);
         if self.action == Action::Move { with_bytes(apply, "delete_prefix", self.source) } else { apply }
     }
@@ -268,7 +270,7 @@ impl<'a> Plan<'a> {
                     let look = format!("tenure ls {}", quote(&self.destination));
                     error.with_hint(format!("either all keys were written or none: `{look}` shows which"))
                 }
-                error => error,
+                error => explain_refused_mark(error),
             },
         }
     }
@@ -296,8 +298,11 @@ pub(in crate::commands) fn with_bytes(mut object: Value, name: &str, bytes: &[u8
     object
 }
 
-/// Returns a key with the entry's value and content type, as a transaction and an apply take it.
+/// Returns a key with the entry's value, content type and mark, as a transaction and an apply take it.
 pub(in crate::commands) fn build_item(key: &[u8], entry: &Entry) -> Value {
+    if entry.is_masked() {
+        return with_bytes(json!({ "secret": true }), "key", key);
+    }
     let value = entry.value_bytes();
     let encoded = STANDARD.encode(&value);
     // JSON's escapes can make text six times as long, so the shorter form is sent.
@@ -307,6 +312,9 @@ pub(in crate::commands) fn build_item(key: &[u8], entry: &Entry) -> Value {
     };
     if let Some(content_type) = &entry.content_type {
         put["content_type"] = content_type.as_str().into();
+    }
+    if entry.is_secret {
+        put["secret"] = true.into();
     }
     with_bytes(put, "key", key)
 }

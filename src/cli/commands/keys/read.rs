@@ -6,9 +6,8 @@ use super::watch::format_event;
 use crate::args::{Get, Ls, RawBytes, ReadFrom};
 use crate::client::{Answer, Client, Entry, Error, Kind, Method, Request, WatchUpdate, format_api_duration, quote};
 use crate::commands::configuration::stored_schemas::fetch_prefix_schema;
-use crate::commands::exclusions::warn_about_secrets;
 use crate::commands::folder_hints::folder_hint;
-use crate::commands::masking::mark_secrets;
+use crate::commands::masking::{MASK, SKIPPED_SECRET, mark_secrets, require_values};
 use crate::commands::{KeyOrPrefix, select_key_or_prefix};
 use crate::env::host_time;
 use crate::exit::{CliError, NOT_FOUND};
@@ -49,6 +48,11 @@ pub(crate) async fn get(session: &mut Session, args: &Get) -> Result<(), CliErro
     if !is_export && !args.exclusions.exclude.is_empty() {
         return Err(CliError::Usage("--exclude needs --tree or --manifest".to_owned()));
     }
+    if !args.tree && args.inclusion.include_secrets {
+        return Err(CliError::Usage(
+            "--include-secrets needs --tree: other forms of get always include them".to_owned(),
+        ));
+    }
     if args.indexed_lists && !matches!(session.mode, Mode::Properties | Mode::Env) {
         return Err(CliError::Usage("--indexed-lists needs -o properties or -o env".to_owned()));
     }
@@ -59,6 +63,11 @@ pub(crate) async fn get(session: &mut Session, args: &Get) -> Result<(), CliErro
     }
 }
 
+/// JSON says which entries are secret, so that `import` and `apply` keep them secret.
+fn mark_secrets_in_json(request: Request, mode: Mode) -> Request {
+    if matches!(mode, Mode::Json | Mode::Ndjson) { mark_secrets(request) } else { request }
+}
+
 async fn get_key(session: &mut Session, args: &Get, key: &[u8]) -> Result<(), CliError> {
     let mut request = with_read_options(Request::for_key(Method::Get, KV, key), &args.read);
     if let Some(wait) = args.wait {
@@ -66,7 +75,7 @@ async fn get_key(session: &mut Session, args: &Get, key: &[u8]) -> Result<(), Cl
     }
     let raw = matches!(session.mode, Mode::Human | Mode::Value) && !args.meta;
     if !raw {
-        request = request.with("format", "json");
+        request = mark_secrets_in_json(request.with("format", "json"), session.mode);
     }
     if session.print_if_curl(&request)? {
         return Ok(());
@@ -156,6 +165,7 @@ fn print_entry_metadata(session: &mut Session, entry: &Entry) -> Result<(), CliE
 async fn get_prefix(session: &mut Session, args: &Get, prefix: &[u8]) -> Result<(), CliError> {
     let read = &args.read;
     let request = with_read_options(Request::new(Method::Get, RANGE).with("prefix", prefix), read);
+    let request = mark_secrets_in_json(request, session.mode);
     if session.print_if_curl(&request)? {
         return Ok(());
     }
@@ -167,6 +177,7 @@ async fn get_prefix(session: &mut Session, args: &Get, prefix: &[u8]) -> Result<
         match session.mode {
             Mode::Ndjson => page.items.iter().try_for_each(|entry| session.out.print_json_line(entry))?,
             Mode::Value => {
+                require_values(&page.items)?;
                 for entry in &page.items {
                     session.out.print_value(&entry.value_bytes())?;
                     session.out.write_raw(b"\n")?;
@@ -183,10 +194,14 @@ async fn get_prefix(session: &mut Session, args: &Get, prefix: &[u8]) -> Result<
             session.out.print_line(describe_empty_prefix(prefix))
         }
         Mode::Human => {
-            let row = |entry: &Entry| vec![escape_bytes(&entry.key_bytes()), escape_bytes(&entry.value_bytes())];
+            let row = |entry: &Entry| {
+                let value = if entry.is_masked() { MASK.to_owned() } else { escape_bytes(&entry.value_bytes()) };
+                vec![escape_bytes(&entry.key_bytes()), value]
+            };
             session.out.print_table(&["KEY", "VALUE"], gathered.iter().map(row).collect())
         }
         Mode::Env | Mode::Yaml | Mode::Properties => {
+            require_values(&gathered)?;
             require_settings(args, &gathered, prefix)?;
             gathered.retain(|entry| session.mode != Mode::Env || !is_folder_marker(entry));
             print_in_config_format(session, args, &gathered, prefix)
@@ -220,17 +235,33 @@ async fn export_configuration(session: &mut Session, args: &Get, prefix: &[u8]) 
     note_resolved_revision(read, page.revision);
     exclusions.remove_entries(prefix, &mut page.items)?;
     page.drop_leased_items();
+    if manifest.is_none() && !args.inclusion.include_secrets {
+        skip_secrets(args, &mut page.items, prefix)?;
+    }
+    require_values(&page.items)?;
     require_settings(args, &page.items, prefix)?;
     if let Some(name) = manifest {
         page.items.retain(|entry| !is_folder_marker(entry));
         let text = write_manifest(name, &page.items, prefix, print_warning)?;
         return session.out.print_value(text.as_bytes());
     }
-    warn_about_secrets("the output contains", page.items.iter().filter(|entry| entry.is_secret).map(Entry::key_bytes));
     let schema = fetch_prefix_schema(session, prefix, read.stale).await?;
     let tree = Nested::from_entries(&page.items, prefix, &schema)?;
     let text = if mode == Mode::Json { tree.to_json_text()? } else { tree.to_yaml() };
     session.out.print_value(text.as_bytes())
+}
+
+/// A tree is meant for git. Whoever names one key means that key.
+fn skip_secrets(args: &Get, entries: &mut Vec<Entry>, prefix: &[u8]) -> Result<(), CliError> {
+    let secrets: Vec<_> = entries.extract_if(.., |entry| entry.is_secret && entry.key_bytes() != prefix).collect();
+    for entry in &secrets {
+        print_warning(&format!("{} {SKIPPED_SECRET}", escape_bytes(&entry.key_bytes())));
+    }
+    if secrets.is_empty() || args.allow_empty || !entries.iter().all(is_folder_marker) {
+        return Ok(());
+    }
+    let error = CliError::new(NOT_FOUND, "all selected keys are secret, so the tree would be empty");
+    Err(error.with_hint("add --include-secrets, or --allow-empty".to_owned()))
 }
 
 fn print_in_config_format(session: &mut Session, args: &Get, entries: &[Entry], prefix: &[u8]) -> Result<(), CliError> {
@@ -254,6 +285,9 @@ pub(crate) async fn ls(session: &mut Session, args: &Ls) -> Result<(), CliError>
     let mut request = with_read_options(Request::new(Method::Get, RANGE).with("prefix", prefix), &args.read)
         .flag("count_only", args.count && !is_search(args))
         .flag("keys_only", args.contains.is_none() && if args.count { is_search(args) } else { !wants_values });
+    if wants_values && !args.count {
+        request = mark_secrets(request);
+    }
     if lists_one_level(args) {
         request = request.with("delimiter", "/");
     }
@@ -314,9 +348,13 @@ impl<'a> ListingPager<'a> {
     async fn next_page(&mut self, session: &mut Session) -> Result<Option<Page>, CliError> {
         let mut page = self.pager.next_page(session).await?;
         if let (Some(page), Some(RawBytes(text))) = (&mut page, &self.args.contains) {
+            for masked in page.items.iter().filter(|entry| entry.is_masked() && !text.is_empty()) {
+                let key = escape_bytes(&masked.key_bytes());
+                print_warning(&format!("{key} is not searched, because you may read it only masked"));
+            }
             page.items
                 .retain(|entry| text.is_empty() || entry.value_bytes().windows(text.len()).any(|part| part == text));
-            for entry in page.items.iter_mut().filter(|_| self.args.keys) {
+            for entry in page.items.iter_mut().filter(|entry| self.args.keys && !entry.is_masked()) {
                 (entry.size, entry.value, entry.value_base64) = (Some(entry.value_len()), None, None);
             }
         }
@@ -505,7 +543,7 @@ impl ListingPrinter {
                 (true, Some(entry)) => format_long_row(
                     &entry.mod_revision.to_string(),
                     &entry.version.to_string(),
-                    &size_cell(entry.value_len()),
+                    &if entry.is_masked() { pad(MASK) } else { size_cell(entry.value_len()) },
                     &escape_bytes(entry.content_type.as_deref().unwrap_or("-").as_bytes()),
                     &name,
                 ),

@@ -1,13 +1,13 @@
 //! `export`, which streams entries as NDJSON, and helpers for commands that write or read large files.
 
 use crate::args::Export;
-use crate::client::{Lines, Method, Request, Upload};
+use crate::client::{Entry, Lines, Method, Request, Upload};
 use crate::commands::keys::write::format_key_count;
 use crate::exit::{CliError, NOT_FOUND};
 use crate::formats::export_marks::add_mark;
-use crate::output::Mode;
 use crate::output::progress::Progress;
-use crate::session::{Session, print_note, with_read_options};
+use crate::output::{Mode, escape_bytes};
+use crate::session::{Session, print_note, print_warning, with_read_options};
 use std::ffi::OsStr;
 use std::fs::{File, Permissions};
 use std::io::{BufWriter, Write as _};
@@ -43,6 +43,12 @@ pub(crate) async fn export(session: &mut Session, args: &Export) -> Result<(), C
     let mut count: u64 = 0;
     while let Some(line) = lines.next().await? {
         count += 1;
+        if let Some(key) = find_masked_key(&line) {
+            print_warning(&format!(
+                "{} is exported without its value, because you may read it only masked",
+                escape_bytes(&key)
+            ));
+        }
         let line = add_mark(&line, count, total.unwrap_or(0));
         match &mut target {
             Some(target) => target.write_line(&line)?,
@@ -65,6 +71,12 @@ pub(crate) async fn export(session: &mut Session, args: &Export) -> Result<(), C
         print_note(&format!("exported {}{at}", format_key_count(count)));
     }
     Ok(())
+}
+
+/// Parses only the lines of secrets. Within a value, the quotes of the mark would be escaped.
+fn find_masked_key(line: &[u8]) -> Option<Vec<u8>> {
+    let line = str::from_utf8(line).ok().filter(|line| line.contains(r#""secret":true"#))?;
+    serde_json::from_str::<Entry>(line).ok().filter(Entry::is_masked).map(|entry| entry.key_bytes())
 }
 
 /// The longest chain of symbolic links that is followed. Linux has the same limit.

@@ -3,4 +3,5 @@
 mod etcd;
 pub(crate) mod export;
 pub(crate) mod import;
+pub(super) mod manifests;
 pub(super) mod refusals;

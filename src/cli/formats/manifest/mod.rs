@@ -3,7 +3,7 @@
 mod read;
 mod write;
 
-pub(crate) use read::{Manifest, has_manifest_data, read_manifest};
+pub(crate) use read::{Manifest, ManifestError, has_secret, may_be_manifest, read_manifest};
 pub(crate) use write::{parse_object_name, write_manifest};
 
 const NAME_BYTES_MAX: usize = 253;

@@ -5,7 +5,9 @@
 
 use super::{KEY_RULE, is_valid_key};
 use crate::formats::converted::{Converted, Pair};
+use crate::formats::detect::starts_with_entry;
 use crate::formats::json;
+use crate::formats::json_comments::blank_comments;
 use crate::formats::yaml::COPIED_BYTES_MAX;
 use crate::output::escape_bytes;
 use crate::schema::tree::{Member, Tree};
@@ -26,6 +28,13 @@ pub(crate) struct Manifest {
     pub(crate) skipped: Vec<String>,
 }
 
+#[derive(Debug)]
+pub(crate) enum ManifestError {
+    /// The text says how to build a manifest, and may have passwords among its literals.
+    Kustomization,
+    Invalid(String),
+}
+
 /// A ConfigMap or a Secret.
 #[derive(Debug)]
 pub(crate) struct DataObject {
@@ -41,47 +50,96 @@ struct ObjectType<'a> {
     kind: &'a str,
 }
 
-/// Whether the text is a valid manifest with a ConfigMap or a Secret.
-pub(crate) fn has_manifest_data(text: &str) -> bool {
-    read_manifest(text).is_some_and(|found| found.is_ok_and(|found| !found.objects.is_empty()))
+/// Whether a text that begins like this needs a closer look.
+pub(crate) fn may_be_manifest(head: &str) -> bool {
+    ["apiVersion", "kind", "stringData", "Generator"].iter().any(|word| head.contains(word)) && !starts_with_entry(head)
 }
 
 /// Returns `None` for an ordinary file, and an error for one that looks like a manifest but has a mistake.
-pub(crate) fn read_manifest(text: &str) -> Option<Result<Manifest, String>> {
-    if !text.contains("apiVersion") && !text.contains("metadata") {
-        return None;
+pub(crate) fn read_manifest(text: &str) -> Result<Option<Manifest>, ManifestError> {
+    if !may_be_manifest(text) {
+        return Ok(None);
     }
     let has_line = |start| text.lines().any(|line| line.starts_with(start));
-    let documents = match parse_documents(text) {
-        Ok(documents) => documents,
+    let (documents, is_yaml) = match parse_documents(text) {
+        Ok(parsed) => (parsed.documents, parsed.is_yaml),
         // Otherwise a broken manifest could pass for a file in a more lenient format.
-        Err(why) => return (has_line("apiVersion:") && has_line("kind:")).then_some(Err(why)),
+        Err(why) if has_line("apiVersion:") && has_line("kind:") || has_secret_line(text) => {
+            return Err(ManifestError::Invalid(why));
+        }
+        Err(_) => return Ok(None),
     };
-    documents.iter().find(|(_, tree)| is_meant_as_object(tree))?;
+    if documents.iter().any(|(_, tree)| is_kustomization(tree)) {
+        return Err(ManifestError::Kustomization);
+    }
+    if !documents.iter().any(|(_, tree)| is_meant_as_object(tree)) {
+        return Ok(None);
+    }
+    if is_yaml {
+        reject_unclear_line_ends(text).map_err(ManifestError::Invalid)?;
+    }
     let mut manifest = Manifest::default();
-    let added = documents.iter().try_for_each(|(line, tree)| manifest.add_object(*line, tree, None));
-    Some(added.map(|()| manifest))
+    for (line, tree) in &documents {
+        manifest.add_object(*line, tree, None).map_err(ManifestError::Invalid)?;
+    }
+    Ok(Some(manifest))
 }
 
-/// Returns each document with its first line. JSON documents follow each other without a separator.
-fn parse_documents(text: &str) -> Result<Vec<(usize, Tree)>, String> {
-    let as_json: Result<Vec<&RawValue>, _> = serde_json::Deserializer::from_str(text).into_iter().collect();
-    if let Ok(documents) = as_json {
-        return documents.iter().map(|document| Ok((1, json::parse_tree(document.get())?))).collect();
+/// Whether the text has a Secret, even one with a mistake. If it cannot be parsed, as a template or prose cannot, it
+/// counts only if `is_named_as_manifest`.
+pub(crate) fn has_secret(text: &str, is_named_as_manifest: bool) -> bool {
+    may_be_manifest(text)
+        && match parse_documents(text) {
+            Ok(parsed) => parsed.documents.iter().any(|(_, tree)| is_or_lists_secret(tree)),
+            Err(_) => is_named_as_manifest && has_secret_line(text),
+        }
+}
+
+fn has_secret_line(text: &str) -> bool {
+    let rests = text.lines().filter_map(|line| line.trim_start_matches([' ', '-', '"']).strip_prefix("kind"));
+    let mut values = rests.filter_map(|rest| rest.trim_start_matches('"').strip_prefix(':'));
+    values.any(|value| value.split(|c: char| !c.is_alphanumeric()).find(|word| !word.is_empty()) == Some("Secret"))
+}
+
+struct Parsed {
+    /// Each with its first line.
+    documents: Vec<(usize, Tree)>,
+    is_yaml: bool,
+}
+
+/// JSON documents follow each other without a separator.
+fn parse_documents(text: &str) -> Result<Parsed, String> {
+    let plain = blank_comments(text);
+    let as_json: Result<Vec<&RawValue>, _> = serde_json::Deserializer::from_str(&plain).into_iter().collect();
+    let mut documents = Vec::new();
+    // `jq .items` leaves a bare list of objects.
+    let mut add = |line, tree| match tree {
+        Tree::List(items) => documents.extend(items.into_iter().map(|item| (line, item))),
+        tree => documents.push((line, tree)),
+    };
+    if let Ok(parts) = &as_json {
+        for part in parts {
+            add(1, json::parse_tree(part.get())?);
+        }
+    } else {
+        let mut reader = YamlReader::new(text, COPIED_BYTES_MAX);
+        while let Some(document) = reader.read_document()? {
+            add(document.line, document.tree);
+        }
     }
-    // Kubernetes reads YAML 1.1, where these characters end a line. Our reader would keep the indentation after them.
-    if let Some((at, found)) = text.char_indices().find(|(_, found)| ['\u{85}', '\u{2028}', '\u{2029}'].contains(found))
-    {
-        let (line, code) = (text[..at].matches('\n').count() + 1, u32::from(found));
-        return Err(format!(
-            "line {line}: U+{code:04X} may be text or a line's end; write \\u{code:04X} in double quotes, or use JSON"
-        ));
-    }
-    let (mut reader, mut documents) = (YamlReader::new(text, COPIED_BYTES_MAX), Vec::new());
-    while let Some(document) = reader.read_document()? {
-        documents.push((document.line, document.tree));
-    }
-    Ok(documents)
+    Ok(Parsed { documents, is_yaml: as_json.is_err() })
+}
+
+/// Kubernetes reads YAML 1.1, where these characters end a line. Our reader would keep the indentation after them.
+fn reject_unclear_line_ends(text: &str) -> Result<(), String> {
+    let mut chars = text.char_indices();
+    let Some((at, found)) = chars.find(|(_, found)| ['\u{85}', '\u{2028}', '\u{2029}'].contains(found)) else {
+        return Ok(());
+    };
+    let (line, code) = (text[..at].matches('\n').count() + 1, u32::from(found));
+    Err(format!(
+        "line {line}: U+{code:04X} may be text or a line's end; write \\u{code:04X} in double quotes, or use JSON"
+    ))
 }
 
 fn find_field<'a>(tree: &'a Tree, name: &str) -> Option<&'a Member> {
@@ -98,13 +156,61 @@ fn find_type(tree: &Tree) -> Option<ObjectType<'_>> {
     Some(ObjectType { api_version: find_text(tree, "apiVersion")?, kind: find_text(tree, "kind")? })
 }
 
-/// A Secret that lacks half of its type must not be stored, and shown, as an ordinary file.
+fn has_any_field(tree: &Tree, names: &[&str]) -> bool {
+    names.iter().any(|name| find_field(tree, name).is_some())
+}
+
+/// Returns the items of a `List`, or of a typed list such as a `SecretList`.
+fn find_items(tree: &Tree) -> Option<&[Tree]> {
+    find_text(tree, "kind").filter(|kind| kind.ends_with("List"))?;
+    let Tree::List(items) = &find_field(tree, "items")?.value else { return None };
+    Some(items)
+}
+
+/// Flux has objects of the kind `Kustomization` too, in another group.
+fn is_kustomization(tree: &Tree) -> bool {
+    let is_list = |name| find_field(tree, name).is_some_and(|field| matches!(field.value, Tree::List(_)));
+    match (find_text(tree, "apiVersion"), find_text(tree, "kind")) {
+        (Some(api_version), kind) => {
+            api_version.starts_with("kustomize.config.k8s.io/")
+                || kind == Some("Kustomization") && !api_version.contains('/')
+        }
+        (None, kind) => kind == Some("Kustomization") || is_list("secretGenerator") || is_list("configMapGenerator"),
+    }
+}
+
+/// A Secret that lacks a part of its type must not be stored, and shown, as an ordinary file. But settings may have a
+/// `kind` too, and those of a kubelet even an `apiVersion`. Unlike the objects of a cluster, they have no `metadata`.
 fn is_meant_as_object(tree: &Tree) -> bool {
-    let has_any = |names: &[&str]| names.iter().any(|name| find_field(tree, name).is_some());
-    find_type(tree).is_some()
-        || (has_any(&["apiVersion", "kind"])
-            && has_any(&["metadata"])
-            && has_any(&["data", "stringData", "binaryData"]))
+    let (has_version, has_metadata) = (has_any_field(tree, &["apiVersion"]), has_any_field(tree, &["metadata"]));
+    let has_data = has_any_field(tree, &["data", "stringData", "binaryData"]);
+    let kind = find_text(tree, "kind").unwrap_or_default();
+    if kind.ends_with("List") && has_any_field(tree, &["items"]) {
+        let has_objects = find_items(tree).is_some_and(|items| items.iter().any(is_meant_as_object));
+        return has_version || has_objects || matches!(kind, "SecretList" | "ConfigMapList");
+    }
+    if is_data_kind(kind) {
+        return has_version || has_data && (has_metadata || matches!(kind, "Secret" | "ConfigMap"));
+    }
+    if has_metadata && has_any_field(tree, &["stringData"]) {
+        return true;
+    }
+    match kind {
+        "" => has_metadata && has_data && find_text(tree, "apiVersion") == Some("v1"),
+        _ => has_version && has_metadata,
+    }
+}
+
+fn is_data_kind(kind: &str) -> bool {
+    ["ConfigMap", "Secret"].iter().any(|known| kind.eq_ignore_ascii_case(known))
+}
+
+/// An object without a kind counts, because it may be a Secret.
+fn is_or_lists_secret(tree: &Tree) -> bool {
+    let kind = find_text(tree, "kind").unwrap_or_default();
+    let is_secret = ["", "Secret", "SecretList"].iter().any(|known| kind.eq_ignore_ascii_case(known));
+    is_meant_as_object(tree)
+        && (is_secret || find_items(tree).is_some_and(|items| items.iter().any(is_or_lists_secret)))
 }
 
 fn is_null(tree: &Tree) -> bool {
@@ -112,9 +218,12 @@ fn is_null(tree: &Tree) -> bool {
 }
 
 impl Manifest {
-    /// The items of a typed list, such as a `SecretList`, may leave out their type. They get `item_type`.
+    /// The items of a typed list, such as a `SecretList`, may leave out their type. They get `item_type`. A list
+    /// may leave out its `apiVersion`.
     fn add_object(&mut self, line: usize, tree: &Tree, item_type: Option<ObjectType<'_>>) -> Result<(), String> {
-        let Some(ObjectType { api_version, kind }) = find_type(tree).or(item_type) else {
+        let list_kind = find_text(tree, "kind").filter(|kind| kind.ends_with("List"));
+        let list_type = list_kind.map(|kind| ObjectType { api_version: "v1", kind });
+        let Some(ObjectType { api_version, kind }) = find_type(tree).or(list_type).or(item_type) else {
             return Err(format!("line {line}: an object of a manifest needs `apiVersion` and `kind`"));
         };
         if let (Some(item_kind), Some(items)) = (kind.strip_suffix("List"), find_field(tree, "items")) {
@@ -134,7 +243,7 @@ impl Manifest {
                 self.objects.push(DataObject { title, is_secret, pairs });
             }
             // Other groups may have a kind of the same name.
-            _ if !api_version.contains('/') && ["configmap", "secret"].contains(&&*kind.to_ascii_lowercase()) => {
+            _ if !api_version.contains('/') && is_data_kind(kind) => {
                 return Err(format!("{title}, line {line}: `apiVersion` must be v1, and `kind` ConfigMap or Secret"));
             }
             _ => self.skipped.push(title),
@@ -180,7 +289,7 @@ fn read_data(object: &Tree, is_secret: bool) -> Result<Vec<Pair>, String> {
     }
     // Like an env file, a manifest has only text.
     let mut converted = Converted::default();
-    pairs.into_values().for_each(|pair| converted.add_untyped(pair, true));
+    pairs.into_values().for_each(|pair| converted.add_untyped(pair.with_secret(is_secret), true));
     Ok(converted.pairs)
 }
 
@@ -202,9 +311,10 @@ mod tests {
 
     fn describe(text: &str) -> String {
         let manifest = match read_manifest(text) {
-            None => return "no manifest".to_owned(),
-            Some(Err(why)) => return why,
-            Some(Ok(manifest)) => manifest,
+            Ok(None) => return "no manifest".to_owned(),
+            Ok(Some(manifest)) => manifest,
+            Err(ManifestError::Invalid(why)) => return why,
+            Err(ManifestError::Kustomization) => return "kustomization".to_owned(),
         };
         let pairs = manifest.objects.iter().flat_map(|object| &object.pairs);
         let pairs = pairs.map(|pair| format!("{}={}", escape_bytes(&pair.key), escape_bytes(&pair.value)));
@@ -223,9 +333,58 @@ mod tests {
         let json =
             r#"{"apiVersion":"v1","kind":"List","items":[{"apiVersion":"v1","kind":"ConfigMap","data":{"a":"1"}}]}"#;
         assert_eq!(describe(&format!("{json}\n{json}")), "a=1 a=1");
-        for other in ["apiVersion: v2\nname: chart", "apiVersion=1\nkind=a", "a: {apiVersion: v1, kind: Secret}"] {
-            assert_eq!(describe(other), "no manifest");
+        let secret = r#"{"apiVersion":"v1","kind":"Secret","stringData":{"a":"1"}}"#;
+        for text in [format!("kind: List\nitems:\n- {secret}"), format!("[{secret}]"), format!("// db\n{secret}")] {
+            assert_eq!(describe(&text), "a=1", "{text}");
+            assert!(has_secret(&text, false), "{text}");
         }
+    }
+
+    #[test]
+    fn settings_with_fields_of_a_manifest_are_ordinary() {
+        for text in [
+            "apiVersion: v2\nname: chart",
+            "apiVersion=1\nkind=a",
+            "a: {apiVersion: v1, kind: Secret}",
+            "kind: Secret\nname: db",
+            "kind: report\nmetadata: {owner: ann}\ndata: {rows: 5}",
+            "kind: AllowList\nitems: [a, b]",
+            "apiVersion: kubelet.config.k8s.io/v1beta1\nkind: KubeletConfiguration\nmaxPods: 50",
+            "secretGenerator: random",
+            r#"{"key":"a","value":"apiVersion: v1\nkind: Secret"}"#,
+        ] {
+            assert_eq!(describe(text), "no manifest", "{text}");
+            assert!(!has_secret(text, true), "{text}");
+        }
+    }
+
+    #[test]
+    fn secret_with_a_mistake_is_no_ordinary_file() {
+        for text in [
+            "kind: Secret\nstringData: {a: hunter2}",
+            "apiVersion: v1\nmetadata: {name: x}\ndata: {a: hunter2}",
+            "metadata: {name: x}\nstringData: {a: hunter2}",
+            "port: 80\n---\napiVersion: v1\nkind: Secret\nstringData: {a: hunter2}",
+            "kind: List\nitems:\n- kind: Secret\n  stringData: {a: \"hunter2}",
+            "apiVersion: v1\nkind: Secret\nstringData:\n  a: *hunter2",
+        ] {
+            let found = describe(text);
+            assert!(found.starts_with("line ") && !found.contains("hunter2"), "{text}: {found}");
+            assert!(has_secret(text, true), "{text}");
+        }
+    }
+
+    #[test]
+    fn kustomization_is_recognised_by_its_content() {
+        for text in [
+            "kind: Kustomization\nresources: [a.yaml]",
+            "apiVersion: kustomize.config.k8s.io/v1alpha1\nkind: Component",
+            "secretGenerator:\n- {name: db, literals: [password=hunter2]}",
+        ] {
+            assert_eq!(describe(text), "kustomization", "{text}");
+        }
+        let flux = "apiVersion: kustomize.toolkit.fluxcd.io/v1\nkind: Kustomization\nmetadata: {name: apps}";
+        assert_eq!(describe(flux), "Kustomization apps");
     }
 
     #[test]

@@ -26,7 +26,9 @@ pub(crate) fn parse_object_name(text: &str) -> Result<String, &'static str> {
         .ok_or("a name in Kubernetes has lower-case letters, digits, - and ., such as shop")
 }
 
-/// Returns YAML with a ConfigMap, and with a Secret if any key is secret. A slash in a key becomes a dot.
+/// Returns YAML with a ConfigMap and a Secret. A slash in a key becomes a dot.
+///
+/// An empty Secret is printed too, because `kubectl apply` removes keys only from the objects that it is given.
 pub(crate) fn write_manifest(
     name: &str,
     entries: &[Entry],
@@ -57,11 +59,7 @@ pub(crate) fn write_manifest(
     if let Some((field, key)) = keys_by_name.iter().find(|(_, key)| key[prefix.len()..].contains(&b'/')) {
         warn(&format!("Kubernetes allows no slash in a key, so keys such as {} become {field}", escape_bytes(key)));
     }
-    let mut text = config_map.to_yaml("ConfigMap", name, &warn)?;
-    if !secret.sections.is_empty() {
-        text = format!("{text}---\n{}", secret.to_yaml("Secret", name, &warn)?);
-    }
-    Ok(text)
+    Ok(format!("{}---\n{}", config_map.to_yaml("ConfigMap", name, &warn)?, secret.to_yaml("Secret", name, &warn)?))
 }
 
 #[derive(Default)]
@@ -86,6 +84,7 @@ impl Object {
         if sections.len() > CLIENT_SIDE_BYTES_MAX {
             warn(&format!("the {kind} is large, so `kubectl apply` may need --server-side"));
         }
+        let sections = if sections.is_empty() { "data: {}\n" } else { &sections };
         Ok(format!("apiVersion: v1\nkind: {kind}\nmetadata:\n  name: \"{name}\"\n{sections}"))
     }
 }

@@ -7,10 +7,10 @@ use super::versions::{describe_event_type, print_diff as line_diff, print_messag
 use crate::args::{Below, Diff, Log, Revert, Undelete};
 use crate::client::replies::Items;
 use crate::client::{Answer, Method, Request, TextOrBase64};
-use crate::commands::exclusions::warn_about_secrets;
+use crate::commands::configuration::omissions::Omissions;
 use crate::commands::folder_hints::{folder_hint, note_folder_hint};
 use crate::commands::keys::write::{Summary, describe_writes, format_key_count, print_response};
-use crate::commands::masking::{MASK, print_masked_diff, warn_about_unmarked_copy};
+use crate::commands::masking::{MASK, describe_mark, explain_refused_mark, print_masked_diff};
 use crate::env::{Clock as _, SystemClock};
 use crate::exit::{self, CliError};
 use crate::output::units::format_duration_ms;
@@ -71,6 +71,8 @@ struct Item {
     change: String,
     before: Option<State>,
     after: Option<State>,
+    /// `false` in a plan if the caller may read the stored value only masked.
+    compared: Option<bool>,
     /// This field and those below describe a change in the log.
     r#type: String,
     version: i64,
@@ -121,6 +123,10 @@ impl Done {
         print_response(session, mode, answer, |done: Self| done.summarize(&place))
     }
 
+    pub(in crate::commands) fn has_changes(&self) -> bool {
+        self.written + self.deleted > 0
+    }
+
     fn summarize(self, place: &str) -> Summary {
         let Self { revision, written, deleted } = self;
         Summary::new(
@@ -143,8 +149,12 @@ impl Item {
         serde_json::from_value(item.clone()).map_err(|error| CliError::other(format!("invalid response: {error}")))
     }
 
+    fn key_bytes(&self) -> Vec<u8> {
+        decode_text_or_base64(self.key.as_ref(), self.key_base64.as_ref())
+    }
+
     fn escaped_key(&self) -> String {
-        escape_bytes(&decode_text_or_base64(self.key.as_ref(), self.key_base64.as_ref()))
+        escape_bytes(&self.key_bytes())
     }
 }
 
@@ -298,6 +308,9 @@ fn print_key_diff(session: &mut Session, item: &Value, keys_only: bool) -> Resul
         return Ok(());
     }
     print_message(&mut session.out, item.message.as_deref())?;
+    if item.compared == Some(false) && item.before.is_some() && item.after.is_some() {
+        return session.out.print_line(format!("  {MASK}, possibly unchanged"));
+    }
     if item.before.iter().chain(&item.after).any(|state| state.secret) {
         return print_masked_diff(&mut session.out);
     }
@@ -315,8 +328,9 @@ pub(crate) async fn revert(session: &mut Session, args: &Revert) -> Result<(), C
     }
     let request = with_key_or_prefix(Request::new(Method::Post, "/v1/revert"), &args.below).flag("all", args.all);
     let mut request = request.with("to", args.to.to_string()).flag("leased", args.leased);
-    let (key, prefix) = (args.below.path.as_ref().filter(|path| !path.0.ends_with(b"/")), args.below.prefix.as_ref());
-    let exclude = args.exclusions.to_patterns(prefix.or(args.below.path.as_ref()).map_or(&[], |prefix| &prefix.0));
+    request = request.flag("include_secrets", args.inclusion.include_secrets);
+    let prefix = args.below.prefix.as_ref().or(args.below.path.as_ref());
+    let exclude = args.exclusions.to_patterns(prefix.map_or(&[], |prefix| &prefix.0));
     if !exclude.is_empty() {
         request = request.with_json_body(&json!({ "exclude": exclude }));
     }
@@ -325,23 +339,17 @@ pub(crate) async fn revert(session: &mut Session, args: &Revert) -> Result<(), C
     if session.print_if_curl(if args.dry_run { &trial } else { &request })? {
         return Ok(());
     }
-    let answer = session.send(&trial).await?;
+    let mut answer = session.send(&trial).await.map_err(explain_refused_mark)?;
     let planned: Planned = answer.json()?;
     if mode == Mode::Human {
         if session.out.is_terminal() && !planned.items.is_empty() {
             session.out.print_line(format!("changes needed to revert to revision {}:", planned.to.revision))?;
         }
-        planned.items.iter().try_for_each(|item| print_key_diff(session, item, false))?;
-        session.out.flush()?;
+        planned.items.iter().try_for_each(|item| print_planned_change(session, item))?;
     }
-    let secrets = args.secrets.find_touched_secrets(session, &trial, &answer).await?;
-    // The key may have lost its mark since it had the earlier value.
-    warn_about_unmarked_copy(session, secrets.written.into_iter()).await;
-    // Whoever names one key means that key.
-    if key.is_none() {
-        warn_about_secrets("this brings back an earlier value of", secrets.replaced.into_iter());
-        warn_about_secrets("this deletes", secrets.deleted.into_iter());
-    }
+    let omissions = Omissions::from_answer(&answer)?;
+    omissions.add_to_answer(&mut answer)?;
+    omissions.print(mode, &mut session.out)?;
     if args.dry_run && mode != Mode::Human {
         return session.out.print_raw_json(&answer.body);
     }
@@ -353,7 +361,8 @@ pub(crate) async fn revert(session: &mut Session, args: &Revert) -> Result<(), C
         ));
     }
     let Some(changes) = describe_writes(("write", writes), ("delete", deleted)) else {
-        print_note(&format!("nothing to revert: no differences from {}", to.describe_with_time()));
+        let differences = if omissions.has_secrets() { "only skipped keys differ" } else { "no differences" };
+        print_note(&format!("nothing to revert: {differences} from {}", to.describe_with_time()));
         return Ok(());
     };
     if args.dry_run && session.out.is_terminal() {
@@ -367,8 +376,17 @@ pub(crate) async fn revert(session: &mut Session, args: &Revert) -> Result<(), C
     require_approval(args.yes, &format!("Revert to {}? This will {changes}.", to.describe_with_age()))?;
     // Apply exactly the plan that was shown, or nothing.
     let request = request.with("to", to.revision.to_string()).with("unchanged_since", unchanged_since.to_string());
-    let answer = session.send(&request).await?;
+    let mut answer = session.send(&request).await.map_err(explain_refused_mark)?;
+    Omissions::from_answer(&answer)?.add_to_answer(&mut answer)?;
     Done::print(session, mode, &answer)
+}
+
+fn print_planned_change(session: &mut Session, json: &Value) -> Result<(), CliError> {
+    let item = Item::from_json(json)?;
+    match describe_mark(&item.key_bytes(), item.after.is_none()) {
+        Some(line) => session.out.print_line(line),
+        None => print_key_diff(session, json, false),
+    }
 }
 
 pub(crate) async fn undelete(session: &mut Session, args: &Undelete) -> Result<(), CliError> {
@@ -408,7 +426,7 @@ async fn undelete_key(session: &mut Session, args: &Undelete) -> Result<(), CliE
     };
     let request = Request::new(Method::Post, "/v1/revert").with("key", &args.key.0).flag("leased", true);
     let request = request.with("to", (deleted - 1).to_string()).with("unchanged_since", deleted.to_string());
-    let answer = session.send(&args.fence.add_to_request(request)).await?;
+    let answer = session.send(&args.fence.add_to_request(request)).await.map_err(explain_refused_mark)?;
     print_response(session, mode, &answer, |done: Done| {
         Summary::new(format!("restored {key}, revision {}", done.revision), done.revision)
     })

@@ -4,13 +4,16 @@ mod dry_run;
 mod read_ahead;
 
 use super::export::{NDJSON, ProgressReader, open_with_length};
+use super::manifests::{ManifestKeys, parse_if_manifest, reject_kustomization_name, show_path};
 use super::refusals::{empty_source_error, reject_cut_export, reject_glued_prefix, reject_partial_listing};
 use crate::args::{Import, OnConflict};
 use crate::client::{Body, Error, Method, Request, Upload};
 use crate::commands::keys::write::format_key_count;
 use crate::commands::listing::format_count;
+use crate::commands::masking::hint_for_refused_mark;
 use crate::exit::CliError;
 use crate::formats::export_marks::{Ending, starts_with_total};
+use crate::formats::manifest::{Manifest, may_be_manifest};
 use crate::formats::{self, FILE_BYTES_MAX, Form, Layout, Pair};
 use crate::output::{Mode, escape_bytes};
 use crate::session::{Session, print_note, print_warning};
@@ -35,6 +38,9 @@ struct ImportResult {
     imported: u64,
     skipped: u64,
     revision: i64,
+    /// The secrets whose lines have no value. They count as skipped.
+    #[serde(default)]
+    skipped_secrets: Vec<String>,
 }
 
 /// An input that is ready to be sent.
@@ -74,7 +80,8 @@ pub(crate) async fn import(session: &mut Session, args: &Import) -> Result<(), C
     }
     let request = args.fence.add_to_request(request).flag("dry_run", args.dry_run);
     let from_stdin = args.file == Path::new("-");
-    let shown = if from_stdin { "standard input".to_owned() } else { args.file.display().to_string() };
+    let shown = show_path(&args.file);
+    reject_kustomization_name(&args.file)?;
     let named = args.format.from.or_else(|| formats::detect_by_file_name(&args.file));
     if (args.format.documents.is_some() || !args.format.profile.is_empty())
         && !matches!(named, Some(Form::Yaml | Form::Properties))
@@ -117,17 +124,25 @@ pub(crate) async fn import(session: &mut Session, args: &Import) -> Result<(), C
     if named.is_none() {
         print_note(&format!("detected the format of {shown}: {}", form_name(form)));
     }
+    let ImportResult { imported, skipped, revision, skipped_secrets } = answer.json()?;
+    for key in &skipped_secrets {
+        print_warning(&format!(
+            "{} is skipped, because {shown} has this secret without its value",
+            escape_bytes(key.as_bytes())
+        ));
+    }
     if args.dry_run {
         return Box::pin(dry_run::print_changes(session, mode, args, &ndjson)).await;
     }
     if mode != Mode::Human {
         return session.out.print_raw_json(&answer.body);
     }
-    let ImportResult { imported, skipped, revision } = answer.json()?;
     if session.out.is_terminal() {
         let mut text = format!("imported {}", format_key_count(imported));
         if skipped > 0 {
-            text += &format!(" and skipped {}", format_count(skipped, "existing key", "existing keys"));
+            let (one, many) =
+                if skipped_secrets.is_empty() { ("existing key", "existing keys") } else { ("key", "keys") };
+            text += &format!(" and skipped {}", format_count(skipped, one, many));
         }
         return session.out.print_line(format!("{text}, revision {revision}"));
     }
@@ -166,8 +181,7 @@ async fn prepare_upload(
     }
     // A member reads only UTF-8.
     let is_utf8 = Encoding::for_bom(&bytes).is_none_or(|(marked, _)| marked == UTF_8) && args.format.encoding.is_none();
-    let is_streamable =
-        is_utf8 && named.map_or_else(|| formats::is_ndjson(&decode_text_lossy(&bytes)), |form| form == Form::Ndjson);
+    let is_streamable = is_utf8 && named.map_or_else(|| is_sent_unread(&bytes), |form| form == Form::Ndjson);
     if is_streamable && !args.dry_run {
         let is_export = starts_with_total(&bytes);
         let (ending, reader): (Ending, Reader) = match regular_file {
@@ -198,6 +212,10 @@ async fn prepare_upload(
     }
     let warn = |text| print_warning(&format!("{shown}: {text}"));
     let text = formats::decode_text(&bytes, named, args.format.encoding, warn).map_err(refused)?;
+    if let Some(manifest) = parse_if_manifest(&args.file, named, &text)? {
+        let guessed = if text.trim_start().starts_with(['{', '[']) { Form::Json } else { Form::Yaml };
+        return prepare_manifest(args, named.unwrap_or(guessed), shown, manifest);
+    }
     let form = named.map_or_else(|| formats::detect_by_content(&text), Ok).map_err(refused)?;
     if form == Form::Ndjson {
         reject_incomplete(args, shown, &Ending::from_bytes(text.as_bytes()))?;
@@ -223,6 +241,26 @@ async fn prepare_upload(
     Ok(PreparedUpload::from_lines(form, lines, converted.pairs))
 }
 
+/// Whether an input that begins like this, and whose format is not named, goes to the member as it is.
+fn is_sent_unread(head: &[u8]) -> bool {
+    let head = decode_text_lossy(head);
+    formats::is_ndjson(&head) && !may_be_manifest(&head)
+}
+
+fn prepare_manifest(args: &Import, form: Form, shown: &str, manifest: Manifest) -> Result<PreparedUpload, CliError> {
+    if args.format.documents.is_some() || !args.format.profile.is_empty() {
+        let problem = format!("{shown} is a Kubernetes manifest, so leave out --profile and --documents");
+        return Err(CliError::Usage(problem));
+    }
+    let mut keys = ManifestKeys::default();
+    let pairs = keys.add_manifest(manifest, shown)?;
+    if pairs.is_empty() && !args.allow_empty {
+        return Err(keys.empty_error(shown));
+    }
+    let lines: String = pairs.iter().map(Pair::to_ndjson).collect();
+    Ok(PreparedUpload::from_lines(form, lines, pairs))
+}
+
 /// Adds to the error where the import failed and how many entries were stored before, since an import is not atomic.
 /// The member counts the lines that were sent, so for a converted file these are mapped back to the original lines.
 fn explain_partial_import(error: Error, pairs: &[Pair], is_dry_run: bool) -> CliError {
@@ -243,6 +281,6 @@ fn explain_partial_import(error: Error, pairs: &[Pair], is_dry_run: bool) -> Cli
     }
     let stored = count("imported").filter(|_| !is_dry_run);
     hints.extend(stored.map(|count| format!("the import stored {} before the error", format_key_count(count))));
-    hints.extend(crate::output::hints::hint_for_problem(&problem));
+    hints.extend(hint_for_refused_mark(&problem).or_else(|| crate::output::hints::hint_for_problem(&problem)));
     if hints.is_empty() { error } else { error.with_hint(hints.join("; ")) }
 }
