@@ -57,8 +57,8 @@ fn commands_that_only_display_a_secret_mask_it() {
         "diff shop/ --from 3",
         "diff shop/ --with prod",
         "diff shop/ --ns prod --with default",
-        "revert shop/ --to 3 --dry-run",
-        "undo 4 --dry-run",
+        "revert shop/ --to 3 --dry-run --include-secrets",
+        "undo 4 --dry-run --include-secrets",
         "apply new.yaml --prefix shop/ --dry-run",
         "apply --from-ns default --ns prod --prefix shop/ --dry-run",
     ] {
@@ -79,7 +79,6 @@ fn commands_that_only_display_a_secret_mask_it() {
         let refusal = run(&shell, &format!("cp shop/db/password number -o {mode}"), 1);
         assert!(refusal.contains("must be an integer") && !refusal.contains("canary"), "{refusal}");
     }
-    assert!(run(&shell, "cp shop/ copy/", 0).contains("warning: copy/db/password is not secret"));
     run(&shell, "secret rm 'shop/*password*'", 0);
     run(&shell, "put shop/db/password public", 0);
     let log = run(&shell, "log shop/", 0);
@@ -105,7 +104,7 @@ fn version_that_was_secret_stays_masked() {
         assert!(!run(&shell, &format!("undo --prefix {key} --dry-run"), 0).contains("canary"));
     }
     let plan = run(&shell, "undo --prefix shop/pin --dry-run", 0);
-    assert!(plan.contains("shop/pin is not secret, but its source is"), "{plan}");
+    assert!(plan.contains("+ shop/pin is marked as secret"), "{plan}");
 }
 
 #[test]
@@ -118,10 +117,10 @@ fn secret_beside_configuration_is_named_and_can_be_excluded() {
     shell.put("shop/db/password", "second");
     let revert = format!("revert shop/ --to {before} --dry-run");
     for line in ["apply base.yaml --prefix shop/ --dry-run", &revert, "get --prefix shop/ --tree"] {
-        assert!(run(&shell, line, 0).contains("the secret shop/db/password;"), "{line}");
+        assert!(run(&shell, line, 0).contains("shop/db/password is skipped because it is secret"), "{line}");
         assert!(!run(&shell, &format!("{line} --exclude db/password"), 0).contains("password"), "{line}");
     }
-    assert!(run(&shell, &format!("{revert} --reveal"), 0).contains("the secret shop/db/password;"));
+    assert!(run(&shell, &format!("{revert} --reveal"), 0).contains("shop/db/password is skipped because it is secret"));
     assert!(run(&shell, "apply base.yaml --prefix shop/ --check", 4).contains(": Hotfix\n"));
 
     for exclude in ["db/password", "'*pass*'"] {

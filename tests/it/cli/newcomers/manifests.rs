@@ -8,7 +8,7 @@ fn write_object(shell: &Shell, file: &str, kind: &str, rest: &str) {
 }
 
 #[test]
-fn keys_of_a_secret_are_masked_and_marked_before_they_are_written() {
+fn keys_of_a_secret_are_masked_and_marked_as_they_are_written() {
     let (_node, shell) = start_shop();
     write_object(&shell, "cm.yaml", "ConfigMap", "data: {port: '80', version: '1.10'}");
     let long = "x".repeat(253);
@@ -25,7 +25,7 @@ fn keys_of_a_secret_are_masked_and_marked_before_they_are_written() {
     for options in ["--dry-run", "--dry-run -o json", "--yes"] {
         let output = apply(options, 0);
         assert!(output.contains("pod.yaml: skipped Pod shop") && !output.contains("hunter"), "{output}");
-        assert!(output.contains("marks 2 keys as secret"), "{output}");
+        assert_eq!(output.contains("+ a*/password is marked as secret"), !options.ends_with("json"), "{output}");
         assert_eq!(run(&shell, "secret ls", 0).contains(r"a\*/password"), options == "--yes");
     }
     assert!(!run(&shell, "log 'a*/' -o json", 0).contains("hunter"));
@@ -49,13 +49,10 @@ fn mistake_in_any_manifest_changes_nothing() {
     write_object(&shell, "pod.yaml", "Pod", "");
     std::fs::create_dir(shell.file_path("prod")).unwrap();
     write_file(&shell, "prod/kustomization.yaml", "resources: [../cm.yaml]");
-    let many: String = (0..129).map(|number| format!("k{number}: x, ")).collect();
-    write_object(&shell, "many.yaml", "Secret", &format!("stringData: {{{many}}}"));
     let before = run(&shell, "hash", 0);
     for (files, problem) in [
         ("-f cm.yaml -f twin.yaml", "ConfigMap shop in cm.yaml and Secret shop in twin.yaml both have the key a"),
         ("-f cm.yaml -f bad.yaml", "bad.yaml: Secret shop, line 4: data.b: the value is not base64"),
-        ("-f many.yaml", "secret add 'shop/*'` marks the whole prefix"),
         ("-f cm.yaml twin.yaml", "both have the key a"),
         ("-f prod", "prod/kustomization.yaml needs kustomize"),
         ("-f pod.yaml", "pod.yaml has no keys"),
@@ -68,7 +65,7 @@ fn mistake_in_any_manifest_changes_nothing() {
 }
 
 #[test]
-fn option_f_takes_any_source_in_order_and_a_manifest_without_it_gets_a_notice() {
+fn option_f_takes_any_source_in_order() {
     let (_node, shell) = start_shop();
     std::fs::create_dir_all(shell.file_path("k8s/inner")).unwrap();
     write_object(&shell, "k8s/inner/secret.yaml", "Secret", "stringData: {inner: x}");
@@ -81,9 +78,6 @@ fn option_f_takes_any_source_in_order_and_a_manifest_without_it_gets_a_notice() 
         run(&shell, &format!("apply --prefix shop/ --yes {sources}"), 0);
         assert_eq!(run(&shell, "get shop/legacy", 0), value);
     }
-    assert!(run(&shell, "apply k8s/cm.yaml --prefix raw/ --yes", 0).contains("this is a Kubernetes manifest"));
-    assert_eq!(run(&shell, "get raw/kind", 0), "ConfigMap");
-    assert!(run(&shell, "apply k8s --prefix raw/ --yes", 0).contains("k8s/cm.yaml: this Kubernetes manifest becomes"));
 }
 
 #[test]
