@@ -88,6 +88,19 @@ fn plan_and_json_name_skipped_keys_and_exclusions_that_match_nothing() {
 }
 
 #[test]
+fn key_that_expires_in_the_source_keeps_its_permanent_twin() {
+    let (_node, shell) = start_shop();
+    run(&shell, "ns add prod && $TENURE --ns prod apply base.yaml --prefix shop/ --yes", 0);
+    run(&shell, "put shop/db/pool 99 --ttl 1h && $TENURE export shop/ --file shop.ndjson", 0);
+    for source in ["--from-ns default", "shop.ndjson"] {
+        let said = run(&shell, &format!("--ns prod apply {source} --prefix shop/ --yes"), 0);
+        assert!(said.contains("! shop/db/pool is skipped because it has a TTL or a lease in its source"), "{said}");
+        assert_eq!(run(&shell, "--ns prod get shop/db/pool", 0), "20");
+        run(&shell, &format!("--ns prod apply {source} --prefix shop/ --check"), 0);
+    }
+}
+
+#[test]
 fn export_with_keys_outside_the_prefix_is_not_moved() {
     let (_node, shell) = start_shop();
     run(&shell, "put other/a 1 && $TENURE export --file all.ndjson", 0);

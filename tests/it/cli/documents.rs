@@ -163,7 +163,10 @@ fn keys_without_marks_pass_a_check_and_get_them_from_the_next_apply() {
     run(&shell, "import app.yaml --prefix app/ && $TENURE secret add app/password", 0);
     assert!(run(&shell, "apply app.yaml --prefix app/ --check", 0).contains("without the files' types"));
     run(&shell, "apply app.yaml --prefix app/ --yes", 0);
-    assert_eq!(run(&shell, "get --prefix app/ --tree --include-secrets", 0), "flag: True\npassword: null\ntag: \"1.10\"\n");
+    assert_eq!(
+        run(&shell, "get --prefix app/ --tree --include-secrets", 0),
+        "flag: True\npassword: null\ntag: \"1.10\"\n"
+    );
     write_file(&shell, "flags.j2", "{{ config('app/').flag }} {{ tree('app/').flag }} {{ 'false' | bool }}");
     assert_eq!(run(&shell, "render flags.j2", 0), "True True false");
     for changed in ["tag: 1.10\npassword:\nflag: True\n", "tag: '1.10'\npassword: '7'\nflag: True\n"] {

@@ -1,6 +1,8 @@
 //! `schema` and `secret`, and what they change in the other commands.
 
 use super::configuration::{run, start_shop, write_file};
+use super::{Shell, start_fake_member};
+use serde_json::json;
 
 #[test]
 #[ignore = "heavy: `.ci/run test-heavy` runs it"]
@@ -150,4 +152,157 @@ fn undo_of_a_prefix_reverses_a_change_of_only_its_schema() {
     run(&shell, "undo --prefix shop/ --yes", 0);
     run(&shell, "schema show shop/", 3);
     assert_eq!(run(&shell, "get shop/db/pool", 0), "20");
+}
+
+fn add_password(shell: &Shell, value: &str) -> i64 {
+    run(shell, "secret add 'shop/*password'", 0);
+    shell.put("shop/db/password", value)
+}
+
+#[test]
+fn copy_of_a_secret_is_secret() {
+    let (_node, shell) = start_shop();
+    add_password(&shell, "canary");
+    write_file(&shell, "prod.yaml", "db: {password: canary2}\n");
+    let copies = [
+        "$TENURE $TO apply --from-ns default --prefix shop/ --yes",
+        "$TENURE $TO apply --from-ns default --prefix shop/ --yes --reveal >/dev/null",
+        "$TENURE $TO apply --from-ns default prod.yaml --prefix shop/ --yes",
+        "$TENURE export shop/ | $TENURE $TO import",
+        "$TENURE export shop/ | $TENURE $TO apply - prod.yaml --prefix shop/ --yes",
+        "$TENURE get --prefix shop/ -o json | $TENURE $TO import",
+        "$TENURE get --prefix shop/ -o json | $TENURE $TO apply - --prefix shop/ --yes",
+        "$TENURE get shop/db/password -o json | $TENURE $TO import",
+        "$TENURE ls -r shop/ -o ndjson | $TENURE $TO import",
+    ];
+    for (at, copy) in copies.into_iter().enumerate() {
+        let said = run(&shell, &format!("ns add n{at} && TO='--ns n{at}' && {copy} && $TENURE $TO log shop/"), 0);
+        assert!(said.contains("(secret)") && !said.contains("canary"), "{copy}: {said}");
+        assert!(run(&shell, &format!("--ns n{at} get shop/db/password"), 0).starts_with("canary"), "{copy}");
+    }
+    for copy in ["cp shop/db/password one", "cp shop/ two/", "mv two/ three/"] {
+        run(&shell, copy, 0);
+    }
+    run(&shell, "del one && $TENURE secret remove one && $TENURE undelete one", 0);
+    assert!(!run(&shell, "log", 0).contains("canary"));
+    assert_eq!(run(&shell, "get one && $TENURE get three/db/password", 0), "canarycanary");
+}
+
+#[test]
+fn tree_whose_marks_exceed_a_transaction_is_moved_whole() {
+    let (_node, shell) = start_shop();
+    let lines: String =
+        (0..100).map(|at| format!("{}\n", json!({"key": format!("a/{at}"), "value": "canary"}))).collect();
+    write_file(&shell, "a.ndjson", &lines);
+    run(&shell, "secret add a/ && $TENURE import a.ndjson", 0);
+    assert!(run(&shell, "mv a/ b/", 0).starts_with("moved 100 keys"));
+    assert_eq!(run(&shell, "ls --count a/ && $TENURE ls --count b/", 0), "0\n100\n");
+    assert!(!run(&shell, "log b/ -n 200", 0).contains("canary"));
+}
+
+#[test]
+fn copy_that_cannot_be_marked_is_refused_with_the_missing_right() {
+    let (_node, shell) = start_shop();
+    add_password(&shell, "canary");
+    run(&shell, "export shop/ --file shop.ndjson && $TENURE user add root:pw --role root", 0);
+    run(&shell, "role add ci --read shop/ --read new/ --write new/ && $TENURE user add ci:pw --role ci", 0);
+    run(&shell, "auth enable", 0);
+    for (copy, folder) in [
+        ("cp shop/ new/", "new/db/"),
+        ("import shop.ndjson --prefix new/", "new/shop/db/"),
+        ("apply shop.ndjson --prefix new/ --outside-prefix nest --yes", "new/shop/db/"),
+    ] {
+        let refusal = run(&shell, &format!("--user ci:pw {copy}"), 6);
+        assert!(refusal.contains(&format!("--write _tenure/secrets/{folder},")), "{copy}: {refusal}");
+    }
+    assert_eq!(run(&shell, "--user ci:pw ls --count new/", 0), "0\n");
+}
+
+#[test]
+fn commands_for_settings_skip_a_secret_and_name_it() {
+    let (_node, shell) = start_shop();
+    let leaked = add_password(&shell, "leaked");
+    write_file(&shell, "new.yaml", "db: {password: rotated, pool: 99}\n");
+    run(&shell, "apply base.yaml new.yaml --prefix shop/ --yes", 0);
+    let skipped = "shop/db/password is skipped because it is secret";
+    let (undo, revert) = (format!("undo {}", leaked + 1), format!("revert shop/ --to {leaked}"));
+    for command in ["apply base.yaml --prefix shop/", &undo, &revert] {
+        let plan = shell.run_script(&format!("$TENURE {command} --dry-run -o json")).assert_success();
+        assert_eq!(plan.stdout_json()["skipped"], json!([{"key": "shop/db/password", "reason": "secret"}]));
+        assert!(plan.stderr.contains(skipped), "{command}: {}", plan.stderr);
+        let plan = run(&shell, &format!("{command} --dry-run --include-secrets"), 0);
+        assert!(plan.contains("shop/db/password") && !plan.contains(skipped), "{plan}");
+    }
+    for command in [&format!("{undo} --idempotency-key 1"), &revert, "apply base.yaml --prefix shop/"] {
+        assert!(run(&shell, &format!("{command} --yes"), 0).contains(&format!("! {skipped}")), "{command}");
+        assert_eq!(run(&shell, "get --prefix shop/db/p -o value", 0), "rotated\n20\n", "{command}");
+        shell.put("shop/db/pool", "98");
+    }
+    shell.put("shop/db/pool", "20");
+    run(&shell, "apply base.yaml --prefix shop/ --check", 0);
+
+    let tree = run(&shell, "get --prefix shop/ --tree", 0);
+    assert!(tree.contains(skipped) && !tree.contains("rotated"), "{tree}");
+    assert!(run(&shell, "get --prefix shop/db/pass --tree", 3).contains("add --include-secrets"));
+    for selection in ["shop/ --include-secrets", "shop/db/password"] {
+        assert!(run(&shell, &format!("get --tree --prefix {selection}"), 0).contains("rotated"), "{selection}");
+    }
+    run(&shell, &format!("revert shop/db/password --to {leaked} --yes"), 0);
+    assert_eq!(run(&shell, "get shop/db/password", 0), "leaked");
+}
+
+#[test]
+fn undo_of_only_a_secret_needs_the_flag_or_the_key() {
+    let (_node, shell) = start_shop();
+    add_password(&shell, "first");
+    let rotated = shell.put("shop/db/password", "second");
+    for options in ["--dry-run", "--yes", "--yes --idempotency-key 1"] {
+        assert!(run(&shell, &format!("undo {rotated} {options}"), 1).contains("add --include-secrets"), "{options}");
+    }
+    run(&shell, &format!("undo {rotated} --yes --include-secrets"), 0);
+    assert_eq!(run(&shell, "get shop/db/password", 0), "first");
+    run(&shell, "undo --prefix shop/db/password --yes", 0);
+    assert_eq!(run(&shell, "get shop/db/password", 0), "second");
+}
+
+#[test]
+fn secret_without_its_value_is_planned_but_never_written() {
+    let (_node, shell) = start_shop();
+    add_password(&shell, "canary");
+    let items = json!([{"key": "shop/db/password", "secret": true}, {"key": "shop/db/pool", "value": "5"}]);
+    write_file(&shell, "masked.ndjson", &format!("{}\n{}\n", items[0], items[1]));
+    write_file(&shell, "masked.json", &items.to_string());
+    for file in ["masked.ndjson", "masked.json"] {
+        let apply = |options: &str, code| run(&shell, &format!("apply {file} --prefix shop/ {options}"), code);
+        assert!(apply("--dry-run", 0).contains("shop/db/password  (secret), possibly unchanged"));
+        assert!(apply("--yes", 1).contains("add --exclude shop/db/password"));
+        apply("--yes --exclude db/password", 0);
+        assert!(run(&shell, &format!("import {file}"), 0).contains("shop/db/password is skipped"));
+        assert_eq!(run(&shell, "get --prefix shop/db/p -o value", 0), "canary\n5\n");
+    }
+}
+
+#[test]
+fn masked_entry_is_never_read_as_an_empty_value() {
+    // The body is both a page and a line of an export.
+    const MASKED: &str = concat!(
+        "HTTP/1.1 200 x\r\nconnection: close\r\ncontent-type: application/json\r\n\r\n",
+        r#"{"key":"a/pw","secret":true,"items":[{"key":"a/pw","secret":true}]}"#,
+        "\n"
+    );
+    for (line, code, expected) in [
+        ("get --prefix a/", 0, "(secret)"),
+        ("ls a/ --long", 0, "(secret)"),
+        ("get --prefix a/ -o ndjson", 0, r#""secret":true"#),
+        ("ls a/ --contains x", 0, "a/pw is not searched"),
+        ("export a/", 0, "a/pw is exported without its value"),
+        ("get --prefix a/ -o value", 6, "a/pw is secret"),
+        ("get --prefix a/ -o env", 6, "a/pw is secret"),
+        ("get --prefix a/ --manifest a", 6, "a/pw is secret"),
+        ("get --prefix a/ --tree --include-secrets", 6, "a/pw is secret"),
+        ("mv a/ b/", 6, "a/pw is secret"),
+    ] {
+        let said = run(&Shell::new(&start_fake_member(MASKED)), line, code);
+        assert!(said.contains(expected), "{line}: {said}");
+    }
 }

@@ -1,4 +1,4 @@
-//! ConfigMaps and Secrets in `apply` and `get`. `.ci/run kubernetes` compares both directions with Kubernetes itself.
+//! ConfigMaps and Secrets in `apply`, `import` and `get`. `.ci/run kubernetes` compares both directions with Kubernetes itself.
 
 use crate::cli::Shell;
 use crate::cli::configuration::{run, start_shop, write_file};
@@ -94,4 +94,91 @@ fn prefix_is_printed_as_a_config_map_and_a_secret() {
         shell.put(key, "x");
         assert!(run(&shell, "get --prefix shop/ --manifest shop", 1).contains(problem));
     }
+}
+
+#[test]
+fn empty_secret_is_printed_and_deletes_the_secrets_that_it_lacks() {
+    let (_node, shell) = start_shop();
+    let printed = run(&shell, "get --prefix shop/db/ --manifest db", 0);
+    assert!(printed.ends_with("kind: Secret\nmetadata:\n  name: \"db\"\ndata: {}\n"), "{printed}");
+    write_file(&shell, "both.yaml", &printed);
+    write_file(&shell, "cm.yaml", printed.split("---").next().unwrap());
+    run(&shell, "secret add shop/db/password && $TENURE put shop/db/password hunter2", 0);
+    assert!(run(&shell, "apply cm.yaml --prefix shop/db/ --yes", 0).contains("! shop/db/password is skipped"));
+    assert!(run(&shell, "apply both.yaml --prefix shop/db/ --yes", 0).contains("- shop/db/password"));
+    run(&shell, "get shop/db/password", 3);
+}
+
+#[test]
+fn manifest_is_read_the_same_way_by_every_command() {
+    let (_node, shell) = start_shop();
+    write_object(&shell, "db.yaml", "Pod", "---\napiVersion: v1\nkind: Secret\nstringData: {password: hunter2}");
+    let secret = r#"{"apiVersion":"v1","kind":"Secret","data":{"password":"aHVudGVyMg=="}}"#;
+    write_file(&shell, "list.yaml", &format!("kind: List\nitems:\n- {secret}\n"));
+    write_file(&shell, "lines.json", &format!("{secret}\n{}\n", r#"{"apiVersion":"v1","kind":"ConfigMap"}"#));
+    let sources = ["db.yaml", "list.yaml", "lines.json", "- <db.yaml", "- --from yaml <list.yaml"];
+    for (at, command) in ["apply --yes", "apply --yes -f", "import"].into_iter().enumerate() {
+        for (number, source) in sources.into_iter().enumerate() {
+            let prefix = format!("{at}/{number}/");
+            let mut said = run(&shell, &format!("{command} {source} --prefix {prefix}"), 0);
+            said += &run(&shell, &format!("log {prefix}"), 0);
+            assert!(!said.contains("hunter2") && !said.contains("aHVud"), "{command} {source}: {said}");
+            assert_eq!(run(&shell, &format!("get --prefix {prefix} -o env"), 0), "PASSWORD=hunter2\n");
+        }
+    }
+    assert!(run(&shell, "apply db.yaml --prefix db/ --curl", 0).contains(r#""secret":true"#));
+    write_file(&shell, "schema.json", r#"{"properties":{"password":{"type":"integer"}}}"#);
+    let refusal = run(&shell, "schema check schema.json db.yaml --reveal", 1);
+    assert!(refusal.contains("password must be an integer") && !refusal.contains("hunter2"), "{refusal}");
+
+    write_file(&shell, "report.yaml", "kind: report\nmetadata: {owner: ann}\ndata: {rows: 5}\n");
+    run(&shell, "apply report.yaml --prefix report/ --yes", 0);
+    assert_eq!(run(&shell, "get report/data/rows", 0), "5");
+}
+
+#[test]
+fn secret_with_more_keys_than_a_namespace_has_patterns_is_applied() {
+    let (_node, shell) = start_shop();
+    let many: String = (0..300).map(|number| format!("k{number}: hunter2, ")).collect();
+    write_object(&shell, "many.yaml", "Secret", &format!("stringData: {{{many}}}"));
+    run(&shell, "apply many.yaml --prefix many/ --yes", 0);
+    assert!(!run(&shell, "log many/ -n 400", 0).contains("hunter2"));
+}
+
+#[test]
+fn directory_without_f_keeps_its_files_whole_and_refuses_a_secret() {
+    let (_node, shell) = start_shop();
+    std::fs::create_dir(shell.file_path("k8s")).unwrap();
+    write_object(&shell, "k8s/cm.yaml", "ConfigMap", "data: {a: x}");
+    assert!(run(&shell, "apply k8s --prefix raw/ --yes", 0).contains("k8s/cm.yaml: this Kubernetes manifest becomes"));
+    assert!(run(&shell, "get raw/cm.yaml", 0).starts_with("apiVersion"));
+    for (file, data) in
+        [("k8s/db.bak", "{b: hunter2}"), ("k8s/db.yaml", "{b: 'hunter2"), ("k8s/db.yaml", "{b: hunter2}")]
+    {
+        write_object(&shell, file, "Secret", &format!("stringData: {data}"));
+        let refusal = run(&shell, "apply k8s --prefix raw/ --yes", 1);
+        assert!(refusal.contains("has a Kubernetes Secret") && refusal.contains("with -f"), "{refusal}");
+        assert!(!refusal.contains("hunter2"), "{refusal}");
+        std::fs::rename(shell.file_path(file), shell.file_path("db.yaml")).unwrap();
+    }
+    write_file(&shell, "schema.json", r#"{"required":["a","b"]}"#);
+    assert_eq!(run(&shell, "schema check schema.json -f k8s db.yaml", 0), "2 keys match the schema\n");
+}
+
+#[test]
+fn kustomization_is_refused_with_the_command_that_builds_it() {
+    let (_node, shell) = start_shop();
+    std::fs::create_dir(shell.file_path("prod")).unwrap();
+    write_file(&shell, "prod/kustomization.yaml", "resources: [db.yaml]\n");
+    write_file(&shell, "other.yaml", "kind: Kustomization\nsecretGenerator:\n- {name: db, literals: [a=hunter2]}\n");
+    let before = run(&shell, "hash", 0);
+    for command in ["apply --yes", "apply --yes -f", "import"] {
+        let directory = (command != "import").then_some(("prod", "prod"));
+        let files = [("prod/kustomization.yaml", "prod"), ("other.yaml", "."), ("- <other.yaml", "DIR")];
+        for (source, built) in files.into_iter().chain(directory) {
+            let refusal = run(&shell, &format!("{command} {source} --prefix shop/"), 1);
+            assert!(refusal.contains(&format!("`kubectl kustomize {built}`")), "{command} {source}: {refusal}");
+        }
+    }
+    assert_eq!(run(&shell, "hash", 0), before);
 }
