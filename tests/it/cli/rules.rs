@@ -204,9 +204,9 @@ fn tree_whose_marks_exceed_a_transaction_is_moved_whole() {
 fn copy_that_cannot_be_marked_is_refused_with_the_missing_right() {
     let (_node, shell) = start_shop();
     add_password(&shell, "canary");
-    run(&shell, "export shop/ --file shop.ndjson && $TENURE user add root:pw --role root", 0);
+    run(&shell, "export shop/ --file shop.ndjson", 0);
     run(&shell, "role add ci --read shop/ --read new/ --write new/ && $TENURE user add ci:pw --role ci", 0);
-    run(&shell, "auth enable", 0);
+    run(&shell, "auth enable --user root:pw", 0);
     for (copy, folder) in [
         ("cp shop/ new/", "new/db/"),
         ("import shop.ndjson --prefix new/", "new/shop/db/"),

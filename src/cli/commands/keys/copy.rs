@@ -47,11 +47,11 @@ pub(crate) async fn copy_or_move(session: &mut Session, args: &CopyArgs, action:
     plan.check_leases(&entries)?;
     let prepare = |request: Request| args.fence.add_to_request(request.flag("dry_run", args.trial.dry_run));
     let mut sent = None;
-    if entries.len() <= TXN_KEYS_MAX {
+    // The mark of a secret may take an operation too.
+    if entries.len() + entries.iter().filter(|entry| entry.is_secret).count() <= TXN_KEYS_MAX {
         let request = Request::new(Method::Post, "/v1/txn").flag("strict", true);
         sent = Some(session.client.send(&prepare(request.with_json_body(&plan.build_txn(&entries)))).await);
     }
-    // Each new secret mark counts as an operation too.
     let is_too_large = |error: &Error| plan.is_tree() && error.problem().is_some_and(|problem| problem.status == 413);
     let sent = match sent.filter(|sent| !sent.as_ref().is_err_and(is_too_large)) {
         Some(sent) => sent,
