@@ -209,7 +209,7 @@ fn schema_keeps_the_slashes_in_names() {
     write_file(&shell, "app.json", &document.to_string());
     let output = run(&shell, "apply app.json --schema schema.json --prefix app/ --yes", 0);
     assert!(!output.contains("canary") && !output.contains("warning"), "{output}");
-    assert_eq!(read_json(&shell, "get --prefix app/ --tree -o json"), document);
+    assert_eq!(read_json(&shell, "get --prefix app/ --tree -o json --include-secrets"), document);
     write_file(&shell, "labels.j2", "{{ config('app/labels/') | tojson }}");
     assert_eq!(read_json(&shell, "render labels.j2"), document["labels"]);
     assert!(run(&shell, "put app/routes//api/v1/limit many", 1).contains("must be an integer"));

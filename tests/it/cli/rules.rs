@@ -93,7 +93,7 @@ fn version_that_was_secret_stays_masked() {
     write_file(&shell, "schema.json", r#"{"properties":{"password":{"writeOnly":true}}}"#);
     write_file(&shell, "app.yaml", "password: canary\n");
     run(&shell, "apply app.yaml --prefix app/ --schema schema.json --yes", 0);
-    run(&shell, "undo --prefix app/ --yes", 0);
+    run(&shell, "undo --prefix app/ --yes --include-secrets", 0);
     run(&shell, "secret add shop/pin", 0);
     shell.put("shop/pin", "canary");
     run(&shell, "secret remove shop/pin", 0);

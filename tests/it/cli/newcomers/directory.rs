@@ -35,7 +35,7 @@ fn directory_follows_the_keys_and_leaves_other_files_alone() {
     write_file(&shell, "out/db/mine", "mine");
     let unchanged = inspect("ports").ino();
     write_file(&shell, "new.yaml", "legacy: {a: 1}\nports: [80, 443]\n");
-    run(&shell, "apply new.yaml --prefix shop/ --yes", 0);
+    run(&shell, "apply new.yaml --prefix shop/ --yes --include-secrets", 0);
     render(&shell, "--check 'test -e {}/db/pool'", 1);
     assert_eq!(list_files(&shell), "db/host=db1 db/mine=mine db/pool=20 legacy=old ports=[80,443]");
     render(&shell, "-- false", 1);
