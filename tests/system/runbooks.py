@@ -665,7 +665,7 @@ def restore_prefix(cluster: Cluster) -> None:
             for key in ("shop/host", "shop/later", "pay/key", "jobs/last"):
                 tenant.administer(tenant.with_lock(f"put {key} wrong"))
             tenant.administer(f"{command} shop/")
-            assert "hunter2" not in tenant.administer(f"{command} pay/")
+            assert "hunter2" not in tenant.administer(f"{command} pay/ --include-secrets")
             tenant.administer(tenant.with_lock(f"{command} jobs/"))
             tenant.verify_state()
 

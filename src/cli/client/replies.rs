@@ -252,11 +252,10 @@ pub(crate) struct BackupStatus {
     pub(crate) warning: Option<String>,
 }
 
-/// The reply of `/v1/schemas`. It has `secret` and `marked` only if the request names a key.
+/// The reply of `/v1/schemas`. It has `secret` only if the request names a key.
 #[derive(Debug, Default, Deserialize)]
 pub(crate) struct SchemaList {
     pub(crate) secret: Option<bool>,
-    pub(crate) marked: Option<bool>,
     pub(crate) items: Vec<SchemaInfo>,
 }
 

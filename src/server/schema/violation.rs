@@ -25,13 +25,6 @@ impl Violations {
         self.listed.is_empty()
     }
 
-    /// Takes the quoted values out of the reasons.
-    pub fn hide_values(&mut self) {
-        for Violation { reason, .. } in &mut self.listed {
-            reason.truncate(reason.find(BEFORE_VALUE).unwrap_or(reason.len()));
-        }
-    }
-
     pub(crate) fn add(&mut self, scope: &Scope, key: &[u8], reason: String) {
         self.push(|| Violation { key: to_text(key), path: String::new(), reason, scope: to_text(&scope.0) });
     }
