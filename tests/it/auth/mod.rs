@@ -11,6 +11,7 @@ mod flood;
 mod limits;
 mod logout;
 mod masked;
+mod masked_clients;
 pub(crate) mod matrix;
 mod open_access;
 mod plain_text;

@@ -60,6 +60,17 @@ async fn concurrent_updates_are_all_applied_and_keep_the_content_type() -> Resul
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn apply_deletes_a_secret_only_on_request() -> Result<()> {
+    let (_server, t) = start();
+    t.put("_tenure/secrets/app/password", "").await?;
+    t.put("app/password", "hunter2").await?;
+    let kept = t.apply("app/", [("a", "1")]).await?;
+    let deleted = t.apply("app/", [("a", "1")]).include_secrets().await?;
+    assert_eq!([kept.deleted, kept.skipped_secrets, deleted.deleted, deleted.skipped_secrets], [0, 1, 1, 0]);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn lease_outlives_its_ttl_and_ends_with_its_last_clone() -> Result<()> {
     let (_server, t) = start();
     let lease = t.lease(Duration::from_secs(6)).await?;

@@ -51,6 +51,7 @@ fn build_delete(key: Vec<u8>, revision: i64) -> WatchEvent {
         revision,
         key,
         value,
+        is_masked: false,
         content_type: None,
         reason,
         message: None,
