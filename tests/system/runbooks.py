@@ -706,6 +706,8 @@ def way_back(cluster: Cluster) -> None:
     cluster.writer.stop()
     for namespace in namespaces:
         cluster.tenure(f"--ns {namespace} export --file {namespace}.keys.ndjson")
+        keys = Path(f"{namespace}.keys.ndjson")
+        keys.write_text(keys.read_text().replace(',"secret":true', ""))
         for kind in ("guards", "schemas", "secrets"):
             cluster.tenure(f"--ns {namespace} export _tenure/{kind}/ --file {namespace}.{kind}.ndjson")
     highest = max(list_revisions(cluster))

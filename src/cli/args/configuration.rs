@@ -91,7 +91,7 @@ impl SourcePaths {
     }
 
     /// One `-f` counts for all sources, because the shell turns `-f */` into one option and several other words.
-    pub(crate) fn has_manifest_directories(&self) -> bool {
+    pub(crate) fn has_file_option(&self) -> bool {
         !self.files.is_empty()
     }
 }

@@ -24,8 +24,8 @@ pub(super) fn mask_secrets(request: Request) -> Request {
     request.header(TENURE_SECRETS, "mask")
 }
 
-/// Asks for real values with a mark on the secret ones, for a command that must compare or copy them.
-pub(super) fn mark_secrets(request: Request) -> Request {
+/// Asks for real values with a flag on the secret ones, for a command that must compare or copy them.
+pub(super) fn flag_secrets(request: Request) -> Request {
     request.header(TENURE_SECRETS, "mark")
 }
 
@@ -34,8 +34,8 @@ impl Reveal {
         if self.reveal { request } else { mask_secrets(request) }
     }
 
-    pub(super) fn mark_unless_set(self, request: Request) -> Request {
-        if self.reveal { request } else { mark_secrets(request) }
+    pub(super) fn flag_unless_set(self, request: Request) -> Request {
+        if self.reveal { request } else { flag_secrets(request) }
     }
 }
 
@@ -109,7 +109,7 @@ pub(super) fn mask_change(item: &mut Value) {
 }
 
 pub(super) fn print_masked_diff(out: &mut Printer) -> Result<(), CliError> {
-    out.print_line("  (secret; --reveal shows it)")
+    out.print_line("  (secret; --reveal shows it, if you may read it)")
 }
 
 /// Takes the value out of a counter's refusal, unless the member says that the key is not secret.

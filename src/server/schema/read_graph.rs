@@ -63,7 +63,7 @@ pub(super) fn read_graph(json: &Value) -> Result<SchemaGraph, String> {
         }
     }
     fill_closures(&mut nodes)?;
-    mark_secrets(&mut nodes);
+    flag_secrets(&mut nodes);
     Ok(SchemaGraph { nodes, pattern_bytes: patterns.0.values().map(|pattern| pattern.bytes).sum() })
 }
 
@@ -187,7 +187,7 @@ fn fill_closures(nodes: &mut [Node]) -> Result<(), String> {
     Ok(())
 }
 
-fn mark_secrets(nodes: &mut [Node]) {
+fn flag_secrets(nodes: &mut [Node]) {
     let mut parents = vec![Vec::new(); nodes.len()];
     for (id, node) in nodes.iter().enumerate() {
         let named = node.properties.values().chain(node.pattern_properties.iter().map(|(_, child)| child));

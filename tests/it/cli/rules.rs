@@ -259,6 +259,7 @@ fn undo_of_only_a_secret_needs_the_flag_or_the_key() {
     for options in ["--dry-run", "--yes", "--yes --idempotency-key 1"] {
         assert!(run(&shell, &format!("undo {rotated} {options}"), 1).contains("add --include-secrets"), "{options}");
     }
+    assert!(run(&shell, &format!("revert shop/ --to {} --yes", rotated - 1), 1).contains("add --include-secrets"));
     run(&shell, &format!("undo {rotated} --yes --include-secrets"), 0);
     assert_eq!(run(&shell, "get shop/db/password", 0), "first");
     run(&shell, "undo --prefix shop/db/password --yes", 0);

@@ -17,6 +17,8 @@ use crate::client::{Method, Request};
 use crate::commands::access::tokens::try_get;
 use crate::commands::cluster::status::Facts;
 use crate::commands::keys::write::format_key_count;
+use crate::commands::listing::format_count;
+use crate::commands::masking::SKIPPED_SECRET;
 use crate::env::{Clock as _, SystemClock, TaskSet, format_timestamp};
 use crate::exit::{CONDITION_FAILED, CliError};
 use crate::model::namespace::CLUSTER_NAME;
@@ -248,10 +250,7 @@ pub(crate) async fn restore_to_cluster(session: &mut Session, args: &Restore, gl
             restore_keys::restore_prefix(session, &prefix.0, keys, args).await?
         };
         for key in &skipped_secrets {
-            print_note(&format!(
-                "! {} is skipped because it is secret; --include-secrets includes it",
-                escape_bytes(key)
-            ));
+            print_note(&format!("! {} {SKIPPED_SECRET}", escape_bytes(key)));
         }
         if !skipped_secrets.is_empty() {
             let names: Vec<_> = skipped_secrets.iter().map(|key| String::from_utf8_lossy(key)).collect();
@@ -264,8 +263,13 @@ pub(crate) async fn restore_to_cluster(session: &mut Session, args: &Restore, gl
         }
         let (time, prefix) = (describe_time(&at), escape_bytes(&prefix.0));
         let [written, deleted] = [written, deleted].map(|count| format_key_count(count as u64));
+        let secrets =
+            (!skipped_secrets.is_empty()).then(|| format_count(skipped_secrets.len() as u64, "secret", "secrets"));
         if is_dry_run {
-            return session.out.print_line(format!("would write {written} as of {time}, and delete {deleted}"));
+            let skipped = secrets.map(|secrets| format!("; would skip {secrets}")).unwrap_or_default();
+            return session
+                .out
+                .print_line(format!("would write {written} as of {time}, and delete {deleted}{skipped}"));
         }
         if args.lost_values {
             return session.out.print_line(format!("restored the lost values under '{prefix}': wrote {written}"));
@@ -276,6 +280,7 @@ pub(crate) async fn restore_to_cluster(session: &mut Session, args: &Restore, gl
         if left_alone > 0 {
             text += &format!("; skipped {} with a lease", format_key_count(left_alone as u64));
         }
+        text.extend(secrets.map(|secrets| format!("; skipped {secrets}")));
         return session.out.print_line(text);
     }
     let sources = match wanted.cluster {

@@ -8,7 +8,7 @@ use crate::client::replies::SchemaList;
 use crate::client::{Answer, Entry, Error, Lines, Method, Request, bytes_to_json_field};
 use crate::commands::keys::copy::{build_item, with_bytes};
 use crate::commands::keys::pages::{DecodedEntry, Page};
-use crate::commands::masking::mark_secrets;
+use crate::commands::masking::flag_secrets;
 use crate::exit::{CONDITION_FAILED, CliError};
 use crate::model::KeyValue;
 use crate::model::limits::{APPLY_BODY_BYTES_MAX, KEY_BYTES_MAX, TXN_OPS_MAX};
@@ -46,7 +46,7 @@ type Entries = BTreeMap<Vec<u8>, Entry>;
 
 /// Also returns the keys whose value is lost to disk damage. Their entries have no value.
 async fn fetch_current_entries(session: &mut Session, prefix: &[u8]) -> Result<(Entries, BTreeSet<Vec<u8>>), CliError> {
-    let list = |prefix: &[u8]| mark_secrets(Request::new(Method::Get, "/v1/kv").with("prefix", prefix));
+    let list = |prefix: &[u8]| flag_secrets(Request::new(Method::Get, "/v1/kv").with("prefix", prefix));
     // A listing that breaks off does not say why. Any other cause fails the requests below too.
     if let Ok(entries) = stream_entries(session, list(prefix)).await {
         return Ok((entries, BTreeSet::new()));
@@ -195,8 +195,10 @@ async fn try_apply(
     items: Vec<Value>,
     includes_secrets: bool,
 ) -> Result<bool, CliError> {
-    let body =
-        json!({ "items": items, "allow_empty": true, "include_secrets": includes_secrets, "all": prefix.is_empty() });
+    let mut body = json!({ "items": items, "allow_empty": true, "all": prefix.is_empty() });
+    if includes_secrets {
+        body["include_secrets"] = true.into();
+    }
     let body = if prefix.is_empty() { body } else { with_bytes(body, "prefix", prefix) };
     if body.to_string().len() > APPLY_BODY_BYTES_MAX {
         return Ok(false);

@@ -274,7 +274,7 @@ pub(crate) async fn undo(session: &mut Session, args: &Undo) -> Result<(), CliEr
         let trial = request.clone().flag("dry_run", true);
         let mut answer = session.send(&trial).await.map_err(explain_failed_undo)?;
         if args.revision.is_none() {
-            request = pin_undo(session, args, bare, &mut answer).await?;
+            request = pin_undo(args, bare, &answer)?;
         }
         let omissions = Omissions::from_answer(&answer)?;
         omissions.add_to_answer(&mut answer)?;
@@ -306,19 +306,22 @@ pub(crate) async fn undo(session: &mut Session, args: &Undo) -> Result<(), CliEr
 }
 
 /// Returns a request for the revision that `plan` has found, because a newer one may follow. That request has no prefix,
-/// so it no longer names a secret. If it cannot have the same effect, `plan` is replaced by its own.
-async fn pin_undo(session: &mut Session, args: &Undo, bare: Request, plan: &mut Answer) -> Result<Request, CliError> {
+/// so it cannot name one secret and skip another.
+fn pin_undo(args: &Undo, bare: Request, plan: &Answer) -> Result<Request, CliError> {
     let Plan { items, undoes, .. } = plan.json()?;
     let request = bare.with("revision", undoes.revision.to_string());
-    if !args.prefix.as_ref().is_some_and(|prefix| items.iter().any(|change| change.key() == prefix.0)) {
+    let is_named_secret =
+        |key: &&[u8]| items.iter().any(|change| change.key() == *key && change.may_be_secret(args.approval.secrets));
+    let Some(key) = args.prefix.as_ref().map(|prefix| &prefix.0[..]).filter(is_named_secret) else {
         return Ok(request);
-    }
-    if !Omissions::from_answer(plan)?.has_secrets() {
+    };
+    if !Omissions::from_answer(plan)?.has_skipped_secrets() {
         return Ok(request.flag("include_secrets", true));
     }
-    let trial = args.approval.secrets.mask_unless_set(request.clone()).flag("dry_run", true);
-    *plan = session.send(&trial).await.map_err(explain_failed_undo)?;
-    Ok(request)
+    let (revision, key) = (undoes.revision, quote(key));
+    let error = CliError::other(format!("revision {revision} has changed other secrets too, so nothing was undone"));
+    Err(error
+        .with_hint(format!("add --include-secrets, or undo only this key: `tenure undo {revision} --prefix {key}`")))
 }
 
 /// Such an undo would report success, although all that the revision did is still in effect.
@@ -328,7 +331,7 @@ fn reject_undo_of_only_secrets(
     answer: &Answer,
     omissions: &Omissions,
 ) -> Result<(), CliError> {
-    if !omissions.has_secrets() || answer.json::<Done>()?.has_changes() {
+    if !omissions.has_skipped_secrets() || answer.json::<Done>()?.has_changes() {
         return Ok(());
     }
     omissions.print(mode, &mut session.out)?;

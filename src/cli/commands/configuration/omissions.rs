@@ -66,7 +66,7 @@ impl Omissions {
         Ok(Self { skipped, unmatched_exclusions: unmatched.into_iter().map(str::to_owned).collect() })
     }
 
-    pub(in crate::commands) fn has_secrets(&self) -> bool {
+    pub(in crate::commands) fn has_skipped_secrets(&self) -> bool {
         self.skipped.values().any(|reason| *reason == Reason::Secret)
     }
 

@@ -7,7 +7,7 @@ use super::layers::{self, Layer, Setting};
 use crate::args::{Apply, Global, OutsidePrefix, SourceFormat, SourcePaths};
 use crate::client::{Entry, Method, Request, bytes_to_json_field};
 use crate::commands::keys::pages::{Page, Pager};
-use crate::commands::masking::mark_secrets;
+use crate::commands::masking::flag_secrets;
 use crate::commands::transfer::manifests::{
     ManifestKeys, has_manifest_extension, kustomization_error, parse_if_manifest, reject_kustomization_name, show_path,
 };
@@ -126,10 +126,14 @@ pub(super) fn merge_files(
     let (mut unknown_profiles, mut manifest_keys, mut empty_manifest) = (None, ManifestKeys::default(), None);
     for path in &paths.ordered {
         let shown = show_path(path);
-        let layer = match read_contents(path, paths.has_manifest_directories(), format)? {
+        let layer = match read_contents(path, paths.has_file_option(), format)? {
             Contents::Directory => read_directory(path, prefix)?,
             Contents::File(file) => convert_file(&file, &shown, format, target, &mut unknown_profiles)?,
             Contents::Manifests(manifests) => {
+                // Without -f, such a file may be meant as settings, whose keys would then be deleted.
+                if !paths.has_file_option() && manifests.iter().all(|(_, manifest)| manifest.objects.is_empty()) {
+                    return Err(ManifestKeys::default().empty_error(&shown));
+                }
                 let layer = convert_manifests(manifests, &mut manifest_keys, prefix)?;
                 // A manifest with only other kinds may stand beside those with data.
                 if layer.is_empty() {
@@ -191,9 +195,9 @@ struct TextFile {
     named_form: Option<Form>,
 }
 
-fn read_contents(path: &Path, has_manifest_directories: bool, format: &SourceFormat) -> Result<Contents, CliError> {
+fn read_contents(path: &Path, has_file_option: bool, format: &SourceFormat) -> Result<Contents, CliError> {
     if path.is_dir() {
-        return if has_manifest_directories { read_manifests_in(path, format) } else { Ok(Contents::Directory) };
+        return if has_file_option { read_manifests_in(path, format) } else { Ok(Contents::Directory) };
     }
     reject_kustomization_name(path)?;
     let file = read_text(path, format)?;
@@ -261,7 +265,7 @@ async fn read_other_store(
     prefix: &[u8],
 ) -> Result<Page, CliError> {
     let request = Request::new(Method::Get, "/v1/kv").with("prefix", prefix);
-    let request = mark_secrets(request.with_optional_param("revision", args.from_revision));
+    let request = flag_secrets(request.with_optional_param("revision", args.from_revision));
     let page = match (&args.from_context, args.from_ns.as_deref()) {
         (Some(context), namespace) => {
             Pager::new(request).read_all(&mut Session::open(&global.for_other_context(context, namespace))?).await?

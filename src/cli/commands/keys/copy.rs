@@ -9,7 +9,7 @@ use super::write::{format_key_count, print_dry_run};
 use crate::args::CopyArgs;
 use crate::client::replies::WriteResult;
 use crate::client::{Entry, Error, Method, Request, bytes_to_json_field, quote};
-use crate::commands::masking::{explain_refused_mark, mark_secrets, require_values};
+use crate::commands::masking::{explain_refused_mark, flag_secrets, require_values};
 use crate::exit::{CONDITION_FAILED, CliError, NOT_FOUND, OTHER, OUTCOME_UNKNOWN};
 use crate::model::KeyRange;
 use crate::model::limits::{REQUEST_BYTES_CEILING, REVERT_KEYS_MAX, TXN_OPS_MAX};
@@ -78,7 +78,7 @@ pub(crate) async fn copy_or_move(session: &mut Session, args: &CopyArgs, action:
 
 async fn read_key(session: &mut Session, plan: &Plan<'_>) -> Result<Source, CliError> {
     let request = Request::for_key(Method::Get, "/v1/kv/", plan.source).with("format", "json");
-    match session.client.send(&mark_secrets(request)).await {
+    match session.client.send(&flag_secrets(request)).await {
         Ok(answer) => Ok(Source { entries: vec![answer.json()?], seen: 0 }),
         Err(error) if error.has_code("key-not-found") => {
             let tree = quote(&[plan.source, b"/"].concat());
@@ -119,7 +119,7 @@ async fn read_tree(session: &mut Session, plan: &Plan<'_>) -> Result<Source, Cli
     // A move writes each key and deletes it.
     let keys_max = if plan.action == Action::Move { REVERT_KEYS_MAX / 2 } else { REVERT_KEYS_MAX };
     let listing = Request::new(Method::Get, "/v1/kv").with("prefix", plan.source);
-    let mut pager = Pager::new(mark_secrets(listing.clone()));
+    let mut pager = Pager::new(flag_secrets(listing.clone()));
     let (mut entries, mut bytes, mut seen) = (Vec::new(), 0, 0);
     while let Some(page) = pager.next_page(session).await? {
         require_values(&page.items)?;
@@ -233,10 +233,7 @@ impl<'a> Plan<'a> {
 
     fn build_apply(&self, entries: &[Entry], seen: i64) -> Value {
         let items: Vec<_> = entries.iter().map(|entry| build_item(&self.rename(&entry.key_bytes()), entry)).collect();
-        // Without `include_secrets`, a move would leave its secrets behind.
-        let apply = json!({
-            "items": items, "keep_extra": true, "leased": true, "include_secrets": true, "unchanged_since": seen,
-        });
+        let apply = json!({ "items": items, "keep_extra": true, "leased": true, "unchanged_since": seen });
         let apply = with_bytes(apply, "prefix", &self.destination);
         if self.action == Action::Move { with_bytes(apply, "delete_prefix", self.source) } else { apply }
     }

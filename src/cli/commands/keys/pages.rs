@@ -39,11 +39,6 @@ impl<'a> DecodedEntry<'a> {
 }
 
 impl Page {
-    /// Fails with a permission error if the caller may read one of the values only masked.
-    pub(in crate::commands) fn require_unmasked(&self) -> Result<(), CliError> {
-        Ok(self.items.iter().try_for_each(|entry| entry.require_unmasked().map(drop))?)
-    }
-
     /// Leaves out the keys on leases, which belong to running programs and not to a configuration.
     pub(in crate::commands) fn drop_leased_items(&mut self) {
         let leased = self.items.extract_if(.., |entry| entry.lease.is_some()).count();

@@ -7,7 +7,7 @@ use crate::args::{Get, Ls, RawBytes, ReadFrom};
 use crate::client::{Answer, Client, Entry, Error, Kind, Method, Request, WatchUpdate, format_api_duration, quote};
 use crate::commands::configuration::stored_schemas::fetch_prefix_schema;
 use crate::commands::folder_hints::folder_hint;
-use crate::commands::masking::{MASK, SKIPPED_SECRET, mark_secrets, require_values};
+use crate::commands::masking::{MASK, SKIPPED_SECRET, flag_secrets, require_values};
 use crate::commands::{KeyOrPrefix, select_key_or_prefix};
 use crate::env::host_time;
 use crate::exit::{CliError, NOT_FOUND};
@@ -64,8 +64,8 @@ pub(crate) async fn get(session: &mut Session, args: &Get) -> Result<(), CliErro
 }
 
 /// JSON says which entries are secret, so that `import` and `apply` keep them secret.
-fn mark_secrets_in_json(request: Request, mode: Mode) -> Request {
-    if matches!(mode, Mode::Json | Mode::Ndjson) { mark_secrets(request) } else { request }
+fn flag_secrets_in_json(request: Request, mode: Mode) -> Request {
+    if matches!(mode, Mode::Json | Mode::Ndjson) { flag_secrets(request) } else { request }
 }
 
 async fn get_key(session: &mut Session, args: &Get, key: &[u8]) -> Result<(), CliError> {
@@ -75,7 +75,7 @@ async fn get_key(session: &mut Session, args: &Get, key: &[u8]) -> Result<(), Cl
     }
     let raw = matches!(session.mode, Mode::Human | Mode::Value) && !args.meta;
     if !raw {
-        request = mark_secrets_in_json(request.with("format", "json"), session.mode);
+        request = flag_secrets_in_json(request.with("format", "json"), session.mode);
     }
     if session.print_if_curl(&request)? {
         return Ok(());
@@ -165,7 +165,7 @@ fn print_entry_metadata(session: &mut Session, entry: &Entry) -> Result<(), CliE
 async fn get_prefix(session: &mut Session, args: &Get, prefix: &[u8]) -> Result<(), CliError> {
     let read = &args.read;
     let request = with_read_options(Request::new(Method::Get, RANGE).with("prefix", prefix), read);
-    let request = mark_secrets_in_json(request, session.mode);
+    let request = flag_secrets_in_json(request, session.mode);
     if session.print_if_curl(&request)? {
         return Ok(());
     }
@@ -231,7 +231,7 @@ async fn export_configuration(session: &mut Session, args: &Get, prefix: &[u8]) 
     if session.print_if_curl(&request)? {
         return Ok(());
     }
-    let mut page = Pager::new(mark_secrets(request)).read_all(session).await?;
+    let mut page = Pager::new(flag_secrets(request)).read_all(session).await?;
     note_resolved_revision(read, page.revision);
     exclusions.remove_entries(prefix, &mut page.items)?;
     page.drop_leased_items();
@@ -286,7 +286,7 @@ pub(crate) async fn ls(session: &mut Session, args: &Ls) -> Result<(), CliError>
         .flag("count_only", args.count && !is_search(args))
         .flag("keys_only", args.contains.is_none() && if args.count { is_search(args) } else { !wants_values });
     if wants_values && !args.count {
-        request = mark_secrets(request);
+        request = flag_secrets(request);
     }
     if lists_one_level(args) {
         request = request.with("delimiter", "/");

@@ -13,7 +13,7 @@ use crate::commands::configuration::stored_schemas::fetch_prefix_schema;
 use crate::commands::keys::follow::{Followed, LastChange, find_last_change, wait_for_changes_to_settle};
 use crate::commands::keys::pages::{Page, Pager};
 use crate::commands::listing::format_count;
-use crate::commands::masking::{hide_values, mark_secrets};
+use crate::commands::masking::{flag_secrets, hide_values, require_values};
 use crate::commands::rolling::{Change, KeyRevisions, Origin, Version, hash_source};
 use crate::commands::services::absent::fetch_stand_ins;
 use crate::commands::services::vanished::{LastInstances, describe_vanished, fetch_position};
@@ -189,8 +189,8 @@ impl<'a> Renderer<'a> {
         let revision = self.reading.revision.take();
         let request =
             Request::new(Method::Get, "/v1/kv").with_optional_param("revision", revision).with("prefix", prefix);
-        let page = Pager::new(mark_secrets(request)).read_all(self.session).await?;
-        page.require_unmasked()?;
+        let page = Pager::new(flag_secrets(request)).read_all(self.session).await?;
+        require_values(&page.items)?;
         self.reading.record_page(revision, ("prefix", prefix.to_owned()), &page);
         let files = FileSet::from_entries(&page.items, prefix, self.args.mode)?;
         if files.0.len() < self.args.at_least {
@@ -241,8 +241,8 @@ impl<'a> Renderer<'a> {
             Lookup::Key(key) => request.with("start", key).with("end", format!("{key}\0")),
             _ => request.with("prefix", &name),
         };
-        let mut page = Pager::new(mark_secrets(request)).read_all(self.session).await?;
-        page.require_unmasked()?;
+        let mut page = Pager::new(flag_secrets(request)).read_all(self.session).await?;
+        require_values(&page.items)?;
         let schema = match &lookup {
             Lookup::Config(prefix) => fetch_prefix_schema(self.session, prefix.as_bytes(), false).await?,
             _ => PrefixSchema::default(),

@@ -3,6 +3,7 @@
 use crate::args::Export;
 use crate::client::{Entry, Lines, Method, Request, Upload};
 use crate::commands::keys::write::format_key_count;
+use crate::commands::masking::flag_secrets;
 use crate::exit::{CliError, NOT_FOUND};
 use crate::formats::export_marks::add_mark;
 use crate::output::progress::Progress;
@@ -31,11 +32,11 @@ pub(crate) async fn export(session: &mut Session, args: &Export) -> Result<(), C
     if session.print_if_curl(&printed)? {
         return Ok(());
     }
-    let stream = session.open_stream(&request).await?;
+    let stream = session.open_stream(&flag_secrets(request)).await?;
     let revision = stream.header("tenure-revision").map(str::to_owned);
-    // On a terminal, the marks would show as gaps.
-    let is_marked = args.file.is_some() || !session.out.is_terminal();
-    let total = stream.header("tenure-count").and_then(|count| count.parse().ok()).filter(|_| is_marked);
+    // On a terminal, the white space that holds the count would show as gaps.
+    let has_count = args.file.is_some() || !session.out.is_terminal();
+    let total = stream.header("tenure-count").and_then(|count| count.parse().ok()).filter(|_| has_count);
     let mut lines = Lines::new(stream);
     let mut target = args.file.as_deref().map(AtomicFile::create).transpose()?;
     // On standard output, the data itself shows the progress.
@@ -73,7 +74,7 @@ pub(crate) async fn export(session: &mut Session, args: &Export) -> Result<(), C
     Ok(())
 }
 
-/// Parses only the lines of secrets. Within a value, the quotes of the mark would be escaped.
+/// Parses only the lines of secrets. Within a value, the quotes of that field would be escaped.
 fn find_masked_key(line: &[u8]) -> Option<Vec<u8>> {
     let line = str::from_utf8(line).ok().filter(|line| line.contains(r#""secret":true"#))?;
     serde_json::from_str::<Entry>(line).ok().filter(Entry::is_masked).map(|entry| entry.key_bytes())

@@ -79,7 +79,7 @@ def decode_field(name: str, fields: Json) -> bytes:
     return base64.b64decode(fields.get(f"{name}_base64", "")) if text is None else text.encode()
 
 
-def find_masking(fields: Json) -> Denied | None:
+def masked_value_error(fields: Json) -> Denied | None:
     """Returns an error if the member has left the value out because it is secret. That is not an empty value."""
     if not fields.get("secret") or "value" in fields or "value_base64" in fields:
         return None
@@ -89,7 +89,7 @@ def find_masking(fields: Json) -> Denied | None:
 
 
 def decode_entry(fields: Json) -> Entry:
-    if denied := find_masking(fields):
+    if denied := masked_value_error(fields):
         raise denied
     key, value = decode_field("key", fields), decode_field("value", fields)
     return Entry(key, value, fields["mod_revision"], fields["create_revision"], fields["version"])

@@ -43,7 +43,7 @@ export function checkDeletedPrefix(prefix: Bytes): Uint8Array {
  * Returns an error if the member has left the value out because it is secret. That is not an empty value.
  * @internal
  */
-export function findMasking(json: Partial<JsonEntry>): Denied | undefined {
+export function maskedValueError(json: Partial<JsonEntry>): Denied | undefined {
   if (!json.secret || json.value !== undefined || json.value_base64 !== undefined) return undefined;
   const key = toText(fromJsonField(json.key, json.key_base64));
   const fix = 'its value needs the right `read`, not `read-masked`';
@@ -53,7 +53,7 @@ export function findMasking(json: Partial<JsonEntry>): Denied | undefined {
 
 /** @internal */
 export function decodeValue(json: Partial<JsonEntry>): Uint8Array {
-  const denied = findMasking(json);
+  const denied = maskedValueError(json);
   if (denied) throw denied;
   return fromJsonField(json.value, json.value_base64);
 }

@@ -361,7 +361,14 @@ pub(crate) async fn revert(session: &mut Session, args: &Revert) -> Result<(), C
         ));
     }
     let Some(changes) = describe_writes(("write", writes), ("delete", deleted)) else {
-        let differences = if omissions.has_secrets() { "only skipped keys differ" } else { "no differences" };
+        if omissions.has_skipped_secrets() && !args.dry_run {
+            let error = CliError::other(format!(
+                "only secrets differ from {}, so nothing was reverted",
+                to.describe_with_time()
+            ));
+            return Err(error.with_hint("add --include-secrets, or name one of them".to_owned()));
+        }
+        let differences = if omissions.has_skipped_secrets() { "only skipped keys differ" } else { "no differences" };
         print_note(&format!("nothing to revert: {differences} from {}", to.describe_with_time()));
         return Ok(());
     };

@@ -151,7 +151,7 @@ pub(super) async fn compare(session: &mut Session, mode: Mode, args: &Diff, othe
     session.reject_curl("diff --with")?;
     // Without `--ns`, the member chooses the namespace from the token or the host name.
     let own = session.client.namespace().map(str::to_owned);
-    let request = args.secrets.mark_unless_set(build_list_request(&args.below));
+    let request = args.secrets.flag_unless_set(build_list_request(&args.below));
     let mut from = Side::new(own.as_deref().unwrap_or("this namespace"), request.clone());
     let mut to = Side::new(other, request.with_namespace(other));
     refill_both(session, &mut from, &mut to).await?;

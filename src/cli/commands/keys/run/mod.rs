@@ -12,6 +12,7 @@ use super::follow::{Followed, LastChange, find_last_change, wait_for_changes_to_
 use super::pages::Pager;
 use crate::args::{RawBytes, RunArgs};
 use crate::client::{Method, Request};
+use crate::commands::masking::require_values;
 use crate::commands::rolling::{
     Beginning, Change, Fleet, KeyRevisions, Origin, Program as _, Source, Version, hash_source,
 };
@@ -157,7 +158,7 @@ impl<'a> Keys<'a> {
             let mut pager = Pager::new(request.with_optional_param("revision", revision));
             let mut layer = environment.add_layer(&prefix.0, naming);
             while let Some(page) = pager.next_page(self.session).await? {
-                page.require_unmasked()?;
+                require_values(&page.items)?;
                 revision = revision.or(Some(page.revision));
                 keys.extend(page.items.iter().map(|entry| (entry.key_bytes(), entry.mod_revision)));
                 let mut settings = page.items.iter().filter(|entry| !is_folder_marker(entry));

@@ -50,6 +50,7 @@ struct NewEntry {
     content_type: Option<String>,
     lease: Option<String>,
     ttl_ms: Option<Number>,
+    is_secret: bool,
 }
 
 impl NewEntry {
@@ -111,6 +112,9 @@ pub(super) async fn print_changes(
             match stored.get.map(|stored| entry.differences(&stored)) {
                 _ if entry.value.is_none() => skipped += 1,
                 Some(_) if args.on_conflict == OnConflict::Skip => skipped += 1,
+                Some(differences) if differences.is_empty() && entry.is_secret && !is_marked(session, key).await? => {
+                    changes.push(Change { key, differences: vec!["secret"] });
+                }
                 Some(differences) if differences.is_empty() => unchanged += 1,
                 differences => changes.push(Change { key, differences: differences.unwrap_or_default() }),
             }
@@ -142,6 +146,11 @@ pub(super) async fn print_changes(
         session.out.print_line(format!("  {:<8} {}{details}", change.kind(), escape_bytes(change.key)))?;
     }
     Ok(())
+}
+
+async fn is_marked(session: &mut Session, key: &[u8]) -> Result<bool, CliError> {
+    let answer = session.send(&Request::new(Method::Get, "/v1/schemas").with("key", key)).await?;
+    Ok(answer.json::<Value>()?["marked"] == true)
 }
 
 async fn read_stored(session: &mut Session, batch: &[(Vec<u8>, NewEntry)]) -> Result<Vec<GetResult>, CliError> {
@@ -193,7 +202,8 @@ fn parse_line(text: &[u8]) -> Option<(Vec<u8>, NewEntry)> {
             (Some(value), line.content_type.or_else(|| Some("application/json".to_owned())))
         }
     };
-    let entry = NewEntry { value, content_type, lease: line.lease, ttl_ms: line.ttl_ms };
+    let entry =
+        NewEntry { value, content_type, lease: line.lease, ttl_ms: line.ttl_ms, is_secret: line.secret == Some(true) };
     Some((decode_field(line.key, line.key_base64)?, entry))
 }
 

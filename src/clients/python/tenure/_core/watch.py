@@ -16,7 +16,7 @@ from collections.abc import Awaitable
 from typing import Callable
 
 from .._errors import Invalid
-from .._values import Change, Revision, decode_field, find_masking
+from .._values import Change, Revision, decode_field, masked_value_error
 from .engine import Job
 from .freshness import Freshness
 from .http.failure import Failure, Kind
@@ -163,7 +163,7 @@ class Follower:
             async with time_limit(SILENCE_MAX):
                 line = await stream.read_line()
             self._pause, kind, whole = PAUSE_FIRST, line.get("type"), None
-            if kind == "put" and (denied := find_masking(line)):
+            if kind == "put" and (denied := masked_value_error(line)):
                 raise Failure(Kind.DENIED, str(denied), {"code": denied.code, "status": 403})
             if kind in ("put", "delete"):
                 value = decode_field("value", line) if kind == "put" else None

@@ -11,7 +11,7 @@ import {
   TenureError,
   Unavailable,
 } from '../errors.js';
-import { decodeEntry, findMasking, type JsonEntry } from '../keys.js';
+import { decodeEntry, maskedValueError, type JsonEntry } from '../keys.js';
 import { isObject, parseJson } from './encoding.js';
 
 /** An RFC 9457 problem document, with the API's extra fields. */
@@ -144,7 +144,7 @@ export function toPublicError(error: unknown): unknown {
   if (kind === 'unknown') return new OutcomeUnknown(message, { code });
   if (code === 'precondition-failed') {
     const current = problem?.current;
-    return current ? (findMasking(current) ?? new Conflict(decodeEntry(current))) : new Conflict(undefined);
+    return current ? (maskedValueError(current) ?? new Conflict(decodeEntry(current))) : new Conflict(undefined);
   }
   if (code === 'fenced' || code === 'claim-lost' || code === 'not-leader') return new Fenced();
   if (code === 'lock-held' || code === 'leader-exists') return new Held(error.message, problem?.holder?.owner);

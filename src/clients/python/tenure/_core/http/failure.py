@@ -16,7 +16,7 @@ from ..._errors import (
     TenureError,
     Unavailable,
 )
-from ..._values import Json, decode_entry, find_masking
+from ..._values import Json, decode_entry, masked_value_error
 
 
 class Kind(enum.Enum):
@@ -107,7 +107,7 @@ class Failure(Exception):
         if self.kind is Kind.OUTCOME_UNKNOWN:
             return OutcomeUnknown(message, self.code)
         if self.code == "precondition-failed":
-            if denied := find_masking(self.problem.get("current") or {}):
+            if denied := masked_value_error(self.problem.get("current") or {}):
                 return denied
             current = decode_entry(self.problem["current"]) if self.problem.get("current") else None
             state = f"is at revision {current.revision}" if current else "does not exist"
