@@ -28,7 +28,7 @@ pub(super) struct Row {
     pub(super) arguments: String,
     /// Its standard output has real values by design.
     pub(super) returns_values: bool,
-    refuses_with_value: bool,
+    pub(super) refuses_with_value: bool,
 }
 
 fn list_commands(path: &str, found: &mut Vec<String>) {

@@ -22,8 +22,8 @@ const MAY_RETURN: &str = "snapshotGet backupsDryRun Maintenance.Snapshot";
 /// Each operation gets all queries whose parameters it has.
 const QUERIES: &str = "prefix=s/ prefix=old/ key=s/text prefix=s/&from=1 prefix=old/&from=1 prefix=s/&to=2&dry_run \
     prefix=s/&dry_run prefix=s/&prev prefix=s/&after=1&wait=1s prefix=old/&after=1 prev prev&dry_run cas=0 format=json \
-    max=1 limit=1&per=1m ttl=1h dry_run plan_only prefix=s/&to=2&dry_run&include_secrets prefix=s/&dry_run&include_secrets \
-    prefix=s/&initial&wait=1s";
+    max=1 limit=1&per=1m ttl=1h dry_run plan_only prefix=s/&to=2&dry_run&include_secrets \
+    prefix=s/&dry_run&include_secrets prefix=s/&initial&wait=1s";
 /// How long a stream may be silent before it counts as read.
 const SILENCE: Duration = Duration::from_millis(250);
 

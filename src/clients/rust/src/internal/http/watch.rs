@@ -2,8 +2,8 @@
 //!
 //! Invariants: each revision is delivered exactly once and whole, however often the connection breaks. If revisions
 //! were compacted in the meantime, or another store answers, the result is an error or an explicit `Reset`, never a
-//! silent gap. A masked value ends the watch with an error, unless the caller has allowed it. This module does not notice
-//! a member that lags: `internal::follow` adds that.
+//! silent gap. A masked value ends the watch with an error, unless the caller has allowed it. This module does not
+//! notice a member that lags: `internal::follow` adds that.
 
 use super::{Client, Entry, Error, Lines, Problem, Request, Stream, TextOrBase64};
 use crate::internal::time::{Instant, add_jitter};
