@@ -36,10 +36,6 @@ impl Violations {
         }
     }
 
-    pub(crate) fn remove_keys(&mut self, keys: &[Bytes]) {
-        self.listed.retain(|violation| keys.iter().all(|key| String::from_utf8_lossy(key) != violation.key));
-    }
-
     pub(crate) fn append(&mut self, other: Self) {
         self.omitted += other.omitted;
         other.listed.into_iter().for_each(|violation| self.push(|| violation));

@@ -483,3 +483,16 @@ async fn guest_has_the_right_in_a_namespace() {
     }
     assert_masked(&shop.get("/v1/kv?prefix=shop/&ns=prod").await.1["items"][0]);
 }
+
+#[tokio::test]
+async fn writer_cannot_compare_a_stored_guess_with_the_former_value() {
+    let shop = Shop::start(&[]).await;
+    shop.allow_writes().await;
+    let before = shop.put(KEY, SECRET).await;
+    let guessed = shop.write(&format!("/v1/kv/{KEY}"), SECRET).await.1["revision"].clone();
+    assert_eq!(shop.get(&format!("/v1/diff?prefix=shop/&from={before}")).await.1["items"][0]["change"], "changed");
+    for (target, body) in [("revert", json!({"prefix": "shop/", "to": before})), ("undo", json!({"revision": guessed}))]
+    {
+        assert_eq!(shop.post(&format!("/v1/{target}?dry_run"), body).await.1["skipped_secrets"], json!([KEY]));
+    }
+}

@@ -55,6 +55,10 @@ async fn export_of_more_secrets_than_patterns_is_imported_with_its_marks() {
     let copies = api.with_header("tenure-secrets", "mask").get("/v1/kv?prefix=b/").await;
     assert!(copies["items"].as_array().unwrap().len() == 400 && !copies.to_string().contains("canary"));
     api.expect_status(201, "PUT /v1/kv/_tenure/secrets/c/*", "").await;
+
+    api.put("plain", "stays").await;
+    assert_eq!(post(&api, 200, "import?on_conflict=skip", secret("plain", "canary")).await["skipped"], 1);
+    assert!(!is_marked(&api, "plain").await);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -96,10 +100,11 @@ async fn plans_skip_a_secret_unless_it_is_asked_for() {
 async fn undo_leaves_no_secret_without_a_mark() {
     let (_node, api) = start_node().await;
     let schema = r#"{"properties":{"hidden":{"writeOnly":true}}}"#;
-    let items = json!([secret("p/pw", "1"), {"key": "p/hidden", "value": "1"}]);
-    post(&api, 200, "apply", json!({"prefix": "p/", "schema": schema, "items": items})).await;
-    let done = post(&api, 200, "undo", json!({"prefix": "p/"})).await;
-    assert_eq!(done["skipped_secrets"], json!(["p/hidden", "p/pw"]));
+    let apply = json!({"prefix": "p/", "schema": schema, "items": [secret("p/pw", "1")]});
+    let applied = post(&api, 200, "apply", apply).await;
+    api.put("p/hidden", "later").await;
+    let done = post(&api, 200, "undo", json!({"revision": applied["revision"]})).await;
+    assert_eq!(done["skipped_secrets"], json!(["p/pw"]));
     assert_eq!(api.read_key("_tenure/schemas/p/").await, None);
     assert!(is_marked(&api, "p/pw").await && is_marked(&api, "p/hidden").await);
 

@@ -245,12 +245,15 @@ fn parse_apply(body: &[u8]) -> Result<ApplyOp, Problem> {
     let (keeps_extra, includes_leased) = (take_flag("keep_extra")?, take_flag("leased")?);
     let (includes_secrets, may_be_empty) = (take_flag("include_secrets")?, take_flag("allow_empty")?);
     fields.reject_unknown_fields()?;
+    if includes_leased && items.values().any(|item| item.value.is_none() && !item.is_secret) {
+        return Err(Problem::invalid_body("with `leased`, an item that `expires` is written, so it needs a value"));
+    }
     if items.is_empty() && !may_be_empty {
         let problem = Problem::invalid_body("`items` is missing or empty").with_string_field("parameter", "items");
         return Err(problem.with_hint("to delete all keys under the prefix, add `allow_empty`"));
     }
     let source = Source::Items { kept_prefix: keeps_extra.then(|| prefix.clone()) };
-    // A move that skipped the secrets of its source would leave them in both places.
+    // Such a request deletes only the tree that it moves. Skipping secrets would leave them in both places.
     let includes_secrets = includes_secrets || (keeps_extra && delete_prefix.is_some());
     let planner = Planner { source, exclude, includes_leased, includes_secrets, named_key: None };
     Ok(ApplyOp { prefix, items, planner, delete_prefix, schema, seen })

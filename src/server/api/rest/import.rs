@@ -13,6 +13,7 @@ use crate::api::errors::status::{Applied, Code};
 use crate::api::json::Writer;
 use crate::api::receive::{BodyReader, too_large_error};
 use crate::api::relay::{ImportProgress, Progress, Reroute};
+use crate::model::key::rules::to_mark_key;
 use crate::model::limits::{KEY_BYTES_MAX, TXN_OPS_MAX};
 use crate::model::log::{Op, OpReply, Reply, Txn, TxnReply};
 use crate::model::{
@@ -249,6 +250,9 @@ impl Import {
         let began = call.state.clock.monotonic();
         let mut txn = build_batch_txn(self.on_conflict, puts);
         call.service.rules().append_marks(&self.context, &mut txn.success, &batch.secret_keys).await?;
+        if self.on_conflict == OnConflict::Skip {
+            txn.success[lines.len()..].iter_mut().for_each(|mark| skip_mark_with_its_key(mark, &batch.secret_keys));
+        }
         let answer = call.service.kv().run_txn(&self.context, txn, None).await;
         let answer = answer.map_err(|failure| add_line_to_maintenance_error(failure.into(), &lines, &keys))?;
         reader.extend_deadline(call.state.clock.monotonic().saturating_sub(began));
@@ -260,13 +264,26 @@ impl Import {
             let detail = format!("{} of line {line} already exists", String::from_utf8_lossy(&key));
             return Err(Problem::new(Code::KeyExists, detail).with_u64_field("line", line).with_store_key(&key));
         }
-        let skipped = reply.results.iter().filter(|result| was_skipped(result)).count() as u64;
+        let skipped = reply.results.iter().take(lines.len()).filter(|result| was_skipped(result)).count() as u64;
         self.done.skipped += skipped + batch.masked_lines;
         self.done.imported += lines.len() as u64 - skipped;
         (self.done.lines, self.done.body_bytes) = (batch.last_line.number, batch.last_line.end);
         self.revision = Some(reply.revision);
         Ok(())
     }
+}
+
+/// Keeps a key that exists, and is therefore skipped, from being marked. A mark that several long keys share stays.
+fn skip_mark_with_its_key(mark: &mut Op, secret_keys: &[Bytes]) {
+    let Op::Put(put) = &*mark else { return };
+    let mut keys = secret_keys.iter().filter(|key| to_mark_key(key) == put.key);
+    if let (Some(key), None) = (keys.next(), keys.next()) {
+        *mark = write_if_absent(key, put.clone());
+    }
+}
+
+fn write_if_absent(key: &Bytes, put: PutOp) -> Op {
+    Op::Txn(Box::new(Txn { compares: vec![key_absent_compare(key)], success: vec![Op::Put(put)], failure: Vec::new() }))
 }
 
 fn was_skipped(result: &OpReply) -> bool {
@@ -291,10 +308,7 @@ fn build_batch_txn(on_conflict: OnConflict, puts: Vec<PutOp>) -> Txn {
             failure: Vec::new(),
         },
         OnConflict::Skip => {
-            let one = |put: PutOp| {
-                let compares = vec![key_absent_compare(&put.key)];
-                Op::Txn(Box::new(Txn { compares, success: vec![Op::Put(put)], failure: Vec::new() }))
-            };
+            let one = |put: PutOp| write_if_absent(&put.key.clone(), put);
             Txn { success: puts.into_iter().map(one).collect(), ..Txn::default() }
         }
     }

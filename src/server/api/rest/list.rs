@@ -310,7 +310,8 @@ async fn stream_listing(call: &mut Call, context: Context, read: ReadOptions, li
     let count = answer.body.count.map(|count| count.min(listing.limit.unwrap_or(u64::MAX)));
     let header = answer.header.clone();
     op.revision = answer.body.revision;
-    let policy = SecretPolicy::from_request(call)?.with_marks();
+    let policy = SecretPolicy::from_request(call)?;
+    let policy = if op.keys_only { policy } else { policy.with_marks() };
     let first = page_to_ndjson(&call.service, &policy, &answer.body, op.keys_only);
     // The first page's share of the budget covers every later page: only one is held at a time, and none is larger.
     let share = if answer.body.next.is_some() { first.len().max(STREAM_BYTES_MIN) } else { first.len() };

@@ -176,7 +176,8 @@ impl Machine {
         let replaced_schemas = self.root.list_replaced_schemas(present)?;
         self.write_without_log(|txn| {
             for (scope, schema) in replaced_schemas {
-                txn.put_key(&scope.to_restored_schema_key(), schema, LeaseChoice::Detach)?;
+                let key = [&scope.to_restored_schema_prefix()[..], txn.main.to_string().as_bytes()].concat();
+                txn.put_key(&key.into(), schema, LeaseChoice::Detach)?;
             }
             outdated.values().try_for_each(|key| txn.delete_key(key, DeleteReason::Deleted))?;
             present.decisions.values().try_for_each(|decision| txn.copy_key(decision, &present.root))

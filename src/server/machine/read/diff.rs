@@ -38,10 +38,6 @@ impl ReadSource<'_> {
             if !is_lost && has_same_content(before.as_ref(), after.as_ref()) {
                 continue;
             }
-            let [before, after] = [before, after].map(|state| match self.mask {
-                Some(mask) => state.map(|kv| mask.apply_to(kv)),
-                None => state,
-            });
             bytes += [&before, &after].into_iter().flatten().map(entry_bytes).sum::<usize>();
             let stamp = match self.fetch_record(last) {
                 Err(fault) if allows_loss && fault.is_value_lost() => Stamp::default(),
@@ -52,10 +48,9 @@ impl ReadSource<'_> {
         Ok(page)
     }
 
-    /// Ignores the mask, because the caller may learn whether two stored versions differ.
     fn read_live_version(&self, key: &KeyRecord, place: Option<VersionRef>) -> Result<Option<KeyValue>, MachineError> {
         let live = place.filter(|place| !place.tombstone);
-        live.map(|place| Self { mask: None, ..*self }.read_key_value(key, place, false)).transpose()
+        live.map(|place| self.read_key_value(key, place, false)).transpose()
     }
 }
 
@@ -72,6 +67,8 @@ fn remaining_visible_ranges(range: &KeyRange, rest: &KeyRange) -> Vec<KeyRange> 
 fn has_same_content(before: Option<&KeyValue>, after: Option<&KeyValue>) -> bool {
     match (before, after) {
         (None, None) => true,
+        // Whoever may write a masked key could otherwise store a guess, and ask whether anything has changed.
+        (Some(before), Some(after)) if before.is_masked() || after.is_masked() => false,
         (Some(before), Some(after)) => before.value == after.value && before.content_type == after.content_type,
         _ => false,
     }

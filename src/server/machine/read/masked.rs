@@ -87,6 +87,12 @@ impl<'a, M: Mask> MaskedView<'a, M> {
         Ok(source.diff(op, allows_loss)?)
     }
 
+    /// Like `diff` with `allows_loss`, but leaves it to the caller to check the right to each key that it returns.
+    pub(crate) fn diff_unchecked(&self, op: &DiffOp) -> Result<DiffPage, Failure> {
+        let source = ReadSource { mask: Some(&self.mask), ..self.view.read_source() };
+        Ok(source.diff(self.view.authorize(&Caller::System, op)?, true)?)
+    }
+
     /// Estimates the memory that the reply to a range takes. It is 0 if the caller may not read the range.
     pub(crate) fn estimate_reply_bytes(&self, op: &RangeOp) -> u64 {
         if op.count_only { 0 } else { self.authorize(op).map_or(0, |(source, _)| estimate_reply_bytes(&source, op)) }

@@ -12,7 +12,7 @@ use crate::machine::state::root::Root;
 use crate::model::auth::qualified_names::is_same_owner;
 use crate::model::guard::GUARD_PREFIX;
 use crate::model::key::REVISION_KEY;
-use crate::model::key::rules::{SCHEMA_PREFIX, SECRET_PREFIX, find_ruled_range};
+use crate::model::key::rules::{RESTORED_SCHEMA_PREFIX, SCHEMA_PREFIX, SECRET_PREFIX, find_ruled_range};
 use crate::model::key::services::to_instance_range;
 use crate::model::log::Op;
 use crate::model::{
@@ -160,14 +160,23 @@ impl UserRights<'_> {
         if !range.start.starts_with(HIDDEN_PREFIX) || self.root.numbers.feature_level < levels::RULES {
             return Vec::new();
         }
-        if let Some(key) = range.single_key() {
-            return find_ruled_range(key).into_iter().collect();
-        }
-        let iter_rules = |prefix| {
-            iter_live_keys(self.root, &KeyRange::prefix(prefix), Direction::Forward, self.root.numbers.revision, 0)
+        let list_rules = |prefix| {
+            let part = range.intersect(&KeyRange::prefix(prefix));
+            part.into_iter()
+                .flat_map(|part| iter_live_keys(self.root, &part, Direction::Forward, self.root.numbers.revision, 0))
         };
-        let rules = iter_rules(SCHEMA_PREFIX).chain(iter_rules(SECRET_PREFIX));
-        rules.filter(|rule| range.contains(&rule.key.key)).filter_map(|rule| find_ruled_range(&rule.key.key)).collect()
+        let mut ruled: Vec<_> = match range.single_key() {
+            Some(key) => find_ruled_range(key).into_iter().collect(),
+            None => {
+                let rules = list_rules(SCHEMA_PREFIX).chain(list_rules(SECRET_PREFIX));
+                rules.filter_map(|rule| find_ruled_range(&rule.key.key)).collect()
+            }
+        };
+        // To remove a schema that a restore has kept unmasks values.
+        if self.has_level(levels::RESTORES_KEEP_PRESENT) && list_rules(RESTORED_SCHEMA_PREFIX).next().is_some() {
+            ruled.push(KeyRange::all());
+        }
+        ruled
     }
 
     pub(super) fn has_masked_right(&self) -> bool {

@@ -141,7 +141,8 @@ impl View {
     pub(crate) fn list_schema_versions(&self, scope: &Scope, since: Revision) -> Vec<(Bytes, Revision)> {
         let (mut found, mut ended_at) = (Vec::new(), Revision::MAX);
         let locate = |key: &KeyRecord, revision: Revision| (key.key.clone(), revision.max(self.compacted_revision()));
-        let restored = self.root.index.get(&scope.to_restored_schema_key());
+        let restored =
+            self.root.index.iter(&KeyRange::prefix(scope.to_restored_schema_prefix()), Direction::Forward, 0);
         found.extend(
             restored.filter(|it| it.head.is_live() && it.head.main >= since).map(|it| locate(it, it.head.main)),
         );

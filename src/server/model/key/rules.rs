@@ -2,7 +2,7 @@
 //!
 //! - `_tenure/schemas/<scope>` holds a JSON Schema. A scope that ends in `/` is a prefix, and any other is one key.
 //! - `_tenure/secrets/<pattern>` marks the keys that match as secret. Its value is ignored.
-//! - `_tenure/restored-schemas/<scope>` holds the schema that a restored backup had, if the scope has another one now.
+//! - `_tenure/restored-schemas/<scope>@<revision>` holds the schema that a restored backup had, if the scope has another one now.
 //!   It checks nothing, and only keeps the values from before the restore secret.
 //!
 //! Invariant: no rule covers keys below `_tenure/`. This module must not know how rules are looked up or enforced.
@@ -13,7 +13,7 @@ use bytes::Bytes;
 
 pub const SCHEMA_PREFIX: &str = "_tenure/schemas/";
 pub const SECRET_PREFIX: &str = "_tenure/secrets/";
-const RESTORED_SCHEMA_PREFIX: &str = "_tenure/restored-schemas/";
+pub(crate) const RESTORED_SCHEMA_PREFIX: &str = "_tenure/restored-schemas/";
 const SPECIAL_BYTES: &[u8] = b"*?\\";
 
 /// The keys that one schema describes.
@@ -29,8 +29,8 @@ impl Scope {
         [SCHEMA_PREFIX.as_bytes(), &self.0].concat().into()
     }
 
-    pub(crate) fn to_restored_schema_key(&self) -> Bytes {
-        [RESTORED_SCHEMA_PREFIX.as_bytes(), &self.0].concat().into()
+    pub(crate) fn to_restored_schema_prefix(&self) -> Bytes {
+        [RESTORED_SCHEMA_PREFIX.as_bytes(), &self.0, b"@"].concat().into()
     }
 
     pub(crate) fn is_valid(&self) -> bool {

@@ -144,18 +144,16 @@ impl Past<'_> {
 
     /// Compares a range at two revisions. Returns one page, which is either full or the last.
     pub async fn diff(self, context: &Context, read: ReadOptions, op: DiffOp) -> Result<Answer<DiffPage>, Failure> {
-        self.diff_with(context, read, op, false).await
+        self.diff_with(context, read, op, |view, op| self.core.mask_view(view, &context.caller).diff(op, false)).await
     }
 
-    /// With `allows_loss`, a lost current value counts as different, and does not fail the read.
     pub(super) async fn diff_with(
         self,
         context: &Context,
         read: ReadOptions,
         op: DiffOp,
-        allows_loss: bool,
+        diff: impl Fn(&View, &DiffOp) -> Result<DiffPage, Failure>,
     ) -> Result<Answer<DiffPage>, Failure> {
-        let diff = |view: &View, op: &DiffOp| self.core.mask_view(view, &context.caller).diff(op, allows_loss);
         context.audit_read(&op.range);
         let (header, mut view) = self.core.read_view(context, read).await?;
         let mut page = self.core.read_despite_damage(context, || diff(&view, &op)).await?;

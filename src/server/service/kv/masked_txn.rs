@@ -47,7 +47,8 @@ pub(super) fn drop_results(reply: &mut Reply) {
 }
 
 impl Kv<'_> {
-    pub(super) fn needs_masking(self, caller: &Caller, txn: &Txn) -> bool {
+    /// Whether the caller has `read-masked` somewhere, and lacks a full right for this transaction.
+    pub(super) fn has_only_masked_right(self, caller: &Caller, txn: &Txn) -> bool {
         let view = self.core.view();
         view.has_masked_right(caller) && view.require_access(caller, txn).is_err()
     }

@@ -11,8 +11,8 @@ use crate::machine::View;
 use crate::model::failure::TooMany;
 use crate::model::key::rules::{SCHEMA_PREFIX, SECRET_PREFIX, Scope};
 use crate::model::{
-    Caller, ChangesOp, DeleteReason, DiffOp, Difference, Failure, HIDDEN_PREFIX, HistoryItem, HistoryOp, KeyPattern,
-    KeyRange, KeyValue, ListOp, Need, Rejection, Revert, Reverted, Revision, Stamp, limits,
+    Caller, ChangesOp, DeleteReason, DiffOp, DiffPage, Difference, Failure, HIDDEN_PREFIX, HistoryItem, HistoryOp,
+    KeyPattern, KeyRange, KeyValue, ListOp, Need, Rejection, Revert, Reverted, Revision, Stamp, limits,
 };
 use crate::service::core::Core;
 use crate::service::{Answer, Context, Past, ReadOptions, Secrets};
@@ -234,13 +234,7 @@ impl ChangePlan {
         if action == Action::Write && after.as_ref().is_some_and(KeyValue::is_masked) {
             return Err(Rejection::secret_hidden(&key));
         }
-        let must_be_secret = match action {
-            Action::Write => wanted.is_some_and(|wanted| wanted.is_secret),
-            // An undo may take away the schema that marks the value which stays.
-            Action::SkipSecret => current.is_some() && secrets.contains_version(&key, Revision::MAX),
-            _ => false,
-        };
-        if must_be_secret && self.secret_keys.len() < 2 * limits::REVERT_KEYS_MAX {
+        if action == Action::Write && wanted.is_some_and(|wanted| wanted.is_secret) && self.size.check().is_ok() {
             self.secret_keys.push(key.clone());
         }
         let written_at = before.iter().chain(&after).map(|kv| kv.mod_revision).min();
@@ -353,7 +347,8 @@ impl Past<'_> {
         let mut plan = ChangePlan::new(&op.planner, op.seen.unwrap_or(view.revision()));
         drop(view);
         let diff = to_diff_op(op.range.clone(), plan.seen, op.to);
-        self.visit_differences(context, diff, |secrets, difference| {
+        let read = |view: &View, op: &DiffOp| self.core.mask_view(view, &context.caller).diff(op, true);
+        self.visit_differences(context, diff, read, |secrets, difference| {
             plan.add_difference(&op.planner, secrets, difference)
         })
         .await?;
@@ -367,10 +362,11 @@ impl Past<'_> {
         self,
         context: &Context,
         mut diff: DiffOp,
+        read: impl Fn(&View, &DiffOp) -> Result<DiffPage, Failure>,
         mut visit: impl FnMut(&mut Secrets, Difference) -> Result<(), Rejection>,
     ) -> Result<(), Failure> {
         loop {
-            let page = self.diff_with(context, STALE_READ, diff.clone(), true).await?.body;
+            let page = self.diff_with(context, STALE_READ, diff.clone(), &read).await?.body;
             let mut secrets = self.service.rules().find_secrets();
             page.items.into_iter().try_for_each(|difference| visit(&mut secrets, difference))?;
             diff.resume = page.next;
@@ -426,33 +422,44 @@ impl Past<'_> {
         let range = KeyRange::prefix(prefix.clone());
         let (header, view) = self.core.read_view(context, ReadOptions::default()).await?;
         // This refusal names no key that the caller may not read.
-        let may_read_all = view.require_access(&context.caller, &Need::ReadMasked(range.clone()));
+        let range_access = view.require_access(&context.caller, &Need::ReadMasked(range.clone()));
         drop(view);
         let system = Context::new(Caller::System, context.timeout);
         let mut plan = ChangePlan::new(planner, revision);
         // Rules are hidden from `range`, but old data may not fit the schema that was set with the new.
         let rules = [SCHEMA_PREFIX, SECRET_PREFIX].map(|rules| KeyRange::prefix([rules.as_bytes(), &prefix].concat()));
+        let read = |view: &View, op: &DiffOp| self.core.mask_view(view, &context.caller).diff_unchecked(op);
+        let mut has_changed_values = false;
+        // The rules come last, so that it is known by then whether the revision has changed values too.
         for searched in [range].into_iter().chain(rules) {
-            let has_values = plan.changes.iter().any(|change| !change.key.starts_with(HIDDEN_PREFIX))
-                || !plan.skipped_secrets.is_empty()
-                || plan.left_alone > 0;
-            self.visit_differences(&system, to_diff_op(searched, revision, revision - 1), |secrets, mut difference| {
-                // A mark that came with values stays, because they stay too, at least in the history.
-                if has_values && difference.after.is_none() && difference.key.starts_with(SECRET_PREFIX.as_bytes()) {
-                    return Ok(());
-                }
-                let key = KeyRange::key(difference.key.clone());
-                context.audit_read(&key);
-                let view = self.core.view();
-                if view.require_access(&context.caller, &key).is_err() {
-                    view.require_access(&context.caller, &Need::ReadMasked(key)).or_else(|_| may_read_all.clone())?;
-                    for state in [&mut difference.before, &mut difference.after] {
-                        let secret = state.take_if(|kv| secrets.contains_version(&kv.key, kv.mod_revision));
-                        *state = secret.map(KeyValue::into_masked).or(state.take());
+            self.visit_differences(
+                &system,
+                to_diff_op(searched, revision, revision - 1),
+                read,
+                |secrets, difference| {
+                    has_changed_values |= !difference.key.starts_with(HIDDEN_PREFIX);
+                    // To undo settings is not to say that a secret is none. So a mark that came with values stays, and the
+                    // secrets of such a schema get marks of their own if they need them.
+                    if has_changed_values
+                        && difference.after.is_none()
+                        && difference.key.starts_with(SECRET_PREFIX.as_bytes())
+                    {
+                        return Ok(());
                     }
-                }
-                plan.add_difference(planner, secrets, difference)
-            })
+                    let (view, key) = (self.core.view(), KeyRange::key(difference.key.clone()));
+                    context.audit_read(&key);
+                    view.require_access(&context.caller, &Need::ReadMasked(key)).or_else(|_| range_access.clone())?;
+                    if let Some(scope) = Scope::from_schema_key(&difference.key).filter(|_| has_changed_values) {
+                        let covered = scope.to_range();
+                        let keys = view.list_keys_changed_after(&covered, 0);
+                        let live =
+                            keys.filter(|key| view.find_create_revision(key).is_some()).take(limits::CHECKED_KEYS_MAX);
+                        plan.secret_keys
+                            .extend(live.filter(|key| secrets.contains_version(key, Revision::MAX)).cloned());
+                    }
+                    plan.add_difference(planner, secrets, difference)
+                },
+            )
             .await?;
         }
         plan.ranges = plan.changes.iter().map(|change| KeyRange::key(change.key.clone())).collect();

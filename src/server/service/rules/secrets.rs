@@ -46,6 +46,10 @@ impl PlannedRules {
     }
 }
 
+fn has_mark(view: &View, key: &[u8], since: Revision) -> bool {
+    view.has_plain_mark(key, since) || view.list_secret_patterns(since).any(|pattern| pattern.matches(key))
+}
+
 fn marks_key(scope: &Scope, schema: &Schema, key: &[u8]) -> bool {
     scope.strip_from(key).is_some_and(|rest| schema.is_secret(rest))
 }
@@ -59,8 +63,14 @@ struct StoredSchemas {
 }
 
 impl StoredSchemas {
-    /// Tests each schema that the scope has had since a revision. If one cannot be read, all its keys count as secret.
-    fn test(&mut self, view: &View, scope: &Scope, since: Revision, is_secret: impl Fn(&Schema) -> bool) -> bool {
+    /// Tests each schema that the scope has had since a revision. `None` stands for one that cannot be read.
+    fn test(
+        &mut self,
+        view: &View,
+        scope: &Scope,
+        since: Revision,
+        is_secret: impl Fn(Option<&Schema>) -> bool,
+    ) -> bool {
         view.list_schema_versions(scope, since).into_iter().any(|(key, revision)| {
             let read = || view.get(&Caller::System, &key, revision).ok().flatten();
             if self.loaded_bytes > LOADED_BYTES_MAX && !self.loaded.contains_key(&(key.clone(), revision)) {
@@ -69,7 +79,7 @@ impl StoredSchemas {
             let load = || {
                 self.cache.compile(&read()?.value).ok().inspect(|schema| self.loaded_bytes += schema.estimate_bytes())
             };
-            self.loaded.entry((key.clone(), revision)).or_insert_with(load).as_deref().is_none_or(&is_secret)
+            is_secret(self.loaded.entry((key.clone(), revision)).or_insert_with(load).as_deref())
         })
     }
 }
@@ -101,9 +111,18 @@ impl Secrets {
 
     /// Returns the keys of the marks that these keys need in order to be secret once the planned rules are written.
     pub(in crate::service) fn plan_marks(&mut self, keys: &[Bytes]) -> BTreeSet<Bytes> {
-        let replaced: Vec<_> = self.planned.schemas.keys().cloned().collect();
-        let is_uncovered =
-            |key: &&Bytes| !key.starts_with(HIDDEN_PREFIX) && !self.is_covered(key, Revision::MAX, &replaced);
+        let is_uncovered = |key: &&Bytes| {
+            let Self { view, schemas, planned } = self;
+            // A schema that cannot be read is no lasting cover, because it will be repaired.
+            let mut scopes = view.find_scopes(key).filter(|scope| !planned.schemas.contains_key(scope));
+            let is_covered = key.starts_with(HIDDEN_PREFIX)
+                || has_mark(view, key, Revision::MAX)
+                || planned.covers(key)
+                || scopes.any(|scope| {
+                    schemas.test(view, scope, Revision::MAX, |it| it.is_some_and(|it| marks_key(scope, it, key)))
+                });
+            !is_covered
+        };
         keys.iter().filter(is_uncovered).map(|key| to_mark_key(key)).collect()
     }
 
@@ -113,17 +132,14 @@ impl Secrets {
     }
 
     pub(crate) fn contains_version(&mut self, key: &[u8], written_at: Revision) -> bool {
-        !key.starts_with(HIDDEN_PREFIX) && self.is_covered(key, written_at, &[])
-    }
-
-    /// The stored schemas of `ignored_scopes` do not count.
-    fn is_covered(&mut self, key: &[u8], since: Revision, ignored_scopes: &[Scope]) -> bool {
+        if key.starts_with(HIDDEN_PREFIX) {
+            return false;
+        }
         let Self { view, schemas, planned } = self;
-        let mut scopes = view.find_known_scopes(key).filter(|scope| !ignored_scopes.contains(scope));
-        view.has_plain_mark(key, since)
-            || view.list_secret_patterns(since).any(|pattern| pattern.matches(key))
-            || scopes.any(|scope| schemas.test(view, scope, since, |schema| marks_key(scope, schema, key)))
-            || planned.covers(key)
+        // If a schema cannot be read, all its keys count as secret.
+        let is_marked_in =
+            |scope| schemas.test(view, scope, written_at, |it| it.is_none_or(|it| marks_key(scope, it, key)));
+        has_mark(view, key, written_at) || view.find_known_scopes(key).any(is_marked_in) || planned.covers(key)
     }
 
     /// Whether the range could have a secret version, in the history or in the future.
@@ -135,7 +151,9 @@ impl Secrets {
         let overlaps = |other: KeyRange| other.contains_visible(&range.start) || range.contains(&other.start);
         view.has_plain_mark_in(range)
             || view.list_secret_patterns(0).any(|pattern| overlaps(find_pattern_range(pattern.as_bytes())))
-            || view.find_known_scopes_in(range).any(|scope| schemas.test(view, scope, 0, Schema::has_secrets))
+            || view
+                .find_known_scopes_in(range)
+                .any(|scope| schemas.test(view, scope, 0, |it| it.is_none_or(Schema::has_secrets)))
     }
 }
 

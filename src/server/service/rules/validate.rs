@@ -37,19 +37,22 @@ pub(in crate::service) enum Purpose {
     DryRun,
 }
 
-/// Hides the secrets that a write leaves alone, and that its caller may read only masked.
+/// Hides the secrets that a write leaves alone and that its caller may read only masked, and those that a plan lacks.
 #[derive(Debug)]
-struct UntouchedSecrets<'a> {
+struct UnknownValues<'a> {
+    /// In key order.
+    missing: &'a [Bytes],
     view: &'a View,
     caller: &'a Caller,
     hidden: HiddenSecrets<'a>,
 }
 
-impl Mask for UntouchedSecrets<'_> {
+impl Mask for UnknownValues<'_> {
     fn hides(&self, key: &[u8], written_at: Revision) -> bool {
-        written_at <= self.view.revision()
-            && self.hidden.hides(key, written_at)
-            && self.view.require_access(self.caller, &Need::ReadMasked(KeyRange::key(key.to_vec()))).is_ok()
+        self.missing.binary_search_by(|missing| missing[..].cmp(key)).is_ok()
+            || written_at <= self.view.revision()
+                && self.hidden.hides(key, written_at)
+                && self.view.require_access(self.caller, &Need::ReadMasked(KeyRange::key(key.to_vec()))).is_ok()
     }
 }
 
@@ -101,12 +104,12 @@ impl Validation {
         found.map(Some).ok_or_else(|| explain_oversized_tree(self.largest_bytes))
     }
 
-    fn check(&self, preview: &Preview, purpose: Purpose) -> Result<(), Failure> {
+    fn check(&self, preview: &Preview, purpose: Purpose, missing: &[Bytes]) -> Result<(), Failure> {
         let Self { view, caller, cache, .. } = self;
-        if !view.has_masked_right(caller) {
+        if missing.is_empty() && !view.has_masked_right(caller) {
             return self.check_with(preview, None).map(drop);
         }
-        let mask = UntouchedSecrets { view, caller, hidden: HiddenSecrets::new(view, caller, cache) };
+        let mask = UnknownValues { missing, view, caller, hidden: HiddenSecrets::new(view, caller, cache) };
         let (Some(masked_key), Purpose::Write) = (self.check_with(preview, Some(&mask))?, purpose) else {
             return Ok(());
         };
@@ -165,8 +168,7 @@ impl Validation {
     }
 
     fn check_rule(&self, preview: &Preview, key: &[u8], value: &[u8]) -> Result<(), Failure> {
-        let too_many =
-            |limit, what| Err(invalid("key", format!("a namespace can have {limit} {what}: remove one first")));
+        let too_many = |limit, what, fix| Err(invalid("key", format!("a namespace can have {limit} {what}: {fix}")));
         if let Some(scope) = Scope::from_schema_key(key) {
             if !scope.is_valid() {
                 return Err(invalid(
@@ -175,7 +177,7 @@ impl Validation {
                 ));
             }
             if preview.count_schemas() > SCHEMAS_MAX.max(self.view.list_scopes().len()) {
-                return too_many(SCHEMAS_MAX, "schemas");
+                return too_many(SCHEMAS_MAX, "schemas", "remove one first");
             }
             self.cache.compile(value).map_err(|why| invalid("schema", why))?;
         } else if let Some(pattern) = key.strip_prefix(SECRET_PREFIX.as_bytes()) {
@@ -183,7 +185,11 @@ impl Validation {
                 return Err(invalid("key", "keys below _tenure/ cannot be secret".to_owned()));
             }
             if preview.count_secret_patterns() > SECRET_PATTERNS_MAX.max(self.view.count_secret_patterns()) {
-                return too_many(SECRET_PATTERNS_MAX, "secret patterns");
+                return too_many(
+                    SECRET_PATTERNS_MAX,
+                    "secret patterns",
+                    "remove one, or mark many keys with one wildcard",
+                );
             }
             KeyPattern::parse(pattern).map_err(|why| invalid("key", why))?;
         }
@@ -203,7 +209,7 @@ impl Core {
         let (proposal, wall_ms) = (proposal.clone(), self.parts().clock.wall_ms());
         let work = move |validation: &Validation| {
             let (result, preview) = validation.view.preview_proposal(&proposal, wall_ms)?;
-            validation.check(&preview, purpose)?;
+            validation.check(&preview, purpose, &[])?;
             Ok(ValidTrial { result, seen: validation.view.revision(), digest: preview.digest() })
         };
         self.run_validation(context, work).await
@@ -262,16 +268,10 @@ impl Rules<'_> {
         if !self.core.needs_validation(&self.core.view(), &command) {
             return Ok(());
         }
+        let missing = plan.missing_values.clone();
         let work = move |validation: &Validation| {
-            validation.check(&validation.view.preview_reverts(command.list_reverts())?, Purpose::DryRun)
+            validation.check(&validation.view.preview_reverts(command.list_reverts())?, Purpose::DryRun, &missing)
         };
-        match self.core.run_validation(context, work).await {
-            // A missing value was checked as an empty one, which says nothing about the real one.
-            Err(Failure::Rejected(Rejection::SchemaViolation(mut found))) => {
-                found.remove_keys(&plan.missing_values);
-                if found.is_empty() { Ok(()) } else { Err(Rejection::SchemaViolation(found).into()) }
-            }
-            result => result,
-        }
+        self.core.run_validation(context, work).await
     }
 }
