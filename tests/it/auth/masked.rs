@@ -12,6 +12,9 @@ const OLD: &str = "former-hunter";
 const SECRET: &str = "present-hunter";
 const WRONG: &str = "mistake-hunter";
 
+/// Builds a schema from a guess at the secret.
+type BuildSchema<'a> = &'a dyn Fn(&str) -> Value;
+
 /// A member with one plain key and one secret, and the user `ci`, who may read `shop/` masked.
 struct Shop {
     node: Node,
@@ -397,7 +400,7 @@ async fn plan_never_tells_whether_a_guess_is_right() {
 
     let password = |rule: Value| json!({"properties": {"db": {"properties": {"password": rule}}}});
     let fails = json!({"required": ["missing"]});
-    let schemas: [(u16, &dyn Fn(&str) -> Value); 7] = [
+    let schemas: [(u16, BuildSchema<'_>); 7] = [
         (200, &|guess| password(json!({"const": guess}))),
         (200, &|guess| password(json!({"type": "object", "not": {"const": guess}}))),
         (200, &|guess| json!({"oneOf": [fails, password(json!({"const": guess}))]})),

@@ -91,7 +91,7 @@ async fn add_current_marks(session: &Session, now: &Entries, then: &mut [BackupE
         then.is_secret = session.client.send(&request).await?.json::<SchemaList>()?.secret == Some(true);
         Ok(())
     };
-    stream::iter(missing.map(Ok)).try_for_each_concurrent(LOOKUPS_MAX, |then| look_up(then)).await
+    stream::iter(missing.map(Ok)).try_for_each_concurrent(LOOKUPS_MAX, look_up).await
 }
 
 /// The part of a transaction that restores one key.
