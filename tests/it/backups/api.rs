@@ -97,7 +97,7 @@ async fn dry_run_predicts_what_its_command_does() {
     let status = fetch_status(&client).await;
     assert_eq!([&status["location"], &status["encrypted"]], [&json!(location), &json!(false)]);
     assert_eq!(status["restorable"]["from"], status["images"][0]["at"]);
-    assert_eq!(counts(&dry_run(&client, "", 200).await), [0, 0, 5, 1], "the newest state is the current one");
+    assert_eq!(counts(&dry_run(&client, "", 200).await), [0, 0, 6, 0], "the newest state is the current one");
 
     let result = dry_run(&client, &format!("at={then}&prefix=app/"), 200).await;
     let expected = json!([
