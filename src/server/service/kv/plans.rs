@@ -17,7 +17,7 @@ use crate::model::{
 use crate::service::core::Core;
 use crate::service::{Answer, Context, Past, ReadOptions, Secrets};
 use bytes::Bytes;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// A value and its content type.
 type TypedValue = (Bytes, Option<String>);
@@ -248,6 +248,8 @@ impl ChangePlan {
         for PlannedChange { key, after, .. } in &self.changes {
             secrets.plan_rule(key, after.as_ref().map(|(value, _)| &value[..]));
         }
+        let deleted: BTreeSet<_> = self.changes.iter().filter(|it| it.after.is_none()).map(|it| &it.key).collect();
+        self.secret_keys.retain(|key| !deleted.contains(key));
         for key in secrets.plan_marks(&std::mem::take(&mut self.secret_keys)) {
             let (range, value) = (KeyRange::key(key.clone()), Some((Bytes::new(), None)));
             self.add_change(PlannedChange::new(key.clone(), None, value.clone()));
