@@ -3379,8 +3379,8 @@ paths:
           schema: { type: boolean, default: false }
         - name: include_secrets
           in: query
-          description: Also write and delete secret keys.
-          schema: { type: boolean, default: false }
+          description: Whether to write and delete secret keys. If you omit it and only secrets differ, you get 400.
+          schema: { type: boolean }
         - name: dry_run
           in: query
           description: Show what would change without changing anything.
@@ -3540,8 +3540,8 @@ paths:
           schema: { type: string }
         - name: include_secrets
           in: query
-          description: Also write and delete secret keys.
-          schema: { type: boolean, default: false }
+          description: Whether to write and delete secret keys. If you omit it and only secrets differ, you get 400.
+          schema: { type: boolean }
         - name: dry_run
           in: query
           description: Show the plan, and check that it would be accepted, without changing anything.

@@ -29,6 +29,11 @@ pub(super) fn flag_secrets(request: Request) -> Request {
     request.header(TENURE_SECRETS, "mark")
 }
 
+/// Says `false` too, so that a member which would not skip secrets refuses the request.
+pub(super) fn choose_secrets(request: Request, includes_secrets: bool) -> Request {
+    request.with("include_secrets", includes_secrets.to_string())
+}
+
 impl Reveal {
     pub(super) fn mask_unless_set(self, request: Request) -> Request {
         if self.reveal { request } else { mask_secrets(request) }

@@ -84,6 +84,15 @@ fn from_error(error: &ValidationError<'_>, masked: &BTreeSet<Path>) -> Vec<Findi
             let may_match = !masked.is_empty() && branches.iter().any(Vec::is_empty);
             return if may_match { Vec::new() } else { choose_branch(path, branches) };
         }
+        // The stand-in of a masked value has failed its subschema, so none of that subschema's names counts as evaluated.
+        Kind::UnevaluatedProperties { unexpected }
+            if unexpected.iter().any(|name| {
+                let below = [&path[..], std::slice::from_ref(name)].concat();
+                masked.iter().any(|place| place.starts_with(&below))
+            }) =>
+        {
+            return Vec::new();
+        }
         Kind::AdditionalProperties { unexpected } | Kind::UnevaluatedProperties { unexpected } => {
             return unexpected.iter().map(|name| below(name, Flaw::UnknownName)).collect();
         }

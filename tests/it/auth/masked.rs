@@ -434,9 +434,11 @@ async fn revert_and_undo_neither_show_nor_bring_back_a_secret() {
     let shop = Shop::start(&[]).await;
     shop.allow_writes().await;
     for (target, body) in [("/v1/revert", json!({"prefix": "shop/", "to": 3})), ("/v1/undo", json!({"revision": 4}))] {
-        for query in ["?dry_run", "?dry_run&include_secrets", "?include_secrets", ""] {
+        for query in
+            ["?dry_run&include_secrets=false", "?dry_run&include_secrets", "?include_secrets", "?include_secrets=false"]
+        {
             let response = shop.post(&format!("{target}{query}"), body.clone()).await;
-            match query.contains("include_secrets") {
+            match query.ends_with("include_secrets") {
                 true => assert_refused(&response),
                 false => assert_eq!(response.1["skipped_secrets"], json!([KEY]), "{response:?}"),
             }
@@ -496,6 +498,32 @@ async fn writer_cannot_compare_a_stored_guess_with_the_former_value() {
     assert_eq!(shop.get(&format!("/v1/diff?prefix=shop/&from={before}")).await.1["items"][0]["change"], "changed");
     for (target, body) in [("revert", json!({"prefix": "shop/", "to": before})), ("undo", json!({"revision": guessed}))]
     {
-        assert_eq!(shop.post(&format!("/v1/{target}?dry_run"), body).await.1["skipped_secrets"], json!([KEY]));
+        let (status, refusal) = shop.post(&format!("/v1/{target}?dry_run"), body.clone()).await;
+        assert!(status == 400 && refusal.to_string().contains(KEY), "only that secret differs: {refusal}");
+        let plan = shop.post(&format!("/v1/{target}?dry_run&include_secrets=false"), body).await.1;
+        assert_eq!(plan["skipped_secrets"], json!([KEY]));
     }
+}
+
+#[tokio::test]
+async fn masked_value_does_not_make_its_neighbours_unknown() {
+    let shop = Shop::start(&[]).await;
+    let known = json!({"properties": {"name": true, "db": {"properties": {"password": {"type": "string"}}}}});
+    let schema = json!({"allOf": [known], "unevaluatedProperties": false}).to_string();
+    let apply = json!({"prefix": "shop/", "schema": schema, "items": [{"key": "shop/name", "value": "new"}]});
+    let (status, plan) = shop.post("/v1/apply?plan_only", apply).await;
+    assert_eq!(status, 200, "{plan}");
+}
+
+#[tokio::test]
+async fn writer_cannot_carry_a_secret_past_the_end_of_its_mark() {
+    let shop = Shop::start(&[]).await;
+    shop.allow_writes().await;
+    let touch = json!({"key": b64(KEY), "ignore_value": true});
+    assert_eq!(shop.post("/v3/kv/put", touch.clone()).await.0, 200);
+    shop.as_root("DELETE", &format!("/v1/kv/_tenure/secrets/{KEY}"), "").await;
+    assert_eq!(shop.post("/v3/kv/put", touch).await.0, 403);
+    let headers = [("content-type", "application/merge-patch+json")];
+    assert_refused(&shop.send_with(Method::PATCH, &format!("/v1/kv/{KEY}"), &headers, "{}".to_owned()).await);
+    assert_masked(&shop.get("/v1/kv?prefix=shop/").await.1["items"][0]);
 }

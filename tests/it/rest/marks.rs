@@ -114,6 +114,15 @@ async fn undo_leaves_no_secret_without_a_mark() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn secret_outlasts_the_schema_that_an_apply_replaces() {
+    let (_node, api) = start_node().await;
+    let schema = r#"{"properties":{"pw":{"writeOnly":true}}}"#;
+    post(&api, 200, "apply", json!({"prefix": "p/", "schema": schema, "items": [secret("p/pw", "1")]})).await;
+    post(&api, 200, "apply", json!({"prefix": "p/", "schema": "{}", "items": [{"key": "p/a", "value": "1"}]})).await;
+    assert!(is_marked(&api, "p/pw").await && !is_marked(&api, "p/a").await);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn item_without_a_value_changes_nothing() {
     let (_node, api) = start_node().await;
     api.put("p/twin", "permanent").await;

@@ -195,10 +195,8 @@ async fn try_apply(
     items: Vec<Value>,
     includes_secrets: bool,
 ) -> Result<bool, CliError> {
-    let mut body = json!({ "items": items, "allow_empty": true, "all": prefix.is_empty() });
-    if includes_secrets {
-        body["include_secrets"] = true.into();
-    }
+    let body =
+        json!({ "items": items, "allow_empty": true, "include_secrets": includes_secrets, "all": prefix.is_empty() });
     let body = if prefix.is_empty() { body } else { with_bytes(body, "prefix", prefix) };
     if body.to_string().len() > APPLY_BODY_BYTES_MAX {
         return Ok(false);

@@ -13,7 +13,7 @@ use crate::client::{Answer, Entry, Method, Request, quote};
 use crate::commands::history::changes::Done;
 use crate::commands::keys::copy::{build_item, with_bytes};
 use crate::commands::keys::write::{Summary, print_response};
-use crate::commands::masking::explain_refused_mark;
+use crate::commands::masking::{choose_secrets, explain_refused_mark};
 use crate::exit::{COMPACTED, CONDITION_FAILED, CliError, DENIED, OUTCOME_UNKNOWN};
 use crate::formats::prefix_schema::PrefixSchema;
 use crate::output::{Mode, escape_bytes};
@@ -197,18 +197,16 @@ fn build_items(keys: &sources::Keys, sources: &sources::Sources) -> Vec<Value> {
 }
 
 fn build_apply(args: &Apply, prefix: &[u8], sources: &sources::Sources) -> Value {
-    let mut body = json!({
+    let body = json!({
         "items": build_items(&sources.keys, sources),
         "exclude": args.exclusions.to_patterns(prefix),
         "keep_extra": args.keep_extra,
         "allow_empty": args.allow_empty,
         "unchanged_since": args.unchanged_since,
         "all": args.all,
+        // As in Kubernetes, a key that a Secret no longer has is deleted. See `choose_secrets` for why `false` is sent.
+        "include_secrets": args.inclusion.include_secrets || sources.has_secret_object,
     });
-    // As in Kubernetes, a key that a Secret no longer has is deleted.
-    if args.inclusion.include_secrets || sources.has_secret_object {
-        body["include_secrets"] = true.into();
-    }
     if args.all { body } else { with_bytes(body, "prefix", prefix) }
 }
 
@@ -257,7 +255,7 @@ fn explain_failed_apply(error: CliError) -> CliError {
 
 pub(crate) async fn undo(session: &mut Session, args: &Undo) -> Result<(), CliError> {
     let (mode, approval) = (session.mode.require_one_of(Mode::WITH_VALUE)?, &args.approval);
-    let bare = Request::new(Method::Post, "/v1/undo").flag("include_secrets", args.inclusion.include_secrets);
+    let bare = choose_secrets(Request::new(Method::Post, "/v1/undo"), args.inclusion.include_secrets);
     let bare = approval.fence.add_to_request(bare);
     let mut request = approval.secrets.mask_unless_set(bare.clone()).with_optional_param("revision", args.revision);
     if let Some(prefix) = &args.prefix {
@@ -316,7 +314,7 @@ fn pin_undo(args: &Undo, bare: Request, plan: &Answer) -> Result<Request, CliErr
         return Ok(request);
     };
     if !Omissions::from_answer(plan)?.has_skipped_secrets() {
-        return Ok(request.flag("include_secrets", true));
+        return Ok(choose_secrets(request, true));
     }
     let (revision, key) = (undoes.revision, quote(key));
     let error = CliError::other(format!("revision {revision} has changed other secrets too, so nothing was undone"));

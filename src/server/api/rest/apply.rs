@@ -77,7 +77,8 @@ pub(crate) async fn undo(call: &mut Call) -> Outcome {
     let idempotency = idempotency::from_request(call, &query, &body, &context.caller)?;
     let mut scalars = QueryOrBodyParams::new(&query, &body)?;
     let (revision, prefix) = (scalars.take_int("revision")?, scalars.take_bytes("prefix", "prefix_base64")?);
-    let includes_secrets = scalars.take_flag("include_secrets")?;
+    let secrets_choice = scalars.take_optional_flag("include_secrets")?;
+    let includes_secrets = secrets_choice == Some(true);
     let planner = Planner { includes_secrets, named_key: prefix.clone(), ..Planner::default() };
     scalars.reject_unknown_fields()?;
     let (revision, prefix) = match (revision, prefix) {
@@ -88,6 +89,7 @@ pub(crate) async fn undo(call: &mut Call) -> Outcome {
     };
     let _memory = call.service.memory().admit_plan(&context, 0).await?;
     let planned = call.service.past().plan_undo(&context, revision, prefix, &planner).await?;
+    reject_plan_of_only_secrets(&planned.body, secrets_choice)?;
     if !call.parts.headers.contains_key(TENURE_MESSAGE) {
         call.service = call.service.with_message(&format!("Undo revision {revision}"));
     }
@@ -105,6 +107,18 @@ pub(crate) async fn undo(call: &mut Call) -> Outcome {
         json.write_i64("revision", planned.header.revision);
     }
     try_or_carry_out(call, &context, planned, idempotency, json).await
+}
+
+/// A caller who has not thought of secrets would take the empty plan for proof that nothing differs.
+pub(super) fn reject_plan_of_only_secrets(plan: &ChangePlan, secrets_choice: Option<bool>) -> Result<(), Problem> {
+    let (Some(key), [], None) = (plan.skipped_secrets.first(), &plan.changes[..], secrets_choice) else {
+        return Ok(());
+    };
+    let detail = format!(
+        "only secrets differ, such as {}, and they are skipped: name that key, or set `include_secrets`",
+        String::from_utf8_lossy(key)
+    );
+    Err(Problem::invalid_parameter("include_secrets", detail))
 }
 
 /// Completes the object that `json` has begun.

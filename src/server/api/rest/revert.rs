@@ -1,6 +1,6 @@
 //! `POST /v1/revert`: restores keys to an earlier revision.
 
-use super::apply::try_or_carry_out;
+use super::apply::{reject_plan_of_only_secrets, try_or_carry_out};
 use super::codec::fields::QueryOrBodyParams;
 use super::codec::idempotency;
 use super::codec::query::AllowedParams;
@@ -31,7 +31,8 @@ pub(crate) async fn post(call: &mut Call) -> Outcome {
     let range = parse_revert_range(&mut scalars)?;
     let (to, seen) = (scalars.take_revision_or_time("to")?, scalars.take_non_negative_int("unchanged_since")?);
     let (includes_leased, dry_run) = (scalars.take_flag("leased")?, scalars.take_flag("dry_run")?);
-    let (exclude, includes_secrets) = (scalars.take_exclude_patterns()?, scalars.take_flag("include_secrets")?);
+    let (exclude, secrets_choice) = (scalars.take_exclude_patterns()?, scalars.take_optional_flag("include_secrets")?);
+    let includes_secrets = secrets_choice == Some(true);
     scalars.reject_unknown_fields()?;
     let to = to.ok_or_else(|| Problem::invalid_parameter("to", "`to` is missing: give a revision or a time"))?;
     let to = call.resolve_revision(&context, ReadOptions::default(), Some(to)).await?;
@@ -43,6 +44,7 @@ pub(crate) async fn post(call: &mut Call) -> Outcome {
     let planner = Planner { source: Source::Past, exclude, includes_leased, includes_secrets, named_key };
     let _memory = call.service.memory().admit_plan(&context, 0).await?;
     let planned = call.service.past().plan_revert(&context, RevertOp { range, to, seen, planner }).await?;
+    reject_plan_of_only_secrets(&planned.body, secrets_choice)?;
     let mut json = Writer::with_capacity(256);
     json.begin_object();
     if dry_run {

@@ -7,9 +7,10 @@
 //!
 //! This module must not know which API a transaction came from.
 
-use crate::machine::View;
+use crate::machine::{Mask as _, View};
 use crate::model::log::{Command, Op, OpReply, Reply, Txn, TxnReply};
-use crate::model::{Caller, Failure, Idempotency, Need, RangeOp};
+use crate::model::{Caller, Failure, Idempotency, Need, PutOp, RangeOp, Rejection, Revision};
+use crate::service::rules::masking::HiddenSecrets;
 use crate::service::{Answer, Context, Kv, OnSecret, ReadOptions};
 
 fn never_writes(txn: &Txn) -> bool {
@@ -39,6 +40,20 @@ fn check_results(txn: &Txn, reply: &TxnReply, on_secret: OnSecret) -> Result<(),
     })
 }
 
+/// A value stays secret after its mark is removed, but the key's next version is not. So a write that keeps the value, or a
+/// part of it, would unmask it.
+fn reject_unmasking_writes(txn: &Txn, view: &View, hidden: &HiddenSecrets<'_>) -> Result<(), Rejection> {
+    txn.success.iter().chain(&txn.failure).try_for_each(|op| match op {
+        Op::Txn(inner) => reject_unmasking_writes(inner, view, hidden),
+        Op::Put(PutOp { key, ignore_value: true, .. }) | Op::MergePatch { key, .. } => {
+            let written_at = view.find_create_revision(key).and(view.find_last_change(key));
+            let is_unmasked = written_at.is_some_and(|at| hidden.hides(key, at)) && !hidden.hides(key, Revision::MAX);
+            if is_unmasked { Err(Rejection::secret_hidden(key)) } else { Ok(()) }
+        }
+        _ => Ok(()),
+    })
+}
+
 /// Turns a replay into one without results.
 pub(super) fn drop_results(reply: &mut Reply) {
     if let Reply::Txn(TxnReply { succeeded, revision, .. }) = *reply {
@@ -47,10 +62,17 @@ pub(super) fn drop_results(reply: &mut Reply) {
 }
 
 impl Kv<'_> {
-    /// Whether the caller has `read-masked` somewhere, and lacks a full right for this transaction.
-    pub(super) fn has_only_masked_right(self, caller: &Caller, txn: &Txn) -> bool {
+    /// Returns whether the caller has `read-masked` somewhere, and lacks a full right for this transaction.
+    ///
+    /// # Errors
+    /// If the transaction would show such a caller a secret by carrying it into a new version.
+    pub(super) fn check_masked_right(self, caller: &Caller, txn: &Txn) -> Result<bool, Rejection> {
         let view = self.core.view();
-        view.has_masked_right(caller) && view.require_access(caller, txn).is_err()
+        if !view.has_masked_right(caller) {
+            return Ok(false);
+        }
+        reject_unmasking_writes(txn, &view, &HiddenSecrets::new(&view, caller, self.core.schema_cache()))?;
+        Ok(view.require_access(caller, txn).is_err())
     }
 
     pub(super) async fn run_masked_txn(

@@ -57,7 +57,7 @@ impl Kv<'_> {
         }
         let _reply_memory = self.service.memory().admit_txn_reply(context, &txn, encoding)?;
         self.validate_new_guards(&txn)?;
-        let answer = if self.has_only_masked_right(&context.caller, &txn) {
+        let answer = if self.check_masked_right(&context.caller, &txn)? {
             let on_secret = match encoding {
                 ReplyEncoding::Json => OnSecret::Mask,
                 ReplyEncoding::Streamed => OnSecret::Refuse,

@@ -243,6 +243,14 @@ impl ChangePlan {
         Ok(())
     }
 
+    /// Keeps the secrets of a scope secret although the plan replaces its schema, which may be all that marks them.
+    fn keep_secrets_of(&mut self, scope: &Scope, view: &View, secrets: &mut Secrets) {
+        let covered = scope.to_range();
+        let keys = view.list_keys_changed_after(&covered, 0);
+        let live = keys.filter(|key| view.find_create_revision(key).is_some()).take(limits::CHECKED_KEYS_MAX);
+        self.secret_keys.extend(live.filter(|key| secrets.contains_version(key, Revision::MAX)).cloned());
+    }
+
     /// Adds the marks that the plan's secrets lack, puts the changes in order, and checks the limits.
     fn finish(&mut self, mut secrets: Secrets, newest: Revision) -> Result<(), Rejection> {
         for PlannedChange { key, after, .. } in &self.changes {
@@ -292,6 +300,7 @@ impl Past<'_> {
             // An unchanged schema is left out, so that it needs no right to write.
             if stored.as_ref().is_none_or(|stored| stored.value != schema) {
                 plan.ranges.push(KeyRange::key(key.clone()));
+                plan.keep_secrets_of(&Scope(op.prefix.clone()), &view, &mut self.service.rules().find_secrets());
                 plan.add_change(PlannedChange::new(key, stored, Some((schema, Some("application/json".to_owned())))));
             } else if let Some(revision) = view.find_last_change(&key).filter(|revision| *revision > seen) {
                 return Err(Rejection::ChangedMeanwhile { key, revision }.into());
@@ -452,12 +461,7 @@ impl Past<'_> {
                     context.audit_read(&key);
                     view.require_access(&context.caller, &Need::ReadMasked(key)).or_else(|_| range_access.clone())?;
                     if let Some(scope) = Scope::from_schema_key(&difference.key).filter(|_| has_changed_values) {
-                        let covered = scope.to_range();
-                        let keys = view.list_keys_changed_after(&covered, 0);
-                        let live =
-                            keys.filter(|key| view.find_create_revision(key).is_some()).take(limits::CHECKED_KEYS_MAX);
-                        plan.secret_keys
-                            .extend(live.filter(|key| secrets.contains_version(key, Revision::MAX)).cloned());
+                        plan.keep_secrets_of(&scope, &view, secrets);
                     }
                     plan.add_difference(planner, secrets, difference)
                 },

@@ -10,7 +10,7 @@ use crate::client::{Answer, Method, Request, TextOrBase64};
 use crate::commands::configuration::omissions::Omissions;
 use crate::commands::folder_hints::{folder_hint, note_folder_hint};
 use crate::commands::keys::write::{Summary, describe_writes, format_key_count, print_response};
-use crate::commands::masking::{MASK, describe_mark, explain_refused_mark, print_masked_diff};
+use crate::commands::masking::{MASK, choose_secrets, describe_mark, explain_refused_mark, print_masked_diff};
 use crate::env::{Clock as _, SystemClock};
 use crate::exit::{self, CliError};
 use crate::output::units::format_duration_ms;
@@ -328,7 +328,7 @@ pub(crate) async fn revert(session: &mut Session, args: &Revert) -> Result<(), C
     }
     let request = with_key_or_prefix(Request::new(Method::Post, "/v1/revert"), &args.below).flag("all", args.all);
     let mut request = request.with("to", args.to.to_string()).flag("leased", args.leased);
-    request = request.flag("include_secrets", args.inclusion.include_secrets);
+    request = choose_secrets(request, args.inclusion.include_secrets);
     let prefix = args.below.prefix.as_ref().or(args.below.path.as_ref());
     let exclude = args.exclusions.to_patterns(prefix.map_or(&[], |prefix| &prefix.0));
     if !exclude.is_empty() {
@@ -350,6 +350,10 @@ pub(crate) async fn revert(session: &mut Session, args: &Revert) -> Result<(), C
     let omissions = Omissions::from_answer(&answer)?;
     omissions.add_to_answer(&mut answer)?;
     omissions.print(mode, &mut session.out)?;
+    if planned.items.is_empty() && omissions.has_skipped_secrets() {
+        let problem = format!("only secrets differ from {}, so nothing was reverted", planned.to.describe_with_time());
+        return Err(CliError::other(problem).with_hint("add --include-secrets, or name one of them".to_owned()));
+    }
     if args.dry_run && mode != Mode::Human {
         return session.out.print_raw_json(&answer.body);
     }
@@ -361,15 +365,7 @@ pub(crate) async fn revert(session: &mut Session, args: &Revert) -> Result<(), C
         ));
     }
     let Some(changes) = describe_writes(("write", writes), ("delete", deleted)) else {
-        if omissions.has_skipped_secrets() && !args.dry_run {
-            let error = CliError::other(format!(
-                "only secrets differ from {}, so nothing was reverted",
-                to.describe_with_time()
-            ));
-            return Err(error.with_hint("add --include-secrets, or name one of them".to_owned()));
-        }
-        let differences = if omissions.has_skipped_secrets() { "only skipped keys differ" } else { "no differences" };
-        print_note(&format!("nothing to revert: {differences} from {}", to.describe_with_time()));
+        print_note(&format!("nothing to revert: no differences from {}", to.describe_with_time()));
         return Ok(());
     };
     if args.dry_run && session.out.is_terminal() {

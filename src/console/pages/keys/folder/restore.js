@@ -56,7 +56,7 @@ export function RestoreDialog({ prefix, moment: first = AN_HOUR_AGO, onClose }) 
   const [includesSecrets, setIncludesSecrets] = useState(/** @type {boolean | undefined} */ (undefined));
   const point = toPoint(moment);
   const isSettled = useDebounced(point) === point && point !== undefined;
-  const choices = { include_secrets: includesSecrets };
+  const choices = { include_secrets: includesSecrets ?? false };
   const load = async (/** @type {AbortSignal} */ signal) => (isSettled ? planRestore(prefix, { ...choices, to: point }, signal) : undefined);
   const preview = usePreview(load, [prefix, point, isSettled, includesSecrets]);
   const plan = preview.data;

@@ -35,7 +35,7 @@ const planUndo = (request, signal) =>
 export function UndoDialog({ prefix, revision, onClose }) {
   const [message, setMessage] = useState("");
   const [includesSecrets, setIncludesSecrets] = useState(/** @type {boolean | undefined} */ (undefined));
-  const request = jsonBody({ revision, prefix: prefix || undefined, include_secrets: includesSecrets });
+  const request = jsonBody({ revision, prefix: prefix || undefined, include_secrets: includesSecrets ?? false });
   const preview = usePreview((signal) => planUndo(request, signal), [request.body]);
   const plan = preview.data?.plan;
   const total = plan ? plan.written + plan.deleted : 0;

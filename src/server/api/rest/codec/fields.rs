@@ -340,6 +340,10 @@ impl<'q, 'a> QueryOrBodyParams<'q, 'a> {
         merge_with_default(name, self.query.get_optional_flag(name)?, self.fields.take_bool(name)?, default)
     }
 
+    pub(crate) fn take_optional_flag(&mut self, name: &'static str) -> Result<Option<bool>, Problem> {
+        merge_query_and_body_value(name, self.query.get_optional_flag(name)?, self.fields.take_bool(name)?)
+    }
+
     pub(crate) fn take_int_or(&mut self, name: &'static str, default: i64) -> Result<i64, Problem> {
         merge_with_default(name, self.query.get_int(name)?, self.fields.take_int(name)?, default)
     }
