@@ -10,9 +10,10 @@ pub(super) async fn check_schemas_and_secrets(run: &mut ContractChecker) {
     run.call_and_check("kvPut", key, JSON, "{", 400).await;
     run.call_and_check("kvPut", key, JSON, schema, 422).await;
     let repair = run.call_and_check("kvPut", "/v1/kv/ruled/doc", JSON, r#"{"a":1}"#, 200).await.json();
-    let undo = format!("/v1/undo?revision={}", repair["revision"]);
+    let undo = format!("/v1/undo?revision={}&include_secrets", repair["revision"]);
     let valid = run.call_and_check("kvPut", key, JSON, schema, 201).await.json();
-    let (json, revert) = ("application/json", format!("/v1/revert?prefix=ruled/&to={}", broken["revision"]));
+    let (json, revert) =
+        ("application/json", format!("/v1/revert?prefix=ruled/&to={}&include_secrets", broken["revision"]));
     let other = r#"{"prefix":"ruled/","items":[{"key":"ruled/other","value":""}]}"#;
     for (id, target, content_type, body) in [
         ("kvPut", "/v1/kv/ruled/doc?pretty", json, r#"{"a":"#),
@@ -51,8 +52,8 @@ pub(super) async fn check_schemas_and_secrets(run: &mut ContractChecker) {
         ("historyGet", "/v1/history/ruled/doc", "", 200),
         ("logGet", "/v1/log?prefix=ruled/", "", 200),
         ("diffGet", &format!("/v1/diff?prefix=ruled/&from={valid}"), "", 200),
-        ("revert", &format!("/v1/revert?prefix=ruled/&to={valid}&dry_run"), "", 200),
-        ("undo", "/v1/undo?prefix=ruled/&dry_run", "", 200),
+        ("revert", &format!("/v1/revert?prefix=ruled/&to={valid}&dry_run&include_secrets"), "", 200),
+        ("undo", "/v1/undo?prefix=ruled/&dry_run&include_secrets", "", 200),
         ("apply", "/v1/apply?dry_run", r#"{"prefix":"ruled/","items":[{"key":"ruled/doc","value":"canary"}]}"#, 200),
     ] {
         for (headers, expected) in [
