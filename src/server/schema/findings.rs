@@ -84,7 +84,8 @@ fn from_error(error: &ValidationError<'_>, masked: &BTreeSet<Path>) -> Vec<Findi
             let may_match = !masked.is_empty() && branches.iter().any(Vec::is_empty);
             return if may_match { Vec::new() } else { choose_branch(path, branches) };
         }
-        // The stand-in of a masked value has failed its subschema, so none of that subschema's names counts as evaluated.
+        // A masked value is validated as `null`. If that fails a subschema, the validator reports all of the subschema's
+        // properties as unevaluated, although the real value may pass.
         Kind::UnevaluatedProperties { unexpected }
             if unexpected.iter().any(|name| {
                 let below = [&path[..], std::slice::from_ref(name)].concat();

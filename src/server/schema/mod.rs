@@ -5,9 +5,8 @@
 //! memory, and `findings` and `violation` word its errors.
 //!
 //! Invariants: nothing is fetched. Time, memory and stack depth are bounded by the limits in `model::limits`. A violation
-//! shows a value only if the caller allows it and the schema does not call it secret. A masked entry passes every
-//! rule about its value. This module must not know the
-//! store, and apply never calls it.
+//! shows a value only if the caller allows it and the schema does not call it secret. A masked entry is assumed to
+//! have a valid value. This module must not know the store, and apply never calls it.
 
 mod cost;
 mod document;

@@ -55,7 +55,7 @@ impl Vault {
         let (api, round) = (&self.api, self.plantings);
         let patterns = ["s/text", "s/pin", "s/byt*"]
             .map(|name| json!({"put": {"key": format!("_tenure/secrets/{name}"), "value": ""}}));
-        // A copy or a revert leaves these marks behind.
+        // An earlier copy or revert may have marked these keys. Remove the marks, so that each round starts alike.
         let marks =
             ["s/pool", "old/password"].map(|name| json!({"delete": {"key": format!("_tenure/secrets/{name}")}}));
         let operations = [&patterns[..], &marks].concat();

@@ -76,7 +76,7 @@ fn format_inline(entry: &Entry, is_terminal: bool) -> Option<String> {
 }
 
 impl Change {
-    /// With `--reveal`, the member does not say which values are secret, so any may be.
+    /// With `--reveal`, the plan has no `secret` flags, so every key counts as possibly secret.
     pub(super) fn may_be_secret(&self, secrets: Reveal) -> bool {
         secrets.reveal || self.before.iter().chain(&self.after).any(|entry| entry.is_secret)
     }

@@ -217,7 +217,7 @@ fn write_differences(
         for (name, state) in [("before", before), ("after", after)] {
             if let Some(kv) = state {
                 json.write_field_name(name);
-                // A lost or masked value is not there to be shown.
+                // The entry has no value if that was lost to disk damage, or is masked for the caller.
                 let is_missing = kv.value.len() as u64 != kv.value_size;
                 write_value_object(json, kv, secrets.choose_display(key, written_at, keys_only || is_missing));
             }

@@ -1,8 +1,8 @@
 //! The reads that accept the right `read-masked`. The methods of `View` itself accept only the full right.
 //!
-//! Invariants: a hidden version is masked before its bytes are counted, so not even the end of a page depends on its
-//! value. A request whose outcome would depend on a hidden value is refused. This module must not know what makes a key
-//! secret.
+//! Invariants: a secret is masked before its bytes count toward a page's limit, so the length of a page does not reveal
+//! its size. A request whose outcome would depend on a masked value is refused. This module must not know what makes a
+//! key secret.
 
 use super::authority::{Authorized, NeedsRights};
 use super::range::estimate_reply_bytes;

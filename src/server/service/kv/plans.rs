@@ -243,7 +243,7 @@ impl ChangePlan {
         Ok(())
     }
 
-    /// Keeps the secrets of a scope secret although the plan replaces its schema, which may be all that marks them.
+    /// Notes the scope's secret keys, so that they get marks if the plan replaces the schema that makes them secret.
     fn keep_secrets_of(&mut self, scope: &Scope, view: &View, secrets: &mut Secrets) {
         let covered = scope.to_range();
         let keys = view.list_keys_changed_after(&covered, 0);
@@ -449,8 +449,8 @@ impl Past<'_> {
                 read,
                 |secrets, difference| {
                     has_changed_values |= !difference.key.starts_with(HIDDEN_PREFIX);
-                    // To undo settings is not to say that a secret is none. So a mark that came with values stays, and the
-                    // secrets of such a schema get marks of their own if they need them.
+                    // Undoing a change of values must not unmask a secret. So keep the marks that the revision added,
+                    // and mark the keys that are secret only through a schema that it set.
                     if has_changed_values
                         && difference.after.is_none()
                         && difference.key.starts_with(SECRET_PREFIX.as_bytes())

@@ -142,7 +142,7 @@ async function* readSteps(trees, signal) {
   for await (const { source, target } of readPairs(trees, signal)) {
     if (!source) continue;
     if (isMasked(source)) throw new Error(`${describeWithheld(source)} To copy this folder, you need permission to read its secrets.`);
-    // A plain key that already has a secret's value still needs the mark.
+    // If only the source is secret, write the target even though the values are equal, so that it gets marked.
     if (target && isSameContent(source, target) && (target.secret || !source.secret)) continue;
     const write = { name: rename(source, trees), source, target };
     // A new mark counts as an operation, and only the member knows whether one is needed.
@@ -184,14 +184,14 @@ async function writeStep(step, revision, message) {
   }
   const [{ name, source, target }] = step;
   if (source.secret) {
-    // A PUT cannot carry the mark, and an apply takes a longer body than a transaction.
+    // A PUT cannot mark its key as secret. An apply can, and its size limit is higher than a transaction's.
     const scope = { prefix: name.key, prefix_base64: name.key_base64, keep_extra: true, leased: true, unchanged_since: revision };
     await ask("POST", "/v1/apply", withMessage(jsonBody({ ...scope, items: step.map(toPut) }), message));
     // An apply keeps the key's lease, but a copy never expires.
     const ttl = keyAddress(name, "/v1/ttl/");
     return target?.lease && call("DELETE", ttl.path, { query: ttl.query });
   }
-  // A value that is too long as JSON still fits into a request as it is.
+  // A PUT sends the raw bytes, so it fits a value that JSON's escapes would make too large.
   const { path, query } = keyAddress(name);
   /** @type {Record<string, string>} */
   const headers = target ? { "if-match": `"${target.mod_revision}"` } : { "if-none-match": "*" };
