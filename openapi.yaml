@@ -43,7 +43,9 @@ info:
     ## Conditions
     `If-Match: "<revision>"`, `If-Match: *` (must exist) and `If-None-Match: *` (must not exist) are checked atomically
     with the write. `cas=<revision>` and `cas=0` do the same without a header. A failed condition returns 412 with the
-    current entry.
+    current entry. Only the operations that list these headers check them. Any other refuses them with 400, and none
+    accepts `If-Unmodified-Since`. A GET is answered in full if its `If-None-Match` has only tags that are not revisions,
+    as a cache sends them.
 
     ## Guards
     A guard makes the keys below a prefix accept only writes that carry the fence of one lock, semaphore or election. It
@@ -4034,6 +4036,8 @@ paths:
           description: How long the instance stays registered without another request, 1s to 8760h.
           schema: { $ref: '#/components/schemas/Duration' }
           example: 15s
+        - $ref: '#/components/parameters/IfMatch'
+        - $ref: '#/components/parameters/IfNoneMatchWrite'
         - $ref: '#/components/parameters/DryRunParameter'
         - $ref: '#/components/parameters/TenureFence'
         - $ref: '#/components/parameters/TenureMessage'
@@ -4051,6 +4055,7 @@ paths:
         '200':
           description: The instance was registered already, and its TTL has started again.
           headers:
+            ETag: { $ref: '#/components/headers/ETag' }
             Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
             Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
             Tenure-Leader: { $ref: '#/components/headers/Tenure-Leader' }
@@ -4067,6 +4072,7 @@ paths:
         '201':
           description: The instance is registered.
           headers:
+            ETag: { $ref: '#/components/headers/ETag' }
             Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
             Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
             Tenure-Leader: { $ref: '#/components/headers/Tenure-Leader' }
@@ -4085,7 +4091,7 @@ paths:
         '405': { $ref: '#/components/responses/MethodNotAllowed' }
         '408': { $ref: '#/components/responses/RequestTimeout' }
         '409': { $ref: '#/components/responses/RegisterConflict' }
-        '412': { $ref: '#/components/responses/Fenced' }
+        '412': { $ref: '#/components/responses/PreconditionFailed' }
         '413': { $ref: '#/components/responses/TooLarge' }
         '415': { $ref: '#/components/responses/UnsupportedMediaType' }
         '422': { $ref: '#/components/responses/IdempotencyKeyReused' }
@@ -4100,10 +4106,16 @@ paths:
       operationId: instanceDeregister
       tags: [services]
       summary: Deregister an instance
-      description: A program that is still running registers again. To keep it out, use `maintenanceStart`.
+      description: |
+        An instance that deregisters itself should send its registration's `ETag` in `If-Match`, because a successor may
+        have taken the name. A program that is still running registers again. To keep it out, use `maintenanceStart`.
+
+        If the instance has lost contact, this records that it must no longer be used as a fallback.
       x-curl: |
         curl -X DELETE localhost:2379/v1/services/api/1   # → 200 {"deleted":…}
       parameters:
+        - $ref: '#/components/parameters/IfMatch'
+        - $ref: '#/components/parameters/IfNoneMatchWrite'
         - $ref: '#/components/parameters/DryRunParameter'
         - $ref: '#/components/parameters/IdempotencyKey'
         - $ref: '#/components/parameters/TenureFence'
@@ -4134,7 +4146,7 @@ paths:
         '403': { $ref: '#/components/responses/Forbidden' }
         '404': { $ref: '#/components/responses/NamespaceNotFound' }
         '405': { $ref: '#/components/responses/MethodNotAllowed' }
-        '412': { $ref: '#/components/responses/Fenced' }
+        '412': { $ref: '#/components/responses/PreconditionFailed' }
         '422': { $ref: '#/components/responses/IdempotencyKeyReused' }
         '428': { $ref: '#/components/responses/FenceRequired' }
         '429': { $ref: '#/components/responses/Throttled' }
@@ -4142,6 +4154,7 @@ paths:
         '500': { $ref: '#/components/responses/Internal' }
         '503': { $ref: '#/components/responses/Unavailable' }
         '504': { $ref: '#/components/responses/OutcomeUnknown' }
+        '507': { $ref: '#/components/responses/StorageFull' }
 
   /v1/services/{name}/{instance}/maintenance:
     parameters:
@@ -4159,10 +4172,14 @@ paths:
         Removes the instance, and stores your reason in the key `_tenure/maintenance/NAME/INSTANCE`. While that key
         exists, every write of the instance's key is refused with `in-maintenance`. You need the rights to read and
         to write the instance's key. An instance without a TTL is refused, because nothing would register it again.
+
+        Conditions are about the maintenance. Its revision is the `revision` of this response.
       x-curl: |
         curl -X PUT localhost:2379/v1/services/api/1/maintenance -d 'new disk'   # → 200 {"deleted":0,…}
         curl -X PUT 'localhost:2379/v1/services/api/1?ttl=15s' -d 10.0.0.7:8080   # → 409 {…"code":"in-maintenance"…}
       parameters:
+        - $ref: '#/components/parameters/IfMatch'
+        - $ref: '#/components/parameters/IfNoneMatchWrite'
         - $ref: '#/components/parameters/DryRunParameter'
         - $ref: '#/components/parameters/IdempotencyKey'
         - $ref: '#/components/parameters/TenureFence'
@@ -4202,7 +4219,7 @@ paths:
         '404': { $ref: '#/components/responses/NamespaceNotFound' }
         '405': { $ref: '#/components/responses/MethodNotAllowed' }
         '408': { $ref: '#/components/responses/RequestTimeout' }
-        '412': { $ref: '#/components/responses/Fenced' }
+        '412': { $ref: '#/components/responses/PreconditionFailed' }
         '413': { $ref: '#/components/responses/TooLarge' }
         '415': { $ref: '#/components/responses/UnsupportedMediaType' }
         '422': { $ref: '#/components/responses/IdempotencyKeyReused' }
@@ -4217,9 +4234,13 @@ paths:
       operationId: maintenanceEnd
       tags: [services]
       summary: Let an instance register again
+      description: |
+        If the instance had a lease that is still alive, its key is written again. Conditions are about the maintenance.
       x-curl: |
         curl -X DELETE localhost:2379/v1/services/api/1/maintenance   # → 200 {"deleted":1,…}
       parameters:
+        - $ref: '#/components/parameters/IfMatch'
+        - $ref: '#/components/parameters/IfNoneMatchWrite'
         - $ref: '#/components/parameters/DryRunParameter'
         - $ref: '#/components/parameters/IdempotencyKey'
         - $ref: '#/components/parameters/TenureFence'
@@ -4250,13 +4271,14 @@ paths:
         '403': { $ref: '#/components/responses/Forbidden' }
         '404': { $ref: '#/components/responses/NamespaceNotFound' }
         '405': { $ref: '#/components/responses/MethodNotAllowed' }
-        '412': { $ref: '#/components/responses/Fenced' }
+        '412': { $ref: '#/components/responses/PreconditionFailed' }
         '422': { $ref: '#/components/responses/IdempotencyKeyReused' }
         '429': { $ref: '#/components/responses/Throttled' }
         '431': { $ref: '#/components/responses/HeadTooLarge' }
         '500': { $ref: '#/components/responses/Internal' }
         '503': { $ref: '#/components/responses/Unavailable' }
         '504': { $ref: '#/components/responses/OutcomeUnknown' }
+        '507': { $ref: '#/components/responses/StorageFull' }
 
   /v1/services:
     parameters:
@@ -8623,7 +8645,9 @@ components:
     ServiceAbsent:
       name: absent
       in: query
-      description: Also list the instances that are absent, with the reason.
+      description: |
+        Also list the instances that are absent, with the reason. With `format=prometheus`, that is the label
+        `__meta_tenure_absent`.
       schema: { type: boolean, default: false }
     ServiceFormat:
       name: format
@@ -10393,7 +10417,7 @@ components:
                 compacted_revision: 10
     PreconditionFailed:
       description: |
-        A condition or a fence failed. For a condition, `current` is the current entry, and is absent if there is none.
+        A condition or a fence failed. For a condition on a key, `current` is the current entry, if there is one.
         `code` is `precondition-failed` or `fenced`.
       headers:
         Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
@@ -11521,6 +11545,9 @@ components:
         oversized:
           description: The value was written as a plain key and exceeds 64 KiB, so `node` is left out and `meta` is empty.
           type: boolean
+        secret:
+          description: The value is masked, so the instance has only its name.
+          type: boolean
       additionalProperties: false
     AbsentInstance:
       type: object
@@ -11538,10 +11565,17 @@ components:
         oversized:
           description: The value was written as a plain key and exceeds 64 KiB, so `node` is left out and `meta` is empty.
           type: boolean
+        secret:
+          description: The value is masked, so the instance has only its name.
+          type: boolean
         reason:
           description: An instance that has lost contact with the store may still be running.
           type: string
           enum: [deregistered, check-failed, maintenance, lost-contact]
+        deleted:
+          description: With `deregistered`, that a request has deleted the instance, and when. Otherwise its lease was revoked.
+          type: string
+          enum: [while-registered, after-lost-contact]
         message:
           description: The check's message, the operator's reason, or the message of the deletion.
           type: string

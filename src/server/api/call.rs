@@ -7,14 +7,13 @@ use super::errors::problem::Problem;
 use super::errors::status::Code;
 use super::headers::list_header_values;
 use super::json::{Writer, pretty_print};
-use super::operation::{Effect, OperationDef};
+use super::operation::OperationDef;
 use super::relay::Continuation;
 use super::rest::codec::query::{AllowedParams, Query};
 use super::rest::codec::{fence, keys};
-use crate::model::Failure;
 use crate::model::limits::KEY_BYTES_MAX;
 use crate::model::limits::{TIMEOUT_DEFAULT_MS, TIMEOUT_MAX_MS};
-use crate::model::{Caller, Fence};
+use crate::model::{Caller, Failure};
 use crate::service::audit::Trail;
 use crate::service::{Admission, Consistency, Context, DryRun, Header, Priority, ReadOptions, Service};
 use bytes::Bytes;
@@ -120,11 +119,6 @@ impl Call {
         name.ok_or_else(|| Problem::invalid_parameter(parameter, format!("the {what} is missing from the path")))
     }
 
-    /// Reads the request's fences, and refuses them if the operation would ignore them.
-    pub(crate) fn read_fences(&self) -> Result<Vec<Fence>, Problem> {
-        fence::from_headers(&self.parts.headers, self.operation.effect == Effect::Writes)
-    }
-
     pub(crate) fn build_context(&self, query: &Query) -> Result<Context, Problem> {
         let default = Duration::from_millis(TIMEOUT_DEFAULT_MS);
         let timeout = query.get_duration("timeout")?.unwrap_or(default);
@@ -136,7 +130,7 @@ impl Call {
             ));
         }
         let (caller, trail, dry_run) = (self.caller.clone(), self.trail.clone(), self.dry_run.clone());
-        Ok(Context { caller, timeout, fences: self.read_fences()?, trail, dry_run })
+        Ok(Context { caller, timeout, fences: fence::from_headers(&self.parts.headers)?, trail, dry_run })
     }
 
     /// Returns what the request has done in the groups that its namespace has left since it arrived.

@@ -31,6 +31,15 @@ pub(crate) enum Effect {
     WritesUnfenced,
 }
 
+/// The conditional headers that an operation's handler checks. A request with any other is refused.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Honours {
+    Nothing,
+    IfNoneMatch,
+    /// `If-Match` and `If-None-Match`.
+    BothMatches,
+}
+
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum TrafficKind {
     Read,
@@ -71,6 +80,7 @@ pub(crate) struct OperationDef {
     pub(crate) waits_for_claim: bool,
     /// The operation changes something outside the replicated state, so its errors say `applied` like those of a write.
     pub(crate) has_side_effect: bool,
+    pub(crate) honours: Honours,
 }
 
 impl OperationDef {
@@ -103,6 +113,7 @@ impl OperationDef {
             priority: Priority::Bulk,
             waits_for_claim: false,
             has_side_effect: false,
+            honours: Honours::Nothing,
         }
     }
 

@@ -6,6 +6,7 @@
 use super::access::check::{RunsOn, Scope};
 use super::access::recheck::Recheck;
 use super::call::{Call, Outcome};
+use super::operation::Honours::{BothMatches, IfNoneMatch};
 use super::operation::{Effect, OperationDef, Route};
 use super::ops::{self, health, metrics, openapi};
 use super::rest::access::{accounts, auth, guests, oidc};
@@ -64,11 +65,14 @@ macro_rules! operations {
 
 operations! {
     // This is the hottest read, and checks the right to its key on the state that it reads.
-    KvGet GET "/v1/kv/{key}" "kvGet": Reads, Users, Namespace, recheck = Recheck::Never => kv::get inline;
-    KvHead HEAD "/v1/kv/{key}" "kvHead": Reads, Users, Namespace, audit_name = "kvGet" => kv::get inline;
-    KvPut PUT "/v1/kv/{key}" "kvPut": Writes, Users, Namespace => kv::put inline;
-    KvPatch PATCH "/v1/kv/{key}" "kvPatch": Writes, Users, Namespace => kv::patch;
-    KvDelete DELETE "/v1/kv/{key}" "kvDelete": Writes, Users, Namespace, priority = Upkeep => kv::delete;
+    KvGet GET "/v1/kv/{key}" "kvGet":
+        Reads, Users, Namespace, honours = BothMatches, recheck = Recheck::Never => kv::get inline;
+    KvHead HEAD "/v1/kv/{key}" "kvHead":
+        Reads, Users, Namespace, honours = BothMatches, audit_name = "kvGet" => kv::get inline;
+    KvPut PUT "/v1/kv/{key}" "kvPut": Writes, Users, Namespace, honours = BothMatches => kv::put inline;
+    KvPatch PATCH "/v1/kv/{key}" "kvPatch": Writes, Users, Namespace, honours = BothMatches => kv::patch;
+    KvDelete DELETE "/v1/kv/{key}" "kvDelete":
+        Writes, Users, Namespace, honours = BothMatches, priority = Upkeep => kv::delete;
     KvList GET "/v1/kv" "kvList": Reads, Users, Namespace, audit_name = "kvGet" => list::get;
     KvDeleteRange DELETE "/v1/kv" "kvDeleteRange": Writes, Users, Namespace, audit_name = "kvDelete" => list::delete;
     Txn POST "/v1/txn" "txn": Writes, Users, Namespace => txn::post;
@@ -101,13 +105,13 @@ operations! {
     ServiceList GET "/v1/services" "serviceList": Reads, Users, Namespace => catalog::list_services;
     ServiceGet GET "/v1/services/{name}" "serviceGet": Reads, Users, Namespace => catalog::list_instances;
     InstanceRegister PUT "/v1/services/{name}/{instance}" "instanceRegister":
-        Writes, Users, Namespace, priority = Renewal => registration::register;
+        Writes, Users, Namespace, honours = BothMatches, priority = Renewal => registration::register;
     InstanceDeregister DELETE "/v1/services/{name}/{instance}" "instanceDeregister":
-        Writes, Users, Namespace, priority = Upkeep => registration::deregister;
+        Writes, Users, Namespace, honours = BothMatches, priority = Upkeep => registration::deregister;
     MaintenanceStart PUT "/v1/services/{name}/{instance}/maintenance" "maintenanceStart":
-        Writes, Users, Namespace, priority = Upkeep => registration::start_maintenance;
+        Writes, Users, Namespace, honours = BothMatches, priority = Upkeep => registration::start_maintenance;
     MaintenanceEnd DELETE "/v1/services/{name}/{instance}/maintenance" "maintenanceEnd":
-        Writes, Users, Namespace, priority = Upkeep => registration::end_maintenance;
+        Writes, Users, Namespace, honours = BothMatches, priority = Upkeep => registration::end_maintenance;
 
     RateGet GET "/v1/ratelimits/{key}" "rateGet": Reads, Users, Namespace => ratelimits::get;
     RateTake POST "/v1/ratelimits/{key}" "rateTake": Writes, Users, Namespace => ratelimits::take_permits;
@@ -143,7 +147,8 @@ operations! {
         Writes, Users, Namespace, priority = Essential => claims::release(Semaphore);
 
     ElectionList GET "/v1/elections" "electionList": Reads, Users, Namespace => claims::list_queues(Election);
-    ElectionGet GET "/v1/elections/{name}" "electionGet": Reads, Users, Namespace => claims::get_or_wait_for_leader;
+    ElectionGet GET "/v1/elections/{name}" "electionGet":
+        Reads, Users, Namespace, honours = IfNoneMatch => claims::get_or_wait_for_leader;
     ElectionCampaign POST "/v1/elections/{name}" "electionCampaign":
         Writes, Users, Namespace, waits_for_claim = true => claims::acquire(Election);
     ElectionHold POST "/v1/elections/{name}/hold" "electionHold":

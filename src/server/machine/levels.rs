@@ -83,6 +83,9 @@ pub(crate) const RESTORES_KEEP_PRESENT: u32 = 9;
 /// An instance can be put into maintenance although the quota is used up.
 pub(super) const MAINTENANCE_AT_QUOTA: u32 = 9;
 
+/// An instance whose lease outlives the start of its maintenance is kept, and registered again at the end.
+pub(super) const PARKED_INSTANCES: u32 = 9;
+
 /// Secret marks without a wildcard are not limited in number, because no member parses them any more. Apply does not
 /// depend on it.
 pub(super) const UNLIMITED_PLAIN_MARKS: u32 = 9;

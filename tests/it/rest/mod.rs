@@ -3,6 +3,7 @@
 
 mod apply;
 mod bad_clients;
+mod conditions;
 mod connections;
 mod empty_values;
 mod generated_requests;

@@ -1,7 +1,7 @@
 //! Services over REST: the same instances and rights as the keys below `services/`, and the reason for each absence.
 
 use crate::support::eventually;
-use crate::support::rest_client::{Api, start_node};
+use crate::support::rest_client::{Api, pick, start_node};
 use crate::support::run::run_tenure;
 use serde_json::{Value, json};
 use std::time::Duration;
@@ -174,4 +174,115 @@ async fn masked_instance_has_only_its_name() {
         assert!(api.get(&target).await.to_string().contains("hidden"));
         assert!(!api.with_header("tenure-secrets", "mask").get(&target).await.to_string().contains("hidden"));
     }
+    let list = api.with_header("tenure-secrets", "mask").get("/v1/services/web?absent").await;
+    assert_eq!([&list["items"][0]["secret"], &list["absent"][0]["secret"]], [true, true]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn instance_that_was_written_once_returns_from_maintenance_with_its_lease() {
+    let (node, api) = start_node().await;
+    api.expect_status(201, "PUT /v1/kv/_tenure/schemas/services/web/", r#"{"maxProperties":1}"#).await;
+    api.expect_status(201, "POST /v1/leases?ttl=1h&id=7", "").await;
+    let value = r#"{"Addr":"h:1"}"#;
+    api.with_header("content-type", "application/json")
+        .expect_status(201, "PUT /v1/kv/services/web/1?lease=7", value)
+        .await;
+    let describe = async |api: &Api| {
+        pick(&api.get("/v1/kv/services/web/1?format=json").await, &["value", "content_type", "lease"])
+    };
+    let before = describe(&api).await;
+    api.expect_status(200, "PUT /v1/services/web/1/maintenance", "").await;
+    api.expect_status(200, "DELETE /v1/services/web/1/maintenance?dry_run", "").await;
+    api.expect_status(200, "DELETE /v1/services/web/1?dry_run", "").await;
+
+    let node = node.restart().await;
+    let api = Api::new(&node.url());
+    api.expect_status(201, "PUT /v1/services/web/2?ttl=1h", "h:2").await;
+    for request in ["DELETE /v1/services/web/1/maintenance?dry_run", "DELETE /v1/services/web/1/maintenance"] {
+        let refusal = api.expect_problem((422, "schema-violation"), request, "").await;
+        assert!(refusal["hint"].as_str().unwrap().contains("tenure del services/web/1"), "{refusal}");
+    }
+    api.expect_status(200, "DELETE /v1/services/web/2", "").await;
+    api.expect_status(200, "DELETE /v1/services/web/1/maintenance", "").await;
+    assert_eq!(describe(&api).await, before);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn condition_keeps_an_instance_from_renewing_or_deregistering_its_successor() {
+    let (_node, api) = start_node().await;
+    let (register, deregister) = ("PUT /v1/services/web/1?ttl=1h", "DELETE /v1/services/web/1");
+    let start = async || {
+        let response = api.with_header("if-none-match", "*").open(register, "h:1").await;
+        api.with_header("if-match", response.headers()["etag"].to_str().unwrap())
+    };
+    let first = start().await;
+    first.expect_status(200, register, "h:1").await;
+    api.with_header("if-none-match", "*").expect_status(412, register, "h:1").await;
+    api.expect_status(200, deregister, "").await;
+    first.expect_status(412, register, "h:1").await;
+
+    let second = start().await;
+    first.expect_status(412, register, "h:1").await;
+    let refusal = first.expect_problem((412, "precondition-failed"), deregister, "").await;
+    assert!(refusal["detail"].as_str().unwrap().starts_with("web/1 is at revision "), "{refusal}");
+    assert_eq!(second.expect_status(200, deregister, "").await["deleted"], 1);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn absence_says_whether_a_request_has_deleted_the_instance_even_after_it_lost_contact() {
+    let (_node, api) = start_node().await;
+    let list_deleted = async || {
+        let list = api.get("/v1/services/web?absent").await;
+        list["absent"].as_array().unwrap().iter().map(|item| pick(item, &["reason", "deleted"])).collect::<Vec<_>>()
+    };
+    let absence = |reason: &str, deleted: Option<&str>| {
+        pick(&json!({"reason": reason, "deleted": deleted}), &["reason", "deleted"])
+    };
+    for (instance, ttl) in [(1, "1h"), (2, "1h"), (3, "1s")] {
+        api.expect_status(201, &format!("PUT /v1/services/web/{instance}?ttl={ttl}"), "h:1").await;
+    }
+    api.expect_status(200, "DELETE /v1/kv/services/web/1", "").await;
+    api.expect_status(200, "PUT /v1/services/web/2/maintenance", "").await;
+    api.expect_status(200, "DELETE /v1/services/web/2/maintenance", "").await;
+    api.wait_until_missing("/v1/kv/services/web/3").await;
+    let mut expected = [
+        absence("deregistered", Some("while-registered")),
+        absence("deregistered", None),
+        absence("lost-contact", None),
+    ];
+    assert_eq!(list_deleted().await, expected);
+
+    assert_eq!(api.expect_status(200, "DELETE /v1/services/web/3", "").await["deleted"], 0);
+    expected[2] = absence("deregistered", Some("after-lost-contact"));
+    assert_eq!(list_deleted().await, expected);
+    api.wait_until_missing("/v1/kv/_tenure/failing/web/3").await;
+    assert_eq!(list_deleted().await, expected);
+    let revision = api.read_revision().await;
+    assert_eq!(api.expect_status(200, "DELETE /v1/services/web/3", "").await["revision"], revision);
+
+    api.expect_status(201, "PUT /v1/services/web/3?ttl=1s", "h:1").await;
+    api.wait_until_missing("/v1/kv/services/web/3").await;
+    assert_eq!(list_deleted().await[2], absence("lost-contact", None), "the record is about the earlier loss");
+    api.expect_status(200, "PUT /v1/services/web/3/maintenance", "").await;
+    api.expect_status(200, "DELETE /v1/services/web/3/maintenance", "").await;
+    assert_eq!(list_deleted().await[2], absence("deregistered", None), "it must not become a fallback again");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn prometheus_gets_the_scheme_and_on_request_the_absent_instances() {
+    let (_node, api) = start_node().await;
+    for (instance, address) in [(1, "https://h"), (2, "http://h:2"), (3, "h:3")] {
+        api.expect_status(201, &format!("PUT /v1/services/web/{instance}?ttl=1h"), address).await;
+    }
+    api.expect_status(200, "PUT /v1/services/web/3/maintenance", "").await;
+    let list_targets = async |query: &str| {
+        let groups = api.get(&format!("/v1/services/web?format=prometheus{query}")).await;
+        let describe = |group: &Value| {
+            json!([group["targets"][0], group["labels"]["__scheme__"], group["labels"]["__meta_tenure_absent"]])
+        };
+        groups.as_array().unwrap().iter().map(describe).collect::<Vec<_>>()
+    };
+    let expected = [json!(["h:443", "https", null]), json!(["h:2", null, null]), json!(["h:3", null, "maintenance"])];
+    assert_eq!(list_targets("").await, expected[..2]);
+    assert_eq!(list_targets("&absent").await, expected);
 }

@@ -10,6 +10,7 @@ mod relaying;
 mod response;
 mod rest_request;
 mod run;
+mod unchecked_conditions;
 
 use super::access::browser;
 use super::errors::problem::{Problem, ProblemContext};

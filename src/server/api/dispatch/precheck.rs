@@ -2,6 +2,7 @@
 //! must not know who the caller is.
 
 use super::empty_values::reject_empty_values;
+use super::unchecked_conditions::reject_unchecked_conditions;
 use crate::api::State;
 use crate::api::access::browser;
 use crate::api::body::Body;
@@ -53,9 +54,9 @@ pub(super) fn precheck_request(parts: &Parts, found: RouteMatch, state: &State) 
             );
             NextStep::Reject(problem.with_hint(hint))
         }
-        RouteMatch::Operation { operation, rest } => {
-            reject_empty_values(parts, operation).map_or_else(NextStep::Reject, |()| NextStep::Run { operation, rest })
-        }
+        RouteMatch::Operation { operation, rest } => reject_empty_values(parts, operation)
+            .and_then(|()| reject_unchecked_conditions(&parts.headers, operation.def()))
+            .map_or_else(NextStep::Reject, |()| NextStep::Run { operation, rest }),
         RouteMatch::OtherMethods(methods) => NextStep::Reject(method_not_allowed_error(&parts.method, path, &methods)),
         RouteMatch::Nothing => {
             let problem = Problem::new(Code::NoSuchRoute, format!("there is nothing at {path}"));

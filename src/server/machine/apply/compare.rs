@@ -6,7 +6,6 @@ use crate::machine::read::{ReadSource, iter_live_keys};
 use crate::machine::state::index::{Direction, KeyRecord};
 use crate::model::log::{OpReply, Txn, TxnReply};
 use crate::model::{Compare, CompareOp, CompareTarget};
-use std::cmp::Ordering;
 
 /// The branch that a transaction takes, and the plans of the transactions nested in that branch.
 pub(super) struct BranchPlan {
@@ -102,14 +101,7 @@ impl ReadSource<'_> {
                 Some(key) => self.read_current_value(key)?.cmp(wanted),
             },
         };
-        Ok(match compare.op {
-            CompareOp::Equal => ordering == Ordering::Equal,
-            CompareOp::NotEqual => ordering != Ordering::Equal,
-            CompareOp::Less => ordering == Ordering::Less,
-            CompareOp::LessOrEqual => ordering != Ordering::Greater,
-            CompareOp::Greater => ordering == Ordering::Greater,
-            CompareOp::GreaterOrEqual => ordering != Ordering::Less,
-        })
+        Ok(compare.op.holds(ordering))
     }
 }
 

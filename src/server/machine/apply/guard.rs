@@ -2,7 +2,8 @@
 //!
 //! Invariants: guards and fences are both judged by the state before the command, so one transaction can write and
 //! release its lock. A key must satisfy every guard that covers it. Keys are still deleted when their lease ends,
-//! because attaching them to it took the fence. This module must not know which API a command came from.
+//! because attaching them to it took the fence. For the same reason, a parked instance is written again without one.
+//! This module must not know which API a command came from.
 
 use super::compare::BranchPlan;
 use crate::machine::error::MachineError;

@@ -110,6 +110,7 @@ impl Machine {
             }
             root.sum.remove(leases::lease_hash(id, &old));
             root.lease_bytes -= old.quota_bytes();
+            root.parked.remove_lease(id, &mut root.sum);
             self.lease_changes.push(LeaseChange::Ended { id });
         }
     }

@@ -5,14 +5,13 @@
 //! state before it and on log time.
 
 mod auth;
-mod autopilot;
 mod compare;
 mod fence;
-mod group_table;
 mod groups;
 mod guard;
 mod lease;
 mod left_out;
+mod maintenance;
 mod namespaces;
 mod ops;
 mod patch;

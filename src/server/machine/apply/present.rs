@@ -180,8 +180,17 @@ impl Machine {
                 txn.put_key(&key.into(), schema, LeaseChoice::Detach)?;
             }
             outdated.values().try_for_each(|key| txn.delete_key(key, DeleteReason::Deleted))?;
-            present.decisions.values().try_for_each(|decision| txn.copy_key(decision, &present.root))
-        })
+            present.decisions.values().try_for_each(|decision| txn.copy_key(decision, &present.root))?;
+            txn.park_or_reregister_instances()
+        })?;
+        // In another store, a lease of the same id is the same only if it was just copied with its claim.
+        let root = &mut self.root;
+        for instance in present.root.parked.iter() {
+            if root.leases.contains(instance.lease) && (is_same_store || present.root.has_claim(instance.lease)) {
+                root.parked.insert(instance.clone(), &mut root.sum);
+            }
+        }
+        Ok(())
     }
 
     /// Takes this backup's claims away from their owners, and lets nobody else have them for one TTL. Claims that the

@@ -50,6 +50,7 @@ impl OpenTxn<'_> {
                 deleted += 1;
             }
         }
+        self.park_or_reregister_instances()?;
         self.check_limits()?;
         self.require_schema_check()?;
         Ok(RevertCounts { written, deleted })

@@ -11,15 +11,15 @@ use crate::machine::state::hash::HashSum;
 use crate::machine::state::index::{History, KeyRecord, VersionRef};
 use crate::machine::state::leases::{AttachedKeys, Leases};
 use crate::machine::state::messages;
+use crate::machine::state::parked::{ParkedInstance, ParkedInstances};
 use crate::machine::state::root::Root;
 use crate::machine::state::rules::RuleIndex;
 use crate::machine::state::scalars::Numbers;
 use crate::machine::writer::Machine;
 use crate::model::failure::TooMany;
-use crate::model::key::services::{is_any_maintenance_entry, is_maintenance_entry};
 use crate::model::log::{OpReply, Txn, TxnReply};
 use crate::model::{Event, LeaseChoice, Rejection, Revision, RevisionEvents, Stamp, limits};
-use crate::storage::record::{Record, RecordKind};
+use crate::storage::record::Record;
 use bytes::Bytes;
 use smallvec::SmallVec;
 use std::sync::Arc;
@@ -41,6 +41,8 @@ pub(super) struct OpenTxn<'m> {
     dead_versions: Vec<VersionRef>,
     /// Something other than a delete was written.
     pub(super) has_grown: bool,
+    /// The parked instances that this transaction's deletes have removed.
+    pub(super) deleted_while_parked: Vec<ParkedInstance>,
 }
 
 /// One change to the index. It keeps the new record instead of a clone of its key, because a key whose buffer has been
@@ -63,12 +65,13 @@ struct SavedTables {
     lease_bytes: u64,
     lease_starts: u64,
     attached: AttachedKeys,
+    parked: ParkedInstances,
     keys: u64,
 }
 
 impl<'m> OpenTxn<'m> {
     fn begin(machine: &'m mut Machine) -> Self {
-        let Root { numbers, sum, leases, lease_bytes, lease_starts, attached, index, .. } = &machine.root;
+        let Root { numbers, sum, leases, lease_bytes, lease_starts, attached, parked, index, .. } = &machine.root;
         Self {
             main: numbers.revision + 1,
             before: SavedTables {
@@ -78,6 +81,7 @@ impl<'m> OpenTxn<'m> {
                 lease_bytes: *lease_bytes,
                 lease_starts: *lease_starts,
                 attached: attached.clone(),
+                parked: parked.clone(),
                 keys: index.live_key_count(),
             },
             first_change: machine.lease_changes.len(),
@@ -87,6 +91,7 @@ impl<'m> OpenTxn<'m> {
             superseded_bytes: 0,
             dead_versions: Vec::new(),
             has_grown: false,
+            deleted_while_parked: Vec::new(),
             machine,
         }
     }
@@ -104,6 +109,11 @@ impl<'m> OpenTxn<'m> {
     /// Returns this transaction's writes so far.
     pub(super) fn list_records(&self) -> &[Arc<Record>] {
         &self.machine.pending_records[self.first_pending..]
+    }
+
+    /// Returns a key's index entry from before this transaction, if it has changed since.
+    pub(super) fn find_replaced_entry(&self, key: &[u8]) -> Option<&KeyRecord> {
+        self.undo.iter().find(|change| change.new.key == key)?.old.as_deref()
     }
 
     /// Returns the time and author to record with this transaction's writes.
@@ -170,6 +180,7 @@ impl<'m> OpenTxn<'m> {
             AuthorizedOp::Write(op) => self.apply_write_op(op, operation),
             AuthorizedOp::Txn(_) => Err(MachineError::invariant("not an operation of its own")),
         })?;
+        self.park_or_reregister_instances()?;
         self.check_limits()?;
         self.require_schema_check()?;
         let root = &self.machine.root;
@@ -202,23 +213,11 @@ impl<'m> OpenTxn<'m> {
         Ok(())
     }
 
-    /// Whether the transaction only puts an instance into maintenance. That is bounded: a deleted instance cannot
-    /// register again while the store is full, and the others share an overdraft.
     fn may_exceed_quota(&self, used_bytes: u64) -> bool {
         let Numbers { feature_level, quota_bytes, .. } = self.before.numbers;
-        if feature_level < levels::MAINTENANCE_AT_QUOTA || self.machine.root.lease_bytes > self.before.lease_bytes {
-            return false;
-        }
-        match self.list_records() {
-            [deleted, put] if deleted.kind != RecordKind::Put && put.kind == RecordKind::Put => {
-                is_maintenance_entry(&deleted.key, &put.key, &put.value)
-            }
-            [put] if put.kind == RecordKind::Put => {
-                is_any_maintenance_entry(&put.key, &put.value)
-                    && used_bytes - quota_bytes <= limits::MAINTENANCE_OVERDRAFT_BYTES
-            }
-            _ => false,
-        }
+        feature_level >= levels::MAINTENANCE_AT_QUOTA
+            && self.machine.root.lease_bytes <= self.before.lease_bytes
+            && self.is_maintenance_within_bounds(used_bytes - quota_bytes)
     }
 
     /// Returns the bytes that this transaction adds to the history. Compaction frees them.
@@ -275,7 +274,7 @@ impl<'m> OpenTxn<'m> {
             }
         }
         machine.lease_changes.truncate(self.first_change);
-        let SavedTables { numbers, sum, leases, lease_bytes, lease_starts, attached, keys } = self.before;
+        let SavedTables { numbers, sum, leases, lease_bytes, lease_starts, attached, parked, keys } = self.before;
         debug_assert_eq!(machine.root.index.live_key_count(), keys, "a rollback must restore the index");
         machine.root.numbers = numbers;
         machine.root.sum = sum;
@@ -283,6 +282,7 @@ impl<'m> OpenTxn<'m> {
         machine.root.lease_bytes = lease_bytes;
         machine.root.lease_starts = lease_starts;
         machine.root.attached = attached;
+        machine.root.parked = parked;
     }
 }
 

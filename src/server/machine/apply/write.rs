@@ -2,12 +2,10 @@
 
 use super::txn_in_progress::{OpenTxn, SupersededVersion};
 use crate::machine::error::MachineError;
-use crate::machine::levels;
 use crate::machine::read::iter_live_keys;
 use crate::machine::state::index::{Direction, Head, History, KeyRecord, ValueSlot};
 use crate::machine::state::scalars::logical_bytes;
 use crate::machine::state::{hash, leases};
-use crate::model::key::services::to_maintenance_key;
 use crate::model::{DeleteReason, KeyRange, KeyValue, LeaseChoice, LeaseId, Rejection, Revision};
 use crate::storage::record::{Record, RecordKind};
 use bytes::Bytes;
@@ -46,18 +44,6 @@ pub(super) struct DeleteResult {
 }
 
 impl OpenTxn<'_> {
-    /// Keeps an instance in maintenance from registering, whichever client or release it uses.
-    fn reject_if_in_maintenance(&self, key: &[u8]) -> Result<(), Rejection> {
-        let Some(maintenance_key) = to_maintenance_key(key) else { return Ok(()) };
-        let root = &self.machine.root;
-        if root.numbers.feature_level < levels::MAINTENANCE
-            || !root.index.get(&maintenance_key).is_some_and(|found| found.head.is_live())
-        {
-            return Ok(());
-        }
-        Err(Rejection::InMaintenance { key: String::from_utf8_lossy(key).into_owned() })
-    }
-
     pub(super) fn write_key(&mut self, write: KeyWrite<'_>) -> Result<WriteResult, MachineError> {
         self.reject_if_in_maintenance(write.key)?;
         let origin = match write.old.map(|old| &old.head).filter(|head| head.is_live()) {
@@ -137,6 +123,9 @@ impl OpenTxn<'_> {
         let found: Vec<Arc<KeyRecord>> = iter_live_keys(&self.machine.root, range, Direction::Forward, self.main, 0)
             .map(|live| live.key.clone())
             .collect();
+        // Deleting a parked instance cancels its return, although no key is deleted and no revision is created.
+        let root = &mut self.machine.root;
+        self.deleted_while_parked.append(&mut root.parked.remove_range(range, &mut root.sum));
         let mut deleted = DeleteResult::default();
         for key in found {
             if prev_kv {
@@ -183,6 +172,7 @@ impl OpenTxn<'_> {
             deleted += 1;
         }
         self.machine.remove_lease(id);
+        self.park_or_reregister_instances()?;
         Ok(deleted)
     }
 

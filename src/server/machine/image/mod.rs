@@ -73,6 +73,8 @@ pub(super) const CLOSED: u8 = 19;
 pub(super) const MESSAGES: u8 = 20;
 /// The outlines of lost records. Written only if there are any, from feature level 6 on.
 pub(super) const LOST: u8 = 21;
+/// The instances that wait for the end of their maintenance. Written only if there are any, from feature level 9 on.
+pub(super) const PARKED: u8 = 22;
 
 /// The target size of a block. One huge record may take a block of its own.
 const BLOCK_BYTES: usize = 256 << 10;
@@ -243,6 +245,7 @@ impl Image {
             emit(&encode_image_block(GROUPS, root.namespaces.groups())?)?;
         }
         write_table(MESSAGES, root.messages.iter(), |(_, message)| message.len(), emit)?;
+        write_table(PARKED, root.parked.iter(), |parked| parked.key.len() + parked.value.len(), emit)?;
         let leases = write_table(LEASES, leases, PortableLease::estimate_bytes, emit)?;
         let owners = root.leases.owners().map(|(id, user)| (id, user.to_string()));
         write_table(OWNERS, owners, |(_, user)| user.len(), emit)?;

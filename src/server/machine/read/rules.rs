@@ -7,6 +7,7 @@ use crate::machine::state::index::{Direction, KeyRecord};
 use crate::machine::state::rules::find_covering_scopes;
 use crate::model::key::prefix_end;
 use crate::model::key::rules::{SECRET_PREFIX, Scope, is_plain_name, is_rule_key};
+use crate::model::key::services::to_instance_range;
 use crate::model::limits::{CHECKED_BYTES_MAX, CHECKED_KEYS_MAX};
 use crate::model::log::{Command, Op, Txn};
 use crate::model::{Fault, HIDDEN_PREFIX, KeyPattern, KeyRange, KeyValue, PutOp, Revision};
@@ -47,7 +48,13 @@ impl RulesInReach {
                 | Op::RateTake { key, .. } => {
                     self.add_key(view, key);
                 }
-                Op::Delete { range, .. } => self.scopes.extend(view.find_scopes_in(range).cloned()),
+                Op::Delete { range, .. } => {
+                    self.scopes.extend(view.find_scopes_in(range).cloned());
+                    // The end of a maintenance may write the instance again.
+                    if let Some(instances) = to_instance_range(range) {
+                        self.scopes.extend(view.find_scopes_in(&instances).cloned());
+                    }
+                }
                 Op::Txn(inner) => self.add_txn(view, inner),
                 Op::Range(_) | Op::Session { .. } => {}
             }

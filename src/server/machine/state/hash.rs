@@ -67,6 +67,7 @@ pub(in crate::machine) enum ItemKind {
     Guest,
     Message,
     Color,
+    Parked,
 }
 
 /// The encoding of one hashed item. Each table defines the hash of its own entries.
@@ -103,6 +104,7 @@ impl ItemHasher {
             ItemKind::Guest => 19,
             ItemKind::Message => 20,
             ItemKind::Color => 21,
+            ItemKind::Parked => 22,
         };
         let mut bytes = Vec::with_capacity(1 + room);
         bytes.push(kind);

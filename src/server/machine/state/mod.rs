@@ -12,6 +12,7 @@ pub(super) mod leases;
 pub(super) mod messages;
 pub(super) mod namespaces;
 mod packed;
+pub(super) mod parked;
 pub(super) mod root;
 pub(super) mod rules;
 pub(super) mod scalars;

@@ -11,6 +11,7 @@ use super::index::Index;
 use super::leases::{AttachedKeys, Leases};
 use super::messages::Messages;
 use super::namespaces::Namespaces;
+use super::parked::ParkedInstances;
 use super::rules::{RuleIndex, SecretPattern, WriterQueue, find_covering_scopes};
 use super::scalars::Numbers;
 use super::timeline::Timeline;
@@ -38,6 +39,7 @@ pub(crate) struct Root {
     pub(crate) lease_starts: u64,
     /// The keys attached to each lease. Each key's `Head` has the reverse mapping.
     pub(crate) attached: AttachedKeys,
+    pub(crate) parked: ParkedInstances,
     pub(crate) idempotency: idempotency::Table,
     pub(crate) timeline: Timeline,
     pub(crate) messages: Messages,
@@ -105,6 +107,7 @@ impl Root {
             lease_bytes: 0,
             lease_starts: 0,
             attached: AttachedKeys::default(),
+            parked: ParkedInstances::default(),
             idempotency: idempotency::Table::new(idempotency_records_max),
             timeline: Timeline::default(),
             messages: Messages::default(),
@@ -137,7 +140,8 @@ impl Root {
 
     /// Logical bytes that count for the quota.
     pub(crate) fn used_bytes(&self) -> u64 {
-        self.numbers.live_bytes + self.timeline.bytes() + self.idempotency.bytes() + self.lease_bytes
+        let tables = self.idempotency.bytes() + self.lease_bytes + self.parked.bytes();
+        self.numbers.live_bytes + self.timeline.bytes() + tables
     }
 
     /// Checks whether puts are refused for lack of space: the quota is used up, or a recently refused write would still

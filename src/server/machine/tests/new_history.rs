@@ -136,7 +136,12 @@ fn etcd_clients_claim_blocks_its_name_even_if_leases_are_dropped() {
 }
 
 /// Restores `backup` onto `rig`, and checks that the result survives a snapshot.
-fn restore_onto(rig: &mut Rig, backup: &Rig, leases: LeasePolicy, is_same_cluster: bool) -> Vec<LeaseChange> {
+pub(super) fn restore_onto(
+    rig: &mut Rig,
+    backup: &Rig,
+    leases: LeasePolicy,
+    is_same_cluster: bool,
+) -> Vec<LeaseChange> {
     rig.index += 1;
     let at = LogPosition { term: 1, node: 1, index: rig.index };
     let present = Some(KeptPresent { keeps_accounts: true, is_same_cluster });

@@ -1,20 +1,22 @@
 //! Finds the service instances that are absent, and why.
 //!
 //! A reason comes from whoever knew it: an operator's key, the key of an instance whose check fails, or else the
-//! deletion in the history. This module must not know what an instance's value means.
+//! deletion in the history. An instance that has lost contact has no key left to delete, so a request to delete it
+//! writes a short-lived record instead. This module must not know what an instance's value means.
 
 use super::history::STALE_READ;
 use crate::machine::{MaskedView, View};
 use crate::model::limits::{HISTORY_PAGE_MAX, LIST_PAGE_BYTES_MAX};
 use crate::model::{
-    Changed, ChangesOp, DeleteReason, Failure, HistoryItem, HistoryOp, KeyRange, KeyValue, ListOp, Revision, Stamp,
+    Caller, Changed, ChangesOp, DeleteReason, Failure, HistoryItem, HistoryOp, KeyRange, KeyValue, LeaseChoice,
+    LeaseId, ListOp, PutOp, Revision, Stamp,
 };
 use crate::service::rules::masking::HiddenSecrets;
-use crate::service::{Context, Past};
+use crate::service::{Context, Past, ReadOptions};
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
 use tenure_dial::internal::service_names::{
-    CHECK_FAILED_TAG, FAILING_PREFIX, LOST_CONTACT_TAG, MAINTENANCE_PREFIX, SERVICES_PREFIX,
+    CHECK_FAILED_TAG, FAILING_PREFIX, InstanceName, LOST_CONTACT_TAG, MAINTENANCE_PREFIX, SERVICES_PREFIX,
 };
 
 /// An instance that has left is listed for this long. Maintenance and failures are listed while they last.
@@ -23,10 +25,18 @@ const LISTED_FOR_MS: u64 = 24 * 3600 * 1000;
 const ABSENCES_MAX: usize = 1000;
 const HISTORY_PAGES_MAX: usize = 5;
 const MESSAGE_CHARS_MAX: usize = 1024;
+/// The content type of a key below `FAILING_PREFIX` that records the deletion of an instance which had lost contact.
+const DELETION_RECORD_TYPE: &str = "application/vnd.tenure.deleted";
+/// The record is read from the history, so its key need not last.
+const DELETION_RECORD_TTL_MS: u64 = 1000;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum AbsenceReason {
+    /// Its lease was revoked, or its maintenance has ended.
     Deregistered,
+    /// A request has deleted its key.
+    Deleted,
+    DeletedAfterLostContact,
     CheckFailed,
     Maintenance,
     LostContact,
@@ -73,6 +83,41 @@ impl Past<'_> {
         };
         Ok(self.core.read(context, STALE_READ, search).await?.body)
     }
+
+    /// Returns the put that must go with a request to delete an instance, if it is absent because it has lost contact.
+    /// Readers would otherwise go on using it as a fallback.
+    pub(crate) async fn plan_deletion_record(
+        self,
+        context: &Context,
+        name: &InstanceName,
+        unused_lease: LeaseId,
+    ) -> Result<Option<PutOp>, Failure> {
+        let key = Bytes::from(name.store_key());
+        let has_lost_contact = |view: &View| -> Result<bool, Failure> {
+            // A delete needs no right to read.
+            let masked = self.core.mask_view(view, &Caller::System);
+            let search =
+                Search { view, masked, scope: "", revision: view.revision(), found: Absences::default(), bytes: 0 };
+            let Some(HistoryItem::Delete { revision, reason, .. }) = search.list_versions(&key, 1)?.pop() else {
+                return Ok(false);
+            };
+            Ok(search.explain_departure(&key, revision, reason)?.reason == AbsenceReason::LostContact
+                && !search.is_live(&name.failure_key().into())?)
+        };
+        let is_needed = self.core.read(context, ReadOptions::default(), has_lost_contact).await?.body;
+        Ok(is_needed.then(|| PutOp {
+            key: name.failure_key().into(),
+            value: Bytes::new(),
+            content_type: Some(DELETION_RECORD_TYPE.to_owned()),
+            lease: LeaseChoice::Implicit { id: unused_lease, ttl_ms: DELETION_RECORD_TTL_MS },
+            prev_kv: false,
+            ignore_value: false,
+        }))
+    }
+}
+
+fn is_deletion_record(entry: &KeyValue) -> bool {
+    entry.content_type.as_deref() == Some(DELETION_RECORD_TYPE)
 }
 
 struct Search<'a> {
@@ -83,6 +128,14 @@ struct Search<'a> {
     found: Absences,
     /// The size of the values that have been read.
     bytes: usize,
+}
+
+/// Why an instance's key was deleted, and has not come back.
+struct Departure {
+    reason: AbsenceReason,
+    message: String,
+    /// When the reason was recorded, if that was after the deletion.
+    later_stamp: Option<Stamp>,
 }
 
 impl Search<'_> {
@@ -106,15 +159,40 @@ impl Search<'_> {
                     self.found.has_more = true;
                     return Ok(());
                 }
-                let message = self.view.find_message(revision).unwrap_or_default();
-                let (reason, message) = explain_deletion(reason, &message);
-                self.insert(key, reason, message, stamp)?;
+                let Departure { reason, message, later_stamp } = self.explain_departure(&key, revision, reason)?;
+                self.insert(key, reason, &message, later_stamp.unwrap_or(stamp))?;
             }
             let Some(next) = page.next else { return Ok(()) };
             op.before = Some(next);
         }
         self.found.has_more = true;
         Ok(())
+    }
+
+    /// Explains the deletion of an instance's key at a revision.
+    fn explain_departure(&self, key: &[u8], revision: Revision, reason: DeleteReason) -> Result<Departure, Failure> {
+        let message = self.view.find_message(revision).unwrap_or_default();
+        let (reason, message) = explain_deletion(reason, &message);
+        let find_record = |prefix: &str| {
+            let found = self.find_last_put(&[prefix.as_bytes(), &key[SERVICES_PREFIX.len()..]].concat().into());
+            match found {
+                Err(failure) if failure.is_access_denied() => Ok(None),
+                found => found.map(|found| found.filter(|(record, _)| record.mod_revision >= revision)),
+            }
+        };
+        let (reason, message, later_stamp) = match reason {
+            AbsenceReason::Deleted | AbsenceReason::LostContact if find_record(MAINTENANCE_PREFIX)?.is_some() => {
+                (AbsenceReason::Deregistered, "it has not registered since its maintenance", None)
+            }
+            AbsenceReason::LostContact => match find_record(FAILING_PREFIX)? {
+                Some((record, stamp)) if is_deletion_record(&record) => {
+                    (AbsenceReason::DeletedAfterLostContact, "it was deleted after it had lost contact", Some(stamp))
+                }
+                _ => (reason, message, None),
+            },
+            _ => (reason, message, None),
+        };
+        Ok(Departure { reason, message: message.to_owned(), later_stamp })
     }
 
     /// Adds the instances that have a key below `prefix`. That takes precedence over the reasons found so far.
@@ -128,8 +206,9 @@ impl Search<'_> {
         self.found.has_more |= page.next.is_some();
         for record in page.items {
             let key = Bytes::from([SERVICES_PREFIX.as_bytes(), &record.key[prefix.len()..]].concat());
-            if !self.is_registered(&key)?
+            if !self.is_live(&key)?
                 && let Some((record, stamp)) = self.find_last_put(&record.key)?
+                && !is_deletion_record(&record)
             {
                 self.insert(key, reason, &String::from_utf8_lossy(&record.value), stamp)?;
             }
@@ -149,19 +228,23 @@ impl Search<'_> {
         Ok(())
     }
 
-    fn is_registered(&self, key: &Bytes) -> Result<bool, Failure> {
+    fn is_live(&self, key: &Bytes) -> Result<bool, Failure> {
         let op = ListOp::at_latest_revision(KeyRange::key(key.clone()), 1);
         Ok(!self.masked.list(&ListOp { revision: self.revision, keys_only: true, ..op })?.items.is_empty())
     }
 
     /// Returns a key's version at the revision, or the one before its deletion.
     fn find_last_put(&self, key: &Bytes) -> Result<Option<(KeyValue, Stamp)>, Failure> {
-        let op = HistoryOp { key: key.clone(), limit: 2, before: Some(self.revision + 1), keys_only: false };
-        let versions = self.masked.history(&op)?.unwrap_or_default().items;
-        Ok(versions.into_iter().find_map(|version| match version {
+        Ok(self.list_versions(key, 2)?.into_iter().find_map(|version| match version {
             HistoryItem::Put(entry, stamp) => Some((entry, stamp)),
             HistoryItem::Delete { .. } => None,
         }))
+    }
+
+    /// Returns a key's versions up to the revision, newest first.
+    fn list_versions(&self, key: &Bytes, limit: u64) -> Result<Vec<HistoryItem>, Failure> {
+        let op = HistoryOp { key: key.clone(), limit, before: Some(self.revision + 1), keys_only: false };
+        Ok(self.masked.history(&op)?.unwrap_or_default().items)
     }
 }
 
@@ -171,6 +254,7 @@ fn explain_deletion(reason: DeleteReason, message: &str) -> (AbsenceReason, &str
         (DeleteReason::Expired, ..) => (AbsenceReason::LostContact, "its lease expired"),
         (DeleteReason::LeaseRevoked, Some(rest), _) => (AbsenceReason::LostContact, rest),
         (.., Some(rest)) => (AbsenceReason::CheckFailed, rest),
-        _ => (AbsenceReason::Deregistered, message),
+        (DeleteReason::Deleted, ..) => (AbsenceReason::Deleted, message),
+        (DeleteReason::LeaseRevoked, ..) => (AbsenceReason::Deregistered, message),
     }
 }

@@ -99,7 +99,10 @@ impl Kv<'_> {
     /// Admits a transaction that takes an instance out of service, although disk space or memory is low. That is
     /// bounded: a deleted instance cannot register again meanwhile, and the others share an overdraft.
     fn try_admit_maintenance(self, txn: &Txn) -> bool {
-        let ([Op::Delete { range, .. }, Op::Put(put)], []) = (&txn.success[..], &txn.failure[..]) else { return false };
+        let ([Op::Delete { range, .. }, Op::Put(put)], [] | [Op::Range(_)]) = (&txn.success[..], &txn.failure[..])
+        else {
+            return false;
+        };
         if !range.single_key().is_some_and(|instance| is_maintenance_entry(instance, &put.key, &put.value)) {
             return false;
         }

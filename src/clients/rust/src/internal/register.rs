@@ -321,7 +321,8 @@ impl Registrar {
             };
             if error.has_code("in-maintenance") {
                 (self.on_event)(Event::Absent);
-                revoke_best_effort(&self.client, &lease).await;
+                // While an earlier lease lives, the store would bring the key back, even if the check fails by then.
+                self.revoke_last_leases().await;
                 return Err(WriteError::InMaintenance);
             }
             // A schema may allow only the fields that Tenure itself reads.
@@ -502,7 +503,11 @@ impl Registrar {
     /// Removes the key. If no member can be reached, it expires with its TTL.
     pub async fn deregister(&mut self) {
         self.remove_failure_record().await;
-        // The key is attached to the newest lease, or else to the one before it.
+        self.revoke_last_leases().await;
+    }
+
+    /// The key is attached to the newest lease, or else to the one before it.
+    async fn revoke_last_leases(&self) {
         for lease in self.own_leases.iter().rev().take(2) {
             revoke_best_effort(&self.client, lease).await;
         }

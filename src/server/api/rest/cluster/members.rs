@@ -126,7 +126,6 @@ pub(crate) async fn patch_member(call: &mut Call) -> Outcome {
 pub(crate) async fn promote_member(call: &mut Call) -> Outcome {
     let query = call.parse_query(&PROMOTE)?;
     crate::api::rest::codec::idempotency::reject_if_present(call)?;
-    call.read_fences()?;
     let (context, name) = (call.build_context(&query)?, member_name_from_path(call)?);
     let body = receive::read_json_body(call).await?;
     let mut scalars = QueryOrBodyParams::new(&query, &body)?;

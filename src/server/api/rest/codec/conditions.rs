@@ -52,6 +52,11 @@ fn parse_etags(text: &str) -> ETagList {
     ETagList::Revisions(text.split(',').filter_map(tag).collect())
 }
 
+/// Whether a list of tags is `*`, or has a revision.
+pub(crate) fn may_match_an_entry(text: &str) -> bool {
+    parse_etags(text) != ETagList::Revisions(Vec::new())
+}
+
 /// Parses `If-Match` or `If-None-Match` for a read.
 pub(crate) fn parse_etag_header(call: &Call, name: &HeaderName) -> Result<Option<ETagList>, Problem> {
     Ok(call.joined_header(name)?.map(|text| parse_etags(&text)))
@@ -105,6 +110,17 @@ impl Conditions {
     fn add_compare(&mut self, key: &Bytes, op: CompareOp, target: CompareTarget, asked: String) {
         self.compares.push(Compare { range: KeyRange::key(key.clone()), op, target });
         self.descriptions.push(asked);
+    }
+
+    /// Returns the positions of the conditions that an entry does not meet, as a transaction would. A renewal runs no
+    /// transaction, so its conditions are checked here.
+    pub(crate) fn list_failed(&self, current: Option<&KeyValue>) -> Vec<u32> {
+        let holds = |Compare { op, target, .. }: &Compare| match target {
+            CompareTarget::Version(version) => op.holds(current.map_or(0, |kv| kv.version).cmp(version)),
+            CompareTarget::ModRevision(revision) => op.holds(current.map_or(0, |kv| kv.mod_revision).cmp(revision)),
+            _ => false,
+        };
+        (0..).zip(&self.compares).filter(|(_, compare)| !holds(compare)).map(|(at, _)| at).collect()
     }
 
     /// Describes the failed conditions, for example `a is at revision 42, but the request requires If-Match: "12"`.

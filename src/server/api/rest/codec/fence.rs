@@ -11,16 +11,12 @@ use hyper::header::HeaderMap;
 
 pub(crate) const TENURE_FENCE: &str = "tenure-fence";
 
-/// Reads a request's fences. A fence that would be ignored is refused.
-pub(crate) fn from_headers(headers: &HeaderMap, can_be_fenced: bool) -> Result<Vec<Fence>, Problem> {
+pub(crate) fn from_headers(headers: &HeaderMap) -> Result<Vec<Fence>, Problem> {
     let mut fences = Vec::new();
     for value in list_header_values(headers, TENURE_FENCE) {
         let text =
             value.to_str().map_err(|_| malformed_fence_error("it contains characters other than visible ASCII"))?;
         fences.extend(text.split(',').map(|part| parse(part.trim())).collect::<Result<Vec<_>, _>>()?);
-    }
-    if !fences.is_empty() && !can_be_fenced {
-        return Err(Problem::invalid_parameter(TENURE_FENCE, "only a write to the store can be fenced"));
     }
     if fences.len() > FENCES_MAX {
         return Err(Problem::invalid_parameter(TENURE_FENCE, format!("a write can carry at most {FENCES_MAX} fences")));
@@ -71,7 +67,7 @@ mod tests {
                 let fence = Fence { of: ClaimName::new(kind, name), token: 7 };
                 let mut headers = HeaderMap::new();
                 headers.insert(TENURE_FENCE, fence.to_header_value().parse().unwrap());
-                assert_eq!(from_headers(&headers, true).unwrap(), [fence]);
+                assert_eq!(from_headers(&headers).unwrap(), [fence]);
             }
         }
     }

@@ -1,6 +1,6 @@
 //! The parts of requests and responses that several operations share. It must not know any one operation.
 
-pub(super) mod conditions;
+pub(in crate::api) mod conditions;
 pub(super) mod cursor;
 pub(in crate::api) mod dry_run;
 pub(in crate::api) mod fence;

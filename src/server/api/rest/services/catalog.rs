@@ -47,9 +47,6 @@ async fn respond_with_list(call: &mut Call, query: &Query, scope: &str, default_
     call.require_acceptable_type(&["application/json"])?;
     let shape = query.get_choice("format", &[("json", default_shape), ("prometheus", Shape::Prometheus)])?;
     let (shape, lists_absent) = (shape.unwrap_or(default_shape), query.get_flag("absent")?);
-    if lists_absent && shape == Shape::Prometheus {
-        return Err(Problem::invalid_parameter("absent", "`absent` cannot be used with `format=prometheus`"));
-    }
     let (context, read) = (call.build_context(query)?, parse_read_options(query)?);
     let policy = SecretPolicy::from_request(call)?;
     if let Some((after, wait)) = parse_wait(query)? {
@@ -163,11 +160,11 @@ impl<'a> ListWriter<'a> {
     /// An instance whose value is masked has only its name.
     fn read_instance<'e>(&mut self, entry: &'e KeyValue) -> Option<Instance<'e>> {
         if entry.is_masked() {
-            return InstanceName::from_key(&entry.key).map(Instance::from_name);
+            return InstanceName::from_key(&entry.key).map(Instance::masked);
         }
         let instance = Instance::from_entry(&entry.key, &entry.value)?;
         match self.secrets.choose_entry_display(entry, false) {
-            ValueDisplay::Masked => Some(Instance::from_name(instance.name)),
+            ValueDisplay::Masked => Some(Instance::masked(instance.name)),
             _ => Some(instance),
         }
     }
@@ -180,7 +177,7 @@ impl<'a> ListWriter<'a> {
         let Some(instance) = self.read_instance(entry).filter(|instance| self.has_tags(instance)) else { return };
         match self.shape {
             Shape::Counts => *self.counts.entry(instance.name.service).or_default() += 1,
-            Shape::Prometheus => instance.write_prometheus_target(&mut self.json),
+            Shape::Prometheus => instance.write_prometheus_target(&mut self.json, None),
             Shape::Instances => {
                 self.json.begin_object();
                 instance.write_fields(&mut self.json);
@@ -196,18 +193,25 @@ impl<'a> ListWriter<'a> {
             self.json.write_u64("instances", *count);
             self.json.end_object();
         }
+        if self.shape == Shape::Prometheus {
+            absences.into_iter().for_each(|absences| self.add_absences(absences));
+            self.json.end_array();
+            return self.json;
+        }
         self.json.end_array();
-        if let Some(Absences { items, has_more, now_ms }) = absences {
+        if let Some(absences) = absences {
             self.json.write_field_name("absent");
             self.json.begin_array();
-            items.iter().for_each(|(key, absence)| self.add_absence(key, absence, *now_ms));
+            self.add_absences(absences);
             self.json.end_array();
-            self.json.write_bool("more_absent", *has_more);
+            self.json.write_bool("more_absent", absences.has_more);
         }
-        if self.shape != Shape::Prometheus {
-            self.json.end_object();
-        }
+        self.json.end_object();
         self.json
+    }
+
+    fn add_absences(&mut self, Absences { items, now_ms, .. }: &Absences) {
+        items.iter().for_each(|(key, absence)| self.add_absence(key, absence, *now_ms));
     }
 
     fn add_absence(&mut self, key: &[u8], Absence { reason, message, stamp, last_entry }: &Absence, now_ms: u64) {
@@ -216,16 +220,24 @@ impl<'a> ListWriter<'a> {
             None => InstanceName::from_key(key).map(Instance::from_name),
         };
         let Some(instance) = instance.filter(|instance| self.has_tags(instance)) else { return };
+        let (reason, deleted) = match reason {
+            AbsenceReason::Deregistered => ("deregistered", None),
+            AbsenceReason::Deleted => ("deregistered", Some("while-registered")),
+            AbsenceReason::DeletedAfterLostContact => ("deregistered", Some("after-lost-contact")),
+            AbsenceReason::CheckFailed => ("check-failed", None),
+            AbsenceReason::Maintenance => ("maintenance", None),
+            AbsenceReason::LostContact => ("lost-contact", None),
+        };
         let json = &mut self.json;
+        if self.shape == Shape::Prometheus {
+            return instance.write_prometheus_target(json, Some(reason));
+        }
         json.begin_object();
         instance.write_fields(json);
-        let reason = match reason {
-            AbsenceReason::Deregistered => "deregistered",
-            AbsenceReason::CheckFailed => "check-failed",
-            AbsenceReason::Maintenance => "maintenance",
-            AbsenceReason::LostContact => "lost-contact",
-        };
         json.write_string("reason", reason);
+        if let Some(deleted) = deleted {
+            json.write_string("deleted", deleted);
+        }
         if !message.is_empty() {
             json.write_string("message", message);
         }

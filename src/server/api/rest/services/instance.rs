@@ -16,11 +16,16 @@ pub(super) struct Instance<'a> {
     meta: Option<Node<'a>>,
     /// The value was written as a plain key and exceeds the limit, so `node` and `meta` are left out.
     is_oversized: bool,
+    is_masked: bool,
 }
 
 impl<'a> Instance<'a> {
     pub(super) fn from_name(name: InstanceName) -> Self {
-        Self { name, address: None, node: None, meta: None, is_oversized: false }
+        Self { name, address: None, node: None, meta: None, is_oversized: false, is_masked: false }
+    }
+
+    pub(super) fn masked(name: InstanceName) -> Self {
+        Self { is_masked: true, ..Self::from_name(name) }
     }
 
     /// Returns `None` if the entry is no instance. A value that is not a JSON object is just the address.
@@ -77,10 +82,13 @@ impl<'a> Instance<'a> {
         if self.is_oversized {
             json.write_bool("oversized", true);
         }
+        if self.is_masked {
+            json.write_bool("secret", true);
+        }
     }
 
     /// Writes a target group of `http_sd_configs`, or nothing for an instance without an address.
-    pub(super) fn write_prometheus_target(&self, json: &mut Writer) {
+    pub(super) fn write_prometheus_target(&self, json: &mut Writer, absence_reason: Option<&str>) {
         let Some(address) = &self.address else { return };
         json.begin_object();
         json.write_field_name("targets");
@@ -89,11 +97,18 @@ impl<'a> Instance<'a> {
         json.end_array();
         json.write_field_name("labels");
         json.begin_object();
+        // Any other address leaves the choice to the job, whose metrics may have TLS although the service has none.
+        if address.scheme.as_deref().is_some_and(|scheme| scheme.eq_ignore_ascii_case("https")) {
+            json.write_string("__scheme__", "https");
+        }
         json.write_string("__meta_tenure_service", &self.name.service);
         json.write_string("__meta_tenure_instance", &self.name.instance);
         json.write_string("__meta_tenure_address", address.as_str());
         if let Some(node) = &self.node {
             json.write_string("__meta_tenure_node", node);
+        }
+        if let Some(reason) = absence_reason {
+            json.write_string("__meta_tenure_absent", reason);
         }
         if self.is_oversized {
             json.write_string("__meta_tenure_oversized", "true");

@@ -1,7 +1,8 @@
 //! Registers an instance, renews and deregisters it, and starts and ends its maintenance.
 //!
 //! Invariants: a registration replaces only one that has the same address and a TTL of its own. Repeating it makes no
-//! revision. This module must not know how services are listed.
+//! revision. A condition is about the key that the path stands for: the instance's, or that of its maintenance.
+//! This module must not know how services are listed.
 
 use super::instance::Instance;
 use crate::api::call::{ALWAYS, Call, NAMESPACE, Outcome, WRITE};
@@ -9,6 +10,7 @@ use crate::api::errors::problem::Problem;
 use crate::api::errors::status::Code;
 use crate::api::json::{Value, Writer};
 use crate::api::receive;
+use crate::api::rest::codec::conditions::{Conditions, strong_etag};
 use crate::api::rest::codec::fields::{Fields, strip_byte_order_mark};
 use crate::api::rest::codec::query::{AllowedParams, Query};
 use crate::api::rest::codec::secrets::SecretPolicy;
@@ -23,6 +25,7 @@ use crate::model::{
 use crate::service::{Answer, Context, Header, Priority, ReadOptions, Sender};
 use bytes::Bytes;
 use hyper::StatusCode;
+use hyper::header::ETAG;
 use tenure_dial::internal::service_names::{
     Address, INSTANCE_BYTES_MAX, InstanceName, RESOLVER_FIELD, check_instance_size, is_plain_word,
 };
@@ -121,9 +124,18 @@ impl Registration {
     }
 
     /// Returns `None` if the key has changed since it was read.
-    async fn renew_or_write(&self, call: &Call, context: &Context) -> Result<Option<Stored>, Problem> {
+    async fn renew_or_write(
+        &self,
+        call: &Call,
+        context: &Context,
+        conditions: &Conditions,
+    ) -> Result<Option<Stored>, Problem> {
         let Answer { header, body, .. } = read_entry(call, context, &self.name).await?;
         let current = body.as_ref();
+        let failed = conditions.list_failed(current);
+        if !failed.is_empty() {
+            return Err(condition_error(conditions, &self.name.to_string(), current, &failed).with_header(header));
+        }
         current.map_or(Ok(()), |entry| self.reject_if_taken(call, entry)).map_err(|taken| taken.with_header(header))?;
         // A schema may refuse the resolver's field. An instance that is stored without it stays so.
         let short_value = self.encode_value(false);
@@ -139,7 +151,8 @@ impl Registration {
         if current.is_some()
             && let Some(Answer { header, body, .. }) = call.service.lease().renew_if_unchanged(context, &put).await?
         {
-            return Ok(Some(Stored { header, revision: body.mod_revision, is_new: false }));
+            let stored = Stored { header, revision: body.mod_revision, is_new: false };
+            return Ok(conditions.list_failed(Some(&body)).is_empty().then_some(stored));
         }
         // The request was counted as a renewal, but turns out to be a write.
         let counted = call.service.namespace_table().count_request(|| Sender::from(&call.caller), Some(Priority::Bulk));
@@ -152,6 +165,10 @@ impl Registration {
             written => written,
         }
     }
+}
+
+fn condition_error(conditions: &Conditions, subject: &str, current: Option<&KeyValue>, failed: &[u32]) -> Problem {
+    Problem::new(Code::PreconditionFailed, conditions.describe_failure(subject.as_bytes(), current, failed))
 }
 
 struct Stored {
@@ -179,12 +196,13 @@ async fn put_if_unchanged(
 pub(crate) async fn register(call: &mut Call) -> Outcome {
     let query = call.parse_query(&REGISTER)?;
     let (name, context) = (parse_instance_name(call)?, call.build_context(&query)?);
+    let conditions = Conditions::from_write_request(call, None, &name.store_key().into())?;
     let body = receive::read_whole_body(call).await?;
     let registration = Registration::parse(name, &query, &body)?;
     idempotency::reject_if_present(call)?;
 
     for _ in 0..ATTEMPTS {
-        if let Some(stored) = registration.renew_or_write(call, &context).await? {
+        if let Some(stored) = registration.renew_or_write(call, &context, &conditions).await? {
             return respond_with_registration(call, &registration, stored);
         }
     }
@@ -200,13 +218,24 @@ fn respond_with_registration(call: &mut Call, registration: &Registration, store
     json.write_bool("created", stored.is_new);
     json.write_u64("ttl_ms", registration.ttl_ms);
     json.end_object();
-    call.json_response(if stored.is_new { StatusCode::CREATED } else { StatusCode::OK }, Some(stored.header), json)
+    let status = if stored.is_new { StatusCode::CREATED } else { StatusCode::OK };
+    let mut reply = call.json_response(status, Some(stored.header), json)?;
+    reply.response.headers_mut().insert(ETAG, strong_etag(stored.revision));
+    Ok(reply)
 }
 
 pub(crate) async fn deregister(call: &mut Call) -> Outcome {
     let query = call.parse_query(&CHANGE)?;
-    let key = parse_instance_name(call)?.store_key();
-    delete_and_put(call, &query, key, None).await
+    let name = parse_instance_name(call)?;
+    let (context, lease) = (call.build_context(&query)?, call.service.lease().new_id());
+    let record = call.service.past().plan_deletion_record(&context, &name, lease).await?;
+    let deleted = delete_and_put(call, &query, Subject::instance(&name), name.store_key(), record).await;
+    deleted.map_err(|problem| match problem.code() {
+        Code::StorageFull => problem.with_hint(format!(
+            "{name} has lost contact, and its deletion cannot be recorded; `tenure maintenance {name}` takes it out anyway"
+        )),
+        _ => problem,
+    })
 }
 
 pub(crate) async fn start_maintenance(call: &mut Call) -> Outcome {
@@ -233,15 +262,19 @@ pub(crate) async fn start_maintenance(call: &mut Call) -> Outcome {
         prev_kv: false,
         ignore_value: false,
     };
-    delete_and_put(call, &query, name.store_key(), Some(put)).await
+    delete_and_put(call, &query, Subject::maintenance(&name), name.store_key(), Some(put)).await
 }
 
 pub(crate) async fn end_maintenance(call: &mut Call) -> Outcome {
     let query = call.parse_query(&CHANGE)?;
     let name = parse_instance_name(call)?;
-    let ended = delete_and_put(call, &query, name.maintenance_key(), None).await;
-    // Name the right that roles usually have. It covers the hidden key.
+    let ended = delete_and_put(call, &query, Subject::maintenance(&name), name.maintenance_key(), None).await;
     ended.map_err(|problem| match problem.code() {
+        Code::SchemaViolation => problem.with_hint(format!(
+            "{name} would return with its former value; to prevent that, run `tenure del {}` first",
+            name.store_key()
+        )),
+        // Name the right that roles usually have. It covers the hidden key.
         Code::Forbidden => {
             problem.with_detail(format!("permission denied: you need the right to write {}", name.store_key()))
         }
@@ -249,16 +282,45 @@ pub(crate) async fn end_maintenance(call: &mut Call) -> Outcome {
     })
 }
 
+/// What the conditions of a request are about.
+struct Subject {
+    key: Bytes,
+    description: String,
+}
+
+impl Subject {
+    fn instance(name: &InstanceName) -> Self {
+        Self { key: name.store_key().into(), description: name.to_string() }
+    }
+
+    fn maintenance(name: &InstanceName) -> Self {
+        Self { key: name.maintenance_key().into(), description: format!("the maintenance of {name}") }
+    }
+}
+
 /// Deletes the key in one transaction with `put`, and responds with whether it existed.
-async fn delete_and_put(call: &mut Call, query: &Query, key: String, put: Option<PutOp>) -> Outcome {
+async fn delete_and_put(call: &mut Call, query: &Query, subject: Subject, key: String, put: Option<PutOp>) -> Outcome {
     let context = call.build_context(query)?;
+    let conditions = Conditions::from_write_request(call, None, &subject.key)?;
     let body = put.as_ref().map_or(&b""[..], |put| &put.value);
     let idempotency = idempotency::from_request(call, query, body, &context.caller)?;
     let delete = Op::Delete { range: KeyRange::key(key), prev_kv: false };
-    let txn = Txn { success: [delete].into_iter().chain(put.map(Op::Put)).collect(), ..Txn::default() };
+    let read = RangeOp { keys_only: true, ..RangeOp::at_latest_revision(KeyRange::key(subject.key)) };
+    let txn = Txn {
+        compares: conditions.compares.clone(),
+        success: [delete].into_iter().chain(put.map(Op::Put)).collect(),
+        failure: if conditions.compares.is_empty() { Vec::new() } else { vec![Op::Range(read)] },
+    };
     let Answer { header, body, replayed } = call.service.kv().run_txn(&context, txn, idempotency).await?;
     let mut json = Writer::with_capacity(64);
     match body {
+        Reply::Txn(TxnReply { succeeded: false, results, failed_if, .. }) => {
+            let current = if let Some(OpReply::Range(range)) = results.first() { range.kvs.first() } else { None };
+            return Err(condition_error(&conditions, &subject.description, current, &failed_if).with_header(header));
+        }
+        Reply::Outcome { succeeded: false, .. } => {
+            return Err(condition_error(&conditions, &subject.description, None, &[]).with_header(header));
+        }
         Reply::Txn(TxnReply { revision, results, .. }) => match results.first() {
             Some(OpReply::Delete { deleted, .. }) => response::write_delete_result(&mut json, *deleted, revision, None),
             _ => return Err(unexpected_reply_error("another operation's reply")),

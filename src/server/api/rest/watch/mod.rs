@@ -43,7 +43,6 @@ pub(crate) async fn get(call: &mut Call) -> Outcome {
     if timeout.is_some_and(|timeout| timeout.is_zero()) {
         return Err(Problem::invalid_parameter("timeout", "`timeout` must be at least 1ms"));
     }
-    call.read_fences()?;
     let trail = call.trail.clone();
     let context = Context { trail, ..Context::new(call.caller.clone(), Duration::from_millis(TIMEOUT_DEFAULT_MS)) };
     if let (WatchStart::Now, Some(point)) = (request.start, query.get_revision_or_time("after")?) {

@@ -10,7 +10,7 @@ pub(in crate::machine) mod verify;
 use super::file::BlockOffsets;
 use crate::machine::image::{
     ATTACHMENTS, AUTH, CLOCK_OFFSET, CLOSED, END, End, GROUPS, HEADER, Header, IDEMPOTENCY, LEASES, LIMITS, LOST,
-    MESSAGES, NAMESPACE, NAMESPACES, OWNERS, PortableLease, RECORDS, REVISION_FLOOR, STOPPED, VALUE_LIMIT,
+    MESSAGES, NAMESPACE, NAMESPACES, OWNERS, PARKED, PortableLease, RECORDS, REVISION_FLOOR, STOPPED, VALUE_LIMIT,
 };
 use crate::machine::levels;
 use crate::machine::state::auth::PortableAuth;
@@ -217,13 +217,23 @@ impl ImageLoader {
             return self.load_reference(reference);
         }
         match *kind {
-            LEASES | OWNERS | ATTACHMENTS | IDEMPOTENCY | MESSAGES if matches!(self.indexing, Indexing::Skip) => Ok(()),
+            LEASES | OWNERS | ATTACHMENTS | IDEMPOTENCY | MESSAGES | PARKED
+                if matches!(self.indexing, Indexing::Skip) =>
+            {
+                Ok(())
+            }
             HEADER => self.load_header(codec::decode("the image's header", &content)?),
             LEASES => self.load_leases(codec::decode("the image's leases", &content)?),
             OWNERS => self.load_lease_owners(codec::decode("the image's owners of leases", &content)?),
             MESSAGES => {
                 for (revision, message) in codec::decode::<Vec<_>>("the image's messages", &content)? {
                     self.root.messages.insert(revision, message, &mut self.root.sum);
+                }
+                Ok(())
+            }
+            PARKED => {
+                for instance in codec::decode::<Vec<_>>("the image's parked instances", &content)? {
+                    self.root.parked.insert(instance, &mut self.root.sum);
                 }
                 Ok(())
             }

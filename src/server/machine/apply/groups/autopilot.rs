@@ -2,7 +2,7 @@
 //!
 //! Invariant: a step that changes a group is recorded in the same entry. It must not know why a step was chosen.
 
-use super::group_table::{add_group, remove_group, set_members};
+use super::table::{add_group, remove_group, set_members};
 use crate::machine::levels;
 use crate::model::Rejection;
 use crate::model::group::GroupTable;

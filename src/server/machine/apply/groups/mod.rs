@@ -5,11 +5,9 @@
 //! descend from one founder. `Machines` creates and deletes the stores themselves. This module must not know which group
 //! it runs in.
 
-use super::autopilot::apply_autopilot_command;
-use super::group_table::{
-    add_group, begin_move, enrol, finish_move, record_membership, reinstate, remove_group, require_formed,
-    require_group, require_move, set_members,
-};
+mod autopilot;
+mod table;
+
 use crate::machine::error::MachineError;
 use crate::machine::levels;
 use crate::machine::state::root::Root;
@@ -19,6 +17,11 @@ use crate::model::group::{GROUP_0, GroupCommand, GroupUpdate};
 use crate::model::limits::LOST_REVISIONS;
 use crate::model::log::Reply;
 use crate::model::namespace::{check_hosts, check_name};
+use autopilot::apply_autopilot_command;
+use table::{
+    add_group, begin_move, enrol, finish_move, record_membership, reinstate, remove_group, require_formed,
+    require_group, require_move, set_members,
+};
 
 impl Machine {
     pub(super) fn apply_group_command(&mut self, command: GroupCommand) -> Result<Reply, MachineError> {

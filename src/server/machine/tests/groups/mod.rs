@@ -1,5 +1,7 @@
 //! Tests the table of Raft groups, and how a group's own state follows it.
 
+mod moves;
+
 use super::namespaces::{LIMITS, image_blocks, put_in_namespace, restore_machines, system_proposal};
 use super::support::new_block_store;
 use crate::machine::{Machines, Options};

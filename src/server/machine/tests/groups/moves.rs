@@ -1,7 +1,7 @@
 //! Tests a namespace's move as entries in three logs. Every state on the way is also checked to survive a snapshot.
 
-use super::groups::Log;
-use super::namespaces::{LIMITS, put_in_namespace, system_proposal};
+use super::Log;
+use crate::machine::tests::namespaces::{LIMITS, put_in_namespace, system_proposal};
 use crate::machine::{LeaseChange, Machines, Options, View};
 use crate::model::group::moves::MoveId;
 use crate::model::group::{GroupCommand, GroupId};
