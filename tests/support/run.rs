@@ -29,7 +29,10 @@ impl CommandOutput {
 pub fn run_tenure(endpoints: &str, arguments: &[&str]) -> CommandOutput {
     let mut command = Command::new(binary_path());
     let variable = (!endpoints.is_empty()).then_some(("TENURE_ENDPOINTS", endpoints));
-    let output = command.env_clear().envs(variable).args(arguments).output().unwrap();
+    // Otherwise a rendered file would leave its state in the developer's home directory.
+    let state = tempfile::tempdir().unwrap();
+    let output =
+        command.env_clear().env("XDG_STATE_HOME", state.path()).envs(variable).args(arguments).output().unwrap();
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
     CommandOutput {
         code: output.status.code().unwrap_or(-1),

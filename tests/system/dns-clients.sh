@@ -47,6 +47,7 @@ ask_haproxy() { curl -s "127.0.0.1:8082/$1/[1-500]"; }
 count_distinct() { "$@" | grep '^[0-9]' | sort -u | wc -l; }
 count_canary() { ask_haproxy canary | grep -cx 127.0.0.3; }
 count() { "$@" | wc -l; }
+list_urls() { curl -s "127.0.0.1:9090/api/v1/targets?scrapePool=$1" | grep -o '"scrapeUrl":"[^"]*' | cut -d'"' -f4; }
 list_scraped() { curl -s 127.0.0.1:9090/api/v1/query -d 'query=up{job=~"web|file"}==1' | grep -o '"instance":"[^"]*' | cut -d'"' -f4; }
 
 start "$tenure" serve
@@ -162,14 +163,22 @@ start haproxy -db -n 100 -f haproxy.cfg
 recipe jinja 3 >targets.j2
 "$tenure" discover web --template targets.j2 >targets.yml
 {
-    recipe yaml 2
-    for size in "${SIZES[@]}"; do recipe yaml 2 | sed "1d; s/web/n$size/"; done
+    "$tenure" put services/sick/lost 127.0.0.2:1 --ttl 1s
+    "$tenure" put services/sick/secure https://127.0.0.2:2
+    "$tenure" put services/sick/out 127.0.0.2:3 --ttl 1h
+    "$tenure" maintenance sick/out
+} >>log
+{
+    recipe yaml 3
+    for size in "${SIZES[@]}"; do recipe yaml 3 | sed "1d; s/web/n$size/"; done
     for size in "${SIZES[@]}"; do recipe yaml | sed "1d; s/job_name: web/job_name: http$size/; s/web/n$size/"; done
+    recipe yaml 2 | sed '1d; s/web/sick/'
     printf '  - {job_name: file, file_sd_configs: [files: [targets.yml]]}\nglobal: {scrape_interval: 2s}\n'
 } >prometheus.yml
 start prometheus --config.file prometheus.yml --storage.tsdb.path metrics
 for port in 8081 8082; do expect 127.0.0.2,127.0.0.3 ask_proxy $port; done
 expect 1,2,7f000002.addr.tenure:8080,7f000003.addr.tenure:8080 list_scraped
+expect http://127.0.0.2:1/metrics,https://127.0.0.2:2/metrics list_urls sick
 expect 7001,7002,7003,7004 ask_haproxy ports
 expect 5 count_canary
 for size in "${SIZES[@]}"; do

@@ -21,7 +21,8 @@ spec:
       labels:
         app.kubernetes.io/name: shop
     spec:
-      # The sidecar must see nginx to signal it, and run as the same user. Only that user can read secret files.
+      # The sidecar must see nginx to signal it, and run as the same user. A program of another user can read secret
+      # files through fsGroup if both `render` commands get --secret-mode 640.
       shareProcessNamespace: true
       securityContext:
         runAsNonRoot: true

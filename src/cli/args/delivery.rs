@@ -92,7 +92,7 @@ empty, the last good file stays. After each update, COMMAND is run or the signal
 last good file back instead.
 
 With --prefix, --to is a directory, and all its files change at once. They have --mode, by default 644, but only you can \
-read secret ones. Other files in the directory stay. For --check, {} is the new directory, and --at-least counts keys.";
+read secret ones unless you add --secret-mode. Other files in the directory stay. For --check, {} is the new directory, and --at-least counts keys.";
 
 #[derive(Debug, Args)]
 #[command(after_help = RENDER_HELP)]
@@ -108,6 +108,10 @@ pub(crate) struct Render {
     // With neither a template nor a prefix, `render` takes the empty prefix.
     #[arg(long, requires = "to", conflicts_with_all = ["template", "in_place", "prefix"])]
     all: bool,
+    /// With --prefix: permissions of the files of secret keys, such as 640 for a program in the files' group [default:
+    /// 600]
+    #[arg(long, value_name = "MODE", conflicts_with = "template", value_parser = parse_file_mode)]
+    pub(crate) secret_mode: Option<u32>,
     #[command(flatten)]
     pub(crate) delivery: Delivery,
 }

@@ -11,7 +11,7 @@ use crate::schema::scalars::choose_type_hint;
 use crate::schema::tree::Tree;
 use crate::schema::yaml::YamlReader;
 use serde_json::{Number, Value, json};
-use tenure_client::internal::instance::SERVICES_PREFIX;
+use tenure_client::Instance;
 
 /// A JSON number has no spelling. So the data of a template has a map with only this name in place of a number or a
 /// boolean that JSON would spell differently.
@@ -63,16 +63,11 @@ pub(crate) fn spell_nested(json: &mut Value, nested: &Nested<'_>) {
     }
 }
 
-/// Keeps the spellings in a list of instances, whose labels can be any JSON. `entries` are sorted by key.
-pub(crate) fn spell_instances(mut instances: Value, entries: &[Entry]) -> Value {
-    for instance in instances.as_array_mut().into_iter().flatten() {
-        let [service, name] = ["name", "instance"].map(|field| instance[field].as_str().unwrap_or_default());
-        let key = format!("{SERVICES_PREFIX}{service}/{name}").into_bytes();
-        if let Ok(at) = entries.binary_search_by(|entry| entry.key_bytes().cmp(&key)) {
-            spell_value(instance, &entries[at]);
-        }
-    }
-    instances
+/// Returns an instance as a template sees it. Its labels can be any JSON, and `entry` has their spellings.
+pub(crate) fn spell_instance(instance: &Instance, entry: &Entry) -> Value {
+    let mut json = json!(instance);
+    spell_value(&mut json, entry);
+    json
 }
 
 /// Keeps the spellings in the JSON that was parsed from an entry.

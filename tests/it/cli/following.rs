@@ -25,6 +25,7 @@ impl Running {
         let file = || output.try_clone().unwrap();
         let mut command = Command::new(binary());
         command.env_clear().current_dir(&dir).env("TENURE_ENDPOINTS", endpoints).args(arguments.split(' '));
+        command.env("XDG_STATE_HOME", dir.path());
         let child = command.stdout(file()).stderr(file()).kill_on_drop(true).spawn().unwrap();
         Self { child, dir }
     }

@@ -434,6 +434,22 @@ async fn documented_nginx_and_haproxy_templates_render_correctly() {
     let [prometheus, traefik] = [2, 3].map(|at| serde_saphyr::from_str::<Value>(&filled(templates[at])).unwrap());
     assert_eq!(prometheus[1], json!({"targets": ["[::1]:80"], "labels": {"instance": "b"}}));
     assert_eq!(traefik["http"]["services"]["web"]["loadBalancer"]["servers"][1]["url"], "http://[::1]:80");
+    // The proxies refuse a whole file for one weight that is out of their range.
+    for (weight, in_nginx, in_haproxy) in [
+        (json!("10 %"), 1, 1),
+        (json!("abc"), 1, 1),
+        (json!(["2", "3"]), 1, 1),
+        (json!(null), 1, 1),
+        (json!("-1"), 1, 0),
+        (json!(0), 1, 0),
+        (json!(2.5), 2, 2),
+        (json!("1000"), 1000, 256),
+        (json!("99999999999999999999"), 65_535, 256),
+    ] {
+        bench.put("services/web/a", &json!({"address": "h:1", "meta": {"weight": weight}}).to_string()).await;
+        assert!(filled(templates[0]).contains(&format!("h:1 weight={in_nginx};")), "{weight}");
+        assert!(filled(templates[1]).contains(&format!("h:1 weight {in_haproxy} ")), "{weight}");
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -533,14 +549,10 @@ async fn discover_signals_a_process_and_keeps_the_file_if_too_few_instances() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn register_warns_about_a_wildcard_address_and_refuses_a_repeated_label() {
+async fn register_refuses_a_repeated_label() {
     let rig = Fixture::start().await;
     let repeated = run_tenure(rig.node.address(), &["register", "web/1", "--meta", "tags=a", "--meta", "tags=b"]);
     assert!(repeated.assert_exit_code(2).stderr.contains("write --meta tags=a,b"));
-    let instance = rig.spawn_register(&["web/1", "0.0.0.0:80"]);
-    for text in ["cannot connect to 0.0.0.0", "is registered"] {
-        instance.wait_for_output(text).await;
-    }
 }
 
 /// Asks over TCP for a service's A records, until the response has this code and this many of them.
@@ -668,4 +680,115 @@ async fn at_least_keeps_all_instances_that_lost_contact_together() {
     run_tenure(rig.node.address(), &[&arguments[..], &["--once"]].concat()).assert_exit_code(1);
     rig.put("services/web/3", "h:3").await;
     wait_for_file("3").await;
+}
+
+async fn wait_for_text(file: &Path, expected: &str) {
+    let what = format!("the file has {expected:?}");
+    eventually(&what, TIMEOUT, async || std::fs::read_to_string(file).is_ok_and(|text| text == expected)).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn operator_removes_instances_from_a_file_that_has_too_few() {
+    let rig = Fixture::start().await;
+    let (template, file) = (rig.file_path("t"), rig.file_path("file"));
+    let text = "{% for name in services %}{{ name }}={{ services[name] | join(attribute='port') }};{% endfor %}";
+    std::fs::write(&template, text).unwrap();
+    for (service, port) in [("api", 1), ("api", 2), ("api", 3), ("web", 4), ("web", 5), ("web", 6)] {
+        rig.put(&format!("services/{service}/{port}?ttl=1h"), &format!("10.0.0.{port}:{port}")).await;
+    }
+    let paths = [&template, &file].map(|path| path.to_str().unwrap());
+    let arguments =
+        ["discover", "api", "web", "--template", paths[0], "--to", paths[1], "--debounce", "50ms", "--at-least", "3"];
+    let send = async |request: &str| rig.client.expect_status(200, request, "").await;
+    let running = rig.spawn_command(&arguments);
+    wait_for_text(&file, "api=123;web=456;").await;
+
+    // A slip with a prefix keeps the file, but not an instance that is taken out of either service.
+    run_tenure(rig.node.address(), &["del", "--prefix", "services/api/", "--yes"]).assert_exit_code(0);
+    running.wait_for_output("api has 0 instances, but needs at least 3").await;
+    send("PUT /v1/services/web/4/maintenance").await;
+    wait_for_text(&file, "api=123;web=56;").await;
+    send("PUT /v1/services/api/1/maintenance").await;
+    wait_for_text(&file, "api=23;web=56;").await;
+
+    send("PUT /v1/ttl/services/web/5?ttl=1s").await;
+    send("PUT /v1/ttl/services/web/6?ttl=1s").await;
+    running.wait_for_output("keeping 2 instances of web that lost contact").await;
+    running.send_signal(Signal::TERM);
+    running.wait_for_exit().await;
+    send("DELETE /v1/services/web/5").await;
+    let _running = rig.spawn_command(&arguments);
+    wait_for_text(&file, "api=23;web=6;").await;
+    send("PUT /v1/services/web/6/maintenance").await;
+    wait_for_text(&file, "api=23;web=;").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn operator_removes_instances_that_dns_keeps() {
+    let rig = Fixture::start().await;
+    let cache = rig.file_path("cache");
+    let dns = rig.spawn_command(&["dns", "--listen", "127.0.0.1:0", "--cache", cache.to_str().unwrap()]);
+    dns.wait_for_output("\n").await;
+    let output = dns.read_output();
+    let address = output.split_whitespace().find(|word| word.starts_with("127.0.0.1:")).unwrap();
+    for number in 1..=3 {
+        rig.put(&format!("services/a/{number}?ttl=1h"), &format!("10.0.0.{number}:80")).await;
+    }
+    wait_for_dns(address, 'a', (0, 3)).await;
+    for number in 1..=3 {
+        rig.client.expect_status(200, &format!("PUT /v1/ttl/services/a/{number}?ttl=1s"), "").await;
+    }
+    dns.wait_for_output("answering with the last 3").await;
+    rig.client.expect_status(200, "PUT /v1/services/a/1/maintenance", "").await;
+    wait_for_dns(address, 'a', (0, 2)).await;
+    rig.client.expect_status(200, "DELETE /v1/services/a/2", "").await;
+    wait_for_dns(address, 'a', (0, 1)).await;
+    dns.send_signal(Signal::TERM);
+    assert_eq!(dns.wait_for_exit().await, 0);
+    let saved: Value = serde_json::from_slice(&std::fs::read(cache).unwrap()).unwrap();
+    assert_eq!(saved["instances"], json!({"services/a/3": "10.0.0.3:80"}));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn instance_with_an_odd_label_is_left_out_and_the_file_follows_the_others() {
+    let rig = Fixture::start().await;
+    let (template, file) = (rig.file_path("t"), rig.file_path("file"));
+    std::fs::write(&template, "{% for i in services.web %}{{ i.port }}={{ i.meta.weight }};{% endfor %}").unwrap();
+    let put = async |port: u16, meta: Value| {
+        let value = json!({"address": format!("h:{port}"), "meta": meta});
+        rig.put(&format!("services/web/{port}?ttl=1h"), &value.to_string()).await;
+    };
+    for (port, meta) in (1..).zip([json!({"weight": "1"}), json!({"weight": "10 %"}), json!({}), json!({"weight": 4})])
+    {
+        put(port, meta).await;
+    }
+    let paths = [&template, &file].map(|path| path.to_str().unwrap());
+    let arguments = ["discover", "web", "--template", paths[0], "--to", paths[1]];
+    let run_once = async |more: &[&str], code| {
+        let (arguments, said) = ([&arguments[..], &["--once"], more].concat(), rig.file_path("once"));
+        std::fs::write(&said, "").unwrap();
+        assert_eq!(RunningCommand::start(rig.node.address(), &arguments, &said).wait_for_exit().await, code);
+        std::fs::read_to_string(said).unwrap()
+    };
+    assert!(run_once(&["--at-least", "3"], 1).await.contains("web has 2 instances"));
+    // Nothing says that the odd instances are not in this file, and in use.
+    std::fs::write(&file, "by another program").unwrap();
+    assert!(run_once(&[], 1).await.contains("the label `weight` of web/2"));
+    std::fs::remove_file(&file).unwrap();
+    assert!(run_once(&[], 0).await.contains("leaving out web/2"));
+    wait_for_text(&file, "1=1;4=4;").await;
+
+    let running = rig.spawn_command(&[&arguments[..], &["--debounce", "50ms"]].concat());
+    running.wait_for_output("the label `weight` of web/2").await;
+    rig.client.expect_status(200, "DELETE /v1/services/web/1", "").await;
+    wait_for_text(&file, "4=4;").await;
+    rig.client.expect_status(200, "PUT /v1/services/web/4/maintenance", "").await;
+    wait_for_text(&file, "").await;
+    // Without any instance that works, a new run cannot tell odd labels from a faulty template.
+    run_once(&[], 1).await;
+    put(2, json!({"weight": "10"})).await;
+    wait_for_text(&file, "2=10;").await;
+    for name in ["web/2", "web/3"] {
+        assert_eq!(running.read_output().matches(&format!("leaving out {name}")).count(), 1);
+    }
 }

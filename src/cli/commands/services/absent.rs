@@ -1,7 +1,7 @@
-//! The instances that are absent: `discover --absent` lists them, and `--at-least` uses those that have lost contact.
+//! The instances that are absent: `discover --absent` lists them, and `dns` and `--at-least` ask why they have left.
 //! This module must not know templates.
 
-use super::lost::{KEPT_FOR, LOST_TOGETHER_WITHIN, LostInstances};
+use super::lost::{LOSS_AGE_MAX, LostInstances};
 use crate::client::{Client, Entry, Error, Method, Request};
 use crate::commands::listing::format_optional;
 use crate::exit::CliError;
@@ -14,8 +14,10 @@ use serde_json::{Value, json};
 use std::time::Duration;
 use tenure_client::Instance;
 use tenure_client::internal::instance::{InstanceName, SERVICES_PREFIX};
+use tenure_dial::internal::service_names::{FAILING_PREFIX, MAINTENANCE_PREFIX};
 
-const LOST_CONTACT: &str = "lost-contact";
+/// The keys below these say why an instance is absent. They can change while `services/` does not.
+pub(in crate::commands) const REASON_PREFIXES: [&str; 2] = [MAINTENANCE_PREFIX, FAILING_PREFIX];
 
 #[derive(Debug, Deserialize)]
 struct AbsentList {
@@ -33,6 +35,7 @@ struct AbsentInstance {
     instance: String,
     address: Option<String>,
     reason: String,
+    deleted: Option<String>,
     message: String,
     at: Option<String>,
     ago_ms: u64,
@@ -88,45 +91,79 @@ pub(super) async fn is_unknown(client: &Client, name: &InstanceName) -> Result<b
     Ok(!list.more_absent && !list.items.iter().chain(&list.absent).any(|item| item["instance"] == *name.instance))
 }
 
-/// Returns the instances that may stand in for those that a service, or each service, lacks at a revision. Adds the
-/// text of the absent instances to `entries`, because parsing loses the spelling of numbers.
-pub(in crate::commands) async fn fetch_stand_ins(
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(in crate::commands) enum Cause {
+    LostContact,
+    /// It has stopped or crashed, its check fails, or a restore has removed it.
+    Stopped,
+    /// A request has deleted its key.
+    Deleted,
+    /// It is in maintenance, or was deleted after it had lost contact. It may have left long before that.
+    Excluded,
+}
+
+#[derive(Debug)]
+pub(in crate::commands) struct Absence {
+    pub(in crate::commands) name: InstanceName,
+    pub(in crate::commands) cause: Cause,
+    pub(in crate::commands) ago: Duration,
+    /// The item as the store has sent it, because parsing loses the spelling of numbers.
+    pub(in crate::commands) entry: Entry,
+}
+
+impl Absence {
+    pub(in crate::commands) fn parse(text: &str) -> Self {
+        let absent: AbsentInstance = serde_json::from_str(text).unwrap_or_default();
+        let cause = match (absent.reason.as_str(), absent.deleted.as_deref()) {
+            ("lost-contact", _) => Cause::LostContact,
+            ("maintenance", _) | (_, Some("after-lost-contact")) => Cause::Excluded,
+            (_, Some(_)) => Cause::Deleted,
+            (_, None) => Cause::Stopped,
+        };
+        let name = InstanceName { service: absent.name, instance: absent.instance };
+        let entry = Entry { key: Some(name.store_key()), value: Some(text.to_owned()), ..Entry::default() };
+        Self { name, cause, ago: Duration::from_millis(absent.ago_ms), entry }
+    }
+
+    /// Returns what it last registered, if the history has that and it has an address.
+    pub(in crate::commands) fn to_instance(&self) -> Option<Instance> {
+        let instance = Instance::from_entry(&self.entry.key_bytes(), &self.entry.value_bytes());
+        instance.ok().filter(|instance| instance.address.is_some())
+    }
+}
+
+/// Returns the prefixes of the keys that say why the instances below `prefix` are absent.
+pub(in crate::commands) fn list_reason_prefixes(prefix: &str) -> [String; 2] {
+    REASON_PREFIXES.map(|start| format!("{start}{}", prefix.strip_prefix(SERVICES_PREFIX).unwrap_or_default()))
+}
+
+/// Returns the instances that a service, or each service, lacks at a revision. They are sorted by their keys.
+pub(in crate::commands) async fn fetch_absences(
     client: &Client,
     service: Option<&str>,
     revision: Option<i64>,
-    entries: &mut Vec<Entry>,
-) -> Result<Vec<Instance>, Error> {
+) -> Result<Vec<Absence>, Error> {
     #[derive(Deserialize)]
     struct Texts {
         absent: Vec<Box<RawValue>>,
     }
-    let answer = client.send(&build_request(service).with_optional_param("revision", revision)).await?;
-    let (list, texts): (AbsentList, Texts) = (answer.json()?, answer.json()?);
-    for (item, text) in list.absent.iter().zip(texts.absent) {
-        let absent = AbsentInstance::deserialize(item).unwrap_or_default();
-        let key = format!("{SERVICES_PREFIX}{}/{}", absent.name, absent.instance);
-        entries.push(Entry { key: Some(key), value: Some(text.get().to_owned()), ..Entry::default() });
-    }
-    entries.sort_by_cached_key(Entry::key_bytes);
-    Ok(list.absent.chunk_by(|one, next| one["name"] == next["name"]).flat_map(choose_stand_ins).collect())
+    let texts: Texts = client.send(&build_request(service).with_optional_param("revision", revision)).await?.json()?;
+    Ok(texts.absent.iter().map(|text| Absence::parse(text.get())).collect())
 }
 
-fn choose_stand_ins(items: &[Value]) -> Vec<Instance> {
-    // Times count from the oldest loss that can still matter.
-    let now = KEPT_FOR + LOST_TOGETHER_WITHIN;
+/// Returns those of one service's absent instances that may stand in for registered ones.
+pub(in crate::commands) fn choose_stand_ins(absences: &[Absence]) -> Vec<&Absence> {
+    let now = LOSS_AGE_MAX;
     let (mut lost, mut last_loss, mut last_deliberate_departure) = (LostInstances::default(), None, None);
-    for item in items {
-        let absent = AbsentInstance::deserialize(item).unwrap_or_default();
-        let Some(at) = now.checked_sub(Duration::from_millis(absent.ago_ms)) else { continue };
-        let key = format!("{SERVICES_PREFIX}{}/{}", absent.name, absent.instance).into_bytes();
-        match (Instance::from_entry(&key, item.to_string().as_bytes()), absent.reason.as_str()) {
-            // Maintenance may begin after a loss, so its time is not that of a departure.
-            (Ok(Instance { address: None, .. }) | Err(_), _) | (_, "maintenance") => {}
-            (Ok(instance), LOST_CONTACT) => {
-                lost.record_loss(key, instance, at);
+    for absence in absences {
+        let Some(at) = now.checked_sub(absence.ago).filter(|_| absence.to_instance().is_some()) else { continue };
+        match absence.cause {
+            Cause::Excluded => {}
+            Cause::LostContact => {
+                lost.record_loss(absence.entry.key_bytes(), absence, at);
                 last_loss = last_loss.max(Some(at));
             }
-            _ => last_deliberate_departure = last_deliberate_departure.max(Some(at)),
+            Cause::Stopped | Cause::Deleted => last_deliberate_departure = last_deliberate_departure.max(Some(at)),
         }
     }
     // If the last instance has left on purpose, the service has most likely been shut down.
@@ -134,29 +171,41 @@ fn choose_stand_ins(items: &[Value]) -> Vec<Instance> {
         return Vec::new();
     };
     lost.forget_earlier_losses(last_loss);
-    lost.iter().map(|(_, instance)| instance.clone()).collect()
+    lost.iter().map(|(_, absence)| *absence).collect()
+}
+
+#[cfg(test)]
+impl Absence {
+    /// An instance of `web` that left some seconds ago. `why` is its reason, or the value of `deleted`.
+    pub(in crate::commands) fn from_reason(instance: &str, why: &str, seconds: u64) -> Self {
+        let deleted = ["while-registered", "after-lost-contact"].contains(&why).then_some(why);
+        let reason = if deleted.is_some() { "deregistered" } else { why };
+        let item = json!({"name": "web", "instance": instance, "address": "h:1", "reason": reason,
+            "deleted": deleted, "ago_ms": seconds * 1000});
+        Self::parse(&item.to_string())
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
+    const LOST_CONTACT: &str = "lost-contact";
+
     #[test]
     fn only_instances_that_lost_contact_together_and_last_stand_in() {
         let choose = |absent: &[(&str, u64)]| -> Vec<String> {
-            let to_item = |(number, (reason, ago)): (usize, &(&str, u64))| {
-                json!({"name": "web", "instance": number.to_string(), "address": "h:1", "reason": reason,
-                    "ago_ms": ago * 1000})
-            };
-            let items: Vec<_> = absent.iter().enumerate().map(to_item).collect();
-            choose_stand_ins(&items).into_iter().map(|instance| instance.instance).collect()
+            let absences = absent.iter().enumerate();
+            let absences: Vec<_> =
+                absences.map(|(number, (why, ago))| Absence::from_reason(&number.to_string(), why, *ago)).collect();
+            choose_stand_ins(&absences).into_iter().map(|absence| absence.name.instance.clone()).collect()
         };
         assert_eq!(
             choose(&[(LOST_CONTACT, 31), (LOST_CONTACT, 30), ("check-failed", 15), (LOST_CONTACT, 10)]),
             ["1", "3"]
         );
         assert_eq!(choose(&[(LOST_CONTACT, 319), (LOST_CONTACT, 299)]), ["0", "1"]);
-        assert_eq!(choose(&[(LOST_CONTACT, 60), ("maintenance", 1)]), ["0"]);
+        assert_eq!(choose(&[(LOST_CONTACT, 60), ("maintenance", 1), ("after-lost-contact", 1)]), ["0"]);
         assert!(choose(&[(LOST_CONTACT, 300)]).is_empty());
         assert!(choose(&[(LOST_CONTACT, 5), ("deregistered", 4)]).is_empty());
     }

@@ -2,8 +2,8 @@
 //!
 //! A network fault is more likely than many instances failing at once. So if a loss of contact leaves a service with
 //! too few instances, those that lost it together stay in use for a while. An instance that has left for any other
-//! reason never does. Each caller knows whether the last departure was such a loss. This module must not know a clock,
-//! or who asks.
+//! reason never does, nor one that an operator has taken out since. Each caller knows whether the last departure was
+//! such a loss. This module must not know a clock, or who asks.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -12,6 +12,8 @@ use std::time::Duration;
 pub(in crate::commands) const LOST_TOGETHER_WITHIN: Duration = Duration::from_secs(20);
 /// How long they stay in use after the last loss.
 pub(in crate::commands) const KEPT_FOR: Duration = Duration::from_secs(300);
+/// An older loss no longer matters. Clocks are offset by this much, so that a loss before startup has no negative time.
+pub(in crate::commands) const LOSS_AGE_MAX: Duration = KEPT_FOR.saturating_add(LOST_TOGETHER_WITHIN);
 
 /// The instances of one service that have lost contact together, by key.
 #[derive(Debug)]

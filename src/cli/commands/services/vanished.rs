@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use tenure_client::Instance;
 use tenure_client::internal::discover::is_other_store;
 use tenure_client::internal::follow::Position;
-use tenure_client::internal::instance::{ROLLOUT_RECORD, SERVICES_PREFIX};
+use tenure_client::internal::instance::{InstanceName, ROLLOUT_RECORD, SERVICES_PREFIX};
 
 pub(in crate::commands) fn describe_vanished(service: &str) -> String {
     format!(
@@ -95,6 +95,17 @@ impl LastInstances {
                 self.services.remove(service);
                 self.has_seen_departure = true;
             }
+        }
+    }
+
+    /// Stops keeping an instance of a service that has vanished.
+    pub(in crate::commands) fn stop_keeping(&mut self, name: &InstanceName) {
+        let Some(last) = self.services.get_mut(&name.service) else { return };
+        let key = name.store_key().into_bytes();
+        last.entries.retain(|entry| entry.key_bytes() != key);
+        if last.entries.is_empty() {
+            self.services.remove(&name.service);
+            self.has_seen_departure = true;
         }
     }
 

@@ -1,53 +1,55 @@
-//! Replaces all files of a directory at once, as the kubelet does for a volume.
+//! Replaces all files of a directory at once, with the layout and the steps of the kubelet's volumes. Programs that
+//! watch their files rely on both.
 //!
 //! ```text
-//! ..tenure.123/db/host      a generation: a complete set of files, which never changes
+//! ..tenure.123/db/host      a generation: a complete set of files
 //! ..data -> ..tenure.123    one rename of this link changes all files
-//! db/host -> ../..data/db/host    the path that programs open
+//! db -> ..data/db           one link for each top-level file or folder
 //! ```
 //!
-//! Unlike the kubelet's, the visible folders are real, so that other files can stay in them. A kill at any point leaves
-//! `..data` at a complete generation. Only the links of added and deleted files may then be missing or dangle, and
-//! `update_links` mends that.
+//! | Step of an update | What a kill leaves |
+//! |---|---|
+//! | 1. write a new generation | the old files, and a generation that nothing leads to |
+//! | 2. rename `..data_tmp`, a link to it, to `..data` | the new files, but those of new entries have no link |
+//! | 3. link new entries, and unlink deleted ones | the new files, and the old generation |
+//! | 4. remove the old generation | the new files, and a part of the old generation |
 //!
-//! Invariant: other people's files stay. Of the visible entries, this module removes only its own links, the folders
-//! that this leaves empty, and an empty folder where a file belongs. It must not know keys.
+//! `tidy` takes steps 3 and 4. It looks only at the disk, so it also finishes the update of a killed process.
+//!
+//! Invariant: other people's files stay. This module must not know keys.
 
-use super::file_set::{FileData, FileSet};
-use crate::env::{Clock as _, SystemClock};
+use super::file_set::{FileModes, FileSet};
+use super::generation::{Generation, list_files, list_names, with_umask_allowing};
 use crate::exit::CliError;
-use rustix::fs::{FlockOperation, Timespec, Timestamps, UTIME_NOW, flock, futimens};
-use std::cell::{OnceCell, RefCell};
+use rustix::fs::{CWD, FlockOperation, Mode, RenameFlags, flock, renameat_with};
+use std::cell::{Cell, OnceCell};
 use std::collections::BTreeSet;
-use std::fs::{self, File, Permissions};
-use std::io::{self, Write as _};
-use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _, PermissionsExt as _, symlink};
+use std::fs::{self, File};
+use std::io;
+use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 use tenure_dial::internal::sync_dir;
 
 pub(super) const CURRENT_LINK: &str = "..data";
-const NEXT_LINK: &str = "..data.next";
-const GENERATION_PREFIX: &str = "..tenure.";
-/// A replaced generation stays for this long, so that a reader that has resolved the link can finish.
-const REPLACED_KEPT_FOR_S: u64 = 10;
-const FOLDER_MODE: u32 = 0o755;
+const NEXT_LINK: &str = "..data_tmp";
 
 pub(super) struct Directory<'a> {
     root: &'a Path,
+    modes: FileModes,
     lock: OnceCell<File>,
-    /// The replaced generations whose stale links have already been removed.
-    cleared_generations: RefCell<BTreeSet<PathBuf>>,
+    /// A rollout calls `tidy` while `--check` reads the new generation, which must not count as a leftover.
+    has_new_generation: Cell<bool>,
 }
 
 /// A generation that is not current yet. It is removed unless it is committed.
 pub(super) struct NewGeneration<'a> {
     directory: &'a Directory<'a>,
-    pub(super) path: PathBuf,
+    generation: Generation,
 }
 
 impl<'a> Directory<'a> {
-    pub(super) fn new(root: &'a Path) -> Self {
-        Self { root, lock: OnceCell::new(), cleared_generations: RefCell::default() }
+    pub(super) fn new(root: &'a Path, modes: FileModes) -> Self {
+        Self { root, modes, lock: OnceCell::new(), has_new_generation: Cell::new(false) }
     }
 
     fn to_error(&self, error: &io::Error) -> CliError {
@@ -56,8 +58,12 @@ impl<'a> Directory<'a> {
 
     /// The lock keeps other processes of `render` out of the directory.
     fn create_and_lock(&self) -> Result<(), CliError> {
-        let opened = fs::create_dir_all(self.root).and_then(|()| File::open(self.root));
-        let file = opened.map_err(|error| self.to_error(&error))?;
+        // Whoever the user lets read the files must be able to reach them.
+        let mut access = Mode::empty();
+        access.set(Mode::RGRP | Mode::XGRP, self.modes.has_chosen(0o040));
+        access.set(Mode::ROTH | Mode::XOTH, self.modes.has_chosen(0o004));
+        let created = with_umask_allowing(access, || fs::create_dir_all(self.root));
+        let file = created.and_then(|()| File::open(self.root)).map_err(|error| self.to_error(&error))?;
         // Other errors come from a file system without locks.
         if self.lock.get().is_none()
             && flock(&file, FlockOperation::NonBlockingLockExclusive) == Err(rustix::io::Errno::WOULDBLOCK)
@@ -68,55 +74,38 @@ impl<'a> Directory<'a> {
         Ok(())
     }
 
-    fn find_current(&self) -> Option<PathBuf> {
-        let name = fs::read_link(self.root.join(CURRENT_LINK)).ok()?;
-        is_generation(&name).then(|| self.root.join(name))
+    /// Fails if the link is somebody else's, or cannot be read. Then we cannot tell which generations are leftovers.
+    fn find_current(&self) -> Result<Option<Generation>, CliError> {
+        let current = match fs::read_link(self.root.join(CURRENT_LINK)) {
+            Ok(name) => Generation::from_name(self.root, &name),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
+            // It is no link.
+            Err(error) if error.kind() == io::ErrorKind::InvalidInput => None,
+            Err(error) => return Err(self.to_error(&error)),
+        };
+        let current = current.ok_or_else(|| self.foreign_file_error(Path::new(CURRENT_LINK)))?;
+        Ok(current.path.try_exists().map_err(|error| self.to_error(&error))?.then_some(current))
     }
 
     pub(super) fn read_current(&self) -> Option<FileSet> {
-        let generation = self.find_current()?;
-        let read = |path: PathBuf| {
-            let file = generation.join(&path);
-            let mode = file.symlink_metadata().ok().filter(fs::Metadata::is_file)?.mode() & 0o777;
-            Some((path, FileData { mode, contents: fs::read(file).ok()? }))
-        };
-        list_files(&generation).ok()?.into_iter().map(read).collect::<Option<_>>().map(FileSet)
+        self.find_current().ok()??.read()
     }
 
-    /// Writes a new generation. Unchanged files become hard links, so they need no flush and keep their times.
+    /// Writes a new generation.
     pub(super) fn stage(&self, files: &FileSet) -> Result<NewGeneration<'_>, CliError> {
         self.create_and_lock()?;
-        let current = self.find_current();
-        if current.is_none() && self.root.join(CURRENT_LINK).symlink_metadata().is_ok() {
-            return Err(self.foreign_file_error(Path::new(CURRENT_LINK)));
+        let entries: BTreeSet<_> = files.0.keys().filter_map(|path| path.iter().next()).collect();
+        entries.into_iter().try_for_each(|name| self.check_place(name.as_ref()))?;
+        if let Some(current) = self.find_current()?
+            && let Some(obstacle) = current.find_obstacle(files).map_err(|error| self.to_error(&error))?
+        {
+            return Err(self.foreign_file_error(&obstacle));
         }
-        files.0.keys().try_for_each(|path| self.check_place(path))?;
-        let former = current.zip(self.read_current());
-        let write = || {
-            let new = NewGeneration { directory: self, path: self.create_generation()? };
-            let mut folders = BTreeSet::from([new.path.clone()]);
-            for (path, data) in &files.0 {
-                folders.extend(create_folders(&new.path, path)?);
-                let same = former.as_ref().filter(|(_, files)| files.0.get(path) == Some(data));
-                if same.is_none_or(|(old, _)| fs::hard_link(old.join(path), new.path.join(path)).is_err()) {
-                    write_file(&new.path.join(path), data)?;
-                }
-            }
-            folders.iter().try_for_each(|folder| sync_dir(folder))?;
-            Ok(new)
-        };
-        write().map_err(|error| self.to_error(&error))
-    }
-
-    fn create_generation(&self) -> io::Result<PathBuf> {
-        let mut number = SystemClock::new().wall_ms();
-        loop {
-            let path = self.root.join(format!("{GENERATION_PREFIX}{number}"));
-            if create_folder(&path)? {
-                return Ok(path);
-            }
-            number += 1;
-        }
+        let generation = Generation::create(self.root).map_err(|error| self.to_error(&error))?;
+        let new = NewGeneration { directory: self, generation };
+        self.has_new_generation.set(true);
+        new.generation.write(files).map_err(|error| self.to_error(&error))?;
+        Ok(new)
     }
 
     fn foreign_file_error(&self, path: &Path) -> CliError {
@@ -124,85 +113,94 @@ impl<'a> Directory<'a> {
             .with_hint("move it away, or rename the key".to_owned())
     }
 
-    fn is_own_link(&self, path: &Path) -> bool {
-        fs::read_link(self.root.join(path)).is_ok_and(|target| target == to_link_target(path))
+    fn is_own_link(&self, name: &Path) -> bool {
+        fs::read_link(self.root.join(name)).is_ok_and(|target| target == to_link_target(name))
     }
 
-    /// Fails if somebody else's file or link has the path, or that of one of its folders.
-    fn check_place(&self, path: &Path) -> Result<(), CliError> {
-        let mut place = PathBuf::new();
-        for name in path {
-            place.push(name);
-            let Ok(found) = self.root.join(&place).symlink_metadata() else { return Ok(()) };
-            if !found.is_dir() {
-                return if self.is_own_link(&place) { Ok(()) } else { Err(self.foreign_file_error(&place)) };
-            }
+    /// Fails if somebody else's file is where the link of a top-level entry belongs.
+    fn check_place(&self, name: &Path) -> Result<(), CliError> {
+        let place = self.root.join(name);
+        let Ok(found) = place.symlink_metadata() else { return Ok(()) };
+        if !found.is_dir() {
+            return if self.is_own_link(name) { Ok(()) } else { Err(self.foreign_file_error(name)) };
         }
-        // A folder gives way to a file only if it has nothing but the links of deleted files.
-        let inside = list_files(&self.root.join(path)).map_err(|error| self.to_error(&error))?;
-        let is_own = inside.iter().all(|inner| self.is_own_link(&path.join(inner)));
-        if is_own { Ok(()) } else { Err(self.foreign_file_error(path)) }
+        // Release 0.7.0 made real folders, with a link for each file. A folder that has nothing else can be replaced.
+        let is_shown = |inner: &PathBuf| {
+            fs::read_link(place.join(inner)).is_ok_and(|target| target.ends_with(to_link_target(&name.join(inner))))
+        };
+        let inside = list_files(&place).map_err(|error| self.to_error(&error))?;
+        let Some(foreign) = inside.iter().find(|inner| !is_shown(inner)) else { return Ok(()) };
+        let hint = format!("move it away until {} has become a link; then you can put it back", place.display());
+        Err(self.foreign_file_error(&name.join(foreign)).with_hint(hint))
     }
 
-    /// Makes the links match the current generation, and removes generations that were replaced some time ago. Returns
-    /// whether a link was missing.
-    pub(super) fn update_links(&self) -> Result<bool, CliError> {
-        let Some(current) = self.find_current() else { return Ok(false) };
+    /// Makes the links match the current generation, and removes all other generations. A step that fails does not
+    /// keep the others from freeing space. `on_new_link` is called for each link that was missing.
+    ///
+    /// A generation that cannot be removed does not harm the current files, so its error is returned inside `Ok`.
+    pub(super) fn tidy(&self, on_new_link: impl Fn()) -> Result<Option<CliError>, CliError> {
+        if self.has_new_generation.get() || !self.root.exists() {
+            return Ok(None);
+        }
         self.create_and_lock()?;
-        let paths = list_files(&current).map_err(|error| self.to_error(&error))?;
-        self.remove_replaced(&current, &paths).map_err(|error| self.to_error(&error))?;
-        let missing: Vec<_> = paths.iter().filter(|path| !self.is_own_link(path)).collect();
-        for path in &missing {
-            self.check_place(path)?;
-            let link = self.root.join(path);
-            remove_empty_folders(&link);
-            let linked = create_folders(self.root, path).and_then(|_| symlink(to_link_target(path), link));
-            linked.map_err(|error| self.to_error(&error))?;
-        }
-        Ok(!missing.is_empty())
+        let current = self.find_current()?;
+        let names = list_names(self.root).map_err(|error| self.to_error(&error))?;
+        let generations = names.iter().filter_map(|name| Generation::from_name(self.root, name));
+        let leftovers: Vec<_> = generations.filter(|generation| Some(generation) != current.as_ref()).collect();
+        let linked = current.map_or(Ok(()), |current| {
+            current.record_own_files().map_err(|error| self.to_error(&error))?;
+            // Whatever cannot be moved makes `remove` fail below.
+            leftovers.iter().for_each(|old| drop(old.move_foreign_to(&current)));
+            self.update_links(&current, &names, on_new_link)
+        });
+        fs::remove_file(self.root.join(NEXT_LINK)).ok();
+        let remove = |old: &Generation| old.remove().map_err(|it| CliError::io(&old.path.display().to_string(), &it));
+        let removed = leftovers.iter().map(remove).fold(Ok(()), Result::and);
+        linked.map(|()| removed.err())
     }
 
-    fn remove_replaced(&self, current: &Path, paths: &BTreeSet<PathBuf>) -> io::Result<()> {
-        let now_s = SystemClock::new().wall_ms() / 1000;
-        for found in fs::read_dir(self.root)? {
-            let (generation, name) = found.map(|found| (found.path(), found.file_name()))?;
-            if generation == current || !is_generation(name.as_ref()) {
-                continue;
-            }
-            if !self.cleared_generations.borrow().contains(&generation) {
-                list_files(&generation)?.difference(paths).try_for_each(|path| self.remove_link(path))?;
-                self.cleared_generations.borrow_mut().insert(generation.clone());
-            }
-            if generation.metadata()?.mtime().unsigned_abs().abs_diff(now_s) > REPLACED_KEPT_FOR_S {
-                // A late reader must find the whole generation gone, and not some of its files.
-                let doomed = generation.with_added_extension("gone");
-                fs::rename(&generation, &doomed)?;
-                self.cleared_generations.borrow_mut().remove(&generation);
-                fs::remove_dir_all(doomed)?;
-            }
+    fn update_links(&self, current: &Generation, names: &[PathBuf], on_new_link: impl Fn()) -> Result<(), CliError> {
+        let entries = current.list_entries().map_err(|error| self.to_error(&error))?;
+        let mut result = Ok(());
+        for name in entries.iter().filter(|name| !self.is_own_link(name)) {
+            let link = || self.create_link(name).map(|()| on_new_link()).map_err(|error| self.to_error(&error));
+            result = result.and(self.check_place(name).and_then(|()| link()));
         }
-        Ok(())
+        for name in names.iter().filter(|name| !entries.contains(*name) && self.is_own_link(name)) {
+            result = result.and(fs::remove_file(self.root.join(name)).map_err(|error| self.to_error(&error)));
+        }
+        result
     }
 
-    fn remove_link(&self, path: &Path) -> io::Result<()> {
-        if self.is_own_link(path) {
-            fs::remove_file(self.root.join(path))?;
-            let mut folders = path.ancestors().skip(1).filter(|folder| !folder.as_os_str().is_empty());
-            folders.try_for_each(|folder| fs::remove_dir(self.root.join(folder))).ok();
+    /// `check_place` must have accepted the name.
+    fn create_link(&self, name: &Path) -> io::Result<()> {
+        let link = self.root.join(name);
+        if !link.is_dir() {
+            return symlink(to_link_target(name), link);
         }
-        Ok(())
+        // Under a generation's name, `tidy` removes whatever a kill leaves.
+        let aside = Generation::create(self.root)?;
+        fs::remove_dir(&aside.path)?;
+        symlink(to_link_target(name), &aside.path)?;
+        match renameat_with(CWD, &aside.path, CWD, &link, RenameFlags::EXCHANGE) {
+            Ok(()) => aside.remove(),
+            // NFS cannot exchange names, so the folder's files are missing for a moment.
+            Err(_) => fs::remove_dir_all(&link).and_then(|()| fs::rename(&aside.path, &link)),
+        }
     }
 }
 
 impl NewGeneration<'_> {
+    pub(super) fn path(&self) -> &Path {
+        &self.generation.path
+    }
+
+    /// Makes it current. `Directory::tidy` must follow.
     pub(super) fn commit(self) -> Result<(), CliError> {
-        let (root, now) = (self.directory.root, Timespec { tv_sec: 0, tv_nsec: UTIME_NOW });
-        // A replaced generation's modification time says when it was replaced.
-        if let Some(Ok(former)) = self.directory.find_current().map(File::open) {
-            futimens(former, &Timestamps { last_access: now, last_modification: now }).ok();
-        }
-        fs::remove_file(root.join(NEXT_LINK)).ok();
-        symlink(self.path.file_name().unwrap_or_default(), root.join(NEXT_LINK))
+        let root = self.directory.root;
+        self.generation
+            .record_own_files()
+            .and_then(|()| symlink(self.path().file_name().unwrap_or_default(), root.join(NEXT_LINK)))
             .and_then(|()| fs::rename(root.join(NEXT_LINK), root.join(CURRENT_LINK)))
             .and_then(|()| sync_dir(root))
             .map_err(|error| self.directory.to_error(&error))
@@ -211,66 +209,14 @@ impl NewGeneration<'_> {
 
 impl Drop for NewGeneration<'_> {
     fn drop(&mut self) {
-        if self.directory.find_current().as_ref() != Some(&self.path) {
-            fs::remove_dir_all(&self.path).ok();
+        self.directory.has_new_generation.set(false);
+        if self.directory.find_current().is_ok_and(|current| current.as_ref() != Some(&self.generation)) {
+            fs::remove_file(self.directory.root.join(NEXT_LINK)).ok();
+            self.generation.remove().ok();
         }
     }
-}
-
-fn is_generation(name: &Path) -> bool {
-    name.to_str().is_some_and(|name| name.starts_with(GENERATION_PREFIX) && !name.contains('/'))
 }
 
 fn to_link_target(path: &Path) -> PathBuf {
-    path.iter().skip(1).map(|_| "..").collect::<PathBuf>().join(CURRENT_LINK).join(path)
-}
-
-/// Returns the relative paths of everything but folders. It follows no links.
-fn list_files(root: &Path) -> io::Result<BTreeSet<PathBuf>> {
-    let (mut files, mut folders) = (BTreeSet::new(), vec![PathBuf::new()]);
-    while let Some(folder) = folders.pop() {
-        for found in fs::read_dir(root.join(&folder))? {
-            let found = found?;
-            let path = folder.join(found.file_name());
-            if found.file_type()?.is_dir() {
-                folders.push(path);
-            } else {
-                files.insert(path);
-            }
-        }
-    }
-    Ok(files)
-}
-
-/// A kill can leave a folder without its last link. Where the folder stays, creating the link reports that.
-fn remove_empty_folders(path: &Path) {
-    if path.symlink_metadata().is_ok_and(|found| found.is_dir()) {
-        fs::read_dir(path).into_iter().flatten().flatten().for_each(|inner| remove_empty_folders(&inner.path()));
-        fs::remove_dir(path).ok();
-    }
-}
-
-/// Returns false if it exists already. The files' own modes decide who may read them, whatever the umask.
-fn create_folder(path: &Path) -> io::Result<bool> {
-    match fs::create_dir(path) {
-        Err(error) if error.kind() == io::ErrorKind::AlreadyExists => Ok(false),
-        created => created.and_then(|()| fs::set_permissions(path, Permissions::from_mode(FOLDER_MODE))).map(|()| true),
-    }
-}
-
-/// Creates the folders that a file below `root` needs, and returns the new ones.
-fn create_folders(root: &Path, file: &Path) -> io::Result<Vec<PathBuf>> {
-    let (mut folder, mut created) = (root.to_owned(), Vec::new());
-    for name in file.parent().into_iter().flatten() {
-        folder.push(name);
-        created.extend(create_folder(&folder)?.then(|| folder.clone()));
-    }
-    Ok(created)
-}
-
-fn write_file(path: &Path, FileData { mode, contents }: &FileData) -> io::Result<()> {
-    let mut file = File::options().write(true).create_new(true).mode(*mode).open(path)?;
-    file.write_all(contents)?;
-    file.set_permissions(Permissions::from_mode(*mode))?;
-    file.sync_all()
+    Path::new(CURRENT_LINK).join(path)
 }

@@ -8,16 +8,33 @@ use crate::client::Entry;
 use crate::exit::CliError;
 use crate::formats::nested::is_folder_marker;
 use crate::output::escape_bytes;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
 
 const DEFAULT_MODE: u32 = 0o644;
-const SECRET_MODE: u32 = 0o600;
+const DEFAULT_SECRET_MODE: u32 = 0o600;
 const NAME_BYTES_MAX: usize = 255;
 /// It keeps the encoding of an empty set from being empty, which would mean that nothing was written yet.
 const HEADER: &[u8] = b"files\n";
+
+/// The permissions that the user has chosen. Those of other files never apply to secret ones.
+#[derive(Clone, Copy)]
+pub(super) struct FileModes {
+    pub(super) plain: Option<u32>,
+    pub(super) secret: Option<u32>,
+}
+
+impl FileModes {
+    fn choose(self, entry: &Entry) -> u32 {
+        if entry.is_secret { self.secret.unwrap_or(DEFAULT_SECRET_MODE) } else { self.plain.unwrap_or(DEFAULT_MODE) }
+    }
+
+    pub(super) fn has_chosen(self, permission: u32) -> bool {
+        [self.plain, self.secret].into_iter().flatten().any(|mode| mode & permission != 0)
+    }
+}
 
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct FileData {
@@ -30,19 +47,30 @@ pub(super) struct FileData {
 pub(super) struct FileSet(pub(super) BTreeMap<PathBuf, FileData>);
 
 impl FileSet {
-    pub(super) fn from_entries(entries: &[Entry], prefix: &str, mode: Option<u32>) -> Result<Self, CliError> {
-        let mut files = BTreeMap::new();
+    /// A secret key that is also a folder gets no file, and a line in `notes`. `apply` leaves such a key behind when a
+    /// value becomes a map, because it deletes no secrets.
+    pub(super) fn from_entries(
+        entries: &[Entry],
+        prefix: &str,
+        modes: FileModes,
+        notes: &mut BTreeSet<String>,
+    ) -> Result<Self, CliError> {
+        let (mut files, mut secrets) = (BTreeMap::new(), BTreeSet::new());
         for entry in entries.iter().filter(|entry| !is_folder_marker(entry)) {
             let key = entry.key_bytes();
             let refuse = |why: &str| CliError::other(format!("{} cannot be a file: {why}", escape_bytes(&key)));
             let path = to_path(&key[prefix.len()..]).map_err(refuse)?;
             // A folder's own key sorts before the keys in it.
             if let Some(folder) = path.ancestors().find(|folder| files.contains_key(*folder)) {
-                let folder = escape_bytes(folder.as_os_str().as_bytes());
-                return Err(refuse(&format!("its folder {prefix}{folder} is a key too")));
+                let shown = escape_bytes(folder.as_os_str().as_bytes());
+                if !secrets.contains(folder) {
+                    return Err(refuse(&format!("its folder {prefix}{shown} is a key too")));
+                }
+                notes.insert(format!("skipping the secret {prefix}{shown}: it is also the folder of other keys"));
+                files.remove(folder);
             }
-            let mode = if entry.is_secret { SECRET_MODE } else { mode.unwrap_or(DEFAULT_MODE) };
-            files.insert(path.to_owned(), FileData { mode, contents: entry.value_bytes() });
+            secrets.extend(entry.is_secret.then(|| path.to_owned()));
+            files.insert(path.to_owned(), FileData { mode: modes.choose(entry), contents: entry.value_bytes() });
         }
         Ok(Self(files))
     }

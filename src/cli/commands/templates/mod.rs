@@ -3,13 +3,17 @@
 //!
 //! Invariant: on any error the last good file stays, and the error is reported once.
 
+mod at_least;
 mod directory;
 mod file_set;
+mod generation;
 mod jinja;
 mod pending;
 mod replace;
 mod source;
+mod state_file;
 mod target;
+mod written;
 
 use super::keys::follow::RETRY_DELAY;
 use super::rolling::{Beginning, Change, Fleet, Program, Setback, Source, Version};
@@ -17,6 +21,7 @@ use crate::args::{Delivery, Render};
 use crate::exit::CliError;
 use crate::session::{Session, print_note};
 use crate::signals::{Signals, signal_exit_code};
+use file_set::FileModes;
 use source::{Input, RenderJob, Renderer, is_no_keys_error};
 use std::path::Path;
 use std::time::Duration;
@@ -32,7 +37,9 @@ pub(crate) async fn render(session: &mut Session, args: &Render) -> Result<(), C
             std::fs::metadata(path).map_err(|error| CliError::io(&path.display().to_string(), &error))?;
             Input::Template(path)
         }
-        (None, prefix) if prefix.is_empty() || prefix.ends_with('/') => Input::Prefix(prefix),
+        (None, prefix) if prefix.is_empty() || prefix.ends_with('/') => {
+            Input::Prefix(prefix, FileModes { plain: args.delivery.mode, secret: args.secret_mode })
+        }
         (None, _) => return Err(CliError::Usage("--prefix must end in a slash, as in shop/".to_owned())),
     };
     session.reject_curl("render")?;
@@ -60,26 +67,28 @@ async fn deliver(session: &mut Session, job: &RenderJob<'_>, args: &Delivery) ->
     let is_same_file = |path| {
         std::fs::canonicalize(file).is_ok_and(|file| std::fs::canonicalize(path).is_ok_and(|other| other == file))
     };
-    match job.input {
+    let modes = match job.input {
         Input::Template(path) if is_same_file(path) => {
             return Err(CliError::Usage("--to names the template itself: choose another file".to_owned()));
         }
-        Input::Prefix(_) if file.exists() && !file.is_dir() => {
+        Input::Prefix(..) if file.exists() && !file.is_dir() => {
             return Err(CliError::Usage("with --prefix, --to must be a directory".to_owned()));
         }
-        _ => {}
-    }
-    let target = Target::new(file, matches!(job.input, Input::Prefix(_)), args, job.label);
+        Input::Template(_) => None,
+        Input::Prefix(_, modes) => Some(modes),
+    };
+    let target = Target::new(file, modes, args, job.label);
     if args.once {
         let text = renderer.render().await?;
         let update = async {
             target.write(&text).await?;
+            renderer.record_if_written();
             target.reload_if_due().await.inspect(|()| target.forget_former())
         };
         return Reloaded { target: &target, signals: listen_for_stop()? }.supervise(update).await?;
     }
-    // Mend the links that a killed run has left, even if no member responds. The first write reports a failure.
-    target.update_links().ok();
+    // Finish the update of a killed run, even if no member responds. The first write reports a failure.
+    target.tidy().ok();
     let mut program = Reloaded { target: &target, signals: listen_for_stop()? };
     let mut updater = Updater { renderer, job, target: &target, problem: None };
     let Some(fleet) = fleet else {
@@ -138,6 +147,7 @@ impl Updater<'_> {
                 Err(error) if !has_file && is_no_keys_error(&error) => return error,
                 updated => {
                     has_file |= updated.is_ok();
+                    self.renderer.record_if_written();
                     self.report(updated.err().as_ref());
                 }
             }
@@ -153,8 +163,8 @@ impl Updater<'_> {
     }
 
     async fn try_read(&mut self) -> Result<Version<Vec<u8>>, CliError> {
-        // This also removes replaced files, for which a rollout may not write again.
-        self.target.update_links().ok();
+        // A rollout may not write again, so this is what restores a link that somebody has removed.
+        self.target.tidy().ok();
         let text = self.renderer.render().await?;
         self.renderer.build_version(text).await
     }

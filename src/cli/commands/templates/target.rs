@@ -4,7 +4,7 @@
 //! former contents. So a reload that is due, and what to fall back to, outlast this process.
 
 use super::directory::{CURRENT_LINK, Directory};
-use super::file_set::FileSet;
+use super::file_set::{FileModes, FileSet};
 use super::pending::PendingReload;
 use super::replace::{NewFile, is_special, is_stdout, read_regular_file};
 use crate::args::Delivery;
@@ -40,14 +40,26 @@ pub(super) struct Target<'a> {
     is_reload_due: Cell<bool>,
     /// What was last written, if the path is a pipe or a device.
     sent: RefCell<Option<Vec<u8>>>,
+    /// Why an old generation of the directory is still there, as it was last reported.
+    leftover_problem: RefCell<Option<String>>,
 }
 
 impl<'a> Target<'a> {
-    pub(super) fn new(path: &'a Path, is_directory: bool, args: &'a Delivery, label: &'static str) -> Self {
+    /// With `modes`, the path is a directory.
+    pub(super) fn new(path: &'a Path, modes: Option<FileModes>, args: &'a Delivery, label: &'static str) -> Self {
         // The link is what is replaced in a directory, so it takes the place of the file.
-        let pending = PendingReload::load(if is_directory { path.join(CURRENT_LINK) } else { path.to_owned() });
-        let (directory, is_reload_due) = (is_directory.then(|| Directory::new(path)), Cell::new(pending.is_due()));
-        Self { path, args, label, directory, is_reload_due, pending, sent: RefCell::default() }
+        let pending = PendingReload::load(if modes.is_some() { path.join(CURRENT_LINK) } else { path.to_owned() });
+        let (directory, is_reload_due) = (modes.map(|modes| Directory::new(path, modes)), Cell::new(pending.is_due()));
+        Self {
+            path,
+            args,
+            label,
+            directory,
+            is_reload_due,
+            pending,
+            sent: RefCell::default(),
+            leftover_problem: RefCell::default(),
+        }
     }
 
     fn read_current(&self) -> Option<Vec<u8>> {
@@ -78,17 +90,24 @@ impl<'a> Target<'a> {
         if !is_same {
             let files =
                 FileSet::decode(contents).ok_or_else(|| CliError::other("the saved copy of the files is damaged"))?;
+            // Leftovers may take up the space that we need. A problem that lasts is reported below.
+            self.tidy().ok();
             let generation = directory.stage(&files)?;
-            self.run_check(|| Ok(generation.path.clone())).await?;
+            self.run_check(|| Ok(generation.path().to_owned())).await?;
             self.replace(|| generation.commit())?;
         }
-        self.update_links()
+        self.tidy()
     }
 
-    /// A new link makes a reload due, because the program could not see that file before.
-    pub(super) fn update_links(&self) -> Result<(), CliError> {
-        if self.directory.as_ref().map_or(Ok(false), Directory::update_links)? {
-            self.is_reload_due.set(true);
+    /// Finishes a directory's last update. A new link makes a reload due, because the program could not see that file
+    /// before.
+    pub(super) fn tidy(&self) -> Result<(), CliError> {
+        let Some(directory) = &self.directory else { return Ok(()) };
+        let problem = directory.tidy(|| self.is_reload_due.set(true))?.map(|error| error.message());
+        if self.leftover_problem.replace(problem.clone()) != problem
+            && let Some(problem) = problem
+        {
+            print_note(&format!("{}: warning: cannot remove {problem}", self.label));
         }
         Ok(())
     }

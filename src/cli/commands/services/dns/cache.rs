@@ -12,10 +12,11 @@ use crate::session::print_note;
 use parking_lot::RwLock;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
-use std::convert::Infallible;
 use std::path::Path;
 use std::time::Duration;
 use tenure_client::internal::follow::Position;
+use tokio::sync::Notify;
+use tokio::time::timeout;
 
 const SAVE_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -86,10 +87,11 @@ impl<'a> Cache<'a> {
         }
     }
 
-    pub(super) async fn keep_saved(&self, registry: &RwLock<Registry>, tasks: &TaskSet) -> Infallible {
-        let mut saved_version = None;
-        loop {
-            tokio::time::sleep(SAVE_INTERVAL).await;
+    /// Saves once more after `stop`, so that the next start does not bring back an instance that has just left.
+    pub(super) async fn keep_saved(&self, registry: &RwLock<Registry>, tasks: &TaskSet, stop: &Notify) {
+        let (mut saved_version, mut is_stopping) = (None, false);
+        while !is_stopping {
+            is_stopping = timeout(SAVE_INTERVAL, stop.notified()).await.is_ok();
             let (version, instances, stores) = {
                 let registry = registry.read();
                 if !registry.has_listing || saved_version == Some(registry.version) {

@@ -44,6 +44,21 @@ struct Response {
     owner: Vec<u8>,
 }
 
+/// What the last name of a chain of aliases has.
+enum ChainEnd {
+    /// Its records are in the response, or the client has to ask for them.
+    Answered,
+    /// No records. The code says whether the name exists, or why that is not known.
+    Nothing(ResponseCode),
+    Truncated,
+}
+
+impl ChainEnd {
+    fn from_fit(has_room: bool) -> Self {
+        if has_room { Self::Answered } else { Self::Truncated }
+    }
+}
+
 /// Returns `None` if the packet gets no response. Answering a response could start an endless exchange.
 pub(super) fn respond(zone: &Zone, packet: &[u8], transport: Transport, local_address: IpAddr) -> Option<Vec<u8>> {
     let asked = Header::from_bytes(packet).ok().filter(|header| header.metadata.message_type == MessageType::Query)?;
@@ -97,62 +112,73 @@ fn shuffle<T>(mut items: Vec<T>) -> impl Iterator<Item = T> {
 }
 
 impl Response {
+    /// After an alias, the code is that of the last name, and the flag for authority that of the first (RFC 6604).
     fn add_records(&mut self, zone: &Zone, question: &Query, local_address: IpAddr) -> ResponseCode {
-        let Some(domain) = zone.find_domain(question) else { return ResponseCode::Refused };
+        let Some(mut domain) = zone.find_domain(question) else { return ResponseCode::Refused };
         let registry = zone.registry.read();
-        let code = match zone.look_up(&registry, domain, question, local_address) {
-            Ok(answer) => {
-                // A server that has an alias's target adds its records (RFC 1034, section 4.3.2).
-                let look_up_target = |name: Name| {
-                    let next = Query::query(name, question.query_type);
-                    let wants_address = matches!(next.query_type, RecordType::A | RecordType::AAAA);
-                    zone.look_up(&registry, zone.find_domain(&next).filter(|_| wants_address)?, &next, local_address)
-                        .ok()
-                };
-                self.header.metadata.truncation = !self.add_chain(answer, zone.addresses_max, look_up_target);
-                ResponseCode::NoError
-            }
-            Err(ResponseCode::NXDomain) => ResponseCode::NXDomain,
-            Err(failure) => return failure,
+        let first = zone.look_up(&registry, domain, question, local_address);
+        self.header.metadata.authoritative = matches!(first, Ok(_) | Err(ResponseCode::NXDomain));
+        // A server that has an alias's target adds its records (RFC 1034, section 4.3.2).
+        let look_up_target = |name: Name| {
+            let next = Query::query(name, question.query_type);
+            let wants_address = matches!(next.query_type, RecordType::A | RecordType::AAAA);
+            domain = zone.find_domain(&next).filter(|_| wants_address)?;
+            // Another server may have the rest of the domain, such as Consul's names of nodes.
+            let label = next.name.iter().nth_back(domain.iter().len());
+            let is_service = label.is_some_and(|label| label.eq_ignore_ascii_case(b"service"));
+            Some(zone.look_up(&registry, domain, &next, local_address)).filter(|found| is_service || found.is_ok())
         };
-        self.header.metadata.authoritative = true;
-        if self.header.counts.answers == 0 && !self.header.metadata.truncation {
-            let has_room = domain.to_bytes().is_ok_and(|domain| self.push(&domain, &zone.soa));
-            (self.header.counts.authorities, self.header.metadata.truncation) = (has_room.into(), !has_room);
+        match self.add_chain(first, zone.addresses_max, look_up_target) {
+            ChainEnd::Answered => {}
+            ChainEnd::Truncated => self.header.metadata.truncation = true,
+            // The SOA record tells a resolver that it need not ask again (RFC 2308).
+            ChainEnd::Nothing(code @ (ResponseCode::NoError | ResponseCode::NXDomain)) => {
+                let has_room = domain.to_bytes().is_ok_and(|domain| self.push(&domain, &zone.soa));
+                (self.header.counts.authorities, self.header.metadata.truncation) = (has_room.into(), !has_room);
+                return code;
+            }
+            ChainEnd::Nothing(failure) => return failure,
         }
-        code
+        ResponseCode::NoError
     }
 
-    /// Adds an answer, and follows its aliases. Returns whether all of it fits. Instances on one host share their
-    /// record, because a set has no duplicates.
+    /// Adds an answer, and follows its aliases. Instances on one host share their record, because a set has no
+    /// duplicates. `look_up_target` returns `None` for a name that the client has to look up.
     fn add_chain<'a>(
         &mut self,
-        mut answer: Answer<'a>,
+        mut answer: Result<Answer<'a>, ResponseCode>,
         addresses_max: usize,
-        look_up_target: impl Fn(Name) -> Option<Answer<'a>>,
-    ) -> bool {
+        mut look_up_target: impl FnMut(Name) -> Option<Result<Answer<'a>, ResponseCode>>,
+    ) -> ChainEnd {
         let (mut seen, mut followed) = (BTreeSet::new(), BTreeSet::new());
         loop {
             let alias = match answer {
-                Answer::Empty => return true,
-                Answer::Single(body) => return self.push_answer(&body),
-                Answer::Addresses(instances) => {
+                Err(code) => return ChainEnd::Nothing(code),
+                Ok(Answer::Single(body)) => return ChainEnd::from_fit(self.push_answer(&body)),
+                Ok(Answer::Addresses(instances)) if !instances.is_empty() => {
                     let mut chosen = shuffle(instances).filter(|one| seen.insert(&one.host)).take(addresses_max);
-                    return chosen.all(|one| self.push_answer(&one.host));
+                    return ChainEnd::from_fit(chosen.all(|one| self.push_answer(&one.host)));
                 }
-                Answer::Targets(instances) => {
-                    return self.add_targets(shuffle(instances).filter(|one| seen.insert(&one.srv)));
+                Ok(Answer::Empty | Answer::Addresses(_)) => return ChainEnd::Nothing(ResponseCode::NoError),
+                Ok(Answer::Targets(instances)) => {
+                    let distinct = shuffle(instances).filter(|one| seen.insert(&one.srv));
+                    return ChainEnd::from_fit(self.add_targets(distinct));
                 }
-                Answer::Alias(instances) => shuffle(instances).next(),
+                Ok(Answer::Alias(instances)) => shuffle(instances).next(),
             };
-            let Some(alias) = alias.filter(|alias| followed.len() < ALIASES_MAX && followed.insert(&alias.host)) else {
-                return true;
-            };
+            let Some(alias) = alias.filter(|_| followed.len() < ALIASES_MAX) else { return ChainEnd::Answered };
+            // A loop is an error (RFC 1034, section 3.6.2).
+            if !followed.insert(&alias.host) {
+                return ChainEnd::Nothing(ResponseCode::ServFail);
+            }
             if !self.push_answer(&alias.host) {
-                return false;
+                return ChainEnd::Truncated;
             }
             self.owner = alias.host[ALIAS_OFFSET..].into();
-            answer = Name::from_bytes(&self.owner).ok().and_then(&look_up_target).unwrap_or(Answer::Empty);
+            let Some(next) = Name::from_bytes(&self.owner).ok().and_then(&mut look_up_target) else {
+                return ChainEnd::Answered;
+            };
+            answer = next;
         }
     }
 

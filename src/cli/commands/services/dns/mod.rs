@@ -23,6 +23,7 @@ use crate::signals::Signals;
 use cache::Cache;
 use rustix::process::Signal;
 use std::sync::Arc;
+use tokio::sync::Notify;
 use zone::Zone;
 
 pub(crate) async fn serve_dns(session: &mut Session, args: &Dns) -> Result<(), CliError> {
@@ -35,17 +36,21 @@ pub(crate) async fn serve_dns(session: &mut Session, args: &Dns) -> Result<(), C
     let started = listen::start(args.listen, &zone, &tasks).await;
     let address = started.map_err(|error| CliError::io(&format!("cannot listen on {}", args.listen), &error))?;
     print_note(&format!("dns: answering for {} on {address}", args.domains.join(", ")));
+    let stop_saving = Notify::new();
     let keep_saved = async {
-        match &cache {
-            Some(cache) => cache.keep_saved(&zone.registry, &tasks).await,
-            None => std::future::pending().await,
+        if let Some(cache) = &cache {
+            cache.keep_saved(&zone.registry, &tasks, &stop_saving).await;
         }
     };
     // There is nothing to reload, but logrotate and `systemctl reload` send SIGHUP anyway.
     let stopped = async { while signals.next().await == Signal::HUP {} };
-    tokio::select! {
-        error = Box::pin(source::follow_services(&session.client, &zone.registry, cache.as_ref(), args.allow_empty)) => Err(error.into()),
-        never = keep_saved => match never {},
-        () = stopped => Ok(()),
-    }
+    let follow = async {
+        let ended = tokio::select! {
+            error = Box::pin(source::follow_services(&session.client, &zone.registry, cache.as_ref(), args.allow_empty)) => Err(error.into()),
+            () = stopped => Ok(()),
+        };
+        stop_saving.notify_one();
+        ended
+    };
+    tokio::join!(follow, keep_saved).0
 }

@@ -4,7 +4,8 @@
 //! queries, the store or a clock.
 
 use super::records::{InstanceRecords, RecordBuilder};
-use crate::commands::services::lost::{KEPT_FOR, LostInstances};
+use crate::commands::services::absent::{Absence, Cause};
+use crate::commands::services::lost::{KEPT_FOR, LOSS_AGE_MAX, LostInstances};
 use crate::commands::services::vanished::describe_vanished;
 use crate::output::escape_bytes;
 use crate::session::print_note;
@@ -178,16 +179,69 @@ impl Registry {
         }
     }
 
-    /// Replaces everything under `prefixes`, except the services that have vanished. Any other instance that is missing
-    /// counts as lost, because a listing does not say why it has left.
-    pub(super) fn replace(&mut self, prefixes: &[String], entries: &BTreeMap<Vec<u8>, Vec<u8>>, now: Duration) {
+    /// Returns the services under `prefixes` that have an instance, live or lost, which a listing lacks.
+    pub(super) fn list_incomplete(&self, prefixes: &[String], entries: &BTreeMap<Vec<u8>, Vec<u8>>) -> Vec<String> {
+        let incomplete =
+            self.services.iter().filter(|(_, service)| service.list_missing(prefixes, entries).next().is_some());
+        incomplete.map(|(name, _)| name.exact.clone()).collect()
+    }
+
+    /// Replaces everything under `prefixes`, except the services that have vanished. `absences` say why the missing
+    /// instances have left. One whose reason is unknown, as after a restore, counts as lost.
+    pub(super) fn replace(
+        &mut self,
+        prefixes: &[String],
+        entries: &BTreeMap<Vec<u8>, Vec<u8>>,
+        absences: &[Absence],
+        now: Duration,
+    ) {
         self.has_listing = true;
         entries.iter().for_each(|(key, value)| self.put(key, value));
-        let known =
-            self.services.values().filter(|service| !service.has_vanished).flat_map(|service| service.live.keys());
-        let missing: Vec<_> =
-            known.filter(|key| is_under(key, prefixes) && !entries.contains_key(*key)).cloned().collect();
-        missing.iter().for_each(|key| self.record_loss(key, now));
+        let absences: BTreeMap<_, _> = absences.iter().map(|absence| (absence.entry.key_bytes(), absence)).collect();
+        let (mut departures, mut dropped) = (Vec::new(), Vec::new());
+        for service in self.services.values().filter(|service| !service.has_vanished) {
+            for key in service.list_missing(prefixes, entries) {
+                match (service.live.contains_key(key), absences.get(key)) {
+                    (true, Some(absence)) if absence.cause != Cause::Excluded && absence.ago < LOSS_AGE_MAX => {
+                        departures.push((
+                            now.saturating_sub(absence.ago),
+                            absence.cause == Cause::LostContact,
+                            key.clone(),
+                        ));
+                    }
+                    (true, None) => departures.push((now, true, key.clone())),
+                    // Its loss is known already, even if the history no longer has it.
+                    (false, None | Some(Absence { cause: Cause::LostContact, .. })) => {}
+                    _ => dropped.push(key.clone()),
+                }
+            }
+        }
+        dropped.iter().for_each(|key| self.forget(key));
+        // The last departure of a service decides whether its lost instances stay.
+        departures.sort();
+        for (at, is_loss, key) in departures {
+            if is_loss { self.record_loss(&key, at) } else { self.remove(&key) }
+        }
+    }
+
+    /// Stops answering with an instance that is only kept, because it has lost contact or its store was replaced.
+    pub(super) fn stop_keeping(&mut self, key: &[u8]) {
+        let service = self.services.get(&ServiceName::from_key(key));
+        if service.is_some_and(|service| service.has_vanished || !service.live.contains_key(key)) {
+            self.forget(key);
+        }
+    }
+
+    /// Unlike `remove`, this leaves the service's other instances as they are.
+    fn forget(&mut self, key: &[u8]) {
+        self.version += 1;
+        let name = ServiceName::from_key(key);
+        let Some(service) = self.services.get_mut(&name) else { return };
+        service.live.remove(key);
+        service.lost.remove(key);
+        if service.live.is_empty() && service.lost.is_empty() {
+            self.services.remove(&name);
+        }
     }
 
     pub(super) fn put_if_readable(&mut self, key: &[u8], value: &[u8]) {
@@ -259,6 +313,15 @@ impl Registry {
 }
 
 impl Service {
+    fn list_missing(
+        &self,
+        prefixes: &[String],
+        entries: &BTreeMap<Vec<u8>, Vec<u8>>,
+    ) -> impl Iterator<Item = &Vec<u8>> {
+        let known = self.live.keys().chain(self.lost.iter().map(|(key, _)| key));
+        known.filter(|key| is_under(key, prefixes) && !entries.contains_key(*key))
+    }
+
     fn list_published(&self) -> impl Iterator<Item = (&Vec<u8>, &Registered)> {
         let kept = self.live.is_empty().then(|| self.lost.iter()).into_iter().flatten();
         self.live.iter().chain(kept)

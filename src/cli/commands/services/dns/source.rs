@@ -8,6 +8,8 @@ use super::registry::Registry;
 use crate::client::{Client, Error, Method, Request};
 use crate::commands::access::auth::WHOAMI;
 use crate::commands::keys::follow::RETRY_DELAY;
+use crate::commands::services::absent::{Absence, REASON_PREFIXES, fetch_absences, list_reason_prefixes};
+use crate::commands::services::lost::LOSS_AGE_MAX;
 use crate::env::{Clock as _, SystemClock};
 use crate::model::limits::WATCH_TARGETS_MAX;
 use crate::session::print_note;
@@ -25,6 +27,8 @@ use tokio::time::sleep;
 
 /// How often a user who may read only some services looks for new rights. A lost right ends the watch at once.
 const RIGHTS_INTERVAL: Duration = Duration::from_secs(10);
+/// Each prefix of services is watched together with those of its reasons.
+const PREFIXES_PER_WATCH: usize = WATCH_TARGETS_MAX / (1 + REASON_PREFIXES.len());
 
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
@@ -53,6 +57,17 @@ impl Caller {
         prefixes.dedup_by(|longer, shorter| longer.starts_with(shorter.as_str()));
         prefixes
     }
+}
+
+/// What the store has below some prefixes.
+#[derive(Default)]
+struct Listing {
+    entries: BTreeMap<Vec<u8>, Vec<u8>>,
+    /// The keys of the instances that are in maintenance, were deleted after they had lost contact, or fail their check.
+    keys_with_reason: Vec<Vec<u8>>,
+    absences: Vec<Absence>,
+    /// `None` if the namespace does not exist.
+    position: Option<Position>,
 }
 
 struct Source<'a> {
@@ -86,8 +101,8 @@ pub(super) async fn follow_services(
             // A store that is set up anew lacks the namespace for a while. That counts as an empty list.
             Err(error) if error.has_code("namespace-not-found") && registry.read().has_started() => {
                 let all = [SERVICES_PREFIX.to_owned()];
-                source.apply_listing(&all, &BTreeMap::new(), None);
-                registry.write().confirm(&all, source.clock.monotonic());
+                source.apply_listing(&all, Listing::default());
+                registry.write().confirm(&all, source.now());
                 source.report_contact(Err(error));
             }
             Err(error) if client.should_retry(&error) => source.report_contact(Err(error)),
@@ -107,7 +122,17 @@ fn is_loss_of_contact(deletion: &WatchEvent) -> bool {
         || deletion.message.as_ref().is_some_and(|text| text.starts_with(LOST_CONTACT_TAG))
 }
 
+/// Returns the key of the instance whose absence this key explains.
+fn reason_key_to_instance_key(key: &[u8]) -> Option<Vec<u8>> {
+    let name = REASON_PREFIXES.iter().find_map(|prefix| key.strip_prefix(prefix.as_bytes()))?;
+    Some([SERVICES_PREFIX.as_bytes(), name].concat())
+}
+
 impl Source<'_> {
+    fn now(&self) -> Duration {
+        LOSS_AGE_MAX + self.clock.monotonic()
+    }
+
     async fn follow_until_rights_change(&self) -> Result<(), Error> {
         // Try all services first. If that is forbidden, follow the readable prefixes.
         let Err(error) = Box::pin(self.follow(&[SERVICES_PREFIX.to_owned()])).await;
@@ -129,7 +154,7 @@ impl Source<'_> {
             }
         };
         tokio::select! {
-            Err(error) = try_join_all(prefixes.chunks(WATCH_TARGETS_MAX).map(|some| self.follow(some))) => Err(error),
+            Err(error) = try_join_all(prefixes.chunks(PREFIXES_PER_WATCH).map(|some| self.follow(some))) => Err(error),
             () = rights_change => Ok(()),
         }
     }
@@ -144,20 +169,20 @@ impl Source<'_> {
 
     async fn follow(&self, prefixes: &[String]) -> Result<Infallible, Error> {
         let request = Request::new(Method::Get, "/v1/watch").flag("initial", true);
-        let request = prefixes.iter().fold(request, |request, prefix| request.append_param("prefix", prefix));
+        let watched = prefixes.iter().cloned().chain(prefixes.iter().flat_map(|prefix| list_reason_prefixes(prefix)));
+        let request = watched.fold(request, |request, prefix| request.append_param("prefix", &prefix));
         let mut follower = Follower::from_request(self.client.clone(), request, prefixes[0].as_bytes(), None);
         loop {
             match follower.next().await? {
                 Step::Listing(revision, entries) => {
-                    let entries: BTreeMap<_, _> = entries.into_iter().map(|entry| (entry.key, entry.value)).collect();
                     let position =
                         Position { revision, store: follower.position().and_then(|position| position.store) };
-                    self.apply_listing(prefixes, &entries, Some(position));
+                    self.apply_listing(prefixes, self.complete_listing(prefixes, entries, position).await?);
                 }
                 Step::Changes(_, events) => self.apply_changes(&events, follower.position()),
                 Step::Probed(contact) => {
                     if contact.is_ok() {
-                        self.registry.write().confirm(prefixes, self.clock.monotonic());
+                        self.registry.write().confirm(prefixes, self.now());
                     }
                     self.report_contact(contact);
                 }
@@ -165,8 +190,35 @@ impl Source<'_> {
         }
     }
 
-    /// `position` is `None` if the namespace does not exist.
-    fn apply_listing(&self, prefixes: &[String], entries: &BTreeMap<Vec<u8>, Vec<u8>>, position: Option<Position>) {
+    /// Asks why the instances that a listing lacks have left.
+    async fn complete_listing(
+        &self,
+        prefixes: &[String],
+        events: Vec<WatchEvent>,
+        position: Position,
+    ) -> Result<Listing, Error> {
+        let mut listing = Listing::default();
+        for event in events {
+            match reason_key_to_instance_key(&event.key) {
+                Some(key) => listing.keys_with_reason.push(key),
+                None => drop(listing.entries.insert(event.key, event.value)),
+            }
+        }
+        let incomplete = self.registry.read().list_incomplete(prefixes, &listing.entries);
+        for service in incomplete {
+            match fetch_absences(self.client, Some(&service), Some(position.revision)).await {
+                Ok(absences) => listing.absences.extend(absences),
+                Err(error) if error.is_transient() => return Err(error),
+                // The revision may have been compacted meanwhile, and the reasons with it.
+                Err(error) => {
+                    print_note(&format!("dns: cannot find out why instances of {service} have left: {error}"))
+                }
+            }
+        }
+        Ok(Listing { position: Some(position), ..listing })
+    }
+
+    fn apply_listing(&self, prefixes: &[String], Listing { entries, keys_with_reason, absences, position }: Listing) {
         let mut registry = self.registry.write();
         if !self.allows_empty {
             if let Some(store) = position.as_ref().and_then(|position| position.store.as_deref())
@@ -174,20 +226,23 @@ impl Source<'_> {
             {
                 cache.load_other_stores_into(&mut registry, store);
             }
-            registry.mark_vanished(prefixes, entries, position.as_ref());
+            registry.mark_vanished(prefixes, &entries, position.as_ref());
         }
         registry.position = position;
-        registry.replace(prefixes, entries, self.clock.monotonic());
+        registry.replace(prefixes, &entries, &absences, self.now());
+        keys_with_reason.iter().for_each(|key| registry.stop_keeping(key));
     }
 
     fn apply_changes(&self, events: &[WatchEvent], position: Option<Position>) {
-        let (mut registry, now) = (self.registry.write(), self.clock.monotonic());
+        let (mut registry, now) = (self.registry.write(), self.now());
         registry.position = position;
         for event in events {
-            match event {
-                _ if event.is_put => registry.put(&event.key, &event.value),
-                _ if is_loss_of_contact(event) => registry.record_loss(&event.key, now),
-                _ => registry.remove(&event.key),
+            match reason_key_to_instance_key(&event.key) {
+                Some(key) if event.is_put => registry.stop_keeping(&key),
+                Some(_) => {}
+                None if event.is_put => registry.put(&event.key, &event.value),
+                None if is_loss_of_contact(event) => registry.record_loss(&event.key, now),
+                None => registry.remove(&event.key),
             }
         }
     }

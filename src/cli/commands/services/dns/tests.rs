@@ -1,6 +1,7 @@
 //! Tests from the bytes of a query to those of its response, which hickory decodes.
 
 use super::message::{Transport, respond};
+use crate::commands::services::absent::Absence;
 use crate::commands::services::lost::{KEPT_FOR, LOST_TOGETHER_WITHIN};
 
 use super::zone::Zone;
@@ -145,8 +146,8 @@ fn instances_are_kept_only_if_all_expire_together() {
     assert_eq!(list(), "NXDomain");
 
     put(&zone, "web/1", "10.0.0.1:80");
-    zone.registry.write().replace(&["services/".to_owned()], &BTreeMap::new(), end + KEPT_FOR);
-    assert_eq!(list(), "10.0.0.1", "a listing does not say why an instance has left");
+    expire(1, end + KEPT_FOR);
+    assert_eq!(list(), "10.0.0.1");
     put(&zone, "web/2", "10.0.0.2:80");
     assert_eq!(list(), "10.0.0.2");
     zone.registry.write().remove(b"services/web/2");
@@ -154,10 +155,51 @@ fn instances_are_kept_only_if_all_expire_together() {
 }
 
 #[test]
+fn instance_that_is_taken_out_is_not_kept() {
+    let stop_keeping = |zone: &Zone, number: u8| {
+        zone.registry.write().stop_keeping(format!("services/web/{number}").as_bytes());
+        ask(zone, "web.service.tenure A")
+    };
+    let (lost, vanished) = (build_zone(2), build_zone(2));
+    assert_eq!(stop_keeping(&lost, 0), "10.0.0.0, 10.0.0.1", "the record of a failed check may outlast the failure");
+    lost.registry.write().record_loss(b"services/web/0", SECOND);
+    lost.registry.write().record_loss(b"services/web/1", SECOND);
+    vanished.registry.write().mark_vanished(&["services/".to_owned()], &BTreeMap::new(), None);
+    for zone in [lost, vanished] {
+        assert_eq!(stop_keeping(&zone, 1), "10.0.0.0");
+        assert_eq!(zone.registry.read().list_published().len(), 1);
+        assert_eq!(stop_keeping(&zone, 0), "NXDomain");
+    }
+}
+
+#[test]
+fn new_listing_keeps_only_instances_that_may_have_lost_contact() {
+    let list_again = |zone: &Zone, absent: &[(&str, &str, u64)]| {
+        let absences: Vec<_> = absent.iter().map(|(name, why, ago)| Absence::from_reason(name, why, *ago)).collect();
+        zone.registry.write().replace(&["services/".to_owned()], &BTreeMap::new(), &absences, 2 * KEPT_FOR);
+        confirm(zone, 2 * KEPT_FOR);
+        ask(zone, "web.service.tenure A")
+    };
+    let lost = "lost-contact";
+    for (absent, expected) in [
+        (&[("1", "maintenance", 1)][..], "10.0.0.0, 10.0.0.2"),
+        (&[("0", lost, 9), ("1", "maintenance", 1), ("2", "deregistered", 10)], "10.0.0.0"),
+        (&[("0", lost, 9), ("1", "after-lost-contact", 1), ("2", lost, 60)], "10.0.0.0"),
+        (&[("0", lost, 9), ("1", "while-registered", 8), ("2", lost, 9)], "NXDomain"),
+        (&[("0", lost, 301), ("1", lost, 302), ("2", lost, 999)], "NXDomain"),
+    ] {
+        assert_eq!(list_again(&build_zone(3), absent), expected, "{absent:?}");
+    }
+    let zone = build_zone(2);
+    assert_eq!(list_again(&zone, &[("0", lost, 9), ("1", lost, 8)]), "10.0.0.0, 10.0.0.1");
+    assert_eq!(list_again(&zone, &[("1", "deregistered", 1)]), "10.0.0.0");
+}
+
+#[test]
 fn vanished_service_stays_until_an_instance_registers() {
     let (zone, all, nothing) = (build_zone(2), ["services/".to_owned()], BTreeMap::new());
     zone.registry.write().mark_vanished(&all, &nothing, None);
-    zone.registry.write().replace(&all, &nothing, SECOND);
+    zone.registry.write().replace(&all, &nothing, &[], SECOND);
     confirm(&zone, 100 * KEPT_FOR);
     assert_eq!(ask(&zone, "web.service.tenure A"), "10.0.0.0, 10.0.0.1");
     put(&zone, "web/7", "10.0.0.7:80");
@@ -213,15 +255,39 @@ fn limited_answer_fits_the_smallest_datagram_and_weights_are_scaled() {
 #[test]
 fn alias_is_followed_within_the_zone() {
     let zone = build_zone(1);
-    for (name, target) in [("db", "old"), ("old", "web"), ("lost", "none"), ("ping", "pong"), ("pong", "ping")] {
+    for (name, target) in [("db", "old"), ("old", "web")] {
         put(&zone, &format!("{name}/1"), &format!("{target}.service.tenure:80"));
     }
     let answers = exchange(&zone, &build_query("db.service.tenure A")).answers;
     let chain = answers.iter().map(|record| format!("{} {}", record.name, record.data)).collect::<Vec<_>>().join(", ");
     assert_eq!(chain.replace(".service.tenure.", ""), "db old, old web, web 10.0.0.0");
     assert_eq!(ask(&zone, "db.service.tenure CNAME"), "old.service.tenure.");
-    assert_eq!(ask(&zone, "lost.service.tenure A"), "none.service.tenure.");
-    assert_eq!(ask(&zone, "ping.service.tenure A"), "ping.service.tenure., pong.service.tenure.");
+}
+
+#[test]
+fn alias_gets_the_outcome_of_its_target() {
+    let zone = build_zone(1);
+    let readable = ["services/a", "services/web", "services/pending"].map(str::to_owned);
+    zone.registry.write().set_readable(&readable);
+    zone.registry.write().confirm(&readable[..2], SECOND);
+    for (target, kind, code, soa) in [
+        ("absent.service.tenure", "A", ResponseCode::NXDomain, Some("tenure.")),
+        ("absent.service.consul", "A", ResponseCode::NXDomain, Some("consul.")),
+        ("absent.service.tenure", "CNAME", ResponseCode::NoError, None),
+        ("web.service.tenure", "AAAA", ResponseCode::NoError, Some("tenure.")),
+        ("db1.node.consul", "A", ResponseCode::NoError, None),
+        ("elsewhere.example", "A", ResponseCode::NoError, None),
+        ("secret.service.tenure", "A", ResponseCode::Refused, None),
+        ("pending.service.tenure", "A", ResponseCode::ServFail, None),
+        ("alias.service.tenure", "A", ResponseCode::ServFail, None),
+    ] {
+        put(&zone, "alias/1", &format!("{target}:80"));
+        let response = exchange(&zone, &build_query(&format!("alias.service.tenure {kind}")));
+        let answers: Vec<_> = response.answers.iter().map(|record| record.data.to_string()).collect();
+        let authority = response.authorities.first().map(|record| record.name.to_ascii());
+        assert_eq!((answers, response.authoritative), (vec![format!("{target}.")], true));
+        assert_eq!((response.response_code, authority.as_deref()), (code, soa), "{target} {kind}");
+    }
 }
 
 #[test]

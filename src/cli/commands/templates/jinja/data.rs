@@ -35,6 +35,7 @@ type Misses = Arc<Mutex<Vec<String>>>;
 
 /// A loop may look for optional keys without end, and only the last ones can explain an error.
 const MISSES_MAX: usize = 1000;
+pub(super) const OPTIONAL_KEY_ADVICE: &str = "; if it is optional, give a default as the second argument";
 
 #[derive(Debug)]
 pub(super) struct Reader {
@@ -89,8 +90,7 @@ impl Reader {
                     }
                     (None, ..) => format!("the key {name:?} does not exist"),
                 };
-                let advice = "; if it is optional, give a default as the second argument";
-                Err(Error::new(ErrorKind::InvalidOperation, problem + advice))
+                Err(Error::new(ErrorKind::InvalidOperation, problem + OPTIONAL_KEY_ADVICE))
             })
         };
         Value::from_pairs([

@@ -13,6 +13,7 @@ mod data;
 mod filters;
 mod mask;
 mod missing;
+mod odd;
 mod operators;
 mod quote;
 #[cfg(test)]
@@ -20,9 +21,10 @@ mod rule_tests;
 mod stored;
 
 pub(super) use data::{KeyData, Lookup};
+pub(super) use odd::{Blame, OddInstance, find_odd_instances};
 
 use crate::exit::CliError;
-use data::Reader;
+use data::{OPTIONAL_KEY_ADVICE, Reader};
 use filters::add_filters;
 use mask::Mask;
 use minijinja::syntax::SyntaxConfig;
@@ -43,6 +45,13 @@ pub(super) enum Rendering {
     Needs(BTreeSet<Lookup>),
 }
 
+/// How one run of a template has ended.
+struct Attempt {
+    rendering: Rendering,
+    /// Whether it failed in a way that no value of a label explains, such as a mistyped name or a missing key.
+    is_template_at_fault: bool,
+}
+
 /// Why a template is being run.
 #[derive(Clone, Copy, PartialEq)]
 enum Pass {
@@ -60,7 +69,11 @@ pub(super) fn render(
     services: &[String],
     output: Option<&Path>,
 ) -> Rendering {
-    let input = Input { name, source, data, services, syntax: Syntax::from_file_names(output, Path::new(name)) };
+    attempt(&Input { name, source, data, services, syntax: Syntax::from_file_names(output, Path::new(name)) }).rendering
+}
+
+fn attempt(input: &Input<'_>) -> Attempt {
+    let Input { data, services, .. } = *input;
     let reader = Reader::new(data, services, Pass::Write, None);
     // In a script, `URL=a&b` runs `b`.
     let mask = Mask::new(data.values().flatten(), if input.syntax == Syntax::Shell { "&" } else { "" });
@@ -72,7 +85,7 @@ pub(super) fn render(
     });
     let needed = reader.take_needed();
     if !needed.is_empty() {
-        return Rendering::Needs(needed);
+        return Attempt { rendering: Rendering::Needs(needed), is_template_at_fault: false };
     }
     let suspects = std::mem::take(&mut *suspects.lock());
     let intended = if suspects.is_empty() { Ok(BTreeSet::new()) } else { input.render_masked(&mask) };
@@ -84,7 +97,9 @@ pub(super) fn render(
     // An undefined value without a name, as from `[] | first`, counts only if a key is missing.
     let is_missing_key = |error: &Error| error.detail().is_some() || checker.find_missing_key(error).is_some();
     let missing = input.check(&checker).err().filter(is_missing_key);
-    match (rendered, missing) {
+    let is_template_at_fault =
+        missing.as_ref().is_some_and(is_wrong_name) || rendered.as_ref().is_err_and(is_wrong_call);
+    let rendering = match (rendered, missing) {
         (Ok(text), None) => Rendering::Done(text),
         (Ok(_), Some(error)) => input.describe_failure(&error, &checker),
         // A missing key may be the cause of the other error.
@@ -92,7 +107,22 @@ pub(super) fn render(
             input.describe_failure(&error, &checker)
         }
         (Err(error), _) => input.describe_failure(&error, &reader),
-    }
+    };
+    Attempt { rendering, is_template_at_fault }
+}
+
+/// Takes an error of `Pass::Check`, in which a missing label is none. A label can still lack a member, or be an index.
+fn is_wrong_name(error: &Error) -> bool {
+    let may_use_label = |detail: &str| detail.contains(".meta") || detail.contains("[...]");
+    error.kind() == ErrorKind::UndefinedError && !error.detail().is_some_and(may_use_label)
+}
+
+fn is_wrong_call(error: &Error) -> bool {
+    use ErrorKind::{MissingArgument, SyntaxError, TooManyArguments, UnknownFilter, UnknownFunction, UnknownTest};
+    matches!(
+        error.kind(),
+        SyntaxError | UnknownFilter | UnknownFunction | UnknownTest | TooManyArguments | MissingArgument
+    ) || error.detail().is_some_and(|detail| detail.ends_with(OPTIONAL_KEY_ADVICE))
 }
 
 struct Input<'a> {

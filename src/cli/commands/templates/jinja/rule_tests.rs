@@ -6,7 +6,7 @@
 use super::*;
 use crate::client::Entry;
 use crate::formats::nested::{Nested, parse_stored_file, read_document};
-use crate::formats::numbers::{spell_document, spell_instances, spell_nested};
+use crate::formats::numbers::{spell_document, spell_instance, spell_nested};
 use crate::formats::prefix_schema::PrefixSchema;
 use minijinja::Value;
 use serde_json::json;
@@ -132,12 +132,10 @@ fn store(a: &str, b: &str) -> KeyData {
         spell_nested(&mut tree, &nested);
         data.insert(Lookup::Tree(prefix.to_owned()), Some(tree));
     }
-    let second = format!(r#"{{"name": "web", "instance": "2", "meta": {{"a": {a}, "b": {b}}}}}"#);
-    let web = json!([{"meta": {"a": a, "b": b}}, second.parse::<serde_json::Value>().unwrap()]);
-    data.insert(
-        Lookup::Service("web".to_owned()),
-        Some(spell_instances(web, &[entry("services/web/2", &second, None)])),
-    );
+    let second = entry("services/web/2", &format!(r#"{{"meta": {{"a": {a}, "b": {b}}}}}"#), None);
+    let instance = tenure_client::Instance::from_entry(&second.key_bytes(), &second.value_bytes()).unwrap();
+    let web = json!([{"meta": {"a": a, "b": b}}, spell_instance(&instance, &second)]);
+    data.insert(Lookup::Service("web".to_owned()), Some(web));
     data.extend([("plain/a", a), ("plain/b", b)].map(|(key, text)| (Lookup::Key(key.to_owned()), Some(text.into()))));
     data
 }
