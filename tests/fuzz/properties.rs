@@ -21,5 +21,13 @@ libfuzzer_sys::fuzz_target!(|text: &str| {
     formats::check_lines(text, formats::parse_properties);
     let escaped = escape(text);
     let pairs = formats::parse_properties(&format!("{escaped}={escaped}\n")).expect("a valid file").pairs;
-    assert!(matches!(&pairs[..], [only] if only.key == text.as_bytes() && only.value == only.key), "{pairs:?}");
+    let [only] = &pairs[..] else { panic!("{pairs:?}") };
+    if only.key == text.as_bytes() {
+        assert_eq!(only.value, only.key);
+        return;
+    }
+    // The name was that of a list's first item.
+    assert!(text.as_bytes().starts_with(&[&only.key[..], b"[0]"].concat()), "{only:?}");
+    let list: Vec<serde_json::Value> = serde_json::from_slice(&only.value).expect("a list");
+    assert!(list[0].to_string().contains(&serde_json::Value::from(text).to_string()), "{only:?}");
 });

@@ -41,7 +41,12 @@ SCALARS = [
 ]
 SCALARS += ["80", "true", "0755", "[a]", "{a: b}", "a\n    b\n\n    c", '"a\\\n    b"', "!!binary aGk=", "http://a/b#c"]
 SCALARS += [f"{style}\n    a \n\n      b\n    c\n\n" for style in ("|", "|-", "|+", ">", ">-", ">+", "|1")]
-BASE64 = ["aGk=", "aGk", "aGl=", "aG k=", "a-_=", "|\n    aG\n    k=", ">\n    aG\n    k=", "aGk=aGk=", "''"]
+BASE64 = ["aGk=", "aGk", "aGl=", "aG k=", "a-_=", "|\n    aG\n    k=", ">\n    aG\n    k=", "aGk=aGk=", "''", ""]
+# Kubernetes accepts each of these in the annotations of an object that Tenure skips.
+FLAWS = ["a: b\n    a: c", "a: '{\n      1\n    }'", 'a: "b\nc"', 'a: "b\n\tc"', 'a: "\\\'"', "a: 'b'#c", "a: !b c"]
+FLAWS += ["a: 'b\u2028c'", "a:\tb", "a: |#c\n      b", "<<: {a: b}\n    <<: {a: c}"]
+# Characters that Go's JSON encoder writes with one to six bytes.
+FILLERS = ["a", "é", '"\\\n', "<>&", "\u2028\x01\x7f"]
 
 Data = dict[str, bytes]
 
@@ -78,8 +83,9 @@ class Stores:
 
     def apply_to_kubernetes(self, name: str, manifest: bytes) -> tuple[Data, set[str]] | None:
         """Returns the data and the names of its secret keys, or `None` if the manifest is refused."""
+        # Unlike Helm and `create`, a client-side `apply` would drop a key without a value.
         if subprocess.run(
-            [*self.kubectl, "apply", "-f", "-"], input=manifest, capture_output=True, check=False
+            [*self.kubectl, "create", "-f", "-"], input=manifest, capture_output=True, check=False
         ).returncode:
             return None
         config_map, secret = (
@@ -134,6 +140,40 @@ def check_written_manifests(stores: Stores) -> None:
         stores.compare(f"written-{number}", saved.encode())
 
 
+def check_flaws_in_skipped_objects(stores: Stores) -> None:
+    for number, flaw in enumerate(FLAWS):
+        name = f"flawed-{number}"
+        other = f"apiVersion: v1\nkind: ServiceAccount\nmetadata:\n  name: {name}\n  annotations:\n    {flaw}\n"
+        text = f"{other}---\napiVersion: v1\nkind: ConfigMap\nmetadata: {{name: {name}}}\ndata: {{a: b}}\n"
+        check(stores.compare(name, text.encode()), f"both refuse {text!r}")
+
+
+def check_size_warning(stores: Stores) -> None:
+    """In a namespace with the longest name, the warning starts at exactly the size that kubectl cannot apply."""
+    namespace = "n" * 63
+    stores.run([*stores.kubectl, "create", "namespace", namespace])
+    stores.run([*stores.tenure, "secret", "add", "large-secret/*"])
+
+    def print_manifest(name: str, value: bytes) -> subprocess.CompletedProcess[bytes]:
+        stores.run([*stores.tenure, "put", f"{name}/a", "-"], value)
+        command = [*stores.tenure, "get", "--prefix", f"{name}/", "--manifest", name]
+        return subprocess.run(command, capture_output=True, check=True)
+
+    starts = {f"large-{number}": filler.encode() * 9000 for number, filler in enumerate(FILLERS)}
+    for name, start in (starts | {"large-binary": b"\xff", "large-secret": b"a"}).items():
+        quiet, warned = 0, 256 << 10
+        while warned - quiet > 1:
+            middle = (quiet + warned) // 2
+            is_warned = b"--server-side" in print_manifest(name, start + b"a" * middle).stderr
+            quiet, warned = (quiet, middle) if is_warned else (middle, warned)
+        command = [*stores.kubectl, "apply", "--namespace", namespace, "-f", "-"]
+        stores.run(command, print_manifest(name, start + b"a" * quiet).stdout)
+        too_large = print_manifest(name, start + b"a" * warned).stdout
+        refusal = subprocess.run(command, input=too_large, capture_output=True, check=False).stderr
+        check(b"Too long" in refusal, f"{name} gets a warning, but kubectl says {refusal[-200:]!r}")
+        stores.run([*command, "--server-side", "--force-conflicts"], too_large)
+
+
 def main() -> None:
     if len(sys.argv) != 3:
         sys.exit(__doc__)
@@ -144,7 +184,12 @@ def main() -> None:
                 cluster.start_member(name)
             cluster.start_api_server(Path(sys.argv[1]).resolve(), compaction_interval="0")
             stores = Stores(cluster, sys.argv[2])
-            for step in (check_generated_manifests, check_written_manifests):
+            for step in (
+                check_generated_manifests,
+                check_written_manifests,
+                check_flaws_in_skipped_objects,
+                check_size_warning,
+            ):
                 step(stores)
                 print(f"ok: {step.__name__}", flush=True)
             stores.run([*stores.kubectl, "apply", "-f", str(ROOT / "deploy/kubernetes/examples/sidecar.yaml")])

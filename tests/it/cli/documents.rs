@@ -194,7 +194,7 @@ fn sources_without_maps_replace_only_keys_and_lists() {
     assert!(run(&shell, &format!("{apply} prdo"), 1).contains("c.yaml: line 4: no document is for the profile"));
     let output = run(&shell, &format!("{apply} prod"), 0);
     assert!(output.contains("app/log.level and app/log/level") && output.contains("the name: a.org/b"), "{output}");
-    let expected = json!({"a.org": {"b": 1}, "cache": false, "hosts[0]": "c", "log": "y", "log.level": 2, "log/level": 1, "port": 1});
+    let expected = json!({"a.org": {"b": 1}, "cache": false, "hosts": ["c"], "log": "y", "log.level": 2, "log/level": 1, "port": 1});
     assert_eq!(read_json(&shell, "get --prefix app/ --tree -o json"), expected);
 }
 
