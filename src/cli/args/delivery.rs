@@ -41,9 +41,13 @@ pub(crate) struct RunArgs {
     /// Keep the case of the keys' names, as TF_VAR_region and http_proxy need
     #[arg(long)]
     pub(crate) keep_case: bool,
-    /// Give each item of a list its own variable, such as HOSTS_0, as Spring needs
+    /// Name the variables as Spring does: without dashes, and with one for each item of a list, such as HOSTS_0
     #[arg(long)]
     pub(crate) indexed_lists: bool,
+    /// Pass the keys to Spring Boot in SPRING_APPLICATION_JSON, which keeps their names exactly. A key such as JAVA_OPTS
+    /// stays a variable
+    #[arg(long, conflicts_with_all = ["indexed_lists", "keep_case"])]
+    pub(crate) spring_json: bool,
     /// Run COMMAND even if this prefix has no keys, as an optional overlay may; may be repeated. Without PREFIX, any
     /// prefix may be empty
     #[arg(long, value_parser = raw_bytes_parser(), value_name = "PREFIX", num_args = 0..=1)]
@@ -136,7 +140,7 @@ pub(crate) struct Delivery {
     #[arg(long, value_name = "COMMAND", requires = "to", value_parser = parse_check_command)]
     pub(crate) check: Option<String>,
     /// Do not update the --to file while a service has fewer than COUNT instances. If a loss of contact causes that,
-    /// the instances that lost it together stay in the file
+    /// the instances that lost it together stay in the file. Instances in maintenance and deleted ones still leave it
     #[arg(long, value_name = "COUNT", default_value = "0", requires = "to")]
     pub(crate) at_least: usize,
     /// Write the result even if the store has no keys for it, or was replaced by one that lacks a service

@@ -44,7 +44,8 @@ pub(crate) struct Get {
     /// With --prefix: print a ConfigMap with this name for `kubectl apply`, and a Secret for the secret keys
     #[arg(long, value_name = "NAME", value_parser = parse_object_name, requires = "range", conflicts_with_all = ["meta", "wait", "tree"])]
     pub(crate) manifest: Option<String>,
-    /// With -o properties or -o env: give each item of a list its own line, such as hosts[0]=a, as Spring needs
+    /// With -o env: name the variables as Spring does, with one for each item of a list, such as HOSTS_0. With
+    /// -o properties, each item always has its own line
     #[arg(long, conflicts_with_all = ["tree", "manifest"])]
     pub(crate) indexed_lists: bool,
     /// With --tree, --manifest or -o env, yaml or properties: succeed even if the prefix has no keys

@@ -11,6 +11,7 @@ use crate::exit::CliError;
 use crate::model::key::rules::SECRET_PREFIX;
 use crate::output::{Printer, escape_bytes};
 use crate::session::Session;
+use futures_util::future::try_join_all;
 use serde_json::Value;
 
 pub(super) const MASK: &str = "(secret)";
@@ -18,6 +19,7 @@ pub(super) const MASK: &str = "(secret)";
 pub(super) const SKIPPED_SECRET: &str = "is skipped because it is secret; --include-secrets includes it";
 const TENURE_SECRETS: &str = "Tenure-Secrets";
 const HIDDEN_VALUE_BYTES_MIN: usize = 4;
+const REQUESTS_AT_ONCE: usize = 16;
 
 /// Asks the member to leave secret values out.
 pub(super) fn mask_secrets(request: Request) -> Request {
@@ -117,14 +119,30 @@ pub(super) fn print_masked_diff(out: &mut Printer) -> Result<(), CliError> {
     out.print_line("  (secret; --reveal shows it, if you may read it)")
 }
 
+/// Asks whether a key is secret, or would be if it were written.
+async fn fetch_secrecy(session: &Session, key: &[u8]) -> Result<Option<bool>, Error> {
+    let answer = session.client.send(&Request::new(Method::Get, "/v1/schemas").with("key", key)).await?;
+    Ok(answer.json::<SchemaList>()?.secret)
+}
+
+/// Whether one of the properties that were joined into a list would be secret. The list must then be secret too.
+pub(super) async fn has_secret_item(session: &Session, prefix: &[u8], item_keys: &[Vec<u8>]) -> Result<bool, CliError> {
+    for keys in item_keys.chunks(REQUESTS_AT_ONCE) {
+        let asked = keys.iter().map(async |key| fetch_secrecy(session, &[prefix, key].concat()).await);
+        if try_join_all(asked).await?.contains(&Some(true)) {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
 /// Takes the value out of a counter's refusal, unless the member says that the key is not secret.
 pub(super) async fn hide_secret_counter(session: &Session, key: &[u8], error: CliError) -> CliError {
     let refusal = match &error {
         CliError::Client(refusal) if refusal.has_code("out-of-range") => refusal,
         _ => return error,
     };
-    let answer = session.client.send(&Request::new(Method::Get, "/v1/schemas").with("key", key)).await;
-    let is_secret = answer.and_then(|answer| answer.json::<SchemaList>()).ok().and_then(|found| found.secret);
+    let is_secret = fetch_secrecy(session, key).await.ok().flatten();
     let hide = |problem: &Problem| {
         let mut document: Value = serde_json::from_str(&problem.document).ok()?;
         document.as_object_mut()?.remove("current");

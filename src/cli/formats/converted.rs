@@ -25,6 +25,10 @@ pub(crate) struct Pair {
     pub(crate) folders: Option<Vec<usize>>,
     /// Whether it is null only because nothing follows its name, as in YAML's `db:`.
     pub(crate) is_implicit_null: bool,
+    /// Whether a manifest names the key without a value.
+    pub(crate) is_blank: bool,
+    /// If it is a list that was joined from numbered properties, the keys that those would have on their own.
+    pub(crate) item_keys: Vec<Vec<u8>>,
     /// Whether it is a secret whose value the file leaves out. `value` is then empty.
     pub(super) is_masked: bool,
 }
@@ -39,6 +43,8 @@ impl Pair {
             content_type: None,
             folders: None,
             is_implicit_null: false,
+            is_blank: false,
+            item_keys: Vec::new(),
             is_masked: false,
         }
     }
@@ -48,7 +54,7 @@ impl Pair {
         self
     }
 
-    pub(super) fn with_secret(self, is_secret: bool) -> Self {
+    pub(crate) fn with_secret(self, is_secret: bool) -> Self {
         self.with_field("secret", is_secret.then_some(true))
     }
 

@@ -55,10 +55,14 @@ fn describe_error(error: &serde_json::Error) -> String {
 }
 
 pub(super) fn parse_tree(text: &str) -> Result<Tree, String> {
-    read_tree(&LineIndex::new(text), parse_whole(text)?, 0)
+    read_tree(&LineIndex::new(text), parse_whole(text)?, 0, false)
 }
 
-fn read_tree(source: &LineIndex<'_>, value: &RawValue, depth: usize) -> Result<Tree, String> {
+pub(super) fn parse_tree_with_repeated_names(text: &str) -> Result<Tree, String> {
+    read_tree(&LineIndex::new(text), parse_whole(text)?, 0, true)
+}
+
+fn read_tree(source: &LineIndex<'_>, value: &RawValue, depth: usize, may_repeat: bool) -> Result<Tree, String> {
     let line = source.line_of_slice(value.get());
     check_depth(line, depth)?;
     Ok(match value.get().as_bytes().first() {
@@ -67,16 +71,22 @@ fn read_tree(source: &LineIndex<'_>, value: &RawValue, depth: usize) -> Result<T
             let mut names = BTreeSet::new();
             let members = members.iter().map(|(name, value)| {
                 let line = source.line_of_slice(value.get());
-                if !names.insert(name) {
+                if !may_repeat && !names.insert(name) {
                     return Err(format!("line {line}: {name} is given twice"));
                 }
-                Ok(Member { name: name.as_bytes().to_vec(), line, value: read_tree(source, value, depth + 1)? })
+                Ok(Member {
+                    name: name.as_bytes().to_vec(),
+                    line,
+                    value: read_tree(source, value, depth + 1, may_repeat)?,
+                })
             });
             Tree::Map(members.collect::<Result<_, _>>()?)
         }
         Some(b'[') => {
             let items: Vec<&RawValue> = parse_part(line, value)?;
-            Tree::List(items.iter().map(|item| read_tree(source, item, depth + 1)).collect::<Result<_, _>>()?)
+            Tree::List(
+                items.iter().map(|item| read_tree(source, item, depth + 1, may_repeat)).collect::<Result<_, _>>()?,
+            )
         }
         Some(b'"') => Tree::Text(parse_part::<String>(line, value)?.into_bytes()),
         _ => Tree::Literal(value.get().to_owned()),

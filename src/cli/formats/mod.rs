@@ -338,8 +338,8 @@ mod tests {
     fn assert_round_trip(form: Form, entries: impl IntoIterator<Item = (impl Into<Vec<u8>>, impl Into<Vec<u8>>)>) {
         let entries: Vec<render::Pair> = entries.into_iter().map(|(key, value)| (key.into(), value.into())).collect();
         let printed = match form {
-            Form::Env => render::render_env(&entries, b""),
-            Form::Properties => render::render_properties(&entries, b""),
+            Form::Env => render::tests::render_env(&entries, b""),
+            Form::Properties => render::tests::render_properties(&entries, b""),
             _ => render::render_yaml(&entries, b""),
         };
         let text = decode_text(printed.unwrap().into_bytes(), Some(form)).unwrap();

@@ -16,17 +16,41 @@ pub(super) const YAML_NAME_CHARS_MAX: usize = 1024;
 /// Key and value, byte for byte.
 pub(crate) type Pair = (Vec<u8>, Vec<u8>);
 
+/// A value under its name in a format.
+#[derive(Debug)]
+pub(crate) struct NamedValue {
+    /// What an error calls it: its key, and its place if it is in a list.
+    pub(crate) key: Vec<u8>,
+    /// `None` if the key makes no name.
+    pub(crate) name: Option<String>,
+    pub(crate) value: Vec<u8>,
+}
+
+impl NamedValue {
+    /// Names the setting as a variable, in the key's own case.
+    pub(crate) fn from_pair_as_variable((key, value): Pair, prefix: &[u8]) -> Self {
+        let name = std::str::from_utf8(relative_key(&key, prefix)).ok().and_then(to_variable_name);
+        Self { key, name, value }
+    }
+}
+
+/// Returns what to do about two keys that give the same name, if a list and its items may both be stored.
+pub(crate) fn advise_on_numbered_keys(one: &[u8], other: &[u8]) -> Option<&'static str> {
+    let advice = "if a list's items are also stored as keys of their own, delete those";
+    (one.contains(&b'[') && other.contains(&b'[')).then_some(advice)
+}
+
 /// Renders `DB_HOST='db 1'` lines that are safe to `source`.
-pub(crate) fn render_env(pairs: &[Pair], prefix: &[u8]) -> Result<String, CliError> {
-    render_lines(pairs, prefix, key_to_env_name, |name, value| {
+pub(crate) fn render_env(mut settings: Vec<NamedValue>) -> Result<String, CliError> {
+    settings.iter_mut().flat_map(|setting| &mut setting.name).for_each(|name| name.make_ascii_uppercase());
+    render_lines(&settings, |name, value| {
         if value.contains('\0') { None } else { Some(format!("{name}={}\n", quote(value.as_bytes()))) }
     })
 }
 
 /// Renders `db.host=db 1` lines.
-pub(crate) fn render_properties(pairs: &[Pair], prefix: &[u8]) -> Result<String, CliError> {
-    let name = |key: &str| Some(key.replace('/', "."));
-    render_lines(pairs, prefix, name, |name, value| {
+pub(crate) fn render_properties(settings: &[NamedValue]) -> Result<String, CliError> {
+    render_lines(settings, |name, value| {
         Some(format!("{}={}\n", escape_property(name, true), escape_property(value, false)))
     })
 }
@@ -73,45 +97,32 @@ pub(super) fn escape_for_yaml(json: &str) -> String {
     escaped
 }
 
-fn relative_key<'a>(key: &'a [u8], prefix: &[u8]) -> &'a [u8] {
+pub(super) fn relative_key<'a>(key: &'a [u8], prefix: &[u8]) -> &'a [u8] {
     match key.strip_prefix(prefix) {
         Some(rest) if !rest.is_empty() => rest,
         _ => key,
     }
 }
 
-fn render_lines(
-    pairs: &[Pair],
-    prefix: &[u8],
-    name_of: impl Fn(&str) -> Option<String>,
-    line_of: impl Fn(&str, &str) -> Option<String>,
-) -> Result<String, CliError> {
+fn render_lines(settings: &[NamedValue], line_of: impl Fn(&str, &str) -> Option<String>) -> Result<String, CliError> {
     let mut text = String::new();
     let mut taken: BTreeMap<String, &[u8]> = BTreeMap::new();
-    for (key, value) in pairs {
+    for NamedValue { key, name, value } in settings {
         let refuse = |why: &str| Err(CliError::other(format!("{}: {why}; use -o json or yaml", escape_bytes(key))));
-        let name = std::str::from_utf8(relative_key(key, prefix)).ok().and_then(&name_of);
         let Some(name) = name else { return refuse("the key cannot be converted to a variable name") };
-        let line = std::str::from_utf8(value).ok().and_then(|value| line_of(&name, value));
+        let line = std::str::from_utf8(value).ok().and_then(|value| line_of(name, value));
         let Some(line) = line else { return refuse("the value is not text") };
         if let Some(other) = taken.insert(name.clone(), key) {
-            return refuse(&format!("{} maps to the same name, {name}", escape_bytes(other)));
+            let advice = advise_on_numbered_keys(key, other).unwrap_or("use -o json or yaml");
+            let (key, other) = (escape_bytes(key), escape_bytes(other));
+            return Err(CliError::other(format!("{key}: {other} maps to the same name, {name}; {advice}")));
         }
         text.push_str(&line);
     }
     Ok(text)
 }
 
-/// Returns the name that `render_env` gives a key, but in the key's own case, or `None` if the key makes no name.
-pub(crate) fn env_name_in_own_case(key: &[u8], prefix: &[u8]) -> Option<String> {
-    std::str::from_utf8(relative_key(key, prefix)).ok().and_then(to_variable_name)
-}
-
-fn key_to_env_name(key: &str) -> Option<String> {
-    to_variable_name(key).map(|name| name.to_ascii_uppercase())
-}
-
-fn to_variable_name(key: &str) -> Option<String> {
+pub(super) fn to_variable_name(key: &str) -> Option<String> {
     let name: String = key.trim_matches('/').chars().map(|c| if c.is_ascii_alphanumeric() { c } else { '_' }).collect();
     match name.chars().next() {
         None => None,
@@ -145,9 +156,19 @@ fn escape_property(text: &str, is_name: bool) -> String {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
+pub(super) mod tests {
+    use super::{BTreeMap, CliError, NamedValue, Pair, render_yaml};
+    use crate::formats::indexed::to_property_name;
     use std::process::Command;
+
+    pub(in crate::formats) fn render_env(pairs: &[Pair], prefix: &[u8]) -> Result<String, CliError> {
+        super::render_env(pairs.iter().map(|pair| NamedValue::from_pair_as_variable(pair.clone(), prefix)).collect())
+    }
+
+    pub(in crate::formats) fn render_properties(pairs: &[Pair], prefix: &[u8]) -> Result<String, CliError> {
+        let to_named_value = |(key, value): Pair| NamedValue { name: to_property_name(&key, prefix), key, value };
+        super::render_properties(&pairs.iter().cloned().map(to_named_value).collect::<Vec<_>>())
+    }
 
     fn to_byte_pairs(pairs: &[(&str, &str)]) -> Vec<Pair> {
         pairs.iter().map(|(key, value)| (key.as_bytes().to_vec(), value.as_bytes().to_vec())).collect()

@@ -5,13 +5,15 @@ use super::literals::{read_ambiguous_number, to_json_literal};
 use super::tree::{Member, ReadError, Tree, check_depth};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use granit_parser::{Event, Parser, ScalarStyle, ScanError};
+use granit_parser::{ErrorKind, Event, Parser, ScalarStyle, ScanError, Tag};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 /// The overhead counted for each copied node, in addition to its text.
 const NODE_BYTES: usize = 32;
 const KNOWN_TAGS: [&str; 10] = ["str", "binary", "int", "float", "bool", "null", "timestamp", "seq", "map", "merge"];
+/// In a manifest, this `Tree::Literal` stands for a value such as `!abc` or `&abc`, whose text YAML takes for syntax.
+pub const LOST_TEXT: &str = "!";
 
 #[derive(Debug)]
 pub struct YamlDocument {
@@ -29,7 +31,12 @@ pub struct YamlReader<'t> {
     copied_bytes: usize,
     copied_bytes_max: usize,
     line: usize,
+    /// The number of lines before the parser's text.
+    line_offset: usize,
     unknown_tags: Vec<usize>,
+    is_manifest: bool,
+    /// Whether the text has ended within quotes or brackets.
+    is_cut_short: bool,
 }
 
 impl fmt::Debug for YamlReader<'_> {
@@ -42,20 +49,58 @@ fn syntax_error(line: usize, problem: impl Into<String>) -> ReadError {
     ReadError { line, problem: problem.into(), is_limit: false }
 }
 
+/// Whether a scalar has a tag that means nothing, or has nothing but a tag or an anchor.
+fn loses_text(text: &str, style: ScalarStyle, anchor: usize, tag: Option<&Tag>) -> bool {
+    let is_empty = style == ScalarStyle::Plain && matches!(text, "" | "~");
+    let Some(tag) = tag else { return is_empty && anchor != 0 };
+    let name = tag.suffix_in_namespace("tag:yaml.org,2002:");
+    !name.is_some_and(|name| name == "str" || !is_empty && KNOWN_TAGS.contains(&&*name))
+}
+
 impl<'t> YamlReader<'t> {
     /// Anchors and aliases can expand a short text into a huge tree, so they may copy only `copied_bytes_max` in total.
     #[must_use]
     pub fn new(text: &'t str, copied_bytes_max: usize) -> Self {
-        let (parser, anchors) = (Parser::new_from_str(text), BTreeMap::new());
-        Self { parser, anchors, copied_bytes: 0, copied_bytes_max, line: 1, unknown_tags: Vec::new() }
+        Self {
+            parser: Parser::new_from_str(text),
+            anchors: BTreeMap::new(),
+            copied_bytes: 0,
+            copied_bytes_max,
+            line: 1,
+            line_offset: 0,
+            unknown_tags: Vec::new(),
+            is_manifest: false,
+            is_cut_short: false,
+        }
+    }
+
+    /// Returns a reader that keeps the repeated names of a map, and marks `LOST_TEXT`. `restart` gives it its text.
+    #[must_use]
+    pub fn for_manifest(copied_bytes_max: usize) -> Self {
+        Self { is_manifest: true, ..Self::new("", copied_bytes_max) }
+    }
+
+    /// Goes on with another part of the same file, also after an error. All parts share the limit on copies.
+    pub fn restart(&mut self, text: &'t str, first_line: usize) {
+        let Self { copied_bytes, copied_bytes_max, is_manifest, .. } = *self;
+        *self = Self { copied_bytes, is_manifest, line_offset: first_line - 1, ..Self::new(text, copied_bytes_max) };
+    }
+
+    /// Whether the last error concerns only its document. A limit, or a text that is cut short, concerns the file.
+    #[must_use]
+    pub fn can_skip(&self, error: &ReadError) -> bool {
+        !error.is_limit && !self.is_cut_short
     }
 
     fn next_event(&mut self) -> Result<Event<'t>, ReadError> {
         let Some(next) = self.parser.next_event() else { return self.fail_at_line("unexpected end of input") };
         let (event, span) = next.map_err(|error: ScanError| {
-            syntax_error(error.marker().line(), format!("{} (column {})", error.info(), error.marker().col() + 1))
+            self.is_cut_short =
+                matches!(error.kind(), ErrorKind::UnclosedQuotedScalar | ErrorKind::UnclosedFlowCollection { .. });
+            let problem = format!("{} (column {})", error.info(), error.marker().col() + 1);
+            syntax_error(self.line_offset + error.marker().line(), problem)
         })?;
-        self.line = span.start.line();
+        self.line = self.line_offset + span.start.line();
         Ok(event)
     }
 
@@ -104,6 +149,11 @@ impl<'t> YamlReader<'t> {
                 };
                 self.count_copied_bytes(self.measure_copy_size(tree, depth)?)?;
                 return Ok(self.anchors[&id].clone());
+            }
+            Event::Scalar(text, style, anchor, tag)
+                if self.is_manifest && loses_text(&text, style, anchor, tag.as_deref()) =>
+            {
+                (anchor, Tree::Literal(LOST_TEXT.to_owned()))
             }
             Event::Scalar(text, style, anchor, tag) => {
                 let tag = tag.as_ref().map(|tag| tag.suffix().to_owned());
@@ -176,7 +226,7 @@ impl<'t> YamlReader<'t> {
             let value = self.read_node(value, depth + 1)?;
             if is_merge {
                 merged.push((line, value));
-            } else if !names.insert(name.clone()) {
+            } else if !names.insert(name.clone()) && !self.is_manifest {
                 return Err(syntax_error(line, format!("{} is given twice", String::from_utf8_lossy(&name))));
             } else {
                 members.push(Member { name, line, value });

@@ -24,11 +24,13 @@ pub(super) struct Setting {
     pub(super) may_be_item: bool,
     /// Whether it is null only because nothing follows its name.
     pub(super) is_implicit_null: bool,
+    /// As `Pair::item_keys`, without the prefix.
+    pub(super) item_keys: Vec<Vec<u8>>,
 }
 
 impl From<Entry> for Setting {
     fn from(entry: Entry) -> Self {
-        Self { entry, folders: None, may_be_item: false, is_implicit_null: false }
+        Self { entry, folders: None, may_be_item: false, is_implicit_null: false, item_keys: Vec::new() }
     }
 }
 

@@ -14,6 +14,7 @@ use crate::commands::history::changes::Done;
 use crate::commands::keys::copy::{build_item, with_bytes};
 use crate::commands::keys::write::{Summary, print_response};
 use crate::commands::masking::{choose_secrets, explain_refused_mark};
+use crate::commands::transfer::manifests::reject_emptied_secret;
 use crate::exit::{COMPACTED, CONDITION_FAILED, CliError, DENIED, OUTCOME_UNKNOWN};
 use crate::formats::prefix_schema::PrefixSchema;
 use crate::output::{Mode, escape_bytes};
@@ -107,6 +108,9 @@ pub(crate) async fn apply(session: &mut Session, args: &Apply, global: &Global) 
         return Ok(());
     }
     reject_masked_sources(&plan, &sources.keys)?;
+    for key in plan.items.iter().map(plan::Change::key).filter(|key| sources.blank_secrets.contains(key)) {
+        reject_emptied_secret(session, &key).await?;
+    }
     plan.require_approval(approval, &format!("Apply {changes} to {place}?"))?;
     if !is_repeatable(approval) {
         body["unchanged_since"] = plan.unchanged_since.into();

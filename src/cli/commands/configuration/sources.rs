@@ -7,7 +7,7 @@ use super::layers::{self, Layer, Setting};
 use crate::args::{Apply, Global, OutsidePrefix, SourceFormat, SourcePaths};
 use crate::client::{Entry, Method, Request, bytes_to_json_field};
 use crate::commands::keys::pages::{Page, Pager};
-use crate::commands::masking::flag_secrets;
+use crate::commands::masking::{flag_secrets, has_secret_item};
 use crate::commands::transfer::manifests::{
     ManifestKeys, has_manifest_extension, kustomization_error, parse_if_manifest, reject_kustomization_name, show_path,
 };
@@ -43,6 +43,10 @@ pub(super) struct Sources {
     pub(super) revision: Option<i64>,
     /// Whether a Kubernetes Secret is among them, even an empty one.
     pub(super) has_secret_object: bool,
+    /// The keys that are empty because a Secret names them without a value.
+    pub(super) blank_secrets: BTreeSet<Vec<u8>>,
+    /// The lists that were joined from numbered properties, each with its `Pair::item_keys`.
+    joined_lists: BTreeMap<Vec<u8>, Vec<Vec<u8>>>,
     /// The paths that have a slash in one of their names.
     pub(super) paths_with_slashes: Vec<Vec<String>>,
     /// The keys that are left out because they have a TTL or a lease in their source.
@@ -79,7 +83,13 @@ pub(super) async fn read_sources(
         merged.add_layer(&shown, promoted, &args.format.separator)?;
     }
     let target = Target { prefix, outside: args.outside_prefix };
-    Ok(Sources { revision, ..merge_files(merged, &args.paths, &args.format, target)? })
+    let mut sources = merge_files(merged, &args.paths, &args.format, target)?;
+    for (key, item_keys) in sources.joined_lists.iter().filter(|_| !session.is_curl_mode()) {
+        if let Some(entry) = sources.keys.get_mut(key) {
+            entry.is_secret |= has_secret_item(session, prefix, item_keys).await?;
+        }
+    }
+    Ok(Sources { revision, ..sources })
 }
 
 /// The sources that have been read so far.
@@ -158,12 +168,25 @@ pub(super) fn merge_files(
     }
     let paths_with_slashes = layers::list_names_with_slashes(&all, prefix, &format.separator);
     leased_keys.retain(|key| !all.contains_key(key));
+    let blank_secrets = manifest_keys.blank_secrets.iter().map(|key| [prefix, key].concat());
+    let blank_secrets =
+        blank_secrets.filter(|key| all.get(key).is_some_and(|last| last.entry.value_bytes().is_empty())).collect();
+    let lists = all.iter().filter(|(_, setting)| !setting.item_keys.is_empty());
+    let joined_lists = lists.map(|(key, setting)| (key.clone(), setting.item_keys.clone())).collect();
     let keep_mark = |(key, setting): (Vec<u8>, Setting)| {
         let is_secret = secret_keys.contains(&key);
         (key, Entry { is_secret, ..setting.entry })
     };
     let keys = all.into_iter().map(keep_mark).collect();
-    Ok(Sources { keys, revision: None, has_secret_object: manifest_keys.has_secret, paths_with_slashes, leased_keys })
+    Ok(Sources {
+        keys,
+        revision: None,
+        has_secret_object: manifest_keys.has_secret,
+        blank_secrets,
+        joined_lists,
+        paths_with_slashes,
+        leased_keys,
+    })
 }
 
 fn convert_manifests(
@@ -394,6 +417,7 @@ fn convert_file(
                 folders: pair.folders,
                 may_be_item: !form.is_export(),
                 is_implicit_null: pair.is_implicit_null,
+                item_keys: pair.item_keys,
             })
         };
         converted.pairs.into_iter().map(to_setting).collect::<Result<_, CliError>>()?

@@ -11,10 +11,10 @@ use crate::commands::masking::{MASK, SKIPPED_SECRET, flag_secrets, require_value
 use crate::commands::{KeyOrPrefix, select_key_or_prefix};
 use crate::env::host_time;
 use crate::exit::{CliError, NOT_FOUND};
-use crate::formats::indexed::{IndexStyle, split_list};
+use crate::formats::indexed::{SpringVariables, list_properties};
 use crate::formats::manifest::write_manifest;
 use crate::formats::nested::{Nested, is_folder_marker};
-use crate::formats::render::{self, Pair};
+use crate::formats::render::{self, NamedValue};
 use crate::output::units::{format_duration_ms, format_size};
 use crate::output::{Mode, escape_bytes};
 use crate::session::{Session, print_note, print_warning, with_read_options};
@@ -265,15 +265,23 @@ fn skip_secrets(args: &Get, entries: &mut Vec<Entry>, prefix: &[u8]) -> Result<(
 }
 
 fn print_in_config_format(session: &mut Session, args: &Get, entries: &[Entry], prefix: &[u8]) -> Result<(), CliError> {
-    let style = if session.mode == Mode::Env { IndexStyle::Folder } else { IndexStyle::Brackets };
-    let pairs: &Vec<Pair> = &match args.indexed_lists {
-        true => entries.iter().flat_map(|entry| split_list(entry, style)).collect(),
-        false => entries.iter().map(|entry| (entry.key_bytes(), entry.value_bytes())).collect(),
-    };
+    let pairs = entries.iter().map(|entry| (entry.key_bytes(), entry.value_bytes()));
     let text = match session.mode {
-        Mode::Env => render::render_env(pairs, prefix)?,
-        Mode::Properties => render::render_properties(pairs, prefix)?,
-        Mode::Yaml | Mode::Human | Mode::Json | Mode::Ndjson | Mode::Value => render::render_yaml(pairs, prefix)?,
+        Mode::Env if args.indexed_lists => {
+            let (mut spring, mut settings) = (SpringVariables::default(), Vec::new());
+            for entry in entries {
+                settings.extend(spring.list_variables(entry, prefix)?);
+            }
+            spring.format_warning().iter().for_each(|warning| print_warning(warning));
+            render::render_env(settings)?
+        }
+        Mode::Env => render::render_env(pairs.map(|pair| NamedValue::from_pair_as_variable(pair, prefix)).collect())?,
+        Mode::Properties => render::render_properties(
+            &entries.iter().flat_map(|entry| list_properties(entry, prefix)).collect::<Vec<_>>(),
+        )?,
+        Mode::Yaml | Mode::Human | Mode::Json | Mode::Ndjson | Mode::Value => {
+            render::render_yaml(&pairs.collect::<Vec<_>>(), prefix)?
+        }
     };
     session.out.print_value(text.as_bytes())
 }

@@ -1,15 +1,15 @@
 //! Recognises Kubernetes manifests among the sources of `import` and `apply`, and collects their keys.
 //!
 //! Invariants: no two objects give the same key. Each key of a Secret says that it is secret. This module must not know
-//! YAML or a cluster.
+//! YAML.
 
 use super::refusals::empty_source_error;
-use crate::client::quote;
-use crate::exit::CliError;
+use crate::client::{Entry, Method, Request, quote};
+use crate::exit::{CliError, DENIED, NOT_FOUND};
 use crate::formats::manifest::{Manifest, ManifestError, read_manifest};
 use crate::formats::{Form, Pair};
 use crate::output::escape_bytes;
-use crate::session::print_note;
+use crate::session::{Session, print_note, print_warning};
 use std::collections::BTreeMap;
 use std::path::Path;
 
@@ -57,6 +57,24 @@ pub(in crate::commands) fn parse_if_manifest(
     })
 }
 
+/// Fails if a key that a Secret names without a value has one in the store. That is what `envsubst` and Helm leave of an
+/// unset variable, and the plan would mask the loss.
+pub(in crate::commands) async fn reject_emptied_secret(session: &mut Session, key: &[u8]) -> Result<(), CliError> {
+    let hint = "check the variable that should fill it in. To empty the key, write \"\" as its value".to_owned();
+    let stored: Entry = match session.send(&Request::for_key(Method::Get, "/v1/kv/", key).with("format", "json")).await
+    {
+        Ok(answer) => answer.json()?,
+        Err(error) if error.exit_code() == NOT_FOUND => return Ok(()),
+        Err(error) if error.exit_code() == DENIED => return Err(error.with_hint(hint)),
+        Err(error) => return Err(error),
+    };
+    if !stored.is_masked() && stored.value_bytes().is_empty() {
+        return Ok(());
+    }
+    let problem = format!("{} has a value, but its Secret gives none, so nothing was changed", escape_bytes(key));
+    Err(CliError::other(problem).with_hint(hint))
+}
+
 #[derive(Debug, Default)]
 pub(in crate::commands) struct ManifestKeys {
     /// The object and the file that each key comes from.
@@ -64,6 +82,8 @@ pub(in crate::commands) struct ManifestKeys {
     has_objects: bool,
     /// Whether one of the objects is a Secret, even an empty one.
     pub(in crate::commands) has_secret: bool,
+    /// The keys that a Secret names without a value.
+    pub(in crate::commands) blank_secrets: Vec<Vec<u8>>,
 }
 
 impl ManifestKeys {
@@ -81,6 +101,11 @@ impl ManifestKeys {
                     let problem = format!("{other} and {origin} both have the key {}", escape_bytes(&pair.key));
                     let hint = "rename one of the keys, or give each object a prefix of its own, in two commands";
                     return Err(CliError::other(problem).with_hint(hint.to_owned()));
+                }
+                if object.is_secret && pair.is_blank {
+                    let (line, key) = (pair.line, escape_bytes(&pair.key));
+                    print_warning(&format!("{origin}, line {line}: {key} has no value, so it is empty"));
+                    self.blank_secrets.push(pair.key.clone());
                 }
                 pairs.push(pair);
             }

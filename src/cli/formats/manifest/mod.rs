@@ -1,5 +1,6 @@
 //! Kubernetes' ConfigMaps and Secrets, in both directions. This module must not know the store.
 
+mod documents;
 mod read;
 mod write;
 

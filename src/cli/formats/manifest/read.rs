@@ -3,19 +3,16 @@
 //! Invariants: a mistake that makes Kubernetes refuse an object's data is an error here too, because a key that is
 //! missed would be deleted. No error quotes a value. This module must not know the store.
 
+use super::documents::{Document, parse_documents};
 use super::{KEY_RULE, is_valid_key};
 use crate::formats::converted::{Converted, Pair};
 use crate::formats::detect::starts_with_entry;
-use crate::formats::json;
-use crate::formats::json_comments::blank_comments;
-use crate::formats::yaml::COPIED_BYTES_MAX;
 use crate::output::escape_bytes;
 use crate::schema::tree::{Member, Tree};
-use crate::schema::yaml::YamlReader;
+use crate::schema::yaml::LOST_TEXT;
 use base64::Engine as _;
 use base64::engine::{GeneralPurpose, GeneralPurposeConfig};
-use serde_json::value::RawValue;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Go's decoder ignores the unused bits of the last character.
 const BASE64: GeneralPurpose =
@@ -61,26 +58,27 @@ pub(crate) fn read_manifest(text: &str) -> Result<Option<Manifest>, ManifestErro
         return Ok(None);
     }
     let has_line = |start| text.lines().any(|line| line.starts_with(start));
-    let (documents, is_yaml) = match parse_documents(text) {
-        Ok(parsed) => (parsed.documents, parsed.is_yaml),
+    let documents = match parse_documents(text) {
+        Ok(documents) => documents,
         // Otherwise a broken manifest could pass for a file in a more lenient format.
         Err(why) if has_line("apiVersion:") && has_line("kind:") || has_secret_line(text) => {
             return Err(ManifestError::Invalid(why));
         }
         Err(_) => return Ok(None),
     };
-    if documents.iter().any(|(_, tree)| is_kustomization(tree)) {
+    if documents.iter().any(|document| is_kustomization(&document.tree)) {
         return Err(ManifestError::Kustomization);
     }
-    if !documents.iter().any(|(_, tree)| is_meant_as_object(tree)) {
+    if !documents.iter().any(|document| document.is_broken || is_meant_as_object(&document.tree)) {
         return Ok(None);
     }
-    if is_yaml {
-        reject_unclear_line_ends(text).map_err(ManifestError::Invalid)?;
-    }
     let mut manifest = Manifest::default();
-    for (line, tree) in &documents {
-        manifest.add_object(*line, tree, None).map_err(ManifestError::Invalid)?;
+    for Document { line, tree, problem, .. } in documents {
+        let object_count = manifest.objects.len();
+        manifest.add_object(line, &tree, None).map_err(ManifestError::Invalid)?;
+        if let Some(problem) = problem.filter(|_| manifest.objects.len() > object_count) {
+            return Err(ManifestError::Invalid(problem));
+        }
     }
     Ok(Some(manifest))
 }
@@ -90,56 +88,20 @@ pub(crate) fn read_manifest(text: &str) -> Result<Option<Manifest>, ManifestErro
 pub(crate) fn has_secret(text: &str, is_named_as_manifest: bool) -> bool {
     may_be_manifest(text)
         && match parse_documents(text) {
-            Ok(parsed) => parsed.documents.iter().any(|(_, tree)| is_or_lists_secret(tree)),
+            Ok(documents) => documents.iter().any(|document| is_or_lists_secret(&document.tree)),
             Err(_) => is_named_as_manifest && has_secret_line(text),
         }
 }
 
 fn has_secret_line(text: &str) -> bool {
+    list_kinds(text).any(|kind| kind == "Secret")
+}
+
+/// Returns the first word after each `kind:` that starts a line, at any depth.
+pub(super) fn list_kinds(text: &str) -> impl Iterator<Item = &str> {
     let rests = text.lines().filter_map(|line| line.trim_start_matches([' ', '-', '"']).strip_prefix("kind"));
-    let mut values = rests.filter_map(|rest| rest.trim_start_matches('"').strip_prefix(':'));
-    values.any(|value| value.split(|c: char| !c.is_alphanumeric()).find(|word| !word.is_empty()) == Some("Secret"))
-}
-
-struct Parsed {
-    /// Each with its first line.
-    documents: Vec<(usize, Tree)>,
-    is_yaml: bool,
-}
-
-/// JSON documents follow each other without a separator.
-fn parse_documents(text: &str) -> Result<Parsed, String> {
-    let plain = blank_comments(text);
-    let as_json: Result<Vec<&RawValue>, _> = serde_json::Deserializer::from_str(&plain).into_iter().collect();
-    let mut documents = Vec::new();
-    // `jq .items` leaves a bare list of objects.
-    let mut add = |line, tree| match tree {
-        Tree::List(items) => documents.extend(items.into_iter().map(|item| (line, item))),
-        tree => documents.push((line, tree)),
-    };
-    if let Ok(parts) = &as_json {
-        for part in parts {
-            add(1, json::parse_tree(part.get())?);
-        }
-    } else {
-        let mut reader = YamlReader::new(text, COPIED_BYTES_MAX);
-        while let Some(document) = reader.read_document()? {
-            add(document.line, document.tree);
-        }
-    }
-    Ok(Parsed { documents, is_yaml: as_json.is_err() })
-}
-
-/// Kubernetes reads YAML 1.1, where these characters end a line. Our reader would keep the indentation after them.
-fn reject_unclear_line_ends(text: &str) -> Result<(), String> {
-    let mut chars = text.char_indices();
-    let Some((at, found)) = chars.find(|(_, found)| ['\u{85}', '\u{2028}', '\u{2029}'].contains(found)) else {
-        return Ok(());
-    };
-    let (line, code) = (text[..at].matches('\n').count() + 1, u32::from(found));
-    Err(format!(
-        "line {line}: U+{code:04X} may be text or a line's end; write \\u{code:04X} in double quotes, or use JSON"
-    ))
+    let values = rests.filter_map(|rest| rest.trim_start_matches('"').strip_prefix(':'));
+    values.filter_map(|value| value.split(|c: char| !c.is_alphanumeric()).find(|word| !word.is_empty()))
 }
 
 fn find_field<'a>(tree: &'a Tree, name: &str) -> Option<&'a Member> {
@@ -147,7 +109,7 @@ fn find_field<'a>(tree: &'a Tree, name: &str) -> Option<&'a Member> {
     members.iter().find(|member| member.name == name.as_bytes())
 }
 
-fn find_text<'a>(tree: &'a Tree, name: &str) -> Option<&'a str> {
+pub(super) fn find_text<'a>(tree: &'a Tree, name: &str) -> Option<&'a str> {
     let Tree::Text(text) = &find_field(tree, name)?.value else { return None };
     str::from_utf8(text).ok()
 }
@@ -161,7 +123,7 @@ fn has_any_field(tree: &Tree, names: &[&str]) -> bool {
 }
 
 /// Returns the items of a `List`, or of a typed list such as a `SecretList`.
-fn find_items(tree: &Tree) -> Option<&[Tree]> {
+pub(super) fn find_items(tree: &Tree) -> Option<&[Tree]> {
     find_text(tree, "kind").filter(|kind| kind.ends_with("List"))?;
     let Tree::List(items) = &find_field(tree, "items")?.value else { return None };
     Some(items)
@@ -201,7 +163,7 @@ fn is_meant_as_object(tree: &Tree) -> bool {
     }
 }
 
-fn is_data_kind(kind: &str) -> bool {
+pub(super) fn is_data_kind(kind: &str) -> bool {
     ["ConfigMap", "Secret"].iter().any(|known| kind.eq_ignore_ascii_case(known))
 }
 
@@ -235,7 +197,7 @@ impl Manifest {
             };
         }
         let name = find_field(tree, "metadata").and_then(|metadata| find_text(&metadata.value, "name"));
-        let title = escape_bytes(format!("{kind} {}", name.unwrap_or("without a name")).as_bytes());
+        let title = escape_bytes(name.map_or_else(|| kind.to_owned(), |name| format!("{kind} {name}")).as_bytes());
         match (api_version, kind) {
             ("v1", "ConfigMap" | "Secret") => {
                 let is_secret = kind == "Secret";
@@ -269,6 +231,9 @@ fn read_data(object: &Tree, is_secret: bool) -> Result<Vec<Pair>, String> {
         let (name, second) = (escape_bytes(name), sources[1].0);
         return Err(format!("line {line}: the field `{name}` is not known; keys belong below `data` or `{second}`"));
     }
+    if let Tree::Map(members) = object {
+        reject_repeated_names(members)?;
+    }
     let mut pairs = BTreeMap::new();
     for (field, is_base64) in sources {
         let entries = match find_field(object, field) {
@@ -278,10 +243,11 @@ fn read_data(object: &Tree, is_secret: bool) -> Result<Vec<Pair>, String> {
             }
             _ => continue,
         };
-        // `kubectl apply` drops a key without a value.
-        for entry in entries.iter().filter(|entry| !is_null(&entry.value)) {
+        reject_repeated_names(entries)?;
+        for entry in entries {
             let refuse = |why: &str| format!("line {}: {field}.{}: {why}", entry.line, escape_bytes(&entry.name));
             let pair = Pair::new(entry.line, entry.name.clone(), read_value(entry, is_base64).map_err(refuse)?);
+            let pair = Pair { is_blank: is_null(&entry.value), ..pair };
             if pairs.insert(&entry.name, pair).is_some() && !is_secret {
                 return Err(refuse("`data` has this key too"));
             }
@@ -293,6 +259,16 @@ fn read_data(object: &Tree, is_secret: bool) -> Result<Vec<Pair>, String> {
     Ok(converted.pairs)
 }
 
+fn reject_repeated_names(members: &[Member]) -> Result<(), String> {
+    let mut names = BTreeSet::new();
+    match members.iter().find(|member| !names.insert(&member.name)) {
+        Some(Member { name, line, .. }) => {
+            Err(format!("line {line}: {} is given twice; remove one", escape_bytes(name)))
+        }
+        None => Ok(()),
+    }
+}
+
 fn read_value(Member { name, value, .. }: &Member, is_base64: bool) -> Result<Vec<u8>, &'static str> {
     match value {
         _ if !is_valid_key(name) => Err(KEY_RULE),
@@ -301,6 +277,11 @@ fn read_value(Member { name, value, .. }: &Member, is_base64: bool) -> Result<Ve
             BASE64.decode(unwrapped).map_err(|_| "the value is not base64; encode it, or move it to the field for text")
         }
         Tree::Text(text) => Ok(text.clone()),
+        // Helm and `kubectl create` store an empty value too. Only a client-side `kubectl apply` drops the key.
+        _ if is_null(value) => Ok(Vec::new()),
+        Tree::Literal(text) if text == LOST_TEXT => {
+            Err("YAML takes a leading ! or & for a tag or an anchor, and drops it, so put the value in quotes")
+        }
         _ => Err("the value must be a string, so put it in quotes"),
     }
 }
@@ -327,9 +308,12 @@ mod tests {
 
     #[test]
     fn data_is_found_in_documents_and_lists() {
-        assert_eq!(describe_object("Secret", "data: {a: \"aG\\nk=\", b: eA==}\nstringData: {b: y, c: }"), "a=hi b=y");
+        assert_eq!(
+            describe_object("Secret", "data: {a: \"aG\\nk=\", b: eA==}\nstringData: {b: y, c: }"),
+            "a=hi b=y c="
+        );
         assert_eq!(describe_object("SecretList", "items: [{data: {a: aGk=}}]"), "a=hi");
-        assert_eq!(describe_object("ConfigMap", "data:\n---\napiVersion: apps/v1\nkind: Job"), "Job without a name");
+        assert_eq!(describe_object("ConfigMap", "data:\n---\napiVersion: apps/v1\nkind: Job"), "Job");
         let json =
             r#"{"apiVersion":"v1","kind":"List","items":[{"apiVersion":"v1","kind":"ConfigMap","data":{"a":"1"}}]}"#;
         assert_eq!(describe(&format!("{json}\n{json}")), "a=1 a=1");
@@ -337,6 +321,67 @@ mod tests {
         for text in [format!("kind: List\nitems:\n- {secret}"), format!("[{secret}]"), format!("// db\n{secret}")] {
             assert_eq!(describe(&text), "a=1", "{text}");
             assert!(has_secret(&text, false), "{text}");
+        }
+    }
+
+    #[test]
+    fn key_without_a_value_is_empty() {
+        assert_eq!(
+            describe_object("ConfigMap", "data:\n  a:\n  b: ~\n  c: !!str\nbinaryData:\n  d: null"),
+            "a= b= c= d="
+        );
+        assert_eq!(describe_object("Secret", "data: {a: , b: eA==}\nstringData: {b: }"), "a= b=");
+    }
+
+    #[test]
+    fn text_that_yaml_takes_for_a_tag_or_an_anchor_is_refused() {
+        for value in ["!hunter2", "!hunter2 x", "!!hunter2", "!str", "!binary eA==", "!", "! x", "!!null", "&hunter2"] {
+            let found = describe_object("Secret", &format!("stringData:\n  a: {value}\n  b: x"));
+            assert!(found.starts_with("Secret x, line 5: stringData.a: YAML takes"), "{value}: {found}");
+            assert!(found.ends_with("in quotes") && !found.contains("hunter2"), "{found}");
+        }
+        assert_eq!(describe_object("ConfigMap", "data: {a: '!x', b: &y z, c: *y, d: !!str 5}"), "a=!x b=z c=z d=5");
+    }
+
+    const CONFIG_MAP: &str = "apiVersion: v1\nkind: ConfigMap\nmetadata: {labels: {a: b, a: b}}\ndata: {a: b}\n";
+    const JOB: &str = "apiVersion: batch/v1\nkind: Job\nmetadata:\n  name: x\n";
+    const UNINDENTED: &str = "  annotations:\n    a: '{\n    }'\n";
+
+    #[test]
+    fn flaw_in_an_object_of_another_kind_is_skipped_with_it() {
+        for flaw in
+            [UNINDENTED, "  name: y\n", "kind: Job\n", "a: \"\\'\"\n", "a: 'b'#c\n", "a: b\u{2028}c\n", "a: !b\n"]
+        {
+            assert_eq!(
+                describe(&format!("{JOB}{flaw}---\n{CONFIG_MAP}--- # c\n{JOB}{flaw}")),
+                "a=b Job x Job x",
+                "{flaw}"
+            );
+        }
+        let name_comes_last = format!("apiVersion: batch/v1\nkind: Job\nmetadata:\n{UNINDENTED}  name: x\n");
+        assert_eq!(describe(&name_comes_last), "Job");
+        assert_eq!(describe(&format!("%YAML 1.1\n# c\n\n---\n{CONFIG_MAP}")), "a=b");
+        let json = r#"{"apiVersion":"v1","kind":"Pod","metadata":{"name":"x","labels":{"a":"b","a":"b"}}}"#;
+        assert_eq!(describe(json), "Pod x");
+        assert_eq!(describe(&format!("kind: List\nitems:\n- {json}")), "Pod x");
+    }
+
+    #[test]
+    fn flawed_document_that_may_have_data_is_an_error() {
+        for (text, line) in [
+            (format!("{JOB}{CONFIG_MAP}"), 10),
+            (format!("{JOB}{UNINDENTED}{CONFIG_MAP}"), 12),
+            (format!("{JOB}{UNINDENTED}...\n{{apiVersion: v1, kind: Secret}}"), 12),
+            (format!("{JOB}{UNINDENTED}'kind': Secret"), 12),
+            (format!("{JOB}{UNINDENTED}  kind: Secret"), 12),
+            (format!("{JOB}  labels: 'cut"), 10),
+            (format!("{JOB}spe"), 10),
+            (format!("apiVersion: v1\nkind: Secret\nmetadata:\n{UNINDENTED}"), 11),
+            (format!("apiVersion: v1\nkind: List\nmetadata:\n{UNINDENTED}"), 11),
+            ("apiVersion: v1\na: 'b\nkind: Job\n'\n".to_owned(), 8),
+        ] {
+            let found = describe(&format!("{CONFIG_MAP}---\n{text}"));
+            assert!(found.starts_with(&format!("line {line}: ")), "{text}: {found}");
         }
     }
 
@@ -398,6 +443,8 @@ mod tests {
             ("ConfigMap", "data: {a: 'x\u{2028}  y'}", "line 4: U+2028 may be text or a line's end"),
             ("secret", "", "secret x, line 1: `apiVersion` must be v1, and `kind`"),
             ("", "stringData: {a: x}", "line 1: an object of a manifest needs"),
+            ("ConfigMap", "data: {a: x, a: y}", "ConfigMap x, line 4: a is given twice"),
+            ("ConfigMap", "data: {a: x}\ndata: {b: y}", "ConfigMap x, line 5: data is given twice"),
             ("ConfigMap", "data: [a]", "ConfigMap x, line 4: `data` must be a map"),
             ("ConfigMap", "---\ndata: {a: x}", "line 5: an object of a manifest needs"),
             ("ConfigMap", "data: {a: x", "line "),

@@ -8,12 +8,17 @@ use crate::formats::render::quote_for_yaml;
 use crate::output::escape_bytes;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use serde_json::json;
 use std::collections::BTreeMap;
 
 /// The most data that Kubernetes allows in one object.
 const DATA_BYTES_MAX: usize = 1 << 20;
-/// `kubectl apply` copies an object into an annotation of at most 256 KiB, as JSON. That escapes more than YAML does.
-const CLIENT_SIDE_BYTES_MAX: usize = 200 << 10;
+/// The most that Kubernetes allows in the names and values of an object's annotations.
+const ANNOTATION_BYTES_MAX: usize = 256 << 10;
+/// A client-side `kubectl apply` copies the object into this annotation, as JSON.
+const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";
+/// kubectl adds the namespace to that copy. We do not know it, so we count the longest.
+const NAMESPACE_BYTES_MAX: usize = 63;
 
 pub(crate) fn parse_object_name(text: &str) -> Result<String, &'static str> {
     let is_label = |label: &str| {
@@ -64,15 +69,33 @@ pub(crate) fn write_manifest(
 
 #[derive(Default)]
 struct Object {
-    /// The YAML lines below `data` and below `binaryData`. A field without keys is absent.
-    sections: BTreeMap<&'static str, String>,
+    /// The names and texts below `data` and below `binaryData`. A field without keys is absent.
+    sections: BTreeMap<&'static str, Vec<(String, String)>>,
     data_bytes: usize,
 }
 
 impl Object {
     fn add(&mut self, section: &'static str, name: &str, text: &str, data_bytes: usize) {
-        *self.sections.entry(section).or_default() += &format!("  \"{name}\": {}\n", quote_for_yaml(text));
+        self.sections.entry(section).or_default().push((name.to_owned(), text.to_owned()));
         self.data_bytes += data_bytes;
+    }
+
+    /// Returns the size of the annotation that `kubectl apply` adds.
+    fn measure_annotation(&self, kind: &str, name: &str) -> usize {
+        let metadata = json!({ "annotations": {}, "name": name, "namespace": "n".repeat(NAMESPACE_BYTES_MAX) });
+        let mut object = json!({ "apiVersion": "v1", "kind": kind, "metadata": metadata });
+        for (section, entries) in &self.sections {
+            object[section] = entries.iter().cloned().collect();
+        }
+        // Go's encoder writes these as `\u003c` and so on. It did so for `\b` and `\f` too before Go 1.22.
+        let count_extra_bytes = |c: char| match c {
+            '<' | '>' | '&' => 5,
+            '\u{8}' | '\u{c}' => 4,
+            '\u{2028}' | '\u{2029}' => 3,
+            _ => 0,
+        };
+        let chars = self.sections.values().flatten().flat_map(|(_, text)| text.chars());
+        LAST_APPLIED.len() + format!("{object}\n").len() + chars.map(count_extra_bytes).sum::<usize>()
     }
 
     fn to_yaml(&self, kind: &str, name: &str, warn: impl Fn(&str)) -> Result<String, CliError> {
@@ -80,9 +103,13 @@ impl Object {
             let problem = format!("the {kind} would have {} bytes, and Kubernetes allows 1 MiB", self.data_bytes);
             return Err(CliError::other(problem).with_hint("use a longer --prefix, or --exclude large keys".to_owned()));
         }
-        let sections: String = self.sections.iter().map(|(section, lines)| format!("{section}:\n{lines}")).collect();
-        if sections.len() > CLIENT_SIDE_BYTES_MAX {
-            warn(&format!("the {kind} is large, so `kubectl apply` may need --server-side"));
+        if self.measure_annotation(kind, name) > ANNOTATION_BYTES_MAX {
+            warn(&format!("the {kind} is too large for a client-side `kubectl apply`, so add --server-side to it"));
+        }
+        let mut sections = String::new();
+        for (section, entries) in &self.sections {
+            sections += &format!("{section}:\n");
+            sections.extend(entries.iter().map(|(name, text)| format!("  \"{name}\": {}\n", quote_for_yaml(text))));
         }
         let sections = if sections.is_empty() { "data: {}\n" } else { &sections };
         Ok(format!("apiVersion: v1\nkind: {kind}\nmetadata:\n  name: \"{name}\"\n{sections}"))

@@ -65,6 +65,43 @@ fn mistake_in_any_manifest_changes_nothing() {
 }
 
 #[test]
+fn key_without_a_value_is_empty_but_never_empties_a_stored_secret() {
+    let (_node, shell) = start_shop();
+    write_object(&shell, "cm.yaml", "ConfigMap", "data:\n  legacy:");
+    run(&shell, "apply cm.yaml --prefix shop/ --yes", 0);
+    assert_eq!(run(&shell, "get --prefix shop/ -o env", 0), "LEGACY=''\n");
+
+    write_object(&shell, "unset.yaml", "Secret", "stringData:\n  password: ");
+    write_object(&shell, "empty.yaml", "Secret", "stringData:\n  password: \"\"");
+    for (command, prefix) in [("apply --yes", "a/"), ("import", "b/")] {
+        let write = |file: &str, code| run(&shell, &format!("{command} {file} --prefix {prefix}"), code);
+        let read = || run(&shell, &format!("get {prefix}password"), 0);
+        for _ in 0..2 {
+            assert!(write("unset.yaml", 0).contains("line 5: password has no value, so it is empty"));
+            assert_eq!(read(), "");
+        }
+        shell.put(&format!("{prefix}password"), "hunter2");
+        assert!(write("unset.yaml", 1).contains("password has a value, but its Secret gives none"));
+        assert_eq!(read(), "hunter2");
+        write("empty.yaml", 0);
+        assert_eq!(read(), "");
+    }
+}
+
+#[test]
+fn size_warning_counts_the_bytes_that_kubectl_writes() {
+    let (_node, shell) = start_shop();
+    for (text, count, is_too_large) in
+        [("a", 260_000, false), ("a", 262_000, true), ("<", 43_000, false), ("<", 44_000, true)]
+    {
+        write_file(&shell, "value", &text.repeat(count));
+        run(&shell, "put large/a @value", 0);
+        let said = run(&shell, "get --prefix large/ --manifest large >/dev/null", 0);
+        assert_eq!(said.contains("--server-side"), is_too_large, "{count} of {text}");
+    }
+}
+
+#[test]
 fn option_f_takes_any_source_in_order() {
     let (_node, shell) = start_shop();
     std::fs::create_dir_all(shell.file_path("k8s/inner")).unwrap();

@@ -41,6 +41,9 @@ impl<'a> Cache<'a> {
         if args.indexed_lists {
             options["indexed_lists"] = true.into();
         }
+        if args.spring_json {
+            options["spring_json"] = true.into();
+        }
         Ok(Self { path, source: super::hash_prefixes(args), options, allowed_variables: &args.allowed_variables })
     }
 
@@ -69,7 +72,7 @@ impl<'a> Cache<'a> {
         let saved: Value = serde_json::from_slice(&bytes).map_err(damaged)?;
         if saved["options"] != self.options {
             return Err(CliError::other(format!(
-                "{shown} was written with another --ns, --prefix, --keep-case or --indexed-lists"
+                "{shown} was written with another --ns, --prefix, --keep-case, --indexed-lists or --spring-json"
             )));
         }
         let value =

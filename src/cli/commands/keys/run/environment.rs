@@ -7,9 +7,10 @@ use super::reserved::find_effect;
 use crate::client::Entry;
 use crate::commands::map_diff::diff_maps;
 use crate::exit::CliError;
-use crate::formats::indexed::{IndexStyle, split_list};
-use crate::formats::render::env_name_in_own_case;
+use crate::formats::indexed::{SpringVariables, is_variable_key, list_properties, to_property_name, to_uniform_name};
+use crate::formats::render::{NamedValue, advise_on_numbered_keys};
 use crate::output::escape_bytes;
+use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Linux refuses to start a process with a variable of 128 KiB, and usually with 2 MiB of them. These limits stay below
@@ -19,6 +20,7 @@ const TOTAL_BYTES_MAX: usize = 1_000_000;
 /// What the system counts for a variable besides its name and value: `=`, NUL and a pointer.
 const VARIABLE_OVERHEAD_BYTES: usize = 10;
 const CHANGES_NAMED_MAX: usize = 5;
+const SPRING_JSON: &str = "SPRING_APPLICATION_JSON";
 
 #[derive(Debug, Clone, Default)]
 pub(super) struct Environment {
@@ -26,12 +28,27 @@ pub(super) struct Environment {
     bytes: usize,
     /// With `--indexed-lists`, the variables that stand for each setting: `HOSTS_0` and `HOSTS_1` for `HOSTS`.
     names_by_setting: BTreeMap<String, Vec<String>>,
+    spring_variables: SpringVariables,
+    /// Spring also binds `db/pool-size` from `DB_POOL_SIZE`, but only if the setting has no other source. This has each
+    /// setting by that variable, so that a later prefix can override it.
+    settings_by_plain_name: BTreeMap<String, String>,
+    /// With `--spring-json`, the JSON members that stand for each setting, each followed by a comma.
+    members_by_setting: BTreeMap<String, String>,
+    member_bytes: usize,
+}
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(super) enum Style {
+    #[default]
+    Plain,
+    SpringVariables,
+    SpringJson,
 }
 
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct Naming<'a> {
     pub(super) keeps_case: bool,
-    pub(super) indexes_lists: bool,
+    pub(super) style: Style,
     /// The reserved variables that keys may set.
     pub(super) allowed: &'a [String],
 }
@@ -65,6 +82,15 @@ impl Environment {
         Layer { environment: self, prefix, naming, keys_by_name: BTreeMap::new(), key_count: 0 }
     }
 
+    /// Call this after the last layer. Returns a warning about the names, if there is one.
+    pub(super) fn finish(&mut self) -> Option<String> {
+        let members: String = std::mem::take(&mut self.members_by_setting).into_values().collect();
+        if let Some(members) = members.strip_suffix(',') {
+            self.variables.insert(SPRING_JSON.to_owned(), format!("{{{members}}}"));
+        }
+        self.spring_variables.format_warning()
+    }
+
     pub(super) fn to_pairs(&self) -> Vec<(&str, String)> {
         self.variables.iter().map(|(name, value)| (name.as_str(), value.clone())).collect()
     }
@@ -95,33 +121,100 @@ impl Layer<'_> {
 
     pub(super) fn add(&mut self, entry: &Entry) -> Result<(), CliError> {
         self.key_count += 1;
-        if !self.naming.indexes_lists {
-            return self.add_variable(entry.key_bytes(), entry.value_bytes()).map(drop);
+        let (key, prefix) = (entry.key_bytes(), self.prefix);
+        if self.naming.style == Style::Plain {
+            return self.add_variable(NamedValue::from_pair_as_variable((key, entry.value_bytes()), prefix)).map(drop);
         }
-        // A list replaces that of an earlier prefix as a whole, even if it is shorter.
-        let setting = self.to_name(&entry.key_bytes()).unwrap_or_default();
-        let Environment { variables, bytes, names_by_setting, .. } = &mut *self.environment;
-        let earlier = names_by_setting.remove(&setting).into_iter().flatten();
-        for name in earlier.filter(|name| !self.keys_by_name.contains_key(name)) {
-            *bytes -= variables.remove(&name).map_or(0, |value| name.len() + VARIABLE_OVERHEAD_BYTES + value.len());
+        if self.naming.style == Style::SpringJson && !is_variable_key(&key, prefix) {
+            return self.add_to_spring_json(entry);
         }
-        let names = split_list(entry, IndexStyle::Folder).into_iter().map(|(key, value)| self.add_variable(key, value));
-        let names = names.collect::<Result<_, _>>()?;
+        let setting = self.environment.spring_variables.name_variable(&key, prefix, "")?;
+        let setting = self.apply_case(setting.unwrap_or_default());
+        let variables = self.environment.spring_variables.list_variables(entry, prefix)?;
+        self.override_earlier(&setting, &key, variables.iter().any(|variable| variable.key != key));
+        let names = variables.into_iter().map(|variable| self.add_variable(variable)).collect::<Result<_, _>>()?;
         self.environment.names_by_setting.insert(setting, names);
         Ok(())
     }
 
-    fn to_name(&self, key: &[u8]) -> Option<String> {
-        let name = env_name_in_own_case(key, self.prefix)?;
-        Some(if self.naming.keeps_case { name } else { name.to_ascii_uppercase() })
+    /// Removes what earlier prefixes have for a setting. A list is replaced as a whole, even by a shorter one.
+    fn override_earlier(&mut self, setting: &str, key: &[u8], is_list: bool) {
+        let plain_name = NamedValue::from_pair_as_variable((key.to_vec(), Vec::new()), self.prefix).name;
+        let plain_name = self.apply_case(plain_name.unwrap_or_default());
+        let by_plain_name = &mut self.environment.settings_by_plain_name;
+        let mut overridden = Vec::from_iter(by_plain_name.get(setting).cloned());
+        overridden.retain(|_| is_variable_key(key, self.prefix));
+        if is_list {
+            // Its items may have been keys of their own, such as `hosts[0]`.
+            let is_item =
+                |name: &str| name[setting.len() + 1..].split('_').next().is_some_and(|it| it.parse::<u64>().is_ok());
+            let numbered = by_plain_name.range(format!("{plain_name}_0")..format!("{plain_name}_:")).map(|(_, it)| it);
+            overridden.extend(numbered.filter(|it| it.starts_with(&format!("{setting}_")) && is_item(it)).cloned());
+        }
+        if key[self.prefix.len()..].contains(&b'[') {
+            // It may itself be an item, and the earlier list one key.
+            let list: Vec<_> = setting.split('_').take_while(|part| part.parse::<u64>().is_err()).collect();
+            overridden.push(list.join("_"));
+        }
+        by_plain_name.insert(plain_name, setting.to_owned());
+        overridden.retain(|other| !self.keys_by_name.contains_key(other));
+        overridden.iter().map(String::as_str).chain([setting]).for_each(|setting| self.remove_earlier(setting));
+    }
+
+    fn remove_earlier(&mut self, setting: &str) {
+        let Environment { variables, bytes, names_by_setting, members_by_setting, member_bytes, .. } = self.environment;
+        let earlier = names_by_setting.remove(setting).into_iter().flatten();
+        for name in earlier.filter(|name| !self.keys_by_name.contains_key(name)) {
+            *bytes -= variables.remove(&name).map_or(0, |value| name.len() + VARIABLE_OVERHEAD_BYTES + value.len());
+        }
+        *member_bytes -= members_by_setting.remove(setting).map_or(0, |members| members.len());
+    }
+
+    fn add_to_spring_json(&mut self, entry: &Entry) -> Result<(), CliError> {
+        let key = entry.key_bytes();
+        let refuse = |problem: &str| Err(CliError::other(format!("{}: {problem}", escape_bytes(&key))));
+        let setting = to_uniform_name(&to_property_name(&key, self.prefix).unwrap_or_default());
+        // The setting's own name is reserved too, so that `a-b=[1]` collides with `ab=2`.
+        let (mut members, mut names) = (String::new(), vec![(setting.clone(), key.clone())]);
+        for property in list_properties(entry, self.prefix) {
+            let (Some(name), Ok(value)) = (property.name, String::from_utf8(property.value)) else {
+                return refuse("the key or its value is not text, so store it as base64 or under another prefix");
+            };
+            names.extend((property.key != key).then(|| (to_uniform_name(&name), property.key)));
+            members += &format!("{}:{},", Value::from(name), Value::from(value));
+        }
+        self.override_earlier(&setting, &key, names.len() > 1);
+        for (name, own) in names {
+            if let Some(other) = self.keys_by_name.insert(name, own.clone()) {
+                let advice =
+                    advise_on_numbered_keys(&own, &other).unwrap_or("rename one, or put a map's keys in brackets");
+                let (own, other) = (escape_bytes(&own), escape_bytes(&other));
+                return Err(CliError::other(format!("{own}: Spring takes {other} for the same setting; {advice}")));
+            }
+        }
+        self.environment.member_bytes += members.len();
+        self.environment.members_by_setting.insert(setting, members);
+        if self.environment.member_bytes > VALUE_BYTES_MAX {
+            return refuse(&format!(
+                "{SPRING_JSON} would exceed {VALUE_BYTES_MAX} bytes, so use a file from `tenure get -o properties`"
+            ));
+        }
+        Ok(())
+    }
+
+    fn apply_case(&self, name: String) -> String {
+        if self.naming.keeps_case { name } else { name.to_ascii_uppercase() }
     }
 
     /// Returns the variable's name.
-    fn add_variable(&mut self, key: Vec<u8>, value: Vec<u8>) -> Result<String, CliError> {
+    fn add_variable(&mut self, NamedValue { key, name, value }: NamedValue) -> Result<String, CliError> {
         let refuse = |problem: &str| Err(CliError::other(format!("{}: {problem}", escape_bytes(&key))));
-        let Some(name) = self.to_name(&key) else {
+        let Some(name) = name.map(|name| self.apply_case(name)) else {
             return refuse("the key cannot be converted to a variable name, so rename it");
         };
+        if self.naming.style == Style::SpringJson && name == SPRING_JSON {
+            return refuse("--spring-json sets this variable, so store its settings as keys");
+        }
         if let Some(problem) = explain_reservation(&name, self.naming.allowed) {
             return refuse(&problem);
         }
@@ -136,7 +229,8 @@ impl Layer<'_> {
             ));
         }
         if let Some(other) = self.keys_by_name.insert(name.clone(), key.clone()) {
-            return refuse(&format!("{} maps to the same name, {name}, so rename one of them", escape_bytes(&other)));
+            let advice = advise_on_numbered_keys(&key, &other).unwrap_or("rename one of them");
+            return refuse(&format!("{} maps to the same name, {name}; {advice}", escape_bytes(&other)));
         }
         let Environment { variables, bytes, .. } = &mut *self.environment;
         let overhead = name.len() + VARIABLE_OVERHEAD_BYTES;

@@ -19,9 +19,9 @@ use crate::commands::rolling::{
 use crate::exit::{CliError, NOT_FOUND, OUTCOME_UNKNOWN, UNAVAILABLE, WRAPPER_FAILED};
 use crate::formats::nested::is_folder_marker;
 use crate::output::escape_bytes;
-use crate::session::{Session, print_note};
+use crate::session::{Session, print_note, print_warning};
 use cache::Cache;
-use environment::{Environment, Naming};
+use environment::{Environment, Naming, Style};
 use process::Process;
 
 pub(crate) async fn run(session: &mut Session, args: &RunArgs) -> Result<(), CliError> {
@@ -41,6 +41,7 @@ pub(crate) async fn run(session: &mut Session, args: &RunArgs) -> Result<(), Cli
         revision: None,
         last_change: LastChange::default(),
         reported: None,
+        warning: None,
     };
     let mut current = keys.read_or_load(fleet.as_ref()).await.map_err(|error| CliError::Failed {
         message: error.message(),
@@ -100,6 +101,8 @@ struct Keys<'a> {
     last_change: LastChange,
     /// The problem of the last read, if it had one.
     reported: Option<String>,
+    /// The last warning about names, so that it is not repeated.
+    warning: Option<String>,
 }
 
 impl<'a> Keys<'a> {
@@ -149,8 +152,12 @@ impl<'a> Keys<'a> {
     /// Reads all prefixes at one revision, by default the newest.
     async fn try_read(&mut self, mut revision: Option<i64>) -> Result<Version<Environment>, CliError> {
         let (mut environment, mut keys, mut in_history) = (Environment::default(), KeyRevisions::new(), None);
-        let RunArgs { keep_case, indexed_lists, allowed_variables, .. } = self.args;
-        let naming = Naming { keeps_case: *keep_case, indexes_lists: *indexed_lists, allowed: allowed_variables };
+        let style = match (self.args.spring_json, self.args.indexed_lists) {
+            (true, _) => Style::SpringJson,
+            (false, true) => Style::SpringVariables,
+            (false, false) => Style::Plain,
+        };
+        let naming = Naming { keeps_case: self.args.keep_case, style, allowed: &self.args.allowed_variables };
         let mut empty_prefixes = Vec::new();
         self.revision = None;
         for prefix in &self.args.prefixes {
@@ -175,6 +182,9 @@ impl<'a> Keys<'a> {
         }
         self.revision = revision;
         empty_prefixes.into_iter().try_for_each(|prefix| check_empty_prefix(self.args, prefix))?;
+        if let Some(warning) = environment.finish().filter(|warning| self.warning.as_ref() != Some(warning)) {
+            print_warning(self.warning.insert(warning));
+        }
         let last_change = self.last_change.update(keys.values().copied().max(), in_history, revision);
         let origin = revision.map(|store_revision| Origin { store_revision, keys: keys.into() });
         Ok(Version { value: environment, change: Change { revision: last_change, source: self.source_hash() }, origin })
@@ -207,9 +217,17 @@ impl Source<Environment> for Keys<'_> {
 
     async fn read_at(&mut self, revision: i64) -> Result<Version<Environment>, CliError> {
         let (session, args) = (&mut *self.session, self.args);
-        Keys { session, args, cache: None, revision: None, last_change: LastChange::default(), reported: None }
-            .try_read(Some(revision))
-            .await
+        Keys {
+            session,
+            args,
+            cache: None,
+            revision: None,
+            last_change: LastChange::default(),
+            reported: None,
+            warning: None,
+        }
+        .try_read(Some(revision))
+        .await
     }
 
     async fn wait_for_change(&mut self) {

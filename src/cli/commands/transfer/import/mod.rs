@@ -4,12 +4,13 @@ mod dry_run;
 mod read_ahead;
 
 use super::export::{NDJSON, ProgressReader, open_with_length};
-use super::manifests::{ManifestKeys, parse_if_manifest, reject_kustomization_name, show_path};
+use super::manifests::{ManifestKeys, parse_if_manifest, reject_emptied_secret, reject_kustomization_name, show_path};
 use super::refusals::{empty_source_error, reject_cut_export, reject_glued_prefix, reject_partial_listing};
 use crate::args::{Import, OnConflict};
 use crate::client::{Body, Error, Method, Request, Upload};
 use crate::commands::keys::write::format_key_count;
 use crate::commands::listing::format_count;
+use crate::commands::masking::has_secret_item;
 use crate::commands::masking::hint_for_refused_mark;
 use crate::exit::CliError;
 use crate::formats::export_marks::{Ending, starts_with_total};
@@ -51,12 +52,37 @@ struct PreparedUpload {
     pairs: Vec<Pair>,
     /// The lines that are sent. Empty if they are streamed, which a dry run never does.
     ndjson: Bytes,
+    /// The keys that a Secret names without a value.
+    blank_secrets: Vec<Vec<u8>>,
 }
 
 impl PreparedUpload {
     fn from_lines(form: Form, lines: impl Into<Bytes>, pairs: Vec<Pair>) -> Self {
         let ndjson: Bytes = lines.into();
-        Self { form, upload: Upload::from_reader(Cursor::new(ndjson.clone())), pairs, ndjson }
+        Self {
+            form,
+            upload: Upload::from_reader(Cursor::new(ndjson.clone())),
+            pairs,
+            ndjson,
+            blank_secrets: Vec::new(),
+        }
+    }
+
+    fn from_pairs(form: Form, pairs: Vec<Pair>) -> Self {
+        let lines: String = pairs.iter().map(Pair::to_ndjson).collect();
+        Self::from_lines(form, lines, pairs)
+    }
+
+    async fn mark_secret_lists(self, session: &Session, prefix: &[u8]) -> Result<Self, CliError> {
+        if self.pairs.iter().all(|pair| pair.item_keys.is_empty()) {
+            return Ok(self);
+        }
+        let mut pairs = Vec::new();
+        for pair in self.pairs {
+            let is_secret = has_secret_item(session, prefix, &pair.item_keys).await?;
+            pairs.push(pair.with_secret(is_secret));
+        }
+        Ok(Self::from_pairs(self.form, pairs))
     }
 }
 
@@ -107,12 +133,19 @@ pub(crate) async fn import(session: &mut Session, args: &Import) -> Result<(), C
         let body = if from_stdin { Body::Stdin } else { Body::File(args.file.clone()) };
         return session.print_if_curl(&request.body(body)).map(drop);
     }
-    let PreparedUpload { form, upload, pairs, ndjson } = read_input().await?;
+    let prefix = args.prefix.as_ref().map_or(&b""[..], |prefix| &prefix.0);
+    let prepared = read_input().await?.mark_secret_lists(session, prefix).await?;
+    let PreparedUpload { form, upload, pairs, ndjson, blank_secrets } = prepared;
     if args.format.separator != "/" && (form.is_export() || form == Form::Env) {
         print_warning(&format!("--separator has no effect on the format {}", form_name(form)));
     }
     if let (Some(prefix), Some(first), false) = (&args.prefix, pairs.first(), form.is_export()) {
         reject_glued_prefix(&prefix.0, &first.key, &args.format.separator)?;
+    }
+    if args.on_conflict == OnConflict::Overwrite {
+        for key in blank_secrets {
+            reject_emptied_secret(session, &[prefix, &key].concat()).await?;
+        }
     }
     // The upload stream can be sent only once, so first find a member that responds.
     session.send(&Request::new(Method::Get, "/v1/status")).await?;
@@ -195,7 +228,7 @@ async fn prepare_upload(
         };
         reject_incomplete(args, shown, &ending)?;
         let upload = Upload::from_reader(ProgressReader::new(reader, length));
-        return Ok(PreparedUpload { form: Form::Ndjson, upload, pairs: Vec::new(), ndjson: Bytes::new() });
+        return Ok(PreparedUpload { upload, ..PreparedUpload::from_lines(Form::Ndjson, Bytes::new(), Vec::new()) });
     }
     let remedy = if args.dry_run { " for --dry-run" } else { ", or use --from ndjson if `export` wrote it" };
     let limit = format!("the limit is {} MiB; split it{remedy}", FILE_BYTES_MAX >> 20);
@@ -237,8 +270,7 @@ async fn prepare_upload(
         return Err(refused(format!("line {}: the name is empty; write one, or remove the entry", pair.line)));
     }
     converted.format_notes().for_each(|text| print_note(&format!("{shown}, {text}")));
-    let lines: String = converted.pairs.iter().map(Pair::to_ndjson).collect();
-    Ok(PreparedUpload::from_lines(form, lines, converted.pairs))
+    Ok(PreparedUpload::from_pairs(form, converted.pairs))
 }
 
 /// Whether an input that begins like this, and whose format is not named, goes to the member as it is.
@@ -257,8 +289,7 @@ fn prepare_manifest(args: &Import, form: Form, shown: &str, manifest: Manifest) 
     if pairs.is_empty() && !args.allow_empty {
         return Err(keys.empty_error(shown));
     }
-    let lines: String = pairs.iter().map(Pair::to_ndjson).collect();
-    Ok(PreparedUpload::from_lines(form, lines, pairs))
+    Ok(PreparedUpload { blank_secrets: keys.blank_secrets, ..PreparedUpload::from_pairs(form, pairs) })
 }
 
 /// Adds to the error where the import failed and how many entries were stored before, since an import is not atomic.
