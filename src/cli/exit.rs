@@ -23,8 +23,8 @@ pub(crate) const UNHEALTHY: u8 = 10;
 /// Exit codes as in shells and docker: the wrapper failed; its command is not executable, was not found, or was killed
 /// by a signal.
 pub(crate) const WRAPPER_FAILED: u8 = 125;
-const NOT_EXECUTABLE: u8 = 126;
-const COMMAND_NOT_FOUND: u8 = 127;
+pub(crate) const NOT_EXECUTABLE: u8 = 126;
+pub(crate) const COMMAND_NOT_FOUND: u8 = 127;
 pub(crate) const SIGNALLED: u8 = 128;
 
 #[derive(Debug, Error)]

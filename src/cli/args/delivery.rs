@@ -175,10 +175,11 @@ pub(crate) struct Rollout {
     #[arg(long, value_name = "COUNT", default_value = "1", value_parser = clap::value_parser!(u64).range(1..=100), requires = "rolling")]
     pub(crate) at_once: u64,
     /// With --rolling: health check that must pass after a change, and then runs every second. An http or https URL must
-    /// return a status from 200 to 299; tcp://HOST:PORT must accept a connection
-    #[arg(long, value_name = "URL", requires = "rolling")]
+    /// return a status from 200 to 299; grpc://HOST:PORT[/SERVICE] or grpcs://… must report SERVING; tcp://HOST:PORT must
+    /// accept a connection
+    #[arg(long, value_name = "URL", value_parser = Address::parse_allowing_wildcard, requires = "rolling")]
     pub(crate) health: Option<Address>,
-    /// CA certificates to trust for an https health check, in PEM format [default: the system's CA certificates]
+    /// CA certificates to trust for an https or grpcs health check, in PEM format [default: the system's CA certificates]
     #[arg(long, value_name = "FILE", requires = "health")]
     pub(crate) health_ca: Option<PathBuf>,
     /// Fall back if the health check still fails this long after a change
@@ -195,7 +196,9 @@ pub(crate) struct Rollout {
 fn parse_check_command(command: &str) -> Result<String, &'static str> {
     match command {
         _ if command.contains("{}") => Ok(command.to_owned()),
-        _ if command.parse::<Address>().is_ok() => Err("this takes a shell command; give a URL to --health"),
+        _ if Address::parse_allowing_wildcard(command).is_ok() => {
+            Err("this takes a shell command; give a URL to --health")
+        }
         _ => Err("put {} where the command takes the file, or it would check the old one"),
     }
 }

@@ -243,11 +243,7 @@ const RULES: &[Rule] = &[
     rule(&["elect"], CANDIDATE_OPTIONS, &[With("--leader")]),
     rule(CLAIM_COMMANDS, &["--grace"], &[Without("COMMAND")]),
     rule(CLAIM_COMMANDS, &["--conflict-exit-code"], &[Without("--try"), Without("--wait")]),
-    rule(
-        &["register"],
-        &["--check-ca"],
-        &[Values("--check", |url| !url.to_ascii_lowercase().starts_with("https://"), "without an https --check")],
-    ),
+    rule(&["register"], &["--check-ca"], &[Values("--check", is_without_tls, "without an https or grpcs --check")]),
     rule(&["discover"], RENDER_OPTIONS, &[Without("--template")]),
     rule(&["discover", "render"], &["--debounce"], &[With("--once")]),
     rule(&["discover"], &["--pid-file"], &[Without("--signal")]),
@@ -263,6 +259,10 @@ const RULES: &[Rule] = &[
     rule(&["bench lease"], &["--bystanders"], &[Without("--expire")]),
     rule(&["bench lease"], &["--duration"], &[With("--expire")]),
 ];
+
+fn is_without_tls(url: &str) -> bool {
+    !["https://", "grpcs://"].iter().any(|scheme| url.to_ascii_lowercase().starts_with(scheme))
+}
 
 /// A typed option that has no effect.
 pub(super) struct IneffectiveOption {

@@ -27,24 +27,28 @@ pub(crate) struct Register {
     /// Service name and instance name, such as web/1
     #[arg(value_name = "NAME/INSTANCE")]
     pub(crate) name: InstanceName,
-    /// Address of the instance: [SCHEME://]HOST:PORT[/PATH]
+    /// Address of the instance: [SCHEME://]HOST:PORT[/PATH]. HOST cannot be 0.0.0.0 or [::]
     #[arg(value_name = "ADDRESS")]
     pub(crate) address: Option<Address>,
     /// Register the instance only while this health check passes. An http or https URL must return a status from 200 to
-    /// 299; tcp://HOST:PORT must accept a connection
-    #[arg(long, value_name = "URL")]
+    /// 299; grpc://HOST:PORT[/SERVICE] or grpcs://… must report SERVING; tcp://HOST:PORT must accept a connection
+    #[arg(long, value_name = "URL", value_parser = parse_check_url, group = "probe")]
     pub(crate) check: Option<Address>,
+    /// Register the instance only while this shell command exits with 0, such as 'pg_isready -q'. If it fails, everybody
+    /// who may read the service sees the last line of its output
+    #[arg(long, value_name = "COMMAND", group = "probe")]
+    pub(crate) check_command: Option<String>,
     /// Time between health checks
-    #[arg(long, value_name = "DURATION", default_value = "5s", value_parser = parse_duration, requires = "check")]
+    #[arg(long, value_name = "DURATION", default_value = "5s", value_parser = parse_duration, requires = "probe")]
     pub(crate) every: Duration,
     /// Timeout for each health check
-    #[arg(long, value_name = "DURATION", default_value = "2s", value_parser = parse_duration, requires = "check")]
+    #[arg(long, value_name = "DURATION", default_value = "2s", value_parser = parse_duration, requires = "probe")]
     pub(crate) check_timeout: Duration,
     /// Number of consecutive failed checks after which the instance is deregistered
-    #[arg(long, value_name = "COUNT", default_value = "2", value_parser = clap::value_parser!(u32).range(1..), requires = "check")]
+    #[arg(long, value_name = "COUNT", default_value = "2", value_parser = clap::value_parser!(u32).range(1..), requires = "probe")]
     pub(crate) failures: u32,
-    /// CA certificates to trust for an https check, in PEM format [default: the system's CA certificates]
-    #[arg(long, value_name = "FILE", requires = "check")]
+    /// CA certificates to trust for an https or grpcs check, in PEM format [default: the system's CA certificates]
+    #[arg(long, value_name = "FILE", requires = "check", conflicts_with = "check_command")]
     pub(crate) check_ca: Option<PathBuf>,
     /// Metadata for clients that discover the service, such as version=1.4; may be repeated for other keys
     #[arg(long, value_name = "KEY=VALUE", value_parser = parse_meta)]
@@ -70,6 +74,11 @@ pub(crate) struct Register {
     /// Command that runs the service, without a shell
     #[arg(last = true, value_name = "COMMAND")]
     pub(crate) command: Vec<OsString>,
+}
+
+fn parse_check_url(text: &str) -> Result<Address, String> {
+    let hint = if text.contains("://") { "" } else { "; to check with a command, use --check-command" };
+    Address::parse_allowing_wildcard(text).map_err(|why| format!("{why}{hint}"))
 }
 
 fn parse_meta(text: &str) -> Result<(String, String), String> {

@@ -1,5 +1,6 @@
 //! The clients that the command line and the tests use (rank 5): the HTTP layer of the crate `tenure-client`, `curl`
-//! lines, OpenID Connect, and a client for etcd's API, for copying from an etcd. Only what the tests use is `pub`.
+//! lines, OpenID Connect, gRPC's health check, and a client for etcd's API, for copying from an etcd. Only what the
+//! tests use is `pub`.
 //!
 //! Outside this module and that crate, only the CLI's benchmark, `node::tasks::jwt_keys` and the backup's bucket
 //! connections may use reqwest (`tests/tidy` checks this). It must not know the service, the state machine, terminals
@@ -8,6 +9,7 @@
 mod curl;
 pub(crate) mod direct;
 pub mod etcd;
+pub(crate) mod grpc_health;
 pub(crate) mod oidc;
 pub(crate) mod replies;
 

@@ -1,14 +1,16 @@
-//! One health check of a service, by HTTP request or TCP connect.
+//! One health check of a service, by HTTP request, gRPC's health protocol or TCP connect.
 //!
 //! Invariant: each check has its own connection and a timeout. This module must not know what a failure leads to.
 
-use crate::client::{Client, Credentials, Endpoint, Method, Options, Request};
+use crate::client::{Client, Credentials, Endpoint, Method, Options, Request, grpc_health};
 use crate::exit::CliError;
 use crate::net::tls::ClientFiles;
 use std::path::Path;
 use std::time::Duration;
 use tenure_client::internal::instance::Address;
 use tokio::net::TcpStream;
+
+const LINE_CHARS_MAX: usize = 200;
 
 #[derive(Debug)]
 pub(super) struct HealthProbe {
@@ -22,6 +24,10 @@ enum Protocol {
         client: Box<Client>,
         request: Request,
     },
+    Grpc {
+        endpoint: Endpoint,
+        service: String,
+    },
     /// The `HOST:PORT` to connect to.
     Tcp(String),
 }
@@ -29,11 +35,14 @@ enum Protocol {
 impl HealthProbe {
     pub(super) fn new(at: &Address, authorities: Option<&Path>, timeout: Duration) -> Result<Self, CliError> {
         let authority = format!("{}:{}", at.host, at.port);
+        let parse_endpoint = |scheme: &str| {
+            let files = ClientFiles { authorities: authorities.map(Path::to_owned), ..ClientFiles::default() };
+            Endpoint::parse_all([format!("{scheme}://{authority}").as_str()].into_iter(), &files)
+        };
         let protocol = match at.scheme.as_deref() {
             Some(scheme @ ("http" | "https")) => {
-                let files = ClientFiles { authorities: authorities.map(Path::to_owned), ..ClientFiles::default() };
                 let options = Options {
-                    endpoints: Endpoint::parse_all([format!("{scheme}://{authority}").as_str()].into_iter(), &files)?,
+                    endpoints: parse_endpoint(scheme)?,
                     timeout,
                     send_timeout: false,
                     credentials: Credentials::default(),
@@ -43,8 +52,16 @@ impl HealthProbe {
                 let request = Request::new(Method::Get, path).header("Connection", "close");
                 Protocol::Http { client: Box::new(Client::new(options)?), request }
             }
+            Some(scheme @ ("grpc" | "grpcs")) if !at.path.contains('?') => Protocol::Grpc {
+                endpoint: parse_endpoint(if scheme == "grpcs" { "https" } else { "http" })?.remove(0),
+                service: at.path.strip_prefix('/').unwrap_or_default().to_owned(),
+            },
             Some("tcp") if at.path.is_empty() => Protocol::Tcp(authority),
-            _ => return Err(CliError::Usage(format!("the check {at}: expected http://, https:// or tcp://HOST:PORT"))),
+            _ => {
+                return Err(CliError::Usage(format!(
+                    "the check {at}: expected http://, https://, grpc://HOST:PORT[/SERVICE], grpcs:// or tcp://HOST:PORT"
+                )));
+            }
         };
         Ok(Self { protocol, timeout })
     }
@@ -66,6 +83,15 @@ impl HealthProbe {
                 Ok(status) => Err(format!("status {status}")),
                 Err(error) => Err(error.to_string()),
             },
+            Protocol::Grpc { endpoint, service } => {
+                Box::pin(grpc_health::require_serving(endpoint, service)).await.map_err(|why| to_plain_line(&why))
+            }
         }
     }
+}
+
+/// Shortens another program's text for a check's message, and removes its colours and control characters.
+pub(super) fn to_plain_line(text: &str) -> String {
+    let text = anstream::adapter::strip_str(text).to_string().replace(char::is_control, " ");
+    text.trim().chars().take(LINE_CHARS_MAX).collect()
 }

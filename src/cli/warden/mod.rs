@@ -15,6 +15,7 @@
 //!   killed it, or if a signal reached the wrapper or the warden while it ran. Only Linux guarantees that every process
 //!   of the tree is found; see `tracker`.
 
+mod captured;
 mod process;
 mod protocol;
 mod revoker;
@@ -39,6 +40,7 @@ use std::process::ExitStatus;
 use std::time::Duration;
 use tokio::process::{Child, Command};
 
+pub(crate) use captured::CapturedCommand;
 pub(crate) use process::{arguments_if_warden, run};
 pub(crate) use revoker::Revoker;
 
@@ -57,6 +59,8 @@ pub(crate) struct WrappedCommand {
     signals: Option<Signals>,
     /// Present if the command shares our process group.
     terminal_keys: Option<TerminalKeys>,
+    /// Whether a daemon that the command has started may run on, if the command exits without an interruption.
+    may_leave_processes: bool,
 }
 
 /// How a command ended.
@@ -155,7 +159,8 @@ impl WrappedCommand {
         let mut beside = SendAncillaryBuffer::new(&mut space);
         beside.push(SendAncillaryMessage::ScmRights(&fds));
         sendmsg(&socket, &[IoSlice::new(b"\n")], &mut beside, SendFlags::empty())?;
-        Ok(Self { warden, channel: Channel::new(socket)?, last_report: None, signals: None, terminal_keys: None })
+        let channel = Channel::new(socket)?;
+        Ok(Self { warden, channel, last_report: None, signals: None, terminal_keys: None, may_leave_processes: true })
     }
 
     /// Sets the command's deadline, in `host_time`. The warden enforces the last one it received.
@@ -214,8 +219,8 @@ impl WrappedCommand {
                 Some(Report::Stopped) => return Ok(CommandEnd::Stopped),
                 Some(Report::NotStarted { message, code }) => return Err(CliError::new(*code, message)),
                 Some(Report::LeftProcesses) => {
-                    let order =
-                        if self.was_interrupted().await { Order::Stop(Signal::TERM.as_raw()) } else { Order::Detach };
+                    let must_stop = !self.may_leave_processes || self.was_interrupted().await;
+                    let order = if must_stop { Order::Stop(Signal::TERM.as_raw()) } else { Order::Detach };
                     self.channel.send(&order);
                     self.last_report = Some(Report::Started);
                 }

@@ -182,3 +182,16 @@ fn systemd_unit_uses_valid_server_flags() {
     assert_eq!(value("Type"), "notify");
     assert_eq!((value("User"), value("StateDirectory")), ("tenure", "tenure"));
 }
+
+/// `LoadCredential` copies a file only at the start, so a rotated password would never arrive.
+#[test]
+fn dns_unit_reads_the_password_file_itself() {
+    let unit = include_str!("../../../deploy/systemd/tenure-dns.service");
+    let value = |name: &str| unit.lines().find_map(|line| line.trim_start_matches('#').strip_prefix(name));
+    let (_, file) = value("Environment=").unwrap().split_once("TENURE_PASSWORD_FILE=").unwrap();
+    let group = value("SupplementaryGroups=").unwrap();
+    assert!(file.starts_with("/etc/") && value("LoadCredential").is_none(), "{file}");
+    for command in [format!("chown root:{group} {file}"), format!("chmod 640 {file}")] {
+        assert!(unit.contains(&command), "{command}");
+    }
+}

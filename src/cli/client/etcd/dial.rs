@@ -10,7 +10,7 @@ use tonic::codegen::Service;
 use tonic::codegen::http::Uri;
 
 #[derive(Debug, Clone)]
-pub(super) struct Dialler(pub(super) Endpoint);
+pub(in crate::client) struct Dialler(pub(in crate::client) Endpoint);
 
 impl Service<Uri> for Dialler {
     type Response = HyperWire;

@@ -19,7 +19,7 @@ macro_rules! client {
 
 mod accounts;
 mod changes;
-mod dial;
+pub(super) mod dial;
 mod load;
 mod login;
 pub mod pb;

@@ -12,6 +12,10 @@ export const INSTANCE_BYTES_MAX = 64 << 10;
 const NAME = /^(?!\.\.?$)[\w.:-]{1,200}$/;
 const PLAIN_WORD = /^[\p{Alphabetic}\p{N}\-._~:/?[\]@+,=%&]+$/u;
 const ADDRESS = /^(?:([^/]*):\/\/)?(\[[\da-fA-F:.]+\]|[\p{Alphabetic}\p{N}._-]+)(?::(\d+))?(?:[/?].*)?$/u;
+// Resolvers accept 0.0.0.0 with fewer parts too, and in octal and hexadecimal.
+const IPV4_WILDCARD = /^0x?0*(\.0x?0*){0,3}\.?$/i;
+// Every spelling of [::] and [::ffff:0.0.0.0].
+const IPV6_WILDCARD = /^\[([0:.]+|[0:]+:ffff:(0+:0+|0\.0\.0\.0)|(0+:){5}ffff:[0:]+)\]$/i;
 
 /** A registered instance of a service. */
 export interface Instance {
@@ -36,6 +40,12 @@ export function parseAddress(address: unknown): { address: string; host: string;
   if (typeof address === 'string' && PLAIN_WORD.test(address)) {
     const [, scheme, host, digits] = ADDRESS.exec(address) ?? [];
     const port = Number(digits ?? (scheme === 'http' ? 80 : scheme === 'https' ? 443 : 0));
+    if (host && (IPV4_WILDCARD.test(host) || IPV6_WILDCARD.test(host))) {
+      throw new Invalid(
+        `\`address\`: ${host} is a wildcard, which other hosts cannot connect to: ` +
+          "use the IP address or name of the instance's host",
+      );
+    }
     if (host && port > 0 && port < 65536) return { address, host, port };
   }
   throw new Invalid('`address` must be [SCHEME://]HOST:PORT[/PATH], without blanks, quotes and the like');

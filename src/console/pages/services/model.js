@@ -28,14 +28,24 @@ const NAME = /^[\w.:-]{1,200}$/;
 const PLAIN_WORD = /^[\p{L}\p{N}._~:/?[\]@+,=%&-]+$/u;
 const HOST = String.raw`(\[[\da-fA-F:.]+\]|[\p{L}\p{N}._-]+)`;
 const ADDRESS = new RegExp(String.raw`^(https?://${HOST}|([^/]*://)?${HOST}:\d{1,5})([/?].*)?$`, "u");
+// Resolvers accept 0.0.0.0 with fewer parts too, and in octal and hexadecimal.
+const IPV4_WILDCARD = /^0x?0*(\.0x?0*){0,3}\.?$/i;
+// Every spelling of [::] and [::ffff:0.0.0.0].
+const IPV6_WILDCARD = /^\[([0:.]+|[0:]+:ffff:(0+:0+|0\.0\.0\.0)|(0+:){5}ffff:[0:]+)\]$/i;
 
 const compareNames = new Intl.Collator("en", { numeric: true }).compare;
 
 /** @param {unknown} value @returns {value is Record<string, unknown>} */
 const isObject = (value) => typeof value === "object" && value !== null && !Array.isArray(value);
 
-/** @param {unknown} value */
-const isAddress = (value) => typeof value === "string" && PLAIN_WORD.test(value) && ADDRESS.test(value);
+/** Returns why `tenure discover` does not accept an address. @param {unknown} address */
+function findAddressFlaw(address) {
+  const match = typeof address === "string" && PLAIN_WORD.test(address) && ADDRESS.exec(address);
+  if (!match) return "its address is not HOST:PORT or a URL";
+  const host = match[2] ?? match[4];
+  const isWildcard = IPV4_WILDCARD.test(host) || IPV6_WILDCARD.test(host);
+  return isWildcard ? `${host} is a wildcard, which other hosts cannot connect to` : undefined;
+}
 
 /** A value is a JSON object, or else just the address. @param {string} text @returns {Record<string, unknown>} */
 function parseValue(text) {
@@ -56,11 +66,11 @@ export function parseRegistration({ key = "", value, secret }) {
   const [, service, name] = /^services\/([^/]+)\/(.+)$/s.exec(key) ?? [];
   if (!service || name === ROLLOUT_RECORD) return null;
   const { address: ownAddress, Addr: resolverAddress, node, meta } = value === undefined ? {} : parseValue(value);
-  const address = ownAddress ?? (isAddress(resolverAddress) ? resolverAddress : undefined);
+  const address = ownAddress ?? (findAddressFlaw(resolverAddress) ? undefined : resolverAddress);
   let flaw;
   if (!NAME.test(service) || !NAME.test(name)) flaw = "its name has characters that are not allowed";
   else if (value === undefined && !secret) flaw = "its value is not text";
-  else if (address !== undefined && !isAddress(address)) flaw = "its address is not HOST:PORT or a URL";
+  else if (address !== undefined) flaw = findAddressFlaw(address);
   const asText = (/** @type {unknown} */ field) => (typeof field === "string" && field ? field : undefined);
   return { key, service, name, address: asText(address), node: asText(node), meta: isObject(meta) ? meta : {}, flaw, secret };
 }

@@ -20,6 +20,18 @@ test("what discovery skips has a flaw", () => {
   assert.ok(parse("a:1", "services/web/a/b").flaw);
 });
 
+test("a wildcard is no address", () => {
+  const ipv4 = ["0.0.0.0", "0", "0.0", "000.0.00.0", "0x0", "0X00.0x", "0.0.0.0."];
+  const ipv6 = ["[::]", "[0:0:0:0:0:0:0:0]", "[::0.0.0.0]", "[::ffff:0.0.0.0]", "[0:0:0:0:0:FFFF::]"];
+  for (const host of [...ipv4, ...ipv6]) {
+    for (const value of [`${host}:80`, `http://${host}/a`]) assert.match(parse(value).flaw, /is a wildcard/, value);
+    assert.equal(parse(`{"Addr":"${host}:80"}`).address, undefined, host);
+  }
+  for (const host of ["10.0.0.0", "0.0.0.1", "0.0.0.0.0", "0.example", "0x0a", "[::1]", "[ffff::]", "[::ffff:0]"]) {
+    assert.equal(parse(`${host}:80`).flaw, undefined, host);
+  }
+});
+
 test("health follows the lease and the check, and a service without instances comes first", () => {
   const instance = (name, lease) => ({ ...parse("a:1", `services/api/${name}`), lease, ttlMs: lease && 15_000 });
   const instances = [instance("10", "late"), instance("2", "fresh"), instance("3", "unasked"), instance("4")];

@@ -3,6 +3,7 @@
 //! Invariant: names and addresses are plain words, whoever wrote them. So a template can put them into a
 //! configuration file, and they cannot end a line, a string or a directive there. This module must not know JSON.
 
+use std::net::Ipv6Addr;
 use std::str::FromStr;
 
 /// The key prefix of all services. It has only the instances that should get traffic.
@@ -101,6 +102,8 @@ impl std::fmt::Display for InstanceName {
 }
 
 /// An address of the form `[SCHEME://]HOST:PORT[/PATH]`. For http and https the port is optional.
+///
+/// `parse` refuses a wildcard host such as `0.0.0.0`, because each client would connect to its own host.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Address {
     text: String,
@@ -116,12 +119,9 @@ impl Address {
     pub fn as_str(&self) -> &str {
         &self.text
     }
-}
 
-impl FromStr for Address {
-    type Err = String;
-
-    fn from_str(text: &str) -> Result<Self, String> {
+    /// Parses an address that only this host connects to, such as that of a health check.
+    pub fn parse_allowing_wildcard(text: &str) -> Result<Self, String> {
         if !is_plain_word(text) {
             return Err("expected [SCHEME://]HOST:PORT, without spaces, quotes or similar characters".to_owned());
         }
@@ -145,7 +145,7 @@ impl FromStr for Address {
         };
         let inside = host.strip_prefix('[').and_then(|host| host.strip_suffix(']'));
         let is_host = match inside {
-            Some(inside) => inside.parse::<std::net::Ipv6Addr>().is_ok(),
+            Some(inside) => inside.parse::<Ipv6Addr>().is_ok(),
             None => !host.is_empty() && host.chars().all(|c| c.is_alphanumeric() || matches!(c, '-' | '.' | '_')),
         };
         if !is_host {
@@ -159,6 +159,34 @@ impl FromStr for Address {
             path: path.to_owned(),
         })
     }
+}
+
+impl FromStr for Address {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let address = Self::parse_allowing_wildcard(text)?;
+        if is_wildcard(&address.host) {
+            return Err(format!(
+                "{} is a wildcard, which other hosts cannot connect to: use the IP address or name of the instance's host",
+                address.host
+            ));
+        }
+        Ok(address)
+    }
+}
+
+/// Whether the host is `0.0.0.0` or `[::]` in any spelling. Resolvers also accept fewer parts, octal and hexadecimal.
+fn is_wildcard(host: &str) -> bool {
+    if let Ok(address) = host.trim_matches(['[', ']']).parse::<Ipv6Addr>() {
+        return address.to_canonical().is_unspecified();
+    }
+    let is_zero = |part: &str| {
+        let digits = part.strip_prefix("0x").or_else(|| part.strip_prefix("0X")).unwrap_or(part);
+        !part.is_empty() && digits.bytes().all(|digit| digit == b'0')
+    };
+    let mut parts = host.strip_suffix('.').unwrap_or(host).split('.');
+    parts.clone().count() <= 4 && parts.all(is_zero)
 }
 
 impl std::fmt::Display for Address {

@@ -1,6 +1,7 @@
 //! The commands that wrap another command or wait for something, run with the real binary. Covers signals, exit codes,
 //! lost claims, and that a command ends before the next holder's begins.
 
+mod checks;
 mod outages;
 mod process_trees;
 mod signals;

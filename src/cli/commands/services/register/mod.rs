@@ -4,17 +4,18 @@
 //! renewals do not block each other.
 
 mod check;
+mod command_probe;
 
 use crate::args::Register;
 use crate::exit::{CliError, HELD};
 use crate::model::quote;
-use crate::session::{Session, print_note, print_warning};
+use crate::session::{Session, print_note};
 use crate::signals::{Signals, signal_exit_code};
 use crate::warden::{CommandEnd, NO_DEADLINE, Revoker, WrappedCommand, map_to_wrapper_failure};
 use check::HealthCheck;
+use futures_util::future::OptionFuture;
 use rustix::process::Signal;
 use std::collections::BTreeSet;
-use std::net::IpAddr;
 use std::pin::pin;
 use std::time::Duration;
 use tenure_client::internal::register::{Event, Health, RegisterError, RegisterPlan, RegisteredKey, Registrar};
@@ -23,8 +24,7 @@ use tokio::sync::watch;
 pub(crate) async fn register(session: &mut Session, args: &Register) -> Result<(), CliError> {
     session.reject_curl("registering an instance")?;
     reject_repeated_labels(args)?;
-    warn_about_mistakes(args);
-    let check = args.check.as_ref().map(|at| HealthCheck::from_args(args, at)).transpose()?;
+    let mut check = HealthCheck::from_args(args)?;
     let plan = RegisterPlan {
         name: args.name.clone(),
         address: args.address.clone(),
@@ -43,16 +43,9 @@ pub(crate) async fn register(session: &mut Session, args: &Register) -> Result<(
         Event::Status(text) => print_note(&format!("register: {name} {text}")),
         Event::Present { .. } | Event::Absent => {}
     });
-    let outcome = run_while_registered(&mut registrar, args, check.as_ref(), command, signals).await;
-    registrar.deregister().await;
+    let outcome = run_while_registered(&mut registrar, args, check.as_mut(), command, signals).await;
+    tokio::join!(registrar.deregister(), OptionFuture::from(check.map(HealthCheck::stop)));
     if args.command.is_empty() { outcome } else { map_to_wrapper_failure(outcome) }
-}
-
-fn warn_about_mistakes(args: &Register) {
-    let host = args.address.as_ref().map_or("", |address| &address.host);
-    if host.trim_matches(['[', ']']).parse::<IpAddr>().is_ok_and(|address| address.is_unspecified()) {
-        print_warning(&format!("other hosts cannot connect to {host}; register this host's own address instead"));
-    }
 }
 
 fn reject_repeated_labels(args: &Register) -> Result<(), CliError> {
@@ -83,7 +76,7 @@ async fn register_initially(registrar: &mut Registrar, only_look: bool) -> Resul
 async fn run_while_registered(
     registrar: &mut Registrar,
     args: &Register,
-    check: Option<&HealthCheck>,
+    check: Option<&mut HealthCheck>,
     mut command: Option<WrappedCommand>,
     mut signals: Signals,
 ) -> Result<(), CliError> {

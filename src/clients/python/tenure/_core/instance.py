@@ -21,6 +21,8 @@ MAINTENANCE_PREFIX = "_tenure/maintenance/"
 NAME = re.compile(r"(?!\.\.?$)[A-Za-z0-9._:-]{1,200}")
 PLAIN_WORD = re.compile(r"[\w.~:/?\[\]@+,=%&-]+")
 ADDRESS = re.compile(r"(?:(.*?)://)?(\[[^\]]*\]|[\w.-]+)(?::([0-9]{1,5}))?(?:[/?].*)?")
+# Resolvers accept 0.0.0.0 with fewer parts too, and in octal and hexadecimal.
+IPV4_WILDCARD = re.compile(r"0[xX]?0*(?:\.0[xX]?0*){0,3}\.?")
 
 
 def service_prefix(name: str) -> str:
@@ -42,12 +44,21 @@ def split_address(address: object) -> tuple[str, int]:
     match = ADDRESS.fullmatch(address) if isinstance(address, str) and PLAIN_WORD.fullmatch(address) else None
     if not match or not 0 < (port := int(match[3] or {"http": 80, "https": 443}.get(match[1], 0))) < 65536:
         raise wrong
-    if match[2].startswith("["):
+    host = match[2]
+    if host.startswith("["):
         try:
-            ipaddress.IPv6Address(match[2][1:-1])
+            ipv6 = ipaddress.IPv6Address(host[1:-1])
         except ValueError:
             raise wrong from None
-    return match[2], port
+        is_wildcard = (ipv6.ipv4_mapped or ipv6).is_unspecified
+    else:
+        is_wildcard = bool(IPV4_WILDCARD.fullmatch(host))
+    if is_wildcard:
+        raise Invalid(
+            f"address {address!r}: {host} is a wildcard, which other hosts cannot connect to: "
+            "use the IP address or name of the instance's host"
+        )
+    return host, port
 
 
 def decode_instance(key: bytes, value: bytes) -> Instance:

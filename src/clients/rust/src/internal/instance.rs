@@ -134,6 +134,23 @@ mod tests {
     }
 
     #[test]
+    fn wildcards_are_no_address_of_an_instance() {
+        let ipv4 = ["0.0.0.0", "0", "0.0", "000.0.00.0", "0x0", "0X00.0x", "0.0.0.0."];
+        let ipv6 = ["[::]", "[0:0:0:0:0:0:0:0]", "[::0.0.0.0]", "[::ffff:0.0.0.0]", "[0:0:0:0:0:FFFF::]"];
+        for host in ipv4.into_iter().chain(ipv6) {
+            let text = format!("http://{host}:80/a");
+            assert!(text.parse::<Address>().unwrap_err().contains("is a wildcard"), "{host}");
+            assert_eq!(Address::parse_allowing_wildcard(&text).unwrap().host, host);
+            assert!(Instance::from_entry(b"services/web/1", text.as_bytes()).is_err(), "{host}");
+            let from_etcd = format!(r#"{{"Addr":"{host}:80"}}"#);
+            assert_eq!(Instance::from_entry(b"services/web/1", from_etcd.as_bytes()).unwrap().address, None);
+        }
+        for host in ["10.0.0.0", "0.0.0.1", "0.0.0.0.0", "0.example", "0x0a", "[::1]", "[ffff::]", "[::ffff:0]"] {
+            assert!(format!("{host}:80").parse::<Address>().is_ok(), "{host}");
+        }
+    }
+
+    #[test]
     fn stored_instance_round_trips() {
         let meta = [("v".to_owned(), "say \"hi\"; }".to_owned())];
         let address = "http://10.0.0.7:8080".parse().unwrap();
