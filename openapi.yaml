@@ -1543,6 +1543,7 @@ paths:
       x-curl: |
         curl -X DELETE localhost:2379/v1/locks/deploy   # → 200 {"broken":[{…"owner":"ci-42"…
       parameters:
+        - $ref: '#/components/parameters/BrokenToken'
         - $ref: '#/components/parameters/TenureFence'
         - $ref: '#/components/parameters/TenureMessage'
       responses:
@@ -2082,6 +2083,7 @@ paths:
       x-curl: |
         curl -X DELETE localhost:2379/v1/semaphores/builders   # → 200 {"broken":[…
       parameters:
+        - $ref: '#/components/parameters/BrokenToken'
         - $ref: '#/components/parameters/TenureFence'
         - $ref: '#/components/parameters/TenureMessage'
       responses:
@@ -2613,6 +2615,45 @@ paths:
         '503': { $ref: '#/components/responses/Unavailable' }
         '504': { $ref: '#/components/responses/OutcomeUnknown' }
         '507': { $ref: '#/components/responses/StorageFull' }
+    delete:
+      operationId: electionBreak
+      tags: [elections]
+      summary: Remove the leader
+      description: |
+        Deletes the leader's claim, regardless of who owns it. The next candidate becomes the leader. Only fences stop
+        the previous leader from continuing to write.
+      x-curl: |
+        curl -X DELETE localhost:2379/v1/elections/unused   # → 404 {…"code":"claim-not-found"…
+      parameters:
+        - $ref: '#/components/parameters/BrokenToken'
+        - $ref: '#/components/parameters/TenureFence'
+        - $ref: '#/components/parameters/TenureMessage'
+      responses:
+        '200':
+          description: The leader's claim was deleted.
+          headers:
+            Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
+            Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
+            Tenure-Leader: { $ref: '#/components/headers/Tenure-Leader' }
+            Tenure-Term: { $ref: '#/components/headers/Tenure-Term' }
+            X-Request-Id: { $ref: '#/components/headers/X-Request-Id' }
+            Cache-Control: { $ref: '#/components/headers/Cache-Control' }
+          content:
+            application/json:
+              schema: { $ref: '#/components/schemas/Broken' }
+              examples:
+                broken: { value: { broken: [{ name: scheduler, kind: election, state: held, position: 0, token: 19, lease: 3f9a5b0c1d2e4f60, value: n1, ttl_ms: 30000, remaining_ms: 30000 }], revision: 24 } }
+        '400': { $ref: '#/components/responses/BadRequest' }
+        '401': { $ref: '#/components/responses/Unauthenticated' }
+        '403': { $ref: '#/components/responses/Forbidden' }
+        '404': { $ref: '#/components/responses/ClaimNotFound' }
+        '405': { $ref: '#/components/responses/MethodNotAllowed' }
+        '412': { $ref: '#/components/responses/Fenced' }
+        '429': { $ref: '#/components/responses/Throttled' }
+        '431': { $ref: '#/components/responses/HeadTooLarge' }
+        '500': { $ref: '#/components/responses/Internal' }
+        '503': { $ref: '#/components/responses/Unavailable' }
+        '504': { $ref: '#/components/responses/OutcomeUnknown' }
   /v1/elections/{name}/hold:
     parameters:
       - $ref: '#/components/parameters/ClaimName'
@@ -6194,7 +6235,8 @@ paths:
       tags: [users]
       summary: Get the current user
       description: |
-        Returns the user that you are logged in as. There is no user while authentication is off.
+        Returns the user that you are logged in as. There is no user while authentication is off. With
+        `consistency=stale`, a member without a quorum answers too.
       x-curl: |
         curl localhost:2379/v1/auth/whoami   # → 200 {"user":null,"roles":[],"via":null,"namespace":"default"}
       parameters:
@@ -6202,6 +6244,9 @@ paths:
           in: query
           description: Also store this request's token in a browser cookie that scripts cannot read.
           schema: { type: boolean, default: false }
+        - $ref: '#/components/parameters/Consistency'
+        - $ref: '#/components/parameters/MaxStaleness'
+        - $ref: '#/components/parameters/MinRevision'
         - $ref: '#/components/parameters/NamespaceParameter'
         - $ref: '#/components/parameters/Timeout'
         - $ref: '#/components/parameters/Pretty'
@@ -8715,6 +8760,11 @@ components:
       in: query
       description: Change nothing. Returns 200 with what would change, or the error that the request would get.
       schema: { type: boolean, default: false }
+    BrokenToken:
+      name: token
+      in: query
+      description: Delete only the holder's claim that has this token, and not a later one. A semaphore then keeps its limit.
+      schema: { type: integer, format: int64, minimum: 1 }
     Consistency:
       name: consistency
       in: query
@@ -12083,6 +12133,10 @@ components:
         items:
           type: array
           items: { $ref: '#/components/schemas/Lease' }
+        read_only:
+          description: The ids of the listed leases that you may not renew or revoke.
+          type: array
+          items: { $ref: '#/components/schemas/LeaseId' }
         more: { type: boolean }
         next:
           description: The `cursor` of the next page.
@@ -12911,6 +12965,12 @@ components:
         namespace_color:
           description: The colour in which the console shows `namespace`.
           type: string
+        secrets_revision:
+          description: |
+            The revision of the namespace's newest secret mark or schema. If it changes, a value that you show may have
+            become secret.
+          type: integer
+          format: int64
         is_guest:
           description: The account belongs to the cluster, and `roles` are those that it was given in `namespace`.
           type: boolean

@@ -151,6 +151,8 @@ operations! {
         Reads, Users, Namespace, honours = IfNoneMatch => claims::get_or_wait_for_leader;
     ElectionCampaign POST "/v1/elections/{name}" "electionCampaign":
         Writes, Users, Namespace, waits_for_claim = true => claims::acquire(Election);
+    ElectionBreak DELETE "/v1/elections/{name}" "electionBreak":
+        Writes, Users, Namespace => claims::force_release(Election);
     ElectionHold POST "/v1/elections/{name}/hold" "electionHold":
         Writes, Users, Namespace, waits_for_claim = true => claims::hold(Election);
     ElectionObserve GET "/v1/elections/{name}/observe" "electionObserve": Streams, Users, Namespace => claims::observe;

@@ -207,6 +207,7 @@ pub(crate) fn sample_rest_request(operation: &str) -> (&'static str, &'static st
         "electionList" => ("/v1/elections", ""),
         "electionGet" => ("/v1/elections/m", ""),
         "electionCampaign" => ("/v1/elections/m?ttl=1s", ""),
+        "electionBreak" => ("/v1/elections/m", ""),
         "electionHold" => ("/v1/elections/m/hold?ttl=1s", ""),
         "electionObserve" => ("/v1/elections/m/observe", ""),
         "electionClaimGet" => ("/v1/elections/m/claims/0000000000000001", ""),
@@ -608,8 +609,9 @@ async fn read_only_user_cannot_release_another_users_claim() {
             assert_eq!(door.send_for_status(&reader, method, &lease_path, "").await, 403, "{lease_path}");
         }
         assert_eq!(door.send_for_status(&Credentials::Anonymous, "DELETE", &path, "").await, 401);
-        if kind == "locks" {
-            assert_eq!(door.send_for_status(&reader, "DELETE", "/v1/locks/mine", "").await, 403, "breaking it");
+        for query in [String::new(), format!("?token={}", claim["token"])] {
+            let target = format!("/v1/{kind}/mine{query}");
+            assert_eq!(door.send_for_status(&reader, "DELETE", &target, "").await, 403, "breaking {target}");
         }
         assert_eq!(door.send_for_status(&root, "DELETE", &path, "").await, 200);
     }

@@ -225,6 +225,7 @@ async fn member_without_a_quorum_serves_stale_reads_by_the_rights_that_it_knows(
         assert_eq!(client.send_for_status(&ann, "GET", "/v1/kv/app/color?consistency=stale", "").await, 200);
         assert_eq!(client.send_for_status(&ann, "GET", "/v1/kv/other?consistency=stale", "").await, 403);
         assert_eq!(client.send_for_status(&ann, "GET", "/v1/watch?prefix=app/&initial", "").await, 200);
+        assert_eq!(client.send_for_status(&ann, "GET", "/v1/auth/whoami?consistency=stale", "").await, 200);
     }
     assert_eq!(client.send_for_status(&NOBODY, "GET", "/v1/kv/app/color?consistency=stale", "").await, 401);
     assert_eq!(client.send_for_status(&ROOT, "GET", "/v1/kv/k?ns=team&consistency=stale", "").await, 200);

@@ -45,6 +45,24 @@ fn data_dir_contains(cluster: &Cluster, member: usize, text: &str) -> bool {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn peer_address_of_a_running_member_is_refused_for_another() {
+    let cluster = Cluster::start(1, &[]).await;
+    add_member_for_join_token(&cluster, "n2").await;
+    let members = list_members(&cluster).await;
+    let used = &members.iter().find(|member| member["name"] == "n1").unwrap()["peer_url"];
+    for (method, path, body, status) in [
+        ("POST", "", json!({"name": "n3", "peer_url": used}), 400),
+        ("PATCH", "/n2", json!({"peer_url": used}), 400),
+        ("PATCH", "/n1", json!({"peer_url": used}), 200),
+    ] {
+        let answer = cluster.client(0).request(method, &format!("/v1/cluster/members{path}"), &body.to_string()).await;
+        assert_eq!(answer.status(), status, "{method} {body}");
+        assert_eq!(answer.text().await.unwrap().contains("belongs to n1, which is running"), status == 400);
+    }
+    assert_eq!(list_members(&cluster).await.len(), 2);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 #[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn joining_with_auth_enabled_requires_a_single_use_token() {
     let mut cluster = Cluster::start(1, &[]).await;

@@ -89,7 +89,7 @@ pub(super) async fn check_fenced_writes(run: &mut ContractChecker) {
             "compact" => "/v1/compact?revision=2".to_owned(),
             "undo" => format!("/v1/undo?revision={}", before["revision"]),
             "revert" => "/v1/revert?key=plain&to=1".to_owned(),
-            "lockBreak" | "semaphoreBreak" => operation.path.replace("{name}", "driven"),
+            "lockBreak" | "semaphoreBreak" | "electionBreak" => operation.path.replace("{name}", "driven"),
             "semaphoreAcquire" => "/v1/semaphores/plain?limit=1".to_owned(),
             "semaphoreHold" => "/v1/semaphores/plain/hold?limit=1".to_owned(),
             "leaseGrant" => "/v1/leases?ttl=1m".to_owned(),
@@ -293,6 +293,11 @@ pub(super) async fn check_election_operations(run: &mut ContractChecker) {
     check_common_claim_errors(run, "election", "electionCampaign").await;
     let leader =
         run.call_and_check("electionCampaign", "/v1/elections/e?value=n1&ttl=1m", NO_HEADERS, "", 200).await.json();
+    let other = run.call_and_check("electionCampaign", "/v1/elections/broken?ttl=1m", NO_HEADERS, "", 200).await.json();
+    for (token, status) in [(&leader["token"], 404), (&other["token"], 200), (&other["token"], 404)] {
+        run.call_and_check("electionBreak", &format!("/v1/elections/broken?token={token}"), NO_HEADERS, "", status)
+            .await;
+    }
     let refused = run.call_and_check("electionCampaign", "/v1/elections/e?value=n2", NO_HEADERS, "", 409).await;
     assert_eq!(refused.error_code().as_deref(), Some("leader-exists"));
     run.call_and_check("electionHold", "/v1/elections/e/hold?wait=0s", NO_HEADERS, "", 409).await;

@@ -11,7 +11,7 @@ use super::pb::etcdserverpb as pb;
 use super::pb::etcdserverpb::auth_server::Auth;
 use crate::api::access::credentials::client_ip;
 use crate::model::{Access, KeyRange, Permission};
-use crate::service::Password;
+use crate::service::{Password, ReadOptions};
 use authpb::permission::Type;
 use bytes::Bytes;
 use tonic::{Request, Response, Status};
@@ -69,7 +69,7 @@ changes! {
         ) -> Result<Response<pb::AuthUserGetResponse>, Status> {
             let context = self.unary_context(&request)?;
             let name = request.into_inner().name;
-            let answer = self.service().accounts().list_user_roles(&context, &name).await.map_err(|failure| self.audit_failure_to_status(&failure))?;
+            let answer = self.service().accounts().list_user_roles(&context, ReadOptions::default(), &name).await.map_err(|failure| self.audit_failure_to_status(&failure))?;
             Ok(Response::new(pb::AuthUserGetResponse { header: Some(header_to_proto(&answer.header)), roles: answer.body }))
         }
 

@@ -6,7 +6,7 @@ use super::{ReadSource, View, current_key_value, iter_live_keys};
 use crate::machine::state::index::{Direction, KeyRecord};
 use crate::machine::state::rules::find_covering_scopes;
 use crate::model::key::prefix_end;
-use crate::model::key::rules::{SECRET_PREFIX, Scope, is_plain_name, is_rule_key};
+use crate::model::key::rules::{SCHEMA_PREFIX, SECRET_PREFIX, Scope, is_plain_name, is_rule_key};
 use crate::model::key::services::to_instance_range;
 use crate::model::limits::{CHECKED_BYTES_MAX, CHECKED_KEYS_MAX};
 use crate::model::log::{Command, Op, Txn};
@@ -126,6 +126,15 @@ impl View {
 
     pub(crate) fn read_scope(&self, scope: &Scope) -> Result<Vec<KeyValue>, Fault> {
         self.read_source().read_scope(scope, false)
+    }
+
+    /// Returns the revision of the newest mark or schema that still exists.
+    pub(crate) fn find_last_rule_revision(&self) -> Option<Revision> {
+        let find_newest = |prefix: &'static str| {
+            let range = KeyRange::prefix(prefix);
+            iter_live_keys(&self.root, &range, Direction::Forward, self.revision(), 0).map(|live| live.place.main).max()
+        };
+        find_newest(SECRET_PREFIX).max(find_newest(SCHEMA_PREFIX))
     }
 
     /// Returns the revision that last wrote or deleted a key.

@@ -89,8 +89,18 @@ impl Accounts<'_> {
     }
 
     /// Lists a user's roles. Only that user and root may ask.
-    pub(crate) async fn list_user_roles(self, context: &Context, name: &str) -> Result<Answer<Vec<String>>, Failure> {
-        self.core.read(context, ReadOptions::default(), |view| view.user_roles(&context.caller, name)).await
+    pub(crate) async fn list_user_roles(
+        self,
+        context: &Context,
+        read: ReadOptions,
+        name: &str,
+    ) -> Result<Answer<Vec<String>>, Failure> {
+        self.core.read(context, read, |view| view.user_roles(&context.caller, name)).await
+    }
+
+    /// Waits until this member's accounts are as current as `read` asks for.
+    pub(crate) async fn wait_until_readable(self, context: &Context, read: ReadOptions) -> Result<(), Failure> {
+        self.core.read_view(context, read).await.map(drop)
     }
 
     /// Whether somebody has added a user to any namespace. A root that comes from the member's settings does not count.

@@ -3,7 +3,7 @@
 use super::id::resolve_lease;
 use super::queue_position::{Confirmed, QueuedClaim};
 use super::{Claim, txns};
-use crate::model::{Caller, ClaimKind, ClaimName, Failure, HIDDEN_PREFIX, Idempotency, LeaseId, Rejection};
+use crate::model::{Caller, ClaimKind, ClaimName, Failure, HIDDEN_PREFIX, Idempotency, LeaseId, Rejection, Revision};
 use crate::service::{Answer, Claims, Context, ReadOptions};
 use std::time::Duration;
 
@@ -131,22 +131,31 @@ impl Claims<'_> {
     }
 
     /// Deletes the holders' claims and returns them. A semaphore without any claims left forgets its limit.
-    pub(crate) async fn force_release(self, context: &Context, of: &ClaimName) -> Result<Answer<Vec<Claim>>, Failure> {
+    ///
+    /// With a `token`, only that holder's claim is deleted, and the limit stays.
+    pub(crate) async fn force_release(
+        self,
+        context: &Context,
+        of: &ClaimName,
+        token: Option<Revision>,
+    ) -> Result<Answer<Vec<Claim>>, Failure> {
+        let clears_limit = of.kind == ClaimKind::Semaphore && token.is_none();
         for _ in 0..FORCE_RELEASE_ATTEMPTS {
             self.core.read_barrier(context).await?;
             let queue = self.read_queue(&self.core.view(), &context.caller, of)?;
-            let holders: Vec<Claim> = queue.holders().cloned().collect();
-            if holders.is_empty() && queue.limit.is_none() {
+            let is_chosen = |claim: &&Claim| token.is_none_or(|token| claim.token == token);
+            let holders: Vec<Claim> = queue.holders().filter(is_chosen).cloned().collect();
+            if holders.is_empty() && !(clears_limit && queue.limit.is_some()) {
                 return Err(claim_not_found_error(of, 0));
             }
-            if of.kind == ClaimKind::Semaphore {
+            if clears_limit {
                 self.service.auth().authorize(&context.caller, &txns::delete_unused_limit(of))?;
             }
             let keys: Vec<_> = holders.iter().map(|claim| (claim.key.clone(), claim.token)).collect();
             if !self.run_txn(context, txns::delete_claims(&keys), None).await?.body {
                 continue;
             }
-            if of.kind == ClaimKind::Semaphore {
+            if clears_limit {
                 self.run_txn(context, txns::delete_unused_limit(of), None).await?;
             }
             return Ok(Answer::new(self.core.header(), holders));

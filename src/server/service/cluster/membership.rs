@@ -65,13 +65,32 @@ impl Membership<'_> {
         list().values().any(|member| !member.peer_url.is_empty())
     }
 
+    /// Fails if another running member has this peer address, because the member `id_or_name` could never be reached there.
+    /// The address of a member that is down can be given to its successor.
+    pub(crate) async fn reject_peer_url_in_use(self, id_or_name: &str, peer_url: &str) -> Result<(), Failure> {
+        let to_address = |url: &str| url.rsplit("://").next().unwrap_or(url).trim_end_matches('/').to_ascii_lowercase();
+        let own_id = self.service.roster().find(id_or_name).ok().map(|(id, _)| id);
+        let has_address = |id: u64, url: &str| Some(id) != own_id && to_address(url) == to_address(peer_url);
+        // Asking the members how they are takes time, and is rarely needed.
+        if !self.core.cluster().roster().list().iter().any(|(id, member)| has_address(*id, &member.peer_url)) {
+            return Ok(());
+        }
+        let mut members = self.service.roster().describe_all().await;
+        members.retain(|member| member.standing != MemberStanding::Unreachable);
+        let Some(other) = members.iter().find(|member| has_address(member.id, &member.peer_url)) else { return Ok(()) };
+        let problem =
+            format!("`peer_url` belongs to {}, which is running: give each member its own host or port", other.name);
+        Err(Rejection::invalid("peer_url", problem).into())
+    }
+
     /// Adds a learner that will join.
     ///
     /// # Errors
-    /// If its name is taken, or another change is being made.
+    /// If its name or its peer address is taken, or another change is being made.
     pub async fn add(self, context: &Context, new: NewMember) -> Result<Answer<ClusterMember>, Failure> {
         context.audit_member_change(&new.name)?;
         validate_member_name(&new.name)?;
+        self.reject_peer_url_in_use(&new.name, &new.peer_url).await?;
         let expected = Incarnation::EXPECTED;
         let incarnation = if new.to_vote { expected.with_auto_promote() } else { expected };
         let member = Member { name: new.name, peer_url: new.peer_url, client_url: new.client_url, incarnation };
@@ -79,7 +98,7 @@ impl Membership<'_> {
     }
 
     /// # Errors
-    /// If there is no such member, its new name is taken, or another change is being made.
+    /// If there is no such member, its new name or peer address is taken, or another change is being made.
     pub async fn update(
         self,
         context: &Context,
@@ -90,6 +109,9 @@ impl Membership<'_> {
         patch.name.as_deref().map_or(Ok(()), validate_member_name)?;
         let (id, _) = self.service.roster().find(id_or_name)?;
         let MemberPatch { name, peer_url, client_url } = patch;
+        if let Some(peer_url) = &peer_url {
+            self.reject_peer_url_in_use(id_or_name, peer_url).await?;
+        }
         self.apply_change(Change::Update { id, name, peer_url, client_url }, context.timeout).await
     }
 

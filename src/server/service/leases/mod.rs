@@ -13,7 +13,7 @@ use super::{Answer, Context, Header, Leases, ReadOptions};
 use crate::machine::{LeaseInfo, View};
 use crate::model::log::{Command, Reply};
 use crate::model::{
-    Caller, Failure, Idempotency, KeyRange, LeaseId, LeaseLabel, Outcome, RangeOp, Rejection, Why, limits,
+    Caller, Failure, Idempotency, KeyRange, LeaseId, LeaseLabel, Need, Outcome, RangeOp, Rejection, Why, limits,
 };
 use crate::storage::mutant::PlantedBug;
 use bytes::Bytes;
@@ -57,6 +57,8 @@ pub struct LeaseList {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct LeasePage {
     pub items: Vec<LeaseState>,
+    /// The ids of the listed leases that the caller may not renew or revoke.
+    pub(crate) read_only: Vec<LeaseId>,
     /// The id at which the next page begins. A page may be shorter than its limit and still have a next one.
     pub next: Option<LeaseId>,
 }
@@ -360,6 +362,9 @@ impl Leases<'_> {
                 break;
             }
             if list.matches_filter(&lease) && view.can_see_lease(&context.caller, lease.id) {
+                if view.require_access(&context.caller, &Need::Lease(lease.id)).is_err() {
+                    page.read_only.push(lease.id);
+                }
                 page.items.push(Self::build_lease_state(lease));
             }
         }

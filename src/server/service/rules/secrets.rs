@@ -191,6 +191,11 @@ impl Rules<'_> {
         Secrets::new(self.core.view(), self.core.schema_cache().clone())
     }
 
+    /// Returns the revision that last wrote a mark or a schema. Either can make a key secret without changing it.
+    pub(crate) fn find_last_rule_revision(self) -> Option<Revision> {
+        self.core.view().find_last_rule_revision()
+    }
+
     pub(in crate::service) fn audit_entries(self, context: &Context, entries: &[KeyValue]) {
         if let Some(trail) = find_auditing_trail(context) {
             self.audit_versions(trail, iter_versions_with_values(entries).collect());

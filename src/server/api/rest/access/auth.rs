@@ -3,7 +3,7 @@
 use super::{accounts, rules};
 use crate::api::access::credentials::{Credentials, client_ip, find_certified_name};
 use crate::api::access::session_cookie;
-use crate::api::call::{ALWAYS, Call, NAMESPACE, NAMESPACED_PARAMS, Outcome, Reply};
+use crate::api::call::{ALWAYS, Call, NAMESPACE, NAMESPACED_PARAMS, Outcome, READ, Reply, parse_read_options};
 use crate::api::errors::problem::Problem;
 use crate::api::json::Writer;
 use crate::api::rest::codec::fields::Fields;
@@ -21,7 +21,7 @@ use crate::service::{Context, Coverage, Header, NarrowRight, Password, RequiredR
 use hyper::StatusCode;
 use std::time::Duration;
 
-const WHOAMI: AllowedParams = AllowedParams { allowed: &[NAMESPACE, ALWAYS, &["cookie"]] };
+const WHOAMI: AllowedParams = AllowedParams { allowed: &[NAMESPACE, READ, ALWAYS, &["cookie"]] };
 /// The default lifetime of a login token: one working day.
 const LOGIN_TTL: Duration = Duration::from_secs(12 * 3_600);
 
@@ -154,7 +154,7 @@ pub(crate) async fn whoami(call: &mut Call) -> Outcome {
     let query = call.parse_query(&WHOAMI)?;
     let is_for_browser = query.get_flag("cookie")?;
     call.require_acceptable_type(&["application/json"])?;
-    let context = call.build_context(&query)?;
+    let (context, read) = (call.build_context(&query)?, parse_read_options(&query)?);
     let name = call.caller.name().map(str::to_owned);
     let home = call.service.namespace_table().find_caller_namespace(&call.caller);
     let shown = Credentials::from_rest(&call.parts.headers).map_err(crate::model::Rejection::from)?;
@@ -169,7 +169,7 @@ pub(crate) async fn whoami(call: &mut Call) -> Outcome {
     let (roles, header) = match (&call.caller, &name) {
         (caller, _) if is_guest => {
             if caller.account().is_some() {
-                call.service.read_barrier(&context).await?;
+                call.service.accounts().wait_until_readable(&context, read).await?;
                 call.service.auth().require(&context, &Need::Grant)?;
             }
             (call.service.rbac().list_caller_roles(caller), None)
@@ -178,7 +178,7 @@ pub(crate) async fn whoami(call: &mut Call) -> Outcome {
             (roles.iter().filter(|role| !role.contains(SEPARATOR)).cloned().collect(), None)
         }
         (_, Some(name)) => {
-            let answer = home.accounts().list_user_roles(&context, name).await?;
+            let answer = home.accounts().list_user_roles(&context, read, name).await?;
             (answer.body, Some(answer.header))
         }
         (_, None) => (Vec::new(), None),
@@ -191,6 +191,9 @@ pub(crate) async fn whoami(call: &mut Call) -> Outcome {
     json.write_string("namespace", call.service.namespace().map_or(DEFAULT_NAME, |name| name));
     if let Some(color) = call.service.namespace().and_then(|name| call.service.namespace_table().find_color(name)) {
         json.write_string("namespace_color", color.name());
+    }
+    if let Some(revision) = call.service.rules().find_last_rule_revision() {
+        json.write_i64("secrets_revision", revision);
     }
     if name.is_some() {
         json.write_string("user_namespace", home.namespace().map_or(DEFAULT_NAME, |name| name));

@@ -31,6 +31,7 @@ use std::time::Duration;
 
 const LIST: AllowedParams = AllowedParams { allowed: &[&["prefix", "limit", "cursor"], READ, NAMESPACE, ALWAYS] };
 const GET: AllowedParams = AllowedParams { allowed: &[READ, NAMESPACE, ALWAYS] };
+const BREAK: AllowedParams = AllowedParams { allowed: &[&["token"], NAMESPACE, ALWAYS] };
 const CLAIM: AllowedParams = AllowedParams { allowed: &[&["wait"], READ, NAMESPACE, ALWAYS] };
 
 pub(crate) async fn list_queues(call: &mut Call, kind: ClaimKind) -> Outcome {
@@ -142,11 +143,12 @@ pub(crate) async fn release(call: &mut Call, kind: ClaimKind) -> Outcome {
 }
 
 pub(crate) async fn force_release(call: &mut Call, kind: ClaimKind) -> Outcome {
-    let query = call.parse_query(&NAMESPACED_PARAMS)?;
+    let query = call.parse_query(&BREAK)?;
+    let token = query.get_positive_int("token")?.map(|token| i64::try_from(token).unwrap_or(i64::MAX));
     let of = claim_name_from_path(call, kind)?;
     let context = call.build_context(&query)?;
     idempotency::reject_if_present(call)?;
-    let answer = call.service.claim().force_release(&context, &of).await?;
+    let answer = call.service.claim().force_release(&context, &of, token).await?;
     let mut json = Writer::with_capacity(256);
     json.begin_object();
     json.write_field_name("broken");

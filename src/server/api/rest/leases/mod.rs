@@ -111,6 +111,10 @@ pub(crate) async fn list(call: &mut Call) -> Outcome {
     json.begin_array();
     answer.body.items.iter().for_each(|lease| write_lease(&mut json, lease));
     json.end_array();
+    if !answer.body.read_only.is_empty() {
+        let ids: Vec<_> = answer.body.read_only.iter().map(|id| format!("{id:016x}")).collect();
+        json.write_raw_json("read_only", serde_json::Value::from(ids).to_string().as_bytes());
+    }
     json.write_bool("more", answer.body.next.is_some());
     let next = answer.body.next.map(|next| format!("{next:016x}"));
     if let Some(next) = &next {

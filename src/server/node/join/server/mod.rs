@@ -561,6 +561,10 @@ impl JoinHandler {
                 Readmission::NotYet(why) => return Err(why),
                 Readmission::NotApplicable => {}
             }
+            if let Some(service) = self.0.service.get() {
+                let checked = service.membership().reject_peer_url_in_use(&card.name, &card.peer_url).await;
+                checked.map_err(|failure| format!("check --advertise-peer: {failure}"))?;
+            }
         }
 
         let joined = consensus.membership().add_joining(place.unwrap_or(card.node_id), member, JOIN_TIMEOUT).await;
