@@ -92,10 +92,7 @@ test("a namespace's user sees the locks that her rights cover, and which rights 
   await row(page, "owner of deploy").getByText("unknown").waitFor();
   await page.locator(".claims .notice", { hasText: "semaphore" }).waitFor();
   assert.doesNotMatch(await page.locator("main").innerText(), /secret|--take-/);
-  await page.getByRole("button", { name: "Break: deploy" }).click();
-  await confirm(page, "Break");
-  await page.getByRole("dialog").getByText("You do not have permission").waitFor();
-  await confirm(page, "Cancel");
+  assert.equal(await page.getByRole("button", { name: "Break: deploy" }).count(), 0);
   await page.getByRole("button", { name: "Break: ci-build" }).click();
   await confirm(page, "Break");
   await eventually(async () => !(await suite.api("GET", "/v1/locks/ci-build?ns=team")).held);

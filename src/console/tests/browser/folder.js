@@ -76,9 +76,9 @@ test("a user is offered the parts that they may read, and is told which right is
   await page.getByRole("list", { name: "Readable keys and folders" }).getByRole("link", { name: "shared/docs/" }).click();
   await see(panel, "ago by root");
   assert.equal(await page.getByRole("link", { name: "New key" }).count(), 0);
-  await press(panel, "Delete");
-  await press(dialog, "Delete 1 key");
-  await see(dialog, "You do not have permission for this");
+  assert.equal(await panel.getByRole("button", { name: "Delete" }).count(), 0);
+  await press(panel, "Download");
+  await dialog.waitFor();
   await page.evaluate(() => (location.hash = "#/keys/secret%2F"));
   await dialog.waitFor({ state: "detached" });
   await see(panel, "You do not have permission for this");

@@ -46,7 +46,7 @@ test("other ways to register are shown as text, and the page catches up after a 
   page.proxy.cut();
   await suite.api("DELETE", "/v1/kv/services/db/bare");
   page.proxy.heal();
-  await row(page, "Left recently", "db2:5432").getByText("deleted by root").waitFor();
+  await row(page, "Left recently", "db2:5432").getByText("deregistered by root").waitFor();
   await checkAccessibility(page);
   await page.getByRole("link", { name: "All services" }).click();
   await page.getByLabel("Search services").fill("RACK-4");
