@@ -213,6 +213,6 @@ install_console() {
     require_node
     rm -rf "$1"
     mkdir -p "$1"
-    cp -r --parents src/console openapi.yaml tests/it/auth/rights.txt tests/system/launcher.py "$1"
+    cp -r --parents src/console openapi.yaml docs/production.md tests/it/auth/rights.txt tests/system/launcher.py "$1"
     npm --prefix "$1/src/console" ci --no-audit --no-fund --silent
 }

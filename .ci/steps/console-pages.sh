@@ -1,7 +1,11 @@
 # shellcheck shell=bash
 # The web console works in Chromium. For changes to the console or to the routes that it uses.
 
+PATH=$PATH:$TOOLS/console-proxy/usr/sbin
+
 prepare() {
+    is_installed nginx || unpack_packages "$TOOLS/console-proxy" nginx || true
+    require_program nginx
     require_program chromium chromium
     require_program python3 python3
     build_binary

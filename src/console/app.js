@@ -10,7 +10,7 @@ import { currentRoute } from "./core/route.js";
 import { identity, restoreNamespace } from "./core/session.js";
 import { useStore } from "./core/store.js";
 import { Button } from "./parts/controls.js";
-import { Notice } from "./parts/feedback.js";
+import { Loading, Notice } from "./parts/feedback.js";
 import { ConnectionNotice, Frame } from "./shell/frame.js";
 import { startMonitor } from "./shell/monitor.js";
 import { PAGES, loadPage } from "./shell/pages.js";
@@ -29,7 +29,7 @@ function App() {
   useLayoutEffect(landInOwnKeys, [me?.user]);
   const page = me === null ? LOGIN : (PAGES.find(({ path }) => path === route.page) ?? PAGES[0]);
   const Content = usePage(page);
-  const content = Content && html`<${Content} key=${`${me?.namespace} ${me?.user}`} rest=${route.rest} />`;
+  const content = Content ? html`<${Content} key=${`${me?.namespace} ${me?.user}`} rest=${route.rest} />` : html`<${Loading} />`;
   return html`
     ${me ? html`<${Frame} page=${page} me=${me}>${content}<//>` : html`<main class="page-login"><${ConnectionNotice} />${me === null && content}</main>`}
     <${Announcement} />
@@ -52,7 +52,7 @@ function usePage(page) {
   useLayoutEffect(() => {
     wanted.current = page;
     document.title = `${page.title} – Tenure`;
-    loadPage(page).catch(() => PageFailure).then((component) => {
+    loadPage(page, () => wanted.current === page).catch(() => PageFailure).then((component) => {
       if (wanted.current !== page) return;
       if (loaded) announce(page.title);
       scrollTo(0, 0);

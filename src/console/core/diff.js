@@ -1,71 +1,49 @@
 // Lines that differ between two texts, and the merge of two changes of one text.
+import { diffIndices } from "../vendor/diff3.js";
 
 /**
+ * @typedef {{ from: number, to: number, lines: string[] }} Hunk `lines` replace the old lines from `from` up to `to`.
  * @typedef {{ kind: "same" | "removed" | "added", text: string }} Line
  * @typedef {{ kind: "gap", count: number }} Gap Stands for `count` unchanged lines.
  */
 
-/** More than that is shown as replaced as a whole: the table below has as many places as the product. */
-const CELLS_MAX = 4_000_000;
 const CONTEXT_LINES = 3;
 
 /** @param {string} text */
 const linesOf = (text) => (text === "" ? [] : text.split("\n"));
 
+/** @param {Hunk} hunk */
+export const keepsLength = ({ from, to, lines }) => lines.length === to - from;
+
 /**
- * The longest common subsequence, as pairs of positions.
- * @param {string[]} before
- * @param {string[]} after
- * @returns {[number, number][]}
+ * Among equal lines, the library may describe an edit as an insertion here and a deletion there, which would shift the
+ * lines in between. So the common end is kept from it, and edits in place are preferred if they are no longer.
+ * @param {string[]} before @param {string[]} after @returns {Hunk[]}
  */
-function common(before, after) {
-  let start = 0;
-  while (start < before.length && start < after.length && before[start] === after[start]) start++;
-  let end = 0;
-  const most = Math.min(before.length, after.length) - start;
-  while (end < most && before[before.length - 1 - end] === after[after.length - 1 - end]) end++;
-  const [rows, columns] = [before.length - start - end, after.length - start - end];
-  /** @type {[number, number][]} */
-  const pairs = Array.from({ length: start }, (_, at) => [at, at]);
-  if (rows * columns <= CELLS_MAX) {
-    const width = columns + 1;
-    const length = new Uint32Array((rows + 1) * width);
-    for (let row = rows - 1; row >= 0; row--) {
-      for (let column = columns - 1; column >= 0; column--) {
-        const isSame = before[start + row] === after[start + column];
-        length[row * width + column] = isSame
-          ? length[(row + 1) * width + column + 1] + 1
-          : Math.max(length[(row + 1) * width + column], length[row * width + column + 1]);
-      }
-    }
-    for (let row = 0, column = 0; row < rows && column < columns; ) {
-      if (before[start + row] === after[start + column]) pairs.push([start + row++, start + column++]);
-      else if (length[(row + 1) * width + column] >= length[row * width + column + 1]) row++;
-      else column++;
-    }
-  }
-  for (let at = end; at > 0; at--) pairs.push([before.length - at, after.length - at]);
-  return pairs;
+export function listHunks(before, after) {
+  let common = 0;
+  while (common < before.length && before.at(-1 - common) === after.at(-1 - common)) common++;
+  const found = diffIndices(before.slice(0, before.length - common), after.slice(0, after.length - common));
+  const hunks = found.map(({ buffer1: [from, length], buffer2Content: lines }) => ({ from, to: from + length, lines }));
+  if (before.length !== after.length || hunks.every(keepsLength)) return hunks;
+  const inPlace = after.flatMap((line, at) => (line === before[at] ? [] : { from: at, to: at + 1, lines: [line] }));
+  return inPlace.length <= hunks.flatMap(({ lines }) => lines).length ? inPlace : hunks;
 }
 
 /**
- * @param {string} before
- * @param {string} after
- * @returns {Line[]}
+ * Returns the items of the new text, given one for each old line.
+ * @template T
+ * @param {T[]} items @param {Hunk[]} hunks In order. @param {(hunk: Hunk) => T[]} replace
  */
+export const applyHunks = (items, hunks, replace) =>
+  hunks.flatMap((hunk, at) => items.slice(hunks[at - 1]?.to ?? 0, hunk.from).concat(replace(hunk))).concat(items.slice(hunks.at(-1)?.to ?? 0));
+
+/** @param {string} before @param {string} after @returns {Line[]} */
 export function diff(before, after) {
-  const [old, now] = [linesOf(before), linesOf(after)];
-  /** @type {Line[]} */
-  const lines = [];
-  let [row, column] = [0, 0];
-  for (const [nextRow, nextColumn] of [...common(old, now), [old.length, now.length]]) {
-    while (row < nextRow) lines.push({ kind: "removed", text: old[row++] });
-    while (column < nextColumn) lines.push({ kind: "added", text: now[column++] });
-    if (row < old.length && column < now.length) lines.push({ kind: "same", text: old[row] });
-    row++;
-    column++;
-  }
-  return lines;
+  const old = linesOf(before);
+  const mark = (/** @type {Line["kind"]} */ kind, /** @type {string[]} */ lines) => lines.map((text) => ({ kind, text }));
+  const replace = (/** @type {Hunk} */ { from, to, lines }) => mark("removed", old.slice(from, to)).concat(mark("added", lines));
+  return applyHunks(mark("same", old), listHunks(old, linesOf(after)), replace);
 }
 
 /** Replaces the unchanged lines that are far from any change with gaps. @param {Line[]} lines */
@@ -82,42 +60,25 @@ export function foldUnchanged(lines) {
 }
 
 /**
- * Both changes of one text, if they do not touch the same lines; else `null`.
- * @param {string} base
- * @param {string} mine
- * @param {string} theirs
+ * Whether two hunks, in order, cannot both be applied. Where they only touch, an insertion conflicts with a hunk that
+ * also adds or removes lines, because it may repeat those lines or belong to them.
+ * @param {Hunk} first @param {Hunk} second
  */
-export function merge(base, mine, theirs) {
-  const lines = linesOf(base);
-  const changes = [...hunks(lines, linesOf(mine)), ...hunks(lines, linesOf(theirs))];
-  changes.sort((a, b) => a.from - b.from || a.to - b.to);
-  const merged = [];
-  let at = 0;
-  let last = null;
-  for (const change of changes) {
-    const isTwice = last?.from === change.from && last.to === change.to && JSON.stringify(last.text) === JSON.stringify(change.text);
-    if (isTwice) continue;
-    if (last && change.from <= last.to) return null;
-    merged.push(...lines.slice(at, change.from), ...change.text);
-    at = change.to;
-    last = change;
-  }
-  return [...merged, ...lines.slice(at)].join("\n");
+function conflicts(first, second) {
+  const hasInsertion = first.from === first.to || second.from === second.to;
+  return second.from < first.to || (second.from === first.to && hasInsertion && !keepsLength(first) && !keepsLength(second));
 }
 
 /**
- * What has to take the place of which lines.
- * @param {string[]} before
- * @param {string[]} after
+ * Returns a text with both changes, or `null` if they conflict. The library's own merge would also refuse changes of
+ * neighbouring lines, which are separate settings in most values.
+ * @param {string} base @param {string} mine @param {string} theirs
  */
-function hunks(before, after) {
-  const found = [];
-  let [row, column] = [0, 0];
-  for (const [nextRow, nextColumn] of [...common(before, after), [before.length, after.length]]) {
-    if (nextRow > row || nextColumn > column) {
-      found.push({ from: row, to: nextRow, text: after.slice(column, nextColumn) });
-    }
-    [row, column] = [nextRow + 1, nextColumn + 1];
-  }
-  return found;
+export function merge(base, mine, theirs) {
+  if (mine === theirs) return mine;
+  const lines = linesOf(base);
+  const both = [mine, theirs].flatMap((text) => listHunks(lines, linesOf(text))).sort((a, b) => a.from - b.from || a.to - b.to);
+  // Two equal deletions may mean two of several equal lines, so only an edit in place counts once.
+  const hunks = both.filter((hunk, at) => !keepsLength(hunk) || JSON.stringify(hunk) !== JSON.stringify(both[at - 1]));
+  return hunks.some((hunk, at) => at > 0 && conflicts(hunks[at - 1], hunk)) ? null : applyHunks(lines, hunks, (hunk) => hunk.lines).join("\n");
 }

@@ -1,8 +1,8 @@
 // Hooks that keep what a page shows up to date.
 import { useCallback, useEffect, useLayoutEffect, useMemo, useRef, useState } from "../vendor/hooks.js";
-import { isRefusal } from "./api.js";
+import { isRefusal, problemOf } from "./api.js";
 import { subscribe } from "./changes.js";
-import { connection, identity } from "./session.js";
+import { connection, identifyOwner, identity } from "./session.js";
 
 /** The shortest pause between two loads, however fast keys change. */
 const PAUSE_MIN_MS = 250;
@@ -75,9 +75,27 @@ export function useLoaded(load, inputs, { watch, only, every = watch === undefin
 /** Returns how long to wait before the next load, if there is to be one. @param {Error | undefined} error @param {number} [every] */
 function delayAfter(error, every) {
   if (!error) return every;
-  // A refusal lasts, and each one adds a line to the audit log.
+  // Each 403 adds a line to the audit log. New rights cause a load by themselves.
+  if (problemOf(error)?.status === 403) return undefined;
   if (isRefusal(error)) return every && Math.max(every, WATCHED_EVERY_MS);
   return Math.min(every ?? RETRY_MS, RETRY_MS);
+}
+
+/** @type {Map<string, unknown>} */
+const remembered = new Map();
+
+/**
+ * Like `useState`, but the value stays in this tab's memory while other pages are open. Each user has one in each namespace.
+ * @template T @param {string} name @param {T} initial @returns {[T, (value: T) => void]}
+ */
+export function useRemembered(name, initial) {
+  const key = `${identifyOwner()} ${name}`;
+  const [, setCount] = useState(0);
+  const set = (/** @type {T} */ value) => {
+    remembered.set(key, value);
+    setCount((count) => count + 1);
+  };
+  return [/** @type {T | undefined} */ (remembered.get(key)) ?? initial, set];
 }
 
 /** Returns the current time, and renders again every second. */

@@ -3,7 +3,7 @@ import { get, hasCode } from "./api.js";
 
 /**
  * @typedef {{ id: string, name?: string, metadata?: Record<string, unknown>, ttl_ms: number, remaining_ms: number,
- *   keys?: import("./entries.js").Named[] }} Lease
+ *   keys?: import("./entries.js").Named[], isReadOnly?: boolean }} Lease
  */
 
 const LIST_MAX = 10_000;

@@ -51,6 +51,17 @@ export function findWritablePrefix(folder) {
   return parts.sort().find((part) => part.startsWith(folder) && (folder !== "" || !part.startsWith("_tenure/")));
 }
 
+/** Returns the rules that can allow a write. Below `_tenure/`, only those count that begin there. @param {string} name */
+const listWriteRules = (name) =>
+  rulesFor("write").filter(({ key, prefix, start }) => !name.startsWith("_tenure/") || (key ?? prefix ?? start)?.startsWith("_tenure/"));
+
+/** Whether the user may write every key with a prefix. @param {string} prefix */
+export const canWriteFolder = (prefix) =>
+  isRoot() || listWriteRules(prefix).some((rule) => rule.all || (rule.prefix !== undefined && prefix.startsWith(rule.prefix)) || rangeHolds(rule, prefix));
+
+/** @param {import("./entries.js").Named} named */
+export const canWriteKey = (named) => isRoot() || listWriteRules(named.key ?? "").some((rule) => coversKey(rule, named));
+
 /** Whether a rule's range holds the first key with this prefix. @param {Rule} rule @param {string} prefix */
 const rangeHoldsFirstKey = ({ start, end }, prefix) => start !== undefined && start <= prefix && (!end || prefix < end);
 

@@ -6,7 +6,9 @@ import { Store } from "./store.js";
  *   start?: string, start_base64?: string, end?: string, end_base64?: string, locks?: string, semaphores?: string,
  *   elections?: string }} Rule
  * @typedef {{ user: string | null, roles: string[], via: string | null, namespace: string, user_namespace?: string,
- *   is_guest?: boolean, namespace_color?: string, namespace_roles?: Record<string, string[]>, rules?: Rule[] }} Identity
+ *   is_guest?: boolean, namespace_color?: string, namespace_roles?: Record<string, string[]>, rules?: Rule[],
+ *   secrets_revision?: number }} Identity
+ *   Any change of it reloads every `useLoaded`. So a new `secrets_revision` masks a key that has become secret.
  */
 
 const STORAGE_KEY = "tenure.namespace";
@@ -22,6 +24,9 @@ export const connection = new Store(/** @type {{ state: "live" | "offline" | "no
 
 /** The namespace on the screen, also if the member has chosen it. It is empty until that is known. */
 export const shownNamespace = () => namespace.value || (identity.value?.namespace ?? "");
+
+/** Returns a text that differs for each user in each namespace. */
+export const identifyOwner = () => JSON.stringify([identity.value?.namespace, identity.value?.user_namespace, identity.value?.user]);
 
 const namespaceInAddress = () => new URLSearchParams(location.search).get("ns");
 

@@ -8,7 +8,8 @@ const RETRY_MAX_MS = 3000;
 
 /**
  * Follows a watch until `signal` aborts. After a break it reconnects and resumes where it was. It does not use
- * `EventSource`, which gives up at the first answer other than 200 and does not say why.
+ * `EventSource`, which gives up at the first answer other than 200 and does not say why. A hidden tab closes its stream
+ * until it is shown again, because all tabs share the browser's six connections to a host.
  * @param {import("./api.js").Query & { after?: number }} query Without `after`, it begins at the newest revision.
  * @param {{ onChange: (change: any) => void, onState: (state: "connecting" | "live") => void, onGap: () => void }} listener
  *   `onGap` reports that changes were missed, because they were compacted or the store was replaced. It is
@@ -24,7 +25,9 @@ export async function watch(query, { onChange, onState, onGap }, signal) {
   let hasGap = false;
   let pause = RETRY_MIN_MS;
   while (!signal.aborted) {
+    if (document.hidden) await new Promise((resume) => document.addEventListener("visibilitychange", resume, { once: true, signal }));
     const attempt = new AbortController();
+    document.addEventListener("visibilitychange", () => document.hidden && attempt.abort(), { signal: attempt.signal });
     let timer = setTimeout(() => attempt.abort(), SILENCE_MS);
     try {
       const options = { query: { ...query, after }, signal: AbortSignal.any([signal, attempt.signal]), timeoutMs: 0 };

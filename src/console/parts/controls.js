@@ -2,7 +2,7 @@
 import { useId, useLayoutEffect, useRef, useState } from "../vendor/hooks.js";
 import { useUnmountSignal } from "../core/hooks.js";
 import { html } from "../core/html.js";
-import { Problem } from "./feedback.js";
+import { ActionProblem } from "./feedback.js";
 import { Icon } from "./icon.js";
 
 /** @typedef {import("../core/html.js").Children} Children */
@@ -100,7 +100,7 @@ export function Form({ submit, onSubmit, kind = "primary", disabled, actions, ch
   };
   return html`<form class="stack" onSubmit=${send}>
     ${children}
-    <${Problem} error=${error} />
+    <${ActionProblem} error=${error} />
     <div class="row form-actions"><${Button} type="submit" kind=${kind} disabled=${disabled} aria-busy=${isBusy}>${submit}<//>${actions}</div>
   </form>`;
 }

@@ -1,4 +1,5 @@
 // What a page shows instead of data, or beside it: notices, errors, empty states and placeholders.
+import { useLayoutEffect, useRef } from "../vendor/hooks.js";
 import { isRefusal, problemOf } from "../core/api.js";
 import { nameOf } from "../core/entries.js";
 import { count, withoutFlags } from "../core/format.js";
@@ -59,6 +60,16 @@ export function Problem({ error }) {
     ${hasDetail && problem.hint && html`<p class="dim">${toSentence(problem.hint)}</p>`}
   <//>`;
 }
+
+/** Scrolls to its content when it appears, and when `cause` changes. @param {{ cause?: unknown, children?: Children }} props */
+export function InView({ cause, children }) {
+  const box = useRef(/** @type {HTMLElement | null} */ (null));
+  useLayoutEffect(() => void box.current?.scrollIntoView({ block: "nearest" }), [cause]);
+  return html`<div class="in-view" ref=${box}>${children}</div>`;
+}
+
+/** Why an action has failed. A shortcut can start one while this place is out of sight. @param {{ error: Error | undefined }} props */
+export const ActionProblem = ({ error }) => error && html`<${InView} cause=${error}><${Problem} error=${error} /><//>`;
 
 /** Says that there is nothing yet. The children teach the next step. @param {{ icon: import("./icon.js").IconName, title: string, children?: Children }} props */
 export const Empty = ({ icon, title, children }) => html`<div class="empty">

@@ -87,7 +87,7 @@ export function ConnectionNotice() {
   const { state, since } = useStore(connection);
   if (state === "live") return null;
   // The frame and its namespace chooser need an identity, which a namespace cannot provide while its group is down.
-  const isStuck = namespace.value !== "" && identity.value === undefined;
+  const isStuck = !["", "default"].includes(namespace.value) && identity.value === undefined;
   return html`<div class="connection-notice">
     ${state === "offline"
       ? html`<${Notice} tone="bad" title="Connection lost">

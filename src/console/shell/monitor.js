@@ -6,6 +6,8 @@ import { toast } from "../core/announce.js";
 
 const EVERY_MS = 2000;
 const TIMEOUT_MS = 5000;
+/** A member without a quorum must say so before the request times out, or it would be taken for dead. */
+const MEMBER_TIMEOUT = "2s";
 
 let running = new AbortController();
 /** The last namespace that was missing or down. A guest who leaves it must not be sent straight back. */
@@ -18,13 +20,17 @@ export async function checkSession() {
   const state = await askMember(signal);
   if (signal.aborted) return;
   if (state !== connection.value.state) connection.set({ state, since: Date.now() });
-  setTimeout(() => signal.aborted || document.hidden || identity.value === null || checkSession(), EVERY_MS);
+  const isWaitingForLogin = () => identity.value === null && state === "live";
+  setTimeout(() => signal.aborted || document.hidden || isWaitingForLogin() || checkSession(), EVERY_MS);
 }
 
 /** @param {AbortSignal} signal @returns {Promise<typeof connection.value.state>} */
 async function askMember(signal) {
   try {
-    const response = await call("GET", "/v1/auth/whoami", { signal, timeoutMs: TIMEOUT_MS });
+    // No page opens without an identity, and the pages about the cluster are needed most while it has no quorum.
+    const isStuck = identity.value === undefined && connection.value.state === "no-leader";
+    const query = { consistency: isStuck ? "stale" : undefined, timeout: MEMBER_TIMEOUT };
+    const response = await call("GET", "/v1/auth/whoami", { query, signal, timeoutMs: TIMEOUT_MS });
     const me = await response.json();
     if (me.namespace === failedNamespace) failedNamespace = "";
     const home = namespace.value === "" && findGuestNamespace(me);

@@ -6,6 +6,8 @@
  * @typedef {import("../vendor/preact.js").FunctionComponent<{ rest: string }>} PageComponent
  */
 
+const RETRY_MS = 1000;
+
 /** @type {Page[]} */
 export const PAGES = [
   { path: "", folder: "overview", title: "Overview", icon: "layout-dashboard", key: "o", group: "" },
@@ -21,15 +23,29 @@ export const PAGES = [
   { path: "audit", folder: "audit", title: "Audit log", icon: "scroll-text", key: "u", group: "Administration" },
 ];
 
-/** @param {Page} page @returns {Promise<PageComponent>} */
-export async function loadPage({ folder }) {
-  const [module] = await Promise.all([import(`../pages/${folder}/page.js`), loadStyles(`pages/${folder}/page.css`)]);
-  return module.default;
+/**
+ * Waits out an outage. A browser does not fetch a module again that has failed to load, but it does fetch styles again.
+ * So the styles come first, and show that the member responds.
+ * @param {Page} page @param {() => boolean} isWanted @returns {Promise<PageComponent>}
+ */
+export async function loadPage({ folder }, isWanted) {
+  for (;;) {
+    try {
+      await loadStyles(`pages/${folder}/page.css`);
+      break;
+    } catch (error) {
+      await new Promise((resume) => setTimeout(resume, RETRY_MS));
+      if (!isWanted()) throw error;
+    }
+  }
+  return (await import(`../pages/${folder}/page.js`)).default;
 }
 
 /** @param {string} href */
 function loadStyles(href) {
-  if (document.querySelector(`link[href="${href}"]`)) return;
+  const known = /** @type {HTMLLinkElement | null} */ (document.querySelector(`link[href="${href}"]`));
+  if (known?.sheet) return;
+  known?.remove();
   const link = Object.assign(document.createElement("link"), { rel: "stylesheet", href });
   return new Promise((resolve, reject) => {
     link.onload = resolve;

@@ -1,19 +1,24 @@
 // The list of roles, and the dialogs that create, edit and delete one.
 import { useState } from "../../vendor/hooks.js";
+import { get } from "../../core/api.js";
 import { plural } from "../../core/format.js";
+import { useLoaded } from "../../core/hooks.js";
 import { html } from "../../core/html.js";
+import { isClusterUser } from "../../core/rights.js";
+import { shownNamespace } from "../../core/session.js";
 import { Button, Field, FormDialog } from "../../parts/controls.js";
 import { Notice } from "../../parts/feedback.js";
 import { Badge } from "../../parts/figures.js";
 import { rephraseField, send } from "./accounts.js";
 import { RuleEditor, RuleList } from "./rule-editor.js";
-import { NEW_DRAFT, findChanges, toDraft } from "./rules.js";
+import { NEW_DRAFT, findChanges, listProviderRules, toDraft } from "./rules.js";
 import { List, Name, listNames } from "./shared.js";
 
 /** @typedef {import("./accounts.js").Role} Role @typedef {import("./shared.js").DialogProps} DialogProps */
 
-/** @param {string} role @param {import("./accounts.js").Accounts} accounts */
-const usersOf = (role, { users }) => users.filter(({ roles }) => roles.includes(role)).map(({ name }) => name);
+/** Returns the users and guests who have a role. @param {string} role @param {import("./accounts.js").Accounts} accounts */
+const usersOf = (role, { users, guests }) =>
+  [...users, ...guests.map((guest) => ({ ...guest, name: `${guest.name} (guest)` }))].filter(({ roles }) => roles.includes(role)).map(({ name }) => name);
 
 /** @param {import("./shared.js").ListProps} props */
 export function Roles({ accounts, open }) {
@@ -74,10 +79,32 @@ function DeleteRole({ role: { name }, accounts, onClose, onDone }) {
   return html`<${FormDialog} title=${`Delete ${name}?`} kind="danger" submit="Delete role" disabled=${!now} onSubmit=${remove} onClose=${onClose}>
     ${now
       ? html`
-          <p>${users.length > 0 ? `This removes the role from ${plural(users.length, "user")} immediately: ${listNames(users)}.` : "No user has this role."}</p>
+          <p>${users.length > 0 ? `This removes the role from ${plural(users.length, "user")} immediately: ${listNames(users)}.` : "No account has this role."}</p>
+          <${ProviderRules} role=${name} />
           <h3>Permissions</h3>
           <${RuleList} rules=${now.rules} />
         `
       : html`<p>This role no longer exists.</p>`}
   <//>`;
+}
+
+/** Returns the identity provider's rules that can give a role, or `null` if the user may not see them. @param {string} role @param {AbortSignal} signal */
+async function loadProviderRules(role, signal) {
+  if (!(await get("/v1/auth/login", {}, signal)).oidc) return [];
+  if (!isClusterUser()) return null;
+  /** @type {{ settings: { name: string, value: string }[] }} */
+  const { settings } = await get("/v1/config", {}, signal);
+  return listProviderRules(settings.find(({ name }) => name === "oidc-roles")?.value ?? "", role, shownNamespace());
+}
+
+/** People who sign in with an identity provider have no account, so no list names them. @param {{ role: string }} props */
+function ProviderRules({ role }) {
+  const { data: rules, error } = useLoaded((signal) => loadProviderRules(role, signal), [role]);
+  if (rules?.length) {
+    return html`<${Notice} tone="warn" title="People who sign in with your identity provider can have this role">
+      <p>They lose it too. These rules in <code>oidc-roles</code> can give it:</p>
+      ${rules.map((rule) => html`<p><code>${rule}</code></p>`)}
+    <//>`;
+  }
+  return (rules === null || error) && html`<p>An identity provider may give it to others, who then lose it too.</p>`;
 }

@@ -76,3 +76,16 @@ export function findChanges(before, drafts) {
   const after = drafts.map(toRule);
   return { grant: after.filter((rule) => !before.includes(rule)), revoke: before.filter((rule) => !after.includes(rule)) };
 }
+
+/**
+ * Returns the rules of the setting `oidc-roles` that can give a role. Each is `CLAIM=VALUE:ROLE[@NAMESPACE]`, where `*` stands for any text.
+ * @param {string} setting @param {string} role @param {string} namespace
+ */
+export function listProviderRules(setting, role, namespace) {
+  const matches = (/** @type {string} */ pattern, /** @type {string} */ name) =>
+    new RegExp(`^${pattern.replace(/[^\w*]/g, "\\$&").replaceAll("*", ".*")}$`).test(name);
+  return setting.split(/[;\n]/).map((rule) => rule.trim()).filter((rule) => {
+    const [roles, namespaces = "default"] = rule.slice(rule.lastIndexOf(":") + 1).trim().split("@");
+    return matches(roles, role) && matches(namespaces, namespace);
+  });
+}

@@ -10,13 +10,15 @@ import { Empty, Loaded, Notice } from "../../parts/feedback.js";
 import { Badge } from "../../parts/figures.js";
 import { Card, PageHeader, Table } from "../../parts/layout.js";
 import { Bounded } from "../../parts/lists.js";
+import { useReports } from "../members/cluster.js";
 import { describeOperation } from "./sentences.js";
 
 /**
  * @typedef {{ time: string, member: string, user?: string, by: string, address?: string, operation: string, namespace?: string, message?: string,
  *   on?: Record<string, unknown>[], result: "done" | "refused" | "failed" | "unknown", request_id?: string,
  *   claim?: Record<string, unknown>, compared?: Record<string, unknown>[], dry_run?: boolean, replayed?: boolean, changed?: boolean, follow_up?: boolean,
- *   secrets?: Record<string, unknown>[], refusal?: { reason: string } }} Line
+ *   secrets?: Record<string, unknown>[], refusal?: { reason: string }, token_name?: string,
+ *   changes?: { token_name?: string, user?: string }[] }} Line
  * @typedef {{ members: { name: string, enabled?: boolean, problem?: string }[], items: Line[] }} Audit
  */
 
@@ -63,12 +65,13 @@ function Log({ audit: { members, items } }) {
     ${gaps.length > 0 && html`<${Notice} tone="warn" title="Entries from some members are missing">
       ${gaps.map(({ name, problem }) => html`<p>${problem ?? `The audit log is off on ${name}.`}</p>`)}
     <//>`}
+    <${Restarts} items=${items} />
     <div class="row">
       <${SearchField} label="Search users, operations and keys" value=${search} onChange=${setSearch} />
       <${Field} label="Result" hideLabel options=${RESULTS} value=${result} onChange=${setResult} />
     </div>
     <${Card} flush>
-      ${items.length === 0 && html`<${Empty} icon="scroll-text" title="No entries yet"><p>The next change or login appears here.</p><//>`}
+      ${items.length === 0 && html`<${Empty} icon="scroll-text" title="No recent entries"><p>The next change or login appears here.</p><//>`}
       ${items.length > 0 && matches.length === 0 && html`<${Empty} icon="search" title="No entries match"><p>Older entries are in the members' files.</p><//>`}
       ${matches.length > 0 && html`<${Bounded} rows=${matches} step=${ROWS_STEP} noun="entries">${(/** @type {Line[]} */ shown) =>
         html`<${Table} label="Audit log" rows=${shown} rowKey=${keyOf} columns=${columns} />`}<//>`}
@@ -83,13 +86,27 @@ function Log({ audit: { members, items } }) {
   `;
 }
 
+/** A member forgets its lines when it stops. This names those that have started within the time that the page covers. @param {{ items: Line[] }} props */
+function Restarts({ items }) {
+  const { data: reports = [] } = useReports();
+  const coveredSince = items.length < QUERY.limit ? 0 : Date.parse(items[items.length - 1].time);
+  const starts = reports.flatMap(({ name, status }) => (status ? { name, at: Date.parse(status.time) - status.uptime_ms } : []));
+  const shown = starts.filter(({ at }) => at > coveredSince).sort((a, b) => b.at - a.at);
+  if (starts.length > 0 && shown.length === 0) return null;
+  return html`<p class="dim" role="note">
+    Entries from before a member last started are only in its file.
+    ${shown.length > 0 && ` ${shown.map(({ name, at }) => `${name} started at ${time(at)}`).join(", ")}.`}
+  </p>`;
+}
+
 /** Expired leases have no request id. @param {Line} line */
 const keyOf = (line) => `${line.member} ${line.time} ${line.request_id || JSON.stringify(line.on)}`;
 
 /** @param {Line} line */
-function describeTargets({ on: touched = [], claim, compared = [], secrets = [], namespace, message, refusal }) {
+function describeTargets({ on: touched = [], claim, compared = [], secrets = [], namespace, message, refusal, operation, changes = [] }) {
+  const tokens = changes.flatMap(({ token_name, user }) => (token_name && operation.startsWith("token") ? { token: `${token_name} of ${user}` } : []));
   // A claim's key and lease say less than its name.
-  const on = claim ? [claim] : [...touched, ...compared];
+  const on = claim ? [claim] : tokens.length > 0 ? tokens : [...touched, ...compared];
   const listsSecrets = secrets.length > 0 && JSON.stringify(secrets) !== JSON.stringify(on);
   const [[kind, name] = []] = Object.entries(on[0] ?? {});
   return html`
@@ -107,7 +124,12 @@ function describeTargets({ on: touched = [], claim, compared = [], secrets = [],
 /** @type {{ title: string, cell: (line: Line) => import("../../core/html.js").Children }[]} */
 const COLUMNS = [
   { title: "Time", cell: (line) => html`<time datetime=${line.time}>${time(line.time)}</time>` },
-  { title: "User", cell: ({ user, by }) => user ?? html`<span class="dim">${describeCaller(by)}</span>` },
+  {
+    title: "User",
+    cell: ({ user, by, token_name }) => html`
+      ${user ?? html`<span class="dim">${describeCaller(by)}</span>`}${token_name && html`<p class="dim small">with the token ${token_name}</p>`}
+    `,
+  },
   { title: "Operation", cell: describeOperation },
   { title: "Target", cell: describeTargets },
   { title: "Result", cell: ({ result }) => html`<span class="numeric"><${Badge} tone=${TONES[result]} dot>${result}<//></span>` },

@@ -69,6 +69,7 @@ const PHRASES = {
   "campaign in an election": "electionCampaign electionHold Campaign",
   "campaign, or update a candidate's value": "electionProclaim",
   "update the leader's value": "Proclaim",
+  "remove an election's leader": "electionBreak",
   "resign from an election": "electionResign Resign",
   "view the members": "clusterGet clusterStatusGet memberList memberGet MemberList",
   "add a member": "memberAdd MemberAdd",
@@ -138,13 +139,17 @@ const RESERVED = [
   { prefix: "_tenure/secrets/", noun: "a secret mark", write: "mark keys as secret", delete: "remove a secret mark" },
 ];
 
+/** Claims are keys too, which a transaction can change. */
+const CLAIM_NOUNS = { "_tenure/locks/": "a lock", "_tenure/semaphores/": "a semaphore", "_tenure/elections/": "an election" };
+
 /** @param {Line} line */
 function choosePhrase({ operation, on = [] }) {
   const phrase = PHRASE_OF.get(operation) ?? `call ${operation}`;
   const [verb] = phrase.split(" ");
   const names = on.map(({ key, prefix }) => String(key ?? prefix));
   const reserved = RESERVED.find(({ prefix }) => names.some((name) => name.startsWith(prefix)));
-  if (!reserved) return phrase;
+  const [, claim] = Object.entries(CLAIM_NOUNS).find(([prefix]) => names.some((name) => name.startsWith(prefix))) ?? [];
+  if (!reserved) return verb === "run" && claim ? `${phrase} that involves ${claim}` : phrase;
   if (verb === "write" || verb === "patch") return reserved.write;
   if (verb === "delete") return reserved.delete;
   return ["run", "apply", "undo"].includes(verb) ? `${phrase} that involves ${reserved.noun}` : phrase;

@@ -1,6 +1,6 @@
 // The continuous backup: how recent it is, which moments it can restore, and its images.
 import { buildSharedUrl, get } from "../../core/api.js";
-import { dateTime, duration, size, time } from "../../core/format.js";
+import { dateTime, duration, plural, size, time } from "../../core/format.js";
 import { useLoaded } from "../../core/hooks.js";
 import { html } from "../../core/html.js";
 import { Button } from "../../parts/controls.js";
@@ -38,6 +38,9 @@ const NotSetUp = () => html`<${Card}><${Empty} icon="archive" title="Continuous 
 /** @param {{ backups: Backups }} props */
 function Continuous({ backups: { location, encrypted, warning, restorable, timeline = 1, periods = [], groups = [], images } }) {
   const [newest] = images;
+  // With a warning, the location may have backups that cannot be listed.
+  const [noTime, noImage] = warning ? ["Unknown", "Unknown"] : ["Not yet", "None yet"];
+  const covered = periods.reduce((sum, { from, to }) => sum + Date.parse(to) - Date.parse(from), 0);
   const differing = groups.filter((group) => JSON.stringify(group.periods) !== JSON.stringify(periods));
   const spans = [
     ...listSpans("All", periods),
@@ -49,13 +52,13 @@ function Continuous({ backups: { location, encrypted, warning, restorable, timel
       <p>The location also holds an earlier or another history of this cluster. <code>tenure backup status</code> lists them all.</p>
     <//>`}
     <div class="stats">
-      <${Stat} icon="clock" label="Backed up until" value=${restorable ? time(restorable.to) : "Not yet"}>
+      <${Stat} icon="clock" label="Backed up until" value=${restorable ? time(restorable.to) : noTime}>
         ${restorable && html`<${Ago} at=${restorable.to} />`}
       <//>
-      <${Stat} icon="calendar" label="Restore window" value=${restorable ? duration(Date.parse(restorable.to) - Date.parse(restorable.from)) : "Not yet"}>
-        ${restorable && `since ${time(restorable.from)}`}
+      <${Stat} icon="calendar" label="Restore window" value=${restorable ? duration(covered) : noTime}>
+        ${restorable && `since ${time(restorable.from)}${periods.length > 1 ? `, not counting ${plural(periods.length - 1, "gap")}` : ""}`}
       <//>
-      <${Stat} icon="archive" label="Last full image" value=${newest ? html`<${Ago} at=${newest.at} />` : "None yet"}>${newest && size(newest.bytes)}<//>
+      <${Stat} icon="archive" label="Last full image" value=${newest ? html`<${Ago} at=${newest.at} />` : noImage}>${newest && size(newest.bytes)}<//>
       <${Stat} icon=${encrypted ? "lock" : "lock-open"} label="Location" value=${encrypted ? "Encrypted" : "Not encrypted"}><code>${location}</code><//>
     </div>
     ${(periods.length > 1 || differing.length > 0) && html`<${Card} title="Restorable periods" icon="calendar" about="You cannot restore to a time inside a gap." flush>
@@ -65,7 +68,9 @@ function Continuous({ backups: { location, encrypted, warning, restorable, timel
     <${Card} title="Full images" icon="archive" about="A restore starts from an image and replays the log after it." flush>
       ${newest
         ? html`<${Table} label="Full images" rows=${images} rowKey=${(/** @type {Image} */ { at }) => at} columns=${COLUMNS} />`
-        : html`<${Empty} icon="archive" title="No image yet"><p>The leader writes the first one soon after it starts.</p><//>`}
+        : html`<${Empty} icon="archive" title=${warning ? "No image was found" : "No image yet"}>
+          <p>${warning ? "The location may have images that this member cannot read." : "The leader writes the first one soon after it starts."}</p>
+        <//>`}
     <//>
   `;
 }

@@ -7,7 +7,7 @@ import { count, shorten } from "../../core/format.js";
 import { useLoaded } from "../../core/hooks.js";
 import { html } from "../../core/html.js";
 import { LeaseTimes } from "../../core/lease-times.js";
-import { isRoot } from "../../core/rights.js";
+import { canWriteFolder, isRoot } from "../../core/rights.js";
 import { identity } from "../../core/session.js";
 import { useStore } from "../../core/store.js";
 import { Button, FormDialog } from "../../parts/controls.js";
@@ -32,9 +32,17 @@ const EVERY_MS = 2000;
 const NAMES_SHOWN = 20;
 const CLAIMS_SHOWN = 6;
 const CLAIMS_STEP = 100;
+const BREAK_ACTIONS = ["lock", "write"];
 
 /** @param {Claim} claim */
 const nameHolder = ({ owner, lease }) => owner ?? `lease ${lease}`;
+
+/** Whether the user may end the claims of others. The action `take` covers only their own. @param {Kind} kind @param {string} name */
+function canBreak(kind, name) {
+  const patterns = (identity.value?.rules ?? []).flatMap((rule) => (rule.actions.some((action) => BREAK_ACTIONS.includes(action)) && rule[kind.path]) || []);
+  const isNamed = patterns.some((pattern) => (pattern.endsWith("*") ? name.startsWith(pattern.slice(0, -1)) : name === pattern));
+  return isNamed || canWriteFolder(`${baseKey(kind, name)}/`);
+}
 
 /** @param {{ kind: Kind, search: string }} props */
 export function Claims({ kind, search }) {
@@ -117,7 +125,7 @@ function Queues({ kind, queues, search, onEnd }) {
     { title: "Token", cell: ({ claim }) => claim && html`<span class="mono dim">${claim.token}</span>` },
     { title: "Duration", cell: ({ claim }) => claim && html`<${Elapsed} since=${claim.since} />` },
     { title: "Lease left", cell: ({ claim }) => claim && claim.ttl_ms > 0 && html`<${LeaseLeft} remainingMs=${claim.remaining_ms} ttlMs=${claim.ttl_ms} />` },
-    { title: "", cell: (row) => !row.isShowMore && row.claim?.state !== "waiting" && html`<${EndButton} kind=${kind} row=${row} onEnd=${onEnd} />` },
+    { title: "", cell: (row) => !row.isShowMore && row.claim?.state !== "waiting" && canBreak(kind, row.queue.name) && html`<${EndButton} kind=${kind} row=${row} onEnd=${onEnd} />` },
   ];
   const rowKey = (/** @type {Row} */ { queue, claim }) => `${claim?.token} ${claim?.lease} ${queue.name}`;
   return html`<${Bounded} rows=${found} step=${NAMES_SHOWN} noun=${kind.path}>${(/** @type {Queue[]} */ shown) =>

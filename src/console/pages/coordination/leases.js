@@ -32,8 +32,11 @@ const nameLease = ({ id, name }) => name ?? id;
 
 /** @param {string} search Finds names beyond the first `LEASES_MAX`. @param {AbortSignal} signal */
 async function loadLeases(search, signal) {
-  /** @type {(prefix?: string) => Promise<{ items: Lease[], more: boolean }>} */
-  const list = (prefix) => get("/v1/leases", { prefix, limit: LEASES_MAX }, signal);
+  const list = async (/** @type {string | undefined} */ prefix = undefined) => {
+    /** @type {{ items: Lease[], more: boolean, read_only?: string[] }} */
+    const { items, more, read_only } = await get("/v1/leases", { prefix, limit: LEASES_MAX }, signal);
+    return { items: items.map((lease) => ({ ...lease, isReadOnly: read_only?.includes(lease.id) })), more };
+  };
   const { items, more } = await list();
   const found = more && search ? (await list(search)).items : [];
   const leases = [...new Map([...items, ...found].map((lease) => [lease.id, lease])).values()];
@@ -78,7 +81,7 @@ function LeaseTable({ leases, search, onOpen }) {
       title: "",
       cell: (lease) => html`
         <${Button} kind="quiet" label=${`Keys of ${nameLease(lease)}`} onClick=${() => onOpen({ lease })}>Keys<//>
-        <${Button} kind="quiet" label=${`Revoke ${nameLease(lease)}`} onClick=${() => onOpen({ lease, isRevoking: true })}>Revoke<//>
+        ${!lease.isReadOnly && html`<${Button} kind="quiet" label=${`Revoke ${nameLease(lease)}`} onClick=${() => onOpen({ lease, isRevoking: true })}>Revoke<//>`}
       `,
     },
   ];

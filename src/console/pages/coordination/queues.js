@@ -1,5 +1,5 @@
 // Loads the locks, semaphores or elections that a user may see, and ends a claim.
-import { ask, get, isRefusal, jsonBody } from "../../core/api.js";
+import { ask, get, isRefusal, jsonBody, rephrase } from "../../core/api.js";
 import { nameAddress } from "../../core/entries.js";
 import { baseKey, claimsPrefix } from "./kinds.js";
 import { findSince } from "./since.js";
@@ -110,24 +110,16 @@ const readLog = (query, signal) =>
   });
 
 /** Deletes exactly this claim, and never a later one of the same or another holder. @param {Kind} kind @param {Claim} claim */
-export async function endClaim(kind, { name, token, lease }) {
-  // Other clients may name their keys differently, so the key is looked up.
-  const query = { prefix: `${baseKey(kind, name)}/`, keys_only: true, sort: "create", limit: 10_000 };
-  /** @type {{ items: import("../../core/entries.js").Entry[] }} */
-  const { items } = await get("/v1/kv", query);
-  const entry = items.find((entry) => entry.create_revision === token && (entry.lease ?? lease) === lease);
-  const key = { key: entry?.key, key_base64: entry?.key_base64 };
-  const isEnded = entry && (await runTransaction({ if: [{ ...key, create_revision: token }], then: [{ delete: key }] }));
-  if (!isEnded) throw new Error(`This claim has already ended, so nothing was changed. The ${kind.noun} may have a new holder.`);
+export function endClaim(kind, { name, token }) {
+  const { path, query } = nameAddress(`/v1/${kind.path}`, name);
+  const hasEnded = `This claim has already ended, so nothing was changed. The ${kind.noun} may have a new holder.`;
+  return rephrase(ask("DELETE", path, { query: { ...query, token } }), { "claim-not-found": hasEnded });
 }
 
 /** Deletes the limit of a semaphore that nobody uses. @param {Kind} kind @param {Queue} queue */
 export async function removeSemaphore(kind, { name, limit }) {
   const key = baseKey(kind, name);
   const conditions = [{ prefix: `${key}/`, exists: false }, { key, value: String(limit) }];
-  const isRemoved = await runTransaction({ if: conditions, then: [{ delete: { key } }] });
-  if (!isRemoved) throw new Error("This semaphore has just been used or removed, so nothing was changed.");
+  const { succeeded } = await ask("POST", "/v1/txn", jsonBody({ if: conditions, then: [{ delete: { key } }] }));
+  if (!succeeded) throw new Error("This semaphore has just been used or removed, so nothing was changed.");
 }
-
-/** @param {object} transaction @returns {Promise<boolean>} Whether its conditions held. */
-const runTransaction = async (transaction) => (await ask("POST", "/v1/txn", jsonBody(transaction))).succeeded;

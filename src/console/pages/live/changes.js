@@ -3,6 +3,7 @@ import { useMemo, useState } from "../../vendor/hooks.js";
 import { shellQuote, tenureCommand } from "../../core/commands.js";
 import { nameOf } from "../../core/entries.js";
 import { count, plural, time } from "../../core/format.js";
+import { useRemembered } from "../../core/hooks.js";
 import { html } from "../../core/html.js";
 import { Button, SearchField } from "../../parts/controls.js";
 import { Command } from "../../parts/copy.js";
@@ -21,7 +22,7 @@ const ROWS_SHOWN = 100;
 
 /** It follows the `targets` that it was first rendered with. @param {{ targets: import("./follow.js").Targets }} props */
 export function Changes({ targets }) {
-  const [search, setSearch] = useState("");
+  const [search, setSearch] = useRemembered(`filter of ${JSON.stringify(targets)}`, "");
   const filter = search.toLowerCase();
   const { state, error, gapAt, snapshot, rate } = useFeed(targets, filter);
   // An open row pauses the list too, or it would scroll away.

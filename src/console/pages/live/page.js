@@ -33,7 +33,7 @@ export default function Live({ rest }) {
     ${readable.length > TARGETS_MAX && html`<${Notice} tone="warn" title=${`This page follows only the first ${TARGETS_MAX} of your prefixes and keys`}>
       <p>Enter a prefix to follow another one.</p>
     <//>`}
-    <${Changes} key=${JSON.stringify([targets, me?.roles, me?.rules])} targets=${targets} />
+    <${Changes} key=${JSON.stringify([targets, me?.roles, me?.rules, me?.secrets_revision])} targets=${targets} />
   `;
 }
 

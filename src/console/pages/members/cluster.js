@@ -5,6 +5,8 @@ import { plural } from "../../core/format.js";
 import { useLoaded } from "../../core/hooks.js";
 import { html } from "../../core/html.js";
 import { isClusterUser } from "../../core/rights.js";
+import { connection } from "../../core/session.js";
+import { useStore } from "../../core/store.js";
 import { Badge } from "../../parts/figures.js";
 import { isUp } from "./health.js";
 
@@ -14,7 +16,8 @@ import { isUp } from "./health.js";
 export const leaders = [];
 export const LEADERS_MAX = 20;
 
-export const useCluster = () => useLoaded(async (signal) => {
+/** @param {AbortSignal} signal */
+async function loadCluster(signal) {
   /** @type {import("./health.js").Cluster} */
   const cluster = await get("/v1/cluster", {}, signal);
   const { term, leader, members } = cluster;
@@ -22,7 +25,16 @@ export const useCluster = () => useLoaded(async (signal) => {
   if (leaders[0]?.leader !== leader || (leader && leaders[0].term !== term)) leaders.unshift({ at: Date.now(), term, leader });
   leaders.splice(LEADERS_MAX);
   return cluster;
-}, [], { every: 2000 });
+}
+
+/** Without contact, the members that were up are in an unknown state. The one that served this page may be dead. */
+export function useCluster() {
+  const state = useLoaded(loadCluster, [], { every: 2000 });
+  const isOffline = useStore(connection).state === "offline";
+  if (!state.data || !(state.error || isOffline)) return { ...state, isCurrent: !state.error };
+  const forget = (/** @type {Member} */ member) => (isUp(member) ? { ...member, state: "unknown", lag_entries: null, last_contact_ms: null } : member);
+  return { ...state, data: { ...state.data, members: state.data.members.map(forget) }, isCurrent: false };
+}
 
 /** Loads each member's own status, apart from `useCluster` because a silent member delays it. @returns {import("../../core/hooks.js").Loaded<import("./health.js").Report[]>} */
 export const useReports = () =>
@@ -43,6 +55,7 @@ export function useGroups() {
 /** @param {{ member: Member }} props */
 export function StateBadge({ member }) {
   if (!isUp(member)) return html`<${Badge} tone="bad" dot>Unreachable<//>`;
+  if (member.state === "unknown") return html`<${Badge} dot>Unknown<//>`;
   if (member.state === "leader") return html`<${Badge} tone="accent" icon="crown">Leader<//>`;
   if (member.state === "candidate") return html`<${Badge} tone="warn" dot>No leader<//>`;
   return html`<${Badge} tone="good" dot>${member.role === "learner" ? "Learner" : "Follower"}<//>`;

@@ -26,14 +26,14 @@ export default function Members() {
   const [isAdding, setAdding] = useState(false);
   const [nextLeader, setNextLeader] = useState(/** @type {import("./health.js").Member | null} */ (null));
   const canAdd = isClusterUser() && hasAction("operate");
-  const reportOf = (/** @type {string} */ name) => (reports.error ? undefined : reports.data?.find((report) => report.name === name));
+  const reportOf = (/** @type {string} */ name) => (reports.error || !cluster.isCurrent ? undefined : reports.data?.find((report) => report.name === name));
   return html`
     <${PageHeader} title="Members" about="The servers of this cluster and their health.">
       <${CopyAsCurl} path=${isClusterUser() ? "/v1/cluster/status" : "/v1/cluster"} />
       ${canAdd && html`<${Button} kind="primary" icon="plus" onClick=${() => setAdding(true)}>Add a member<//>`}
     <//>
     <${Loaded} state=${cluster}>${(/** @type {import("./health.js").Cluster} */ data) => html`
-      ${!cluster.error && html`<${Health} verdicts=${judgeCluster(data, groups)} />`}
+      ${cluster.isCurrent && html`<${Health} verdicts=${judgeCluster(data, groups)} />`}
       ${!cluster.error && groups.length > 0 && html`<${Problem} error=${groupsError} />`}
       ${(!cluster.error || isRefusal(reports.error)) && html`<${Problem} error=${reports.error} />`}
       <div class="grid">

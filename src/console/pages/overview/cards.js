@@ -6,7 +6,7 @@ import { plural } from "../../core/format.js";
 import { useLoaded } from "../../core/hooks.js";
 import { html } from "../../core/html.js";
 import { keyLink } from "../../core/key-links.js";
-import { isRoot, readableParts } from "../../core/rights.js";
+import { hasAction, isRoot, readableParts } from "../../core/rights.js";
 import { linkTo } from "../../core/route.js";
 import { Command } from "../../parts/copy.js";
 import { Empty, Loaded } from "../../parts/feedback.js";
@@ -32,7 +32,7 @@ export function FirstStep() {
 }
 
 /** @param {{ members: import("../members/health.js").Member[] }} props */
-export const Members = ({ members }) => html`<${Card} flush title="Members" icon="server" actions=${more("members", members.length > 1 ? "Details" : "Details and adding members")}>
+export const Members = ({ members }) => html`<${Card} flush title="Members" icon="server" actions=${more("members", members.length > 1 || !hasAction("operate") ? "Details" : "Details and adding members")}>
   <ul class="plain rows">
     ${members.map((member) => html`<li key=${member.id}>
       <strong>${member.name}</strong>

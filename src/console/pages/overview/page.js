@@ -29,7 +29,7 @@ export default function Overview() {
   const reports = useReports();
   const groups = useGroups();
   const statuses = (!reports.error && reports.data?.map((report) => report.status)) || [];
-  const isCurrent = !cluster.error && !status.error && !(groups.error && groups.data?.length);
+  const isCurrent = cluster.isCurrent && !cluster.error && !status.error && !(groups.error && groups.data?.length);
   return html`
     <${PageHeader} title="Overview" about=${`Cluster health, and usage of the namespace ${identity.value?.namespace}.`}>
       <${CopyAsCurl} path="/v1/cluster" />

@@ -19,11 +19,12 @@ export function explainDeparture({ reason, by, message = "" }) {
   const [, tag, rest] = /^(lost-contact|check-failed): (.*)$/s.exec(message) ?? [];
   const withDetail = (/** @type {string} */ text, detail = message) => (detail ? `${text}: ${shorten(detail, MESSAGE_SHOWN)}` : text);
   if (reason === "maintenance") return withDetail(by ? `In maintenance, started by ${by}` : "In maintenance");
+  if (reason === "maintenance-ended") return by ? `Its maintenance was ended by ${by}` : "Its maintenance has ended";
   if (reason === "check-failed") return withDetail("It failed its check");
   if (tag === "check-failed") return withDetail("It failed its check", rest);
   if (reason === "expired") return "It lost contact: its lease expired";
   if (reason === "lease_revoked") return tag ? withDetail("It lost contact", rest) : withDetail("It deregistered");
-  return withDetail(by ? `Its key was deleted by ${by}` : "Its key was deleted");
+  return withDetail(by ? `It was deregistered by ${by}` : "It was deregistered");
 }
 
 /** @param {{ services: import("./model.js").Service[], completeSince?: string }} props */

@@ -10,7 +10,7 @@ import { isOverdue } from "../../core/lease-times.js";
  * @typedef {Registration & { lease?: string, ttlMs?: number, since: import("../../parts/leases.js").Since | null }} Registered
  * @typedef {Registered & { health: Health, remainingMs?: number }} Instance
  * @typedef {Registration & { revision: number, at?: string, by?: string, message?: string,
- *   reason?: "deleted" | "expired" | "lease_revoked" | "check-failed" | "maintenance" }} Departure
+ *   reason?: "deleted" | "expired" | "lease_revoked" | "check-failed" | "maintenance" | "maintenance-ended" }} Departure
  *   Without a `reason` it is not in the history, and `at` is when the page noticed it.
  * @typedef {{ name: string, instances: Instance[], departures: Departure[], counts: Record<Health, number> }} Service
  */
@@ -88,7 +88,11 @@ function judgeRollingInstance({ service, meta }) {
 export function mergeAbsences(departures, absences, registered) {
   const byKey = new Map(departures.map((departure) => [departure.key, departure]));
   const present = new Set(registered.map(({ key }) => key));
-  for (const absence of absences.filter(({ key }) => !present.has(key))) {
+  // The end of a maintenance replaces the reason of an earlier departure. Other absences apply only while the key is gone.
+  const explains = (/** @type {Departure} */ { key, reason, revision }) =>
+    (reason === "maintenance-ended" ? revision > (byKey.get(key)?.revision ?? Infinity) : !present.has(key));
+  for (const absence of absences) {
+    if (!explains(absence)) continue;
     const { reason, message, revision, at, by } = absence;
     byKey.set(absence.key, { ...(byKey.get(absence.key) ?? absence), reason, message, revision, at, by });
   }

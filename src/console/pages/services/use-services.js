@@ -1,6 +1,7 @@
 // Keeps the services that the user may read current: their keys by a watch, and their leases by asking.
 import { useEffect, useMemo, useRef } from "../../vendor/hooks.js";
 import { announce } from "../../core/announce.js";
+import { isRefusal } from "../../core/api.js";
 import { useLoaded } from "../../core/hooks.js";
 import { LeaseTimes } from "../../core/lease-times.js";
 import { readableParts } from "../../core/rights.js";
@@ -31,7 +32,7 @@ function readableRanges(prefix) {
 
 /** @param {string} name One service, or all if it is empty. */
 export function useServices(name) {
-  useStore(identity);
+  const me = useStore(identity);
   const prefix = name ? `${ROOT}${name}/` : ROOT;
   const ranges = readableRanges(prefix);
   const registries = useMemo(() => ranges.map((range) => new Registry(range)), [JSON.stringify(ranges)]);
@@ -47,8 +48,9 @@ export function useServices(name) {
     return { remaining, checked, untimed: ids.filter((id) => !remaining.has(id)).length };
   };
   const times = useLoaded(readTimes, [registries, hasLeases], { every: LEASES_EVERY_MS });
-  const absences = useMemo(() => new Absences(), [registries]);
-  const absent = useLoaded((signal) => absences.load(ranges, signal), [absences], { every: LEASES_EVERY_MS });
+  const absences = useMemo(() => new Absences(), [registries, me]);
+  const isReadable = state.data !== undefined && !isRefusal(state.error);
+  const absent = useLoaded(async (signal) => (isReadable ? absences.load(ranges, signal) : []), [absences, isReadable], { every: LEASES_EVERY_MS });
   /** @type {Catalog | undefined} */
   const data = useMemo(() => {
     const parts = state.data;

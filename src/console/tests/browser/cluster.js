@@ -155,6 +155,17 @@ describe("three members", () => {
     await page.getByRole("dialog").waitFor();
   });
 
+  test("a new member cannot have the peer address of a running one", async () => {
+    const page = await suite.open("members");
+    await page.getByRole("button", { name: "Add a member" }).click();
+    const dialog = page.getByRole("dialog");
+    await dialog.getByLabel("Name").fill("n4");
+    await dialog.getByLabel(/^Peer/).fill(`http://127.0.0.1:${suite.cluster.members[1].peerPort}`);
+    await dialog.getByRole("button", { name: "Get the command" }).click();
+    await dialog.getByText("belongs to n2, which is running").waitFor();
+    assert.equal((await suite.api("GET", "/v1/cluster")).members.length, 3);
+  });
+
   test("a member that is killed is shown as such on every page, until it is back", async () => {
     const { leader } = await suite.api("GET", "/v1/cluster");
     const victim = suite.cluster.members.findLast(({ name }) => name !== leader);

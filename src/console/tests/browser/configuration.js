@@ -178,3 +178,37 @@ test("the audit log describes an apply and an undo", async () => {
   const page = await suite.open("audit", { user: "root" });
   for (const text of ["Applied a configuration", "Undid a revision"]) await see(page, text);
 });
+
+test("the exclusions of a promotion stay while other pages are open", async () => {
+  await suite.api("POST", "/v1/namespaces", { name: "source" });
+  for (const key of ["kept/host", "kept/pool"]) await put(`${key}?ns=source`, "new");
+  await put("kept/host", "own");
+  const { page, panel } = await open("kept/");
+  await compareWith(panel, "source");
+  await panel.locator("textarea").fill("host");
+  await see(panel, "1 to create");
+  await page.getByRole("link", { name: "Members" }).click();
+  await page.getByRole("heading", { name: "Members" }).waitFor();
+  await page.goBack();
+  await panel.getByRole("tab", { name: "Compare" }).click();
+  await see(panel, "1 to create");
+  assert.equal(await panel.locator("textarea").inputValue(), "host");
+  assert.doesNotMatch(await panel.innerText(), /1 to overwrite/);
+});
+
+test("a reader is offered nothing that writes", async () => {
+  await suite.api("POST", "/v1/users", { name: "rita", password: "ritapw", roles: ["reader"] });
+  for (const value of ["old", "new"]) await put("look/only", value);
+  const { id } = await suite.api("POST", "/v1/leases", { ttl: "1h", name: "worker" });
+  await put(`look/leased?lease=${id}`, "1");
+  await suite.api("POST", "/v1/locks/look", { owner: "holder", ttl: "1h" });
+  const { page, panel } = await open("look/", { user: "rita" });
+  const listOffers = () => page.getByRole("main").getByRole("button", { name: /^(Copy$|Restore|Delete|Undo|Break|Revoke|Save|Add)/ }).allInnerTexts();
+  await panel.getByRole("tab", { name: "History" }).click();
+  await panel.getByRole("list", { name: "Revisions" }).getByRole("button").first().click();
+  await panel.locator("summary").waitFor();
+  assert.deepEqual(await listOffers(), []);
+  await page.getByRole("link", { name: "Coordination" }).click();
+  for (const text of ["holder", "worker"]) await see(page.getByRole("table"), text);
+  assert.deepEqual(await listOffers(), []);
+});

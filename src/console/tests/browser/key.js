@@ -69,6 +69,95 @@ test("a change leaves the draft and the caret alone, and can be merged or overru
   assert.equal((await read("merge")).value, "mine");
 });
 
+test("an edit changes no line end, also in a long value with mixed ones", async () => {
+  await put("ends", "a=1\r\nb=2\nc=3\n");
+  const short = await open("ends");
+  await short.value.press("Control+Home");
+  await short.page.keyboard.type("#");
+  await short.button("Save").click();
+  await short.saved();
+  assert.equal((await read("ends")).value, "#a=1\r\nb=2\nc=3\n");
+
+  const text = `${Array.from({ length: 3000 }, (_, at) => `line ${at}${at % 10 === 0 ? "\r\n" : "\n"}`).join("")}last`;
+  await put("ends", text);
+  const { page, pane, value, button, saved } = await open("ends");
+  for (const place of ["Control+Home", "Control+End"]) {
+    await value.press(place);
+    await page.keyboard.type("#");
+  }
+  await button("Save").click();
+  await saved();
+  assert.equal((await read("ends")).value, `#${text}#`);
+  await pane.getByRole("tab", { name: "History" }).click();
+  await pane.getByText("+ last#").waitFor();
+  assert.deepEqual(await pane.locator(".diff .added").allTextContents(), ["+ #line 0␍␊", "+ last#"]);
+});
+
+test("changes of neighbouring lines, and of distant lines in a long value, are merged", async () => {
+  const base = Array.from({ length: 3000 }, (_, at) => `key${at}=old`).join("\n");
+  const edit = (text, ...lines) => lines.reduce((edited, at) => edited.replace(`key${at}=old`, `key${at}=new`), text);
+  await put("merge-long", base);
+  const { page, value, button, holds, saved } = await open("merge-long");
+  await holds(base);
+  for (const place of ["Control+Home", "Control+End"]) {
+    await value.press(place);
+    await page.keyboard.type("#");
+  }
+  await put("merge-long", edit(base, 1, 1500));
+  await button("Merge both changes").click();
+  await button("Save").click();
+  await saved();
+  assert.equal((await read("merge-long")).value, `#${edit(base, 1, 1500)}#`);
+});
+
+test("the user's own restore or deletion is not blamed on somebody else", async () => {
+  for (const version of ["first", "second"]) await put("own", version);
+  const { page, pane, value, button, see } = await open("own");
+  await value.fill("draft");
+  await pane.getByRole("tab", { name: "History" }).click();
+  await pane.getByRole("radio").last().check();
+  await button("Restore this version").click();
+  await button("Restore").click();
+  await page.getByRole("dialog").waitFor({ state: "detached" });
+  await pane.getByRole("tab", { name: "Value" }).click();
+  await see("You changed this key");
+  await button("Delete").click();
+  await button("Delete key").click();
+  await see("You deleted this key");
+  assert.equal(await value.inputValue(), "draft");
+});
+
+test("a refused save comes into view on a small screen", async () => {
+  await put("small", JSON.stringify(Array.from({ length: 60 }, (_, at) => at), null, 1), { "content-type": "application/json" });
+  const { page, pane, value } = await open("small", { user: "root", viewport: { width: 1366, height: 660 } });
+  await value.press("Control+Home");
+  await page.keyboard.type(" ");
+  page.proxy.cut();
+  await page.keyboard.press("Control+s");
+  await eventually(async () => {
+    const { y, height } = await pane.getByRole("alert").boundingBox();
+    return y >= 0 && y + height <= 660;
+  });
+});
+
+test("a name that ends in a slash or a space must be confirmed, and an IPv6 address is not JSON", async () => {
+  const { page, pane, value, button } = await open("odd/none");
+  await page.evaluate(async () => (location.hash = (await import("./core/key-links.js")).newKeyLink("odd/")));
+  await value.fill("[::1]:8080");
+  await button("Create").click();
+  await page.getByRole("dialog", { name: "Create a key that ends in a slash?" }).waitFor();
+  await checkAccessibility(page);
+  await button("Cancel").click();
+  await pane.getByLabel("Key", { exact: true }).fill("odd/host ");
+  await button("Create").click();
+  await page.getByRole("dialog", { name: "Create a key that ends in a space?" }).waitFor();
+  assert.deepEqual((await suite.api("GET", "/v1/kv?prefix=odd/")).items, []);
+  await button("Create anyway").click();
+  await pane.getByRole("heading", { name: "odd/host" }).waitFor();
+  assert.equal((await read("odd/host%20")).value, "[::1]:8080");
+  assert.doesNotMatch(await pane.innerText(), /JSON/);
+});
+
 test("a draft outlasts another key, the attempt to close the tab, and the key's expiry", async () => {
   await put("draft", "old", { "content-type": "text/x-note" });
   await put("elsewhere", "x");
@@ -218,6 +307,7 @@ test("a binary value is a hex dump that can be downloaded, and stored text is ne
   assert.equal(await value.isEditable(), false);
   const [download] = await Promise.all([page.waitForEvent("download"), button("Download the stored value").click()]);
   assert.deepEqual([...(await readFile(await download.path()))], [...bytes]);
+  await see("--data-binary @FILE");
 
   const markup = `{"a":"<img src=x><b>bold</b>"}`;
   await put(encodeURIComponent(markup), markup);

@@ -10,7 +10,7 @@ const provider = await startIdentityProvider();
 after(provider.close);
 
 const suite = setUpConsole({
-  flags: () => ["--oidc-issuer", provider.issuer, "--oidc-client-id", CLIENT_ID, "--oidc-roles", "groups=team:reader@team", "--oidc-scopes", "email,teams"],
+  flags: () => ["--oidc-issuer", provider.issuer, "--oidc-client-id", CLIENT_ID, "--oidc-roles", "groups=team:reader@team; groups=ci:deploy@team", "--oidc-scopes", "email,teams"],
   async prepare({ api, enableAuth }) {
     await api("POST", "/v1/namespaces", { name: "team" });
     await api("PUT", "/v1/kv/app/color", "blue");
@@ -128,6 +128,18 @@ test("the identity provider signs a user in, even across a broken connection", a
   await expectSession(page, "oidc:olga", "team");
   await page.getByText("You have no password here").waitFor();
   assert.equal(await page.evaluate(() => document.cookie), "");
+});
+
+test("deleting a role names the guests who have it, and the identity provider's rules", async () => {
+  await suite.api("PUT", "/v1/roles/deploy?ns=team", { rules: [] });
+  await suite.api("PUT", "/v1/guests/ann?ns=team", { roles: ["deploy"] });
+  const page = await suite.open("access/roles", { user: "root", ns: "team" });
+  await button(page, "Delete deploy").click();
+  await page.getByRole("dialog").getByText("from 1 user immediately: ann (guest)").waitFor();
+  await page.getByRole("dialog").getByText("groups=ci:deploy@team").waitFor();
+  await checkAccessibility(page);
+  await button(page, "Delete role").click();
+  await page.getByRole("dialog").waitFor({ state: "detached" });
 });
 
 test("a user in 200 groups signs in with the configured scopes, and out again", async () => {

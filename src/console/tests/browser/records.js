@@ -1,5 +1,6 @@
 // The audit log and the backups.
 import assert from "node:assert/strict";
+import { rename, rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { describe, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -7,7 +8,7 @@ import { checkAccessibility, setUpConsole } from "../support/browser.js";
 import { eventually } from "../support/cluster.js";
 
 describe("with an audit log and a backup", () => {
-  const { api, open } = setUpConsole({
+  const suite = setUpConsole({
     flags: (_, directory) => ["--audit-log", join(directory, "audit"), "--backup-to", join(directory, "backups")],
     async prepare({ api, enableAuth }) {
       await enableAuth();
@@ -16,6 +17,7 @@ describe("with an audit log and a backup", () => {
       await api("POST", "/v1/users?ns=team", { name: "tina", password: "tinapw", roles: ["root"] });
     },
   });
+  const { api, open } = suite;
 
   test("the audit log shows what another client does, also during a break", async () => {
     const page = await open("audit", { user: "root" });
@@ -84,6 +86,46 @@ describe("with an audit log and a backup", () => {
       await page.getByText("You do not have permission").waitFor();
       assert.match(await page.getByRole("main").innerText(), /\broot\b/);
     }
+  });
+
+  test("the audit log names a broken lock, and a token", async () => {
+    await api("POST", "/v1/locks/deploy", { owner: "ci-42", ttl: "1h" });
+    const { token } = await api("POST", "/v1/tokens", { name: "robot", roles: ["root"] });
+    await api("PUT", "/v1/kv/by-token", "1", { headers: { authorization: `Bearer ${token}` } });
+    const page = await open("coordination", { user: "root" });
+    await page.getByRole("button", { name: "Break: deploy" }).click();
+    await page.getByRole("dialog").getByRole("button", { name: "Break" }).click();
+    await page.getByRole("dialog").waitFor({ state: "detached" });
+    await page.getByRole("link", { name: "Audit log" }).click();
+    for (const name of [/Broke a lock.*deploy/, /Created a token.*robot/, /with the token robot.*by-token/]) await page.getByRole("row", { name }).waitFor();
+  });
+
+  test("a user without rights who leaves Services open is refused only once", async () => {
+    await api("POST", "/v1/users", { name: "nora", password: "norapw" });
+    const page = await open("", { user: "nora" });
+    await page.clock.install();
+    await page.getByRole("link", { name: "Services" }).click();
+    await page.getByText("You do not have permission").waitFor();
+    const refused = [];
+    page.on("response", (response) => response.status() === 403 && refused.push(response.url()));
+    for (let round = 0; round < 10; round++) await Promise.all([page.waitForResponse(/whoami/), page.clock.fastForward(20_000).then(() => sleep(200))]);
+    assert.deepEqual(refused, []);
+  });
+
+  test("after a restart, the audit log says where the older entries are", async () => {
+    await suite.cluster.restart(suite.cluster.members[0]);
+    const page = await open("audit", { user: "root" });
+    await page.getByRole("note").filter({ hasText: /only in its file\. +n1 started at/ }).waitFor();
+  });
+
+  test("backups that cannot be listed are unknown, not missing", async (context) => {
+    const location = join(suite.cluster.directory, "backups");
+    await rename(location, `${location}.away`);
+    await writeFile(location, "");
+    context.after(() => rm(location).then(() => rename(`${location}.away`, location)));
+    const page = await open("backups", { user: "root" });
+    await page.getByText("may have images that this member cannot read").waitFor();
+    assert.doesNotMatch(await page.getByRole("main").innerText(), /yet/);
   });
 });
 

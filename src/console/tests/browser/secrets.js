@@ -214,3 +214,15 @@ test("a secret that was written before a compaction can be revealed", async () =
   await button(panel, "Reveal").click();
   assert.equal(await editor.inputValue(), "hunter2");
 });
+
+test("a value that is on the screen is masked when its key becomes secret", async () => {
+  await suite.api("PUT", "/v1/kv/later/pin", "visible-1234");
+  const pages = [await suite.open("live/later%2F", { user: "root" }), await suite.open("keys/later%2Fpin", { user: "root" })];
+  const showsValue = (page) => page.evaluate(() => [...document.querySelectorAll("main, textarea")].some((box) => (box.value ?? box.textContent).includes("visible-1234")));
+  for (const page of pages) await eventually(() => showsValue(page));
+  await suite.api("PUT", "/v1/kv/_tenure/secrets/later/pin", "");
+  for (const page of pages) {
+    await page.getByRole("img", { name: "Secret value" }).first().waitFor();
+    await eventually(async () => !(await showsValue(page)));
+  }
+});

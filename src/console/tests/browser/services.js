@@ -55,6 +55,15 @@ test("other ways to register are shown as text, and the page catches up after a 
   await checkAccessibility(page);
 });
 
+test("the end of a maintenance is not called a deletion", async () => {
+  await suite.api("PUT", "/v1/kv/services/cache/1?ttl=1h", "cache1:6379");
+  await suite.api("PUT", "/v1/services/cache/1/maintenance", "");
+  const page = await suite.open("services/cache", { user: "root" });
+  await row(page, "Left recently", "cache1:6379").getByText("In maintenance").waitFor();
+  await suite.api("DELETE", "/v1/services/cache/1/maintenance");
+  await row(page, "Left recently", "cache1:6379").getByText("Its maintenance was ended by root").waitFor();
+});
+
 test("the instances of a rollout show the state of their programs", async () => {
   const states = { a: { state: "failing", why: "it crashed" }, b: { state: "held" }, c: { state: "current", health: "failing" } };
   for (const [name, meta] of Object.entries(states)) await suite.api("PUT", `/v1/kv/services/rolling.shop/${name}?ttl=1h`, { meta });

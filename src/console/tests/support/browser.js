@@ -13,9 +13,9 @@ export const PHONE = { width: 360, height: 740 };
 
 const AXE = readFileSync(new URL("../../node_modules/axe-core/axe.min.js", import.meta.url), "utf8");
 
-export function launchBrowser() {
+export function launchBrowser(args = []) {
   const candidates = process.env.PATH.split(delimiter).flatMap((folder) => ["chromium", "google-chrome"].map((name) => join(folder, name)));
-  return chromium.launch({ executablePath: process.env.CHROMIUM ?? candidates.find(existsSync) });
+  return chromium.launch({ executablePath: process.env.CHROMIUM ?? candidates.find(existsSync), args });
 }
 
 /** Logs a browser context in, without the form. */
@@ -28,16 +28,19 @@ export async function logIn(context, origin, { user, password = `${user}pw`, ns 
  * Gives the tests of a file a cluster and a browser. `prepare(cluster)` runs before the first test. A test fails if a
  * page throws an error, breaks the security policy or asks another host.
  */
-export function setUpConsole({ prepare = () => {}, ...clusterOptions } = {}) {
+export function setUpConsole({ prepare = () => {}, browserFlags, ...clusterOptions } = {}) {
   let browser;
   const opened = [];
   const complaints = [];
   const suite = {
     cluster: undefined,
     api: (...request) => suite.cluster.api(...request),
-    /** Opens `#/route`. `page.proxy` stands between the page and its member. Other options go to the browser context. */
-    async open(route, { user, password, ns, userNs, member = suite.cluster.members[0], ...options } = {}) {
-      const proxy = await startProxy(member.port, { fromDisk: Boolean(process.env.CONSOLE_FROM_DISK) });
+    /**
+     * Opens `#/route`. `page.proxy` stands between the page and its member, unless you give an `origin`. Other options go
+     * to the browser context.
+     */
+    async open(route, { user, password, ns, userNs, member = suite.cluster.members[0], origin, ...options } = {}) {
+      const proxy = origin ? { origin, close() {} } : await startProxy(member.port, { fromDisk: Boolean(process.env.CONSOLE_FROM_DISK) });
       const context = await browser.newContext({ viewport: WIDE, ...options });
       opened.push({ proxy, context });
       if (user) await logIn(context, proxy.origin, { user, password, ns: userNs });
@@ -50,7 +53,7 @@ export function setUpConsole({ prepare = () => {}, ...clusterOptions } = {}) {
     },
   };
   before(async () => {
-    browser = await launchBrowser();
+    browser = await launchBrowser(browserFlags);
     suite.cluster = await startCluster(clusterOptions);
     await prepare(suite.cluster);
   });

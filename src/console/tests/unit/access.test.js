@@ -1,7 +1,7 @@
 // The role editor's conversion between rules and drafts.
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { findChanges, isEditable, toDraft, toRule } from "../../pages/access/rules.js";
+import { findChanges, isEditable, listProviderRules, toDraft, toRule } from "../../pages/access/rules.js";
 
 const RULES = [
   { actions: ["read", "write"], prefix: "app/" },
@@ -43,4 +43,11 @@ test("only edited, added and removed rules are sent", () => {
     grant: [{ actions: ["read"], prefix: "app/" }, { actions: ["read"], key: "new" }],
     revoke: RULES.slice(0, 2),
   });
+});
+
+test("the identity provider's rules that can give a role are found", () => {
+  const rules = ["groups=ops:admin", "groups=team-*:dev@team-*", "groups=app-*:*@prod", "sub=repo:acme/app:ref:main:ci@prod"];
+  const find = (/** @type {string} */ role, /** @type {string} */ namespace) => listProviderRules(rules.join("; "), role, namespace).map((rule) => rules.indexOf(rule));
+  assert.deepEqual([find("admin", "default"), find("admin", "team-a"), find("dev", "team-a"), find("ci", "prod")], [[0], [], [1], [2, 3]]);
+  assert.deepEqual(listProviderRules("", "admin", "default"), []);
 });

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
-import { chooseContentType, editableText, findMalformed, formatJson, looksLikeJson, restoreLineEnds, splitJsonLine } from "../../pages/keys/key/text.js";
+import { chooseContentType, editableText, findMalformed, formatJson, looksLikeJson, restoreLineEnds, splitJsonLine, toComparableTexts } from "../../pages/keys/key/text.js";
 
 test("formatting JSON changes only white space", () => {
   const text = String.raw`{"b":9007199254740993,"2":1.10,"b":"\u00e9 \" , {","e":[ ],"n":[1e400,{}]}`;
@@ -18,6 +18,20 @@ test("an edit keeps the line ends", () => {
   assert.equal(restoreLineEnds("a\nnew\nb\nlast", "a\r\nb"), "a\r\nnew\r\nb\r\nlast");
   assert.equal(restoreLineEnds("A\nb\nc\n", "a\r\nb\nc\r\n"), "A\r\nb\nc\r\n");
   assert.equal(restoreLineEnds("", "a\r\n"), "");
+  assert.equal(restoreLineEnds("#a=1\nb=2\nc=3\n", "a=1\r\nb=2\nc=3\n"), "#a=1\r\nb=2\nc=3\n");
+  assert.equal(restoreLineEnds("#x\nx\nx\n", "x\r\nx\nx\n"), "#x\r\nx\nx\n");
+  assert.equal(restoreLineEnds("#b=2\nc=3\n", "a=1\r\nb=2\nc=3\n"), "#b=2\nc=3\n");
+});
+
+test("a comparison shows line ends if there are several kinds", () => {
+  const compare = (/** @type {string[]} */ ...values) => toComparableTexts(values.map((value) => ({ value })));
+  assert.deepEqual(compare("a\r\nb\r\n", "a\r\nc\r\n"), ["a\nb\n", "a\nc\n"]);
+  assert.deepEqual(compare("a\r\nb\n", "#a\nb\n"), ["a␍␊\nb\n", "#a\nb\n"]);
+});
+
+test("an IPv6 address is not taken for JSON", () => {
+  for (const address of ["[::1]:8080", "[2001:db8::1]", "[fe80::1%eth0]:53", "[::ffff:10.0.0.1]:80"]) assert.equal(looksLikeJson(address), false, address);
+  assert.equal(looksLikeJson('["::1"'), true);
 });
 
 test("a value with control characters is binary, even if it is valid UTF-8", () => {

@@ -34,6 +34,41 @@ test("changes of different lines are put together, others are not", () => {
   assert.equal(merge("x", "a,b", "a\nb"), null);
 });
 
+test("changes of neighbouring lines are merged, but two insertions at one place are not", () => {
+  const base = "a=1\nb=2\nc=3";
+  assert.equal(merge(base, "a=9\nb=2\nc=3", "a=1\nb=9\nc=3"), "a=9\nb=9\nc=3");
+  assert.equal(merge(base, "a=1\nc=3", "a=1\nb=2\nc=9"), "a=1\nc=9");
+  assert.equal(merge(base, "a=1\nx\nb=2\nc=3", "a=1\nb=9\nc=3"), "a=1\nx\nb=9\nc=3");
+  assert.equal(merge(base, `${base}\nx`, `${base}\ny`), null);
+  assert.equal(merge(base, "a=1\nc=3", "a=1\nb=9\nc=3"), null);
+});
+
+test("an insertion is not merged with added or removed lines beside it", () => {
+  assert.equal(merge("a=1\nb=2", "a=1\nx=1\nb=2", "a=1\nx=1\nb=9"), null);
+  const base = "db:\n  host: a\ncache:\n  size: 1";
+  assert.equal(merge(base, `${base}\n  ttl: 5`, "db:\n  host: a"), null);
+});
+
+test("edits among equal lines stay where they were made", () => {
+  const edit = (/** @type {string[]} */ lines, /** @type {[number, string][]} */ ...edits) => edits.reduce((now, [at, text]) => now.with(at, text), lines).join("\n");
+  const places = [0, 1, 2, 3, 4, 5];
+  for (let bits = 0; bits < 64; bits++) {
+    const lines = places.map((at) => String((bits >> at) & 1));
+    for (const [a, b, c] of places.flatMap((a) => places.flatMap((b) => places.map((c) => [a, b, c])))) {
+      if (c === a || c === b) continue;
+      assert.equal(merge(edit(lines), edit(lines, [a, "X"], [b, "Y"]), edit(lines, [c, "Z"])), edit(lines, [a, "X"], [b, "Y"], [c, "Z"]));
+    }
+  }
+});
+
+test("long values with many equal lines are compared and merged line by line", () => {
+  const middle = Array.from({ length: 30_000 }, (_, at) => ["{", `"id": ${at}`, "},"][at % 3]).join("\n");
+  const [base, ends] = [`first\n${middle}\nlast`, `FIRST\n${middle}\nLAST`];
+  assert.equal(diff(base, ends).filter(({ kind }) => kind !== "same").length, 4);
+  const edit = (/** @type {string} */ text) => text.replace('"id": 15001', '"id": 0');
+  assert.equal(merge(base, ends, edit(base)), edit(ends));
+});
+
 test("a search finds its text anywhere in a key", () => {
   assert.deepEqual(["color", "db*host", "c:\\"].map(containsPattern), ["*color*", "*db*host*", "*c:\\\\*"]);
 });

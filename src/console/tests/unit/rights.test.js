@@ -1,7 +1,7 @@
 // Which keys the console asks for, given a user's rules.
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { findWritablePrefix, hasUnlistedParts, mayMissSecrets, readableParts, readsOnlyMasked } from "../../core/rights.js";
+import { canWriteFolder, canWriteKey, findWritablePrefix, hasUnlistedParts, mayMissSecrets, readableParts, readsOnlyMasked } from "../../core/rights.js";
 import { identity } from "../../core/session.js";
 
 test("a range makes the prefixes readable that lie wholly within it", () => {
@@ -29,4 +29,16 @@ test("a new key begins where the user may write", () => {
   assert.deepEqual(find(write({ prefix: "app/" }), "", "app/db/", "web/"), ["app/", "app/db/", undefined]);
   assert.deepEqual(find(write({ key: "app/a" }), "app/", "web/"), ["app/a", undefined]);
   assert.deepEqual(find(write({ start: "b", end: "d" }), "", "a/", "c/", "d/"), ["b", undefined, "c/", undefined]);
+});
+
+test("a write needs a rule for the whole folder, and one of its own below _tenure/", () => {
+  const allows = (/** @type {object} */ target, /** @type {string} */ key) => {
+    identity.set({ user: "ann", roles: [], via: "token", namespace: "default", rules: [{ actions: ["write"], ...target }] });
+    return [canWriteFolder(key), canWriteKey({ key })];
+  };
+  assert.deepEqual(allows({ prefix: "app/" }, "app/db/"), [true, true]);
+  assert.deepEqual(allows({ key: "app/" }, "app/"), [false, true]);
+  assert.deepEqual(allows({ prefix: "app/db/" }, "app/"), [false, false]);
+  for (const target of [{ all: true }, { prefix: "_" }, { start: "A" }]) assert.deepEqual(allows(target, "_tenure/locks/"), [false, false]);
+  assert.deepEqual(allows({ prefix: "_tenure/locks/" }, "_tenure/locks/a/"), [true, true]);
 });

@@ -10,12 +10,13 @@ test("vendored files are those of their packages", () => {
   for (const [ours, theirs, added = ""] of [
     ["preact.js", "preact/dist/preact.module.js"],
     ["hooks.js", "preact/hooks/dist/hooks.module.js"],
+    ["diff3.js", "node-diff3/dist/js/diff3.mjs"],
     ["htm.js", "htm/dist/htm.module.js"],
     ["uplot.js", "uplot/dist/uPlot.iife.min.js", "export default uPlot;"],
     ["uplot.css", "uplot/dist/uPlot.min.css"],
   ]) {
     const published = read(`../../node_modules/${theirs}`).replace('from"preact"', 'from"./preact.js"') + added;
-    assert.equal(read(`../../vendor/${ours}`).trim(), published.replace(/^\/\/# sourceMappingURL.*$/m, "").trim(), ours);
+    assert.equal(read(`../../vendor/${ours}`).trim(), published.replace(/^\/\/# (sourceMappingURL|debugId).*$/gm, "").trim(), ours);
   }
 });
 

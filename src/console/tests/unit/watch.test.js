@@ -3,6 +3,8 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { watch } from "../../core/watch.js";
 
+globalThis.document = new EventTarget();
+
 /** @param {number} revision @param {string} text */
 const stream = (revision, text) => new Response(text, { headers: { "tenure-revision": String(revision) } });
 /** @param {number} status */

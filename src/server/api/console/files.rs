@@ -166,6 +166,7 @@ embed! {
     "shell/shortcuts.js",
     "shell/theme.js",
     "style.css",
+    "vendor/diff3.js",
     "vendor/hooks.js",
     "vendor/htm.js",
     "vendor/icons.js",

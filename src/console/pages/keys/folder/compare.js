@@ -2,7 +2,7 @@
 import { useState } from "../../../vendor/hooks.js";
 import { get } from "../../../core/api.js";
 import { count, plural } from "../../../core/format.js";
-import { useDebounced, useLoaded } from "../../../core/hooks.js";
+import { useDebounced, useLoaded, useRemembered } from "../../../core/hooks.js";
 import { html } from "../../../core/html.js";
 import { useNamespaceNames } from "../../../core/namespaces.js";
 import { shownNamespace } from "../../../core/session.js";
@@ -26,12 +26,12 @@ const FOLDER_LABELS = { added: "Only in the other folder", changed: "Different",
 /** Comparing folders reads both of them, so it is repeated less often than other lists. */
 const FOLDERS_EVERY_MS = 120_000;
 
-/** @param {{ prefix: string, onRestore: (revision: number) => void }} props */
+/** @param {{ prefix: string, onRestore?: (revision: number) => void }} props */
 export function Compare({ prefix, onRestore }) {
-  const [mode, setMode] = useState("past");
+  const [mode, setMode] = useRemembered(`comparison of ${prefix}`, "past");
   const [moment, setMoment] = useState(AN_HOUR_AGO);
   const [text, setText] = useState("");
-  const [source, setSource] = useState("");
+  const [source, setSource] = useRemembered(`source of ${prefix}`, "");
   const others = useNamespaceNames().names.filter((name) => name !== shownNamespace());
   const sources = [{ value: "", title: "Choose one" }, ...others.map((name) => ({ value: name, title: name }))];
   const modes = MODES.filter(({ value }) => value === mode || !((value === "folder" && !prefix) || (value === "namespace" && others.length === 0)));
@@ -69,7 +69,7 @@ export const Differences = ({ changes, more }) => html`
   ${more && html`<p class="dim small">Only the first ${count(changes.length)} differences are shown. Open a subfolder to see more.</p>`}
 `;
 
-/** @param {{ prefix: string, point: string | number, onRestore: (revision: number) => void }} props */
+/** @param {{ prefix: string, point: string | number, onRestore?: (revision: number) => void }} props */
 function PastDifferences({ prefix, point, onRestore }) {
   const state = useLoaded((signal) => loadDifferences(prefix, { from: point }, signal), [prefix, point], { watch: prefix });
   return html`<${Loaded} state=${state}>${(/** @type {NonNullable<typeof state.data>} */ { from, changes, more }) => changes.length === 0
@@ -77,7 +77,7 @@ function PastDifferences({ prefix, point, onRestore }) {
     : html`
       <div class="row folder-footer">
         <p>${more && "At least "}${plural(changes.length, "key differs", "keys differ")} from ${describeRevision(from)}.</p>
-        <${Button} icon="rotate-ccw" onClick=${() => onRestore(from.revision)}>Restore that state<//>
+        ${onRestore && html`<${Button} icon="rotate-ccw" onClick=${() => onRestore(from.revision)}>Restore that state<//>`}
       </div>
       <${Differences} changes=${changes} more=${more} />
     `}<//>`;

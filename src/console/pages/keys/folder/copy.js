@@ -4,6 +4,7 @@ import { toast } from "../../../core/announce.js";
 import { count, plural } from "../../../core/format.js";
 import { useDebounced, useUnmountSignal } from "../../../core/hooks.js";
 import { html } from "../../../core/html.js";
+import { findWritablePrefix } from "../../../core/rights.js";
 import { Field, FormDialog } from "../../../parts/controls.js";
 import { Loaded, Notice } from "../../../parts/feedback.js";
 import { Meter } from "../../../parts/figures.js";
@@ -27,6 +28,7 @@ export function CopyDialog({ prefix, onClose }) {
   const preview = usePreview(async (signal) => (isSettled ? planCopy(prefix, target, signal) : undefined), [prefix, target, isSettled]);
   const plan = preview.data;
   const total = plan ? plan.created + plan.overwritten : 0;
+  const canWrite = findWritablePrefix(target) !== undefined;
   const isRunning = progress !== null && !progress.hasFailed;
 
   const copy = async () => {
@@ -52,13 +54,14 @@ export function CopyDialog({ prefix, onClose }) {
 
   const hint = text && !isValid ? `Choose a folder that is neither inside ${prefix} nor above it.` : "Keys that exist only in the target folder are not changed.";
   return html`<${FormDialog} wide title=${`Copy ${prefix}`} kind=${plan?.overwritten ? "danger" : "primary"}
-    submit=${total ? `Copy ${plural(total, "key")}` : "Copy"} disabled=${total === 0} onSubmit=${copy} onClose=${onClose}>
+    submit=${total ? `Copy ${plural(total, "key")}` : "Copy"} disabled=${total === 0 || !canWrite} onSubmit=${copy} onClose=${onClose}>
     <${Field} label="Copy to" value=${text} onChange=${retarget} readonly=${isRunning} hint=${hint}
       placeholder=${`${prefix.replace(/\/$/, "")}-copy/`} />
     ${isValid && html`<${Loaded} state=${preview}>${(/** @type {CopyPlan} */ plan) => html`
       ${!isRunning && [prefix, target].map((watched) => html`<${OutdatedNotice} prefix=${watched} revision=${plan.revision} onRenew=${preview.reload} />`)}
       <${CopyPreview} plan=${plan} />
     `}<//>`}
+    ${isValid && !canWrite && html`<p class="dim">You need permission to write <code>${target}</code>.</p>`}
     <${MessageField} value=${message} onChange=${setMessage} readonly=${isRunning} />
     ${isRunning && html`<div>
       <${Meter} label="Keys copied" value=${progress.written} max=${progress.total} />

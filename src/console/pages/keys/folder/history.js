@@ -4,6 +4,7 @@ import { get } from "../../../core/api.js";
 import { count, plural } from "../../../core/format.js";
 import { useLoaded } from "../../../core/hooks.js";
 import { html } from "../../../core/html.js";
+import { canWriteKey } from "../../../core/rights.js";
 import { Button } from "../../../parts/controls.js";
 import { CopyAsCurl } from "../../../parts/copy.js";
 import { Empty, Loaded } from "../../../parts/feedback.js";
@@ -37,7 +38,7 @@ async function loadPage(prefix, before, signal) {
   return { groups: groups.slice(0, REVISIONS_MAX), hasOlder: more || groups.length > REVISIONS_MAX, compacted: compacted_before };
 }
 
-/** @param {{ prefix: string, onRestore: (revision: number) => void }} props */
+/** @param {{ prefix: string, onRestore?: (revision: number) => void }} props */
 export function History({ prefix, onRestore }) {
   const [starts, setStarts] = useState(/** @type {number[]} */ ([]));
   const [undone, setUndone] = useState(/** @type {number | null} */ (null));
@@ -73,7 +74,7 @@ function kindOf({ type, version, reason }) {
   return reason === "expired" ? "expired" : "deleted";
 }
 
-/** @param {{ prefix: string, group: Group, onRestore: (revision: number) => void, onUndo: (revision: number) => void }} props */
+/** @param {{ prefix: string, group: Group, onRestore?: (revision: number) => void, onUndo: (revision: number) => void }} props */
 function Revision({ prefix, group: { revision, changes, isPartial }, onRestore, onUndo }) {
   const [isOpen, setOpen] = useState(false);
   const [{ at, by, message }] = changes;
@@ -92,20 +93,20 @@ function Revision({ prefix, group: { revision, changes, isPartial }, onRestore, 
           : [...Map.groupBy(changes, kindOf)].map(([kind, { length }]) => html`<${Badge} tone=${TONES[kind]}>${count(length)} ${kind}<//>`)}
         </span>
       </button>
-      <${Button} kind="quiet" icon="undo-2" label=${`Undo revision ${revision}`} onClick=${() => onUndo(revision)}>Undo<//>
-      <${Button} kind="quiet" icon="rotate-ccw" label=${`Restore to revision ${revision}`} onClick=${() => onRestore(revision)}>Restore<//>
+      ${changes.every(canWriteKey) && html`<${Button} kind="quiet" icon="undo-2" label=${`Undo revision ${revision}`} onClick=${() => onUndo(revision)}>Undo<//>`}
+      ${onRestore && html`<${Button} kind="quiet" icon="rotate-ccw" label=${`Restore to revision ${revision}`} onClick=${() => onRestore(revision)}>Restore<//>`}
     </div>
     ${isOpen && html`<${RevisionDetail} prefix=${prefix} revision=${revision} onRestore=${onRestore} />`}
   </li>`;
 }
 
-/** @param {{ prefix: string, revision: number, onRestore: (revision: number) => void }} props */
+/** @param {{ prefix: string, revision: number, onRestore?: (revision: number) => void }} props */
 function RevisionDetail({ prefix, revision, onRestore }) {
   const state = useLoaded((signal) => loadDifferences(prefix, { from: revision - 1, to: revision }, signal), [prefix, revision]);
   return html`<div class="folder-revision-detail">
     <${Loaded} state=${state}>${(/** @type {NonNullable<typeof state.data>} */ { changes, more }) => html`
       ${changes.length === 0 ? html`<p class="dim">The same values were written again.</p>` : html`<${Differences} changes=${changes} more=${more} />`}
-      <div><${Button} icon="undo-2" onClick=${() => onRestore(revision - 1)}>Restore to just before this<//></div>
+      ${onRestore && html`<div><${Button} icon="undo-2" onClick=${() => onRestore(revision - 1)}>Restore to just before this<//></div>`}
     `}<//>
   </div>`;
 }

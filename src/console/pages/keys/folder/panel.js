@@ -4,7 +4,7 @@ import { get, isRefusal } from "../../../core/api.js";
 import { plural } from "../../../core/format.js";
 import { useLoaded } from "../../../core/hooks.js";
 import { html } from "../../../core/html.js";
-import { readableParts } from "../../../core/rights.js";
+import { canWriteFolder, hasAction, readableParts } from "../../../core/rights.js";
 import { identity } from "../../../core/session.js";
 import { useStore } from "../../../core/store.js";
 import { Button } from "../../../parts/controls.js";
@@ -47,12 +47,15 @@ function Folder({ prefix }) {
   /** @type {import("../../../core/hooks.js").Loaded<Listing>} */
   const state = useLoaded((signal) => get("/v1/kv", { prefix, count: true, limit: ROWS_MAX }, signal), [prefix], { watch: prefix });
   const listing = isRefusal(state.error) ? undefined : state.data;
-  const restoreTo = (/** @type {number} */ revision) => setDialog({ name: "restore", moment: { kind: "revision", text: String(revision) } });
+  const canWrite = canWriteFolder(prefix);
+  const restoreTo = canWrite
+    ? (/** @type {number} */ revision) => setDialog({ name: "restore", moment: { kind: "revision", text: String(revision) } })
+    : undefined;
   const actions = listing && html`
     <${Button} icon="download" onClick=${() => setDialog({ name: "download" })}>Download<//>
-    ${prefix && html`<${Button} icon="copy" onClick=${() => setDialog({ name: "copy" })}>Copy<//>`}
-    <${Button} icon="rotate-ccw" onClick=${() => setDialog({ name: "restore" })}>Restore<//>
-    ${prefix && html`<${Button} kind="quiet danger" icon="trash" onClick=${() => setDialog({ name: "delete" })}>Delete<//>`}
+    ${prefix && hasAction("write") && html`<${Button} icon="copy" onClick=${() => setDialog({ name: "copy" })}>Copy<//>`}
+    ${canWrite && html`<${Button} icon="rotate-ccw" onClick=${() => setDialog({ name: "restore" })}>Restore<//>`}
+    ${prefix && canWrite && html`<${Button} kind="quiet danger" icon="trash" onClick=${() => setDialog({ name: "delete" })}>Delete<//>`}
   `;
   return html`<${Card} class="folder-panel" icon="folder-open" title=${prefix || "All keys"}
     about=${listing && plural(listing.count, "key")} actions=${actions}>

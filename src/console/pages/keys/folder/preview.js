@@ -4,6 +4,8 @@ import { ask, get, problemOf } from "../../../core/api.js";
 import { count, plural } from "../../../core/format.js";
 import { useLoaded } from "../../../core/hooks.js";
 import { html } from "../../../core/html.js";
+import { identity } from "../../../core/session.js";
+import { useStore } from "../../../core/store.js";
 import { ChangeList } from "../../../parts/change-list.js";
 import { Button, Checkbox } from "../../../parts/controls.js";
 import { Notice } from "../../../parts/feedback.js";
@@ -13,13 +15,13 @@ import { isConflict } from "./trees.js";
 const NAMES_MAX = 20;
 
 /**
- * Like `useLoaded`, but keeps its first result until `inputs` change or `reload` is called.
+ * Like `useLoaded`, but keeps its first result until `inputs` change, `reload` is called, or a key may have become secret.
  * @template T @param {(signal: AbortSignal) => Promise<T>} load @param {unknown[]} inputs
  * @returns {import("../../../core/hooks.js").Loaded<T>}
  */
 export function usePreview(load, inputs) {
   const [round, setRound] = useState(0);
-  const kept = useMemo(() => /** @type {{ data?: T }} */ ({}), [...inputs, round]);
+  const kept = useMemo(() => /** @type {{ data?: T }} */ ({}), [...inputs, round, useStore(identity)?.secrets_revision]);
   const state = useLoaded(async (signal) => (kept.data ??= await load(signal)), [kept]);
   return { ...state, reload: () => setRound((known) => known + 1) };
 }

@@ -4,9 +4,9 @@ import { toast } from "../../../core/announce.js";
 import { ask, jsonBody } from "../../../core/api.js";
 import { nameOf } from "../../../core/entries.js";
 import { plural } from "../../../core/format.js";
-import { useDebounced } from "../../../core/hooks.js";
+import { useDebounced, useRemembered } from "../../../core/hooks.js";
 import { html } from "../../../core/html.js";
-import { findWritablePrefix } from "../../../core/rights.js";
+import { canWriteFolder } from "../../../core/rights.js";
 import { isMasked } from "../../../core/secrets.js";
 import { shownNamespace } from "../../../core/session.js";
 import { Button, Checkbox, FormDialog } from "../../../parts/controls.js";
@@ -29,9 +29,6 @@ import { expandExclusion, findUnusedExclusions, summarizePlan, toChange } from "
  */
 
 const LABELS = { added: "Create", changed: "Overwrite", removed: "Delete" };
-
-/** @param {string} prefix */
-const canWriteFolder = (prefix) => findWritablePrefix(prefix) === prefix;
 
 /** A key with a lease is named without its value, so that its twin in the target is left alone. @param {import("../../../core/entries.js").Entry} entry */
 const toItem = ({ key, key_base64, lease, value, value_base64, content_type, secret }) =>
@@ -68,8 +65,8 @@ async function planPromotion({ prefix, source }, { exclusions, keepsExtra, inclu
 /** @param {Props} props */
 export function NamespaceDifferences({ prefix, source }) {
   const id = useId();
-  const [patterns, setPatterns] = useState("");
-  const [keepsExtra, setKeepsExtra] = useState(false);
+  const [patterns, setPatterns] = useRemembered(`exclusions of ${prefix}`, "");
+  const [keepsExtra, setKeepsExtra] = useRemembered(`keeps extra keys of ${prefix}`, false);
   const [includesSecrets, setIncludesSecrets] = useState(/** @type {boolean | undefined} */ (undefined));
   const [isConfirming, setConfirming] = useState(false);
   const isSettled = useDebounced(patterns, 400) === patterns;

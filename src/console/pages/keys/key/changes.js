@@ -6,7 +6,7 @@ import { canUnmask, unmask } from "../../../core/secrets.js";
 import { Diff } from "../../../parts/diff.js";
 import { Ago } from "../../../parts/figures.js";
 import { SecretDiff } from "../../../parts/secret.js";
-import { comparableText } from "./text.js";
+import { toComparableTexts } from "./text.js";
 
 /** @typedef {import("./data.js").Version} Version */
 /** @typedef {import("../../../core/entries.js").Valued & { revision?: number, mod_revision?: number }} Valued */
@@ -14,7 +14,7 @@ import { comparableText } from "./text.js";
 /** The difference between two values of a key. `null` means that the key does not exist. @param {{ title: string, before: Valued | null, after: Valued | null }} props */
 export function Changes({ title, before, after }) {
   const values = [before?.value, before?.value_base64, after?.value, after?.value_base64];
-  const [beforeText, afterText] = useMemo(() => [before, after].map(comparableText), values);
+  const [beforeText, afterText] = useMemo(() => toComparableTexts([before, after]), values);
   const sameText = before && after ? (before.value === after.value ? "No difference." : "Only the line endings differ.") : undefined;
   return html`<${Diff} title=${title} before=${beforeText} after=${afterText} sameText=${sameText} />`;
 }
@@ -25,19 +25,19 @@ export function StoredChanges({ name, ...props }) {
   if (!sides.some((side) => side?.secret)) return html`<${Changes} ...${props} />`;
   const revisions = sides.map((side) => side?.mod_revision ?? side?.revision);
   const read = async () => {
-    const [before, after] = await Promise.all(sides.map((side, at) => unmask(parseName(name), side, revisions[at]).then(comparableText)));
+    const [before, after] = toComparableTexts(await Promise.all(sides.map((side, at) => unmask(parseName(name), side, revisions[at]))));
     return { before, after };
   };
   return html`<${SecretDiff} title=${props.title} read=${read} version=${revisions.join()} isWithheld=${!canUnmask(parseName(name), ...sides)} />`;
 }
 
-/** Says in one sentence what somebody else did to the key. @param {Version | undefined} version */
+/** Says in one sentence what has happened to the key. Without logins, the author may be this user too. @param {Version | undefined} version */
 function describeChange(version) {
-  const who = version?.by ?? "Someone else";
   if (version?.reason === "expired") return "This key has expired";
   if (version?.reason === "lease_revoked") return "This key was deleted because its lease was revoked";
-  if (version?.type === "delete") return `${who} deleted this key`;
-  return `${who} ${version?.version === 1 ? "recreated this key" : "changed this key"}`;
+  const who = version?.isOwn ? "You" : version?.by;
+  const verb = version?.type === "delete" ? "deleted" : version?.version === 1 ? "recreated" : "changed";
+  return who ? `${who} ${verb} this key` : `This key was ${verb}`;
 }
 
 /** @param {{ version: Version | undefined }} props */

@@ -3,7 +3,7 @@ import { useEffect, useState } from "../../../vendor/hooks.js";
 import { ask, get, hasCode, jsonBody, problemOf, rephrase } from "../../../core/api.js";
 import { keyAddress, nameOf, parseName } from "../../../core/entries.js";
 import { useLoaded } from "../../../core/hooks.js";
-import { isRoot, readableParts, readsOnlyMasked } from "../../../core/rights.js";
+import { canWriteKey, isRoot, readableParts, readsOnlyMasked } from "../../../core/rights.js";
 import { identity } from "../../../core/session.js";
 import { withMessage } from "../message.js";
 import { bytesOf } from "./text.js";
@@ -12,7 +12,7 @@ import { bytesOf } from "./text.js";
  * @typedef {import("../../../core/entries.js").Entry} Entry
  * @typedef {import("../../../core/entries.js").Valued & { content_type?: string }} Content
  * @typedef {Content & { type: "put" | "delete", revision: number, version: number, size?: number, at?: string, by?: string,
- *   message?: string, reason?: "deleted" | "expired" | "lease_revoked" }} Version
+ *   message?: string, reason?: "deleted" | "expired" | "lease_revoked", isOwn?: boolean }} Version `isOwn` marks this panel's last write.
  * @typedef {{ items: Version[], more: boolean, compacted_before?: number }} History
  * @typedef {{ entry: Entry | null, latest?: Version, revision: number }} Snapshot
  *   `latest` is the change that left the key in this state. `revision` orders snapshots.
@@ -102,7 +102,7 @@ function deleteKey(name, entry, message) {
 }
 
 /**
- * Follows a key. The user's own write shows at once, and never looks like somebody else's: `ownRevision` names it, and
+ * Follows a key. The user's own write shows at once, and never looks like somebody else's: it has `isOwn`, and
  * the snapshot stands still while it is under way.
  * @param {string} name
  */
@@ -110,7 +110,8 @@ export function useKey(name) {
   const loaded = useLoaded((signal) => readKey(name, signal), [name], following(name));
   const [own, setOwn] = useState(/** @type {{ frozen?: Snapshot, written?: Snapshot, revision?: number }} */ ({}));
   const isBehind = own.written && loaded.data && loaded.data.revision < own.written.revision;
-  const data = own.frozen ?? (isBehind ? own.written : loaded.data);
+  const shown = own.frozen ?? (isBehind ? own.written : loaded.data);
+  const data = shown?.latest ? { ...shown, latest: { ...shown.latest, isOwn: shown.latest.revision === own.revision } } : shown;
   useEffect(() => void (isBehind || setOwn((now) => ({ ...now, written: undefined }))), [isBehind]);
 
   /** @param {Version["type"]} type @param {Content} content @param {Entry | null} over @param {Promise<Written>} request */
@@ -137,12 +138,12 @@ export function useKey(name) {
     restore: (content, over, message) => track("put", content, over, (content.secret ? putSecret : putValue)(name, content, over, message)),
     remove: async (entry, message) => void (await track("delete", {}, entry, deleteKey(name, entry, message))),
   };
-  return { state: { ...loaded, data }, writer, ownRevision: own.revision };
+  return { state: { ...loaded, data }, writer };
 }
 
-/** Whether the user may write a key. It is true until the member has said otherwise. @param {string} name */
+/** Whether the user may write a key. Until the member has said, the user's rules decide. @param {string} name */
 export function useCanWrite(name) {
   const question = jsonBody({ action: "write", ...parseName(name) });
   const { data } = useLoaded(async (signal) => isRoot() || (await ask("POST", "/v1/auth/check", { ...question, signal })).allowed, [name]);
-  return data !== false;
+  return data ?? canWriteKey(parseName(name));
 }

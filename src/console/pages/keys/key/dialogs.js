@@ -1,4 +1,4 @@
-// The dialogs that delete a key, restore a version and confirm a malformed value. They act on the entry that they show.
+// The dialogs that delete a key, restore a version, and confirm a malformed value or an odd name. They act on the entry that they show.
 import { useState } from "../../../vendor/hooks.js";
 import { toast } from "../../../core/announce.js";
 import { parseName } from "../../../core/entries.js";
@@ -74,3 +74,13 @@ export const MalformedDialog = ({ malformed: { format, reason }, onSave, onClose
   <${Notice} tone="warn" title=${`This value is not valid ${format}`}><p>${reason}</p><//>
   <p>The key's type says that it holds ${format}, so programs that read it may fail.</p>
 <//>`;
+
+/** @param {{ name: string, onCreate: () => unknown, onClose: () => void }} props */
+export function OddNameDialog({ name, onCreate, onClose }) {
+  const isFolder = name.endsWith("/");
+  const flaw = isFolder ? "ends in a slash" : `${/\s$/.test(name) ? "ends in" : "begins with"} a space`;
+  return html`<${FormDialog} title=${`Create a key that ${flaw}?`} submit="Create anyway" onSubmit=${onCreate} onClose=${onClose}>
+    <p>The key would be <code>${JSON.stringify(name)}</code>.</p>
+    <p>${isFolder ? "A folder needs no key of its own: it appears with the first key in it." : "Programs that ask for it without the space will not find it."}</p>
+  <//>`;
+}

@@ -2,7 +2,7 @@
 import { useEffect, useMemo, useState } from "../../../vendor/hooks.js";
 import { toast } from "../../../core/announce.js";
 import { html } from "../../../core/html.js";
-import { identity } from "../../../core/session.js";
+import { identifyOwner, identity } from "../../../core/session.js";
 import { Icon } from "../../../parts/icon.js";
 
 /** The drafts of each user in each namespace, by the address of their panel. @type {Map<string, Map<string, { title: string, draft: unknown }>>} */
@@ -11,7 +11,7 @@ const drafts = new Map();
 addEventListener("beforeunload", (event) => [...drafts.values()].some(({ size }) => size > 0) && event.preventDefault());
 
 function ownDrafts() {
-  const owner = JSON.stringify([identity.value?.namespace, identity.value?.user_namespace, identity.value?.user]);
+  const owner = identifyOwner();
   const own = drafts.get(owner) ?? new Map();
   drafts.set(owner, own);
   return own;

@@ -6,13 +6,13 @@ import { html } from "../../../core/html.js";
 import { folderLink, keyLink, newKeyLink } from "../../../core/key-links.js";
 import { Button, Field, Form } from "../../../parts/controls.js";
 import { CopyAsCurl } from "../../../parts/copy.js";
-import { Notice } from "../../../parts/feedback.js";
+import { InView, Notice } from "../../../parts/feedback.js";
 import { Card } from "../../../parts/layout.js";
 import { Breadcrumbs } from "../breadcrumbs.js";
 import { MessageField } from "../message.js";
 import { CodeEditor } from "./code.js";
 import { putRequest } from "./data.js";
-import { MalformedDialog } from "./dialogs.js";
+import { MalformedDialog, OddNameDialog } from "./dialogs.js";
 import { OtherDrafts, useDraft } from "./drafts.js";
 import { FieldHelp, SchemaCheck, useSchemas } from "./schema.js";
 import { useSaveShortcut } from "./shortcut.js";
@@ -33,6 +33,7 @@ export function NewKeyPanel({ prefix }) {
   const [refused, setRefused] = useState(/** @type {{ draft?: NewKey, error?: unknown }} */ ({}));
   const schemas = useSchemas(name);
   const [malformed, setMalformed] = useState(/** @type {import("./text.js").Malformed | undefined} */ (undefined));
+  const [isNameInDoubt, setNameInDoubt] = useState(false);
   const root = useRef(/** @type {HTMLElement | null} */ (null));
   useLayoutEffect(() => root.current?.querySelector("input")?.focus(), []);
   useSaveShortcut(() => root.current?.querySelector("form")?.requestSubmit());
@@ -58,10 +59,11 @@ export function NewKeyPanel({ prefix }) {
     toast(`Created ${name}.`);
     if (root.current) location.hash = keyLink(name);
   };
-  const submit = () => {
+  const checkValueAndCreate = () => {
     const found = findMalformed(text, type);
     return found ? setMalformed(found) : create();
   };
+  const submit = () => (/^\s|[\s/]$/.test(name) && !name.startsWith("base64:") ? setNameInDoubt(true) : checkValueAndCreate());
   const folder = prefix.slice(0, prefix.lastIndexOf("/") + 1);
   const hint = name.startsWith("base64:") ? "The text after base64: is decoded into the bytes of the key." : "Slashes create folders, as in app/db/host.";
   const actions = html`
@@ -81,11 +83,12 @@ export function NewKeyPanel({ prefix }) {
           <${Field} label="TTL (optional)" hint=${`The key then expires. ${TTL_HINT}`} value=${ttl} onChange=${change("ttl")} />
         </div>
         <${MessageField} value=${message} onChange=${change("message")} />
-        ${taken !== "" && taken === name && html`<${Notice} tone="bad" title="This key already exists">
+        ${taken !== "" && taken === name && html`<${InView}><${Notice} tone="bad" title="This key already exists">
           <p>Nothing was overwritten. Choose another name, or open <a href=${keyLink(taken)}>${taken}</a>.</p>
-        <//>`}
+        <//><//>`}
       <//>
     </div>
+    ${isNameInDoubt && html`<${OddNameDialog} name=${name} onCreate=${checkValueAndCreate} onClose=${() => setNameInDoubt(false)} />`}
     ${malformed && html`<${MalformedDialog} malformed=${malformed} onSave=${create} onClose=${() => setMalformed(undefined)} />`}
     <${OtherDrafts} except=${newKeyLink(prefix)} />
   <//>`;

@@ -28,7 +28,7 @@ const TABS = [{ id: "value", title: "Value" }, { id: "history", title: "History"
 
 /** Give it `name` as its `key` too: its state belongs to one key. @param {{ name: string }} props */
 export function KeyPanel({ name }) {
-  const { state, writer, ownRevision } = useKey(name);
+  const { state, writer } = useKey(name);
   const canWrite = useCanWrite(name);
   const schemas = useSchemas(name);
   /** @type {[import("./value.js").Draft | undefined, import("./value.js").UpdateDraft]} */
@@ -48,14 +48,14 @@ export function KeyPanel({ name }) {
     <${Loaded} state=${state}>${(/** @type {Snapshot} */ snapshot) => {
       const { entry, latest } = snapshot;
       const source = entry ?? draft?.base;
-      const isNews = entry && latest && ![first.current?.entry?.mod_revision, ownRevision].includes(entry.mod_revision);
+      const isNews = entry && latest && !latest.isOwn && entry.mod_revision !== first.current?.entry?.mod_revision;
       const shared = { name, snapshot, writer };
       return html`
         ${entry && html`<${KeyFacts} name=${name} entry=${entry} latest=${latest} canWrite=${canWrite} />`}
         <${Tabs} label="Views of this key" tabs=${TABS} current=${tab} onChoose=${setTab}>
           ${tab === "value" && source && html`<${source.secret ? SecretValueTab : ValueTab} ...${shared} source=${source} schemas=${schemas}
             draft=${draft} updateDraft=${updateDraft} canWrite=${canWrite} news=${isNews && html`<${ChangeSentence} version=${latest} />`} />`}
-          ${tab === "value" && !source && html`<${Missing} name=${name} latest=${latest} isOwn=${latest?.revision === ownRevision} canWrite=${canWrite}
+          ${tab === "value" && !source && html`<${Missing} name=${name} latest=${latest} canWrite=${canWrite}
             onHistory=${() => setTab("history")} />`}
           ${tab === "history" && html`<${HistoryTab} name=${name} current=${entry?.mod_revision} onRestore=${canWrite ? setDialog : undefined} />`}
         <//>
@@ -77,9 +77,9 @@ const KeyFacts = ({ name, entry, latest, canWrite }) => html`<${Facts} items=${{
   TTL: html`<${TtlFact} name=${name} canWrite=${canWrite} />`,
 }} />`;
 
-/** @param {{ name: string, latest?: Version, isOwn: boolean, canWrite: boolean, onHistory: () => void }} props */
-const Missing = ({ name, latest, isOwn, canWrite, onHistory }) => html`
-  ${latest && !isOwn && html`<${Notice} tone="warn" title=${html`<${ChangeSentence} version=${latest} />`} />`}
+/** @param {{ name: string, latest?: Version, canWrite: boolean, onHistory: () => void }} props */
+const Missing = ({ name, latest, canWrite, onHistory }) => html`
+  ${latest && !latest.isOwn && html`<${Notice} tone="warn" title=${html`<${ChangeSentence} version=${latest} />`} />`}
   <${Empty} icon="key-round" title=${latest ? "This key no longer exists" : "This key does not exist"}>
     <p>${latest ? "Its earlier values are still in the history." : "It appears here as soon as it is created."}</p>
     <div class="row">

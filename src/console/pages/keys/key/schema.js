@@ -4,7 +4,7 @@ import { parseName } from "../../../core/entries.js";
 import { count, shorten } from "../../../core/format.js";
 import { useDebounced, useLoaded } from "../../../core/hooks.js";
 import { html } from "../../../core/html.js";
-import { Problem, Violations } from "../../../parts/feedback.js";
+import { ActionProblem, Violations } from "../../../parts/feedback.js";
 import { Badge } from "../../../parts/figures.js";
 import { Facts } from "../../../parts/layout.js";
 
@@ -62,7 +62,7 @@ export function SchemaCheck({ schemas, request: { path, options }, refusal }) {
     await ask("PUT", path, { ...options, query: { ...options.query, dry_run: true }, signal });
     return true;
   }, [question]);
-  if (!isWanted) return html`<${Problem} error=${refusal} />`;
+  if (!isWanted) return html`<${ActionProblem} error=${refusal} />`;
   return html`<div class="key-check" role="status" aria-busy=${!data && !error}><${Verdict} isValid=${data} error=${error} /></div>`;
 }
 

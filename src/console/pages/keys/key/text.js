@@ -1,5 +1,5 @@
 // Values as the editor shows them. Editing and formatting change nothing but what the user asked for.
-import { diff } from "../../../core/diff.js";
+import { applyHunks, keepsLength, listHunks } from "../../../core/diff.js";
 import { fromBase64 } from "../../../core/entries.js";
 import { hex } from "../../../core/format.js";
 import { findYamlError } from "./yaml.js";
@@ -26,11 +26,20 @@ export const bytesOf = ({ value, value_base64 }) => (value === undefined ? fromB
 export const editableText = ({ value }) =>
   value === undefined || UNPRINTABLE.test(value.replaceAll(ESCAPE, "")) ? null : value.replace(LINE_END, "\n");
 
-/** Returns a value as text or as a hex dump, for a comparison. @param {Valued | null} valued */
-export const comparableText = (valued) => (valued ? (editableText(valued) ?? hex(bytesOf(valued))) : "");
+/**
+ * Returns two values as text or as hex dumps, for a comparison. If they have several kinds of line ends, those with a CR are marked.
+ * @param {(Valued | null)[]} sides
+ */
+export function toComparableTexts(sides) {
+  const texts = sides.map((valued) => (valued ? (editableText(valued) ?? hex(bytesOf(valued))) : ""));
+  const originals = sides.map((valued, at) => (valued && editableText(valued) !== null ? (valued.value ?? "") : texts[at]));
+  const isMixed = new Set(originals.flatMap((text) => text.match(LINE_END) ?? [])).size > 1;
+  return isMixed && texts[0] !== texts[1] ? originals.map((text) => text.replace(/\r\n?/g, (end) => (end === "\r" ? "␍\n" : "␍␊\n"))) : texts;
+}
 
 /**
- * Gives an edited text the line ends of the original. An unchanged line keeps its own, and a new line gets the usual one.
+ * Gives an edited text the line ends of the original. An unchanged line keeps its own, and so does one that is edited in
+ * place. Other lines get the usual one.
  * @param {string} text @param {string} original
  */
 export function restoreLineEnds(text, original) {
@@ -38,12 +47,10 @@ export function restoreLineEnds(text, original) {
   const ends = original.match(LINE_END) ?? [];
   const uses = (/** @type {string} */ wanted) => ends.filter((end) => end === wanted).length;
   const [usual] = ["\r\n", "\n", "\r"].sort((a, b) => uses(b) - uses(a));
-  let [at, result, pending] = [0, "", ""];
-  for (const { kind, text: line } of diff(original.replace(LINE_END, "\n"), text)) {
-    const end = kind === "added" ? usual : (ends[at++] ?? usual);
-    if (kind !== "removed") [result, pending] = [result + pending + line, end];
-  }
-  return result;
+  const [oldEnds, lines] = [[...ends, usual], text.split("\n")];
+  const newEnds = applyHunks(oldEnds, listHunks(original.split(LINE_END), lines), (hunk) =>
+    (keepsLength(hunk) ? oldEnds.slice(hunk.from, hunk.to) : hunk.lines.map(() => usual)));
+  return lines.map((line, at) => (at < lines.length - 1 ? line + newEnds[at] : line)).join("");
 }
 
 /**
@@ -55,8 +62,8 @@ export function chooseContentType({ value, content_type }, text) {
   return isMark && !YAML_WORD.test(text) && !YAML_MAP_OR_LIST.test(text) ? undefined : content_type;
 }
 
-/** Whether a value is meant to be JSON. `[section]` begins an INI file. @param {string} text @param {string} [contentType] */
-export const looksLikeJson = (text, contentType = "") => JSON_TYPE.test(contentType) || /^\s*(\{|\[(?![a-z][\w .-]*\]))/i.test(text);
+/** Whether a value is meant to be JSON. `[section]` begins an INI file, and `[::1]` an IPv6 address. @param {string} text @param {string} [contentType] */
+export const looksLikeJson = (text, contentType = "") => JSON_TYPE.test(contentType) || /^\s*(\{|\[(?![a-z][\w .-]*\]|[\da-f]*:[\w:.%]*\]))/i.test(text);
 
 /** Returns why a text is not JSON, or `undefined` if it is. @param {string} text */
 export function findJsonError(text) {

@@ -2,12 +2,14 @@
 import { useLayoutEffect, useMemo, useRef, useState } from "../../../vendor/hooks.js";
 import { toast } from "../../../core/announce.js";
 import { hasCode } from "../../../core/api.js";
+import { curlCommand, shellQuote, tenureCommand } from "../../../core/commands.js";
 import { merge } from "../../../core/diff.js";
+import { keyAddress, parseName } from "../../../core/entries.js";
 import { count, hex, size } from "../../../core/format.js";
 import { html } from "../../../core/html.js";
 import { Button, useAction } from "../../../parts/controls.js";
-import { CopyAsCurl, CopyButton, saveFile } from "../../../parts/copy.js";
-import { Notice, Problem } from "../../../parts/feedback.js";
+import { Command, CopyAsCurl, CopyButton, saveFile } from "../../../parts/copy.js";
+import { ActionProblem, Notice } from "../../../parts/feedback.js";
 import { Badge } from "../../../parts/figures.js";
 import { MessageField, findMessageError } from "../message.js";
 import { ChangeSentence, Changes } from "./changes.js";
@@ -107,9 +109,10 @@ export function ValueTab({ name, snapshot: { entry, latest }, source, draft, upd
       onChange=${canWrite && !isBinary ? edit : undefined} />
     ${draft && canWrite && !hasConflict && html`<${SchemaCheck} schemas=${schemas} request=${putRequest(name, content, entry)} refusal=${refusal} />`}
     ${isBinary && bytes.length > HEX_BYTES_MAX && html`<p class="dim">The first ${size(HEX_BYTES_MAX)} are shown. Download the value to see all of it.</p>`}
+    ${isBinary && canWrite && html`<${ReplaceBinary} name=${name} entry=${source} />`}
     ${!canWrite && html`<p class="dim">You cannot change this key: you need permission to write <code>${name}</code>.</p>`}
     ${draft && canWrite && html`<${MessageField} value=${message} onChange=${setMessage} onKeyDown=${saveOnEnter} />`}
-    ${!refusal && html`<${Problem} error=${error} />`}
+    ${!refusal && html`<${ActionProblem} error=${error} />`}
     ${(draft || (canWrite && !isBinary)) && html`<div class="row key-actions">
       <${Button} kind="primary" icon="save" disabled=${!draft || hasConflict || !canWrite} aria-busy=${isBusy} aria-keyshortcuts="Control+S Meta+S" onClick=${save}>Save<//>
       ${draft && html`<${Button} icon="undo-2" onClick=${() => resolve(undefined)}>Discard draft<//>`}
@@ -122,6 +125,19 @@ export function ValueTab({ name, snapshot: { entry, latest }, source, draft, upd
     </div>`}
     ${malformed && html`<${MalformedDialog} malformed=${malformed} onSave=${write} onClose=${() => setMalformed(undefined)} />`}
   </div>`;
+}
+
+/** @param {{ name: string, entry: Entry }} props */
+function ReplaceBinary({ name, entry: { lease, content_type } }) {
+  const named = parseName(name);
+  const { path, query } = keyAddress(named);
+  const options = `${lease ? "--keep-ttl " : ""}${content_type ? `--content-type ${shellQuote(content_type)} ` : ""}`;
+  const headers = { "Content-Type": content_type ?? "application/octet-stream" };
+  // A key that is binary, or that needs an encoding in a URL, is written with curl.
+  const command = named.key && !query.key_encoding
+    ? tenureCommand(`put ${options}${named.key.startsWith("-") ? "-- " : ""}${shellQuote(named.key)} < FILE`)
+    : `${curlCommand("PUT", path, { query: { ...query, keep_ttl: true }, headers })} --data-binary @FILE`;
+  return html`<p class="dim">The editor takes only text. To replace this value with the contents of a file, run:</p><${Command} text=${command} />`;
 }
 
 /**
