@@ -34,8 +34,12 @@ clap = { version = "4", default-features = false, features = ["derive", "std"] }
 form_urlencoded = "1"
 libfuzzer-sys = { version = "0.4", default-features = false }
 serde_json = { version = "1", features = ["raw_value"] }
+smallvec = "1"
 thiserror = "2"
 TOML
+    for name in env model; do
+        printf 'tenure-%s.path = "%s"\n' "$name" "$root/src/server/$name"
+    done
     for target in "${all[@]}"; do
         printf '\n[[bin]]\nname = "%s"\npath = "%s"\n' "$target" "$root/tests/fuzz/$target.rs"
     done

@@ -40,10 +40,11 @@ run_simulation() {
 }
 
 # run_slow_and_long FOLDER CARGO-OPTION...: the slow tests, and the modules whose own file calls `size_for_run` or
-# `short_or_long`.
+# `short_or_long`. A module's path begins below its crate's folder.
 run_slow_and_long() {
     local modules
-    mapfile -t modules < <(grep -rlE 'size_for_run|short_or_long' "$1" | sed -E "s|^$1/||; s|(/mod)?\.rs$|/|; s|/|::|g")
+    mapfile -t modules < <(grep -rlE 'size_for_run|short_or_long' "$1" |
+        sed -E 's#^(src/server/[a-z]+|tests/it)/##; s|(/mod)?\.rs$|/|; s|/|::|g')
     run --marked slow --no-fail-fast "${@:2}" -- "${modules[@]:?no modules were found}" --skip ::measure_
 }
 

@@ -10,6 +10,6 @@ prepare() {
 }
 
 check() {
-    cargo clippy --locked --quiet --lib --features tenure-server/planted-bugs -- -D warnings
+    cargo clippy --locked --quiet --lib --features tenure-node/planted-bugs -- -D warnings
     tests/system/mutants.sh
 }

@@ -4,11 +4,11 @@
 //! `.cargo/config.toml` has the settings that are compiled in. This module must not know what the memory is used for.
 
 use crate::exit::CliError;
-use crate::telemetry::memory::has_tight_address_limit;
 use std::os::unix::process::CommandExt;
 use std::process::Command;
 use std::thread;
 use std::time::Duration;
+use tenure_telemetry::memory::has_tight_address_limit;
 
 /// These make mimalloc and the C library map only the memory that they use. By default they reserve more than a GiB.
 const SMALL_ADDRESS_SPACE: [(&str, &str); 2] = [("MIMALLOC_ARENA_RESERVE", "0"), ("MALLOC_ARENA_MAX", "1")];

@@ -11,10 +11,10 @@ use crate::output::{errors, hints};
 use crate::runtime::block_on;
 use crate::session::precedence;
 use crate::session::{Session, print_warning};
-use crate::telemetry::stderr;
 use crate::{args, bench, commands, completion, exit, init, server_flags, temp_dir, warden};
 use clap::FromArgMatches as _;
 use std::process::ExitCode;
+use tenure_telemetry::stderr;
 
 /// Parses the process's arguments, runs the command and returns its exit code.
 #[must_use]

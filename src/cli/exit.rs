@@ -1,12 +1,12 @@
 //! Failures of commands: their exit codes, messages and hints.
 
 use crate::client::{self, Kind};
-use crate::node::config::ConfigError;
 use crate::output::hints;
 use std::ffi::OsStr;
 use std::os::unix::process::ExitStatusExt as _;
 use std::process::ExitStatus;
 use tenure_dial::internal::TlsProblem;
+use tenure_node::config::ConfigError;
 use thiserror::Error;
 
 pub(crate) const DONE: u8 = 0;

@@ -1,4 +1,4 @@
-//! The `tenure` program (rank 7): `tenure serve` and the client commands. `dispatch` is where a run starts.
+//! The `tenure` program: `tenure serve` and the client commands. `dispatch` is where a run starts.
 //!
 //! Invariants: data goes to stdout, everything else to stderr. Every outcome has the exit code that `exit` lists. Keys
 //! in arguments are taken byte for byte. A client command is a `client::Request` that is either sent or printed as a
@@ -25,4 +25,3 @@ mod temp_dir;
 mod warden;
 
 pub use dispatch::run;
-use tenure::{backup, env, model, net, node, schema, service, telemetry};

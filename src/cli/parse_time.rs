@@ -1,10 +1,10 @@
 //! Parses revisions and informally written times into the form that the API takes.
 
-use crate::env::parse_duration;
-use crate::env::{Clock as _, SystemClock};
 use jiff::civil::{Date, DateTime, Time, Weekday};
 use jiff::tz::TimeZone;
 use jiff::{Timestamp, Zoned};
+use tenure_env::parse_duration;
+use tenure_env::{Clock as _, SystemClock};
 
 const SYNTAX_ERROR: &str = "expected a revision, or a time such as 2h (ago), 'yesterday 9:00' or 2026-12-17T09:00Z";
 

@@ -1,10 +1,10 @@
 //! The server's flags, generated from the single list of its settings.
 
-use crate::node::config::{Config, ConfigError, KEYS, Layers, env_name, etcd_flags};
 use clap::{Arg, ArgMatches, Command, FromArgMatches};
 use std::collections::BTreeMap;
 use std::ffi::{OsStr, OsString};
 use std::path::PathBuf;
+use tenure_node::config::{Config, ConfigError, KEYS, Layers, env_name, etcd_flags};
 
 const CONFIG: &str = "config";
 /// A hidden flag that `dev` passes to its members.

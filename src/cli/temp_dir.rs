@@ -4,7 +4,6 @@
 //! that also works after SIGKILL, and cannot race with threads that are still writing. This module must not know what the
 //! files hold.
 
-use crate::env::{Entropy as _, SystemEntropy};
 use crate::exit::CliError;
 use crate::signals::Signals;
 use crate::warden::current_binary_path;
@@ -12,6 +11,7 @@ use std::os::unix::fs::DirBuilderExt as _;
 use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
+use tenure_env::{Entropy as _, SystemEntropy};
 
 pub(crate) const CLEANER_ARGUMENT: &str = "__clean-up";
 

@@ -106,7 +106,7 @@ fn feature_level(fleet: &Fleet, slot: usize) -> Option<u64> {
 fn wait_for_max_feature_level(fleet: &Fleet) {
     for slot in 0..fleet.member_count() {
         eventually_blocking("the feature level rises", RECOVERY_TIMEOUT, || {
-            (feature_level(fleet, slot)? == u64::from(tenure::machine::levels::MAX)).then_some(())
+            (feature_level(fleet, slot)? == u64::from(tenure_machine::levels::MAX)).then_some(())
         });
     }
 }

@@ -7,9 +7,9 @@ use std::path::Path;
 use std::process::Command;
 use std::sync::Arc;
 use std::time::Duration;
-use tenure::model::Fault;
-use tenure::storage::realdisk::RealDisk;
-use tenure::storage::wal::{Wal, WalEntry, WalOptions};
+use tenure_model::Fault;
+use tenure_storage::realdisk::RealDisk;
+use tenure_storage::wal::{Wal, WalEntry, WalOptions};
 use tenure_test_support::process::{ServerProcess, binary_path};
 use tenure_test_support::run::run_tenure;
 

@@ -14,17 +14,17 @@ use std::path::Path;
 use std::process::Command;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
-use tenure::machine::{Machines, Options};
-use tenure::model::log::{Batch, Command as Asked, NamespaceCommand, NamespaceLimits, Op, Proposal, Txn};
-use tenure::model::{
+use tenure_machine::{Machines, Options};
+use tenure_model::log::{Batch, Command as Asked, NamespaceCommand, NamespaceLimits, Op, Proposal, Txn};
+use tenure_model::{
     Caller, Compare, CompareOp, CompareTarget, Fault, Idempotency, KeyRange, LeaseChoice, LogPosition, PutOp, Stamp,
 };
-use tenure::storage::blocks::{BlockOptions, BlockStore};
-use tenure::storage::memory::MemoryEngine;
-use tenure::storage::record::{Block, Record, RecordKind, encode_block};
-use tenure::storage::simdisk::SimDisk;
-use tenure::storage::snapshot::{SnapshotMeta, SnapshotStore, verify_file};
-use tenure::storage::wal::{self, Wal, WalEntry, WalOptions};
+use tenure_storage::blocks::{BlockOptions, BlockStore};
+use tenure_storage::memory::MemoryEngine;
+use tenure_storage::record::{Block, Record, RecordKind, encode_block};
+use tenure_storage::simdisk::SimDisk;
+use tenure_storage::snapshot::{SnapshotMeta, SnapshotStore, verify_file};
+use tenure_storage::wal::{self, Wal, WalEntry, WalOptions};
 
 const CORPUS_SIZE: usize = 12;
 /// How much a run may grow the process's address space. Inputs are at most about 100 KiB.

@@ -1,17 +1,11 @@
 //! Fuzzes the JSON reader. It must accept what `serde_json` accepts and read the same values, except where it is
-//! stricter by design. It includes the reader's source file, so it must not depend on the server.
+//! stricter by design. It includes the reader's source file, which must not depend on the rest of `api`.
 
 #![no_main]
 
 #[expect(dead_code, reason = "only the parser is called")]
 #[path = "../../src/server/api/json/read.rs"]
 mod read;
-
-mod model {
-    pub(crate) mod limits {
-        pub(crate) const JSON_DEPTH_MAX: usize = 128;
-    }
-}
 
 use read::{Node, Value};
 use serde_json::Value as Json;

@@ -1,56 +1,39 @@
 //! Fuzzes the query parser. What it accepts must decode as `form_urlencoded` decodes it, and an integer must have the
-//! value that Rust reads from the same text. It includes the parser's source file, so it must not depend on the server.
+//! value that Rust reads from the same text. It includes the parser's source file, and stands in for the rest of `api`.
 
 #![no_main]
 
-#[path = "../../src/server/model"]
-mod model {
-    pub(crate) type Revision = i64;
+#[path = "../../src/server/api/rest/codec"]
+mod rest {
+    #[expect(dead_code, reason = "only the parser is called")]
+    pub(crate) mod query;
 
-    pub(crate) mod key {
-        pub(crate) mod spelling;
-    }
-
-    pub(crate) mod limits {
-        pub(crate) const REVISION_MAX: i64 = (1 << 53) - 1;
+    pub(crate) fn has_single_param(raw: &str, name: &str) -> bool {
+        query::Query::parse_single_param(Some(raw), name).is_ok_and(|query| query.contains(name))
     }
 }
 
-#[path = "../../src/server/api"]
-mod api {
-    #[path = "rest/codec"]
-    pub(crate) mod rest {
-        #[expect(dead_code, reason = "only the parser is called")]
-        pub(crate) mod query;
+mod errors {
+    pub(crate) mod problem {
+        #[derive(Debug)]
+        pub(crate) struct Problem;
 
-        pub(crate) fn has_single_param(raw: &str, name: &str) -> bool {
-            query::Query::parse_single_param(Some(raw), name).is_ok_and(|query| query.contains(name))
-        }
-    }
+        impl Problem {
+            pub(crate) fn invalid_parameter(_name: &str, _detail: impl Into<String>) -> Self {
+                Self
+            }
 
-    pub(crate) mod errors {
-        pub(crate) mod problem {
-            #[derive(Debug)]
-            pub(crate) struct Problem;
+            pub(crate) fn with_hint(self, _hint: String) -> Self {
+                self
+            }
 
-            impl Problem {
-                pub(crate) fn invalid_parameter(_name: &str, _detail: impl Into<String>) -> Self {
-                    Self
-                }
-
-                pub(crate) fn with_hint(self, _hint: String) -> Self {
-                    self
-                }
-
-                pub(crate) fn with_string_field(self, _name: &str, _value: &str) -> Self {
-                    self
-                }
+            pub(crate) fn with_string_field(self, _name: &str, _value: &str) -> Self {
+                self
             }
         }
     }
 }
 
-use api::rest;
 use rest::query::{AllowedParams, Query, parse_duration, parse_integer, parse_namespace_param};
 
 const NAMES: &[&str] = &["a", "n", "ns", "prefix", "limit", "timeout"];

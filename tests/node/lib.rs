@@ -8,8 +8,8 @@ use std::error::Error;
 use std::io::{BufRead as _, BufReader};
 use std::process::{Child, Command, Stdio};
 use tempfile::TempDir;
-use tenure::node::config::{Config, ConfigError, Layers, Settings};
 use tenure_client::Tenure;
+use tenure_node::config::{Config, ConfigError, Layers, Settings};
 
 pub type Outcome<T> = Result<T, Box<dyn Error>>;
 
@@ -54,7 +54,7 @@ pub fn start() -> Node {
 }
 
 fn serve() -> Outcome<()> {
-    Ok(tenure::node::run(load_config()?, Box::new(load_config))?)
+    Ok(tenure_node::run(load_config()?, Box::new(load_config))?)
 }
 
 fn load_config() -> Result<Settings, ConfigError> {

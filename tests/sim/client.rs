@@ -8,13 +8,13 @@ use futures_util::future::BoxFuture;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
-use tenure::model::log::{Op, Reply, Txn};
-use tenure::model::{
+use tenure_model::log::{Op, Reply, Txn};
+use tenure_model::{
     Caller, Compare, CompareOp, CompareTarget, Failure, Idempotency, KeyRange, KeyValue, LeaseChoice, Outcome, PutOp,
     RangeOp, Revision,
 };
-use tenure::raft::MemberId;
-use tenure::service::{Answer, Consistency, Context, ReadOptions};
+use tenure_raft::MemberId;
+use tenure_service::{Answer, Consistency, Context, ReadOptions};
 
 /// The client's own timeout. It is longer than any request's timeout.
 const CLIENT_TIMEOUT: Duration = Duration::from_secs(9);

@@ -14,13 +14,13 @@ use bytes::Bytes;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use tenure::machine::Machines;
-use tenure::model::log::Txn;
-use tenure::model::{Caller, Compare, CompareOp, CompareTarget, Failure, KeyRange, LeaseChoice, RangeOp};
-use tenure::raft::MemberId;
-use tenure::storage::disk::Disk;
-use tenure::storage::simdisk::SimDisk;
-use tenure::storage::snapshot::SnapshotStore;
+use tenure_machine::Machines;
+use tenure_model::log::Txn;
+use tenure_model::{Caller, Compare, CompareOp, CompareTarget, Failure, KeyRange, LeaseChoice, RangeOp};
+use tenure_raft::MemberId;
+use tenure_storage::disk::Disk;
+use tenure_storage::simdisk::SimDisk;
+use tenure_storage::snapshot::SnapshotStore;
 
 const DIR: &str = "/data/snapshot";
 /// The archive: values that are never overwritten, and that fill a block each.

@@ -13,9 +13,9 @@ use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
-use tenure::model::Caller;
-use tenure::model::log::{Command, Proposal, Txn};
-use tenure::raft::MemberId;
+use tenure_model::Caller;
+use tenure_model::log::{Command, Proposal, Txn};
+use tenure_raft::MemberId;
 
 /// Longer than every bound, so that a write that waits for the old leader is noticed.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(20);
@@ -73,7 +73,7 @@ pub(crate) fn run_seed(seed: u64) -> Report {
     });
     world.trace().record(format!("{} members, flush {flush_us} us, one way {one_way_us} us", world.swarm().members));
     let mut run = Run { world, rng, written_us: Arc::default() };
-    run.commit(Command::RaiseFeatureLevel { level: tenure::machine::levels::MAX });
+    run.commit(Command::RaiseFeatureLevel { level: tenure_machine::levels::MAX });
     let term = run.highest_term();
     // Without writes, only heartbeats keep the leader in place.
     run.pass_time(1_500_000);

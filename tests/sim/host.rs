@@ -13,25 +13,25 @@ use parking_lot::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
-use tenure::env::{Clock, SeededEntropy, TaskSet};
-use tenure::machine::{self, Changes, Readers};
-use tenure::model::Fault;
-use tenure::model::namespace::{DEFAULT_ID, NamespaceId};
-use tenure::net::tls::MemberKey;
-use tenure::node::start::backup_tasks::start_backup_tasks;
-use tenure::raft::has_had_entries;
-use tenure::raft::{Consensus, Groups, Incarnation, Member, MemberId, NewStore, Options, Parts, Publisher, State};
-use tenure::service::compactor::AutoCompact;
-use tenure::service::groups::Supervisor;
-use tenure::service::{self, Lessor, Service, Watchers, lessor};
-use tenure::storage::Fatal;
-use tenure::storage::blocks::{BlockOptions, BlockStore};
-use tenure::storage::memory::MemoryEngine;
-use tenure::storage::simdisk::{SimDisk, Survivors};
-use tenure::storage::snapshot::SnapshotStore;
-use tenure::storage::wal::{Recovered, Threading, Wal, WalOptions};
-use tenure::telemetry::{Metrics, Registry};
-use tenure::watch::{Hub, HubOptions, Hubs, LateHistory};
+use tenure_env::{Clock, SeededEntropy, TaskSet};
+use tenure_machine::{Changes, Readers};
+use tenure_model::Fault;
+use tenure_model::namespace::{DEFAULT_ID, NamespaceId};
+use tenure_net::tls::MemberKey;
+use tenure_node::start::backup_tasks::start_backup_tasks;
+use tenure_raft::has_had_entries;
+use tenure_raft::{Consensus, Groups, Incarnation, Member, MemberId, NewStore, Options, Parts, Publisher, State};
+use tenure_service::compactor::AutoCompact;
+use tenure_service::groups::Supervisor;
+use tenure_service::{Lessor, Service, Watchers, lessor};
+use tenure_storage::Fatal;
+use tenure_storage::blocks::{BlockOptions, BlockStore};
+use tenure_storage::memory::MemoryEngine;
+use tenure_storage::simdisk::{SimDisk, Survivors};
+use tenure_storage::snapshot::SnapshotStore;
+use tenure_storage::wal::{Recovered, Threading, Wal, WalOptions};
+use tenure_telemetry::{Metrics, Registry};
+use tenure_watch::{Hub, HubOptions, Hubs, LateHistory};
 use tokio::runtime::{Builder, Runtime};
 use tokio::time::Instant;
 
@@ -221,7 +221,7 @@ pub(crate) fn open_log(
     // In the other runs, a log that needs a repair shows a bug.
     let opened = if swarm.log_damage {
         let snapshots = SnapshotStore::open(Arc::new(disk.clone()), "/data/snapshot").unwrap();
-        tenure::raft::open_log(Arc::new(disk.clone()), options, &snapshots)
+        tenure_raft::open_log(Arc::new(disk.clone()), options, &snapshots)
     } else {
         Wal::open(Arc::new(disk.clone()), options)
     };
@@ -356,7 +356,7 @@ impl Host {
             recovered,
             snapshots: snapshots.clone(),
             new_store: self.stores.build_factory(fatal.clone()),
-            machine: machine::Options { value_cache_bytes: 16 << 10, ..machine::Options::default() },
+            machine: tenure_machine::Options { value_cache_bytes: 16 << 10, ..tenure_machine::Options::default() },
             transport: Arc::new(setting.net.transport_for(id)),
             publisher: Arc::new(feed),
             clock: clock.clone(),
@@ -374,7 +374,7 @@ impl Host {
             consensus.membership().bootstrap(founders).await.map_err(|fault| format!("member {id}: {fault}"))?;
         }
         let service = Service::new(
-            service::Parts {
+            tenure_service::Parts {
                 audit: Default::default(),
                 consensus: consensus.clone(),
                 snapshots,
@@ -386,8 +386,8 @@ impl Host {
                 metrics: metrics.clone(),
                 key: Arc::new(MemberKey::generate_pem().and_then(|key| MemberKey::from_pem(&key)).unwrap()),
             },
-            service::Options {
-                member: service::Member { cluster_id: CLUSTER_ID, id, name: build_member(id).name.into() },
+            tenure_service::Options {
+                member: tenure_service::Member { cluster_id: CLUSTER_ID, id, name: build_member(id).name.into() },
                 admission_bytes: 64 << 20,
                 token_ttl: Duration::from_secs(300),
                 signed: Default::default(),
@@ -401,7 +401,7 @@ impl Host {
                 tokio::time::sleep(Duration::from_millis(200)).await;
             }
         });
-        tasks.spawn_until_stop("delayed renewals", tenure::service::delays::report_delays(service.clone()));
+        tasks.spawn_until_stop("delayed renewals", tenure_service::delays::report_delays(service.clone()));
         let backups = swarm.backups.as_ref().and_then(|setup| {
             start_backup_tasks(setup.build_target(id, self.generation), &service, &consensus, &tasks)
         });

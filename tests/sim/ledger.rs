@@ -5,9 +5,9 @@ use super::invariants::{ElectionSafety, LogMatching, MemberRevisions, StateMachi
 use bytes::Bytes;
 use parking_lot::{Mutex, MutexGuard};
 use std::collections::{BTreeMap, BTreeSet};
-use tenure::machine::View;
-use tenure::model::{ClaimName, Fault, KeyRange, KeyValue, LeaseId, Revision, RevisionEvents};
-use tenure::raft::MemberId;
+use tenure_machine::View;
+use tenure_model::{ClaimName, Fault, KeyRange, KeyValue, LeaseId, Revision, RevisionEvents};
+use tenure_raft::MemberId;
 
 #[derive(Debug, Default)]
 pub(crate) struct Ledger(Mutex<Records>);

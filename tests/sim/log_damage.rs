@@ -10,10 +10,10 @@ use super::swarm::RunParameters;
 use super::world::{Report, World};
 use std::path::Path;
 use std::sync::Arc;
-use tenure::raft::MemberId;
-use tenure::storage::disk::Disk;
-use tenure::storage::simdisk::{SimDisk, Survivors};
-use tenure::storage::wal::{Threading, Wal, WalOptions};
+use tenure_raft::MemberId;
+use tenure_storage::disk::Disk;
+use tenure_storage::simdisk::{SimDisk, Survivors};
+use tenure_storage::wal::{Threading, Wal, WalOptions};
 
 const DIR: &str = "/data/wal";
 const ANCHOR: &str = "/data/wal/ANCHOR.spare";

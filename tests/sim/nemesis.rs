@@ -5,10 +5,10 @@ use super::rng::Rng;
 use super::swarm::{Fault, RunParameters};
 use super::world::World;
 use std::time::Duration;
-use tenure::model::Caller;
-use tenure::raft::MemberId;
-use tenure::service::{CompactTarget, Context};
-use tenure::storage::simdisk::Survivors;
+use tenure_model::Caller;
+use tenure_raft::MemberId;
+use tenure_service::{CompactTarget, Context};
+use tenure_storage::simdisk::Survivors;
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
 

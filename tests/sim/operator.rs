@@ -7,8 +7,8 @@ use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
 use std::sync::Arc;
 use std::time::Duration;
-use tenure::raft::MemberId;
-use tenure::service::{Context, NewMember};
+use tenure_raft::MemberId;
+use tenure_service::{Context, NewMember};
 
 /// Requests between the operator and the world: membership changes to make, and hosts to start or retire.
 #[derive(Debug, Default)]

@@ -3,10 +3,10 @@
 use super::client::{Client, RequestOutcome, put_op, single_op_txn};
 use super::ledger::HistoryQuery;
 use bytes::Bytes;
-use tenure::model::log::Op;
-use tenure::model::{DiffOp, KeyRange, KeyValue, LeaseChoice, Revision};
-use tenure::service::planner::Planner;
-use tenure::service::{Answer, Point, ReadOptions, RevertOp};
+use tenure_model::log::Op;
+use tenure_model::{DiffOp, KeyRange, KeyValue, LeaseChoice, Revision};
+use tenure_service::planner::Planner;
+use tenure_service::{Answer, Point, ReadOptions, RevertOp};
 
 const KEYS: u64 = 12;
 /// This client's key prefix. It is separate because other checks assume that each value is written only once.

@@ -7,14 +7,14 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
-use tenure::model::Fault;
-use tenure::model::group::{GroupId, ReplicaId};
-use tenure::raft::MemberId;
-use tenure::service::groups::{ReplicaParts, ReplicaStore};
-use tenure::storage::Fatal;
-use tenure::storage::simdisk::{SimDisk, Survivors};
-use tenure::storage::snapshot::SnapshotStore;
-use tenure::telemetry::{Metrics, Registry};
+use tenure_model::Fault;
+use tenure_model::group::{GroupId, ReplicaId};
+use tenure_raft::MemberId;
+use tenure_service::groups::{ReplicaParts, ReplicaStore};
+use tenure_storage::Fatal;
+use tenure_storage::simdisk::{SimDisk, Survivors};
+use tenure_storage::snapshot::SnapshotStore;
+use tenure_telemetry::{Metrics, Registry};
 
 #[derive(Debug, Clone, Default)]
 pub(crate) struct ReplicaDisks(Arc<Mutex<BTreeMap<GroupId, (ReplicaId, SimDisk)>>>);

@@ -3,9 +3,9 @@
 
 use super::client::{Client, RequestOutcome, put_op, single_op_txn};
 use bytes::Bytes;
-use tenure::model::log::{NamespaceLimits, Op, Reply};
-use tenure::model::{KeyRange, LeaseChoice, LeaseLabel, RangeOp};
-use tenure::service::{Answer, LeaseGrant, ReadOptions};
+use tenure_model::log::{NamespaceLimits, Op, Reply};
+use tenure_model::{KeyRange, LeaseChoice, LeaseLabel, RangeOp};
+use tenure_service::{Answer, LeaseGrant, ReadOptions};
 
 /// A namespace, and the counts of increments that bound its counter.
 #[derive(Default)]

@@ -8,11 +8,11 @@ use super::ledger::{Branch, LeaseRecord, Ledger, LockGrant, Stream, WatchMessage
 use super::net::CallOutcome;
 use bytes::Bytes;
 use std::time::Duration;
-use tenure::model::log::{Op, OpReply, Reply, Txn};
-use tenure::model::{ClaimKind, ClaimName, Fence, KeyRange, LeaseChoice, LeaseLabel, Revision};
-use tenure::raft::MemberId;
-use tenure::service::claims::{Acquired, ClaimRequest, Session};
-use tenure::service::{Change, Context, Kinds, LeaseGrant, OnCompacted, WatchRequest, WatchStart, WatchStep};
+use tenure_model::log::{Op, OpReply, Reply, Txn};
+use tenure_model::{ClaimKind, ClaimName, Fence, KeyRange, LeaseChoice, LeaseLabel, Revision};
+use tenure_raft::MemberId;
+use tenure_service::claims::{Acquired, ClaimRequest, Session};
+use tenure_service::{Change, Context, Kinds, LeaseGrant, OnCompacted, WatchRequest, WatchStart, WatchStep};
 
 const KEYS: u64 = 10;
 const COUNTERS: u64 = 2;

@@ -22,10 +22,10 @@ use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
-use tenure::model::LeaseChoice;
-use tenure::model::group::GroupId;
-use tenure::raft::MemberId;
-use tenure::storage::simdisk::{SimDisk, Survivors};
+use tenure_model::LeaseChoice;
+use tenure_model::group::GroupId;
+use tenure_raft::MemberId;
+use tenure_storage::simdisk::{SimDisk, Survivors};
 use tokio::runtime::Runtime;
 use tokio::time::Instant;
 
@@ -103,7 +103,7 @@ impl World {
     /// Starts the members. `adjust` changes the parameters that the seed has chosen.
     pub(crate) fn start(seed: u64, adjust: impl FnOnce(RunParameters) -> RunParameters) -> Self {
         drop(super::take_panics());
-        tenure::env::simulation::seed_this_thread(seed);
+        tenure_env::simulation::seed_this_thread(seed);
         let mut rng = Rng::new(seed);
         let swarm = adjust(RunParameters::random(&mut rng));
         let net = Net::new(&swarm, rng.fork());
@@ -501,7 +501,7 @@ impl World {
         self.member_views().windows(2).all(|two| two[0].1.revision() == two[1].1.revision())
     }
 
-    fn member_views(&self) -> Vec<(MemberId, tenure::machine::View)> {
+    fn member_views(&self) -> Vec<(MemberId, tenure_machine::View)> {
         let members = self.members_known_to_leader();
         let of = |id: MemberId| Some((id, self.hosts.get(&id)?.process.as_ref()?.consensus.reader().view()));
         members.into_iter().filter_map(of).collect()

@@ -21,7 +21,7 @@ run() {
 
 # run_unit BUG TEST: the unit tests need a build of their own with the bugs.
 run_unit() {
-    run "$1" test-server --features=tenure-server/planted-bugs -- --include-ignored "$2"
+    run "$1" test --config build.incremental=true --lib --features=tenure-node/planted-bugs -- --include-ignored "$2"
 }
 
 fail() {
@@ -68,9 +68,9 @@ simulated() {
 # This test needs a bug to damage a namespace.
 run "" test --test it -- --ignored damaged_namespace_is_named || fail "the damaged namespace is not repaired"
 grep -q 'test result: ok. 1 passed' "$log" || fail "the test of a damaged namespace did not run"
-planted storage::wal::tests::mutants:: 4
-planted raft::tests::order::apply_waits_for_the_log_on_this_disk 1
-planted raft::tests::order::publication_waits_for_the_log_on_this_disk 1
+planted wal::tests::mutants:: 4
+planted tests::order::apply_waits_for_the_log_on_this_disk 1
+planted tests::order::publication_waits_for_the_log_on_this_disk 1
 caught NoFsyncOnAppend powercut::
 caught ValueFileNotSynced powercut::
 caught FsyncErrorIgnored disk::a_failed_sync_ends_the_process

@@ -1,5 +1,5 @@
-//! Tests the project's structural rules: which modules may import which, where each third-party library may be used,
-//! what the deterministic modules may not contain, and the conventions for every file.
+//! Tests the structural rules that Cargo cannot enforce: the layers inside a crate, where a crate may use a library, what
+//! the deterministic crates may not contain, and the conventions for every file.
 //!
 //! It uses only the standard library and looks only at text. A rule that needs a compiler belongs in clippy. Each rule
 //! is a function that returns the violations in the sources, and has a self-test that breaks it on purpose.
@@ -8,47 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// The top-level modules that each top-level module may import. A module that is not listed may import none.
-const MAY_IMPORT: &[(&str, &[&str])] = &[
-    ("model", &[]),
-    ("env", &[]),
-    ("dial", &[]),
-    // The client library is a crate of its own, and these are its own modules.
-    ("clients", &["client", "watch"]),
-    ("telemetry", &["env"]),
-    ("net", &["model", "env", "telemetry"]),
-    ("storage", &["model"]),
-    ("schema", &["model"]),
-    ("machine", &["model", "storage"]),
-    ("watch", &["model", "env", "telemetry", "machine"]),
-    ("raft", &["model", "env", "telemetry", "storage", "machine"]),
-    ("backup", &["model", "env", "telemetry", "net", "storage", "machine", "raft"]),
-    ("service", &["model", "env", "telemetry", "net", "storage", "schema", "machine", "watch", "raft"]),
-    ("peer", &["model", "env", "telemetry", "net", "raft"]),
-    ("api", &["model", "env", "telemetry", "net", "schema", "service"]),
-    ("client", &["model", "net"]),
-    (
-        "node",
-        &[
-            "model",
-            "env",
-            "telemetry",
-            "net",
-            "storage",
-            "machine",
-            "watch",
-            "raft",
-            "backup",
-            "service",
-            "peer",
-            "api",
-        ],
-    ),
-    ("cli", &["model", "env", "telemetry", "net", "schema", "backup", "service", "client", "node"]),
-    ("main", &["cli"]),
-];
-
-/// The submodules of large modules, lowest layer first. Each may import only the ones listed before it.
+/// The modules of large crates, lowest layer first. Each may import only the ones listed before it.
 const PARTS: &[(&str, &[&str])] = &[
     (
         "machine",
@@ -71,34 +31,12 @@ const PARTS: &[(&str, &[&str])] = &[
     ("raft", &["protocol", "settings", "log", "state", "snapshots", "proposals", "link", "handle", "groups"]),
 ];
 
-/// Files that are exempt from the import rules: the crate roots.
-const UNRANKED_FILES: &[&str] = &["lib"];
-
-/// The path prefixes under which each third-party library may be used.
+/// Libraries that only one part of their crate may use, each with the path prefixes of that part.
 const LIBRARY_LOCATIONS: &[(&str, &[&str])] = &[
-    ("openraft", &["src/server/raft/"]),
-    ("sled", &["src/server/storage/sled.rs", "src/server/storage/sled/"]),
-    ("axum", &["src/server/api/"]),
+    ("sled", &["src/server/storage/sled.rs"]),
     ("tonic", &["src/server/api/etcd/", "src/server/peer/", "src/cli/client/"]),
-    ("tonic_reflection", &["src/server/api/etcd/"]),
     ("prost", &["src/server/api/etcd/", "src/cli/client/etcd/"]),
-    ("prost_reflect", &["src/server/api/etcd/"]),
-    ("tower", &["src/server/api/", "src/server/net/"]),
-    ("tower_http", &["src/server/api/"]),
-    ("hyper", &["src/server/net/", "src/server/api/"]),
-    ("hyper_util", &["src/server/net/", "src/clients/rust/src/internal/http/transport/mod.rs"]),
-    ("http_body_util", &["src/server/net/", "src/server/api/"]),
-    ("flate2", &["src/server/api/console/mod.rs"]),
-    ("socket2", &["src/server/net/"]),
-    ("ppp", &["src/server/net/proxies.rs"]),
     ("rustls", &["src/server/net/tls/", "src/support/dial/"]),
-    ("tokio_rustls", &["src/server/net/tls/", "src/support/dial/wire.rs"]),
-    ("rustls_native_certs", &["src/support/dial/"]),
-    ("p256", &["src/support/dial/curves.rs"]),
-    ("p384", &["src/support/dial/curves.rs"]),
-    ("p521", &["src/support/dial/curves.rs"]),
-    ("rcgen", &["src/server/net/tls/"]),
-    ("x509_parser", &["src/server/net/tls/", "src/support/dial/certificate_fields.rs"]),
     (
         "reqwest",
         &[
@@ -110,37 +48,13 @@ const LIBRARY_LOCATIONS: &[(&str, &[&str])] = &[
         ],
     ),
     ("jsonwebtoken", &["src/server/service/auth/jwt/"]),
-    ("clap", &["src/cli/", "src/server/node/config"]),
-    ("clap_complete", &["src/cli/"]),
-    ("clap_mangen", &["src/cli/"]),
-    ("comfy_table", &["src/cli/"]),
-    ("indicatif", &["src/cli/"]),
-    ("owo_colors", &["src/cli/"]),
-    ("anstream", &["src/cli/", "src/server/node/"]),
     ("signal_hook", &["src/cli/signals.rs"]),
-    ("similar", &["src/cli/"]),
-    ("encoding_rs", &["src/cli/", "src/support/dial/files.rs"]),
-    ("granit_parser", &["src/server/schema/yaml.rs"]),
     ("hickory_proto", &["src/cli/commands/services/dns/"]),
     ("minijinja", &["src/cli/commands/templates/jinja/"]),
-    ("minijinja_contrib", &["src/cli/commands/templates/jinja/"]),
-    ("jsonschema", &["src/server/schema/"]),
-    ("serde_saphyr", &["src/server/node/config/etcd/file.rs"]),
-    ("toml", &["src/server/node/config", "src/server/schema/formats.rs", "src/cli/"]),
-    ("rand", &["src/server/env/"]),
-    ("jiff", &["src/server/env/", "src/cli/"]),
-    ("ulid", &["src/server/env/", "src/server/api/"]),
-    ("prometheus_client", &["src/server/telemetry/", "src/server/api/mod.rs", "src/server/api/ops"]),
-    ("tracing_appender", &["src/server/telemetry/stderr.rs"]),
-    ("tracing_subscriber", &["src/server/telemetry/"]),
     ("postcard", &["src/server/model/codec.rs"]),
-    ("quick_cache", &["src/server/machine/", "src/server/service/auth/policy.rs", "src/server/service/rules/cache.rs"]),
-    ("imbl", &["src/server/machine/"]),
     ("argon2", &["src/server/service/auth/"]),
     ("object_store", &["src/server/backup/location"]),
     ("age", &["src/server/backup/encryption"]),
-    ("json_patch", &["src/server/machine/"]),
-    ("mimalloc", &["src/cli/main.rs"]),
 ];
 
 /// Calls that only `env` may make: reading the real clock and spawning tasks.
@@ -247,26 +161,13 @@ impl Source {
         self.path.ends_with(".rs")
     }
 
-    /// Returns the file's path below the folder that holds its top-level module.
-    fn path_in_crate(&self) -> Option<&str> {
-        ["src/server/", "src/cli/", "src/support/", "src/"].iter().find_map(|folder| self.path.strip_prefix(folder))
+    /// Returns the name of the server's crate that has this file, and the file's path in that crate.
+    fn split_server_path(&self) -> Option<(&str, &str)> {
+        self.path.strip_prefix("src/server/")?.split_once('/')
     }
 
-    /// Returns the name that has a rank: `machine` for `src/server/machine/kv.rs`, and `cli` for most of the program.
-    fn top_level_module(&self) -> Option<&str> {
-        let module = self.path_in_crate()?.split(['/', '.']).next()?;
-        match module {
-            _ if UNRANKED_FILES.contains(&module) => None,
-            "client" | "main" => Some(module),
-            _ if self.path.starts_with("src/cli/") => Some("cli"),
-            _ => Some(module),
-        }
-    }
-
-    /// Returns how many `super::` segments it takes to reach the crate root from this file's module.
-    fn module_depth(&self) -> usize {
-        let parts = self.path_in_crate().unwrap_or_default().trim_end_matches(".rs").split('/');
-        parts.filter(|part| *part != "mod").count()
+    fn is_in_server_crate(&self, name: &str) -> bool {
+        self.split_server_path().is_some_and(|(own, _)| own == name)
     }
 }
 
@@ -453,23 +354,23 @@ fn first_segments_in_group(group: &str) -> Vec<String> {
     heads
 }
 
-fn check_import_direction(sources: &[Source]) -> Vec<String> {
+/// Finds the modules of its own crate that a file names, by `crate::` or by climbing to the crate's root.
+fn find_imported_modules(code: &str, path_in_crate: &str) -> Vec<(usize, String)> {
+    let depth = path_in_crate.split('/').filter(|part| *part != "mod.rs").count();
+    let named =
+        ["crate".to_owned(), vec!["super"; depth].join("::")].map(|root| find_modules_after_prefix(code, &root));
+    named.into_iter().flatten().filter(|(_, module)| module != "super").collect()
+}
+
+fn check_client_is_independent_of_commands(sources: &[Source]) -> Vec<String> {
     let mut complaints = Vec::new();
-    for source in sources.iter().filter(|source| source.is_rust()) {
-        let Some(module) = source.top_level_module() else { continue };
-        let allowed = MAY_IMPORT.iter().find(|(name, _)| *name == module).map_or(&[][..], |(_, allowed)| *allowed);
-        let climb = vec!["super"; source.module_depth()].join("::");
-        let named = ["crate", "tenure", "tenure_commands", climb.as_str()]
-            .map(|root| find_modules_after_prefix(&source.code, root));
-        for (at, target) in named.into_iter().flatten() {
-            // Everything beside the program's `client` belongs to `cli`.
-            let known = MAY_IMPORT.iter().any(|(name, _)| *name == target) || module == "client";
-            // Tests may use clocks and random numbers even where the product code may not.
-            let tested = target == "env" && source.non_test_code.as_bytes().get(at) != source.code.as_bytes().get(at);
-            if known && target != module && !allowed.contains(&target.as_str()) && !tested {
-                let line = line_number_at(&source.code, at);
-                complaints.push(format!("{}:{line}: `{module}` must not import `{target}`", source.path));
-            }
+    for source in sources {
+        let Some(path) = source.path.strip_prefix("src/cli/").filter(|path| path.starts_with("client/")) else {
+            continue;
+        };
+        for (at, module) in find_imported_modules(&source.code, path).iter().filter(|(_, module)| module != "client") {
+            let line = line_number_at(&source.code, *at);
+            complaints.push(format!("{}:{line}: `client` must not import `{module}`", source.path));
         }
     }
     complaints
@@ -478,22 +379,17 @@ fn check_import_direction(sources: &[Source]) -> Vec<String> {
 fn check_submodule_order(sources: &[Source]) -> Vec<String> {
     let mut complaints = Vec::new();
     for source in sources.iter().filter(|source| source.is_rust()) {
-        let Some((module, parts)) = PARTS.iter().find(|(module, _)| source.top_level_module() == Some(*module)) else {
-            continue;
-        };
-        let rest = source.path_in_crate().unwrap_or_default().trim_start_matches(*module).trim_start_matches('/');
-        let part = rest.split(['/', '.']).next().unwrap_or(rest);
-        if matches!(part, "mod" | "tests") {
+        let Some((name, path)) = source.split_server_path() else { continue };
+        let Some((_, parts)) = PARTS.iter().find(|(layered, _)| *layered == name) else { continue };
+        let part = path.split(['/', '.']).next().unwrap_or(path);
+        if matches!(part, "lib" | "tests") {
             continue;
         }
         let Some(rank) = parts.iter().position(|known| *known == part) else {
             complaints.push(format!("{}: `{part}` has no place in PARTS", source.path));
             continue;
         };
-        let climb = vec!["super"; source.module_depth() - 1].join("::");
-        let named =
-            [format!("crate::{module}"), climb].map(|root| find_modules_after_prefix(&source.non_test_code, &root));
-        for (at, target) in named.into_iter().flatten().filter(|(_, target)| target != "super") {
+        for (at, target) in find_imported_modules(&source.non_test_code, path) {
             if !parts[..=rank].contains(&target.as_str()) {
                 let line = line_number_at(&source.non_test_code, at);
                 complaints.push(format!("{}:{line}: `{part}` must not import `{target}`", source.path));
@@ -505,7 +401,7 @@ fn check_submodule_order(sources: &[Source]) -> Vec<String> {
 
 /// Returns the accessor and the handle of each row of `topics!`, in order.
 fn list_service_topics(sources: &[Source]) -> Vec<(&str, &str)> {
-    let table = sources.iter().filter(|source| source.path == "src/server/service/mod.rs");
+    let table = sources.iter().filter(|source| source.path == "src/server/service/lib.rs");
     let table = table.filter_map(|source| source.code.split_once("\ntopics! {")?.1.split("\n}").next());
     let rows = table.flat_map(str::lines).filter_map(|line| line.split_once(" => "));
     rows.filter_map(|(before, after)| Some((before.rsplit(' ').next()?, after.split(['(', ' ', ';']).next()?)))
@@ -514,7 +410,7 @@ fn list_service_topics(sources: &[Source]) -> Vec<(&str, &str)> {
 
 fn check_topic_order(sources: &[Source]) -> Vec<String> {
     let (topics, mut complaints) = (list_service_topics(sources), Vec::new());
-    for source in sources.iter().filter(|source| source.top_level_module() == Some("service")) {
+    for source in sources.iter().filter(|source| source.is_in_server_crate("service")) {
         let code = &source.non_test_code;
         for at in find_whole_words(code, "impl") {
             let block: String = code[at..item_end(code.as_bytes(), at)].split_whitespace().collect();
@@ -529,17 +425,6 @@ fn check_topic_order(sources: &[Source]) -> Vec<String> {
         }
     }
     complaints
-}
-
-fn check_modules_are_ranked(sources: &[Source]) -> Vec<String> {
-    let modules = sources
-        .iter()
-        .filter(|source| source.is_rust())
-        .filter_map(|source| Some((source, source.top_level_module()?)));
-    modules
-        .filter(|(_, module)| !MAY_IMPORT.iter().any(|(name, _)| name == module))
-        .map(|(source, module)| format!("{}: `{module}` has no row in MAY_IMPORT", source.path))
-        .collect()
 }
 
 /// Returns the offset where `code` first uses the library. Ignores our own modules with the same name.
@@ -577,7 +462,7 @@ fn check_library_locations(sources: &[Source]) -> Vec<String> {
 fn check_clocks_and_spawns_are_in_env(sources: &[Source]) -> Vec<String> {
     let mut complaints = Vec::new();
     // The client library cannot use `env`, which is part of the server.
-    let is_exempt = |source: &Source| matches!(source.top_level_module(), Some("env" | "clients"));
+    let is_exempt = |source: &Source| source.is_in_server_crate("env") || source.path.starts_with("src/clients/");
     for source in sources.iter().filter(|source| source.path.starts_with("src/") && !is_exempt(source)) {
         for call in ENV_ONLY {
             for at in find_whole_words(&source.non_test_code, call) {
@@ -651,8 +536,9 @@ fn list_folder_entries(sources: &[Source]) -> BTreeMap<&Path, BTreeSet<&str>> {
 fn check_folder_sizes(sources: &[Source]) -> Vec<String> {
     let has_code = |folder: &Path| folder.starts_with("src") || folder.starts_with("tests/it");
     let folders = list_folder_entries(sources).into_iter();
+    let count_entries = |names: &BTreeSet<&str>| names.iter().filter(|name| **name != "Cargo.toml").count();
     folders
-        .filter(|(folder, names)| has_code(folder) && names.len() > FOLDER_ENTRIES_MAX)
+        .filter(|(folder, names)| has_code(folder) && count_entries(names) > FOLDER_ENTRIES_MAX)
         .map(|(folder, names)| format!("{}: has {} entries: group them by topic", folder.display(), names.len()))
         .collect()
 }
@@ -803,7 +689,7 @@ fn check_metric_names(sources: &[Source]) -> Vec<String> {
     let can_have_metrics =
         |source: &&Source| source.path.starts_with("src/") && !source.path.starts_with("src/clients/");
     for source in sources.iter().filter(can_have_metrics) {
-        let home = source.top_level_module() == Some("telemetry");
+        let home = source.is_in_server_crate("telemetry");
         for function in ["counter", "gauge", "seconds", "register", "register_with_unit"] {
             for (at, name) in find_first_string_arguments(source, function) {
                 let place = format!("{}:{}: metric `{name}`", source.path, line_number_at(&source.text, at));
@@ -839,7 +725,7 @@ fn check_metric_prefix(sources: &[Source]) -> Vec<String> {
             let line = line_number_at(&source.text, at);
             let ours = prefix == "tenure" || prefix.starts_with("tenure_");
             found |= ours;
-            if !ours || source.top_level_module() != Some("telemetry") {
+            if !ours || !source.is_in_server_crate("telemetry") {
                 complaints.push(format!("{}:{line}: metrics below `{prefix}`", source.path));
             }
         }
@@ -942,7 +828,7 @@ fn load_project_sources() -> Vec<Source> {
         }
     }
     sources.sort_by(|a, b| a.path.cmp(&b.path));
-    assert!(sources.iter().any(|source| source.path == "src/server/lib.rs"), "run from the package's root");
+    assert!(sources.iter().any(|source| source.path == "src/cli/main.rs"), "run from the package's root");
     sources
 }
 
@@ -960,10 +846,9 @@ type Rule = fn(&[Source]) -> Vec<String>;
 #[test]
 fn sources_follow_all_structure_rules() {
     let rules: &[(&str, Rule)] = &[
-        ("imports point down the ranks", check_import_direction),
+        ("the command line's client knows no command", check_client_is_independent_of_commands),
         ("parts depend one way", check_submodule_order),
         ("topics call one way", check_topic_order),
-        ("every module has a rank", check_modules_are_ranked),
         ("each foreign library has one home", check_library_locations),
         ("clocks and spawning live in env", check_clocks_and_spawns_are_in_env),
         ("values pass the check for secrets", check_values_pass_the_secret_check),
@@ -1017,30 +902,18 @@ mod self_tests {
     }
 
     #[test]
-    fn upward_imports_are_detected() {
+    fn imports_of_commands_in_the_client_are_detected() {
         assert_rule_flags_only_bad_input(
-            check_import_direction,
+            check_client_is_independent_of_commands,
             &[
-                ("src/server/model/key.rs", "use crate::storage::Engine;"),
-                ("src/server/machine/kv.rs", "use crate::{model::Key, service};"),
-                ("src/server/machine/kv.rs", "fn f() { crate::raft::propose() }"),
-                ("src/server/machine/kv.rs", "use super::super::watch::Hub;"),
-                ("src/server/watch/hub.rs", "use crate::raft::Consensus;"),
-                ("src/server/api/rest/kv.rs", "use crate::{\n    model::{Key, Op},\n    machine::View,\n};"),
                 ("src/cli/client/curl.rs", "use crate::output::Printer;"),
-                ("src/cli/get.rs", "mod tests { use crate::machine::View; }"),
-                ("src/cli/main.rs", "fn main() { tenure::node::run() }"),
-                ("src/server/storage/log.rs", "use crate::env::Clock;"),
+                ("src/cli/client/curl.rs", "use crate::{\n    client::{Call, Reply},\n    output::Printer,\n};"),
+                ("src/cli/client/mod.rs", "fn f() { super::output::print() }"),
             ],
             &[
-                ("src/server/machine/kv.rs", "use crate::{model::{Key, raft}, storage};"),
-                ("src/server/machine/kv.rs", "// crate::raft knows us\nconst A: &str = \"crate::raft::x\";"),
-                ("src/server/service/kv/mod.rs", "use crate::watch::Hub; use super::super::machine::View;"),
-                ("src/server/machine/kv/put.rs", "use super::super::watch;"),
-                ("src/cli/main.rs", "fn main() { tenure_commands::run() }"),
-                ("src/server/storage/tests/soak.rs", "use crate::env::SystemClock;"),
-                ("src/server/storage/log.rs", "#[cfg(test)]\nmod tests { use crate::env::SystemClock; }"),
-                ("src/server/lib.rs", "pub mod raft; use crate::raft::X;"),
+                ("src/cli/client/curl.rs", "use crate::client::{Call, output}; use super::Reply;"),
+                ("src/cli/client/curl.rs", "// crate::output knows us\nconst A: &str = \"crate::output::x\";"),
+                ("src/cli/get.rs", "use crate::output::Printer;"),
             ],
         );
     }
@@ -1050,20 +923,17 @@ mod self_tests {
         assert_rule_flags_only_bad_input(
             check_submodule_order,
             &[
-                ("src/server/machine/state/root.rs", "use crate::machine::read::View;"),
+                ("src/server/machine/state/root.rs", "use crate::read::View;"),
                 ("src/server/machine/state/root.rs", "use super::super::read::View;"),
-                ("src/server/machine/read/view.rs", "use crate::machine::{state::Root, writer};"),
-                ("src/server/machine/read/view.rs", "use crate::machine::Machine;"),
+                ("src/server/machine/read/view.rs", "use crate::{state::Root, writer};"),
+                ("src/server/machine/read/view.rs", "use crate::Machine;"),
                 ("src/server/machine/other.rs", ""),
             ],
             &[
-                (
-                    "src/server/machine/apply/mod.rs",
-                    "use crate::machine::{state::Root, writer}; use super::read::View;",
-                ),
+                ("src/server/machine/apply/mod.rs", "use crate::{state::Root, writer}; use super::read::View;"),
                 ("src/server/machine/state/index/key.rs", "use super::Slot; use super::super::hash;"),
-                ("src/server/machine/state/root.rs", "#[cfg(test)]\nmod tests { use crate::machine::Machine; }"),
-                ("src/server/machine/mod.rs", "mod state; pub use state::Root;"),
+                ("src/server/machine/state/root.rs", "#[cfg(test)]\nmod tests { use crate::Machine; }"),
+                ("src/server/machine/lib.rs", "mod state; pub use state::Root;"),
                 ("src/server/watch/hub.rs", "use super::ring::Ring;"),
             ],
         );
@@ -1072,7 +942,7 @@ mod self_tests {
     #[test]
     fn calls_to_later_topics_are_detected() {
         let with_table = |code| format!("\ntopics! {{\n pub low => Low(service);\n pub high => High;\n}}\n{code}");
-        let path = "src/server/service/mod.rs";
+        let path = "src/server/service/lib.rs";
         assert_rule_flags_only_bad_input(
             check_topic_order,
             &[(path, &with_table("impl<'a> Low<'a> { fn f(self) { self.service\n.high().list() } }"))],
@@ -1089,33 +959,23 @@ mod self_tests {
     }
 
     #[test]
-    fn unranked_modules_are_detected() {
-        assert_rule_flags_only_bad_input(
-            check_modules_are_ranked,
-            &[("src/server/engine/mod.rs", "")],
-            &[("src/server/raft/mod.rs", ""), ("src/server/lib.rs", "")],
-        );
-    }
-
-    #[test]
     fn misplaced_library_uses_are_detected() {
         assert_rule_flags_only_bad_input(
             check_library_locations,
             &[
-                ("src/server/service/kv/mod.rs", "use openraft::Raft;"),
-                ("src/server/service/kv/mod.rs", "use ::openraft::Raft;"),
-                ("src/server/node/mod.rs", "#[derive(clap::Args)] struct A;"),
-                ("src/server/storage/mod.rs", "fn f() -> sled::Db { }"),
-                ("src/server/raft/mod.rs", "let x = rand ::random();"),
-                ("src/server/service/mod.rs", "use axum;"),
+                ("src/server/api/rest/kv.rs", "use tonic::Status;"),
+                ("src/server/api/rest/kv.rs", "use ::tonic::Status;"),
+                ("src/server/api/rest/kv.rs", "#[derive(prost::Message)] struct A;"),
+                ("src/server/storage/lib.rs", "fn f() -> sled::Db { }"),
+                ("src/server/model/key.rs", "let x = postcard ::to_vec(y);"),
+                ("src/server/service/lib.rs", "use argon2;"),
             ],
             &[
-                ("src/server/raft/log.rs", "use openraft::Raft;"),
-                ("src/server/node/config/mod.rs", "use clap::Args;"),
-                ("src/server/storage/mod.rs", "pub use self::sled::Engine; use crate::storage::sled::Engine;"),
-                ("src/server/service/kv/mod.rs", "/// As openraft::Raft does.\nfn f() {}"),
-                ("src/server/service/kv/mod.rs", "#[cfg(test)]\nmod tests { use rand::random; }"),
-                ("src/server/service/tests.rs", "use rand::random;"),
+                ("src/server/api/etcd/kv.rs", "use tonic::Status;"),
+                ("src/server/storage/lib.rs", "pub use self::sled::Engine; use crate::sled::Engine;"),
+                ("src/server/api/rest/kv.rs", "/// As tonic::Status does.\nfn f() {}"),
+                ("src/server/api/rest/kv.rs", "#[cfg(test)]\nmod tests { use tonic::Status; }"),
+                ("src/server/api/tests.rs", "use tonic::Status;"),
             ],
         );
     }

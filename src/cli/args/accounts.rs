@@ -1,10 +1,10 @@
 //! The arguments of the commands for users, roles, tokens and logins.
 
 use super::shared::Secret;
-use crate::env::parse_duration;
 use clap::{Args, Subcommand, ValueEnum};
 use std::path::PathBuf;
 use std::time::Duration;
+use tenure_env::parse_duration;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum AuthCommand {

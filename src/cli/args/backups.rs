@@ -1,10 +1,10 @@
 //! The arguments of `snapshot`, `backup`, `restore` and `recover`.
 
 use super::shared::{RawBytes, raw_bytes_parser};
-use crate::model::limits::REVISION_JUMP_MAX;
 use crate::parse_time::RevisionOrTime;
 use clap::{Args, Subcommand};
 use std::path::PathBuf;
+use tenure_model::limits::REVISION_JUMP_MAX;
 
 /// Where the backups are, and what opens them.
 #[derive(Debug, Args)]

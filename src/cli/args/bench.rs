@@ -1,8 +1,8 @@
 //! The arguments of `bench`.
 
-use crate::env::parse_duration;
 use clap::{Args, Subcommand, ValueEnum};
 use std::time::Duration;
+use tenure_env::parse_duration;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum BenchCommand {

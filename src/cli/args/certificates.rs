@@ -1,9 +1,9 @@
 //! The arguments of `cert`.
 
-use crate::env::parse_duration;
 use clap::{Args, Subcommand};
 use std::path::PathBuf;
 use std::time::Duration;
+use tenure_env::parse_duration;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum CertCommand {

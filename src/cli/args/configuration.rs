@@ -3,12 +3,12 @@
 use super::shared::{Exclusions, IncludeSecrets, RawBytes, Retry, Reveal, raw_bytes_parser};
 use crate::completion::key_completer;
 use crate::formats::{Documents, Form, parse_encoding};
-use crate::model::KeyPattern;
 use crate::session::fence::Fence;
 use clap::{ArgGroup, ArgMatches, Args, Subcommand, ValueEnum};
 use encoding_rs::Encoding;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
+use tenure_model::KeyPattern;
 
 const APPLY_HELP: &str = "\
 Keys that differ from the sources are written, and keys that the sources lack are deleted, all at one revision or not \

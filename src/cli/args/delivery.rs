@@ -2,13 +2,13 @@
 
 use super::shared::{RawBytes, parse_signal_name, raw_bytes_parser};
 use crate::completion::key_completer;
-use crate::env::parse_duration;
 use clap::Args;
 use rustix::process::Signal;
 use std::ffi::OsString;
 use std::path::PathBuf;
 use std::time::Duration;
 use tenure_client::internal::instance::{Address, InstanceName};
+use tenure_env::parse_duration;
 
 const RUN_HELP: &str = "\
 Variables are named as in `tenure get -o env`: with --prefix app/, the key app/db/host becomes DB_HOST. They \

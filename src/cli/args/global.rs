@@ -2,12 +2,12 @@
 
 use super::shared::Secret;
 use crate::completion::context_completer;
-use crate::env::parse_duration;
 use crate::output::{Colour, Mode};
 use clap::parser::ValueSource;
 use clap::{ArgMatches, Args, Subcommand};
 use std::path::PathBuf;
 use std::time::Duration;
+use tenure_env::parse_duration;
 
 pub(super) const CLIENT_OPTIONS: &str = "Client options";
 

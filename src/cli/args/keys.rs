@@ -2,15 +2,15 @@
 
 use super::shared::{Exclusions, IncludeSecrets, RawBytes, ReadFrom, Retry, Trial, raw_bytes_parser};
 use crate::completion::key_completer;
-use crate::env::parse_duration;
 use crate::formats::manifest::parse_object_name;
-use crate::model::KeyPattern;
 use crate::session::fence::Fence;
 use clap::Args;
 use clap::builder::{OsStringValueParser, TypedValueParser as _, ValueParser};
 use std::ffi::OsString;
 use std::path::PathBuf;
 use std::time::Duration;
+use tenure_env::parse_duration;
+use tenure_model::KeyPattern;
 
 /// A key, or with `--prefix` everything that begins with it. `--prefix P` and `P --prefix` are the same.
 #[derive(Debug, Args)]

@@ -2,12 +2,12 @@
 
 use super::shared::{RawBytes, Retry, Trial, raw_bytes_parser};
 use crate::completion::key_completer;
-use crate::env::parse_duration;
 use crate::session::fence::Fence;
 use clap::builder::{OsStringValueParser, TypedValueParser, ValueParser};
 use clap::{Args, Subcommand};
 use std::ffi::OsString;
 use std::time::Duration;
+use tenure_env::parse_duration;
 
 #[derive(Debug, Args)]
 pub(crate) struct Ttl {

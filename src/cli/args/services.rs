@@ -1,7 +1,6 @@
 //! The arguments of `register`, `maintenance`, `discover` and `dns`.
 
 use super::Delivery;
-use crate::env::parse_duration;
 use crate::session::fence::Fence;
 use clap::Args;
 use std::ffi::OsString;
@@ -9,6 +8,7 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 use tenure_client::internal::instance::{Address, InstanceName};
+use tenure_env::parse_duration;
 
 const REGISTER_HELP: &str = "\
 The instance is stored in the key services/NAME/INSTANCE, with its address as JSON. The key exists while COMMAND \

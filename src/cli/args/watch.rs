@@ -2,13 +2,13 @@
 
 use super::shared::{RawBytes, parse_signal_name, raw_bytes_parser};
 use crate::completion::key_completer;
-use crate::env::parse_duration;
 use crate::parse_time::RevisionOrTime;
 use clap::{Args, ValueEnum};
 use rustix::process::Signal;
 use std::ffi::OsString;
 use std::path::PathBuf;
 use std::time::Duration;
+use tenure_env::parse_duration;
 
 /// The value of a `--prefix` that has none. No argument can contain this character.
 pub(crate) const BARE_PREFIX: &str = "\0";

@@ -11,7 +11,6 @@ use super::{cost, grpc, transport};
 use crate::args::BenchCas;
 use crate::client::Entry;
 use crate::client::etcd::{Etcd, SwapOutcome};
-use crate::env::Clock as _;
 use crate::exit::CliError;
 use crate::session::Session;
 use bytes::Bytes;
@@ -19,6 +18,7 @@ use futures_util::future::try_join_all;
 use serde::Deserialize;
 use serde_json::json;
 use std::io;
+use tenure_env::Clock as _;
 
 enum SwapClient {
     Rest(AuthConnection),

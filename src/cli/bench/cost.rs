@@ -2,8 +2,8 @@
 
 use crate::client::{Client, Endpoint, Method, Request};
 use crate::session::print_note;
-use crate::telemetry::build::{INSTALL_COMMAND, IS_OPTIMISED, UNOPTIMISED_LABEL};
 use futures_util::future::join_all;
+use tenure_telemetry::build_info::{INSTALL_COMMAND, IS_OPTIMISED, UNOPTIMISED_LABEL};
 
 /// Ticks per second of `/proc/…/stat`: Linux fixes it at 100 for user space.
 const TICKS_PER_S: f64 = 100.0;

@@ -4,18 +4,17 @@
 
 use crate::client::{Credentials, Endpoint};
 use crate::exit::CliError;
-use crate::model::namespace::NAMESPACE_HEADER;
-use crate::net;
 use std::fmt::Display;
 use std::io;
 use std::ops::Range;
+use tenure_model::namespace::NAMESPACE_HEADER;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
 const HEAD_BYTES_MAX: usize = 64 << 10;
 
 #[derive(Debug)]
 pub(super) struct HttpConnection {
-    stream: net::Wire,
+    stream: tenure_net::Wire,
     /// Bytes received but not yet consumed.
     buffer: Vec<u8>,
 }

@@ -1,10 +1,10 @@
 //! Chooses the key and the value for each benchmark operation.
 
 use crate::exit::CliError;
-use crate::model::KeyRange;
 use bytes::Bytes;
 use std::io::Write as _;
 use std::sync::atomic::{AtomicU64, Ordering};
+use tenure_model::KeyRange;
 
 /// Number of keys per request while the key space is being filled.
 pub(super) const FILL_TXN_KEYS: u64 = 128;

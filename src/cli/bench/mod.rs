@@ -24,12 +24,12 @@ use super::exit::CliError;
 use super::output::Mode;
 use super::session::Session;
 use crate::client::{Client, Error, Method, Request};
-use crate::env::{Entropy as _, SystemEntropy};
 use futures_util::future::join_all;
 use keys::FILL_TXN_KEYS;
 use load::{Phase, Plan, StopCondition, Workload};
 use report::Report;
 use std::time::Duration;
+use tenure_env::{Entropy as _, SystemEntropy};
 use transport::ConnectionPlan;
 
 const WARM_UP_DEFAULT: Duration = Duration::from_secs(1);

@@ -7,9 +7,9 @@ use super::request::{Operation, RequestEncoder};
 use crate::args::BenchLoad;
 use crate::client::etcd::{Etcd, EtcdError, Login, RangeQuery, Write, range_end};
 use crate::client::{Credentials, Endpoint};
-use crate::model::KeyRange;
 use futures_util::future::try_join_all;
 use std::sync::Arc;
+use tenure_model::KeyRange;
 
 /// Default number of clients.
 const DEFAULT_CLIENTS: u64 = 64;

@@ -13,7 +13,6 @@ use super::transport;
 use crate::args::BenchWatch;
 use crate::client::Endpoint;
 use crate::client::etcd::{Etcd, Login};
-use crate::env::{Clock as _, TaskSet};
 use crate::exit::CliError;
 use crate::output::{Mode, Printer};
 use crate::session::{Session, print_note};
@@ -23,6 +22,7 @@ use std::io::Write as _;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
+use tenure_env::{Clock as _, TaskSet};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::sync::Semaphore;
 

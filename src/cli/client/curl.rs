@@ -1,9 +1,9 @@
 //! Prints a request as the equivalent `curl` command, quoted for a POSIX shell.
 
 use super::{Body, Credentials, Method, Request};
-use crate::model::quote;
-use crate::net::tls::ClientFiles;
 use std::fmt::Write as _;
+use tenure_model::quote;
+use tenure_net::tls::ClientFiles;
 
 /// Returns the command that sends `request` to `base` (`http://HOST:PORT`). It contains no secrets.
 #[must_use]

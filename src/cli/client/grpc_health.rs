@@ -8,8 +8,8 @@ use super::etcd::dial::Dialler;
 use super::etcd::pb::grpc::health::v1::HealthCheckRequest;
 use super::etcd::pb::grpc::health::v1::health_check_response::ServingStatus;
 use super::etcd::pb::grpc::health::v1::health_client::HealthClient;
-use crate::net::root_cause;
 use std::error::Error;
+use tenure_net::root_cause;
 use tonic::transport::Channel;
 use tonic::{Code, Status};
 

@@ -1,4 +1,4 @@
-//! The clients that the command line and the tests use (rank 5): the HTTP layer of the crate `tenure-client`, `curl`
+//! The clients that the command line and the tests use: the HTTP layer of the crate `tenure-client`, `curl`
 //! lines, OpenID Connect, gRPC's health check, and a client for etcd's API, for copying from an etcd. Only what the
 //! tests use is `pub`.
 //!
@@ -13,10 +13,10 @@ pub(crate) mod grpc_health;
 pub(crate) mod oidc;
 pub(crate) mod replies;
 
-pub(crate) use crate::model::quote;
 pub(crate) use curl::curl_line;
 pub(crate) use tenure_client::internal::http::{
     Answer, Applied, Kind, Lines, Problem, Stream, TextOrBase64, Upload, WatchEvent, WatchUpdate, bytes_to_json_field,
     check_credentials_allowed, encode_component, format_api_duration, is_local_host,
 };
 pub use tenure_client::internal::http::{Body, Client, Credentials, Endpoint, Entry, Error, Method, Options, Request};
+pub(crate) use tenure_model::quote;

@@ -4,8 +4,6 @@
 //! Invariant: tokens and device codes never appear in messages, and never leave this host unencrypted.
 
 use super::{Error, encode_component, is_local_host};
-use crate::net::root_cause;
-use crate::net::tls::{ClientFiles, ClientTls};
 use base64::Engine as _;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
 use reqwest::StatusCode;
@@ -14,6 +12,8 @@ use serde_json::Value;
 use std::fmt;
 use std::time::Duration;
 use tenure_dial::internal::Backoff;
+use tenure_net::root_cause;
+use tenure_net::tls::{ClientFiles, ClientTls};
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// The scopes to request if the provider supports them. `groups` often determines the roles, and `offline_access`

@@ -7,10 +7,6 @@ use super::transfer::export::{AtomicFile, follow_links};
 use crate::args::{ContextCommand, ContextSet, Global};
 use crate::client::Endpoint;
 use crate::exit::CliError;
-use crate::model::limits::TIMEOUT_MAX_MS;
-use crate::model::namespace::{DEFAULT_NAME, check_name};
-use crate::model::quote;
-use crate::net::tls::ClientFiles;
 use crate::output::{Mode, Printer};
 use crate::session::context::{self, Context, ContextFile};
 use crate::session::credentials::user_name_part;
@@ -19,6 +15,10 @@ use crate::session::precedence::strip_endpoints;
 use crate::session::print_note;
 use serde_json::{Value, json};
 use std::path::Path;
+use tenure_model::limits::TIMEOUT_MAX_MS;
+use tenure_model::namespace::{DEFAULT_NAME, check_name};
+use tenure_model::quote;
+use tenure_net::tls::ClientFiles;
 use toml_edit::{Array, DocumentMut, Item, Table};
 
 /// The variables that take precedence over the current context.

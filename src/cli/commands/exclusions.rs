@@ -5,8 +5,8 @@
 use crate::args::Exclusions;
 use crate::client::Entry;
 use crate::exit::CliError;
-use crate::model::KeyPattern;
 use crate::session::print_warning;
+use tenure_model::KeyPattern;
 
 /// It is safer to exclude too much, so a name counts as a key and as a folder, both as it is and below the prefix.
 fn expand(typed: &str, prefix: &[u8]) -> Vec<String> {

@@ -4,10 +4,10 @@
 
 use crate::client::{Client, Credentials, Endpoint, Method, Options, Request, grpc_health};
 use crate::exit::CliError;
-use crate::net::tls::ClientFiles;
 use std::path::Path;
 use std::time::Duration;
 use tenure_client::internal::instance::Address;
+use tenure_net::tls::ClientFiles;
 use tokio::net::TcpStream;
 
 const LINE_CHARS_MAX: usize = 200;

@@ -8,11 +8,11 @@ use crate::args::Reveal;
 use crate::client::replies::SchemaList;
 use crate::client::{Entry, Error, Method, Problem, Request, quote};
 use crate::exit::CliError;
-use crate::model::key::rules::SECRET_PREFIX;
 use crate::output::{Printer, escape_bytes};
 use crate::session::Session;
 use futures_util::future::try_join_all;
 use serde_json::Value;
+use tenure_model::key::rules::SECRET_PREFIX;
 
 pub(super) const MASK: &str = "(secret)";
 /// Follows the name of a key.

@@ -2,10 +2,10 @@
 
 use crate::allocator;
 use crate::exit::CliError;
-use crate::node::config::Settings;
 use crate::server_flags::ServerFlags;
-use crate::telemetry::stderr;
 use rustix::process::getppid;
+use tenure_node::config::Settings;
+use tenure_telemetry::stderr;
 
 pub(crate) fn run(flags: ServerFlags) -> Result<(), CliError> {
     if let Some(parent) = flags.parent_pid() {
@@ -14,7 +14,7 @@ pub(crate) fn run(flags: ServerFlags) -> Result<(), CliError> {
     allocator::prepare_for_member()?;
     stderr::start_queue();
     let read_settings = move || Settings::from_config(&flags.clone().into_config()?);
-    crate::node::run(read_settings()?, Box::new(read_settings)).map_err(|error| CliError::other(error.to_string()))
+    tenure_node::run(read_settings()?, Box::new(read_settings)).map_err(|error| CliError::other(error.to_string()))
 }
 
 /// Asks the kernel to kill this process when its parent exits, even if the parent is killed.

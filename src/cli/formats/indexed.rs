@@ -9,9 +9,9 @@ use super::render::{NamedValue, relative_key, to_variable_name};
 use crate::client::Entry;
 use crate::exit::CliError;
 use crate::output::escape_bytes;
-use crate::schema::scalars::is_type_hint;
-use crate::schema::tree::Tree;
 use std::collections::BTreeSet;
+use tenure_schema::scalars::is_type_hint;
+use tenure_schema::tree::Tree;
 
 const EXACT_FORMS: &str = "`tenure run --spring-json` or `tenure get -o properties`";
 /// How many names a warning lists.

@@ -2,7 +2,6 @@
 
 use super::converted::{Converted, Pair};
 use super::line_numbers::{LineIndex, first_content_line};
-use crate::schema::tree::{Member, Tree, check_depth};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde::Deserialize;
@@ -11,6 +10,7 @@ use serde_json::Value;
 use serde_json::value::RawValue;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
+use tenure_schema::tree::{Member, Tree, check_depth};
 
 /// An object's members in their original order and text, so that numbers keep their digits.
 struct ObjectMembers<'t>(Vec<(String, &'t RawValue)>);

@@ -94,7 +94,6 @@ fn convert_any(text: &str, form: Form, layout: Layout<'_>) -> Result<Converted, 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::env::{Clock as _, SystemClock};
     use crate::formats::render;
     use proptest::collection::{btree_map, vec};
     use proptest::prelude::*;
@@ -102,6 +101,7 @@ mod tests {
     use std::collections::BTreeSet;
     use std::path::Path;
     use std::time::Duration;
+    use tenure_env::{Clock as _, SystemClock};
 
     pub(super) const SLASHES: Layout<'static> = Layout { separator: "/", profiles: &[], documents: None };
 

@@ -10,13 +10,13 @@ use super::{Form, Layout, convert};
 use crate::client::Entry;
 use crate::exit::CliError;
 use crate::output::escape_bytes;
-use crate::schema::literals::{read_ambiguous_number, to_json_literal};
-use crate::schema::scalars::is_type_hint;
-use crate::schema::yaml::YamlReader;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
+use tenure_schema::literals::{read_ambiguous_number, to_json_literal};
+use tenure_schema::scalars::is_type_hint;
+use tenure_schema::yaml::YamlReader;
 
 /// Words that a reader of YAML 1.1 does not take as text.
 const YAML_WORDS: [&str; 9] = ["true", "false", "yes", "no", "on", "off", "y", "n", "null"];

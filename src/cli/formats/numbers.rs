@@ -6,12 +6,12 @@ use super::converted::{Converted, Pair};
 use super::nested::Nested;
 use super::prefix_schema::PrefixSchema;
 use crate::client::Entry;
-use crate::schema::literals::{read_ambiguous_number, to_json_literal};
-use crate::schema::scalars::choose_type_hint;
-use crate::schema::tree::Tree;
-use crate::schema::yaml::YamlReader;
 use serde_json::{Number, Value, json};
 use tenure_client::Instance;
+use tenure_schema::literals::{read_ambiguous_number, to_json_literal};
+use tenure_schema::scalars::choose_type_hint;
+use tenure_schema::tree::Tree;
+use tenure_schema::yaml::YamlReader;
 
 /// A JSON number has no spelling. So the data of a template has a map with only this name in place of a number or a
 /// boolean that JSON would spell differently.
@@ -107,9 +107,9 @@ fn copy_spellings(json: &mut Value, tree: &Tree) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::env::{Entropy as _, SeededEntropy};
     use crate::formats::nested::read_document;
     use crate::formats::{Form, Layout, convert};
+    use tenure_env::{Entropy as _, SeededEntropy};
 
     /// Stores a file with the one key `v` as `apply` does. Returns the text that a template's `config()` gets for it,
     /// and what `get --tree` prints.

@@ -1,9 +1,9 @@
 //! Reads the keys of a prefix as its schema does. This module must not know where the schema or the keys come from.
 
 use crate::client::Entry;
-use crate::model::KeyValue;
-use crate::schema::{PrefixDocument, Schema};
 use bytes::Bytes;
+use tenure_model::KeyValue;
+use tenure_schema::{PrefixDocument, Schema};
 
 #[derive(Debug)]
 pub(crate) struct PrefixSchema {

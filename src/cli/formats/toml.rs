@@ -1,8 +1,8 @@
 //! Reads TOML, keeping the digits of numbers as they were written.
 
 use super::line_numbers::LineIndex;
-use crate::schema::literals::to_json_literal;
-use crate::schema::tree::{Member, Tree};
+use tenure_schema::literals::to_json_literal;
+use tenure_schema::tree::{Member, Tree};
 use toml::de::{DeTable, DeValue};
 
 pub(super) fn parse_tree(text: &str) -> Result<Tree, String> {

@@ -1,11 +1,11 @@
 //! Flattens nested names and values into keys, whatever the file's format.
 
 use super::converted::{Converted, FILE_BYTES_MAX, NULL_NOTE, Pair};
-use crate::model::limits::KEY_BYTES_MAX;
-use crate::schema::literals::to_json_literal;
-use crate::schema::scalars::choose_type_hint;
-use crate::schema::tree::{Member, Tree};
 use serde_json::Value;
+use tenure_model::limits::KEY_BYTES_MAX;
+use tenure_schema::literals::to_json_literal;
+use tenure_schema::scalars::choose_type_hint;
+use tenure_schema::tree::{Member, Tree};
 
 const AMBIGUOUS_NOTE: &str = "in a list, a value such as 0644 or 1_000 is stored as a string, because YAML's versions \
     read it differently. For a number, write 0o644 or 1000. For a string, put it in quotes";

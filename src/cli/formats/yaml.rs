@@ -4,7 +4,7 @@ use super::converted::Converted;
 use super::documents::{Document, Layout, combine};
 use super::line_numbers::normalize_line_endings;
 use super::tree::{check_total_key_bytes, flatten};
-use crate::schema::yaml::{YamlDocument, YamlReader};
+use tenure_schema::yaml::{YamlDocument, YamlReader};
 
 pub(super) const COPIED_BYTES_MAX: usize = 32 << 20;
 

@@ -4,10 +4,10 @@ use super::{Colour, Mode, escape_json_controls, escape_multiline, should_colour_
 use crate::client::{self, Applied};
 use crate::exit::{CliError, OUTCOME_UNKNOWN};
 use crate::session::destination::qualify_commands;
-use crate::telemetry::stderr::{self, Priority};
 use owo_colors::OwoColorize as _;
 use serde_json::json;
 use std::process::ExitCode;
+use tenure_telemetry::stderr::{self, Priority};
 
 #[derive(Debug)]
 pub(crate) struct Reporter {

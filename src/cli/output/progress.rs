@@ -1,11 +1,11 @@
 //! Shows the progress of a transfer on stderr: as a bar on a terminal, or else as a line every few seconds.
 
 use super::units::format_size;
-use crate::env::{Clock, SystemClock};
 use crate::session::print_note;
 use indicatif::{HumanCount, ProgressBar, ProgressStyle};
 use std::io::IsTerminal as _;
 use std::time::Duration;
+use tenure_env::{Clock, SystemClock};
 
 const LINE_EVERY: Duration = Duration::from_secs(5);
 

@@ -1,11 +1,11 @@
 //! The client's configuration file, `~/.config/tenure/config.toml`, which holds contexts: named sets of defaults.
 
 use crate::exit::CliError;
-use crate::model::quote;
 use crate::output::Mode;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
+use tenure_model::quote;
 
 /// The environment variable that overrides the file's path.
 pub(crate) const FILE_VARIABLE: &str = "TENURE_CLIENT_CONFIG";
@@ -55,7 +55,7 @@ pub(crate) fn list_names() -> Vec<String> {
 
 /// Returns the file's text, which is empty if the file does not exist.
 pub(crate) fn read_text(path: &Path) -> Result<String, CliError> {
-    match crate::env::read_small_text(path) {
+    match tenure_env::read_small_text(path) {
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(String::new()),
         read => read.map_err(|error| CliError::io(&path.display().to_string(), &error)),
     }

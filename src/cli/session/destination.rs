@@ -7,13 +7,13 @@
 use super::context::{self, Context};
 use crate::args::{Command, Global};
 use crate::client::Endpoint;
-use crate::model::namespace::DEFAULT_NAME;
-use crate::model::quote;
-use crate::net::tls::ClientFiles;
 use clap::Subcommand as _;
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
+use tenure_model::namespace::DEFAULT_NAME;
+use tenure_model::quote;
+use tenure_net::tls::ClientFiles;
 
 /// Every variable that selects a cluster, a namespace or credentials.
 const VARIABLES: [&str; 10] = [

@@ -7,7 +7,6 @@
 
 use super::context::config_dir;
 use crate::client::{Credentials, Endpoint, oidc};
-use crate::env::{Clock as _, SystemClock};
 use crate::exit::CliError;
 use crate::runtime::block_on;
 use rustix::fs::{FlockOperation, flock};
@@ -18,6 +17,7 @@ use std::io::ErrorKind;
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 use tenure_dial::internal::replace_file;
+use tenure_env::{Clock as _, SystemClock};
 
 type Logins = BTreeMap<String, Login>;
 

@@ -13,14 +13,14 @@ use super::output::{Mode, Printer, escape_multiline};
 use crate::client::{
     Answer, Client, Credentials, Endpoint, Options, Request, Stream, check_credentials_allowed, curl_line,
 };
-use crate::env::parse_duration;
-use crate::net::tls::ClientFiles;
-use crate::telemetry::stderr::{self, Priority};
 use destination::{Destination, make_absolute, qualify_commands};
 use serde::de::DeserializeOwned;
 use std::path::PathBuf;
 use std::time::Duration;
 use tenure_dial::internal::Backoff;
+use tenure_env::parse_duration;
+use tenure_net::tls::ClientFiles;
+use tenure_telemetry::stderr::{self, Priority};
 
 const DEFAULT_ENDPOINT: &str = "127.0.0.1:2379";
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(5);

@@ -5,9 +5,9 @@
 use super::context;
 use super::print_note;
 use crate::args::{Global, Secret};
-use crate::model::namespace::DEFAULT_NAME;
 use clap::ArgMatches;
 use clap::parser::ValueSource;
+use tenure_model::namespace::DEFAULT_NAME;
 
 /// Lets a context that is named on the command line win over the environment, and notes the variables that differ.
 ///

@@ -6,7 +6,6 @@
 
 use super::protocol::Group;
 use super::{CommandEnd, WrappedCommand, build_warden_command};
-use crate::env::host_time;
 use crate::exit::CliError;
 use rustix::process::Signal;
 use std::ffi::OsString;
@@ -14,6 +13,7 @@ use std::fs::File;
 use std::io;
 use std::os::fd::AsFd as _;
 use std::time::Duration;
+use tenure_env::host_time;
 use tokio::io::AsyncReadExt as _;
 use tokio::net::unix::pipe::{Receiver, pipe};
 

@@ -9,10 +9,8 @@ use super::protocol::{Channel, Group, Order, Report, Revocation, WARDEN_ARGUMENT
 use super::revoker::{REVOKE_TIMEOUT, revoke_lease};
 use super::tracker::Tracker;
 use super::tree;
-use crate::env::host_time;
 use crate::exit::{CliError, USAGE};
 use crate::signals::Signals;
-use crate::telemetry::stderr;
 use rustix::io::{FdFlags, fcntl_setfd};
 use rustix::net::{RecvAncillaryBuffer, RecvAncillaryMessage, RecvFlags, recvmsg};
 use rustix::process::{
@@ -27,6 +25,8 @@ use std::os::unix::net::UnixStream;
 use std::os::unix::process::{CommandExt as _, ExitStatusExt as _};
 use std::process::{Command, ExitCode, ExitStatus};
 use std::time::Duration;
+use tenure_env::host_time;
+use tenure_telemetry::stderr;
 use tokio::signal::unix::{SignalKind, signal};
 
 /// Timers stop while the machine is suspended, so the warden looks at the clock this often.

@@ -4,7 +4,6 @@
 use super::protocol::{Group, Order, Revocation, send_message};
 use super::{WrappedCommand, build_warden_command};
 use crate::client::{Client, Credentials, Endpoint, Error, Options};
-use crate::net::tls::ClientFiles;
 use crate::session::credentials::read_login;
 use crate::session::print_warning;
 use std::os::fd::AsFd as _;
@@ -13,6 +12,7 @@ use std::path::PathBuf;
 use std::process::Stdio;
 use std::time::Duration;
 use tenure_client::internal::lease::revoke;
+use tenure_net::tls::ClientFiles;
 
 /// Long enough for an election. A much later revoke might hit a new lease with the same id.
 pub(super) const REVOKE_TIMEOUT: Duration = Duration::from_secs(10);

@@ -5,7 +5,6 @@
 //! orphaned before it was seen is found only if the command has its own process group and the process is still in it.
 
 use super::process::print_note;
-use crate::env::host_time;
 use rustix::io::Errno;
 use rustix::process::{Pid, Signal, getpid, kill_process, test_kill_process_group};
 use std::cell::{Cell, RefCell};
@@ -13,6 +12,7 @@ use std::io;
 use std::process::{Command, Stdio};
 use std::sync::Once;
 use std::time::Duration;
+use tenure_env::host_time;
 
 /// Interval for polling whether all processes have exited. It backs off for those that survive SIGKILL.
 const POLL_INTERVAL: Duration = Duration::from_millis(25);

@@ -4,9 +4,9 @@
 //! groups. On Linux this process adopts orphans as a subreaper, so every process to stop is its descendant. Without
 //! `/proc`, only the command itself can be signalled here. Other systems use `tracker` first.
 
-use crate::env::host_time;
 use rustix::process::{Pid, Signal, WaitOptions, getpid, kill_process, wait};
 use std::time::Duration;
+use tenure_env::host_time;
 
 /// Interval for polling whether all processes have exited. It backs off for those that survive SIGKILL.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);

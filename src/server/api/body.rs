@@ -1,7 +1,6 @@
 //! A response body (empty, bytes or a stream) with its share of the byte budget. Bytes hold the share until they are
 //! written to the client, and a stream until it ends. A stream's large chunks are charged separately.
 
-use crate::service::Admission;
 use bytes::Bytes;
 use futures_util::Stream;
 use hyper::body::{Frame, SizeHint};
@@ -9,6 +8,7 @@ use std::fmt;
 use std::io;
 use std::pin::Pin;
 use std::task::{Context, Poll};
+use tenure_service::Admission;
 
 /// An error closes the connection before the body ends, so the client sees that it was truncated.
 type ChunkStream = Pin<Box<dyn Stream<Item = io::Result<Bytes>> + Send>>;
@@ -38,7 +38,7 @@ impl Body {
         Self::from_bytes(Bytes::new())
     }
 
-    pub(crate) fn from_bytes(bytes: impl Into<Bytes>) -> Self {
+    pub fn from_bytes(bytes: impl Into<Bytes>) -> Self {
         Self { content: Content::Full(bytes.into()), admission: None }
     }
 
@@ -60,7 +60,7 @@ impl Body {
     }
 
     /// Returns the length, or `None` for a stream.
-    pub(crate) fn len(&self) -> Option<usize> {
+    pub fn len(&self) -> Option<usize> {
         match &self.content {
             Content::Full(bytes) => Some(bytes.len()),
             Content::Stream(..) => None,

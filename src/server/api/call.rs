@@ -11,11 +11,6 @@ use super::operation::OperationDef;
 use super::relay::Continuation;
 use super::rest::codec::query::{AllowedParams, Query};
 use super::rest::codec::{fence, keys};
-use crate::model::limits::KEY_BYTES_MAX;
-use crate::model::limits::{TIMEOUT_DEFAULT_MS, TIMEOUT_MAX_MS};
-use crate::model::{Caller, Failure};
-use crate::service::audit::Trail;
-use crate::service::{Admission, Consistency, Context, DryRun, Header, Priority, ReadOptions, Service};
 use bytes::Bytes;
 use hyper::header::{ACCEPT, CACHE_CONTROL, CONTENT_TYPE, HeaderName, HeaderValue};
 use hyper::http::request::Parts;
@@ -24,21 +19,26 @@ use std::borrow::Cow;
 use std::sync::Arc;
 use std::time::Duration;
 use sync_wrapper::SyncWrapper;
+use tenure_model::limits::KEY_BYTES_MAX;
+use tenure_model::limits::{TIMEOUT_DEFAULT_MS, TIMEOUT_MAX_MS};
+use tenure_model::{Caller, Failure};
+use tenure_service::audit::Trail;
+use tenure_service::{Admission, Consistency, Context, DryRun, Header, Priority, ReadOptions, Service};
 
 /// Fixed overhead that every response is charged in the byte budget, on top of its body.
 const RESPONSE_OVERHEAD_BYTES: usize = 512;
 
 #[derive(Debug)]
 pub(crate) struct Call {
-    pub(crate) state: Arc<State>,
+    pub state: Arc<State>,
     /// The service of the namespace that the request is for.
-    pub(crate) service: Service,
+    pub service: Service,
     pub(crate) parts: Parts,
     /// axum's body is not `Sync`, and handlers hold a `&Call` while they wait.
-    pub(crate) body: Option<SyncWrapper<axum::body::Body>>,
-    pub(crate) operation: &'static OperationDef,
+    pub body: Option<SyncWrapper<axum::body::Body>>,
+    pub operation: &'static OperationDef,
     pub(crate) caller: Caller,
-    pub(crate) trail: Option<Arc<Trail>>,
+    pub trail: Option<Arc<Trail>>,
     /// The offset in the path at which `{key}` or `{id}` begins.
     pub(crate) path_param_offset: usize,
     pub(crate) request_id: String,
@@ -52,8 +52,8 @@ pub(crate) struct Call {
 /// A successful response, and the header that says which member served it.
 #[derive(Debug)]
 pub(crate) struct Reply {
-    pub(crate) header: Option<Header>,
-    pub(crate) response: Response<Body>,
+    pub header: Option<Header>,
+    pub response: Response<Body>,
 }
 
 pub(crate) type Outcome = Result<Reply, Problem>;

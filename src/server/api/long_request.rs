@@ -1,10 +1,6 @@
 //! Counts a watch, a wait or a hold against the member's memory for as long as it lasts, whether it is served here or
 //! relayed. This module must not know what the request does.
 
-use crate::model::limits::memory_shares::LONG_REQUEST_BYTES;
-use crate::model::{Failure, Rejection};
-use crate::net::Hangup;
-use crate::service::{Admission, CountedHold, Priority, Sender, Service, WatchClient};
 use axum::body::Body;
 use axum::http::Extensions;
 use axum::response::Response;
@@ -12,6 +8,10 @@ use http_body_util::BodyExt;
 use hyper::body::Body as _;
 use parking_lot::Mutex;
 use std::sync::Arc;
+use tenure_model::limits::memory_shares::LONG_REQUEST_BYTES;
+use tenure_model::{Failure, Rejection};
+use tenure_net::Hangup;
+use tenure_service::{Admission, CountedHold, Priority, Sender, Service, WatchClient};
 
 /// The memory of an open watch, wait or hold. It is taken before the sender is known, who is counted later.
 #[derive(Debug)]

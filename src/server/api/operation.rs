@@ -4,8 +4,8 @@
 
 use super::access::check::{RequiredAccess, RunsOn, Scope};
 use super::access::recheck::Recheck;
-use crate::service::{Admits, Priority};
-use crate::telemetry::totals::RequestTotals;
+use tenure_service::{Admits, Priority};
+use tenure_telemetry::totals::RequestTotals;
 
 /// One operation of the HTTP API.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

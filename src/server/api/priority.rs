@@ -3,8 +3,8 @@
 //! proposals goes by `Command::is_essential`. This module must not know any of the limits.
 
 use super::routes::Operation;
-use crate::service::Priority;
 use hyper::Uri;
+use tenure_service::Priority;
 
 pub(super) fn choose_priority(operation: Operation, uri: &Uri) -> Priority {
     let has_param = |wanted: &[&str]| list_params(uri).any(|pair| wanted.contains(&pair));

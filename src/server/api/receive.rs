@@ -3,7 +3,6 @@
 use super::call::{Call, reserve_byte_budget};
 use super::errors::problem::Problem;
 use super::errors::status::Code;
-use crate::model::limits::{BODY_GRACE_S, BODY_RATE_BYTES_PER_S};
 use bytes::{Bytes, BytesMut};
 use http_body_util::BodyExt;
 use hyper::Version;
@@ -11,6 +10,7 @@ use hyper::body::Body as _;
 use hyper::header::{ACCEPT_ENCODING, CONTENT_ENCODING, CONTENT_LENGTH, EXPECT};
 use std::time::Duration;
 use sync_wrapper::SyncWrapper;
+use tenure_model::limits::{BODY_GRACE_S, BODY_RATE_BYTES_PER_S};
 use tokio::sync::Semaphore;
 
 pub(super) const SMALLER_VALUE_HINT: &str = "send a smaller request, or raise `max-request-bytes` on all members";

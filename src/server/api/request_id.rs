@@ -1,8 +1,8 @@
 //! The id that identifies a request in its response, in logs and in the audit log.
 
 use super::State;
-use crate::env::Entropy;
 use hyper::header::{HeaderMap, HeaderName};
+use tenure_env::Entropy;
 
 pub(super) const X_REQUEST_ID: HeaderName = HeaderName::from_static("x-request-id");
 const BYTES_MAX: usize = 128;
@@ -26,7 +26,7 @@ fn generate(wall_ms: u64, entropy: &dyn Entropy) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::env::SeededEntropy;
+    use tenure_env::SeededEntropy;
 
     #[test]
     fn generated_ids_sort_by_time() {

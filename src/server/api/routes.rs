@@ -16,14 +16,14 @@ use super::rest::services::{catalog, registration};
 use super::rest::{
     apply, changes, claims, counters, history, import, kv, list, ratelimits, revert, schemas, ttl, txn, watch,
 };
-use crate::model::ClaimKind::{Election, Lock, Semaphore};
-use crate::service::Admits;
-use crate::service::Priority::{Essential, Login, Renewal, Upkeep};
 use axum::Router;
 use axum::extract::{Request, State};
 use axum::response::Response;
 use axum::routing::{MethodFilter, MethodRouter};
 use futures_util::future::BoxFuture;
+use tenure_model::ClaimKind::{Election, Lock, Semaphore};
+use tenure_service::Admits;
+use tenure_service::Priority::{Essential, Login, Renewal, Upkeep};
 
 /// Defines `Operation` and `ROUTES` from rows of this form:
 ///

@@ -3,17 +3,17 @@
 use super::operation::{Effect, OperationTotals, TrafficKind};
 use super::routes::Operation;
 use super::{State, etcd};
-use crate::telemetry::totals::{Durations, RequestTotals};
+use tenure_telemetry::totals::{Durations, RequestTotals};
 
 /// The requests that this member has served since it started.
 #[derive(Debug, Default)]
-pub(crate) struct Traffic {
-    pub(crate) reads: RequestTotals,
-    pub(crate) writes: RequestTotals,
+pub struct Traffic {
+    pub reads: RequestTotals,
+    pub writes: RequestTotals,
 }
 
 impl Traffic {
-    pub(crate) fn read(state: &State) -> Self {
+    pub fn read(state: &State) -> Self {
         let rest = Operation::ALL.iter().filter_map(|operation| {
             let def = operation.def();
             let waits = def.effect == Effect::Streams || def.route.path.ends_with("/hold");

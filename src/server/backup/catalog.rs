@@ -16,11 +16,11 @@ use super::markers::Markers;
 use super::names::{
     ENCRYPTED_SUFFIX, cluster_folder, parse_name_numbers, strip_encryption_suffix, with_encryption_suffix,
 };
-use crate::model::backup_periods::{GroupCoverage, IdleNotice, Period};
-use crate::model::{Revision, to_millis};
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::time::Duration;
+use tenure_model::backup_periods::{GroupCoverage, IdleNotice, Period};
+use tenure_model::{Revision, to_millis};
 
 /// A run of small segments is merged once it has this many, or reaches half of `MERGED_BYTES_MAX`. Without merging
 /// there would be hundreds of thousands after a day.
@@ -45,7 +45,7 @@ pub struct Image {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Segment {
+pub struct Segment {
     pub first: u64,
     pub last: u64,
     pub term: u64,
@@ -55,7 +55,7 @@ pub(crate) struct Segment {
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct Catalog {
+pub struct Catalog {
     /// The images, oldest first.
     pub images: Vec<Image>,
     /// The segments, ordered by first entry. They may overlap where the leader changed.
@@ -187,7 +187,7 @@ async fn find_last_segment(place: &Place, group: &str, applied: u64) -> Result<O
 
 impl Catalog {
     /// Lists a group's objects. Unknown names are ignored.
-    pub(crate) async fn fetch(place: &Place, group: &str) -> Result<Self, BackupError> {
+    pub async fn fetch(place: &Place, group: &str) -> Result<Self, BackupError> {
         let mut listing = CatalogBuilder::default();
         listing.list_and_add_images(place, group).await?;
         place.list(&format!("{group}/log"), None, |name, bytes| listing.add_segment(name, bytes)).await?;
@@ -254,7 +254,7 @@ impl Catalog {
     }
 
     /// Returns what the verified images and the log after them can restore.
-    pub(crate) fn find_coverage(&self) -> Option<GroupCoverage> {
+    pub fn find_coverage(&self) -> Option<GroupCoverage> {
         let last_index = self.newest_restorable_index()?;
         let chains = self.images.iter().filter(|image| image.is_proved).filter_map(|image| {
             let (index, to_ms) = self.last_restorable_entry(image);
@@ -273,7 +273,7 @@ impl Catalog {
     }
 
     /// Returns the size of an image plus that of the log that leads from it to the log time `at_ms`.
-    pub(crate) fn count_bytes_to_rebuild(&self, image: &Image, at_ms: u64) -> u64 {
+    pub fn count_bytes_to_rebuild(&self, image: &Image, at_ms: u64) -> u64 {
         let chain = self.contiguous_segments_after(image.index);
         // The first segment that ends later may still begin with entries that are needed.
         let needed = chain.iter().take_while(|segment| segment.at_ms <= at_ms).count() + 1;
@@ -300,14 +300,14 @@ impl Catalog {
 
     /// Returns the first log time that can be restored from this image, if there is one yet. Up to 0.3.0, an image from
     /// before the first write was dated 1970. Its period begins with the earliest time in the backup.
-    pub(crate) fn first_restorable_ms(&self, image: &Image) -> Option<u64> {
+    pub fn first_restorable_ms(&self, image: &Image) -> Option<u64> {
         let times = self.images.iter().map(|image| image.at_ms).chain(self.segments.iter().map(|part| part.at_ms));
         if image.at_ms > 0 { Some(image.at_ms) } else { times.filter(|at_ms| *at_ms > 0).min() }
     }
 
     /// Returns the index and log time of the last entry that can be restored from this image and the log after it.
     #[must_use]
-    pub(crate) fn last_restorable_entry(&self, image: &Image) -> (u64, u64) {
+    pub fn last_restorable_entry(&self, image: &Image) -> (u64, u64) {
         let (index, at_ms) = self.last_contiguous_entry(image);
         match self.markers.breaks.iter().find(|marker| marker.index > image.index) {
             Some(marker) if marker.index - 1 <= index => (marker.index - 1, marker.at_ms.saturating_sub(1)),
@@ -330,7 +330,7 @@ impl Catalog {
     /// Returns the newest image from which the state at `at_ms` can be built, or the latest state if that is `None`.
     /// Prefers verified images.
     #[must_use]
-    pub(crate) fn find_image_for_time(&self, at_ms: Option<u64>) -> Option<&Image> {
+    pub fn find_image_for_time(&self, at_ms: Option<u64>) -> Option<&Image> {
         let proved = self.images.iter().rev().filter(|image| image.is_proved);
         let all = self.images.iter().rev();
         let fits = |image: &&Image| {

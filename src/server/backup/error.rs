@@ -1,6 +1,6 @@
 //! Backup errors, worded for the operator.
 
-use crate::model::{Fault, Why};
+use tenure_model::{Fault, Why};
 use thiserror::Error;
 
 #[derive(Debug, Clone, Error)]

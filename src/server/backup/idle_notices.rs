@@ -8,8 +8,8 @@
 use super::error::BackupError;
 use super::location::Place;
 use super::names::parse_name_numbers;
-use crate::model::backup_periods::IdleNotices;
 use std::collections::BTreeSet;
+use tenure_model::backup_periods::IdleNotices;
 
 /// How often the folder is listed, if its newest object is replaced and deleted before it can be read.
 const TRIES: usize = 3;

@@ -7,11 +7,11 @@ use super::location::Place;
 use super::rebuild::{describe_log_gap, fetch_segment};
 use super::timeline::Timeline;
 use super::verify::{Proof, fetch_proof};
-use crate::model::Revision;
-use crate::model::group::GroupId;
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::path::Path;
+use tenure_model::Revision;
+use tenure_model::group::GroupId;
 
 /// What is known about one image. A field is `None` if its data is encrypted with a key that is not available.
 #[derive(Debug, Clone)]

@@ -8,9 +8,9 @@
 //! Invariant: a marker is written before the log entry that it describes. Only a layout has any content.
 
 use super::names::{ENCRYPTED_SUFFIX, parse_name_numbers, strip_encryption_suffix, with_encryption_suffix};
-use crate::model::backup_periods::Period;
-use crate::model::group::GroupId;
 use std::collections::{BTreeMap, BTreeSet};
+use tenure_model::backup_periods::Period;
+use tenure_model::group::GroupId;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Break {

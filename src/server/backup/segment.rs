@@ -1,11 +1,11 @@
 //! The encoding of a log segment: a sequence of entries, each as members store it.
 
 use super::error::BackupError;
-use crate::model::Revision;
-use crate::raft::has_commands;
-use crate::storage::wal::WalEntry;
 use bytes::{Buf, Bytes};
 use sha2::{Digest, Sha256};
+use tenure_model::Revision;
+use tenure_raft::has_commands;
+use tenure_storage::wal::WalEntry;
 
 /// Identifies the format and its version.
 const MAGIC: &[u8; 8] = b"TENLOG\x00\x01";

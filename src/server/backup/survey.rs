@@ -10,22 +10,22 @@ use super::inspect::{ImageDetails, inspect_images_in};
 use super::location::Place;
 use super::rebuild::summary::RestoreSummary;
 use super::timeline::{Timeline, fetch_timelines};
-use crate::model::backup_periods::{Layout, Period, Restorable, TimelineCoverage};
-use crate::model::group::{GROUP_0, GroupId};
-use crate::storage::mutant::PlantedBug;
 use std::collections::BTreeMap;
 use std::path::Path;
+use tenure_model::backup_periods::{Layout, Period, Restorable, TimelineCoverage};
+use tenure_model::group::{GROUP_0, GroupId};
+use tenure_storage::mutant::PlantedBug;
 
 /// The catalogs of all groups in one timeline.
 #[derive(Debug, Clone)]
-pub(crate) struct Survey {
-    pub(crate) timeline: Timeline,
-    pub(crate) group_0: Catalog,
+pub struct Survey {
+    pub timeline: Timeline,
+    pub group_0: Catalog,
     others: BTreeMap<GroupId, Catalog>,
 }
 
 impl Survey {
-    pub(crate) async fn fetch(place: &Place, timeline: Timeline) -> Result<Self, BackupError> {
+    pub async fn fetch(place: &Place, timeline: Timeline) -> Result<Self, BackupError> {
         let group_0 = Catalog::fetch(place, &timeline.group_folder(GROUP_0)).await?;
         Self::add_other_groups(place, timeline, group_0, &BTreeMap::new()).await
     }
@@ -48,7 +48,7 @@ impl Survey {
     }
 
     /// Like `fetch`, but it keeps what it knows of the log before each group's newest image.
-    pub(crate) async fn refresh(&self, place: &Place) -> Result<Self, BackupError> {
+    pub async fn refresh(&self, place: &Place) -> Result<Self, BackupError> {
         let group_0 = self.group_0.refresh(place, &self.timeline.group_folder(GROUP_0)).await?;
         if self.others.is_empty() && group_0.markers.layouts.is_empty() {
             return Ok(Self { timeline: self.timeline, group_0, others: BTreeMap::new() });
@@ -60,7 +60,7 @@ impl Survey {
         std::iter::once((GROUP_0, &self.group_0)).chain(self.others.iter().map(|(group, catalog)| (*group, catalog)))
     }
 
-    pub(crate) fn find_coverage(&self) -> TimelineCoverage {
+    pub fn find_coverage(&self) -> TimelineCoverage {
         let groups = self.list_catalogs().filter_map(|(group, catalog)| Some((group, catalog.find_coverage()?)));
         let mut groups: BTreeMap<_, _> = groups.collect();
         if PlantedBug::BackupHidesStalledGroup.is_active() {
@@ -71,7 +71,7 @@ impl Survey {
     }
 
     /// Returns the version of the table that the newest layout shows, and its log time.
-    pub(crate) fn find_layout_time(&self) -> Option<(u64, u64)> {
+    pub fn find_layout_time(&self) -> Option<(u64, u64)> {
         self.group_0.markers.layouts.last().map(|layout| (layout.version, layout.at_ms))
     }
 

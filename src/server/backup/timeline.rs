@@ -9,20 +9,20 @@ use super::error::BackupError;
 use super::idle_notices;
 use super::location::Place;
 use super::names::cluster_folder;
-use crate::env::format_timestamp;
-use crate::model::backup_periods::Period;
-use crate::model::backup_policy::FIRST_TIMELINE;
-use crate::model::group::{GROUP_0, GroupId};
 use std::collections::BTreeSet;
+use tenure_env::format_timestamp;
+use tenure_model::backup_periods::Period;
+use tenure_model::backup_policy::FIRST_TIMELINE;
+use tenure_model::group::{GROUP_0, GroupId};
 
 const FOLDER_PREFIX: &str = "timeline-";
 /// The object that reserves a timeline's number. It says for people why the timeline began.
 const REASON_OBJECT: &str = "reason.txt";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Timeline {
-    pub(crate) cluster: u64,
-    pub(crate) number: u32,
+pub struct Timeline {
+    pub cluster: u64,
+    pub number: u32,
 }
 
 impl Timeline {
@@ -31,7 +31,7 @@ impl Timeline {
         if self.number == FIRST_TIMELINE { cluster } else { format!("{cluster}/{FOLDER_PREFIX}{}", self.number) }
     }
 
-    pub(crate) fn group_folder(self, group: GroupId) -> String {
+    pub fn group_folder(self, group: GroupId) -> String {
         format!("{}/{group}", self.folder())
     }
 

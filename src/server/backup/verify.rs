@@ -6,20 +6,20 @@ use super::error::BackupError;
 use super::location::Place;
 use super::names;
 use super::segment::HistoryDigest;
-use crate::env::{TaskSet, yield_if_background};
-use crate::machine::{self, Machines, Spill, Verified};
-use crate::model::Fault;
-use crate::storage::blocks::{BlockOptions, BlockStore};
-use crate::storage::disk::remove_incrementally;
-use crate::storage::engine::Engine;
-use crate::storage::memory::MemoryEngine;
-use crate::storage::realdisk::RealDisk;
-use crate::storage::snapshot::{read_file, verify_file};
 use serde::{Deserialize, Serialize};
 use std::fs::File;
 use std::io::{self, BufReader, BufWriter, Write};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use tenure_env::{TaskSet, yield_if_background};
+use tenure_machine::{Machines, Spill, Verified};
+use tenure_model::Fault;
+use tenure_storage::blocks::{BlockOptions, BlockStore};
+use tenure_storage::disk::remove_incrementally;
+use tenure_storage::engine::Engine;
+use tenure_storage::memory::MemoryEngine;
+use tenure_storage::realdisk::RealDisk;
+use tenure_storage::snapshot::{read_file, verify_file};
 
 /// A small cache is enough, because values need not stay in memory.
 const VALUE_CACHE_BYTES: u64 = 16 << 20;
@@ -111,7 +111,7 @@ pub(super) async fn download_image(
 
 /// Removes a scratch directory for images. Large files are removed piece by piece, because other writers' flushes would
 /// have to wait for a whole file to be freed.
-pub(crate) fn remove_scratch_dir(dir: &Path) -> io::Result<()> {
+pub fn remove_scratch_dir(dir: &Path) -> io::Result<()> {
     let entries = match std::fs::read_dir(dir) {
         Ok(entries) => entries,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
@@ -138,10 +138,10 @@ fn decrypt_file(seal: &Seal, name: &str, from: &Path, to: &Path) -> Result<(), B
 pub(super) fn load_image(file: &Path, engine: Arc<dyn Engine>) -> Result<Machines, Fault> {
     verify_file(&RealDisk, file)?;
     let store = create_block_store(engine)?;
-    let options = machine::Options {
+    let options = tenure_machine::Options {
         value_cache_bytes: VALUE_CACHE_BYTES,
         give_way: yield_if_background,
-        ..machine::Options::default()
+        ..tenure_machine::Options::default()
     };
     let reader = read_file(&RealDisk, file)?;
     let bytes = reader.random_access_handle();
@@ -151,8 +151,11 @@ pub(super) fn load_image(file: &Path, engine: Arc<dyn Engine>) -> Result<Machine
 /// Verifies a file as `load_image` does, but keeps no keys in memory. Temporary files go in `dir`.
 pub(super) fn verify_image(file: &Path, dir: &Path) -> Result<Verified, Fault> {
     verify_file(&RealDisk, file)?;
-    let options =
-        machine::Options { value_cache_bytes: 0, give_way: yield_if_background, ..machine::Options::default() };
+    let options = tenure_machine::Options {
+        value_cache_bytes: 0,
+        give_way: yield_if_background,
+        ..tenure_machine::Options::default()
+    };
     let store = create_block_store(Arc::new(MemoryEngine::new()))?;
     Machines::verify(store, &options, read_file(&RealDisk, file)?, &mut SpillFiles(dir))
 }

@@ -61,7 +61,7 @@ const fn is_background() -> bool {
 
 /// Yields the CPU to waiting threads if this is a low-priority thread, and does nothing otherwise. Work that may run in
 /// the background should call this often.
-pub(crate) fn yield_if_background() {
+pub fn yield_if_background() {
     NEXT.with(|next| {
         let Some(due) = next.get() else { return };
         let begun = now();
@@ -82,7 +82,7 @@ fn run_time_after_yield(others: Duration) -> Duration {
 ///
 /// # Errors
 /// Returns the error of `sync`.
-pub(crate) fn sync_then_pause(sync: &dyn Fn() -> io::Result<()>) -> io::Result<()> {
+pub fn sync_then_pause(sync: &dyn Fn() -> io::Result<()>) -> io::Result<()> {
     let begun = now();
     let synced = sync();
     std::thread::sleep(pause_after_sync(now() - begun));

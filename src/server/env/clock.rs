@@ -1,6 +1,5 @@
 //! Two clocks: a monotonic one for durations, and a wall clock for timestamps that people read.
 
-#[cfg(test)]
 use parking_lot::Mutex;
 use rustix::time::{ClockId, clock_gettime};
 use std::fmt::Debug;
@@ -55,32 +54,29 @@ pub fn host_time() -> Duration {
     clock_gettime(clock).try_into().unwrap_or_default()
 }
 
-/// A clock that only moves when it is advanced explicitly.
+/// A clock for tests, which only moves when it is advanced explicitly.
 #[derive(Debug)]
-#[cfg(test)]
-pub(crate) struct ManualClock {
+pub struct ManualClock {
     now: Mutex<(Duration, u64)>,
 }
 
-#[cfg(test)]
 impl ManualClock {
     #[must_use]
-    pub(crate) fn new(wall_ms: u64) -> Self {
+    pub fn new(wall_ms: u64) -> Self {
         Self { now: Mutex::new((Duration::ZERO, wall_ms)) }
     }
 
-    pub(crate) fn advance(&self, by: Duration) {
+    pub fn advance(&self, by: Duration) {
         let mut now = self.now.lock();
         now.0 += by;
         now.1 += u64::try_from(by.as_millis()).unwrap_or(u64::MAX);
     }
 
-    pub(crate) fn step_wall(&self, wall_ms: u64) {
+    pub fn step_wall(&self, wall_ms: u64) {
         self.now.lock().1 = wall_ms;
     }
 }
 
-#[cfg(test)]
 impl Clock for ManualClock {
     fn monotonic(&self) -> Duration {
         self.now.lock().0
@@ -92,7 +88,7 @@ impl Clock for ManualClock {
 }
 
 /// The end of the year 9999, in milliseconds since 1970. Neither RFC 3339 nor X.509 can express a later time.
-pub(crate) const TIMESTAMP_MAX_MS: u64 = 253_402_300_799_999;
+pub const TIMESTAMP_MAX_MS: u64 = 253_402_300_799_999;
 
 /// Formats a wall-clock time, given in milliseconds since 1970, as an RFC 3339 timestamp. A time after the year 9999 is
 /// shown as the end of that year.

@@ -8,7 +8,7 @@ use std::path::Path;
 const SMALL_FILE_BYTES_MAX: u64 = 1 << 20;
 
 /// Like `std::fs::read`, but refuses more than 1 MiB.
-pub(crate) fn read_small_file(path: impl AsRef<Path>) -> Result<Vec<u8>> {
+pub fn read_small_file(path: impl AsRef<Path>) -> Result<Vec<u8>> {
     let (file, mut bytes) = (std::fs::File::open(path)?, Vec::new());
     if (&file).take(SMALL_FILE_BYTES_MAX + 1).read_to_end(&mut bytes)? as u64 <= SMALL_FILE_BYTES_MAX {
         return Ok(bytes);

@@ -5,7 +5,7 @@
 
 use super::{Entropy, SeededEntropy, SystemEntropy};
 use rand::SeedableRng;
-pub(crate) use rand::rngs::SmallRng;
+pub use rand::rngs::SmallRng;
 use std::cell::RefCell;
 
 /// How often other tasks may run before simulated blocking work, and again before its result arrives.
@@ -29,7 +29,7 @@ fn next_random() -> u64 {
 }
 
 /// Returns a generator for a library that cannot be given an `Entropy`. It is not fit for secrets.
-pub(crate) fn new_thread_rng() -> SmallRng {
+pub fn new_thread_rng() -> SmallRng {
     SmallRng::seed_from_u64(next_random())
 }
 

@@ -24,7 +24,7 @@ impl TaskSet {
 
     /// Returns a set that begins to stop when this one does, and can also be stopped alone. This set does not wait for
     /// its tasks.
-    pub(crate) fn new_child(&self) -> Self {
+    pub fn new_child(&self) -> Self {
         Self { tracker: TaskTracker::new(), stopping: self.stopping.child_token() }
     }
 
@@ -79,7 +79,7 @@ impl TaskSet {
 
     /// Like `run_blocking`, but runs `work` on a new low-priority thread. Threads that it starts keep that priority for
     /// life. `work` should call `yield_if_background` often.
-    pub(crate) async fn run_low_priority<T, F>(&self, name: &'static str, work: F) -> Option<T>
+    pub async fn run_low_priority<T, F>(&self, name: &'static str, work: F) -> Option<T>
     where
         T: Send + 'static,
         F: FnOnce() -> T + Send + 'static,
@@ -116,7 +116,7 @@ impl TaskSet {
 mod tests {
     use super::*;
     #[cfg(target_os = "linux")]
-    use crate::env::background_priority::BACKGROUND_NICE;
+    use crate::background_priority::BACKGROUND_NICE;
 
     #[tokio::test]
     async fn background_work_has_low_priority_and_stop_waits_for_it() {

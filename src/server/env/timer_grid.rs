@@ -12,12 +12,12 @@ use tokio::time::Instant;
 static GRID: OnceLock<(Instant, Duration)> = OnceLock::new();
 
 /// Sets the step for the whole process. Later calls are ignored, and intervals that started earlier are not aligned.
-pub(crate) fn set_timer_grid(step: Duration) {
+pub fn set_timer_grid(step: Duration) {
     GRID.get_or_init(|| (Instant::now(), step));
 }
 
 /// Returns an interval that ticks on the grid, with `period` rounded up to whole steps. It skips missed ticks.
-pub(crate) fn start_aligned_interval(period: Duration) -> tokio::time::Interval {
+pub fn start_aligned_interval(period: Duration) -> tokio::time::Interval {
     let now = Instant::now();
     let (origin, step) = GRID.get().copied().unwrap_or((now, period));
     let start = now + pad_to_multiple(now.duration_since(origin), step);

@@ -3,33 +3,33 @@
 //! Invariant: a dry run leaves no trace. The copy shares its keys with the live state, whose value cache accounting
 //! must not change, so it gets a `ValueCache` that does no accounting.
 
-use crate::machine::apply::CoveredWrites;
-use crate::machine::read::{Mask, ReadSource, View};
-use crate::machine::state::values::ValueCache;
-use crate::machine::writer::Machine;
-use crate::model::key::rules::{Scope, is_rule_key};
-use crate::model::log::{Outcome, Proposal};
-use crate::model::{Failure, Fault, KeyValue, Revert, RevisionEvents};
-use crate::storage::record::RecordKind;
+use crate::apply::CoveredWrites;
+use crate::read::{Mask, ReadSource, View};
+use crate::state::values::ValueCache;
+use crate::writer::Machine;
 use bytes::Bytes;
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use tenure_model::key::rules::{Scope, is_rule_key};
+use tenure_model::log::{Outcome, Proposal};
+use tenure_model::{Failure, Fault, KeyValue, Revert, RevisionEvents};
+use tenure_storage::record::RecordKind;
 
 /// The result of a dry run.
 #[derive(Debug)]
-pub(crate) struct DryRunOutcome {
-    pub(crate) outcome: Outcome,
+pub struct DryRunOutcome {
+    pub outcome: Outcome,
     /// The events that the proposal would produce.
-    pub(crate) events: Vec<RevisionEvents>,
+    pub events: Vec<RevisionEvents>,
     /// What the proposal would add to the namespace.
-    pub(crate) growth: Usage,
+    pub growth: Usage,
 }
 
 /// The amounts that count against a namespace's limits, apart from its keys.
 #[derive(Debug, Clone, Copy, Default)]
-pub(crate) struct Usage {
-    pub(crate) bytes: u64,
-    pub(crate) leases: u64,
+pub struct Usage {
+    pub bytes: u64,
+    pub leases: u64,
 }
 
 impl View {
@@ -37,16 +37,12 @@ impl View {
     ///
     /// # Errors
     /// A fault of the block store.
-    pub(crate) fn simulate(&self, proposal: &Proposal, wall_ms: u64) -> Result<DryRunOutcome, Fault> {
+    pub fn simulate(&self, proposal: &Proposal, wall_ms: u64) -> Result<DryRunOutcome, Fault> {
         Ok(self.preview_proposal(proposal, wall_ms)?.0)
     }
 
     /// Like `simulate`, and also returns the state that the proposal would leave.
-    pub(crate) fn preview_proposal(
-        &self,
-        proposal: &Proposal,
-        wall_ms: u64,
-    ) -> Result<(DryRunOutcome, Preview), Fault> {
+    pub fn preview_proposal(&self, proposal: &Proposal, wall_ms: u64) -> Result<(DryRunOutcome, Preview), Fault> {
         let (mut machine, mut events) = (self.copy_machine(wall_ms), Vec::new());
         let outcome = machine.apply_proposal(self.scope.as_ref(), proposal, &mut events)?;
         let growth = Usage {
@@ -57,7 +53,7 @@ impl View {
     }
 
     /// Returns the state that a plan would leave. It checks neither rights nor guards.
-    pub(crate) fn preview_reverts(&self, reverts: &[Revert]) -> Result<Preview, Failure> {
+    pub fn preview_reverts(&self, reverts: &[Revert]) -> Result<Preview, Failure> {
         let mut machine = self.copy_machine(0);
         machine.apply_reverts(reverts, &mut Vec::new())?;
         Ok(Preview::new(machine))
@@ -76,7 +72,7 @@ impl View {
 
 /// The state after a dry run, as far as schemas need it. Keep the view that it came from while you read it.
 #[derive(Debug)]
-pub(crate) struct Preview {
+pub struct Preview {
     machine: Machine,
     covered: CoveredWrites,
 }
@@ -87,42 +83,42 @@ impl Preview {
     }
 
     /// Returns the digest for a `SchemaCheck`.
-    pub(crate) fn digest(&self) -> u128 {
+    pub fn digest(&self) -> u128 {
         self.covered.digest
     }
 
     /// Returns the scopes whose keys or schema were written.
-    pub(crate) fn list_scopes(&self) -> &BTreeSet<Scope> {
+    pub fn list_scopes(&self) -> &BTreeSet<Scope> {
         &self.covered.scopes
     }
 
     /// Returns the key and value of each rule that was set.
-    pub(crate) fn iter_new_rules(&self) -> impl Iterator<Item = (&Bytes, &Bytes)> {
+    pub fn iter_new_rules(&self) -> impl Iterator<Item = (&Bytes, &Bytes)> {
         let puts = self.machine.pending_records.iter().filter(|record| record.kind == RecordKind::Put);
         puts.filter(|record| is_rule_key(&record.key)).map(|record| (&record.key, &record.value))
     }
 
-    pub(crate) fn has_written_under(&self, scope: &Scope) -> bool {
+    pub fn has_written_under(&self, scope: &Scope) -> bool {
         self.machine.pending_records.iter().any(|record| scope.strip_from(&record.key).is_some())
     }
 
-    pub(crate) fn count_schemas(&self) -> usize {
+    pub fn count_schemas(&self) -> usize {
         self.machine.root.list_scopes().len()
     }
 
-    pub(crate) fn count_secret_patterns(&self) -> usize {
+    pub fn count_secret_patterns(&self) -> usize {
         self.machine.root.count_secret_patterns()
     }
 
-    pub(crate) fn read_schema(&self, scope: &Scope) -> Result<Option<KeyValue>, Fault> {
+    pub fn read_schema(&self, scope: &Scope) -> Result<Option<KeyValue>, Fault> {
         self.machine.read_source().read_schema(scope)
     }
 
-    pub(crate) fn read_scope(&self, scope: &Scope, mask: Option<&dyn Mask>) -> Result<Vec<KeyValue>, Fault> {
+    pub fn read_scope(&self, scope: &Scope, mask: Option<&dyn Mask>) -> Result<Vec<KeyValue>, Fault> {
         ReadSource { mask, ..self.machine.read_source() }.read_scope(scope, false)
     }
 
-    pub(crate) fn read_scope_without_lost_values(
+    pub fn read_scope_without_lost_values(
         &self,
         scope: &Scope,
         mask: Option<&dyn Mask>,
@@ -131,7 +127,7 @@ impl Preview {
     }
 
     /// Returns the keys that were written or deleted under a scope, and that of its schema if it was.
-    pub(crate) fn list_written_keys(&self, scope: &Scope) -> Vec<&Bytes> {
+    pub fn list_written_keys(&self, scope: &Scope) -> Vec<&Bytes> {
         let (keys, schema) = (self.machine.pending_records.iter().map(|record| &record.key), scope.to_schema_key());
         keys.filter(|key| scope.strip_from(key).is_some() || **key == schema).collect()
     }

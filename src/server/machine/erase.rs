@@ -2,19 +2,19 @@
 //!
 //! Invariant: nothing here changes logical state. It must not know files.
 
-use crate::machine::read::Reader;
-use crate::machine::state::root::Root;
-use crate::model::log::{OpReply, TxnReply};
-use crate::model::{Fault, KeyValue, Revision};
-use crate::storage::blocks::EraseStep;
-use crate::storage::record::Record;
+use crate::read::Reader;
+use crate::state::root::Root;
 use std::sync::Arc;
+use tenure_model::log::{OpReply, TxnReply};
+use tenure_model::{Fault, KeyValue, Revision};
+use tenure_storage::blocks::EraseStep;
+use tenure_storage::record::Record;
 
 /// Removes the dead records from one store's blocks.
-pub(crate) struct HistoryEraser(Arc<Root>);
+pub struct HistoryEraser(Arc<Root>);
 
 impl HistoryEraser {
-    pub(crate) fn erase_in_next_block(&self) -> Result<EraseStep, Fault> {
+    pub fn erase_in_next_block(&self) -> Result<EraseStep, Fault> {
         let Self(root) = self;
         // If this root does not need a record of those revisions, no later root does.
         let is_needed =
@@ -25,13 +25,13 @@ impl HistoryEraser {
 
 impl Reader {
     /// Whether the index has lost the versions that a compaction at `revision` made unreadable.
-    pub(crate) fn is_trimmed_to(&self, revision: Revision) -> bool {
+    pub fn is_trimmed_to(&self, revision: Revision) -> bool {
         let root = self.published.newest();
         root.trimmed_revision >= revision.min(root.numbers.compacted)
     }
 
     /// Returns `None` while the index is being trimmed, or a reader or an image may need a compacted record.
-    pub(crate) fn try_begin_erasure(&self) -> Option<HistoryEraser> {
+    pub fn try_begin_erasure(&self) -> Option<HistoryEraser> {
         let root = self.published.newest();
         let is_free = self.published.min_trimmed_revision(&root.values) >= root.numbers.compacted
             && root.trimmed_revision >= root.numbers.compacted
@@ -40,7 +40,7 @@ impl Reader {
     }
 
     /// Returns the sequence numbers of the idempotency records that may quote a compacted value.
-    pub(crate) fn list_outcomes_to_shorten(&self) -> Result<Vec<u64>, Fault> {
+    pub fn list_outcomes_to_shorten(&self) -> Result<Vec<u64>, Fault> {
         let root = self.published.newest();
         let is_current = |kv: &KeyValue| root.index.get(&kv.key).is_some_and(|key| key.head.main == kv.mod_revision);
         let may_be_compacted =

@@ -1,6 +1,6 @@
 //! The state machine's internal error type.
 
-use crate::model::{Failure, Fault, Rejection};
+use tenure_model::{Failure, Fault, Rejection};
 
 /// The reason why a command or a read failed.
 #[derive(Debug)]

@@ -5,7 +5,7 @@
 //! module must not know which release supports a level.
 
 /// The level of a new cluster, until its members have reported their releases.
-pub(crate) const INITIAL: u32 = 1;
+pub const INITIAL: u32 = 1;
 
 /// There are users, roles and login tokens.
 pub(super) const USERS: u32 = 2;
@@ -49,13 +49,13 @@ pub(super) const PLACEMENT_VERSIONS: u32 = 5;
 /// A replica that is stuck starts over when its member enrols again.
 pub(super) const REPLICA_RESTARTS: u32 = 5;
 /// Snapshots may refer to value files, and `AdvanceTime` can force a newer one.
-pub(crate) const VALUE_FILES: u32 = 5;
+pub const VALUE_FILES: u32 = 5;
 
 /// Snapshots say which records each block has, so they load with damaged or lost values.
-pub(crate) const OUTLINED_SNAPSHOTS: u32 = 6;
+pub const OUTLINED_SNAPSHOTS: u32 = 6;
 /// The table of groups records whether an operator has set autopilot's mode, which drains are not forced, and
 /// pending changes of voters.
-pub(crate) const AUTOPILOT_RECORDS: u32 = 6;
+pub const AUTOPILOT_RECORDS: u32 = 6;
 /// A proposal's outcome has its store's placement version.
 pub(super) const PLACEMENT_IN_OUTCOMES: u32 = 6;
 /// A visitor's name says which account of that name is meant.
@@ -72,13 +72,13 @@ pub(super) const SPARE_TOKENS: u32 = 7;
 pub(super) const MAINTENANCE: u32 = 8;
 
 /// Members report how far they are behind with renewals, and not only that they are. Apply does not depend on it.
-pub(crate) const LAG_REPORTS: u32 = 9;
+pub const LAG_REPORTS: u32 = 9;
 
 /// A claim shares only a lease that was granted explicitly, and `ReleasedAfter` covers both keys that it can have.
-pub(crate) const SEPARATE_CLAIM_LEASES: u32 = 9;
+pub const SEPARATE_CLAIM_LEASES: u32 = 9;
 
 /// A restore may keep accounts, rules, maintenance and claims. Its entry says whether it does.
-pub(crate) const RESTORES_KEEP_PRESENT: u32 = 9;
+pub const RESTORES_KEEP_PRESENT: u32 = 9;
 
 /// An instance can be put into maintenance although the quota is used up.
 pub(super) const MAINTENANCE_AT_QUOTA: u32 = 9;
@@ -91,9 +91,9 @@ pub(super) const PARKED_INSTANCES: u32 = 9;
 pub(super) const UNLIMITED_PLAIN_MARKS: u32 = 9;
 
 /// A role can have the right `read-masked`.
-pub(crate) const MASKED_READS: u32 = 9;
+pub const MASKED_READS: u32 = 9;
 
 /// The lowest level at which a member serves. Code above the state machine may rely on everything up to here.
-pub(crate) const BASELINE: u32 = 8;
+pub const BASELINE: u32 = 8;
 /// The highest level that this release supports.
 pub const MAX: u32 = 9;

@@ -5,18 +5,18 @@
 //! dropped, and a backup confers no claim and no login. Leases restart with their full TTL, or are dropped with their
 //! keys. Every remaining key keeps its value, revisions and version. `apply::present` has what stays as it is now.
 
-use crate::machine::apply::{AppliedBatch, Present};
-use crate::machine::levels;
-use crate::machine::read::View;
-use crate::machine::state::root::Root;
-use crate::machine::state::scalars::logical_bytes;
-use crate::machine::writer::{LeaseChange, Machine};
-use crate::model::failure::TooMany;
-use crate::model::log::{Batch, Command, KeptPresent, LeasePolicy, Op, Outcome, Proposal, Reply, Txn};
-use crate::model::{
+use crate::apply::{AppliedBatch, Present};
+use crate::levels;
+use crate::read::View;
+use crate::state::root::Root;
+use crate::state::scalars::logical_bytes;
+use crate::writer::{LeaseChange, Machine};
+use bytes::Bytes;
+use tenure_model::failure::TooMany;
+use tenure_model::log::{Batch, Command, KeptPresent, LeasePolicy, Op, Outcome, Proposal, Reply, Txn};
+use tenure_model::{
     Caller, ClaimKind, DeleteReason, Fault, HIDDEN_PREFIX, KeyRange, LogPosition, Rejection, Revision, limits,
 };
-use bytes::Bytes;
 
 /// What a restore leaves out of a backup.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]

@@ -3,31 +3,31 @@
 //! Invariants: nothing here changes logical state. A copy is accepted only if it matches the hash that the index keeps
 //! of a newest version, or comes from a store with the same history. It must not know where other stores are.
 
-use crate::machine::image::outline::is_within;
-use crate::machine::image::salvage::{Origin, SalvagedImage};
-use crate::machine::read::Reader;
-use crate::machine::state::hash;
-use crate::machine::state::index::{Direction, Index, KeyRecord};
-use crate::machine::state::root::Root;
-use crate::machine::state::scalars::Numbers;
-use crate::model::log::{Batch, Command, Op, Proposal};
-use crate::model::{Fault, KeyRange, LeaseChoice, NamespaceId, PutOp, Revision, Stamp};
-use crate::storage::blocks::{BlockStore, MissingRecord, Salvage, Search};
-use crate::storage::mutant::PlantedBug;
-use crate::storage::record::{Block, Place, Record, RecordKind, encode_block};
+use crate::image::outline::is_within;
+use crate::image::salvage::{Origin, SalvagedImage};
+use crate::read::Reader;
+use crate::state::hash;
+use crate::state::index::{Direction, Index, KeyRecord};
+use crate::state::root::Root;
+use crate::state::scalars::Numbers;
 use bytes::Bytes;
 use imbl::OrdMap;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 use std::sync::Arc;
+use tenure_model::log::{Batch, Command, Op, Proposal};
+use tenure_model::{Fault, KeyRange, LeaseChoice, NamespaceId, PutOp, Revision, Stamp};
+use tenure_storage::blocks::{BlockStore, MissingRecord, Salvage, Search};
+use tenure_storage::mutant::PlantedBug;
+use tenure_storage::record::{Block, Place, Record, RecordKind, encode_block};
 
 /// One answer has at least one copy, and no more once it is this large.
 const COPIES_BYTES_MAX: usize = 1 << 20;
 
 /// One state of one store. It keeps that state's history from being trimmed.
 #[derive(Debug, Clone)]
-pub(crate) struct Repair {
+pub struct Repair {
     root: Arc<Root>,
     /// All stores of its group, whose index entries a scratch store can share.
     pub(super) group: Arc<OrdMap<NamespaceId, Reader>>,
@@ -35,27 +35,27 @@ pub(crate) struct Repair {
 
 /// What a store has of the records that it was asked for. Members send it to each other.
 #[derive(Debug, Default, Serialize, Deserialize)]
-pub(crate) struct Copies {
+pub struct Copies {
     revision: Revision,
     compacted: Revision,
     /// How many of the positions this answers, from the first on.
-    pub(crate) answered: usize,
+    pub answered: usize,
     /// The copies, as a block.
     block: Option<Bytes>,
     /// The positions that this store has no copy of, and will not get from its own files. A record from an uncommitted
     /// entry does not count as a copy here, because the asker may reject it.
-    pub(crate) lacking: Vec<Place>,
+    pub lacking: Vec<Place>,
 }
 
 impl Copies {
     /// Returns the answer of a member that has no such store.
-    pub(crate) fn without_store(places: &[Place], is_final: bool) -> Self {
+    pub fn without_store(places: &[Place], is_final: bool) -> Self {
         Self { answered: places.len(), lacking: if is_final { places.to_vec() } else { Vec::new() }, ..Self::default() }
     }
 
     /// Answers with records from log entries that may never be committed. `records` must be sorted by position. The
     /// asker takes a record only if it matches a hash in its index.
-    pub(crate) fn from_uncommitted(places: &[Place], records: &[Arc<Record>]) -> Result<Self, Fault> {
+    pub fn from_uncommitted(places: &[Place], records: &[Arc<Record>]) -> Result<Self, Fault> {
         let (mut lacking, mut found, mut bytes) = (Vec::new(), Vec::new(), 0);
         for &place in places {
             if bytes >= COPIES_BYTES_MAX {
@@ -75,12 +75,12 @@ impl Copies {
 
 /// The readable versions of a store whose records are missing.
 #[derive(Debug, Default)]
-pub(crate) struct Losses {
+pub struct Losses {
     /// The versions that may yet be found, and the damaged blocks that have not been examined.
-    pub(crate) unsettled: u64,
-    pub(crate) lost_versions: u64,
+    pub unsettled: u64,
+    pub lost_versions: u64,
     /// The keys whose current value is lost, and the revision of that value.
-    pub(crate) lost_keys: Vec<(Bytes, Revision)>,
+    pub lost_keys: Vec<(Bytes, Revision)>,
 }
 
 /// Returns the puts in all branches of a transaction.
@@ -107,7 +107,7 @@ fn list_puts(command: &Command) -> Vec<&PutOp> {
 }
 
 impl Reader {
-    pub(crate) fn begin_repair(&self) -> Repair {
+    pub fn begin_repair(&self) -> Repair {
         Repair { root: self.published.newest(), group: Arc::default() }
     }
 }
@@ -117,12 +117,12 @@ impl Repair {
         &self.root.values.store
     }
 
-    pub(crate) fn revision(&self) -> Revision {
+    pub fn revision(&self) -> Revision {
         self.root.numbers.revision
     }
 
     /// Returns the puts after `revision`, oldest first. It leaves out records that are missing because of damage.
-    pub(crate) fn list_puts_after(&self, mut revision: Revision) -> Result<Vec<Arc<Record>>, Fault> {
+    pub fn list_puts_after(&self, mut revision: Revision) -> Result<Vec<Arc<Record>>, Fault> {
         let mut puts = Vec::new();
         loop {
             let records = self.store().walk_present(revision + 1, usize::MAX)?;
@@ -137,7 +137,7 @@ impl Repair {
     }
 
     /// Whether this store has a record, or may get it from a later write.
-    pub(crate) fn can_ever_have(&self, (main, sub): Place) -> bool {
+    pub fn can_ever_have(&self, (main, sub): Place) -> bool {
         main > self.root.numbers.revision || !matches!(self.store().get(main, sub), Ok(None))
     }
 
@@ -146,18 +146,18 @@ impl Repair {
     }
 
     /// Returns the missing records whose search has not got as far as `search`, or all of them.
-    pub(crate) fn list_wanted(&self, before: Option<Search>) -> Vec<Place> {
+    pub fn list_wanted(&self, before: Option<Search>) -> Vec<Place> {
         let missing = self.root.list_missing_records().into_iter();
         missing.filter(|(_, missing)| before.is_none_or(|before| missing.search < before)).map(|(at, _)| at).collect()
     }
 
-    pub(crate) fn advance_search(&self, places: &[Place], search: Search) {
+    pub fn advance_search(&self, places: &[Place], search: Search) {
         self.store().advance_search(places, search);
     }
 
     /// Keeps those of the ordered positions whose damaged block is in a value file. What is left of such a block
     /// outlasts a restart.
-    pub(crate) fn retain_in_value_files(&self, places: &mut Vec<Place>) {
+    pub fn retain_in_value_files(&self, places: &mut Vec<Place>) {
         let mut kept = BTreeSet::<Place>::new();
         for remains in self.store().list_remains().iter().filter(|remains| remains.extent().is_some()) {
             let rest = &places[places.partition_point(|place| place < remains.span.start())..];
@@ -166,7 +166,7 @@ impl Repair {
         places.retain(|place| kept.contains(place));
     }
 
-    pub(crate) fn count_losses(&self) -> Losses {
+    pub fn count_losses(&self) -> Losses {
         let mut losses = Losses { unsettled: self.store().count_damaged_blocks() as u64, ..Losses::default() };
         for (place, missing) in self.root.list_missing_records() {
             if missing.search != Search::Lost {
@@ -187,7 +187,7 @@ impl Repair {
     }
 
     /// Repeats `salvage`, which takes a limited number of records, until it finds no more damaged blocks to take.
-    pub(crate) fn salvage_all(&self) -> Result<(), Fault> {
+    pub fn salvage_all(&self) -> Result<(), Fault> {
         loop {
             let before = self.store().count_damaged_blocks();
             self.salvage()?;
@@ -198,7 +198,7 @@ impl Repair {
     }
 
     /// Replaces the blocks that were found damaged by missing records, and saves what it can from them.
-    pub(crate) fn salvage(&self) -> Result<(), Fault> {
+    pub fn salvage(&self) -> Result<(), Fault> {
         let Numbers { revision, compacted, .. } = self.root.numbers;
         self.store().take_out_damaged_blocks((compacted, revision), |spans| self.describe_records(spans))?;
         for remains in self.store().list_remains() {
@@ -252,7 +252,7 @@ impl Repair {
 
     /// Answers for some of `places`, which must be in order. `is_final` says that this store will not reach later
     /// revisions by itself.
-    pub(crate) fn find_copies(&self, places: &[Place], is_final: bool) -> Result<Copies, Fault> {
+    pub fn find_copies(&self, places: &[Place], is_final: bool) -> Result<Copies, Fault> {
         let Numbers { revision, compacted, .. } = self.root.numbers;
         let (mut copies, mut records, mut bytes) = (Copies { revision, compacted, ..Copies::default() }, Vec::new(), 0);
         for &(main, sub) in places {
@@ -279,14 +279,14 @@ impl Repair {
         Ok(copies)
     }
 
-    pub(crate) fn accept_copies(&self, copies: &Copies) -> Result<(), Fault> {
+    pub fn accept_copies(&self, copies: &Copies) -> Result<(), Fault> {
         let Some(block) = copies.block.clone().map(Block::open).transpose()? else { return Ok(()) };
         let has_same_history = self.has_same_history(copies.compacted, copies.revision);
         self.accept_records(block.records_from(block.first_place())?, has_same_history)
     }
 
     /// Puts back the records that the intact blocks of a snapshot have. This is the store of `namespace`.
-    pub(crate) fn accept_salvaged(&self, namespace: NamespaceId, image: &SalvagedImage) -> Result<(), Fault> {
+    pub fn accept_salvaged(&self, namespace: NamespaceId, image: &SalvagedImage) -> Result<(), Fault> {
         let wanted = BTreeSet::from_iter(self.list_wanted(None));
         for found in image.blocks().filter(|found| wanted.range(found.span.clone()).next().is_some()) {
             let has_same_history = match found.certain_origin() {
@@ -301,7 +301,7 @@ impl Repair {
 
     /// Puts back the missing current values that this batch wrote with plain puts. It needs no state to apply the batch
     /// to, because the index has the rest of each record, and its hash. This is the store of `namespace`.
-    pub(crate) fn accept_logged_puts(&self, namespace: NamespaceId, batch: &Batch) -> Result<(), Fault> {
+    pub fn accept_logged_puts(&self, namespace: NamespaceId, batch: &Batch) -> Result<(), Fault> {
         let mut records = BTreeMap::new();
         for Proposal { caller, command, .. } in batch.proposals.iter().filter(|at| at.command.namespace() == namespace)
         {

@@ -8,16 +8,16 @@
 //!
 //! Invariants: no reply and no hash depends on how far trimming has got. Only one step runs at a time.
 
-use crate::machine::read::Reader;
-use crate::machine::state::index::VersionRef;
-use crate::machine::state::root::Root;
-use crate::machine::state::values::ValueCache;
-use crate::machine::writer::Machine;
-use crate::model::{Fault, Revision};
-use crate::storage::record::Record;
+use crate::read::Reader;
+use crate::state::index::VersionRef;
+use crate::state::root::Root;
+use crate::state::values::ValueCache;
+use crate::writer::Machine;
 use bytes::Bytes;
 use std::fmt;
 use std::sync::Arc;
+use tenure_model::{Fault, Revision};
+use tenure_storage::record::Record;
 
 /// What the caller should do after `Reader::trim`.
 #[derive(Debug)]
@@ -47,7 +47,7 @@ impl fmt::Debug for TrimCandidates {
 /// The cleanup left after `Machine::trim_index`. It does not need the machine.
 #[must_use]
 #[derive(Debug)]
-pub(crate) struct Trimmed {
+pub struct Trimmed {
     values: Arc<ValueCache>,
     /// Versions that are no longer indexed: those that this step removed, and those that earlier writes removed.
     dead: [Vec<VersionRef>; 2],
@@ -57,7 +57,7 @@ pub(crate) struct Trimmed {
 
 impl Trimmed {
     /// Marks the removed versions as dead in the block store.
-    pub(crate) fn finish(self) {
+    pub fn finish(self) {
         for place in self.dead.iter().flatten() {
             self.values.store.note_dead(place.main, place.sub);
             self.values.remove_superseded(*place);
@@ -121,7 +121,7 @@ impl Root {
 
 impl Machine {
     /// Removes unreadable versions from the index.
-    pub(crate) fn trim_index(&mut self, compacted: &TrimCandidates) -> Trimmed {
+    pub fn trim_index(&mut self, compacted: &TrimCandidates) -> Trimmed {
         let mut dead = Vec::with_capacity(compacted.keys.len());
         let (mut outlived, mut former) = (Vec::new(), None);
         // Skip the step if an image was installed in the meantime.

@@ -1,16 +1,16 @@
 //! The single writer. It owns the working state and publishes it after every batch.
 
-use crate::machine::read::{ReadSource, Reader};
-use crate::machine::state::index::VersionRef;
-use crate::machine::state::root::{PublishedRoot, Root};
-use crate::machine::state::values::ValueCache;
-use crate::model::log::SchemaCheck;
-use crate::model::{Fault, LeaseId, LogPosition, limits};
-use crate::storage::blocks::BlockStore;
-use crate::storage::record::Record;
+use crate::read::{ReadSource, Reader};
+use crate::state::index::VersionRef;
+use crate::state::root::{PublishedRoot, Root};
+use crate::state::values::ValueCache;
 use bytes::Bytes;
 use std::fmt;
 use std::sync::Arc;
+use tenure_model::log::SchemaCheck;
+use tenure_model::{Fault, LeaseId, LogPosition, limits};
+use tenure_storage::blocks::BlockStore;
+use tenure_storage::record::Record;
 
 #[derive(Debug, Clone)]
 pub struct Options {

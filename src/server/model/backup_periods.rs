@@ -16,7 +16,7 @@ pub struct Period {
 
 /// Periods in order, with a gap between any two.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct Periods(Vec<Period>);
+pub struct Periods(Vec<Period>);
 
 impl FromIterator<Period> for Periods {
     fn from_iter<I: IntoIterator<Item = Period>>(periods: I) -> Self {
@@ -55,33 +55,33 @@ impl Periods {
     }
 
     /// Returns the period from the first moment to the last, including the gaps.
-    pub(crate) fn span(&self) -> Option<Period> {
+    pub fn span(&self) -> Option<Period> {
         Some(Period { from_ms: self.0.first()?.from_ms, to_ms: self.0.last()?.to_ms })
     }
 }
 
 /// Says that a group had no entry after `index` up to the log time `until_ms`. A backup with that entry reaches that time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(crate) struct IdleNotice {
-    pub(crate) until_ms: u64,
-    pub(crate) index: u64,
+pub struct IdleNotice {
+    pub until_ms: u64,
+    pub index: u64,
 }
 
-pub(crate) type IdleNotices = BTreeMap<GroupId, IdleNotice>;
+pub type IdleNotices = BTreeMap<GroupId, IdleNotice>;
 
 /// What the backup of one Raft group can restore.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct GroupCoverage {
-    pub(crate) periods: Periods,
+pub struct GroupCoverage {
+    pub periods: Periods,
     /// The log can be replayed from this time to its end, so no namespace has moved in since.
-    pub(crate) unbroken_since_ms: u64,
+    pub unbroken_since_ms: u64,
     /// The newest entry that can be restored.
-    pub(crate) last_index: u64,
+    pub last_index: u64,
 }
 
 impl GroupCoverage {
     /// Extends the newest period to the present, if the group has applied nothing beyond the backup.
-    pub(crate) fn extend_if_current(&mut self, applied: u64, now_ms: u64) {
+    pub fn extend_if_current(&mut self, applied: u64, now_ms: u64) {
         if let Some(newest) = self.periods.0.last_mut().filter(|_| self.last_index >= applied) {
             newest.to_ms = newest.to_ms.max(now_ms);
         }
@@ -90,20 +90,20 @@ impl GroupCoverage {
 
 /// The namespaces of the groups other than 0.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct Layout {
+pub struct Layout {
     /// A log time that is not before the last move.
-    pub(crate) at_ms: u64,
-    pub(crate) namespaces: BTreeMap<GroupId, Vec<String>>,
+    pub at_ms: u64,
+    pub namespaces: BTreeMap<GroupId, Vec<String>>,
 }
 
 /// What the objects of one timeline say.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct TimelineCoverage {
-    pub(crate) timeline: u32,
+pub struct TimelineCoverage {
+    pub timeline: u32,
     /// The groups that have a verified image.
-    pub(crate) groups: BTreeMap<GroupId, GroupCoverage>,
+    pub groups: BTreeMap<GroupId, GroupCoverage>,
     /// When each group other than 0 existed, from its first namespace on. Backups up to 0.3.0 do not say.
-    pub(crate) lifetimes: BTreeMap<GroupId, Period>,
+    pub lifetimes: BTreeMap<GroupId, Period>,
 }
 
 /// What can be restored from one timeline.
@@ -126,7 +126,7 @@ pub struct RestorableGroup {
 }
 
 impl TimelineCoverage {
-    pub(crate) fn find_restorable(&self, layout: &Layout) -> Restorable {
+    pub fn find_restorable(&self, layout: &Layout) -> Restorable {
         let whole = self.find_periods_of_cluster();
         let ids = layout.namespaces.keys().next().map(|_| &GROUP_0).into_iter().chain(layout.namespaces.keys());
         let groups = ids.map(|&group| RestorableGroup {

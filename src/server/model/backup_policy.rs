@@ -5,21 +5,21 @@ use super::codec::Since;
 use serde::{Deserialize, Serialize};
 
 /// The timeline that a cluster writes to until it finds another history there.
-pub(crate) const FIRST_TIMELINE: u32 = 1;
+pub const FIRST_TIMELINE: u32 = 1;
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BackupPolicy {
     /// An absolute path, or a URL without credentials.
-    pub(crate) location: String,
-    pub(crate) is_encrypted: bool,
+    pub location: String,
+    pub is_encrypted: bool,
     /// The public key of the age identity, or a word for any passphrase. `None` until all members have the same.
     #[serde(with = "Since::<6>")]
-    pub(crate) key_id: Option<String>,
+    pub key_id: Option<String>,
 }
 
 impl BackupPolicy {
     /// Returns the key that the backups in a location must have, if it is recorded.
-    pub(crate) fn find_key_id(&self, location: &str) -> Option<&str> {
+    pub fn find_key_id(&self, location: &str) -> Option<&str> {
         self.key_id.as_deref().filter(|_| self.location == location.trim_end_matches('/'))
     }
 }
@@ -27,7 +27,7 @@ impl BackupPolicy {
 /// What a backup alarm is about. It decides the doctor's advice.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub(crate) enum BackupTrouble {
+pub enum BackupTrouble {
     /// This member's settings differ from the cluster's.
     Settings,
     /// A copy of the cluster writes to the same location.
@@ -39,19 +39,19 @@ pub(crate) enum BackupTrouble {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct BackupAlarm {
-    pub(crate) trouble: BackupTrouble,
-    pub(crate) text: String,
+pub struct BackupAlarm {
+    pub trouble: BackupTrouble,
+    pub text: String,
 }
 
 impl BackupTrouble {
-    pub(crate) fn with_text(self, text: String) -> BackupAlarm {
+    pub fn with_text(self, text: String) -> BackupAlarm {
         BackupAlarm { trouble: self, text }
     }
 }
 
 /// Says why a leader with this key uploads nothing.
-pub(crate) fn describe_wrong_key(key_id: &str) -> String {
+pub fn describe_wrong_key(key_id: &str) -> String {
     format!(
         "this member leads with another key in --backup-key-file ({key_id}) than the backups have, so it uploads nothing"
     )

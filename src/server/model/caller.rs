@@ -23,23 +23,23 @@ pub enum Caller {
 
 /// A user of any namespace.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Account<'a> {
-    pub(crate) namespace: NamespaceId,
-    pub(crate) name: &'a str,
+pub struct Account<'a> {
+    pub namespace: NamespaceId,
+    pub name: &'a str,
     /// The revision of users and roles at which the user was authenticated. A later password change, or a new user of
     /// the same name, invalidates the caller.
-    pub(crate) auth_revision: i64,
+    pub auth_revision: i64,
 }
 
 impl Caller {
-    pub(crate) fn from_user(namespace: NamespaceId, name: String, auth_revision: i64) -> Self {
+    pub fn from_user(namespace: NamespaceId, name: String, auth_revision: i64) -> Self {
         match namespace {
             DEFAULT_ID => Self::User { name, auth_revision },
             _ => Self::Tenant { namespace, name, auth_revision },
         }
     }
 
-    pub(crate) fn account(&self) -> Option<Account<'_>> {
+    pub fn account(&self) -> Option<Account<'_>> {
         match *self {
             Self::User { ref name, auth_revision } => Some(Account { namespace: DEFAULT_ID, name, auth_revision }),
             Self::Tenant { namespace, ref name, auth_revision } if namespace != DEFAULT_ID => {
@@ -49,7 +49,7 @@ impl Caller {
         }
     }
 
-    pub(crate) fn name(&self) -> Option<&str> {
+    pub fn name(&self) -> Option<&str> {
         match self {
             Self::User { name, .. } | Self::External { name, .. } | Self::Tenant { name, .. } => Some(name),
             Self::Anonymous | Self::System => None,

@@ -13,7 +13,7 @@ use sha2::{Digest, Sha256};
 use std::fmt;
 
 /// The key that exists for a short time after a restore that does not know who holds which claim.
-pub(crate) const RESTORE_HOLD_KEY: &str = "_tenure/restored";
+pub const RESTORE_HOLD_KEY: &str = "_tenure/restored";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum ClaimKind {
@@ -23,7 +23,7 @@ pub enum ClaimKind {
 }
 
 impl ClaimKind {
-    pub(crate) const ALL: [Self; 3] = [Self::Lock, Self::Semaphore, Self::Election];
+    pub const ALL: [Self; 3] = [Self::Lock, Self::Semaphore, Self::Election];
 
     /// Returns the plural form that keys and paths use.
     #[must_use]
@@ -54,7 +54,7 @@ impl ClaimKind {
     }
 
     /// Splits the tag off a name such as `sem:builders`. A name without one is a lock's.
-    pub(crate) fn split_tag(text: &str) -> (Self, &str) {
+    pub fn split_tag(text: &str) -> (Self, &str) {
         Self::ALL
             .into_iter()
             .find_map(|kind| Some((kind, text.strip_prefix(kind.tag())?)))
@@ -96,7 +96,7 @@ impl ClaimName {
 
     /// Derives a lease id from bytes that identify one claim on this name. Clients rely on finding the same lease
     /// again, so this must never change.
-    pub(crate) fn derive_lease_id(&self, claim_id: &[u8]) -> LeaseId {
+    pub fn derive_lease_id(&self, claim_id: &[u8]) -> LeaseId {
         // The prefix ends at the first `/` after the name, so different names and ids never hash the same bytes.
         let digest = Sha256::new().chain_update(self.claims_prefix()).chain_update(claim_id).finalize();
         let mut first = [0; 8];
@@ -105,14 +105,14 @@ impl ClaimName {
     }
 
     /// Derives the lease of a claim whose id is that of a lease which it may not share. This must never change either.
-    pub(crate) fn derive_separate_lease_id(&self, id: LeaseId) -> LeaseId {
+    pub fn derive_separate_lease_id(&self, id: LeaseId) -> LeaseId {
         // No other claim hashes this text, because it is a lease's id.
         self.derive_lease_id(format!("{id:x}").as_bytes())
     }
 
     /// Returns this name's key without a claim suffix. A semaphore's limit is stored there.
     #[must_use]
-    pub(crate) fn base_key(&self) -> Bytes {
+    pub fn base_key(&self) -> Bytes {
         let mut key = self.kind.key_prefix();
         escape(&self.name, &mut key);
         key.into()
@@ -133,7 +133,7 @@ impl ClaimName {
     /// Returns the key of a lease's claim. The lease id is hexadecimal without leading zeros, as etcd's clients write
     /// it.
     #[must_use]
-    pub(crate) fn claim_key(&self, lease: LeaseId) -> Bytes {
+    pub fn claim_key(&self, lease: LeaseId) -> Bytes {
         let mut key = self.claims_prefix();
         key.extend_from_slice(format!("{lease:x}").as_bytes());
         key.into()
@@ -142,7 +142,7 @@ impl ClaimName {
     /// Splits a key under the kind's root into its name and the part after the slash. That part is `None` for the
     /// key that `base_key` returns. Returns `None` for keys that do not follow this layout.
     #[must_use]
-    pub(crate) fn parse_key(kind: ClaimKind, key: &[u8]) -> Option<(Self, Option<&[u8]>)> {
+    pub fn parse_key(kind: ClaimKind, key: &[u8]) -> Option<(Self, Option<&[u8]>)> {
         let rest = key.strip_prefix(&kind.key_prefix()[..])?;
         let (name, claim) = match rest.iter().position(|byte| *byte == b'/') {
             Some(at) => (&rest[..at], Some(&rest[at + 1..])),
@@ -153,31 +153,31 @@ impl ClaimName {
 }
 
 /// Whether a key is a claim on one of our locks, semaphores or elections.
-pub(crate) fn is_own_claim_key(key: &[u8]) -> bool {
+pub fn is_own_claim_key(key: &[u8]) -> bool {
     let has_kind = |kind| ClaimName::parse_key(kind, key).is_some_and(|(_, claim)| claim.is_some());
     key.starts_with(HIDDEN_PREFIX) && ClaimKind::ALL.into_iter().any(has_kind)
 }
 
 /// Whether a key that is attached to `lease` is a claim. etcd's clients put theirs below any prefix, and name them after
 /// their lease.
-pub(crate) fn is_claim_key(key: &[u8], lease: LeaseId) -> bool {
+pub fn is_claim_key(key: &[u8], lease: LeaseId) -> bool {
     key.ends_with(format!("/{lease:x}").as_bytes()) || is_own_claim_key(key)
 }
 
 /// Returns the key of another lease's claim on the same name.
-pub(crate) fn rename_claim_key(key: &[u8], lease: LeaseId) -> Bytes {
+pub fn rename_claim_key(key: &[u8], lease: LeaseId) -> Bytes {
     let name_end = key.iter().rposition(|byte| *byte == b'/').unwrap_or(key.len());
     [&key[..name_end], format!("/{lease:x}").as_bytes()].concat().into()
 }
 
 /// Whether a lock, semaphore or election may have this name.
-pub(crate) fn is_valid_name(name: &str) -> bool {
+pub fn is_valid_name(name: &str) -> bool {
     (1..=NAME_BYTES_MAX).contains(&name.len()) && !name.chars().any(char::is_control)
 }
 
 /// Rejects the name of an etcd lock or election that is among our claims, but is not escaped as we escape it. Its
 /// holder would not exclude ours.
-pub(crate) fn check_etcd_name(name: &[u8]) -> Result<(), Rejection> {
+pub fn check_etcd_name(name: &[u8]) -> Result<(), Rejection> {
     let Some(hidden) = name.strip_prefix(HIDDEN_PREFIX) else { return Ok(()) };
     let hidden = String::from_utf8_lossy(hidden);
     let Some((plural, given)) = hidden.split_once('/') else { return Ok(()) };
@@ -221,7 +221,7 @@ pub struct Fence {
 impl Fence {
     /// Returns the fence as a client sends it in `Tenure-Fence`.
     #[must_use]
-    pub(crate) fn to_header_value(&self) -> String {
+    pub fn to_header_value(&self) -> String {
         const ESCAPED: &AsciiSet = &CONTROLS.add(b' ').add(b',').add(b'%');
         format!("{}={}", utf8_percent_encode(&self.of.to_tagged(), ESCAPED), self.token)
     }
@@ -230,7 +230,7 @@ impl Fence {
 /// Returns how many semaphore permits a claim asks for, which its value holds as decimal text. Any other value, such as
 /// the empty one of a third-party client, asks for one permit.
 #[must_use]
-pub(crate) fn parse_permits(value: &[u8]) -> u64 {
+pub fn parse_permits(value: &[u8]) -> u64 {
     let number = std::str::from_utf8(value).ok().and_then(|text| text.parse().ok());
     number.filter(|permits| *permits > 0).unwrap_or(1)
 }
@@ -238,12 +238,12 @@ pub(crate) fn parse_permits(value: &[u8]) -> u64 {
 /// Returns how many claims at the front of the queue are holders. `sorted` must be in token order. A waiting claim is
 /// never overtaken, so later small claims cannot starve one that needs many permits.
 #[must_use]
-pub(crate) fn count_holders(of: &ClaimName, limit: u64, sorted: &[KeyValue]) -> usize {
+pub fn count_holders(of: &ClaimName, limit: u64, sorted: &[KeyValue]) -> usize {
     count_holders_by_permits(of, limit, sorted.iter().map(|claim| parse_permits(&claim.value)))
 }
 
 /// Like `count_holders`, given the permits that each claim asks for.
-pub(crate) fn count_holders_by_permits(of: &ClaimName, limit: u64, wanted: impl Iterator<Item = u64>) -> usize {
+pub fn count_holders_by_permits(of: &ClaimName, limit: u64, wanted: impl Iterator<Item = u64>) -> usize {
     if of.kind != ClaimKind::Semaphore {
         return wanted.take(1).count();
     }

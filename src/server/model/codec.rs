@@ -23,10 +23,10 @@ thread_local! {
 /// Marks a field that was added at a feature level: `#[serde(with = "Since::<LEVEL>")]`. A new field takes the level that
 /// no release has yet. Earlier versions lack the field, and it reads as its default. It must keep that value until the
 /// cluster has reached the level, unless earlier releases are meant to refuse the value.
-pub(crate) struct Since<const LEVEL: u8>;
+pub struct Since<const LEVEL: u8>;
 
 impl<const LEVEL: u8> Since<LEVEL> {
-    pub(crate) fn serialize<T, S>(value: &T, serializer: S) -> Result<S::Ok, S::Error>
+    pub fn serialize<T, S>(value: &T, serializer: S) -> Result<S::Ok, S::Error>
     where
         T: Serialize + Default + PartialEq,
         S: Serializer,
@@ -38,7 +38,7 @@ impl<const LEVEL: u8> Since<LEVEL> {
         value.serialize(serializer)
     }
 
-    pub(crate) fn deserialize<'de, T, D>(deserializer: D) -> Result<T, D::Error>
+    pub fn deserialize<'de, T, D>(deserializer: D) -> Result<T, D::Error>
     where
         T: Deserialize<'de> + Default,
         D: Deserializer<'de>,
@@ -83,16 +83,8 @@ pub(super) fn require_end(what: &str, rest: &[u8]) -> Result<(), Fault> {
     if rest.is_empty() { Ok(()) } else { Err(Fault::corrupt(what, "trailing bytes")) }
 }
 
-pub(crate) fn is_first_version(bytes: &[u8]) -> bool {
+pub fn is_first_version(bytes: &[u8]) -> bool {
     bytes.first() == Some(&FIRST_VERSION)
-}
-
-/// Checks both directions: the message has the bytes that the releases sent, and reading those loses nothing.
-#[cfg(test)]
-pub(crate) fn check_message<T: Serialize + DeserializeOwned>(name: &str, message: &T) {
-    let bytes = encode(message).unwrap();
-    tenure_test_support::recordings::assert_message_is_recorded(name, &bytes);
-    assert_eq!(encode(&decode::<T>(name, &bytes).unwrap()).unwrap(), bytes, "{name}");
 }
 
 #[cfg(test)]

@@ -62,7 +62,7 @@ pub struct Compare {
 impl Compare {
     /// Returns a compare that checks that the fence's claim is held.
     #[must_use]
-    pub(crate) fn from_fence(fence: Fence) -> Self {
+    pub fn from_fence(fence: Fence) -> Self {
         Self { range: fence.of.claims_range(), op: CompareOp::Equal, target: CompareTarget::Holder(fence) }
     }
 }
@@ -79,7 +79,7 @@ pub enum CompareOp {
 
 impl CompareOp {
     /// `ordering` is how the stored value compares with the wanted one.
-    pub(crate) fn holds(self, ordering: std::cmp::Ordering) -> bool {
+    pub fn holds(self, ordering: std::cmp::Ordering) -> bool {
         match self {
             Self::Equal => ordering.is_eq(),
             Self::NotEqual => ordering.is_ne(),

@@ -34,7 +34,7 @@ impl Guard {
     }
 
     /// Returns the rejection of a write that lacks this guard's fence.
-    pub(crate) fn missing_fence_error(&self) -> Rejection {
+    pub fn missing_fence_error(&self) -> Rejection {
         let (prefix, claim) = (String::from_utf8_lossy(&self.prefix), &self.claim);
         let problem = format!("keys below {prefix:?} accept only writes that carry the fence of {claim}");
         Rejection::FenceRequired(problem)

@@ -12,7 +12,7 @@ pub const CLUSTER_NAME: &str = "tenure";
 /// The HTTP header, or gRPC metadata key, that selects a request's namespace.
 pub const NAMESPACE_HEADER: &str = "tenure-namespace";
 /// Names the namespace of the caller's account, in a request that is about the cluster.
-pub(crate) const USER_NAMESPACE_HEADER: &str = "tenure-user-namespace";
+pub const USER_NAMESPACE_HEADER: &str = "tenure-user-namespace";
 
 /// The colour in which the console shows a namespace. New variants must be appended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
@@ -26,9 +26,9 @@ pub enum NamespaceColor {
 }
 
 impl NamespaceColor {
-    pub(crate) const ALL: [Self; 6] = [Self::Red, Self::Orange, Self::Yellow, Self::Green, Self::Blue, Self::Purple];
+    pub const ALL: [Self; 6] = [Self::Red, Self::Orange, Self::Yellow, Self::Green, Self::Blue, Self::Purple];
 
-    pub(crate) fn name(self) -> &'static str {
+    pub fn name(self) -> &'static str {
         match self {
             Self::Red => "red",
             Self::Orange => "orange",
@@ -65,7 +65,7 @@ pub fn check_name(name: &str) -> Result<(), Rejection> {
 ///
 /// # Errors
 /// Returns `Invalid` with a description of valid host names.
-pub(crate) fn check_hosts(hosts: &[String]) -> Result<(), Rejection> {
+pub fn check_hosts(hosts: &[String]) -> Result<(), Rejection> {
     let is_label = |label: &str| {
         let inside = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || b"-_".contains(&byte);
         (1..=limits::NAMESPACE_NAME_BYTES_MAX).contains(&label.len()) && label.bytes().all(inside)

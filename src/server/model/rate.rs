@@ -12,7 +12,7 @@ pub struct Rate {
 impl Rate {
     /// Returns the time to refill from empty to full, or `None` on overflow.
     #[must_use]
-    pub(crate) fn refill_ns(self) -> Option<u64> {
+    pub fn refill_ns(self) -> Option<u64> {
         self.interval_ns.checked_mul(self.burst)
     }
 }

@@ -32,7 +32,7 @@ pub struct ListOp {
 impl ListOp {
     /// Returns a read of the first page of `range` at the newest revision, in key order.
     #[must_use]
-    pub(crate) fn at_latest_revision(range: KeyRange, limit: u64) -> Self {
+    pub fn at_latest_revision(range: KeyRange, limit: u64) -> Self {
         Self {
             range,
             resume: None,

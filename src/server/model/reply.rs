@@ -22,14 +22,14 @@ pub struct KeyValue {
 
 impl KeyValue {
     /// The `value_size` of a masked entry. No value is this long, so the entry never passes for a whole, empty value.
-    pub(crate) const MASKED_SIZE: u64 = u64::MAX;
+    pub const MASKED_SIZE: u64 = u64::MAX;
 
     /// Removes the value and its size, for a caller who must not see them. Apply never does that.
-    pub(crate) fn into_masked(self) -> Self {
+    pub fn into_masked(self) -> Self {
         Self { value: Bytes::new(), value_size: Self::MASKED_SIZE, ..self }
     }
 
-    pub(crate) fn is_masked(&self) -> bool {
+    pub fn is_masked(&self) -> bool {
         self.value_size == Self::MASKED_SIZE
     }
 }

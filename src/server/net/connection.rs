@@ -29,11 +29,11 @@ const H2_PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n";
 /// A response extension that closes the connection once sent data has gone unacknowledged for this long. It is for
 /// responses where a lost connection must be noticed, and applies for the rest of the connection.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct AckTimeout(pub Duration);
+pub struct AckTimeout(pub Duration);
 
 /// A response extension that keeps its connection in use although it says "unavailable".
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct KeepConnection;
+pub struct KeepConnection;
 
 /// A request extension: the client's IP address.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -42,11 +42,11 @@ pub struct Client(pub IpAddr);
 /// A request extension that marks a request as over the port's limits on busy connections or open requests. Only
 /// requests that are answered immediately may be served.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct OverCapacity;
+pub struct OverCapacity;
 
 impl OverCapacity {
     /// Takes the mark off a request, if the port's reserve has room for it. Call it only for essential requests.
-    pub(crate) fn waive<B>(request: &mut hyper::Request<B>) {
+    pub fn waive<B>(request: &mut hyper::Request<B>) {
         if request.extensions().get() == Some(&Load::OnReserve) {
             request.extensions_mut().remove::<Self>();
         }
@@ -445,7 +445,7 @@ impl<B: Body + Unpin> Body for InFlightBody<B> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::net::Wire;
+    use crate::Wire;
 
     const TICK_LIMITS: TickLimits = TickLimits { idle_ticks: 3, stalled_ticks: 2 };
 

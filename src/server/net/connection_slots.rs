@@ -201,7 +201,7 @@ impl Drop for Slot {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::net::counters::Load;
+    use crate::counters::Load;
 
     const SHORT_WAIT: Duration = Duration::from_millis(1);
 

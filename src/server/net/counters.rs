@@ -1,9 +1,9 @@
 //! The counters of connections and requests, per port and per client address. Requests update them without a lock.
 
 use super::Overload;
-use crate::model::limits::OPEN_REQUESTS_MAX;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed};
+use tenure_model::limits::OPEN_REQUESTS_MAX;
 
 /// One slot in this many is reserved for new connections, and another for addresses other than the busiest.
 const RESERVE_DIVISOR: usize = 16;
@@ -13,13 +13,13 @@ const ESSENTIAL_REQUESTS_DIVISOR: usize = 4;
 
 /// The connections and open requests that a port has memory for.
 #[derive(Debug, Clone)]
-pub(crate) struct PortShare {
-    pub(crate) connections: usize,
-    pub(crate) requests: usize,
+pub struct PortShare {
+    pub connections: usize,
+    pub requests: usize,
     /// How many more of each it may have at the moment.
-    pub(crate) extra: Arc<AtomicUsize>,
+    pub extra: Arc<AtomicUsize>,
     /// Told when the port turns away or holds up even essential requests, whichever address they come from.
-    pub(crate) overload: Arc<Overload>,
+    pub overload: Arc<Overload>,
 }
 
 impl Default for PortShare {

@@ -20,7 +20,7 @@ use std::task::{Context, Poll};
 /// A half-close follows the request's last byte within this time, even if its packet has to be sent twice.
 const HALF_CLOSE_WITHIN_MS: u64 = 500;
 
-pub(crate) trait ProcessClock: Debug + Send + Sync {
+pub trait ProcessClock: Debug + Send + Sync {
     fn monotonic_ms(&self) -> u64;
 
     /// Whether the process has just stood still, so that what it reads now may have been sent long ago.
@@ -82,7 +82,7 @@ impl HalfClose {
 
 /// The body of a request that a listener has received.
 #[derive(Debug)]
-pub(crate) struct RequestBody {
+pub struct RequestBody {
     inner: Incoming,
     /// `None` on HTTP/2, which ends a request without closing anything.
     half_close: Option<Arc<HalfClose>>,
@@ -95,7 +95,7 @@ impl RequestBody {
 
     /// Lets the request finish if its client half-closes. Call it before the handler returns its future, because hyper
     /// looks for the end of input before it polls that.
-    pub(crate) fn allow_half_close(&self, clock: &Arc<impl ProcessClock + 'static>) {
+    pub fn allow_half_close(&self, clock: &Arc<impl ProcessClock + 'static>) {
         let Some(half_close) = &self.half_close else { return };
         half_close.clock.get_or_init(|| Arc::clone(clock) as Arc<dyn ProcessClock>);
         half_close.is_allowed.store(true, Relaxed);

@@ -23,15 +23,15 @@ const REJECTION_DRAIN_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// A request extension that marks a plaintext request on a port that requires TLS.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Unprotected;
+pub struct Unprotected;
 
 /// A request extension that marks a request received over TLS.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Encrypted;
+pub struct Encrypted;
 
 /// A request extension: the host name that the client sent in the TLS handshake (SNI).
 #[derive(Debug, Clone)]
-pub(crate) struct ServerName(pub Arc<str>);
+pub struct ServerName(pub Arc<str>);
 
 /// A connection that has completed setup.
 pub(super) struct Established {

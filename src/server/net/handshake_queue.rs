@@ -49,7 +49,7 @@ impl HandshakeQueue {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::env::TaskSet;
+    use tenure_env::TaskSet;
 
     #[tokio::test(start_paused = true)]
     async fn new_handshake_overtakes_the_overdue_ones_and_all_get_a_turn() {

@@ -7,14 +7,14 @@ use tokio_util::sync::CancellationToken;
 /// A response extension that closes the response's connection. Relayed responses share one connection, so for them it
 /// ends only the response's stream.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Hangup(Arc<OnceLock<CancellationToken>>);
+pub struct Hangup(Arc<OnceLock<CancellationToken>>);
 
 impl Hangup {
-    pub(crate) fn hang_up(&self) {
+    pub fn hang_up(&self) {
         self.0.get().into_iter().for_each(CancellationToken::cancel);
     }
 
-    pub(crate) fn attach_to(&self, disconnect: &CancellationToken) {
+    pub fn attach_to(&self, disconnect: &CancellationToken) {
         self.0.get_or_init(|| disconnect.clone());
     }
 }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 /// A listener's size limits and timeouts.
 #[derive(Debug, Clone)]
-pub(crate) struct Limits {
+pub struct Limits {
     /// The maximum number of open connections. `connection_slots` decides which ones to keep.
     pub connections_max: usize,
     /// Requests that one HTTP/2 connection may have open.

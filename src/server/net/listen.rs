@@ -16,7 +16,6 @@ use super::proxies::{Proxies, read_proxy_header};
 use super::tls::ServerTls;
 use super::turns::{StreamExecutor, run_in_turns};
 use super::upgrade::Takeover;
-use crate::env::TaskSet;
 use hyper::body::{Body, Incoming};
 use hyper::header::{CONNECTION, HeaderName, HeaderValue};
 use hyper::service::service_fn;
@@ -36,6 +35,7 @@ use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
 use tenure_dial::Wire;
+use tenure_env::TaskSet;
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::sync::Semaphore;
 use tokio::time::{Sleep, sleep};
@@ -75,11 +75,11 @@ const SLOT_WAIT: Duration = Duration::from_secs(2);
 
 /// A request extension: the name of the port that received the request.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Port(pub Arc<str>);
+pub struct Port(pub Arc<str>);
 
 /// A bound address, not yet accepting.
 #[derive(Debug)]
-pub(crate) struct Listener {
+pub struct Listener {
     /// Never empty.
     sockets: Vec<BoundSocket>,
     /// The address of the first socket.
@@ -99,7 +99,7 @@ struct BoundSocket {
 
 impl Listener {
     /// `[::]` means all addresses, also on a system without IPv6.
-    pub(crate) async fn bind(mut address: SocketAddr) -> io::Result<Self> {
+    pub async fn bind(mut address: SocketAddr) -> io::Result<Self> {
         let socket = match if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() } {
             Err(error) if address.ip().is_unspecified() && Errno::from_io_error(&error) == Some(Errno::AFNOSUPPORT) => {
                 address.set_ip(std::net::Ipv4Addr::UNSPECIFIED.into());
@@ -124,7 +124,7 @@ impl Listener {
     }
 
     /// Also listens on `address`. Requests received there carry `port` as an extension.
-    pub(crate) async fn also_bind(mut self, address: SocketAddr, port: Option<Port>) -> io::Result<Self> {
+    pub async fn also_bind(mut self, address: SocketAddr, port: Option<Port>) -> io::Result<Self> {
         let sockets = Self::bind(address).await?.sockets.into_iter();
         self.sockets.extend(sockets.map(|bound| BoundSocket { port: port.clone(), ..bound }));
         Ok(self)
@@ -132,34 +132,34 @@ impl Listener {
 
     /// Uses TLS for new connections.
     #[must_use]
-    pub(crate) fn with_tls(self, tls: Option<ServerTls>) -> Self {
+    pub fn with_tls(self, tls: Option<ServerTls>) -> Self {
         Self { tls, ..self }
     }
 
     /// Trusts these load balancers to report the client's address.
     #[must_use]
-    pub(crate) fn with_proxies(self, proxies: Proxies) -> Self {
+    pub fn with_proxies(self, proxies: Proxies) -> Self {
         Self { proxies, ..self }
     }
 
     /// Cuts the connections that are open when `disconnect` is cancelled. Later ones are served as usual.
-    pub(crate) fn with_disconnect_token(self, disconnect: CancellationToken) -> Self {
+    pub fn with_disconnect_token(self, disconnect: CancellationToken) -> Self {
         Self { disconnect, ..self }
     }
 
     /// Limits the connections and the open requests to what the port has memory for.
-    pub(crate) fn with_share(self, share: PortShare) -> Self {
+    pub fn with_share(self, share: PortShare) -> Self {
         Self { share, ..self }
     }
 
     /// Expects HTTP/2 connections from other members, each of which carries the requests of many clients.
-    pub(crate) fn for_peers(self) -> Self {
+    pub fn for_peers(self) -> Self {
         Self { is_for_peers: true, ..self }
     }
 
     /// Returns the bound address, with the actual port if 0 was requested.
     #[must_use]
-    pub(crate) fn address(&self) -> SocketAddr {
+    pub fn address(&self) -> SocketAddr {
         self.address
     }
 
@@ -168,7 +168,7 @@ impl Listener {
     ///
     /// # Errors
     /// The process has no file descriptor left.
-    pub(crate) fn try_clone(&self) -> io::Result<Self> {
+    pub fn try_clone(&self) -> io::Result<Self> {
         let again = |BoundSocket { socket, port }: &BoundSocket| {
             let socket = std::net::TcpListener::from(socket.as_fd().try_clone_to_owned()?);
             Ok::<_, io::Error>(BoundSocket { socket: TcpListener::from_std(socket)?, port: port.clone() })
@@ -187,7 +187,7 @@ impl Listener {
 
     /// Accepts connections until `stop` is cancelled, gives open requests up to `drain` to finish, then cuts the rest.
     /// Returns once every connection is closed: true if none had to be cut.
-    pub(crate) async fn serve<H, F, B>(
+    pub async fn serve<H, F, B>(
         self,
         handler: H,
         limits: Limits,

@@ -3,20 +3,20 @@
 //!
 //! Invariants: memory is bounded; at most one line a second is logged in total.
 
-use crate::env::{Clock, SystemClock};
-use crate::model::limits;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
+use tenure_env::{Clock, SystemClock};
+use tenure_model::limits;
 
 /// The minimum time before the same message is logged again.
 const REPEAT_INTERVAL: Duration = Duration::from_secs(300);
 /// The minimum time between any two lines.
 const LINE_INTERVAL: Duration = Duration::from_secs(1);
 
-pub(crate) struct LogThrottle {
+pub struct LogThrottle {
     clock: Arc<dyn Clock>,
     history: Mutex<LogHistory>,
 }
@@ -41,12 +41,12 @@ impl Default for LogThrottle {
 
 impl LogThrottle {
     #[must_use]
-    pub(crate) fn new(clock: Arc<dyn Clock>) -> Self {
+    pub fn new(clock: Arc<dyn Clock>) -> Self {
         Self { clock, history: Mutex::default() }
     }
 
     /// Returns whether `what` may be logged now, and if so records it as logged.
-    pub(crate) fn should_log(&self, what: &str) -> bool {
+    pub fn should_log(&self, what: &str) -> bool {
         let now = self.clock.monotonic();
         let mut said = self.history.lock();
         said.logged_at.retain(|_, at| now.saturating_sub(*at) < REPEAT_INTERVAL);
@@ -64,7 +64,7 @@ impl LogThrottle {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::env::ManualClock;
+    use tenure_env::ManualClock;
 
     #[test]
     fn repeated_messages_are_rate_limited() {

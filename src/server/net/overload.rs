@@ -5,17 +5,17 @@ use std::time::Duration;
 use tokio::sync::Notify;
 
 #[derive(Debug, Default)]
-pub(crate) struct Overload {
+pub struct Overload {
     backlog: Mutex<Backlog>,
     changed: Notify,
 }
 
 /// What has held up requests, whoever has sent them.
 #[derive(Debug, Default)]
-pub(crate) struct Backlog {
-    pub(crate) longest_wait: Duration,
+pub struct Backlog {
+    pub longest_wait: Duration,
     /// Whether the port was so full that it turned away even a renewal.
-    pub(crate) has_refused: bool,
+    pub has_refused: bool,
 }
 
 impl Overload {
@@ -25,7 +25,7 @@ impl Overload {
         self.changed.notify_one();
     }
 
-    pub(crate) fn record_refusal(&self) {
+    pub fn record_refusal(&self) {
         self.backlog.lock().has_refused = true;
         self.changed.notify_one();
     }
@@ -49,12 +49,12 @@ impl Overload {
     }
 
     /// Waits until there may be something to take.
-    pub(crate) async fn changed(&self) {
+    pub async fn changed(&self) {
         self.changed.notified().await;
     }
 
     /// Returns what was recorded since the last call.
-    pub(crate) fn take_backlog(&self) -> Backlog {
+    pub fn take_backlog(&self) -> Backlog {
         std::mem::take(&mut self.backlog.lock())
     }
 }

@@ -20,7 +20,7 @@ const PING_FRAME: &[u8] = b"\0\0\x08\x06\0\0\0\0\0tenure\0\0";
 
 /// A response extension that lets the response's stream check on its client.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct ClientProbe(Arc<ProbeState>);
+pub struct ClientProbe(Arc<ProbeState>);
 
 #[derive(Debug, Default)]
 struct ProbeState {
@@ -30,7 +30,7 @@ struct ProbeState {
 
 impl ClientProbe {
     /// Waits until the client shows that it is running. Returns at once on HTTP/1, which has no way to ask.
-    pub(crate) async fn wait_for_client(&self) {
+    pub async fn wait_for_client(&self) {
         let Some(pings) = self.0.pings.get().filter(|pings| pings.is_http2.load(Acquire)) else { return };
         let heard = pings.heard.notified();
         pings.is_awaited.store(true, Release);
@@ -41,27 +41,27 @@ impl ClientProbe {
 
     /// Records that the stream ends although its client may still be there: the member that relayed it went away, or
     /// the client's token has ended.
-    pub(crate) fn mark_cut_off(&self) {
+    pub fn mark_cut_off(&self) {
         self.0.is_cut_off.store(true, Release);
     }
 
-    pub(crate) fn is_cut_off(&self) -> bool {
+    pub fn is_cut_off(&self) -> bool {
         self.0.is_cut_off.load(Acquire)
     }
 
     /// For a stream that was dropped, returns how it has ended.
-    pub(crate) fn find_ending(&self) -> StreamEnd {
+    pub fn find_ending(&self) -> StreamEnd {
         let Some(pings) = self.0.pings.get().filter(|_| !self.is_cut_off()) else { return StreamEnd::Broken };
         // Only HTTP/2 lets a client end a stream without its connection.
         let of_stream = if pings.is_http2.load(Acquire) { StreamEnd::ClosedByClient } else { StreamEnd::Broken };
         pings.ending.get().copied().unwrap_or(of_stream)
     }
 
-    pub(crate) fn is_http2(&self) -> bool {
+    pub fn is_http2(&self) -> bool {
         self.0.pings.get().is_some_and(|pings| pings.is_http2.load(Acquire))
     }
 
-    pub(crate) fn share_connection_of(&self, other: &Self) {
+    pub fn share_connection_of(&self, other: &Self) {
         other.0.pings.get().into_iter().for_each(|pings| self.attach_to(pings));
     }
 
@@ -82,7 +82,7 @@ pub(super) struct Pings {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum StreamEnd {
+pub enum StreamEnd {
     ClosedByClient,
     /// By the client's host, or by something in the network.
     Reset,

@@ -17,7 +17,7 @@ const V2_FIRST: u8 = b'\r';
 
 /// The addresses of trusted load balancers.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct Proxies(Arc<[Network]>);
+pub struct Proxies(Arc<[Network]>);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct Network {
@@ -30,7 +30,7 @@ impl Proxies {
     ///
     /// # Errors
     /// An entry is neither an address nor a network.
-    pub(crate) fn parse(text: &str) -> Result<Self, String> {
+    pub fn parse(text: &str) -> Result<Self, String> {
         let parts = text.split(',').map(str::trim).filter(|part| !part.is_empty());
         let network = |part: &str| {
             let wrong = || format!("{part:?} is neither an address nor a network such as 10.0.0.0/8");
@@ -43,7 +43,7 @@ impl Proxies {
         Ok(Self(parts.map(network).collect::<Result<_, _>>()?))
     }
 
-    pub(crate) fn is_empty(&self) -> bool {
+    pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 

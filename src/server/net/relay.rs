@@ -5,7 +5,6 @@
 //! This module must not know what the bytes mean, or how members recognise each other.
 
 use super::ClientProbe;
-use crate::env::TaskSet;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use http_body_util::BodyExt;
@@ -19,22 +18,23 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 use tenure_dial::{Wire, root_cause};
+use tenure_env::TaskSet;
 use tokio::sync::Semaphore;
 
 /// The most state that a stream takes along to another group. It travels in a trailer.
-pub(crate) const CONTINUATION_BYTES_MAX: usize = 2 << 20;
+pub const CONTINUATION_BYTES_MAX: usize = 2 << 20;
 
 /// How many relayed requests one member may have open at another.
-pub(crate) const RELAYED_REQUESTS_MAX: u32 = 16_384;
+pub const RELAYED_REQUESTS_MAX: u32 = 16_384;
 /// How much of a response waits here for a slow client.
 const STREAM_WINDOW: u32 = 64 << 10;
 /// Larger than all stream windows together, so that slow clients cannot block other requests on the connection.
 const CONNECTION_WINDOW: u32 = RELAYED_REQUESTS_MAX * STREAM_WINDOW + (1 << 20);
 
-pub(crate) type RelayBody = UnsyncBoxBody<Bytes, Box<dyn Error + Send + Sync>>;
+pub type RelayBody = UnsyncBoxBody<Bytes, Box<dyn Error + Send + Sync>>;
 
 #[derive(Debug)]
-pub(crate) enum RelayError {
+pub enum RelayError {
     /// The member did not act on the request. The body comes back if none of it has been read.
     NotSent { why: String, body: Option<RelayBody> },
     /// The member may have acted on the request.
@@ -42,7 +42,7 @@ pub(crate) enum RelayError {
 }
 
 /// Sends relayed requests to other members.
-pub(crate) trait RelayTransport: Debug + Send + Sync + 'static {
+pub trait RelayTransport: Debug + Send + Sync + 'static {
     /// `may_last_long` marks a wait, a stream or an import. A shutdown does not wait for those.
     fn send(
         &self,
@@ -54,16 +54,16 @@ pub(crate) trait RelayTransport: Debug + Send + Sync + 'static {
 
 /// The response to a relayed request.
 #[derive(Debug)]
-pub(crate) struct RelayReply {
-    pub(crate) body: RelayBody,
+pub struct RelayReply {
+    pub body: RelayBody,
     /// A probe that should check on the relaying member.
-    pub(crate) probe: Option<ClientProbe>,
+    pub probe: Option<ClientProbe>,
 }
 
 /// Answers the requests that other members relay.
-pub(crate) type RelayHandler = Arc<dyn Fn(RelayBody) -> BoxFuture<'static, RelayReply> + Send + Sync>;
+pub type RelayHandler = Arc<dyn Fn(RelayBody) -> BoxFuture<'static, RelayReply> + Send + Sync>;
 
-pub(crate) fn box_relay_body<B>(body: B) -> RelayBody
+pub fn box_relay_body<B>(body: B) -> RelayBody
 where
     B: hyper::body::Body<Data = Bytes> + Send + 'static,
     B::Error: Into<Box<dyn Error + Send + Sync>>,
@@ -83,7 +83,7 @@ impl<F: Future<Output = ()> + Send + 'static> hyper::rt::Executor<F> for Connect
 
 /// The client side of an HTTP/2 connection. It is cheap to clone.
 #[derive(Debug, Clone)]
-pub(crate) struct RelayConnection {
+pub struct RelayConnection {
     sender: SendRequest<RelayBody>,
     /// HTTP/2 would make further requests wait for a free stream, however long that takes.
     free_streams: Arc<Semaphore>,
@@ -91,7 +91,7 @@ pub(crate) struct RelayConnection {
 
 impl RelayConnection {
     /// The connection closes if the other end does not answer a ping within `ping_timeout`.
-    pub(crate) async fn open(
+    pub async fn open(
         wire: Wire,
         ping_interval: Duration,
         ping_timeout: Duration,
@@ -114,11 +114,11 @@ impl RelayConnection {
         Ok(Self { sender, free_streams: Arc::new(Semaphore::new(RELAYED_REQUESTS_MAX as usize)) })
     }
 
-    pub(crate) fn is_closed(&self) -> bool {
+    pub fn is_closed(&self) -> bool {
         self.sender.is_closed()
     }
 
-    pub(crate) async fn send(mut self, request: Request<RelayBody>) -> Result<Response<RelayBody>, RelayError> {
+    pub async fn send(mut self, request: Request<RelayBody>) -> Result<Response<RelayBody>, RelayError> {
         let Ok(stream) = self.free_streams.try_acquire_owned() else {
             let why = format!("{RELAYED_REQUESTS_MAX} relayed requests are open, which is the limit");
             return Err(RelayError::NotSent { why, body: Some(request.into_body()) });

@@ -12,7 +12,6 @@
 //! for thousands of reads and watches. This module must not know what the tasks do.
 
 use super::Overload;
-use crate::env::start_aligned_interval;
 use hyper::rt::Executor;
 use hyper_util::rt::TokioExecutor;
 use std::cell::Cell;
@@ -22,6 +21,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, AtomicUsize, Ordering};
 use std::task::{Context, Poll, Wake, Waker};
 use std::time::Duration;
+use tenure_env::start_aligned_interval;
 use tokio::sync::Semaphore;
 
 /// One batch makes at most `TURNS_PER_BATCH * POLLS_PER_TURN` polls of client tasks. Raft may have to wait for them all.
@@ -54,12 +54,12 @@ thread_local! {
 }
 
 /// Sets the priority of the running client task, for its later turns. It is normal again when the task's request ends.
-pub(crate) fn set_low_priority(is_low: bool) {
+pub fn set_low_priority(is_low: bool) {
     HAS_LOW_PRIORITY.set(is_low);
 }
 
 /// Records the wait in `overload` while even the tasks with normal priority wait long for their turns. Runs until stopped.
-pub(crate) async fn watch_backlog(overload: Arc<Overload>) {
+pub async fn watch_backlog(overload: Arc<Overload>) {
     let mut checks = start_aligned_interval(BACKLOG_CHECK_INTERVAL);
     loop {
         checks.tick().await;
@@ -118,7 +118,7 @@ impl Wake for TurnWaker {
 ///
 /// Spawn the result as a task of its own. It always uses the waker of its first poll. And if it got a turn and were not
 /// polled, its batch would never end.
-pub(crate) fn run_in_turns(mut task: Pin<Box<dyn Future<Output = ()> + Send>>) -> impl Future<Output = ()> + Send {
+pub fn run_in_turns(mut task: Pin<Box<dyn Future<Output = ()> + Send>>) -> impl Future<Output = ()> + Send {
     // This must run in the creating task, so the function is not `async`.
     let polls = AtomicU8::new(SPARE_POLLS.take());
     async move {
@@ -172,7 +172,7 @@ impl<F: Future<Output = ()> + Send + 'static> Executor<F> for StreamExecutor {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::env::TaskSet;
+    use tenure_env::TaskSet;
 
     const CLIENTS: usize = 10_000;
     const PAUSE: Duration = Duration::from_secs(1);

@@ -15,7 +15,7 @@ use std::{fmt, io};
 use tenure_dial::Wire;
 
 /// A connection that has switched protocols.
-pub(crate) type Upgraded = TokioIo<hyper::upgrade::Upgraded>;
+pub type Upgraded = TokioIo<hyper::upgrade::Upgraded>;
 
 /// A response extension with the work that takes over the connection once the response is sent.
 #[derive(Clone, Default)]
@@ -39,10 +39,10 @@ impl Takeover {
 
 /// The server's reply to a request for an upgrade.
 #[derive(Debug)]
-pub(crate) struct UpgradeReply {
-    pub(crate) headers: HeaderMap,
+pub struct UpgradeReply {
+    pub headers: HeaderMap,
     /// `None` if the server did not switch protocols.
-    pub(crate) connection: Option<Upgraded>,
+    pub connection: Option<Upgraded>,
 }
 
 fn insert_upgrade_headers(headers: &mut HeaderMap, protocol: &'static str) {
@@ -50,12 +50,12 @@ fn insert_upgrade_headers(headers: &mut HeaderMap, protocol: &'static str) {
     headers.insert(UPGRADE, HeaderValue::from_static(protocol));
 }
 
-pub(crate) fn is_upgrade_request(headers: &HeaderMap, protocol: &str) -> bool {
+pub fn is_upgrade_request(headers: &HeaderMap, protocol: &str) -> bool {
     headers.get(UPGRADE).is_some_and(|asked| asked == protocol)
 }
 
 /// Returns the response that accepts an upgrade. `serve` gets the connection after that response has been sent.
-pub(crate) fn accept_upgrade<B, R: Default>(
+pub fn accept_upgrade<B, R: Default>(
     request: Request<B>,
     protocol: &'static str,
     serve: impl FnOnce(Upgraded) -> BoxFuture<'static, ()> + Send + 'static,
@@ -77,11 +77,7 @@ pub(crate) fn accept_upgrade<B, R: Default>(
 ///
 /// # Errors
 /// If the connection fails, or the server does not speak HTTP/1.1.
-pub(crate) async fn request_upgrade(
-    wire: Wire,
-    mut request: Request<()>,
-    protocol: &'static str,
-) -> io::Result<UpgradeReply> {
+pub async fn request_upgrade(wire: Wire, mut request: Request<()>, protocol: &'static str) -> io::Result<UpgradeReply> {
     insert_upgrade_headers(request.headers_mut(), protocol);
     let (mut sender, http) =
         hyper::client::conn::http1::handshake(TokioIo::new(wire)).await.map_err(io::Error::other)?;

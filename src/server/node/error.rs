@@ -1,9 +1,9 @@
 //! Errors that keep a member from starting, or make it stop.
 
 use super::data_dir::identity;
-use crate::raft::StartError;
 use std::io;
 use std::time::Duration;
+use tenure_raft::StartError;
 use thiserror::Error;
 
 /// How long applying the committed log may take at startup before the start fails.
@@ -14,11 +14,11 @@ pub enum NodeError {
     #[error(transparent)]
     Identity(#[from] identity::IdentityError),
     #[error("{0}")]
-    Log(#[from] crate::storage::wal::WalError),
+    Log(#[from] tenure_storage::wal::WalError),
     #[error(transparent)]
     Start(#[from] StartError),
     #[error(transparent)]
-    Fault(#[from] crate::model::Fault),
+    Fault(#[from] tenure_model::Fault),
     #[error(
         "this member's log is lost: it had one, but the log is now empty\nhint: restore the whole data directory, or \
          start from a backup with `tenure snapshot restore`"

@@ -1,9 +1,9 @@
 //! Ends the process on a storage fault. The fault is logged once and never retried. The next start rebuilds the state
 //! from the log and the snapshots, and fails if they are damaged.
 
-use crate::model::Fault;
-use crate::telemetry::stderr;
 use std::sync::{Arc, Once};
+use tenure_model::Fault;
+use tenure_telemetry::stderr;
 
 /// BSD's EX_IOERR, so that a supervisor's log shows why the process exited.
 const EXIT_CODE: i32 = 74;

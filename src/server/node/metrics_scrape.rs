@@ -1,14 +1,14 @@
 //! Collects this member's state for a metrics scrape.
 
-use crate::raft::Consensus;
-use crate::service::{
+use tenure_raft::Consensus;
+use tenure_service::{
     AUTOPILOT_BLOCKED, BACKUP, CERTIFICATE, DISK_LOW, LOG_DAMAGED, MEMORY_FULL, MEMORY_LOW, NAMESPACE_STOPPED,
     RENEWALS_DELAYED, SECOND_CLUSTER, SNAPSHOT_FAILED, SPLIT_RESTORE, Service, VALUES_DAMAGED, WRONG_CLUSTER,
 };
-use crate::telemetry::Metrics;
-use crate::telemetry::member::{MemberSample, ReplicationStatus};
-use crate::telemetry::recent::Reading;
-use crate::telemetry::totals::DurationSum;
+use tenure_telemetry::Metrics;
+use tenure_telemetry::member::{MemberSample, ReplicationStatus};
+use tenure_telemetry::recent::Reading;
+use tenure_telemetry::totals::DurationSum;
 
 /// Every alarm that `Status::alarms` can contain.
 const ALARMS: [&str; 17] = [

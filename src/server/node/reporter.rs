@@ -2,23 +2,22 @@
 //! not know what they contain.
 
 use super::doctor;
-use crate::api;
-use crate::service::observe::reports::{Document, Reporter};
-use crate::service::{Context, Service};
 use futures_util::future::BoxFuture;
 use std::sync::{Arc, Weak};
+use tenure_service::observe::reports::{Document, Reporter};
+use tenure_service::{Context, Service};
 
 /// Holds the API's state weakly, because that owns the service, which keeps the reporter.
 #[derive(Debug)]
-struct NodeReporter(Weak<api::State>);
+struct NodeReporter(Weak<tenure_api::State>);
 
-pub(super) fn install(state: &Arc<api::State>) {
+pub(super) fn install(state: &Arc<tenure_api::State>) {
     state.service.reports().set_reporter(Box::new(NodeReporter(Arc::downgrade(state))));
 }
 
 impl Reporter for NodeReporter {
     fn render(&self, document: Document) -> Option<String> {
-        api::render_document(&*self.0.upgrade()?, document)
+        tenure_api::render_document(&*self.0.upgrade()?, document)
     }
 
     fn examine_cluster<'a>(&self, service: &'a Service, context: &'a Context) -> BoxFuture<'a, String> {

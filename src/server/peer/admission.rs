@@ -6,12 +6,12 @@
 
 use super::hello::{HandshakeError, Identity, check_incarnation};
 use super::introduction::Introduction;
-use crate::raft::{Incarnation, MemberId};
 use std::collections::BTreeMap;
+use tenure_raft::{Incarnation, MemberId};
 
 /// The membership as this member knows it.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct KnownMembership {
+pub struct KnownMembership {
     pub members: BTreeMap<MemberId, Incarnation>,
     /// The log index of the newest committed membership.
     pub since: Option<u64>,
@@ -20,7 +20,7 @@ pub(crate) struct KnownMembership {
 /// The key hashes of the other members, as this member received them when it joined. It uses them to recognise those
 /// members until it has the membership.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct JoinTimeKeys(pub Vec<u128>);
+pub struct JoinTimeKeys(pub Vec<u128>);
 
 /// The member that is calling.
 #[derive(Debug, Clone)]

@@ -1,10 +1,10 @@
 //! The gRPC message encodings: raw bytes, and the calls and responses of an exchange.
 
-use crate::model::{limits, to_millis};
-use crate::telemetry::peers::PeerMetrics;
 use bytes::{Buf, BufMut, Bytes};
 use std::marker::PhantomData;
 use std::time::Duration;
+use tenure_model::{limits, to_millis};
+use tenure_telemetry::peers::PeerMetrics;
 use tonic::Status;
 use tonic::codec::{Codec, DecodeBuf, Decoder, EncodeBuf, Encoder};
 

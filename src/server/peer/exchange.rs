@@ -7,7 +7,6 @@
 //! executed there even though it was cancelled here.
 
 use super::codec::{Call, CallResponse};
-use crate::raft::TransportError;
 use bytes::Bytes;
 use futures_util::{Stream, StreamExt, stream};
 use parking_lot::Mutex;
@@ -15,6 +14,7 @@ use std::collections::BTreeMap;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
+use tenure_raft::TransportError;
 use tokio::sync::{Notify, oneshot};
 use tokio_util::sync::{CancellationToken, DropGuard};
 use tonic::Status;

@@ -4,15 +4,15 @@
 
 use super::admission::KnownMembership;
 use super::codec::{Call, CallResponse};
-use crate::raft::{Consensus, Groups, Lane, MemberId, TransportError};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use futures_util::stream::BoxStream;
 use std::fmt::Debug;
 use std::sync::Arc;
+use tenure_raft::{Consensus, Groups, Lane, MemberId, TransportError};
 
 /// Handles admitted requests once this member belongs to a cluster.
-pub(crate) trait Answerer: Debug + Send + Sync + 'static {
+pub trait Answerer: Debug + Send + Sync + 'static {
     fn answer(&self, request: Bytes) -> BoxFuture<'static, Result<Bytes, TransportError>>;
     fn answer_stream(
         &self,

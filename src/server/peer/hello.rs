@@ -4,8 +4,8 @@
 //! It travels in one header of every stream. No stream outlives the process at either end, or a change in what the
 //! caller knows about the peer. Invariant: a refusal says which fact differs, and what to do about it.
 
-use crate::raft::{Incarnation, MemberId, Peer};
 use std::fmt;
+use tenure_raft::{Incarnation, MemberId, Peer};
 use tonic::metadata::{Ascii, MetadataMap, MetadataValue};
 
 /// The protocol version. Increase it when members of two releases would misunderstand each other.

@@ -4,10 +4,10 @@
 //! Each new member gets an endorsement signed by an existing member, plus the endorsements that this member joined
 //! with. Invariant: a removed member's introduction is not accepted by any member that knows of the removal.
 
-use crate::net::tls::{MemberKey, PublicKey, Signature, TlsError};
 use base64::Engine;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
 use std::fmt;
+use tenure_net::tls::{MemberKey, PublicKey, Signature, TlsError};
 
 /// The longest chain of endorsements. Older ones are dropped, so that the chain takes less than half of the header size
 /// limit.
@@ -26,7 +26,7 @@ struct Endorsement {
 /// A chain of endorsements, newest first. The first vouches for the member that presents it, and each later one for the
 /// signer of the previous one.
 #[derive(Clone, Default, PartialEq, Eq)]
-pub(crate) struct Introduction(Vec<Endorsement>);
+pub struct Introduction(Vec<Endorsement>);
 
 fn build_signed_payload(cluster_id: u64, key: u128, at: u64) -> Vec<u8> {
     [&b"tenure: a member"[..], &cluster_id.to_be_bytes(), &key.to_be_bytes(), &at.to_be_bytes()].concat()
@@ -38,7 +38,7 @@ impl Introduction {
     ///
     /// # Errors
     /// If the endorsement cannot be signed.
-    pub(crate) fn issue(signer: &MemberKey, own: &Self, cluster_id: u64, key: u128, at: u64) -> Result<Self, TlsError> {
+    pub fn issue(signer: &MemberKey, own: &Self, cluster_id: u64, key: u128, at: u64) -> Result<Self, TlsError> {
         let newest = Endorsement {
             signer: signer.public(),
             membership_index: at,
@@ -48,7 +48,7 @@ impl Introduction {
     }
 
     #[must_use]
-    pub(crate) fn is_empty(&self) -> bool {
+    pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
@@ -78,7 +78,7 @@ impl Introduction {
     }
 
     #[must_use]
-    pub(crate) fn to_base64(&self) -> String {
+    pub fn to_base64(&self) -> String {
         let bytes = |Endorsement { signer: by, membership_index: at, signature }: &Endorsement| {
             [&by.0[..], &at.to_be_bytes(), signature].concat()
         };
@@ -86,7 +86,7 @@ impl Introduction {
     }
 
     #[must_use]
-    pub(crate) fn from_base64(text: &str) -> Option<Self> {
+    pub fn from_base64(text: &str) -> Option<Self> {
         let bytes = BASE64_URL_SAFE_NO_PAD.decode(text).ok()?;
         let (statements, []) = bytes.as_chunks::<ENDORSEMENT_BYTES>() else { return None };
         let statement = |bytes: &[u8; ENDORSEMENT_BYTES]| {
@@ -142,7 +142,7 @@ mod tests {
             introduction = Introduction::issue(&own, &introduction, 7, own.hash(), at).unwrap();
         }
         let text = introduction.to_base64();
-        assert!(text.len() < crate::model::limits::HEAD_BYTES_MAX / 2, "{}", text.len());
+        assert!(text.len() < tenure_model::limits::HEAD_BYTES_MAX / 2, "{}", text.len());
         assert_eq!(Introduction::from_base64(&text), Some(introduction));
         assert_eq!(Introduction::from_base64(""), Some(Introduction::default()));
         for garbage in ["a", "ab cd", &text[..text.len() - 4]] {

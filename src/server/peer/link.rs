@@ -4,9 +4,6 @@
 //! during the backoff fails at once and is never sent.
 
 use super::lookup::look_up_and_dial;
-use crate::env::{Clock, Entropy};
-use crate::net::{DialTimeouts, HyperWire, Security, Wire, root_cause};
-use crate::raft::REDIAL_PAUSE_MAX;
 use parking_lot::Mutex;
 use std::fmt;
 use std::io;
@@ -15,6 +12,9 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 use tenure_dial::internal::Backoff;
+use tenure_env::{Clock, Entropy};
+use tenure_net::{DialTimeouts, HyperWire, Security, Wire, root_cause};
+use tenure_raft::REDIAL_PAUSE_MAX;
 use tonic::codegen::Service;
 use tonic::codegen::http::Uri;
 use tonic::transport::{Channel, Endpoint};

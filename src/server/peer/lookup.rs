@@ -4,7 +4,6 @@
 //! the dial that began it, and a dial that would have to wait uses the previous answer. The handshake shows whether the
 //! right member is there. This module must not know what a connection is for.
 
-use crate::net::{DialTimeouts, Security, Wire};
 use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, Shared};
 use parking_lot::Mutex;
@@ -14,6 +13,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 use tenure_dial::internal::dial_addresses;
+use tenure_net::{DialTimeouts, Security, Wire};
 
 /// How long a dial waits for a new answer if it has an earlier one.
 const FRESH_ANSWER_WAIT: Duration = Duration::from_millis(100);

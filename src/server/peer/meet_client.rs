@@ -6,15 +6,15 @@ use super::link::{build_endpoint, parse_authority};
 use super::lookup::look_up_and_dial;
 use super::server::{MEET, add_endorsement_header, resolve_member_key};
 use super::transport::{Settings, describe_status};
-use crate::net::tls::{OutgoingTls, is_plaintext_peer};
-use crate::net::{HyperWire, Security, Wire, root_cause};
-use crate::telemetry::peers::PeerMetrics;
 use bytes::Bytes;
 use std::future::{Ready, ready};
 use std::io;
 use std::task::{Context, Poll};
 use std::time::Duration;
 use tenure_dial::internal::is_certificate_refusal;
+use tenure_net::tls::{OutgoingTls, is_plaintext_peer};
+use tenure_net::{HyperWire, Security, Wire, root_cause};
+use tenure_telemetry::peers::PeerMetrics;
 use thiserror::Error;
 use tonic::client::Grpc;
 use tonic::codegen::Service;
@@ -25,7 +25,7 @@ use tonic::{Code, Request};
 
 /// A dedicated connection for `Meet` requests to one member.
 #[derive(Debug)]
-pub(crate) struct MeetClient {
+pub struct MeetClient {
     url: String,
     /// The hash of the peer's TLS key. With CA certificates, the peer's member key
     /// is a different one and comes with its response.
@@ -37,7 +37,7 @@ pub(crate) struct MeetClient {
 
 /// Why a request has failed, in words for the user.
 #[derive(Debug, Error)]
-pub(crate) enum MeetError {
+pub enum MeetError {
     /// A member is there, but one end does not accept the other, or the member declines the request.
     #[error("{0}")]
     Refused(String),
@@ -54,7 +54,7 @@ impl From<MeetError> for String {
 
 impl MeetClient {
     /// Connects to whichever member answers at `url`.
-    pub(crate) async fn dial(url: &str, settings: &Settings) -> Result<Self, MeetError> {
+    pub async fn dial(url: &str, settings: &Settings) -> Result<Self, MeetError> {
         let authority = parse_authority(url).map_err(MeetError::Silent)?;
         let patience = settings.dial_timeouts();
         let calling = settings.tls.build_outgoing_tls(None).map_err(|error| MeetError::Silent(error.to_string()))?;
@@ -74,7 +74,7 @@ impl MeetClient {
     }
 
     /// Sends a request. Returns the response and the hash of the responder's member key.
-    pub(crate) async fn send(&self, question: Bytes, within: Duration) -> Result<(Bytes, u128), MeetError> {
+    pub async fn send(&self, question: Bytes, within: Duration) -> Result<(Bytes, u128), MeetError> {
         let mut grpc = Grpc::new(self.channel.clone());
         let exchange = async {
             grpc.ready().await.map_err(|error| self.describe_failure(root_cause(&error)))?;

@@ -4,11 +4,11 @@
 //! Invariant: an entry is tied to the caller's TLS key, so nobody else can use it. It must not know why a caller was
 //! admitted.
 
-use crate::env::Clock;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
+use tenure_env::Clock;
 
 /// How long a removed member may go on relaying.
 const ADMISSION_TTL: Duration = Duration::from_millis(200);

@@ -11,13 +11,6 @@ use super::handler::{Answerer, answer_call};
 use super::hello::{HandshakeError, Hello, Identity};
 use super::introduction::Introduction;
 use super::recent_admissions::RecentAdmissions;
-use crate::env::Clock;
-use crate::model::limits;
-use crate::net::relay::{RelayHandler, RelayReply, box_relay_body};
-use crate::net::tls::{Certificate, MemberTls, verify_endorsement};
-use crate::net::{Client, LogThrottle, Unprotected, accept_upgrade, is_upgrade_request};
-use crate::raft::{Lane, PlantedBug, TransportError};
-use crate::telemetry::peers::PeerMetrics;
 use bytes::Bytes;
 use futures_util::StreamExt;
 use futures_util::future::BoxFuture;
@@ -26,6 +19,13 @@ use std::fmt::Debug;
 use std::net::IpAddr;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
+use tenure_env::Clock;
+use tenure_model::limits;
+use tenure_net::relay::{RelayHandler, RelayReply, box_relay_body};
+use tenure_net::tls::{Certificate, MemberTls, verify_endorsement};
+use tenure_net::{Client, LogThrottle, Unprotected, accept_upgrade, is_upgrade_request};
+use tenure_raft::{Lane, PlantedBug, TransportError};
+use tenure_telemetry::peers::PeerMetrics;
 use tonic::body::Body;
 use tonic::codegen::http::{self, HeaderValue, StatusCode, header};
 use tonic::codegen::{self, BoxStream as AnswerStream, StdError};
@@ -92,12 +92,12 @@ pub(super) fn add_endorsement_header(vouched: Option<&str>, metadata: &mut Metad
 
 /// Handles a `Meet` request. It gets the request, the hash of the caller's key and the caller's
 /// address, and returns the response or the reason for refusing.
-pub(crate) type MeetHandler =
+pub type MeetHandler =
     Arc<dyn Fn(Bytes, u128, Option<IpAddr>) -> BoxFuture<'static, Result<Bytes, String>> + Send + Sync>;
 
 /// The server side of the peer port. It is cheap to clone.
 #[derive(Clone)]
-pub(crate) struct PeerServer(Arc<Inner>);
+pub struct PeerServer(Arc<Inner>);
 
 struct Inner {
     cluster: OnceLock<ClusterContext>,
@@ -124,7 +124,7 @@ impl Debug for PeerServer {
 
 impl PeerServer {
     #[must_use]
-    pub(crate) fn new(meeting: MeetHandler, tls: MemberTls, clock: Arc<dyn Clock>, metrics: PeerMetrics) -> Self {
+    pub fn new(meeting: MeetHandler, tls: MemberTls, clock: Arc<dyn Clock>, metrics: PeerMetrics) -> Self {
         Self(Arc::new(Inner {
             cluster: OnceLock::new(),
             meet_handler: meeting,
@@ -137,18 +137,18 @@ impl PeerServer {
     }
 
     /// Starts admitting members of this cluster.
-    pub(crate) fn start_admitting(&self, me: Identity, met: JoinTimeKeys, answerer: Arc<dyn Answerer>) {
+    pub fn start_admitting(&self, me: Identity, met: JoinTimeKeys, answerer: Arc<dyn Answerer>) {
         // The node calls this only once.
         drop(self.0.cluster.set(ClusterContext { me, join_time_keys: met, answerer }));
     }
 
     /// Starts serving the requests that members relay. Only the first call counts.
-    pub(crate) fn set_relay_handler(&self, handler: RelayHandler) {
+    pub fn set_relay_handler(&self, handler: RelayHandler) {
         self.0.relay_handler.get_or_init(|| handler);
     }
 
     /// Answers one request on the peer port.
-    pub(crate) async fn handle<B>(self, request: http::Request<B>) -> http::Response<Body>
+    pub async fn handle<B>(self, request: http::Request<B>) -> http::Response<Body>
     where
         B: codegen::Body<Data = Bytes> + Send + 'static,
         B::Error: Into<StdError> + Send,

@@ -7,8 +7,8 @@ use super::findings::Finding;
 use super::graph::{Link, NodeId, SchemaGraph};
 use super::pattern::Pattern;
 use super::tree_size::OBJECT_BYTES;
-use crate::model::limits::{CHECK_STEPS_MAX, LOOKAROUND_TEXT_BYTES_MAX};
 use serde_json::Value;
+use tenure_model::limits::{CHECK_STEPS_MAX, LOOKAROUND_TEXT_BYTES_MAX};
 
 /// Bounds the validator's recursion.
 const DEPTH_MAX: usize = 128;

@@ -13,13 +13,13 @@ use super::graph::{Field, SchemaGraph};
 use super::names::{DEPTH_MAX, split_key};
 use super::scalars::Scalar;
 use super::tree_size::OBJECT_BYTES;
-use crate::model::KeyValue;
-use crate::model::key::rules::Scope;
-use crate::model::limits::CHECK_STEPS_MAX;
 use bytes::Bytes;
 use jsonschema::JsonType;
 use serde_json::{Map, Value};
 use std::collections::{BTreeMap, BTreeSet};
+use tenure_model::KeyValue;
+use tenure_model::key::rules::Scope;
+use tenure_model::limits::CHECK_STEPS_MAX;
 
 pub(super) struct Document<'a> {
     pub(super) graph: &'a SchemaGraph,

@@ -89,7 +89,7 @@ pub(super) struct Field<'a> {
 
 /// What an editor shows about a setting.
 #[derive(Debug, Serialize)]
-pub(crate) struct FieldDescription {
+pub struct FieldDescription {
     #[serde(skip_serializing_if = "Option::is_none")]
     title: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -99,7 +99,7 @@ pub(crate) struct FieldDescription {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     allowed: Vec<Value>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) default: Option<Value>,
+    pub default: Option<Value>,
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     settings: BTreeSet<String>,
 }

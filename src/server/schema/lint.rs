@@ -3,10 +3,10 @@
 //! This module must not know any stored value.
 
 use super::findings::shorten;
-use crate::model::key::spelling::find_closest_name;
 use jsonschema::Draft;
 use serde_json::Value;
 use std::collections::BTreeSet;
+use tenure_model::key::spelling::find_closest_name;
 
 const KEYWORDS: &str = "$comment $defs $ref additionalProperties allOf anyOf const default definitions dependentRequired \
     deprecated description enum example examples exclusiveMaximum exclusiveMinimum format items maxItems maxLength maximum \

@@ -8,11 +8,11 @@ use super::findings::shorten;
 use super::graph::{Link, Node, NodeId, SchemaGraph};
 use super::pattern::Pattern;
 use super::tree_size::estimate_json_tree_bytes;
-use crate::model::limits::{SCHEMA_DEPTH_MAX, SCHEMA_PARTS_MAX, SCHEMA_PATTERNS_MAX};
 use jsonschema::{Draft, JsonType, JsonTypeSet, ReferencingError, Registry};
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use tenure_model::limits::{SCHEMA_DEPTH_MAX, SCHEMA_PARTS_MAX, SCHEMA_PATTERNS_MAX};
 
 /// The address of a schema without `$id`.
 const BASE_URI: &str = "json-schema:///";

@@ -11,7 +11,7 @@ pub(super) const OBJECT_BYTES: usize = 640;
 const FIELD_BYTES: usize = 64;
 
 /// Estimates the `serde_json::Value` of the first JSON value in `text`, without the text of its strings.
-pub(crate) fn estimate_json_tree_bytes(text: &[u8]) -> usize {
+pub fn estimate_json_tree_bytes(text: &[u8]) -> usize {
     let text = text.trim_ascii_start();
     if !matches!(text.first(), Some(b'[' | b'{')) {
         return 0;

@@ -6,101 +6,56 @@
 
 use super::document::{Document, Holder};
 use super::findings::{Finding, Flaw, join_options, shorten};
-use crate::model::key::rules::Scope;
-use crate::model::key::spelling::find_closest_name;
-use crate::model::{Violation, Violations};
 use bytes::Bytes;
 use jsonschema::JsonType;
+use tenure_model::Violation;
+use tenure_model::key::spelling::find_closest_name;
 
 const BEFORE_VALUE: &str = ", but is ";
-const LISTED_MAX: usize = 100;
 
 fn to_text(key: &[u8]) -> String {
     String::from_utf8_lossy(key).into_owned()
 }
 
-impl Violations {
-    #[must_use]
-    pub fn is_empty(&self) -> bool {
-        self.listed.is_empty()
-    }
-
-    pub(crate) fn add(&mut self, scope: &Scope, key: &[u8], reason: String) {
-        self.push(|| Violation { key: to_text(key), path: String::new(), reason, scope: to_text(&scope.0) });
-    }
-
-    /// Keeps all if some are omitted, because those may concern the keys.
-    pub(crate) fn retain_keys(&mut self, keys: &[&Bytes]) {
-        if self.omitted == 0 {
-            self.listed.retain(|violation| keys.iter().any(|key| String::from_utf8_lossy(key) == violation.key));
+pub(crate) fn describe_finding(
+    document: &Document<'_>,
+    Finding { path, flaw, value }: &Finding,
+    can_show: &mut dyn FnMut(&Bytes) -> bool,
+) -> Violation {
+    let (graph, scope) = (document.graph, to_text(&document.scope.0));
+    let (key, depth, is_shown) = match document.find_holder(path) {
+        Some(Holder { entry, depth }) => {
+            (to_text(&entry.key), depth, !graph.is_secret(&path[..depth]) && can_show(&entry.key))
         }
+        None => (format!("{scope}{}", path.join("/")), path.len(), false),
+    };
+    let (mut pointer, mut field) = (String::new(), graph.find_field(&path[..depth]));
+    for name in &path[depth..] {
+        let types = field.list_types();
+        let is_position =
+            name.parse::<u16>().is_ok() && types.contains(JsonType::Array) && !types.contains(JsonType::Object);
+        let is_public = is_shown || is_position || field.list_names().any(|known| known == name);
+        pointer.push('/');
+        pointer.push_str(&if is_public { shorten(name).replace('~', "~0").replace('/', "~1") } else { "*".to_owned() });
+        field = field.find_child(name);
     }
-
-    pub(crate) fn append(&mut self, other: Self) {
-        self.omitted += other.omitted;
-        other.listed.into_iter().for_each(|violation| self.push(|| violation));
+    let mut reason = match flaw {
+        Flaw::Expected { options, .. } => format!("must be {}", join_options(options)),
+        Flaw::UnknownName => "is not a known setting".to_owned(),
+        Flaw::Other(reason) => reason.clone(),
+    };
+    if let (Flaw::UnknownName, Some((name, parent))) = (flaw, path.split_last())
+        && let Some(close) =
+            find_closest_name(name, graph.find_field(parent).list_names().filter(|known| known != name))
+    {
+        let folder = if pointer.is_empty() { key.strip_suffix(name.as_str()).unwrap_or_default() } else { "" };
+        reason.push_str(&format!(". Did you mean {folder}{close}?"));
     }
-
-    pub(super) fn add_finding(
-        &mut self,
-        document: &Document<'_>,
-        finding: &Finding,
-        can_show: &mut dyn FnMut(&Bytes) -> bool,
-    ) {
-        self.push(|| Violation::from_finding(document, finding, can_show));
+    reason.extend(value.as_ref().filter(|_| is_shown).map(|value| format!("{BEFORE_VALUE}{value}")));
+    let takes_null = matches!(flaw, Flaw::Expected { options, .. } if options.iter().any(|option| option == "null"));
+    if takes_null && is_shown && pointer.is_empty() && value.as_deref() == Some("\"\"") {
+        // `import` stores a file's null as an empty value without a type hint.
+        reason.push_str(". For null, use `tenure apply`, or store the text \"null\"");
     }
-
-    fn push(&mut self, build: impl FnOnce() -> Violation) {
-        if self.listed.len() < LISTED_MAX { self.listed.push(build()) } else { self.omitted += 1 }
-    }
-}
-
-impl Violation {
-    fn from_finding(
-        document: &Document<'_>,
-        Finding { path, flaw, value }: &Finding,
-        can_show: &mut dyn FnMut(&Bytes) -> bool,
-    ) -> Self {
-        let (graph, scope) = (document.graph, to_text(&document.scope.0));
-        let (key, depth, is_shown) = match document.find_holder(path) {
-            Some(Holder { entry, depth }) => {
-                (to_text(&entry.key), depth, !graph.is_secret(&path[..depth]) && can_show(&entry.key))
-            }
-            None => (format!("{scope}{}", path.join("/")), path.len(), false),
-        };
-        let (mut pointer, mut field) = (String::new(), graph.find_field(&path[..depth]));
-        for name in &path[depth..] {
-            let types = field.list_types();
-            let is_position =
-                name.parse::<u16>().is_ok() && types.contains(JsonType::Array) && !types.contains(JsonType::Object);
-            let is_public = is_shown || is_position || field.list_names().any(|known| known == name);
-            pointer.push('/');
-            pointer.push_str(&if is_public {
-                shorten(name).replace('~', "~0").replace('/', "~1")
-            } else {
-                "*".to_owned()
-            });
-            field = field.find_child(name);
-        }
-        let mut reason = match flaw {
-            Flaw::Expected { options, .. } => format!("must be {}", join_options(options)),
-            Flaw::UnknownName => "is not a known setting".to_owned(),
-            Flaw::Other(reason) => reason.clone(),
-        };
-        if let (Flaw::UnknownName, Some((name, parent))) = (flaw, path.split_last())
-            && let Some(close) =
-                find_closest_name(name, graph.find_field(parent).list_names().filter(|known| known != name))
-        {
-            let folder = if pointer.is_empty() { key.strip_suffix(name.as_str()).unwrap_or_default() } else { "" };
-            reason.push_str(&format!(". Did you mean {folder}{close}?"));
-        }
-        reason.extend(value.as_ref().filter(|_| is_shown).map(|value| format!("{BEFORE_VALUE}{value}")));
-        let takes_null =
-            matches!(flaw, Flaw::Expected { options, .. } if options.iter().any(|option| option == "null"));
-        if takes_null && is_shown && pointer.is_empty() && value.as_deref() == Some("\"\"") {
-            // `import` stores a file's null as an empty value without a type hint.
-            reason.push_str(". For null, use `tenure apply`, or store the text \"null\"");
-        }
-        Self { key, path: pointer, reason, scope }
-    }
+    Violation { key, path: pointer, reason, scope }
 }

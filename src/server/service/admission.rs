@@ -6,17 +6,17 @@
 
 use super::Admitter;
 use super::cluster::lending::Account;
-use crate::model::limits::SMALL_MESSAGE_BYTES_MAX;
-use crate::model::{Failure, Why};
 use bytes::Bytes;
 use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use tenure_model::limits::SMALL_MESSAGE_BYTES_MAX;
+use tenure_model::{Failure, Why};
 use tokio::sync::Notify;
 
 /// The order in which work is refused, by every limit. The later ones may exceed a limit by a reserve.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Priority {
+pub enum Priority {
     /// Reads of many keys, and new watch streams and waits. Every request has this priority unless it has a reason for
     /// more.
     Bulk,
@@ -34,7 +34,7 @@ pub(crate) enum Priority {
 }
 
 impl Priority {
-    pub(crate) fn is_essential(self) -> bool {
+    pub fn is_essential(self) -> bool {
         self >= Self::Upkeep
     }
 
@@ -178,13 +178,13 @@ impl Budget {
 
 /// A budget that all namespaces draw on alike. It is cheap to clone.
 #[derive(Debug, Clone)]
-pub(crate) struct Pool {
+pub struct Pool {
     budget: Arc<Budget>,
     user: BudgetUser,
 }
 
 impl Pool {
-    pub(crate) fn new(bytes: u64) -> Self {
+    pub fn new(bytes: u64) -> Self {
         Self { budget: Arc::new(Budget::new(bytes)), user: BudgetUser::default() }
     }
 
@@ -192,7 +192,7 @@ impl Pool {
         self.budget.resize(bytes);
     }
 
-    pub(crate) fn try_take(&self, bytes: usize) -> Option<Admission> {
+    pub fn try_take(&self, bytes: usize) -> Option<Admission> {
         self.budget.try_acquire(&self.user, bytes)
     }
 
@@ -228,16 +228,16 @@ impl Drop for WaiterGuard<'_> {
 impl Admitter<'_> {
     /// Reserves `bytes`, or fails at once with `Overloaded` if they are more than a few KiB and exceed the budget. Hold
     /// the permit until the answer has been sent.
-    pub(crate) fn admit(self, bytes: usize) -> Result<Admission, Failure> {
+    pub fn admit(self, bytes: usize) -> Result<Admission, Failure> {
         self.admit_as(Priority::Bulk, bytes)
     }
 
     /// Like `admit`, for a request's body.
-    pub(crate) fn admit_request(self, bytes: usize) -> Result<Admission, Failure> {
+    pub fn admit_request(self, bytes: usize) -> Result<Admission, Failure> {
         self.admit_as(Priority::Essential, bytes)
     }
 
-    pub(crate) fn admit_as(self, priority: Priority, bytes: usize) -> Result<Admission, Failure> {
+    pub fn admit_as(self, priority: Priority, bytes: usize) -> Result<Admission, Failure> {
         // On a busy member the budget is never quite empty, so a huge reply must not need all of it.
         let limit = usize::try_from(self.limit()).unwrap_or(usize::MAX);
         let by = self.budget_user();
@@ -255,26 +255,26 @@ impl Admitter<'_> {
     }
 
     /// Like `extend`, but returns false if the bytes do not fit, and does not count that as a refused request.
-    pub(crate) fn try_extend(self, admission: &mut Admission, bytes: usize) -> bool {
+    pub fn try_extend(self, admission: &mut Admission, bytes: usize) -> bool {
         self.state.try_extend(admission, self.core.has_other_namespaces(), bytes)
     }
 
     /// Counts bytes that can no longer be refused, such as the answer to a committed write. `admit` refuses other
     /// requests instead.
-    pub(crate) fn charge(self, bytes: usize) -> Admission {
+    pub fn charge(self, bytes: usize) -> Admission {
         self.state.force_acquire(&self.budget_user(), bytes)
     }
 
     /// Resizes the budget. Requests in flight keep their permits.
-    pub(crate) fn set_limit(self, bytes: u64) {
+    pub fn set_limit(self, bytes: u64) {
         self.state.resize(bytes);
     }
 
-    pub(crate) fn used_bytes(self) -> u64 {
+    pub fn used_bytes(self) -> u64 {
         self.state.used.load(Ordering::Relaxed)
     }
 
-    pub(crate) fn limit(self) -> u64 {
+    pub fn limit(self) -> u64 {
         self.state.limit()
     }
 
@@ -286,7 +286,7 @@ impl Admitter<'_> {
     }
 
     /// Counts a refusal for the metrics and `doctor`, and returns its failure.
-    pub(crate) fn reject_overloaded(self) -> Failure {
+    pub fn reject_overloaded(self) -> Failure {
         self.core.parts().metrics.admission_refused.inc();
         Failure::not_proposed(Why::Overloaded)
     }
@@ -308,7 +308,7 @@ impl fmt::Debug for Admission {
 
 impl Admission {
     /// Grows the reservation to at least `bytes`, even beyond the limit.
-    pub(crate) fn grow_to(&mut self, bytes: usize) {
+    pub fn grow_to(&mut self, bytes: usize) {
         let missing = u64::try_from(bytes).unwrap_or(u64::MAX).saturating_sub(self.bytes);
         if missing > 0 {
             self.budget.used.fetch_add(missing, Ordering::Relaxed);
@@ -318,7 +318,7 @@ impl Admission {
     }
 
     /// Moves up to `bytes` into a new reservation.
-    pub(crate) fn split(&mut self, bytes: usize) -> Self {
+    pub fn split(&mut self, bytes: usize) -> Self {
         let bytes = u64::try_from(bytes).unwrap_or(u64::MAX).min(self.bytes);
         self.bytes -= bytes;
         Self { budget: Arc::clone(&self.budget), namespace_bytes: Arc::clone(&self.namespace_bytes), bytes }
@@ -326,13 +326,13 @@ impl Admission {
 
     /// Ties this reservation to `bytes`. It is released once the last part of them has been written and dropped.
     #[must_use]
-    pub(crate) fn attach_to(self, bytes: Bytes) -> Bytes {
+    pub fn attach_to(self, bytes: Bytes) -> Bytes {
         attach_guard(self, bytes)
     }
 
     /// Like `attach_to`, for consecutive chunks that share one reservation.
     #[must_use]
-    pub(crate) fn attach_to_chunk(self: &Arc<Self>, bytes: Bytes) -> Bytes {
+    pub fn attach_to_chunk(self: &Arc<Self>, bytes: Bytes) -> Bytes {
         attach_guard(Arc::clone(self), bytes)
     }
 }
@@ -349,7 +349,7 @@ impl<T> AsRef<[u8]> for GuardedBytes<T> {
 }
 
 /// Keeps `share` until the last part of `bytes` has been dropped.
-pub(crate) fn attach_guard<T: Send + 'static>(share: T, bytes: Bytes) -> Bytes {
+pub fn attach_guard<T: Send + 'static>(share: T, bytes: Bytes) -> Bytes {
     Bytes::from_owner(GuardedBytes { bytes, _share: share })
 }
 

@@ -10,22 +10,22 @@ use super::namespaces::member_usage::NamespaceShare;
 use super::rules::Purpose;
 use super::rules::cache::SchemaCache;
 use super::{Answer, Consistency, Context, Header, ReadOptions};
-use crate::env::{Clock, Entropy, TaskSet};
-use crate::machine::{Reader, View};
-use crate::model::group::{GROUP_0, GroupId, GroupTable, ReplicaId};
-use crate::model::log::{Command, Proposal, Reply};
-use crate::model::namespace::DEFAULT_ID;
-use crate::model::{Caller, Failure, Idempotency, NamespaceId, Rejection, Revision, Why, to_millis};
-use crate::net::tls::MemberKey;
-use crate::raft::{Consensus, Progress};
-use crate::storage::mutant::PlantedBug;
-use crate::storage::snapshot::SnapshotStore;
-use crate::telemetry::Metrics;
-use crate::watch::{Hub, Hubs};
 use parking_lot::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
+use tenure_env::{Clock, Entropy, TaskSet};
+use tenure_machine::{Reader, View};
+use tenure_model::group::{GROUP_0, GroupId, GroupTable, ReplicaId};
+use tenure_model::log::{Command, Proposal, Reply};
+use tenure_model::namespace::DEFAULT_ID;
+use tenure_model::{Caller, Failure, Idempotency, NamespaceId, Rejection, Revision, Why, to_millis};
+use tenure_net::tls::MemberKey;
+use tenure_raft::{Consensus, Progress};
+use tenure_storage::mutant::PlantedBug;
+use tenure_storage::snapshot::SnapshotStore;
+use tenure_telemetry::Metrics;
+use tenure_watch::{Hub, Hubs};
 use tokio_util::sync::CancellationToken;
 
 /// How long a stopping member waits to apply a write that the leader has answered. That normally takes milliseconds.
@@ -454,8 +454,8 @@ impl Core {
 
     pub(super) fn validate_command(&self, command: &Command) -> Result<(), Rejection> {
         // Most commands are within the default limit, and so need no look at the state.
-        crate::machine::validate_command(command)
-            .or_else(|_| crate::machine::validate_within_limit(command, self.view().txn_ops_max()))
+        tenure_machine::validate_command(command)
+            .or_else(|_| tenure_machine::validate_within_limit(command, self.view().txn_ops_max()))
     }
 
     pub(super) fn watch_hub(&self) -> Result<Hub, Failure> {

@@ -9,15 +9,15 @@
 use super::leases::lessor::LAG_MAX;
 use super::questions::Question;
 use super::{Delays, Service};
-use crate::machine::levels;
-use crate::model::{NamespaceId, codec, to_millis};
-use crate::net::Overload;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Duration;
+use tenure_machine::levels;
+use tenure_model::{NamespaceId, codec, to_millis};
+use tenure_net::Overload;
 use tokio::sync::Notify;
 
 /// A renewal, or the check of its password, that takes longer than this is delayed.
@@ -32,7 +32,7 @@ const ALARM_LINGER: Duration = Duration::from_secs(60);
 type ByScope = BTreeMap<Option<NamespaceId>, Duration>;
 
 #[derive(Debug, Default)]
-pub(in crate::service) struct DelayState {
+pub(crate) struct DelayState {
     overload: Arc<Overload>,
     /// The longest waits that have not been reported yet.
     waits: Mutex<ByScope>,
@@ -57,7 +57,7 @@ impl Stretch {
 
 /// When a renewal or a login began to wait. `record_wait` reports it if it has waited too long.
 #[derive(Debug, Clone, Copy)]
-pub(in crate::service) struct Wait {
+pub(crate) struct Wait {
     began: Duration,
     /// `None` if the wait is for an election or a move. Leases get their time back after those anyway.
     term: Option<u64>,
@@ -102,12 +102,12 @@ pub async fn report_delays(service: Service) {
 
 impl<'a> Delays<'a> {
     /// Where the client port records that it cannot read or admit renewals, whatever their namespace.
-    pub(crate) fn overload(self) -> &'a Arc<Overload> {
+    pub fn overload(self) -> &'a Arc<Overload> {
         &self.state.overload
     }
 
     /// Whether this member was behind lately, in this handle's namespace. For `default`, in any.
-    pub(in crate::service) fn has_alarm(self) -> bool {
+    pub(crate) fn has_alarm(self) -> bool {
         let now = self.core.parts().clock.monotonic();
         let concerns =
             |scope: Option<NamespaceId>| self.core.is_default() || scope.is_none_or(|id| id == self.core.namespace.id);
@@ -133,7 +133,7 @@ impl<'a> Delays<'a> {
     }
 
     /// Records the age of a renewal for as long as this runs beside it.
-    pub(in crate::service) async fn record_while_waiting(self) -> Infallible {
+    pub(crate) async fn record_while_waiting(self) -> Infallible {
         let mut wait = self.begin_wait();
         loop {
             tokio::time::sleep(WAIT_MAX).await;
@@ -143,12 +143,12 @@ impl<'a> Delays<'a> {
         }
     }
 
-    pub(in crate::service) fn begin_wait(self) -> Wait {
+    pub(crate) fn begin_wait(self) -> Wait {
         Wait { began: self.core.parts().clock.monotonic(), term: self.find_serving_term() }
     }
 
     /// Records the wait in `namespace` if it was long although the cluster had a working leader. Returns whether it was.
-    pub(in crate::service) fn record_wait(self, wait: Wait, namespace: NamespaceId) -> bool {
+    pub(crate) fn record_wait(self, wait: Wait, namespace: NamespaceId) -> bool {
         let waited = self.core.parts().clock.monotonic().saturating_sub(wait.began);
         if waited < WAIT_MAX || wait.term.is_none() || wait.term != self.find_serving_term() {
             return false;
@@ -172,7 +172,7 @@ impl<'a> Delays<'a> {
 
     /// Handles a report from below `levels::LAG_REPORTS`, which does not say how far its member is behind. The lag is
     /// then the time for which such reports have kept arriving.
-    pub(in crate::service) fn apply_report_without_lag(self, namespaces: Option<Vec<NamespaceId>>) {
+    pub(crate) fn apply_report_without_lag(self, namespaces: Option<Vec<NamespaceId>>) {
         let lag = self.state.reports_without_lag.lock().extend(self.core.parts().clock.monotonic());
         self.apply_report(
             &namespaces.map_or(vec![(None, lag)], |ids| ids.into_iter().map(|id| (Some(id), lag)).collect()),
@@ -180,7 +180,7 @@ impl<'a> Delays<'a> {
     }
 
     /// Passes a report to the lessors of all groups on this member. Followers keep it too, in case they are elected.
-    pub(in crate::service) fn apply_report(self, lags: &[(Option<NamespaceId>, Duration)]) {
+    pub(crate) fn apply_report(self, lags: &[(Option<NamespaceId>, Duration)]) {
         for replica in std::iter::once(self.service.clone()).chain(self.service.groups().list_running()) {
             replica.core.parts().lessor.record_lags(lags);
         }

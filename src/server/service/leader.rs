@@ -7,11 +7,11 @@
 use super::cluster::capacity::Resource;
 use super::questions::Question;
 use super::{Context, Service};
-use crate::model::log::{LeasePolicy, Restore, RestoreKind};
-use crate::model::{Failure, Fault, Why, codec};
-use crate::raft::LeaderHandler;
 use bytes::Bytes;
 use std::sync::Arc;
+use tenure_model::log::{LeasePolicy, Restore, RestoreKind};
+use tenure_model::{Failure, Fault, Why, codec};
+use tenure_raft::LeaderHandler;
 
 /// The handlers hold the service weakly, because the service owns the consensus that keeps them.
 pub(super) fn register_handlers(service: &Service) {

@@ -2,14 +2,14 @@
 //! protocol.
 
 use super::core::Core;
-use crate::model::group::GroupId;
-use crate::model::log::{LeasePolicy, Restore, RestoreKind};
-use crate::model::namespace::DEFAULT_ID;
-use crate::model::{Caller, Failure, LeaseId, NamespaceId, Revision, codec};
 use bytes::Bytes;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
+use tenure_model::group::GroupId;
+use tenure_model::log::{LeasePolicy, Restore, RestoreKind};
+use tenure_model::namespace::DEFAULT_ID;
+use tenure_model::{Caller, Failure, LeaseId, NamespaceId, Revision, codec};
 
 /// What a member reports about disk space or memory.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -142,7 +142,7 @@ pub(super) struct Renewed {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::codec::check_message;
+    use tenure_raft::tests::check_message;
 
     #[test]
     fn questions_keep_their_bytes() {

@@ -1,25 +1,25 @@
 //! A test cluster of three members with the full command core, over an in-memory transport.
 
-use crate::env::{Clock, SeededEntropy, TaskSet};
-use crate::machine::{Changes, Readers};
-use crate::model::log::Op;
-use crate::model::{Caller, EventPage, Fault, KeyRange, LeaseChoice, NamespaceId, PutOp, Revision};
-use crate::net::tls::MemberKey;
-use crate::raft::Publisher;
-use crate::raft::tests::cluster::Cluster;
-use crate::raft::tests::{LONG, RuntimeClock};
-use crate::service::audit::Audit;
-use crate::service::auth::JwtConfig;
-use crate::service::leases::lessor;
-use crate::service::{Context, Lessor, Member, Options, Parts, Service, Watchers};
-use crate::storage::simdisk::SimDisk;
-use crate::storage::snapshot::SnapshotStore;
-use crate::telemetry::{Metrics, Registry};
-use crate::watch::{History, Hub, HubOptions, Hubs};
+use crate::audit::Audit;
+use crate::auth::JwtConfig;
+use crate::leases::lessor;
+use crate::{Context, Lessor, Member, Options, Parts, Service, Watchers};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
+use tenure_env::{Clock, SeededEntropy, TaskSet};
+use tenure_machine::{Changes, Readers};
+use tenure_model::log::Op;
+use tenure_model::{Caller, EventPage, Fault, KeyRange, LeaseChoice, NamespaceId, PutOp, Revision};
+use tenure_net::tls::MemberKey;
+use tenure_raft::Publisher;
+use tenure_raft::tests::network::Cluster;
+use tenure_raft::tests::{LONG, RuntimeClock};
+use tenure_storage::simdisk::SimDisk;
+use tenure_storage::snapshot::SnapshotStore;
+use tenure_telemetry::{Metrics, Registry};
+use tenure_watch::{History, Hub, HubOptions, Hubs};
 
 /// An empty history, for hubs whose watchers never lag.
 #[derive(Debug)]

@@ -3,13 +3,13 @@
 use super::audit::{self, Trail};
 use super::kv::dry_run::DryRun;
 use super::observe::certificates::Certificates;
-pub use crate::model::HistoryPage;
-use crate::model::log::Command;
-use crate::model::{Caller, Failure, Fault, Fence, KeyRange, KeyValue, Outcome, Revision, RevisionEvents};
-pub use crate::watch::Kinds;
 use bytes::Bytes;
 use std::sync::Arc;
 use std::time::Duration;
+pub use tenure_model::HistoryPage;
+use tenure_model::log::Command;
+use tenure_model::{Caller, Failure, Fault, Fence, KeyRange, KeyValue, Outcome, Revision, RevisionEvents};
+pub use tenure_watch::Kinds;
 
 /// The caller, timeout and options that accompany every operation.
 #[derive(Debug, Clone)]
@@ -71,7 +71,7 @@ impl Context {
 
     /// Returns a context for work done for the same caller after the response has begun.
     #[must_use]
-    pub(crate) fn for_follow_up(&self, timeout: Duration) -> Self {
+    pub fn for_follow_up(&self, timeout: Duration) -> Self {
         Self { trail: self.trail.clone(), ..Self::new(self.caller.clone(), timeout) }
     }
 
@@ -203,7 +203,7 @@ pub struct Change {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct HashReply {
+pub struct HashReply {
     /// 32 lower-case hex digits.
     pub hash: String,
     pub revision: Revision,
@@ -216,7 +216,7 @@ pub(crate) struct HashReply {
 pub struct SnapshotStream {
     pub revision: Revision,
     pub length: u64,
-    pub chunks: tokio::sync::mpsc::Receiver<Result<Bytes, crate::model::Fault>>,
+    pub chunks: tokio::sync::mpsc::Receiver<Result<Bytes, tenure_model::Fault>>,
 }
 
 #[derive(Debug, Clone)]
@@ -315,7 +315,7 @@ pub struct KnownMember {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct ClusterReply {
+pub struct ClusterReply {
     pub id: u64,
     pub members: Vec<ClusterMember>,
     /// The number of voters needed for a write.
@@ -352,7 +352,7 @@ pub(super) fn fault_to_failure(fault: &Fault) -> Failure {
 }
 
 /// Marks a failure that came after a write, so that the caller is not told that nothing happened.
-pub(crate) fn mark_outcome_unknown(failure: Failure) -> Failure {
+pub fn mark_outcome_unknown(failure: Failure) -> Failure {
     match failure {
         Failure::Unavailable { why, .. } => Failure::Unavailable { why, outcome: Outcome::Unknown },
         other => other,

@@ -1,12 +1,12 @@
 //! The disk interface of the log and the snapshots. It is a small trait, so that tests can inject crashes, short writes
 //! and errors, and lose unsynced data.
 
-use crate::model::Fault;
 use rustix::io::Errno;
 use std::fmt::Debug;
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
+use tenure_model::Fault;
 
 const HOST_ERRORS: [Errno; 8] =
     [Errno::MFILE, Errno::NFILE, Errno::NOMEM, Errno::NOSPC, Errno::DQUOT, Errno::ACCESS, Errno::PERM, Errno::ROFS];
@@ -51,17 +51,17 @@ pub(super) fn is_disk_full(error: &io::Error) -> bool {
 }
 
 /// Like `is_disk_full`.
-pub(crate) fn is_disk_full_fault(fault: &Fault) -> bool {
+pub fn is_disk_full_fault(fault: &Fault) -> bool {
     matches!(fault, Fault::Io { errno: Some(errno), .. } if is_disk_full(&io::Error::from_raw_os_error(*errno)))
 }
 
 /// Whether the error is due to a limit of the host or to missing permissions, and so says nothing about the file.
-pub(crate) fn is_host_error(error: &io::Error) -> bool {
+pub fn is_host_error(error: &io::Error) -> bool {
     Errno::from_io_error(error).is_some_and(|errno| HOST_ERRORS.contains(&errno))
 }
 
 /// Like `is_host_error`.
-pub(crate) fn is_host_fault(fault: &Fault) -> bool {
+pub fn is_host_fault(fault: &Fault) -> bool {
     matches!(fault, Fault::Io { errno: Some(errno), .. } if HOST_ERRORS.contains(&Errno::from_raw_os_error(*errno)))
 }
 
@@ -69,7 +69,7 @@ pub(crate) fn is_host_fault(fault: &Fault) -> bool {
 ///
 /// # Errors
 /// Any I/O error.
-pub(crate) fn read_fully(file: &dyn DiskFile, out: &mut [u8], at: u64) -> io::Result<usize> {
+pub fn read_fully(file: &dyn DiskFile, out: &mut [u8], at: u64) -> io::Result<usize> {
     let mut filled = 0;
     while filled < out.len() {
         match file.read_at(&mut out[filled..], at + filled as u64)? {
@@ -89,7 +89,7 @@ const FREE_STEP_BYTES: u64 = 8 * SYNC_STEP_BYTES;
 ///
 /// # Errors
 /// Any I/O error. The file may then be partly truncated.
-pub(crate) fn remove_incrementally(disk: &dyn Disk, path: &Path) -> io::Result<()> {
+pub fn remove_incrementally(disk: &dyn Disk, path: &Path) -> io::Result<()> {
     let file = disk.open(path)?;
     let mut length = file.len()?;
     while let Some(rest) = length.checked_sub(FREE_STEP_BYTES) {

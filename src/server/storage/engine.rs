@@ -4,12 +4,12 @@
 //! An engine has no delete operation. Space is reclaimed by dropping the whole engine. Nothing here is durable across a
 //! crash, and nothing needs to be.
 
-use crate::model::Fault;
 use bytes::Bytes;
 use std::fmt::Debug;
+use tenure_model::Fault;
 
 /// Entries that are written atomically.
-pub(crate) type EngineBatch = Vec<(Bytes, Bytes)>;
+pub type EngineBatch = Vec<(Bytes, Bytes)>;
 
 pub trait Engine: Debug + Send + Sync + 'static {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, Fault>;
@@ -28,7 +28,7 @@ pub trait Engine: Debug + Send + Sync + 'static {
 
 /// Takes the place of an engine that could not be created. It is empty, and every commit fails with that fault.
 #[derive(Debug)]
-pub(crate) struct MissingEngine(pub(crate) Fault);
+pub struct MissingEngine(pub Fault);
 
 impl Engine for MissingEngine {
     fn get(&self, _key: &[u8]) -> Result<Option<Bytes>, Fault> {

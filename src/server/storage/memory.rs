@@ -4,10 +4,10 @@
 //! entries mean.
 
 use super::engine::{Engine, EngineBatch};
-use crate::model::Fault;
 use bytes::Bytes;
 use parking_lot::RwLock;
 use std::collections::BTreeMap;
+use tenure_model::Fault;
 
 #[derive(Debug, Default)]
 pub struct MemoryEngine {
@@ -27,7 +27,7 @@ impl MemoryEngine {
     }
 
     #[cfg(test)]
-    pub(crate) fn entries(&self) -> BTreeMap<Bytes, Bytes> {
+    pub fn entries(&self) -> BTreeMap<Bytes, Bytes> {
         self.state.read().entries.clone()
     }
 
@@ -60,7 +60,7 @@ impl Engine for MemoryEngine {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::storage::engine_suite as suite;
+    use crate::engine_suite as suite;
 
     #[test]
     fn memory_engine_satisfies_the_engine_contract() {

@@ -117,7 +117,7 @@ planted_bugs! {
 
 impl PlantedBug {
     /// Returns whether this process was started with this bug.
-    pub(crate) fn is_active(self) -> bool {
+    pub fn is_active(self) -> bool {
         Self::find_selected() == Some(self)
     }
 
@@ -126,7 +126,7 @@ impl PlantedBug {
     /// # Panics
     /// If the name is unknown. Otherwise a mistyped name would look like a check that missed the bug.
     #[cfg(feature = "planted-bugs")]
-    pub(crate) fn find_selected() -> Option<Self> {
+    pub fn find_selected() -> Option<Self> {
         static SELECTED: std::sync::OnceLock<Option<PlantedBug>> = std::sync::OnceLock::new();
         *SELECTED.get_or_init(|| {
             let name = std::env::var("TENURE_MUTANT").ok().filter(|name| !name.is_empty())?;
@@ -138,7 +138,7 @@ impl PlantedBug {
 
     /// No bug is planted in this build.
     #[cfg(not(feature = "planted-bugs"))]
-    pub(crate) const fn find_selected() -> Option<Self> {
+    pub const fn find_selected() -> Option<Self> {
         None
     }
 }

@@ -6,13 +6,13 @@
 use super::disk::{Disk as _, SYNC_STEP_BYTES, remove_incrementally};
 use super::engine::{Engine, EngineBatch};
 use super::realdisk::RealDisk;
-use crate::model::{Fault, limits};
 use bytes::Bytes;
 use std::fs::File;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering};
+use tenure_model::{Fault, limits};
 
 /// sled's segment size. A file grows one segment at a time and keeps segments that are at least half full. With this
 /// size, a file takes about 1.8 times its content from 24 MiB on. With 8 MiB it takes three times at first. A tree node
@@ -40,7 +40,7 @@ const SYNC_INTERVAL_BYTES: u64 = 2 * SYNC_STEP_BYTES;
 const CACHES_WRITTEN_MAX: u64 = 8;
 
 #[derive(Debug)]
-pub(crate) struct SledEngine {
+pub struct SledEngine {
     db: ::sled::Db,
     decoys: OnceLock<::sled::Tree>,
     /// Bytes read since the last `let_go`.
@@ -72,7 +72,7 @@ impl SledEngine {
     ///
     /// # Errors
     /// A fault if the directory cannot be wiped or sled cannot open.
-    pub(crate) fn wipe_and_open(dir: &Path) -> Result<Self, Fault> {
+    pub fn wipe_and_open(dir: &Path) -> Result<Self, Fault> {
         wipe_dir(dir)?;
         Self::open_in_new_subdir(dir, limits::ENGINE_CACHE_BYTES)
     }
@@ -203,7 +203,7 @@ impl Engine for SledEngine {
 
 /// Creates databases under `state/`, each in its own directory.
 #[derive(Debug)]
-pub(crate) struct SledFactory {
+pub struct SledFactory {
     dir: PathBuf,
     cache_bytes: u64,
 }
@@ -213,19 +213,19 @@ impl SledFactory {
     ///
     /// # Errors
     /// A fault if the directory cannot be wiped.
-    pub(crate) fn new(dir: impl Into<PathBuf>) -> Result<Self, Fault> {
+    pub fn new(dir: impl Into<PathBuf>) -> Result<Self, Fault> {
         let dir = dir.into();
         wipe_dir(&dir)?;
         Ok(Self { dir, cache_bytes: limits::ENGINE_CACHE_BYTES })
     }
 
-    pub(crate) fn with_cache_bytes(self, cache_bytes: u64) -> Self {
+    pub fn with_cache_bytes(self, cache_bytes: u64) -> Self {
         Self { cache_bytes, ..self }
     }
 
     /// # Errors
     /// A fault if the database cannot be opened.
-    pub(crate) fn create_engine(&self) -> Result<SledEngine, Fault> {
+    pub fn create_engine(&self) -> Result<SledEngine, Fault> {
         SledEngine::open_in_new_subdir(&self.dir, self.cache_bytes)
     }
 }
@@ -233,7 +233,7 @@ impl SledFactory {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::storage::engine_suite as suite;
+    use crate::engine_suite as suite;
 
     #[test]
     fn sled_engine_satisfies_the_engine_contract() {
@@ -253,7 +253,7 @@ mod tests {
     #[ignore = "slow: scripts/test-long.sh runs it"]
     fn cache_eviction_reduces_resident_memory() {
         let done = std::process::Command::new(std::env::current_exe().unwrap())
-            .args(["--ignored", "--exact", "storage::sled::tests::isolated_closed_engine_frees_its_memory"])
+            .args(["--ignored", "--exact", "sled::tests::isolated_closed_engine_frees_its_memory"])
             .env("MALLOC_MMAP_THRESHOLD_", "8192")
             .output()
             .unwrap();

@@ -6,7 +6,6 @@
 
 use super::Fatal;
 use super::engine::{Engine, EngineBatch};
-use crate::model::{Fault, limits};
 use bytes::Bytes;
 use parking_lot::{Condvar, Mutex};
 use std::fmt::{self, Debug};
@@ -14,13 +13,14 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::Duration;
+use tenure_model::{Fault, limits};
 
 const TICK: Duration = Duration::from_secs(1);
 
 /// Gets the time for which a call has been hanging, about once a second. Returns whether that must end the process.
-pub(crate) type HangHandler = Arc<dyn Fn(Duration) -> bool + Send + Sync>;
+pub type HangHandler = Arc<dyn Fn(Duration) -> bool + Send + Sync>;
 
-pub(crate) struct WatchdogEngine<E> {
+pub struct WatchdogEngine<E> {
     engine: E,
     calls: Arc<CallTracker>,
     fatal: Fatal,
@@ -54,11 +54,11 @@ impl<E: Engine> WatchdogEngine<E> {
     /// # Errors
     /// A fault if the monitor's thread cannot be started.
     #[cfg(test)]
-    pub(crate) fn new(engine: E, fatal: Fatal) -> Result<Self, Fault> {
+    pub fn new(engine: E, fatal: Fatal) -> Result<Self, Fault> {
         Self::with_hang_handler(engine, fatal, Arc::new(|_| true))
     }
 
-    pub(crate) fn with_hang_handler(engine: E, fatal: Fatal, on_hang: HangHandler) -> Result<Self, Fault> {
+    pub fn with_hang_handler(engine: E, fatal: Fatal, on_hang: HangHandler) -> Result<Self, Fault> {
         Self::with_limit(engine, fatal, on_hang, TICK, limits::ENGINE_WATCHDOG_S)
     }
 
@@ -179,8 +179,8 @@ impl<E: Engine> Engine for WatchdogEngine<E> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::storage::engine_suite as suite;
-    use crate::storage::memory::MemoryEngine;
+    use crate::engine_suite as suite;
+    use crate::memory::MemoryEngine;
     use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 
     #[derive(Debug)]

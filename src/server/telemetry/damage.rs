@@ -7,19 +7,19 @@ use prometheus_client::metrics::counter::ConstCounter;
 use prometheus_client::registry::Registry;
 
 #[derive(Debug)]
-pub(crate) struct DamageSample {
-    pub(crate) incidents: u64,
-    pub(crate) repaired: u64,
-    pub(crate) unrepaired: u64,
-    pub(crate) blocked_replicas: u64,
-    pub(crate) lost_versions: u64,
-    pub(crate) lost_keys: u64,
+pub struct DamageSample {
+    pub incidents: u64,
+    pub repaired: u64,
+    pub unrepaired: u64,
+    pub blocked_replicas: u64,
+    pub lost_versions: u64,
+    pub lost_keys: u64,
     /// 0 until every group has been scrubbed.
-    pub(crate) scrubbed_at_ms: u64,
+    pub scrubbed_at_ms: u64,
 }
 
 /// Registers the metrics. Call it once per registry. `sample` is called at each scrape.
-pub(crate) fn register(registry: &mut Registry, sample: impl Fn() -> DamageSample + Send + Sync + 'static) {
+pub fn register(registry: &mut Registry, sample: impl Fn() -> DamageSample + Send + Sync + 'static) {
     register_scrape_callback(registry, move |encoder| {
         let sample = sample();
         for (name, help, count) in [

@@ -6,10 +6,10 @@ use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
 
 /// The major and minor version of etcd that every member claims to implement.
-pub(crate) const CLUSTER_VERSION: &str = "3.6";
+pub const CLUSTER_VERSION: &str = "3.6";
 
 /// Registers `etcd_cluster_version`, by which dashboards find etcd clusters.
-pub(crate) fn register_cluster_version(registry: &mut Registry) {
+pub fn register_cluster_version(registry: &mut Registry) {
     let one = Gauge::<i64>::default();
     one.set(1);
     let labelled = registry.sub_registry_with_label(("cluster_version".into(), CLUSTER_VERSION.into()));

@@ -7,33 +7,33 @@ use prometheus_client::registry::Registry;
 use std::fmt;
 
 #[derive(Debug, Default)]
-pub(crate) struct GroupsSample {
+pub struct GroupsSample {
     /// All groups, whether or not this member has a replica.
-    pub(crate) groups: Vec<GroupSample>,
-    pub(crate) replicas: Vec<ReplicaSample>,
-    pub(crate) is_moving: bool,
+    pub groups: Vec<GroupSample>,
+    pub replicas: Vec<ReplicaSample>,
+    pub is_moving: bool,
 }
 
 #[derive(Debug)]
-pub(crate) struct GroupSample {
-    pub(crate) group: u64,
-    pub(crate) members: usize,
-    pub(crate) namespaces: usize,
-    pub(crate) is_changing: bool,
+pub struct GroupSample {
+    pub group: u64,
+    pub members: usize,
+    pub namespaces: usize,
+    pub is_changing: bool,
 }
 
 #[derive(Debug)]
-pub(crate) struct ReplicaSample {
-    pub(crate) group: u64,
-    pub(crate) applied_index: u64,
-    pub(crate) keys: u64,
-    pub(crate) logical_bytes: u64,
-    pub(crate) watch_lag_revisions: u64,
-    pub(crate) metrics: Metrics,
+pub struct ReplicaSample {
+    pub group: u64,
+    pub applied_index: u64,
+    pub keys: u64,
+    pub logical_bytes: u64,
+    pub watch_lag_revisions: u64,
+    pub metrics: Metrics,
 }
 
 /// Registers the metrics. Call it once per registry. `sample` is called at each scrape.
-pub(crate) fn register(registry: &mut Registry, sample: impl Fn() -> GroupsSample + Send + Sync + 'static) {
+pub fn register(registry: &mut Registry, sample: impl Fn() -> GroupsSample + Send + Sync + 'static) {
     sampled::register_scrape_callback(registry, move |encoder| {
         let GroupsSample { groups, replicas, is_moving } = sample();
         if groups.is_empty() {

@@ -2,7 +2,6 @@
 
 use super::SECONDS;
 use super::totals::{Durations, RequestTotals};
-use crate::env::host_time;
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
@@ -10,6 +9,7 @@ use prometheus_client::metrics::histogram::Histogram;
 use prometheus_client::registry::{Registry, Unit};
 use std::sync::Arc;
 use std::time::Duration;
+use tenure_env::host_time;
 
 /// The labels of a gRPC method. Only existing methods get labels, so clients cannot invent new ones.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, EncodeLabelSet)]
@@ -84,7 +84,7 @@ impl Default for GrpcMetrics {
 
 impl GrpcMetrics {
     #[must_use]
-    pub(crate) fn new(registry: &mut Registry) -> Self {
+    pub fn new(registry: &mut Registry) -> Self {
         let metrics = Self::default();
         // As in the `etcd` module, a sub-registry puts these after our own metrics.
         let registry = registry.sub_registry_with_labels(std::iter::empty());
@@ -99,7 +99,7 @@ impl GrpcMetrics {
     }
 
     /// Returns `None` if the method has not been called yet.
-    pub(crate) fn read_totals(&self, method: GrpcMethod) -> Option<RequestTotals> {
+    pub fn read_totals(&self, method: GrpcMethod) -> Option<RequestTotals> {
         let requests = self.started.get(&method)?.get();
         let count = |code| Some(self.handled.get(&Handled::new(method, code))?.get());
         let errors = SERVER_ERRORS.into_iter().filter_map(count).sum();
@@ -112,17 +112,17 @@ impl GrpcMetrics {
     }
 
     /// Returns the counter of the bytes received.
-    pub(crate) fn received_bytes(&self) -> Counter {
+    pub fn received_bytes(&self) -> Counter {
         self.received.clone()
     }
 
     #[must_use]
-    pub(crate) fn begin(&self, method: GrpcMethod) -> GrpcCall {
+    pub fn begin(&self, method: GrpcMethod) -> GrpcCall {
         self.add_method(method).begin()
     }
 
     /// Makes the method appear in the metrics.
-    pub(crate) fn add_method(&self, method: GrpcMethod) -> Arc<MethodMetrics> {
+    pub fn add_method(&self, method: GrpcMethod) -> Arc<MethodMetrics> {
         Arc::new(MethodMetrics {
             method,
             started: self.started.get_or_create_owned(&method),
@@ -135,7 +135,7 @@ impl GrpcMetrics {
 
 /// The metrics of one method. A caller keeps them, because finding them by their labels is slow.
 #[derive(Debug)]
-pub(crate) struct MethodMetrics {
+pub struct MethodMetrics {
     method: GrpcMethod,
     started: Counter,
     succeeded: Counter,
@@ -144,7 +144,7 @@ pub(crate) struct MethodMetrics {
 }
 
 impl MethodMetrics {
-    pub(crate) fn begin(self: &Arc<Self>) -> GrpcCall {
+    pub fn begin(self: &Arc<Self>) -> GrpcCall {
         self.started.inc();
         GrpcCall { metrics: Arc::clone(self), started_at: host_time(), code: CANCELED }
     }
@@ -152,18 +152,18 @@ impl MethodMetrics {
 
 /// A call in progress. Dropping it counts it as finished, with status `Canceled` unless `note_end` was called.
 #[derive(Debug)]
-pub(crate) struct GrpcCall {
+pub struct GrpcCall {
     metrics: Arc<MethodMetrics>,
     started_at: Duration,
     code: usize,
 }
 
 impl GrpcCall {
-    pub(crate) fn note_sent(&self, bytes: usize) {
+    pub fn note_sent(&self, bytes: usize) {
         self.metrics.all.sent.inc_by(bytes as u64);
     }
 
-    pub(crate) fn note_end(&mut self, code: usize) {
+    pub fn note_end(&mut self, code: usize) {
         self.code = code;
     }
 }

@@ -39,7 +39,7 @@ struct OperationMetrics {
 impl HttpMetrics {
     /// Registers `tenure_http_…`. The `operation` label only takes the values in `operations`.
     #[must_use]
-    pub(crate) fn new(registry: &mut Registry, operations: &[&'static str]) -> Self {
+    pub fn new(registry: &mut Registry, operations: &[&'static str]) -> Self {
         let registry = registry.sub_registry_with_prefix("tenure_http");
         let requests = Family::<RequestLabels, Counter>::default();
         let durations = Family::<DurationLabels, Histogram>::new_with_constructor(|| Histogram::new(SECONDS));
@@ -63,7 +63,7 @@ impl HttpMetrics {
     }
 
     /// Records a request. An operation index or status that is out of range is not counted.
-    pub(crate) fn observe(&self, operation: usize, status: u16, took: Option<Duration>) {
+    pub fn observe(&self, operation: usize, status: u16, took: Option<Duration>) {
         if let Some(metrics) = self.operations.get(operation) {
             if let Some(counter) =
                 usize::from(status / 100).checked_sub(1).and_then(|class| metrics.by_class.get(class))
@@ -77,7 +77,7 @@ impl HttpMetrics {
     }
 
     /// Returns `None` if the operation has not been requested yet.
-    pub(crate) fn read_totals(&self, operation: usize) -> Option<RequestTotals> {
+    pub fn read_totals(&self, operation: usize) -> Option<RequestTotals> {
         let OperationMetrics { by_class, duration } = self.operations.get(operation)?;
         let requests = by_class.iter().map(Counter::get).sum();
         let [.., errors] = by_class;
@@ -88,7 +88,7 @@ impl HttpMetrics {
         })
     }
 
-    pub(crate) fn count_panic(&self) {
+    pub fn count_panic(&self) {
         self.panics.inc();
     }
 }

@@ -7,16 +7,16 @@ use prometheus_client::registry::Registry;
 use std::sync::Arc;
 
 #[derive(Debug)]
-pub(crate) struct LimitSample {
-    pub(crate) namespace: Arc<str>,
-    pub(crate) name: &'static str,
-    pub(crate) used: u64,
-    pub(crate) limit: u64,
-    pub(crate) is_reached: bool,
+pub struct LimitSample {
+    pub namespace: Arc<str>,
+    pub name: &'static str,
+    pub used: u64,
+    pub limit: u64,
+    pub is_reached: bool,
 }
 
 /// Registers the metrics. Call it once per registry. `sample` is called at each scrape.
-pub(crate) fn register(registry: &mut Registry, sample: impl Fn() -> Vec<LimitSample> + Send + Sync + 'static) {
+pub fn register(registry: &mut Registry, sample: impl Fn() -> Vec<LimitSample> + Send + Sync + 'static) {
     register_scrape_callback(registry, move |encoder| {
         let samples = sample();
         if samples.is_empty() {

@@ -4,18 +4,18 @@
 //! trace = per message. Values, tokens and passwords are never logged, keys at debug only.
 
 use super::stderr::{self, Priority};
-use crate::env::TaskSet;
 use parking_lot::Mutex;
 use std::fmt;
 use std::io::{self, IsTerminal};
 use std::sync::Arc;
 use std::time::Duration;
+use tenure_env::TaskSet;
 use thiserror::Error;
 use tracing_subscriber::field::RecordFields;
 use tracing_subscriber::filter::{LevelFilter, Targets};
 use tracing_subscriber::fmt::format::{DefaultFields, FormatFields, Writer};
 use tracing_subscriber::fmt::time::{FormatTime as _, SystemTime};
-use tracing_subscriber::fmt::writer::MakeWriterExt as _;
+use tracing_subscriber::fmt::writer::MakeWriter;
 use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::{SubscriberInitExt, TryInitError};
 use tracing_subscriber::{Layer, Registry, reload};
@@ -110,13 +110,26 @@ impl LevelSpec {
         };
         let quiet = QUIET_LIBRARIES.into_iter().filter(move |(library, _)| unasked(library));
         let quiet = quiet.map(|(library, level)| format!("{library}={}", level.min(self.default_level)));
-        quiet.chain(self.targets.iter().map(|(target, level)| format!("{target}={level}")))
+        quiet.chain(self.targets.iter().map(|(target, level)| format!("{}={level}", to_module_path(target))))
     }
 
     fn build_filter(&self) -> Targets {
         let parts = self.directives().filter_map(|directive| directive.parse::<Targets>().ok());
         parts.fold(Targets::new(), Targets::with_targets).with_default(self.default_level)
     }
+}
+
+/// Users know the server's modules as those of one program: `tenure::raft::link` is `tenure_raft::link` in the code.
+fn to_module_path(target: &str) -> String {
+    target.strip_prefix("tenure::").map_or_else(|| target.to_owned(), |rest| format!("tenure_{rest}"))
+}
+
+/// Returns the target that log lines show for a module. The crates outside the server keep their names.
+#[must_use]
+pub fn to_log_target(module_path: &str) -> String {
+    let is_server = |rest: &&str| !matches!(rest.split("::").next(), Some("client" | "commands" | "dial"));
+    let rest = module_path.strip_prefix("tenure_").filter(is_server);
+    rest.map_or_else(|| module_path.to_owned(), |rest| format!("tenure::{rest}"))
 }
 
 fn parse_level(text: &str) -> Option<LevelFilter> {
@@ -133,7 +146,7 @@ fn parse_level(text: &str) -> Option<LevelFilter> {
 
 impl LogFormat {
     #[must_use]
-    pub(crate) fn is_json(self) -> bool {
+    pub fn is_json(self) -> bool {
         match self {
             Self::Auto => !io::stderr().is_terminal(),
             Self::Text => false,
@@ -167,12 +180,42 @@ fn escape_controls(text: &str) -> String {
     escaped
 }
 
+struct EntryWriters {
+    is_json: bool,
+}
+
+impl MakeWriter<'_> for EntryWriters {
+    type Writer = EntryWriter;
+
+    fn make_writer(&self) -> EntryWriter {
+        EntryWriter { priority: Priority::Normal, module_path: String::new(), is_json: self.is_json }
+    }
+
+    fn make_writer_for(&self, event: &tracing::Metadata<'_>) -> EntryWriter {
+        let priority = if *event.level() == tracing::Level::ERROR { Priority::Urgent } else { Priority::Normal };
+        EntryWriter { priority, module_path: event.target().to_owned(), is_json: self.is_json }
+    }
+}
+
 /// The formatter writes each log entry in one call.
-struct EntryWriter(Priority);
+struct EntryWriter {
+    priority: Priority,
+    module_path: String,
+    is_json: bool,
+}
+
+impl EntryWriter {
+    /// The target follows the fields in JSON, and precedes them in text. The fields may hold the same words.
+    fn rename_target(&self, entry: &str) -> String {
+        let path = &self.module_path;
+        let parts = if self.is_json { entry.rsplit_once(path) } else { entry.split_once(path) };
+        parts.map_or_else(|| entry.to_owned(), |(before, after)| format!("{before}{}{after}", to_log_target(path)))
+    }
+}
 
 impl io::Write for EntryWriter {
     fn write(&mut self, entry: &[u8]) -> io::Result<usize> {
-        stderr::write(entry, self.0);
+        stderr::write(self.rename_target(&String::from_utf8_lossy(entry)).as_bytes(), self.priority);
         Ok(entry.len())
     }
 
@@ -184,11 +227,11 @@ impl io::Write for EntryWriter {
 const GAP_MESSAGE: &str = "dropped log lines, because standard error was blocked or failed";
 
 fn format_text_gap(lines: u64) -> String {
-    format!("{}  WARN {}: {GAP_MESSAGE} dropped_lines={lines}\n", format_log_time(), module_path!())
+    format!("{}  WARN {}: {GAP_MESSAGE} dropped_lines={lines}\n", format_log_time(), to_log_target(module_path!()))
 }
 
 fn format_json_gap(lines: u64) -> String {
-    let (time, target) = (format_log_time(), module_path!());
+    let (time, target) = (format_log_time(), to_log_target(module_path!()));
     let entry = serde_json::json!({
         "timestamp": time, "level": "WARN", "message": GAP_MESSAGE, "dropped_lines": lines, "target": target,
     });
@@ -205,8 +248,7 @@ fn format_log_time() -> String {
 pub fn install(format: LogFormat, level: &str) -> Result<LogControl, LogError> {
     let level = LevelSpec::parse(level)?;
     let (filter, handle) = reload::Layer::new(level.build_filter());
-    let errors = (|| EntryWriter(Priority::Urgent)).with_max_level(tracing::Level::ERROR);
-    let lines = tracing_subscriber::fmt::layer().with_writer(errors.or_else(|| EntryWriter(Priority::Normal)));
+    let lines = tracing_subscriber::fmt::layer().with_writer(EntryWriters { is_json: format.is_json() });
     stderr::set_gap_format(if format.is_json() { format_json_gap } else { format_text_gap });
     let lines = if format.is_json() {
         lines.json().flatten_event(true).with_current_span(false).boxed()
@@ -231,17 +273,17 @@ impl LogControl {
     }
 
     #[must_use]
-    pub(crate) fn level(&self) -> String {
+    pub fn level(&self) -> String {
         self.shared.level.lock().current.text.clone()
     }
 
     /// Sets the level permanently.
-    pub(crate) fn set(&self, level: &str) -> Result<(), LogError> {
+    pub fn set(&self, level: &str) -> Result<(), LogError> {
         self.change_level(LevelSpec::parse(level)?, None).map(drop)
     }
 
     /// Sets the level for `duration`. The previous level is then restored, unless the level was changed again.
-    pub(crate) fn set_for(&self, level: &str, duration: Duration, tasks: &TaskSet) -> Result<(), LogError> {
+    pub fn set_for(&self, level: &str, duration: Duration, tasks: &TaskSet) -> Result<(), LogError> {
         let before = self.shared.level.lock().current.clone();
         let Some(mine) = self.change_level(LevelSpec::parse(level)?, None)? else { return Ok(()) };
         let control = self.clone();
@@ -333,10 +375,24 @@ mod tests {
         let found = parse_directives("debug,openraft=debug,sled::pagecache=trace,tenure::raft=trace");
         assert!(found.contains(&"openraft=debug".to_owned()) && !found.contains(&"openraft::raft=off".to_owned()));
         assert!(found.contains(&"sled::pagecache=trace".to_owned()) && !found.contains(&"sled=warn".to_owned()));
-        assert!(found.contains(&"tenure::raft=trace".to_owned()) && found.contains(&"hyper=info".to_owned()));
+        assert!(found.contains(&"tenure_raft=trace".to_owned()) && found.contains(&"hyper=info".to_owned()));
         assert!(
             parse_directives("debug,sledge=trace").contains(&"sled=warn".to_owned()),
             "another's name is not its own"
         );
+    }
+
+    #[test]
+    fn target_names_a_module_of_one_program() {
+        let rename = |path: &str, is_json, entry| {
+            EntryWriter { priority: Priority::Normal, module_path: path.to_owned(), is_json }.rename_target(entry)
+        };
+        assert_eq!(rename("tenure_raft", false, "INFO tenure_raft: tenure_raft"), "INFO tenure::raft: tenure_raft");
+        let json = r#"{"message":"tenure_api::etcd","target":"tenure_api::etcd"}"#;
+        assert_eq!(
+            rename("tenure_api::etcd", true, json),
+            r#"{"message":"tenure_api::etcd","target":"tenure::api::etcd"}"#
+        );
+        assert_eq!(rename("tenure_client", false, "WARN tenure_client: x"), "WARN tenure_client: x");
     }
 }

@@ -52,19 +52,19 @@ where
 }
 
 /// Registers the gauge of how far log time is ahead of the wall clock. `sample` is called at each scrape.
-pub(crate) fn register_log_time_ahead(registry: &mut Registry, sample: impl Fn() -> u64 + Send + Sync + 'static) {
+pub fn register_log_time_ahead(registry: &mut Registry, sample: impl Fn() -> u64 + Send + Sync + 'static) {
     let help = "How far the time of the newest write is ahead of this member's clock";
     register_gauges(registry, move || [("tenure_log_time_ahead_seconds", help, sample())]);
 }
 
 /// What only `doctor` needs to know about a member.
-pub(crate) struct UpkeepSample {
-    pub(crate) secret_checksum: u64,
-    pub(crate) is_erasure_incomplete: bool,
-    pub(crate) whole_snapshots: u64,
+pub struct UpkeepSample {
+    pub secret_checksum: u64,
+    pub is_erasure_incomplete: bool,
+    pub whole_snapshots: u64,
 }
 
-pub(crate) fn register_upkeep(registry: &mut Registry, sample: impl Fn() -> UpkeepSample + Send + Sync + 'static) {
+pub fn register_upkeep(registry: &mut Registry, sample: impl Fn() -> UpkeepSample + Send + Sync + 'static) {
     register_gauges(registry, move || {
         let UpkeepSample { secret_checksum, is_erasure_incomplete, whole_snapshots } = sample();
         [
@@ -76,7 +76,7 @@ pub(crate) fn register_upkeep(registry: &mut Registry, sample: impl Fn() -> Upke
 }
 
 /// Registers the gauge of secrets that other users of the host can read. `sample` returns the names of their settings.
-pub(crate) fn register_exposed_secrets(
+pub fn register_exposed_secrets(
     registry: &mut Registry,
     sample: impl Fn() -> Vec<&'static str> + Send + Sync + 'static,
 ) {
@@ -93,7 +93,7 @@ pub(crate) fn register_exposed_secrets(
 }
 
 /// Registers the gauge of namespaces that are read-only because their data is damaged. `sample` returns their names.
-pub(crate) fn register_stopped_namespaces(
+pub fn register_stopped_namespaces(
     registry: &mut Registry,
     sample: impl Fn() -> Vec<Arc<str>> + Send + Sync + 'static,
 ) {

@@ -22,31 +22,31 @@ const ADDRESS_LIMITS: [(Resource, &str); 2] = [(Resource::As, "VmSize:"), (Resou
 
 /// The memory that counts towards a limit, and that limit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct MemoryUse {
-    pub(crate) used_bytes: u64,
-    pub(crate) limit_bytes: u64,
+pub struct MemoryUse {
+    pub used_bytes: u64,
+    pub limit_bytes: u64,
 }
 
 impl MemoryUse {
-    pub(crate) fn percent(self) -> u64 {
+    pub fn percent(self) -> u64 {
         self.used_bytes.saturating_mul(100) / self.limit_bytes.max(1)
     }
 
-    pub(crate) fn free_bytes(self) -> u64 {
+    pub fn free_bytes(self) -> u64 {
         self.limit_bytes.saturating_sub(self.used_bytes)
     }
 }
 
 /// The limits that apply to this process.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct MemoryLimits {
+pub struct MemoryLimits {
     /// Each limit, with the line of `/proc/self/status` that counts towards it.
     limits: Vec<(u64, &'static str)>,
 }
 
 impl MemoryLimits {
     /// Reads the limits of the host, the cgroup and `ulimit`. A `configured` limit replaces the first two, and 0 all.
-    pub(crate) fn read(configured: Option<u64>) -> Self {
+    pub fn read(configured: Option<u64>) -> Self {
         if configured == Some(0) {
             return Self::default();
         }
@@ -65,12 +65,12 @@ impl MemoryLimits {
         Self { limits }
     }
 
-    pub(crate) fn lowest_bytes(&self) -> Option<u64> {
+    pub fn lowest_bytes(&self) -> Option<u64> {
         self.limits.iter().map(|(bytes, _)| *bytes).min()
     }
 
     /// Returns the use of the limit that is closest to being reached.
-    pub(crate) fn measure_use(&self) -> Option<MemoryUse> {
+    pub fn measure_use(&self) -> Option<MemoryUse> {
         self.find_highest_use(&fs::read_to_string("/proc/self/status").ok()?)
     }
 
@@ -92,7 +92,7 @@ pub fn has_tight_address_limit() -> bool {
 }
 
 /// Returns how much memory the host has available for all its processes.
-pub(crate) fn read_available_bytes() -> Option<u64> {
+pub fn read_available_bytes() -> Option<u64> {
     read_host_bytes("MemAvailable:")
 }
 
@@ -120,7 +120,7 @@ fn parse_kib_line(text: &str, name: &str) -> Option<u64> {
 }
 
 /// Registers the gauges of the latest measurement. Both are 0 while no limit is known.
-pub(crate) fn register(registry: &mut Registry, sample: impl Fn() -> Option<MemoryUse> + Send + Sync + 'static) {
+pub fn register(registry: &mut Registry, sample: impl Fn() -> Option<MemoryUse> + Send + Sync + 'static) {
     register_gauges(registry, move || {
         let (used, limit) = sample().map_or((0, 0), |memory| (memory.used_bytes, memory.limit_bytes));
         [

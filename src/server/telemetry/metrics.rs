@@ -116,7 +116,7 @@ impl Metrics {
         registry.register_with_unit("peer_sent", help, Unit::Bytes, peers.sent_bytes.clone());
         let help = "Bytes of messages from other members";
         registry.register_with_unit("peer_received", help, Unit::Bytes, peers.received_bytes.clone());
-        registry.register("build", "The release that runs", super::build::new_info_metric());
+        registry.register("build", "The release that runs", super::build_info::new_info_metric());
         let wal_stall = Gauge::<f64, AtomicU64>::default();
         let help = "How long a disk has hung, once that counts as a stall; otherwise 0";
         registry.register_with_unit("wal_stall", help, Unit::Seconds, wal_stall.clone());

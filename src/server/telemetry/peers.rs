@@ -21,7 +21,7 @@ pub struct PeerMetrics {
 
 /// Calls to one peer.
 #[derive(Debug, Clone)]
-pub(crate) struct PeerCalls {
+pub struct PeerCalls {
     pub failures: Counter,
     /// The round-trip time of heartbeats.
     pub round_trip: Histogram,
@@ -36,7 +36,7 @@ impl Default for PeerCalls {
 impl PeerMetrics {
     /// Returns the metrics for calls to one peer. Keep the result, to avoid a lookup on every call.
     #[must_use]
-    pub(crate) fn calls_to(&self, id: u64) -> PeerCalls {
+    pub fn calls_to(&self, id: u64) -> PeerCalls {
         self.calls.lock().entry(id).or_default().clone()
     }
 

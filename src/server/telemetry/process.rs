@@ -60,7 +60,7 @@ pub fn resident_bytes() -> Option<u64> {
 }
 
 /// Returns the user and system time of this process, if the system reports it.
-pub(crate) fn cpu_time() -> Option<Duration> {
+pub fn cpu_time() -> Option<Duration> {
     Duration::try_from_secs_f64(read_usage()?.cpu_seconds).ok()
 }
 

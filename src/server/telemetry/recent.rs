@@ -19,18 +19,18 @@ const DURATIONS_MIN: f64 = 3.0;
 
 /// The running totals at one moment.
 #[derive(Debug, Default)]
-pub(crate) struct Reading {
-    pub(crate) leader_changes: u64,
-    pub(crate) refusals: u64,
-    pub(crate) mass_expired_leases: u64,
+pub struct Reading {
+    pub leader_changes: u64,
+    pub refusals: u64,
+    pub mass_expired_leases: u64,
     /// By group.
-    pub(crate) flushes: BTreeMap<u64, DurationSum>,
+    pub flushes: BTreeMap<u64, DurationSum>,
     /// By the peer's name.
-    pub(crate) round_trips: BTreeMap<String, DurationSum>,
+    pub round_trips: BTreeMap<String, DurationSum>,
 }
 
 /// Registers the gauges, and returns the task that keeps their history.
-pub(crate) fn register<F>(registry: &mut Registry, read: F) -> impl Future<Output = ()> + use<F>
+pub fn register<F>(registry: &mut Registry, read: F) -> impl Future<Output = ()> + use<F>
 where
     F: Fn() -> Reading + Clone + Send + Sync + 'static,
 {

@@ -9,15 +9,15 @@ use std::time::Duration;
 
 /// The totals of one or more operations.
 #[derive(Debug, Default)]
-pub(crate) struct RequestTotals {
-    pub(crate) requests: u64,
+pub struct RequestTotals {
+    pub requests: u64,
     /// Requests that failed through the server's fault.
-    pub(crate) errors: u64,
-    pub(crate) durations: Durations,
+    pub errors: u64,
+    pub durations: Durations,
 }
 
 impl RequestTotals {
-    pub(crate) fn add(&mut self, other: Self) {
+    pub fn add(&mut self, other: Self) {
         self.requests += other.requests;
         self.errors += other.errors;
         self.durations.add(other.durations);
@@ -35,13 +35,13 @@ fn encode_histogram(histogram: &Histogram) -> String {
 
 /// The number of durations in a histogram, and their sum.
 #[derive(Debug, Clone, Copy, Default)]
-pub(crate) struct DurationSum {
+pub struct DurationSum {
     pub(super) count: f64,
     pub(super) seconds: f64,
 }
 
 impl DurationSum {
-    pub(crate) fn from_histogram(histogram: &Histogram) -> Self {
+    pub fn from_histogram(histogram: &Histogram) -> Self {
         let text = encode_histogram(histogram);
         let read = |name| text.lines().find_map(|line| line.strip_prefix(name)?.parse().ok()).unwrap_or(0.0);
         Self { count: read("durations_count "), seconds: read("durations_sum ") }
@@ -57,11 +57,11 @@ struct Bucket {
 
 /// The number of durations in each bucket. Buckets may overlap, because histograms with different bounds are added up.
 #[derive(Debug, Default)]
-pub(crate) struct Durations(BTreeMap<Bucket, u64>);
+pub struct Durations(BTreeMap<Bucket, u64>);
 
 impl Durations {
     /// Reads a histogram of seconds.
-    pub(crate) fn from_histogram(histogram: &Histogram) -> Self {
+    pub fn from_histogram(histogram: &Histogram) -> Self {
         let text = encode_histogram(histogram);
         let (mut buckets, mut from_us, mut below) = (BTreeMap::new(), 0, 0);
         for (bound, count) in text.lines().filter_map(|line| line.split_once("{le=\"")?.1.split_once("\"} ")) {
@@ -81,7 +81,7 @@ impl Durations {
 
     /// Estimates the 99th percentile of the durations that were added since `earlier`. Like Prometheus, it assumes that
     /// they are spread evenly within a bucket. Returns `None` if there are none.
-    pub(crate) fn estimate_p99_us_since(&self, earlier: &Self) -> Option<u64> {
+    pub fn estimate_p99_us_since(&self, earlier: &Self) -> Option<u64> {
         let added = |(bucket, count): (&Bucket, &u64)| {
             let count = count.saturating_sub(earlier.0.get(bucket).copied().unwrap_or(0));
             (count > 0).then_some((*bucket, u128::from(count)))

@@ -1,7 +1,7 @@
 //! Selects the events of a revision that a watcher asked for.
 
-use crate::model::{Event, EventKind, KeyRange, RevisionEvents};
 use std::sync::Arc;
+use tenure_model::{Event, EventKind, KeyRange, RevisionEvents};
 
 /// Which kinds of events are wanted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

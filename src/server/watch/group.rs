@@ -11,11 +11,11 @@ use super::filter::EventFilter;
 use super::index::{Index, VisibleRanges};
 use super::live::{LiveWatchers, Mailbox, Registration, Shared};
 use super::ring::RingRead;
-use crate::model::{KeyRange, Revision, RevisionEvents};
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use tenure_model::{KeyRange, Revision, RevisionEvents};
 
 /// A reader's label for one of its watchers. The hub does not interpret it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -78,14 +78,14 @@ impl Group {
     }
 
     /// Waits until there may be events for a member. Cancel-safe.
-    pub(crate) async fn wait_for_events(&self) {
+    pub async fn wait_for_events(&self) {
         self.inner.slot.wake.wait().await;
     }
 
     /// Passes each member's ready events to `hand`, without waiting. If `hand` returns false, that member leaves the
     /// group and reads those events by itself. Returns true if more events remain, in which case `wait_for_events`
     /// wakes again.
-    pub(crate) fn deliver_events(&self, mut hand: impl FnMut(Delivery<'_>) -> bool) -> bool {
+    pub fn deliver_events(&self, mut hand: impl FnMut(Delivery<'_>) -> bool) -> bool {
         let Inner { shared, slot, members, .. } = &*self.inner;
         let mut members = members.lock();
         match (slot.take_hint(), members.behind) {
@@ -153,7 +153,7 @@ impl Group {
     /// Returns the revision up to which the group has delivered everything, and the tag ids of its current members,
     /// including those with a future start.
     #[must_use]
-    pub(crate) fn progress_and_member_ids(&self) -> (Revision, BTreeSet<i64>) {
+    pub fn progress_and_member_ids(&self) -> (Revision, BTreeSet<i64>) {
         let ids = self.inner.members.lock().members.values().map(|member| member.tag.id).collect();
         (self.next_undelivered_revision() - 1, ids)
     }

@@ -6,15 +6,15 @@ use super::index::to_visible_ranges;
 use super::live::{HubOptions, LiveWatchers, Mailbox, Reader, Shared};
 use super::ring::Ring;
 use super::watcher::{KeyWait, WatchSpec, Watcher};
-use crate::env::TaskSet;
-use crate::model::{Failure, KeyRange, Rejection, Revision, RevisionEvents, limits};
-use crate::telemetry::Metrics;
 use bytes::Bytes;
 use parking_lot::{Mutex, RwLock};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicUsize, Ordering};
+use tenure_env::TaskSet;
+use tenure_model::{Failure, KeyRange, Rejection, Revision, RevisionEvents, limits};
+use tenure_telemetry::Metrics;
 use tokio::sync::{Notify, Semaphore};
 
 /// The number of readers that the hub's task wakes before it yields. Each has work to do, and requests should not wait
@@ -29,7 +29,7 @@ pub struct Hub {
 
 /// How far the streams are behind what was published.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(crate) struct Lag {
+pub struct Lag {
     /// The number of revisions that the slowest stream has yet to deliver or skip. 0 if no stream has any waiting.
     pub slowest_revisions: u64,
     /// The number of streams that are currently reading from history.
@@ -132,7 +132,7 @@ impl Hub {
     }
 
     /// Makes every watcher return `Nudged`, to signal that something its caller depends on has changed.
-    pub(crate) fn nudge_watchers(&self) {
+    pub fn nudge_watchers(&self) {
         for slot in self.shared.live.lock().slots.values() {
             slot.nudged.store(true, Ordering::Release);
             slot.wake.notify();
@@ -153,13 +153,13 @@ impl Hub {
 
     /// Returns the number of open streams and key waits.
     #[must_use]
-    pub(crate) fn stream_count(&self) -> usize {
+    pub fn stream_count(&self) -> usize {
         self.shared.streams.load(Ordering::Acquire)
     }
 
     /// Returns the watched ranges in which any of these keys is visible.
     #[must_use]
-    pub(crate) fn find_watched_ranges(&self, keys: &[Bytes]) -> Vec<Watched> {
+    pub fn find_watched_ranges(&self, keys: &[Bytes]) -> Vec<Watched> {
         let mut ranges: BTreeMap<KeyRange, usize> = BTreeMap::new();
         let live = self.shared.live.lock();
         for key in keys {
@@ -174,7 +174,7 @@ impl Hub {
 
     /// Measures how far streams are behind. Visits every stream, so use it for metrics scrapes, not on a hot path.
     #[must_use]
-    pub(crate) fn lag(&self) -> Lag {
+    pub fn lag(&self) -> Lag {
         let published = self.revision();
         let slots: Vec<Arc<Mailbox>> = {
             let live = self.shared.live.lock();
@@ -190,7 +190,7 @@ impl Hub {
 
     /// Returns the streams that still have a revision up to `published` waiting, slowest first. Visits every stream.
     #[must_use]
-    pub(crate) fn list_slow_watches(&self, published: Revision, most: usize) -> Vec<SlowWatch> {
+    pub fn list_slow_watches(&self, published: Revision, most: usize) -> Vec<SlowWatch> {
         let newest = self.revision();
         let slots: Vec<Arc<Mailbox>> = self.shared.live.lock().slots.values().cloned().collect();
         let due = |slot: Arc<Mailbox>| Some((slot.first_pending_revision().filter(|first| *first <= published)?, slot));
@@ -243,14 +243,14 @@ impl Hub {
     }
 
     /// Registers a wait for changes to one key, without their content. Register first, then read the key, then wait.
-    pub(crate) fn register_key_wait(&self, key: Bytes) -> Result<KeyWait, Failure> {
+    pub fn register_key_wait(&self, key: Bytes) -> Result<KeyWait, Failure> {
         let (registration, _) = self.shared.register_watcher(to_visible_ranges(&[KeyRange::key(key)]))?;
         Ok(KeyWait::new(registration))
     }
 
     /// Creates a group for watchers that are polled by one task.
     #[must_use]
-    pub(crate) fn create_group(&self) -> Group {
+    pub fn create_group(&self) -> Group {
         let mut live = self.shared.live.lock();
         live.next_id += 1;
         let (id, slot) = (live.next_id, Arc::new(Mailbox::default()));

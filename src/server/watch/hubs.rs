@@ -6,12 +6,12 @@
 use super::HubOptions;
 use super::hub::{Hub, Lag, SlowWatch};
 use super::stored::StoreHistory;
-use crate::machine::{Changes, Readers};
-use crate::model::namespace::DEFAULT_ID;
-use crate::model::{NamespaceId, Rejection, Revision, limits};
 use parking_lot::{Mutex, RwLock};
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use tenure_machine::{Changes, Readers};
+use tenure_model::namespace::DEFAULT_ID;
+use tenure_model::{NamespaceId, Rejection, Revision, limits};
 use tokio_util::sync::CancellationToken;
 
 /// A cheap handle to the hubs of all namespaces.
@@ -41,7 +41,7 @@ impl Hubs {
     ///
     /// # Errors
     /// `NamespaceNotFound` if the namespace was deleted.
-    pub(crate) fn get_or_create(&self, namespace: NamespaceId, readers: &Readers) -> Result<Hub, Rejection> {
+    pub fn get_or_create(&self, namespace: NamespaceId, readers: &Readers) -> Result<Hub, Rejection> {
         if let Some(hub) = self.all.read().get(&namespace) {
             return Ok(hub.clone());
         }
@@ -77,7 +77,7 @@ impl Hubs {
     }
 
     /// Returns a child of `parent` that is also cancelled when the namespace moves away, or `None` if it is gone.
-    pub(crate) fn get_departure_token(
+    pub fn get_departure_token(
         &self,
         namespace: NamespaceId,
         parent: &CancellationToken,
@@ -89,13 +89,13 @@ impl Hubs {
     }
 
     /// Cancels a namespace's departure token. Call it before `remove_namespace`.
-    pub(crate) fn announce_departure(&self, namespace: NamespaceId) {
+    pub fn announce_departure(&self, namespace: NamespaceId) {
         let token = self.departures.lock().remove(&namespace);
         token.inspect(CancellationToken::cancel);
     }
 
     /// Ends the watchers of a namespace that was deleted or has moved away.
-    pub(crate) fn remove_namespace(&self, namespace: NamespaceId) {
+    pub fn remove_namespace(&self, namespace: NamespaceId) {
         self.departures.lock().remove(&namespace);
         if let Some(hub) = self.all.write().remove(&namespace) {
             hub.shut_down();
@@ -103,7 +103,7 @@ impl Hubs {
     }
 
     /// Makes every watcher check its rights again.
-    pub(crate) fn nudge_watchers(&self) {
+    pub fn nudge_watchers(&self) {
         self.all.read().values().for_each(Hub::nudge_watchers);
     }
 
@@ -114,7 +114,7 @@ impl Hubs {
     }
 
     /// Returns how far streams are behind, across all namespaces. Visits every stream.
-    pub(crate) fn lag(&self) -> Lag {
+    pub fn lag(&self) -> Lag {
         let hubs = self.all.read().clone();
         hubs.values().map(Hub::lag).fold(Lag::default(), |total, lag| Lag {
             slowest_revisions: total.slowest_revisions.max(lag.slowest_revisions),
@@ -124,7 +124,7 @@ impl Hubs {
 
     /// The slowest streams of all namespaces, among those that have had events waiting since `published`.
     #[must_use]
-    pub(crate) fn list_slow_watches(
+    pub fn list_slow_watches(
         &self,
         published: &BTreeMap<NamespaceId, Revision>,
         most: usize,
@@ -143,13 +143,13 @@ impl Hubs {
 
     /// The number of open streams and waits in one namespace.
     #[must_use]
-    pub(crate) fn stream_count_in(&self, namespace: NamespaceId) -> usize {
+    pub fn stream_count_in(&self, namespace: NamespaceId) -> usize {
         self.all.read().get(&namespace).map_or(0, Hub::stream_count)
     }
 
     /// The number of open streams and waits in all namespaces.
     #[must_use]
-    pub(crate) fn stream_count(&self) -> usize {
+    pub fn stream_count(&self) -> usize {
         self.all.read().values().map(Hub::stream_count).sum()
     }
 }

@@ -1,9 +1,9 @@
 //! Finds the watchers of a key: an exact-key map for single keys and an interval tree for ranges.
 
 use super::intervals::IntervalTree;
-use crate::model::KeyRange;
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
+use tenure_model::KeyRange;
 
 #[derive(Debug)]
 pub(super) struct Index<T> {

@@ -4,10 +4,10 @@
 //! share a node, so ten thousand watchers of one prefix are one node. Priorities come from a counter passed through a
 //! mixing function. Callers choose ranges, not priorities, so the depth stays logarithmic.
 
-use crate::model::KeyRange;
 use bytes::Bytes;
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
+use tenure_model::KeyRange;
 
 #[derive(Debug)]
 pub(super) struct IntervalTree<T> {

@@ -8,15 +8,15 @@
 use super::History;
 use super::index::{Index, VisibleRanges};
 use super::ring::{Ring, RingRead};
-use crate::env::{Signal, TaskSet};
-use crate::model::limits::memory_shares::GroupShares;
-use crate::model::{Failure, Revision, RevisionEvents, Why, limits};
-use crate::telemetry::Metrics;
 use parking_lot::{Mutex, RwLock};
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
+use tenure_env::{Signal, TaskSet};
+use tenure_model::limits::memory_shares::GroupShares;
+use tenure_model::{Failure, Revision, RevisionEvents, Why, limits};
+use tenure_telemetry::Metrics;
 use tokio::sync::{Notify, Semaphore};
 
 /// The number of events that the hub's task matches before it yields.
@@ -46,7 +46,7 @@ impl Default for HubOptions {
 }
 
 impl HubOptions {
-    pub(crate) fn from_shares(shares: GroupShares) -> Self {
+    pub fn from_shares(shares: GroupShares) -> Self {
         Self { ring_bytes: shares.watch_ring_bytes, catch_ups: shares.watch_catch_ups, ..Self::default() }
     }
 }

@@ -2,8 +2,8 @@
 //!
 //! Invariant: it holds every published revision above `floor`, in ascending order, within its byte limit.
 
-use crate::model::{Event, Revision, RevisionEvents};
 use std::collections::VecDeque;
+use tenure_model::{Event, Revision, RevisionEvents};
 
 /// The memory that an event takes in addition to its key and value.
 const EVENT_OVERHEAD_BYTES: usize = 192;
@@ -89,6 +89,6 @@ impl Ring {
 
 /// Estimates the memory that these events take.
 #[must_use]
-pub(crate) fn events_bytes(events: &[Event]) -> usize {
+pub fn events_bytes(events: &[Event]) -> usize {
     events.iter().map(|event| EVENT_OVERHEAD_BYTES + event.kv.key.len() + event.kv.value.len()).sum()
 }

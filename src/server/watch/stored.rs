@@ -1,9 +1,9 @@
 //! Adapts a store to the `History` trait that hubs read. It must not know the watchers.
 
 use super::History;
-use crate::machine::Reader;
-use crate::model::{EventPage, Failure, Fault, KeyRange, Rejection, Revision};
 use std::sync::OnceLock;
+use tenure_machine::Reader;
+use tenure_model::{EventPage, Failure, Fault, KeyRange, Rejection, Revision};
 
 /// A store's history. It stays valid when the store's state is replaced.
 #[derive(Debug)]

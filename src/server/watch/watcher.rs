@@ -7,12 +7,12 @@ use super::filter::{EventFilter, Kinds};
 use super::group::{Group, Tag};
 use super::live::{Reader, Registration, Shared};
 use super::ring::{RingRead, events_bytes};
-use crate::model::{EventPage, Failure, Fault, KeyRange, Revision, RevisionEvents, Why};
 use std::collections::VecDeque;
 use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use tenure_model::{EventPage, Failure, Fault, KeyRange, Revision, RevisionEvents, Why};
 
 /// The initial and maximum number of events per history read. The actual number adapts to the events' size.
 const READ_RECORDS_FIRST: usize = 64;
@@ -28,7 +28,7 @@ pub struct WatchSpec {
 }
 
 #[derive(Debug, Clone)]
-pub(crate) enum WatchItem {
+pub enum WatchItem {
     /// All matching events of one revision. Never empty.
     Events(RevisionEvents),
     /// Every matching event up to this revision has been delivered.
@@ -42,7 +42,7 @@ pub(crate) enum WatchItem {
 }
 
 #[derive(Debug, Clone)]
-pub(crate) enum Closed {
+pub enum Closed {
     /// The member is shutting down.
     Stopping,
     /// The watch has already returned `WatchItem::Compacted`.
@@ -116,14 +116,14 @@ impl Watcher {
 
     /// The revision after which this watch began.
     #[must_use]
-    pub(crate) fn start_revision(&self) -> Revision {
+    pub fn start_revision(&self) -> Revision {
         self.start
     }
 
     /// Returns the revision up to which all matching events have been delivered, so a new watch may resume after it.
     /// `None` while the watch waits for a future start revision.
     #[must_use]
-    pub(crate) fn progress(&self) -> Option<Revision> {
+    pub fn progress(&self) -> Option<Revision> {
         let shared = &self.registration.shared;
         // Read `matched` first: if there is no hint afterwards, nothing up to `matched` is outstanding.
         let matched = shared.matched_revision();
@@ -138,17 +138,17 @@ impl Watcher {
     }
 
     /// Records which client reads this watch. Only the first call has an effect.
-    pub(crate) fn set_reader(&self, reader: Reader) {
+    pub fn set_reader(&self, reader: Reader) {
         self.registration.slot.reader.get_or_init(|| reader);
     }
 
     #[must_use]
-    pub(crate) fn reader(&self) -> Reader {
+    pub fn reader(&self) -> Reader {
         self.registration.slot.reader.get().cloned().unwrap_or_default()
     }
 
     /// Lets `group` read on this watcher's behalf whenever the watcher has caught up. This cannot be undone.
-    pub(crate) fn join(&mut self, group: &Group, tag: Tag) {
+    pub fn join(&mut self, group: &Group, tag: Tag) {
         self.group = Some(group.clone());
         self.tag = Some(tag);
     }
@@ -169,13 +169,13 @@ impl Watcher {
 
     /// Makes `next` return `Progress` once no event is ready. A watch that waits for a future start revision stays
     /// silent.
-    pub(crate) fn request_progress(&mut self) {
+    pub fn request_progress(&mut self) {
         self.progress_wanted = true;
     }
 
     /// Waits for the next item. Cancel-safe: dropping the future loses nothing. After `Compacted` or `Closed` it always
     /// returns `Closed`.
-    pub(crate) async fn next(&mut self) -> WatchItem {
+    pub async fn next(&mut self) -> WatchItem {
         loop {
             if self.is_shut_down() {
                 return WatchItem::Closed(Closed::Stopping);
@@ -232,7 +232,7 @@ impl Watcher {
 
     /// Waits until the watched keys may have changed, for a caller that then reads their state. It needs no events, so
     /// the watch goes on after a compaction or a restore. Cancel safe.
-    pub(crate) async fn wait_for_change(&mut self) -> Result<(), Failure> {
+    pub async fn wait_for_change(&mut self) -> Result<(), Failure> {
         match self.next().await {
             WatchItem::Events(_) | WatchItem::Progress(_) | WatchItem::Nudged => {}
             WatchItem::Compacted { current, .. } => (self.next, self.closed) = (current + 1, None),
@@ -244,12 +244,12 @@ impl Watcher {
 
     /// Whether the hub has ended: the member is shutting down, or the namespace was deleted.
     #[must_use]
-    pub(crate) fn is_shut_down(&self) -> bool {
+    pub fn is_shut_down(&self) -> bool {
         self.registration.shared.is_shut_down()
     }
 
     /// Returns the next revision that has already been read, if any. Never waits.
-    pub(crate) fn next_ready(&mut self) -> Option<RevisionEvents> {
+    pub fn next_ready(&mut self) -> Option<RevisionEvents> {
         let events = self.ready.pop_front()?;
         let count = u64::try_from(events.events.len()).unwrap_or(u64::MAX);
         self.registration.shared.metrics.watch_events.inc_by(count);
@@ -258,7 +258,7 @@ impl Watcher {
     }
 
     /// Reads again from `revision`, which `next` has returned since it last waited. Until then, it holds no events.
-    pub(crate) fn rewind_to(&mut self, revision: Revision) {
+    pub fn rewind_to(&mut self, revision: Revision) {
         (self.ready, self.history_read) = (VecDeque::new(), None);
         (self.next, self.behind) = (revision, true);
         self.publish_position();
@@ -410,7 +410,7 @@ impl std::fmt::Debug for Watcher {
 
 /// Waits for one key to change. It has no position and delivers no events, only a notification.
 #[derive(Debug)]
-pub(crate) struct KeyWait {
+pub struct KeyWait {
     registration: Registration,
 }
 
@@ -421,7 +421,7 @@ impl KeyWait {
 
     /// Returns true once the key may have changed since registration or the last call, and false when the member is
     /// shutting down. The caller must read the key again, and may have seen the change already.
-    pub(crate) async fn changed(&mut self) -> bool {
+    pub async fn changed(&mut self) -> bool {
         loop {
             if self.registration.shared.is_shut_down() {
                 return false;

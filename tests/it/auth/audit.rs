@@ -86,7 +86,7 @@ async fn every_rest_and_gateway_call_logs_one_entry_with_its_user() {
     at.client.add_user(&at.root, "ann", "pw", Some("both")).await;
     let ann = Credentials::Basic("ann", "pw");
     let mut expected = Vec::new();
-    for route in tenure::api::ROUTES {
+    for route in tenure_api::ROUTES {
         let (target, body) = sample_rest_request(route.operation_id);
         let id = format!("rest-{}", route.operation_id);
         // Do not read the body: some streams stay silent, and one starts only once its claim is held.

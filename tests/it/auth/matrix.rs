@@ -26,7 +26,7 @@ pub(crate) fn find_expected_access(operation: &str, kind: &str) -> &'static str 
 #[test]
 fn rights_table_lists_exactly_the_existing_operations() {
     let mut operations = list_grpc_methods();
-    operations.extend(tenure::api::ROUTES.iter().map(|route| route.operation_id.to_owned()));
+    operations.extend(tenure_api::ROUTES.iter().map(|route| route.operation_id.to_owned()));
     let rows: BTreeSet<String> = parse_rights_table().skip(1).map(|row| row[0].to_owned()).collect();
     assert_eq!(rows.symmetric_difference(&operations).collect::<Vec<_>>(), [""; 0]);
 }
@@ -346,7 +346,7 @@ async fn no_member_calls_the_right_password_of_a_namespaces_user_wrong() {
 /// Calls every REST operation as every principal, and returns the mismatches with `rights.txt`.
 async fn check_rest_routes(door: &MemberClient, root: &Credentials, principals: &[Principal]) -> Vec<String> {
     let mut wrong = Vec::new();
-    for route in tenure::api::ROUTES {
+    for route in tenure_api::ROUTES {
         let (target, body) = sample_rest_request(route.operation_id);
         for principal in principals {
             let target = &principal.address(route.operation_id, target);

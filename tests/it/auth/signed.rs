@@ -13,7 +13,7 @@ use tonic::Code;
 fn create_jwt_option(ttl: &str) -> (String, tempfile::TempDir) {
     let dir = tempfile::tempdir().unwrap();
     let key = dir.path().join("key.pem");
-    std::fs::write(&key, tenure::net::tls::MemberKey::generate_pem().unwrap()).unwrap();
+    std::fs::write(&key, tenure_net::tls::MemberKey::generate_pem().unwrap()).unwrap();
     (format!("jwt,sign-method=EdDSA,priv-key={},ttl={ttl}", key.display()), dir)
 }
 

@@ -10,8 +10,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 use tempfile::TempDir;
-use tenure::net::tls::ClientFiles;
 use tenure_commands::client::{Body, Client, Credentials, Endpoint, Error, Method, Options, Request};
+use tenure_net::tls::ClientFiles;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
@@ -213,7 +213,7 @@ async fn every_route_rejects_tls_clients_without_a_valid_certificate() {
         ("good", good, true),
     ];
     let of_etcd = ["/v3/kv/range", "/etcdserverpb.KV/Range"].map(|path| ("POST", path));
-    let routes = tenure::api::ROUTES.iter().map(|route| (route.method, route.path)).chain(of_etcd);
+    let routes = tenure_api::ROUTES.iter().map(|route| (route.method, route.path)).chain(of_etcd);
     let mut wrong = Vec::new();
     for (method, path) in routes {
         let method = match method {

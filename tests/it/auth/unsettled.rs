@@ -49,7 +49,7 @@ async fn call(door: &MemberClient, caller: &Principal, addressee: &Principal, op
     if GRPC_ONLY.contains(&operation) {
         return (probe_grpc_access(door, &caller.credentials, operation).await == "yes").then(String::new);
     }
-    let (method, target, body) = match tenure::api::ROUTES.iter().find(|route| route.operation_id == operation) {
+    let (method, target, body) = match tenure_api::ROUTES.iter().find(|route| route.operation_id == operation) {
         Some(route) => {
             let (target, body) = sample_rest_request(operation);
             (route.method, format!("{target}{}timeout=20s", if target.contains('?') { '&' } else { '?' }), body.into())
@@ -76,7 +76,7 @@ async fn call(door: &MemberClient, caller: &Principal, addressee: &Principal, op
 /// Makes every call that the table refuses, and runs `recover` while they wait. The second caller chooses the namespace.
 async fn call_everything(door: &MemberClient, callers: &[Principal; 2], recover: impl AsyncFnOnce()) -> Vec<Served> {
     let mut operations = list_grpc_methods();
-    operations.extend(tenure::api::ROUTES.iter().map(|route| route.operation_id.to_owned()));
+    operations.extend(tenure_api::ROUTES.iter().map(|route| route.operation_id.to_owned()));
     let mut calls = Vec::new();
     for (caller, operation) in callers.iter().flat_map(|caller| operations.iter().map(move |name| (caller, name))) {
         if find_expected_access(operation, caller.kind) != "yes" {

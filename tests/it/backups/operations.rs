@@ -158,7 +158,7 @@ async fn secret_is_left_out_of_a_refusal_and_doctor_notes_its_plain_backup() {
 fn config_check_agrees_with_serve_on_log_levels_and_backup_keys() {
     let (_guard, dir) = create_dir();
     let (file, key) = (format!("{dir}/tenure.toml"), format!("{dir}/key"));
-    let settings = format!("log-level = 'INFO,tenure::raft=Debug'\nbackup-to = '{dir}/b'\nbackup-key-file = '{key}'");
+    let settings = format!("log-level = 'INFO,tenure_raft=Debug'\nbackup-to = '{dir}/b'\nbackup-key-file = '{key}'");
     std::fs::write(&file, settings).unwrap();
     for (content, code) in [("a passphrase", 0), ("ssh-ed25519 AAAAC3", 1), ("age1public", 1)] {
         std::fs::write(&key, content).unwrap();

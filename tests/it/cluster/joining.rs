@@ -9,10 +9,10 @@ use serde_json::{Value, json};
 use std::process::Command;
 use std::time::Duration;
 use tempfile::TempDir;
-use tenure::env::SystemEntropy;
-use tenure::model::codec;
-use tenure::net::tls::MemberKey;
-use tenure::node::identity::{DataDir, Identity};
+use tenure_env::SystemEntropy;
+use tenure_model::codec;
+use tenure_net::tls::MemberKey;
+use tenure_node::identity::{DataDir, Identity};
 
 const TIMEOUT: Duration = Duration::from_secs(60);
 

@@ -7,7 +7,7 @@ use futures_util::{StreamExt, future, stream};
 use rustix::process::{Pid, Signal, kill_process};
 use std::collections::BTreeMap;
 use std::process::Stdio;
-use tenure::node::config::{Config, KEYS, Layers, Settings, etcd_flags};
+use tenure_node::config::{Config, KEYS, Layers, Settings, etcd_flags};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, BufReader};
 use tokio::process::Command;
 

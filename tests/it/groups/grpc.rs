@@ -7,8 +7,8 @@ use crate::support::grpc::{
     txn_if_mod_revision,
 };
 use crate::support::rest_client::TIMEOUT;
-use tenure::model::limits::REQUEST_BYTES_MAX;
 use tenure_commands::client::etcd::pb::{v3electionpb as election, v3lockpb as lock};
+use tenure_model::limits::REQUEST_BYTES_MAX;
 use tokio::sync::mpsc;
 use tonic::Code;
 

@@ -7,7 +7,7 @@ use crate::support::rest_client::{Api, TIMEOUT, pick};
 use crate::support::{eventually, http_client};
 use serde_json::{Value, json};
 use std::time::Duration;
-use tenure::model::limits::REQUEST_BYTES_MAX;
+use tenure_model::limits::REQUEST_BYTES_MAX;
 use tenure_test_support::ports::free_port;
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpStream;

@@ -131,7 +131,7 @@ fn kubernetes_manifest_has_valid_settings_probes_and_services() {
     let members: Vec<&str> = value("TENURE_JOIN").split(',').collect();
     assert_eq!(members, [0, 1, 2].map(|n| format!("http://tenure-{n}.tenure-peer:2380")));
     assert_eq!((members[0], "3"), (value("TENURE_ADVERTISE_PEER"), value("TENURE_BOOTSTRAP_EXPECT")));
-    let routes: BTreeSet<&str> = tenure::api::ROUTES.iter().map(|route| route.path).collect();
+    let routes: BTreeSet<&str> = tenure_api::ROUTES.iter().map(|route| route.path).collect();
     for (probe, path) in [("startupProbe", "/livez"), ("readinessProbe", "/readyz"), ("livenessProbe", "/livez")] {
         assert_eq!(container[probe]["httpGet"]["path"], path);
         assert_eq!(container[probe]["httpGet"]["port"], "client");

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::Duration;
 use tempfile::TempDir;
-use tenure::node::config::KEYS;
+use tenure_node::config::KEYS;
 
 const TIMEOUT: Duration = Duration::from_secs(10);
 

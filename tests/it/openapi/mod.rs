@@ -26,7 +26,7 @@ fn server_routes_match_the_documented_operations() {
     let documented: BTreeSet<(&str, &str, &str)> =
         CONTRACT.operations.iter().map(|o| (o.method.as_str(), o.path.as_str(), o.id.as_str())).collect();
     let routed: BTreeSet<(&str, &str, &str)> =
-        tenure::api::ROUTES.iter().map(|route| (route.method, route.path, route.operation_id)).collect();
+        tenure_api::ROUTES.iter().map(|route| (route.method, route.path, route.operation_id)).collect();
     let undocumented: Vec<_> = routed.difference(&documented).collect();
     let unrouted: Vec<_> = documented.difference(&routed).collect();
     assert!(undocumented.is_empty() && unrouted.is_empty(), "undocumented {undocumented:?}, unrouted {unrouted:?}");

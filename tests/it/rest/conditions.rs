@@ -16,7 +16,7 @@ async fn every_route_refuses_the_conditions_that_it_does_not_list() {
         ("Tenure-Fence", "deploy=1"),
     ];
     let (mut ignored, revision) = (Vec::new(), api.read_revision().await);
-    for route in tenure::api::ROUTES {
+    for route in tenure_api::ROUTES {
         let (target, body) = sample_rest_request(route.operation_id);
         let listed = &CONTRACT.operation_by_id(route.operation_id).parameters;
         for (name, value) in conditions.iter().filter(|(name, _)| listed.iter().all(|one| one["name"] != *name)) {

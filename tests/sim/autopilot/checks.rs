@@ -5,8 +5,8 @@ use crate::groups::find_replica;
 use crate::host::{EPOCH_MS, slot_of};
 use crate::world::World;
 use std::collections::{BTreeMap, BTreeSet};
-use tenure::model::group::GroupId;
-use tenure::raft::{Consensus, MemberId};
+use tenure_model::group::GroupId;
+use tenure_raft::{Consensus, MemberId};
 
 const OBSERVE_EVERY_US: u64 = 50_000;
 /// How old the facts behind a step can be.

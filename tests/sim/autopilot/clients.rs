@@ -7,10 +7,10 @@ use crate::net::{CallOutcome, MemberHandles};
 use parking_lot::Mutex;
 use std::sync::Arc;
 use std::time::Duration;
-use tenure::model::group::autopilot::AutopilotPatch;
-use tenure::raft::MemberId;
-use tenure::service::Context;
-use tenure::service::autopilot::{DrainOptions, Readmission};
+use tenure_model::group::autopilot::AutopilotPatch;
+use tenure_raft::MemberId;
+use tenure_service::Context;
+use tenure_service::autopilot::{DrainOptions, Readmission};
 
 const TIMEOUT: Duration = Duration::from_secs(5);
 

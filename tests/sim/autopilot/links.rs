@@ -10,10 +10,10 @@ use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
-use tenure::model::Caller;
-use tenure::model::group::GroupId;
-use tenure::model::log::{Command, Proposal, Txn};
-use tenure::raft::MemberId;
+use tenure_model::Caller;
+use tenure_model::group::GroupId;
+use tenure_model::log::{Command, Proposal, Txn};
+use tenure_raft::MemberId;
 
 /// The longest time without progress for a client of a voter that is in a majority with working links.
 pub(super) const STALL_MAX_US: u64 = 8_000_000;

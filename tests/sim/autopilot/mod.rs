@@ -16,9 +16,9 @@ use parking_lot::Mutex;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use tenure::model::group::autopilot::{AutopilotMode, AutopilotPatch};
-use tenure::raft::MemberId;
-use tenure::storage::simdisk::Survivors;
+use tenure_model::group::autopilot::{AutopilotMode, AutopilotPatch};
+use tenure_raft::MemberId;
+use tenure_storage::simdisk::Survivors;
 use tenure_test_support::settings::short_or_long;
 
 pub(crate) const ZONES: u64 = 3;
@@ -271,7 +271,7 @@ impl Run {
 }
 
 /// Whether a member that an operator drains has neither a vote nor a replica left, or has been removed.
-fn is_drained(consensus: &tenure::raft::Consensus, member: u64) -> bool {
+fn is_drained(consensus: &tenure_raft::Consensus, member: u64) -> bool {
     let (view, roster) = (consensus.reader().view(), consensus.roster());
     let is_marked = view.group_table().autopilot.as_ref().is_some_and(|table| table.departures.contains_key(&member));
     let is_empty = !roster.voters().contains(&member) && view.group_table().list_groups_on(member).next().is_none();

@@ -14,7 +14,7 @@ use parking_lot::Mutex;
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
-use tenure::backup::Place;
+use tenure_backup::Place;
 
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Trouble {

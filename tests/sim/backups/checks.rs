@@ -4,13 +4,13 @@ use super::oracle::{Contents, History, read_contents};
 use super::{BackupSetup, Claim, NAMESPACES};
 use crate::host::{CLUSTER_ID, build_paused_runtime};
 use crate::rng::Rng;
-use tenure::backup::Place;
-use tenure::backup::rebuild::RestoreRequest;
-use tenure::backup::survey::describe_location;
-use tenure::backup::timeline::TimelineChoice;
-use tenure::env::TaskSet;
-use tenure::model::backup_periods::{Period, Restorable};
-use tenure::node::recovery::contents::RebuiltState;
+use tenure_backup::Place;
+use tenure_backup::rebuild::RestoreRequest;
+use tenure_backup::survey::describe_location;
+use tenure_backup::timeline::TimelineChoice;
+use tenure_env::TaskSet;
+use tenure_model::backup_periods::{Period, Restorable};
+use tenure_node::recovery::contents::RebuiltState;
 
 /// How many moments are restored from one copy of the bucket.
 const MOMENTS: usize = 4;

@@ -10,8 +10,8 @@ use crate::world::World;
 use bytes::Bytes;
 use std::sync::Arc;
 use std::time::Duration;
-use tenure::backup::Retention;
-use tenure::model::LeaseChoice;
+use tenure_backup::Retention;
+use tenure_model::LeaseChoice;
 
 const MINUTE_US: u64 = 60_000_000;
 const MEASURED_MINUTES: u64 = 10;

@@ -6,9 +6,9 @@ use super::{MEMBERS, NAMESPACES, Run, Shortfall, TIMEOUT, enter, system_context}
 use crate::groups::find_replica;
 use crate::host::DiskCopy;
 use crate::net::MemberHandles;
-use tenure::model::Failure;
-use tenure::raft::MemberId;
-use tenure::service::{RestoreFailure, RestoreOptions};
+use tenure_model::Failure;
+use tenure_raft::MemberId;
+use tenure_service::{RestoreFailure, RestoreOptions};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Fault {

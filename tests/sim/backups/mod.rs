@@ -27,12 +27,12 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tempfile::TempDir;
-use tenure::backup::{Place, Retention};
-use tenure::model::backup_periods::Restorable;
-use tenure::model::{Caller, Failure, LeaseChoice};
-use tenure::node::start::backup_tasks::BackupTarget;
-use tenure::raft::MemberId;
-use tenure::service::{Context, Service};
+use tenure_backup::{Place, Retention};
+use tenure_model::backup_periods::Restorable;
+use tenure_model::{Caller, Failure, LeaseChoice};
+use tenure_node::start::backup_tasks::BackupTarget;
+use tenure_raft::MemberId;
+use tenure_service::{Context, Service};
 
 const MEMBERS: [MemberId; 3] = [1, 2, 3];
 const NAMESPACES: [&str; 3] = ["default", "a", "b"];
@@ -224,7 +224,7 @@ impl Run {
         let earlier = self.setup.bucket.copy_objects();
         self.world.spawn_client(Box::pin(async move {
             let ask = |home: MemberHandles| async move {
-                Some(tenure::service::backup::read_status(&home.service).await?.restorable)
+                Some(tenure_service::backup::read_status(&home.service).await?.restorable)
             };
             if let CallOutcome::Response(status) =
                 client.net.call_member(1, 3 * TIMEOUT, move |home| Box::pin(ask(home))).await

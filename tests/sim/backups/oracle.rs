@@ -5,8 +5,8 @@ use crate::groups::find_replica;
 use crate::world::World;
 use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
-use tenure::machine::View;
-use tenure::model::{Caller, KeyRange, RangeOp, Revision};
+use tenure_machine::View;
+use tenure_model::{Caller, KeyRange, RangeOp, Revision};
 
 /// A namespace's revision, and a hash of its keys and values.
 pub(super) type Contents = (Revision, u64);

@@ -8,11 +8,11 @@ use parking_lot::Mutex;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
-use tenure::model::group::{GroupId, ReplicaId};
-use tenure::model::{Caller, Failure, KeyRange, LeaseChoice, LeaseLabel, RangeOp};
-use tenure::raft::MemberId;
-use tenure::service::groups::{GroupInfo, GroupState};
-use tenure::service::{
+use tenure_model::group::{GroupId, ReplicaId};
+use tenure_model::{Caller, Failure, KeyRange, LeaseChoice, LeaseLabel, RangeOp};
+use tenure_raft::MemberId;
+use tenure_service::groups::{GroupInfo, GroupState};
+use tenure_service::{
     Answer, Context, Kinds, LeaseGrant, OnCompacted, ReadOptions, WatchRequest, WatchStart, WatchStep,
 };
 

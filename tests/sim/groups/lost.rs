@@ -5,8 +5,8 @@ use super::{FAULTY_GROUP, PHASE_TIMEOUT_US, find_replica, new_client, start_worl
 use crate::client::{Client, RequestOutcome};
 use crate::world::{Report, World};
 use std::time::Duration;
-use tenure::raft::MemberId;
-use tenure::service::groups::GroupState;
+use tenure_raft::MemberId;
+use tenure_service::groups::GroupState;
 
 const NEWCOMER: MemberId = 4;
 

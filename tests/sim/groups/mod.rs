@@ -14,10 +14,10 @@ use super::world::{Report, World};
 use clients::LostReplicas;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use tenure::model::Caller;
-use tenure::model::group::GroupId;
-use tenure::raft::{Consensus, MemberId};
-use tenure::storage::simdisk::Survivors;
+use tenure_model::Caller;
+use tenure_model::group::GroupId;
+use tenure_raft::{Consensus, MemberId};
+use tenure_storage::simdisk::Survivors;
 
 const MEMBERS: u64 = 6;
 const FAULTY_GROUP: GroupId = 1;

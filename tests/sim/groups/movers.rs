@@ -6,10 +6,10 @@ use crate::client::{Client, RequestOutcome, single_op_txn};
 use crate::net::{CallOutcome, MemberHandles};
 use futures_util::future::join_all;
 use std::time::Duration;
-use tenure::model::group::GroupId;
-use tenure::model::log::{Command, Op, OpReply, Proposal, Reply};
-use tenure::model::{Caller, Failure, LeaseChoice};
-use tenure::service::Answer;
+use tenure_model::group::GroupId;
+use tenure_model::log::{Command, Op, OpReply, Proposal, Reply};
+use tenure_model::{Caller, Failure, LeaseChoice};
+use tenure_service::Answer;
 
 const WRITE_TIMEOUT: Duration = Duration::from_millis(300);
 

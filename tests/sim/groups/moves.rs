@@ -8,11 +8,11 @@ use crate::rng::Rng;
 use crate::world::{Report, World};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use tenure::model::NamespaceId;
-use tenure::model::group::GroupId;
-use tenure::raft::{Consensus, MemberId};
-use tenure::service::groups::MoveStage;
-use tenure::storage::simdisk::Survivors;
+use tenure_model::NamespaceId;
+use tenure_model::group::GroupId;
+use tenure_raft::{Consensus, MemberId};
+use tenure_service::groups::MoveStage;
+use tenure_storage::simdisk::Survivors;
 
 pub(crate) const STEPS: [&str; 8] =
     ["begun", "expected", "advanced", "frozen", "adopted", "decided", "opened", "dropped"];

@@ -2,7 +2,7 @@
 //! lead one after the other in a term. The first has then committed nothing.)
 
 use std::collections::BTreeMap;
-use tenure::model::LogPosition;
+use tenure_model::LogPosition;
 
 #[derive(Debug, Default)]
 pub(crate) struct ElectionSafety {

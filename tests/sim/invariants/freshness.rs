@@ -24,7 +24,7 @@ fn check_read(read: &Read, replay: &Replay) -> Option<String> {
             .zip(seen)
             .all(|(kv, seen)| kv.key == seen.key && kv.value == seen.value && kv.mod_revision == seen.mod_revision);
     (!same).then(|| {
-        let brief = |kv: &tenure::model::KeyValue| format!("{:?}={:?}@{}", kv.key, kv.value, kv.mod_revision);
+        let brief = |kv: &tenure_model::KeyValue| format!("{:?}={:?}@{}", kv.key, kv.value, kv.mod_revision);
         let wanted: Vec<String> = wanted.into_iter().map(brief).collect();
         let seen: Vec<String> = seen.iter().map(brief).collect();
         format!("freshness: {who} at {at} saw {seen:?} instead of {wanted:?}")

@@ -1,7 +1,7 @@
 //! Equal state: members that have applied the same log have the same state hash.
 
-use tenure::machine::View;
-use tenure::raft::MemberId;
+use tenure_machine::View;
+use tenure_raft::MemberId;
 
 /// Describes the difference if these members are not all in the same state.
 pub(crate) fn find_state_mismatch(views: &[(MemberId, View)]) -> Option<String> {

@@ -5,7 +5,7 @@ use super::replay::Replay;
 use crate::ledger::{HistoryQuery, Records};
 use bytes::Bytes;
 use std::collections::BTreeSet;
-use tenure::model::{KeyRange, Revision};
+use tenure_model::{KeyRange, Revision};
 
 pub(crate) fn check(book: &Records, replay: &Replay) -> Vec<String> {
     let times = book.revisions.iter().map(|(revision, told)| (*revision, told.events.stamp.at_ms));

@@ -2,7 +2,7 @@
 //! clocks and processes. (The healing phase checks that each lease does expire in bounded time.)
 
 use crate::ledger::Records;
-use tenure::model::{DeleteReason, EventKind};
+use tenure_model::{DeleteReason, EventKind};
 
 /// Tolerance, because members' and clients' clocks advance in ticks.
 const SLACK_US: u64 = 20_000;

@@ -6,7 +6,7 @@ use super::replay::Replay;
 use crate::ledger::{LockGrant, Records};
 use bytes::Bytes;
 use std::collections::BTreeMap;
-use tenure::model::EventKind;
+use tenure_model::EventKind;
 
 /// The prefix of keys that are written only under a fence, with the token as their value.
 pub(crate) const FENCED_PREFIX: &[u8] = b"guarded/";

@@ -3,8 +3,8 @@
 
 use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
-use tenure::raft::MemberId;
-use tenure::storage::wal::{Wal, WalEntry};
+use tenure_raft::MemberId;
+use tenure_storage::wal::{Wal, WalEntry};
 
 /// How many entries back each check goes. Older entries have been checked before, or are committed.
 const ENTRIES_PER_CHECK: u64 = 64;

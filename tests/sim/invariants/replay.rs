@@ -5,7 +5,7 @@ use crate::ledger::Records;
 use bytes::Bytes;
 use std::collections::BTreeMap;
 use std::ops::Bound;
-use tenure::model::{Event, EventKind, KeyRange, KeyValue, Revision};
+use tenure_model::{Event, EventKind, KeyRange, KeyValue, Revision};
 
 pub(crate) struct Replay {
     keys: BTreeMap<Bytes, BTreeMap<Revision, Option<KeyValue>>>,

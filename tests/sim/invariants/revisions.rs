@@ -1,8 +1,8 @@
 //! Monotonic revisions: the revision that a member shows to stale readers never decreases, even across restarts.
 
 use std::collections::BTreeMap;
-use tenure::model::Revision;
-use tenure::raft::MemberId;
+use tenure_model::Revision;
+use tenure_raft::MemberId;
 
 #[derive(Debug, Default)]
 pub(crate) struct MemberRevisions {

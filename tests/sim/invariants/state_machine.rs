@@ -3,9 +3,9 @@
 
 use super::replay::is_same_event;
 use std::collections::BTreeMap;
-use tenure::machine::View;
-use tenure::model::{LogPosition, RevisionEvents};
-use tenure::raft::MemberId;
+use tenure_machine::View;
+use tenure_model::{LogPosition, RevisionEvents};
+use tenure_raft::MemberId;
 
 #[derive(Debug, Default)]
 pub(crate) struct StateMachineSafety {

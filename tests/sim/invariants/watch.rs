@@ -3,7 +3,7 @@
 
 use super::replay::{Replay, is_same_event};
 use crate::ledger::{Records, Stream, WatchMessage};
-use tenure::model::{Event, KeyRange, KeyValue, Revision, RevisionEvents};
+use tenure_model::{Event, KeyRange, KeyValue, Revision, RevisionEvents};
 
 pub(crate) fn check(book: &Records, replay: &Replay) -> Vec<String> {
     book.streams.iter().filter_map(|stream| check_stream(stream, book, replay)).collect()

@@ -5,7 +5,7 @@ use super::replay::Replay;
 use crate::ledger::{Branch, Records, Write, WriteOutcome};
 use bytes::Bytes;
 use std::collections::BTreeMap;
-use tenure::model::{EventKind, Revision};
+use tenure_model::{EventKind, Revision};
 
 /// Where each value was written.
 type PutsByValue = BTreeMap<Bytes, Vec<(Revision, Bytes)>>;

@@ -5,11 +5,11 @@ mod list;
 pub(crate) use list::*;
 
 use super::{RawBytes, raw_bytes_parser};
-use crate::env::parse_duration;
 use crate::exit::HELD;
 use clap::{Args, Subcommand};
 use std::ffi::OsString;
 use std::time::Duration;
+use tenure_env::parse_duration;
 
 const HOLD_HELP: &str = "\
 Your hold on NAME is called a claim. \

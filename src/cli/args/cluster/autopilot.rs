@@ -2,10 +2,10 @@
 //!
 //! This module must not know which requests the commands send.
 
-use crate::env::parse_duration;
-use crate::node::config::parse;
 use clap::{Args, Subcommand};
 use std::time::Duration;
+use tenure_env::parse_duration;
+use tenure_node::config::parse;
 
 const ON_HELP: &str = "\
 Example:

@@ -2,9 +2,9 @@
 //!
 //! This module must not know which requests the commands send.
 
-use crate::env::parse_duration;
 use clap::{Args, Subcommand};
 use std::time::Duration;
+use tenure_env::parse_duration;
 
 const WAIT_MAX: Duration = Duration::from_secs(600);
 

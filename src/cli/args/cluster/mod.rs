@@ -8,7 +8,6 @@ pub(crate) use autopilot::{AutopilotCommand, AutopilotSettings, MemberDrain};
 pub(crate) use groups::*;
 pub(crate) use namespaces::*;
 
-use crate::env::parse_duration;
 use crate::parse_time::RevisionOrTime;
 use crate::server_flags::ServerFlags;
 use crate::session::fence::Fence;
@@ -16,6 +15,7 @@ use clap::builder::{TypedValueParser, ValueParser};
 use clap::{Args, Subcommand};
 use std::path::PathBuf;
 use std::time::Duration;
+use tenure_env::parse_duration;
 
 #[derive(Debug, Args)]
 #[command(after_help = "\

@@ -1,9 +1,9 @@
 //! The arguments of `tenure namespace`.
 
-use crate::env::parse_duration;
-use crate::node::config::parse;
 use clap::{Args, Subcommand};
 use std::time::Duration;
+use tenure_env::parse_duration;
+use tenure_node::config::parse;
 
 const MOVE_HELP: &str = "\
 The namespace keeps its revisions, history, leases, locks, users and idempotency keys. If you interrupt this command, the

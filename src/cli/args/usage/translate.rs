@@ -7,9 +7,9 @@ use super::empty::has_empty_argument;
 use super::habits::HABITS;
 use crate::args::Cli;
 use crate::args::ineffective::find_ineffective_options;
-use crate::model::quote;
 use clap::{Arg, ArgMatches, Command};
 use std::collections::BTreeMap;
+use tenure_model::quote;
 
 /// One line may need a row for its command, and one for each option.
 const STEPS_MAX: usize = 12;

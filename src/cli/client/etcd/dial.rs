@@ -1,11 +1,11 @@
 //! Opens connections for gRPC with the endpoint's TLS settings.
 
 use crate::client::Endpoint;
-use crate::net::HyperWire;
 use std::future::Future;
 use std::io;
 use std::pin::Pin;
 use std::task::{Context, Poll};
+use tenure_net::HyperWire;
 use tonic::codegen::Service;
 use tonic::codegen::http::Uri;
 

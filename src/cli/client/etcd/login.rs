@@ -4,8 +4,8 @@
 //! Invariant: passwords and tokens never appear in `Debug` output or in errors.
 
 use crate::client::Credentials;
-use crate::model::namespace::NAMESPACE_HEADER;
 use std::fmt;
+use tenure_model::namespace::NAMESPACE_HEADER;
 use tonic::metadata::{Ascii, MetadataValue};
 use tonic::service::Interceptor;
 use tonic::{Request, Status};

@@ -29,7 +29,6 @@ pub(crate) use load::{KeepAliveStream, RangeQuery, SwapOutcome};
 pub use login::Login;
 
 use super::Endpoint;
-use crate::net::root_cause;
 use bytes::Bytes;
 use dial::Dialler;
 use futures_util::stream;
@@ -38,6 +37,7 @@ use pb::etcdserverpb as etcd;
 use pb::mvccpb::KeyValue;
 use std::future::Future;
 use std::time::Duration;
+use tenure_net::root_cause;
 use thiserror::Error;
 use tonic::service::interceptor::InterceptedService;
 use tonic::transport::Channel;

@@ -5,17 +5,17 @@ use super::tokens::{json_request, resource_path, send_and_print, send_and_report
 use crate::args::{Global, Login, ResetRoot};
 use crate::client::replies::{AuthStatus, Caller, LoginMethods, OidcSettings, User};
 use crate::client::{Credentials, Error, Method, Request, format_api_duration, oidc};
-use crate::env::SystemEntropy;
 use crate::exit::CliError;
-use crate::node::rescue;
 use crate::runtime::block_on;
-use crate::service::auth::jwt::device::ProofKey;
 use crate::session::credentials::{self, find_configured_user, read_login, read_new_login};
 use crate::session::logins;
 use crate::session::{Session, print_note};
 use serde::Deserialize;
 use serde_json::json;
 use std::time::Duration;
+use tenure_env::SystemEntropy;
+use tenure_node::rescue;
+use tenure_service::auth::jwt::device::ProofKey;
 
 const AUTH: &str = "/v1/auth";
 const LOGIN: &str = "/v1/auth/login";

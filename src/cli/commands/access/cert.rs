@@ -5,18 +5,18 @@
 
 use crate::args::{CA_VALIDITY, CertCommand, CertIssue, CertRevoke, CertShow};
 use crate::client::quote;
-use crate::env::{Clock as _, Entropy as _, SystemClock, SystemEntropy};
 use crate::exit::{CONDITION_FAILED, CliError};
-use crate::net::tls::{
-    Authority, CertificateInfo, Holder, Issued, TlsError, Validity, format_unix_seconds, parse_certificate,
-    read_certificates,
-};
 use crate::output::{Mode, Printer};
 use crate::session::print_note;
 use serde_json::{Value, json};
 use std::path::Path;
 use std::time::Duration;
 use tenure_dial::internal::replace_file;
+use tenure_env::{Clock as _, Entropy as _, SystemClock, SystemEntropy};
+use tenure_net::tls::{
+    Authority, CertificateInfo, Holder, Issued, TlsError, Validity, format_unix_seconds, parse_certificate,
+    read_certificates,
+};
 
 const WORLD_READABLE: u32 = 0o644;
 const OWNER_ONLY: u32 = 0o600;

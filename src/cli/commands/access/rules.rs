@@ -6,8 +6,8 @@ use crate::args::RoleSet;
 use crate::client::quote;
 use crate::client::replies::Rule;
 use crate::commands::listing::{format_cell, join_cells};
-use crate::model::key::{COMPACT_KEY, RATE_LIMIT_PREFIX};
 use serde_json::{Value, json};
+use tenure_model::key::{COMPACT_KEY, RATE_LIMIT_PREFIX};
 
 /// Parses a key pattern into a rule's field and value. `app/` and `app*` are prefixes, `*` is all keys, and anything
 /// else is a single key.

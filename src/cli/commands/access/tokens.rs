@@ -6,12 +6,12 @@ use crate::client::{Kind, Method, Request, encode_component, format_api_duration
 use crate::commands::listing::{fetch_and_print_list, format_optional};
 use crate::exit::CliError;
 use crate::output::Mode;
-use crate::service::auth::tokens::locate_token;
 use crate::session::{Session, print_note, print_warning};
 use serde::Deserialize;
 use serde::de::{DeserializeOwned, IgnoredAny};
 use serde_json::{Value, json};
 use tenure_dial::files::read_text_from;
+use tenure_service::auth::tokens::locate_token;
 
 pub(super) const USERS: &str = "/v1/users";
 pub(super) const ROLES: &str = "/v1/roles";

@@ -9,12 +9,12 @@ use crate::client::replies::{AuthStatus, Items, NamespaceList, UserList};
 use crate::client::{Entry, Method, Request};
 use crate::commands::access::tokens::try_fetch;
 use crate::exit::{CONDITION_FAILED, CliError, OTHER};
-use crate::model::ROOT;
-use crate::model::namespace::{CLUSTER_NAME, DEFAULT_NAME};
-use crate::service::backup::consent::{self, Accounts, Approval, BackupFacts, Consents, Refusal, TargetFacts};
 use crate::session::Session;
 use serde::Deserialize;
 use std::collections::BTreeMap;
+use tenure_model::ROOT;
+use tenure_model::namespace::{CLUSTER_NAME, DEFAULT_NAME};
+use tenure_service::backup::consent::{self, Accounts, Approval, BackupFacts, Consents, Refusal, TargetFacts};
 
 /// What `/v1/status` says about the cluster that is restored.
 #[derive(Debug, Clone, Deserialize)]

@@ -12,15 +12,15 @@ use crate::client::{Method, Request};
 use crate::commands::access::tokens::try_fetch;
 use crate::commands::listing::format_count;
 use crate::exit::{CONDITION_FAILED, CliError, NOT_FOUND};
-use crate::model::namespace::DEFAULT_NAME;
-use crate::node::recovery::contents::{NamespaceContents, StoreContents, inspect_with_namespaces};
 use crate::output::Mode;
-use crate::service::backup::consent::{Accounts, Approval, BackupFacts};
 use crate::session::{Session, print_note, print_warning};
 use serde::Serialize;
 use serde_json::{Map, Value, json};
 use std::path::Path;
 use std::time::Duration;
+use tenure_model::namespace::DEFAULT_NAME;
+use tenure_node::recovery::contents::{NamespaceContents, StoreContents, inspect_with_namespaces};
+use tenure_service::backup::consent::{Accounts, Approval, BackupFacts};
 use tokio::time::timeout;
 
 /// How long listing the namespaces may delay a restore.

@@ -2,12 +2,12 @@
 
 use crate::client::{bytes_to_json_field, quote};
 use crate::commands::listing::format_count;
-use crate::model::KeyRange;
-use crate::node::restore::Source;
-use crate::node::restore::{RecoveryOutcome, UncertainWrite};
 use crate::session::print_warning;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
+use tenure_model::KeyRange;
+use tenure_node::restore::Source;
+use tenure_node::restore::{RecoveryOutcome, UncertainWrite};
 
 pub(super) fn warn_about_lost_values(source: &Source) {
     for (namespace, revision) in &source.cut_at_damage {

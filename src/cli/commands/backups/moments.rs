@@ -1,14 +1,14 @@
 //! Tells the user which moment a restore gave for each namespace, and keeps a wrong one from replacing live data.
 
 use super::outcome::describe_time;
-use crate::backup::rebuild::summary::{Ending, RestoreSummary, RestoredNamespace};
 use crate::client::{Method, Request};
-use crate::env::{Clock as _, SystemClock, format_timestamp};
 use crate::exit::CliError;
 use crate::output::units::format_duration_ms;
 use crate::session::{Session, print_note, print_warning};
 use serde_json::{Map, Value, json};
 use std::collections::BTreeMap;
+use tenure_backup::rebuild::summary::{Ending, RestoreSummary, RestoredNamespace};
+use tenure_env::{Clock as _, SystemClock, format_timestamp};
 
 /// How much earlier than the others a group's backup may end without being behind. The newest writes are always on their
 /// way, and the groups' clocks differ.

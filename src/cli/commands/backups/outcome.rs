@@ -3,13 +3,13 @@
 use super::losses::{add_loss_fields, warn_about_lost_values};
 use crate::commands::keys::write::format_key_count;
 use crate::commands::listing::format_count;
-use crate::env::{Clock as _, SystemClock, format_timestamp};
 use crate::exit::CliError;
-use crate::node::recovery::namespace_auth::NamespaceAuth;
-use crate::node::restore::{LeftOut, Outcome, RestoreError, Source};
 use crate::output::{Mode, Printer};
 use crate::session::{print_note, print_warning};
 use serde_json::{Value, json};
+use tenure_env::{Clock as _, SystemClock, format_timestamp};
+use tenure_node::recovery::namespace_auth::NamespaceAuth;
+use tenure_node::restore::{LeftOut, Outcome, RestoreError, Source};
 
 const CLOCK_ERROR_MAX_MS: u64 = 60_000;
 const CLAIMS_ARE_BLOCKED: &str = "former holders may still run, so the new cluster grants no lock, semaphore or election \

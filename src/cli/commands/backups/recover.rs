@@ -8,13 +8,13 @@ use crate::client::quote;
 use crate::commands::keys::write::format_key_count;
 use crate::commands::transfer::export::AtomicFile;
 use crate::exit::{CliError, OTHER};
-use crate::node::recover::{recover_group, recover_member};
-use crate::node::recovery::left_out::LeftOutGroup;
-use crate::node::restore::{Outcome, Plan, RestoreError, Source};
 use crate::output::{Mode, Printer};
 use crate::session::{print_note, print_warning};
 use crate::temp_dir::TempDir;
 use serde_json::json;
+use tenure_node::recover::{recover_group, recover_member};
+use tenure_node::recovery::left_out::LeftOutGroup;
+use tenure_node::restore::{Outcome, Plan, RestoreError, Source};
 
 const COMPARE_SURVIVORS: &str = "if other members survived, run this command on each, and keep the result with the \
                                  highest term (if tied, the highest log index)";

@@ -8,10 +8,6 @@ use super::scope::{Scope, fetch_target_namespace};
 use super::snapshot::{build_restore_plan, create_dry_run_dir, restore_running_cluster};
 use super::status::open_location;
 use crate::args::{Global, Restore, parse_cluster_id};
-use crate::backup::rebuild::RestoreRequest;
-use crate::backup::rebuild::summary::RestoreSummary;
-use crate::backup::survey::describe_location;
-use crate::backup::timeline::TimelineChoice;
 use crate::client::replies::BackupStatus;
 use crate::client::{Method, Request};
 use crate::commands::access::tokens::try_get;
@@ -19,21 +15,25 @@ use crate::commands::cluster::status::Facts;
 use crate::commands::keys::write::format_key_count;
 use crate::commands::listing::format_count;
 use crate::commands::masking::SKIPPED_SECRET;
-use crate::env::{Clock as _, SystemClock, TaskSet, format_timestamp};
 use crate::exit::{CONDITION_FAILED, CliError};
-use crate::model::namespace::CLUSTER_NAME;
-use crate::model::namespace::DEFAULT_NAME;
-use crate::node::backups::{Place, list_cluster_ids};
-use crate::node::recovery::point_in_time::PresentFrom;
-use crate::node::restore::Outcome;
 use crate::output::progress::Progress;
 use crate::output::{Mode, Printer, escape_bytes};
-use crate::service::backup::consent::Refusal;
 use crate::session::{Session, print_note};
 use crate::temp_dir::TempDir;
 use serde_json::{Map, Value, json};
 use std::sync::atomic::Ordering;
 use std::time::Duration;
+use tenure_backup::rebuild::RestoreRequest;
+use tenure_backup::rebuild::summary::RestoreSummary;
+use tenure_backup::survey::describe_location;
+use tenure_backup::timeline::TimelineChoice;
+use tenure_env::{Clock as _, SystemClock, TaskSet, format_timestamp};
+use tenure_model::namespace::CLUSTER_NAME;
+use tenure_model::namespace::DEFAULT_NAME;
+use tenure_node::backups::{Place, list_cluster_ids};
+use tenure_node::recovery::point_in_time::{self, PresentFrom};
+use tenure_node::restore::Outcome;
+use tenure_service::backup::consent::Refusal;
 
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(200);
 
@@ -69,7 +69,7 @@ async fn choose_backup(args: &Restore, namespace: Option<String>, global: &Globa
             let problem = "--at takes a time, such as 1h or '2026-12-18 09:14:59'";
             return Err(CliError::Usage(problem.to_owned()));
         }
-        Some(when) => crate::env::parse_timestamp(&when.to_string()),
+        Some(when) => tenure_env::parse_timestamp(&when.to_string()),
     };
     let place = open_location(&args.backups.from)?;
     if let Some(at_ms) = at_ms {
@@ -175,8 +175,11 @@ pub(crate) async fn restore_to_data_dir(args: &Restore, global: &Global, out: &m
     let (plan, wanted) = (build_restore_plan(&args.target)?, choose_backup(args, namespace, global).await?);
     let trial = create_dry_run_dir(&args.target)?;
     let dir = trial.as_ref().map_or(dir.as_path(), TempDir::path);
-    let restored =
-        show_progress(&wanted, wanted.write_data_dir(dir, plan, choose_present(args), &TaskSet::new())).await;
+    let restored = show_progress(
+        &wanted,
+        point_in_time::write_data_dir(&wanted, dir, plan, choose_present(args), &TaskSet::new()),
+    )
+    .await;
     let (outcome, summary) = restored.map_err(restore_error_to_cli)?;
     wanted.at_ms.inspect(|at_ms| warn_if_after_end(&summary, *at_ms));
     if args.target.dry_run {
@@ -232,7 +235,7 @@ pub(crate) async fn restore_to_cluster(session: &mut Session, args: &Restore, gl
         Ok::<_, CliError>(report_moments(summary))
     };
     if let Some(prefix) = &args.prefix {
-        let read = show_progress(&wanted, wanted.read_keys(&prefix.0, dir, &tasks)).await;
+        let read = show_progress(&wanted, point_in_time::read_keys(&wanted, &prefix.0, dir, &tasks)).await;
         let ((keys, at), summary) = read.map_err(restore_error_to_cli)?;
         require_own_backup(session, args, &namespace, summary.cluster).await?;
         let mut moments = check(session, &summary, &prefix.0).await?;
@@ -290,7 +293,7 @@ pub(crate) async fn restore_to_cluster(session: &mut Session, args: &Restore, gl
     // A running cluster knows its present better than its own backup does.
     let has_present = !is_lost && running.is_some_and(|running| sources == [running.id]);
     let present = if has_present { PresentFrom::Moment } else { choose_present(args) };
-    let written = show_progress(&wanted, wanted.write_file(dir, present, &tasks)).await;
+    let written = show_progress(&wanted, point_in_time::write_file(&wanted, dir, present, &tasks)).await;
     let ((file, restored), summary) = written.map_err(restore_error_to_cli)?;
     let moments = check(session, &summary, b"").await?;
     let time = format_timestamp(restored.moment.at_ms);

@@ -14,7 +14,6 @@ use crate::client::{Answer, Method, Request};
 use crate::commands::access::tokens::try_get;
 use crate::commands::cluster::groups::fetch_groups;
 use crate::exit::{CliError, NOT_FOUND, OTHER, OUTCOME_UNKNOWN, UNAVAILABLE};
-use crate::node::restore_parts::SnapshotSplitter;
 use crate::output::Mode;
 use crate::session::{Session, print_note};
 use crate::temp_dir::TempDir;
@@ -23,6 +22,7 @@ use serde_json::json;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
+use tenure_node::restore_parts::SnapshotSplitter;
 
 const MOVE_POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// How often a restore begins, if moves keep interrupting it.

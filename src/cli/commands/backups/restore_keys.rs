@@ -10,17 +10,17 @@ use crate::commands::keys::copy::{build_item, with_bytes};
 use crate::commands::keys::pages::{DecodedEntry, Page};
 use crate::commands::masking::flag_secrets;
 use crate::exit::{CONDITION_FAILED, CliError};
-use crate::model::KeyValue;
-use crate::model::limits::{APPLY_BODY_BYTES_MAX, KEY_BYTES_MAX, TXN_OPS_MAX};
-use crate::node::recovery::point_in_time::BackupEntry;
 use crate::output::escape_bytes;
-use crate::service::planner::{Action, KeyState, Planner};
 use crate::session::fence::Fence;
 use crate::session::{Session, print_warning};
 use futures_util::{TryStreamExt as _, stream};
 use serde_json::{Map, Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use tenure_client::TxnResult;
+use tenure_model::KeyValue;
+use tenure_model::limits::{APPLY_BODY_BYTES_MAX, KEY_BYTES_MAX, TXN_OPS_MAX};
+use tenure_node::recovery::point_in_time::BackupEntry;
+use tenure_service::planner::{Action, KeyState, Planner};
 
 /// How many keys are looked up at once.
 const LOOKUPS_MAX: usize = 16;

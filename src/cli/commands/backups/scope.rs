@@ -8,8 +8,8 @@ use crate::client::replies::Caller;
 use crate::client::{Method, Request};
 use crate::commands::access::auth::WHOAMI;
 use crate::exit::CliError;
-use crate::model::namespace::DEFAULT_NAME;
 use crate::session::{Session, context, print_note};
+use tenure_model::namespace::DEFAULT_NAME;
 
 #[derive(PartialEq, Eq)]
 pub(super) enum Scope {

@@ -11,12 +11,7 @@ use crate::client::{Body, Method, Request};
 use crate::commands::keys::write::format_key_count;
 use crate::commands::listing::format_count;
 use crate::commands::transfer::export::AtomicFile;
-use crate::env::format_timestamp;
 use crate::exit::CliError;
-use crate::model::namespace::DEFAULT_NAME;
-use crate::node::config::parse;
-use crate::node::recovery::contents::{NamespaceContents, StoreContents, inspect_with_namespaces};
-use crate::node::restore::{LeftOut, Outcome, Plan, restore_file};
 use crate::output::progress::Progress;
 use crate::output::units::format_size;
 use crate::output::{Mode, Printer};
@@ -25,6 +20,11 @@ use crate::temp_dir::TempDir;
 use serde_json::{Map, Value, json};
 use sha2::{Digest, Sha256};
 use std::path::Path;
+use tenure_env::format_timestamp;
+use tenure_model::namespace::DEFAULT_NAME;
+use tenure_node::config::parse;
+use tenure_node::recovery::contents::{NamespaceContents, StoreContents, inspect_with_namespaces};
+use tenure_node::restore::{LeftOut, Outcome, Plan, restore_file};
 
 const DIGEST_BYTES: usize = 32;
 
@@ -311,7 +311,7 @@ pub(crate) fn restore_to_data_dir(
 /// Returns the directory that a dry run restores into in place of `--data-dir`.
 pub(super) fn create_dry_run_dir(target: &RestoreTarget) -> Result<Option<TempDir>, CliError> {
     let Some(dir) = target.data_dir.as_ref().filter(|_| target.dry_run) else { return Ok(None) };
-    crate::node::restore::require_empty_dir(dir).map_err(restore_error_to_cli)?;
+    tenure_node::restore::require_empty_dir(dir).map_err(restore_error_to_cli)?;
     TempDir::create("restore").map(Some)
 }
 

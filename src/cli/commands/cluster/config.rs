@@ -4,12 +4,12 @@ use crate::args::ConfigCheck;
 use crate::client::{Method, Request};
 use crate::commands::listing::format_count;
 use crate::exit::CliError;
-use crate::node::config::Settings;
 use crate::output::{Mode, Printer};
 use crate::server_flags::ServerFlags;
 use crate::session::{Session, print_warning};
 use serde::Deserialize;
 use serde_json::json;
+use tenure_node::config::Settings;
 
 const HEADER: [&str; 3] = ["SETTING", "VALUE", "SOURCE"];
 
@@ -32,7 +32,7 @@ pub(crate) fn check_file(args: &ConfigCheck, out: &mut Printer) -> Result<(), Cl
     if args.strict && !warnings.is_empty() {
         return Err(CliError::other(format!("{}: --strict allows no warnings", args.file.display())));
     }
-    let set = checked.shown.iter().filter(|shown| shown.source != crate::node::config::Source::Default).count();
+    let set = checked.shown.iter().filter(|shown| shown.source != tenure_node::config::Source::Default).count();
     out.print_line(format!("{} is valid ({})", args.file.display(), format_count(set as u64, "setting", "settings")))?;
     out.flush()
 }
@@ -43,7 +43,7 @@ pub(crate) fn show_local(flags: ServerFlags, mode: Mode, out: &mut Printer) -> R
     checked.warnings.iter().for_each(|warning| print_warning(warning));
     match mode {
         Mode::Human => {
-            let row = |shown: &crate::node::config::ShownSetting| {
+            let row = |shown: &tenure_node::config::ShownSetting| {
                 vec![shown.name.to_owned(), shown.value.clone(), shown.source.to_string()]
             };
             out.print_table(&HEADER, checked.shown.iter().map(row).collect())?;

@@ -8,13 +8,13 @@
 use crate::client::replies::Compaction;
 use crate::client::{Answer, Error, Kind, Method, Request};
 use crate::commands::history::approval::require_approval;
-use crate::env::host_time;
 use crate::exit::{CliError, UNHEALTHY};
 use crate::output::Mode;
 use crate::session::{Session, print_note};
 use serde::Deserialize;
 use serde_json::Value;
 use std::time::Duration;
+use tenure_env::host_time;
 
 const PATH: &str = "/v1/erase";
 const POLL_INTERVAL: Duration = Duration::from_millis(200);

@@ -4,13 +4,13 @@
 
 use crate::client::Endpoint;
 use crate::client::direct::{Page, fetch_from};
-use crate::node::config::Settings;
 use crate::server_flags::ServerFlags;
 use std::error::Error;
 use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use tenure_dial::{Address, CertificateInfo, ClientFiles, ClientTls, parse_certificate, read_certificates, root_cause};
+use tenure_node::config::Settings;
 
 /// Shorter than the timeout of the image's health check, so that the reason is printed.
 const TIMEOUT: Duration = Duration::from_secs(4);

@@ -8,11 +8,11 @@ use crate::args::SchemaCheck;
 use crate::commands::listing::format_count;
 use crate::exit::{CliError, OTHER};
 use crate::formats::prefix_schema::{PrefixSchema, to_key_value};
-use crate::model::Violations;
 use crate::output::{Mode, Printer, escape_bytes};
 use crate::session::print_warning;
 use bytes::Bytes;
 use serde_json::json;
+use tenure_model::Violations;
 
 pub(crate) fn check_files(args: &SchemaCheck, mode: Mode, out: &mut Printer) -> Result<(), CliError> {
     let mode = mode.require_one_of(Mode::BASIC)?;

@@ -18,11 +18,11 @@ use crate::commands::transfer::manifests::reject_emptied_secret;
 use crate::exit::{COMPACTED, CONDITION_FAILED, CliError, DENIED, OUTCOME_UNKNOWN};
 use crate::formats::prefix_schema::PrefixSchema;
 use crate::output::{Mode, escape_bytes};
-use crate::schema::scalars::is_type_hint;
 use crate::session::{Session, print_note, print_warning, with_idempotency_key};
 use omissions::Omissions;
 use plan::Plan;
 use serde_json::{Value, json};
+use tenure_schema::scalars::is_type_hint;
 
 pub(crate) async fn apply(session: &mut Session, args: &Apply, global: &Global) -> Result<(), CliError> {
     let mode = session.mode.require_one_of(Mode::WITH_VALUE)?;

@@ -9,9 +9,9 @@ use crate::commands::masking::{MASK, describe_mark};
 use crate::exit::CliError;
 use crate::output::units::format_size;
 use crate::output::{Printer, escape_bytes};
-use crate::schema::scalars::is_type_hint;
 use owo_colors::Style;
 use serde::Deserialize;
+use tenure_schema::scalars::is_type_hint;
 
 /// A longer value is shown as a diff below its key.
 const INLINE_VALUE_BYTES_MAX: usize = 60;

@@ -10,11 +10,11 @@ use crate::commands::history::versions::show_history;
 use crate::commands::keys::pages::Pager;
 use crate::commands::keys::write::{Summary, print_response};
 use crate::exit::{CliError, NOT_FOUND};
-use crate::model::KeyPattern;
-use crate::model::key::rules::{SCHEMA_PREFIX, SECRET_PREFIX, find_pattern_range};
 use crate::output::{Mode, escape_bytes};
 use crate::session::{Session, print_note};
 use serde_json::{Value, json};
+use tenure_model::KeyPattern;
+use tenure_model::key::rules::{SCHEMA_PREFIX, SECRET_PREFIX, find_pattern_range};
 
 const KV: &str = "/v1/kv/";
 

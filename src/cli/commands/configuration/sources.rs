@@ -18,9 +18,7 @@ use crate::exit::CliError;
 use crate::formats::export_marks::Ending;
 use crate::formats::manifest::{Manifest, ManifestError, has_secret, read_manifest};
 use crate::formats::{self, Form, Layout, Pair};
-use crate::model::limits::{APPLY_BODY_BYTES_MAX, KEY_BYTES_MAX};
 use crate::output::escape_bytes;
-use crate::schema::Schema;
 use crate::session::{Session, print_note, print_warning};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -30,6 +28,8 @@ use std::fs::File;
 use std::io::Read;
 use std::path::{Path, PathBuf};
 use tenure_dial::files::decode_text_lossy;
+use tenure_model::limits::{APPLY_BODY_BYTES_MAX, KEY_BYTES_MAX};
+use tenure_schema::Schema;
 
 /// A deeper directory is probably a loop of symbolic links.
 const DIRECTORY_DEPTH_MAX: usize = 32;

@@ -6,13 +6,13 @@ use crate::client::{Method, Request, quote};
 use crate::commands::keys::pages::{Page, Pager};
 use crate::exit::{CliError, DENIED, NOT_FOUND};
 use crate::formats::prefix_schema::PrefixSchema;
-use crate::model::key::rules::{SCHEMA_PREFIX, SECRET_PREFIX};
-use crate::model::namespace::DEFAULT_NAME;
-use crate::node::doctor::facts::ClusterFacts;
-use crate::node::doctor::{Finding, Level};
 use crate::output::escape_bytes;
-use crate::schema::Schema;
 use crate::session::Session;
+use tenure_model::key::rules::{SCHEMA_PREFIX, SECRET_PREFIX};
+use tenure_model::namespace::DEFAULT_NAME;
+use tenure_node::doctor::facts::ClusterFacts;
+use tenure_node::doctor::{Finding, Level};
+use tenure_schema::Schema;
 
 fn allow_stale(request: Request, is_stale: bool) -> Request {
     request.with_optional_param("consistency", is_stale.then_some("stale"))

@@ -6,11 +6,11 @@ use crate::client::{Body, Method, Request, bytes_to_json_field};
 use crate::commands::keys::pages::Pager;
 use crate::commands::keys::write::{Summary, print_response};
 use crate::exit::{self, CliError};
-use crate::model::guard::GUARD_PREFIX;
-use crate::model::{ClaimKind, ClaimName, Guard};
 use crate::output::{Mode, escape_bytes};
 use crate::session::Session;
 use serde_json::json;
+use tenure_model::guard::GUARD_PREFIX;
+use tenure_model::{ClaimKind, ClaimName, Guard};
 
 pub(crate) async fn run_guard_command(session: &mut Session, args: &GuardArgs) -> Result<(), CliError> {
     let prefix = args.prefix.as_ref().map_or(&[][..], |prefix| &prefix.0);

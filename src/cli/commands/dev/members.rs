@@ -3,7 +3,6 @@
 use super::links::PeerProxy;
 use crate::args::Dev;
 use crate::commands::listing::format_count;
-use crate::env::TaskSet;
 use crate::exit::CliError;
 use crate::server_flags::END_WITH_FLAG;
 use crate::session::destination;
@@ -15,6 +14,7 @@ use std::os::unix::process::CommandExt;
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
+use tenure_env::TaskSet;
 
 /// How many times to poll for all members to become ready, and for all to shut down cleanly.
 const START_POLLS_MAX: u32 = 300;

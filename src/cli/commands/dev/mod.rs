@@ -9,17 +9,17 @@ mod members;
 mod sockets;
 
 use crate::args::Dev;
-use crate::env::TaskSet;
 use crate::exit::CliError;
 use crate::output::Printer;
 use crate::session::print_note;
-use crate::telemetry::build::{INSTALL_COMMAND, IS_OPTIMISED};
-use crate::telemetry::stderr;
 use links::PeerProxy;
 use members::Members;
 use parking_lot::Mutex;
 use std::io::{BufRead, IsTerminal};
 use std::sync::Arc;
+use tenure_env::TaskSet;
+use tenure_telemetry::build_info::{INSTALL_COMMAND, IS_OPTIMISED};
+use tenure_telemetry::stderr;
 use tokio::signal::unix::{SignalKind, signal};
 
 const HELP: &str = "\

@@ -21,7 +21,7 @@ pub(super) fn find_socket_owner(local: SocketAddr, remote: SocketAddr, processes
     let mut lsof = std::process::Command::new("/usr/sbin/lsof");
     lsof.args(["-b", "-w", "-n", "-P", "-a", "-iTCP", "-Fpn", "-p", &processes.join(",")]);
     // The exit status is ignored, because `lsof` also fails if just one of the processes has exited.
-    match crate::env::block_in_place_if(true, || lsof.output()) {
+    match tenure_env::block_in_place_if(true, || lsof.output()) {
         Ok(output) => parse_socket_owner(&String::from_utf8_lossy(&output.stdout), local, remote),
         Err(error) => {
             let note = format!("cannot run lsof, so a partitioned member still reaches the others: {error}");

@@ -4,10 +4,10 @@
 //! approved.
 
 use crate::exit::{self, CliError};
-use crate::model::quote;
 use crate::output::escape_bytes;
 use crate::session::print_note;
 use std::io::{BufRead as _, IsTerminal as _, Write as _};
+use tenure_model::quote;
 
 /// Returns only if the command may go on. `has_yes` is the value of its `--yes`.
 pub(in crate::commands) fn require_approval(has_yes: bool, question: &str) -> Result<(), CliError> {

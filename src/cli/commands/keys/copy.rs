@@ -11,14 +11,14 @@ use crate::client::replies::WriteResult;
 use crate::client::{Entry, Error, Method, Request, bytes_to_json_field, quote};
 use crate::commands::masking::{explain_refused_mark, flag_secrets, require_values};
 use crate::exit::{CONDITION_FAILED, CliError, NOT_FOUND, OTHER, OUTCOME_UNKNOWN};
-use crate::model::KeyRange;
-use crate::model::limits::{REQUEST_BYTES_CEILING, REVERT_KEYS_MAX, TXN_OPS_MAX};
 use crate::output::{Mode, escape_bytes};
 use crate::session::Session;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
+use tenure_model::KeyRange;
+use tenure_model::limits::{REQUEST_BYTES_CEILING, REVERT_KEYS_MAX, TXN_OPS_MAX};
 
 /// Each key takes one compare. Two more check the destination and the source's leases.
 const TXN_KEYS_MAX: usize = TXN_OPS_MAX - 2;

@@ -6,9 +6,6 @@ use crate::client::{Body, Entry, Kind, Method, Request};
 use crate::commands::history::versions::print_diff;
 use crate::exit::CliError;
 use crate::output::{Mode, escape_bytes};
-use crate::schema::scalars::is_type_hint;
-use crate::schema::tree::Tree;
-use crate::schema::yaml::YamlReader;
 use crate::session::destination;
 use crate::session::{Session, print_note, print_warning};
 use bytes::Bytes;
@@ -18,6 +15,9 @@ use std::io::{BufRead as _, IsTerminal as _, Write as _};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use tenure_schema::scalars::is_type_hint;
+use tenure_schema::tree::Tree;
+use tenure_schema::yaml::YamlReader;
 
 const KV: &str = "/v1/kv/";
 /// How much the aliases in a YAML value may copy.

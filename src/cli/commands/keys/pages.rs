@@ -3,9 +3,9 @@
 use crate::client::{Entry, Request, TextOrBase64};
 use crate::commands::listing::format_count;
 use crate::exit::CliError;
-use crate::service::planner::KeyState;
 use crate::session::{Session, print_note};
 use serde::Deserialize;
+use tenure_service::planner::KeyState;
 
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]

@@ -9,7 +9,6 @@ use crate::commands::configuration::stored_schemas::fetch_prefix_schema;
 use crate::commands::folder_hints::folder_hint;
 use crate::commands::masking::{MASK, SKIPPED_SECRET, flag_secrets, require_values};
 use crate::commands::{KeyOrPrefix, select_key_or_prefix};
-use crate::env::host_time;
 use crate::exit::{CliError, NOT_FOUND};
 use crate::formats::indexed::{SpringVariables, list_properties};
 use crate::formats::manifest::write_manifest;
@@ -23,6 +22,7 @@ use serde::Serialize;
 use serde_json::json;
 use std::time::Duration;
 use tenure_client::internal::follow::{Follower, Position};
+use tenure_env::host_time;
 
 /// A whole listing, in the format of a single page.
 #[derive(Debug, Serialize)]

@@ -11,11 +11,11 @@ use super::status::State;
 use super::turn::Turn;
 use super::{Fleet, Program, Setback, Source, Version, describe_revision};
 use crate::client::Error;
-use crate::env::host_time;
 use crate::exit::DONE;
 use std::cell::{Cell, RefCell};
 use std::convert::Infallible;
 use std::time::Duration;
+use tenure_env::host_time;
 use tokio::sync::{Notify, watch};
 use tokio::time::{sleep, timeout};
 

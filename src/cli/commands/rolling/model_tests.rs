@@ -9,10 +9,10 @@ use super::record::{Record, View};
 use super::status::{Peer, ProcessId, State};
 use super::verdict::{Question, judge};
 use super::version::{Change, Origin, Version};
-use crate::env::{Entropy, SeededEntropy};
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::time::Duration;
+use tenure_env::{Entropy, SeededEntropy};
 
 const TICK: Duration = Duration::from_secs(1);
 const SETTLE: Duration = Duration::from_secs(2);

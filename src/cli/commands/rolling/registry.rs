@@ -4,7 +4,6 @@
 use super::record::{Record, View};
 use super::status::{ProcessId, Registration, Status};
 use crate::client::{Client, Entry, Error, Lines, Method, Request};
-use crate::env::{Entropy, SystemEntropy};
 use crate::session::print_note;
 use crate::warden::Revoker;
 use serde_json::json;
@@ -14,6 +13,7 @@ use std::time::Duration;
 use tenure_client::internal::host_name;
 use tenure_client::internal::instance::{InstanceName, ROLLOUT_RECORD, SERVICES_PREFIX};
 use tenure_client::internal::lease::{HoldPlan, Lease, grant_request, revoke_best_effort};
+use tenure_env::{Entropy, SystemEntropy};
 use tokio::sync::{Notify, watch};
 
 const RETRY_DELAY: Duration = Duration::from_millis(500);

@@ -8,13 +8,13 @@ use crate::client::{Client, Error, Method, Request, quote};
 use crate::commands::keys::follow::{Followed, find_last_change};
 use crate::commands::keys::pages::Pager;
 use crate::commands::listing::format_count;
-use crate::env::host_time;
 use crate::exit::{CliError, OUTCOME_UNKNOWN, UNHEALTHY};
 use crate::output::escape_bytes;
 use crate::session::{Session, print_note};
 use serde_json::json;
 use std::collections::BTreeMap;
 use std::time::Duration;
+use tenure_env::host_time;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// An instance is also blocked for a moment after an outage, and its registration does not say why.

@@ -6,7 +6,6 @@
 //! This module must not know which generation is current, or the links.
 
 use super::file_set::{FileData, FileSet};
-use crate::env::{Clock as _, SystemClock};
 use rustix::fs::{Access, Mode, access};
 use rustix::process::umask;
 use std::collections::BTreeSet;
@@ -17,6 +16,7 @@ use std::os::unix::ffi::OsStrExt as _;
 use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _, OpenOptionsExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
 use tenure_dial::internal::sync_dir;
+use tenure_env::{Clock as _, SystemClock};
 
 const NAME_PREFIX: &str = "..tenure.";
 /// The paths of the generation's own files, each followed by a NUL.

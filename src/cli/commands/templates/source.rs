@@ -23,7 +23,6 @@ use crate::exit::{CliError, NOT_FOUND};
 use crate::formats::nested::{Nested, is_folder_marker, parse_stored_file, read_document, require_text};
 use crate::formats::numbers::{spell_document, spell_instance, spell_nested};
 use crate::formats::prefix_schema::PrefixSchema;
-use crate::model::limits::WATCH_TARGETS_MAX;
 use crate::output::escape_bytes;
 use crate::session::{Session, print_note};
 use serde_json::Value;
@@ -31,6 +30,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use tenure_client::internal::follow::Position;
 use tenure_client::internal::instance::{Instance, InstanceName, ROLLOUT_RECORD, SERVICES_PREFIX};
+use tenure_model::limits::WATCH_TARGETS_MAX;
 
 /// How many of a watch's targets each of `REASON_PREFIXES` may take.
 const REASON_TARGETS_MAX: usize = 16;
@@ -263,7 +263,7 @@ impl<'a> Renderer<'a> {
     async fn read_until_rendered(&mut self, path: &Path) -> Result<String, CliError> {
         let services = self.job.services;
         let name = path.display().to_string();
-        let source = crate::env::read_small_text(path).map_err(|error| CliError::io(&name, &error))?;
+        let source = tenure_env::read_small_text(path).map_err(|error| CliError::io(&name, &error))?;
         // An editor may have truncated the template, and not yet written it.
         if source.trim().is_empty() {
             return Err(CliError::other(format!("{name}: the template is empty")));

@@ -182,7 +182,7 @@ impl<'a> Target<'a> {
             return Ok(());
         };
         let shown = path.display().to_string();
-        let text = crate::env::read_small_text(path).map_err(|error| CliError::io(&shown, &error))?;
+        let text = tenure_env::read_small_text(path).map_err(|error| CliError::io(&shown, &error))?;
         // PostgreSQL writes further lines.
         let pid = text
             .trim()

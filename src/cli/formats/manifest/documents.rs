@@ -8,9 +8,9 @@ use crate::formats::json;
 use crate::formats::json_comments::blank_comments;
 use crate::formats::line_numbers::{count_newlines, normalize_line_endings};
 use crate::formats::yaml::COPIED_BYTES_MAX;
-use crate::schema::tree::Tree;
-use crate::schema::yaml::YamlReader;
 use serde_json::value::RawValue;
+use tenure_schema::tree::Tree;
+use tenure_schema::yaml::YamlReader;
 
 pub(super) struct Document {
     pub(super) line: usize,

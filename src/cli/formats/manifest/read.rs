@@ -8,11 +8,11 @@ use super::{KEY_RULE, is_valid_key};
 use crate::formats::converted::{Converted, Pair};
 use crate::formats::detect::starts_with_entry;
 use crate::output::escape_bytes;
-use crate::schema::tree::{Member, Tree};
-use crate::schema::yaml::LOST_TEXT;
 use base64::Engine as _;
 use base64::engine::{GeneralPurpose, GeneralPurposeConfig};
 use std::collections::{BTreeMap, BTreeSet};
+use tenure_schema::tree::{Member, Tree};
+use tenure_schema::yaml::LOST_TEXT;
 
 /// Go's decoder ignores the unused bits of the last character.
 const BASE64: GeneralPurpose =

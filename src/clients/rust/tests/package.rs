@@ -15,7 +15,7 @@ fn the_crate_does_not_depend_on_the_server() {
     let output = Command::new(env!("CARGO")).args(arguments).output().unwrap();
     let tree = String::from_utf8(output.stdout).unwrap();
     assert!(tree.contains("\nreqwest "), "{}", String::from_utf8_lossy(&output.stderr));
-    for heavy in ["tenure-server", "openraft", "sled", "axum", "tonic", "x509-parser"] {
+    for heavy in ["tenure-model", "openraft", "sled", "axum", "tonic", "x509-parser"] {
         assert!(!tree.contains(&format!("\n{heavy} ")), "it depends on {heavy}");
     }
 }

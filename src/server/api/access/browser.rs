@@ -4,9 +4,9 @@
 //! Browsers send headers that reveal a request's origin. curl and libraries send none of them and are not affected.
 
 use super::credentials::client_ip;
-use crate::api::errors::problem::Problem;
-use crate::api::errors::status::Code;
-use crate::api::{Body, Options, State};
+use crate::errors::problem::Problem;
+use crate::errors::status::Code;
+use crate::{Body, Options, State};
 use hyper::header::{
     ACCEPT_LANGUAGE, ACCESS_CONTROL_ALLOW_HEADERS, ACCESS_CONTROL_ALLOW_METHODS, ACCESS_CONTROL_ALLOW_ORIGIN,
     ACCESS_CONTROL_EXPOSE_HEADERS, ACCESS_CONTROL_MAX_AGE, ACCESS_CONTROL_REQUEST_METHOD, HeaderMap, HeaderName,
@@ -153,8 +153,8 @@ mod tests {
             listen: listen.parse().unwrap(),
             cors_origins: vec!["https://console.example".to_owned()],
             request_bytes_max: 1,
-            client_naming: crate::net::tls::Naming::default(),
-            etcd: crate::api::EtcdOptions { progress_every: SECOND, leader_patience: SECOND },
+            client_naming: tenure_net::tls::Naming::default(),
+            etcd: crate::EtcdOptions { progress_every: SECOND, leader_patience: SECOND },
             namespace_domain: None,
             config: tokio::sync::watch::channel(serde_json::Value::Null).1,
         }

@@ -11,19 +11,19 @@ use super::other_hosts;
 use super::recheck::{AccessRecheck, Recheck};
 use super::resolve_namespace::is_non_default_namespace;
 use super::token_expiry::TokenLimits;
-use crate::api::State;
-use crate::api::headers::find_header;
-use crate::api::long_request::HoldShare;
-use crate::model::limits::{TIMEOUT_DEFAULT_MS, TIMEOUT_ETCD_MS, TIMEOUT_MAX_MS};
-use crate::model::namespace::USER_NAMESPACE_HEADER;
-use crate::model::{AuthRefusal, Caller, Failure, Need, Rejection};
-use crate::service::audit::Trail;
-use crate::service::auth::jwt::Bearer;
-use crate::service::auth::{AuthMode, LOCAL_WAIT_MAX};
-use crate::service::{Admits, CountedRequest, Priority, Sender, Service};
+use crate::State;
+use crate::headers::find_header;
+use crate::long_request::HoldShare;
 use hyper::header::HeaderMap;
 use hyper::http::Extensions;
 use std::time::Duration;
+use tenure_model::limits::{TIMEOUT_DEFAULT_MS, TIMEOUT_ETCD_MS, TIMEOUT_MAX_MS};
+use tenure_model::namespace::USER_NAMESPACE_HEADER;
+use tenure_model::{AuthRefusal, Caller, Failure, Need, Rejection};
+use tenure_service::audit::Trail;
+use tenure_service::auth::jwt::Bearer;
+use tenure_service::auth::{AuthMode, LOCAL_WAIT_MAX};
+use tenure_service::{Admits, CountedRequest, Priority, Sender, Service};
 
 /// The scope of an operation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -38,13 +38,13 @@ pub(crate) enum Scope {
 
 /// The right that an operation needs.
 #[derive(Debug, Clone, Copy)]
-pub(in crate::api) struct RequiredAccess {
-    pub(in crate::api) admits: Admits,
-    pub(in crate::api) scope: Scope,
+pub(crate) struct RequiredAccess {
+    pub(crate) admits: Admits,
+    pub(crate) scope: Scope,
     /// The role `on-call` is admitted wherever operators are.
-    pub(in crate::api) is_on_call_duty: bool,
-    pub(in crate::api) runs_on: RunsOn,
-    pub(in crate::api) recheck: Recheck,
+    pub(crate) is_on_call_duty: bool,
+    pub(crate) runs_on: RunsOn,
+    pub(crate) recheck: Recheck,
 }
 
 /// The state that an operation runs on, which decides how long its access check waits.
@@ -61,36 +61,36 @@ pub(crate) enum RunsOn {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(in crate::api) enum Protocol {
+pub(crate) enum Protocol {
     Rest,
     /// gRPC, and the JSON gateway in front of it.
     Etcd,
 }
 
 /// A request as the access check sees it.
-pub(in crate::api) struct AccessCheck<'a> {
-    pub(in crate::api) protocol: Protocol,
-    pub(in crate::api) required_access: RequiredAccess,
-    pub(in crate::api) priority: Priority,
+pub(crate) struct AccessCheck<'a> {
+    pub(crate) protocol: Protocol,
+    pub(crate) required_access: RequiredAccess,
+    pub(crate) priority: Priority,
     /// The namespace that the request names, whether it exists or not.
-    pub(in crate::api) namespace: Option<&'a str>,
-    pub(in crate::api) headers: &'a HeaderMap,
-    pub(in crate::api) extensions: &'a Extensions,
-    pub(in crate::api) trail: Option<&'a Trail>,
+    pub(crate) namespace: Option<&'a str>,
+    pub(crate) headers: &'a HeaderMap,
+    pub(crate) extensions: &'a Extensions,
+    pub(crate) trail: Option<&'a Trail>,
     /// Returns the timeout that the request asks for. Few checks need it.
-    pub(in crate::api) find_timeout: &'a (dyn Fn() -> Option<Duration> + Sync),
+    pub(crate) find_timeout: &'a (dyn Fn() -> Option<Duration> + Sync),
 }
 
 /// A request whose caller and namespace are known.
-pub(in crate::api) struct IdentifiedCaller {
-    pub(in crate::api) caller: Caller,
+pub(crate) struct IdentifiedCaller {
+    pub(crate) caller: Caller,
     /// The service of the namespace that the request is for.
-    pub(in crate::api) service: Service,
-    pub(in crate::api) token_limits: TokenLimits,
+    pub(crate) service: Service,
+    pub(crate) token_limits: TokenLimits,
     /// Whether the caller may request the operation. A denial still identifies the caller, so that REST can explain it.
-    pub(in crate::api) permission: Result<(), Failure>,
-    pub(in crate::api) counted: CountedRequest,
-    pub(in crate::api) access_recheck: AccessRecheck,
+    pub(crate) permission: Result<(), Failure>,
+    pub(crate) counted: CountedRequest,
+    pub(crate) access_recheck: AccessRecheck,
 }
 
 impl IdentifiedCaller {
@@ -108,7 +108,7 @@ impl IdentifiedCaller {
 
 /// Why the caller or the namespace could not be identified.
 #[derive(Debug)]
-pub(in crate::api) enum IdentifyError {
+pub(crate) enum IdentifyError {
     /// The namespace of a public operation could not be opened.
     Namespace(Failure),
     MalformedCredentials(AuthRefusal),
@@ -120,10 +120,7 @@ pub(in crate::api) enum IdentifyError {
 }
 
 impl AccessCheck<'_> {
-    pub(in crate::api) async fn identify_and_authorize(
-        &self,
-        state: &State,
-    ) -> Result<IdentifiedCaller, IdentifyError> {
+    pub(crate) async fn identify_and_authorize(&self, state: &State) -> Result<IdentifiedCaller, IdentifyError> {
         let is_in_namespace = self.required_access.scope == Scope::Namespace;
         let named = self.namespace.filter(|_| is_in_namespace);
         if self.required_access.admits == Admits::Anybody {

@@ -3,26 +3,26 @@
 //! It only reads credentials and must not check them.
 
 use super::session_cookie;
-use crate::api::headers::find_header;
-use crate::api::relay::Relayed;
-use crate::model::AuthRefusal;
-use crate::net::Client;
-use crate::net::tls::{Certificate, Naming};
-use crate::service::PresentedCredentials;
-use crate::service::audit::{AuthMethod, Trail};
+use crate::headers::find_header;
+use crate::relay::Relayed;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use hyper::header::{AUTHORIZATION, HeaderMap};
 use hyper::http::Extensions;
 use std::net::IpAddr;
+use tenure_model::AuthRefusal;
+use tenure_net::Client;
+use tenure_net::tls::{Certificate, Naming};
+use tenure_service::PresentedCredentials;
+use tenure_service::audit::{AuthMethod, Trail};
 
 /// Returns the client's IP address, also for requests through the etcd gateway.
-pub(in crate::api) fn client_ip(extensions: &Extensions) -> Option<IpAddr> {
+pub(crate) fn client_ip(extensions: &Extensions) -> Option<IpAddr> {
     extensions.get::<Client>().map(|Client(address)| *address)
 }
 
 /// Returns the name in the client's certificate, also for a relayed request.
-pub(in crate::api) fn find_certified_name(extensions: &Extensions, naming: Naming) -> Option<&str> {
+pub(crate) fn find_certified_name(extensions: &Extensions, naming: Naming) -> Option<&str> {
     match extensions.get::<Relayed>() {
         Some(relayed) => relayed.certified_name.as_deref(),
         None => extensions.get::<Certificate>()?.name(naming),
@@ -30,7 +30,7 @@ pub(in crate::api) fn find_certified_name(extensions: &Extensions, naming: Namin
 }
 
 /// A request's credentials. They own the text that `PresentedCredentials` borrows.
-pub(in crate::api) enum Credentials {
+pub(crate) enum Credentials {
     Nothing,
     Token(String),
     /// A token from a browser's session cookie.
@@ -81,7 +81,7 @@ impl Credentials {
 
     /// Reads `Authorization`: a bearer token, a user and password, or a bare token as etcd's clients send it. Falls
     /// back to a browser's cookie.
-    pub(in crate::api) fn from_rest(headers: &HeaderMap) -> Result<Self, AuthRefusal> {
+    pub(crate) fn from_rest(headers: &HeaderMap) -> Result<Self, AuthRefusal> {
         match Self::from_header(headers, AUTHORIZATION.as_str())? {
             Self::Nothing => Ok(session_cookie::read_token(headers).map_or(Self::Nothing, Self::Cookie)),
             found => Ok(found),
@@ -89,7 +89,7 @@ impl Credentials {
     }
 
     /// Reads metadata as etcd does: `token` comes first.
-    pub(in crate::api) fn from_grpc(headers: &HeaderMap) -> Result<Self, AuthRefusal> {
+    pub(crate) fn from_grpc(headers: &HeaderMap) -> Result<Self, AuthRefusal> {
         match Self::from_header(headers, "token")? {
             Self::Nothing => Self::from_header(headers, AUTHORIZATION.as_str()),
             found => Ok(found),

@@ -5,25 +5,25 @@
 
 use super::check::IdentifyError;
 use super::credentials::client_ip;
-use crate::api::State;
-use crate::api::relay::Relayed;
-use crate::model::{Failure, Why};
-use crate::net::tls::Certificate;
-use crate::service::auth::OpenPolicy;
+use crate::State;
+use crate::relay::Relayed;
 use hyper::header::{HeaderMap, HeaderName, HeaderValue};
 use hyper::http::Extensions;
 use hyper::http::request::Parts;
+use tenure_model::{Failure, Why};
+use tenure_net::tls::Certificate;
+use tenure_service::auth::OpenPolicy;
 
 const NEEDS_LOGIN: HeaderName = HeaderName::from_static("tenure-needs-login");
 
-pub(in crate::api) const PROBLEM: &str = "this member serves only its own host, at 127.0.0.1 or ::1, because it requires neither logins nor client certificates";
+pub(crate) const PROBLEM: &str = "this member serves only its own host, at 127.0.0.1 or ::1, because it requires neither logins nor client certificates";
 
-pub(in crate::api) fn describe_ways_out(state: &State) -> String {
+pub(crate) fn describe_ways_out(state: &State) -> String {
     state.service.auth().open_policy().map(OpenPolicy::describe_ways_out).unwrap_or_default()
 }
 
 /// Whether the request may be served only while authentication is on.
-pub(in crate::api) fn needs_authentication(headers: &HeaderMap, extensions: &Extensions, state: &State) -> bool {
+pub(crate) fn needs_authentication(headers: &HeaderMap, extensions: &Extensions, state: &State) -> bool {
     if extensions.get::<Relayed>().is_some() {
         return headers.contains_key(NEEDS_LOGIN);
     }
@@ -31,7 +31,7 @@ pub(in crate::api) fn needs_authentication(headers: &HeaderMap, extensions: &Ext
         && extensions.get::<Certificate>().is_none()
 }
 
-pub(in crate::api) fn mark_before_relaying(parts: &mut Parts, state: &State) {
+pub(crate) fn mark_before_relaying(parts: &mut Parts, state: &State) {
     if needs_authentication(&parts.headers, &parts.extensions, state) {
         parts.headers.insert(NEEDS_LOGIN, HeaderValue::from_static("true"));
     }

@@ -5,9 +5,9 @@
 //! what an operation does.
 
 use super::check::RequiredAccess;
-use crate::model::{Caller, Failure};
-use crate::service::Service;
 use std::pin::Pin;
+use tenure_model::{Caller, Failure};
+use tenure_service::Service;
 
 /// When an operation's right is checked again.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -21,7 +21,7 @@ pub(crate) enum Recheck {
 
 /// What is needed to repeat the access check of a running operation. It is boxed, because the hottest ones need none.
 #[derive(Default)]
-pub(in crate::api) struct AccessRecheck(Option<Box<Admitted>>);
+pub(crate) struct AccessRecheck(Option<Box<Admitted>>);
 
 struct Admitted {
     service: Service,
@@ -36,7 +36,7 @@ impl AccessRecheck {
     }
 
     /// Runs `work`. If the caller has lost the right meanwhile, the refusal takes the place of a successful result.
-    pub(in crate::api) async fn run<T>(
+    pub(crate) async fn run<T>(
         &self,
         work: Pin<&mut impl Future<Output = T>>,
         is_success: fn(&T) -> bool,

@@ -4,23 +4,23 @@
 //! Invariants: all sources that name a namespace must agree, or the request is refused. A host name under the namespace
 //! domain is never served from the default namespace.
 
-use crate::api::State;
-use crate::api::errors::problem::Problem;
-use crate::api::headers::list_header_values;
-use crate::api::rest::codec::query;
-use crate::model::namespace::{DEFAULT_NAME, NAMESPACE_HEADER};
-use crate::net::{Port, ServerName};
+use crate::State;
+use crate::errors::problem::Problem;
+use crate::headers::list_header_values;
+use crate::rest::codec::query;
 use hyper::Uri;
 use hyper::header::{HOST, HeaderMap};
 use hyper::http::Extensions;
 use std::sync::Arc;
+use tenure_model::namespace::{DEFAULT_NAME, NAMESPACE_HEADER};
+use tenure_net::{Port, ServerName};
 
 /// A request extension with the namespace that was already resolved. The etcd gateway passes it on.
 #[derive(Debug, Clone)]
-pub(in crate::api) struct ResolvedNamespace(pub(in crate::api) Arc<str>);
+pub(crate) struct ResolvedNamespace(pub(crate) Arc<str>);
 
 /// Returns the namespace that the request names, whether it exists or not.
-pub(in crate::api) fn resolve_namespace(
+pub(crate) fn resolve_namespace(
     uri: &Uri,
     headers: &HeaderMap,
     extensions: &Extensions,
@@ -51,7 +51,7 @@ pub(in crate::api) fn resolve_namespace(
 }
 
 /// Returns the request's host, including the port.
-pub(in crate::api) fn request_host<'a>(uri: &'a Uri, headers: &'a HeaderMap) -> Option<&'a str> {
+pub(crate) fn request_host<'a>(uri: &'a Uri, headers: &'a HeaderMap) -> Option<&'a str> {
     let host = match uri.authority() {
         Some(authority) => authority.as_str(),
         None => headers.get(HOST)?.to_str().ok()?,
@@ -76,7 +76,7 @@ fn strip_domain_suffix(host: &str, domain: &str) -> Option<Arc<str>> {
 }
 
 /// Returns true if `named` is a namespace other than the default one, which holds the cluster-wide resources.
-pub(in crate::api) fn is_non_default_namespace(named: Option<&str>) -> bool {
+pub(crate) fn is_non_default_namespace(named: Option<&str>) -> bool {
     named.is_some_and(|name| name != DEFAULT_NAME)
 }
 

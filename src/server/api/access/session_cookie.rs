@@ -33,7 +33,7 @@ pub(super) fn read_token(request: &HeaderMap) -> Option<String> {
 }
 
 /// Sets the cookies for a token, and removes those of the request that are left over. An empty token ends the session.
-pub(in crate::api) fn write_token(request: &HeaderMap, response: &mut HeaderMap, token: &str, seconds: u64) {
+pub(crate) fn write_token(request: &HeaderMap, response: &mut HeaderMap, token: &str, seconds: u64) {
     let parts: Vec<_> = token.as_bytes().chunks(PART_BYTES).map(String::from_utf8_lossy).collect();
     for index in 0..PARTS_MAX {
         let name = part_name(index);

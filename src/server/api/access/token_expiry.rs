@@ -3,9 +3,6 @@
 //! Invariant: a stream that is cut off here keeps its lease until the TTL ends, because its holder may still be working.
 //! This module must not know what a request waits for.
 
-use crate::env::Clock;
-use crate::net::ClientProbe;
-use crate::service::auth::OpenToken;
 use axum::body::Body;
 use axum::response::Response;
 use bytes::Bytes;
@@ -17,10 +14,13 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
+use tenure_env::Clock;
+use tenure_net::ClientProbe;
+use tenure_service::auth::OpenToken;
 
 /// What limits the life of a request that was made with a token. Other credentials have no limits.
 #[derive(Debug, Clone, Default)]
-pub(in crate::api) struct TokenLimits {
+pub(crate) struct TokenLimits {
     /// The wall time at which the token expires.
     pub(super) expires_ms: Option<u64>,
     /// The token, if it can be revoked.
@@ -28,7 +28,7 @@ pub(in crate::api) struct TokenLimits {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(in crate::api) enum TokenEnd {
+pub(crate) enum TokenEnd {
     Expired,
     Revoked,
 }
@@ -38,7 +38,7 @@ pub(in crate::api) enum TokenEnd {
 pub(super) type LastFrame = fn(TokenEnd) -> Result<Frame<Bytes>, axum::Error>;
 
 impl TokenLimits {
-    pub(in crate::api) fn is_revoked(&self) -> bool {
+    pub(crate) fn is_revoked(&self) -> bool {
         self.revocable.as_ref().is_some_and(|token| token.is_revoked())
     }
 
@@ -51,7 +51,7 @@ impl TokenLimits {
     }
 
     /// Runs `work`, or returns `None` if the token is revoked first.
-    pub(in crate::api) async fn run_until_revoked<T>(&self, work: Pin<&mut impl Future<Output = T>>) -> Option<T> {
+    pub(crate) async fn run_until_revoked<T>(&self, work: Pin<&mut impl Future<Output = T>>) -> Option<T> {
         tokio::select! {
             biased;
             done = work => Some(done),
@@ -60,7 +60,7 @@ impl TokenLimits {
     }
 
     /// Cuts a stream off when the token ends. A body of known length is returned unchanged.
-    pub(in crate::api) fn limit_stream(self, response: Response, clock: &dyn Clock, last_frame: LastFrame) -> Response {
+    pub(crate) fn limit_stream(self, response: Response, clock: &dyn Clock, last_frame: LastFrame) -> Response {
         if (self.expires_ms.is_none() && self.revocable.is_none()) || response.body().size_hint().exact().is_some() {
             return response;
         }

@@ -152,7 +152,7 @@ mod tests {
 
     #[test]
     fn every_file_of_the_console_is_embedded() {
-        let root = Path::new(&std::env::var_os("CARGO_MANIFEST_DIR").unwrap()).join("console");
+        let root = Path::new(&std::env::var_os("CARGO_MANIFEST_DIR").unwrap()).join("../../console");
         let mut on_disk = Vec::new();
         list_browser_files(&root, &root, &mut on_disk);
         on_disk.sort();

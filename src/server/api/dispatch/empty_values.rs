@@ -4,11 +4,11 @@
 //! Only names whose empty value would otherwise be valid are listed: a number, a time or a key is refused when it is
 //! parsed. This module must not know who the caller is.
 
-use crate::api::errors::problem::Problem;
-use crate::api::routes::Operation;
-use crate::model::namespace::{NAMESPACE_HEADER, USER_NAMESPACE_HEADER};
+use crate::errors::problem::Problem;
+use crate::routes::Operation;
 use hyper::header::{AUTHORIZATION, HeaderMap};
 use hyper::http::request::Parts;
+use tenure_model::namespace::{NAMESPACE_HEADER, USER_NAMESPACE_HEADER};
 
 const UNSET_HINT: &str = "check for an unset variable; give a value, or leave it out";
 const FLAG_HINT: &str = "check for an unset variable; to turn it on, give the value `true`";

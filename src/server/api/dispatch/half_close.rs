@@ -4,14 +4,14 @@
 //! release a claim: run late, it could bring back a claim that was released, or end the next one. The decision comes
 //! before routing, so this module must not know more than the method and the URL.
 
-use crate::api::State;
-use crate::api::priority::asks_to_wait;
-use crate::model::to_millis;
-use crate::net::{ProcessClock, RequestBody};
+use crate::State;
+use crate::priority::asks_to_wait;
 use axum::body::Body;
 use hyper::{Method, Request, Uri, Version};
 use std::sync::Arc;
 use std::time::Duration;
+use tenure_model::to_millis;
+use tenure_net::{ProcessClock, RequestBody};
 
 /// A member that was paused reads the requests that have piled up within this time.
 const BACKLOG_READ_TIME: Duration = Duration::from_secs(1);
@@ -58,9 +58,9 @@ fn is_plain_path(method: &Method, path: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::api::dispatch::precheck::Lifetime;
-    use crate::api::operation::Effect;
-    use crate::api::routes::Operation;
+    use crate::dispatch::precheck::Lifetime;
+    use crate::operation::Effect;
+    use crate::routes::Operation;
 
     #[test]
     fn operations_are_plain_unless_they_last_long_or_change_claims() {

@@ -20,8 +20,6 @@ use super::etcd::{self, Etcd};
 use super::relay::{self, Relay};
 use super::routes::{ROUTES, RouteMatch};
 use super::{State, console, request_id};
-use crate::net::relay::{RelayHandler, RelayTransport};
-use crate::net::{RequestBody, Unprotected};
 use attempt::RestApi;
 use axum::Router;
 use axum::extract::Request;
@@ -34,6 +32,8 @@ use rest_request::handle_rest_request;
 use std::ops::ControlFlow;
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
+use tenure_net::relay::{RelayHandler, RelayTransport};
+use tenure_net::{RequestBody, Unprotected};
 use tower::ServiceExt;
 
 /// Paths that a member still serves when it is out of service, for supervisors and for `doctor`.
@@ -41,7 +41,7 @@ const OUT_OF_SERVICE_PATHS: [&str; 6] = ["/livez", "/metrics", "/version", "/v1/
 
 /// Returns the label values of `HttpMetrics`: one per route, then one each for unrouted requests, gRPC and the gateway.
 #[must_use]
-pub(crate) fn operation_ids() -> Vec<&'static str> {
+pub fn operation_ids() -> Vec<&'static str> {
     ROUTES.iter().map(|route| route.operation_id).chain(["none", ETCD_GRPC, ETCD_GATEWAY]).collect()
 }
 
@@ -62,30 +62,30 @@ where
 }
 
 /// The handlers of a member that relays requests to other members, and answers those that they relay.
-pub(crate) struct Handlers {
+pub struct Handlers {
     state: Arc<State>,
     answer: SharedHandler,
 }
 
 impl Handlers {
-    pub(crate) fn new(state: Arc<State>, transport: Arc<dyn RelayTransport>) -> Self {
+    pub fn new(state: Arc<State>, transport: Arc<dyn RelayTransport>) -> Self {
         Self { answer: build_handler(Arc::clone(&state), Some(Arc::new(Relay::new(transport)))), state }
     }
 
-    pub(crate) fn for_clients(
+    pub fn for_clients(
         self,
     ) -> impl Fn(hyper::Request<RequestBody>) -> BoxFuture<'static, Response> + Clone + Send + Sync + 'static {
         move |request| (self.answer)(allow_half_close_if_plain(request, &self.state))
     }
 
-    pub(crate) fn for_monitoring(
+    pub fn for_monitoring(
         &self,
     ) -> impl Fn(hyper::Request<RequestBody>) -> BoxFuture<'static, Response> + Clone + Send + Sync + use<> {
         let (state, answer) = (Arc::clone(&self.state), Arc::clone(&self.answer));
         move |request| serve_monitoring(&answer, allow_half_close_if_plain(request, &state))
     }
 
-    pub(crate) fn for_relayed_requests(&self) -> RelayHandler {
+    pub fn for_relayed_requests(&self) -> RelayHandler {
         let (state, answer) = (Arc::clone(&self.state), Arc::clone(&self.answer));
         Arc::new(move |request| {
             let (state, answer) = (Arc::clone(&state), Arc::clone(&answer));

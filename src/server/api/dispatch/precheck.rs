@@ -3,20 +3,20 @@
 
 use super::empty_values::reject_empty_values;
 use super::unchecked_conditions::reject_unchecked_conditions;
-use crate::api::State;
-use crate::api::access::browser;
-use crate::api::body::Body;
-use crate::api::errors::habits;
-use crate::api::errors::problem::Problem;
-use crate::api::errors::status::Code;
-use crate::api::priority::asks_to_wait;
-use crate::api::relay::Relayed;
-use crate::api::routes::{Operation, RouteMatch};
-use crate::model::limits::CONNECTIONS_MAX;
-use crate::net::OverCapacity;
+use crate::State;
+use crate::access::browser;
+use crate::body::Body;
+use crate::errors::habits;
+use crate::errors::problem::Problem;
+use crate::errors::status::Code;
+use crate::priority::asks_to_wait;
+use crate::relay::Relayed;
+use crate::routes::{Operation, RouteMatch};
 use hyper::header::ALLOW;
 use hyper::http::request::Parts;
 use hyper::{Method, Uri};
+use tenure_model::limits::CONNECTIONS_MAX;
+use tenure_net::OverCapacity;
 
 pub(super) struct RouteDecision {
     /// The operation that metrics and the audit log count the request as. A preflight has none.
@@ -112,7 +112,7 @@ pub(super) fn has_wait_param(uri: &Uri) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::api::errors::problem::ProblemContext;
+    use crate::errors::problem::ProblemContext;
 
     #[test]
     fn wrong_method_error_suggests_the_right_method() {

@@ -3,18 +3,18 @@
 
 use super::precheck::Lifetime;
 use super::response::{TENURE_SERVED_BY, name_to_header_value};
-use crate::api::access::browser;
-use crate::api::access::check::Protocol;
-use crate::api::errors::problem::{Problem, ProblemContext};
-use crate::api::relay::{Destination, Relay, Route};
-use crate::api::request_id::{self, X_REQUEST_ID};
-use crate::api::routes::Operation;
-use crate::api::{State, rest};
-use crate::model::Failure;
-use crate::model::group::GroupId;
+use crate::access::browser;
+use crate::access::check::Protocol;
+use crate::errors::problem::{Problem, ProblemContext};
+use crate::relay::{Destination, Relay, Route};
+use crate::request_id::{self, X_REQUEST_ID};
+use crate::routes::Operation;
+use crate::{State, rest};
 use axum::response::Response;
 use hyper::header::{HeaderMap, HeaderValue};
 use hyper::http::request::Parts;
+use tenure_model::Failure;
+use tenure_model::group::GroupId;
 
 /// A namespace's own users may see what it holds, so that request counts as one in the namespace.
 pub(super) fn find_namespace_in_path(parts: &Parts, operation: Operation) -> Option<&str> {

@@ -1,16 +1,16 @@
 //! The headers that every response carries, and the responses for errors. This module must not know what has caused an
 //! error.
 
-use crate::api::body::Body;
-use crate::api::errors::problem::{Problem, ProblemContext};
-use crate::api::errors::status::Code;
-use crate::api::{State, request_id};
-use crate::service::{Header, Service};
+use crate::body::Body;
+use crate::errors::problem::{Problem, ProblemContext};
+use crate::errors::status::Code;
+use crate::{State, request_id};
 use axum::extract::Request;
 use axum::response::Response;
 use hyper::StatusCode;
 use hyper::header::{CONTENT_LENGTH, HeaderMap, HeaderName, HeaderValue};
 use percent_encoding::{CONTROLS, utf8_percent_encode};
+use tenure_service::{Header, Service};
 
 const TENURE_REVISION: HeaderName = HeaderName::from_static("tenure-revision");
 pub(super) const TENURE_SERVED_BY: HeaderName = HeaderName::from_static("tenure-served-by");

@@ -5,19 +5,19 @@ use super::attempt::{RestApi, answer_rest_request};
 use super::precheck::Lifetime;
 use super::relaying::route_rest_request;
 use super::response::reject_before_routing;
-use crate::api::access::browser;
-use crate::api::errors::limits;
-use crate::api::long_request::LongRequest;
-use crate::api::priority::choose_priority;
-use crate::api::relay::{self, Continuation, Relayed, RepeatableRequest, Reroute};
-use crate::api::routes::{Operation, RouteMatch};
-use crate::net::OverCapacity;
+use crate::access::browser;
+use crate::errors::limits;
+use crate::long_request::LongRequest;
+use crate::priority::choose_priority;
+use crate::relay::{self, Continuation, Relayed, RepeatableRequest, Reroute};
+use crate::routes::{Operation, RouteMatch};
 use axum::extract::Request;
 use axum::response::Response;
 use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, ready};
 use hyper::StatusCode;
 use std::sync::Arc;
+use tenure_net::OverCapacity;
 
 /// Each way of answering has its own future. A common one would have room for both, for as long as a request waits.
 pub(super) fn handle_rest_request(

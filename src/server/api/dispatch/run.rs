@@ -2,23 +2,23 @@
 //! module must not know how the request was routed.
 
 use super::response::{add_member_headers, error_response};
-use crate::api::access::credentials::{Credentials, find_certified_name};
-use crate::api::access::recheck::AccessRecheck;
-use crate::api::access::token_expiry::TokenLimits;
-use crate::api::body::Body;
-use crate::api::call::{Call, Outcome, Reply};
-use crate::api::errors::problem::Problem;
-use crate::api::errors::status::{Applied, Code};
-use crate::api::errors::{habits, limits, refusal};
-use crate::api::headers::find_header;
-use crate::api::rest::codec::{dry_run, message};
-use crate::api::routes::Operation;
-use crate::model::{AuthRefusal, Failure, Rejection};
+use crate::access::credentials::{Credentials, find_certified_name};
+use crate::access::recheck::AccessRecheck;
+use crate::access::token_expiry::TokenLimits;
+use crate::body::Body;
+use crate::call::{Call, Outcome, Reply};
+use crate::errors::problem::Problem;
+use crate::errors::status::{Applied, Code};
+use crate::errors::{habits, limits, refusal};
+use crate::headers::find_header;
+use crate::rest::codec::{dry_run, message};
+use crate::routes::Operation;
 use futures_util::FutureExt;
 use hyper::header::{ETAG, HeaderMap};
 use std::panic::AssertUnwindSafe;
 use std::pin::pin;
 use std::sync::Arc;
+use tenure_model::{AuthRefusal, Failure, Rejection};
 
 pub(super) async fn run_operation(
     operation: Operation,

@@ -2,10 +2,10 @@
 //!
 //! This module must not know who the caller is, or how a condition is checked.
 
-use crate::api::errors::problem::Problem;
-use crate::api::operation::{Effect, Honours, OperationDef};
-use crate::api::rest::codec::conditions::may_match_an_entry;
-use crate::api::rest::codec::fence::TENURE_FENCE;
+use crate::errors::problem::Problem;
+use crate::operation::{Effect, Honours, OperationDef};
+use crate::rest::codec::conditions::may_match_an_entry;
+use crate::rest::codec::fence::TENURE_FENCE;
 use hyper::header::{HeaderMap, HeaderValue, IF_MATCH, IF_NONE_MATCH, IF_UNMODIFIED_SINCE};
 
 pub(super) fn reject_unchecked_conditions(headers: &HeaderMap, operation: &OperationDef) -> Result<(), Problem> {

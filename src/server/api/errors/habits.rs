@@ -41,7 +41,7 @@ const HABITS: &[(&str, &[&str], &str)] = &[
 /// Parameters that a translation keeps, or may drop without changing what the request does.
 const HARMLESS_PARAMS: &[&str] = &["", "ns", "wait", "passing", "pretty"];
 
-pub(in crate::api) fn add_translation(problem: Problem, request: &Parts) -> Problem {
+pub(crate) fn add_translation(problem: Problem, request: &Parts) -> Problem {
     if !matches!(problem.code(), Code::InvalidParameter | Code::NoSuchRoute) {
         return problem;
     }

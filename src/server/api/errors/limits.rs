@@ -4,16 +4,16 @@
 //! This module distinguishes them by operation and namespace. It must not change a refusal's status or code.
 
 use super::problem::Problem;
-use crate::api::receive::SMALLER_VALUE_HINT;
-use crate::api::routes::Operation;
-use crate::model::auth::ACCOUNT_BYTES;
-use crate::model::failure::TooMany;
-use crate::model::limits::{
+use crate::receive::SMALLER_VALUE_HINT;
+use crate::routes::Operation;
+use tenure_model::auth::ACCOUNT_BYTES;
+use tenure_model::failure::TooMany;
+use tenure_model::limits::{
     AUTH_HASHES_PER_SOURCE_MAX, AUTH_HASHES_WAITING_MAX, IDEMPOTENCY_KEPT_MS, IDEMPOTENCY_RECORDS_MAX,
     NAMESPACE_WATCH_STREAMS_MAX, PROPOSAL_QUEUE_MAX, REVERT_BYTES_MAX, TOP_REQUESTS_MAX, WATCH_STREAMS_MAX,
 };
-use crate::model::{AuthRefusal, Failure, Outcome, Rejection, Why};
-use crate::service::Service;
+use tenure_model::{AuthRefusal, Failure, Outcome, Rejection, Why};
+use tenure_service::Service;
 
 /// Returns the verb of an operation that changes many keys in one revision, and what to do if they are too many.
 fn describe_large_change(operation: Operation) -> (&'static str, &'static str) {
@@ -25,7 +25,7 @@ fn describe_large_change(operation: Operation) -> (&'static str, &'static str) {
 }
 
 /// Converts a failure to identify the caller into a problem.
-pub(in crate::api) fn explain_login_failure(failure: Failure) -> Problem {
+pub(crate) fn explain_login_failure(failure: Failure) -> Problem {
     match failure {
         Failure::Unavailable { why: Why::Overloaded, .. } => explain_password_overload(failure.into()),
         _ => failure.into(),
@@ -33,7 +33,7 @@ pub(in crate::api) fn explain_login_failure(failure: Failure) -> Problem {
 }
 
 /// Adds details and a hint to a problem that is about a limit. Returns other problems unchanged.
-pub(in crate::api) fn add_limit_details(mut problem: Problem, operation: Operation, service: &Service) -> Problem {
+pub(crate) fn add_limit_details(mut problem: Problem, operation: Operation, service: &Service) -> Problem {
     match problem.take_cause() {
         Some(Failure::Rejected(rejection)) => explain_rejection(problem, &rejection, operation, service),
         Some(Failure::Unavailable { why: Why::Overloaded, outcome: Outcome::NotProposed }) => {
@@ -180,7 +180,7 @@ fn explain_watch_limit(problem: Problem, service: &Service) -> Problem {
     problem.with_detail(detail).with_hint(format!("close some, or {remedy}"))
 }
 
-pub(in crate::api) fn explain_long_requests_limit(problem: Problem) -> Problem {
+pub(crate) fn explain_long_requests_limit(problem: Problem) -> Problem {
     let problem =
         problem.with_detail("this member has no memory for more watches, waiting requests and holds".to_owned());
     problem.with_hint("close some, use another member, or raise the member's memory limit")

@@ -1,14 +1,14 @@
 //! RFC 9457 problem documents.
 
 use super::status::{Applied, Code, classify_failure};
-use crate::api::body::Body;
-use crate::api::json::{Writer, pretty_print};
-use crate::api::relay::{Progress, Reroute};
-use crate::model::{Failure, Rejection, Revision};
-use crate::service::{Admission, Header};
+use crate::body::Body;
+use crate::json::{Writer, pretty_print};
+use crate::relay::{Progress, Reroute};
 use hyper::header::{CONTENT_TYPE, HeaderName, HeaderValue, RETRY_AFTER, WWW_AUTHENTICATE, X_CONTENT_TYPE_OPTIONS};
 use hyper::{Response, StatusCode};
 use std::borrow::Cow;
+use tenure_model::{Failure, Rejection, Revision};
+use tenure_service::{Admission, Header};
 
 /// An API error. It is boxed so that rare failures do not enlarge every successful result.
 #[derive(Debug)]
@@ -40,7 +40,7 @@ struct Inner {
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct ProblemContext<'a> {
     pub(crate) is_write: bool,
-    pub(crate) revision: Option<Revision>,
+    pub revision: Option<Revision>,
     pub(crate) request_id: &'a str,
     pub(crate) pretty: bool,
 }
@@ -144,7 +144,7 @@ impl Problem {
     }
 
     /// Records how far the request has got, so that a repeat continues from there.
-    pub(in crate::api) fn with_progress(mut self, progress: Progress) -> Self {
+    pub(crate) fn with_progress(mut self, progress: Progress) -> Self {
         self.0.progress = Some(progress);
         self
     }

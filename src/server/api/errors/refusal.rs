@@ -5,12 +5,12 @@
 
 use super::problem::Problem;
 use super::status::Code;
-use crate::api::call::Call;
-use crate::api::receive;
-use crate::model::auth::rule::ON_CALL_ROLES;
-use crate::model::{Failure, Need, Rejection};
+use crate::call::Call;
+use crate::receive;
 use serde::Deserialize;
 use std::time::Duration;
+use tenure_model::auth::rule::ON_CALL_ROLES;
+use tenure_model::{Failure, Need, Rejection};
 
 /// For a refused request to one of these collections, the audit log records the name of the item.
 const COLLECTIONS: [&str; 6] = ["users", "guests", "roles", "tokens", "members", "namespaces"];
@@ -19,7 +19,7 @@ const RULES_SHOWN_MAX: usize = 8;
 const BODY_WAIT: Duration = Duration::from_secs(1);
 
 /// Records the failure in the audit trail, and adds a hint to a `forbidden` problem. Returns other problems unchanged.
-pub(in crate::api) async fn audit_and_explain_forbidden(call: &mut Call, mut problem: Problem) -> Problem {
+pub(crate) async fn audit_and_explain_forbidden(call: &mut Call, mut problem: Problem) -> Problem {
     if let (Some(trail), Some(failure)) = (&call.trail, problem.cause()) {
         trail.record_access_denial(failure);
     }

@@ -1,9 +1,9 @@
 //! The single mapping from failures to HTTP statuses and error codes. Every match is exhaustive, so a new rejection
 //! does not compile until it has a row here.
 
-use crate::api::json::Writer;
-use crate::model::Violations;
-use crate::model::{AuthRefusal, Failure, KeyRange, Need, Outcome, Rejection, Why};
+use crate::json::Writer;
+use tenure_model::Violations;
+use tenure_model::{AuthRefusal, Failure, KeyRange, Need, Outcome, Rejection, Why};
 
 /// Defines `Code`, and a list of all codes for the tests.
 macro_rules! codes {
@@ -16,7 +16,7 @@ macro_rules! codes {
 
         impl Code {
             #[cfg(test)]
-            pub(in crate::api) const ALL: &[Code] = &[$(Code::$code,)*];
+            pub(crate) const ALL: &[Code] = &[$(Code::$code,)*];
         }
     };
 }
@@ -114,10 +114,10 @@ pub(crate) enum Applied {
 /// The fixed properties of an error code.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct CodeInfo {
-    pub(crate) status: u16,
+    pub status: u16,
     pub(crate) slug: &'static str,
     pub(crate) title: &'static str,
-    pub(crate) hint: Option<&'static str>,
+    pub hint: Option<&'static str>,
     /// The same request may succeed later, and repeating it does no harm.
     pub(crate) retryable: bool,
 }
@@ -293,7 +293,7 @@ impl Code {
 #[derive(Debug)]
 pub(crate) struct ClassifiedFailure {
     pub(crate) code: Code,
-    pub(crate) applied: Applied,
+    pub applied: Applied,
     pub(crate) extra_fields: Writer,
 }
 

@@ -2,19 +2,19 @@
 //! its own line.
 
 use super::methods::MethodDef;
-use crate::api::access::credentials::client_ip;
-use crate::api::headers::find_header;
-use crate::api::request_id;
-use crate::service::audit::{Ending, Request as Told, Trail};
-use crate::service::{Admits, Service};
+use crate::access::credentials::client_ip;
+use crate::headers::find_header;
+use crate::request_id;
 use axum::extract::Request;
 use hyper::header::HeaderMap;
 use std::sync::Arc;
+use tenure_service::audit::{Ending, Request as Told, Trail};
+use tenure_service::{Admits, Service};
 use tonic::Code;
 
 /// Marks a call that came through the JSON gateway.
 #[derive(Debug, Clone, Copy)]
-pub(in crate::api) struct ByGateway;
+pub(crate) struct ByGateway;
 
 /// Begins the audit trail of a call. Returns `None` if nothing is audited.
 pub(super) fn begin_audit_trail(service: &Service, method: &MethodDef, request: &mut Request) -> Option<Arc<Trail>> {

@@ -9,11 +9,11 @@ use super::errors::{INVALID_AUTH_MGMT, PERMISSION_NOT_GIVEN, etcd_error_to_statu
 use super::pb::authpb;
 use super::pb::etcdserverpb as pb;
 use super::pb::etcdserverpb::auth_server::Auth;
-use crate::api::access::credentials::client_ip;
-use crate::model::{Access, KeyRange, Permission};
-use crate::service::{Password, ReadOptions};
+use crate::access::credentials::client_ip;
 use authpb::permission::Type;
 use bytes::Bytes;
+use tenure_model::{Access, KeyRange, Permission};
+use tenure_service::{Password, ReadOptions};
 use tonic::{Request, Response, Status};
 
 /// Implements `Auth`. Each row is an RPC that calls one service method and returns only a header. `others` holds the

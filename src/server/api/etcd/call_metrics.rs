@@ -1,9 +1,8 @@
 //! Metrics for gRPC calls: bytes received and sent, and each call's final status.
 
 use super::methods::{METHODS, MethodDef};
-use crate::api::headers::find_header;
-use crate::api::operation::OperationTotals;
-use crate::telemetry::grpc::{GrpcCall, GrpcMethod, GrpcMetrics, MethodMetrics};
+use crate::headers::find_header;
+use crate::operation::OperationTotals;
 use axum::body::Body as Plain;
 use axum::extract::Request;
 use axum::response::Response;
@@ -13,6 +12,7 @@ use hyper::header::HeaderMap;
 use std::pin::Pin;
 use std::sync::{Arc, OnceLock};
 use std::task::{Context, Poll, ready};
+use tenure_telemetry::grpc::{GrpcCall, GrpcMethod, GrpcMetrics, MethodMetrics};
 
 fn to_labels(method: &MethodDef) -> GrpcMethod {
     GrpcMethod { grpc_type: method.grpc_type, grpc_service: method.service_name(), grpc_method: method.name() }
@@ -35,7 +35,7 @@ impl MetricsByMethod {
 }
 
 /// Returns the totals of each method that counts as traffic. They include calls through the JSON gateway.
-pub(in crate::api) fn read_method_totals(metrics: &GrpcMetrics) -> impl Iterator<Item = OperationTotals> {
+pub(crate) fn read_method_totals(metrics: &GrpcMetrics) -> impl Iterator<Item = OperationTotals> {
     METHODS.iter().filter_map(|method| {
         let waits = method.grpc_type != "unary" || matches!(method.name(), "Lock" | "Campaign");
         Some(OperationTotals { kind: method.traffic_kind?, waits, totals: metrics.read_totals(to_labels(method))? })

@@ -9,8 +9,6 @@ use super::methods::{SNAPSHOT, WATCH};
 use super::pb::etcdserverpb as pb;
 use super::pb::mvccpb::KeyValue;
 use super::{ResponseStream, unavailable_status};
-use crate::model::limits::SMALL_MESSAGE_BYTES_MAX;
-use crate::service::{Admission, Service};
 use axum::body::Body as Outgoing;
 use bytes::{BufMut, Bytes};
 use futures_util::StreamExt;
@@ -26,6 +24,8 @@ use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::vec;
 use sync_wrapper::SyncWrapper;
+use tenure_model::limits::SMALL_MESSAGE_BYTES_MAX;
+use tenure_service::{Admission, Service};
 use tonic::Status;
 
 /// The length of a gRPC message's frame header: a flag and the message's length.

@@ -6,10 +6,10 @@ use super::convert::header_to_proto;
 use super::errors::{MEMBER_BAD_URLS, MEMBER_NOT_FOUND, MEMBER_NOT_LEARNER, PEER_URL_EXISTS, etcd_error_to_status};
 use super::pb::etcdserverpb as pb;
 use super::pb::etcdserverpb::cluster_server::Cluster;
-use crate::api::address::is_host_and_port;
-use crate::model::{Failure, Rejection};
-use crate::service::{Context, Header, KnownMember, MemberPatch, MemberRole, NewMember};
+use crate::address::is_host_and_port;
 use std::time::Duration;
+use tenure_model::{Failure, Rejection};
+use tenure_service::{Context, Header, KnownMember, MemberPatch, MemberRole, NewMember};
 use tonic::{Request, Response, Status};
 
 /// How many times a membership change is tried while another is in progress. etcd queues changes, but the service

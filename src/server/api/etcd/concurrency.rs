@@ -12,13 +12,13 @@ use super::pb::v3electionpb::election_server::Election;
 use super::pb::v3lockpb as lock;
 use super::pb::v3lockpb::lock_server::Lock;
 use super::{GrpcHandler, ResponseStream, parse_grpc_timeout};
-use crate::api::relay::{Continuation, Progress, Reroute};
-use crate::model::claim::check_etcd_name;
-use crate::model::log::{Op, Txn};
-use crate::model::{CompareOp, CompareTarget, Failure, HIDDEN_PREFIX, LeaseChoice, LeaseId, Rejection};
-use crate::service::{Context, QueueEntry, QueueObserver, QueueRequest};
+use crate::relay::{Continuation, Progress, Reroute};
 use bytes::Bytes;
 use futures_util::{StreamExt, stream};
+use tenure_model::claim::check_etcd_name;
+use tenure_model::log::{Op, Txn};
+use tenure_model::{CompareOp, CompareTarget, Failure, HIDDEN_PREFIX, LeaseChoice, LeaseId, Rejection};
+use tenure_service::{Context, QueueEntry, QueueObserver, QueueRequest};
 use tonic::metadata::MetadataMap;
 use tonic::{Code, Request, Response, Status};
 

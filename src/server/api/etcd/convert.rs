@@ -9,14 +9,13 @@ use super::errors::{
 };
 use super::pb::etcdserverpb as pb;
 use super::pb::mvccpb;
-use crate::model;
-use crate::model::log::{Op, OpReply, Txn, TxnReply};
-use crate::model::{
+use bytes::Bytes;
+use tenure_model::log::{Op, OpReply, Txn, TxnReply};
+use tenure_model::{
     CompareOp, CompareTarget, KeyRange, KeyValue, LeaseChoice, PutOp, RangeOp, RangeReply, RangeSort, Revision,
     SortOrder,
 };
-use crate::service::Header;
-use bytes::Bytes;
+use tenure_service::Header;
 use tonic::Status;
 
 /// The `range_end` that means "to the end of the keyspace".
@@ -143,7 +142,7 @@ fn parse_request_op(op: pb::RequestOp, left: usize) -> Result<Op, Status> {
     }
 }
 
-fn parse_compare(compare: pb::Compare) -> Result<model::Compare, Status> {
+fn parse_compare(compare: pb::Compare) -> Result<tenure_model::Compare, Status> {
     use pb::compare::{CompareResult, CompareTarget as Target, TargetUnion as Union};
     let invalid = |_| etcd_error_to_status(INVALID_COMPARE);
     let op = match CompareResult::try_from(compare.result).map_err(invalid)? {
@@ -166,7 +165,7 @@ fn parse_compare(compare: pb::Compare) -> Result<model::Compare, Status> {
         (Target::Lease, Some(Union::Lease(lease))) => CompareTarget::Lease(lease),
         (Target::Lease, _) => CompareTarget::Lease(0),
     };
-    Ok(model::Compare { range: to_key_range(compare.key, compare.range_end), op, target })
+    Ok(tenure_model::Compare { range: to_key_range(compare.key, compare.range_end), op, target })
 }
 
 pub(super) fn key_value_into_proto(kv: KeyValue) -> mvccpb::KeyValue {

@@ -1,10 +1,10 @@
 //! The single mapping from failures to etcd's gRPC codes and messages. The messages must be exact, because clients
 //! identify errors by them. Every match is exhaustive, so a new rejection does not compile without a row.
 
-use crate::api::headers::find_header;
-use crate::api::relay::Progress;
-use crate::model::{AuthRefusal, Failure, Need, Outcome, Rejection, Why};
+use crate::headers::find_header;
+use crate::relay::Progress;
 use hyper::header::HeaderMap;
+use tenure_model::{AuthRefusal, Failure, Need, Outcome, Rejection, Why};
 use tonic::metadata::MetadataMap;
 use tonic::{Code, Status};
 

@@ -9,8 +9,7 @@ use super::chunked_response::{ChunkedResponse, FRAME_HEADER_BYTES};
 use super::kv::large_txn::estimate_txn_bytes;
 use super::methods::{PUT, RANGE, TXN};
 use super::{GrpcHandler, status_response};
-use crate::api::headers::find_header;
-use crate::model::limits::SMALL_TREE_BYTES_MAX;
+use crate::headers::find_header;
 use axum::body::Body;
 use axum::extract::Request;
 use axum::response::Response;
@@ -23,6 +22,7 @@ use hyper::header::{CONTENT_TYPE, HeaderValue};
 use prost::Message;
 use smallvec::SmallVec;
 use std::mem;
+use tenure_model::limits::SMALL_TREE_BYTES_MAX;
 use tonic::Status;
 use tonic::metadata::MetadataMap;
 

@@ -4,12 +4,12 @@
 use super::ByGateway;
 use super::chunked_response::FRAME_HEADER_BYTES;
 use super::errors::failure_to_status;
-use crate::model::limits::SMALL_MESSAGE_BYTES_MAX;
-use crate::service::Service;
 use axum::body::Body;
 use axum::extract::Request;
 use futures_util::TryStreamExt;
 use http_body_util::{BodyStream, StreamBody};
+use tenure_model::limits::SMALL_MESSAGE_BYTES_MAX;
+use tenure_service::Service;
 
 /// Follows the boundaries of messages through chunks of any size.
 #[derive(Debug, Default)]

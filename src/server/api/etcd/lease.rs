@@ -7,10 +7,10 @@ use super::pb::etcdserverpb::lease_server::Lease;
 use super::streams::codec::StreamCodec;
 use super::streams::handled_requests::HandledRequests;
 use super::{GrpcHandler, ResponseStream};
-use crate::api::relay::Progress;
-use crate::model::{Failure, Need, Rejection, Why};
-use crate::service::{Context, LeaseGrant, LeaseList, ReadOptions};
+use crate::relay::Progress;
 use futures_util::{StreamExt, stream};
+use tenure_model::{Failure, Need, Rejection, Why};
+use tenure_service::{Context, LeaseGrant, LeaseList, ReadOptions};
 use tonic::{Request, Response, Status, Streaming};
 
 /// etcd's minimum TTL (with its default election timeout) and maximum TTL.

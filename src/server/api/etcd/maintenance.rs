@@ -6,13 +6,13 @@ use super::errors::{BAD_TRANSFEREE, DOWNGRADE_FORMAT, DOWNGRADE_TARGET, NO_DOWNG
 use super::pb::etcdserverpb as pb;
 use super::pb::etcdserverpb::maintenance_server::Maintenance;
 use super::{GrpcHandler, ResponseStream};
-use crate::api::ETCD_VERSION;
-use crate::model::{KeyRange, RangeOp, Revision};
-use crate::service::MEMORY_FULL;
-use crate::service::RequiredRights;
-use crate::service::{Consistency, Context, ReadOptions, SnapshotStream};
+use crate::ETCD_VERSION;
 use futures_util::{StreamExt, stream};
 use std::time::Duration;
+use tenure_model::{KeyRange, RangeOp, Revision};
+use tenure_service::MEMORY_FULL;
+use tenure_service::RequiredRights;
+use tenure_service::{Consistency, Context, ReadOptions, SnapshotStream};
 use tonic::{Request, Response, Status};
 
 /// The storage format version, in etcd's numbering.

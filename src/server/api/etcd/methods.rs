@@ -2,12 +2,12 @@
 //!
 //! Invariant: a method without a row is for root only, and fails a test.
 
-use crate::api::access::check::{RequiredAccess, RunsOn, Scope};
-use crate::api::access::recheck::Recheck;
-use crate::api::operation::TrafficKind;
-use crate::api::routes::Operation;
-use crate::service::Admits::{self, Anybody, Backups, Operators, OperatorsHere, Root, RootHere, Users};
-use crate::service::Priority;
+use crate::access::check::{RequiredAccess, RunsOn, Scope};
+use crate::access::recheck::Recheck;
+use crate::operation::TrafficKind;
+use crate::routes::Operation;
+use tenure_service::Admits::{self, Anybody, Backups, Operators, OperatorsHere, Root, RootHere, Users};
+use tenure_service::Priority;
 
 pub(super) const RANGE: &str = "/etcdserverpb.KV/Range";
 pub(super) const PUT: &str = "/etcdserverpb.KV/Put";

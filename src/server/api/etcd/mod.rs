@@ -37,13 +37,8 @@ use super::access::recheck::AccessRecheck;
 use super::access::token_expiry::{TokenEnd, TokenLimits};
 use super::access::{other_hosts, resolve_namespace};
 use super::relay::{Continuation, Relay, Relayed, RepeatableRequest, resume_after_moves};
-use crate::api::headers::find_header;
-use crate::api::long_request::LongRequest;
-use crate::model::limits::{TIMEOUT_ETCD_MS, TIMEOUT_MAX_MS};
-use crate::model::{AuthRefusal, Caller, Failure, Rejection};
-use crate::net::{Encrypted, OverCapacity};
-use crate::service::audit::Trail;
-use crate::service::{Admission, Admits, Context, CountedRequest, Priority, Service};
+use crate::headers::find_header;
+use crate::long_request::LongRequest;
 use axum::body::Body;
 use axum::extract::Request;
 use axum::response::Response;
@@ -67,6 +62,11 @@ use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::Duration;
 use streams::handled_requests::HandledRequests;
+use tenure_model::limits::{TIMEOUT_ETCD_MS, TIMEOUT_MAX_MS};
+use tenure_model::{AuthRefusal, Caller, Failure, Rejection};
+use tenure_net::{Encrypted, OverCapacity};
+use tenure_service::audit::Trail;
+use tenure_service::{Admission, Admits, Context, CountedRequest, Priority, Service};
 use tonic::Status;
 use tonic::codec::CompressionEncoding;
 use tower::util::BoxCloneSyncService;
@@ -147,7 +147,7 @@ impl Etcd {
             return post_required_response();
         }
         let priority = find_priority(request.uri().path());
-        crate::net::set_low_priority(priority == Priority::Bulk && request.uri().path() != HEALTH_CHECK);
+        tenure_net::set_low_priority(priority == Priority::Bulk && request.uri().path() != HEALTH_CHECK);
         if priority.is_essential() {
             OverCapacity::waive(&mut request);
         }
@@ -183,7 +183,7 @@ impl Etcd {
         }
         if is_refusal_to_retry && errors::make_refusal_retryable(response.headers_mut()) {
             // A new connection would meet the same limit, and cost a handshake.
-            response.extensions_mut().insert(crate::net::KeepConnection);
+            response.extensions_mut().insert(tenure_net::KeepConnection);
         }
         match long_request {
             Some(admitted) => admitted.attach_to(response),

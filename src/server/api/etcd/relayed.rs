@@ -5,10 +5,9 @@
 use super::errors::{asks_for_leader, failure_to_status, status_to_trailers, to_resumable_status};
 use super::methods::WATCH;
 use super::status_response;
-use crate::api::State;
-use crate::api::access::check::{Protocol, RequiredAccess};
-use crate::api::relay::{Relay, Route};
-use crate::model::{Failure, Outcome, Why};
+use crate::State;
+use crate::access::check::{Protocol, RequiredAccess};
+use crate::relay::{Relay, Route};
 use axum::body::Body;
 use axum::extract::Request;
 use axum::response::Response;
@@ -18,6 +17,7 @@ use http_body_util::{BodyStream, StreamBody};
 use hyper::body::{Body as _, Frame};
 use std::convert::Infallible;
 use std::ops::ControlFlow;
+use tenure_model::{Failure, Outcome, Why};
 
 pub(super) fn build_route(required_access: RequiredAccess) -> Route<'static> {
     Route { protocol: Protocol::Etcd, required_access, namespace_in_path: None, group_in_path: None }

@@ -5,5 +5,6 @@
 pub(crate) mod read;
 pub(crate) mod write;
 
-pub(crate) use read::{Items, Members, Node, Value, parse};
+pub(crate) use read::{Items, Members, parse};
+pub(crate) use read::{Node, Value};
 pub(crate) use write::{Writer, pretty_print};

@@ -3,9 +3,9 @@
 //! Invariant: no tree is built, because it would be many times as large as its text. `parse` checks the whole text, and
 //! an array or an object then reads one item at a time from it.
 
-use crate::model::limits::JSON_DEPTH_MAX;
 use smallvec::SmallVec;
 use std::borrow::Cow;
+use tenure_model::limits::JSON_DEPTH_MAX;
 use thiserror::Error;
 
 /// A parsed value and its original bytes.
@@ -78,8 +78,8 @@ impl Value<'_> {
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[error("{what} at byte {at}")]
 pub(crate) struct JsonError {
-    pub(crate) what: Cow<'static, str>,
-    pub(crate) at: usize,
+    pub what: Cow<'static, str>,
+    pub at: usize,
 }
 
 /// Parses exactly one JSON text.

@@ -1,8 +1,8 @@
 //! Builds JSON responses in a single buffer.
 
-use crate::model::limits::LIST_PAGE_BYTES_MAX;
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
+use tenure_model::limits::LIST_PAGE_BYTES_MAX;
 
 /// Appends object fields and array items. The writer inserts commas, and the caller must balance brackets.
 #[derive(Debug, Default)]

@@ -1,15 +1,15 @@
 //! The responses of a member that does not belong to a cluster yet.
 
 use super::text_response;
-use crate::api::body::Body;
-use crate::api::errors::problem::{Problem, ProblemContext};
-use crate::api::errors::status::Code;
+use crate::body::Body;
+use crate::errors::problem::{Problem, ProblemContext};
+use crate::errors::status::Code;
 use hyper::{Request, Response, StatusCode};
 use std::future::{Ready, ready};
 
 /// Refuses everything except `/livez`. That must succeed, or a supervisor would restart this process while it waits for
 /// the other members.
-pub(crate) fn respond_before_join<B>(request: Request<B>) -> Ready<Response<Body>> {
+pub fn respond_before_join<B>(request: Request<B>) -> Ready<Response<Body>> {
     if request.uri().path() == "/livez" {
         return ready(text_response(StatusCode::OK, "text/plain; charset=utf-8", "ok\n").response);
     }

@@ -1,17 +1,17 @@
 //! Health endpoints: `/livez` and `/readyz` in the format of Kubernetes, and `/health` in etcd's.
 
 use super::text_response;
-use crate::api::call::{Call, NAMESPACE, Outcome};
-use crate::api::errors::problem::Problem;
-use crate::api::errors::status::Code;
-use crate::api::json::Writer;
-use crate::api::rest::codec::query::{AllowedParams, Query};
-use crate::service::{
+use crate::call::{Call, NAMESPACE, Outcome};
+use crate::errors::problem::Problem;
+use crate::errors::status::Code;
+use crate::json::Writer;
+use crate::rest::codec::query::{AllowedParams, Query};
+use hyper::StatusCode;
+use std::time::Duration;
+use tenure_service::{
     AUTOPILOT_BLOCKED, BACKUP, CERTIFICATE, Check, DISK_LOW, MEMORY_FULL, MEMORY_LOW, NAMESPACE_STOPPED,
     RENEWALS_DELAYED, SECOND_CLUSTER, SNAPSHOT_FAILED, SPLIT_RESTORE, VALUES_DAMAGED, WRONG_CLUSTER,
 };
-use hyper::StatusCode;
-use std::time::Duration;
 
 const PROBE_PARAMS: AllowedParams = AllowedParams { allowed: &[&["verbose", "exclude", "timeout", "pretty"]] };
 const HEALTH_PARAMS: AllowedParams =

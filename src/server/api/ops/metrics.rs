@@ -1,16 +1,16 @@
 //! `/metrics`, in the classic Prometheus text format, or in OpenMetrics if the client asks for it.
 
 use super::text_response;
-use crate::api::State;
-use crate::api::call::{Call, Outcome};
-use crate::api::errors::problem::Problem;
-use crate::api::errors::status::Code;
-use crate::service::Status;
-use crate::telemetry::etcd::register_cluster_version;
+use crate::State;
+use crate::call::{Call, Outcome};
+use crate::errors::problem::Problem;
+use crate::errors::status::Code;
 use hyper::StatusCode;
 use prometheus_client::encoding::text::encode;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
+use tenure_service::Status;
+use tenure_telemetry::etcd::register_cluster_version;
 
 const PROMETHEUS_TEXT: &str = "text/plain; version=0.0.4; charset=utf-8";
 const OPEN_METRICS: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
@@ -97,8 +97,8 @@ mod tests {
 
     #[test]
     fn cluster_version_metric_matches_the_reported_etcd_version() {
-        let major_and_minor = crate::api::ETCD_VERSION.rsplit_once('.').unwrap().0;
-        assert_eq!(major_and_minor, crate::telemetry::etcd::CLUSTER_VERSION);
+        let major_and_minor = crate::ETCD_VERSION.rsplit_once('.').unwrap().0;
+        assert_eq!(major_and_minor, tenure_telemetry::etcd::CLUSTER_VERSION);
     }
 
     #[test]

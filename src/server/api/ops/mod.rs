@@ -5,7 +5,7 @@ pub(crate) mod health;
 pub(crate) mod metrics;
 pub(crate) mod openapi;
 
-pub(crate) use before_join::respond_before_join;
+pub use before_join::respond_before_join;
 
 use super::ETCD_VERSION;
 use super::body::Body;

@@ -1,7 +1,7 @@
 //! Serves the OpenAPI document that is embedded in the binary.
 
 use super::{BASIC_PARAMS, text_response};
-use crate::api::call::{Call, Outcome};
+use crate::call::{Call, Outcome};
 
 const YAML: &str = include_str!("../../../../openapi.yaml");
 

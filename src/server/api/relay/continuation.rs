@@ -3,23 +3,23 @@
 //! Invariants: the header passes only between members, so it is removed from clients' requests and from their
 //! responses. This module must not know how a handler uses its progress.
 
-use crate::model::to_millis;
-use crate::service::Service;
-use crate::service::claims::SavedClaim;
 use hyper::header::{HeaderMap, HeaderName, HeaderValue};
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
+use tenure_model::to_millis;
+use tenure_service::Service;
+use tenure_service::claims::SavedClaim;
 
 const HEADER: HeaderName = HeaderName::from_static("tenure-continuation");
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
-pub(in crate::api) struct Continuation {
-    pub(in crate::api) elapsed_ms: u64,
-    pub(in crate::api) progress: Option<Progress>,
+pub(crate) struct Continuation {
+    pub(crate) elapsed_ms: u64,
+    pub(crate) progress: Option<Progress>,
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub(in crate::api) enum Progress {
+pub(crate) enum Progress {
     /// The stream needs only its request to go on.
     Stream,
     Claim(SavedClaim),
@@ -33,20 +33,20 @@ pub(in crate::api) enum Progress {
 
 /// The state of a watch stream of etcd's API.
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub(in crate::api) struct WatchProgress {
-    pub(in crate::api) body_bytes: u64,
-    pub(in crate::api) next_id: i64,
-    pub(in crate::api) is_progress_requested: bool,
-    pub(in crate::api) encoded_watches: String,
+pub(crate) struct WatchProgress {
+    pub(crate) body_bytes: u64,
+    pub(crate) next_id: i64,
+    pub(crate) is_progress_requested: bool,
+    pub(crate) encoded_watches: String,
 }
 
 /// The part of an import that is committed.
 #[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
-pub(in crate::api) struct ImportProgress {
-    pub(in crate::api) body_bytes: u64,
-    pub(in crate::api) lines: u64,
-    pub(in crate::api) imported: u64,
-    pub(in crate::api) skipped: u64,
+pub(crate) struct ImportProgress {
+    pub(crate) body_bytes: u64,
+    pub(crate) lines: u64,
+    pub(crate) imported: u64,
+    pub(crate) skipped: u64,
 }
 
 impl Continuation {
@@ -55,11 +55,11 @@ impl Continuation {
     }
 
     /// Reads what a request has brought along.
-    pub(in crate::api) fn from_request(headers: &HeaderMap, service: &Service) -> Self {
+    pub(crate) fn from_request(headers: &HeaderMap, service: &Service) -> Self {
         headers.get(HEADER).filter(|_| service.can_hand_over()).and_then(Self::parse).unwrap_or_default()
     }
 
-    pub(in crate::api) fn remove_from(headers: &mut HeaderMap) -> Option<Self> {
+    pub(crate) fn remove_from(headers: &mut HeaderMap) -> Option<Self> {
         Self::parse(&headers.remove(HEADER)?)
     }
 
@@ -72,16 +72,16 @@ impl Continuation {
         value.into_iter().map(|value| (HEADER, value)).collect()
     }
 
-    pub(in crate::api) fn remaining_wait(&self, wait: Duration) -> Duration {
+    pub(crate) fn remaining_wait(&self, wait: Duration) -> Duration {
         wait.saturating_sub(Duration::from_millis(self.elapsed_ms))
     }
 
-    pub(in crate::api) fn saved_claim(&self) -> Option<SavedClaim> {
+    pub(crate) fn saved_claim(&self) -> Option<SavedClaim> {
         if let Some(Progress::Claim(saved)) = self.progress { Some(saved) } else { None }
     }
 
     /// How many bytes of the request's body this attempt leaves out.
-    pub(in crate::api) fn body_offset(&self) -> u64 {
+    pub(crate) fn body_offset(&self) -> u64 {
         match self.progress {
             Some(
                 Progress::Import(ImportProgress { body_bytes, .. })
@@ -94,7 +94,7 @@ impl Continuation {
 }
 
 impl Progress {
-    pub(in crate::api) fn into_headers(self) -> HeaderMap {
+    pub(crate) fn into_headers(self) -> HeaderMap {
         Continuation::new(Duration::ZERO, Some(self)).to_headers()
     }
 }

@@ -4,9 +4,6 @@
 //! fields is part of the peer protocol. It must not know what any header means.
 
 use super::Reroute;
-use crate::model::codec;
-use crate::model::group::GroupId;
-use crate::net::relay::{RelayBody, box_relay_body};
 use axum::BoxError;
 use axum::body::Body;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
@@ -19,10 +16,13 @@ use std::net::IpAddr;
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
+use tenure_model::codec;
+use tenure_model::group::GroupId;
+use tenure_net::relay::{RelayBody, box_relay_body};
 
 const LENGTH_BYTES: usize = size_of::<u32>();
 /// Far more than the client port accepts, and what a request takes along when it follows a move.
-const HEAD_BYTES_MAX: usize = (1 << 20) + crate::net::relay::CONTINUATION_BYTES_MAX;
+const HEAD_BYTES_MAX: usize = (1 << 20) + tenure_net::relay::CONTINUATION_BYTES_MAX;
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) struct RequestHead {

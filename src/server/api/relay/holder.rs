@@ -8,28 +8,28 @@
 use super::envelope::{self, Headers, RequestHead, ResponseHead};
 use super::holds::{HoldTtl, keep_if_relay_is_lost};
 use super::stalled::end_on_hangup;
-use crate::api::State;
-use crate::api::access::resolve_namespace::ResolvedNamespace;
-use crate::api::etcd::ByGateway;
-use crate::model::namespace::DEFAULT_NAME;
-use crate::net::relay::{RelayBody, RelayReply};
-use crate::net::{AckTimeout, Client, ClientProbe, Encrypted, Hangup};
-use crate::service::PlantedBug;
+use crate::State;
+use crate::access::resolve_namespace::ResolvedNamespace;
+use crate::etcd::ByGateway;
 use axum::BoxError;
 use axum::body::Body;
 use axum::extract::Request;
 use axum::response::Response;
 use futures_util::future::BoxFuture;
 use hyper::Version;
+use tenure_model::namespace::DEFAULT_NAME;
+use tenure_net::relay::{RelayBody, RelayReply};
+use tenure_net::{AckTimeout, Client, ClientProbe, Encrypted, Hangup};
+use tenure_service::PlantedBug;
 
 /// A request extension: another member has relayed this request, and has made the checks for browsers.
 #[derive(Debug, Clone)]
-pub(in crate::api) struct Relayed {
-    pub(in crate::api) certified_name: Option<String>,
+pub(crate) struct Relayed {
+    pub(crate) certified_name: Option<String>,
 }
 
 /// Answers a relayed request with `handler`. One that is malformed gets an empty response.
-pub(in crate::api) async fn serve_relayed(
+pub(crate) async fn serve_relayed(
     state: &State,
     handler: &(dyn Fn(Request) -> BoxFuture<'static, Response> + Send + Sync),
     sealed: RelayBody,

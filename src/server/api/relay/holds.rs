@@ -5,8 +5,6 @@
 //!
 //! This module must not know how a lease is renewed or revoked.
 
-use crate::env::TaskSet;
-use crate::net::ClientProbe;
 use axum::body::Body;
 use futures_util::future::BoxFuture;
 use futures_util::{FutureExt, StreamExt, stream};
@@ -15,6 +13,8 @@ use hyper::body::Frame;
 use std::io;
 use std::task::{Poll, ready};
 use std::time::Duration;
+use tenure_env::TaskSet;
+use tenure_net::ClientProbe;
 
 /// How long the relaying member has to show that it is still there after a stream was dropped.
 const RELAY_PING_TIMEOUT: Duration = Duration::from_secs(1);
@@ -52,7 +52,7 @@ impl Drop for RunOnDrop {
 
 /// A response extension: the TTL of the lease that the stream renews for its client.
 #[derive(Debug, Clone, Copy)]
-pub(in crate::api) struct HoldTtl(pub(in crate::api) Duration);
+pub(crate) struct HoldTtl(pub(crate) Duration);
 
 /// On the relaying member, aborts a stream once its client has not answered a ping for `ttl`.
 pub(super) fn end_when_client_is_silent(body: Body, client: ClientProbe, ttl: Duration) -> Body {

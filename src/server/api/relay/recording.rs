@@ -3,8 +3,6 @@
 //! Invariants: all recordings share one budget, and only the newest attempt can read. This module must not know why a
 //! request is repeated.
 
-use crate::env::Clock;
-use crate::service::{Admission, Pool};
 use axum::body::Body;
 use bytes::Bytes;
 use hyper::body::{Body as HttpBody, Frame, SizeHint};
@@ -14,6 +12,8 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
+use tenure_env::Clock;
+use tenure_service::{Admission, Pool};
 
 const KEPT_BYTES_MAX: u64 = 4 << 20;
 /// A request on a stream has been answered, or has timed out, long before this.
@@ -192,7 +192,7 @@ mod tests {
     #[tokio::test]
     async fn stream_keeps_only_its_recent_requests() {
         let recording = record(["a", "b", "c"].map(|chunk| Ok(chunk.into())).into());
-        let clock = Arc::new(crate::env::ManualClock::new(0));
+        let clock = Arc::new(tenure_env::ManualClock::new(0));
         recording.keep_recent_copies(clock.clone());
         let mut body = recording.open();
         while body.frame().await.is_some() {

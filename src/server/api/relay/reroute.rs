@@ -5,10 +5,7 @@
 
 use super::recording::Recording;
 use super::{Continuation, Progress, Route};
-use crate::api::State;
-use crate::env::Clock;
-use crate::model::group::GroupId;
-use crate::model::{Failure, Outcome, Why};
+use crate::State;
 use axum::body::Body;
 use axum::extract::Request;
 use axum::response::Response;
@@ -18,6 +15,9 @@ use hyper::http::request::Parts;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use std::time::Duration;
+use tenure_env::Clock;
+use tenure_model::group::GroupId;
+use tenure_model::{Failure, Outcome, Why};
 
 /// How often a request is repeated while its namespace stays in one group.
 const REPEATS_MAX: u32 = 4;
@@ -26,7 +26,7 @@ const PAUSE_STEP: Duration = Duration::from_millis(20);
 
 /// A response extension for the member that the client is connected to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub(in crate::api) enum Reroute {
+pub(crate) enum Reroute {
     /// A repeat does no harm, and the reason for the failure may be that the namespace has moved.
     Repeat,
     /// The stream may end with a trailer that says where to continue it (see `resume`).
@@ -35,21 +35,21 @@ pub(in crate::api) enum Reroute {
 
 impl Reroute {
     /// Whether a request fails like this when its namespace has moved.
-    pub(in crate::api) fn may_help_with(failure: &Failure) -> bool {
+    pub(crate) fn may_help_with(failure: &Failure) -> bool {
         matches!(
             failure,
             Failure::Unavailable { why: Why::NotReady | Why::ShuttingDown, outcome: Outcome::NotProposed }
         )
     }
 
-    pub(in crate::api) fn from_response(response: &Response) -> Option<Self> {
+    pub(crate) fn from_response(response: &Response) -> Option<Self> {
         response.extensions().get().copied()
     }
 }
 
 /// A request that can be sent several times.
 #[derive(Debug)]
-pub(in crate::api) struct RepeatableRequest {
+pub(crate) struct RepeatableRequest {
     pub(super) parts: Parts,
     /// `None` if the body is empty.
     body: Option<Recording>,
@@ -62,7 +62,7 @@ pub(in crate::api) struct RepeatableRequest {
 }
 
 impl RepeatableRequest {
-    pub(in crate::api) fn new(request: Request, state: &State) -> Self {
+    pub(crate) fn new(request: Request, state: &State) -> Self {
         let (parts, body) = request.into_parts();
         let (body, clock) = (
             (!body.is_end_stream()).then(|| Recording::new(body, state.service.memory().recordings())),
@@ -72,23 +72,23 @@ impl RepeatableRequest {
     }
 
     /// Keeps only copies of the body's most recent chunks. Use this for a stream of requests, which may last for days.
-    pub(in crate::api) fn keep_recent_copies(&self) {
+    pub(crate) fn keep_recent_copies(&self) {
         self.body.iter().for_each(|body| body.keep_recent_copies(Arc::clone(&self.clock)));
     }
 
-    pub(in crate::api) fn next_attempt(&self) -> Request {
+    pub(crate) fn next_attempt(&self) -> Request {
         Request::from_parts(self.parts.clone(), self.body.as_ref().map_or_else(Body::empty, Recording::open))
     }
 
     /// Takes the progress out of a response's headers or trailers. Returns whether there was any.
-    pub(in crate::api) fn take_progress(&mut self, headers: &mut HeaderMap) -> bool {
+    pub(crate) fn take_progress(&mut self, headers: &mut HeaderMap) -> bool {
         let Some(Continuation { progress, .. }) = Continuation::remove_from(headers) else { return false };
         self.progress = progress;
         true
     }
 
     /// Whether another attempt is worthwhile. If so, this member's table of groups has been brought up to date.
-    pub(in crate::api) async fn prepare_repeat(&mut self, route: impl Fn(&Parts) -> Route<'_>, state: &State) -> bool {
+    pub(crate) async fn prepare_repeat(&mut self, route: impl Fn(&Parts) -> Route<'_>, state: &State) -> bool {
         if state.service.stopping().is_cancelled()
             || !route(&self.parts).is_for_movable_namespace(&self.parts, state).await
         {

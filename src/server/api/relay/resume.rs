@@ -6,7 +6,6 @@
 //! Invariant: the client never sees that trailer. This module must not know the format of the stream.
 
 use super::{Progress, RepeatableRequest, Reroute};
-use crate::net::ClientProbe;
 use axum::body::Body;
 use axum::response::Response;
 use bytes::Bytes;
@@ -17,6 +16,7 @@ use hyper::body::{Body as _, Frame};
 use hyper::header::{HeaderMap, HeaderName, HeaderValue};
 use hyper::http::request::Parts;
 use std::sync::{Arc, OnceLock};
+use tenure_net::ClientProbe;
 
 const RESUME_WITH: HeaderName = HeaderName::from_static("tenure-resume-with");
 /// It would take precedence over the new parameters.
@@ -24,21 +24,21 @@ const LAST_EVENT_ID: &str = "last-event-id";
 
 /// A response extension: where a stream continues. Its handler sets that before the stream ends.
 #[derive(Debug, Clone, Default)]
-pub(in crate::api) struct ResumePoint(Arc<OnceLock<HeaderMap>>);
+pub(crate) struct ResumePoint(Arc<OnceLock<HeaderMap>>);
 
 impl ResumePoint {
     /// Continues with these query parameters in place of the client's.
-    pub(in crate::api) fn set_params(&self, params: String) {
+    pub(crate) fn set_params(&self, params: String) {
         self.0.get_or_init(|| HeaderValue::try_from(params).into_iter().map(|value| (RESUME_WITH, value)).collect());
     }
 
-    pub(in crate::api) fn set_progress(&self, progress: Progress) {
+    pub(crate) fn set_progress(&self, progress: Progress) {
         self.0.get_or_init(|| progress.into_headers());
     }
 }
 
 /// On the serving member, appends the trailer to a stream whose handler may ask for one.
-pub(in crate::api) fn append_resume_trailer(mut response: Response) -> Response {
+pub(crate) fn append_resume_trailer(mut response: Response) -> Response {
     let Some(ResumePoint(trailers)) = response.extensions_mut().remove() else { return response };
     response.extensions_mut().insert(Reroute::Resume);
     let trailer = stream::once(async move { Some(Ok(Frame::trailers(trailers.get()?.clone()))) });
@@ -47,7 +47,7 @@ pub(in crate::api) fn append_resume_trailer(mut response: Response) -> Response 
 
 /// Makes a stream go on with the response of `send` whenever it ends with the trailer. If that response is an error,
 /// the stream just ends, and the client gets the error when it reconnects.
-pub(in crate::api) fn resume_after_moves(
+pub(crate) fn resume_after_moves(
     response: Response,
     request: RepeatableRequest,
     send: impl Fn(&mut RepeatableRequest) -> BoxFuture<'_, Response> + Send + 'static,

@@ -4,32 +4,32 @@
 //! credentials: it only reads which namespace they claim.
 
 use super::Relayed;
-use crate::api::State;
-use crate::api::access::check::{Protocol, RequiredAccess, Scope};
-use crate::api::access::credentials::{Credentials, find_certified_name};
-use crate::api::access::{other_hosts, resolve_namespace};
-use crate::model::group::GroupId;
-use crate::model::namespace::{DEFAULT_NAME, USER_NAMESPACE_HEADER};
-use crate::model::{AuthRefusal, Failure, Rejection};
-use crate::net::OverCapacity;
-use crate::service::Admits;
-use crate::service::auth::AuthMode;
+use crate::State;
+use crate::access::check::{Protocol, RequiredAccess, Scope};
+use crate::access::credentials::{Credentials, find_certified_name};
+use crate::access::{other_hosts, resolve_namespace};
 use hyper::http::request::Parts;
 use std::sync::Arc;
+use tenure_model::group::GroupId;
+use tenure_model::namespace::{DEFAULT_NAME, USER_NAMESPACE_HEADER};
+use tenure_model::{AuthRefusal, Failure, Rejection};
+use tenure_net::OverCapacity;
+use tenure_service::Admits;
+use tenure_service::auth::AuthMode;
 
 /// What the protocol knows about a request that matters for routing it.
 #[derive(Debug, Clone, Copy)]
-pub(in crate::api) struct Route<'a> {
-    pub(in crate::api) protocol: Protocol,
-    pub(in crate::api) required_access: RequiredAccess,
+pub(crate) struct Route<'a> {
+    pub(crate) protocol: Protocol,
+    pub(crate) required_access: RequiredAccess,
     /// The namespace or group that the path is about, for the operations that its holders serve.
-    pub(in crate::api) namespace_in_path: Option<&'a str>,
-    pub(in crate::api) group_in_path: Option<GroupId>,
+    pub(crate) namespace_in_path: Option<&'a str>,
+    pub(crate) group_in_path: Option<GroupId>,
 }
 
 #[derive(Debug)]
-pub(in crate::api) struct Destination {
-    pub(in crate::api) group: GroupId,
+pub(crate) struct Destination {
+    pub(crate) group: GroupId,
     pub(super) holders: Vec<u64>,
     /// The namespace that the request names.
     pub(super) namespace: Option<Arc<str>>,
@@ -37,7 +37,7 @@ pub(in crate::api) struct Destination {
 
 impl Route<'_> {
     /// Returns `None` if this member should answer.
-    pub(in crate::api) async fn find_destination(self, parts: &Parts, state: &State) -> Option<Destination> {
+    pub(crate) async fn find_destination(self, parts: &Parts, state: &State) -> Option<Destination> {
         let Parts { uri, headers, extensions, .. } = parts;
         // A relayed request is never relayed again, because members whose tables differ could pass it back and forth.
         if self.required_access.scope == Scope::Member
@@ -58,7 +58,7 @@ impl Route<'_> {
         Some(Destination { group, holders: state.service.groups().find_other_holders(group)?, namespace })
     }
 
-    pub(in crate::api) async fn is_for_movable_namespace(self, parts: &Parts, state: &State) -> bool {
+    pub(crate) async fn is_for_movable_namespace(self, parts: &Parts, state: &State) -> bool {
         self.find_group_of_movable_namespace(parts, state).await.is_some()
     }
 
@@ -114,11 +114,7 @@ impl Route<'_> {
 
 /// Returns the holders of the namespace in `Tenure-User-Namespace`, if the cluster has refused a user whom only they can
 /// know. Requests that need a user of the cluster stay on this member, so this is how a namespace's user hears that.
-pub(in crate::api) async fn find_home_of_unknown_user(
-    failure: &Failure,
-    parts: &Parts,
-    state: &State,
-) -> Option<Destination> {
+pub(crate) async fn find_home_of_unknown_user(failure: &Failure, parts: &Parts, state: &State) -> Option<Destination> {
     let Parts { uri, headers, extensions, .. } = parts;
     let is_unknown =
         matches!(failure, Failure::Rejected(Rejection::Auth(AuthRefusal::Failed | AuthRefusal::NobodyCertified(_))));

@@ -11,14 +11,10 @@ use super::disconnect::{
 use super::envelope::{self, Headers, RequestHead, ResponseHead};
 use super::holds::{end_when_client_is_silent, run_if_dropped};
 use super::route::Destination;
-use crate::api::State;
-use crate::api::access::credentials::{client_ip, find_certified_name};
-use crate::api::access::other_hosts;
-use crate::api::etcd::ByGateway;
-use crate::model::group::GroupId;
-use crate::model::{Failure, Outcome, Why};
-use crate::net::relay::{RelayBody, RelayError, RelayTransport};
-use crate::net::{AckTimeout, ClientProbe, Encrypted, StreamEnd};
+use crate::State;
+use crate::access::credentials::{client_ip, find_certified_name};
+use crate::access::other_hosts;
+use crate::etcd::ByGateway;
 use axum::BoxError;
 use axum::body::Body;
 use axum::response::Response;
@@ -30,22 +26,26 @@ use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use tenure_model::group::GroupId;
+use tenure_model::{Failure, Outcome, Why};
+use tenure_net::relay::{RelayBody, RelayError, RelayTransport};
+use tenure_net::{AckTimeout, ClientProbe, Encrypted, StreamEnd};
 
 #[derive(Debug)]
-pub(in crate::api) struct Relay {
+pub(crate) struct Relay {
     transport: Arc<dyn RelayTransport>,
     /// For each group, the turn of the holder that is tried first.
     turns: Mutex<BTreeMap<GroupId, u64>>,
 }
 
 impl Relay {
-    pub(in crate::api) fn new(transport: Arc<dyn RelayTransport>) -> Self {
+    pub(crate) fn new(transport: Arc<dyn RelayTransport>) -> Self {
         Self { transport, turns: Mutex::default() }
     }
 
     /// # Errors
     /// `NoLeader`. The outcome is unknown if the connection was lost after the request was sent.
-    pub(in crate::api) async fn pass_on(
+    pub(crate) async fn pass_on(
         &self,
         state: &State,
         to: Destination,

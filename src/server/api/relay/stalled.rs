@@ -4,8 +4,6 @@
 //!
 //! This module must not know what the response contains, or when a client counts as stalled.
 
-use crate::env::TaskSet;
-use crate::net::Hangup;
 use axum::body::Body;
 use bytes::{Buf, Bytes};
 use futures_util::{FutureExt, StreamExt, stream};
@@ -15,6 +13,8 @@ use parking_lot::Mutex;
 use std::io;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
+use tenure_env::TaskSet;
+use tenure_net::Hangup;
 use tokio_util::sync::CancellationToken;
 
 /// The size of an HTTP/2 frame.

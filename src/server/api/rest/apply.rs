@@ -10,18 +10,18 @@ use super::codec::query::AllowedParams;
 use super::codec::response::{ValueDisplay, write_time_and_author};
 use super::codec::secrets::SecretPolicy;
 use super::txn::parse_content_type;
-use crate::api::call::{ALWAYS, Call, NAMESPACE, Outcome, WRITE};
-use crate::api::errors::problem::Problem;
-use crate::api::errors::status::Code;
-use crate::api::json::Writer;
-use crate::api::receive;
-use crate::model::limits::APPLY_BODY_BYTES_MAX;
-use crate::model::{HIDDEN_PREFIX, Idempotency, KeyPattern, KeyRange, KeyValue};
-use crate::service::planner::{Planner, Source};
-use crate::service::{Answer, ApplyItem, ApplyOp, ChangePlan, Context, PlannedChange};
+use crate::call::{ALWAYS, Call, NAMESPACE, Outcome, WRITE};
+use crate::errors::problem::Problem;
+use crate::errors::status::Code;
+use crate::json::Writer;
+use crate::receive;
 use bytes::Bytes;
 use hyper::StatusCode;
 use std::collections::BTreeMap;
+use tenure_model::limits::APPLY_BODY_BYTES_MAX;
+use tenure_model::{HIDDEN_PREFIX, Idempotency, KeyPattern, KeyRange, KeyValue};
+use tenure_service::planner::{Planner, Source};
+use tenure_service::{Answer, ApplyItem, ApplyOp, ChangePlan, Context, PlannedChange};
 
 const APPLY: AllowedParams = AllowedParams { allowed: &[&["plan_only"], WRITE, NAMESPACE, ALWAYS] };
 const UNDO: AllowedParams =

@@ -8,17 +8,17 @@ use super::codec::response::{self, ValueDisplay};
 use super::codec::secrets::SecretPolicy;
 use super::history::{item_revision, write_item};
 use super::list::parse_key_range;
-use crate::api::call::{ALWAYS, Call, NAMESPACE, Outcome, READ, parse_read_options};
-use crate::api::errors::problem::Problem;
-use crate::api::errors::status::Code;
-use crate::api::json::Writer;
-use crate::model::limits::{
-    HISTORY_PAGE_DEFAULT, HISTORY_PAGE_MAX, LIST_PAGE_BYTES_MAX, LIST_PAGE_DEFAULT, LIST_PAGE_MAX,
-};
-use crate::model::{Changed, ChangesOp, DiffOp, Difference, HistoryItem, KeyRange, KeyValue, Revision};
-use crate::service::{Context, Point, ReadOptions, Service};
+use crate::call::{ALWAYS, Call, NAMESPACE, Outcome, READ, parse_read_options};
+use crate::errors::problem::Problem;
+use crate::errors::status::Code;
+use crate::json::Writer;
 use bytes::Bytes;
 use hyper::StatusCode;
+use tenure_model::limits::{
+    HISTORY_PAGE_DEFAULT, HISTORY_PAGE_MAX, LIST_PAGE_BYTES_MAX, LIST_PAGE_DEFAULT, LIST_PAGE_MAX,
+};
+use tenure_model::{Changed, ChangesOp, DiffOp, Difference, HistoryItem, KeyRange, KeyValue, Revision};
+use tenure_service::{Context, Point, ReadOptions, Service};
 
 const LOG: AllowedParams = AllowedParams {
     allowed: &[

@@ -6,13 +6,13 @@ use super::codec::query::AllowedParams;
 use super::codec::{idempotency, response};
 use super::kv::unexpected_reply_error;
 use super::ttl::validate_and_round_ttl;
-use crate::api::call::{ALWAYS, Call, NAMESPACE, Outcome, READ, WRITE, parse_read_options};
-use crate::api::errors::problem::Problem;
-use crate::api::json::Writer;
-use crate::api::receive;
-use crate::model::log::{Op, OpReply, Reply, TxnReply};
-use crate::model::{KeyRange, KeyValue, LeaseChoice, RangeOp, Rejection};
+use crate::call::{ALWAYS, Call, NAMESPACE, Outcome, READ, WRITE, parse_read_options};
+use crate::errors::problem::Problem;
+use crate::json::Writer;
+use crate::receive;
 use hyper::StatusCode;
+use tenure_model::log::{Op, OpReply, Reply, TxnReply};
+use tenure_model::{KeyRange, KeyValue, LeaseChoice, RangeOp, Rejection};
 
 const GET: AllowedParams = AllowedParams { allowed: &[READ, KEY_ENCODING, NAMESPACE, ALWAYS] };
 const ADD: AllowedParams = AllowedParams {

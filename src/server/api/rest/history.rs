@@ -6,12 +6,12 @@ use super::codec::query::AllowedParams;
 use super::codec::response::{self, ValueDisplay};
 use super::codec::secrets::SecretPolicy;
 use super::kv::key_not_found_error;
-use crate::api::call::{ALWAYS, Call, NAMESPACE, Outcome, READ, parse_read_options};
-use crate::api::json::Writer;
-use crate::model::limits::{HISTORY_PAGE_DEFAULT, HISTORY_PAGE_MAX, LIST_PAGE_BYTES_MAX};
-use crate::model::{Failure, HistoryItem, HistoryOp, HistoryPage, KeyValue, Revision};
-use crate::service::{Answer, Consistency, Context, ReadOptions, Service};
+use crate::call::{ALWAYS, Call, NAMESPACE, Outcome, READ, parse_read_options};
+use crate::json::Writer;
 use hyper::StatusCode;
+use tenure_model::limits::{HISTORY_PAGE_DEFAULT, HISTORY_PAGE_MAX, LIST_PAGE_BYTES_MAX};
+use tenure_model::{Failure, HistoryItem, HistoryOp, HistoryPage, KeyValue, Revision};
+use tenure_service::{Answer, Consistency, Context, ReadOptions, Service};
 
 /// How many versions are read at a time, between checks of the page's size.
 const VERSIONS_PER_READ: u64 = 16;
@@ -156,7 +156,7 @@ fn write_put(json: &mut Writer, kv: &KeyValue, values: ValueDisplay) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::{DeleteReason, Stamp};
+    use tenure_model::{DeleteReason, Stamp};
 
     #[test]
     fn page_json_matches_the_docs_and_includes_next_before() {

@@ -7,23 +7,23 @@ use super::codec::query::AllowedParams;
 use super::kv::unexpected_reply_error;
 use super::ttl::{parse_lease_id, validate_and_round_ttl};
 use super::txn::parse_content_type;
-use crate::api::call::{ALWAYS, Call, NAMESPACE, Outcome, WRITE, reserve_byte_budget};
-use crate::api::errors::problem::Problem;
-use crate::api::errors::status::{Applied, Code};
-use crate::api::json::Writer;
-use crate::api::receive::{BodyReader, too_large_error};
-use crate::api::relay::{ImportProgress, Progress, Reroute};
-use crate::model::key::rules::to_mark_key;
-use crate::model::limits::{KEY_BYTES_MAX, TXN_OPS_MAX};
-use crate::model::log::{Op, OpReply, Reply, Txn, TxnReply};
-use crate::model::{
-    Compare, CompareOp, CompareTarget, Failure, KeyRange, LeaseChoice, LeaseId, PutOp, Rejection, Revision,
-};
-use crate::service::{Context, Header};
+use crate::call::{ALWAYS, Call, NAMESPACE, Outcome, WRITE, reserve_byte_budget};
+use crate::errors::problem::Problem;
+use crate::errors::status::{Applied, Code};
+use crate::json::Writer;
+use crate::receive::{BodyReader, too_large_error};
+use crate::relay::{ImportProgress, Progress, Reroute};
 use bytes::{Buf, Bytes, BytesMut};
 use hyper::StatusCode;
 use std::collections::BTreeSet;
 use std::time::Duration;
+use tenure_model::key::rules::to_mark_key;
+use tenure_model::limits::{KEY_BYTES_MAX, TXN_OPS_MAX};
+use tenure_model::log::{Op, OpReply, Reply, Txn, TxnReply};
+use tenure_model::{
+    Compare, CompareOp, CompareTarget, Failure, KeyRange, LeaseChoice, LeaseId, PutOp, Rejection, Revision,
+};
+use tenure_service::{Context, Header};
 
 const PARAMS: AllowedParams = AllowedParams { allowed: &[&["on_conflict", "prefix"], WRITE, NAMESPACE, ALWAYS] };
 /// The most entries per transaction. It is one less than the operation limit, because `on_conflict=skip` nests
@@ -401,8 +401,8 @@ impl LineSplitter {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::api::rest::codec::response::{ValueDisplay, entry_to_json};
-    use crate::model::KeyValue;
+    use crate::rest::codec::response::{ValueDisplay, entry_to_json};
+    use tenure_model::KeyValue;
 
     #[test]
     fn listing_output_can_be_imported() {

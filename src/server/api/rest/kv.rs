@@ -8,18 +8,14 @@ use super::codec::query::{AllowedParams, Query};
 use super::codec::secrets::{SecretFilter, SecretPolicy, TENURE_SECRETS};
 use super::codec::{idempotency, response};
 use super::ttl::{LEASE_PARAMS, format_lease_expiry, lease_choice_from_query};
-use crate::api::body::Body;
-use crate::api::call::{
+use crate::body::Body;
+use crate::call::{
     ALWAYS, Call, NAMESPACE, Outcome, READ, Reply as Answered, WRITE, parse_read_options, strip_media_type_parameters,
 };
-use crate::api::errors::problem::Problem;
-use crate::api::errors::status::Code;
-use crate::api::json::{Writer, parse};
-use crate::api::receive;
-use crate::model::limits::WAIT_MAX_MS;
-use crate::model::log::{Op, OpReply, Reply, Txn, TxnReply};
-use crate::model::{Failure, Fault, KeyRange, KeyValue, LeaseChoice, PutOp, RangeOp, Revision, Why};
-use crate::service::{Answer, Context, Header, Priority, ReadOptions, Sender, WaitOp};
+use crate::errors::problem::Problem;
+use crate::errors::status::Code;
+use crate::json::{Writer, parse};
+use crate::receive;
 use bytes::Bytes;
 use hyper::header::{
     CACHE_CONTROL, CONTENT_LENGTH, CONTENT_SECURITY_POLICY, CONTENT_TYPE, ETAG, HeaderMap, HeaderName, HeaderValue,
@@ -28,6 +24,10 @@ use hyper::header::{
 use hyper::{Response, StatusCode};
 use std::mem;
 use std::time::Duration;
+use tenure_model::limits::WAIT_MAX_MS;
+use tenure_model::log::{Op, OpReply, Reply, Txn, TxnReply};
+use tenure_model::{Failure, Fault, KeyRange, KeyValue, LeaseChoice, PutOp, RangeOp, Revision, Why};
+use tenure_service::{Answer, Context, Header, Priority, ReadOptions, Sender, WaitOp};
 
 const TENURE_CREATE_REVISION: HeaderName = HeaderName::from_static("tenure-create-revision");
 /// The revision that a historical read was served at.
@@ -150,7 +150,7 @@ async fn wait_for_change(
     key: Bytes,
     none_match: Option<&ETagList>,
     wait: Duration,
-) -> Result<Answer<crate::model::RangeReply>, Problem> {
+) -> Result<Answer<tenure_model::RangeReply>, Problem> {
     let known = match none_match {
         None => None,
         Some(ETagList::Revisions(revisions)) if revisions.len() <= 1 => revisions.first().copied(),
@@ -237,7 +237,7 @@ pub(crate) async fn put(call: &mut Call) -> Outcome {
         }
         // The request was counted as a renewal, but turns out to be a write.
         let counted = call.service.namespace_table().count_request(|| Sender::from(&call.caller), Some(Priority::Bulk));
-        counted.map_err(crate::model::Failure::from)?;
+        counted.map_err(tenure_model::Failure::from)?;
     }
     write.run(call, Op::Put(put), idempotency).await
 }
@@ -305,7 +305,7 @@ impl ConditionalWrite {
         self.success_response(call, header, kv.mod_revision, result).map(Some)
     }
 
-    async fn run(mut self, call: &mut Call, op: Op, idempotency: Option<crate::model::Idempotency>) -> Outcome {
+    async fn run(mut self, call: &mut Call, op: Op, idempotency: Option<tenure_model::Idempotency>) -> Outcome {
         let compares = std::mem::take(&mut self.conditions.compares);
         // If the condition fails, read the current entry for the error response.
         let failure = match compares.is_empty() {

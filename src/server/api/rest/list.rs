@@ -8,23 +8,23 @@ use super::codec::response;
 use super::codec::secrets::SecretPolicy;
 use super::codec::streaming::{NDJSON, reply_with_stream};
 use super::kv::unexpected_reply_error;
-use crate::api::body::Body;
-use crate::api::call::{ALWAYS, Call, NAMESPACE, Outcome, READ, Reply as Answered, parse_read_options};
-use crate::api::errors::problem::{Problem, ProblemContext};
-use crate::api::errors::status::Code;
-use crate::api::json::Writer;
-use crate::model::limits::{DRY_RUN_KEYS_MAX, LIST_PAGE_BYTES_MAX, LIST_PAGE_DEFAULT, LIST_PAGE_MAX};
-use crate::model::log::{Op, OpReply, Reply, TxnReply};
-use crate::model::{
-    Caller, Delimiter, Failure, KeyPattern, KeyRange, KeyValue, ListOp, ListPage, RangeSort, Revision, SortOrder, Why,
-};
-use crate::service::{Admission, Context, DryRunEffects, DryRunKey, KeyChange, Point, ReadOptions, Service};
+use crate::body::Body;
+use crate::call::{ALWAYS, Call, NAMESPACE, Outcome, READ, Reply as Answered, parse_read_options};
+use crate::errors::problem::{Problem, ProblemContext};
+use crate::errors::status::Code;
+use crate::json::Writer;
 use bytes::Bytes;
 use futures_util::Stream;
 use hyper::StatusCode;
 use hyper::header::{HeaderName, HeaderValue, LINK};
 use std::io;
 use std::sync::Arc;
+use tenure_model::limits::{DRY_RUN_KEYS_MAX, LIST_PAGE_BYTES_MAX, LIST_PAGE_DEFAULT, LIST_PAGE_MAX};
+use tenure_model::log::{Op, OpReply, Reply, TxnReply};
+use tenure_model::{
+    Caller, Delimiter, Failure, KeyPattern, KeyRange, KeyValue, ListOp, ListPage, RangeSort, Revision, SortOrder, Why,
+};
+use tenure_service::{Admission, Context, DryRunEffects, DryRunKey, KeyChange, Point, ReadOptions, Service};
 
 const TENURE_COUNT: HeaderName = HeaderName::from_static("tenure-count");
 /// Entries per page of a stream: large enough to be efficient, small enough to be served quickly.

@@ -4,15 +4,15 @@ use super::apply::{reject_plan_of_only_secrets, try_or_carry_out};
 use super::codec::fields::QueryOrBodyParams;
 use super::codec::idempotency;
 use super::codec::query::AllowedParams;
-use crate::api::call::{ALWAYS, Call, NAMESPACE, Outcome};
-use crate::api::errors::problem::Problem;
-use crate::api::errors::status::Code;
-use crate::api::json::Writer;
-use crate::api::receive;
-use crate::model::KeyRange;
-use crate::service::planner::{Planner, Source};
-use crate::service::{ReadOptions, RevertOp};
+use crate::call::{ALWAYS, Call, NAMESPACE, Outcome};
+use crate::errors::problem::Problem;
+use crate::errors::status::Code;
+use crate::json::Writer;
+use crate::receive;
 use std::sync::Arc;
+use tenure_model::KeyRange;
+use tenure_service::planner::{Planner, Source};
+use tenure_service::{ReadOptions, RevertOp};
 
 const POST: AllowedParams = AllowedParams {
     allowed: &[

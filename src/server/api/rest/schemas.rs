@@ -4,8 +4,8 @@
 
 use super::codec::keys::validate_key;
 use super::codec::query::AllowedParams;
-use crate::api::call::{ALWAYS, Call, NAMESPACE, Outcome, READ, parse_read_options};
-use crate::api::json::Writer;
+use crate::call::{ALWAYS, Call, NAMESPACE, Outcome, READ, parse_read_options};
+use crate::json::Writer;
 use bytes::Bytes;
 use hyper::StatusCode;
 

@@ -4,19 +4,19 @@ use super::codec::fields::Fields;
 use super::codec::keys::KEY_ENCODING;
 use super::codec::query::{AllowedParams, Query};
 use super::codec::{idempotency, response};
-use crate::api::State;
-use crate::api::call::{ALWAYS, Call, NAMESPACE, Outcome, READ, WRITE, parse_read_options};
-use crate::api::errors::problem::Problem;
-use crate::api::errors::status::Code;
-use crate::api::json::Writer;
-use crate::api::receive;
-use crate::api::rest::codec::fields::QueryOrBodyParams;
-use crate::env::format_timestamp;
-use crate::model::limits::{LEASE_TTL_MAX_MS, LEASE_TTL_MIN_MS};
-use crate::model::{LeaseChoice, LeaseId, to_millis};
-use crate::service::{Answer, KeyTtl};
+use crate::State;
+use crate::call::{ALWAYS, Call, NAMESPACE, Outcome, READ, WRITE, parse_read_options};
+use crate::errors::problem::Problem;
+use crate::errors::status::Code;
+use crate::json::Writer;
+use crate::receive;
+use crate::rest::codec::fields::QueryOrBodyParams;
 use hyper::StatusCode;
 use std::time::Duration;
+use tenure_env::format_timestamp;
+use tenure_model::limits::{LEASE_TTL_MAX_MS, LEASE_TTL_MIN_MS};
+use tenure_model::{LeaseChoice, LeaseId, to_millis};
+use tenure_service::{Answer, KeyTtl};
 
 const GET_PARAMS: AllowedParams = AllowedParams { allowed: &[READ, KEY_ENCODING, NAMESPACE, ALWAYS] };
 const PUT_PARAMS: AllowedParams = AllowedParams { allowed: &[&["ttl"], KEY_ENCODING, WRITE, NAMESPACE, ALWAYS] };
@@ -155,7 +155,7 @@ fn respond_with_ttl(call: &mut Call, key: &[u8], answer: Answer<KeyTtl>) -> Outc
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::api::rest::codec::query::parse_duration;
+    use crate::rest::codec::query::parse_duration;
 
     #[test]
     fn ttls_are_bounded_and_rounded_up_to_the_granularity() {

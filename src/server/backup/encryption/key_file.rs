@@ -1,6 +1,6 @@
 //! Reads the file that `--backup-key-file` names, and recognises keys that must not be mistaken for a passphrase.
 
-use crate::backup::error::BackupError;
+use crate::error::BackupError;
 use age::secrecy::SecretString;
 use age::x25519;
 use std::path::Path;
@@ -66,7 +66,7 @@ pub(super) fn format_weak_key_warning(file: &Path, kind: &str) -> String {
 
 pub(super) fn read(file: &Path) -> Result<Key, BackupError> {
     let wanted = |why: &str| BackupError::Wanted(format!("{}: {why}", file.display()));
-    let bytes = crate::env::read_small_file(file).map_err(|error| wanted(&error.to_string()))?;
+    let bytes = tenure_env::read_small_file(file).map_err(|error| wanted(&error.to_string()))?;
     // Existing backups may have a passphrase with zero bytes, which no text file has.
     let Some(text) = tenure_dial::files::decode_text(&bytes).ok().or(str::from_utf8(&bytes).ok().map(Into::into))
     else {

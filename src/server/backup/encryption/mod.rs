@@ -12,8 +12,6 @@ use super::error::BackupError;
 use super::location::Place;
 use super::names;
 use super::timeline::Timeline;
-use crate::env::block_in_place_if;
-use crate::model::group::GroupId;
 use age::secrecy::{ExposeSecret, SecretString};
 use age::{DecryptError, x25519};
 use bytes::Bytes;
@@ -23,6 +21,8 @@ use std::path::Path;
 use std::str::FromStr;
 use std::sync::Arc;
 use std::time::Duration;
+use tenure_env::block_in_place_if;
+use tenure_model::group::GroupId;
 
 const KEY_OBJECT_NAME: &str = "key.age";
 /// The scrypt work factor, as a power of two. It takes a few tenths of a second and 128 MiB. Key objects that were
@@ -52,18 +52,18 @@ impl fmt::Debug for Seal {
 }
 
 /// Says why a file cannot be the key of new backups.
-pub(crate) fn find_key_problem(file: &Path) -> Option<BackupError> {
+pub fn find_key_problem(file: &Path) -> Option<BackupError> {
     match key_file::read(file) {
         Ok(Key::Passphrase { foreign_file_kind: Some(kind), .. }) => Some(key_file::unusable_key_error(file, kind)),
         // Accept a missing or empty file, because a secret may be mounted or filled in after startup.
-        Err(error) if crate::env::read_small_file(file).is_ok_and(|bytes| !bytes.is_empty()) => Some(error),
+        Err(error) if tenure_env::read_small_file(file).is_ok_and(|bytes| !bytes.is_empty()) => Some(error),
         _ => None,
     }
 }
 
 /// Rejects a file that is not a usable key, if the place is known to have no backups yet. Otherwise the leader raises
 /// an alarm later.
-pub(crate) async fn check_key_file(file: &Path, place: &Place) -> Result<(), BackupError> {
+pub async fn check_key_file(file: &Path, place: &Place) -> Result<(), BackupError> {
     let Some(refusal) = find_key_problem(file) else { return Ok(()) };
     match tokio::time::timeout(CHECK_TIMEOUT, catalog::list_cluster_ids(place)).await {
         Ok(Ok(clusters)) if clusters.is_empty() => Err(refusal),
@@ -72,7 +72,7 @@ pub(crate) async fn check_key_file(file: &Path, place: &Place) -> Result<(), Bac
 }
 
 /// Returns a name for the key in this file that does not reveal it, unless the file has no key.
-pub(crate) fn read_key_id(file: &Path) -> Option<String> {
+pub fn read_key_id(file: &Path) -> Option<String> {
     key_file::read(file).ok().map(|key| key.id())
 }
 

@@ -32,7 +32,7 @@ pub(super) fn open(bucket: &str) -> Result<Backend, String> {
         .with_allow_http(check_endpoint(&endpoint, "AWS_ALLOW_HTTP")?);
     let builder = add_credentials(builder, &profile, &connector)?;
 
-    let plain = builder.clone().build().map_err(|error| crate::net::root_cause(&error))?;
+    let plain = builder.clone().build().map_err(|error| tenure_net::root_cause(&error))?;
     if builder.get_config_value(&Key::Checksum).is_some() {
         return Ok(Backend::new(Client::for_bucket(plain), &endpoint));
     }
@@ -127,7 +127,7 @@ impl CredentialSource for CredentialOrigin {
             require_string_field(&json, "SecretAccessKey")?,
             token,
         )?;
-        Ok(Expiring { credential, expiry_ms: json["Expiration"].as_str().and_then(crate::env::parse_timestamp) })
+        Ok(Expiring { credential, expiry_ms: json["Expiration"].as_str().and_then(tenure_env::parse_timestamp) })
     }
 }
 

@@ -1,8 +1,6 @@
 //! Helpers that all providers use to find credentials: files, helper programs, token services and renewal.
 
 use super::http::{check_url, host_and_port};
-use crate::env::{Clock as _, SystemClock};
-use crate::net::root_cause;
 use async_trait::async_trait;
 use bytes::Bytes;
 use object_store::client::{HttpClient, HttpRequest};
@@ -12,6 +10,8 @@ use std::fmt;
 use std::process::Stdio;
 use std::sync::Arc;
 use std::time::Duration;
+use tenure_env::{Clock as _, SystemClock};
+use tenure_net::root_cause;
 use tokio::sync::Mutex;
 
 const PROGRAM_TIMEOUT: Duration = Duration::from_secs(15);
@@ -19,7 +19,7 @@ const PROGRAM_TIMEOUT: Duration = Duration::from_secs(15);
 const DEFAULT_LIFETIME_MS: u64 = 600_000;
 
 pub(super) fn read_file(path: &str) -> Result<String, String> {
-    let text = crate::env::read_small_text(path).map_err(|error| format!("{path}: {error}"))?;
+    let text = tenure_env::read_small_text(path).map_err(|error| format!("{path}: {error}"))?;
     Ok(text.trim().to_owned())
 }
 

@@ -64,7 +64,7 @@ pub(super) fn describe_store_error(error: &Error) -> String {
     if text.contains("redirect without LOCATION") {
         return format!("{host} says that the bucket is in another region: set AWS_REGION");
     }
-    let Some(status) = parse_http_status(error) else { return crate::net::root_cause(error) };
+    let Some(status) = parse_http_status(error) else { return tenure_net::root_cause(error) };
     let answer = text.split_once(&format!("status code: {status} ")).map_or("", |(_, answer)| answer);
     let answer = match find_between(answer, "<Code>", "</Code>") {
         Some(code) => format!("{code}: {}", find_between(answer, "<Message>", "</Message>").unwrap_or_default()),

@@ -114,7 +114,7 @@ impl Federation {
         let bearer = format!("Bearer {token}");
         let headers = [("content-type", "application/json"), ("authorization", &bearer)];
         let answer = self.post(url, &headers, json!({ "scope": [SCOPE] }).to_string()).await?;
-        let expiry_ms = answer["expireTime"].as_str().and_then(crate::env::parse_timestamp);
+        let expiry_ms = answer["expireTime"].as_str().and_then(tenure_env::parse_timestamp);
         Ok(Expiring { credential: require_string_field(&answer, "accessToken")?, expiry_ms })
     }
 

@@ -1,9 +1,7 @@
 //! Connections to a bucket and to token services: time limits, trusted certificates, and errors that name host and
 //! cause.
 
-use crate::backup::names::ENCRYPTED_SUFFIX;
-use crate::net::root_cause;
-use crate::net::tls::ClientTls;
+use crate::names::ENCRYPTED_SUFFIX;
 use async_trait::async_trait;
 use object_store::client::{
     HttpClient, HttpConnector, HttpError, HttpRequest, HttpResponse, HttpService, ReqwestConnector,
@@ -12,6 +10,8 @@ use object_store::{ClientConfigKey, ClientOptions};
 use std::path::Path;
 use std::time::Duration;
 use tenure_dial::internal::TlsProblem;
+use tenure_net::root_cause;
+use tenure_net::tls::ClientTls;
 use url::Url;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);

@@ -18,7 +18,6 @@ pub(super) use transfer::{MARKER_SUFFIX, PartSplitter};
 use self::backend::{Backend, Client};
 use self::root::Root;
 use super::error::BackupError;
-use crate::net::tls;
 use bytes::Bytes;
 use futures_util::StreamExt;
 use object_store::local::LocalFileSystem;
@@ -31,6 +30,7 @@ use std::os::unix::ffi::OsStringExt;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
+use tenure_net::tls;
 
 pub(crate) type StoreHandle = Arc<dyn ObjectStore>;
 
@@ -137,7 +137,7 @@ impl Place {
         Self { on_warning, ..self }
     }
 
-    pub(crate) fn warn(&self, text: &str) {
+    pub fn warn(&self, text: &str) {
         (self.on_warning)(text);
     }
 
@@ -152,7 +152,7 @@ impl Place {
     }
 
     /// Returns the location as clients may see it: an absolute path, or a URL without credentials.
-    pub(crate) fn public_name(&self) -> String {
+    pub fn public_name(&self) -> String {
         match &self.backend.directory {
             Some(dir) => std::path::absolute(dir).unwrap_or_else(|_| dir.clone()).display().to_string(),
             None => strip_credentials(&self.display_name),
@@ -160,7 +160,7 @@ impl Place {
     }
 
     /// Removes the credentials wherever a message names this location.
-    pub(crate) fn redact(&self, message: &str) -> String {
+    pub fn redact(&self, message: &str) -> String {
         let name = self.display_name.trim_end_matches('/');
         message.replace(name, &strip_credentials(name))
     }

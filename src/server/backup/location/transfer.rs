@@ -6,7 +6,7 @@
 
 use super::Place;
 use super::failure::{is_range_ignored, is_transient, may_be_unsupported};
-use crate::backup::error::BackupError;
+use crate::error::BackupError;
 use bytes::Bytes;
 use futures_util::{StreamExt, TryStreamExt, stream};
 use object_store::multipart::MultipartStore;
@@ -16,7 +16,7 @@ use std::time::Duration;
 use tokio::io::AsyncWriteExt;
 use tokio::sync::mpsc;
 
-pub(in crate::backup) const MARKER_SUFFIX: &str = ".upload";
+pub(crate) const MARKER_SUFFIX: &str = ".upload";
 /// The smallest part that S3 accepts.
 const PART_BYTES_MIN: u64 = 5 << 20;
 /// Stores allow 10,000 parts. The margin leaves room for the overhead of encryption.
@@ -29,10 +29,10 @@ const PAUSE_STEP: Duration = Duration::from_millis(500);
 const PAUSE_MAX: Duration = Duration::from_secs(5);
 
 /// A callback for each attempt. It gets the error, or `None` on success.
-pub(in crate::backup) type AttemptObserver<'a> = &'a (dyn Fn(Option<&BackupError>) + Sync);
+pub(crate) type AttemptObserver<'a> = &'a (dyn Fn(Option<&BackupError>) + Sync);
 
 /// Cuts a stream into parts. All but the last have the same size, as Cloudflare R2 requires.
-pub(in crate::backup) struct PartSplitter {
+pub(crate) struct PartSplitter {
     chunks: mpsc::Receiver<Result<Bytes, BackupError>>,
     rest: Bytes,
     part_bytes: usize,
@@ -40,7 +40,7 @@ pub(in crate::backup) struct PartSplitter {
 }
 
 impl PartSplitter {
-    pub(in crate::backup) fn new(chunks: mpsc::Receiver<Result<Bytes, BackupError>>, expected_bytes: u64) -> Self {
+    pub(crate) fn new(chunks: mpsc::Receiver<Result<Bytes, BackupError>>, expected_bytes: u64) -> Self {
         let part_bytes = expected_bytes.div_ceil(PARTS_MAX).next_multiple_of(1 << 20).max(PART_BYTES_MIN);
         Self {
             chunks,
@@ -68,7 +68,7 @@ impl PartSplitter {
 
 impl Place {
     /// Uploads a large object as a stream and returns its length. The object appears only once it is complete.
-    pub(in crate::backup) async fn upload(
+    pub(crate) async fn upload(
         &self,
         name: &str,
         mut parts: PartSplitter,
@@ -98,7 +98,7 @@ impl Place {
     }
 
     /// Aborts the upload that a marker names, unless it has ended.
-    pub(in crate::backup) async fn abort_upload(&self, marker: &str) -> Result<(), BackupError> {
+    pub(crate) async fn abort_upload(&self, marker: &str) -> Result<(), BackupError> {
         let name = marker.strip_suffix(MARKER_SUFFIX).and_then(|name| name.rsplit_once('.'));
         let (Some(uploads), Some((name, _))) = (&self.backend.client.uploads, name) else { return Ok(()) };
         let Some(id) = self.get(marker).await? else { return Ok(()) };
@@ -111,7 +111,7 @@ impl Place {
 
     /// In a directory, removes the images that a killed writer left. The library names them `NAME#1`, and never lists
     /// them.
-    pub(in crate::backup) async fn remove_unfinished_files(&self, below: &str) -> std::io::Result<()> {
+    pub(crate) async fn remove_unfinished_files(&self, below: &str) -> std::io::Result<()> {
         let Some(dir) = &self.backend.directory else { return Ok(()) };
         let mut entries = tokio::fs::read_dir(dir.join(below)).await?;
         while let Some(entry) = entries.next_entry().await? {
@@ -129,7 +129,7 @@ impl Place {
     }
 
     /// Fetches an object into a new file.
-    pub(in crate::backup) async fn download(&self, name: &str, file: &std::path::Path) -> Result<(), BackupError> {
+    pub(crate) async fn download(&self, name: &str, file: &std::path::Path) -> Result<(), BackupError> {
         let local = |error: std::io::Error| BackupError::store(&file.display().to_string(), error);
         let path = &self.object_path(name).await?;
         let length = self.object_store().head(path).await.map_err(|error| self.to_backup_error(name, &error))?.size;

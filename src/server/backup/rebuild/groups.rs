@@ -6,9 +6,9 @@
 
 use super::summary::{Ending, GroupMoment};
 use super::{GroupState, Rebuilder};
-use crate::backup::error::BackupError;
-use crate::model::NamespaceId;
-use crate::model::group::{GROUP_0, GroupId, Stage};
+use crate::error::BackupError;
+use tenure_model::NamespaceId;
+use tenure_model::group::{GROUP_0, GroupId, Stage};
 
 /// Returns the last moment before a namespace moved in, if the group's replay had to stop there.
 fn find_time_before_move(moment: GroupMoment) -> Option<u64> {

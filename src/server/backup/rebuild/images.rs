@@ -2,16 +2,16 @@
 //! leads from it to the same state. This module must not know how the log is replayed.
 
 use super::{Rebuilder, panic_fault, uncovered_time_error};
-use crate::backup::catalog::{Catalog, Image};
-use crate::backup::encryption::Seal;
-use crate::backup::error::BackupError;
-use crate::backup::{names, verify};
-use crate::machine::Machines;
-use crate::model::Fault;
-use crate::model::group::GroupId;
-use crate::storage::sled::SledEngine;
+use crate::catalog::{Catalog, Image};
+use crate::encryption::Seal;
+use crate::error::BackupError;
+use crate::{names, verify};
 use std::path::Path;
 use std::sync::Arc;
+use tenure_machine::Machines;
+use tenure_model::Fault;
+use tenure_model::group::GroupId;
+use tenure_storage::sled::SledEngine;
 
 impl Rebuilder<'_> {
     pub(super) async fn load_usable_image(

@@ -13,15 +13,6 @@ use super::names;
 use super::segment::SegmentContent;
 use super::timeline::{self, Timeline, TimelineChoice};
 use super::verify;
-use crate::env::{TaskSet, format_timestamp};
-use crate::machine::Machines;
-use crate::model::backup_periods::Period;
-use crate::model::group::{GROUP_0, GroupId};
-use crate::model::namespace::DEFAULT_NAME;
-use crate::model::{Fault, NamespaceId, Revision};
-use crate::raft::{Replayed, find_adoption_time, log_time, replay_entry};
-use crate::storage::mutant::PlantedBug;
-use crate::storage::wal::WalEntry;
 use bytes::Bytes;
 use futures_util::{Stream, StreamExt, stream};
 use parking_lot::Mutex;
@@ -30,6 +21,15 @@ use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use tenure_env::{TaskSet, format_timestamp};
+use tenure_machine::Machines;
+use tenure_model::backup_periods::Period;
+use tenure_model::group::{GROUP_0, GroupId};
+use tenure_model::namespace::DEFAULT_NAME;
+use tenure_model::{Fault, NamespaceId, Revision};
+use tenure_raft::{Replayed, find_adoption_time, log_time, replay_entry};
+use tenure_storage::mutant::PlantedBug;
+use tenure_storage::wal::WalEntry;
 
 /// How many segments are fetched at once. `AHEAD_BYTES` roughly limits their total size.
 const SEGMENTS_AHEAD: usize = 64;
@@ -64,7 +64,7 @@ impl RestoreRequest {
 
 /// The result of a rebuild.
 #[derive(Debug)]
-pub(crate) struct Rebuilt {
+pub struct Rebuilt {
     pub machines: Machines,
     pub cluster: u64,
     pub moment: RestorePoint,
@@ -128,7 +128,7 @@ async fn select_timeline(request: &RestoreRequest) -> Result<(Timeline, Catalog,
 }
 
 /// Rebuilds the state. `dir` holds working files, which are needed for as long as the state is in use.
-pub(crate) async fn rebuild_with_summary(
+pub async fn rebuild_with_summary(
     request: &RestoreRequest,
     dir: &Path,
     tasks: &TaskSet,
@@ -150,7 +150,7 @@ pub(crate) async fn rebuild_with_summary(
 
 /// Like `rebuild_with_summary`, but it extracts no namespace. With `only`, the state may lack the other groups' other
 /// namespaces.
-pub(crate) async fn rebuild_groups(
+pub async fn rebuild_groups(
     request: &RestoreRequest,
     only: Option<&str>,
     dir: &Path,
@@ -295,7 +295,7 @@ pub(super) fn panic_fault<T>() -> Result<T, Fault> {
     Err(Fault::Invariant("work on a backup panicked".to_owned()))
 }
 
-pub(crate) fn uncovered_time_error(catalog: &Catalog, at_ms: Option<u64>) -> BackupError {
+pub fn uncovered_time_error(catalog: &Catalog, at_ms: Option<u64>) -> BackupError {
     let first_ms = catalog.images.first().and_then(|oldest| catalog.first_restorable_ms(oldest));
     let (Some(at_ms), Some(first_ms)) = (at_ms, first_ms) else {
         return BackupError::Wanted("there is no full image yet".to_owned());

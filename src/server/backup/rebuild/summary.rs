@@ -2,9 +2,9 @@
 //! moment.
 
 use super::GroupState;
-use crate::model::group::GroupId;
-use crate::model::namespace::{DEFAULT_ID, DEFAULT_NAME};
-use crate::model::{NamespaceId, Revision};
+use tenure_model::group::GroupId;
+use tenure_model::namespace::{DEFAULT_ID, DEFAULT_NAME};
+use tenure_model::{NamespaceId, Revision};
 
 /// Why the replay of a group's log ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -32,7 +32,7 @@ pub struct GroupMoment {
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RestoredNamespace {
-    pub(crate) id: NamespaceId,
+    pub id: NamespaceId,
     pub name: String,
     pub revision: Revision,
     pub moment: GroupMoment,
@@ -52,7 +52,7 @@ pub struct RestoreSummary {
     pub missing: Vec<String>,
     /// What is wrong with each image that an older one had to stand in for.
     pub damage: Vec<String>,
-    pub(crate) is_cluster_auth_enabled: bool,
+    pub is_cluster_auth_enabled: bool,
 }
 
 /// Returns the namespaces that the state has, and the names of those that it lacks.

@@ -1,9 +1,9 @@
 //! Collects backup failures, and decides when they raise an alarm.
 
-use crate::backup::error::BackupError;
-use crate::model::backup_policy::{BackupAlarm, BackupTrouble};
-use crate::model::group::GroupId;
+use crate::error::BackupError;
 use std::time::Duration;
+use tenure_model::backup_policy::{BackupAlarm, BackupTrouble};
+use tenure_model::group::GroupId;
 
 /// How long a write may be unrestorable, or the upload of an image part may keep failing, before it raises an alarm.
 const ALARM_DELAY: Duration = Duration::from_secs(10);

@@ -4,12 +4,12 @@
 //! shipped.
 
 use super::GroupShipper;
-use crate::backup::catalog::Catalog;
-use crate::backup::error::BackupError;
-use crate::backup::timeline::Timeline;
-use crate::model::group::GROUP_0;
+use crate::catalog::Catalog;
+use crate::error::BackupError;
+use crate::timeline::Timeline;
 use std::sync::Arc;
 use std::time::Duration;
+use tenure_model::group::GROUP_0;
 
 /// With the delay of a listing, this must stay below the 30 s in which a busy group notices a lost object.
 const AUDIT_INTERVAL: Duration = Duration::from_secs(15);

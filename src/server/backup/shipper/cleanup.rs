@@ -5,10 +5,10 @@
 
 use super::delete_order::DeleteOrder;
 use super::{GroupShipper, TermState};
-use crate::backup::catalog::{Catalog, Segment};
-use crate::backup::encryption::Seal;
-use crate::backup::error::BackupError;
-use crate::backup::rebuild;
+use crate::catalog::{Catalog, Segment};
+use crate::encryption::Seal;
+use crate::error::BackupError;
+use crate::rebuild;
 use futures_util::TryStreamExt;
 use futures_util::future::join_all;
 use std::sync::atomic::Ordering;

@@ -4,18 +4,18 @@
 //! barrier, because a leader that has been replaced would take its successor's entries for foreign ones.
 
 use super::{GroupShipper, RETRY_MAX, TermState};
-use crate::backup::catalog::{Catalog, Image, Segment};
-use crate::backup::error::BackupError;
-use crate::backup::segment::HistoryDigest;
-use crate::backup::{rebuild, verify};
-use crate::machine::levels;
-use crate::model::Caller;
-use crate::model::group::GroupCommand;
-use crate::model::log::{Command, Proposal};
-use crate::raft::{has_commands, log_time};
-use crate::storage::mutant::PlantedBug;
-use crate::storage::wal::WalEntry;
+use crate::catalog::{Catalog, Image, Segment};
+use crate::error::BackupError;
+use crate::segment::HistoryDigest;
+use crate::{rebuild, verify};
 use std::time::Duration;
+use tenure_machine::levels;
+use tenure_model::Caller;
+use tenure_model::group::GroupCommand;
+use tenure_model::log::{Command, Proposal};
+use tenure_raft::{has_commands, log_time};
+use tenure_storage::mutant::PlantedBug;
+use tenure_storage::wal::WalEntry;
 
 const CONSENSUS_TIMEOUT: Duration = Duration::from_secs(5);
 

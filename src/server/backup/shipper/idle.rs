@@ -3,11 +3,11 @@
 //! This module must not know how the groups' progress is collected.
 
 use super::{GroupShipper, RETRY_MAX, TermState};
-use crate::backup::error::BackupError;
-use crate::backup::idle_notices;
-use crate::model::backup_periods::IdleNotices;
-use crate::model::group::GROUP_0;
+use crate::error::BackupError;
+use crate::idle_notices;
 use std::time::Duration;
+use tenure_model::backup_periods::IdleNotices;
+use tenure_model::group::GROUP_0;
 
 /// A group is idle once it has applied nothing for this long, and its backup has everything.
 const IDLE_AFTER: Duration = Duration::from_secs(120);

@@ -1,23 +1,23 @@
 //! Adds a full image to the backup when one is due, and reads it back to verify it.
 
 use super::{GroupShipper, TermState};
-use crate::backup::catalog::{Catalog, Image};
-use crate::backup::encryption::Seal;
-use crate::backup::error::BackupError;
-use crate::backup::location::PartSplitter;
-use crate::backup::rebuild::panic_fault;
-use crate::backup::segment::HistoryDigest;
-use crate::backup::verify::{self, Proof, StoredProof};
-use crate::env::yield_if_background;
-use crate::machine::Verified;
-use crate::model::{Failure, Fault};
-use crate::raft::log_time;
-use crate::storage::snapshot::{RawSnapshot, SnapshotId};
+use crate::catalog::{Catalog, Image};
+use crate::encryption::Seal;
+use crate::error::BackupError;
+use crate::location::PartSplitter;
+use crate::rebuild::panic_fault;
+use crate::segment::HistoryDigest;
+use crate::verify::{self, Proof, StoredProof};
 use bytes::Bytes;
 use std::io::{self, Write};
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tenure_dial::internal::Backoff;
+use tenure_env::yield_if_background;
+use tenure_machine::Verified;
+use tenure_model::{Failure, Fault};
+use tenure_raft::log_time;
+use tenure_storage::snapshot::{RawSnapshot, SnapshotId};
 use tokio::sync::mpsc;
 
 /// The timeout for writing an image to this member's disk.

@@ -4,14 +4,14 @@
 //! ones that the right key can read. This module must not know what is uploaded.
 
 use super::{GroupShipper, TermState};
-use crate::backup::catalog::Catalog;
-use crate::backup::encryption::{self, Seal};
-use crate::backup::error::BackupError;
-use crate::backup::{names, verify};
-use crate::model::backup_policy::describe_wrong_key;
-use crate::model::group::GROUP_0;
-use crate::storage::mutant::PlantedBug;
+use crate::catalog::Catalog;
+use crate::encryption::{self, Seal};
+use crate::error::BackupError;
+use crate::{names, verify};
 use std::time::Duration;
+use tenure_model::backup_policy::describe_wrong_key;
+use tenure_model::group::GROUP_0;
+use tenure_storage::mutant::PlantedBug;
 
 const KEY_CHECK_INTERVAL: Duration = Duration::from_secs(10);
 /// How long the alarm for a missing key object lasts: if the object could be restored, and if it could not.

@@ -2,11 +2,11 @@
 //! could not show that a group's backup is missing.
 
 use super::{GroupShipper, TermState};
-use crate::backup::error::BackupError;
-use crate::backup::markers::{self, LayoutObject};
-use crate::model::group::{GROUP_0, GroupId};
-use crate::raft::log_time;
+use crate::error::BackupError;
+use crate::markers::{self, LayoutObject};
 use bytes::Bytes;
+use tenure_model::group::{GROUP_0, GroupId};
+use tenure_raft::log_time;
 
 impl GroupShipper {
     /// Writes the markers that the table needs now. It must run before an object that may hold a change of the table.

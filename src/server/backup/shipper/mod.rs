@@ -29,15 +29,6 @@ use super::names;
 use super::rebuild;
 use super::segment::{HistoryDigest, SegmentContent};
 use super::timeline::Timeline;
-use crate::env::{Clock, TaskSet, block_in_place_if};
-use crate::model::backup_periods::IdleNotices;
-use crate::model::backup_policy::BackupAlarm;
-use crate::model::group::GroupId;
-use crate::raft::{Consensus, Progress, is_restore, log_time};
-use crate::storage::mutant::PlantedBug;
-use crate::storage::snapshot::SnapshotStore;
-use crate::storage::wal::WalEntry;
-use crate::telemetry::Metrics;
 use parking_lot::Mutex;
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -45,6 +36,15 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 use tenure_dial::internal::Backoff;
+use tenure_env::{Clock, TaskSet, block_in_place_if};
+use tenure_model::backup_periods::IdleNotices;
+use tenure_model::backup_policy::BackupAlarm;
+use tenure_model::group::GroupId;
+use tenure_raft::{Consensus, Progress, is_restore, log_time};
+use tenure_storage::mutant::PlantedBug;
+use tenure_storage::snapshot::SnapshotStore;
+use tenure_storage::wal::WalEntry;
+use tenure_telemetry::Metrics;
 use tokio::sync::{Notify, OnceCell, watch};
 
 /// The interval between segments while there is no backlog, so that a busy cluster does not write thousands of small
@@ -73,34 +73,34 @@ pub struct Retention {
 }
 
 /// Ships the backups of one group whenever this member leads it.
-pub(crate) struct GroupShipper {
-    pub(crate) group: GroupId,
+pub struct GroupShipper {
+    pub group: GroupId,
     /// This member's replica of group 0.
-    pub(crate) cluster: Consensus,
-    pub(crate) place: Place,
-    pub(crate) key_file: Option<PathBuf>,
-    pub(crate) cluster_id: u64,
-    pub(crate) retention: Retention,
+    pub cluster: Consensus,
+    pub place: Place,
+    pub key_file: Option<PathBuf>,
+    pub cluster_id: u64,
+    pub retention: Retention,
     /// A scratch directory for images that are being verified.
-    pub(crate) scratch: PathBuf,
+    pub scratch: PathBuf,
     /// This member's replica of the group.
-    pub(crate) consensus: Consensus,
-    pub(crate) snapshots: SnapshotStore,
-    pub(crate) clock: Arc<dyn Clock>,
-    pub(crate) metrics: Metrics,
-    pub(crate) tasks: TaskSet,
+    pub consensus: Consensus,
+    pub snapshots: SnapshotStore,
+    pub clock: Arc<dyn Clock>,
+    pub metrics: Metrics,
+    pub tasks: TaskSet,
     /// Gets the current backup alarm, or `None` if there is none.
-    pub(crate) on_alarm: Box<dyn Fn(Option<BackupAlarm>) + Send + Sync>,
+    pub on_alarm: Box<dyn Fn(Option<BackupAlarm>) + Send + Sync>,
     /// Gets the log time since which the group's backup has no gap.
-    pub(crate) on_chain_start: Box<dyn Fn(u64) + Send + Sync>,
+    pub on_chain_start: Box<dyn Fn(u64) + Send + Sync>,
     /// The idle notices of the groups that have uploaded their whole log. Only group 0 uploads them.
-    pub(crate) idle_notices: watch::Receiver<IdleNotices>,
-    pub(crate) audit: AuditState,
+    pub idle_notices: watch::Receiver<IdleNotices>,
+    pub audit: AuditState,
 }
 
 /// What this member has found out about the backup. It outlasts leadership terms.
 #[derive(Default)]
-pub(crate) struct AuditState {
+pub struct AuditState {
     alarms: Mutex<AlarmState>,
     lag: Mutex<Lag>,
     /// Whether it is up to this member to watch the backup.
@@ -175,7 +175,7 @@ impl Drop for GroupShipper {
 
 impl GroupShipper {
     /// Runs until the replica stops.
-    pub(crate) async fn run(self) {
+    pub async fn run(self) {
         tokio::select! {
             () = Box::pin(self.ship_while_leading()) => {}
             () = Box::pin(self.audit_location()) => {}

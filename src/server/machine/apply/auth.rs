@@ -1,15 +1,15 @@
 //! Applies changes to users, roles and tokens. The auth tables implement the changes; this module decides when they are
 //! allowed.
 
-use crate::machine::error::MachineError;
-use crate::machine::levels;
-use crate::machine::state::leases::owner_hash;
-use crate::machine::writer::Machine;
-use crate::model::auth::qualified_names::format_deleted_owner;
-use crate::model::log::{AuthCommand, Reply};
-use crate::model::{AuthRefusal, Rejection};
+use crate::error::MachineError;
+use crate::levels;
+use crate::state::leases::owner_hash;
+use crate::writer::Machine;
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use tenure_model::auth::qualified_names::format_deleted_owner;
+use tenure_model::log::{AuthCommand, Reply};
+use tenure_model::{AuthRefusal, Rejection};
 
 fn required_level(command: &AuthCommand) -> u32 {
     match command {

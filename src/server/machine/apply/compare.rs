@@ -1,11 +1,11 @@
 //! Evaluates the compares of a transaction and its nested transactions, and picks their branches, before any write.
 
-use crate::machine::error::MachineError;
-use crate::machine::read::authority::{Authorized, AuthorizedOp};
-use crate::machine::read::{ReadSource, iter_live_keys};
-use crate::machine::state::index::{Direction, KeyRecord};
-use crate::model::log::{OpReply, Txn, TxnReply};
-use crate::model::{Compare, CompareOp, CompareTarget};
+use crate::error::MachineError;
+use crate::read::authority::{Authorized, AuthorizedOp};
+use crate::read::{ReadSource, iter_live_keys};
+use crate::state::index::{Direction, KeyRecord};
+use tenure_model::log::{OpReply, Txn, TxnReply};
+use tenure_model::{Compare, CompareOp, CompareTarget};
 
 /// The branch that a transaction takes, and the plans of the transactions nested in that branch.
 pub(super) struct BranchPlan {

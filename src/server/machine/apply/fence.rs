@@ -2,12 +2,12 @@
 //!
 //! Invariant: a claim is held only while it exists, no claim with an earlier token blocks it, and its lease is alive.
 
-use crate::machine::error::MachineError;
-use crate::machine::read::{LiveKey, ReadSource, iter_live_keys};
-use crate::machine::state::index::Direction;
-use crate::model::claim::count_holders;
-use crate::model::failure::Holder;
-use crate::model::{ClaimKind, ClaimName, Fence, KeyValue, Rejection};
+use crate::error::MachineError;
+use crate::read::{LiveKey, ReadSource, iter_live_keys};
+use crate::state::index::Direction;
+use tenure_model::claim::count_holders;
+use tenure_model::failure::Holder;
+use tenure_model::{ClaimKind, ClaimName, Fence, KeyValue, Rejection};
 
 impl ReadSource<'_> {
     /// Checks that every fence holds.

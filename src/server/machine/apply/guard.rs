@@ -6,11 +6,11 @@
 //! This module must not know which API a command came from.
 
 use super::compare::BranchPlan;
-use crate::machine::error::MachineError;
-use crate::machine::read::authority::Authorized;
-use crate::machine::read::{ReadSource, View};
-use crate::model::log::{Command, Op, Txn};
-use crate::model::{Caller, ClaimName, Compare, CompareOp, CompareTarget, Failure, Fence, KeyRange, PutOp};
+use crate::error::MachineError;
+use crate::read::authority::Authorized;
+use crate::read::{ReadSource, View};
+use tenure_model::log::{Command, Op, Txn};
+use tenure_model::{Caller, ClaimName, Compare, CompareOp, CompareTarget, Failure, Fence, KeyRange, PutOp};
 
 /// What a command writes, and the compares that are evaluated on the way.
 #[derive(Default)]
@@ -41,7 +41,7 @@ impl<'a> PlannedWrites<'a> {
 
 impl View {
     /// Checks a command's rights, fences and guards without running it.
-    pub(crate) fn check_write(&self, caller: &Caller, command: &Command) -> Result<(), Failure> {
+    pub fn check_write(&self, caller: &Caller, command: &Command) -> Result<(), Failure> {
         self.read_source().check_fencing(self.authorize(caller, command)?)?;
         Ok(())
     }

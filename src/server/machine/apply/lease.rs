@@ -6,17 +6,17 @@
 
 use super::LeaseChange;
 use super::txn_in_progress::OpenTxn;
-use crate::machine::error::MachineError;
-use crate::machine::state::leases::{self, LEASE_BYTES, Lease, label_bytes};
-use crate::machine::writer::Machine;
-use crate::model::failure::TooMany;
-use crate::model::log::{OpReply, ReleasedAfter, Reply};
-use crate::model::{
-    DeleteReason, LeaseChoice, LeaseId, LeaseLabel, LeaseRemaining, LeaseStart, Rejection, RevisionEvents,
-};
-use crate::storage::mutant::PlantedBug;
+use crate::error::MachineError;
+use crate::state::leases::{self, LEASE_BYTES, Lease, label_bytes};
+use crate::writer::Machine;
 use bytes::Bytes;
 use std::sync::Arc;
+use tenure_model::failure::TooMany;
+use tenure_model::log::{OpReply, ReleasedAfter, Reply};
+use tenure_model::{
+    DeleteReason, LeaseChoice, LeaseId, LeaseLabel, LeaseRemaining, LeaseStart, Rejection, RevisionEvents,
+};
+use tenure_storage::mutant::PlantedBug;
 
 impl OpenTxn<'_> {
     /// Grants a lease inside a transaction. The quota is checked when the transaction ends.
@@ -124,7 +124,7 @@ impl Machine {
     }
 
     /// Gives every lease its whole TTL.
-    pub(in crate::machine) fn restart_leases(&mut self) {
+    pub(crate) fn restart_leases(&mut self) {
         let leases = self.root.leases.clone();
         for (id, Lease { ttl_ms, label, implicit, .. }) in leases.iter() {
             self.start_lease(id, ttl_ms, label, implicit);

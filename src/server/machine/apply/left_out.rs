@@ -3,15 +3,15 @@
 //!
 //! Invariants: no readable value changes, and a running member never gets here. This module must not know who is told.
 
-use crate::machine::read::ReadSource;
-use crate::machine::read::authority::{Authorized, AuthorizedOp, Authorizer};
-use crate::machine::state::index::{Head, KeyRecord, ValueSlot};
-use crate::machine::writer::Machine;
-use crate::model::log::{Command, Op, Txn};
-use crate::model::{Caller, PutOp};
-use crate::storage::blocks::{MissingRecord, Search};
+use crate::read::ReadSource;
+use crate::read::authority::{Authorized, AuthorizedOp, Authorizer};
+use crate::state::index::{Head, KeyRecord, ValueSlot};
+use crate::writer::Machine;
 use bytes::Bytes;
 use std::sync::Arc;
+use tenure_model::log::{Command, Op, Txn};
+use tenure_model::{Caller, PutOp};
+use tenure_storage::blocks::{MissingRecord, Search};
 
 #[derive(Default)]
 struct LikelyWrites {
@@ -48,7 +48,7 @@ impl LikelyWrites {
 
 impl Machine {
     /// Uses up the revision that `command` has created if it succeeded. The command must not be wrapped in another.
-    pub(in crate::machine) fn skip_revision_of(&mut self, command: &Command) {
+    pub(crate) fn skip_revision_of(&mut self, command: &Command) {
         let mut writes = LikelyWrites::default();
         let authorized = Authorizer::new(&self.root, None).authorize(&Caller::System, command);
         if let Some(txn) = authorized.ok().and_then(Authorized::as_txn) {

@@ -7,15 +7,15 @@
 
 use super::txn_in_progress::OpenTxn;
 use super::write::KeyWrite;
-use crate::machine::error::MachineError;
-use crate::machine::levels;
-use crate::machine::state::parked::ParkedInstance;
-use crate::model::key::services::{
+use crate::error::MachineError;
+use crate::levels;
+use crate::state::parked::ParkedInstance;
+use bytes::Bytes;
+use tenure_model::key::services::{
     is_any_maintenance_entry, is_maintenance_entry, to_instance_key, to_maintenance_key,
 };
-use crate::model::{LeaseChoice, Rejection, limits};
-use crate::storage::record::RecordKind;
-use bytes::Bytes;
+use tenure_model::{LeaseChoice, Rejection, limits};
+use tenure_storage::record::RecordKind;
 
 impl OpenTxn<'_> {
     /// Keeps an instance in maintenance from registering, whichever client or release it uses.

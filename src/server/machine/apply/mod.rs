@@ -27,32 +27,31 @@ mod write;
 
 pub(super) use present::Present;
 pub(super) use schema::CoveredWrites;
-pub(crate) use validate::{validate_command, validate_within_limit};
+pub use validate::{validate_command, validate_within_limit};
 
-use crate::machine::error::MachineError;
-use crate::machine::levels;
-use crate::machine::read::authority::{Authorized, Authorizer};
-use crate::machine::state::cluster::NamespaceScope;
-use crate::machine::state::idempotency::{Lookup, ScopedRequest};
-use crate::machine::state::root::{Limits, QuotaRejection, Root};
-use crate::machine::writer::{LeaseChange, Machine};
-use crate::model::log::{Batch, Command, NamespaceLimits, Outcome, Proposal, Reply};
-use crate::model::{Fault, LogPosition, Rejection, Revision, RevisionEvents};
+use crate::error::MachineError;
+use crate::levels;
+use crate::read::authority::{Authorized, Authorizer};
+use crate::state::cluster::NamespaceScope;
+use crate::state::idempotency::{Lookup, ScopedRequest};
+use crate::state::root::{Limits, QuotaRejection, Root};
+use crate::writer::{LeaseChange, Machine};
 use std::sync::Arc;
+use tenure_model::log::{Batch, Command, NamespaceLimits, Outcome, Proposal, Reply};
+use tenure_model::{Fault, LogPosition, Rejection, Revision, RevisionEvents};
 use validate::reject_cluster_command;
 
 /// The result of applying a batch.
 #[derive(Debug)]
-#[cfg_attr(not(test), expect(dead_code, reason = "only tests apply batches to one store and read what they did"))]
-pub(crate) struct AppliedBatch {
+pub struct AppliedBatch {
     /// One outcome per proposal, in order.
-    pub(crate) outcomes: Vec<Outcome>,
+    pub outcomes: Vec<Outcome>,
     /// The events of the revisions that the batch created, in ascending order.
-    pub(crate) events: Vec<RevisionEvents>,
+    pub events: Vec<RevisionEvents>,
     /// The batch's lease changes, in order.
-    pub(crate) leases: Vec<LeaseChange>,
+    pub leases: Vec<LeaseChange>,
     /// The store's revision after the batch.
-    pub(crate) revision: Revision,
+    pub revision: Revision,
 }
 
 impl Machine {
@@ -60,7 +59,7 @@ impl Machine {
     ///
     /// # Errors
     /// Only faults. A rejected proposal is reported in its outcome.
-    pub(crate) fn apply_batch(&mut self, at: LogPosition, batch: &Batch) -> Result<AppliedBatch, Fault> {
+    pub fn apply_batch(&mut self, at: LogPosition, batch: &Batch) -> Result<AppliedBatch, Fault> {
         self.begin_entry(at, batch);
         let mut events = Vec::new();
         let mut outcomes = Vec::with_capacity(batch.proposals.len());
@@ -229,7 +228,7 @@ impl Machine {
         Ok(Reply::Compact { compacted_revision: revision, revision: current })
     }
 
-    pub(in crate::machine) fn set_limits(
+    pub(crate) fn set_limits(
         &mut self,
         NamespaceLimits { bytes, keys, leases, history_ms, requests, watches }: NamespaceLimits,
     ) -> Reply {

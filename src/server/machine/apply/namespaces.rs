@@ -2,14 +2,14 @@
 //!
 //! Invariant: a namespace begins without guests, whatever an earlier one of its name had.
 
-use crate::machine::error::MachineError;
-use crate::machine::levels;
-use crate::machine::state::root::Root;
-use crate::machine::writer::Machine;
-use crate::model::auth::guest::Guest;
-use crate::model::log::{NamespaceCommand, Reply};
-use crate::model::{NamespaceId, Rejection};
+use crate::error::MachineError;
+use crate::levels;
+use crate::state::root::Root;
+use crate::writer::Machine;
 use std::sync::Arc;
+use tenure_model::auth::guest::Guest;
+use tenure_model::log::{NamespaceCommand, Reply};
+use tenure_model::{NamespaceId, Rejection};
 
 impl Root {
     pub(super) fn create_namespace(&mut self, name: &str, hosts: &[String]) -> Result<NamespaceId, Rejection> {

@@ -3,16 +3,16 @@
 use super::patch::{self, PatchError};
 use super::txn_in_progress::OpenTxn;
 use super::write::KeyWrite;
-use crate::machine::error::MachineError;
-use crate::machine::levels;
-use crate::machine::read::authority::Authorized;
-use crate::machine::state::index::KeyRecord;
-use crate::model::key::REVISION_KEY;
-use crate::model::limits::REVISION_JUMP_MAX;
-use crate::model::log::{Op, OpReply};
-use crate::model::{DeleteReason, KeyValue, LeaseChoice, PutOp, Rejection};
+use crate::error::MachineError;
+use crate::levels;
+use crate::read::authority::Authorized;
+use crate::state::index::KeyRecord;
 use bytes::Bytes;
 use std::sync::Arc;
+use tenure_model::key::REVISION_KEY;
+use tenure_model::limits::REVISION_JUMP_MAX;
+use tenure_model::log::{Op, OpReply};
+use tenure_model::{DeleteReason, KeyValue, LeaseChoice, PutOp, Rejection};
 
 const JSON: &str = "application/json";
 

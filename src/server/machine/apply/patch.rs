@@ -4,11 +4,11 @@
 //! The result is compact (no white space outside strings), the members of every patched object are sorted by name in
 //! byte order, and the same input gives the same bytes everywhere.
 
-use crate::model::limits;
 use serde::de::{Deserializer as _, Error, MapAccess, Visitor};
 use serde_json::value::RawValue;
 use std::fmt;
 use std::ops::Range;
+use tenure_model::limits;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum PatchError {

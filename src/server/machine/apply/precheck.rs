@@ -6,10 +6,10 @@
 
 use super::compare::BranchPlan;
 use super::txn_in_progress::OpenTxn;
-use crate::machine::read::authority::{Authorized, AuthorizedOp};
-use crate::model::log::{Op, Txn};
-use crate::model::{LeaseChoice, LeaseId, PutOp, Rejection};
+use crate::read::authority::{Authorized, AuthorizedOp};
 use std::collections::BTreeSet;
+use tenure_model::log::{Op, Txn};
+use tenure_model::{LeaseChoice, LeaseId, PutOp, Rejection};
 
 impl OpenTxn<'_> {
     pub(super) fn precheck(&self, txn: Authorized<&Txn>, plan: &BranchPlan) -> Result<(), Rejection> {

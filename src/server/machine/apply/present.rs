@@ -8,25 +8,25 @@
 
 use super::txn_in_progress::OpenTxn;
 use super::write::{KeyOrigin, KeyWrite};
-use crate::machine::error::MachineError;
-use crate::machine::read::current_key_value;
-use crate::machine::state::auth::AuthState;
-use crate::machine::state::hash::{ItemHasher, ItemKind};
-use crate::machine::state::index::{Direction, KeyRecord};
-use crate::machine::state::root::Root;
-use crate::machine::writer::Machine;
-use crate::model::claim::{RESTORE_HOLD_KEY, is_claim_key, is_own_claim_key, rename_claim_key};
-use crate::model::guard::GUARD_PREFIX;
-use crate::model::key::rules::{SCHEMA_PREFIX, SECRET_PREFIX, Scope, find_ruled_range};
-use crate::model::key::services::to_instance_key;
-use crate::model::log::LeasePolicy;
-use crate::model::{
-    ClaimKind, DeleteReason, Fault, KeyPattern, KeyRange, KeyValue, LeaseChoice, LeaseId, LeaseLabel, limits,
-};
+use crate::error::MachineError;
+use crate::read::current_key_value;
+use crate::state::auth::AuthState;
+use crate::state::hash::{ItemHasher, ItemKind};
+use crate::state::index::{Direction, KeyRecord};
+use crate::state::root::Root;
+use crate::writer::Machine;
 use bytes::Bytes;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use tenure_dial::internal::service_names::{MAINTENANCE_PREFIX, SERVICES_PREFIX};
+use tenure_model::claim::{RESTORE_HOLD_KEY, is_claim_key, is_own_claim_key, rename_claim_key};
+use tenure_model::guard::GUARD_PREFIX;
+use tenure_model::key::rules::{SCHEMA_PREFIX, SECRET_PREFIX, Scope, find_ruled_range};
+use tenure_model::key::services::to_instance_key;
+use tenure_model::log::LeasePolicy;
+use tenure_model::{
+    ClaimKind, DeleteReason, Fault, KeyPattern, KeyRange, KeyValue, LeaseChoice, LeaseId, LeaseLabel, limits,
+};
 
 const RULE_PREFIXES: [&str; 4] = [GUARD_PREFIX, MAINTENANCE_PREFIX, SCHEMA_PREFIX, SECRET_PREFIX];
 /// The name under which people see the leases that block claims after a restore.
@@ -34,7 +34,7 @@ const HOLD_NAME: &str = "restore";
 
 /// A store's newest state, with the values of its decisions. Reading them first lets a restore wait for a damaged one
 /// before it has changed anything.
-pub(in crate::machine) struct Present {
+pub(crate) struct Present {
     root: Root,
     decisions: BTreeMap<Bytes, KeyValue>,
 }
@@ -42,35 +42,35 @@ pub(in crate::machine) struct Present {
 impl Present {
     /// # Errors
     /// If the value of a decision is damaged or cannot be read.
-    pub(in crate::machine) fn read(root: &Root) -> Result<Self, Fault> {
+    pub(crate) fn read(root: &Root) -> Result<Self, Fault> {
         let source = root.read_source();
         let read = |key: &KeyRecord| Ok((key.key.clone(), current_key_value(key, source.read_current_value(key)?)));
         let decisions = root.list_decisions().values().map(|key| read(key)).collect::<Result<_, Fault>>()?;
         Ok(Self { root: root.clone(), decisions })
     }
 
-    pub(in crate::machine) fn accounts(&self) -> &AuthState {
+    pub(crate) fn accounts(&self) -> &AuthState {
         &self.root.auth
     }
 
-    pub(in crate::machine) fn is_blank(&self) -> bool {
+    pub(crate) fn is_blank(&self) -> bool {
         self.root.is_blank()
     }
 
-    pub(in crate::machine) fn is_unused(&self) -> bool {
+    pub(crate) fn is_unused(&self) -> bool {
         self.root.is_unused()
     }
 }
 
 impl Root {
     /// Whether this store has never had a key. It then cannot have decided against a rule in a backup.
-    pub(in crate::machine) fn is_blank(&self) -> bool {
+    pub(crate) fn is_blank(&self) -> bool {
         self.numbers.revision == 1
             || (self.index.live_key_count() == 0 && self.timeline.bytes() == 0 && self.numbers.compacted == 0)
     }
 
     /// Whether this store has never had a key or an account, and has no namespaces. It then gets a backup's accounts.
-    pub(in crate::machine) fn is_unused(&self) -> bool {
+    pub(crate) fn is_unused(&self) -> bool {
         self.is_blank() && self.auth.is_unchanged() && self.namespaces.iter().next().is_none()
     }
 
@@ -143,7 +143,7 @@ impl Root {
 
 impl Machine {
     /// Replaces this backup's accounts with newer ones.
-    pub(in crate::machine) fn keep_accounts(&mut self, accounts: &AuthState) {
+    pub(crate) fn keep_accounts(&mut self, accounts: &AuthState) {
         let former = std::mem::replace(&mut self.root.auth, accounts.clone());
         self.root.sum.remove_all(former.recompute_hash());
         self.root.sum.add_all(accounts.recompute_hash());
@@ -154,7 +154,7 @@ impl Machine {
 
     /// Writes the decisions of `present` into this backup, above the revisions of both. If `present` is a later state of
     /// the same store, the backup's other decisions were taken back since, and are deleted. Otherwise they stay.
-    pub(in crate::machine) fn keep_decisions(&mut self, present: &Present, is_same_store: bool) -> Result<(), Fault> {
+    pub(crate) fn keep_decisions(&mut self, present: &Present, is_same_store: bool) -> Result<(), Fault> {
         self.root.numbers.revision = self.root.numbers.revision.max(present.root.numbers.revision);
         // Leases restart with new generations, so an expiry that is still in the log cannot match them.
         self.root.lease_starts = self.root.lease_starts.max(present.root.lease_starts);
@@ -195,7 +195,7 @@ impl Machine {
 
     /// Takes this backup's claims away from their owners, and lets nobody else have them for one TTL. Claims that the
     /// backup does not know may exist too, so `service::claims` blocks every name while `RESTORE_HOLD_KEY` exists.
-    pub(in crate::machine) fn block_claims(&mut self) -> Result<(), Fault> {
+    pub(crate) fn block_claims(&mut self) -> Result<(), Fault> {
         let before = self.root.clone();
         let claiming: Vec<_> = before.leases.iter().filter(|(id, _)| before.has_claim(*id)).collect();
         self.write_without_log(|txn| {
@@ -211,7 +211,7 @@ impl Machine {
 
     /// With `Drop`, deletes the leases and their keys, except those of decisions. Call it before `block_claims`, after which
     /// the claim of an etcd client is no longer named after its lease.
-    pub(in crate::machine) fn filter_leases(&mut self, policy: LeasePolicy) -> Result<(), Fault> {
+    pub(crate) fn filter_leases(&mut self, policy: LeasePolicy) -> Result<(), Fault> {
         if policy == LeasePolicy::Keep {
             return Ok(());
         }

@@ -8,11 +8,11 @@
 
 use super::txn_in_progress::OpenTxn;
 use super::write::KeyWrite;
-use crate::machine::error::MachineError;
-use crate::machine::levels;
-use crate::model::log::OpReply;
-use crate::model::{LeaseChoice, LeaseId, Rate, limits};
+use crate::error::MachineError;
+use crate::levels;
 use bytes::Bytes;
+use tenure_model::log::OpReply;
+use tenure_model::{LeaseChoice, LeaseId, Rate, limits};
 
 const NS_PER_MS: u64 = 1_000_000;
 

@@ -5,15 +5,15 @@
 
 use super::compare::BranchPlan;
 use super::txn_in_progress::set_reply_revision;
-use crate::machine::error::MachineError;
-use crate::machine::read::authority::{Authorized, AuthorizedOp};
-use crate::machine::read::{Mask, MaskedView, ReadSource, View};
-use crate::model::log::{Op, OpReply, Txn, TxnReply};
-use crate::model::{Caller, Failure};
+use crate::error::MachineError;
+use crate::read::authority::{Authorized, AuthorizedOp};
+use crate::read::{Mask, MaskedView, ReadSource, View};
+use tenure_model::log::{Op, OpReply, Txn, TxnReply};
+use tenure_model::{Caller, Failure};
 
 impl View {
     /// Checks whether a transaction is authorised and would only read.
-    pub(crate) fn would_only_read(&self, caller: &Caller, txn: &Txn) -> bool {
+    pub fn would_only_read(&self, caller: &Caller, txn: &Txn) -> bool {
         let always_writes =
             txn.compares.is_empty() && !txn.success.iter().all(|op| matches!(op, Op::Range(_) | Op::Txn(_)));
         if always_writes {
@@ -27,7 +27,7 @@ impl View {
     ///
     /// # Errors
     /// As `range`.
-    pub(crate) fn run_read_only_txn(&self, caller: &Caller, txn: &Txn) -> Result<Option<TxnReply>, Failure> {
+    pub fn run_read_only_txn(&self, caller: &Caller, txn: &Txn) -> Result<Option<TxnReply>, Failure> {
         let Ok(txn) = self.authorize(caller, txn) else { return Ok(None) };
         self.read_source().run_read_only_txn(txn)
     }
@@ -38,7 +38,7 @@ impl<M: Mask> MaskedView<'_, M> {
     ///
     /// # Errors
     /// As `range`. A comparison with a hidden value is refused, also in a branch that would not run.
-    pub(crate) fn run_read_only_txn(&self, txn: &Txn) -> Result<TxnReply, Failure> {
+    pub fn run_read_only_txn(&self, txn: &Txn) -> Result<TxnReply, Failure> {
         let (source, authorized) = self.authorize(txn)?;
         source.reject_hidden_compares(txn)?;
         let reply = source.run_read_only_txn(authorized)?;

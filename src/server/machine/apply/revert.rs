@@ -2,15 +2,15 @@
 
 use super::txn_in_progress::OpenTxn;
 use super::write::KeyWrite;
-use crate::machine::error::MachineError;
-use crate::machine::state::index::{Direction, KeyRecord};
-use crate::machine::writer::Machine;
-use crate::model::log::Reply;
-use crate::model::{DeleteReason, LeaseChoice, Rejection, Revert, RevisionEvents};
+use crate::error::MachineError;
+use crate::state::index::{Direction, KeyRecord};
+use crate::writer::Machine;
 use std::sync::Arc;
+use tenure_model::log::Reply;
+use tenure_model::{DeleteReason, LeaseChoice, Rejection, Revert, RevisionEvents};
 
 impl Machine {
-    pub(in crate::machine) fn apply_reverts(
+    pub(crate) fn apply_reverts(
         &mut self,
         reverts: &[Revert],
         events: &mut Vec<RevisionEvents>,

@@ -5,29 +5,29 @@
 //! with different validators still agree.
 
 use super::txn_in_progress::OpenTxn;
-use crate::machine::levels;
-use crate::machine::state::hash::{ItemHasher, ItemKind};
-use crate::machine::state::index::Direction;
-use crate::machine::state::root::Root;
-use crate::machine::state::scalars::Numbers;
-use crate::model::key::rules::Scope;
-use crate::model::log::SchemaCheck;
-use crate::model::{KeyRange, Rejection};
-use crate::storage::record::{Record, RecordKind};
+use crate::levels;
+use crate::state::hash::{ItemHasher, ItemKind};
+use crate::state::index::Direction;
+use crate::state::root::Root;
+use crate::state::scalars::Numbers;
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use tenure_model::key::rules::Scope;
+use tenure_model::log::SchemaCheck;
+use tenure_model::{KeyRange, Rejection};
+use tenure_storage::record::{Record, RecordKind};
 
 /// The writes of one command that set a schema or lie under one.
 #[derive(Debug, Default)]
-pub(in crate::machine) struct CoveredWrites {
-    pub(in crate::machine) scopes: BTreeSet<Scope>,
+pub(crate) struct CoveredWrites {
+    pub(crate) scopes: BTreeSet<Scope>,
     /// It leaves out revisions and times, which differ between a dry run and the real write.
-    pub(in crate::machine) digest: u128,
+    pub(crate) digest: u128,
 }
 
 impl CoveredWrites {
     /// `root` is the state after the writes.
-    pub(in crate::machine) fn find(root: &Root, records: &[Arc<Record>]) -> Self {
+    pub(crate) fn find(root: &Root, records: &[Arc<Record>]) -> Self {
         let mut covered = Self::default();
         for record in records {
             let is_put = record.kind == RecordKind::Put;

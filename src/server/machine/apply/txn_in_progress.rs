@@ -3,26 +3,26 @@
 //! Invariants: before `commit`, only the working root's tables and index change, and `abort` restores them exactly.
 //! Reads see the transaction's own writes. All writes share one revision, and each has its own sub-revision.
 
-use crate::machine::error::MachineError;
-use crate::machine::levels;
-use crate::machine::read::authority::{Authorized, AuthorizedOp};
-use crate::machine::read::{ReadSource, build_event};
-use crate::machine::state::hash::HashSum;
-use crate::machine::state::index::{History, KeyRecord, VersionRef};
-use crate::machine::state::leases::{AttachedKeys, Leases};
-use crate::machine::state::messages;
-use crate::machine::state::parked::{ParkedInstance, ParkedInstances};
-use crate::machine::state::root::Root;
-use crate::machine::state::rules::RuleIndex;
-use crate::machine::state::scalars::Numbers;
-use crate::machine::writer::Machine;
-use crate::model::failure::TooMany;
-use crate::model::log::{OpReply, Txn, TxnReply};
-use crate::model::{Event, LeaseChoice, Rejection, Revision, RevisionEvents, Stamp, limits};
-use crate::storage::record::Record;
+use crate::error::MachineError;
+use crate::levels;
+use crate::read::authority::{Authorized, AuthorizedOp};
+use crate::read::{ReadSource, build_event};
+use crate::state::hash::HashSum;
+use crate::state::index::{History, KeyRecord, VersionRef};
+use crate::state::leases::{AttachedKeys, Leases};
+use crate::state::messages;
+use crate::state::parked::{ParkedInstance, ParkedInstances};
+use crate::state::root::Root;
+use crate::state::rules::RuleIndex;
+use crate::state::scalars::Numbers;
+use crate::writer::Machine;
 use bytes::Bytes;
 use smallvec::SmallVec;
 use std::sync::Arc;
+use tenure_model::failure::TooMany;
+use tenure_model::log::{OpReply, Txn, TxnReply};
+use tenure_model::{Event, LeaseChoice, Rejection, Revision, RevisionEvents, Stamp, limits};
+use tenure_storage::record::Record;
 
 pub(super) struct OpenTxn<'m> {
     pub(super) machine: &'m mut Machine,

@@ -1,12 +1,12 @@
 //! Validation that does not depend on the state. It runs before a command is proposed, and again in apply.
 
-use crate::model::failure::TooMany;
-use crate::model::log::{AuthCommand, Command, NamespaceCommand, Op, Txn};
-use crate::model::namespace::{check_hosts, check_name};
-use crate::model::{AuthRefusal, Fence, KeyRange, LeaseChoice, LeaseId, LeaseLabel, Rejection, Revert, limits};
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
+use tenure_model::failure::TooMany;
+use tenure_model::log::{AuthCommand, Command, NamespaceCommand, Op, Txn};
+use tenure_model::namespace::{check_hosts, check_name};
+use tenure_model::{AuthRefusal, Fence, KeyRange, LeaseChoice, LeaseId, LeaseLabel, Rejection, Revert, limits};
 
 /// The maximum TTL in ms. It is the same as etcd's: 9,000,000,000 seconds.
 const LEASE_TTL_CEILING_MS: u64 = 9_000_000_000_000;
@@ -15,12 +15,12 @@ const LEASE_TTL_CEILING_MS: u64 = 9_000_000_000_000;
 ///
 /// # Errors
 /// The rejection that apply would give.
-pub(crate) fn validate_command(command: &Command) -> Result<(), Rejection> {
+pub fn validate_command(command: &Command) -> Result<(), Rejection> {
     validate_within_limit(command, limits::TXN_OPS_MAX)
 }
 
 /// Like `validate_command`, with the cluster's limit on a transaction's operations instead of the default.
-pub(crate) fn validate_within_limit(command: &Command, txn_ops_max: usize) -> Result<(), Rejection> {
+pub fn validate_within_limit(command: &Command, txn_ops_max: usize) -> Result<(), Rejection> {
     match command {
         Command::Txn(txn) => {
             validate_txn_size(txn, txn_ops_max, 1)?;

@@ -1,15 +1,15 @@
 //! Writes one version of a key, a put or a tombstone, and updates its lease attachment, the hash and the byte counts.
 
 use super::txn_in_progress::{OpenTxn, SupersededVersion};
-use crate::machine::error::MachineError;
-use crate::machine::read::iter_live_keys;
-use crate::machine::state::index::{Direction, Head, History, KeyRecord, ValueSlot};
-use crate::machine::state::scalars::logical_bytes;
-use crate::machine::state::{hash, leases};
-use crate::model::{DeleteReason, KeyRange, KeyValue, LeaseChoice, LeaseId, Rejection, Revision};
-use crate::storage::record::{Record, RecordKind};
+use crate::error::MachineError;
+use crate::read::iter_live_keys;
+use crate::state::index::{Direction, Head, History, KeyRecord, ValueSlot};
+use crate::state::scalars::logical_bytes;
+use crate::state::{hash, leases};
 use bytes::Bytes;
 use std::sync::Arc;
+use tenure_model::{DeleteReason, KeyRange, KeyValue, LeaseChoice, LeaseId, Rejection, Revision};
+use tenure_storage::record::{Record, RecordKind};
 
 /// Values up to this size are copied, not shared. A shared buffer needs its own header: 32 bytes after allocator
 /// rounding.

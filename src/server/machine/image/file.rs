@@ -4,14 +4,14 @@
 //! A block's number is the file offset of its length prefix. This module must not know what a block contains, or what
 //! happens to the file's name.
 
-use crate::machine::image::BLOCK_LENGTH_BYTES;
-use crate::model::{Fault, limits};
-use crate::storage::blocks::{BlockStore, CopiedHistory};
-use crate::storage::engine::{Engine, EngineBatch};
-use crate::storage::snapshot::SnapshotBytes;
+use crate::image::BLOCK_LENGTH_BYTES;
 use bytes::Bytes;
 use std::cell::Cell;
 use std::sync::Arc;
+use tenure_model::{Fault, limits};
+use tenure_storage::blocks::{BlockStore, CopiedHistory};
+use tenure_storage::engine::{Engine, EngineBatch};
+use tenure_storage::snapshot::SnapshotBytes;
 
 /// The size of one read. Most blocks fit into it.
 const READ_BYTES: usize = limits::BLOCK_BYTES_TARGET + (4 << 10);
@@ -43,20 +43,20 @@ impl BlockOffsets {
 }
 
 /// Collects where the blocks of history are in a snapshot file, while that is written.
-pub(crate) struct BlockCopies<'a> {
+pub struct BlockCopies<'a> {
     /// The file offset of the image's next block. The writer of the file keeps it current.
     pub(super) next_offset: &'a Cell<u64>,
     pub(super) histories: Vec<(Arc<BlockStore>, CopiedHistory)>,
 }
 
 impl<'a> BlockCopies<'a> {
-    pub(crate) fn new(next_offset: &'a Cell<u64>) -> Self {
+    pub fn new(next_offset: &'a Cell<u64>) -> Self {
         Self { next_offset, histories: Vec::new() }
     }
 
     /// Lets `store` and its siblings read from the published `file`. Call it while the images still exist, because
     /// they pin the copied blocks, which keeps the store from changing them.
-    pub(crate) fn offer_to(self, store: &BlockStore, file: SnapshotBytes) -> Result<(), Fault> {
+    pub fn offer_to(self, store: &BlockStore, file: SnapshotBytes) -> Result<(), Fault> {
         store.offer_snapshot_blocks(Arc::new(ImageFile(file)), self.histories)
     }
 }

@@ -13,30 +13,30 @@ mod records;
 pub(super) mod restore;
 pub(super) mod salvage;
 
-pub(crate) use file::BlockCopies;
+pub use file::BlockCopies;
 
-use crate::machine::levels;
-use crate::machine::state::auth::PortableAuth;
-use crate::machine::state::idempotency;
+use crate::levels;
+use crate::state::auth::PortableAuth;
+use crate::state::idempotency;
 #[cfg(feature = "planted-bugs")]
-use crate::machine::state::leases;
-use crate::machine::state::leases::{Lease, label_bytes};
-use crate::machine::state::root::{Limits, Root};
-use crate::machine::state::scalars::Numbers;
-use crate::machine::state::timeline::Timeline;
-use crate::machine::writer::Machine;
-use crate::model::group::GroupTable;
-use crate::model::{Fault, LeaseId, LeaseLabel, LogPosition, Revision, codec};
-use crate::storage::blocks::{BlockExport, BlockStore, CopiedHistory, Pin, Remains, Search};
-#[cfg(feature = "planted-bugs")]
-use crate::storage::mutant::PlantedBug;
-use crate::storage::snapshot::{LOCAL_KIND, Reference};
+use crate::state::leases;
+use crate::state::leases::{Lease, label_bytes};
+use crate::state::root::{Limits, Root};
+use crate::state::scalars::Numbers;
+use crate::state::timeline::Timeline;
+use crate::writer::Machine;
 use bytes::Bytes;
 use outline::LostRecords;
 use records::WrittenRecords;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::sync::Arc;
+use tenure_model::group::GroupTable;
+use tenure_model::{Fault, LeaseId, LeaseLabel, LogPosition, Revision, codec};
+use tenure_storage::blocks::{BlockExport, BlockStore, CopiedHistory, Pin, Remains, Search};
+#[cfg(feature = "planted-bugs")]
+use tenure_storage::mutant::PlantedBug;
+use tenure_storage::snapshot::{LOCAL_KIND, Reference};
 
 /// The block kinds. A block's first byte is its kind.
 pub(super) const HEADER: u8 = 1;
@@ -147,7 +147,7 @@ impl Machine {
 impl Image {
     /// Converts this to the image of a standalone store: without limits, flags or the table of namespaces.
     #[must_use]
-    pub(in crate::machine) fn into_standalone(self) -> Self {
+    pub(crate) fn into_standalone(self) -> Self {
         let mut root = Root::clone(&self.root);
         root.set_limits(Limits::default());
         root.set_stopped(false);
@@ -156,26 +156,26 @@ impl Image {
         Self { root: Arc::new(root), ..self }
     }
 
-    pub(in crate::machine) fn block_store(&self) -> &BlockStore {
+    pub(crate) fn block_store(&self) -> &BlockStore {
         &self.root.values.store
     }
 
-    pub(in crate::machine) fn group_table(&self) -> &GroupTable {
+    pub(crate) fn group_table(&self) -> &GroupTable {
         self.root.namespaces.groups()
     }
 
     #[must_use]
-    pub(crate) fn revision(&self) -> Revision {
+    pub fn revision(&self) -> Revision {
         self.root.numbers.revision
     }
 
     #[must_use]
-    pub(crate) fn applied(&self) -> Option<LogPosition> {
+    pub fn applied(&self) -> Option<LogPosition> {
         self.root.applied
     }
 
     #[must_use]
-    pub(crate) fn membership(&self) -> Option<(Option<LogPosition>, Bytes)> {
+    pub fn membership(&self) -> Option<(Option<LogPosition>, Bytes)> {
         self.root.membership.clone()
     }
 
@@ -184,7 +184,7 @@ impl Image {
     ///
     /// # Errors
     /// A fault from the block store, `go_on` or `emit`. It ends the stream.
-    pub(crate) fn write_to(
+    pub fn write_to(
         &self,
         go_on: &dyn Fn() -> Result<(), Fault>,
         emit: &mut dyn FnMut(&[u8]) -> Result<(), Fault>,
@@ -194,7 +194,7 @@ impl Image {
 
     /// Like `write_to`. With an `export`, it emits references to value files in place of the large blocks. The other
     /// blocks are listed in `copies`.
-    pub(in crate::machine) fn write_snapshot(
+    pub(crate) fn write_snapshot(
         &self,
         export: Option<&mut BlockExport>,
         copies: Option<&mut BlockCopies<'_>>,
@@ -325,7 +325,7 @@ fn apply_snapshot_mutants(root: &Root) -> Root {
     root
 }
 
-pub(in crate::machine) fn encode_image_block<T: Serialize>(kind: u8, content: &T) -> Result<Vec<u8>, Fault> {
+pub(crate) fn encode_image_block<T: Serialize>(kind: u8, content: &T) -> Result<Vec<u8>, Fault> {
     let mut bytes = vec![kind];
     bytes.extend(codec::encode(content)?);
     Ok(bytes)

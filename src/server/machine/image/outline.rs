@@ -4,16 +4,16 @@
 //! read only if one of those is damaged. Invariant: no version is in both. This module must not know where copies are.
 
 use super::write_table;
-use crate::machine::state::hash;
-use crate::machine::state::index::{self, Direction, Head, KeyRecord};
-use crate::machine::state::root::Root;
-use crate::model::{Fault, KeyRange, Revision};
-use crate::storage::blocks::MissingRecord;
-use crate::storage::record::Place;
+use crate::state::hash;
+use crate::state::index::{self, Direction, Head, KeyRecord};
+use crate::state::root::Root;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
+use tenure_model::{Fault, KeyRange, Revision};
+use tenure_storage::blocks::MissingRecord;
+use tenure_storage::record::Place;
 
 /// A key with more versions takes several outlines.
 const VERSIONS_MAX: usize = 4096;
@@ -67,7 +67,7 @@ impl Outline {
 }
 
 /// Whether one of these spans, which are in order, contains `place`.
-pub(in crate::machine) fn is_within(spans: &[RangeInclusive<Place>], place: Place) -> bool {
+pub(crate) fn is_within(spans: &[RangeInclusive<Place>], place: Place) -> bool {
     spans.get(spans.partition_point(|span| *span.end() < place)).is_some_and(|span| span.contains(&place))
 }
 

@@ -5,21 +5,21 @@
 
 use super::outline::{KEYS_PER_YIELD, LostRecords};
 use super::{BLOCK_BYTES, RECORDS};
-use crate::machine::levels;
-use crate::machine::state::index::Direction;
-use crate::machine::state::root::Root;
-use crate::machine::state::scalars::Numbers;
-use crate::model::{Fault, KeyRange, limits};
-use crate::storage::blocks::{
-    BlockExport, CopiedSpan, EncodedBlock, LargeBlock, WalkedBlock, WalkedContent, next_place,
-};
-use crate::storage::record::{Block, Place, Record, encode_block};
-use crate::storage::snapshot::Reference;
-use crate::storage::value_files::Extent;
+use crate::levels;
+use crate::state::index::Direction;
+use crate::state::root::Root;
+use crate::state::scalars::Numbers;
 use bytes::Bytes;
 use std::cell::Cell;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
+use tenure_model::{Fault, KeyRange, limits};
+use tenure_storage::blocks::{
+    BlockExport, CopiedSpan, EncodedBlock, LargeBlock, WalkedBlock, WalkedContent, next_place,
+};
+use tenure_storage::record::{Block, Place, Record, encode_block};
+use tenure_storage::snapshot::Reference;
+use tenure_storage::value_files::Extent;
 
 /// How many of the store's blocks make one span. The store is locked while it replaces a span, and the last copied
 /// block of each is only partly full.

@@ -5,24 +5,24 @@
 //! records are wanted.
 
 use super::{BLOCK_BYTES, BLOCK_LENGTH_BYTES, END, HEADER, Header, NAMESPACE, RECORDS};
-use crate::model::namespace::DEFAULT_ID;
-use crate::model::{Fault, NamespaceId, Revision, codec, limits};
-use crate::storage::blocks::next_place;
-use crate::storage::disk::is_host_fault;
-use crate::storage::record::{Block, Place, Record, encode_block, guess_records, has_same_checksum};
-use crate::storage::snapshot::{Frame, LenientFile, Reference, ReferencedFiles};
-use crate::storage::value_files::Extent;
 use bytes::Bytes;
 use std::collections::BTreeMap;
 use std::ops::{Range, RangeInclusive};
 use std::sync::Arc;
+use tenure_model::namespace::DEFAULT_ID;
+use tenure_model::{Fault, NamespaceId, Revision, codec, limits};
+use tenure_storage::blocks::next_place;
+use tenure_storage::disk::is_host_fault;
+use tenure_storage::record::{Block, Place, Record, encode_block, guess_records, has_same_checksum};
+use tenure_storage::snapshot::{Frame, LenientFile, Reference, ReferencedFiles};
+use tenure_storage::value_files::Extent;
 
 const LENGTH_BYTES: u64 = BLOCK_LENGTH_BYTES as u64;
 /// The length of a block and its header.
 const START_BYTES: usize = BLOCK_LENGTH_BYTES + Block::HEADER_BYTES;
 
 /// A snapshot file, and where its intact blocks of history are.
-pub(crate) struct SalvagedImage {
+pub struct SalvagedImage {
     file: LenientFile,
     value_files: Option<ReferencedFiles>,
     /// By their file offsets. The extents of a reference count on from its offset.
@@ -33,14 +33,14 @@ pub(crate) struct SalvagedImage {
 
 /// The store that a part of the image was taken from.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(in crate::machine) struct Origin {
-    pub(in crate::machine) namespace: NamespaceId,
-    pub(in crate::machine) revision: Revision,
-    pub(in crate::machine) compacted: Revision,
+pub(crate) struct Origin {
+    pub(crate) namespace: NamespaceId,
+    pub(crate) revision: Revision,
+    pub(crate) compacted: Revision,
 }
 
-pub(in crate::machine) struct FoundBlock {
-    pub(in crate::machine) span: RangeInclusive<Place>,
+pub(crate) struct FoundBlock {
+    pub(crate) span: RangeInclusive<Place>,
     origin: Option<Origin>,
     /// Whether the lengths before it lead to it. Otherwise it may be a part of some value.
     is_in_sequence: bool,
@@ -55,7 +55,7 @@ enum Source {
 
 impl FoundBlock {
     /// Returns `None` if damage has left it open whose records these are.
-    pub(in crate::machine) fn certain_origin(&self) -> Option<Origin> {
+    pub(crate) fn certain_origin(&self) -> Option<Origin> {
         self.origin.filter(|_| self.is_in_sequence)
     }
 
@@ -71,7 +71,7 @@ fn peek_length(bytes: &[u8]) -> Option<u64> {
 }
 
 impl SalvagedImage {
-    pub(crate) fn scan(file: LenientFile, is_stopping: &dyn Fn() -> bool) -> Result<Self, Fault> {
+    pub fn scan(file: LenientFile, is_stopping: &dyn Fn() -> bool) -> Result<Self, Fault> {
         let value_files = file.header().ok().and_then(|(_, handle)| handle.value_files());
         let mut image = Self { file, value_files, blocks: BTreeMap::new(), damage: BTreeMap::new() };
         let (mut blocks, mut namespace, mut origin) = (BTreeMap::new(), Some(DEFAULT_ID), None);
@@ -112,15 +112,15 @@ impl SalvagedImage {
         Ok(Self { blocks, ..image })
     }
 
-    pub(crate) fn file(&self) -> &LenientFile {
+    pub fn file(&self) -> &LenientFile {
         &self.file
     }
 
-    pub(crate) fn is_damaged(&self) -> bool {
+    pub fn is_damaged(&self) -> bool {
         !self.damage.is_empty()
     }
 
-    pub(in crate::machine) fn blocks(&self) -> impl Iterator<Item = &FoundBlock> {
+    pub(crate) fn blocks(&self) -> impl Iterator<Item = &FoundBlock> {
         self.blocks.values()
     }
 
@@ -174,7 +174,7 @@ impl SalvagedImage {
     }
 
     /// Returns nothing if the block is damaged after all.
-    pub(in crate::machine) fn read_records(&self, found: &FoundBlock) -> Result<Vec<Arc<Record>>, Fault> {
+    pub(crate) fn read_records(&self, found: &FoundBlock) -> Result<Vec<Arc<Record>>, Fault> {
         let (blocks, extent) = match (&found.source, self.value_files.clone()) {
             (Source::Inline(range), _) => (Vec::from_iter(self.read_inline_block(range.clone())?), None),
             (Source::Referenced(_), None) => (Vec::new(), None),
@@ -194,7 +194,7 @@ impl SalvagedImage {
     }
 
     /// Returns the image's blocks, with the damaged history taken from `donors`. The stream fails at any other damage.
-    pub(crate) fn mend<'a>(&'a self, donors: &'a [Self]) -> impl Iterator<Item = Result<Bytes, Fault>> + 'a {
+    pub fn mend<'a>(&'a self, donors: &'a [Self]) -> impl Iterator<Item = Result<Bytes, Fault>> + 'a {
         self.file.frames().map(move |frame| match frame? {
             Frame::Intact(_, bytes) => Ok(bytes),
             Frame::Damaged(range) => self.mend_frame(range, donors),

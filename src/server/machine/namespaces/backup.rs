@@ -2,19 +2,19 @@
 
 use super::entry::rejected_outcome;
 use super::{Changes, EntryResult, Machines, default_detached_error};
-use crate::machine::apply::Present;
-use crate::machine::image::Image;
-use crate::machine::image::restore::{Indexing, RestoredMachines};
-use crate::machine::new_history::LeftOut;
-use crate::machine::read::{Reader, View};
-use crate::machine::state::root::{Limits, Root};
-use crate::machine::writer::{Machine, Options};
-use crate::model::group::moves::MoveId;
-use crate::model::log::{Batch, LeasePolicy, Outcome, Reply, RestoreKind};
-use crate::model::namespace::{DEFAULT_ID, DEFAULT_NAME};
-use crate::model::{AuthRefusal, Fault, LogPosition, NamespaceId, ROOT, Rejection, limits};
+use crate::apply::Present;
+use crate::image::Image;
+use crate::image::restore::{Indexing, RestoredMachines};
+use crate::new_history::LeftOut;
+use crate::read::{Reader, View};
+use crate::state::root::{Limits, Root};
+use crate::writer::{Machine, Options};
 use bytes::Bytes;
 use std::sync::Arc;
+use tenure_model::group::moves::MoveId;
+use tenure_model::log::{Batch, LeasePolicy, Outcome, Reply, RestoreKind};
+use tenure_model::namespace::{DEFAULT_ID, DEFAULT_NAME};
+use tenure_model::{AuthRefusal, Fault, LogPosition, NamespaceId, ROOT, Rejection, limits};
 
 fn missing_namespace_error(name: &str) -> Rejection {
     Rejection::BadSnapshot(format!("it is of a whole cluster, and has no namespace {name}"))
@@ -29,16 +29,16 @@ fn clear_cluster_state(machine: &mut Machine) {
 
 impl View {
     /// Checks that the values which a restore keeps can be read.
-    pub(crate) fn require_kept_values(&self) -> Result<(), Fault> {
+    pub fn require_kept_values(&self) -> Result<(), Fault> {
         Present::read(&self.root).map(drop)
     }
 
     /// Whether this store has ever had a user or a role.
-    pub(crate) fn has_had_accounts(&self) -> bool {
+    pub fn has_had_accounts(&self) -> bool {
         !self.root.auth.is_unchanged()
     }
 
-    pub(crate) fn has_users_besides_root(&self) -> bool {
+    pub fn has_users_besides_root(&self) -> bool {
         self.root.auth.user_names().any(|name| **name != *ROOT)
     }
 }
@@ -49,7 +49,7 @@ impl Machines {
     ///
     /// # Errors
     /// As `restore`.
-    pub(crate) fn restore_with_shared_storage(
+    pub fn restore_with_shared_storage(
         served: &Reader,
         options: &Options,
         blocks: impl Iterator<Item = Result<Bytes, Fault>>,
@@ -60,19 +60,19 @@ impl Machines {
 
     /// Returns one namespace's state after the last applied entry, as the image of a standalone store.
     #[must_use]
-    pub(crate) fn export_namespace(&self, namespace: NamespaceId) -> Option<Image> {
+    pub fn export_namespace(&self, namespace: NamespaceId) -> Option<Image> {
         self.get(namespace).map(|machine| machine.image().into_standalone())
     }
 
     /// Returns the image of a namespace that is frozen for this move.
-    pub(crate) fn export_frozen(&self, id: MoveId) -> Option<Image> {
+    pub fn export_frozen(&self, id: MoveId) -> Option<Image> {
         let frozen = self.cluster.namespaces.groups().outgoing_move().filter(|frozen| frozen.id == id)?;
         self.get(frozen.namespace).filter(|source| source.root.is_closed).map(Machine::image)
     }
 
     /// Applies a log entry that restores a backup, if that changes nothing. Its file, which may be gone, is then not
     /// needed.
-    pub(crate) fn try_apply_restore_without_file(
+    pub fn try_apply_restore_without_file(
         &mut self,
         only: Option<NamespaceId>,
         at: LogPosition,
@@ -109,7 +109,7 @@ impl Machines {
     ///
     /// # Errors
     /// As `Machine::continue_from_backup`.
-    pub(crate) fn restore_backup(
+    pub fn restore_backup(
         &mut self,
         only: Option<NamespaceId>,
         mut backup: Self,
@@ -182,7 +182,7 @@ impl Machines {
 
     /// Reads the values that a restore keeps, in one namespace or in all. Call it before `restore_backup`, which cannot
     /// wait for a repair.
-    pub(crate) fn read_kept_values(&self, only: Option<NamespaceId>) -> Result<(), Fault> {
+    pub fn read_kept_values(&self, only: Option<NamespaceId>) -> Result<(), Fault> {
         let mut stores = self.stores.iter().filter(|(id, _)| only.is_none_or(|only| only == **id));
         stores.try_for_each(|(_, store)| Present::read(&store.machine.root).map(drop))
     }
@@ -193,7 +193,7 @@ impl Machines {
     ///
     /// # Errors
     /// If a value of `newest` cannot be read, or one of this backup cannot be written.
-    pub(crate) fn keep_newer_decisions(
+    pub fn keep_newer_decisions(
         &mut self,
         newest: &Self,
         extracted: Option<NamespaceId>,
@@ -292,7 +292,7 @@ impl Machines {
     }
 
     /// Counts what a restore of this backup leaves out: in all namespaces, or in the one that is restored.
-    pub(crate) fn count_dropped_by_restore(&self, policy: LeasePolicy, namespace: Option<&str>) -> LeftOut {
+    pub fn count_dropped_by_restore(&self, policy: LeasePolicy, namespace: Option<&str>) -> LeftOut {
         let only = namespace.and_then(|name| self.cluster.namespaces.find_id(name));
         let mut total = LeftOut::default();
         for (_, store) in self.stores.iter().filter(|(id, _)| only.is_none_or(|only| only == **id)) {
@@ -302,18 +302,18 @@ impl Machines {
     }
 
     /// Counts the keys of a state that has just started a new history, without those that only block claims.
-    pub(crate) fn count_restored_keys(&self) -> u64 {
+    pub fn count_restored_keys(&self) -> u64 {
         let holds = u64::try_from(self.stores.len()).unwrap_or(u64::MAX);
         self.count_keys().saturating_sub(holds + self.count_dropped_by_restore(LeasePolicy::Keep, None).claims)
     }
 
     /// Checks that restoring this backup into the namespace `name`, whose state is `target`, respects its limits.
-    pub(crate) fn check_fits_namespace(&self, name: &str, target: &View, policy: LeasePolicy) -> Result<(), Rejection> {
+    pub fn check_fits_namespace(&self, name: &str, target: &View, policy: LeasePolicy) -> Result<(), Rejection> {
         self.get(self.find_store(name)?).map_or(Ok(()), |store| store.require_within_limits_of(target, policy))
     }
 
     /// The salted hash of root's password. No API but a backup reveals it.
-    pub(crate) fn root_password_hash(&self) -> Option<&str> {
+    pub fn root_password_hash(&self) -> Option<&str> {
         Some(self.cluster.auth.user("root")?.password.as_ref()?.as_str())
     }
 
@@ -321,13 +321,13 @@ impl Machines {
     ///
     /// # Errors
     /// `BadSnapshot`: it has several stores, and none of that name.
-    pub(crate) fn require_namespace(&self, name: &str) -> Result<(), Rejection> {
+    pub fn require_namespace(&self, name: &str) -> Result<(), Rejection> {
         self.find_store(name).map(drop)
     }
 
     /// Like `require_namespace`, for a backup that the restored cluster made itself. Its `default` never stands in for
     /// another namespace, whereas another cluster's only store can be restored under any name.
-    pub(crate) fn require_own_namespace(&self, name: &str) -> Result<(), Rejection> {
+    pub fn require_own_namespace(&self, name: &str) -> Result<(), Rejection> {
         if !self.is_extracted_namespace() && self.cluster.namespaces.find_id(name).is_none() {
             return Err(missing_namespace_error(name));
         }
@@ -335,7 +335,7 @@ impl Machines {
     }
 
     /// Only `default` records the membership, so the backup of another namespace has none.
-    pub(crate) fn is_extracted_namespace(&self) -> bool {
+    pub fn is_extracted_namespace(&self) -> bool {
         self.membership().is_none_or(|(_, members)| members.is_empty())
     }
 
@@ -343,7 +343,7 @@ impl Machines {
     ///
     /// # Errors
     /// As `AuthState::enable_with_root`.
-    pub(crate) fn enable_auth(&mut self) -> Result<(), AuthRefusal> {
+    pub fn enable_auth(&mut self) -> Result<(), AuthRefusal> {
         let enabled = self.update_store(DEFAULT_ID, |store| {
             let Root { auth, sum, .. } = &mut store.root;
             auth.enable_with_root(sum).map(|()| store.publish())
@@ -353,7 +353,7 @@ impl Machines {
     }
 
     /// Returns the namespaces that a restore takes from this backup and that have accounts, with the names that they get.
-    pub(crate) fn list_namespaces_with_accounts(&self, only: Option<&str>) -> Vec<String> {
+    pub fn list_namespaces_with_accounts(&self, only: Option<&str>) -> Vec<String> {
         let all = self.cluster.namespaces.iter().map(|(name, id)| (&**name, id));
         let restored: Vec<_> = match only {
             Some(name) => self.find_store(name).into_iter().map(|id| (name, id)).collect(),
@@ -364,7 +364,7 @@ impl Machines {
     }
 
     /// Whether a namespace has turned authentication on for itself.
-    pub(crate) fn is_auth_enabled_in(&self, name: Option<&str>) -> bool {
+    pub fn is_auth_enabled_in(&self, name: Option<&str>) -> bool {
         let store = name.and_then(|name| self.get(self.cluster.namespaces.find_id(name)?));
         store.is_some_and(|store| store.root.auth.is_enabled())
     }
@@ -383,7 +383,7 @@ impl Machines {
     ///
     /// # Errors
     /// As `require_namespace`.
-    pub(crate) fn extract_namespace(mut self, name: &str) -> Result<Self, Rejection> {
+    pub fn extract_namespace(mut self, name: &str) -> Result<Self, Rejection> {
         if name == DEFAULT_NAME && !self.is_single_group() {
             return self
                 .remove_store(DEFAULT_ID)

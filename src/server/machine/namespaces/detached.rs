@@ -6,17 +6,17 @@
 
 use super::entry::modifies_cluster_state;
 use super::{Changes, Machines, Readers};
-use crate::machine::writer::Machine;
-use crate::model::log::{Batch, Command, Outcome};
-use crate::model::{Fault, LogPosition, NamespaceId};
+use crate::writer::Machine;
 use std::sync::Arc;
+use tenure_model::log::{Batch, Command, Outcome};
+use tenure_model::{Fault, LogPosition, NamespaceId};
 
 /// A command on this many keys takes about ten milliseconds, which others should not wait for.
 const SLOW_COMMAND_KEYS: u64 = 8192;
 
 /// One namespace's store, and a log entry that concerns only that store.
 #[derive(Debug)]
-pub(crate) struct DetachedEntry {
+pub struct DetachedEntry {
     namespace: NamespaceId,
     /// Holds only that store, and the cluster's state from before the entry.
     machines: Machines,
@@ -26,16 +26,16 @@ pub(crate) struct DetachedEntry {
 
 /// The store after its entry was applied.
 #[derive(Debug)]
-pub(crate) struct FinishedEntry {
-    pub(crate) machine: Machine,
-    pub(crate) outcomes: Vec<Outcome>,
+pub struct FinishedEntry {
+    pub machine: Machine,
+    pub outcomes: Vec<Outcome>,
     /// What the entry changed.
-    pub(crate) told: Changes,
+    pub told: Changes,
 }
 
 impl Readers {
     /// Whether this command would hold up other namespaces.
-    pub(crate) fn is_long_command(&self, command: &Command) -> bool {
+    pub fn is_long_command(&self, command: &Command) -> bool {
         let is_large = |id| {
             self.get(id).is_some_and(|reader| reader.view().root.estimate_command_keys(command) >= SLOW_COMMAND_KEYS)
         };
@@ -44,7 +44,7 @@ impl Readers {
 }
 
 /// Whether this entry must wait until the namespace `away` is reattached.
-pub(crate) fn must_wait_for(batch: &Batch, away: NamespaceId) -> bool {
+pub fn must_wait_for(batch: &Batch, away: NamespaceId) -> bool {
     batch.proposals.iter().any(|proposal| match &proposal.command {
         Command::Namespace(_)
         | Command::Group(_)
@@ -61,7 +61,7 @@ impl Machines {
     ///
     /// # Errors
     /// As `apply_batch`.
-    pub(crate) fn detach_store(&mut self, at: LogPosition, batch: &Batch) -> Result<Option<DetachedEntry>, Fault> {
+    pub fn detach_store(&mut self, at: LogPosition, batch: &Batch) -> Result<Option<DetachedEntry>, Fault> {
         let [proposal] = &*batch.proposals else { return Ok(None) };
         let namespace = proposal.command.namespace();
         if modifies_cluster_state(&proposal.command)
@@ -79,7 +79,7 @@ impl Machines {
     /// Reattaches the store that `detach_store` took out.
     ///
     /// The state is then the same as if the entry had been applied in log order.
-    pub(crate) fn reattach_store(&mut self, FinishedEntry { machine, told, .. }: FinishedEntry) -> Changes {
+    pub fn reattach_store(&mut self, FinishedEntry { machine, told, .. }: FinishedEntry) -> Changes {
         self.insert_store(told.namespace, machine);
         if self.interrupted.is_none() {
             self.copy_progress_to_default();
@@ -90,28 +90,28 @@ impl Machines {
 
 impl DetachedEntry {
     #[must_use]
-    pub(crate) fn namespace(&self) -> NamespaceId {
+    pub fn namespace(&self) -> NamespaceId {
         self.namespace
     }
 
-    pub(crate) fn index(&self) -> u64 {
+    pub fn index(&self) -> u64 {
         self.at.index
     }
 
-    pub(crate) fn batch_mut(&mut self) -> &mut Batch {
+    pub fn batch_mut(&mut self) -> &mut Batch {
         &mut self.batch
     }
 
     /// # Errors
     /// As `Machines::apply_batch`. If a value is damaged, it can be called again.
-    pub(crate) fn run(&mut self) -> Result<FinishedEntry, Fault> {
+    pub fn run(&mut self) -> Result<FinishedEntry, Fault> {
         let mut applied = self.machines.apply_to_stores(self.at, &self.batch)?;
         let told = applied.changes.pop().unwrap_or_else(|| Changes::empty(self.namespace));
         Ok(FinishedEntry { outcomes: applied.outcomes, told, ..self.give_up()? })
     }
 
     /// Takes the store out as it is. If the entry was not applied, a snapshot must replace it.
-    pub(crate) fn give_up(&mut self) -> Result<FinishedEntry, Fault> {
+    pub fn give_up(&mut self) -> Result<FinishedEntry, Fault> {
         let machine = self.machines.remove_store(self.namespace);
         let machine = machine.ok_or_else(|| Fault::Invariant("a store was lost while away".into()))?;
         Ok(FinishedEntry { machine, outcomes: Vec::new(), told: Changes::empty(self.namespace) })

@@ -7,18 +7,18 @@
 //! member only if it is a disk error, or if it occurs in `default`, whose store records the cluster's state.
 
 use super::{Machines, TermStart};
-use crate::machine::levels;
-use crate::machine::state::cluster::NamespaceScope;
-use crate::machine::state::root::Root;
-use crate::machine::writer::{LeaseChange, Machine, require_increasing_index};
-use crate::model::group::{GroupCommand, GroupTable};
-use crate::model::log::{Batch, Command, NamespaceCommand, Outcome, Proposal, Reply};
-use crate::model::namespace::DEFAULT_ID;
-use crate::model::{Fault, LogPosition, NamespaceId, Rejection, Revision, RevisionEvents};
-use crate::storage::mutant::PlantedBug;
+use crate::levels;
+use crate::state::cluster::NamespaceScope;
+use crate::state::root::Root;
+use crate::writer::{LeaseChange, Machine, require_increasing_index};
 use bytes::Bytes;
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use tenure_model::group::{GroupCommand, GroupTable};
+use tenure_model::log::{Batch, Command, NamespaceCommand, Outcome, Proposal, Reply};
+use tenure_model::namespace::DEFAULT_ID;
+use tenure_model::{Fault, LogPosition, NamespaceId, Rejection, Revision, RevisionEvents};
+use tenure_storage::mutant::PlantedBug;
 
 /// What a log entry or a snapshot changed in one namespace.
 #[derive(Debug)]
@@ -31,7 +31,7 @@ pub struct Changes {
 }
 
 impl Changes {
-    pub(crate) fn empty(namespace: NamespaceId) -> Self {
+    pub fn empty(namespace: NamespaceId) -> Self {
         Self { namespace, events: Vec::new(), leases: Vec::new(), replaced_at: None }
     }
 }
@@ -40,12 +40,12 @@ impl Changes {
 #[derive(Debug, Default)]
 pub struct EntryResult {
     /// One outcome per proposal, in order.
-    pub(crate) outcomes: Vec<Outcome>,
+    pub outcomes: Vec<Outcome>,
     /// The changes in each namespace that the entry touched, ordered by id.
-    pub(crate) changes: Vec<Changes>,
+    pub changes: Vec<Changes>,
     /// Stores that were deleted or replaced. Dropping a large one takes a while, so that is left to the caller.
-    pub(crate) retired: Vec<(NamespaceId, Machine)>,
-    pub(in crate::machine) has_changed_accounts: bool,
+    pub retired: Vec<(NamespaceId, Machine)>,
+    pub(crate) has_changed_accounts: bool,
 }
 
 /// The log entry that is being applied.
@@ -136,7 +136,7 @@ impl Machines {
     ///
     /// # Errors
     /// A fault if the log went backwards.
-    pub(crate) fn apply_empty_entry(&mut self, at: LogPosition, membership: Option<Bytes>) -> Result<(), Fault> {
+    pub fn apply_empty_entry(&mut self, at: LogPosition, membership: Option<Bytes>) -> Result<(), Fault> {
         require_increasing_index(self.cluster.applied, at)?;
         let cluster = Arc::make_mut(&mut self.cluster);
         cluster.applied = Some(at);
@@ -219,7 +219,7 @@ impl Machines {
     }
 
     /// Returns the position of the proposal at which an entry was interrupted, if one was.
-    pub(crate) fn interrupted_at(&self) -> Option<usize> {
+    pub fn interrupted_at(&self) -> Option<usize> {
         self.interrupted.as_ref().map(|done| done.outcomes.len())
     }
 

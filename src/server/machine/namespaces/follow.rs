@@ -4,14 +4,14 @@
 //! it is in group 0. This module must not know who proposes the update.
 
 use super::{Machines, Readers};
-use crate::machine::read::View;
-use crate::machine::writer::Machine;
-use crate::model::group::{GroupId, GroupUpdate, HostedNamespace};
-use crate::model::{Fault, NamespaceId};
+use crate::read::View;
+use crate::writer::Machine;
+use tenure_model::group::{GroupId, GroupUpdate, HostedNamespace};
+use tenure_model::{Fault, NamespaceId};
 
 impl Readers {
     /// Returns what brings this group up to `cluster`, a view of group 0. `None` if the group is not behind that view.
-    pub(crate) fn plan_group_update(&self, group: GroupId, cluster: &View) -> Option<GroupUpdate> {
+    pub fn plan_group_update(&self, group: GroupId, cluster: &View) -> Option<GroupUpdate> {
         let (own, wanted) = (self.default_reader().view(), &cluster.root.namespaces);
         let (from_version, to_version) =
             (own.group_table().copied_version, wanted.groups().groups.get(&group)?.version);

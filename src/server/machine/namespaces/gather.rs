@@ -5,21 +5,21 @@
 //! must not know where the stores come from.
 
 use super::{Images, Machines};
-use crate::machine::image::{Image, NAMESPACE, encode_image_block};
-use crate::machine::read::View;
-use crate::machine::state::namespaces::Namespaces;
-use crate::machine::writer::Machine;
-use crate::model::group::{GroupId, GroupTable, Placement};
-use crate::model::namespace::DEFAULT_ID;
-use crate::model::{Fault, NamespaceId, Rejection};
+use crate::image::{Image, NAMESPACE, encode_image_block};
+use crate::read::View;
+use crate::state::namespaces::Namespaces;
+use crate::writer::Machine;
 use bytes::Bytes;
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use tenure_model::group::{GroupId, GroupTable, Placement};
+use tenure_model::namespace::DEFAULT_ID;
+use tenure_model::{Fault, NamespaceId, Rejection};
 
 impl Machines {
     /// Takes the stores of this state's namespaces from another group of the same cluster. A namespace that was moving
     /// may be in both, and the store that has got further is kept. Returns the namespaces that it took.
-    pub(crate) fn add_stores_of_group(&mut self, mut group: Self) -> Vec<NamespaceId> {
+    pub fn add_stores_of_group(&mut self, mut group: Self) -> Vec<NamespaceId> {
         let mut taken = Vec::new();
         let progress = |machine: &Machine| (machine.root.numbers.revision, !machine.root.is_closed);
         for (_, id) in Arc::clone(&self.cluster).namespaces.iter() {
@@ -35,23 +35,23 @@ impl Machines {
     }
 
     /// Returns the namespaces that this backup lists without their data.
-    pub(crate) fn list_missing_namespaces(&self) -> Vec<String> {
+    pub fn list_missing_namespaces(&self) -> Vec<String> {
         let missing = self.cluster.namespaces.iter().filter(|(_, id)| self.get(*id).is_none());
         missing.map(|(name, _)| name.to_string()).collect()
     }
 
     /// Whether this has a namespace's store, and not one that is frozen or adopted for a move.
-    pub(crate) fn has_open_store(&self, id: NamespaceId) -> bool {
+    pub fn has_open_store(&self, id: NamespaceId) -> bool {
         self.get(id).is_some_and(|machine| !machine.root.is_closed)
     }
 
     /// Whether this is the state of a group other than 0, which lacks `default` and the cluster's users.
-    pub(crate) fn is_single_group(&self) -> bool {
+    pub fn is_single_group(&self) -> bool {
         self.cluster.namespaces.is_group_copy()
     }
 
     /// Takes a namespace's data out of this backup, as a standalone store. The backup then lists it as in `group`.
-    pub(crate) fn split_off_namespace(&mut self, name: &str, group: GroupId) -> Option<Self> {
+    pub fn split_off_namespace(&mut self, name: &str, group: GroupId) -> Option<Self> {
         let id = self.cluster.namespaces.find_id(name)?;
         let machine = self.remove_store(id)?;
         let placement = Placement { group, limits: machine.root.limits_with_quota() };
@@ -65,7 +65,7 @@ impl Machines {
     }
 
     /// Checks that one entry of group 0 can replace the running cluster with this backup.
-    pub(crate) fn check_replaces_cluster(&self, running: &View) -> Result<(), Rejection> {
+    pub fn check_replaces_cluster(&self, running: &View) -> Result<(), Rejection> {
         self.check_replaces_table(&running.root.namespaces)
     }
 
@@ -116,17 +116,17 @@ impl Machines {
 }
 
 /// Why the state of one group cannot replace a cluster.
-pub(crate) const SINGLE_GROUP: &str = "it has only the namespaces of one group: restore it with --lost-group or --ns";
+pub const SINGLE_GROUP: &str = "it has only the namespaces of one group: restore it with --lost-group or --ns";
 
 impl Images {
     /// Returns the namespaces that are in other groups.
-    pub(crate) fn list_placed(&self) -> Vec<NamespaceId> {
+    pub fn list_placed(&self) -> Vec<NamespaceId> {
         let tables = self.default_image().into_iter().map(Image::group_table);
         tables.flat_map(|table| table.placements.keys().copied()).collect()
     }
 
     /// Like `write_to`, but for each placed namespace it emits the blocks that `read_placed` has, if any.
-    pub(crate) fn write_with_placed<Blocks: Iterator<Item = Result<Bytes, Fault>>>(
+    pub fn write_with_placed<Blocks: Iterator<Item = Result<Bytes, Fault>>>(
         &self,
         read_placed: impl Fn(NamespaceId) -> Result<Option<Blocks>, Fault>,
         go_on: &dyn Fn() -> Result<(), Fault>,

@@ -13,14 +13,14 @@ mod follow;
 mod gather;
 mod moves;
 mod readers;
-pub(crate) mod recovery;
+pub mod recovery;
 mod scratch;
 mod skipped;
 
-pub(crate) use detached::{DetachedEntry, must_wait_for};
+pub use detached::{DetachedEntry, must_wait_for};
 pub use entry::Changes;
-pub(crate) use entry::EntryResult;
-pub(crate) use gather::SINGLE_GROUP;
+pub use entry::EntryResult;
+pub use gather::SINGLE_GROUP;
 pub use readers::Readers;
 
 use super::image::restore::RestoredMachines;
@@ -32,17 +32,17 @@ use super::state::hash::{ItemHasher, ItemKind};
 use super::state::root::Root;
 use super::trim::{TrimCandidates, Trimmed};
 use super::writer::{Machine, Options};
-use crate::machine::levels;
-use crate::model::log::{LeasePolicy, NamespaceLimits};
-use crate::model::namespace::DEFAULT_ID;
-use crate::model::{Fault, LogPosition, NamespaceId, Revision};
-use crate::storage::blocks::{BlockExport, BlockStore};
-use crate::storage::snapshot::SnapshotBytes;
+use crate::levels;
 use bytes::Bytes;
 use entry::EntryProgress;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
+use tenure_model::log::{LeasePolicy, NamespaceLimits};
+use tenure_model::namespace::DEFAULT_ID;
+use tenure_model::{Fault, LogPosition, NamespaceId, Revision};
+use tenure_storage::blocks::{BlockExport, BlockStore};
+use tenure_storage::snapshot::SnapshotBytes;
 
 pub struct Machines {
     cluster: Arc<ClusterState>,
@@ -122,7 +122,7 @@ impl Machines {
     ///
     /// # Errors
     /// As `restore`.
-    pub(crate) fn restore_from_file(
+    pub fn restore_from_file(
         file: SnapshotBytes,
         store: Arc<BlockStore>,
         options: &Options,
@@ -132,7 +132,7 @@ impl Machines {
     }
 
     /// Fails where `restore` would, but keeps no keys in memory. The store stays empty.
-    pub(crate) fn verify(
+    pub fn verify(
         store: Arc<BlockStore>,
         options: &Options,
         blocks: impl Iterator<Item = Result<Bytes, Fault>>,
@@ -221,7 +221,7 @@ impl Machines {
     }
 
     /// Log time.
-    pub(crate) fn now_ms(&self) -> u64 {
+    pub fn now_ms(&self) -> u64 {
         self.cluster.now_ms
     }
 
@@ -320,7 +320,7 @@ impl Machines {
     }
 
     /// Removes unreadable versions from a namespace's index.
-    pub(crate) fn trim_index(&mut self, namespace: NamespaceId, compacted: &TrimCandidates) -> Option<Trimmed> {
+    pub fn trim_index(&mut self, namespace: NamespaceId, compacted: &TrimCandidates) -> Option<Trimmed> {
         // It would publish a part of the interrupted entry.
         if self.interrupted.is_some() {
             return None;
@@ -329,13 +329,13 @@ impl Machines {
     }
 
     /// Returns the highest revision that a namespace has, or that a deleted one had.
-    pub(crate) fn find_highest_revision(&self) -> Revision {
+    pub fn find_highest_revision(&self) -> Revision {
         let revisions = self.stores.values().map(|store| store.machine.root.numbers.revision);
         revisions.fold(self.cluster.namespaces.revision_floor(), Ord::max)
     }
 
     /// Raises every store's revision to at least this one. A new history must start next.
-    pub(crate) fn skip_to_revision(&mut self, revision: Revision) {
+    pub fn skip_to_revision(&mut self, revision: Revision) {
         self.raise_revision_floor(revision);
         for id in self.readers.ids() {
             self.update_store(id, |Machine { root, .. }| root.numbers.revision = root.numbers.revision.max(revision));
@@ -346,7 +346,7 @@ impl Machines {
     ///
     /// # Errors
     /// As `Machine::start_new_history`.
-    pub(crate) fn start_new_history(
+    pub fn start_new_history(
         &mut self,
         policy: LeasePolicy,
         bump: Revision,
@@ -388,11 +388,11 @@ pub struct Images(BTreeMap<NamespaceId, Image>);
 impl Images {
     /// The revision of `default`.
     #[must_use]
-    pub(crate) fn revision(&self) -> Revision {
+    pub fn revision(&self) -> Revision {
         self.default_image().map_or(0, Image::revision)
     }
 
-    pub(crate) fn default_image(&self) -> Option<&Image> {
+    pub fn default_image(&self) -> Option<&Image> {
         self.0.get(&DEFAULT_ID)
     }
 
@@ -410,7 +410,7 @@ impl Images {
 
     /// Like `write_to`. With an `export`, it emits references to value files in place of the large blocks. The other
     /// blocks are listed in `copies`.
-    pub(crate) fn write_snapshot(
+    pub fn write_snapshot(
         &self,
         mut export: Option<&mut BlockExport>,
         mut copies: Option<&mut BlockCopies<'_>>,
@@ -427,7 +427,7 @@ impl Images {
     }
 
     /// The block store of `default`, whose engines the others share.
-    pub(crate) fn block_store(&self) -> Option<&BlockStore> {
+    pub fn block_store(&self) -> Option<&BlockStore> {
         self.default_image().map(Image::block_store)
     }
 }

@@ -6,14 +6,14 @@
 
 use super::entry::{Entry, rejected_outcome};
 use super::{EntryResult, Machines, default_detached_error};
-use crate::machine::levels;
-use crate::machine::writer::{LeaseChange, Machine};
-use crate::model::group::moves::{Move, MoveId};
-use crate::model::group::{GROUP_0, GroupTable};
-use crate::model::log::{Batch, Outcome, Reply};
-use crate::model::namespace::DEFAULT_ID;
-use crate::model::{Fault, LogPosition, NamespaceId, Rejection};
-use crate::storage::mutant::PlantedBug;
+use crate::levels;
+use crate::writer::{LeaseChange, Machine};
+use tenure_model::group::moves::{Move, MoveId};
+use tenure_model::group::{GROUP_0, GroupTable};
+use tenure_model::log::{Batch, Outcome, Reply};
+use tenure_model::namespace::DEFAULT_ID;
+use tenure_model::{Fault, LogPosition, NamespaceId, Rejection};
+use tenure_storage::mutant::PlantedBug;
 
 fn adopted_outcome(copy: &Machine) -> Outcome {
     Outcome::new(Ok(Reply::Restored { revision: copy.root.numbers.revision }))

@@ -1,15 +1,15 @@
 //! The readers of all namespaces. They outlive the machines behind them, which a snapshot can replace.
 
-use crate::machine::read::Reader;
-use crate::machine::repair::Repair;
-use crate::machine::state::cluster::ClusterState;
-use crate::model::namespace::{DEFAULT_ID, DEFAULT_NAME};
-use crate::model::{Fault, NamespaceId};
+use crate::read::Reader;
+use crate::repair::Repair;
+use crate::state::cluster::ClusterState;
 use arc_swap::ArcSwap;
 use bytes::Bytes;
 use imbl::OrdMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use tenure_model::namespace::{DEFAULT_ID, DEFAULT_NAME};
+use tenure_model::{Fault, NamespaceId};
 
 /// A cheap handle to all readers. It stays current as namespaces are created and deleted.
 #[derive(Debug, Clone)]
@@ -29,7 +29,7 @@ impl Readers {
 
     /// The reader of `default`.
     #[must_use]
-    pub(crate) fn default_reader(&self) -> &Reader {
+    pub fn default_reader(&self) -> &Reader {
         &self.default
     }
 
@@ -39,11 +39,11 @@ impl Readers {
         self.all.load().get(&namespace).cloned()
     }
 
-    pub(crate) fn contains(&self, namespace: NamespaceId) -> bool {
+    pub fn contains(&self, namespace: NamespaceId) -> bool {
         self.all.load().contains_key(&namespace)
     }
 
-    pub(crate) fn all(&self) -> Arc<OrdMap<NamespaceId, Reader>> {
+    pub fn all(&self) -> Arc<OrdMap<NamespaceId, Reader>> {
         self.all.load_full()
     }
 
@@ -55,22 +55,22 @@ impl Readers {
 
     /// Whether there is more than one namespace.
     #[must_use]
-    pub(crate) fn has_multiple_namespaces(&self) -> bool {
+    pub fn has_multiple_namespaces(&self) -> bool {
         self.all.load().len() > 1
     }
 
     /// Increases whenever a command changes the users or roles of a namespace, or a snapshot may have.
     #[must_use]
-    pub(crate) fn account_change_count(&self) -> u64 {
+    pub fn account_change_count(&self) -> u64 {
         self.account_changes.load(Ordering::Acquire)
     }
 
     /// Returns the stores that have damaged blocks or missing records.
-    pub(crate) fn list_repairs(&self) -> Vec<(NamespaceId, Repair)> {
+    pub fn list_repairs(&self) -> Vec<(NamespaceId, Repair)> {
         self.begin_repairs(Repair::is_needed)
     }
 
-    pub(crate) fn begin_repairs(&self, is_wanted: impl Fn(&Repair) -> bool) -> Vec<(NamespaceId, Repair)> {
+    pub fn begin_repairs(&self, is_wanted: impl Fn(&Repair) -> bool) -> Vec<(NamespaceId, Repair)> {
         let all = self.all();
         let begin = |reader: &Reader| {
             let mut repair = reader.begin_repair();
@@ -81,7 +81,7 @@ impl Readers {
     }
 
     /// Returns the keys whose current value is lost, each after the name of its namespace.
-    pub(crate) fn list_lost_keys(&self) -> Vec<(Arc<str>, Bytes)> {
+    pub fn list_lost_keys(&self) -> Vec<(Arc<str>, Bytes)> {
         let list = |(id, repair): (NamespaceId, Repair)| {
             let name = self.find_name(id);
             repair.count_losses().lost_keys.into_iter().map(move |(key, _)| (Arc::clone(&name), key))
@@ -89,12 +89,12 @@ impl Readers {
         self.list_repairs().into_iter().flat_map(list).collect()
     }
 
-    pub(crate) fn list_names(&self) -> Vec<String> {
+    pub fn list_names(&self) -> Vec<String> {
         self.all().iter().map(|(id, _)| self.find_name(*id).to_string()).collect()
     }
 
     /// Returns the names of the namespaces that have named tokens.
-    pub(crate) fn list_namespaces_with_tokens(&self) -> Vec<Arc<str>> {
+    pub fn list_namespaces_with_tokens(&self) -> Vec<Arc<str>> {
         let all = self.all();
         all.iter().filter(|(_, reader)| reader.view().has_named_tokens()).map(|(id, _)| self.find_name(*id)).collect()
     }
@@ -104,7 +104,7 @@ impl Readers {
     }
 
     /// Fails if a current value of the namespace `only`, or else of any namespace, is lost. A backup must have them all.
-    pub(crate) fn require_current_values(&self, only: Option<NamespaceId>) -> Result<(), Fault> {
+    pub fn require_current_values(&self, only: Option<NamespaceId>) -> Result<(), Fault> {
         let repairs = self.list_repairs().into_iter().filter(|(id, _)| only.is_none_or(|only| only == *id));
         let lost = repairs.flat_map(|(_, repair)| repair.count_losses().lost_keys).next();
         lost.map_or(Ok(()), |(key, revision)| Err(Fault::lost_version(&key, revision)))

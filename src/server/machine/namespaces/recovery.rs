@@ -5,13 +5,13 @@
 //! too. This module must not know where the log or copies of values are.
 
 use super::Machines;
-use crate::model::guard::GUARD_PREFIX;
-use crate::model::key::rules::SCHEMA_PREFIX;
-use crate::model::log::{Batch, Command, Op, OpReply, Outcome, Reply, Txn, TxnReply};
-use crate::model::{CompareTarget, Fault, Fence, KeyRange, LeaseChoice, LogPosition, NamespaceId, Revision};
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use tenure_model::guard::GUARD_PREFIX;
+use tenure_model::key::rules::SCHEMA_PREFIX;
+use tenure_model::log::{Batch, Command, Op, OpReply, Outcome, Reply, Txn, TxnReply};
+use tenure_model::{CompareTarget, Fault, Fence, KeyRange, LeaseChoice, LogPosition, NamespaceId, Revision};
 
 /// A write whose outcome in a recovery may not be the one that its client was told.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -34,15 +34,15 @@ pub enum RecoveryOutcome {
 }
 
 #[derive(Default)]
-pub(crate) struct Recovery {
+pub struct Recovery {
     doubts: BTreeMap<NamespaceId, Doubts>,
     /// In log order.
-    pub(crate) uncertain_writes: Vec<UncertainWrite>,
+    pub uncertain_writes: Vec<UncertainWrite>,
 }
 
 impl Recovery {
     /// Applies one entry. After `repair`, each damaged value must be either readable or lost.
-    pub(crate) fn apply_batch(
+    pub fn apply_batch(
         &mut self,
         machines: &mut Machines,
         at: LogPosition,

@@ -5,21 +5,21 @@
 //! not know which records are wanted.
 
 use super::Machines;
-use crate::machine::image::restore::{Indexing, RestoredMachines};
-use crate::machine::repair::Repair;
-use crate::machine::state::index::{KeyRecord, ValueSlot};
-use crate::machine::state::root::Root;
-use crate::machine::state::values::ValueCache;
-use crate::machine::writer::{Machine, Options};
-use crate::model::log::Batch;
-use crate::model::{Fault, LogPosition};
-use crate::storage::blocks::BlockStore;
-use crate::storage::snapshot::SnapshotBytes;
+use crate::image::restore::{Indexing, RestoredMachines};
+use crate::repair::Repair;
+use crate::state::index::{KeyRecord, ValueSlot};
+use crate::state::root::Root;
+use crate::state::values::ValueCache;
+use crate::writer::{Machine, Options};
 use bytes::Bytes;
 use std::sync::Arc;
+use tenure_model::log::Batch;
+use tenure_model::{Fault, LogPosition};
+use tenure_storage::blocks::BlockStore;
+use tenure_storage::snapshot::SnapshotBytes;
 
 impl Machines {
-    pub(crate) fn new_scratch(store: Arc<BlockStore>, options: &Options) -> Self {
+    pub fn new_scratch(store: Arc<BlockStore>, options: &Options) -> Self {
         let values = Arc::new(ValueCache::new_untracked(store));
         Self::from_default(Machine::from_root(Root::empty(
             values,
@@ -29,7 +29,7 @@ impl Machines {
     }
 
     /// Like `restore_from_file`. Without `live`, it builds no index, so the stores can only be asked for copies.
-    pub(crate) fn load_scratch(
+    pub fn load_scratch(
         file: SnapshotBytes,
         store: Arc<BlockStore>,
         options: &Options,
@@ -43,7 +43,7 @@ impl Machines {
     }
 
     /// Applies an entry to scratch stores, and frees what they need not keep of its writes.
-    pub(crate) fn apply_to_scratch(&mut self, at: LogPosition, batch: &Batch, live: &Repair) -> Result<(), Fault> {
+    pub fn apply_to_scratch(&mut self, at: LogPosition, batch: &Batch, live: &Repair) -> Result<(), Fault> {
         for changes in self.apply_batch(at, batch)?.changes {
             let live = live.find_live_index(changes.namespace);
             self.update_store(changes.namespace, |Machine { root, .. }| {

@@ -5,15 +5,15 @@
 //! know the deadlines, or where the snapshot came from.
 
 use super::Machines;
-use crate::machine::state::leases::{Lease, Leases};
-use crate::machine::writer::{LeaseChange, Machine};
-use crate::model::{LeaseId, NamespaceId};
+use crate::state::leases::{Lease, Leases};
+use crate::writer::{LeaseChange, Machine};
 use std::collections::BTreeMap;
+use tenure_model::{LeaseId, NamespaceId};
 
 impl Machines {
     /// Returns the lease changes that lead to `restored`. Each namespace that exists before or after has a list, even an
     /// empty one, so the caller also learns which namespaces to reset or to remove.
-    pub(crate) fn diff_leases(&self, restored: &Self) -> BTreeMap<NamespaceId, Vec<LeaseChange>> {
+    pub fn diff_leases(&self, restored: &Self) -> BTreeMap<NamespaceId, Vec<LeaseChange>> {
         // Namespaces that an interrupted entry deleted have not been reported yet.
         let deleted = self.interrupted.iter().flat_map(|done| &done.retired).map(|(id, _)| *id);
         let before = self.readers.ids().into_iter().chain(deleted).map(|id| (id, Vec::new()));

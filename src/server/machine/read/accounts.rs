@@ -7,22 +7,22 @@
 use super::authority::{AccessLevel, NeedsRights, RequiredRights};
 use super::rights::UserRights;
 use super::{NamedTokenInfo, View};
-use crate::machine::state::auth::{AuthState, User};
-use crate::machine::state::cluster::NamespaceScope;
-use crate::model::auth::ON_CALL;
-use crate::model::auth::guest::Guest;
-use crate::model::auth::qualified_names::{SEPARATOR, format_deleted_owner, is_same_owner, strip_account_revision};
-use crate::model::auth::rule::{Action, CLAIM_KINDS, Rule, Target, list_rules};
-use crate::model::key::union;
-use crate::model::log::AuthCommand;
-use crate::model::{Access, BuiltinRole, Caller, ClaimName, KeyRange, LeaseId, NamedTokenId, Need, ROOT, TokenHash};
+use crate::state::auth::{AuthState, User};
+use crate::state::cluster::NamespaceScope;
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use tenure_model::auth::ON_CALL;
+use tenure_model::auth::guest::Guest;
+use tenure_model::auth::qualified_names::{SEPARATOR, format_deleted_owner, is_same_owner, strip_account_revision};
+use tenure_model::auth::rule::{Action, CLAIM_KINDS, Rule, Target, list_rules};
+use tenure_model::key::union;
+use tenure_model::log::AuthCommand;
+use tenure_model::{Access, BuiltinRole, Caller, ClaimName, KeyRange, LeaseId, NamedTokenId, Need, ROOT, TokenHash};
 
 /// How much of a right a role gives.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Coverage {
+pub enum Coverage {
     All,
     /// Some of the keys.
     Part,
@@ -31,24 +31,24 @@ pub(crate) enum Coverage {
 }
 
 #[derive(Debug, Clone)]
-pub(crate) struct RoleCoverage {
-    pub(crate) role: String,
-    pub(crate) coverage: Coverage,
-    pub(crate) users: Vec<String>,
+pub struct RoleCoverage {
+    pub role: String,
+    pub coverage: Coverage,
+    pub users: Vec<String>,
 }
 
 /// What belongs to a user, or to former users of that name.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct UserResources {
-    pub(crate) tokens: Vec<NamedTokenInfo>,
-    pub(crate) leases: Vec<LeaseId>,
+pub struct UserResources {
+    pub tokens: Vec<NamedTokenInfo>,
+    pub leases: Vec<LeaseId>,
     /// The claims on those leases.
-    pub(crate) claims: Vec<ClaimName>,
+    pub claims: Vec<ClaimName>,
 }
 
 /// One effect of a command. `None` means that the user, role or guest does not exist.
 #[derive(Debug, Clone)]
-pub(crate) enum AccountChange {
+pub enum AccountChange {
     Role { name: String, before: Option<Vec<Rule>>, after: Option<Vec<Rule>> },
     User { name: String, before: Option<Vec<Arc<str>>>, after: Option<Vec<Arc<str>>>, has_new_password: bool },
     Guest { before: Vec<String>, after: Guest },
@@ -57,24 +57,24 @@ pub(crate) enum AccountChange {
 }
 
 impl View {
-    pub(crate) fn list_user_names(&self) -> impl Iterator<Item = &str> {
+    pub fn list_user_names(&self) -> impl Iterator<Item = &str> {
         self.root.auth.user_names().map(|name| &**name)
     }
 
     /// Returns the user-defined roles, followed by the built-in ones.
-    pub(crate) fn list_role_names(&self) -> impl Iterator<Item = &str> {
+    pub fn list_role_names(&self) -> impl Iterator<Item = &str> {
         let ready = BuiltinRole::ALL.iter().map(|role| role.name()).chain([ROOT, ON_CALL]);
         let ready = ready.filter(|name| self.root.auth.role(name).is_none() && self.is_builtin_role(name));
         self.root.auth.role_names().map(|name| &**name).chain(ready.collect::<Vec<_>>())
     }
 
-    pub(crate) fn is_builtin_role(&self, name: &str) -> bool {
+    pub fn is_builtin_role(&self, name: &str) -> bool {
         name == ROOT
             || self.builtin_role(name).is_some()
             || self.root.auth.is_builtin_on_call_role(name, self.feature_level())
     }
 
-    pub(crate) fn find_role_rules(&self, name: &str) -> Option<Vec<Rule>> {
+    pub fn find_role_rules(&self, name: &str) -> Option<Vec<Rule>> {
         let rule = match self.builtin_role(name) {
             Some(BuiltinRole::Reader) => {
                 Rule::On { action: Action::Access(Access::Read), target: Target::Keys(KeyRange::all()) }
@@ -88,25 +88,25 @@ impl View {
         Some(vec![rule])
     }
 
-    pub(crate) fn list_role_holders(&self, role: &str) -> Vec<String> {
+    pub fn list_role_holders(&self, role: &str) -> Vec<String> {
         self.root.auth.list_users_with_role(role).map(ToString::to_string).collect()
     }
 
     /// Returns this namespace's guests, ordered by name.
-    pub(crate) fn list_guests(&self) -> impl Iterator<Item = &Guest> {
+    pub fn list_guests(&self) -> impl Iterator<Item = &Guest> {
         self.scope.iter().flat_map(|NamespaceScope { namespace, cluster }| {
             cluster.namespaces.find_name(*namespace).into_iter().flat_map(|name| cluster.auth.list_guests_of(name))
         })
     }
 
     /// Returns the roles that a user of this store has in namespaces. Only `default` has such users.
-    pub(crate) fn list_guest_entries(&self, user: &str) -> Vec<Guest> {
+    pub fn list_guest_entries(&self, user: &str) -> Vec<Guest> {
         let entries = self.root.auth.list_guest_entries(user);
         entries.filter(|guest| self.find_namespace_id(&guest.namespace).is_some()).cloned().collect()
     }
 
     /// Returns the roles that apply to a caller in this namespace.
-    pub(crate) fn list_caller_roles(&self, caller: &Caller) -> Vec<String> {
+    pub fn list_caller_roles(&self, caller: &Caller) -> Vec<String> {
         match self.authorizer().find_access_level(caller) {
             Ok(AccessLevel::Everything) => vec![ROOT.to_owned()],
             Ok(AccessLevel::Limited(rights)) => rights.user.roles.iter().map(ToString::to_string).collect(),
@@ -115,13 +115,13 @@ impl View {
     }
 
     /// Whether one of the caller's roles has `read-masked`, on any keys.
-    pub(crate) fn has_masked_right(&self, caller: &Caller) -> bool {
+    pub fn has_masked_right(&self, caller: &Caller) -> bool {
         let level = self.authorizer().find_access_level(caller);
         matches!(level, Ok(AccessLevel::Limited(rights)) if rights.has_masked_right())
     }
 
     /// Returns the parts of `range` that the caller may read in full.
-    pub(crate) fn list_readable_parts(&self, caller: &Caller, range: &KeyRange) -> Vec<KeyRange> {
+    pub fn list_readable_parts(&self, caller: &Caller, range: &KeyRange) -> Vec<KeyRange> {
         match self.authorizer().find_access_level(caller) {
             Ok(level) if level.find_missing_right(range).is_none() => vec![range.clone()],
             Ok(AccessLevel::Limited(rights)) => {
@@ -142,7 +142,7 @@ impl View {
     }
 
     /// Finds a role of the caller that allows a request by itself.
-    pub(crate) fn find_allowing_role(&self, caller: &Caller, request: &dyn NeedsRights) -> Option<String> {
+    pub fn find_allowing_role(&self, caller: &Caller, request: &dyn NeedsRights) -> Option<String> {
         let name = caller.name()?;
         let roles = match caller {
             Caller::External { roles, .. } if self.scope.is_none() => roles.clone(),
@@ -153,7 +153,7 @@ impl View {
     }
 
     /// The roles that give all or part of a right, sorted by name.
-    pub(crate) fn list_covering_roles(&self, demand: &RequiredRights) -> Vec<RoleCoverage> {
+    pub fn list_covering_roles(&self, demand: &RequiredRights) -> Vec<RoleCoverage> {
         let describe = |role: &str| {
             Some(RoleCoverage { coverage: self.find_coverage(role, demand)?, role: role.to_owned(), users: Vec::new() })
         };
@@ -202,11 +202,11 @@ impl View {
         demand.needs.iter().all(is_partly_met).then_some(Coverage::Part)
     }
 
-    pub(crate) fn last_login_ms(&self, user: &str) -> Option<u64> {
+    pub fn last_login_ms(&self, user: &str) -> Option<u64> {
         self.root.auth.last_login_ms(user)
     }
 
-    pub(crate) fn find_named_token(&self, hash: &TokenHash) -> Option<NamedTokenInfo> {
+    pub fn find_named_token(&self, hash: &TokenHash) -> Option<NamedTokenInfo> {
         self.root.auth.find_named_token(hash, 0).map(|key| NamedTokenInfo::new(hash.id(), key))
     }
 
@@ -214,16 +214,16 @@ impl View {
         self.root.auth.named_tokens().next().is_some()
     }
 
-    pub(crate) fn find_login_token_hash(&self, id: NamedTokenId) -> Option<TokenHash> {
+    pub fn find_login_token_hash(&self, id: NamedTokenId) -> Option<TokenHash> {
         self.root.auth.find_login_token_hash(id)
     }
 
-    pub(crate) fn is_lease_owner(&self, caller: &Caller, id: LeaseId) -> bool {
+    pub fn is_lease_owner(&self, caller: &Caller, id: LeaseId) -> bool {
         let name = self.authorizer().resolve_author_name(caller);
         name.zip(self.root.leases.owner(id)).is_some_and(|(name, owner)| is_same_owner(owner, &name))
     }
 
-    pub(crate) fn list_user_resources(&self, user: &str) -> UserResources {
+    pub fn list_user_resources(&self, user: &str) -> UserResources {
         let former = format_deleted_owner(user);
         let owned =
             self.root.leases.owners().filter(|(_, owner)| [user, &former].contains(&strip_account_revision(owner)));
@@ -240,7 +240,7 @@ impl View {
     }
 
     /// Returns what a command would change in this state, and the revision of users and roles after it.
-    pub(crate) fn preview_auth_change(&self, command: &AuthCommand) -> Option<(Vec<AccountChange>, i64)> {
+    pub fn preview_auth_change(&self, command: &AuthCommand) -> Option<(Vec<AccountChange>, i64)> {
         let (old, mut new, mut sum) = (&self.root.auth, self.root.auth.clone(), self.root.sum);
         new.apply_command(command, self.root.numbers, &mut sum).ok()?;
         let mut changes = Vec::new();

@@ -5,19 +5,19 @@
 //! that it needs. They are checked against the tables as they are at that moment, so no right outlives its revocation.
 
 use super::rights::{NarrowRight, UserRights};
-use crate::machine::levels;
-use crate::machine::state::auth::{AuthState, User};
-use crate::machine::state::cluster::{ClusterState, NamespaceScope};
-use crate::machine::state::root::Root;
-use crate::model::auth::qualified_names::{SEPARATOR, add_account_revision, qualify_name};
-use crate::model::log::{AuthCommand, Command, Op, SchemaCheck, Txn};
-use crate::model::namespace::{DEFAULT_ID, DEFAULT_NAME};
-use crate::model::{
+use crate::levels;
+use crate::state::auth::{AuthState, User};
+use crate::state::cluster::{ClusterState, NamespaceScope};
+use crate::state::root::Root;
+use std::borrow::Cow;
+use std::sync::Arc;
+use tenure_model::auth::qualified_names::{SEPARATOR, add_account_revision, qualify_name};
+use tenure_model::log::{AuthCommand, Command, Op, SchemaCheck, Txn};
+use tenure_model::namespace::{DEFAULT_ID, DEFAULT_NAME};
+use tenure_model::{
     Account, AuthRefusal, Caller, Compare, CompareTarget, Fence, KeyRange, LeaseChoice, NamespaceId, Need, RangeOp,
     Rejection,
 };
-use std::borrow::Cow;
-use std::sync::Arc;
 
 /// A request that has passed authorisation.
 #[derive(Debug, Clone, Copy)]
@@ -94,7 +94,7 @@ pub(crate) enum AuthorizedOp<'a> {
 }
 
 /// A request that can list all the rights that it needs.
-pub(crate) trait NeedsRights {
+pub trait NeedsRights {
     fn needs(&self, need: &mut dyn FnMut(Need));
 
     /// A narrower right that is also enough for this request.
@@ -113,17 +113,17 @@ type ExemptionCheck<'a> = &'a dyn Fn(&Op, &[Compare]) -> bool;
 
 /// A list of rights to check without a command.
 #[derive(Debug, Clone)]
-pub(crate) struct RequiredRights {
-    pub(crate) needs: Vec<Need>,
-    pub(crate) narrow_right: Option<NarrowRight<'static>>,
+pub struct RequiredRights {
+    pub needs: Vec<Need>,
+    pub narrow_right: Option<NarrowRight<'static>>,
 }
 
 impl RequiredRights {
-    pub(crate) fn new(needs: Vec<Need>) -> Self {
+    pub fn new(needs: Vec<Need>) -> Self {
         Self { needs, narrow_right: None }
     }
 
-    pub(crate) fn for_on_call_role() -> Self {
+    pub fn for_on_call_role() -> Self {
         Self { needs: vec![Need::Operate], narrow_right: Some(NarrowRight::OnCall) }
     }
 }
@@ -196,7 +196,7 @@ impl ClusterState {
     }
 
     /// Only root learns that a namespace does not exist, so that others cannot probe which do.
-    pub(in crate::machine) fn missing_namespace_error(&self, caller: &Caller, namespace: NamespaceId) -> Rejection {
+    pub(crate) fn missing_namespace_error(&self, caller: &Caller, namespace: NamespaceId) -> Rejection {
         match if self.auth.is_enabled() { self.is_root(caller) } else { Ok(true) } {
             Ok(true) => Rejection::NamespaceNotFound(namespace.to_string()),
             Ok(false) => Rejection::PermissionDenied(Need::Namespace(namespace)),
@@ -484,25 +484,25 @@ impl NeedsRights for KeyRange {
     }
 }
 
-impl NeedsRights for crate::model::ListOp {
+impl NeedsRights for tenure_model::ListOp {
     fn needs(&self, need: &mut dyn FnMut(Need)) {
         need(Need::Read(self.range.clone()));
     }
 }
 
-impl NeedsRights for crate::model::ChangesOp {
+impl NeedsRights for tenure_model::ChangesOp {
     fn needs(&self, need: &mut dyn FnMut(Need)) {
         need(Need::Read(self.range.clone()));
     }
 }
 
-impl NeedsRights for crate::model::DiffOp {
+impl NeedsRights for tenure_model::DiffOp {
     fn needs(&self, need: &mut dyn FnMut(Need)) {
         need(Need::Read(self.range.clone()));
     }
 }
 
-impl NeedsRights for crate::model::HistoryOp {
+impl NeedsRights for tenure_model::HistoryOp {
     fn needs(&self, need: &mut dyn FnMut(Need)) {
         need(Need::Read(KeyRange::key(self.key.clone())));
     }
@@ -523,7 +523,7 @@ fn list_write_needs(range: KeyRange, reads: bool, lease: LeaseChoice, need: &mut
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::{CompareOp, CompareTarget, PutOp};
+    use tenure_model::{CompareOp, CompareTarget, PutOp};
 
     fn put_op(key: &'static str, prev_kv: bool, lease: LeaseChoice) -> Op {
         Op::Put(PutOp { key: key.into(), value: "v".into(), content_type: None, lease, prev_kv, ignore_value: false })

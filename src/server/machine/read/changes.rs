@@ -7,12 +7,12 @@
 
 use super::ReadSource;
 use super::authority::Authorized;
-use crate::machine::error::MachineError;
-use crate::machine::read::range::ENTRY_OVERHEAD_BYTES;
-use crate::machine::state::index::{Direction, KeyRecord, VersionRef};
-use crate::model::{Changed, ChangesOp, ChangesPage, HistoryItem, Revision, Stamp, limits};
-use crate::storage::record;
+use crate::error::MachineError;
+use crate::read::range::ENTRY_OVERHEAD_BYTES;
+use crate::state::index::{Direction, KeyRecord, VersionRef};
 use std::collections::BTreeMap;
+use tenure_model::{Changed, ChangesOp, ChangesPage, HistoryItem, Revision, Stamp, limits};
+use tenure_storage::record;
 
 /// The number of revisions that the first scan covers per requested change. Each later scan covers `SCAN_GROWTH_FACTOR`
 /// times more.

@@ -2,11 +2,11 @@
 
 use super::ReadSource;
 use super::authority::Authorized;
-use crate::machine::error::MachineError;
-use crate::machine::read::range::ENTRY_OVERHEAD_BYTES;
-use crate::machine::state::index::{Direction, KeyRecord, VersionRef};
-use crate::model::{DiffOp, DiffPage, Difference, KeyRange, KeyValue, Stamp};
+use crate::error::MachineError;
+use crate::read::range::ENTRY_OVERHEAD_BYTES;
+use crate::state::index::{Direction, KeyRecord, VersionRef};
 use bytes::Bytes;
+use tenure_model::{DiffOp, DiffPage, Difference, KeyRange, KeyValue, Stamp};
 
 /// The maximum number of changed keys that one call examines, so that other work gets a turn.
 const SCANNED_KEYS_MAX: usize = 4096;

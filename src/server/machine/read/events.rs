@@ -1,13 +1,13 @@
 //! Rebuilds the events of past revisions from the stored records.
 
 use super::{ReadSource, record_into_key_value};
-use crate::machine::error::MachineError;
-use crate::machine::state::index::VersionRef;
-use crate::model::event::PrevRef;
-use crate::model::{Event, EventKind, EventPage, KeyValue, Rejection, Revision, RevisionEvents};
-use crate::storage::record::{Record, RecordKind};
+use crate::error::MachineError;
+use crate::state::index::VersionRef;
 use bytes::Bytes;
 use std::sync::Arc;
+use tenure_model::event::PrevRef;
+use tenure_model::{Event, EventKind, EventPage, KeyValue, Rejection, Revision, RevisionEvents};
+use tenure_storage::record::{Record, RecordKind};
 
 impl ReadSource<'_> {
     /// Returns the events of `wanted` keys from revision `from` on, in whole revisions, for about `max_records`

@@ -4,12 +4,12 @@
 //! start of the key, not with the number of all guards. This module must not know fences.
 
 use super::{ReadSource, View};
-use crate::machine::levels;
-use crate::machine::state::index::{Direction, KeyRecord};
-use crate::model::guard::GUARD_PREFIX;
-use crate::model::key::HIDDEN_END;
-use crate::model::{Fault, Guard, HIDDEN_PREFIX, KeyRange};
+use crate::levels;
+use crate::state::index::{Direction, KeyRecord};
 use bytes::Bytes;
+use tenure_model::guard::GUARD_PREFIX;
+use tenure_model::key::HIDDEN_END;
+use tenure_model::{Fault, Guard, HIDDEN_PREFIX, KeyRange};
 
 const GUARDS_START: Bytes = Bytes::from_static(GUARD_PREFIX.as_bytes());
 const GUARDS_END: Bytes = Bytes::from_static(b"_tenure/guards0");
@@ -63,7 +63,7 @@ impl<'a> ReadSource<'a> {
 }
 
 impl View {
-    pub(crate) fn is_guarded(&self, key: &Bytes) -> Result<bool, Fault> {
+    pub fn is_guarded(&self, key: &Bytes) -> Result<bool, Fault> {
         let source = self.read_source();
         Ok(source.has_guards() && !source.find_guards(&KeyRange::key(key.clone()))?.is_empty())
     }

@@ -2,10 +2,10 @@
 
 use super::ReadSource;
 use super::authority::Authorized;
-use crate::machine::error::MachineError;
-use crate::machine::state::index::{KeyRecord, VersionRef};
-use crate::model::{HistoryItem, HistoryOp, HistoryPage, Stamp};
-use crate::storage::record::RecordKind;
+use crate::error::MachineError;
+use crate::state::index::{KeyRecord, VersionRef};
+use tenure_model::{HistoryItem, HistoryOp, HistoryPage, Stamp};
+use tenure_storage::record::RecordKind;
 
 impl ReadSource<'_> {
     /// Returns a page of a key's versions, or `None` if the key has not existed since the last compaction.

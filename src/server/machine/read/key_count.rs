@@ -1,16 +1,16 @@
 //! Estimates cheaply, from the index, how many keys a command touches.
 
 use super::range::count_live_keys;
-use crate::machine::state::root::Root;
-use crate::model::log::{Command, Op, Txn};
-use crate::model::{KeyRange, LeaseId, RangeOp};
+use crate::state::root::Root;
+use tenure_model::log::{Command, Op, Txn};
+use tenure_model::{KeyRange, LeaseId, RangeOp};
 
 /// Counting a lease's keys stops at this number.
 const LEASE_KEYS_MAX: usize = 1 << 14;
 
 impl Root {
     /// Estimates how many keys applying the command visits.
-    pub(in crate::machine) fn estimate_command_keys(&self, command: &Command) -> u64 {
+    pub(crate) fn estimate_command_keys(&self, command: &Command) -> u64 {
         match command {
             Command::Txn(txn) => self.estimate_txn_keys(txn),
             Command::Fenced { command, .. }

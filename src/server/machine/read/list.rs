@@ -8,11 +8,11 @@
 use super::ReadSource;
 use super::authority::Authorized;
 use super::range::{ENTRY_OVERHEAD_BYTES, LiveKey, count_live_keys, iter_live_keys, sort_candidates};
-use crate::machine::error::MachineError;
-use crate::machine::state::index::Direction;
-use crate::model::key::prefix_end;
-use crate::model::{Delimiter, KeyPattern, KeyRange, ListOp, ListPage, RangeSort, Revision, SortOrder};
+use crate::error::MachineError;
+use crate::state::index::Direction;
 use bytes::Bytes;
+use tenure_model::key::prefix_end;
+use tenure_model::{Delimiter, KeyPattern, KeyRange, ListOp, ListPage, RangeSort, Revision, SortOrder};
 
 /// The most keys that one page of a search skips, and the most bytes of their names.
 const SKIPPED_KEYS_MAX: usize = 10_000;

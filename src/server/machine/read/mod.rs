@@ -21,34 +21,34 @@ mod rules;
 mod usage;
 mod view;
 
-pub(crate) use accounts::{AccountChange, Coverage, RoleCoverage, UserResources};
-pub(crate) use authority::{NeedsRights, RequiredRights};
+pub use accounts::{AccountChange, Coverage, RoleCoverage, UserResources};
+pub use authority::{NeedsRights, RequiredRights};
 pub(crate) use events::build_event;
-pub(crate) use masked::{Mask, MaskedView};
-pub(crate) use queue::{QueueOrder, QueuedKey};
+pub use masked::{Mask, MaskedView};
+pub use queue::{QueueOrder, QueuedKey};
 pub(crate) use range::{LiveKey, iter_live_keys};
-pub(crate) use rights::NarrowRight;
-pub(crate) use usage::LimitUsage;
+pub use rights::NarrowRight;
+pub use usage::LimitUsage;
 pub use view::{Credentials, Reader, View};
-pub(crate) use view::{LeaseInfo, NamedTokenInfo, Stats, TokenInfo, TokenLife, UserInfo};
+pub use view::{LeaseInfo, NamedTokenInfo, Stats, TokenInfo, TokenLife, UserInfo};
 
-use crate::machine::error::MachineError;
-use crate::machine::state::index::{KeyRecord, VersionRef};
-use crate::machine::state::root::Root;
-use crate::machine::state::scalars::Numbers;
-use crate::model::{Fault, KeyValue, Rejection, Revision};
-use crate::storage::record::Record;
+use crate::error::MachineError;
+use crate::state::index::{KeyRecord, VersionRef};
+use crate::state::root::Root;
+use crate::state::scalars::Numbers;
 use bytes::Bytes;
 use std::sync::Arc;
+use tenure_model::{Fault, KeyValue, Rejection, Revision};
+use tenure_storage::record::Record;
 
 /// The data that a read sees: a root, plus the current batch's records that are not in the block store yet.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct ReadSource<'a> {
-    pub(crate) root: &'a Root,
+    pub root: &'a Root,
     /// The current batch's records, ordered by revision and sub-revision.
-    pub(crate) pending: &'a [Arc<Record>],
+    pub pending: &'a [Arc<Record>],
     /// The newest revision. Inside a transaction that has written, this is the revision being created.
-    pub(crate) newest: Revision,
+    pub newest: Revision,
     /// Set if the caller may read only masked. Apply never has one.
     pub(crate) mask: Option<&'a dyn Mask>,
 }
@@ -123,7 +123,7 @@ impl ReadSource<'_> {
 }
 
 impl Root {
-    pub(in crate::machine) fn read_source(&self) -> ReadSource<'_> {
+    pub(crate) fn read_source(&self) -> ReadSource<'_> {
         ReadSource { root: self, pending: &[], newest: self.numbers.revision, mask: None }
     }
 }

@@ -6,25 +6,25 @@
 
 use super::range::{LiveKey, count_live_keys, find_live_version, iter_live_keys};
 use super::view::View;
-use crate::machine::state::index::Direction;
-use crate::machine::state::values::ValueCache;
-use crate::model::claim::{RESTORE_HOLD_KEY, parse_permits};
-use crate::model::{Failure, KeyRange, LeaseId, Revision};
+use crate::state::index::Direction;
+use crate::state::values::ValueCache;
 use bytes::Bytes;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Weak};
+use tenure_model::claim::{RESTORE_HOLD_KEY, parse_permits};
+use tenure_model::{Failure, KeyRange, LeaseId, Revision};
 
 /// One entry of a queue. Entries sort by token, then by key.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct QueuedKey {
-    pub(crate) token: Revision,
-    pub(crate) key: Bytes,
+pub struct QueuedKey {
+    pub token: Revision,
+    pub key: Bytes,
     /// Only semaphores use this.
-    pub(crate) permits: u64,
+    pub permits: u64,
 }
 
 #[derive(Debug)]
-pub(crate) struct QueueOrder {
+pub struct QueueOrder {
     range: KeyRange,
     revision: Revision,
     /// Identifies the history that `revision` belongs to. Installing a snapshot replaces it.
@@ -34,26 +34,26 @@ pub(crate) struct QueueOrder {
 }
 
 impl QueueOrder {
-    pub(crate) fn new(range: KeyRange) -> Self {
+    pub fn new(range: KeyRange) -> Self {
         Self { range, revision: 0, store: Weak::new(), entries: VecDeque::new(), tokens: BTreeMap::new() }
     }
 
-    pub(crate) fn revision(&self) -> Revision {
+    pub fn revision(&self) -> Revision {
         self.revision
     }
 
-    pub(crate) fn entries(&self) -> &VecDeque<QueuedKey> {
+    pub fn entries(&self) -> &VecDeque<QueuedKey> {
         &self.entries
     }
 
     /// How many entries are ahead of this key.
-    pub(crate) fn position(&self, key: &Bytes) -> Option<usize> {
+    pub fn position(&self, key: &Bytes) -> Option<usize> {
         let token = *self.tokens.get(key)?;
         Some(self.entries.partition_point(|entry| (entry.token, &entry.key) < (token, key)))
     }
 
     /// Updates the order to `revision`, which may be older or newer than the current one.
-    pub(crate) fn move_to_revision(&mut self, view: &View, revision: Revision) -> Result<(), Failure> {
+    pub fn move_to_revision(&mut self, view: &View, revision: Revision) -> Result<(), Failure> {
         let revision = view.read_source().resolve_read_revision(revision)?;
         let store = Arc::downgrade(&view.root.values);
         // Taking the store marks this order as unusable, in case a read fails halfway.
@@ -98,12 +98,12 @@ fn read_entry(view: &View, live: LiveKey<'_>) -> Result<QueuedKey, Failure> {
 
 impl View {
     /// Returns the lease that blocks all claims after a restore, until it has expired.
-    pub(crate) fn find_restore_hold(&self) -> Option<LeaseId> {
+    pub fn find_restore_hold(&self) -> Option<LeaseId> {
         self.root.index.get(RESTORE_HOLD_KEY.as_bytes()).map(|key| key.head.lease).filter(|lease| *lease != 0)
     }
 
     /// Counts the entries of a queue without visiting them.
-    pub(crate) fn queue_length(&self, range: &KeyRange) -> u64 {
+    pub fn queue_length(&self, range: &KeyRange) -> u64 {
         count_live_keys(&self.root, range, self.revision())
     }
 }

@@ -2,14 +2,14 @@
 
 use super::ReadSource;
 use super::authority::Authorized;
-use crate::machine::error::MachineError;
-use crate::machine::state::index::{Direction, KeyRecord, VersionRef};
-use crate::machine::state::root::Root;
-use crate::machine::state::scalars::Numbers;
-use crate::model::{KeyRange, KeyValue, RangeOp, RangeReply, RangeSort, Rejection, Revision, SortOrder};
+use crate::error::MachineError;
+use crate::state::index::{Direction, KeyRecord, VersionRef};
+use crate::state::root::Root;
+use crate::state::scalars::Numbers;
 use bytes::Bytes;
 use std::cmp::Ordering;
 use std::sync::Arc;
+use tenure_model::{KeyRange, KeyValue, RangeOp, RangeReply, RangeSort, Rejection, Revision, SortOrder};
 
 /// The bytes that an entry counts in addition to its key and value.
 pub(super) const ENTRY_OVERHEAD_BYTES: usize = 64;
@@ -17,8 +17,8 @@ pub(super) const ENTRY_OVERHEAD_BYTES: usize = 64;
 /// A key that exists at the revision being read, with its version at that revision.
 #[derive(Clone, Copy)]
 pub(crate) struct LiveKey<'a> {
-    pub(crate) key: &'a Arc<KeyRecord>,
-    pub(crate) place: VersionRef,
+    pub key: &'a Arc<KeyRecord>,
+    pub place: VersionRef,
 }
 
 /// Returns the keys of a range that exist at `revision`, in ascending or descending order.

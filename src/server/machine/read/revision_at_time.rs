@@ -1,8 +1,8 @@
 //! Maps a log time to a revision.
 
 use super::ReadSource;
-use crate::machine::state::scalars::Numbers;
-use crate::model::{Fault, Revision};
+use crate::state::scalars::Numbers;
+use tenure_model::{Fault, Revision};
 
 impl ReadSource<'_> {
     /// Returns the newest revision at a log time, or the oldest retained revision if the time is earlier than that.

@@ -5,27 +5,27 @@
 //! know how the user was authenticated.
 
 use super::iter_live_keys;
-use crate::machine::levels;
-use crate::machine::state::auth::User;
-use crate::machine::state::index::Direction;
-use crate::machine::state::root::Root;
-use crate::model::auth::qualified_names::is_same_owner;
-use crate::model::guard::GUARD_PREFIX;
-use crate::model::key::REVISION_KEY;
-use crate::model::key::rules::{RESTORED_SCHEMA_PREFIX, SCHEMA_PREFIX, SECRET_PREFIX, find_ruled_range};
-use crate::model::key::services::to_instance_range;
-use crate::model::log::Op;
-use crate::model::{
-    ClaimKind, ClaimName, Compare, CompareOp, CompareTarget, HIDDEN_PREFIX, KeyRange, LeaseChoice, LeaseId, Need, PutOp,
-};
+use crate::levels;
+use crate::state::auth::User;
+use crate::state::index::Direction;
+use crate::state::root::Root;
 use bytes::Bytes;
 use std::borrow::Cow;
 use tenure_dial::internal::service_names::MAINTENANCE_PREFIX;
+use tenure_model::auth::qualified_names::is_same_owner;
+use tenure_model::guard::GUARD_PREFIX;
+use tenure_model::key::REVISION_KEY;
+use tenure_model::key::rules::{RESTORED_SCHEMA_PREFIX, SCHEMA_PREFIX, SECRET_PREFIX, find_ruled_range};
+use tenure_model::key::services::to_instance_range;
+use tenure_model::log::Op;
+use tenure_model::{
+    ClaimKind, ClaimName, Compare, CompareOp, CompareTarget, HIDDEN_PREFIX, KeyRange, LeaseChoice, LeaseId, Need, PutOp,
+};
 
 /// A right that is enough for some of the requests that a wider one allows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
-pub(crate) enum NarrowRight<'a> {
+pub enum NarrowRight<'a> {
     /// Stands in for `Need::Administer`.
     Compact,
     /// Being this user stands in for `Need::Administer`.

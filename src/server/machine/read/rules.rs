@@ -3,26 +3,26 @@
 //! These reads check no rights: the member makes them for itself. This module must not know what a schema says.
 
 use super::{ReadSource, View, current_key_value, iter_live_keys};
-use crate::machine::state::index::{Direction, KeyRecord};
-use crate::machine::state::rules::find_covering_scopes;
-use crate::model::key::prefix_end;
-use crate::model::key::rules::{SCHEMA_PREFIX, SECRET_PREFIX, Scope, is_plain_name, is_rule_key};
-use crate::model::key::services::to_instance_range;
-use crate::model::limits::{CHECKED_BYTES_MAX, CHECKED_KEYS_MAX};
-use crate::model::log::{Command, Op, Txn};
-use crate::model::{Fault, HIDDEN_PREFIX, KeyPattern, KeyRange, KeyValue, PutOp, Revision};
+use crate::state::index::{Direction, KeyRecord};
+use crate::state::rules::find_covering_scopes;
 use bytes::Bytes;
 use std::collections::BTreeSet;
+use tenure_model::key::prefix_end;
+use tenure_model::key::rules::{SCHEMA_PREFIX, SECRET_PREFIX, Scope, is_plain_name, is_rule_key};
+use tenure_model::key::services::to_instance_range;
+use tenure_model::limits::{CHECKED_BYTES_MAX, CHECKED_KEYS_MAX};
+use tenure_model::log::{Command, Op, Txn};
+use tenure_model::{Fault, HIDDEN_PREFIX, KeyPattern, KeyRange, KeyValue, PutOp, Revision};
 
 /// The rules that a command may touch, whichever branches it takes.
 #[derive(Debug, Default)]
-pub(crate) struct RulesInReach {
-    pub(crate) scopes: BTreeSet<Scope>,
+pub struct RulesInReach {
+    pub scopes: BTreeSet<Scope>,
     may_set_rule: bool,
 }
 
 impl RulesInReach {
-    pub(crate) fn is_empty(&self) -> bool {
+    pub fn is_empty(&self) -> bool {
         self.scopes.is_empty() && !self.may_set_rule
     }
 
@@ -100,12 +100,12 @@ fn find_overlapping_scopes<'a>(scopes: &'a [Scope], range: &KeyRange) -> impl It
 }
 
 impl View {
-    pub(crate) fn list_scopes(&self) -> &[Scope] {
+    pub fn list_scopes(&self) -> &[Scope] {
         self.root.list_scopes()
     }
 
     /// Returns the scopes that cover a key, outermost first.
-    pub(crate) fn find_scopes<'a>(&'a self, key: &[u8]) -> impl Iterator<Item = &'a Scope> {
+    pub fn find_scopes<'a>(&'a self, key: &[u8]) -> impl Iterator<Item = &'a Scope> {
         self.root.find_scopes(key)
     }
 
@@ -114,22 +114,22 @@ impl View {
         find_overlapping_scopes(self.list_scopes(), range)
     }
 
-    pub(crate) fn find_rules_in_reach(&self, command: &Command) -> RulesInReach {
+    pub fn find_rules_in_reach(&self, command: &Command) -> RulesInReach {
         let mut found = RulesInReach::default();
         found.add_command(self, command);
         found
     }
 
-    pub(crate) fn read_schema(&self, scope: &Scope) -> Result<Option<KeyValue>, Fault> {
+    pub fn read_schema(&self, scope: &Scope) -> Result<Option<KeyValue>, Fault> {
         self.read_source().read_schema(scope)
     }
 
-    pub(crate) fn read_scope(&self, scope: &Scope) -> Result<Vec<KeyValue>, Fault> {
+    pub fn read_scope(&self, scope: &Scope) -> Result<Vec<KeyValue>, Fault> {
         self.read_source().read_scope(scope, false)
     }
 
     /// Returns the revision of the newest mark or schema that still exists.
-    pub(crate) fn find_last_rule_revision(&self) -> Option<Revision> {
+    pub fn find_last_rule_revision(&self) -> Option<Revision> {
         let find_newest = |prefix: &'static str| {
             let range = KeyRange::prefix(prefix);
             iter_live_keys(&self.root, &range, Direction::Forward, self.revision(), 0).map(|live| live.place.main).max()
@@ -138,23 +138,23 @@ impl View {
     }
 
     /// Returns the revision that last wrote or deleted a key.
-    pub(crate) fn find_last_change(&self, key: &[u8]) -> Option<Revision> {
+    pub fn find_last_change(&self, key: &[u8]) -> Option<Revision> {
         self.root.index.get(key).map(|key| key.head.main)
     }
 
     /// Like `find_scopes_in`, but with the scopes of removed schemas.
-    pub(crate) fn find_known_scopes_in<'a>(&'a self, range: &KeyRange) -> impl Iterator<Item = &'a Scope> {
+    pub fn find_known_scopes_in<'a>(&'a self, range: &KeyRange) -> impl Iterator<Item = &'a Scope> {
         find_overlapping_scopes(self.root.list_known_scopes(), range)
     }
 
     /// Like `find_scopes`, but with the scopes of removed schemas.
-    pub(crate) fn find_known_scopes<'a>(&'a self, key: &[u8]) -> impl Iterator<Item = &'a Scope> {
+    pub fn find_known_scopes<'a>(&'a self, key: &[u8]) -> impl Iterator<Item = &'a Scope> {
         find_covering_scopes(self.root.list_known_scopes(), key)
     }
 
     /// For each schema that has applied to the scope's values since a revision, returns its key and a revision at which it
     /// can be read.
-    pub(crate) fn list_schema_versions(&self, scope: &Scope, since: Revision) -> Vec<(Bytes, Revision)> {
+    pub fn list_schema_versions(&self, scope: &Scope, since: Revision) -> Vec<(Bytes, Revision)> {
         let (mut found, mut ended_at) = (Vec::new(), Revision::MAX);
         let locate = |key: &KeyRecord, revision: Revision| (key.key.clone(), revision.max(self.compacted_revision()));
         let restored =
@@ -174,13 +174,13 @@ impl View {
     }
 
     /// Whether a mark with just this key's name has existed since a revision.
-    pub(crate) fn has_plain_mark(&self, key: &[u8], since: Revision) -> bool {
+    pub fn has_plain_mark(&self, key: &[u8], since: Revision) -> bool {
         let find_mark = || self.root.index.get(&[SECRET_PREFIX.as_bytes(), key].concat());
         is_plain_name(key) && find_mark().is_some_and(|mark| self.has_mark_lasted_until(mark, since))
     }
 
     /// Whether a key in the range has a mark with just its name, or had one in the history.
-    pub(crate) fn has_plain_mark_in(&self, range: &KeyRange) -> bool {
+    pub fn has_plain_mark_in(&self, range: &KeyRange) -> bool {
         let shift = |key: &Bytes| Bytes::from([SECRET_PREFIX.as_bytes(), key].concat());
         let end = range.end.as_ref().map(shift).or_else(|| prefix_end(SECRET_PREFIX.as_bytes()));
         let mut marks = self.root.index.iter(&KeyRange { start: shift(&range.start), end }, Direction::Forward, 0);
@@ -193,12 +193,12 @@ impl View {
     }
 
     /// Counts the marks that `SECRET_PATTERNS_MAX` limits.
-    pub(crate) fn count_secret_patterns(&self) -> usize {
+    pub fn count_secret_patterns(&self) -> usize {
         self.root.count_secret_patterns()
     }
 
     /// Returns the secret patterns that have existed since a revision, other than plain names.
-    pub(crate) fn list_secret_patterns(&self, since: Revision) -> impl Iterator<Item = &KeyPattern> {
+    pub fn list_secret_patterns(&self, since: Revision) -> impl Iterator<Item = &KeyPattern> {
         let patterns = self.root.list_secret_patterns().iter();
         patterns.take_while(move |rule| self.has_lasted_until(rule.removed_at, since)).map(|rule| &rule.pattern)
     }
@@ -209,12 +209,12 @@ impl View {
     }
 
     /// Returns the keys in a range that were written or deleted after a revision.
-    pub(crate) fn list_keys_changed_after(&self, range: &KeyRange, revision: Revision) -> impl Iterator<Item = &Bytes> {
+    pub fn list_keys_changed_after(&self, range: &KeyRange, revision: Revision) -> impl Iterator<Item = &Bytes> {
         self.root.index.iter(range, Direction::Forward, revision).map(|key| &key.key)
     }
 
     /// Whether no writer that has lost an earlier race for these scopes is still waiting to retry.
-    pub(crate) fn is_turn_of(&self, writer: u64, scopes: &BTreeSet<Scope>, wall_ms: u64) -> bool {
+    pub fn is_turn_of(&self, writer: u64, scopes: &BTreeSet<Scope>, wall_ms: u64) -> bool {
         !self.root.writer_queue.has_writer_before(writer, |scope| scopes.contains(scope), self.now_ms().max(wall_ms))
     }
 }

@@ -4,24 +4,24 @@ use super::View;
 
 /// How much of one limit is used.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct LimitUsage {
+pub struct LimitUsage {
     /// `bytes`, `keys`, `leases`, `watches` or `requests`.
-    pub(crate) name: &'static str,
-    pub(crate) used: u64,
-    pub(crate) limit: u64,
+    pub name: &'static str,
+    pub used: u64,
+    pub limit: u64,
     /// Whether writes that need more are refused.
-    pub(crate) is_reached: bool,
+    pub is_reached: bool,
 }
 
 impl LimitUsage {
-    pub(crate) fn percent(self) -> u64 {
+    pub fn percent(self) -> u64 {
         self.used.saturating_mul(100).checked_div(self.limit).unwrap_or(u64::MAX)
     }
 }
 
 impl View {
     /// Returns the usage of each limit that is set.
-    pub(crate) fn list_limit_usage(&self) -> impl Iterator<Item = LimitUsage> + use<> {
+    pub fn list_limit_usage(&self) -> impl Iterator<Item = LimitUsage> + use<> {
         let (stats, limits) = (self.stats(), self.root.limits);
         // A write that would not even fit an empty store says nothing about this one.
         let was_too_large = self.root.last_quota_rejection.is_some_and(|refused| refused.bytes > stats.quota_bytes);

@@ -5,28 +5,28 @@
 
 use super::authority::{Authorized, Authorizer, NeedsRights};
 use super::{ReadSource, current_key_value, record_to_key_value};
-use crate::machine::levels;
-use crate::machine::state::auth::{NamedToken, User};
-use crate::machine::state::cluster::{ClusterState, NamespaceScope};
-use crate::machine::state::leases::Lease;
-use crate::machine::state::root::{PublishedRoot, Root};
-use crate::model::auth::qualified_names::Author;
-use crate::model::backup_periods::Layout;
-use crate::model::event::PrevRef;
-use crate::model::group::GroupTable;
-use crate::model::group::moves::MoveStage;
-use crate::model::log::NamespaceLimits;
-use crate::model::namespace::DEFAULT_ID;
-use crate::model::namespace::NamespaceColor;
-use crate::model::{
-    Access, AuthRefusal, BuiltinRole, Caller, ChangesOp, ChangesPage, DiffOp, DiffPage, EventPage, Failure, Fault,
-    HistoryOp, HistoryPage, KeyRange, KeyValue, LeaseId, LeaseLabel, ListOp, ListPage, LogPosition, NamedTokenId,
-    NamespaceId, Need, PasswordHash, Permission, ROOT, RangeOp, RangeReply, Rejection, Revision, TokenHash,
-};
+use crate::levels;
+use crate::state::auth::{NamedToken, User};
+use crate::state::cluster::{ClusterState, NamespaceScope};
+use crate::state::leases::Lease;
+use crate::state::root::{PublishedRoot, Root};
 use arc_swap::ArcSwap;
 use bytes::Bytes;
 use std::fmt;
 use std::sync::Arc;
+use tenure_model::auth::qualified_names::Author;
+use tenure_model::backup_periods::Layout;
+use tenure_model::event::PrevRef;
+use tenure_model::group::GroupTable;
+use tenure_model::group::moves::MoveStage;
+use tenure_model::log::NamespaceLimits;
+use tenure_model::namespace::DEFAULT_ID;
+use tenure_model::namespace::NamespaceColor;
+use tenure_model::{
+    Access, AuthRefusal, BuiltinRole, Caller, ChangesOp, ChangesPage, DiffOp, DiffPage, EventPage, Failure, Fault,
+    HistoryOp, HistoryPage, KeyRange, KeyValue, LeaseId, LeaseLabel, ListOp, ListPage, LogPosition, NamedTokenId,
+    NamespaceId, Need, PasswordHash, Permission, ROOT, RangeOp, RangeReply, Rejection, Revision, TokenHash,
+};
 
 /// A handle to the newest state. It stays valid when an image replaces the machine.
 #[derive(Clone)]
@@ -47,7 +47,7 @@ impl Reader {
     }
 
     /// Whether both read the same store. A namespace that has moved away and back has another.
-    pub(crate) fn has_same_store(&self, other: &Self) -> bool {
+    pub fn has_same_store(&self, other: &Self) -> bool {
         Arc::ptr_eq(&self.published, &other.published)
     }
 
@@ -62,8 +62,8 @@ impl Reader {
 /// One state of the store, between two batches.
 #[derive(Clone)]
 pub struct View {
-    pub(in crate::machine) root: Arc<Root>,
-    pub(in crate::machine) scope: Option<NamespaceScope>,
+    pub(crate) root: Arc<Root>,
+    pub(crate) scope: Option<NamespaceScope>,
 }
 
 impl fmt::Debug for Reader {
@@ -130,7 +130,7 @@ pub enum TokenLife {
 
 /// A named token as an administrator sees it; times are log time.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct NamedTokenInfo {
+pub struct NamedTokenInfo {
     pub id: NamedTokenId,
     pub name: String,
     pub user: String,
@@ -170,7 +170,7 @@ impl LeaseInfo {
 }
 
 impl View {
-    pub(in crate::machine) fn read_source(&self) -> ReadSource<'_> {
+    pub(crate) fn read_source(&self) -> ReadSource<'_> {
         self.root.read_source()
     }
 
@@ -178,7 +178,7 @@ impl View {
         Authorizer::new(&self.root, self.scope.as_ref())
     }
 
-    pub(in crate::machine) fn authorize<'a, T: NeedsRights>(
+    pub(crate) fn authorize<'a, T: NeedsRights>(
         &self,
         caller: &Caller,
         request: &'a T,
@@ -222,7 +222,7 @@ impl View {
     }
 
     #[must_use]
-    pub(crate) fn name_of_namespace(&self, id: NamespaceId) -> Option<Arc<str>> {
+    pub fn name_of_namespace(&self, id: NamespaceId) -> Option<Arc<str>> {
         self.root.namespaces.find_name(id).cloned()
     }
 
@@ -232,24 +232,24 @@ impl View {
     }
 
     /// Returns the highest revision of any deleted namespace.
-    pub(crate) fn revision_floor(&self) -> Revision {
+    pub fn revision_floor(&self) -> Revision {
         self.root.namespaces.revision_floor()
     }
 
     /// Returns the namespace that a host name belongs to. `host` must be in lower case.
     #[must_use]
-    pub(crate) fn namespace_of_host(&self, host: &str) -> Option<Arc<str>> {
+    pub fn namespace_of_host(&self, host: &str) -> Option<Arc<str>> {
         let namespaces = &self.root.namespaces;
         namespaces.find_by_host(host).and_then(|id| namespaces.find_name(id)).cloned()
     }
 
     #[must_use]
-    pub(crate) fn has_namespace_hosts(&self) -> bool {
+    pub fn has_namespace_hosts(&self) -> bool {
         self.root.namespaces.has_hosts()
     }
 
     #[must_use]
-    pub(crate) fn hosts_of_namespace(&self, id: NamespaceId) -> Vec<String> {
+    pub fn hosts_of_namespace(&self, id: NamespaceId) -> Vec<String> {
         self.root.namespaces.list_hosts(id).map(|host| host.to_string()).collect()
     }
 
@@ -265,7 +265,7 @@ impl View {
         self.root.is_closed
     }
 
-    pub(crate) fn placement_version(&self) -> u64 {
+    pub fn placement_version(&self) -> u64 {
         self.root.numbers.placement_version
     }
 
@@ -276,7 +276,7 @@ impl View {
     }
 
     /// Returns this namespace's limits, including its quota.
-    pub(crate) fn namespace_limits(&self) -> NamespaceLimits {
+    pub fn namespace_limits(&self) -> NamespaceLimits {
         self.root.limits_with_quota()
     }
 
@@ -292,11 +292,11 @@ impl View {
 
     /// Returns the maximum size of a value, or `None` until a leader has set it.
     #[must_use]
-    pub(crate) fn value_bytes_max(&self) -> Option<u64> {
+    pub fn value_bytes_max(&self) -> Option<u64> {
         self.root.value_bytes_max
     }
 
-    pub(crate) fn txn_ops_max(&self) -> usize {
+    pub fn txn_ops_max(&self) -> usize {
         self.root.numbers.txn_ops_max()
     }
 
@@ -306,7 +306,7 @@ impl View {
     }
 
     /// Returns the namespaces of each group other than 0, as this view of group 0 has them.
-    pub(crate) fn describe_layout(&self) -> Layout {
+    pub fn describe_layout(&self) -> Layout {
         let table = self.group_table();
         let list_names = |group| {
             let mut names: Vec<String> = table
@@ -333,7 +333,7 @@ impl View {
     ///
     /// # Errors
     /// `PermissionDenied`, or `Auth` if the caller is not authenticated.
-    pub(crate) fn require_access(&self, caller: &Caller, request: &dyn NeedsRights) -> Result<(), Rejection> {
+    pub fn require_access(&self, caller: &Caller, request: &dyn NeedsRights) -> Result<(), Rejection> {
         self.authorizer().authorize(caller, request).map(drop)
     }
 
@@ -374,7 +374,7 @@ impl View {
     }
 
     /// Returns a key without its value, if that is lost and has been current since `revision`. It checks no rights.
-    pub(crate) fn find_lost_entry(&self, key: &[u8], revision: Revision) -> Option<KeyValue> {
+    pub fn find_lost_entry(&self, key: &[u8], revision: Revision) -> Option<KeyValue> {
         self.read_source().find_lost_entry(self.root.index.get(key)?, revision)
     }
 
@@ -396,8 +396,7 @@ impl View {
     ///
     /// # Errors
     /// As `events_in_ranges`.
-    #[cfg(test)]
-    pub fn events(&self, from: Revision, max_records: usize) -> Result<Vec<crate::model::RevisionEvents>, Failure> {
+    pub fn events(&self, from: Revision, max_records: usize) -> Result<Vec<tenure_model::RevisionEvents>, Failure> {
         Ok(self.read_source().read_events(from, max_records, &|_| true)?.revisions)
     }
 
@@ -420,7 +419,7 @@ impl View {
     ///
     /// # Errors
     /// `Compacted` if the version was removed meanwhile.
-    pub(crate) fn read_previous_version(&self, prev: PrevRef) -> Result<KeyValue, Failure> {
+    pub fn read_previous_version(&self, prev: PrevRef) -> Result<KeyValue, Failure> {
         if let Some(key) = self.root.values.find_superseded(prev.main, prev.sub)
             && let Some(value) = key.slot.get()
         {
@@ -438,7 +437,7 @@ impl View {
     ///
     /// # Errors
     /// A fault of the store.
-    pub(crate) fn revision_at(&self, at_ms: u64) -> Result<Revision, Fault> {
+    pub fn revision_at(&self, at_ms: u64) -> Result<Revision, Fault> {
         self.read_source().revision_at_time(at_ms)
     }
 
@@ -448,7 +447,7 @@ impl View {
     ///
     /// # Errors
     /// A fault of the store.
-    pub(crate) fn find_history_start_time(&self) -> Result<Option<u64>, Fault> {
+    pub fn find_history_start_time(&self) -> Result<Option<u64>, Fault> {
         let oldest = self.root.numbers.compacted.max(1);
         let written_ms = self.root.values.store.first_write_time_from(oldest)?.map(|(_, at_ms)| at_ms);
         Ok(written_ms.filter(|at_ms| *at_ms != 0).or_else(|| self.root.timeline.find_start_time(oldest)))
@@ -463,16 +462,16 @@ impl View {
         Ok(written.filter(|(main, at_ms)| *main == revision && *at_ms != 0).map(|(_, at_ms)| at_ms))
     }
 
-    pub(crate) fn find_message(&self, revision: Revision) -> Option<Arc<str>> {
+    pub fn find_message(&self, revision: Revision) -> Option<Arc<str>> {
         self.root.messages.get(revision).cloned()
     }
 
-    pub(crate) fn find_namespace_color(&self, name: &str) -> Option<NamespaceColor> {
+    pub fn find_namespace_color(&self, name: &str) -> Option<NamespaceColor> {
         self.root.namespaces.find_color(self.find_namespace_id(name)?)
     }
 
     /// Checks whether the stored history lacks this revision but has later ones.
-    pub(crate) fn is_revision_skipped(&self, revision: Revision) -> bool {
+    pub fn is_revision_skipped(&self, revision: Revision) -> bool {
         revision > 1
             && !self.root.values.store.has_missing(revision..=revision)
             && matches!(self.root.values.store.first_write_time_from(revision), Ok(Some((next, _))) if next > revision)
@@ -481,13 +480,13 @@ impl View {
     /// Returns the newest revision that was certainly reached by a log time, at the granularity that compaction uses.
     /// `None` if history does not go back that far.
     #[must_use]
-    pub(crate) fn revision_reached_by(&self, at_ms: u64) -> Option<Revision> {
+    pub fn revision_reached_by(&self, at_ms: u64) -> Option<Revision> {
         self.root.timeline.revision_at_time(at_ms, self.revision())
     }
 
     /// Returns the revision to compact to so that history takes at most `retained_bytes`, or `None` if it already fits.
     #[must_use]
-    pub(crate) fn compaction_target_for_size(&self, retained_bytes: u64) -> Option<Revision> {
+    pub fn compaction_target_for_size(&self, retained_bytes: u64) -> Option<Revision> {
         self.root.timeline.compaction_target_for_size(retained_bytes, self.revision())
     }
 
@@ -498,13 +497,13 @@ impl View {
 
     /// Checks whether a caller may see that this lease exists, and its name.
     #[must_use]
-    pub(crate) fn can_see_lease(&self, caller: &Caller, id: LeaseId) -> bool {
+    pub fn can_see_lease(&self, caller: &Caller, id: LeaseId) -> bool {
         self.require_access(caller, &Need::Session(id)).is_ok()
     }
 
     /// Returns the user that the lease was granted to, if any.
     #[must_use]
-    pub(crate) fn lease_owner(&self, id: LeaseId) -> Option<&str> {
+    pub fn lease_owner(&self, id: LeaseId) -> Option<&str> {
         self.root.leases.owner(id).map(|owner| Author::parse(owner).name)
     }
 
@@ -516,24 +515,24 @@ impl View {
     }
 
     /// Returns the revision that created a key, if it exists.
-    pub(crate) fn find_create_revision(&self, key: &[u8]) -> Option<Revision> {
+    pub fn find_create_revision(&self, key: &[u8]) -> Option<Revision> {
         self.root.index.get(key).filter(|key| key.head.is_live()).map(|key| key.head.create)
     }
 
     /// Whether a key is deleted, and has existed since the compacted revision.
-    pub(crate) fn was_deleted(&self, key: &[u8]) -> bool {
+    pub fn was_deleted(&self, key: &[u8]) -> bool {
         self.root.find_deletion(key) > Some(self.root.numbers.compacted)
     }
 
     /// How many keys are attached to a lease, counted up to `limit`.
     #[must_use]
-    pub(crate) fn count_attached_keys(&self, id: LeaseId, limit: usize) -> usize {
+    pub fn count_attached_keys(&self, id: LeaseId, limit: usize) -> usize {
         self.root.attached.keys(id).take(limit).count()
     }
 
     /// Returns the lease's keys that the caller may read, in order.
     #[must_use]
-    pub(crate) fn lease_keys(&self, caller: &Caller, id: LeaseId, limit: usize) -> Vec<Bytes> {
+    pub fn lease_keys(&self, caller: &Caller, id: LeaseId, limit: usize) -> Vec<Bytes> {
         let keys = self.root.attached.keys(id);
         keys.filter(|key| self.require_access(caller, &Need::ReadMasked(KeyRange::key((*key).clone()))).is_ok())
             .take(limit)
@@ -548,7 +547,7 @@ impl View {
     }
 
     /// Whether this store has never had a key or an account, and has no namespaces.
-    pub(crate) fn is_unused(&self) -> bool {
+    pub fn is_unused(&self) -> bool {
         self.root.is_unused()
     }
 
@@ -571,14 +570,14 @@ impl View {
     ///
     /// # Errors
     /// As `check_access`.
-    pub(crate) fn list_named_tokens(&self, caller: &Caller) -> Result<Vec<NamedTokenInfo>, Rejection> {
+    pub fn list_named_tokens(&self, caller: &Caller) -> Result<Vec<NamedTokenInfo>, Rejection> {
         self.require_access(caller, &Need::Administer)?;
         Ok(self.root.auth.named_tokens().map(|(id, key)| NamedTokenInfo::new(id, key)).collect())
     }
 
     /// # Errors
     /// As `check_access`; `UserNotFound`.
-    pub(crate) fn user_info(&self, caller: &Caller, name: &str) -> Result<UserInfo, Rejection> {
+    pub fn user_info(&self, caller: &Caller, name: &str) -> Result<UserInfo, Rejection> {
         let roles = self.user_roles(caller, name)?;
         let has_password = self.credentials(name).is_some_and(|credentials| credentials.password.is_some());
         Ok(UserInfo { name: name.to_owned(), roles, has_password })
@@ -586,7 +585,7 @@ impl View {
 
     /// Returns the log time at which the next login token expires.
     #[must_use]
-    pub(crate) fn next_token_expiry_ms(&self) -> Option<u64> {
+    pub fn next_token_expiry_ms(&self) -> Option<u64> {
         self.root.auth.next_token_expiry_ms()
     }
 
@@ -642,12 +641,12 @@ impl View {
 
     /// Returns the built-in role of this name, unless a user-defined role already had the name.
     #[must_use]
-    pub(crate) fn builtin_role(&self, name: &str) -> Option<BuiltinRole> {
+    pub fn builtin_role(&self, name: &str) -> Option<BuiltinRole> {
         self.root.auth.builtin_role(name).filter(|_| self.feature_level() >= levels::BUILTIN_ROLES)
     }
 
     /// Counts the keys in `range`, whatever the caller's rights. The count must not be shown to a client.
-    pub(crate) fn count_keys_in(&self, range: &KeyRange) -> u64 {
+    pub fn count_keys_in(&self, range: &KeyRange) -> u64 {
         self.root.index.count_at_revision(range, self.root.numbers.revision)
     }
 

@@ -6,9 +6,9 @@
 use super::auth::AuthState;
 use super::namespaces::Namespaces;
 use super::root::Root;
-use crate::model::{LogPosition, NamespaceId};
 use bytes::Bytes;
 use std::sync::Arc;
+use tenure_model::{LogPosition, NamespaceId};
 
 #[derive(Debug, Clone)]
 pub(crate) struct ClusterState {

@@ -4,8 +4,8 @@
 //! the state was restored. Each part is prefixed with its kind, and each variable-length field with its length, so no
 //! two parts have the same encoding.
 
-use crate::model::Stamp;
-use crate::storage::record::Record;
+use tenure_model::Stamp;
+use tenure_storage::record::Record;
 use twox_hash::XxHash3_128;
 
 const SEED: u64 = 0x7465_6e75_7265_0001;
@@ -44,7 +44,7 @@ impl HashSum {
 
 /// The kind of item that an `ItemHasher` encodes.
 #[derive(Debug, Clone, Copy)]
-pub(in crate::machine) enum ItemKind {
+pub(crate) enum ItemKind {
     Whole,
     Record,
     Lease,
@@ -71,12 +71,12 @@ pub(in crate::machine) enum ItemKind {
 }
 
 /// The encoding of one hashed item. Each table defines the hash of its own entries.
-pub(in crate::machine) struct ItemHasher {
+pub(crate) struct ItemHasher {
     bytes: Vec<u8>,
 }
 
 impl ItemHasher {
-    pub(in crate::machine) fn new(kind: ItemKind) -> Self {
+    pub(crate) fn new(kind: ItemKind) -> Self {
         Self::with_capacity(kind, 0)
     }
 
@@ -111,19 +111,19 @@ impl ItemHasher {
         Self { bytes }
     }
 
-    pub(in crate::machine) fn add_number(mut self, number: i64) -> Self {
+    pub(crate) fn add_number(mut self, number: i64) -> Self {
         self.bytes.extend_from_slice(&number.to_le_bytes());
         self
     }
 
-    pub(in crate::machine) fn add_bytes(mut self, field: &[u8]) -> Self {
+    pub(crate) fn add_bytes(mut self, field: &[u8]) -> Self {
         self.bytes.reserve(field.len() + 8);
         self.bytes.extend_from_slice(&u64::try_from(field.len()).unwrap_or(u64::MAX).to_le_bytes());
         self.bytes.extend_from_slice(field);
         self
     }
 
-    pub(in crate::machine) fn finish(self) -> u128 {
+    pub(crate) fn finish(self) -> u128 {
         XxHash3_128::oneshot_with_seed(SEED, &self.bytes)
     }
 }

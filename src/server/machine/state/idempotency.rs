@@ -10,13 +10,13 @@
 
 use super::hash::{HashSum, ItemHasher, ItemKind};
 use super::scalars::Numbers;
-use crate::machine::levels;
-use crate::model::log::{Reply, TxnReply};
-use crate::model::{Caller, Fault, Idempotency, Rejection, Revision, codec, limits};
-use crate::storage::mutant::PlantedBug;
+use crate::levels;
 use imbl::OrdMap;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
+use tenure_model::log::{Reply, TxnReply};
+use tenure_model::{Caller, Fault, Idempotency, Rejection, Revision, codec, limits};
+use tenure_storage::mutant::PlantedBug;
 
 /// Expired records removed per proposal: more than one, so that the table shrinks under load.
 const EXPIRED_PER_PROPOSAL: usize = 8;

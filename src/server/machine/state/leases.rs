@@ -4,10 +4,10 @@
 
 use super::hash::{ItemHasher, ItemKind};
 use super::packed::{PackedTable, Row};
-use crate::model::{LeaseId, LeaseLabel};
 use bytes::Bytes;
 use std::cmp::Ordering;
 use std::sync::Arc;
+use tenure_model::{LeaseId, LeaseLabel};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Lease {
@@ -241,7 +241,7 @@ pub(crate) fn attachment_hash(id: LeaseId, key: &[u8]) -> u128 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::machine::state::hash::HashSum;
+    use crate::state::hash::HashSum;
 
     #[test]
     fn removing_a_lease_restores_the_hash_sum() {

@@ -3,9 +3,9 @@
 //! Invariant: a message counts as history for the quota, and goes when compaction passes its revision.
 
 use super::hash::{HashSum, ItemHasher, ItemKind};
-use crate::model::Revision;
 use imbl::OrdMap;
 use std::sync::Arc;
+use tenure_model::Revision;
 
 /// The memory that an entry takes besides its text.
 const ENTRY_OVERHEAD_BYTES: u64 = 48;
@@ -13,7 +13,7 @@ const ENTRY_OVERHEAD_BYTES: u64 = 48;
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Messages(OrdMap<Revision, Arc<str>>);
 
-pub(in crate::machine) fn count_bytes(message: &str) -> u64 {
+pub(crate) fn count_bytes(message: &str) -> u64 {
     ENTRY_OVERHEAD_BYTES + message.len() as u64
 }
 

@@ -5,15 +5,15 @@
 //! those of releases without namespaces. This module must not know the contents of a namespace.
 
 use super::hash::{HashSum, ItemHasher, ItemKind};
-use crate::model::codec::Since;
-use crate::model::group::{GroupTable, GroupUpdate, HostedNamespace, Placement};
-use crate::model::log::NamespaceLimits;
-use crate::model::namespace::NamespaceColor;
-use crate::model::{NamespaceId, Rejection, Revision, codec, failure::TooMany, limits};
 use imbl::OrdMap;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use tenure_model::codec::Since;
+use tenure_model::group::{GroupTable, GroupUpdate, HostedNamespace, Placement};
+use tenure_model::log::NamespaceLimits;
+use tenure_model::namespace::NamespaceColor;
+use tenure_model::{NamespaceId, Rejection, Revision, codec, failure::TooMany, limits};
 
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Namespaces {

@@ -5,10 +5,10 @@
 
 use super::hash::{HashSum, ItemHasher, ItemKind};
 use super::scalars::logical_bytes;
-use crate::model::{KeyRange, LeaseId};
 use bytes::Bytes;
 use imbl::{OrdMap, OrdSet};
 use serde::{Deserialize, Serialize};
+use tenure_model::{KeyRange, LeaseId};
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct ParkedInstance {

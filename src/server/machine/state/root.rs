@@ -16,18 +16,18 @@ use super::rules::{RuleIndex, SecretPattern, WriterQueue, find_covering_scopes};
 use super::scalars::Numbers;
 use super::timeline::Timeline;
 use super::values::ValueCache;
-use crate::machine::levels;
-use crate::model::key::rules::SECRET_PREFIX;
-use crate::model::key::rules::Scope;
-use crate::model::log::NamespaceLimits;
-use crate::model::{KeyRange, LogPosition, Revision, limits};
-use crate::storage::blocks::MissingRecord;
-use crate::storage::record::Place;
+use crate::levels;
 use arc_swap::ArcSwap;
 use bytes::Bytes;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use std::sync::{Arc, Weak};
+use tenure_model::key::rules::SECRET_PREFIX;
+use tenure_model::key::rules::Scope;
+use tenure_model::log::NamespaceLimits;
+use tenure_model::{KeyRange, LogPosition, Revision, limits};
+use tenure_storage::blocks::MissingRecord;
+use tenure_storage::record::Place;
 
 #[derive(Debug, Clone)]
 pub(crate) struct Root {

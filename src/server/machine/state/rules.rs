@@ -6,11 +6,11 @@
 //! This module must not know what a schema says.
 
 use super::index::{Direction, Head, Index};
-use crate::model::key::rules::{SCHEMA_PREFIX, SECRET_PREFIX, Scope, is_plain_name};
-use crate::model::limits::{SCHEMA_QUEUE_MAX, SCHEMA_TURN_MS, SECRET_PATTERNS_MAX};
-use crate::model::{KeyPattern, KeyRange, Revision};
 use std::cmp::Reverse;
 use std::sync::{Arc, OnceLock};
+use tenure_model::key::rules::{SCHEMA_PREFIX, SECRET_PREFIX, Scope, is_plain_name};
+use tenure_model::limits::{SCHEMA_QUEUE_MAX, SCHEMA_TURN_MS, SECRET_PATTERNS_MAX};
+use tenure_model::{KeyPattern, KeyRange, Revision};
 
 /// The names of the rules, so that a write outside them needs no lookup in the index of all keys. It is filled on first
 /// use, and replaced whenever one of those rules changes.

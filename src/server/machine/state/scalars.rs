@@ -1,8 +1,8 @@
 //! The state's scalar values, and how sizes count against the quota.
 
-use crate::model::codec::Since;
-use crate::model::{Revision, limits};
 use serde::{Deserialize, Serialize};
+use tenure_model::codec::Since;
+use tenure_model::{Revision, limits};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Numbers {

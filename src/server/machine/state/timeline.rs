@@ -4,9 +4,9 @@
 //! bucket's first. `bytes` is the sum over all buckets. The quota depends on the timeline, so it is replicated state:
 //! only log time and revisions decide when buckets are opened, merged and released.
 
-use crate::model::Revision;
 use imbl::Vector;
 use serde::{Deserialize, Serialize};
+use tenure_model::Revision;
 
 /// The maximum number of buckets. At the limit neighbours are merged, which makes ages coarser.
 const BUCKETS_MAX: usize = 8192;

@@ -8,14 +8,14 @@
 //! time but never changes a reply.
 
 use super::index::{Direction, Index, KeyRecord, VersionRef};
-use crate::model::{KeyRange, Revision};
-use crate::storage::blocks::BlockStore;
 use bytes::Bytes;
 use parking_lot::Mutex;
 use quick_cache::Weighter;
 use quick_cache::sync::Cache;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
+use tenure_model::{KeyRange, Revision};
+use tenure_storage::blocks::BlockStore;
 
 /// The memory that a cached superseded version takes in addition to its key and value.
 const SUPERSEDED_OVERHEAD_BYTES: u64 = 256;

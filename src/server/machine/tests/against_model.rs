@@ -4,18 +4,18 @@
 use super::generate::{TestRng, random_key, random_next_time_ms, random_proposal, random_range, random_range_op};
 use super::model::{Model, ModelEvent, ModelLease, expected_listing};
 use super::support::{Rig, image_blocks, restore_machine};
-use crate::machine::read::{ReadSource, iter_live_keys};
-use crate::machine::state::hash::{self, HashSum};
-use crate::machine::state::index::Direction;
-use crate::machine::state::{leases, root};
-use crate::machine::{LeaseInfo, Machine, Options, View, validate_command};
-use crate::model::log::{Batch, Command, Proposal, Reply};
-use crate::model::{
+use crate::read::{ReadSource, iter_live_keys};
+use crate::state::hash::{self, HashSum};
+use crate::state::index::Direction;
+use crate::state::{leases, root};
+use crate::{LeaseInfo, Machine, Options, View, validate_command};
+use bytes::Bytes;
+use std::hash::{BuildHasher, Hasher};
+use tenure_model::log::{Batch, Command, Proposal, Reply};
+use tenure_model::{
     Caller, Delimiter, Failure, HistoryItem, HistoryOp, KeyRange, KeyValue, ListOp, LogPosition, RangeSort, Rejection,
     RevisionEvents, SortOrder,
 };
-use bytes::Bytes;
-use std::hash::{BuildHasher, Hasher};
 use tenure_test_support::settings::short_or_long;
 
 const ANYBODY: Caller = Caller::Anonymous;
@@ -363,7 +363,7 @@ fn batching_restores_and_trims_do_not_change_the_result() {
             assert_eq!(outcomes, others);
             let (a, b) = (last.reader().view(), other.reader().view());
             assert_eq!((a.state_hash(), a.revision()), (b.state_hash(), b.revision()));
-            let everything = crate::model::RangeOp::at_latest_revision(KeyRange::all());
+            let everything = tenure_model::RangeOp::at_latest_revision(KeyRange::all());
             assert_eq!(a.range(&ANYBODY, &everything).unwrap(), b.range(&ANYBODY, &everything).unwrap());
             assert_eq!(a.stats().used_bytes, b.stats().used_bytes);
             let from = a.compacted_revision();
@@ -379,7 +379,7 @@ fn apply_log(
     options: &Options,
     dice: &mut TestRng,
     disturbed: bool,
-) -> (Vec<crate::model::log::Outcome>, Machine) {
+) -> (Vec<tenure_model::log::Outcome>, Machine) {
     let mut machine = Machine::new(super::support::new_block_store(), options);
     let mut outcomes = Vec::new();
     let mut index = 0;

@@ -4,8 +4,8 @@
 use super::groups::Log;
 use super::namespaces::put_in_namespace;
 use super::support::{build_txn, delete_op, idempotent_proposal, put_op};
-use crate::model::log::{AuthCommand, Batch, Command, NamespaceCommand, Proposal};
-use crate::model::{Access, AuthRefusal, Caller, KeyRange, Permission, Rejection};
+use tenure_model::log::{AuthCommand, Batch, Command, NamespaceCommand, Proposal};
+use tenure_model::{Access, AuthRefusal, Caller, KeyRange, Permission, Rejection};
 
 fn add_user(name: &str) -> AuthCommand {
     AuthCommand::UserAdd { name: name.to_owned(), password: None }

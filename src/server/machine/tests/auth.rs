@@ -1,15 +1,15 @@
 //! Tests users, roles and tokens in the machine: etcd's rules, random commands against a naive model, and images.
 
 use super::support::{Rig, put_op, put_op_with_lease, restore_machine};
-use crate::machine::{NeedsRights, View};
-use crate::model::auth::rule::{Action, Target};
-use crate::model::log::{AuthCommand, Batch, Command, Op, Proposal, Reply, Txn};
-use crate::model::{
+use crate::{NeedsRights, View};
+use proptest::prelude::*;
+use std::collections::{BTreeMap, BTreeSet};
+use tenure_model::auth::rule::{Action, Target};
+use tenure_model::log::{AuthCommand, Batch, Command, Op, Proposal, Reply, Txn};
+use tenure_model::{
     Access, AuthRefusal, Caller, Compare, CompareOp, CompareTarget, KeyRange, LeaseChoice, LogPosition, Need,
     PasswordHash, Permission, PutOp, RangeOp, Rejection, TokenHash, limits,
 };
-use proptest::prelude::*;
-use std::collections::{BTreeMap, BTreeSet};
 use tenure_test_support::settings::short_or_long;
 
 fn new_auth_rig() -> Rig {
@@ -184,7 +184,7 @@ fn grouped_auth_changes_are_atomic() {
     assert_eq!(current_view(&rig).user_roles(&Caller::System, "bob").unwrap(), ["app"]);
     for alone in [AuthCommand::TokensExpire, both("app"), AuthCommand::TokenEnd { hash: token_hash(1) }] {
         let nested = Command::Auth(AuthCommand::All { changes: vec![alone] });
-        assert!(crate::machine::validate_command(&nested).is_err());
+        assert!(crate::validate_command(&nested).is_err());
     }
 }
 
@@ -385,7 +385,7 @@ fn using_a_lease_requires_write_access_to_its_keys() {
     let attach = |key: &'static str, id: i64| txn_command(vec![put_op_with_lease(key, "v", LeaseChoice::Attach(id))]);
     apply_as(&mut rig, &root, attach("x", 1)).unwrap();
     apply_as(&mut rig, &ann, attach("b", 2)).unwrap();
-    let revoke = |id: i64| Command::LeaseRevoke { id, reason: crate::model::DeleteReason::LeaseRevoked };
+    let revoke = |id: i64| Command::LeaseRevoke { id, reason: tenure_model::DeleteReason::LeaseRevoked };
     for command in [revoke(1), attach("b", 1), Command::LeaseRenew { id: 1 }] {
         assert_eq!(missing_right(&apply_as(&mut rig, &ann, command)), Some(&Need::Lease(1)));
     }
@@ -636,7 +636,7 @@ proptest! {
 fn incremental_auth_hash_equals_the_recomputed_hash() {
     let mut rig = new_auth_rig();
     let before = rig.machine.root.auth.recompute_hash();
-    assert_eq!(before, crate::machine::state::hash::HashSum::default());
+    assert_eq!(before, crate::state::hash::HashSum::default());
     for command in [add_user("a"), AuthCommand::RoleAdd { name: "r".into() }, grant_role("a", "r")] {
         change_auth(&mut rig, command).unwrap();
     }

@@ -1,15 +1,15 @@
 //! Tests of etcd's semantics, and of cases that other implementations get wrong.
 
 use super::support::*;
-use crate::machine::{self, Machine};
-use crate::model::CompareOp::{Equal, Greater, Less, NotEqual};
-use crate::model::log::{Command, Op, OpReply, Reply};
-use crate::model::{
+use crate::Machine;
+use tenure_model::CompareOp::{Equal, Greater, Less, NotEqual};
+use tenure_model::log::{Command, Op, OpReply, Reply};
+use tenure_model::{
     Caller, Compare, CompareTarget, DeleteReason, EventKind, KeyRange, LeaseChoice, LeaseRemaining, LeaseStart,
     RangeOp, RangeSort, Rejection, SortOrder,
 };
 
-fn reply_keys(reply: &crate::model::RangeReply) -> Vec<&str> {
+fn reply_keys(reply: &tenure_model::RangeReply) -> Vec<&str> {
     reply.kvs.iter().map(|kv| std::str::from_utf8(&kv.key).unwrap()).collect()
 }
 
@@ -314,7 +314,7 @@ fn a_cursor_does_not_reach_hidden_keys() {
     for key in ["_", "_tenure/locks/x", "z"] {
         rig.put(key, "1");
     }
-    let list = |resume: &'static str, order| crate::model::ListOp {
+    let list = |resume: &'static str, order| tenure_model::ListOp {
         range: KeyRange::all(),
         resume: Some(resume.into()),
         revision: 0,
@@ -431,7 +431,7 @@ fn failed_operation_rolls_back_the_whole_transaction() {
             delete_op("gone"),
         ]
     };
-    let ignore = Op::Put(crate::model::PutOp {
+    let ignore = Op::Put(tenure_model::PutOp {
         key: "missing".into(),
         value: "".into(),
         content_type: None,
@@ -471,12 +471,12 @@ fn history_restored_from_a_file_is_readable_and_in_the_next_image() {
     let blocks = rig.image_blocks();
     let file = write_snapshot_file(&blocks);
     // Nothing stays in memory.
-    let options = machine::Options { value_cache_bytes: 0, ..machine::Options::default() };
+    let options = crate::Options { value_cache_bytes: 0, ..crate::Options::default() };
     let restored = Machine::restore_from_file(file.random_access_handle(), new_block_store(), &options, file).unwrap();
     let view = (rig.machine.reader().view(), restored.reader().view());
     for revision in 2..=view.0.revision() {
         for key in ["k0", "k3", "k6", "large"] {
-            let got = |view: &machine::View| view.get(&Caller::Anonymous, &key.into(), revision).unwrap();
+            let got = |view: &crate::View| view.get(&Caller::Anonymous, &key.into(), revision).unwrap();
             assert_eq!(got(&view.0), got(&view.1), "{key} at {revision}");
         }
     }
@@ -486,7 +486,7 @@ fn history_restored_from_a_file_is_readable_and_in_the_next_image() {
 #[test]
 fn reads_keep_to_the_cache_and_a_scan_pushes_no_hot_value_out() {
     const BUDGET: u64 = 100_000;
-    let mut rig = Rig::with_options(machine::Options { value_cache_bytes: BUDGET, ..machine::Options::default() });
+    let mut rig = Rig::with_options(crate::Options { value_cache_bytes: BUDGET, ..crate::Options::default() });
     for number in 0..1_000 {
         rig.put(&format!("k{number:03}"), &"v".repeat(1_000));
     }

@@ -1,9 +1,9 @@
 //! Tests of compaction, trimming and images, and of readers that run concurrently with them.
 
 use super::support::*;
-use crate::machine::TrimStep;
-use crate::model::log::{Command, Reply, Txn};
-use crate::model::{Caller, DeleteReason, EventKind, KeyRange, LeaseChoice, RangeOp, Rejection};
+use crate::TrimStep;
+use tenure_model::log::{Command, Reply, Txn};
+use tenure_model::{Caller, DeleteReason, EventKind, KeyRange, LeaseChoice, RangeOp, Rejection};
 
 #[test]
 fn previous_values_are_cached_after_the_first_request() {
@@ -138,7 +138,7 @@ fn readers_keep_their_handle_when_an_image_is_installed() {
 fn concurrent_readers_see_whole_batches_and_no_missing_data() {
     let mut rig = Rig::new();
     rig.options.value_cache_bytes = 1000;
-    rig.machine = crate::machine::Machine::new(new_block_store(), &rig.options);
+    rig.machine = crate::Machine::new(new_block_store(), &rig.options);
     rig.apply_ops(vec![put_op("a", "0"), put_op("b", "0")]).unwrap();
     let stop = std::sync::atomic::AtomicBool::new(false);
     let reader = rig.machine.reader();
@@ -199,7 +199,7 @@ fn concurrent_readers_see_whole_batches_and_no_missing_data() {
 fn held_view_prevents_trimming_of_its_data() {
     let mut rig = Rig::new();
     rig.options.value_cache_bytes = 0;
-    rig.machine = crate::machine::Machine::new(new_block_store(), &rig.options);
+    rig.machine = crate::Machine::new(new_block_store(), &rig.options);
     for n in 0..200 {
         rig.put(&format!("k{n:03}"), &"old".repeat(100));
     }
@@ -284,12 +284,12 @@ fn image_blocks_trimming_until_it_is_dropped() {
 fn an_unknown_feature_level_is_a_fault() {
     let mut rig = Rig::new();
     assert_eq!(rig.apply_command(Command::RaiseFeatureLevel { level: 1 }), Ok(Reply::FeatureLevel { level: 1 }));
-    let batch = crate::model::log::Batch {
+    let batch = tenure_model::log::Batch {
         proposed_at_ms: 0,
         wall_ms: 0,
         proposals: vec![anonymous_proposal(Command::RaiseFeatureLevel { level: 99 })],
     };
-    let at = crate::model::LogPosition { term: 1, node: 1, index: 100 };
+    let at = tenure_model::LogPosition { term: 1, node: 1, index: 100 };
     assert!(rig.machine.apply_batch(at, &batch).is_err());
 }
 

@@ -1,18 +1,18 @@
 //! Benchmarks. Run them by hand with optimisation:
-//! `cargo test --release --lib machine::tests::cost -- --ignored --nocapture`.
+//! `cargo test --release --package tenure-machine tests::cost -- --ignored --nocapture`.
 //!
 //! Times are this thread's CPU time, so that a busy machine does not distort them.
 #![expect(clippy::print_stdout, reason = "tells what it measured")]
 
 use super::generate::TestRng;
 use super::support::{anonymous_proposal, get_op, image_blocks};
-use crate::machine::{Machine, Options};
-use crate::model::log::{Batch, Command, Op, Txn};
-use crate::model::{Caller, Fault, KeyRange, LeaseChoice, LogPosition, PutOp, RangeOp, Revert, Reverted, limits};
-use crate::storage::blocks::{BlockOptions, BlockStore};
-use crate::storage::sled::SledEngine;
+use crate::{Machine, Options};
 use bytes::Bytes;
 use std::sync::Arc;
+use tenure_model::log::{Batch, Command, Op, Txn};
+use tenure_model::{Caller, Fault, KeyRange, LeaseChoice, LogPosition, PutOp, RangeOp, Revert, Reverted, limits};
+use tenure_storage::blocks::{BlockOptions, BlockStore};
+use tenure_storage::sled::SledEngine;
 
 const KEYS: u64 = 1_000_000;
 const BATCH: u64 = 64;

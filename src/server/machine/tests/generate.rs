@@ -1,11 +1,11 @@
 //! Generates random proposals over a few keys, so that they collide.
 
-use crate::model::log::{Command, Op, Proposal, ReleasedAfter, Txn};
-use crate::model::{
+use bytes::Bytes;
+use tenure_model::log::{Command, Op, Proposal, ReleasedAfter, Txn};
+use tenure_model::{
     Caller, ClaimKind, ClaimName, Compare, CompareOp, CompareTarget, DeleteReason, Fence, Idempotency, KeyRange,
     LeaseChoice, LeaseLabel, LeaseRemaining, LeaseStart, PutOp, RangeOp, RangeSort, Rate, Revision, SortOrder,
 };
-use bytes::Bytes;
 
 /// A SplitMix64 generator: small, and identical on every platform.
 pub(super) struct TestRng(pub(super) u64);

@@ -4,15 +4,15 @@ use super::auth::{
     apply_as, change_auth, current_view, grant_permission, missing_right, new_rig_with_users, txn_command, user_caller,
 };
 use super::support::{Rig, add_op, anonymous_proposal, build_compare, build_txn, delete_op, put_op, put_op_with_lease};
-use crate::model::key::HIDDEN_END;
-use crate::model::log::{Command, Op};
-use crate::model::{
-    Access, Caller, ClaimKind, ClaimName, Compare, CompareOp, CompareTarget, Fence, Guard, HIDDEN_PREFIX, KeyRange,
-    LeaseChoice, PutOp, Rate, Rejection, Revert, Reverted, Revision,
-};
 use bytes::Bytes;
 use proptest::prelude::*;
 use std::collections::BTreeSet;
+use tenure_model::key::HIDDEN_END;
+use tenure_model::log::{Command, Op};
+use tenure_model::{
+    Access, Caller, ClaimKind, ClaimName, Compare, CompareOp, CompareTarget, Fence, Guard, HIDDEN_PREFIX, KeyRange,
+    LeaseChoice, PutOp, Rate, Rejection, Revert, Reverted, Revision,
+};
 
 const CLAIM_KEY: &str = "_tenure/locks/deploy/1";
 /// Random keys are made of these, so that they share prefixes and fall on both sides of the hidden keys.

@@ -2,8 +2,8 @@
 
 use super::new_history::restore_onto;
 use super::support::*;
-use crate::model::log::{Command, LeasePolicy, Op};
-use crate::model::{DeleteReason, KeyRange, LeaseChoice, LeaseId, RangeOp, Rejection};
+use tenure_model::log::{Command, LeasePolicy, Op};
+use tenure_model::{DeleteReason, KeyRange, LeaseChoice, LeaseId, RangeOp, Rejection};
 
 const INSTANCE: &str = "services/web/1";
 const MAINTENANCE: &str = "_tenure/maintenance/web/1";

@@ -1,17 +1,17 @@
 //! A naive model of the machine: it keeps every revision's whole state in maps, regardless of cost. It shares only the
 //! data types, `validate_command` and the components of the quota with the machine.
 
-use crate::machine::validate_command;
-use crate::model::failure::Holder;
-use crate::model::log::{Command, Op, OpReply, Proposal, ReleasedAfter, Reply, Txn, TxnReply};
-use crate::model::{
+use crate::validate_command;
+use bytes::Bytes;
+use std::cmp::Ordering;
+use std::collections::BTreeMap;
+use tenure_model::failure::Holder;
+use tenure_model::log::{Command, Op, OpReply, Proposal, ReleasedAfter, Reply, Txn, TxnReply};
+use tenure_model::{
     Caller, Compare, CompareOp, CompareTarget, DeleteReason, EventKind, Fence, HistoryItem, KeyRange, KeyValue,
     LeaseChoice, LeaseId, LeaseLabel, LeaseRemaining, LeaseStart, RangeOp, RangeReply, RangeSort, Rejection, Revision,
     SortOrder, Stamp, codec, limits,
 };
-use bytes::Bytes;
-use std::cmp::Ordering;
-use std::collections::BTreeMap;
 
 pub(super) type Keys = BTreeMap<Bytes, KeyValue>;
 type Outcome = (Result<Reply, Rejection>, bool);

@@ -4,12 +4,12 @@ use super::generate::{TestRng, random_next_time_ms, random_proposal};
 use super::support::{
     Rig, assert_verify_agrees_with_restore, new_block_store, put_op, single_key_range, write_snapshot_file,
 };
-use crate::machine::{DetachedEntry, EntryResult, LeaseChange, Machine, Machines, Options, must_wait_for};
-use crate::model::failure::TooMany;
-use crate::model::log::{Batch, Command, NamespaceCommand, NamespaceLimits, Op, Outcome, Proposal, Reply, Txn};
-use crate::model::{Caller, Fault, LogPosition, NamespaceId, RangeOp, Rejection, RevisionEvents};
+use crate::{DetachedEntry, EntryResult, LeaseChange, Machine, Machines, Options, must_wait_for};
 use bytes::Bytes;
 use std::collections::BTreeMap;
+use tenure_model::failure::TooMany;
+use tenure_model::log::{Batch, Command, NamespaceCommand, NamespaceLimits, Op, Outcome, Proposal, Reply, Txn};
+use tenure_model::{Caller, Fault, LogPosition, NamespaceId, RangeOp, Rejection, RevisionEvents};
 use tenure_test_support::settings::short_or_long;
 
 pub(super) const LIMITS: NamespaceLimits =
@@ -183,8 +183,8 @@ impl Fixture {
             assert_eq!(self.all.reader().view().find_namespace_id(name), Some(*id));
             assert_eq!(view.state_hash(), alone.state_hash(), "VIOLATION: {name} is not what it would be alone");
             assert_eq!((view.revision(), view.namespace_limits()), (alone.revision(), alone.namespace_limits()));
-            let everything = RangeOp::at_latest_revision(crate::model::KeyRange::all());
-            let read = |view: &crate::machine::View| view.range(&Caller::Anonymous, &everything).unwrap();
+            let everything = RangeOp::at_latest_revision(tenure_model::KeyRange::all());
+            let read = |view: &crate::View| view.range(&Caller::Anonymous, &everything).unwrap();
             assert_eq!(read(&view), read(&alone));
         }
     }
@@ -242,7 +242,7 @@ pub(super) fn system_proposal(command: Command) -> Proposal {
 
 /// Checks that a command is valid inside a namespace, where cluster-wide commands are refused.
 fn is_allowed_in_namespace(command: &Command) -> bool {
-    crate::machine::validate_command(&command.clone().in_namespace(1)) == crate::machine::validate_command(command)
+    crate::validate_command(&command.clone().in_namespace(1)) == crate::validate_command(command)
 }
 
 #[test]
@@ -351,9 +351,7 @@ fn detaching_a_namespace_for_several_entries_changes_no_result() {
 fn trim_random_namespace(world: &mut Fixture, dice: &mut TestRng) {
     let readers = world.all.readers();
     let id = dice.pick(&readers.ids());
-    if let crate::machine::TrimStep::Index(compacted) =
-        readers.get(id).unwrap().trim(1 + dice.below(9) as usize).unwrap()
-    {
+    if let crate::TrimStep::Index(compacted) = readers.get(id).unwrap().trim(1 + dice.below(9) as usize).unwrap() {
         world.all.trim_index(id, &compacted).unwrap().finish();
     }
 }
@@ -434,7 +432,7 @@ fn host_name_belongs_to_at_most_one_namespace() {
 /// Checks which restricted and root callers may write in each namespace.
 #[test]
 fn users_are_per_namespace_and_cluster_root_can_access_all() {
-    use crate::model::log::AuthCommand::{Disable, Enable, UserAdd, UserGrant};
+    use tenure_model::log::AuthCommand::{Disable, Enable, UserAdd, UserGrant};
     let mut world = Fixture::new(Options::default());
     let [a, b] = ["a", "b"].map(|name| world.create_namespace(name));
     let auth = |command| system_proposal(Command::Auth(command));
@@ -514,7 +512,7 @@ fn image_with_a_missing_or_extra_namespace_is_rejected() {
         world.apply_and_compare(vec![put_in_namespace(id, &["k"])]);
     }
     let whole = image_blocks(&world.all);
-    let begins: Vec<usize> = (0..whole.len()).filter(|at| whole[*at][0] == crate::machine::image::NAMESPACE).collect();
+    let begins: Vec<usize> = (0..whole.len()).filter(|at| whole[*at][0] == crate::image::NAMESPACE).collect();
     assert_eq!(begins.len(), 2);
     assert!(restore_machines(&world.options, &whole).is_ok());
     assert!(restore_machines(&world.options, &whole[..begins[1]]).is_err(), "the last is missing");
@@ -537,7 +535,7 @@ fn fault_makes_only_its_own_namespace_read_only() {
     ]);
     let before = world.all.readers().get(a).unwrap().view().revision();
     world.all.update_store(a, |machine| machine.root.attached.insert(7, "nowhere".into()));
-    let revoke = Command::LeaseRevoke { id: 7, reason: crate::model::DeleteReason::LeaseRevoked };
+    let revoke = Command::LeaseRevoke { id: 7, reason: tenure_model::DeleteReason::LeaseRevoked };
     let results =
         |outcomes: Vec<Outcome>| outcomes.into_iter().map(|outcome| outcome.result.is_ok()).collect::<Vec<_>>();
     let asked = vec![

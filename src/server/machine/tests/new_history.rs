@@ -1,15 +1,15 @@
 //! Tests what a restored state keeps and drops when it starts a new history, or replaces a running store.
 
 use super::support::*;
-use crate::machine::LeaseChange;
-use crate::model::claim::RESTORE_HOLD_KEY;
-use crate::model::key::REVISION_KEY;
-use crate::model::log::{Batch, Command, KeptPresent, LeasePolicy, Restore, Txn};
-use crate::model::{
+use crate::LeaseChange;
+use bytes::Bytes;
+use tenure_model::claim::RESTORE_HOLD_KEY;
+use tenure_model::key::REVISION_KEY;
+use tenure_model::log::{Batch, Command, KeptPresent, LeasePolicy, Restore, Txn};
+use tenure_model::{
     Caller, Failure, KeyRange, KeyValue, LeaseChoice, LeaseRemaining, LeaseStart, LogPosition, RangeOp, Rejection,
     Revision,
 };
-use bytes::Bytes;
 
 const BUMP: Revision = 1_000_000_000;
 const BEGINNING: LogPosition = LogPosition { term: 0, node: 7, index: 0 };

@@ -6,9 +6,9 @@ use super::auth::{
     txn_command, user_caller,
 };
 use super::support::{Rig, delete_op, put_op, put_op_with_lease};
-use crate::model::auth::rule::{Action, Target};
-use crate::model::log::{AuthCommand, Command, Op};
-use crate::model::{
+use tenure_model::auth::rule::{Action, Target};
+use tenure_model::log::{AuthCommand, Command, Op};
+use tenure_model::{
     Access, Caller, DeleteReason, HistoryItem, HistoryOp, KeyRange, LeaseChoice, LeaseId, LeaseLabel, Need, Rejection,
     Stamp, limits,
 };

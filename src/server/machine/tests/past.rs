@@ -3,12 +3,12 @@
 
 use super::generate::TestRng;
 use super::support::{Rig, anonymous_proposal, put_op, put_op_with_lease};
-use crate::model::log::{Command, Op, Reply, TxnReply};
-use crate::model::{
-    Caller, ChangesOp, DeleteReason, DiffOp, HistoryItem, KeyRange, LeaseChoice, Rejection, Revert, Reverted, Revision,
-};
 use bytes::Bytes;
 use std::collections::BTreeMap;
+use tenure_model::log::{Command, Op, Reply, TxnReply};
+use tenure_model::{
+    Caller, ChangesOp, DeleteReason, DiffOp, HistoryItem, KeyRange, LeaseChoice, Rejection, Revert, Reverted, Revision,
+};
 use tenure_test_support::settings::size_for_run;
 
 const KEYS: u64 = 200;
@@ -103,7 +103,7 @@ impl Scenario {
             70..80 => drop(self.apply(single_op_txn(Op::Delete { range: KeyRange::key(key), prev_kv: false }))),
             80..90 if key != other => {
                 let ops = vec![put_op(&key, &value), put_op(&other, "both")];
-                self.apply(Command::Txn(crate::model::log::Txn { success: ops, ..Default::default() })).unwrap();
+                self.apply(Command::Txn(tenure_model::log::Txn { success: ops, ..Default::default() })).unwrap();
             }
             90 => {
                 let id = self.dice.next() as i64 & i64::MAX;
@@ -217,7 +217,7 @@ impl Scenario {
 }
 
 fn single_op_txn(op: Op) -> Command {
-    Command::Txn(crate::model::log::Txn { success: vec![op], ..Default::default() })
+    Command::Txn(tenure_model::log::Txn { success: vec![op], ..Default::default() })
 }
 
 #[test]
@@ -325,7 +325,7 @@ fn dry_run_does_not_change_the_state() {
     let view = rig.machine.reader().view();
     let (hash, held) = (rig.machine.state_hash(), view.stats().cached_value_bytes);
     let txn = vec![put_op("a", "2"), put_op("b", "3")];
-    let command = Command::Txn(crate::model::log::Txn { success: txn, ..Default::default() });
+    let command = Command::Txn(tenure_model::log::Txn { success: txn, ..Default::default() });
     let trial = view.simulate(&anonymous_proposal(command.clone()), 0).unwrap();
     assert_eq!(trial.events[0].events.len(), 2);
     let view = rig.machine.reader().view();

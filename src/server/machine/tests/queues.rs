@@ -1,11 +1,11 @@
 //! The cached order of a queue, compared with a sorted range read.
 
 use super::support::{Rig, put_op, single_key_range};
-use crate::machine::QueueOrder;
-use crate::model::claim::parse_permits;
-use crate::model::log::Command;
-use crate::model::{KeyRange, RangeOp, RangeSort, Revision};
+use crate::QueueOrder;
 use proptest::prelude::*;
+use tenure_model::claim::parse_permits;
+use tenure_model::log::Command;
+use tenure_model::{KeyRange, RangeOp, RangeSort, Revision};
 
 fn assert_order_at(rig: &Rig, order: &mut QueueOrder, revision: Revision) {
     order.move_to_revision(&rig.machine.reader().view(), revision).unwrap();

@@ -1,9 +1,9 @@
 //! Rate limits whose rate and burst change while they are in use.
 
 use super::support::Rig;
-use crate::model::log::{Command, Op, OpReply};
-use crate::model::{Caller, Rate};
 use proptest::prelude::*;
+use tenure_model::log::{Command, Op, OpReply};
+use tenure_model::{Caller, Rate};
 
 const TEN_AN_HOUR: Rate = Rate { interval_ns: 360_000_000_000, burst: 10 };
 const HUNDRED_A_SECOND: Rate = Rate { interval_ns: 10_000_000, burst: 100 };

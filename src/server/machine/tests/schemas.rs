@@ -4,12 +4,12 @@ use super::auth::txn_command;
 use super::support::{
     Rig, add_op, anonymous_proposal, build_compare, build_txn, delete_op, idempotent_proposal, put_op,
 };
-use crate::machine::Preview;
-use crate::model::key::rules::Scope;
-use crate::model::limits::SCHEMA_TURN_MS;
-use crate::model::log::{Command, Op, Reply, SchemaCheck};
-use crate::model::{CompareOp, CompareTarget, KeyRange, KeyValue, Rejection};
+use crate::Preview;
 use proptest::prelude::*;
+use tenure_model::key::rules::Scope;
+use tenure_model::limits::SCHEMA_TURN_MS;
+use tenure_model::log::{Command, Op, Reply, SchemaCheck};
+use tenure_model::{CompareOp, CompareTarget, KeyRange, KeyValue, Rejection};
 
 const KEYS: &[&str] =
     &["a", "p", "p/a", "p/q/a", "p/q/b", "_tenure/schemas/p/", "_tenure/schemas/p/q/", "_tenure/schemas/a"];

@@ -1,21 +1,21 @@
 //! Test support: a machine on an in-memory engine, and helpers that build requests.
 
-use crate::machine::apply::AppliedBatch;
-use crate::machine::image::restore::RestoredMachines;
-use crate::machine::{Machine, Machines, Options, Spill, TrimStep, Verified};
-use crate::model::log::{Batch, Command, Op, Outcome, Proposal, Reply, Txn, TxnReply};
-use crate::model::{
-    Caller, Compare, CompareOp, CompareTarget, Fault, Idempotency, KeyRange, LeaseChoice, LogPosition, PutOp, RangeOp,
-    Rejection, Revision,
-};
-use crate::storage::blocks::{BlockOptions, BlockStore};
-use crate::storage::memory::MemoryEngine;
-use crate::storage::simdisk::SimDisk;
-use crate::storage::snapshot::{SnapshotBytes, SnapshotMeta, SnapshotReader, SnapshotStore};
+use crate::apply::AppliedBatch;
+use crate::image::restore::RestoredMachines;
+use crate::{Machine, Machines, Options, Spill, TrimStep, Verified};
 use bytes::Bytes;
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
+use tenure_model::log::{Batch, Command, Op, Outcome, Proposal, Reply, Txn, TxnReply};
+use tenure_model::{
+    Caller, Compare, CompareOp, CompareTarget, Fault, Idempotency, KeyRange, LeaseChoice, LogPosition, PutOp, RangeOp,
+    Rejection, Revision,
+};
+use tenure_storage::blocks::{BlockOptions, BlockStore};
+use tenure_storage::memory::MemoryEngine;
+use tenure_storage::simdisk::SimDisk;
+use tenure_storage::snapshot::{SnapshotBytes, SnapshotMeta, SnapshotReader, SnapshotStore};
 
 pub(super) fn new_block_store() -> Arc<BlockStore> {
     let fatal = Arc::new(|fault: &Fault| panic!("the block store failed: {fault}"));
@@ -79,7 +79,7 @@ impl Rig {
         while self.machine.trim_step(3).unwrap() {}
     }
 
-    pub(super) fn read_range(&self, op: &RangeOp) -> crate::model::RangeReply {
+    pub(super) fn read_range(&self, op: &RangeOp) -> tenure_model::RangeReply {
         self.machine.reader().view().range(&Caller::Anonymous, op).unwrap()
     }
 

@@ -4,9 +4,9 @@ use serde::{Deserialize, Serialize};
 
 /// The roles that one user of the cluster has in one namespace.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Guest {
-    pub(crate) user: String,
-    pub(crate) namespace: String,
+pub struct Guest {
+    pub user: String,
+    pub namespace: String,
     /// Names of the namespace's roles, sorted and without duplicates.
-    pub(crate) roles: Vec<String>,
+    pub roles: Vec<String>,
 }

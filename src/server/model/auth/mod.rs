@@ -5,9 +5,9 @@
 //!   even those.
 //! - Keys and permissions use the same range type.
 
-pub(crate) mod guest;
-pub(crate) mod qualified_names;
-pub(crate) mod rule;
+pub mod guest;
+pub mod qualified_names;
+pub mod rule;
 
 use super::{KeyRange, LeaseId, NamespaceId};
 use bytes::Bytes;
@@ -19,9 +19,9 @@ use thiserror::Error;
 /// The role that may do everything, and the user that must have it while authentication is on.
 pub const ROOT: &str = "root";
 /// A built-in role from feature level 4 on: `operator` without the rights to add members or change their addresses.
-pub(crate) const ON_CALL: &str = "on-call";
+pub const ON_CALL: &str = "on-call";
 /// What `AuthRefusal::TooMany` counts if users and roles outgrow their allowance.
-pub(crate) const ACCOUNT_BYTES: &str = "bytes of users and roles";
+pub const ACCOUNT_BYTES: &str = "bytes of users and roles";
 
 /// Built-in roles. Each exists from its feature level on, unless a role with that name had already been created.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -35,10 +35,10 @@ pub enum BuiltinRole {
 }
 
 impl BuiltinRole {
-    pub(crate) const ALL: &[Self] = &[Self::Reader, Self::Backup, Self::Operator];
+    pub const ALL: &[Self] = &[Self::Reader, Self::Backup, Self::Operator];
 
     #[must_use]
-    pub(crate) fn name(self) -> &'static str {
+    pub fn name(self) -> &'static str {
         match self {
             Self::Reader => "reader",
             Self::Backup => "backup",
@@ -47,12 +47,12 @@ impl BuiltinRole {
     }
 
     #[must_use]
-    pub(crate) fn from_name(name: &str) -> Option<Self> {
+    pub fn from_name(name: &str) -> Option<Self> {
         Self::ALL.iter().copied().find(|role| role.name() == name)
     }
 
     #[must_use]
-    pub(crate) fn allows(self, need: &Need) -> bool {
+    pub fn allows(self, need: &Need) -> bool {
         match need {
             Need::Read(_) | Need::ReadMasked(_) | Need::Secret(_) | Need::LeaseKeys(_) | Need::Session(_) => {
                 self == Self::Reader
@@ -76,12 +76,12 @@ pub struct PasswordHash(String);
 
 impl PasswordHash {
     #[must_use]
-    pub(crate) fn new(text: String) -> Self {
+    pub fn new(text: String) -> Self {
         Self(text)
     }
 
     #[must_use]
-    pub(crate) fn as_str(&self) -> &str {
+    pub fn as_str(&self) -> &str {
         &self.0
     }
 }
@@ -98,28 +98,28 @@ pub struct TokenHash([u8; 32]);
 
 impl TokenHash {
     #[must_use]
-    pub(crate) fn new(hash: [u8; 32]) -> Self {
+    pub fn new(hash: [u8; 32]) -> Self {
         Self(hash)
     }
 
-    pub(crate) fn from_token(token: &str) -> Self {
+    pub fn from_token(token: &str) -> Self {
         Self(Sha256::digest(token.as_bytes()).into())
     }
 
     #[must_use]
-    pub(crate) fn as_bytes(&self) -> &[u8; 32] {
+    pub fn as_bytes(&self) -> &[u8; 32] {
         &self.0
     }
 
     #[must_use]
-    pub(crate) fn id(&self) -> NamedTokenId {
+    pub fn id(&self) -> NamedTokenId {
         let (first, _) = self.0.split_at(8);
         first.iter().fold(0, |id, byte| id << 8 | NamedTokenId::from(*byte))
     }
 
     /// Returns the smallest hash that has this id.
     #[must_use]
-    pub(crate) fn min_with_id(id: NamedTokenId) -> Self {
+    pub fn min_with_id(id: NamedTokenId) -> Self {
         let mut hash = [0; 32];
         hash[..8].copy_from_slice(&id.to_be_bytes());
         Self(hash)
@@ -141,12 +141,12 @@ pub enum Access {
 
 impl Access {
     #[must_use]
-    pub(crate) fn allows_read(self) -> bool {
+    pub fn allows_read(self) -> bool {
         matches!(self, Self::Read | Self::ReadWrite)
     }
 
     #[must_use]
-    pub(crate) fn allows_write(self) -> bool {
+    pub fn allows_write(self) -> bool {
         matches!(self, Self::Write | Self::ReadWrite)
     }
 }
@@ -160,7 +160,7 @@ pub struct Permission {
 }
 
 /// The id by which a named token is revoked: the first eight bytes of its hash.
-pub(crate) type NamedTokenId = u64;
+pub type NamedTokenId = u64;
 
 /// One right that a request needs.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -201,7 +201,7 @@ pub enum Need {
 impl Need {
     /// Returns the action's name as it appears in error responses.
     #[must_use]
-    pub(crate) fn action(&self) -> &'static str {
+    pub fn action(&self) -> &'static str {
         match self {
             Self::Read(_)
             | Self::ReadMasked(_)
@@ -267,7 +267,7 @@ pub enum AuthRefusal {
 
 impl AuthRefusal {
     /// Returns whether this is a limit that waiting does not lift. The token limit is not, since login tokens expire.
-    pub(crate) fn is_lasting_limit(&self) -> bool {
+    pub fn is_lasting_limit(&self) -> bool {
         matches!(self, Self::TooMany { of, .. } if of != "tokens")
     }
 }

@@ -2,23 +2,23 @@
 //!
 //! Invariant: storing the rules that `list_rules` returns gives the same permissions again. It must not know JSON.
 
-use crate::model::key::{RATE_LIMIT_PREFIX, prefix_end};
-use crate::model::{Access, ClaimKind, ClaimName, KeyRange, Need, Permission};
+use crate::key::{RATE_LIMIT_PREFIX, prefix_end};
+use crate::{Access, ClaimKind, ClaimName, KeyRange, Need, Permission};
 use bytes::Bytes;
 use std::fmt;
 
-pub(crate) const CLAIM_KINDS: [ClaimKind; 3] = [ClaimKind::Lock, ClaimKind::Semaphore, ClaimKind::Election];
+pub const CLAIM_KINDS: [ClaimKind; 3] = [ClaimKind::Lock, ClaimKind::Semaphore, ClaimKind::Election];
 /// The roles that allow an on-call duty. Its refusal carries `Need::Operate`, whose own text leaves out `on-call`.
-pub(crate) const ON_CALL_ROLES: &str = "the role root, operator or on-call";
+pub const ON_CALL_ROLES: &str = "the role root, operator or on-call";
 /// A read permission under this prefix encodes the right to take claims on the keys that follow the prefix.
 const TAKE_PREFIX: &[u8] = b"_tenure/take/";
 /// Like `TAKE_PREFIX`, for the right to read with secrets masked.
 const MASKED_PREFIX: &[u8] = b"_tenure/read-masked/";
-pub(crate) const READ_MASKED: &str = "read-masked";
+pub const READ_MASKED: &str = "read-masked";
 
 /// What a rule applies to.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Target {
+pub enum Target {
     Keys(KeyRange),
     /// `pattern` is a name, or a name prefix followed by `*`.
     Claims {
@@ -28,7 +28,7 @@ pub(crate) enum Target {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Action {
+pub enum Action {
     Access(Access),
     /// The right to see all claims, and to create and release one's own.
     Take,
@@ -37,7 +37,7 @@ pub(crate) enum Action {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Rule {
+pub enum Rule {
     On {
         action: Action,
         target: Target,
@@ -47,7 +47,7 @@ pub(crate) enum Rule {
 }
 
 impl Target {
-    pub(crate) fn to_ranges(&self) -> Vec<KeyRange> {
+    pub fn to_ranges(&self) -> Vec<KeyRange> {
         let (kind, pattern) = match self {
             Self::Keys(range) => return vec![range.clone()],
             Self::Claims { kind, pattern } => (*kind, pattern),
@@ -62,7 +62,7 @@ impl Target {
     }
 
     /// Returns a claims target if the range starts among claim keys, or else the range itself.
-    pub(crate) fn from_range(range: &KeyRange) -> Self {
+    pub fn from_range(range: &KeyRange) -> Self {
         let found = CLAIM_KINDS.into_iter().find_map(|kind| ClaimName::parse_key(kind, &range.start));
         let Some((ClaimName { kind, name }, claim)) = found else { return Self::Keys(range.clone()) };
         let is_one = claim.is_some() || range.single_key().is_some();
@@ -71,7 +71,7 @@ impl Target {
 }
 
 impl Action {
-    pub(crate) fn to_permissions(self, target: &Target) -> Vec<Permission> {
+    pub fn to_permissions(self, target: &Target) -> Vec<Permission> {
         let store = |range: KeyRange| match self {
             Self::Access(access) => Permission { range, access },
             Self::Take => Permission::encode_below(TAKE_PREFIX, &range),
@@ -83,17 +83,17 @@ impl Action {
 
 impl Permission {
     /// Returns the keys on which this permission lets a user take claims.
-    pub(crate) fn to_take_range(&self) -> Option<KeyRange> {
+    pub fn to_take_range(&self) -> Option<KeyRange> {
         self.decode_below(TAKE_PREFIX)
     }
 
     /// Returns the keys that this permission lets a user read with secrets masked.
-    pub(crate) fn to_masked_range(&self) -> Option<KeyRange> {
+    pub fn to_masked_range(&self) -> Option<KeyRange> {
         self.decode_below(MASKED_PREFIX)
     }
 
     /// Returns what this permission allows, and on which keys.
-    pub(crate) fn to_action_and_range(&self) -> (Action, KeyRange) {
+    pub fn to_action_and_range(&self) -> (Action, KeyRange) {
         match (self.to_take_range(), self.to_masked_range()) {
             (Some(range), _) => (Action::Take, range),
             (_, Some(range)) => (Action::ReadMasked, range),
@@ -117,7 +117,7 @@ impl Permission {
 }
 
 /// Converts a role's permissions to rules. `permissions` must be sorted.
-pub(crate) fn list_rules(permissions: &[Permission]) -> Vec<Rule> {
+pub fn list_rules(permissions: &[Permission]) -> Vec<Rule> {
     let to_rule = |permission: &Permission| {
         let (action, range) = permission.to_action_and_range();
         let target = Target::from_range(&range);
@@ -132,7 +132,7 @@ pub(crate) fn list_rules(permissions: &[Permission]) -> Vec<Rule> {
 }
 
 impl Rule {
-    pub(crate) fn action_names(&self) -> &[&'static str] {
+    pub fn action_names(&self) -> &[&'static str] {
         match self {
             Self::Global(action) => std::slice::from_ref(action),
             Self::On { action: Action::Take, .. } => &["take"],

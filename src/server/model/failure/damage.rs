@@ -1,30 +1,30 @@
 //! The faults of a stored value that cannot be read. Unlike other faults, these fail one read and leave the member running.
 
 use super::{Damaged, Failure, Fault, Why};
-use crate::model::{Rejection, Revision};
+use crate::{Rejection, Revision};
 
 impl Fault {
     /// Returns the fault for a value that may yet be repaired.
-    pub(crate) fn damaged_value(detail: impl Into<String>) -> Self {
+    pub fn damaged_value(detail: impl Into<String>) -> Self {
         Self::Corrupt { what: Damaged::Value, detail: detail.into() }
     }
 
     /// Returns the fault for a value of which no member has a good copy. Clients see `detail`.
-    pub(crate) fn lost_value(detail: impl Into<String>) -> Self {
+    pub fn lost_value(detail: impl Into<String>) -> Self {
         Self::Corrupt { what: Damaged::EveryCopy, detail: detail.into() }
     }
 
-    pub(crate) fn lost_version(key: &[u8], revision: Revision) -> Self {
+    pub fn lost_version(key: &[u8], revision: Revision) -> Self {
         let key = String::from_utf8_lossy(key);
         Self::lost_value(format!("the value of key {key:?} at revision {revision} is lost to disk damage"))
     }
 
     /// Whether this is about a damaged value, which may also be lost.
-    pub(crate) fn is_value_damaged(&self) -> bool {
+    pub fn is_value_damaged(&self) -> bool {
         matches!(self, Self::Corrupt { what: Damaged::Value | Damaged::EveryCopy, .. })
     }
 
-    pub(crate) fn is_value_lost(&self) -> bool {
+    pub fn is_value_lost(&self) -> bool {
         matches!(self, Self::Corrupt { what: Damaged::EveryCopy, .. })
     }
 }
@@ -42,7 +42,7 @@ impl From<Fault> for Failure {
 
 impl Failure {
     /// Returns the fault that a read of a damaged value has failed with, if this came from one.
-    pub(crate) fn to_damage_fault(&self) -> Option<Fault> {
+    pub fn to_damage_fault(&self) -> Option<Fault> {
         match self {
             Self::Rejected(Rejection::ValueLost(problem)) => Some(Fault::lost_value(problem)),
             _ => self.is_repair_pending().then(|| Fault::damaged_value("it is being repaired")),
@@ -50,11 +50,11 @@ impl Failure {
     }
 
     /// Whether a read of a view has failed because a value is damaged, and may yet be repaired.
-    pub(crate) fn is_repair_pending(&self) -> bool {
+    pub fn is_repair_pending(&self) -> bool {
         matches!(self, Self::Unavailable { why: Why::NotReady, .. })
     }
 
-    pub(crate) fn is_value_lost(&self) -> bool {
+    pub fn is_value_lost(&self) -> bool {
         matches!(self, Self::Rejected(Rejection::ValueLost(_)))
     }
 }

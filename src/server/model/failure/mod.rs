@@ -7,7 +7,7 @@ mod damage;
 mod stored;
 mod violations;
 
-pub(crate) use violations::Violation;
+pub use violations::Violation;
 pub use violations::Violations;
 
 use super::{AuthRefusal, ClaimName, LeaseId, Need, Revision};
@@ -27,7 +27,7 @@ pub enum Failure {
 
 impl Failure {
     /// Whether the caller is unknown or lacks a right.
-    pub(crate) fn is_access_denied(&self) -> bool {
+    pub fn is_access_denied(&self) -> bool {
         use AuthRefusal::{Failed, InvalidToken, NobodyCertified, NobodyGiven, OldRevision, Unacceptable};
         match self {
             Self::Rejected(Rejection::Auth(refusal)) => {
@@ -42,7 +42,7 @@ impl Failure {
 
     /// Returns an `Unavailable` failure for a request that was certainly not proposed.
     #[must_use]
-    pub(crate) fn not_proposed(why: Why) -> Self {
+    pub fn not_proposed(why: Why) -> Self {
         Self::Unavailable { why, outcome: Outcome::NotProposed }
     }
 }
@@ -222,17 +222,17 @@ pub enum Rejection {
 }
 
 impl Rejection {
-    pub(crate) fn invalid(field: &str, problem: impl Into<String>) -> Self {
+    pub fn invalid(field: &str, problem: impl Into<String>) -> Self {
         Self::Invalid { field: field.to_owned(), problem: problem.into() }
     }
 
     /// Returns the rejection of a request that needs the value of a secret that its caller may read only masked.
-    pub(crate) fn secret_hidden(key: &Bytes) -> Self {
+    pub fn secret_hidden(key: &Bytes) -> Self {
         Self::PermissionDenied(Need::Secret(key.clone()))
     }
 
     /// Returns the rejection of a request that needs a higher feature level.
-    pub(crate) fn upgrade_needed() -> Self {
+    pub fn upgrade_needed() -> Self {
         Self::Invalid {
             field: "feature_level".to_owned(),
             problem: "upgrade all members to this release first".to_owned(),
@@ -299,7 +299,7 @@ impl Fault {
     }
 
     #[must_use]
-    pub(crate) fn corrupt(what: impl Into<String>, detail: impl Into<String>) -> Self {
+    pub fn corrupt(what: impl Into<String>, detail: impl Into<String>) -> Self {
         Self::Corrupt { what: Damaged::Other(what.into()), detail: detail.into() }
     }
 }

@@ -65,12 +65,12 @@ impl<'de> Deserialize<'de> for Rejection {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::codec;
+    use crate::codec;
 
     #[test]
     fn variants_keep_the_bytes_of_their_reserved_fields() {
         let json = r#"{"more_violations":2,"violations":[{"key":"a","reason":"is wrong","scope":"s"}]}"#;
-        let violations: crate::model::Violations = serde_json::from_str(json).unwrap();
+        let violations: crate::Violations = serde_json::from_str(json).unwrap();
         let (json, text) = (serde_json::json!(violations).to_string(), || "why".to_owned());
         for (rejection, field, problem) in [
             (Rejection::FenceRequired(text()), "Tenure-Fence", "why"),

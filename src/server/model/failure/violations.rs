@@ -1,5 +1,7 @@
 //! Violations of a schema as users read them: a key, a place in its value, and a reason. It must not know how they are found.
 
+use crate::key::rules::Scope;
+use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
@@ -7,22 +9,53 @@ use std::fmt;
 const PRINTED_MAX: usize = 20;
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Violation {
-    pub(crate) key: String,
+pub struct Violation {
+    pub key: String,
     /// A JSON Pointer into the key's value.
     #[serde(default, skip_serializing_if = "String::is_empty")]
-    pub(crate) path: String,
-    pub(crate) reason: String,
-    pub(crate) scope: String,
+    pub path: String,
+    pub reason: String,
+    pub scope: String,
 }
 
 /// It is displayed with one violation on each line.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Violations {
     #[serde(rename = "violations")]
-    pub(crate) listed: Vec<Violation>,
+    pub listed: Vec<Violation>,
     #[serde(default, rename = "more_violations")]
-    pub(crate) omitted: usize,
+    pub omitted: usize,
+}
+
+impl Violations {
+    const LISTED_MAX: usize = 100;
+
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.listed.is_empty()
+    }
+
+    pub fn add(&mut self, scope: &Scope, key: &[u8], reason: String) {
+        let to_text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
+        self.push(|| Violation { key: to_text(key), path: String::new(), reason, scope: to_text(&scope.0) });
+    }
+
+    /// Keeps all if some are omitted, because those may concern the keys.
+    pub fn retain_keys(&mut self, keys: &[&Bytes]) {
+        if self.omitted == 0 {
+            self.listed.retain(|violation| keys.iter().any(|key| String::from_utf8_lossy(key) == violation.key));
+        }
+    }
+
+    pub fn append(&mut self, other: Self) {
+        self.omitted += other.omitted;
+        other.listed.into_iter().for_each(|violation| self.push(|| violation));
+    }
+
+    /// Only counts the violation if the list is full.
+    pub fn push(&mut self, build: impl FnOnce() -> Violation) {
+        if self.listed.len() < Self::LISTED_MAX { self.listed.push(build()) } else { self.omitted += 1 }
+    }
 }
 
 impl fmt::Display for Violation {

@@ -4,13 +4,13 @@
 //! how steps are chosen.
 
 use super::{GROUPS_MAX, GroupId};
-use crate::model::Rejection;
-use crate::model::codec::Since;
+use crate::Rejection;
+use crate::codec::Since;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 /// How many steps the table remembers.
-pub(crate) const RECENT_STEPS_MAX: usize = 50;
+pub const RECENT_STEPS_MAX: usize = 50;
 const DELAY_MS_MIN: u64 = 1_000;
 const DELAY_MS_MAX: u64 = 30 * 24 * 3_600_000;
 /// At a lower rate, the pause between two pieces of a snapshot could exceed the receiver's timeout.
@@ -18,24 +18,24 @@ const BANDWIDTH_MIN: u64 = 1 << 20;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AutopilotTable {
-    pub(crate) version: u64,
-    pub(crate) settings: AutopilotSettings,
+    pub version: u64,
+    pub settings: AutopilotSettings,
     /// The groups that autopilot places. All others are on members that an operator has named.
-    pub(crate) groups: BTreeSet<GroupId>,
+    pub groups: BTreeSet<GroupId>,
     /// The zone that each member last reported, so that it is known while the member is down.
-    pub(crate) zones: BTreeMap<u64, String>,
+    pub zones: BTreeMap<u64, String>,
     pub departures: BTreeMap<u64, Departure>,
     /// Newest first.
     pub recent_steps: VecDeque<StepRecord>,
     /// Whether autopilot has been turned on or off since feature level 6. Changing other settings does not count.
     #[serde(with = "Since::<6>")]
-    pub(crate) has_chosen_mode: bool,
+    pub has_chosen_mode: bool,
     /// The departing members that are drained without force.
     #[serde(with = "Since::<6>")]
-    pub(crate) guarded_drains: BTreeSet<u64>,
+    pub guarded_drains: BTreeSet<u64>,
     /// What the latest change of group 0's voters does with those that lose their vote.
     #[serde(with = "Since::<6>")]
-    pub(crate) former_voters: Option<FormerVoters>,
+    pub former_voters: Option<FormerVoters>,
 }
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -47,7 +47,7 @@ pub enum AutopilotMode {
 }
 
 impl AutopilotMode {
-    pub(crate) fn name(self) -> &'static str {
+    pub fn name(self) -> &'static str {
         match self {
             Self::Off => "off",
             Self::On => "on",
@@ -58,16 +58,16 @@ impl AutopilotMode {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AutopilotSettings {
-    pub(crate) mode: AutopilotMode,
+    pub mode: AutopilotMode,
     /// Learners are promoted up to this many voters in group 0.
-    pub(crate) voters: u64,
+    pub voters: u64,
     /// How many groups autopilot places, and how many replicas each has.
-    pub(crate) groups: u64,
-    pub(crate) replicas: u64,
-    pub(crate) dead_after_ms: u64,
-    pub(crate) stable_after_ms: u64,
+    pub groups: u64,
+    pub replicas: u64,
+    pub dead_after_ms: u64,
+    pub stable_after_ms: u64,
     /// The bytes per second that are sent to a new replica, or 0 for no limit.
-    pub(crate) bandwidth: u64,
+    pub bandwidth: u64,
 }
 
 impl Default for AutopilotSettings {
@@ -115,7 +115,7 @@ impl AutopilotSettings {
         (self != Self::default()).then(|| format!("tenure autopilot on{options}"))
     }
 
-    pub(crate) fn with_patch(self, patch: AutopilotPatch) -> Result<Self, Rejection> {
+    pub fn with_patch(self, patch: AutopilotPatch) -> Result<Self, Rejection> {
         let new = Self {
             mode: patch.mode.unwrap_or(self.mode),
             voters: patch.voters.unwrap_or(self.voters),
@@ -169,7 +169,7 @@ pub enum FormerVoters {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StepRecord {
     pub wall_ms: u64,
-    pub(crate) action: String,
+    pub action: String,
     pub text: String,
     pub reason: String,
 }

@@ -4,7 +4,7 @@
 //! module must not know how replicas are started, or how they reach each other.
 
 pub mod autopilot;
-pub(crate) mod moves;
+pub mod moves;
 
 use super::auth::guest::Guest;
 use super::backup_policy::{BackupPolicy, FIRST_TIMELINE};
@@ -21,36 +21,36 @@ pub type GroupId = u64;
 pub type ReplicaId = u64;
 
 /// The group that all members are in. It has `default`, the cluster's users and the table of groups.
-pub(crate) const GROUP_0: GroupId = 0;
+pub const GROUP_0: GroupId = 0;
 /// Replica ids start above this number, and member ids stay below it.
 const REPLICA_ID_BASE: ReplicaId = 1 << 53;
-pub(crate) const GROUPS_MAX: usize = 64;
+pub const GROUPS_MAX: usize = 64;
 /// Each group has its own log. More logs than this on one disk slow each other down.
-pub(crate) const GROUPS_PER_MEMBER_MAX: usize = 8;
+pub const GROUPS_PER_MEMBER_MAX: usize = 8;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GroupTable {
-    pub(crate) groups: BTreeMap<GroupId, Group>,
+    pub groups: BTreeMap<GroupId, Group>,
     /// The namespaces that are not in group 0.
-    pub(crate) placements: BTreeMap<NamespaceId, Placement>,
-    pub(crate) last_group: GroupId,
-    pub(crate) replicas_issued: u64,
+    pub placements: BTreeMap<NamespaceId, Placement>,
+    pub last_group: GroupId,
+    pub replicas_issued: u64,
     /// Counts the changes that concern a group. All versions are values of this counter.
-    pub(crate) last_version: u64,
+    pub last_version: u64,
     /// The version of the last change to who is root, or to a guest's account.
-    pub(crate) rights_version: u64,
+    pub rights_version: u64,
     /// Set only in the state of a group other than 0, which has no table: the version that the group has applied.
-    pub(crate) copied_version: u64,
+    pub copied_version: u64,
     /// The group whose state has this table.
-    pub(crate) own_group: GroupId,
+    pub own_group: GroupId,
     /// A group other than 0 has it only if it takes part.
-    pub(crate) current_move: Option<Move>,
+    pub current_move: Option<Move>,
     /// How all groups are backed up, or `None` if they are not. Only group 0 has it.
     #[serde(with = "Since::<5>")]
-    pub(crate) backup_policy: Option<BackupPolicy>,
+    pub backup_policy: Option<BackupPolicy>,
     /// The timeline that all groups are backed up to, unless it is the first. Only group 0 has it.
     #[serde(with = "Since::<5>")]
-    pub(crate) later_timeline: Option<u32>,
+    pub later_timeline: Option<u32>,
     /// `None` until somebody configures autopilot. Only group 0 has it.
     #[serde(with = "Since::<5>")]
     pub autopilot: Option<AutopilotTable>,
@@ -59,23 +59,23 @@ pub struct GroupTable {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Group {
     /// The members that should hold the group.
-    pub(crate) members: BTreeSet<u64>,
+    pub members: BTreeSet<u64>,
     /// The replicas by member. One whose member is not in `members` is leaving.
-    pub(crate) replicas: BTreeMap<u64, ReplicaId>,
+    pub replicas: BTreeMap<u64, ReplicaId>,
     /// The voters that the group's leader last reported, and the index of that membership in the group's log.
-    pub(crate) voters: BTreeSet<ReplicaId>,
-    pub(crate) voters_index: u64,
-    pub(crate) stage: Stage,
+    pub voters: BTreeSet<ReplicaId>,
+    pub voters_index: u64,
+    pub stage: Stage,
     /// The version of the last change that concerns this group.
-    pub(crate) version: u64,
+    pub version: u64,
     /// The newest version that the group is known to have applied.
-    pub(crate) applied_version: u64,
+    pub applied_version: u64,
     /// The deleted namespaces that the group may still be serving, each with the version of its deletion.
-    pub(crate) pending_deletions: BTreeMap<String, u64>,
+    pub pending_deletions: BTreeMap<String, u64>,
 }
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum Stage {
+pub enum Stage {
     /// The table has not accepted a founder yet.
     #[default]
     New,
@@ -87,22 +87,22 @@ pub(crate) enum Stage {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Placement {
-    pub(crate) group: GroupId,
-    pub(crate) limits: NamespaceLimits,
+    pub group: GroupId,
+    pub limits: NamespaceLimits,
 }
 
 impl GroupTable {
-    pub(crate) fn backup_timeline(&self) -> u32 {
+    pub fn backup_timeline(&self) -> u32 {
         self.later_timeline.unwrap_or(FIRST_TIMELINE)
     }
 
-    pub(crate) fn autopilot_mode(&self) -> AutopilotMode {
+    pub fn autopilot_mode(&self) -> AutopilotMode {
         self.autopilot.as_ref().map(|autopilot| autopilot.settings.mode).unwrap_or_default()
     }
 
     /// Returns the command that must precede a change of the voters, if any. Only autopilot keeps former voters, so a
     /// cluster that has never had it needs none.
-    pub(crate) fn announce_voter_change(&self, former_voters: FormerVoters) -> Option<GroupCommand> {
+    pub fn announce_voter_change(&self, former_voters: FormerVoters) -> Option<GroupCommand> {
         self.autopilot
             .is_some()
             .then_some(GroupCommand::Autopilot(AutopilotCommand::AnnounceVoterChange(former_voters)))
@@ -110,7 +110,7 @@ impl GroupTable {
 
     /// Returns what the latest change of the voters has announced. Before feature level 6 none does, and the safe guess
     /// is that autopilot has only demoted a member.
-    pub(crate) fn former_voters(&self) -> FormerVoters {
+    pub fn former_voters(&self) -> FormerVoters {
         match self.autopilot.as_ref().and_then(|autopilot| autopilot.former_voters) {
             Some(announced) => announced,
             None if self.autopilot_mode() == AutopilotMode::Off => FormerVoters::Leave,
@@ -119,12 +119,12 @@ impl GroupTable {
     }
 
     /// Whether autopilot places a group.
-    pub(crate) fn is_managed(&self, group: GroupId) -> bool {
+    pub fn is_managed(&self, group: GroupId) -> bool {
         self.autopilot.as_ref().is_some_and(|autopilot| autopilot.groups.contains(&group))
     }
 
     /// Leaves the placement of a group to the operator.
-    pub(crate) fn stop_managing(&mut self, group: GroupId) {
+    pub fn stop_managing(&mut self, group: GroupId) {
         if let Some(autopilot) = &mut self.autopilot
             && autopilot.groups.remove(&group)
         {
@@ -133,25 +133,25 @@ impl GroupTable {
     }
 
     /// Returns autopilot's limit in bytes per second, if it applies to a replica. It does until the replica votes.
-    pub(crate) fn find_copy_bandwidth(&self, group: GroupId, replica: ReplicaId) -> Option<u64> {
+    pub fn find_copy_bandwidth(&self, group: GroupId, replica: ReplicaId) -> Option<u64> {
         let settings = self.autopilot.as_ref()?.settings;
         let is_learner = !self.groups.get(&group)?.voters.contains(&replica);
         (is_learner && settings.mode != AutopilotMode::Off && settings.bandwidth > 0).then_some(settings.bandwidth)
     }
 
-    pub(crate) fn last_replica_id(&self) -> ReplicaId {
+    pub fn last_replica_id(&self) -> ReplicaId {
         REPLICA_ID_BASE + self.replicas_issued
     }
 
-    pub(crate) fn require_group(&self, id: GroupId) -> Result<&Group, Rejection> {
+    pub fn require_group(&self, id: GroupId) -> Result<&Group, Rejection> {
         self.groups.get(&id).ok_or_else(|| Rejection::group_not_found(id))
     }
 
-    pub(crate) fn group_of_namespace(&self, namespace: NamespaceId) -> GroupId {
+    pub fn group_of_namespace(&self, namespace: NamespaceId) -> GroupId {
         self.placements.get(&namespace).map_or(GROUP_0, |placement| placement.group)
     }
 
-    pub(crate) fn list_namespaces_in(&self, group: GroupId) -> impl Iterator<Item = (NamespaceId, NamespaceLimits)> {
+    pub fn list_namespaces_in(&self, group: GroupId) -> impl Iterator<Item = (NamespaceId, NamespaceLimits)> {
         let placed = self.placements.iter().filter(move |(_, placement)| placement.group == group);
         placed.map(|(id, placement)| (*id, placement.limits))
     }
@@ -164,19 +164,19 @@ impl GroupTable {
 
     /// Whether a replica is gone for good. A table from before the replica's id was issued cannot tell. A voter
     /// that went missing is kept, because the group may need it for a majority.
-    pub(crate) fn is_replica_removed(&self, group: GroupId, replica: ReplicaId) -> bool {
+    pub fn is_replica_removed(&self, group: GroupId, replica: ReplicaId) -> bool {
         let is_known = |group: &Group| group.has_replica(replica) || group.voters.contains(&replica);
         replica <= self.last_replica_id() && !self.groups.get(&group).is_some_and(is_known)
     }
 
     /// Whether another replica has taken this one's place on its member.
-    pub(crate) fn is_replica_superseded(&self, group: GroupId, member: u64, replica: ReplicaId) -> bool {
+    pub fn is_replica_superseded(&self, group: GroupId, member: u64, replica: ReplicaId) -> bool {
         let current = self.groups.get(&group).and_then(|group| group.replicas.get(&member));
         replica <= self.last_replica_id() && current.is_some_and(|current| *current != replica)
     }
 
     /// Gives a group a new version to follow.
-    pub(crate) fn mark_changed(&mut self, id: GroupId) {
+    pub fn mark_changed(&mut self, id: GroupId) {
         if let Some(group) = self.groups.get_mut(&id) {
             self.last_version += 1;
             group.version = self.last_version;
@@ -185,33 +185,33 @@ impl GroupTable {
 }
 
 impl Group {
-    pub(crate) fn has_replica(&self, replica: ReplicaId) -> bool {
+    pub fn has_replica(&self, replica: ReplicaId) -> bool {
         self.replicas.values().any(|known| *known == replica)
     }
 
     /// Whether a replica still votes although its member has reported it missing.
-    pub(crate) fn is_missing_voter(&self, replica: ReplicaId) -> bool {
+    pub fn is_missing_voter(&self, replica: ReplicaId) -> bool {
         self.voters.contains(&replica) && !self.has_replica(replica)
     }
 
     /// Returns the replica that may create the group's first log: the oldest one, while the group is new.
-    pub(crate) fn founder(&self) -> Option<ReplicaId> {
+    pub fn founder(&self) -> Option<ReplicaId> {
         self.replicas.values().copied().min().filter(|_| self.stage == Stage::New)
     }
 
     /// Returns the members whose replica votes.
-    pub(crate) fn list_holders(&self) -> impl Iterator<Item = u64> {
+    pub fn list_holders(&self) -> impl Iterator<Item = u64> {
         self.replicas.iter().filter(|(_, replica)| self.voters.contains(replica)).map(|(member, _)| *member)
     }
 
     /// Whether the group votes on exactly the members that it should.
-    pub(crate) fn is_settled(&self) -> bool {
+    pub fn is_settled(&self) -> bool {
         self.replicas.keys().eq(&self.members) && self.voters == self.replicas.values().copied().collect()
     }
 
     /// Has `founder` begin again if the group has lost its majority before it could hold any data. The other members
     /// then delete their replicas, and enrol new ones.
-    pub(crate) fn start_over_if_stuck(&mut self, founder: u64) {
+    pub fn start_over_if_stuck(&mut self, founder: u64) {
         if self.stage == Stage::Founded && self.list_holders().count() <= self.voters.len() / 2 {
             self.replicas.retain(|member, _| *member == founder);
             (self.stage, self.voters, self.voters_index) = (Stage::New, BTreeSet::new(), 0);
@@ -219,7 +219,7 @@ impl Group {
     }
 
     /// Records the group's committed membership, and forgets leaving replicas that are no longer in it.
-    pub(crate) fn record_membership(&mut self, membership: &GroupMembership) {
+    pub fn record_membership(&mut self, membership: &GroupMembership) {
         let GroupMembership { index, voters, learners } = membership;
         let is_in_raft = |replica: &ReplicaId| voters.contains(replica) || learners.contains(replica);
         self.replicas.retain(|member, replica| self.members.contains(member) || is_in_raft(replica));
@@ -231,9 +231,9 @@ impl Group {
 /// A committed membership of a group's Raft.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GroupMembership {
-    pub(crate) index: u64,
-    pub(crate) voters: BTreeSet<ReplicaId>,
-    pub(crate) learners: BTreeSet<ReplicaId>,
+    pub index: u64,
+    pub voters: BTreeSet<ReplicaId>,
+    pub learners: BTreeSet<ReplicaId>,
 }
 
 /// New variants must be appended. `Follow` goes into the log of the group, and all others into that of group 0.
@@ -314,52 +314,52 @@ pub enum GroupCommand {
 /// Brings a group from one version of the table to a later one. It is refused unless the group is at `from_version`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GroupUpdate {
-    pub(crate) group: GroupId,
-    pub(crate) from_version: u64,
-    pub(crate) to_version: u64,
-    pub(crate) feature_level: u32,
-    pub(crate) value_bytes_max: Option<u64>,
-    pub(crate) revision_floor: Revision,
-    pub(crate) rights: RootRights,
-    pub(crate) deleted: Vec<NamespaceId>,
+    pub group: GroupId,
+    pub from_version: u64,
+    pub to_version: u64,
+    pub feature_level: u32,
+    pub value_bytes_max: Option<u64>,
+    pub revision_floor: Revision,
+    pub rights: RootRights,
+    pub deleted: Vec<NamespaceId>,
     /// The namespaces that are new, or whose limits have changed.
-    pub(crate) hosted: Vec<HostedNamespace>,
-    pub(crate) current_move: Option<Move>,
+    pub hosted: Vec<HostedNamespace>,
+    pub current_move: Option<Move>,
     #[serde(with = "Since::<5>")]
-    pub(crate) txn_limit: Option<u64>,
+    pub txn_limit: Option<u64>,
 }
 
 /// What a group needs to know of the cluster's users.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct RootRights {
-    pub(crate) is_auth_enabled: bool,
-    pub(crate) auth_revision: i64,
+pub struct RootRights {
+    pub is_auth_enabled: bool,
+    pub auth_revision: i64,
     /// The users with the role `root`, each with the auth revision at which its password was set.
-    pub(crate) roots: BTreeMap<String, i64>,
+    pub roots: BTreeMap<String, i64>,
     /// The guests of the group's namespaces.
     #[serde(with = "Since::<5>")]
-    pub(crate) guests: Vec<Guest>,
+    pub guests: Vec<Guest>,
     /// The accounts of those guests, and of the roots that were created at feature level 5.
     #[serde(with = "Since::<5>")]
-    pub(crate) accounts: BTreeMap<String, AccountRevisions>,
+    pub accounts: BTreeMap<String, AccountRevisions>,
 }
 
 /// The auth revisions that identify an account and its password.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct AccountRevisions {
-    pub(crate) created: i64,
-    pub(crate) since: i64,
+pub struct AccountRevisions {
+    pub created: i64,
+    pub since: i64,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct HostedNamespace {
-    pub(crate) id: NamespaceId,
-    pub(crate) name: String,
-    pub(crate) limits: NamespaceLimits,
+pub struct HostedNamespace {
+    pub id: NamespaceId,
+    pub name: String,
+    pub limits: NamespaceLimits,
 }
 
 impl Rejection {
-    pub(crate) fn group_not_found(id: GroupId) -> Self {
+    pub fn group_not_found(id: GroupId) -> Self {
         Rejection::GroupNotFound(format!("there is no group {id}"))
     }
 }

@@ -5,21 +5,21 @@
 //! namespace's image travels.
 
 use super::{GroupId, GroupTable};
-use crate::model::{NamespaceId, Rejection};
+use crate::{NamespaceId, Rejection};
 use serde::{Deserialize, Serialize};
 
 /// The table's version when the move began, so a later move has a higher id.
-pub(crate) type MoveId = u64;
+pub type MoveId = u64;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Move {
-    pub(crate) id: MoveId,
-    pub(crate) namespace: NamespaceId,
-    pub(crate) from: GroupId,
-    pub(crate) to: GroupId,
-    pub(crate) stage: MoveStage,
+pub struct Move {
+    pub id: MoveId,
+    pub namespace: NamespaceId,
+    pub from: GroupId,
+    pub to: GroupId,
+    pub stage: MoveStage,
     /// The move is undone if `Copying` takes longer than this.
-    pub(crate) max_pause_ms: u64,
+    pub max_pause_ms: u64,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -32,22 +32,22 @@ pub enum MoveStage {
 
 impl GroupTable {
     /// Returns the move for which the group with this table may adopt a closed copy.
-    pub(crate) fn incoming_move(&self) -> Option<Move> {
+    pub fn incoming_move(&self) -> Option<Move> {
         self.current_move.filter(|current| current.to == self.own_group)
     }
 
     /// Returns the move for which the group with this table has frozen a namespace.
-    pub(crate) fn outgoing_move(&self) -> Option<Move> {
+    pub fn outgoing_move(&self) -> Option<Move> {
         self.current_move.filter(|current| current.from == self.own_group && current.stage == MoveStage::Copying)
     }
 
     /// Whether a move has been decided. A table from before the move cannot tell.
-    pub(crate) fn is_move_over(&self, id: MoveId) -> bool {
+    pub fn is_move_over(&self, id: MoveId) -> bool {
         id <= self.last_version.max(self.copied_version) && self.current_move.is_none_or(|current| current.id != id)
     }
 
     /// Freezes the source if the target has applied the move.
-    pub(crate) fn advance_move(&mut self) {
+    pub fn advance_move(&mut self) {
         let Some(current) = self.current_move.filter(|current| current.stage == MoveStage::Preparing) else { return };
         // Group 0 has no entry, because it has applied whatever is in the table.
         if self.groups.get(&current.to).is_none_or(|target| target.applied_version >= current.id) {
@@ -57,7 +57,7 @@ impl GroupTable {
     }
 
     /// Takes the move out of the table, and has both groups follow.
-    pub(crate) fn end_move(&mut self) {
+    pub fn end_move(&mut self) {
         if let Some(Move { from, to, .. }) = self.current_move.take() {
             self.mark_changed(from);
             self.mark_changed(to);
@@ -66,7 +66,7 @@ impl GroupTable {
 }
 
 impl Rejection {
-    pub(crate) fn namespace_closed() -> Self {
+    pub fn namespace_closed() -> Self {
         Rejection::NamespaceClosed("the namespace is moving to another group: retry in a moment".to_owned())
     }
 }

@@ -2,22 +2,22 @@
 //! permissions.
 
 pub mod rules;
-pub(crate) mod services;
-pub(crate) mod spelling;
+pub mod services;
+pub mod spelling;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 /// The prefix of the keys of locks, elections, semaphores, guards and rate limits. A range includes these keys only
 /// if its start also has this prefix (`KeyRange::visible_parts`).
-pub(crate) const HIDDEN_PREFIX: &[u8] = b"_tenure/";
+pub const HIDDEN_PREFIX: &[u8] = b"_tenure/";
 /// From feature level 4 on, putting a number to this key makes the store jump to that revision, if it is in the future.
 pub const REVISION_KEY: &str = "_tenure/revision";
 /// From feature level 4 on, a role with a rule to write exactly this key may compact.
 pub const COMPACT_KEY: &str = "_tenure/compact";
 /// Rate limits are stored under this prefix.
 pub const RATE_LIMIT_PREFIX: &str = "_tenure/ratelimits/";
-pub(crate) const HIDDEN_END: &[u8] = b"_tenure0";
+pub const HIDDEN_END: &[u8] = b"_tenure0";
 
 /// The half-open interval `[start, end)` of keys in byte order; `end: None` is unbounded.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -72,7 +72,7 @@ impl KeyRange {
     /// Returns the parts of this range that its caller can see. Hidden keys are cut out unless the range's start begins
     /// with `HIDDEN_PREFIX`. There are at most two parts, in key order, and none is empty.
     #[must_use]
-    pub(crate) fn visible_parts(&self) -> Vec<KeyRange> {
+    pub fn visible_parts(&self) -> Vec<KeyRange> {
         if self.is_empty() {
             return Vec::new();
         }
@@ -88,12 +88,12 @@ impl KeyRange {
     }
 
     /// Returns whether the range has no keys but hidden ones.
-    pub(crate) fn has_only_hidden_keys(&self) -> bool {
+    pub fn has_only_hidden_keys(&self) -> bool {
         self.start.starts_with(HIDDEN_PREFIX) && self.end.as_ref().is_some_and(|end| &end[..] <= HIDDEN_END)
     }
 
     /// Returns the keys that are in both ranges, or `None` if there are none.
-    pub(crate) fn intersect(&self, other: &Self) -> Option<Self> {
+    pub fn intersect(&self, other: &Self) -> Option<Self> {
         let (start, end) = ((&self.start).max(&other.start).clone(), self.end.iter().chain(&other.end).min().cloned());
         Some(Self { start, end }).filter(|common| !common.is_empty())
     }
@@ -129,7 +129,7 @@ pub fn union(ranges: &[KeyRange]) -> Vec<KeyRange> {
 
 /// Returns the smallest key greater than every key with this prefix, or `None` if there is none.
 #[must_use]
-pub(crate) fn prefix_end(prefix: &[u8]) -> Option<Bytes> {
+pub fn prefix_end(prefix: &[u8]) -> Option<Bytes> {
     let keep = prefix.iter().rposition(|byte| *byte != 0xff)?;
     let mut end = prefix[..=keep].to_vec();
     end[keep] += 1;

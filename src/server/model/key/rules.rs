@@ -8,60 +8,60 @@
 //! Invariant: no rule covers keys below `_tenure/`. This module must not know how rules are looked up or enforced.
 
 use super::{HIDDEN_PREFIX, KeyRange};
-use crate::model::pattern::PATTERN_BYTES_MAX;
+use crate::pattern::PATTERN_BYTES_MAX;
 use bytes::Bytes;
 
 pub const SCHEMA_PREFIX: &str = "_tenure/schemas/";
 pub const SECRET_PREFIX: &str = "_tenure/secrets/";
-pub(crate) const RESTORED_SCHEMA_PREFIX: &str = "_tenure/restored-schemas/";
+pub const RESTORED_SCHEMA_PREFIX: &str = "_tenure/restored-schemas/";
 const SPECIAL_BYTES: &[u8] = b"*?\\";
 
 /// The keys that one schema describes.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Scope(pub(crate) Bytes);
+pub struct Scope(pub Bytes);
 
 impl Scope {
-    pub(crate) fn from_schema_key(key: &[u8]) -> Option<Self> {
+    pub fn from_schema_key(key: &[u8]) -> Option<Self> {
         key.strip_prefix(SCHEMA_PREFIX.as_bytes()).map(|scope| Self(Bytes::copy_from_slice(scope)))
     }
 
-    pub(crate) fn to_schema_key(&self) -> Bytes {
+    pub fn to_schema_key(&self) -> Bytes {
         [SCHEMA_PREFIX.as_bytes(), &self.0].concat().into()
     }
 
-    pub(crate) fn to_restored_schema_prefix(&self) -> Bytes {
+    pub fn to_restored_schema_prefix(&self) -> Bytes {
         [RESTORED_SCHEMA_PREFIX.as_bytes(), &self.0, b"@"].concat().into()
     }
 
-    pub(crate) fn is_valid(&self) -> bool {
+    pub fn is_valid(&self) -> bool {
         !self.0.is_empty() && !self.0.starts_with(HIDDEN_PREFIX)
     }
 
-    pub(crate) fn is_prefix(&self) -> bool {
+    pub fn is_prefix(&self) -> bool {
         self.0.is_empty() || self.0.ends_with(b"/")
     }
 
-    pub(crate) fn to_range(&self) -> KeyRange {
+    pub fn to_range(&self) -> KeyRange {
         if self.is_prefix() { KeyRange::prefix(self.0.clone()) } else { KeyRange::key(self.0.clone()) }
     }
 
     /// Returns the part of `key` below this scope, or `None` if the scope does not cover it.
-    pub(crate) fn strip_from<'k>(&self, key: &'k [u8]) -> Option<&'k [u8]> {
+    pub fn strip_from<'k>(&self, key: &'k [u8]) -> Option<&'k [u8]> {
         key.strip_prefix(&self.0[..]).filter(|rest| rest.is_empty() || self.is_prefix())
     }
 }
 
-pub(crate) fn is_rule_key(key: &[u8]) -> bool {
+pub fn is_rule_key(key: &[u8]) -> bool {
     key.starts_with(SCHEMA_PREFIX.as_bytes()) || key.starts_with(SECRET_PREFIX.as_bytes())
 }
 
 /// Whether a pattern is just the name of a key. Such a mark is looked up and not matched, so any number of them is cheap.
-pub(crate) fn is_plain_name(pattern: &[u8]) -> bool {
+pub fn is_plain_name(pattern: &[u8]) -> bool {
     (1..=PATTERN_BYTES_MAX).contains(&pattern.len()) && !pattern.iter().any(|byte| SPECIAL_BYTES.contains(byte))
 }
 
 /// Returns the key of the mark for exactly this key, or for its beginning if a pattern cannot be that long.
-pub(crate) fn to_mark_key(key: &[u8]) -> Bytes {
+pub fn to_mark_key(key: &[u8]) -> Bytes {
     let escape = |text: &[u8]| -> Vec<u8> {
         text.iter().flat_map(|byte| SPECIAL_BYTES.contains(byte).then_some(b'\\').into_iter().chain([*byte])).collect()
     };
@@ -81,7 +81,7 @@ pub fn find_pattern_range(pattern: &[u8]) -> KeyRange {
 }
 
 /// Returns the keys that the rule in `key` is about, or `None` for another key.
-pub(crate) fn find_ruled_range(key: &[u8]) -> Option<KeyRange> {
+pub fn find_ruled_range(key: &[u8]) -> Option<KeyRange> {
     let secrets = || key.strip_prefix(SECRET_PREFIX.as_bytes()).map(find_pattern_range);
     Scope::from_schema_key(key).map(|scope| scope.to_range()).or_else(secrets)
 }
@@ -89,7 +89,7 @@ pub(crate) fn find_ruled_range(key: &[u8]) -> Option<KeyRange> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::KeyPattern;
+    use crate::KeyPattern;
     use proptest::prelude::*;
 
     proptest! {

@@ -2,31 +2,31 @@
 //! only instances that should get traffic. This module must not know what their values mean.
 
 use super::KeyRange;
-use crate::model::limits::MESSAGE_BYTES_MAX;
+use crate::limits::MESSAGE_BYTES_MAX;
 use tenure_dial::internal::service_names::{FAILING_PREFIX, MAINTENANCE_PREFIX, SERVICES_PREFIX};
 
 /// Returns the key that keeps the instance with this key from registering.
-pub(crate) fn to_maintenance_key(instance_key: &[u8]) -> Option<Vec<u8>> {
+pub fn to_maintenance_key(instance_key: &[u8]) -> Option<Vec<u8>> {
     Some([MAINTENANCE_PREFIX.as_bytes(), instance_key.strip_prefix(SERVICES_PREFIX.as_bytes())?].concat())
 }
 
 /// Reverses `to_maintenance_key`.
-pub(crate) fn to_instance_key(maintenance_key: &[u8]) -> Option<Vec<u8>> {
+pub fn to_instance_key(maintenance_key: &[u8]) -> Option<Vec<u8>> {
     Some([SERVICES_PREFIX.as_bytes(), maintenance_key.strip_prefix(MAINTENANCE_PREFIX.as_bytes())?].concat())
 }
 
 /// Returns whether `key` and `reason` put the instance with `instance_key` into maintenance.
-pub(crate) fn is_maintenance_entry(instance_key: &[u8], key: &[u8], reason: &[u8]) -> bool {
+pub fn is_maintenance_entry(instance_key: &[u8], key: &[u8], reason: &[u8]) -> bool {
     is_any_maintenance_entry(key, reason) && to_maintenance_key(instance_key).is_some_and(|expected| expected == key)
 }
 
 /// Returns whether `key` and `reason` put any instance into maintenance.
-pub(crate) fn is_any_maintenance_entry(key: &[u8], reason: &[u8]) -> bool {
+pub fn is_any_maintenance_entry(key: &[u8], reason: &[u8]) -> bool {
     reason.len() <= MESSAGE_BYTES_MAX && key.starts_with(MAINTENANCE_PREFIX.as_bytes())
 }
 
 /// Returns the keys of the instances that `range` is about, if it has nothing but keys of maintenance or of failures.
-pub(crate) fn to_instance_range(range: &KeyRange) -> Option<KeyRange> {
+pub fn to_instance_range(range: &KeyRange) -> Option<KeyRange> {
     let prefix =
         [MAINTENANCE_PREFIX, FAILING_PREFIX].into_iter().find(|one| range.start.starts_with(one.as_bytes()))?;
     let replace_prefix =

@@ -2,7 +2,7 @@
 //!
 //! This module must not know what the names stand for.
 
-pub(crate) fn find_closest_name<'a>(name: &str, known: impl Iterator<Item = &'a str>) -> Option<&'a str> {
+pub fn find_closest_name<'a>(name: &str, known: impl Iterator<Item = &'a str>) -> Option<&'a str> {
     // Edit distance is quadratic, so skip very long names.
     if name.len() > 64 {
         return None;

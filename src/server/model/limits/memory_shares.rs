@@ -4,7 +4,7 @@
 //! Invariant: with plenty of memory, no share is below the constant in `limits` that it replaces. This module must not
 //! know how much memory is in use.
 
-use crate::model::limits;
+use crate::limits;
 
 const MIB: u64 = 1 << 20;
 
@@ -12,11 +12,11 @@ const MIB: u64 = 1 << 20;
 const CONNECTION_BYTES: usize = 20 << 10;
 const REQUEST_BYTES: usize = 24 << 10;
 /// A watch, a wait or a hold, with its connection.
-pub(crate) const LONG_REQUEST_BYTES: usize = 28 << 10;
-pub(crate) const WATCH_BYTES: usize = 3 << 10;
+pub const LONG_REQUEST_BYTES: usize = 28 << 10;
+pub const WATCH_BYTES: usize = 3 << 10;
 /// A plan holds the values that it writes, and as many former ones.
-pub(crate) const PLAN_BYTES: usize = 2 * limits::REVERT_BYTES_MAX;
-pub(crate) const SCHEMA_CHECK_BYTES: usize = 4 * limits::CHECKED_BYTES_MAX;
+pub const PLAN_BYTES: usize = 2 * limits::REVERT_BYTES_MAX;
+pub const SCHEMA_CHECK_BYTES: usize = 4 * limits::CHECKED_BYTES_MAX;
 
 const RECORDING_BYTES_MAX: u64 = 64 * MIB;
 const SCHEMA_CACHE_BYTES_MAX: u64 = 128 * MIB;
@@ -24,40 +24,40 @@ const SCHEMA_CACHE_BYTES_MAX: u64 = 128 * MIB;
 const LIMIT_BYTES_PER_WORKER: u64 = 128 * MIB;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct MemoryShares {
+pub struct MemoryShares {
     /// The defaults of the two settings.
-    pub(crate) value_cache_bytes: u64,
-    pub(crate) admission_bytes: u64,
+    pub value_cache_bytes: u64,
+    pub admission_bytes: u64,
     /// How far `admission-bytes` may grow by borrowing. It is 0 if the operator has set the size.
-    pub(crate) admission_ceiling_bytes: u64,
+    pub admission_ceiling_bytes: u64,
     /// The most worker threads to start, unless the operator has chosen their number.
-    pub(crate) workers_max: usize,
-    pub(crate) connections: usize,
+    pub workers_max: usize,
+    pub connections: usize,
     /// Open requests on all connections.
-    pub(crate) requests: usize,
+    pub requests: usize,
     /// Watches, waits and holds. They have less than all requests, so that there is room for short ones.
-    pub(crate) long_request_bytes: u64,
-    pub(crate) watch_buffer_bytes: u64,
-    pub(crate) recording_bytes: u64,
-    pub(crate) plan_bytes: u64,
-    pub(crate) schema_check_bytes: u64,
-    pub(crate) schema_cache_bytes: u64,
-    pub(crate) group_0: GroupShares,
-    pub(crate) other_groups: GroupShares,
+    pub long_request_bytes: u64,
+    pub watch_buffer_bytes: u64,
+    pub recording_bytes: u64,
+    pub plan_bytes: u64,
+    pub schema_check_bytes: u64,
+    pub schema_cache_bytes: u64,
+    pub group_0: GroupShares,
+    pub other_groups: GroupShares,
 }
 
 /// What each of a member's replicas has of its own.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct GroupShares {
+pub struct GroupShares {
     /// `None` means `value-cache-bytes`.
-    pub(crate) value_cache_bytes: Option<u64>,
-    pub(crate) write_behind_bytes: usize,
-    pub(crate) log_cache_bytes: usize,
-    pub(crate) engine_cache_bytes: u64,
-    pub(crate) watch_ring_bytes: usize,
-    pub(crate) watch_catch_ups: usize,
+    pub value_cache_bytes: Option<u64>,
+    pub write_behind_bytes: usize,
+    pub log_cache_bytes: usize,
+    pub engine_cache_bytes: u64,
+    pub watch_ring_bytes: usize,
+    pub watch_catch_ups: usize,
     /// A start reads each log segment into memory as a whole.
-    pub(crate) log_segment_bytes: u64,
+    pub log_segment_bytes: u64,
 }
 
 impl Default for MemoryShares {
@@ -71,7 +71,7 @@ fn to_usize(number: u64) -> usize {
 }
 
 impl MemoryShares {
-    pub(crate) fn for_limit(limit_bytes: u64) -> Self {
+    pub fn for_limit(limit_bytes: u64) -> Self {
         let part = |parts: u64| (limit_bytes / parts / MIB).max(1) * MIB;
         let build_group = |buffer_bytes: u64| GroupShares {
             value_cache_bytes: None,

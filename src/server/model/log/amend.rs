@@ -3,17 +3,17 @@
 //! It must not know when a change is safe.
 
 use super::{Command, Op, Proposal, Txn};
-use crate::model::Caller;
+use crate::Caller;
 
 impl Proposal {
     /// Replaces this with a proposal that changes nothing in its namespace.
-    pub(crate) fn void(&mut self) {
+    pub fn void(&mut self) {
         let command = Command::Txn(Txn::default()).in_namespace(self.command.namespace());
         *self = Self { caller: Caller::System, idempotency: None, command };
     }
 
     /// Keeps what this writes, but no longer asks for any value in the reply.
-    pub(crate) fn drop_reads(&mut self) {
+    pub fn drop_reads(&mut self) {
         // A retry of the request must not get that reply.
         self.idempotency.iter_mut().for_each(|idempotency| idempotency.fingerprint = [0; 16]);
         if let Command::Txn(txn) = self.command.innermost_mut() {
@@ -24,7 +24,7 @@ impl Proposal {
 
 impl Command {
     /// Returns the command without its namespace, fences, message and schema check.
-    pub(crate) fn innermost_mut(&mut self) -> &mut Self {
+    pub fn innermost_mut(&mut self) -> &mut Self {
         let mut command = self;
         while let Self::In { command: inner, .. }
         | Self::Fenced { command: inner, .. }

@@ -1,6 +1,6 @@
 //! The commands that change users, roles and tokens.
 
-use crate::model::{KeyRange, NamedTokenId, PasswordHash, Permission, TokenHash};
+use crate::{KeyRange, NamedTokenId, PasswordHash, Permission, TokenHash};
 use serde::{Deserialize, Serialize};
 
 /// A change to users, roles or tokens. New variants must be appended.
@@ -87,7 +87,7 @@ pub enum AuthCommand {
 
 impl AuthCommand {
     /// Returns the changes in an `All`, or else the command itself.
-    pub(crate) fn list_changes(&self) -> &[Self] {
+    pub fn list_changes(&self) -> &[Self] {
         if let Self::All { changes } = self { changes } else { std::slice::from_ref(self) }
     }
 }

@@ -1,11 +1,11 @@
 //! Commands, the proposal that carries a command, and the batch of proposals that forms one log entry.
 
 use super::{AuthCommand, NamespaceCommand, NamespaceLimits, Op, Txn};
-use crate::model::codec::Since;
-use crate::model::group::moves::MoveId;
-use crate::model::group::{GroupCommand, GroupId};
-use crate::model::namespace::DEFAULT_ID;
-use crate::model::{
+use crate::codec::Since;
+use crate::group::moves::MoveId;
+use crate::group::{GroupCommand, GroupId};
+use crate::namespace::DEFAULT_ID;
+use crate::{
     Caller, DeleteReason, Fence, Idempotency, LeaseId, LeaseLabel, LeaseRemaining, LeaseStart, NamespaceId, Revert,
     Revision,
 };
@@ -179,7 +179,7 @@ pub enum LeasePolicy {
 }
 
 impl LeasePolicy {
-    pub(crate) fn from_keep_flag(keep_leases: bool) -> Self {
+    pub fn from_keep_flag(keep_leases: bool) -> Self {
         if keep_leases { Self::Keep } else { Self::Drop }
     }
 }
@@ -196,7 +196,7 @@ pub enum RestoreKind {
 
 impl Batch {
     /// Returns the restore that this entry consists of, with its namespace.
-    pub(crate) fn find_restore(&self) -> Option<(NamespaceId, Restore)> {
+    pub fn find_restore(&self) -> Option<(NamespaceId, Restore)> {
         let [Proposal { command, .. }] = &self.proposals[..] else { return None };
         let Command::Restore(restore) = command.without_namespace() else { return None };
         Some((command.namespace(), *restore))
@@ -204,19 +204,19 @@ impl Batch {
 
     /// Whether applying this entry may take access away from anybody. `has_auth` says whether any namespace has
     /// authentication on already.
-    pub(crate) fn may_restrict_access(&self, has_auth: bool) -> bool {
+    pub fn may_restrict_access(&self, has_auth: bool) -> bool {
         self.proposals.iter().any(|proposal| proposal.command.may_restrict_access(has_auth))
     }
 
-    pub(crate) fn restore_kind(&self) -> RestoreKind {
+    pub fn restore_kind(&self) -> RestoreKind {
         self.find_restore().unwrap_or_default().1.kind
     }
 
-    pub(crate) fn kept_present(&self) -> Option<KeptPresent> {
+    pub fn kept_present(&self) -> Option<KeptPresent> {
         self.find_restore()?.1.present
     }
 
-    pub(crate) fn lease_policy(&self) -> LeasePolicy {
+    pub fn lease_policy(&self) -> LeasePolicy {
         self.find_restore().unwrap_or_default().1.leases
     }
 }
@@ -228,12 +228,12 @@ impl Command {
     }
 
     /// Returns the namespace that the command runs in.
-    pub(crate) fn namespace(&self) -> NamespaceId {
+    pub fn namespace(&self) -> NamespaceId {
         if let Self::In { namespace, .. } = self { *namespace } else { DEFAULT_ID }
     }
 
     /// Returns the command that `in_namespace` was called on.
-    pub(crate) fn without_namespace(&self) -> &Self {
+    pub fn without_namespace(&self) -> &Self {
         if let Self::In { command, .. } = self { command } else { self }
     }
 
@@ -249,20 +249,20 @@ impl Command {
     }
 
     /// Adds a message, unless the command can create no revision.
-    pub(crate) fn with_message(self, message: Option<&str>) -> Self {
+    pub fn with_message(self, message: Option<&str>) -> Self {
         match message.filter(|_| self.can_carry_message()) {
             Some(message) => Self::Annotated { message: message.to_owned(), command: Box::new(self) },
             None => self,
         }
     }
 
-    pub(crate) fn can_carry_message(&self) -> bool {
+    pub fn can_carry_message(&self) -> bool {
         let command = if let Self::Fenced { command, .. } = self { command } else { self };
         matches!(command, Self::Txn(_) | Self::Revert(_) | Self::Reverts(_) | Self::LeaseRevoke { .. })
     }
 
     /// Whether the command renews or releases something, or logs a user in. A full queue refuses these last.
-    pub(crate) fn is_essential(&self) -> bool {
+    pub fn is_essential(&self) -> bool {
         match self {
             Self::In { command, .. }
             | Self::Fenced { command, .. }
@@ -275,7 +275,7 @@ impl Command {
     }
 
     /// Returns the reverts that the command consists of, if any.
-    pub(crate) fn list_reverts(&self) -> &[Revert] {
+    pub fn list_reverts(&self) -> &[Revert] {
         match self {
             Self::Revert(revert) => std::slice::from_ref(revert),
             Self::Reverts(reverts) => reverts,
@@ -284,7 +284,7 @@ impl Command {
     }
 
     /// Returns whether the command touches only the keys that it names individually.
-    pub(crate) fn touches_only_single_keys(&self) -> bool {
+    pub fn touches_only_single_keys(&self) -> bool {
         match self {
             Self::Txn(txn) => txn.touches_only_single_keys(),
             Self::Fenced { command, .. }
@@ -319,7 +319,7 @@ impl Command {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::{KeyRange, RangeOp};
+    use crate::{KeyRange, RangeOp};
 
     #[test]
     fn range_commands_do_not_count_as_single_key_commands() {

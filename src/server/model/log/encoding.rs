@@ -5,17 +5,17 @@
 //! version 1, in which the proposals share the batch's byte and some commands have the forms of `level4`.
 
 use super::{Batch, Proposal, level4};
-use crate::model::{Fault, codec, limits};
+use crate::{Fault, codec, limits};
 
 /// The version from which every command has a tag of its own.
 const OWN_TAGS: u8 = 5;
 
 impl Proposal {
-    pub(crate) fn encode(&self) -> Result<Vec<u8>, Fault> {
+    pub fn encode(&self) -> Result<Vec<u8>, Fault> {
         codec::encode_from(OWN_TAGS, self)
     }
 
-    pub(crate) fn decode(bytes: &[u8]) -> Result<Self, Fault> {
+    pub fn decode(bytes: &[u8]) -> Result<Self, Fault> {
         let (proposal, rest) = Self::decode_first(bytes)?;
         codec::require_end("a proposal", rest).map(|()| proposal)
     }
@@ -52,7 +52,7 @@ impl Batch {
 }
 
 /// Builds the bytes of a batch from the results of `Proposal::encode`.
-pub(crate) fn join_proposals<'a>(
+pub fn join_proposals<'a>(
     proposed_at_ms: u64,
     wall_ms: u64,
     proposals: impl ExactSizeIterator<Item = &'a [u8]> + Clone,
@@ -66,9 +66,9 @@ pub(crate) fn join_proposals<'a>(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::group::GroupCommand;
-    use crate::model::log::{AuthCommand, Command, KeptPresent, LeasePolicy, Restore, RestoreKind};
-    use crate::model::{Caller, KeyRange};
+    use crate::group::GroupCommand;
+    use crate::log::{AuthCommand, Command, KeptPresent, LeasePolicy, Restore, RestoreKind};
+    use crate::{Caller, KeyRange};
 
     fn propose(command: Command) -> Proposal {
         Proposal { caller: Caller::System, idempotency: None, command }

@@ -12,9 +12,9 @@
 //! Invariants: nothing else knows these forms, and they are only read.
 
 use super::{AuthCommand, Batch, Command, LeasePolicy, NamespaceCommand, Proposal, RestoreKind};
-use crate::model::group::GroupCommand;
-use crate::model::namespace::DEFAULT_ID;
-use crate::model::{Fault, KeyRange, TokenHash, codec};
+use crate::group::GroupCommand;
+use crate::namespace::DEFAULT_ID;
+use crate::{Fault, KeyRange, TokenHash, codec};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD_NO_PAD;
 

@@ -14,10 +14,10 @@ mod txn;
 
 pub use auth::AuthCommand;
 pub use command::{Batch, Command, KeptPresent, Proposal, Restore, SchemaCheck};
-pub(crate) use command::{LeasePolicy, RestoreKind};
-pub(crate) use encoding::join_proposals;
+pub use command::{LeasePolicy, RestoreKind};
+pub use encoding::join_proposals;
 pub use namespace::{NamespaceCommand, NamespaceLimits};
-pub(crate) use reply::TxnReply;
+pub use reply::TxnReply;
 pub use reply::{OpReply, Outcome, Reply};
-pub(crate) use txn::ReleasedAfter;
+pub use txn::ReleasedAfter;
 pub use txn::{Op, Txn};

@@ -1,7 +1,7 @@
 //! The commands that change the set of namespaces and their guests, and a namespace's limits.
 
-use crate::model::NamespaceId;
-use crate::model::namespace::NamespaceColor;
+use crate::NamespaceId;
+use crate::namespace::NamespaceColor;
 use serde::{Deserialize, Serialize};
 
 /// The resource limits of a namespace.

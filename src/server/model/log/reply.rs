@@ -1,7 +1,7 @@
 //! The results of applying commands. Replies are deterministic and may be stored for idempotent replay.
 
-use crate::model::codec::Since;
-use crate::model::{KeyValue, LeaseId, RangeReply, Rejection, Revision};
+use crate::codec::Since;
+use crate::{KeyValue, LeaseId, RangeReply, Rejection, Revision};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
@@ -17,7 +17,7 @@ pub struct Outcome {
 }
 
 impl Outcome {
-    pub(crate) fn new(result: Result<Reply, Rejection>) -> Self {
+    pub fn new(result: Result<Reply, Rejection>) -> Self {
         Self { result, replayed: false, placement_version: 0 }
     }
 }

@@ -1,7 +1,7 @@
 //! Transactions and their operations.
 
-use crate::model::codec::Since;
-use crate::model::{Compare, KeyRange, LeaseChoice, LeaseId, LeaseLabel, PutOp, RangeOp, Rate, Revision};
+use crate::codec::Since;
+use crate::{Compare, KeyRange, LeaseChoice, LeaseId, LeaseLabel, PutOp, RangeOp, Rate, Revision};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 

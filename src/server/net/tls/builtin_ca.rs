@@ -1,7 +1,6 @@
 //! A built-in CA for users who have none. It creates the CA, and issues and revokes certificates.
 
 use super::{CertificateInfo, TlsError, parse_certificate};
-use crate::env::clock::TIMESTAMP_MAX_MS;
 use rcgen::{
     BasicConstraints, CertificateParams, CertificateRevocationListParams, DnType, ExtendedKeyUsagePurpose, IsCa,
     Issuer, KeyIdMethod, KeyPair, KeyUsagePurpose, PKCS_ECDSA_P256_SHA256, RevokedCertParams, SanType, SerialNumber,
@@ -10,6 +9,7 @@ use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use tenure_dial::{name_key_type, read_certificates, read_key};
+use tenure_env::clock::TIMESTAMP_MAX_MS;
 use x509_parser::prelude::{CertificateRevocationList, FromDer, X509Certificate};
 
 /// Certificates are backdated by this much, so that they are valid at once despite clock skew.

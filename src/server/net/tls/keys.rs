@@ -30,7 +30,7 @@ fn build_endorsement_payload(shown: u128) -> Vec<u8> {
 /// Verifies an endorsement from `sign_endorsement`, and returns the hash of the member key that signed it. `shown` is
 /// the key hash of the certificate that the peer presented.
 #[must_use]
-pub(crate) fn verify_endorsement(vouched: &str, shown: u128) -> Option<u128> {
+pub fn verify_endorsement(vouched: &str, shown: u128) -> Option<u128> {
     let bytes = BASE64_URL_SAFE_NO_PAD.decode(vouched).ok()?;
     let (public, signature) = bytes.split_first_chunk()?;
     let public = PublicKey(*public);
@@ -38,17 +38,17 @@ pub(crate) fn verify_endorsement(vouched: &str, shown: u128) -> Option<u128> {
 }
 
 /// A member key's signature over a statement.
-pub(crate) type Signature = [u8; 64];
+pub type Signature = [u8; 64];
 
 impl PublicKey {
     #[must_use]
-    pub(crate) fn hash(self) -> u128 {
+    pub fn hash(self) -> u128 {
         hash_public_key(&self.0)
     }
 
     /// Whether `signature` is this key's valid signature over `statement`.
     #[must_use]
-    pub(crate) fn has_signed(self, statement: &[u8], signature: &Signature) -> bool {
+    pub fn has_signed(self, statement: &[u8], signature: &Signature) -> bool {
         let algorithms = super::crypto_provider().signature_verification_algorithms.all;
         let algorithm = algorithms.iter().find(|algorithm| algorithm.signature_alg_id() == alg_id::ED25519);
         algorithm.is_some_and(|algorithm| algorithm.verify_signature(&self.0, statement, signature).is_ok())
@@ -97,7 +97,7 @@ impl MemberKey {
         Ok(BASE64_URL_SAFE_NO_PAD.encode([&self.public.0[..], &signature].concat()))
     }
 
-    pub(crate) fn to_pem(&self) -> String {
+    pub fn to_pem(&self) -> String {
         self.pair.serialize_pem()
     }
 

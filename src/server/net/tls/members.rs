@@ -33,7 +33,7 @@ pub struct MemberTls {
 
 /// The TLS configuration for outgoing calls. It is current until the certificates are reloaded.
 #[derive(Debug, Clone)]
-pub(crate) struct OutgoingTls {
+pub struct OutgoingTls {
     pub tls: ClientTls,
     /// The endorsement to send along if the presented key is not this member's own.
     pub vouched: Option<String>,
@@ -68,7 +68,7 @@ impl LoadedTls {
     ///
     /// # Errors
     /// The same as for `load`.
-    pub(crate) fn load_for_members(files: &ServerFiles, key: &MemberKey) -> Result<Self, TlsError> {
+    pub fn load_for_members(files: &ServerFiles, key: &MemberKey) -> Result<Self, TlsError> {
         let served = Self::load(files)?;
         let path = files.client_authorities.as_deref().unwrap_or(Path::new(""));
         let authority = Arc::new(TrustStore::load(path)?);
@@ -82,7 +82,7 @@ impl MemberTls {
     ///
     /// # Errors
     /// The key cannot be used.
-    pub(crate) fn new(key: Arc<MemberKey>) -> Result<Self, TlsError> {
+    pub fn new(key: Arc<MemberKey>) -> Result<Self, TlsError> {
         let served =
             watch::Sender::new(Arc::new(LoadedTls::from_member_key(key.to_certified_key(&crypto_provider())?)?));
         Ok(Self { key, config: served.subscribe(), is_by_authority: false })
@@ -90,19 +90,19 @@ impl MemberTls {
 
     /// Creates a configuration that uses the certificates from `load_for_members`.
     #[must_use]
-    pub(crate) fn from_ca_config(key: Arc<MemberKey>, served: watch::Receiver<Arc<LoadedTls>>) -> Self {
+    pub fn from_ca_config(key: Arc<MemberKey>, served: watch::Receiver<Arc<LoadedTls>>) -> Self {
         Self { key, config: served, is_by_authority: true }
     }
 
     #[must_use]
-    pub(crate) fn key(&self) -> &Arc<MemberKey> {
+    pub fn key(&self) -> &Arc<MemberKey> {
         &self.key
     }
 
     /// Returns the TLS configuration of the peer port. Without a CA it also accepts plaintext, and other modules decide
     /// what such a peer may do.
     #[must_use]
-    pub(crate) fn server_tls(&self) -> ServerTls {
+    pub fn server_tls(&self) -> ServerTls {
         ServerTls::new(self.config.clone(), !self.is_by_authority)
     }
 
@@ -111,7 +111,7 @@ impl MemberTls {
     ///
     /// # Errors
     /// None are known.
-    pub(crate) fn build_outgoing_tls(&self, known: Option<u128>) -> Result<OutgoingTls, TlsError> {
+    pub fn build_outgoing_tls(&self, known: Option<u128>) -> Result<OutgoingTls, TlsError> {
         let by = Arc::clone(&self.config.borrow());
         let Some(OutgoingConfig { authority, endorsement: vouched }) = &by.outgoing else {
             return Err(tls_setup_error("there is no key"));
@@ -133,13 +133,13 @@ impl MemberTls {
 
     /// Returns the endorsement that links this member's certificate to its member key.
     #[must_use]
-    pub(crate) fn endorsement(&self) -> Option<String> {
+    pub fn endorsement(&self) -> Option<String> {
         self.config.borrow().outgoing.as_ref().and_then(|calls| calls.endorsement.clone())
     }
 
     /// Whether `calling` is still current, that is, the certificates have not been reloaded since.
     #[must_use]
-    pub(crate) fn is_outgoing_tls_current(&self, calling: &OutgoingTls) -> bool {
+    pub fn is_outgoing_tls_current(&self, calling: &OutgoingTls) -> bool {
         Arc::ptr_eq(&self.config.borrow(), &calling.source)
     }
 }

@@ -13,13 +13,13 @@ mod suites;
 
 pub use builtin_ca::{Authority, Holder, Issued, Validity, self_signed};
 pub use keys::MemberKey;
-pub(crate) use keys::{PublicKey, Signature, verify_endorsement};
-pub(crate) use members::{MemberTls, OutgoingTls};
+pub use keys::{PublicKey, Signature, verify_endorsement};
+pub use members::{MemberTls, OutgoingTls};
 pub use server::{Certificate, Naming};
-pub(crate) use server::{ClientAuth, LoadedTls, ServerFiles, ServerTls};
+pub use server::{ClientAuth, LoadedTls, ServerFiles, ServerTls};
 pub use suites::Version;
-pub(crate) use suites::Versions;
-pub(crate) use tenure_dial::is_plaintext_peer;
+pub use suites::Versions;
+pub use tenure_dial::is_plaintext_peer;
 pub use tenure_dial::{
     CertificateInfo, ClientFiles, ClientTls, TlsError, explain, format_unix_seconds, parse_certificate,
     read_certificates, read_key,
@@ -29,7 +29,7 @@ use rustls::crypto::CryptoProvider;
 use tenure_dial::crypto_provider;
 
 /// Installs the process-wide default crypto provider, for libraries that rely on it.
-pub(crate) fn install_crypto_provider() {
+pub fn install_crypto_provider() {
     // An error means that an earlier call has installed the same provider.
     CryptoProvider::install_default(CryptoProvider::clone(&crypto_provider())).ok();
 }

@@ -27,7 +27,7 @@ use x509_parser::{parse_x509_certificate, parse_x509_crl};
 
 /// Whether clients must present a certificate.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(crate) enum ClientAuth {
+pub enum ClientAuth {
     /// Clients are not asked for a certificate.
     #[default]
     None,
@@ -38,7 +38,7 @@ pub(crate) enum ClientAuth {
 
 /// The files and options of a port's TLS configuration.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct ServerFiles {
+pub struct ServerFiles {
     pub certificate: PathBuf,
     pub key: PathBuf,
     /// The CAs that may issue client certificates.
@@ -56,14 +56,14 @@ pub(crate) struct ServerFiles {
 
 impl ServerFiles {
     /// Returns every file that this configuration reads.
-    pub(crate) fn paths(&self) -> impl Iterator<Item = &Path> {
+    pub fn paths(&self) -> impl Iterator<Item = &Path> {
         let optional = [&self.client_authorities, &self.revocations].into_iter().flatten();
         [&self.certificate, &self.key].into_iter().chain(optional).map(PathBuf::as_path)
     }
 }
 
 /// A port's loaded TLS configuration.
-pub(crate) struct LoadedTls {
+pub struct LoadedTls {
     pub(super) config: Arc<ServerConfig>,
     pub(super) certified_key: Arc<CertifiedKey>,
     pub(super) verifier: Option<Arc<dyn ClientCertVerifier>>,
@@ -92,7 +92,7 @@ impl fmt::Debug for LoadedTls {
 impl LoadedTls {
     /// # Errors
     /// A file cannot be read or has the wrong content, or two files do not match.
-    pub(crate) fn load(files: &ServerFiles) -> Result<Self, TlsError> {
+    pub fn load(files: &ServerFiles) -> Result<Self, TlsError> {
         let provider = restrict_cipher_suites(crypto_provider(), &files.suites).map_err(TlsError::new)?;
         let shown = Arc::new(read_certified_key(&files.certificate, &files.key)?);
         let own = parse_certificate(&shown.cert[0]).map_err(|why| TlsError::for_file(&files.certificate, why))?;
@@ -333,7 +333,7 @@ impl Certificate {
 
 /// The TLS configuration of a port. It changes when certificate files are reloaded.
 #[derive(Debug, Clone)]
-pub(crate) struct ServerTls {
+pub struct ServerTls {
     config: watch::Receiver<Arc<LoadedTls>>,
     allow_plaintext: bool,
 }
@@ -344,17 +344,17 @@ type Chain = Vec<CertificateDer<'static>>;
 impl ServerTls {
     /// With `plaintext_too`, the port also accepts connections without TLS.
     #[must_use]
-    pub(crate) fn new(served: watch::Receiver<Arc<LoadedTls>>, plaintext_too: bool) -> Self {
+    pub fn new(served: watch::Receiver<Arc<LoadedTls>>, plaintext_too: bool) -> Self {
         Self { config: served, allow_plaintext: plaintext_too }
     }
 
-    pub(in crate::net) fn allows_plaintext(&self) -> bool {
+    pub(crate) fn allows_plaintext(&self) -> bool {
         self.allow_plaintext
     }
 
     /// Runs the handshake and returns the client's certificate chain. An error comes with the TCP stream, so that the
     /// client can still read the alert.
-    pub(in crate::net) async fn accept(
+    pub(crate) async fn accept(
         &self,
         stream: TcpStream,
     ) -> Result<(TlsStream<TcpStream>, Chain), (io::Error, TcpStream)> {
@@ -365,7 +365,7 @@ impl ServerTls {
     }
 
     /// Completes when the client's certificate is revoked.
-    pub(in crate::net) async fn wait_for_revocation(mut self, chain: Chain) {
+    pub(crate) async fn wait_for_revocation(mut self, chain: Chain) {
         // A client without a certificate can never be revoked.
         while !chain.is_empty() && self.config.changed().await.is_ok() {
             let served = Arc::clone(&self.config.borrow_and_update());

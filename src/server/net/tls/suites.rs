@@ -11,7 +11,7 @@ pub enum Version {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Versions {
+pub struct Versions {
     pub min: Version,
     pub max: Version,
 }
@@ -70,7 +70,7 @@ pub(super) fn restrict_cipher_suites(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::net::tls::crypto_provider;
+    use crate::tls::crypto_provider;
 
     fn list_enabled_tls12_suites(names: &[&str]) -> Result<Vec<String>, String> {
         let names: Vec<String> = names.iter().map(|name| (*name).to_owned()).collect();

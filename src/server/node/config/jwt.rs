@@ -1,10 +1,10 @@
 //! Settings for signed tokens (JWT): those of an identity provider, and etcd-style tokens.
 
 use super::{SettingsParser, parse};
-use crate::env::parse_duration;
-use crate::service::auth::jwt::{ProviderSettings, Rules, SignMethod};
 use std::path::PathBuf;
 use std::time::Duration;
+use tenure_env::parse_duration;
+use tenure_service::auth::jwt::{ProviderSettings, Rules, SignMethod};
 
 /// The options of etcd's `--auth-token=jwt,…`.
 #[derive(Debug, Clone, PartialEq, Eq)]

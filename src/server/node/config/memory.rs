@@ -3,9 +3,9 @@
 //! This module must not know how much memory is in use.
 
 use super::{Settings, Source, parse};
-use crate::model::limits;
-use crate::model::limits::memory_shares::MemoryShares;
-use crate::telemetry::memory::MemoryLimits;
+use tenure_model::limits;
+use tenure_model::limits::memory_shares::MemoryShares;
+use tenure_telemetry::memory::MemoryLimits;
 
 const MIB: u64 = 1 << 20;
 /// With less, an empty member would be close to refusing writes.
@@ -23,7 +23,7 @@ pub(super) fn parse_limit(text: &str) -> Result<Option<u64>, String> {
 
 impl Settings {
     /// Lowers the default sizes to fit the memory limit of this process.
-    pub(in crate::node) fn fit_into_memory(self) -> Self {
+    pub(crate) fn fit_into_memory(self) -> Self {
         let limit_bytes = MemoryLimits::read(self.memory_limit).lowest_bytes();
         self.fit_into(limit_bytes.unwrap_or(u64::MAX))
     }
@@ -60,7 +60,7 @@ impl Settings {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::node::config::{Config, Layers};
+    use crate::config::{Config, Layers};
 
     fn fit(set: &[(&'static str, &str)], limit_mib: u64) -> Settings {
         let flags = set.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect();

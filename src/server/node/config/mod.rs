@@ -27,19 +27,19 @@ pub(crate) use tls::{Tls, TlsMode};
 
 use super::data_dir::identity;
 use super::tasks::audit_writer::Target as AuditTarget;
-use crate::backup::Retention;
-use crate::env::parse_duration;
-use crate::model::limits;
-use crate::model::limits::memory_shares::MemoryShares;
-use crate::net::Proxies;
-use crate::net::tls::Naming;
-use crate::service::audit::{AuditOptions, AuditedReads};
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::fmt::{self, Display};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
+use tenure_backup::Retention;
+use tenure_env::parse_duration;
+use tenure_model::limits;
+use tenure_model::limits::memory_shares::MemoryShares;
+use tenure_net::Proxies;
+use tenure_net::tls::Naming;
+use tenure_service::audit::{AuditOptions, AuditedReads};
 use thiserror::Error;
 
 /// Read when it exists and no other file is named.
@@ -99,7 +99,7 @@ impl Layers {
         named: Option<&Path>,
     ) -> Result<Self, ConfigError> {
         let path = named.unwrap_or(Path::new(DEFAULT_FILE));
-        let file = match crate::env::read_small_text(path) {
+        let file = match tenure_env::read_small_text(path) {
             Ok(text) => Some(ConfigFile { path: path.to_owned(), text }),
             Err(error) if named.is_none() && error.kind() == std::io::ErrorKind::NotFound => None,
             Err(error) => return Err(ConfigError::from_problem(format!("{}: {error}", path.display()))),

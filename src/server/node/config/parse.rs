@@ -2,15 +2,15 @@
 
 use super::address::{self, PEER_PORT};
 use super::{AutoCompact, ElectionTimeout, LogFormat};
-use crate::env::parse_duration;
-use crate::model::KeyRange;
-use crate::model::namespace::{check_hosts, check_name};
-use crate::service::Invitation;
-use crate::service::audit::AuditedReads;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 use tenure_dial::Address;
+use tenure_env::parse_duration;
+use tenure_model::KeyRange;
+use tenure_model::namespace::{check_hosts, check_name};
+use tenure_service::Invitation;
+use tenure_service::audit::AuditedReads;
 
 const NAME_BYTES_MAX: usize = 256;
 

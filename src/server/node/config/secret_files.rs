@@ -8,7 +8,7 @@ const OTHERS_MAY_READ: u32 = 0o004;
 const OTHERS_MAY_ENTER: u32 = 0o001;
 
 /// Whether every user can read a file. Access for its group is how keys are shared on purpose.
-pub(in crate::node) fn is_world_readable(file: &Path) -> bool {
+pub(crate) fn is_world_readable(file: &Path) -> bool {
     let Ok(file) = file.canonicalize() else { return false };
     let allows = |path: &Path, bit: u32| std::fs::metadata(path).is_ok_and(|found| found.mode() & bit != 0);
     allows(&file, OTHERS_MAY_READ) && file.ancestors().skip(1).all(|folder| allows(folder, OTHERS_MAY_ENTER))
@@ -16,7 +16,7 @@ pub(in crate::node) fn is_world_readable(file: &Path) -> bool {
 
 impl Settings {
     /// Returns the files that must stay secret, each with the setting that names it.
-    pub(in crate::node) fn list_secret_files(&self) -> Vec<(&'static str, PathBuf)> {
+    pub(crate) fn list_secret_files(&self) -> Vec<(&'static str, PathBuf)> {
         let named = |name: &'static str| {
             let shown = self.shown.iter().find(|shown| shown.name == name && !shown.value.is_empty())?;
             Some((name, PathBuf::from(&shown.value)))

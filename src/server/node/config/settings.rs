@@ -4,15 +4,15 @@ use super::{
     AuditTarget, AutoCompact, Backup, Config, ConfigError, ElectionTimeout, Forming, LogFormat, MetricsAddress, Oidc,
     OwnTokenFiles, SettingsParser, ShownSetting, Tls, TlsMode,
 };
-use crate::model::limits::memory_shares::MemoryShares;
-use crate::net::Proxies;
-use crate::net::tls::{ClientAuth, Naming, ServerFiles};
-use crate::service::Invitation;
-use crate::service::audit::AuditOptions;
-use crate::service::auth::{OpenAccess, OpenPolicy};
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
+use tenure_model::limits::memory_shares::MemoryShares;
+use tenure_net::Proxies;
+use tenure_net::tls::{ClientAuth, Naming, ServerFiles};
+use tenure_service::Invitation;
+use tenure_service::audit::AuditOptions;
+use tenure_service::auth::{OpenAccess, OpenPolicy};
 
 /// Settings that have been parsed and agree with each other.
 #[derive(Debug, Clone)]

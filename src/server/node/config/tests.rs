@@ -1,7 +1,7 @@
 //! Tests for the layering, validation and error messages of the settings.
 
 use super::*;
-use crate::env::parse_duration;
+use tenure_env::parse_duration;
 
 fn to_string_map(pairs: &[(&str, &str)]) -> BTreeMap<String, String> {
     pairs.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect()
@@ -38,7 +38,7 @@ fn defaults_are_the_documented_limits() {
     let reserve = KEYS.iter().find(|key| key.name == "disk-reserve-bytes").unwrap().default;
     assert_eq!(parse::bytes(reserve), Ok(limits::DISK_RESERVE_BYTES_DEFAULT));
     assert_eq!(checked.max_request_bytes, limits::REQUEST_BYTES_MAX);
-    assert_eq!(checked.shutdown_timeout, Duration::from_secs(limits::SHUTDOWN_S));
+    assert_eq!(checked.shutdown_timeout, Duration::from_secs(15));
     assert_eq!(checked.auto_compact, AutoCompact::Room);
     assert_eq!(checked.election_timeout.min, Duration::from_millis(300));
     assert_eq!(checked.log_format, LogFormat::Auto);

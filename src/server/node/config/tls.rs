@@ -1,8 +1,8 @@
 //! Parses the TLS settings and checks the constraints between them.
 
 use super::{SettingsParser, parse};
-use crate::net::tls::{ClientAuth, Naming, ServerFiles, Version, Versions};
 use std::path::PathBuf;
+use tenure_net::tls::{ClientAuth, Naming, ServerFiles, Version, Versions};
 
 /// Which connections the client port accepts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -3,15 +3,15 @@
 //! These are only warnings, because a settings file may be checked on another host than the one that runs it.
 
 use super::{KEYS, Settings};
-use crate::backup::find_key_problem;
 use std::path::Path;
+use tenure_backup::find_key_problem;
 
 /// The domains of object stores' endpoints, which people paste in place of a bucket's name.
 const PROVIDER_DOMAINS: [&str; 4] =
     [".amazonaws.com", ".googleapis.com", ".core.windows.net", ".r2.cloudflarestorage.com"];
 
 impl Settings {
-    pub(in crate::node) fn setting_text(&self, name: &str) -> &str {
+    pub(crate) fn setting_text(&self, name: &str) -> &str {
         self.shown.iter().find(|shown| shown.name == name).map_or("", |shown| &shown.value)
     }
 

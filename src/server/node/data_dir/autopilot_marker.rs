@@ -9,16 +9,16 @@ use std::io;
 use std::path::Path;
 use tenure_dial::internal::sync_dir;
 
-pub(in crate::node) fn create(root: &Path) -> io::Result<()> {
+pub(crate) fn create(root: &Path) -> io::Result<()> {
     File::create(root.join(AUTOPILOT_MARKER))?;
     sync_dir(root)
 }
 
-pub(in crate::node) fn exists(root: &Path) -> bool {
+pub(crate) fn exists(root: &Path) -> bool {
     root.join(AUTOPILOT_MARKER).exists()
 }
 
 /// The removal need not be durable, because a repeated request to turn autopilot on changes nothing.
-pub(in crate::node) fn remove(root: &Path) -> io::Result<()> {
+pub(crate) fn remove(root: &Path) -> io::Result<()> {
     fs::remove_file(root.join(AUTOPILOT_MARKER))
 }

@@ -13,13 +13,13 @@ use std::io;
 use std::path::Path;
 use tenure_dial::internal::sync_dir;
 
-pub(in crate::node) fn mark_departed(root: &Path) -> io::Result<()> {
+pub(crate) fn mark_departed(root: &Path) -> io::Result<()> {
     File::create(root.join(DEPARTED_MARKER))?;
     sync_dir(root)
 }
 
 /// Empties a directory that has the marker. Returns whether it had.
-pub(in crate::node) fn clear_if_departed(data: &DataDir) -> io::Result<bool> {
+pub(crate) fn clear_if_departed(data: &DataDir) -> io::Result<bool> {
     let marker = data.root.join(DEPARTED_MARKER);
     if !marker.try_exists()? {
         return Ok(false);

@@ -4,15 +4,15 @@
 //! Invariants: this only reads, and it never keeps an existing store from starting.
 
 use super::identity;
-use crate::node::config::{Settings, Source};
-use crate::node::error::{NodeError, setting_error};
+use crate::config::{Settings, Source};
+use crate::error::{NodeError, setting_error};
 use std::io;
 use std::path::{Path, PathBuf};
 
 const IMPORT_HINT: &str = "copy the keys from the running etcd with `tenure import --from-etcd URL`";
 
 /// Fails if this start would create a store where etcd, given the same flags, would have found its data.
-pub(in crate::node) fn refuse_new_store_in_place_of_etcd(config: &Settings) -> Result<(), NodeError> {
+pub(crate) fn refuse_new_store_in_place_of_etcd(config: &Settings) -> Result<(), NodeError> {
     let dir = config.data_dir.display();
     match (identity::exists_in(&config.data_dir), holds_etcd_data(&config.data_dir)) {
         (true, true) => {

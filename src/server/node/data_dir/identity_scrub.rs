@@ -4,17 +4,17 @@
 use super::identity::{self, DataDir};
 use super::member_key;
 use super::permissions::GROUPS_DIR;
-use crate::model::group::GroupId;
-use crate::net::tls::MemberKey;
-use crate::raft::MendFiles;
 use std::fmt::Display;
 use std::sync::{Arc, Weak};
+use tenure_model::group::GroupId;
+use tenure_net::tls::MemberKey;
+use tenure_raft::MendFiles;
 
 #[derive(Debug)]
-pub(in crate::node) struct IdentityFiles {
+pub(crate) struct IdentityFiles {
     /// Weak, so that the directory's lock goes with the member.
-    pub(in crate::node) data: Weak<DataDir>,
-    pub(in crate::node) key: Arc<MemberKey>,
+    pub(crate) data: Weak<DataDir>,
+    pub(crate) key: Arc<MemberKey>,
 }
 
 impl MendFiles for IdentityFiles {

@@ -3,21 +3,21 @@
 
 use super::identity;
 use super::permissions::GROUPS_DIR;
-use crate::backup::remove_scratch_dir;
-use crate::model::Fault;
-use crate::model::group::{GROUP_0, GroupId};
-use crate::node::recovery::{backup_reader, backups};
-use crate::service::erasure::{Duty, LooseFiles, OtherReplica};
+use crate::recovery::{backup_reader, backups};
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
+use tenure_backup::remove_scratch_dir;
 use tenure_dial::internal::{create_temp_file, sync_dir};
+use tenure_model::Fault;
+use tenure_model::group::{GROUP_0, GroupId};
+use tenure_service::erasure::{Duty, LooseFiles, OtherReplica};
 
 #[derive(Debug)]
-pub(in crate::node) struct DataDirFiles {
-    pub(in crate::node) root: PathBuf,
-    pub(in crate::node) cluster_id: u64,
-    pub(in crate::node) has_backup_location: bool,
+pub(crate) struct DataDirFiles {
+    pub(crate) root: PathBuf,
+    pub(crate) cluster_id: u64,
+    pub(crate) has_backup_location: bool,
 }
 
 impl DataDirFiles {

@@ -4,28 +4,28 @@
 
 use super::identity::read_uncached;
 use super::permissions::{KEY_COPY_FILE, KEY_FILE, PEERS_FILE};
-use crate::env::TaskSet;
-use crate::machine::levels;
-use crate::model::codec;
-use crate::net::tls::{MemberKey, TlsError};
-use crate::node::error::{NodeError, setting_error};
-use crate::node::ports::certificates::write_private_file;
-use crate::peer::{Introduction, JoinTimeKeys};
-use crate::raft::{Change, Consensus, Incarnation, Member, MemberId};
-use crate::storage::disk::is_host_error;
+use crate::error::{NodeError, setting_error};
+use crate::ports::certificates::write_private_file;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
+use tenure_env::TaskSet;
+use tenure_machine::levels;
+use tenure_model::codec;
+use tenure_net::tls::{MemberKey, TlsError};
+use tenure_peer::{Introduction, JoinTimeKeys};
+use tenure_raft::{Change, Consensus, Incarnation, Member, MemberId};
+use tenure_storage::disk::is_host_error;
 
 /// Timeout for the membership change that registers the key.
 const CHANGE_TIMEOUT: Duration = Duration::from_millis(2_500);
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
 
 /// Loads this member's key from either copy, or generates it if there is none.
-pub(in crate::node) fn load_or_generate_key(data_dir: &Path) -> Result<Arc<MemberKey>, NodeError> {
+pub(crate) fn load_or_generate_key(data_dir: &Path) -> Result<Arc<MemberKey>, NodeError> {
     let key = match (read_key(&data_dir.join(KEY_FILE)), read_key(&data_dir.join(KEY_COPY_FILE))) {
         (Ok(Some(key)), _) | (_, Ok(Some(key))) => {
             // One copy is enough to start with, as on a full disk.
@@ -74,15 +74,15 @@ pub(super) fn store_key(data_dir: &Path, key: &MemberKey) -> Result<bool, TlsErr
 
 /// The peer information that a member received when it entered its cluster.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(in crate::node) struct Met {
+pub(crate) struct Met {
     /// The hashes of the other members' keys. From an adoption until the log arrives, the founder's is the last.
-    pub(in crate::node) members: Vec<u128>,
+    pub(crate) members: Vec<u128>,
     /// The endorsements that prove this member's membership to others. An adopted member has none.
-    pub(in crate::node) introduction: String,
+    pub(crate) introduction: String,
 }
 
 impl Met {
-    pub(in crate::node) fn load(data_dir: &Path) -> Result<Self, NodeError> {
+    pub(crate) fn load(data_dir: &Path) -> Result<Self, NodeError> {
         match std::fs::read(data_dir.join(PEERS_FILE)) {
             Ok(bytes) => Ok(codec::decode("the file `peers`", &bytes)?),
             Err(error) if error.kind() == ErrorKind::NotFound => Ok(Self::default()),
@@ -90,22 +90,22 @@ impl Met {
         }
     }
 
-    pub(in crate::node) fn save(&self, data_dir: &Path) -> Result<(), NodeError> {
+    pub(crate) fn save(&self, data_dir: &Path) -> Result<(), NodeError> {
         write_private_file(&data_dir.join(PEERS_FILE), codec::encode(self)?)
             .map_err(|error| setting_error(error.to_string()))
     }
 
-    pub(in crate::node) fn known_member_keys(&self) -> JoinTimeKeys {
+    pub(crate) fn known_member_keys(&self) -> JoinTimeKeys {
         JoinTimeKeys(self.members.clone())
     }
 
-    pub(in crate::node) fn parse_introduction(&self) -> Introduction {
+    pub(crate) fn parse_introduction(&self) -> Introduction {
         Introduction::from_base64(&self.introduction).unwrap_or_default()
     }
 }
 
 /// Keeps the members' keys in the file `peers` current. If damage costs this member its log, it recognises them by those.
-pub(in crate::node) async fn record_member_keys(consensus: Consensus, data_dir: PathBuf, met: Met, tasks: TaskSet) {
+pub(crate) async fn record_member_keys(consensus: Consensus, data_dir: PathBuf, met: Met, tasks: TaskSet) {
     let record = |members: BTreeMap<MemberId, Member>| {
         let keys = members.values().filter_map(|member| member.incarnation.key_hash()).collect();
         let (met, data_dir, tasks) = (Met { members: keys, ..met.clone() }, data_dir.clone(), tasks.clone());
@@ -121,7 +121,7 @@ pub(in crate::node) async fn record_member_keys(consensus: Consensus, data_dir: 
 }
 
 /// Registers this member's key in the membership, once the cluster is at the baseline level. Retries until it is registered.
-pub(in crate::node) async fn register_member_key(consensus: Consensus, id: MemberId, own: Incarnation) {
+pub(crate) async fn register_member_key(consensus: Consensus, id: MemberId, own: Incarnation) {
     loop {
         let members = consensus.roster().list();
         if let Some(known) = members.get(&id).map(|member| member.incarnation) {

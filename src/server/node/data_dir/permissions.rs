@@ -12,10 +12,10 @@ pub(super) const KEY_FILE: &str = "peer.key";
 pub(super) const KEY_COPY_FILE: &str = "peer.key.copy";
 pub(super) const IDENTITY_SUM_FILE: &str = "IDENTITY.crc";
 pub(super) const PEERS_FILE: &str = "peers";
-pub(in crate::node) const RESTORE_MARKER: &str = "RESTORED";
+pub(crate) const RESTORE_MARKER: &str = "RESTORED";
 pub(super) const DEPARTED_MARKER: &str = "DEPARTED";
 pub(super) const AUTOPILOT_MARKER: &str = "AUTOPILOT";
-pub(in crate::node) const GROUPS_DIR: &str = "group";
+pub(crate) const GROUPS_DIR: &str = "group";
 
 const GROUP_AND_WORLD_BITS: u32 = 0o077;
 const DIRS: [&str; 5] = ["wal", "snapshot", "state", "tls", GROUPS_DIR];
@@ -23,7 +23,7 @@ const FILES: [&str; 11] = [
     "IDENTITY",
     "IDENTITY.tmp",
     "LOCK",
-    crate::node::tasks::rescue::SOCKET_FILE,
+    crate::tasks::rescue::SOCKET_FILE,
     KEY_FILE,
     KEY_COPY_FILE,
     IDENTITY_SUM_FILE,
@@ -36,7 +36,7 @@ const FILES: [&str; 11] = [
 const LOST_AND_FOUND: &str = "lost+found";
 
 /// Sets the umask so that other users cannot read new files, whatever umask the process inherited.
-pub(in crate::node) fn make_new_files_private() {
+pub(crate) fn make_new_files_private() {
     rustix::process::umask(rustix::fs::Mode::RWXG | rustix::fs::Mode::RWXO);
 }
 

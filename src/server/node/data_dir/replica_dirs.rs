@@ -7,24 +7,24 @@
 use super::identity::{DataDir, Identity, IdentityError};
 use super::permissions::GROUPS_DIR;
 use super::stores;
-use crate::env::Clock;
-use crate::model::Fault;
-use crate::model::group::{GroupId, ReplicaId};
-use crate::node::config::Settings;
-use crate::node::error::{NodeError, io_error};
-use crate::node::fatal;
-use crate::node::recovery::recover::suggest_recover;
-use crate::node::start::{build_machine_options, build_raft_options};
-use crate::peer::PeerTransport;
-use crate::raft::{DiskStall, has_had_entries};
-use crate::service::groups::{ReplicaParts, ReplicaStore};
-use crate::storage::disk::{is_host_error, is_host_fault};
-use crate::storage::wal::WalError;
-use crate::telemetry::{Metrics, Registry};
+use crate::config::Settings;
+use crate::error::{NodeError, io_error};
+use crate::fatal;
+use crate::recovery::recover::suggest_recover;
+use crate::start::{build_machine_options, build_raft_options};
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use tenure_env::Clock;
+use tenure_model::Fault;
+use tenure_model::group::{GroupId, ReplicaId};
+use tenure_peer::PeerTransport;
+use tenure_raft::{DiskStall, has_had_entries};
+use tenure_service::groups::{ReplicaParts, ReplicaStore};
+use tenure_storage::disk::{is_host_error, is_host_fault};
+use tenure_storage::wal::WalError;
+use tenure_telemetry::{Metrics, Registry};
 
 /// The extension of a directory that is being deleted.
 pub(super) const REMOVED: &str = "removed";
@@ -32,13 +32,13 @@ pub(super) const REMOVED: &str = "removed";
 const SEGMENT_BYTES: u64 = 16 << 20;
 
 #[derive(Debug)]
-pub(in crate::node) struct ReplicaDirs {
-    pub(in crate::node) config: Settings,
-    pub(in crate::node) member: Identity,
-    pub(in crate::node) clock: Arc<dyn Clock>,
+pub(crate) struct ReplicaDirs {
+    pub(crate) config: Settings,
+    pub(crate) member: Identity,
+    pub(crate) clock: Arc<dyn Clock>,
     /// Group 0's transport and disk watchdog. Each replica gets its own, with the same settings.
-    pub(in crate::node) transport: PeerTransport,
-    pub(in crate::node) disk: DiskStall,
+    pub(crate) transport: PeerTransport,
+    pub(crate) disk: DiskStall,
 }
 
 impl ReplicaDirs {

@@ -1,25 +1,25 @@
 //! Opens the on-disk state: the log, the snapshots, and the storage engine that holds the history.
 
 use super::identity::DataDir;
-use crate::env::{Clock, sync_then_pause, yield_if_background};
-use crate::model::Fault;
-use crate::model::limits::memory_shares::GroupShares;
-use crate::node::error::{NodeError, io_error};
-use crate::node::fatal;
-use crate::node::tasks::disk_watch;
-use crate::raft::{DiskStall, NewStore, open_log};
-use crate::storage::Fatal;
-use crate::storage::blocks::{BlockOptions, BlockStore, CommitWrapper, Rotation};
-use crate::storage::engine::{Engine, MissingEngine};
-use crate::storage::realdisk::RealDisk;
-use crate::storage::sled::SledFactory;
-use crate::storage::snapshot::{SnapshotStore, YieldHooks};
-use crate::storage::wal::{Observer, Recovered, Wal, WalOptions};
-use crate::storage::watched::{HangHandler, WatchdogEngine};
-use crate::telemetry::Metrics;
+use crate::error::{NodeError, io_error};
+use crate::fatal;
+use crate::tasks::disk_watch;
 use parking_lot::Mutex;
 use std::sync::Arc;
 use std::time::Duration;
+use tenure_env::{Clock, sync_then_pause, yield_if_background};
+use tenure_model::Fault;
+use tenure_model::limits::memory_shares::GroupShares;
+use tenure_raft::{DiskStall, NewStore, open_log};
+use tenure_storage::Fatal;
+use tenure_storage::blocks::{BlockOptions, BlockStore, CommitWrapper, Rotation};
+use tenure_storage::engine::{Engine, MissingEngine};
+use tenure_storage::realdisk::RealDisk;
+use tenure_storage::sled::SledFactory;
+use tenure_storage::snapshot::{SnapshotStore, YieldHooks};
+use tenure_storage::wal::{Observer, Recovered, Wal, WalOptions};
+use tenure_storage::watched::{HangHandler, WatchdogEngine};
+use tenure_telemetry::Metrics;
 
 /// A small disk holds at least this many log segments, and this many full engines.
 const SEGMENTS_PER_DISK: u64 = 32;
@@ -27,14 +27,14 @@ const ENGINES_PER_DISK: u64 = 16;
 
 type NewEngine = Arc<dyn Fn() -> Result<Arc<dyn Engine>, Fault> + Send + Sync>;
 
-pub(in crate::node) struct Stores {
-    pub(in crate::node) wal: Wal,
-    pub(in crate::node) recovered: Recovered,
-    pub(in crate::node) snapshots: SnapshotStore,
-    pub(in crate::node) new_store: NewStore,
+pub(crate) struct Stores {
+    pub(crate) wal: Wal,
+    pub(crate) recovered: Recovered,
+    pub(crate) snapshots: SnapshotStore,
+    pub(crate) new_store: NewStore,
 }
 
-pub(in crate::node) fn open(
+pub(crate) fn open(
     data: &DataDir,
     buffers: GroupShares,
     clock: &Arc<dyn Clock>,
@@ -85,10 +85,7 @@ pub(in crate::node) fn open(
 }
 
 /// Opens the log, runs `work`, and closes the log again. Raft must not be running on this directory.
-pub(in crate::node) fn with_offline_log<T>(
-    data: &DataDir,
-    work: impl FnOnce(&Wal) -> Result<T, Fault>,
-) -> Result<T, Fault> {
+pub(crate) fn with_offline_log<T>(data: &DataDir, work: impl FnOnce(&Wal) -> Result<T, Fault>) -> Result<T, Fault> {
     // Every fault is also returned to the caller.
     let told = Arc::new(|fault: &Fault| tracing::debug!(%fault, "storage fault while using the log offline"));
     let opened = Wal::open(Arc::new(RealDisk), WalOptions::new(data.wal(), told));
@@ -173,12 +170,12 @@ impl Observer for LogWriteTimer {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::env::SystemClock;
-    use crate::model::Stamp;
-    use crate::model::limits::BLOCK_BYTES_TARGET;
-    use crate::model::limits::memory_shares::MemoryShares;
-    use crate::storage::record::{Record, RecordKind};
-    use crate::telemetry::Registry;
+    use tenure_env::SystemClock;
+    use tenure_model::Stamp;
+    use tenure_model::limits::BLOCK_BYTES_TARGET;
+    use tenure_model::limits::memory_shares::MemoryShares;
+    use tenure_storage::record::{Record, RecordKind};
+    use tenure_telemetry::Registry;
 
     /// If this fails, the fault handler ends the test's process with exit code 74.
     #[test]

@@ -5,16 +5,16 @@ use super::facts::{
     Settings, Status, View,
 };
 use super::metrics_page::Metrics;
-use crate::env::host_time;
-use crate::model::Need;
-use crate::service::groups::{GroupInfo, MoveInfo, ReplicaInfo};
-use crate::service::observe::reports::{Checkup, NoReport};
-use crate::service::{ClusterMember, Context, RequiredRights, Service};
 use futures_util::future::{join, join_all};
 use std::collections::BTreeMap;
+use tenure_env::host_time;
+use tenure_model::Need;
+use tenure_service::groups::{GroupInfo, MoveInfo, ReplicaInfo};
+use tenure_service::observe::reports::{Checkup, NoReport};
+use tenure_service::{ClusterMember, Context, RequiredRights, Service};
 
 /// Examines all members. The facts include their settings, so the caller must have the right to read those.
-pub(in crate::node) async fn collect_facts(service: &Service, context: &Context) -> ClusterFacts {
+pub(crate) async fn collect_facts(service: &Service, context: &Context) -> ClusterFacts {
     let reports = service
         .membership()
         .list()

@@ -1,14 +1,14 @@
 //! The facts that the checks evaluate. It must not know how they are collected.
 
 use super::metrics_page::Metrics;
-use crate::env::parse_timestamp;
-use crate::model::backup_policy::BackupTrouble;
-use crate::model::quote;
 use serde::Deserialize;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
+use tenure_env::parse_timestamp;
+use tenure_model::backup_policy::BackupTrouble;
+use tenure_model::quote;
 
 /// The pause between the two looks at each member. Some problems only count if they persist.
 pub const SAMPLE_INTERVAL: Duration = Duration::from_secs(1);

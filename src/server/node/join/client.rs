@@ -5,44 +5,44 @@
 
 use super::secret::Secret;
 use super::server::{Answer, Asked, Card, Question, Told};
-use crate::env::{Clock, Entropy};
-use crate::model::codec;
-use crate::node::error::{NodeError, setting_error};
-use crate::peer::{MeetClient, MeetError, Settings};
-use crate::raft::{Consensus, MemberId};
-use crate::service::Invitation;
+use crate::error::{NodeError, setting_error};
 use std::sync::Arc;
 use std::time::Duration;
+use tenure_env::{Clock, Entropy};
+use tenure_model::codec;
+use tenure_peer::{MeetClient, MeetError, Settings};
+use tenure_raft::{Consensus, MemberId};
+use tenure_service::Invitation;
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long a start waits for an answer from its own address. That allows for one dead name server.
 const OWN_ADDRESS_TIMEOUT: Duration = Duration::from_secs(7);
 
 #[derive(Debug, Clone)]
-pub(in crate::node) struct FormingClient {
-    pub(in crate::node) settings: Settings,
-    pub(in crate::node) clock: Arc<dyn Clock>,
-    pub(in crate::node) entropy: Arc<dyn Entropy>,
-    pub(in crate::node) secret: Option<Secret>,
+pub(crate) struct FormingClient {
+    pub(crate) settings: Settings,
+    pub(crate) clock: Arc<dyn Clock>,
+    pub(crate) entropy: Arc<dyn Entropy>,
+    pub(crate) secret: Option<Secret>,
     /// The join token, as text and parsed.
-    pub(in crate::node) invitation: Option<(String, Invitation)>,
+    pub(crate) invitation: Option<(String, Invitation)>,
 }
 
 /// A peer's response and the key that it presented.
 #[derive(Debug)]
-pub(in crate::node) struct PeerResponse {
-    pub(in crate::node) response: Told,
+pub(crate) struct PeerResponse {
+    pub(crate) response: Told,
     /// The hash of the peer's key.
-    pub(in crate::node) key: u128,
+    pub(crate) key: u128,
 }
 
 impl FormingClient {
-    pub(in crate::node) async fn send_question(&self, url: &str, question: Question) -> Result<PeerResponse, String> {
+    pub(crate) async fn send_question(&self, url: &str, question: Question) -> Result<PeerResponse, String> {
         Ok(self.send_request(url, Asked::new(question)).await?)
     }
 
     pub(super) async fn send_request(&self, url: &str, mut asked: Asked) -> Result<PeerResponse, MeetError> {
-        let failed = |fault: crate::model::Fault| MeetError::Silent(fault.to_string());
+        let failed = |fault: tenure_model::Fault| MeetError::Silent(fault.to_string());
         let joins = matches!(asked.question, Question::Join(_));
         let invitation = self.invitation.as_ref().filter(|_| joins && !self.settings.tls.is_by_authority);
         let visit = MeetClient::dial(url, &self.settings).await?;
@@ -82,7 +82,7 @@ impl FormingClient {
 
     /// Fails if another process runs with a copy of this data directory. Two processes with one identity could vote for
     /// two leaders.
-    pub(in crate::node) async fn reject_duplicate_process(
+    pub(crate) async fn reject_duplicate_process(
         &self,
         consensus: &Consensus,
         id: MemberId,
@@ -111,6 +111,6 @@ impl FormingClient {
 /// A member that answered, and the hash of the key that it presented.
 #[derive(Debug, Clone)]
 pub(super) struct DiscoveredMember {
-    pub(in crate::node) card: Card,
-    pub(in crate::node) key: u128,
+    pub(crate) card: Card,
+    pub(crate) key: u128,
 }

@@ -3,10 +3,10 @@
 use super::client::{DiscoveredMember, FormingClient};
 use super::second_cluster::find_cluster_in_refusal;
 use super::server::{Card, JoinHandler};
-use crate::peer::MeetError;
-use crate::raft::MemberId;
 use futures_util::future::join_all;
 use std::collections::{BTreeMap, BTreeSet};
+use tenure_peer::MeetError;
+use tenure_raft::MemberId;
 
 #[derive(Default)]
 pub(super) struct Discovery {

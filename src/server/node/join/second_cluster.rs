@@ -8,11 +8,11 @@
 
 use super::client::FormingClient;
 use super::server::{Card, JoinHandler};
-use crate::node::config::Forming;
-use crate::raft::Consensus;
-use crate::service::Service;
+use crate::config::Forming;
 use futures_util::future::join_all;
 use std::time::Duration;
+use tenure_raft::Consensus;
+use tenure_service::Service;
 
 const ASK_INTERVAL: Duration = Duration::from_secs(3);
 /// The alarm ends after this long without evidence of the other cluster.
@@ -30,16 +30,16 @@ pub(super) fn find_cluster_in_refusal(refusal: &str) -> Option<u64> {
     u64::from_str_radix(refusal.rsplit_once(CLUSTER_IN_REFUSAL)?.1, 16).ok()
 }
 
-pub(in crate::node) struct SecondClusterDetector {
-    pub(in crate::node) reception: JoinHandler,
-    pub(in crate::node) asker: FormingClient,
-    pub(in crate::node) consensus: Consensus,
-    pub(in crate::node) service: Service,
+pub(crate) struct SecondClusterDetector {
+    pub(crate) reception: JoinHandler,
+    pub(crate) asker: FormingClient,
+    pub(crate) consensus: Consensus,
+    pub(crate) service: Service,
 }
 
 impl SecondClusterDetector {
     /// Runs until stopped.
-    pub(in crate::node) async fn run(self, forming: Forming) {
+    pub(crate) async fn run(self, forming: Forming) {
         let urls = if let Forming::Expect { join, .. } = forming { join } else { Vec::new() };
         tokio::join!(join_all(urls.iter().map(|url| self.poll_join_address(url))), self.update_alarm());
     }

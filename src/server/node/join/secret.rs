@@ -2,7 +2,7 @@
 //!
 //! Invariant: a proof is valid only for the two keys that it was made for, so a man in the middle cannot reuse it.
 
-use crate::node::error::{NodeError, setting_error};
+use crate::error::{NodeError, setting_error};
 use hmac::{Hmac, Mac};
 use sha2::Sha256;
 use std::fmt;
@@ -11,10 +11,10 @@ use std::path::Path;
 /// The minimum length. Anybody who receives a proof could brute-force a shorter secret.
 const BYTES_MIN: usize = 16;
 
-pub(in crate::node) type Proof = [u8; 32];
+pub(crate) type Proof = [u8; 32];
 
 #[derive(Clone)]
-pub(in crate::node) struct Secret(Vec<u8>);
+pub(crate) struct Secret(Vec<u8>);
 
 impl fmt::Debug for Secret {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -23,14 +23,14 @@ impl fmt::Debug for Secret {
 }
 
 impl Secret {
-    pub(in crate::node) fn from_digest(digest: [u8; 32]) -> Self {
+    pub(crate) fn from_digest(digest: [u8; 32]) -> Self {
         Self(digest.to_vec())
     }
 
     /// Reads the secret from a file, and trims the whitespace that editors leave around it.
-    pub(in crate::node) fn read(path: &Path) -> Result<Self, NodeError> {
+    pub(crate) fn read(path: &Path) -> Result<Self, NodeError> {
         let wrong = |why: String| setting_error(format!("cluster-secret-file: {}: {why}", path.display()));
-        let bytes = crate::env::read_small_file(path).map_err(|error| wrong(error.to_string()))?;
+        let bytes = tenure_env::read_small_file(path).map_err(|error| wrong(error.to_string()))?;
         let secret = bytes.trim_ascii();
         if secret.len() < BYTES_MIN {
             let hint = "create one with `openssl rand -hex 32`";
@@ -48,16 +48,16 @@ impl Secret {
     }
 
     /// Returns a number from 1 on that tells two secrets apart, and is too short to confirm a guess.
-    pub(in crate::node) fn checksum(&self) -> u64 {
+    pub(crate) fn checksum(&self) -> u64 {
         self.create_proof(0, 0).map_or(0, |[high, low, ..]| u64::from(u16::from_be_bytes([high, low]))) + 1
     }
 
     /// Creates a proof from the member with key `from` to the member with key `to`.
-    pub(in crate::node) fn create_proof(&self, from: u128, to: u128) -> Option<Proof> {
+    pub(crate) fn create_proof(&self, from: u128, to: u128) -> Option<Proof> {
         self.build_hmac(from, to).map(|code| code.finalize().into_bytes().into())
     }
 
-    pub(in crate::node) fn verify_proof(&self, by: Option<Proof>, from: u128, to: u128) -> bool {
+    pub(crate) fn verify_proof(&self, by: Option<Proof>, from: u128, to: u128) -> bool {
         let (Some(proof), Some(code)) = (by, self.build_hmac(from, to)) else { return false };
         code.verify_slice(&proof).is_ok()
     }

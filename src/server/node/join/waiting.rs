@@ -1,13 +1,12 @@
 //! Serves the client port while a member waits for its cluster to form. It reports that the process is alive, so that
 //! nothing restarts it, and rejects all other requests. The full API later takes over the same socket.
 
-use crate::api;
-use crate::env::TaskSet;
-use crate::net::Listener;
 use futures_util::FutureExt;
 use std::future::Future;
 use std::pin::pin;
 use std::time::Duration;
+use tenure_env::TaskSet;
+use tenure_net::Listener;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
@@ -18,7 +17,7 @@ const CONNECTIONS_MAX: usize = 64;
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Awaits `forming`, and serves the lobby if that takes longer than `OPENS_AFTER`.
-pub(in crate::node) async fn serve_while_forming<T>(
+pub(crate) async fn serve_while_forming<T>(
     listener: &Listener,
     tasks: &TaskSet,
     forming: impl Future<Output = T>,
@@ -30,9 +29,9 @@ pub(in crate::node) async fn serve_while_forming<T>(
     let closing = CancellationToken::new();
     match listener.try_clone() {
         Ok(listener) => {
-            let limits = crate::node::ports::limits::build_limits(CONNECTIONS_MAX);
+            let limits = crate::ports::limits::build_limits(CONNECTIONS_MAX);
             let serving =
-                listener.serve(api::respond_before_join, limits, tasks.clone(), closing.clone(), DRAIN_TIMEOUT);
+                listener.serve(tenure_api::respond_before_join, limits, tasks.clone(), closing.clone(), DRAIN_TIMEOUT);
             tasks.spawn("lobby", serving.map(drop));
         }
         Err(error) => tracing::warn!(%error, "cannot serve health checks while waiting for the cluster to form"),

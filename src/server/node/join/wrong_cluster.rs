@@ -9,17 +9,17 @@
 use super::client::FormingClient;
 use super::progress::WaitLogger;
 use super::server::{Expectation, JoinHandler, Question};
-use crate::env::{Clock, TaskSet};
-use crate::node::config::Forming;
-use crate::node::error::{NodeError, setting_error};
-use crate::raft::{Consensus, Member};
-use crate::service::Service;
+use crate::config::Forming;
+use crate::error::{NodeError, setting_error};
 use futures_util::future::join_all;
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 use tenure_dial::internal::sync_dir;
+use tenure_env::{Clock, TaskSet};
+use tenure_raft::{Consensus, Member};
+use tenure_service::Service;
 use tokio_util::sync::CancellationToken;
 
 /// A marker file in the data directory of a store that has stopped serving. It holds the reason.
@@ -32,7 +32,7 @@ const ALARM_DURATION: Duration = Duration::from_secs(15);
 const NEW_CLUSTER_TIME: Duration = Duration::from_secs(30);
 
 /// Tells whatever listens at each unreachable member's address which member we expect there. Runs until stopped.
-pub(in crate::node) async fn notify_unreachable_members(consensus: Consensus, asker: FormingClient, cluster_id: u64) {
+pub(crate) async fn notify_unreachable_members(consensus: Consensus, asker: FormingClient, cluster_id: u64) {
     loop {
         tokio::time::sleep(NOTIFY_INTERVAL).await;
         let visit = async |Member { name, peer_url, .. }| {
@@ -77,11 +77,8 @@ pub(super) async fn wait_while_expected_elsewhere(reception: &JoinHandler, asker
 ///
 /// # Errors
 /// If the settings now name a cluster. They would be ignored, because the directory is not empty.
-pub(in crate::node) fn load_out_of_service_reason(
-    data_dir: &Path,
-    forming: &Forming,
-) -> Result<Option<String>, NodeError> {
-    let reason = match crate::env::read_small_text(data_dir.join(FILE)) {
+pub(crate) fn load_out_of_service_reason(data_dir: &Path, forming: &Forming) -> Result<Option<String>, NodeError> {
+    let reason = match tenure_env::read_small_text(data_dir.join(FILE)) {
         Ok(reason) => reason,
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(None),
         // The file's presence is what counts. Ignoring it would put the mistaken store back in service.
@@ -99,21 +96,21 @@ pub(in crate::node) fn load_out_of_service_reason(
 }
 
 /// Raises an alarm or stops serving when another cluster expects one of its members at this address.
-pub(in crate::node) struct Detector {
-    pub(in crate::node) reception: JoinHandler,
-    pub(in crate::node) consensus: Consensus,
-    pub(in crate::node) service: Service,
-    pub(in crate::node) tasks: TaskSet,
-    pub(in crate::node) data_dir: PathBuf,
-    pub(in crate::node) was_founded_alone_now: bool,
-    pub(in crate::node) was_formed_with_others_now: bool,
-    pub(in crate::node) clock: Arc<dyn Clock>,
+pub(crate) struct Detector {
+    pub(crate) reception: JoinHandler,
+    pub(crate) consensus: Consensus,
+    pub(crate) service: Service,
+    pub(crate) tasks: TaskSet,
+    pub(crate) data_dir: PathBuf,
+    pub(crate) was_founded_alone_now: bool,
+    pub(crate) was_formed_with_others_now: bool,
+    pub(crate) clock: Arc<dyn Clock>,
     /// Cancelled to make connected clients go elsewhere.
-    pub(in crate::node) disconnect: CancellationToken,
+    pub(crate) disconnect: CancellationToken,
 }
 
 impl Detector {
-    pub(in crate::node) async fn run(self) {
+    pub(crate) async fn run(self) {
         let (mut visits, mut is_alarmed) = (self.reception.watch_expectations(), false);
         let started = self.clock.monotonic();
         while self.service.health().out_of_service_reason().is_none() {

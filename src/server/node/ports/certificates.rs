@@ -4,19 +4,19 @@
 //! that stay invalid for longer than a replacement takes are reported. A self-signed certificate is renewed before it
 //! expires.
 
-use crate::env::{Clock, TaskSet};
-use crate::net::tls::{
-    CertificateInfo, LoadedTls, MemberKey, ServerFiles, ServerTls, TlsError, Validity, format_unix_seconds, self_signed,
-};
-use crate::node::config::{Settings, Tls, TlsMode};
-use crate::node::error::{NodeError, setting_error};
-use crate::service::{CertificateEnd, Certificates, Service};
+use crate::config::{Settings, Tls, TlsMode};
+use crate::error::{NodeError, setting_error};
 use std::fs::Metadata;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 use tenure_dial::internal::{replace_file, sync_dir};
+use tenure_env::{Clock, TaskSet};
+use tenure_net::tls::{
+    CertificateInfo, LoadedTls, MemberKey, ServerFiles, ServerTls, TlsError, Validity, format_unix_seconds, self_signed,
+};
+use tenure_service::{CertificateEnd, Certificates, Service};
 use tokio::sync::{Notify, watch};
 
 /// How often the files are polled, so that a revocation takes effect within a second.
@@ -29,7 +29,7 @@ const SELF_SIGNED_RENEW_BEFORE: Duration = Duration::from_secs(30 * 24 * 3_600);
 type TlsLoader = Box<dyn Fn(&ServerFiles) -> Result<LoadedTls, TlsError> + Send + Sync>;
 
 /// The TLS configuration of a port, and the files that it is loaded from.
-pub(in crate::node) struct PortTls {
+pub(crate) struct PortTls {
     /// The labels under which the port's certificate and its CA certificates are reported.
     usages: [&'static str; 2],
     files: ServerFiles,
@@ -49,7 +49,7 @@ struct SelfSigned {
 
 impl PortTls {
     /// Loads the TLS configuration of the client port. Returns `None` if TLS is off.
-    pub(in crate::node) fn load_for_client_port(
+    pub(crate) fn load_for_client_port(
         config: &Settings,
         data: &Path,
         clock: Arc<dyn Clock>,
@@ -72,7 +72,7 @@ impl PortTls {
     }
 
     /// Loads the TLS configuration of the peer port. Returns `None` unless the members use a CA.
-    pub(in crate::node) fn load_for_peer_port(
+    pub(crate) fn load_for_peer_port(
         config: &Settings,
         key: Arc<MemberKey>,
         clock: Arc<dyn Clock>,
@@ -104,16 +104,16 @@ impl PortTls {
         })
     }
 
-    pub(in crate::node) fn watch_config(&self) -> watch::Receiver<Arc<LoadedTls>> {
+    pub(crate) fn watch_config(&self) -> watch::Receiver<Arc<LoadedTls>> {
         self.served.subscribe()
     }
 
-    pub(in crate::node) fn to_server_tls(&self) -> ServerTls {
+    pub(crate) fn to_server_tls(&self) -> ServerTls {
         ServerTls::new(self.served.subscribe(), self.allow_plaintext)
     }
 
     /// Reloads changed files until stopped. Notifying `now` forces a reload even if they look unchanged.
-    pub(in crate::node) async fn reload_on_change(self, service: Service, tasks: TaskSet, now: Arc<Notify>) {
+    pub(crate) async fn reload_on_change(self, service: Service, tasks: TaskSet, now: Arc<Notify>) {
         let this = Arc::new(self);
         let mut seen = this.read_file_stamps(&tasks).await;
         let (mut bad_for, mut failure) = (0, None);
@@ -231,7 +231,7 @@ impl SelfSigned {
 }
 
 /// Writes a file atomically and durably, readable only by its owner.
-pub(in crate::node) fn write_private_file(path: &Path, content: impl AsRef<[u8]>) -> Result<(), TlsError> {
+pub(crate) fn write_private_file(path: &Path, content: impl AsRef<[u8]>) -> Result<(), TlsError> {
     let dir = path.parent().unwrap_or(Path::new("."));
     std::fs::create_dir_all(dir)
         .and_then(|()| replace_file(path, &path.with_extension("new"), 0o600, content.as_ref()))
@@ -252,7 +252,7 @@ fn log_if_expired_or_not_yet_valid(about: &CertificateInfo, clock: &dyn Clock) {
 }
 
 fn warn_if_world_readable(key: &Path) {
-    if crate::node::config::secret_files::is_world_readable(key) {
+    if crate::config::secret_files::is_world_readable(key) {
         let path = key.display();
         tracing::warn!(%path, "the private key is world-readable: run `chmod o-r` on it");
     }

@@ -1,10 +1,10 @@
 //! The limits that all ports of this process share.
 
-use crate::model::limits;
-use crate::net::Limits;
 use std::time::Duration;
+use tenure_model::limits;
+use tenure_net::Limits;
 
-pub(in crate::node) fn build_limits(connections_max: usize) -> Limits {
+pub(crate) fn build_limits(connections_max: usize) -> Limits {
     Limits {
         connections_max,
         streams_max: limits::STREAMS_MAX,

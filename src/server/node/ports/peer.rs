@@ -3,17 +3,17 @@
 //! Invariant: a member of a multi-member cluster does not start without its peer port. A single member with no
 //! `listen-peer` setting runs without it if the bind fails.
 
-use crate::env::TaskSet;
-use crate::net::relay::RELAYED_REQUESTS_MAX;
-use crate::net::tls::MemberTls;
-use crate::net::{Limits, Listener};
-use crate::node::config::{Forming, Settings};
-use crate::node::error::{NodeError, io_error};
-use crate::node::start::open_files;
-use crate::peer::PeerServer;
-use crate::raft::Consensus;
+use crate::config::{Forming, Settings};
+use crate::error::{NodeError, io_error};
+use crate::start::open_files;
 use futures_util::FutureExt;
 use std::time::Duration;
+use tenure_env::TaskSet;
+use tenure_net::relay::RELAYED_REQUESTS_MAX;
+use tenure_net::tls::MemberTls;
+use tenure_net::{Limits, Listener};
+use tenure_peer::PeerServer;
+use tenure_raft::Consensus;
 use tokio_util::sync::CancellationToken;
 
 /// The drain time for peer streams at shutdown. It is short because they are cut off anyway.
@@ -21,20 +21,20 @@ const DRAIN_TIMEOUT: Duration = Duration::from_millis(100);
 const STOP_TIMEOUT: Duration = Duration::from_secs(1);
 
 #[derive(Debug)]
-pub(in crate::node) struct PeerPort {
+pub(crate) struct PeerPort {
     bound: Result<Listener, NodeError>,
 }
 
 /// The port while it is served.
 #[derive(Debug)]
-pub(in crate::node) struct RunningPeerPort {
+pub(crate) struct RunningPeerPort {
     bind_error: Option<NodeError>,
     closing: CancellationToken,
     tasks: TaskSet,
 }
 
 impl PeerPort {
-    pub(in crate::node) async fn bind(config: &Settings) -> Result<Self, NodeError> {
+    pub(crate) async fn bind(config: &Settings) -> Result<Self, NodeError> {
         let address = config.listen_peer;
         let listener = Listener::bind(address).await;
         let bound = listener.map_err(io_error(format!("listen on {address} for other members"), "--listen-peer"));
@@ -46,7 +46,7 @@ impl PeerPort {
 
     /// Returns the advertised peer URL, or an empty string if the port is not bound. `restored` is the URL that a
     /// restore gave this member.
-    pub(in crate::node) fn advertised_url(&self, config: &Settings, restored: Option<&String>) -> String {
+    pub(crate) fn advertised_url(&self, config: &Settings, restored: Option<&String>) -> String {
         let own = match &config.forming {
             Forming::Static(members) => members.iter().find(|(name, _)| *name == config.name).map(|(_, url)| url),
             Forming::Alone | Forming::Expect { .. } | Forming::Join(_) => None,
@@ -59,7 +59,7 @@ impl PeerPort {
         }
     }
 
-    pub(in crate::node) fn serve(self, door: PeerServer, tls: &MemberTls) -> RunningPeerPort {
+    pub(crate) fn serve(self, door: PeerServer, tls: &MemberTls) -> RunningPeerPort {
         let (closing, tasks) = (CancellationToken::new(), TaskSet::new());
         let listener = match self.bound {
             Ok(listener) => listener.with_tls(Some(tls.server_tls())).for_peers(),
@@ -77,11 +77,9 @@ impl PeerPort {
 
 impl RunningPeerPort {
     /// Fails if the port could not be bound and the cluster has other members.
-    pub(in crate::node) fn require_bound_unless_alone(&self, consensus: &Consensus) -> Result<(), NodeError> {
+    pub(crate) fn require_bound_unless_alone(&self, consensus: &Consensus) -> Result<(), NodeError> {
         match &self.bind_error {
-            Some(error) if consensus.roster().list().len() > 1 => {
-                Err(crate::node::error::setting_error(error.to_string()))
-            }
+            Some(error) if consensus.roster().list().len() > 1 => Err(crate::error::setting_error(error.to_string())),
             Some(error) => {
                 tracing::info!("running without a peer port, so other members cannot join: {error}");
                 Ok(())
@@ -90,7 +88,7 @@ impl RunningPeerPort {
         }
     }
 
-    pub(in crate::node) async fn shut_down(self) {
+    pub(crate) async fn shut_down(self) {
         self.closing.cancel();
         // Any remaining connections end with the process.
         self.tasks.stop(STOP_TIMEOUT).await;

@@ -2,14 +2,14 @@
 //!
 //! It must not know where the backup came from, or who asks.
 
-use crate::env::yield_if_background;
-use crate::machine::View;
-use crate::model::{Caller, Failure, KeyRange, KeyValue, RangeOp, Revision, Why};
-use crate::service::Secrets;
-use crate::service::backup::continuous::{RestoreDryRun, RestoredKey};
-use crate::service::planner::{Action, KeyState, Pair, Planner};
 use bytes::Bytes;
 use std::collections::VecDeque;
+use tenure_env::yield_if_background;
+use tenure_machine::View;
+use tenure_model::{Caller, Failure, KeyRange, KeyValue, RangeOp, Revision, Why};
+use tenure_service::Secrets;
+use tenure_service::backup::continuous::{RestoreDryRun, RestoredKey};
+use tenure_service::planner::{Action, KeyState, Pair, Planner};
 use tokio_util::sync::CancellationToken;
 
 const CHANGES_MAX: usize = 200;

@@ -3,30 +3,30 @@
 //! Invariant: nothing here writes to the location. It must not know requests or rights.
 
 use super::backup_diff::compare_keys;
-use crate::backup::rebuild::RestoreRequest;
-use crate::backup::survey::Survey;
-use crate::backup::timeline::{Timeline, TimelineChoice};
-use crate::backup::{
-    BackupError, Catalog, Image, Place, Rebuilt, rebuild_groups, remove_scratch_dir, uncovered_time_error,
-};
-use crate::env::{TaskSet, format_timestamp};
-use crate::machine::Machines;
-use crate::model::group::GROUP_0;
-use crate::model::namespace::DEFAULT_NAME;
-use crate::model::{Failure, Why};
-use crate::node::config::KEYS;
-use crate::node::config::settings::Settings;
-use crate::service::backup::continuous::{
-    BackupImage, BackupListing, BackupReader, BackupSettings, RestoreDryRun, RestoreDryRunError, RestoreDryRunJob,
-};
+use crate::config::KEYS;
+use crate::config::settings::Settings;
 use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
+use tenure_backup::rebuild::RestoreRequest;
+use tenure_backup::survey::Survey;
+use tenure_backup::timeline::{Timeline, TimelineChoice};
+use tenure_backup::{
+    BackupError, Catalog, Image, Place, Rebuilt, rebuild_groups, remove_scratch_dir, uncovered_time_error,
+};
+use tenure_env::{TaskSet, format_timestamp};
+use tenure_machine::Machines;
+use tenure_model::group::GROUP_0;
+use tenure_model::namespace::DEFAULT_NAME;
+use tenure_model::{Failure, Why};
+use tenure_service::backup::continuous::{
+    BackupImage, BackupListing, BackupReader, BackupSettings, RestoreDryRun, RestoreDryRunError, RestoreDryRunJob,
+};
 
 /// Subdirectory of the data directory for a dry run's files.
-pub(in crate::node) const SCRATCH_DIR: &str = "backup-dry-run";
+pub(crate) const SCRATCH_DIR: &str = "backup-dry-run";
 const RETENTION_SETTINGS: [&str; 3] = ["backup-keep", "backup-images", "backup-every"];
 const IMAGES_SHOWN_MAX: usize = 20;
 /// How often the whole log is listed. In between, only the log since each newest image is.
@@ -35,7 +35,7 @@ const FULL_LISTING_INTERVAL: Duration = Duration::from_secs(60);
 const END_TOLERANCE_MS: u64 = 10_000;
 
 #[derive(Debug)]
-pub(in crate::node) struct LocationReader {
+pub(crate) struct LocationReader {
     place: Place,
     key_file: Option<PathBuf>,
     key_id: OnceLock<String>,
@@ -47,7 +47,7 @@ pub(in crate::node) struct LocationReader {
 }
 
 /// Returns the settings for images and retention that are not at their defaults, with their values.
-pub(in crate::node) fn list_retention_flags(config: &Settings) -> Vec<(&'static str, String)> {
+pub(crate) fn list_retention_flags(config: &Settings) -> Vec<(&'static str, String)> {
     let retention = KEYS.iter().filter(|key| RETENTION_SETTINGS.contains(&key.name));
     let changed = retention.filter(|key| config.setting_text(key.name) != key.default);
     changed.map(|key| (key.name, config.setting_text(key.name).to_owned())).collect()
@@ -66,7 +66,7 @@ impl Drop for ScratchGuard<'_> {
 
 impl LocationReader {
     /// Also removes the files that a crash during a dry run left behind.
-    pub(in crate::node) fn new(
+    pub(crate) fn new(
         place: Place,
         key_file: Option<PathBuf>,
         retention_flags: Vec<(&'static str, String)>,
@@ -141,7 +141,7 @@ impl BackupReader for LocationReader {
         if let Some(known) = self.key_id.get() {
             return Some(known.clone());
         }
-        let read = crate::backup::read_key_id(self.key_file.as_deref()?)?;
+        let read = tenure_backup::read_key_id(self.key_file.as_deref()?)?;
         Some(self.key_id.get_or_init(|| read).clone())
     }
 

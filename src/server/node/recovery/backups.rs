@@ -1,21 +1,21 @@
 //! Restores continuous backups into a data directory or a snapshot file: the public face of `point_in_time`.
 
 use super::restore::RestoreError;
-use crate::backup::BackupError;
-use crate::env::{Clock as _, SystemClock};
-use crate::machine::Machines;
-use crate::model::{Fault, Revision};
-use crate::raft::SavedNamespace;
-use crate::storage::realdisk::RealDisk;
-use crate::storage::snapshot::{SnapshotId, SnapshotMeta, SnapshotStore};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use tenure_backup::BackupError;
+use tenure_env::{Clock as _, SystemClock};
+use tenure_machine::Machines;
+use tenure_model::{Fault, Revision};
+use tenure_raft::SavedNamespace;
+use tenure_storage::realdisk::RealDisk;
+use tenure_storage::snapshot::{SnapshotId, SnapshotMeta, SnapshotStore};
 
-pub(crate) use crate::backup::RestorePoint;
-pub use crate::backup::{Place, list_cluster_ids};
+pub(crate) use tenure_backup::RestorePoint;
+pub use tenure_backup::{Place, list_cluster_ids};
 
 /// Subdirectory of the data directory for backup images that are read back.
-pub(in crate::node) const SCRATCH_DIR: &str = "backup";
+pub(crate) const SCRATCH_DIR: &str = "backup";
 
 /// The result of restoring a backup.
 #[derive(Debug, Clone, Copy)]

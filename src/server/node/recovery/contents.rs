@@ -2,16 +2,16 @@
 
 use super::backup_diff::{KeyDifferences, find_differences};
 use super::restore::{RestoreError, SnapshotReport, inspect_and_load, load_snapshot_file, open_scratch_engine};
-use crate::backup::rebuild::RestoreRequest;
-use crate::backup::rebuild::summary::RestoreSummary;
-use crate::env::TaskSet;
-use crate::machine::{Machines, View};
-use crate::model::group::GroupId;
-use crate::model::namespace::{DEFAULT_ID, DEFAULT_NAME};
-use crate::model::{Caller, NamespaceId, Revision};
-use crate::storage::realdisk::RealDisk;
-use crate::storage::snapshot::verify_file;
 use std::path::Path;
+use tenure_backup::rebuild::RestoreRequest;
+use tenure_backup::rebuild::summary::RestoreSummary;
+use tenure_env::TaskSet;
+use tenure_machine::{Machines, View};
+use tenure_model::group::GroupId;
+use tenure_model::namespace::{DEFAULT_ID, DEFAULT_NAME};
+use tenure_model::{Caller, NamespaceId, Revision};
+use tenure_storage::realdisk::RealDisk;
+use tenure_storage::snapshot::verify_file;
 
 /// One namespace of a state.
 #[derive(Debug, Clone)]
@@ -97,7 +97,7 @@ impl RebuiltState {
     /// # Errors
     /// If the backup has no such state, or is damaged.
     pub async fn load(request: &RestoreRequest, dir: &Path, tasks: &TaskSet) -> Result<Self, RestoreError> {
-        let (rebuilt, summary) = request.rebuild(dir, tasks).await?;
+        let (rebuilt, summary) = super::point_in_time::rebuild(request, dir, tasks).await?;
         Ok(Self { machines: rebuilt.machines, summary })
     }
 

@@ -1,7 +1,7 @@
 //! Protects a namespace that becomes a cluster of its own, where its former cluster's authentication no longer applies.
 
 use super::restore::RestoreError;
-use crate::machine::Machines;
+use tenure_machine::Machines;
 
 /// What a restore has done about a namespace that had no authentication of its own.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

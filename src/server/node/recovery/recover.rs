@@ -8,23 +8,23 @@
 use super::backups::write_snapshot_file;
 use super::left_out::LeftOutGroup;
 use super::restore::{self, Outcome, Plan, RestoreError, Source, TargetDir};
-use crate::machine::Machines;
-use crate::model::group::{GROUP_0, GroupId};
-use crate::model::namespace::DEFAULT_NAME;
-use crate::model::{Fault, Revision, quote};
-use crate::node::config::Settings;
-use crate::node::data_dir::identity;
-use crate::node::data_dir::permissions::GROUPS_DIR;
-use crate::raft::{NewStore, OwnFiles, RecoveredState, copy_readable_log};
-use crate::storage::disk::Disk;
-use crate::storage::realdisk::RealDisk;
-use crate::storage::snapshot::SnapshotStore;
-use crate::storage::wal::{Wal, WalError, WalOptions};
+use crate::config::Settings;
+use crate::data_dir::identity;
+use crate::data_dir::permissions::GROUPS_DIR;
 use std::collections::BTreeSet;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use tenure_machine::Machines;
+use tenure_model::group::{GROUP_0, GroupId};
+use tenure_model::namespace::DEFAULT_NAME;
+use tenure_model::{Fault, Revision, quote};
+use tenure_raft::{NewStore, OwnFiles, RecoveredState, copy_readable_log};
+use tenure_storage::disk::Disk;
+use tenure_storage::realdisk::RealDisk;
+use tenure_storage::snapshot::SnapshotStore;
+use tenure_storage::wal::{Wal, WalError, WalOptions};
 
 /// The log is replayed from a copy, whose segments need little spare room.
 const COPY_SEGMENT_BYTES: u64 = 8 << 20;
@@ -113,7 +113,7 @@ fn list_group_dirs(data_dir: &Path) -> Result<BTreeSet<GroupId>, RestoreError> {
 }
 
 /// Adds the command that opens a member's data to the error of a damaged log.
-pub(in crate::node) fn suggest_recover(error: WalError, config: &Settings) -> WalError {
+pub(crate) fn suggest_recover(error: WalError, config: &Settings) -> WalError {
     if matches!(error, WalError::Io(Fault::Io { .. }) | WalError::ForeignVersion { .. }) {
         return error;
     }

@@ -11,31 +11,31 @@ use super::left_out::LeftOutGroup;
 use super::namespace_auth::{NamespaceAuth, protect_namespace};
 use super::restore_marker::{Origin, RestoreMarker};
 use super::revision_jump::RevisionJump;
-use crate::backup::RestorePoint;
-use crate::env::{Clock as _, SystemClock, SystemEntropy, format_timestamp};
-pub use crate::machine::recovery::{RecoveryOutcome, UncertainWrite};
-use crate::machine::{self, Machines};
-use crate::model::group::autopilot::AutopilotSettings;
-use crate::model::log::LeasePolicy;
-use crate::model::namespace::DEFAULT_NAME;
-use crate::model::{Fault, LogPosition, Revision, codec, limits};
-use crate::node::data_dir::identity::{DataDir, Identity, IdentityError};
-use crate::node::data_dir::permissions::RESTORE_MARKER;
-use crate::raft::{Member, SavedNamespace, Seed, seed_cluster};
-use crate::service::backup::consent::BackupFacts;
-use crate::storage::blocks::{BlockOptions, BlockStore};
-use crate::storage::engine::Engine;
-use crate::storage::memory::MemoryEngine;
-use crate::storage::realdisk::RealDisk;
-use crate::storage::sled::SledEngine;
-use crate::storage::snapshot::{SnapshotStore, read_file, verify_file};
+use crate::data_dir::identity::{DataDir, Identity, IdentityError};
+use crate::data_dir::permissions::RESTORE_MARKER;
 use bytes::Bytes;
 use sha2::{Digest, Sha256};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use tenure_backup::RestorePoint;
+use tenure_env::{Clock as _, SystemClock, SystemEntropy, format_timestamp};
+use tenure_machine::Machines;
+pub use tenure_machine::recovery::{RecoveryOutcome, UncertainWrite};
+use tenure_model::group::autopilot::AutopilotSettings;
+use tenure_model::log::LeasePolicy;
+use tenure_model::namespace::DEFAULT_NAME;
+use tenure_model::{Fault, LogPosition, Revision, codec, limits};
+use tenure_raft::{Member, SavedNamespace, Seed, seed_cluster};
+use tenure_service::backup::consent::BackupFacts;
+use tenure_storage::blocks::{BlockOptions, BlockStore};
+use tenure_storage::engine::Engine;
+use tenure_storage::memory::MemoryEngine;
+use tenure_storage::realdisk::RealDisk;
+use tenure_storage::sled::SledEngine;
+use tenure_storage::snapshot::{SnapshotStore, read_file, verify_file};
 use thiserror::Error;
 
-pub use crate::machine::LeftOut;
+pub use tenure_machine::LeftOut;
 
 /// The least that an offline restore adds to the snapshot's revision if the clock cannot tell it how far to jump.
 pub const REVISION_BUMP: Revision = limits::LOST_REVISIONS;
@@ -119,7 +119,7 @@ impl Source {
         }
     }
 
-    pub(in crate::node) fn new(cluster_id: u64, state: &Machines) -> Self {
+    pub(crate) fn new(cluster_id: u64, state: &Machines) -> Self {
         let view = state.reader().view();
         let moment = RestorePoint { revision: view.revision(), at_ms: view.now_ms(), entries: 0 };
         let (last, missing_namespaces) = (state.applied().unwrap_or_default(), state.list_missing_namespaces());
@@ -257,7 +257,7 @@ pub fn restore_file(
         state = extracted.map_err(|rejection| RestoreError::Io(rejection.to_string()))?;
     }
     if state.is_single_group() {
-        return Err(RestoreError::BadSnapshot(machine::SINGLE_GROUP.to_owned()));
+        return Err(RestoreError::BadSnapshot(tenure_machine::SINGLE_GROUP.to_owned()));
     }
     let mut source = Source { file_bytes: summary.file_bytes, ..Source::new(summary.meta.cluster_id, &state) };
     let content = BackupContent::new(&state);
@@ -283,8 +283,8 @@ pub(super) fn open_store(engine: Arc<dyn Engine>) -> Result<Arc<BlockStore>, Res
         .map_err(|fault| RestoreError::from_write_fault(&fault))
 }
 
-pub(super) fn machine_options() -> machine::Options {
-    machine::Options { value_cache_bytes: VALUE_CACHE_BYTES, ..machine::Options::default() }
+pub(super) fn machine_options() -> tenure_machine::Options {
+    tenure_machine::Options { value_cache_bytes: VALUE_CACHE_BYTES, ..tenure_machine::Options::default() }
 }
 
 /// A data directory that is being made. Dropping it before `write_state` has succeeded removes what was written.
@@ -295,7 +295,7 @@ pub(super) struct TargetDir {
 }
 
 impl TargetDir {
-    pub(in crate::node) fn create(dir: &Path) -> Result<Self, RestoreError> {
+    pub(crate) fn create(dir: &Path) -> Result<Self, RestoreError> {
         require_empty_dir(dir)?;
         let was_there = dir.exists();
         Ok(Self { data: DataDir::open(dir)?, existed_before: was_there, is_complete: false })
@@ -349,7 +349,7 @@ impl TargetDir {
             created_wall_ms: now_ms,
             revision_bump: jump.bump,
         };
-        let planted = crate::node::data_dir::stores::with_offline_log(&self.data, |wal| {
+        let planted = crate::data_dir::stores::with_offline_log(&self.data, |wal| {
             seed_cluster(policy, seed, &mut state, wal, &SnapshotStore::open(Arc::new(RealDisk), self.data.snapshot())?)
         });
         let revision = planted.map_err(|fault| RestoreError::from_write_fault(&fault))?.meta.revision;

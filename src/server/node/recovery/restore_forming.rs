@@ -9,21 +9,21 @@
 //! two, so `watch_for_split` keeps asking. This module must not know what is on disk.
 
 use super::restore_marker::{Contact, Origin, Phase, RestoreMarker};
-use crate::node::config::{Forming, Settings};
-use crate::node::data_dir::identity::Identity;
-use crate::node::data_dir::member_key::Met;
-use crate::node::error::{NodeError, setting_error};
-use crate::node::join::client::{FormingClient, PeerResponse};
-use crate::node::join::progress::WaitLogger;
-use crate::node::join::server::{Answer, JoinHandler, Question, Report, Stage, Told};
-use crate::raft::{Consensus, Member, MemberId};
-use crate::service::Service;
-use crate::service::auth::OpenAccess;
+use crate::config::{Forming, Settings};
+use crate::data_dir::identity::Identity;
+use crate::data_dir::member_key::Met;
+use crate::error::{NodeError, setting_error};
+use crate::join::client::{FormingClient, PeerResponse};
+use crate::join::progress::WaitLogger;
+use crate::join::server::{Answer, JoinHandler, Question, Report, Stage, Told};
 use futures_util::future::join_all;
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
 use std::time::Duration;
 use tenure_dial::Address;
+use tenure_raft::{Consensus, Member, MemberId};
+use tenure_service::Service;
+use tenure_service::auth::OpenAccess;
 
 /// How long a founder waits for members that it could do without.
 const GRACE_PERIOD: Duration = Duration::from_secs(3);
@@ -181,7 +181,7 @@ impl FoundingRules<'_> {
 }
 
 /// Waits until a restored member has founded or joined its cluster. Returns at once for any other member.
-pub(in crate::node) async fn found_or_join_restored_cluster(
+pub(crate) async fn found_or_join_restored_cluster(
     config: &Settings,
     reception: &JoinHandler,
     asker: &FormingClient,
@@ -268,7 +268,7 @@ fn plan_founding(marker: &RestoreMarker, present: &[&Peer], reception: &JoinHand
 }
 
 /// A restored cluster's answer to a member that wants to join it.
-pub(in crate::node) enum JoinOutcome {
+pub(crate) enum JoinOutcome {
     Accepted { identity: Identity, met: Met },
     NotYet(String),
 }
@@ -302,7 +302,7 @@ async fn request_to_join(
 
 /// Asks a restored cluster to admit this empty member. Returns `None` if no peer in `members` is forming such a cluster
 /// or waiting for this member.
-pub(in crate::node) async fn try_join_restored_cluster(
+pub(crate) async fn try_join_restored_cluster(
     members: &[(String, String)],
     reception: &JoinHandler,
     asker: &FormingClient,
@@ -319,7 +319,7 @@ pub(in crate::node) async fn try_join_restored_cluster(
 }
 
 /// Keeps asking the members that have not arrived, and raises an alarm while one of them serves a second cluster.
-pub(in crate::node) async fn watch_for_split(
+pub(crate) async fn watch_for_split(
     reception: JoinHandler,
     asker: FormingClient,
     consensus: Consensus,

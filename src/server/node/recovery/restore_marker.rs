@@ -4,41 +4,41 @@
 //! out can be repeated. A crash therefore leaves the directory undecided, or the next start finishes the work. It must
 //! not know how members reach that decision.
 
-use crate::model::codec;
-use crate::node::data_dir::identity::{DataDir, Identity};
-use crate::node::data_dir::member_key::Met;
-use crate::node::data_dir::permissions::RESTORE_MARKER;
-use crate::node::data_dir::stores;
-use crate::node::error::{NodeError, io_error, setting_error};
-use crate::node::join::secret::{Proof, Secret};
-use crate::node::ports::certificates;
-use crate::raft::{Member, MemberId, write_initial_voters};
+use crate::data_dir::identity::{DataDir, Identity};
+use crate::data_dir::member_key::Met;
+use crate::data_dir::permissions::RESTORE_MARKER;
+use crate::data_dir::stores;
+use crate::error::{NodeError, io_error, setting_error};
+use crate::join::secret::{Proof, Secret};
+use crate::ports::certificates;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
+use tenure_model::codec;
+use tenure_raft::{Member, MemberId, write_initial_voters};
 
 const FORMAT: u8 = 1;
 
 /// What a directory was restored from. Directories with the same origin belong in one cluster.
 #[derive(Clone, Serialize, Deserialize)]
-pub(in crate::node) struct Origin {
+pub(crate) struct Origin {
     /// A hash of the backup's state and the restore's options. Members use it as a shared secret to prove that they
     /// restored the same backup, so it is never sent.
-    pub(in crate::node) secret: [u8; 32],
+    pub(crate) secret: [u8; 32],
     /// Describes the backup in messages.
-    pub(in crate::node) label: String,
-    pub(in crate::node) is_auth_enabled: bool,
+    pub(crate) label: String,
+    pub(crate) is_auth_enabled: bool,
     /// The restore's `--initial-cluster`, by name and peer URL. Empty without that flag.
-    pub(in crate::node) voters: Vec<(String, String)>,
+    pub(crate) voters: Vec<(String, String)>,
 }
 
 impl Origin {
     /// Creates a proof of this origin that is valid only for the member with this key.
-    pub(in crate::node) fn create_proof(&self, key: u128) -> Option<Proof> {
+    pub(crate) fn create_proof(&self, key: u128) -> Option<Proof> {
         Secret::from_digest(self.secret).create_proof(key, key)
     }
 
-    pub(in crate::node) fn verify_proof(&self, proof: Option<Proof>, key: u128) -> bool {
+    pub(crate) fn verify_proof(&self, proof: Option<Proof>, key: u128) -> bool {
         Secret::from_digest(self.secret).verify_proof(proof, key, key)
     }
 }
@@ -47,12 +47,12 @@ impl Origin {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Contact {
     /// `None` for a URL from `--join`.
-    pub(in crate::node) name: Option<String>,
-    pub(in crate::node) url: String,
+    pub(crate) name: Option<String>,
+    pub(crate) url: String,
 }
 
 #[derive(Clone, Serialize, Deserialize)]
-pub(in crate::node) enum Phase {
+pub(crate) enum Phase {
     Undecided,
     /// This member's copy of the state becomes the cluster's.
     Founding {
@@ -68,20 +68,20 @@ pub(in crate::node) enum Phase {
 }
 
 #[derive(Clone, Serialize, Deserialize)]
-pub(in crate::node) struct RestoreMarker {
-    pub(in crate::node) origin: Origin,
-    pub(in crate::node) phase: Phase,
+pub(crate) struct RestoreMarker {
+    pub(crate) origin: Origin,
+    pub(crate) phase: Phase,
     /// Members that have not been seen in this member's cluster yet.
     pub(super) awaited: Vec<Contact>,
 }
 
 impl RestoreMarker {
-    pub(in crate::node) fn new(origin: Origin) -> Self {
+    pub(crate) fn new(origin: Origin) -> Self {
         Self { origin, phase: Phase::Undecided, awaited: Vec::new() }
     }
 
     /// Reads the marker, if there is one, and finishes what a crash interrupted. Call it before reading the identity.
-    pub(in crate::node) fn load(data: &DataDir) -> Result<Option<Self>, NodeError> {
+    pub(crate) fn load(data: &DataDir) -> Result<Option<Self>, NodeError> {
         let path = data.root.join(RESTORE_MARKER);
         let bytes = match std::fs::read(&path) {
             Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
@@ -96,14 +96,14 @@ impl RestoreMarker {
         Ok(Some(marker))
     }
 
-    pub(in crate::node) fn save(&self, data: &DataDir) -> Result<(), NodeError> {
+    pub(crate) fn save(&self, data: &DataDir) -> Result<(), NodeError> {
         let bytes = [vec![FORMAT], codec::encode(self)?].concat();
         certificates::write_private_file(&data.root.join(RESTORE_MARKER), bytes)
             .map_err(|error| setting_error(error.to_string()))
     }
 
     /// Carries out a decision that has been saved.
-    pub(in crate::node) fn apply_decision(&mut self, data: &DataDir) -> Result<(), NodeError> {
+    pub(crate) fn apply_decision(&mut self, data: &DataDir) -> Result<(), NodeError> {
         match &self.phase {
             Phase::Undecided | Phase::Settled => return Ok(()),
             Phase::Founding { founder, voters } => {
@@ -119,16 +119,16 @@ impl RestoreMarker {
         self.save(data)
     }
 
-    pub(in crate::node) fn is_undecided(&self) -> bool {
+    pub(crate) fn is_undecided(&self) -> bool {
         matches!(self.phase, Phase::Undecided)
     }
 
-    pub(in crate::node) fn is_awaiting_member(&self, name: &str) -> bool {
+    pub(crate) fn is_awaiting_member(&self, name: &str) -> bool {
         self.awaited.iter().any(|contact| contact.name.as_deref() == Some(name))
     }
 
     /// Returns the peer URL that the restore's `--initial-cluster` gave to this member.
-    pub(in crate::node) fn voter_url(&self, name: &str) -> Option<&String> {
+    pub(crate) fn voter_url(&self, name: &str) -> Option<&String> {
         self.origin.voters.iter().find(|(voter, _)| voter == name).map(|(_, url)| url)
     }
 }
@@ -136,7 +136,7 @@ impl RestoreMarker {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::env::SeededEntropy;
+    use tenure_env::SeededEntropy;
 
     #[test]
     fn a_join_that_a_crash_interrupted_is_finished_once() {

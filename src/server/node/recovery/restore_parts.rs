@@ -4,12 +4,12 @@
 
 use super::backups::write_snapshot_file;
 use super::restore::{RestoreError, load_snapshot_file, open_scratch_engine};
-use crate::machine::Machines;
-use crate::model::group::GroupId;
-use crate::service::backup::consent::BackupFacts;
-use crate::storage::realdisk::RealDisk;
-use crate::storage::snapshot::verify_file;
 use std::path::{Path, PathBuf};
+use tenure_machine::Machines;
+use tenure_model::group::GroupId;
+use tenure_service::backup::consent::BackupFacts;
+use tenure_storage::realdisk::RealDisk;
+use tenure_storage::snapshot::verify_file;
 
 /// A loaded snapshot file. Its parts are written to a directory that the caller removes.
 #[derive(Debug)]

@@ -4,8 +4,8 @@
 //! revisions a second. So a restore continues at the number of microseconds since a fixed date, which is above all that
 //! earlier ones have reached. That works until the year 2097, and stays below 2^53. This module must not read a clock.
 
-use crate::model::Revision;
-use crate::model::limits::{LOST_REVISIONS, REVISION_JUMP_MAX};
+use tenure_model::Revision;
+use tenure_model::limits::{LOST_REVISIONS, REVISION_JUMP_MAX};
 
 /// 2026-01-01. A recent date keeps the numbers short.
 const EPOCH_MS: u64 = 1_767_225_600_000;
@@ -42,7 +42,7 @@ fn count_revisions_between(from_ms: u64, to_ms: u64) -> Revision {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::limits::REVISION_MAX;
+    use tenure_model::limits::REVISION_MAX;
 
     const TAKEN_MS: u64 = EPOCH_MS + 365 * 86_400_000;
 

@@ -1,17 +1,17 @@
 //! Starts what a member does for the continuous backups. The simulation starts its members' backups here too.
 
-use crate::backup::{AuditState, GroupShipper, Place, Retention};
-use crate::env::TaskSet;
-use crate::model::group::{GROUP_0, GroupId};
-use crate::node::data_dir::permissions::GROUPS_DIR;
-use crate::node::recovery::backup_reader::LocationReader;
-use crate::node::recovery::backups::SCRATCH_DIR;
-use crate::raft::Consensus;
-use crate::service::groups::ReplicaBackups;
-use crate::service::{self, Service};
+use crate::data_dir::permissions::GROUPS_DIR;
+use crate::recovery::backup_reader::LocationReader;
+use crate::recovery::backups::SCRATCH_DIR;
 use futures_util::future::BoxFuture;
 use std::path::PathBuf;
 use std::sync::Arc;
+use tenure_backup::{AuditState, GroupShipper, Place, Retention};
+use tenure_env::TaskSet;
+use tenure_model::group::{GROUP_0, GroupId};
+use tenure_raft::Consensus;
+use tenure_service::Service;
+use tenure_service::groups::ReplicaBackups;
 
 /// Where a member writes the backups of the groups that it leads.
 #[derive(Debug)]
@@ -44,15 +44,15 @@ pub fn start_backup_tasks(
         service.continuous_backup().set_reader(Arc::new(reader));
         let backups: Arc<dyn ReplicaBackups> = Arc::new(GroupBackups { target, cluster: cluster.clone() });
         tasks.spawn_until_stop("backup", service.groups().run_backups(&*backups));
-        tasks.spawn_until_stop("idle groups", service::backup::idle_groups::run(service.clone()));
+        tasks.spawn_until_stop("idle groups", tenure_service::backup::idle_groups::run(service.clone()));
         backups
     });
-    tasks.spawn_until_stop("backup policy", service::backup::policy::run(service.clone()));
+    tasks.spawn_until_stop("backup policy", tenure_service::backup::policy::run(service.clone()));
     backups
 }
 
 impl ReplicaBackups for GroupBackups {
-    fn run(&self, group: GroupId, service: &Service, parts: &service::Parts) -> BoxFuture<'static, ()> {
+    fn run(&self, group: GroupId, service: &Service, parts: &tenure_service::Parts) -> BoxFuture<'static, ()> {
         let (target, service, for_others) = (&self.target, service.clone(), service.clone());
         let dir = match group {
             GROUP_0 => target.data_dir.clone(),

@@ -1,16 +1,16 @@
 //! The startup banner, printed to standard error before the log lines of normal operation.
 
-use crate::net::Listener;
-use crate::net::tls::format_unix_seconds;
-use crate::node::config::{Settings, TlsMode};
-use crate::raft::Consensus;
-use crate::service::Service;
-use crate::service::auth::{AuthMode, OpenAccess};
-use crate::telemetry::build::{INSTALL_COMMAND, IS_OPTIMISED};
-use crate::telemetry::stderr::{self, Priority};
+use crate::config::{Settings, TlsMode};
 use serde_json::json;
+use tenure_net::Listener;
+use tenure_net::tls::format_unix_seconds;
+use tenure_raft::Consensus;
+use tenure_service::Service;
+use tenure_service::auth::{AuthMode, OpenAccess};
+use tenure_telemetry::build_info::{INSTALL_COMMAND, IS_OPTIMISED};
+use tenure_telemetry::stderr::{self, Priority};
 
-pub(in crate::node) fn print_banner(
+pub(crate) fn print_banner(
     config: &Settings,
     listener: &Listener,
     service: &Service,
@@ -63,7 +63,7 @@ pub(in crate::node) fn print_banner(
             "console": console,
             "tls": tls,
             "auth": auth_status,
-            "target": module_path!(),
+            "target": tenure_telemetry::logs::to_log_target(module_path!()),
         })
         .to_string()
     } else {

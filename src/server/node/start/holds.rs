@@ -2,14 +2,14 @@
 //! in a new cluster, and stops an upgrade that would lock clients out or skips a release. Then it warns about what is left
 //! exposed. It must not know how requests are checked.
 
-use crate::model::limits::AUTH_PASSWORD_BYTES_MAX;
-use crate::node::config::Settings;
-use crate::node::error::{NodeError, setting_error};
-use crate::raft::Consensus;
-use crate::service::auth::{Hold, OpenAccess};
-use crate::service::{Context, OutdatedMember, Password, Service};
+use crate::config::Settings;
+use crate::error::{NodeError, setting_error};
 use std::time::Duration;
 use tenure_dial::internal::trim_file_password;
+use tenure_model::limits::AUTH_PASSWORD_BYTES_MAX;
+use tenure_raft::Consensus;
+use tenure_service::auth::{Hold, OpenAccess};
+use tenure_service::{Context, OutdatedMember, Password, Service};
 
 const CATCH_UP_WAIT: Duration = Duration::from_secs(60);
 const PROPOSE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -26,7 +26,7 @@ const UPGRADE_REFUSAL: &str = "this cluster requires neither logins nor client c
 fn read_root_password(config: &Settings) -> Result<Password, NodeError> {
     let path = config.initial_root_password_file.clone().unwrap_or_default();
     let wrong = |why: String| setting_error(format!("initial-root-password-file: {}: {why}", path.display()));
-    let text = crate::env::read_small_text(&path).map_err(|error| wrong(error.to_string()))?;
+    let text = tenure_env::read_small_text(&path).map_err(|error| wrong(error.to_string()))?;
     let password = trim_file_password(&text);
     let min_length = config.password_min_length.max(1);
     if password.chars().count() < min_length
@@ -43,11 +43,7 @@ fn read_root_password(config: &Settings) -> Result<Password, NodeError> {
 
 /// # Errors
 /// If the member must not serve with these settings, or beside these members.
-pub(in crate::node) async fn settle_holds(
-    config: &Settings,
-    service: &Service,
-    consensus: &Consensus,
-) -> Result<(), NodeError> {
+pub(crate) async fn settle_holds(config: &Settings, service: &Service, consensus: &Consensus) -> Result<(), NodeError> {
     tokio::try_join!(refuse_outdated_members(service), resolve_holds(config, service, consensus)).map(drop)
 }
 

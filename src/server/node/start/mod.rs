@@ -30,19 +30,18 @@ use super::tasks::audit_writer;
 use super::tasks::disk_watch;
 use super::tasks::jwt_keys::{self, OidcKeyFetcher};
 use super::tasks::systemd::SystemdNotifier;
-use crate::backup::{Place, check_key_file};
-use crate::env::{Clock, Entropy, SystemClock, SystemEntropy, TaskSet, yield_if_background};
-use crate::machine;
-use crate::net::tls::{MemberKey, MemberTls};
-use crate::net::{Listener, Port};
-use crate::peer::{self, PeerServer, PeerTransport, Settings as PeerSettings};
-use crate::raft::{Consensus, DiskStall, Groups, Incarnation, Options, Parts, has_had_entries};
-use crate::service::auth::jwt::OwnTokens;
-use crate::service::{Lessor, Watchers};
-use crate::storage::snapshot::SnapshotStore;
-use crate::telemetry::Metrics;
-use crate::watch::{Hub, HubOptions, Hubs, LateHistory};
 use std::sync::Arc;
+use tenure_backup::{Place, check_key_file};
+use tenure_env::{Clock, Entropy, SystemClock, SystemEntropy, TaskSet, yield_if_background};
+use tenure_net::tls::{MemberKey, MemberTls};
+use tenure_net::{Listener, Port};
+use tenure_peer::{PeerServer, PeerTransport, Settings as PeerSettings};
+use tenure_raft::{Consensus, DiskStall, Groups, Incarnation, Options, Parts, has_had_entries};
+use tenure_service::auth::jwt::OwnTokens;
+use tenure_service::{Lessor, Watchers};
+use tenure_storage::snapshot::SnapshotStore;
+use tenure_telemetry::Metrics;
+use tenure_watch::{Hub, HubOptions, Hubs, LateHistory};
 
 pub(super) struct Ports {
     pub(super) client: Listener,
@@ -273,7 +272,7 @@ pub(super) async fn start_raft(
     let lessor = Arc::new(Lessor::new(clock.clone()));
     let snapshots = stores.snapshots.clone();
     let transport = PeerTransport::new(asker.settings.clone(), clock.clone(), entropy.clone());
-    let me = peer::Identity {
+    let me = tenure_peer::Identity {
         cluster_id: identity.cluster_id,
         node_id: identity.node_id,
         incarnation: identity.incarnation.into(),
@@ -347,11 +346,11 @@ pub(super) async fn start_raft(
     Ok(RunningRaft { consensus, groups, transport, snapshots, lessor, hubs, identity, founds_alone, forms_with_others })
 }
 
-pub(super) fn build_machine_options(config: &Settings) -> machine::Options {
-    machine::Options {
+pub(super) fn build_machine_options(config: &Settings) -> tenure_machine::Options {
+    tenure_machine::Options {
         value_cache_bytes: config.value_cache_bytes,
         give_way: yield_if_background,
-        ..machine::Options::default()
+        ..tenure_machine::Options::default()
     }
 }
 

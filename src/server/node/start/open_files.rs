@@ -2,21 +2,21 @@
 //!
 //! Invariant: connections never use up the last file descriptors. If the log cannot open a file, the process exits.
 
-use crate::model::limits::{CONNECTIONS_MAX, OPEN_FILES_RESERVED, PEER_CONNECTIONS_MAX};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+use tenure_model::limits::{CONNECTIONS_MAX, OPEN_FILES_RESERVED, PEER_CONNECTIONS_MAX};
 
 /// A member warns if its open-file limit allows fewer connections than this. Only large fleets need more.
 const FEW_CONNECTIONS: usize = 16_000;
 
 /// The connection limits of the client port and the peer port.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(in crate::node) struct ConnectionLimits {
-    pub(in crate::node) clients: usize,
-    pub(in crate::node) peers: usize,
+pub(crate) struct ConnectionLimits {
+    pub(crate) clients: usize,
+    pub(crate) peers: usize,
 }
 
 /// Raises the soft limit to the hard limit. The usual soft limit of 1,024 exists for programs that use `select`.
-pub(in crate::node) fn raise_limit() {
+pub(crate) fn raise_limit() {
     let limit = getrlimit(Resource::Nofile);
     let files = highest_soft_limit(limit);
     if let Err(error) = setrlimit(Resource::Nofile, Rlimit { current: files, ..limit }) {
@@ -46,7 +46,7 @@ fn highest_soft_limit(limit: Rlimit) -> Option<u64> {
 }
 
 /// Returns the connection limits for the current open-file limit.
-pub(in crate::node) fn connection_limits() -> ConnectionLimits {
+pub(crate) fn connection_limits() -> ConnectionLimits {
     let files = getrlimit(Resource::Nofile).current.and_then(|files| usize::try_from(files).ok());
     divide_file_limit(files.unwrap_or(usize::MAX))
 }

@@ -2,31 +2,30 @@
 
 use super::backup_tasks::{BackupTarget, start_backup_tasks};
 use super::{ConfiguredFiles, Node, PeerNetwork, RunningRaft};
-use crate::api;
-use crate::env::TaskSet;
-use crate::node::config::secret_files::is_world_readable;
-use crate::node::data_dir::autopilot_marker;
-use crate::node::data_dir::loose_files::DataDirFiles;
-use crate::node::data_dir::replica_dirs::ReplicaDirs;
-use crate::node::join::secret::Secret;
-use crate::node::join::{second_cluster, wrong_cluster};
-use crate::node::recovery::backup_reader::list_retention_flags;
-use crate::node::recovery::restore_forming;
-use crate::node::tasks::jwt_keys::OidcKeyFetcher;
-use crate::node::tasks::{audit_writer, cluster_log, disk_watch, memory_watch, reload};
-use crate::node::{fatal, metrics_scrape};
-use crate::peer::PeerRelay;
-use crate::raft::Consensus;
-use crate::service::audit::Audit;
-use crate::service::auth::PasswordPolicy;
-use crate::service::groups::{ReplicaBackups, Supervisor};
-use crate::service::replicated::{self, Replicated};
-use crate::service::{self, Service, auth, compactor, lessor};
-use crate::telemetry::certificates::CertificateEnds;
-use crate::telemetry::grpc::GrpcMetrics;
-use crate::telemetry::{self, HttpMetrics, LogControl, Registry};
+use crate::config::secret_files::is_world_readable;
+use crate::data_dir::autopilot_marker;
+use crate::data_dir::loose_files::DataDirFiles;
+use crate::data_dir::replica_dirs::ReplicaDirs;
+use crate::join::secret::Secret;
+use crate::join::{second_cluster, wrong_cluster};
+use crate::recovery::backup_reader::list_retention_flags;
+use crate::recovery::restore_forming;
+use crate::tasks::jwt_keys::OidcKeyFetcher;
+use crate::tasks::{audit_writer, cluster_log, disk_watch, memory_watch, reload};
+use crate::{fatal, metrics_scrape};
 use std::net::SocketAddr;
 use std::sync::Arc;
+use tenure_env::TaskSet;
+use tenure_peer::PeerRelay;
+use tenure_raft::Consensus;
+use tenure_service::audit::Audit;
+use tenure_service::auth::PasswordPolicy;
+use tenure_service::groups::{ReplicaBackups, Supervisor};
+use tenure_service::replicated::{self, Replicated};
+use tenure_service::{Service, auth, compactor, lessor};
+use tenure_telemetry::certificates::CertificateEnds;
+use tenure_telemetry::grpc::GrpcMetrics;
+use tenure_telemetry::{HttpMetrics, LogControl, Registry};
 use tokio::sync::{Notify, watch};
 use tokio_util::sync::CancellationToken;
 
@@ -34,12 +33,12 @@ use tokio_util::sync::CancellationToken;
 /// connections do. Otherwise, a holder would conclude that the clients have left, and revoke the leases of their holds.
 const RELAY_DRAIN_PERCENT: u32 = 40;
 
-pub(in crate::node) struct Services {
+pub(crate) struct Services {
     service: Service,
     audit: Audit,
 }
 
-pub(in crate::node) fn start_service(
+pub(crate) fn start_service(
     node: &Node,
     files: &ConfiguredFiles,
     peers: &PeerNetwork,
@@ -48,14 +47,17 @@ pub(in crate::node) fn start_service(
 ) -> Services {
     let Node { config, clock, entropy, metrics, tasks, .. } = node;
     let RunningRaft { consensus, snapshots, lessor, hubs, identity, .. } = raft;
-    let member =
-        service::Member { cluster_id: identity.cluster_id, id: identity.node_id, name: config.name.as_str().into() };
+    let member = tenure_service::Member {
+        cluster_id: identity.cluster_id,
+        id: identity.node_id,
+        name: config.name.as_str().into(),
+    };
     let audit = match &config.audit {
         Some((_, options)) => Audit::new(options.clone(), member.name.clone(), clock.clone(), metrics.clone()),
         None => Audit::default(),
     };
     let service = Service::new(
-        service::Parts {
+        tenure_service::Parts {
             consensus: consensus.clone(),
             snapshots: snapshots.clone(),
             hubs: hubs.clone(),
@@ -67,7 +69,7 @@ pub(in crate::node) fn start_service(
             key: peers.key.clone(),
             audit: audit.clone(),
         },
-        service::Options {
+        tenure_service::Options {
             member,
             admission_bytes: config.admission_bytes,
             token_ttl: config.auth_token_ttl,
@@ -88,15 +90,15 @@ pub(in crate::node) fn start_service(
 }
 
 /// The handles on the background tasks that `serve` needs.
-pub(in crate::node) struct BackgroundTasks {
+pub(crate) struct BackgroundTasks {
     /// Cancelled to cut off all clients, if this store turns out to be in the wrong cluster.
-    pub(in crate::node) disconnect: CancellationToken,
+    pub(crate) disconnect: CancellationToken,
     /// Runs the audit log. It stops last, so that it records what the other tasks do as they end.
-    pub(in crate::node) audit_tasks: TaskSet,
-    pub(in crate::node) reload: reload::Targets,
+    pub(crate) audit_tasks: TaskSet,
+    pub(crate) reload: reload::Targets,
 }
 
-pub(in crate::node) fn start_background_tasks(
+pub(crate) fn start_background_tasks(
     node: &Node,
     files: ConfiguredFiles,
     peers: &mut PeerNetwork,
@@ -166,8 +168,8 @@ pub(in crate::node) fn start_background_tasks(
     tasks.spawn_until_stop("memory watch", watch);
     let watch = disk_watch::run(service.clone(), metrics.clone(), tasks.clone(), node.clock.clone(), in_effect);
     tasks.spawn_until_stop("disk watch", watch);
-    tasks.spawn_until_stop("disk room", service::cluster::capacity::run(service.clone()));
-    tasks.spawn_until_stop("delayed renewals", service::delays::report_delays(service.clone()));
+    tasks.spawn_until_stop("disk room", tenure_service::cluster::capacity::run(service.clone()));
+    tasks.spawn_until_stop("delayed renewals", tenure_service::delays::report_delays(service.clone()));
     let (auditing, reopen) = (TaskSet::new(), Arc::new(Notify::new()));
     if let Some(output) = files.audit_log {
         auditing.spawn("audit log", audit_writer::run(audit.clone(), output, reopen.clone(), auditing.clone()));
@@ -240,7 +242,7 @@ fn build_group_supervisor(
 }
 
 /// Starts the transport for the requests that this member relays.
-pub(in crate::node) fn start_relay(Node { config, tasks, .. }: &Node, raft: &RunningRaft) -> PeerRelay {
+pub(crate) fn start_relay(Node { config, tasks, .. }: &Node, raft: &RunningRaft) -> PeerRelay {
     let relay = PeerRelay::new(&raft.transport, raft.consensus.clone());
     let patience = config.shutdown_timeout * RELAY_DRAIN_PERCENT / 100;
     let (stopping, closing) = (tasks.stopping().clone(), relay.clone());
@@ -251,24 +253,24 @@ pub(in crate::node) fn start_relay(Node { config, tasks, .. }: &Node, raft: &Run
     relay
 }
 
-pub(in crate::node) fn build_api_state(
+pub(crate) fn build_api_state(
     node: &Node,
     consensus: &Consensus,
     reload: &reload::Targets,
     mut registry: Registry,
     listen: SocketAddr,
-) -> api::State {
+) -> tenure_api::State {
     let config = &node.config;
-    let http = HttpMetrics::new(&mut registry, &api::operation_ids());
+    let http = HttpMetrics::new(&mut registry, &tenure_api::operation_ids());
     let grpc = if config.etcd_metrics { GrpcMetrics::new(&mut registry) } else { GrpcMetrics::default() };
     register_metric_collectors(node, &mut registry, &reload.service, consensus);
-    let options = api::Options {
+    let options = tenure_api::Options {
         listen,
         cors_origins: config.cors_origin.clone(),
         request_bytes_max: config.max_request_bytes,
         client_naming: config.client_naming,
         namespace_domain: config.namespace_domain.clone(),
-        etcd: api::EtcdOptions {
+        etcd: tenure_api::EtcdOptions {
             progress_every: config.watch_progress_notify_interval,
             leader_patience: config.election_timeout.max * 3,
         },
@@ -276,35 +278,35 @@ pub(in crate::node) fn build_api_state(
     };
     let (service, logs) = (reload.service.clone(), reload.logs.clone());
     let (clock, entropy, tasks) = (node.clock.clone(), node.entropy.clone(), node.tasks.clone());
-    api::State { service, registry, http, grpc, logs, clock, entropy, tasks, options }
+    tenure_api::State { service, registry, http, grpc, logs, clock, entropy, tasks, options }
 }
 
 fn register_metric_collectors(node: &Node, registry: &mut Registry, service: &Service, consensus: &Consensus) {
     let Node { config, metrics, .. } = node;
-    telemetry::process::register(registry);
+    tenure_telemetry::process::register(registry);
     let measured = service.clone();
-    telemetry::memory::register(registry, move || measured.memory().latest_use());
+    tenure_telemetry::memory::register(registry, move || measured.memory().latest_use());
     let timed = service.clone();
-    telemetry::member::register_log_time_ahead(registry, move || timed.health().log_time_ahead().as_secs());
+    tenure_telemetry::member::register_log_time_ahead(registry, move || timed.health().log_time_ahead().as_secs());
     let secrets = config.list_secret_files();
-    telemetry::member::register_exposed_secrets(registry, move || {
+    tenure_telemetry::member::register_exposed_secrets(registry, move || {
         secrets.iter().filter(|(_, file)| is_world_readable(file)).map(|(setting, _)| *setting).collect()
     });
     let secret = config.cluster_secret_file.as_deref().and_then(|file| Secret::read(file).ok());
     let (kept, secret_checksum) = (service.clone(), secret.map_or(0, |secret| secret.checksum()));
-    telemetry::member::register_upkeep(registry, move || telemetry::member::UpkeepSample {
+    tenure_telemetry::member::register_upkeep(registry, move || tenure_telemetry::member::UpkeepSample {
         secret_checksum,
         is_erasure_incomplete: kept.erasure().is_incomplete(),
         whole_snapshots: kept.backup().count_whole_snapshots(),
     });
     let limited = service.clone();
-    telemetry::limits::register(registry, move || limited.health().list_near_limits());
+    tenure_telemetry::limits::register(registry, move || limited.health().list_near_limits());
     let damaged = service.clone();
-    telemetry::member::register_stopped_namespaces(registry, move || damaged.health().list_stopped_namespaces());
+    tenure_telemetry::member::register_stopped_namespaces(registry, move || damaged.health().list_stopped_namespaces());
     let scrubbed = service.clone();
-    telemetry::damage::register(registry, move || scrubbed.health().sample_damage());
+    tenure_telemetry::damage::register(registry, move || scrubbed.health().sample_damage());
     let serving = service.clone();
-    telemetry::certificates::register(registry, move || {
+    tenure_telemetry::certificates::register(registry, move || {
         let ends = serving.health().certificates().ends;
         let first = |usage| {
             let of_usage = ends.iter().filter(|certificate| certificate.usage == usage);
@@ -313,16 +315,16 @@ fn register_metric_collectors(node: &Node, registry: &mut Registry, service: &Se
         CertificateEnds { server: first("server"), client_authorities: first("client-ca"), peer: first("peer") }
     });
     let lagging = service.clone();
-    telemetry::watch::register(registry, move || lagging.watches().measure_lag());
+    tenure_telemetry::watch::register(registry, move || lagging.watches().measure_lag());
     let grouped = service.clone();
-    telemetry::groups::register(registry, move || grouped.groups().sample_metrics());
+    tenure_telemetry::groups::register(registry, move || grouped.groups().sample_metrics());
     let (totals, replicas, cluster) = (metrics.clone(), service.clone(), consensus.clone());
     let read = move || metrics_scrape::read_totals(&totals, &replicas, &cluster);
-    node.tasks.spawn_until_stop("recent metrics", telemetry::recent::register(registry, read));
+    node.tasks.spawn_until_stop("recent metrics", tenure_telemetry::recent::register(registry, read));
     let (known, others) = (service.clone(), consensus.clone());
     let facts = move || metrics_scrape::collect_for_metrics(&known, &others);
-    telemetry::member::register(registry, metrics.peers.clone(), facts.clone());
+    tenure_telemetry::member::register(registry, metrics.peers.clone(), facts.clone());
     if config.etcd_metrics {
-        telemetry::etcd::register(registry, metrics, service.header().member_id, facts);
+        tenure_telemetry::etcd::register(registry, metrics, service.header().member_id, facts);
     }
 }

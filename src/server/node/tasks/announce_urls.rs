@@ -5,13 +5,13 @@
 //! stay in place, unless `--advertise-peer` or `--advertise-client` is set, or the leader does not reach this member at
 //! its old URL. A recovered member has no URLs in the membership, so it announces the ones derived from its ports.
 
-use crate::node::config::Settings;
-use crate::node::data_dir::identity::Identity;
-use crate::node::join::client::{FormingClient, PeerResponse};
-use crate::node::join::server::{Answer, Card, Question, Told};
-use crate::raft::{Consensus, Member};
+use crate::config::Settings;
+use crate::data_dir::identity::Identity;
+use crate::join::client::{FormingClient, PeerResponse};
+use crate::join::server::{Answer, Card, Question, Told};
 use std::net::SocketAddr;
 use std::time::Duration;
+use tenure_raft::{Consensus, Member};
 
 /// Timeout for the membership change.
 const CHANGE_TIMEOUT: Duration = Duration::from_millis(2_500);
@@ -22,15 +22,15 @@ const UNREACHED_ROUNDS: u32 = 4;
 
 /// The URLs to announce. An empty URL means that the setting was not given.
 #[derive(Debug, Clone)]
-pub(in crate::node) struct AdvertisedUrls {
-    pub(in crate::node) peer_url: String,
-    pub(in crate::node) client_url: String,
+pub(crate) struct AdvertisedUrls {
+    pub(crate) peer_url: String,
+    pub(crate) client_url: String,
     /// The URLs derived from this member's ports, used if neither the settings nor the membership have any.
     derived: Card,
 }
 
 impl AdvertisedUrls {
-    pub(in crate::node) fn new(config: &Settings, derived: Card) -> Self {
+    pub(crate) fn new(config: &Settings, derived: Card) -> Self {
         let client_url = if config.advertise_client_set { config.advertise_client.clone() } else { String::new() };
         Self { peer_url: config.advertise_peer.clone(), client_url, derived }
     }
@@ -46,7 +46,7 @@ impl AdvertisedUrls {
 }
 
 /// Retries until the membership contains the advertised URLs.
-pub(in crate::node) async fn announce_urls(
+pub(crate) async fn announce_urls(
     consensus: Consensus,
     identity: Identity,
     mut advertised: AdvertisedUrls,

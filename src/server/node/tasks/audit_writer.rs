@@ -4,14 +4,14 @@
 //! Invariants: a failed write is retried until it succeeds, and later lines wait behind it. A file contains only whole
 //! lines, even after the disk was full.
 
-use crate::env::TaskSet;
-use crate::service::audit::Audit;
 use std::fs::{File, OpenOptions};
 use std::io::{self, Write as _};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
+use tenure_env::TaskSet;
+use tenure_service::audit::Audit;
 use tokio::sync::Notify;
 
 /// Pause before a failed write is retried.
@@ -24,7 +24,7 @@ pub(crate) enum Target {
 }
 
 #[derive(Debug)]
-pub(in crate::node) struct AuditWriter {
+pub(crate) struct AuditWriter {
     target: Target,
     /// The open file and its length.
     file: Option<(File, u64)>,
@@ -34,7 +34,7 @@ pub(in crate::node) struct AuditWriter {
 }
 
 /// Writes audit lines until stopped. It is stopped after everything that can still produce a line.
-pub(in crate::node) async fn run(audit: Audit, mut output: AuditWriter, reopen: Arc<Notify>, tasks: TaskSet) {
+pub(crate) async fn run(audit: Audit, mut output: AuditWriter, reopen: Arc<Notify>, tasks: TaskSet) {
     let stopping = tasks.stopping().clone();
     while !stopping.is_cancelled() {
         output.lines = tokio::select! {
@@ -75,7 +75,7 @@ pub(in crate::node) async fn run(audit: Audit, mut output: AuditWriter, reopen: 
 impl AuditWriter {
     /// # Errors
     /// The file cannot be written.
-    pub(in crate::node) fn open(target: Target) -> io::Result<Self> {
+    pub(crate) fn open(target: Target) -> io::Result<Self> {
         let file = match &target {
             Target::Stderr => None,
             Target::File { path, .. } => Some(open_for_append(path)?),

@@ -1,10 +1,10 @@
 //! Logs the cluster events that operators look for: leader changes and their causes, membership changes, and loss of
 //! quorum with the names of the missing voters.
 
-use crate::raft::Consensus;
-use crate::service::{KnownMember, MemberRole, Service};
 use std::collections::BTreeMap;
 use std::time::Duration;
+use tenure_raft::Consensus;
+use tenure_service::{KnownMember, MemberRole, Service};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// The poll interval while there is no quorum. It is longer because each poll calls every member.
@@ -21,7 +21,7 @@ struct LoggedState {
     missing: Option<Vec<String>>,
 }
 
-pub(in crate::node) async fn log_cluster_events(consensus: Consensus, service: Service, election_max: Duration) {
+pub(crate) async fn log_cluster_events(consensus: Consensus, service: Service, election_max: Duration) {
     let mut told = LoggedState { members: list_members_by_id(&service), ..LoggedState::default() };
     let mut silent = Duration::ZERO;
     loop {

@@ -1,18 +1,18 @@
 //! Watches free disk space, so that growth is refused while there is still room to recover: for deletes, compaction,
 //! snapshots and a restart. The reserve is what the replicas need for that, plus a margin.
 
-use crate::env::{Clock, TaskSet};
-use crate::model::limits::DISK_RESERVE_BYTES_DEFAULT;
-use crate::node::config::Settings;
-use crate::raft::SpaceNeed;
-use crate::service::cluster::capacity::Headroom;
-use crate::service::{DiskSpace, Service};
-use crate::telemetry::Metrics;
-use crate::telemetry::memory;
+use crate::config::Settings;
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
+use tenure_env::{Clock, TaskSet};
+use tenure_model::limits::DISK_RESERVE_BYTES_DEFAULT;
+use tenure_raft::SpaceNeed;
+use tenure_service::cluster::capacity::Headroom;
+use tenure_service::{DiskSpace, Service};
+use tenure_telemetry::Metrics;
+use tenure_telemetry::memory;
 use tokio::sync::watch;
 
 const INTERVAL: Duration = Duration::from_millis(200);
@@ -26,7 +26,7 @@ const SIZE_CHECK_INTERVAL: Duration = Duration::from_secs(5);
 const MARGIN_PERCENT_MAX: u64 = 5;
 
 /// Returns the free and total space of the file system that holds `path`.
-pub(in crate::node) fn read_disk_space(path: &Path) -> io::Result<DiskSpace> {
+pub(crate) fn read_disk_space(path: &Path) -> io::Result<DiskSpace> {
     let stat = rustix::fs::statvfs(path)?;
     let bytes = |blocks: u64| blocks.saturating_mul(stat.f_frsize);
     Ok(DiskSpace { free: bytes(stat.f_bavail), total: bytes(stat.f_blocks) })
@@ -39,13 +39,13 @@ fn choose_margin_bytes(space: DiskSpace, set: Option<u64>) -> u64 {
 
 /// Returns `usual_bytes`, or less if the disk would not hold that `times` over.
 #[must_use]
-pub(in crate::node) fn scale_to_disk(space: DiskSpace, usual_bytes: u64, times: u64) -> u64 {
+pub(crate) fn scale_to_disk(space: DiskSpace, usual_bytes: u64, times: u64) -> u64 {
     const LEAST: u64 = 1 << 20;
     (space.total / times).max(LEAST).min(usual_bytes)
 }
 
 /// Polls free space until stopped. To avoid flapping, growth is accepted again only once the margin is free twice.
-pub(in crate::node) async fn run(
+pub(crate) async fn run(
     service: Service,
     metrics: Metrics,
     tasks: TaskSet,

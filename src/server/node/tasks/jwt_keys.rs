@@ -4,13 +4,8 @@
 //! Invariants: the last fetched keys are cached on disk, so a member that starts while the provider is down can still
 //! verify tokens. Keys are fetched at most once in ten seconds, however many tokens name an unknown key.
 
-use crate::env::{Clock, TaskSet};
-use crate::net::root_cause;
-use crate::net::tls::{ClientFiles, ClientTls, TlsError};
-use crate::node::config::{Oidc, OwnTokenFiles};
-use crate::node::error::{NodeError, setting_error};
-use crate::service::auth::jwt::device::ProviderClient;
-use crate::service::auth::jwt::{OwnTokens, Provider, ProviderKeys};
+use crate::config::{Oidc, OwnTokenFiles};
+use crate::error::{NodeError, setting_error};
 use futures_util::future::BoxFuture;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::{Deserialize, Serialize};
@@ -19,6 +14,11 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 use tenure_dial::internal::replace_file;
+use tenure_env::{Clock, TaskSet};
+use tenure_net::root_cause;
+use tenure_net::tls::{ClientFiles, ClientTls, TlsError};
+use tenure_service::auth::jwt::device::ProviderClient;
+use tenure_service::auth::jwt::{OwnTokens, Provider, ProviderKeys};
 use tokio::sync::Semaphore;
 
 /// The key cache's file name in the data directory.
@@ -33,10 +33,10 @@ const ANSWER_BYTES_MAX: usize = 1 << 20;
 const RELAYED_CALLS_MAX: usize = 8;
 
 /// Loads the keys that sign and verify etcd-style JWTs.
-pub(in crate::node) fn load_jwt_keys(files: &OwnTokenFiles) -> Result<Arc<OwnTokens>, NodeError> {
+pub(crate) fn load_jwt_keys(files: &OwnTokenFiles) -> Result<Arc<OwnTokens>, NodeError> {
     let failed = |problem: String| setting_error(format!("auth-token: {problem}"));
     let read = |path: &PathBuf| {
-        crate::env::read_small_file(path).map_err(|error| failed(format!("{}: {error}", path.display())))
+        tenure_env::read_small_file(path).map_err(|error| failed(format!("{}: {error}", path.display())))
     };
     let public = files.public.as_ref().map(read).transpose()?;
     let private = files.private.as_ref().map(read).transpose()?;
@@ -56,7 +56,7 @@ struct Description {
 }
 
 #[derive(Debug)]
-pub(in crate::node) struct OidcKeyFetcher {
+pub(crate) struct OidcKeyFetcher {
     provider: Arc<Provider>,
     file: Option<PathBuf>,
     cache_path: PathBuf,
@@ -69,7 +69,7 @@ impl OidcKeyFetcher {
     ///
     /// # Errors
     /// If a configured file cannot be read or has invalid content.
-    pub(in crate::node) fn new(
+    pub(crate) fn new(
         oidc: Oidc,
         scopes: &[String],
         data_dir: &Path,
@@ -105,12 +105,12 @@ impl OidcKeyFetcher {
         Ok(lookup)
     }
 
-    pub(in crate::node) fn provider(&self) -> Arc<Provider> {
+    pub(crate) fn provider(&self) -> Arc<Provider> {
         Arc::clone(&self.provider)
     }
 
     fn read_key_file(&self, path: &Path) -> Result<ProviderKeys, String> {
-        crate::env::read_small_text(path).map_err(|error| error.to_string())?.parse()
+        tenure_env::read_small_text(path).map_err(|error| error.to_string())?.parse()
     }
 
     fn load_cached_keys(&self) -> Option<ProviderKeys> {
@@ -122,7 +122,7 @@ impl OidcKeyFetcher {
     }
 
     /// Refreshes the provider's keys until stopped.
-    pub(in crate::node) async fn run(self, tasks: TaskSet) {
+    pub(crate) async fn run(self, tasks: TaskSet) {
         let mut is_away = false;
         let mut looked_at = None;
         loop {

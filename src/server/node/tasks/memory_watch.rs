@@ -2,11 +2,11 @@
 //!
 //! This module must not decide when memory is low.
 
-use crate::env::TaskSet;
-use crate::node::config::Settings;
-use crate::service::Service;
-use crate::telemetry::memory::MemoryLimits;
+use crate::config::Settings;
 use std::time::Duration;
+use tenure_env::TaskSet;
+use tenure_service::Service;
+use tenure_telemetry::memory::MemoryLimits;
 use tokio::sync::watch;
 
 const INTERVAL: Duration = Duration::from_millis(250);
@@ -17,7 +17,7 @@ const CLOSE_BYTES: u64 = 256 << 20;
 const MEASUREMENTS_PER_READ: u32 = 20;
 
 /// Measures until stopped.
-pub(in crate::node) async fn run(service: Service, tasks: TaskSet, mut settings: watch::Receiver<Settings>) {
+pub(crate) async fn run(service: Service, tasks: TaskSet, mut settings: watch::Receiver<Settings>) {
     let mut logged_bytes = None;
     loop {
         let configured = settings.borrow_and_update().memory_limit;

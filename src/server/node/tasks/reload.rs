@@ -3,13 +3,13 @@
 //! Invariants: a file with any error changes nothing. Each change is logged with its old value. A change that needs a
 //! restart is logged but not applied, and `/v1/config` keeps showing the old value.
 
-use crate::node::config::{self, ConfigError, KEYS, KeyDef, Settings, ShownSetting};
-use crate::raft::DiskStall;
-use crate::service::Service;
-use crate::service::compactor::AutoCompact;
-use crate::telemetry::LogControl;
+use crate::config::{self, ConfigError, KEYS, KeyDef, Settings, ShownSetting};
 use std::fmt;
 use std::sync::Arc;
+use tenure_raft::DiskStall;
+use tenure_service::Service;
+use tenure_service::compactor::AutoCompact;
+use tenure_telemetry::LogControl;
 use tokio::signal::unix::Signal;
 use tokio::sync::{Notify, watch};
 
@@ -17,17 +17,17 @@ use tokio::sync::{Notify, watch};
 pub(crate) type ReadSettings = Box<dyn Fn() -> Result<Settings, ConfigError> + Send + Sync>;
 
 /// The components that a reload updates.
-pub(in crate::node) struct Targets {
-    pub(in crate::node) settings: watch::Sender<Settings>,
-    pub(in crate::node) auto_compact: watch::Sender<AutoCompact>,
-    pub(in crate::node) shown: watch::Sender<serde_json::Value>,
-    pub(in crate::node) logs: LogControl,
-    pub(in crate::node) service: Service,
-    pub(in crate::node) disk: DiskStall,
+pub(crate) struct Targets {
+    pub(crate) settings: watch::Sender<Settings>,
+    pub(crate) auto_compact: watch::Sender<AutoCompact>,
+    pub(crate) shown: watch::Sender<serde_json::Value>,
+    pub(crate) logs: LogControl,
+    pub(crate) service: Service,
+    pub(crate) disk: DiskStall,
     /// Wakes the task that proposes the replicated settings while this member leads.
-    pub(in crate::node) settings_changed: Arc<Notify>,
+    pub(crate) settings_changed: Arc<Notify>,
     /// Wakes the tasks that reopen their own files: certificates and the audit log.
-    pub(in crate::node) reopen_signals: Vec<Arc<Notify>>,
+    pub(crate) reopen_signals: Vec<Arc<Notify>>,
 }
 
 impl fmt::Debug for Targets {
@@ -37,7 +37,7 @@ impl fmt::Debug for Targets {
 }
 
 /// Reloads the settings on every SIGHUP until stopped.
-pub(in crate::node) async fn reload_on_sighup(mut hangup: Signal, reread: ReadSettings, parts: Targets) {
+pub(crate) async fn reload_on_sighup(mut hangup: Signal, reread: ReadSettings, parts: Targets) {
     while hangup.recv().await.is_some() {
         parts.reopen_signals.iter().for_each(|one| one.notify_one());
         match reread() {
@@ -123,7 +123,7 @@ fn find_setting<'a>(settings: &'a Settings, key: &KeyDef) -> Option<&'a ShownSet
     settings.shown.iter().find(|shown| shown.name == key.name)
 }
 
-pub(in crate::node) fn to_compaction_policy(settings: &Settings) -> AutoCompact {
+pub(crate) fn to_compaction_policy(settings: &Settings) -> AutoCompact {
     match settings.auto_compact {
         config::AutoCompact::Off => AutoCompact::Off,
         config::AutoCompact::Room => AutoCompact::KeepRoom,
@@ -133,7 +133,7 @@ pub(in crate::node) fn to_compaction_policy(settings: &Settings) -> AutoCompact 
 }
 
 /// Returns the effective settings and their sources, for display.
-pub(in crate::node) fn settings_to_json(settings: &Settings) -> serde_json::Value {
+pub(crate) fn settings_to_json(settings: &Settings) -> serde_json::Value {
     let directory = std::env::current_dir().unwrap_or_default();
     serde_json::json!({ "settings": settings.shown, "directory": directory.to_string_lossy() })
 }

@@ -3,24 +3,24 @@
 //! Invariants: only local users with access to that socket can do this, and no network port offers it. The request is
 //! one line with the password, and the response is one line. A member that cannot bind the socket still serves.
 
-use crate::model::ROOT;
-use crate::service::audit::{AuthMethod, Ending, Request};
-use crate::service::{Context, Password, Service};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
+use tenure_model::ROOT;
+use tenure_service::audit::{AuthMethod, Ending, Request};
+use tenure_service::{Context, Password, Service};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{UnixListener, UnixStream};
 use tokio::time::timeout;
 
 /// The socket's file name in the data directory.
-pub(in crate::node) const SOCKET_FILE: &str = "root.sock";
+pub(crate) const SOCKET_FILE: &str = "root.sock";
 const DONE: &str = "done";
 const LINE_BYTES_MAX: u64 = 8 << 10;
 const RESET_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Serves the socket until stopped.
-pub(in crate::node) async fn serve_password_reset(data: PathBuf, service: Service) {
+pub(crate) async fn serve_password_reset(data: PathBuf, service: Service) {
     let path = data.join(SOCKET_FILE);
     // Any existing socket is stale, because this process holds the directory's lock.
     std::fs::remove_file(&path).ok();

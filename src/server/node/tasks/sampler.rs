@@ -3,12 +3,12 @@
 //! Invariant: it only reads metrics that are recorded anyway, so requests do no work for it. It must not know other
 //! members.
 
-use crate::api::{self, Traffic};
-use crate::service::observe::samples::{SAMPLE_INTERVAL_MS, SERIES, Sample};
-use crate::telemetry::totals::Durations;
-use crate::telemetry::{Metrics, process};
 use std::sync::Arc;
 use std::time::Duration;
+use tenure_api::Traffic;
+use tenure_service::observe::samples::{SAMPLE_INTERVAL_MS, SERIES, Sample};
+use tenure_telemetry::totals::Durations;
+use tenure_telemetry::{Metrics, process};
 
 /// After a longer gap, such as a pause of the process, the counts do not describe one interval and are dropped.
 const GAP_MAX: Duration = Duration::from_millis(2 * SAMPLE_INTERVAL_MS);
@@ -24,7 +24,7 @@ struct Totals {
 }
 
 impl Totals {
-    fn read(state: &api::State, metrics: &Metrics) -> Self {
+    fn read(state: &tenure_api::State, metrics: &Metrics) -> Self {
         Self {
             taken_at: state.clock.monotonic(),
             traffic: Traffic::read(state),
@@ -37,7 +37,7 @@ impl Totals {
 }
 
 /// The first totals are read before this returns, so the first sample has every request since the start.
-pub(in crate::node) fn run(state: Arc<api::State>, metrics: Metrics) -> impl Future<Output = ()> {
+pub(crate) fn run(state: Arc<tenure_api::State>, metrics: Metrics) -> impl Future<Output = ()> {
     let mut before = Totals::read(&state, &metrics);
     async move {
         let mut wait_ms = SAMPLE_INTERVAL_MS - state.clock.wall_ms() % SAMPLE_INTERVAL_MS;
@@ -56,7 +56,7 @@ pub(in crate::node) fn run(state: Arc<api::State>, metrics: Metrics) -> impl Fut
 }
 
 /// Returns the values in the order of `SERIES`.
-fn compute_values(state: &api::State, before: &Totals, after: &Totals) -> [Option<u64>; SERIES.len()] {
+fn compute_values(state: &tenure_api::State, before: &Totals, after: &Totals) -> [Option<u64>; SERIES.len()] {
     let count = |total: fn(&Totals) -> u64| Some(total(after).saturating_sub(total(before)));
     let p99 = |durations: fn(&Totals) -> &Durations| durations(after).estimate_p99_us_since(durations(before));
     let cpu_time = after.cpu_time.zip(before.cpu_time).map(|(after, before)| after.saturating_sub(before));

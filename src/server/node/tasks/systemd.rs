@@ -4,8 +4,6 @@
 //! Invariants: a start that is only waiting for other members is reported as ready after a while. A start that is still
 //! working does not hit the manager's timeout. An unresponsive manager does not stop the member.
 
-use crate::env::TaskSet;
-use crate::service::Service;
 use std::ffi::OsString;
 use std::future::Future;
 use std::io;
@@ -15,12 +13,14 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
+use tenure_env::TaskSet;
+use tenure_service::Service;
 use tokio::time::{sleep, timeout};
 
 /// How long a start waits for other members before it reports ready. Whoever starts them may be waiting for this one.
 const PEER_WAIT_MAX: Duration = Duration::from_secs(10);
 /// The extension of the start timeout that we request from the manager.
-const START_EXTENSION: Duration = crate::node::error::RECOVERY_TIMEOUT;
+const START_EXTENSION: Duration = crate::error::RECOVERY_TIMEOUT;
 /// A start that finishes within this time requests no extension.
 const EXTEND_AFTER: Duration = Duration::from_secs(2);
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
@@ -29,7 +29,7 @@ const READINESS_TIMEOUT: Duration = Duration::from_secs(1);
 const SEND_ATTEMPTS_MAX: usize = 20;
 
 #[derive(Debug, Clone)]
-pub(in crate::node) struct SystemdNotifier {
+pub(crate) struct SystemdNotifier {
     socket: Option<SocketAddr>,
     /// The watchdog timeout. The manager kills a process that is silent for this long.
     watchdog: Option<Duration>,
@@ -39,7 +39,7 @@ pub(in crate::node) struct SystemdNotifier {
 
 impl SystemdNotifier {
     /// Finds this process's service manager, and starts the watchdog and start-timeout tasks.
-    pub(in crate::node) async fn start(tasks: &TaskSet) -> Self {
+    pub(crate) async fn start(tasks: &TaskSet) -> Self {
         let supervisor = Self::from_env(|name| std::env::var_os(name));
         tasks.spawn_until_stop("watchdog", supervisor.clone().ping_watchdog());
         tasks.spawn_until_stop("start", supervisor.clone().extend_start_timeout());
@@ -77,7 +77,7 @@ impl SystemdNotifier {
 
     /// Awaits a step that depends on other members. After `PEER_WAIT_MAX`, reports ready to the manager and keeps
     /// waiting.
-    pub(in crate::node) async fn report_ready_if_slow<T>(&self, others: impl Future<Output = T>) -> T {
+    pub(crate) async fn report_ready_if_slow<T>(&self, others: impl Future<Output = T>) -> T {
         let mut others = pin!(others);
         if let Ok(done) = timeout(PEER_WAIT_MAX, &mut others).await {
             return done;
@@ -88,7 +88,7 @@ impl SystemdNotifier {
     }
 
     /// Notifies the manager when the member is ready to serve, and again when it stops.
-    pub(in crate::node) async fn report_ready_and_stopping(self, service: Service) {
+    pub(crate) async fn report_ready_and_stopping(self, service: Service) {
         if self.socket.is_none() {
             return;
         }

@@ -5,16 +5,16 @@
 use super::frame::{Frame, protocol_error};
 use super::pump::{Role, pump_frames};
 use super::stream::{Inbox, Items, OpenStream, new_inbox};
-use crate::peer::codec::Call;
-use crate::peer::exchange::ResponseReader;
-use crate::raft::TransportError;
-use crate::telemetry::peers::PeerMetrics;
+use crate::codec::Call;
+use crate::exchange::ResponseReader;
 use bytes::Bytes;
 use futures_util::stream::BoxStream;
 use futures_util::{Stream, StreamExt};
 use std::io;
 use std::task::{Context, Poll};
 use std::time::Duration;
+use tenure_raft::TransportError;
+use tenure_telemetry::peers::PeerMetrics;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::mpsc;
 
@@ -25,14 +25,14 @@ struct NewStream {
 
 /// Opens streams on a connection. It is cheap to clone.
 #[derive(Debug, Clone)]
-pub(in crate::peer) struct StreamOpener(mpsc::Sender<NewStream>);
+pub(crate) struct StreamOpener(mpsc::Sender<NewStream>);
 
 impl StreamOpener {
     /// Sends `requests` and returns their responses. The connection's previous stream fails.
     ///
     /// # Errors
     /// If the connection has ended. No request was sent then.
-    pub(in crate::peer) async fn open(&self, requests: BoxStream<'static, Bytes>) -> Result<Items, TransportError> {
+    pub(crate) async fn open(&self, requests: BoxStream<'static, Bytes>) -> Result<Items, TransportError> {
         let (inbox, responses) = new_inbox();
         match self.0.send(NewStream { requests: requests.map(Ok).boxed(), responses: inbox }).await {
             Ok(()) => Ok(responses),
@@ -42,7 +42,7 @@ impl StreamOpener {
 }
 
 /// Returns the opener of streams, and a future that runs the connection until it fails and then returns the reason.
-pub(in crate::peer) fn run_caller<'a>(
+pub(crate) fn run_caller<'a>(
     socket: impl AsyncRead + AsyncWrite + Unpin + 'a,
     calls: impl Stream<Item = Call> + Send + 'static,
     responses: &'a ResponseReader,

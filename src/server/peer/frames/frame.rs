@@ -4,11 +4,11 @@
 //! Invariant: decoding never panics, and refuses a length above the limit before it reserves memory. This module must
 //! not know in which order frames may come.
 
-use crate::model::{limits, to_millis};
-use crate::peer::codec::{Call, CallResponse};
+use crate::codec::{Call, CallResponse};
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use std::io;
 use std::time::Duration;
+use tenure_model::{limits, to_millis};
 use tokio_util::codec::{Decoder, Encoder};
 
 const HEADER_BYTES: usize = 13;

@@ -4,7 +4,6 @@
 //! link, and a healthy peer would look dead. This module must not know what the frames mean.
 
 use super::frame::{Frame, FrameCodec};
-use crate::telemetry::peers::PeerMetrics;
 use futures_util::{SinkExt, StreamExt};
 use std::convert::Infallible;
 use std::future::poll_fn;
@@ -12,6 +11,7 @@ use std::io;
 use std::pin::Pin;
 use std::task::{Context, Poll};
 use std::time::Duration;
+use tenure_telemetry::peers::PeerMetrics;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::time::{Sleep, sleep};
 use tokio_util::codec::Framed;

@@ -5,11 +5,8 @@
 use super::frame::{Frame, protocol_error};
 use super::pump::{Role, pump_frames};
 use super::stream::{OpenStream, new_inbox};
-use crate::model::limits;
-use crate::peer::codec::CallResponse;
-use crate::peer::handler::{Answerer, answer_call};
-use crate::raft::Lane;
-use crate::telemetry::peers::PeerMetrics;
+use crate::codec::CallResponse;
+use crate::handler::{Answerer, answer_call};
 use futures_util::StreamExt;
 use futures_util::future::{BoxFuture, ready};
 use futures_util::stream::FuturesUnordered;
@@ -17,13 +14,16 @@ use std::io;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
+use tenure_model::limits;
+use tenure_raft::Lane;
+use tenure_telemetry::peers::PeerMetrics;
 use tokio::io::{AsyncRead, AsyncWrite};
 
 /// How long a caller may be silent. This only frees the connection: the caller has given up on it long before.
 const SILENCE_MAX: Duration = Duration::from_secs(60);
 
 /// Runs the connection until it fails, and returns the reason. `is_admitted` is asked again for each stream.
-pub(in crate::peer) async fn run_responder(
+pub(crate) async fn run_responder(
     socket: impl AsyncRead + AsyncWrite + Unpin,
     answerer: Arc<dyn Answerer>,
     is_admitted: impl Fn() -> bool,

@@ -4,11 +4,11 @@
 //! way. This module must not know which end it serves.
 
 use super::frame::{Frame, StreamEvent};
-use crate::raft::TransportError;
 use bytes::Bytes;
 use futures_util::stream::BoxStream;
 use futures_util::{StreamExt, stream};
 use std::task::{Context, Poll, ready};
+use tenure_raft::TransportError;
 use tokio::sync::mpsc::{self, error::TrySendError};
 use tokio_util::sync::PollSender;
 

@@ -2,19 +2,19 @@
 
 use super::frame::{Frame, FrameCodec, StreamEvent};
 use super::*;
-use crate::env::TaskSet;
-use crate::model::limits;
-use crate::peer::codec::{Call, CallResponse};
-use crate::peer::exchange::Exchange;
-use crate::peer::tests::Echo;
-use crate::raft::TransportError;
-use crate::telemetry::peers::PeerMetrics;
+use crate::codec::{Call, CallResponse};
+use crate::exchange::Exchange;
+use crate::tests::Echo;
 use bytes::{Bytes, BytesMut};
 use futures_util::{FutureExt, StreamExt};
 use proptest::prelude::*;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
+use tenure_env::TaskSet;
+use tenure_model::limits;
+use tenure_raft::TransportError;
+use tenure_telemetry::peers::PeerMetrics;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream, duplex};
 use tokio::sync::oneshot;
 use tokio::time::sleep;

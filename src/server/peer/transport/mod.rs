@@ -7,7 +7,7 @@
 
 mod relay;
 
-pub(crate) use relay::PeerRelay;
+pub use relay::PeerRelay;
 
 use super::codec::{Call, CallResponse, Message, MessageCodec};
 use super::exchange::{Exchange, ResponseReader};
@@ -17,13 +17,6 @@ use super::introduction::Introduction;
 use super::link::{ConnectOptions, Dialler, find_connect_error, parse_authority};
 use super::lookup::look_up_and_dial;
 use super::server::{EXCHANGE, INTRODUCTION_HEADER, NOT_READY_MESSAGE, add_endorsement_header, lane_path};
-use crate::env::{Clock, Entropy, TaskSet};
-use crate::model::limits;
-use crate::net::relay::RelayConnection;
-use crate::net::tls::{MemberTls, OutgoingTls};
-use crate::net::{DialTimeouts, Security, UpgradeReply, Upgraded, request_upgrade, root_cause};
-use crate::raft::{Lane, Member, MemberId, Peer, Transport, TransportError};
-use crate::telemetry::peers::{PeerCalls, PeerMetrics};
 use bytes::Bytes;
 use futures_util::future::{BoxFuture, Shared};
 use futures_util::stream::BoxStream;
@@ -34,6 +27,13 @@ use std::io;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
+use tenure_env::{Clock, Entropy, TaskSet};
+use tenure_model::limits;
+use tenure_net::relay::RelayConnection;
+use tenure_net::tls::{MemberTls, OutgoingTls};
+use tenure_net::{DialTimeouts, Security, UpgradeReply, Upgraded, request_upgrade, root_cause};
+use tenure_raft::{Lane, Member, MemberId, Peer, Transport, TransportError};
+use tenure_telemetry::peers::{PeerCalls, PeerMetrics};
 use tokio::sync::oneshot;
 use tonic::client::Grpc;
 use tonic::codegen::http::{self, uri::PathAndQuery};
@@ -80,7 +80,7 @@ impl Settings {
 
 /// The client side of the peer protocol. It is cheap to clone.
 #[derive(Debug, Clone)]
-pub(crate) struct PeerTransport(Arc<Inner>);
+pub struct PeerTransport(Arc<Inner>);
 
 #[derive(Debug)]
 struct Inner {
@@ -145,7 +145,7 @@ enum PeerProblem {
 
 impl PeerTransport {
     #[must_use]
-    pub(crate) fn new(settings: Settings, clock: Arc<dyn Clock>, entropy: Arc<dyn Entropy>) -> Self {
+    pub fn new(settings: Settings, clock: Arc<dyn Clock>, entropy: Arc<dyn Entropy>) -> Self {
         let peers = Mutex::new(BTreeMap::new());
         Self(Arc::new(Inner {
             me: OnceLock::new(),
@@ -159,7 +159,7 @@ impl PeerTransport {
     }
 
     /// Returns a transport with the same identity and settings that shares no connection with this one.
-    pub(crate) fn with_own_connections(&self) -> Self {
+    pub fn with_own_connections(&self) -> Self {
         let settings = Settings { metrics: PeerMetrics::default(), ..self.0.settings.clone() };
         let other = Self::new(settings, self.0.clock.clone(), self.0.entropy.clone());
         if let Some((me, introduction)) = self.0.me.get() {
@@ -169,12 +169,12 @@ impl PeerTransport {
     }
 
     /// Stops the tasks that serve calls, which fails any open calls.
-    pub(crate) async fn shutdown(&self) {
+    pub async fn shutdown(&self) {
         self.0.tasks.stop(STOP_TIMEOUT).await;
     }
 
     /// Sets this member's identity and the introduction that it joined with. Until then, every peer is unreachable.
-    pub(crate) fn set_identity(&self, me: Identity, introduction: Introduction) {
+    pub fn set_identity(&self, me: Identity, introduction: Introduction) {
         self.0.me.get_or_init(|| (me, introduction));
     }
 }

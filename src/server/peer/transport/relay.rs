@@ -4,14 +4,14 @@
 //! request is not lost to a member that is still starting. It must not know what the requests mean.
 
 use super::{Connections, OPEN_TIMEOUT_MIN, PeerTransport};
-use crate::env::TaskSet;
-use crate::net::relay::{RelayBody, RelayConnection, RelayError, RelayTransport};
-use crate::net::root_cause;
-use crate::peer::server::RELAY;
-use crate::raft::{Consensus, Peer, TransportError};
+use crate::server::RELAY;
 use futures_util::future::BoxFuture;
 use std::sync::Arc;
 use std::time::Duration;
+use tenure_env::TaskSet;
+use tenure_net::relay::{RelayBody, RelayConnection, RelayError, RelayTransport};
+use tenure_net::root_cause;
+use tenure_raft::{Consensus, Peer, TransportError};
 use tokio_util::task::TaskTracker;
 use tonic::Status;
 use tonic::codegen::http::{Method, Request, Uri};
@@ -21,7 +21,7 @@ use tonic::metadata::MetadataMap;
 const SHUTDOWN_GRACE: Duration = Duration::from_millis(500);
 
 #[derive(Debug, Clone)]
-pub(crate) struct PeerRelay {
+pub struct PeerRelay {
     /// Has its own connections, which carry no Raft messages.
     transport: PeerTransport,
     /// Group 0, which knows the members' addresses.
@@ -31,13 +31,13 @@ pub(crate) struct PeerRelay {
 }
 
 impl PeerRelay {
-    pub(crate) fn new(raft_transport: &PeerTransport, cluster: Consensus) -> Self {
+    pub fn new(raft_transport: &PeerTransport, cluster: Consensus) -> Self {
         Self { transport: raft_transport.with_own_connections(), cluster, unanswered: TaskTracker::new() }
     }
 
     /// Cuts the connections, which ends relayed waits and streams. First it waits up to `patience` for other requests,
     /// because a write that is cut off has an unknown outcome. It allows `SHUTDOWN_GRACE` even if `patience` is shorter.
-    pub(crate) async fn shut_down(&self, patience: Duration) {
+    pub async fn shut_down(&self, patience: Duration) {
         let drained = async {
             tokio::time::sleep(SHUTDOWN_GRACE).await;
             if !self.unanswered.is_empty() {
@@ -68,7 +68,7 @@ impl RelayTransport for PeerRelay {
 }
 
 impl PeerTransport {
-    pub(in crate::peer) async fn relay(&self, peer: &Peer, request: RelayBody) -> Result<RelayBody, RelayError> {
+    pub(crate) async fn relay(&self, peer: &Peer, request: RelayBody) -> Result<RelayBody, RelayError> {
         let (connections, connection) = match self.connect_for_relay(peer).await {
             Ok(connected) => connected,
             Err(TransportError::Unreachable(why) | TransportError::Failed(why)) => {

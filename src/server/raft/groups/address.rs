@@ -2,8 +2,8 @@
 //!
 //! Invariant: it starts with a byte that no message of group 0 starts with. It must not know the message behind it.
 
-use crate::model::group::{GroupId, ReplicaId};
 use bytes::{Buf, BufMut, Bytes, BytesMut};
+use tenure_model::group::{GroupId, ReplicaId};
 
 /// Group 0's messages start with the version of `model::codec`, which counts up from 1.
 const MARKER: u8 = 0xff;
@@ -39,7 +39,7 @@ impl Address {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::codec;
+    use tenure_model::codec;
 
     #[test]
     fn only_addressed_messages_have_an_address() {

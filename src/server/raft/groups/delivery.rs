@@ -5,15 +5,12 @@
 //! can be repeated by any replica of the source. This module must not know how the move is decided.
 
 use super::{GroupTransport, Groups};
-use crate::model::group::moves::Move;
-use crate::model::group::{GROUP_0, GroupId};
-use crate::model::{Failure, Why, codec};
-use crate::raft::handle::consensus::Consensus;
-use crate::raft::link::send_snapshot::announce_snapshot;
-use crate::raft::protocol::message::{Call, Meta, Purpose};
-use crate::raft::protocol::transport::{Lane, Peer, ResponseStream, Transport, TransportError};
-use crate::raft::protocol::types::MemberId;
-use crate::raft::snapshots::stored::SnapshotHandle;
+use crate::handle::consensus::Consensus;
+use crate::link::send_snapshot::announce_snapshot;
+use crate::protocol::message::{Call, Meta, Purpose};
+use crate::protocol::transport::{Lane, Peer, ResponseStream, Transport, TransportError};
+use crate::protocol::types::MemberId;
+use crate::snapshots::stored::SnapshotHandle;
 use bytes::Bytes;
 use futures_util::StreamExt;
 use futures_util::future::BoxFuture;
@@ -25,6 +22,9 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
+use tenure_model::group::moves::Move;
+use tenure_model::group::{GROUP_0, GroupId};
+use tenure_model::{Failure, Why, codec};
 
 /// How long the other replicas get once a majority has the image. A slower one fetches it from its own group.
 const STRAGGLER_WAIT: Duration = Duration::from_millis(500);
@@ -33,16 +33,16 @@ const ADOPT_RETRY_PAUSE: Duration = Duration::from_millis(50);
 
 /// The replicas of a group, under their ids in that group.
 #[derive(Debug)]
-pub(crate) struct TargetReplicas {
-    pub(crate) all: Vec<Peer>,
-    pub(crate) voters: BTreeSet<u64>,
+pub struct TargetReplicas {
+    pub all: Vec<Peer>,
+    pub voters: BTreeSet<u64>,
 }
 
 /// How much of a moving namespace's image has been sent to most of the target's replicas.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
-pub(crate) struct CopyProgress {
-    pub(crate) sent_bytes: u64,
-    pub(crate) total_bytes: u64,
+pub struct CopyProgress {
+    pub sent_bytes: u64,
+    pub total_bytes: u64,
 }
 
 pub(super) struct Delivery {
@@ -59,7 +59,7 @@ impl Groups {
     ///
     /// # Errors
     /// `NotStaged` if too few of the target's replicas took the image, or a rejection if the move is over.
-    pub(crate) async fn deliver_namespace(
+    pub async fn deliver_namespace(
         &self,
         source: &Consensus,
         current: Move,
@@ -78,7 +78,7 @@ impl Groups {
         delivery.adopt(digest).await
     }
 
-    pub(crate) fn copy_progress(&self) -> Option<CopyProgress> {
+    pub fn copy_progress(&self) -> Option<CopyProgress> {
         let delivery = self.0.delivery.read().upgrade()?;
         let mut sent: Vec<u64> = delivery.sent_bytes.lock().iter().map(|sent| sent.load(Ordering::Relaxed)).collect();
         sent.sort_unstable();

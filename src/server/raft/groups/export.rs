@@ -3,18 +3,18 @@
 //! This module must not know which group a namespace is in.
 
 use super::Groups;
-use crate::model::group::GroupId;
-use crate::model::{Failure, NamespaceId};
-use crate::raft::protocol::message::Purpose;
-use crate::raft::protocol::transport::Peer;
-use crate::storage::snapshot::VerifiedImport;
+use crate::protocol::message::Purpose;
+use crate::protocol::transport::Peer;
+use tenure_model::group::GroupId;
+use tenure_model::{Failure, NamespaceId};
+use tenure_storage::snapshot::VerifiedImport;
 
 impl Groups {
     /// Stores the image in a temporary file.
     ///
     /// # Errors
     /// `Unavailable` if the replica does not answer, has no leader, or does not serve the namespace now.
-    pub(crate) async fn fetch_namespace(
+    pub async fn fetch_namespace(
         &self,
         group: GroupId,
         replica: Peer,

@@ -11,13 +11,12 @@ mod export;
 mod reconfigure;
 mod transport;
 
-pub(crate) use delivery::{CopyProgress, TargetReplicas};
-pub(crate) use reconfigure::{MembershipStep, plan_membership_step, take_membership_step};
-pub(crate) use transport::{GroupTransport, build_replica_node, member_of_replica};
+pub use delivery::{CopyProgress, TargetReplicas};
+pub use reconfigure::{MembershipStep, plan_membership_step, take_membership_step};
+pub use transport::{GroupTransport, build_replica_node, member_of_replica};
 
-use crate::model::group::{GroupId, ReplicaId};
-use crate::raft::handle::consensus::Consensus;
-use crate::raft::protocol::transport::{Lane, ResponseStream, TransportError};
+use crate::handle::consensus::Consensus;
+use crate::protocol::transport::{Lane, ResponseStream, TransportError};
 use address::Address;
 use bytes::Bytes;
 use futures_util::StreamExt;
@@ -26,6 +25,7 @@ use futures_util::stream::{self, BoxStream};
 use parking_lot::RwLock;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
+use tenure_model::group::{GroupId, ReplicaId};
 use tokio_util::sync::CancellationToken;
 
 /// A handle that is cheap to clone.
@@ -59,11 +59,11 @@ impl Groups {
         replicas.iter().find(|(address, _)| address.group == group).map(|(_, consensus)| consensus.clone())
     }
 
-    pub(crate) fn insert(&self, group: GroupId, replica: ReplicaId, consensus: Consensus) {
+    pub fn insert(&self, group: GroupId, replica: ReplicaId, consensus: Consensus) {
         self.0.replicas.write().insert(Address { group, replica }, consensus);
     }
 
-    pub(crate) fn remove(&self, group: GroupId, replica: ReplicaId) {
+    pub fn remove(&self, group: GroupId, replica: ReplicaId) {
         self.0.replicas.write().remove(&Address { group, replica });
     }
 
@@ -112,13 +112,13 @@ impl Groups {
     }
 
     /// Transfers the leadership of every group to another member, and declines later transfers to this one.
-    pub(crate) async fn resign(&self) {
+    pub async fn resign(&self) {
         join_all(self.list_all().iter().map(|consensus| consensus.leader().resign())).await;
     }
 
     /// Shuts every group down once `drained` is cancelled. A group without a leader goes first: its open requests cannot
     /// finish, and shutting it down fails them, so that they get a response.
-    pub(crate) async fn shut_down_when(&self, drained: &CancellationToken) {
+    pub async fn shut_down_when(&self, drained: &CancellationToken) {
         let shut_down = async |consensus: &Consensus| {
             drained.run_until_cancelled(consensus.leader().wait_until_leaderless()).await;
             consensus.shutdown().await;

@@ -5,21 +5,21 @@
 //! takes another's place in one joint change, so the group never depends on the newcomer; a replica counts only for
 //! what it has applied. It must not know why a replica is wanted.
 
-use crate::model::group::ReplicaId;
-use crate::model::{Failure, Why};
-use crate::raft::handle::consensus::Consensus;
-use crate::raft::protocol::message::{Change, MemberState};
-use crate::raft::protocol::types::Member;
-use crate::storage::mutant::PlantedBug;
+use crate::handle::consensus::Consensus;
+use crate::protocol::message::{Change, MemberState};
+use crate::protocol::types::Member;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::time::Duration;
+use tenure_model::group::ReplicaId;
+use tenure_model::{Failure, Why};
+use tenure_storage::mutant::PlantedBug;
 
 const REPORT_TIMEOUT: Duration = Duration::from_millis(500);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum MembershipStep {
+pub enum MembershipStep {
     /// Adds a learner, or records a member's new name.
     SetNode(ReplicaId, Member),
     /// Those that leave become learners.
@@ -46,7 +46,7 @@ impl fmt::Display for MembershipStep {
 
 /// Returns the next step, or `None` if there is nothing to do for now. `size` is how many voters the group should have.
 /// `wanted` has fewer entries while a member has no replica yet.
-pub(crate) fn plan_membership_step(
+pub fn plan_membership_step(
     states: &[MemberState],
     wanted: &BTreeMap<ReplicaId, Member>,
     size: usize,
@@ -92,7 +92,7 @@ pub(crate) fn plan_membership_step(
 }
 
 /// Takes a step on the group's leader. A leader that is to be removed hands over instead, and fails with `NoLeader`.
-pub(crate) async fn take_membership_step(
+pub async fn take_membership_step(
     consensus: &Consensus,
     step: MembershipStep,
     timeout: Duration,
@@ -150,7 +150,7 @@ mod tests {
     use super::super::build_replica_node;
     use super::MembershipStep::{ChangeVoters, RemoveLearner, SetNode};
     use super::*;
-    use crate::raft::handle::membership::LAG_MAX;
+    use crate::handle::membership::LAG_MAX;
 
     fn node(id: ReplicaId) -> Member {
         build_replica_node(id, format!("n{id}"))

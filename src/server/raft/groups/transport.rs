@@ -5,10 +5,9 @@
 //! must not know what the messages mean.
 
 use super::address::{Address, NO_SUCH_REPLICA};
-use crate::model::group::{GroupId, ReplicaId};
-use crate::raft::handle::consensus::Consensus;
-use crate::raft::protocol::transport::{Lane, Peer, ResponseStream, Transport, TransportError};
-use crate::raft::protocol::types::{Member, MemberId};
+use crate::handle::consensus::Consensus;
+use crate::protocol::transport::{Lane, Peer, ResponseStream, Transport, TransportError};
+use crate::protocol::types::{Member, MemberId};
 use bytes::Bytes;
 use futures_util::future::{BoxFuture, OptionFuture};
 use futures_util::stream::{self, BoxStream};
@@ -16,30 +15,31 @@ use futures_util::{FutureExt, StreamExt};
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
+use tenure_model::group::{GroupId, ReplicaId};
 
 /// Shorter pauses are added up, because a timer is only accurate to a millisecond.
 const PAUSE_MIN: Duration = Duration::from_millis(10);
 
 /// Builds a replica's entry in its group's membership. The member's id takes the place of the incarnation.
-pub(crate) fn build_replica_node(member: MemberId, name: String) -> Member {
+pub fn build_replica_node(member: MemberId, name: String) -> Member {
     Member { name, incarnation: member.into(), ..Member::default() }
 }
 
 /// Returns the member that runs the replica with this entry.
-pub(crate) fn member_of_replica(node: &Member) -> MemberId {
+pub fn member_of_replica(node: &Member) -> MemberId {
     MemberId::try_from(node.incarnation.0).unwrap_or_default()
 }
 
-pub(crate) struct GroupTransport {
-    pub(crate) group: GroupId,
-    pub(crate) cluster: Consensus,
+pub struct GroupTransport {
+    pub group: GroupId,
+    pub cluster: Consensus,
     /// Reaches members, and is used by this replica alone.
-    pub(crate) members: Arc<dyn Transport>,
+    pub members: Arc<dyn Transport>,
     /// Whether a member runs another replica in place of this one. A connection carries one stream of appends, which a
     /// lost replica must not take from its successor while both are in the membership.
-    pub(crate) is_superseded: Box<dyn Fn(MemberId, ReplicaId) -> bool + Send + Sync>,
+    pub is_superseded: Box<dyn Fn(MemberId, ReplicaId) -> bool + Send + Sync>,
     /// Returns the most bytes per second to send to a replica. A stream that opens without a limit never gets one.
-    pub(crate) find_bandwidth: Arc<dyn Fn(ReplicaId) -> Option<u64> + Send + Sync>,
+    pub find_bandwidth: Arc<dyn Fn(ReplicaId) -> Option<u64> + Send + Sync>,
 }
 
 impl fmt::Debug for GroupTransport {

@@ -3,13 +3,13 @@
 //! Invariant: an image stays for as long as its move is under way here, because an entry that adopts it may still
 //! arrive. Later, such an entry is rejected without the file. This module must not know where the image came from.
 
-use crate::model::group::moves::MoveId;
-use crate::model::log::{Restore, RestoreKind};
-use crate::model::{Failure, Fault, Why};
-use crate::raft::handle::restore::{Restores, SWEEP_EVERY};
-use crate::raft::snapshots::temp_export::read_move_id;
-use crate::raft::state::restored::{Digest, RestoreTarget};
+use crate::handle::restore::{Restores, SWEEP_EVERY};
+use crate::snapshots::temp_export::read_move_id;
+use crate::state::restored::{Digest, RestoreTarget};
 use std::sync::Arc;
+use tenure_model::group::moves::MoveId;
+use tenure_model::log::{Restore, RestoreKind};
+use tenure_model::{Failure, Fault, Why};
 
 impl Restores {
     /// # Errors

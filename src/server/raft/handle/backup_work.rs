@@ -5,15 +5,15 @@
 use parking_lot::Mutex;
 
 #[derive(Debug, Default)]
-pub(crate) struct BackupWork {
+pub struct BackupWork {
     /// The first entry that has yet to be shipped, or `None` unless this replica ships the log.
     next_entry: Mutex<Option<u64>>,
     /// Held while an image is uploaded and read back.
-    pub(crate) image_lock: tokio::sync::Mutex<()>,
+    pub image_lock: tokio::sync::Mutex<()>,
 }
 
 impl BackupWork {
-    pub(crate) fn set_next_entry(&self, index: Option<u64>) {
+    pub fn set_next_entry(&self, index: Option<u64>) {
         *self.next_entry.lock() = index;
     }
 
@@ -21,7 +21,7 @@ impl BackupWork {
         *self.next_entry.lock()
     }
 
-    pub(crate) fn has_shipped(&self, index: u64) -> bool {
+    pub fn has_shipped(&self, index: u64) -> bool {
         self.next_entry().is_some_and(|next| next > index)
     }
 

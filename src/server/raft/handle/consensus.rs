@@ -4,48 +4,39 @@
 //! together *before* Raft sees them, because Raft would silently drop log entries. Raft then applies the committed tail
 //! of the log. Invariant: nothing is proposed or read through this handle until that is done.
 
-use crate::env::{Clock, TaskSet};
-use crate::machine::{self, Machines, Reader, Readers};
-use crate::model::log::{Outcome, Proposal};
-use crate::model::namespace::DEFAULT_ID;
-use crate::model::{Failure, Fault, NamespaceId, Why};
-use crate::raft::handle::backup_work::BackupWork;
-use crate::raft::handle::disk_scrub;
-use crate::raft::handle::integrity::Integrity;
-use crate::raft::handle::leadership::elections::Elections;
-use crate::raft::handle::leadership::reachability::Reachability;
-use crate::raft::handle::leadership::{self, Leadership};
-use crate::raft::handle::lost_entries;
-use crate::raft::handle::membership::Membership;
-use crate::raft::handle::questions::Questions;
-use crate::raft::handle::reads::Reads;
-use crate::raft::handle::repair::Repairs;
-use crate::raft::handle::replica::{Replica, State};
-use crate::raft::handle::restore::Restores;
-use crate::raft::handle::retention;
-use crate::raft::handle::roster::Roster;
-use crate::raft::handle::storage::Storage;
-use crate::raft::handle::unblock;
-use crate::raft::link::agreement::Agreement;
-use crate::raft::link::leader_contact::LeaderContact;
-use crate::raft::link::network::Network;
-use crate::raft::link::server_changes::watch_server_changes;
-use crate::raft::link::{ClusterClocks, Link, stall};
-use crate::raft::log::store::LogStore;
-use crate::raft::proposals::batcher::Batcher;
-use crate::raft::protocol::transport::Transport;
-use crate::raft::settings::{self, Options};
-use crate::raft::snapshots::Snapshots;
-use crate::raft::snapshots::state_machine::StateMachine;
-use crate::raft::state::applier::{Applier, ApplierOptions, Publisher};
-use crate::raft::state::continuity::has_latest_access_rules;
-use crate::raft::state::health::{Health, SharedHealth};
-use crate::raft::state::restored::{MachineFactory, NewStore, Restored};
-use crate::raft::state::trimmer;
-use crate::storage::Fatal;
-use crate::storage::snapshot::SnapshotStore;
-use crate::storage::wal::{Recovered, Wal};
-use crate::telemetry::metrics::Metrics;
+use crate::handle::backup_work::BackupWork;
+use crate::handle::disk_scrub;
+use crate::handle::integrity::Integrity;
+use crate::handle::leadership::elections::Elections;
+use crate::handle::leadership::reachability::Reachability;
+use crate::handle::leadership::{self, Leadership};
+use crate::handle::lost_entries;
+use crate::handle::membership::Membership;
+use crate::handle::questions::Questions;
+use crate::handle::reads::Reads;
+use crate::handle::repair::Repairs;
+use crate::handle::replica::{Replica, State};
+use crate::handle::restore::Restores;
+use crate::handle::retention;
+use crate::handle::roster::Roster;
+use crate::handle::storage::Storage;
+use crate::handle::unblock;
+use crate::link::agreement::Agreement;
+use crate::link::leader_contact::LeaderContact;
+use crate::link::network::Network;
+use crate::link::server_changes::watch_server_changes;
+use crate::link::{ClusterClocks, Link, stall};
+use crate::log::store::LogStore;
+use crate::proposals::batcher::Batcher;
+use crate::protocol::transport::Transport;
+use crate::settings::{self, Options};
+use crate::snapshots::Snapshots;
+use crate::snapshots::state_machine::StateMachine;
+use crate::state::applier::{Applier, ApplierOptions, Publisher};
+use crate::state::continuity::has_latest_access_rules;
+use crate::state::health::{Health, SharedHealth};
+use crate::state::restored::{MachineFactory, NewStore, Restored};
+use crate::state::trimmer;
 use openraft::Raft;
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::storage::RaftStateMachine;
@@ -54,6 +45,15 @@ use std::fmt;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
+use tenure_env::{Clock, TaskSet};
+use tenure_machine::{Machines, Reader, Readers};
+use tenure_model::log::{Outcome, Proposal};
+use tenure_model::namespace::DEFAULT_ID;
+use tenure_model::{Failure, Fault, NamespaceId, Why};
+use tenure_storage::Fatal;
+use tenure_storage::snapshot::SnapshotStore;
+use tenure_storage::wal::{Recovered, Wal};
+use tenure_telemetry::metrics::Metrics;
 use thiserror::Error;
 use tokio::sync::watch;
 
@@ -71,7 +71,7 @@ pub struct Parts {
     pub recovered: Recovered,
     pub snapshots: SnapshotStore,
     pub new_store: NewStore,
-    pub machine: machine::Options,
+    pub machine: tenure_machine::Options,
     pub transport: Arc<dyn Transport>,
     pub publisher: Arc<dyn Publisher>,
     pub clock: Arc<dyn Clock>,
@@ -143,7 +143,7 @@ impl Consensus {
     }
 
     /// Like `start`. If no snapshot is usable, it gets one through `fetch_transport`, before Raft runs.
-    pub(crate) async fn start_with_fetch_transport(
+    pub async fn start_with_fetch_transport(
         options: Options,
         parts: Parts,
         fetch_transport: &dyn Transport,
@@ -328,7 +328,7 @@ impl Consensus {
 
     /// Waits until this member may serve: everything that was in its log is committed and applied. Returns `false` on
     /// timeout.
-    pub(crate) async fn wait_recovered(&self, timeout: Duration) -> bool {
+    pub async fn wait_recovered(&self, timeout: Duration) -> bool {
         let mut recovered = self.0.replica.recovered.clone();
         let wait = recovered.wait_for(|recovered| *recovered);
         tokio::time::timeout(timeout, wait).await.is_ok_and(|result| result.is_ok())
@@ -336,7 +336,7 @@ impl Consensus {
 
     /// Whether the state shows who may access the store. One that is new, or that damage has set back, does not until it
     /// has caught up. Once true, this stays true.
-    pub(crate) fn is_state_known(&self) -> bool {
+    pub fn is_state_known(&self) -> bool {
         let Replica { is_state_known, recovered, .. } = &*self.0.replica;
         if !is_state_known.load(Ordering::Acquire) && *recovered.borrow() {
             is_state_known.store(true, Ordering::Release);
@@ -345,7 +345,7 @@ impl Consensus {
     }
 
     /// Waits for `is_state_known` for as long as any request would wait for a leader, and returns it.
-    pub(crate) async fn wait_until_state_is_known(&self, timeout: Duration) -> bool {
+    pub async fn wait_until_state_is_known(&self, timeout: Duration) -> bool {
         if !self.is_state_known() {
             self.wait_until_caught_up(timeout).await;
         }
@@ -379,7 +379,7 @@ impl Consensus {
     }
 
     /// Repeats `attempt` after each round of repair, for as long as it meets a damaged value and the wait is short.
-    pub(crate) async fn retry_after_repair<T>(
+    pub async fn retry_after_repair<T>(
         &self,
         timeout: Duration,
         attempt: impl Fn() -> Result<T, Failure>,
@@ -438,7 +438,7 @@ impl Consensus {
     ///
     /// # Errors
     /// If leadership is not confirmed in time.
-    pub(crate) async fn read_barrier_in(&self, namespace: NamespaceId, timeout: Duration) -> Result<(), Failure> {
+    pub async fn read_barrier_in(&self, namespace: NamespaceId, timeout: Duration) -> Result<(), Failure> {
         let timeout = self.wait_until_caught_up(timeout).await;
         self.0.reads.wait_for_barrier(timeout).await?;
         self.0.reads.wait_for_namespace(namespace, timeout).await
@@ -462,14 +462,14 @@ impl Consensus {
     }
 
     /// Has this replica ask group 0's voters for the time while it is the only voter. See `ClusterClocks`.
-    pub(crate) fn use_clocks_of(&self, cluster: &Self, is_alone_for_good: Box<dyn Fn() -> bool + Send + Sync>) {
+    pub fn use_clocks_of(&self, cluster: &Self, is_alone_for_good: Box<dyn Fn() -> bool + Send + Sync>) {
         let link = Arc::clone(&cluster.0.replica.link);
         self.0.replica.link.cluster_clocks.get_or_init(|| ClusterClocks { link, is_alone_for_good });
     }
 
     /// The longest election timeout. If the leader is silent for this long, every member supports an election.
     #[must_use]
-    pub(crate) fn election_max(&self) -> Duration {
+    pub fn election_max(&self) -> Duration {
         self.0.replica.options.election_max
     }
 
@@ -514,7 +514,7 @@ impl Consensus {
     }
 
     #[must_use]
-    pub(crate) fn integrity(&self) -> &Integrity {
+    pub fn integrity(&self) -> &Integrity {
         &self.0.integrity
     }
 
@@ -532,15 +532,15 @@ impl Consensus {
         &self.0.elections
     }
 
-    pub(crate) fn reachability(&self) -> &Reachability {
+    pub fn reachability(&self) -> &Reachability {
         &self.0.reachability
     }
 
-    pub(crate) fn repairs(&self) -> &Repairs {
+    pub fn repairs(&self) -> &Repairs {
         &self.0.repairs
     }
 
-    pub(in crate::raft) fn link(&self) -> &Link {
+    pub(crate) fn link(&self) -> &Link {
         &self.0.replica.link
     }
 
@@ -553,17 +553,19 @@ impl Consensus {
     }
 }
 
-#[cfg(test)]
+#[cfg(any(test, feature = "test-cluster"))]
 impl Consensus {
-    pub(in crate::raft) fn raft(&self) -> &crate::raft::snapshots::state_machine::RaftNode {
+    pub(crate) fn raft(&self) -> &crate::snapshots::state_machine::RaftNode {
         &self.0.replica.link.raft
     }
 
-    pub(in crate::raft) fn options(&self) -> &Options {
+    #[cfg(test)]
+    pub(crate) fn options(&self) -> &Options {
         &self.0.replica.options
     }
 
-    pub(in crate::raft) fn snapshots(&self) -> &Arc<Snapshots> {
+    #[cfg(test)]
+    pub(crate) fn snapshots(&self) -> &Arc<Snapshots> {
         &self.0.replica.snapshots
     }
 }

@@ -3,17 +3,17 @@
 //!
 //! It replaces a damaged snapshot or log itself, and leaves damaged values to `repair`. It must not know their formats.
 
-use crate::machine::levels;
-use crate::model::{Failure, Fault};
-use crate::raft::handle::repair::Repairs;
-use crate::raft::handle::replica::Replica;
-use crate::raft::handle::retention::write_newer_snapshot;
-use crate::raft::state::health::Event;
-use crate::storage::blocks::{BlockStore, CheckCursor};
-use crate::storage::disk::is_host_fault;
+use crate::handle::repair::Repairs;
+use crate::handle::replica::Replica;
+use crate::handle::retention::write_newer_snapshot;
+use crate::state::health::Event;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
+use tenure_machine::levels;
+use tenure_model::{Failure, Fault};
+use tenure_storage::blocks::{BlockStore, CheckCursor};
+use tenure_storage::disk::is_host_fault;
 
 /// A start has just read the newest snapshot and its values, and has other work to do.
 const FIRST_PAUSE: Duration = Duration::from_secs(15);

@@ -3,17 +3,17 @@
 //! Invariants: the log and the snapshots go the usual way, once two newer snapshots are verified, so a crash at any step
 //! loses nothing. A step succeeds only after it has seen its result. It must not know other groups.
 
-use crate::model::group::GroupCommand;
-use crate::model::log::{Command, Proposal};
-use crate::model::{Caller, Failure, Fault, NamespaceId, Why};
-use crate::raft::handle::consensus::Consensus;
-use crate::raft::handle::replica::Replica;
-use crate::raft::snapshots::temp_export::read_move_id;
-use crate::storage::blocks::EraseStep;
+use crate::handle::consensus::Consensus;
+use crate::handle::replica::Replica;
+use crate::snapshots::temp_export::read_move_id;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
+use tenure_model::group::GroupCommand;
+use tenure_model::log::{Command, Proposal};
+use tenure_model::{Caller, Failure, Fault, NamespaceId, Why};
+use tenure_storage::blocks::EraseStep;
 use thiserror::Error;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
@@ -30,7 +30,7 @@ const SPACE_FACTOR: u64 = 4;
 /// Why data could not be erased, in words for the operator.
 #[derive(Debug, Error)]
 #[error("{0}")]
-pub(crate) struct EraseError(pub(crate) String);
+pub struct EraseError(pub String);
 
 impl From<Fault> for EraseError {
     fn from(fault: Fault) -> Self {
@@ -45,7 +45,7 @@ impl From<Failure> for EraseError {
 }
 
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Eraser<'a>(pub(crate) &'a Consensus);
+pub struct Eraser<'a>(pub &'a Consensus);
 
 impl<'a> Eraser<'a> {
     fn replica(self) -> &'a Replica {
@@ -53,14 +53,14 @@ impl<'a> Eraser<'a> {
     }
 
     /// Waits until this replica has applied all that its group has committed.
-    pub(crate) async fn catch_up(self) -> Result<(), EraseError> {
+    pub async fn catch_up(self) -> Result<(), EraseError> {
         self.retry_while_unavailable(|| self.0.read_barrier(ATTEMPT_TIMEOUT)).await?;
         self.replica().link.applier.wait_for_long_commands().await;
         Ok(())
     }
 
     /// Removes compacted values from the idempotency records. Every later image of the state is free of them.
-    pub(crate) async fn shorten_outcomes(self) -> Result<(), EraseError> {
+    pub async fn shorten_outcomes(self) -> Result<(), EraseError> {
         for namespace in self.0.readers().ids() {
             let Some(reader) = self.0.readers().get(namespace) else { continue };
             let sequences = self.run_blocking(move || reader.list_outcomes_to_shorten()).await?;
@@ -72,7 +72,7 @@ impl<'a> Eraser<'a> {
     }
 
     /// An erasure rewrites everything, and must not fill the disks of all members at once.
-    pub(crate) async fn ensure_disk_space(self) -> Result<(), EraseError> {
+    pub async fn ensure_disk_space(self) -> Result<(), EraseError> {
         let Replica { link, snapshots, .. } = self.replica();
         let needed = SPACE_FACTOR * link.applier.block_store().shared_content_bytes() + self.0.wal().segment_bytes();
         let store = snapshots.store().clone();
@@ -85,7 +85,7 @@ impl<'a> Eraser<'a> {
     }
 
     /// Rewrites the history blocks that have dead records.
-    pub(crate) async fn erase_dead_records(self) -> Result<(), EraseError> {
+    pub async fn erase_dead_records(self) -> Result<(), EraseError> {
         let applier = &self.replica().link.applier;
         applier.block_store().begin_erasure();
         for namespace in self.0.readers().ids() {
@@ -121,7 +121,7 @@ impl<'a> Eraser<'a> {
 
     /// Copies the rewritten history to new engines. The old ones delete their files when their last readers have gone.
     /// Returns the number of the last value file from before.
-    pub(crate) async fn replace_engines(self) -> Result<u64, EraseError> {
+    pub async fn replace_engines(self) -> Result<u64, EraseError> {
         let store = self.replica().link.applier.block_store();
         let last_value_file = self.replica().snapshots.store().value_files().last_number();
         store.replace_engines();
@@ -133,7 +133,7 @@ impl<'a> Eraser<'a> {
 
     /// Returns once the log and the snapshot directory have no file from before the call, except for value files after
     /// `last_value_file`.
-    pub(crate) async fn replace_log_and_snapshots(self, last_value_file: u64) -> Result<(), EraseError> {
+    pub async fn replace_log_and_snapshots(self, last_value_file: u64) -> Result<(), EraseError> {
         let (wal, snapshots) = (self.0.wal().clone(), &self.replica().snapshots);
         let segment = wal.cut_segment()?;
         // Two snapshots are kept, and the log is purged only up to the older one, so it takes two new ones.
@@ -205,7 +205,7 @@ impl<'a> Eraser<'a> {
     }
 
     /// Runs `work` at a time when this replica is not reading back a backup image.
-    pub(crate) async fn run_between_backup_images(
+    pub async fn run_between_backup_images(
         self,
         work: impl FnOnce() -> Result<(), Fault> + Send + 'static,
     ) -> Result<(), EraseError> {
@@ -236,7 +236,7 @@ impl<'a> Eraser<'a> {
     }
 
     /// Waits until `poll` returns something. `obstacle` is the error if it does not.
-    pub(crate) async fn wait_for<T>(self, obstacle: &str, poll: impl Fn() -> Option<T>) -> Result<T, EraseError> {
+    pub async fn wait_for<T>(self, obstacle: &str, poll: impl Fn() -> Option<T>) -> Result<T, EraseError> {
         let deadline = self.now() + PATIENCE;
         while self.now() < deadline {
             if let Some(found) = poll() {
@@ -248,7 +248,7 @@ impl<'a> Eraser<'a> {
     }
 
     /// Waits until `find_file`, which may block, finds none.
-    pub(crate) async fn wait_until_deleted(
+    pub async fn wait_until_deleted(
         self,
         find_file: impl FnOnce() -> Result<Option<PathBuf>, Fault> + Clone + Send + 'static,
     ) -> Result<(), EraseError> {
@@ -262,7 +262,7 @@ impl<'a> Eraser<'a> {
         Ok(())
     }
 
-    pub(crate) async fn run_blocking<T: Send + 'static>(
+    pub async fn run_blocking<T: Send + 'static>(
         self,
         work: impl FnOnce() -> Result<T, Fault> + Send + 'static,
     ) -> Result<T, EraseError> {

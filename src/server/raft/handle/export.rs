@@ -4,16 +4,16 @@
 //! Invariant: a namespace's image has every write that was acknowledged before the request. This module must not know
 //! what the image is used for.
 
-use crate::model::{Failure, NamespaceId, Why, codec};
-use crate::raft::handle::consensus::Consensus;
-use crate::raft::protocol::transport::{ResponseStream, to_transport_error};
-use crate::raft::protocol::types::MemberId;
-use crate::raft::snapshots::fetch::DOWNLOAD_TIMEOUT;
-use crate::raft::snapshots::stored::SnapshotHandle;
+use crate::handle::consensus::Consensus;
+use crate::protocol::transport::{ResponseStream, to_transport_error};
+use crate::protocol::types::MemberId;
+use crate::snapshots::fetch::DOWNLOAD_TIMEOUT;
+use crate::snapshots::stored::SnapshotHandle;
 use bytes::Bytes;
 use futures_util::{StreamExt, stream};
 use std::sync::Arc;
 use std::time::Duration;
+use tenure_model::{Failure, NamespaceId, Why, codec};
 
 const BARRIER_TIMEOUT: Duration = Duration::from_secs(5);
 

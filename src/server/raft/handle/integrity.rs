@@ -13,22 +13,22 @@
 //! nothing until a comparison confirms its new state, even across a restart. Its snapshots after the last agreed entry
 //! are discarded once the peer's is on its disk.
 
-use crate::model::{Failure, Fault, LogPosition, Why, to_millis};
-use crate::raft::handle::leadership::Leadership;
-use crate::raft::handle::replica::Replica;
-use crate::raft::handle::roster::Roster;
-use crate::raft::link::agreement::compute_verdicts;
-use crate::raft::link::send_snapshot;
-use crate::raft::protocol::message::{Call, Purpose, Verdict};
-use crate::raft::protocol::transport::{Lane, Peer};
-use crate::raft::protocol::types::{MemberId, Types};
-use crate::raft::snapshots::stored::SnapshotHandle;
-use crate::raft::state::health::{DivergenceStatus, Event, Health};
-use crate::storage::snapshot::VerifiedImport;
+use crate::handle::leadership::Leadership;
+use crate::handle::replica::Replica;
+use crate::handle::roster::Roster;
+use crate::link::agreement::compute_verdicts;
+use crate::link::send_snapshot;
+use crate::protocol::message::{Call, Purpose, Verdict};
+use crate::protocol::transport::{Lane, Peer};
+use crate::protocol::types::{MemberId, Types};
+use crate::snapshots::stored::SnapshotHandle;
+use crate::state::health::{DivergenceStatus, Event, Health};
 use futures_util::future::join_all;
 use openraft::alias::SnapshotOf;
 use std::sync::Arc;
 use std::time::Duration;
+use tenure_model::{Failure, Fault, LogPosition, Why, to_millis};
+use tenure_storage::snapshot::VerifiedImport;
 
 const COMPARE_EVERY: Duration = Duration::from_secs(2);
 /// How long a member may take to apply the entry that it is asked about.
@@ -59,7 +59,7 @@ pub(super) enum RebuildError {
 
 /// Detects and repairs divergence of this member's state.
 #[derive(Debug)]
-pub(crate) struct Integrity {
+pub struct Integrity {
     pub(super) replica: Arc<Replica>,
     pub(super) roster: Arc<Roster>,
     pub(super) leadership: Arc<Leadership>,
@@ -68,7 +68,7 @@ pub(crate) struct Integrity {
 impl Integrity {
     /// Returns whether this member's state matches the majority's, according to the comparisons so far.
     #[must_use]
-    pub(crate) fn divergence_status(&self) -> DivergenceStatus {
+    pub fn divergence_status(&self) -> DivergenceStatus {
         self.replica.health.get().divergence()
     }
 

@@ -7,16 +7,16 @@
 //! Invariant: a rolled-back member takes no part in Raft, even after a restart. This module must not know how a member
 //! is replaced.
 
-use crate::model::{Fault, codec};
-use crate::raft::handle::repair::Repairs;
-use crate::raft::handle::replica::Replica;
-use crate::raft::protocol::types::{LogId, Member, MemberId, to_log_id};
-use crate::raft::state::health::{Event, Health};
-use crate::storage::Fatal;
+use crate::handle::repair::Repairs;
+use crate::handle::replica::Replica;
+use crate::protocol::types::{LogId, Member, MemberId, to_log_id};
+use crate::state::health::{Event, Health};
 use std::collections::BTreeMap;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
+use tenure_model::{Fault, codec};
+use tenure_storage::Fatal;
 
 const REMINDER_INTERVAL: Duration = Duration::from_secs(15);
 

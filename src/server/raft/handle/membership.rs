@@ -3,18 +3,14 @@
 //! Invariants: new members start as learners; a name stands for one member and an id is never used twice; no change
 //! leaves fewer than a majority of the voters reachable, unless it is forced.
 
-use crate::machine::levels;
-use crate::model::group::autopilot::FormerVoters;
-use crate::model::log::{Command, Proposal};
-use crate::model::{Caller, Failure, Fault, Outcome, Rejection, Why, to_millis};
-use crate::raft::handle::leadership::Leadership;
-use crate::raft::handle::replica::{Replica, retry_until_leader};
-use crate::raft::handle::roster::{REACHABLE_WINDOW_FACTOR, Roster};
-use crate::raft::proposals::batcher::Route;
-use crate::raft::protocol::incarnation::Incarnation;
-use crate::raft::protocol::message::{About, Call, Change, MemberState};
-use crate::raft::protocol::transport::{Lane, Peer};
-use crate::raft::protocol::types::{Member, MemberId, Types};
+use crate::handle::leadership::Leadership;
+use crate::handle::replica::{Replica, retry_until_leader};
+use crate::handle::roster::{REACHABLE_WINDOW_FACTOR, Roster};
+use crate::proposals::batcher::Route;
+use crate::protocol::incarnation::Incarnation;
+use crate::protocol::message::{About, Call, Change, MemberState};
+use crate::protocol::transport::{Lane, Peer};
+use crate::protocol::types::{Member, MemberId, Types};
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::errors::{ChangeMembershipError, ClientWriteError, InitializeError, RaftError};
 use openraft::{ChangeMembers, RaftMetrics, ServerState};
@@ -22,6 +18,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
+use tenure_machine::levels;
+use tenure_model::group::autopilot::FormerVoters;
+use tenure_model::log::{Command, Proposal};
+use tenure_model::{Caller, Failure, Fault, Outcome, Rejection, Why, to_millis};
 
 /// The pause before a change is tried again, if it reached no leader or met an uncommitted one.
 const RETRY_PAUSE: Duration = Duration::from_millis(20);
@@ -30,10 +30,10 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 const ANNOUNCE_TIMEOUT: Duration = Duration::from_secs(5);
 const RECONCILE_EVERY: Duration = Duration::from_secs(1);
 /// How many entries a learner may lag behind and still be promoted automatically.
-pub(in crate::raft) const LAG_MAX: u64 = 1_000;
+pub(crate) const LAG_MAX: u64 = 1_000;
 
 impl MemberState {
-    pub(crate) fn is_caught_up(&self) -> bool {
+    pub fn is_caught_up(&self) -> bool {
         self.matched.is_some() && self.in_reach && self.lag <= LAG_MAX
     }
 }
@@ -121,14 +121,14 @@ impl Membership {
 
     /// On the leader, adds a learner or replaces a member's entry. Names need not be unique, because a member's lost
     /// replica and its successor are in a group together for a while.
-    pub(in crate::raft) async fn set_node(&self, id: MemberId, member: Member) -> Result<(), Failure> {
+    pub(crate) async fn set_node(&self, id: MemberId, member: Member) -> Result<(), Failure> {
         let _one_at_a_time = self.change_lock.try_lock().map_err(|_| Rejection::ChangeInProgress)?;
         self.submit_change(ChangeMembers::SetNodes([(id, member)].into())).await
     }
 
     /// On the leader, changes the voters from `old` to `new`, which must include this member. Those that lose their
     /// vote stay as learners.
-    pub(crate) async fn set_voters(&self, old: BTreeSet<MemberId>, new: BTreeSet<MemberId>) -> Result<(), Failure> {
+    pub async fn set_voters(&self, old: BTreeSet<MemberId>, new: BTreeSet<MemberId>) -> Result<(), Failure> {
         let _one_at_a_time = self.change_lock.try_lock().map_err(|_| Rejection::ChangeInProgress)?;
         // `new` was planned from `old`, so it would undo any change that was made since.
         if require_stable_voters(&self.replica.link.raft.metrics().borrow_watched())? != old {
@@ -146,11 +146,7 @@ impl Membership {
         self.change_voters(new, FormerVoters::BecomeLearners).await
     }
 
-    pub(in crate::raft) async fn change_as_leader(
-        &self,
-        change: Change,
-        timeout: Duration,
-    ) -> Result<MemberId, Failure> {
+    pub(crate) async fn change_as_leader(&self, change: Change, timeout: Duration) -> Result<MemberId, Failure> {
         if !self.replica.link.is_leader() {
             return Err(Failure::not_proposed(Why::NoLeader));
         }
@@ -412,7 +408,7 @@ impl Membership {
     }
 
     /// Makes a change that may be joint. Its entry has no room for `former_voters`, so an entry before it tells a later leader.
-    pub(in crate::raft) async fn change_voters(
+    pub(crate) async fn change_voters(
         &self,
         voters: BTreeSet<MemberId>,
         former_voters: FormerVoters,

@@ -4,19 +4,18 @@
 //! only if it is complete, matches its digest, belongs to this cluster, and is consistent with the vote it came with
 //! and with what is committed here (openraft panics otherwise).
 
-use crate::model::{Failure, Outcome, Why, codec};
-use crate::raft::handle::consensus::Consensus;
-use crate::raft::handle::export::{answer_export, answer_fetch};
-use crate::raft::handle::unblock::find_fate;
-use crate::raft::link::read_index::Requester;
-use crate::raft::protocol::message::{Call, Change, Head, Purpose};
-use crate::raft::protocol::transport::{Lane, ResponseStream, TransportError, to_transport_error};
-use crate::raft::protocol::types::{MemberId, Types};
-use crate::raft::protocol::wire::{self, Portable, WireHeartbeatResponse};
-use crate::raft::snapshots::spool::Spool;
-use crate::raft::snapshots::stored::SnapshotHandle;
-use crate::raft::state::health::{Event, Health};
-use crate::raft::state::restored::RestoreTarget;
+use crate::handle::consensus::Consensus;
+use crate::handle::export::{answer_export, answer_fetch};
+use crate::handle::unblock::find_fate;
+use crate::link::read_index::Requester;
+use crate::protocol::message::{Call, Change, Head, Purpose};
+use crate::protocol::transport::{Lane, ResponseStream, TransportError, to_transport_error};
+use crate::protocol::types::{MemberId, Types};
+use crate::protocol::wire::{self, Portable, WireHeartbeatResponse};
+use crate::snapshots::spool::Spool;
+use crate::snapshots::stored::SnapshotHandle;
+use crate::state::health::{Event, Health};
+use crate::state::restored::RestoreTarget;
 use bytes::Bytes;
 use futures_util::stream::{self, BoxStream};
 use futures_util::{StreamExt, TryStreamExt};
@@ -25,6 +24,7 @@ use openraft::async_runtime::watch::WatchReceiver;
 use openraft::raft::{AppendEntriesRequest, AppendError};
 use serde::Serialize;
 use std::time::Duration;
+use tenure_model::{Failure, Outcome, Why, codec};
 use tokio::sync::oneshot;
 
 /// Answers the requests of other members.

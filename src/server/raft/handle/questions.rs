@@ -1,24 +1,23 @@
 //! Questions that higher layers ask the leader or all other members. It must not know what they mean.
 
-use crate::model::{Failure, Fault, Why, to_millis};
-use crate::raft::handle::replica::{Replica, retry_until_leader};
-use crate::raft::handle::roster::Roster;
-use crate::raft::proposals::batcher::Route;
-use crate::raft::protocol::message::Call;
-use crate::raft::protocol::transport::{Lane, Peer, TransportError};
-use crate::raft::protocol::types::MemberId;
+use crate::handle::replica::{Replica, retry_until_leader};
+use crate::handle::roster::Roster;
+use crate::proposals::batcher::Route;
+use crate::protocol::message::Call;
+use crate::protocol::transport::{Lane, Peer, TransportError};
+use crate::protocol::types::MemberId;
 use bytes::Bytes;
 use futures_util::future::{BoxFuture, join_all};
 use std::fmt;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
+use tenure_model::{Failure, Fault, Why, to_millis};
 
 /// The pause before a question that reached no leader is asked again.
 const RETRY_PAUSE: Duration = Duration::from_millis(10);
 
 /// Answers a question that a member sent to the leader, within the given time.
-pub(crate) type LeaderHandler =
-    Arc<dyn Fn(Bytes, Duration) -> BoxFuture<'static, Result<Bytes, Failure>> + Send + Sync>;
+pub type LeaderHandler = Arc<dyn Fn(Bytes, Duration) -> BoxFuture<'static, Result<Bytes, Failure>> + Send + Sync>;
 /// Answers another member's question without waiting.
 pub(crate) type MemberHandler = Arc<dyn Fn(Bytes) -> Result<Bytes, Fault> + Send + Sync>;
 
@@ -42,12 +41,12 @@ impl Questions {
     }
 
     /// Sets the handler that answers `ask_leader` while this member leads. Only the first call counts.
-    pub(crate) fn set_leader_handler(&self, handler: LeaderHandler) {
+    pub fn set_leader_handler(&self, handler: LeaderHandler) {
         self.leader_handler.get_or_init(|| handler);
     }
 
     /// Sets the handler that answers `ask_others`. Only the first call counts.
-    pub(crate) fn set_member_handler(&self, handler: MemberHandler) {
+    pub fn set_member_handler(&self, handler: MemberHandler) {
         self.member_handler.get_or_init(|| handler);
     }
 
@@ -55,13 +54,13 @@ impl Questions {
     ///
     /// # Errors
     /// The handler's error, or an unknown outcome after `timeout` or if the answer was lost.
-    pub(crate) async fn ask_leader(&self, question: Bytes, timeout: Duration) -> Result<Bytes, Failure> {
+    pub async fn ask_leader(&self, question: Bytes, timeout: Duration) -> Result<Bytes, Failure> {
         retry_until_leader(timeout, RETRY_PAUSE, || self.ask_leader_once(&question, timeout)).await
     }
 
     /// Like `ask_leader`, for a question that is harmless to repeat. If the leader is replaced before it answers, the
     /// next one is asked.
-    pub(crate) async fn ask_newest_leader(&self, question: Bytes, timeout: Duration) -> Result<Bytes, Failure> {
+    pub async fn ask_newest_leader(&self, question: Bytes, timeout: Duration) -> Result<Bytes, Failure> {
         let attempt = || async {
             let answer = self.replica.link.run_until_leader_is_replaced(self.ask_leader_once(&question, timeout)).await;
             answer.unwrap_or(Err(Failure::not_proposed(Why::NoLeader)))
@@ -81,7 +80,7 @@ impl Questions {
     }
 
     /// Asks all other members at the same time. Members that do not answer, or cannot, are left out.
-    pub(crate) async fn ask_others(&self, question: Bytes, timeout: Duration) -> Vec<Bytes> {
+    pub async fn ask_others(&self, question: Bytes, timeout: Duration) -> Vec<Bytes> {
         let (link, call) = (&self.replica.link, Call::AskAny(question));
         let asked =
             self.roster.other_members().map(|peer| link.call::<Option<Bytes>>(peer, Lane::Control, &call, timeout));
@@ -90,7 +89,7 @@ impl Questions {
 
     /// Asks one member, which may be this one. Returns `None` if it has no answer, as for a question that its release
     /// does not know. The answer may be large, so it travels on the snapshot lane, where it delays no heartbeat or write.
-    pub(crate) async fn ask_member(
+    pub async fn ask_member(
         &self,
         id: MemberId,
         question: Bytes,

@@ -1,16 +1,16 @@
 //! What a read waits for: the read barrier (local on the leader, forwarded on a follower) and this member's apply
 //! progress.
 
-use crate::model::{Failure, NamespaceId, Why};
-use crate::raft::handle::replica::Replica;
-use crate::raft::link::barrier::Barrier;
-use crate::raft::link::read_index::{FollowerReadIndex, Requester};
-use crate::raft::state::applier::Progress;
-use crate::storage::mutant::PlantedBug;
+use crate::handle::replica::Replica;
+use crate::link::barrier::Barrier;
+use crate::link::read_index::{FollowerReadIndex, Requester};
+use crate::state::applier::Progress;
 use std::sync::Arc;
 #[cfg(feature = "planted-bugs")]
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
+use tenure_model::{Failure, NamespaceId, Why};
+use tenure_storage::mutant::PlantedBug;
 use tokio::sync::watch;
 
 /// How long a read barrier waits for a leader, in multiples of the longest election timeout.
@@ -83,7 +83,7 @@ impl Reads {
         }
         let barrier = if leads { &self.barrier } else { &self.remote_barrier };
         barrier.wait(timeout).await?;
-        let lease_ms = if leads { crate::model::to_millis(self.replica.options.election_max) } else { 0 };
+        let lease_ms = if leads { tenure_model::to_millis(self.replica.options.election_max) } else { 0 };
         self.lease_until_ms.store(wall_ms + lease_ms, Ordering::SeqCst);
         Ok(())
     }
@@ -93,7 +93,7 @@ impl Reads {
     ///
     /// # Errors
     /// If this member does not lead.
-    pub(crate) async fn confirm_leadership(&self, timeout: Duration) -> Result<(), Failure> {
+    pub async fn confirm_leadership(&self, timeout: Duration) -> Result<(), Failure> {
         self.get_read_index(timeout).await.map(drop)
     }
 
@@ -125,7 +125,7 @@ impl Reads {
     }
 
     /// Whether a namespace is applying a long command, which its reader may not show yet.
-    pub(crate) fn is_applying_long_command(&self, namespace: NamespaceId) -> bool {
+    pub fn is_applying_long_command(&self, namespace: NamespaceId) -> bool {
         self.replica.link.applier.is_applying_long_command(namespace)
     }
 
@@ -133,7 +133,7 @@ impl Reads {
     ///
     /// # Errors
     /// `Timeout`.
-    pub(crate) async fn wait_for_namespace(&self, namespace: NamespaceId, timeout: Duration) -> Result<(), Failure> {
+    pub async fn wait_for_namespace(&self, namespace: NamespaceId, timeout: Duration) -> Result<(), Failure> {
         let applier = &self.replica.link.applier;
         if self.is_applying_long_command(namespace) {
             let back = tokio::time::timeout(timeout, applier.wait_for_long_command_in(namespace)).await;
@@ -145,7 +145,7 @@ impl Reads {
 
     /// Watches how far this member has applied the log.
     #[must_use]
-    pub(crate) fn watch_applied(&self) -> watch::Receiver<Progress> {
+    pub fn watch_applied(&self) -> watch::Receiver<Progress> {
         self.replica.link.applier.watch_progress()
     }
 }

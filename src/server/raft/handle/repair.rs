@@ -8,23 +8,14 @@
 //! Invariant: no snapshot is written while a record is neither repaired nor lost, so nothing that may have its last copy
 //! is removed. This module must not know how damage is found.
 
-use crate::env::{block_in_place_if, start_aligned_interval};
-use crate::machine::levels;
-use crate::machine::{Copies, Losses, Repair};
-use crate::model::log::Proposal;
-use crate::model::{Fault, NamespaceId, Revision};
-use crate::raft::handle::leadership::Leadership;
-use crate::raft::handle::replica::Replica;
-use crate::raft::handle::roster::Roster;
-use crate::raft::handle::uncommitted::{UncommittedRecords, find_revision};
-use crate::raft::protocol::message::Call;
-use crate::raft::protocol::transport::{Lane, Peer};
-use crate::raft::protocol::types::MemberId;
-use crate::raft::state::health::Event;
-use crate::storage::blocks::{BlockStore, Search};
-use crate::storage::mutant::PlantedBug;
-use crate::storage::record::Place;
-use crate::storage::wal::Wal;
+use crate::handle::leadership::Leadership;
+use crate::handle::replica::Replica;
+use crate::handle::roster::Roster;
+use crate::handle::uncommitted::{UncommittedRecords, find_revision};
+use crate::protocol::message::Call;
+use crate::protocol::transport::{Lane, Peer};
+use crate::protocol::types::MemberId;
+use crate::state::health::Event;
 use bytes::Bytes;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
@@ -34,6 +25,15 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tenure_dial::internal::Backoff;
+use tenure_env::{block_in_place_if, start_aligned_interval};
+use tenure_machine::levels;
+use tenure_machine::{Copies, Losses, Repair};
+use tenure_model::log::Proposal;
+use tenure_model::{Fault, NamespaceId, Revision};
+use tenure_storage::blocks::{BlockStore, Search};
+use tenure_storage::mutant::PlantedBug;
+use tenure_storage::record::Place;
+use tenure_storage::wal::Wal;
 use tokio::sync::{Notify, watch};
 
 /// How often the stores are checked for damage that a read has found.
@@ -48,29 +48,29 @@ const STATELESS_TIME: Duration = Duration::from_secs(10);
 const PLACES_PER_CALL: usize = 1024;
 /// Damage that is found within this time of the last counts as the same incident.
 const INCIDENT_GAP: Duration = Duration::from_secs(60);
-pub(crate) const LISTED_KEYS_MAX: usize = 100;
+pub const LISTED_KEYS_MAX: usize = 100;
 
 /// The damage to one replica's files. The counts begin at its start.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct DamageReport {
-    pub(crate) incidents: u64,
+pub struct DamageReport {
+    pub incidents: u64,
     /// The versions and files that were repaired.
-    pub(crate) repaired: u64,
+    pub repaired: u64,
     /// The versions that cannot be read and may yet be found.
-    pub(crate) unrepaired: u64,
+    pub unrepaired: u64,
     /// Whether apply waits for a damaged value.
-    pub(crate) is_blocked: bool,
-    pub(crate) lost_versions: u64,
+    pub is_blocked: bool,
+    pub lost_versions: u64,
     /// The keys whose current value is lost. The first of them are listed.
-    pub(crate) lost_key_count: u64,
-    pub(crate) lost_keys: Vec<(NamespaceId, Bytes, Revision)>,
+    pub lost_key_count: u64,
+    pub lost_keys: Vec<(NamespaceId, Bytes, Revision)>,
     /// The wall time at which the last scrub ended.
-    pub(crate) scrubbed_at_ms: Option<u64>,
+    pub scrubbed_at_ms: Option<u64>,
     last_found: Option<Duration>,
 }
 
 /// Small files whose content is in memory or in a second copy.
-pub(crate) trait MendFiles: std::fmt::Debug + Send + Sync {
+pub trait MendFiles: std::fmt::Debug + Send + Sync {
     /// Writes the damaged ones again, and returns how many there were.
     fn mend(&self) -> u64;
 }
@@ -85,13 +85,13 @@ struct Schedule {
 }
 
 #[derive(Debug)]
-pub(crate) struct Repairs {
+pub struct Repairs {
     pub(super) replica: Arc<Replica>,
     pub(super) roster: Arc<Roster>,
     pub(super) leadership: Arc<Leadership>,
     pub(super) wal: Wal,
     /// The files of a higher layer that the scrub also looks after.
-    pub(crate) other_files: OnceLock<Arc<dyn MendFiles>>,
+    pub other_files: OnceLock<Arc<dyn MendFiles>>,
     /// How many rounds were requested, and how many of those requests a finished round has begun after.
     requested: watch::Sender<u64>,
     served: watch::Sender<u64>,
@@ -131,12 +131,12 @@ impl Repairs {
         }
     }
 
-    pub(crate) fn report(&self) -> DamageReport {
+    pub fn report(&self) -> DamageReport {
         DamageReport { is_blocked: self.is_apply_blocked(), ..self.report.lock().clone() }
     }
 
     /// Describes the damage that needs an operator's attention, unless it passes.
-    pub(crate) fn find_alarm(&self) -> Option<&'static str> {
+    pub fn find_alarm(&self) -> Option<&'static str> {
         // The report is updated before a repair counts as ended, so it must be read second.
         let is_repairing = self.is_repairing_new_damage();
         let DamageReport { unrepaired, lost_key_count, .. } = *self.report.lock();
@@ -150,7 +150,7 @@ impl Repairs {
     }
 
     /// Whether damage has been found for which not every source has been tried yet. That ends without anybody's help.
-    pub(crate) fn is_repairing_new_damage(&self) -> bool {
+    pub fn is_repairing_new_damage(&self) -> bool {
         self.has_queued_damage() || self.has_new_damage.load(Ordering::SeqCst)
     }
 
@@ -160,12 +160,12 @@ impl Repairs {
         applier.block_store().has_any_damaged_block() && !applier.readers().list_repairs().is_empty()
     }
 
-    pub(crate) fn is_apply_blocked(&self) -> bool {
+    pub fn is_apply_blocked(&self) -> bool {
         self.replica.health.get().is_blocked()
     }
 
     /// Whether the log waits for entries that damage has cost.
-    pub(crate) fn lacks_entries(&self) -> bool {
+    pub fn lacks_entries(&self) -> bool {
         self.replica.health.get().lost_up_to().is_some()
     }
 
@@ -389,7 +389,7 @@ impl Repairs {
         }
     }
 
-    pub(in crate::raft) fn request_scrub(&self) {
+    pub(crate) fn request_scrub(&self) {
         self.scrub_wakeup.notify_one();
     }
 

@@ -2,17 +2,14 @@
 //!
 //! It must not know any of those components.
 
-use crate::env::{Clock, TaskSet};
-use crate::model::{Failure, Outcome, Why, to_millis};
-use crate::raft::handle::backup_work::BackupWork;
-use crate::raft::handle::retention::SpaceReport;
-use crate::raft::link::{LeaderStatus, Link, time_since_quorum_ack};
-use crate::raft::proposals::batcher::Batcher;
-use crate::raft::protocol::types::{Member, MemberId};
-use crate::raft::settings::{DiskStall, Options};
-use crate::raft::snapshots::Snapshots;
-use crate::raft::state::health::SharedHealth;
-use crate::telemetry::metrics::Metrics;
+use crate::handle::backup_work::BackupWork;
+use crate::handle::retention::SpaceReport;
+use crate::link::{LeaderStatus, Link, time_since_quorum_ack};
+use crate::proposals::batcher::Batcher;
+use crate::protocol::types::{Member, MemberId};
+use crate::settings::{DiskStall, Options};
+use crate::snapshots::Snapshots;
+use crate::state::health::SharedHealth;
 use openraft::ServerState;
 use openraft::async_runtime::watch::WatchReceiver;
 use parking_lot::Mutex;
@@ -20,6 +17,9 @@ use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
+use tenure_env::{Clock, TaskSet};
+use tenure_model::{Failure, Outcome, Why, to_millis};
+use tenure_telemetry::metrics::Metrics;
 use tokio::sync::watch;
 
 /// This member's role and progress in the cluster.

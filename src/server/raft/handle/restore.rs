@@ -7,28 +7,28 @@
 //! Invariants: a backup is activated only if a majority of the voters has loaded it and none has rejected it; a staged
 //! file stays until its entry is purged here and applied by every member.
 
-use crate::machine::Machines;
-use crate::model::log::{Batch, Command, Proposal, Reply, Restore, Txn};
-use crate::model::namespace::DEFAULT_ID;
-use crate::model::{Caller, Failure, Fault, NamespaceId, Outcome, Rejection, Revision, Why};
-use crate::raft::handle::leadership::Leadership;
-use crate::raft::handle::replica::Replica;
-use crate::raft::handle::roster::Roster;
-use crate::raft::link::send_snapshot;
-use crate::raft::protocol::message::{Call, Meta, Purpose};
-use crate::raft::protocol::transport::{Lane, Peer};
-use crate::raft::protocol::types::{LogBatch, MemberId};
-use crate::raft::snapshots::seed::find_restore_digests;
-use crate::raft::snapshots::staging::FETCH_RETRY_PAUSE;
-use crate::raft::snapshots::stored::SnapshotHandle;
-use crate::raft::snapshots::temp_export::read_move_id;
-use crate::raft::state::restored::{Digest, RestoreTarget};
-use crate::storage::snapshot::{SnapshotMeta, VerifiedImport};
+use crate::handle::leadership::Leadership;
+use crate::handle::replica::Replica;
+use crate::handle::roster::Roster;
+use crate::link::send_snapshot;
+use crate::protocol::message::{Call, Meta, Purpose};
+use crate::protocol::transport::{Lane, Peer};
+use crate::protocol::types::{LogBatch, MemberId};
+use crate::snapshots::seed::find_restore_digests;
+use crate::snapshots::staging::FETCH_RETRY_PAUSE;
+use crate::snapshots::stored::SnapshotHandle;
+use crate::snapshots::temp_export::read_move_id;
+use crate::state::restored::{Digest, RestoreTarget};
 use futures_util::future::join_all;
 use openraft::Snapshot;
 use openraft::errors::RaftError;
 use std::sync::Arc;
 use std::time::Duration;
+use tenure_machine::Machines;
+use tenure_model::log::{Batch, Command, Proposal, Reply, Restore, Txn};
+use tenure_model::namespace::DEFAULT_ID;
+use tenure_model::{Caller, Failure, Fault, NamespaceId, Outcome, Rejection, Revision, Why};
+use tenure_storage::snapshot::{SnapshotMeta, VerifiedImport};
 
 /// The time limit for sending a backup to a member, and for verifying and loading it there.
 const STAGE_TIMEOUT: Duration = Duration::from_secs(600);
@@ -96,7 +96,7 @@ impl Restores {
     ///
     /// # Errors
     /// If a member rejects the backup.
-    pub(crate) async fn stage_on_others(&self, staged: &Staged) -> Result<Vec<String>, Failure> {
+    pub async fn stage_on_others(&self, staged: &Staged) -> Result<Vec<String>, Failure> {
         let (voters, answering) = (&self.roster.voters(), &self.roster.describe_all(REACHABILITY_TIMEOUT).await);
         let sent = self.roster.other_members().map(|peer| async move {
             let (id, name) = (peer.id, peer.member.name.clone());
@@ -122,13 +122,13 @@ impl Restores {
     ///
     /// # Errors
     /// `NotStaged` if too many voters lack the backup.
-    pub(crate) fn ensure_enough_staged(&self, missing_voters: &[String]) -> Result<(), Failure> {
+    pub fn ensure_enough_staged(&self, missing_voters: &[String]) -> Result<(), Failure> {
         let spare = self.roster.voters().len().saturating_sub(1) / 2;
         if missing_voters.len() > spare { Err(Failure::not_proposed(Why::NotStaged)) } else { Ok(()) }
     }
 
     /// Discards a backup that was staged here and will not be activated.
-    pub(crate) async fn unstage(&self, digest: [u8; 32]) {
+    pub async fn unstage(&self, digest: [u8; 32]) {
         self.replica.link.applier.discard_prepared_backup(&digest);
         self.unstage_unless_logged(move |staged| *staged == digest).await;
     }
@@ -271,7 +271,7 @@ impl Restores {
     ///
     /// # Errors
     /// If this member does not lead, or an unknown outcome if the entry may have been appended.
-    pub(crate) async fn propose_restore(
+    pub async fn propose_restore(
         &self,
         namespace: NamespaceId,
         restore: Restore,

@@ -5,18 +5,18 @@
 //!
 //! Invariant: this only ever delays a purge or asks for a snapshot, so it cannot lose data. It must not know files.
 
-use crate::model::group::GroupCommand;
-use crate::model::log::{Command, Proposal};
-use crate::model::{Caller, Failure};
-use crate::raft::handle::consensus::Consensus;
-use crate::raft::handle::replica::Replica;
-use crate::raft::snapshots::space::SpaceUse;
-use crate::storage::wal::Wal;
+use crate::handle::consensus::Consensus;
+use crate::handle::replica::Replica;
+use crate::snapshots::space::SpaceUse;
 use openraft::async_runtime::watch::WatchReceiver;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tenure_dial::internal::Backoff;
+use tenure_model::group::GroupCommand;
+use tenure_model::log::{Command, Proposal};
+use tenure_model::{Caller, Failure};
+use tenure_storage::wal::Wal;
 
 /// The log is kept until it reaches the size of a large snapshot, plus the size of its referenced values divided by
 /// this. Beyond that, a snapshot is cheaper to send.
@@ -46,7 +46,7 @@ pub(super) struct SpaceReport {
 
 /// What one replica needs of the member's disk.
 #[derive(Debug)]
-pub(crate) struct SpaceNeed {
+pub struct SpaceNeed {
     consensus: Consensus,
     used: SpaceUse,
     /// How many more bytes the log may use on disk until snapshots allow it to be purged.
@@ -55,7 +55,7 @@ pub(crate) struct SpaceNeed {
 
 impl SpaceNeed {
     /// Lists a directory, so it may block.
-    pub(crate) fn measure(consensus: Consensus) -> Self {
+    pub fn measure(consensus: Consensus) -> Self {
         let Replica { snapshots, link, .. } = consensus.replica();
         let used = snapshots.measure_space_use(&link.applier);
         link.applier.block_store().leave_space_for_snapshot(used.next_snapshot_bytes());
@@ -66,13 +66,13 @@ impl SpaceNeed {
     }
 
     /// Returns the free space without which the replica could not be emptied.
-    pub(crate) fn bytes(&self) -> u64 {
+    pub fn bytes(&self) -> u64 {
         self.used.needed_bytes() + self.log_bytes
     }
 
     /// Tells the replica how much is free beyond the member's reserve, and in all. It frees what it can if that is more
     /// than the headroom.
-    pub(crate) fn report_headroom(&self, headroom_bytes: u64, free_bytes: u64) {
+    pub fn report_headroom(&self, headroom_bytes: u64, free_bytes: u64) {
         self.consensus.replica().space.send_replace(SpaceReport { used: self.used, headroom_bytes, free_bytes });
     }
 }

@@ -4,13 +4,11 @@
 //! Damage can cost the log its newest membership. Until the lost entries are back, the members are those that were saved
 //! beside the log. They do not say who votes.
 
-use crate::model::group::GroupMembership;
-use crate::model::{Failure, Why, to_millis};
-use crate::raft::handle::replica::Replica;
-use crate::raft::proposals::batcher::Route;
-use crate::raft::protocol::message::{About, Call, MemberState};
-use crate::raft::protocol::transport::{Lane, Peer, TransportError};
-use crate::raft::protocol::types::{Member, MemberId, Types};
+use crate::handle::replica::Replica;
+use crate::proposals::batcher::Route;
+use crate::protocol::message::{About, Call, MemberState};
+use crate::protocol::transport::{Lane, Peer, TransportError};
+use crate::protocol::types::{Member, MemberId, Types};
 use futures_util::future::join_all;
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::{Instant, ServerState};
@@ -18,6 +16,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
+use tenure_model::group::GroupMembership;
+use tenure_model::{Failure, Why, to_millis};
 
 /// A peer counts as reachable if it was heard from within this many of the longest election timeouts.
 pub(super) const REACHABLE_WINDOW_FACTOR: u32 = 2;
@@ -53,7 +53,7 @@ impl Roster {
     }
 
     /// Every member but this one.
-    pub(crate) fn other_members(&self) -> impl Iterator<Item = Peer> {
+    pub fn other_members(&self) -> impl Iterator<Item = Peer> {
         let peers = self.list().into_iter().map(|(id, member)| Peer { id, member });
         peers.filter(|peer| peer.id != self.replica.link.id)
     }
@@ -79,7 +79,7 @@ impl Roster {
 
     /// Finds a member by name, or else by hexadecimal id.
     #[must_use]
-    pub(crate) fn find(&self, id_or_name: &str) -> Option<(MemberId, Member)> {
+    pub fn find(&self, id_or_name: &str) -> Option<(MemberId, Member)> {
         let members = self.list();
         let number = MemberId::from_str_radix(id_or_name, 16).ok();
         let by_name = members.iter().find(|(_, member)| member.name == id_or_name);
@@ -94,7 +94,7 @@ impl Roster {
     }
 
     /// Returns the membership, unless a change of it is under way.
-    pub(crate) fn settled_membership(&self) -> Option<GroupMembership> {
+    pub fn settled_membership(&self) -> Option<GroupMembership> {
         let server = self.replica.link.server_metrics.borrow_watched();
         let (latest, committed) = (&server.membership_config, &server.committed_membership_config);
         let membership = latest.membership();
@@ -110,7 +110,7 @@ impl Roster {
     }
 
     /// Calls `visit` with the members now, and again whenever they change. It returns only when Raft stops.
-    pub(crate) async fn follow<F: Future<Output = ()>>(&self, visit: impl Fn(BTreeMap<MemberId, Member>) -> F) {
+    pub async fn follow<F: Future<Output = ()>>(&self, visit: impl Fn(BTreeMap<MemberId, Member>) -> F) {
         let (server, mut changes) = (&self.replica.link.server_metrics, self.replica.link.server_changes.clone());
         loop {
             let seen = *server.borrow_watched().membership_config.log_id();
@@ -123,7 +123,7 @@ impl Roster {
 
     /// Whether `id` is a member. Only a leader in contact with a quorum knows for sure; all others return `None`.
     #[must_use]
-    pub(crate) fn contains(&self, id: MemberId) -> Option<bool> {
+    pub fn contains(&self, id: MemberId) -> Option<bool> {
         if !self.replica.state().is_confirmed_leader() {
             return None;
         }
@@ -135,7 +135,7 @@ impl Roster {
 
     /// The replication state of all members, or `None` if this member does not lead.
     #[must_use]
-    pub(crate) fn local_states(&self) -> Option<Vec<MemberState>> {
+    pub fn local_states(&self) -> Option<Vec<MemberState>> {
         let metrics = self.replica.link.raft.metrics();
         let metrics = metrics.borrow_watched();
         if metrics.state != ServerState::Leader {
@@ -170,7 +170,7 @@ impl Roster {
     ///
     /// # Errors
     /// If no leader could be asked.
-    pub(crate) async fn fetch_states(&self, timeout: Duration) -> Result<Vec<MemberState>, Failure> {
+    pub async fn fetch_states(&self, timeout: Duration) -> Result<Vec<MemberState>, Failure> {
         if let Some(states) = self.local_states() {
             return Ok(states);
         }
@@ -194,12 +194,12 @@ impl Roster {
     }
 
     /// Asks all members for their reports at the same time. Members that do not answer are left out.
-    pub(crate) async fn describe_all(&self, timeout: Duration) -> BTreeMap<MemberId, About> {
+    pub async fn describe_all(&self, timeout: Duration) -> BTreeMap<MemberId, About> {
         self.describe_all_on(Lane::Control, timeout).await
     }
 
     /// Returns the release of each member that answers. It asks on the snapshot lane, where every release answers.
-    pub(crate) async fn fetch_versions(&self, timeout: Duration) -> BTreeMap<MemberId, String> {
+    pub async fn fetch_versions(&self, timeout: Duration) -> BTreeMap<MemberId, String> {
         self.describe_all_on(Lane::Snapshot, timeout).await.into_iter().map(|(id, about)| (id, about.version)).collect()
     }
 
@@ -216,13 +216,13 @@ impl Roster {
     }
 
     /// Records the size of the data directory for `describe_self`.
-    pub(crate) fn set_db_bytes(&self, bytes: u64) {
+    pub fn set_db_bytes(&self, bytes: u64) {
         self.db_bytes.store(bytes, Ordering::Relaxed);
     }
 
     /// Waits until a leader says that this member was removed. A removed member gets no more messages, so it has to ask
     /// when it hears from no leader.
-    pub(crate) async fn wait_until_removed(&self) {
+    pub async fn wait_until_removed(&self) {
         let own = self.replica.link.id;
         loop {
             tokio::time::sleep(REMOVAL_CHECK_INTERVAL).await;

@@ -1,21 +1,21 @@
 //! This member's log and snapshots, as backups and health checks need them.
 
-use crate::machine::Images;
-use crate::model::group::moves::MoveId;
-use crate::model::{Failure, Fault, LogPosition, NamespaceId, Rejection, Revision};
-use crate::raft::handle::backup_work::BackupWork;
-use crate::raft::handle::replica::Replica;
-use crate::raft::protocol::entry;
-use crate::raft::settings::DiskStall;
-use crate::raft::snapshots::Snapshots;
-use crate::raft::snapshots::stored::SnapshotHandle;
-use crate::raft::snapshots::temp_export::SavedNamespace;
-use crate::storage::disk::is_disk_full_fault;
-use crate::storage::snapshot::{RawSnapshot, VerifiedImport};
-use crate::storage::wal::WalEntry;
+use crate::handle::backup_work::BackupWork;
+use crate::handle::replica::Replica;
+use crate::protocol::entry;
+use crate::settings::DiskStall;
+use crate::snapshots::Snapshots;
+use crate::snapshots::stored::SnapshotHandle;
+use crate::snapshots::temp_export::SavedNamespace;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
+use tenure_machine::Images;
+use tenure_model::group::moves::MoveId;
+use tenure_model::{Failure, Fault, LogPosition, NamespaceId, Rejection, Revision};
+use tenure_storage::disk::is_disk_full_fault;
+use tenure_storage::snapshot::{RawSnapshot, VerifiedImport};
+use tenure_storage::wal::WalEntry;
 
 /// Reads the log, writes snapshots on request, and reports trouble with the disk.
 #[derive(Debug)]
@@ -29,7 +29,7 @@ impl Storage {
     ///
     /// # Errors
     /// Faults of the disk.
-    pub(crate) async fn read_log(&self, from: u64, bytes_max: usize) -> Result<Option<Vec<WalEntry>>, Fault> {
+    pub async fn read_log(&self, from: u64, bytes_max: usize) -> Result<Option<Vec<WalEntry>>, Fault> {
         let applied = self.replica.link.applier.progress().applied.map_or(0, |at| at.index);
         if applied < from {
             return Ok(Some(Vec::new()));
@@ -52,13 +52,13 @@ impl Storage {
 
     /// The index of the first entry that has not been purged.
     #[must_use]
-    pub(crate) fn first_log_index(&self) -> u64 {
+    pub fn first_log_index(&self) -> u64 {
         self.replica.link.log.purged_position().map_or(0, |at| at.index.saturating_add(1))
     }
 
     /// The hash of the state after entry `at`, if that entry is recent.
     #[must_use]
-    pub(crate) fn recorded_state_hash(&self, at: LogPosition) -> Option<u128> {
+    pub fn recorded_state_hash(&self, at: LogPosition) -> Option<u128> {
         self.replica.link.applier.hash_history().hash_at(at)
     }
 
@@ -77,7 +77,7 @@ impl Storage {
     ///
     /// # Errors
     /// `NamespaceNotFound`, or a fault of the disk.
-    pub(crate) async fn export_namespace(
+    pub async fn export_namespace(
         &self,
         namespace: NamespaceId,
         saved: &SavedNamespace,
@@ -87,16 +87,16 @@ impl Storage {
         written.ok_or_else(|| Rejection::NamespaceNotFound(namespace.to_string()).into())
     }
 
-    pub(crate) fn backup_work(&self) -> &BackupWork {
+    pub fn backup_work(&self) -> &BackupWork {
         &self.replica.backup_work
     }
 
-    pub(in crate::raft) fn snapshots(&self) -> Arc<Snapshots> {
+    pub(crate) fn snapshots(&self) -> Arc<Snapshots> {
         Arc::clone(&self.replica.snapshots)
     }
 
     /// Returns the images of all stores, as of the last applied entry.
-    pub(crate) async fn capture_images(&self) -> Result<Images, Fault> {
+    pub async fn capture_images(&self) -> Result<Images, Fault> {
         let applier = &self.replica.link.applier;
         loop {
             applier.wait_for_long_commands().await;
@@ -109,7 +109,7 @@ impl Storage {
     }
 
     /// Writes these images, and those of namespaces in other groups, to one temporary file.
-    pub(crate) async fn export_cluster(
+    pub async fn export_cluster(
         &self,
         own: Images,
         placed: BTreeMap<NamespaceId, VerifiedImport>,
@@ -118,12 +118,12 @@ impl Storage {
     }
 
     /// Writes the namespace that is frozen for a move to a temporary file. Returns `None` unless it is frozen here.
-    pub(in crate::raft) async fn export_frozen(&self, id: MoveId) -> Result<Option<SnapshotHandle>, Fault> {
+    pub(crate) async fn export_frozen(&self, id: MoveId) -> Result<Option<SnapshotHandle>, Fault> {
         self.replica.snapshots.export_frozen(&self.replica.link.applier, id).await
     }
 
     /// Deletes an exported file in the background, because that takes a while for a large one.
-    pub(in crate::raft) fn discard_export(&self, image: SnapshotHandle) {
+    pub(crate) fn discard_export(&self, image: SnapshotHandle) {
         let tasks = self.replica.tasks.clone();
         self.replica.tasks.spawn("exported image", async move {
             tasks.run_blocking(move || drop(image)).await;
@@ -132,7 +132,7 @@ impl Storage {
 
     /// Closes the state machine's block store and the snapshot store, so that the replica's directory can be deleted.
     /// Raft must have shut down.
-    pub(crate) async fn close_stores(&self) {
+    pub async fn close_stores(&self) {
         let (blocks, snapshots) = (self.replica.link.applier.block_store(), self.replica.snapshots.store().clone());
         let close = move || {
             // Close the block store first, because it writes value files to the snapshots' directory.
@@ -144,7 +144,7 @@ impl Storage {
 
     /// Why this member could not write its last snapshot, or its history. Its log or its memory grows until it can.
     #[must_use]
-    pub(crate) fn snapshot_failure(&self) -> Option<String> {
+    pub fn snapshot_failure(&self) -> Option<String> {
         self.replica.snapshots.last_write_failure().or_else(|| {
             // A full disk has its own alarm.
             let fault = self.replica.link.applier.block_store().find_write_failure()?;
@@ -154,7 +154,7 @@ impl Storage {
 
     /// How long the log's disk has not responded, if that exceeds the limit.
     #[must_use]
-    pub(crate) fn stalled_for(&self) -> Option<Duration> {
+    pub fn stalled_for(&self) -> Option<Duration> {
         self.replica.options.disk.as_ref().and_then(DiskStall::stalled_for)
     }
 }

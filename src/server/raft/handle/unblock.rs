@@ -6,21 +6,21 @@
 //!
 //! Invariant: an acknowledged write is never voided. This module must not know what a command means.
 
-use crate::model::Fault;
-use crate::raft::handle::integrity::{Integrity, RebuildError};
-use crate::raft::handle::repair::Repairs;
-use crate::raft::handle::replica::Replica;
-use crate::raft::protocol::message::{Call, ProposalFate};
-use crate::raft::protocol::transport::{Lane, Peer};
-use crate::raft::protocol::types::MemberId;
-use crate::raft::state::blockage::{Amendment, ProposalId, Stuck};
-use crate::raft::state::health::Health;
+use crate::handle::integrity::{Integrity, RebuildError};
+use crate::handle::repair::Repairs;
+use crate::handle::replica::Replica;
+use crate::protocol::message::{Call, ProposalFate};
+use crate::protocol::transport::{Lane, Peer};
+use crate::protocol::types::MemberId;
+use crate::state::blockage::{Amendment, ProposalId, Stuck};
+use crate::state::health::Health;
 use futures_util::future::join_all;
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 use tenure_dial::internal::Backoff;
+use tenure_model::Fault;
 
 /// The time that apply gets to try again after a round of repair.
 const RETRY_TIME: Duration = Duration::from_millis(50);

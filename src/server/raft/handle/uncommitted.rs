@@ -5,13 +5,13 @@
 //!
 //! Invariant: this member's own stores are only read. This module must not know how a copy is verified.
 
-use crate::machine::Copies;
-use crate::model::{Fault, LogPosition, NamespaceId, Revision};
-use crate::raft::handle::replica::Replica;
-use crate::raft::snapshots::own_files::{OwnFiles, UncommittedPuts};
-use crate::storage::record::Place;
+use crate::handle::replica::Replica;
+use crate::snapshots::own_files::{OwnFiles, UncommittedPuts};
 use parking_lot::Mutex;
 use std::time::Duration;
+use tenure_machine::Copies;
+use tenure_model::{Fault, LogPosition, NamespaceId, Revision};
+use tenure_storage::record::Place;
 
 /// For this long, a replay that has met a read error is repeated. An error that lasts must not hold back the asker's
 /// snapshots for ever.

@@ -1,8 +1,8 @@
 //! Tracks whether this member's state matches the majority's, based on comparisons of state hashes.
 
-use crate::raft::protocol::message::Verdict;
-use crate::raft::protocol::types::MemberId;
-use crate::raft::state::health::{DivergenceStatus, Event, SharedHealth};
+use crate::protocol::message::Verdict;
+use crate::protocol::types::MemberId;
+use crate::state::health::{DivergenceStatus, Event, SharedHealth};
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -8,12 +8,12 @@
 //! Invariants: a round's leadership check begins after all of its waiters have arrived; a waiter returns only once the
 //! commit index that the round found is applied.
 
-use crate::env::TaskSet;
-use crate::model::{Failure, Why};
 use parking_lot::Mutex;
 use std::future::Future;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
+use tenure_env::TaskSet;
+use tenure_model::{Failure, Why};
 use tokio::sync::Notify;
 
 /// The pause before a round is retried while a leader is being elected.

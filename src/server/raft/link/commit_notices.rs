@@ -7,7 +7,7 @@
 //! Invariants: entries are never delayed; a notice waits for about `HOLD_TIME` at most, and not at all for a single
 //! write; a linearizable read on a follower releases it at once. This module must not know how appends are sent.
 
-use crate::raft::protocol::types::Types;
+use crate::protocol::types::Types;
 use futures_util::{Stream, StreamExt, stream};
 use openraft::Instant;
 use openraft::alias::InstantOf;
@@ -120,12 +120,12 @@ impl<S: Stream<Item = Append> + Unpin> Coalescer<S> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::LogPosition;
-    use crate::raft::protocol::entry::Entry;
-    use crate::raft::protocol::types::{Vote, to_log_id};
+    use crate::protocol::entry::Entry;
+    use crate::protocol::types::{Vote, to_log_id};
     use futures_util::FutureExt;
     use futures_util::stream::BoxStream;
     use openraft::EntryPayload;
+    use tenure_model::LogPosition;
     use tokio::sync::mpsc;
 
     /// A leader that appends and commits one entry at a time.

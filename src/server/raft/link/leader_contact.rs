@@ -7,26 +7,26 @@
 //!
 //! It must not know who leads, or what follows from a leader's silence.
 
-use crate::env::Clock;
-use crate::model::to_millis;
 use parking_lot::Mutex;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
+use tenure_env::Clock;
+use tenure_model::to_millis;
 use tokio::sync::Notify;
 
 /// Heartbeats have their own connection, so a dead leader's last one may be handled this long after its stream closed.
 const LAST_HEARTBEAT_DELAY_MAX: Duration = Duration::from_millis(50);
 
 pub(crate) struct LeaderContact {
-    pub(crate) clock: Arc<dyn Clock>,
+    pub clock: Arc<dyn Clock>,
     /// The monotonic time of the last contact in ms, plus one. 0 means never.
     last_contact_ms: AtomicU64,
     /// Like `last_contact_ms`, for the last contact with a confirmed leader.
     last_confirmed_ms: AtomicU64,
     unconfirmed_contact: Notify,
     /// A leader that is silent for this long is considered lost.
-    pub(crate) timeout: Duration,
+    pub timeout: Duration,
     stream: Mutex<NewestStream>,
     stream_closed: Notify,
 }
@@ -131,7 +131,7 @@ impl Drop for OpenStream {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::env::ManualClock;
+    use tenure_env::ManualClock;
 
     #[test]
     fn heartbeats_after_a_long_pause_do_not_confirm_a_leader() {

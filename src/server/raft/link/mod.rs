@@ -11,21 +11,19 @@ pub(super) mod server_changes;
 pub(super) mod stall;
 pub(super) mod transfer;
 
-use crate::model::log::Command;
-use crate::model::{Failure, Outcome, Why, codec};
-use crate::raft::link::agreement::Agreement;
-use crate::raft::link::commit_notices::CommitNotices;
-use crate::raft::link::leader_contact::LeaderContact;
-use crate::raft::link::stall::TransferLeadership;
-use crate::raft::log::store::LogStore;
-use crate::raft::proposals::answer::ProposalResult;
-use crate::raft::proposals::batcher::{self, Route};
-use crate::raft::proposals::log_clock::median;
-use crate::raft::protocol::message::{Call, Forwarded};
-use crate::raft::protocol::transport::{Lane, Peer, Transport, TransportError, to_transport_error};
-use crate::raft::protocol::types::{Callback, LogBatch, MemberId, Membership, Types};
-use crate::raft::snapshots::state_machine::RaftNode;
-use crate::raft::state::applier::Applier;
+use crate::link::agreement::Agreement;
+use crate::link::commit_notices::CommitNotices;
+use crate::link::leader_contact::LeaderContact;
+use crate::link::stall::TransferLeadership;
+use crate::log::store::LogStore;
+use crate::proposals::answer::ProposalResult;
+use crate::proposals::batcher::{self, Route};
+use crate::proposals::log_clock::median;
+use crate::protocol::message::{Call, Forwarded};
+use crate::protocol::transport::{Lane, Peer, Transport, TransportError, to_transport_error};
+use crate::protocol::types::{Callback, LogBatch, MemberId, Membership, Types};
+use crate::snapshots::state_machine::RaftNode;
+use crate::state::applier::Applier;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use openraft::alias::WatchReceiverOf;
@@ -39,6 +37,8 @@ use std::collections::BTreeSet;
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
+use tenure_model::log::Command;
+use tenure_model::{Failure, Outcome, Why, codec};
 
 /// The timeout for asking a member for its wall clock, after which all members are asked again. The first batch of a
 /// term waits for these responses.
@@ -47,18 +47,18 @@ const WALL_CLOCK_TIMEOUT: Duration = Duration::from_secs(1);
 const REPLACED_LEADER_GRACE: Duration = Duration::from_millis(50);
 
 pub(crate) struct Link {
-    pub(crate) id: MemberId,
-    pub(crate) raft: RaftNode,
+    pub id: MemberId,
+    pub raft: RaftNode,
     /// Raft's server metrics, which every request reads. The receiver is shared, because creating one per request would
     /// make all threads contend on one counter.
     pub(crate) server_metrics: WatchReceiverOf<Types, RaftServerMetrics<Types>>,
     /// Signals a new vote, role, leader or membership in `server_metrics`. Its other fields change without a signal.
     pub(crate) server_changes: tokio::sync::watch::Receiver<()>,
     pub(crate) applier: Arc<Applier>,
-    pub(crate) log: LogStore,
-    pub(crate) transport: Arc<dyn Transport>,
+    pub log: LogStore,
+    pub transport: Arc<dyn Transport>,
     pub(crate) leader_contact: Arc<LeaderContact>,
-    pub(crate) election_max: Duration,
+    pub election_max: Duration,
     /// Set while this member leads but is not a confirmed leader. Responses read this, because `find_leader` costs more.
     pub(crate) has_lost_quorum: AtomicBool,
     /// The last term that this member has won, and when. Its votes were a quorum's first confirmation.
@@ -79,7 +79,7 @@ pub(crate) struct LeaderStatus {
     /// The leader, if a quorum has confirmed it within `LeaderContact::timeout`.
     pub(crate) confirmed: Option<MemberId>,
     /// The time since this member has heard from a confirmed leader or, if it leads, from a quorum.
-    pub(crate) silence: Option<Duration>,
+    pub silence: Option<Duration>,
 }
 
 /// Group 0, whose clocks a group with a single voter asks for the time.
@@ -92,12 +92,12 @@ pub(crate) struct ClusterClocks {
 /// Times in which leases could not be renewed, such as when this member was paused or led without being able to serve.
 /// Moments are monotonic.
 #[derive(Debug, Clone, Copy, Default)]
-pub(crate) struct Outages {
+pub struct Outages {
     checked_at: Option<Duration>,
     /// When this member last resumed after a pause.
-    pub(crate) resumed_at: Option<Duration>,
-    pub(crate) last_end: Duration,
-    pub(crate) total: Duration,
+    pub resumed_at: Option<Duration>,
+    pub last_end: Duration,
+    pub total: Duration,
 }
 
 impl Outages {
@@ -112,7 +112,7 @@ impl Outages {
         }
     }
 
-    pub(crate) fn add(&mut self, end: Duration, length: Duration) {
+    pub fn add(&mut self, end: Duration, length: Duration) {
         (self.last_end, self.total) = (self.last_end.max(end), self.total + length);
     }
 }

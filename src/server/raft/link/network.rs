@@ -8,18 +8,14 @@
 //! openraft takes a late response for one to its newest heartbeat, so it may overestimate how recently a quorum answered.
 //! Its own linearizable reads and lease reads must therefore never be used. `read_index` replaces them.
 
-use crate::model::{Fault, codec};
-use crate::raft::link::commit_notices::CommitNotices;
-use crate::raft::link::send_snapshot;
-use crate::raft::log::store::LogStore;
-use crate::raft::protocol::message::{Call, Purpose};
-use crate::raft::protocol::transport::{Lane, Peer, Transport, TransportError};
-use crate::raft::protocol::types::{LogId, Member, MemberId, Types, Vote};
-use crate::raft::protocol::wire::{self, Portable, WireHeartbeatResponse};
-use crate::raft::snapshots::stored::SnapshotHandle;
-#[cfg(feature = "planted-bugs")]
-use crate::storage::mutant::PlantedBug;
-use crate::telemetry::peers::{PeerCalls, PeerMetrics};
+use crate::link::commit_notices::CommitNotices;
+use crate::link::send_snapshot;
+use crate::log::store::LogStore;
+use crate::protocol::message::{Call, Purpose};
+use crate::protocol::transport::{Lane, Peer, Transport, TransportError};
+use crate::protocol::types::{LogId, Member, MemberId, Types, Vote};
+use crate::protocol::wire::{self, Portable, WireHeartbeatResponse};
+use crate::snapshots::stored::SnapshotHandle;
 use bytes::Bytes;
 use futures_util::StreamExt;
 use futures_util::future::BoxFuture;
@@ -42,6 +38,10 @@ use std::collections::BTreeMap;
 use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
+use tenure_model::{Fault, codec};
+#[cfg(feature = "planted-bugs")]
+use tenure_storage::mutant::PlantedBug;
+use tenure_telemetry::peers::{PeerCalls, PeerMetrics};
 
 /// How long a vote or a transfer may take, in multiples of the longest election timeout. The voter has to flush first,
 /// and a late answer does no harm.
@@ -356,7 +356,7 @@ impl NetStreamAppend<Types> for Client {
 
 /// For a planted bug: receives the last log id of each append as soon as it is sent.
 #[cfg(feature = "planted-bugs")]
-type SentLogIds = tokio::sync::mpsc::Receiver<Option<crate::raft::protocol::types::LogId>>;
+type SentLogIds = tokio::sync::mpsc::Receiver<Option<crate::protocol::types::LogId>>;
 
 #[cfg(feature = "planted-bugs")]
 fn track_sent_appends<S>(
@@ -430,8 +430,8 @@ impl NetSnapshot<Types> for Client {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::LogPosition;
-    use crate::raft::protocol::types::to_log_id;
+    use crate::protocol::types::to_log_id;
+    use tenure_model::LogPosition;
 
     fn log_id(term: u64, index: u64) -> LogId {
         to_log_id(LogPosition { term, node: 1, index })

@@ -4,19 +4,19 @@
 //! needs, where openraft's own would ask all. Invariant: every member that counts towards the quorum reported its latest
 //! term after the read arrived. It must not know who reads, or which reads share a round.
 
-use crate::model::{Failure, LogPosition, Why, to_millis};
-use crate::raft::link::barrier::ReadIndex;
-use crate::raft::link::{Link, no_leader_error};
-use crate::raft::proposals::batcher::Route;
-use crate::raft::protocol::message::Call;
-use crate::raft::protocol::transport::{Lane, Peer, TransportError};
-use crate::raft::protocol::types::{MemberId, Membership, StoredMembership, to_position};
+use crate::link::barrier::ReadIndex;
+use crate::link::{Link, no_leader_error};
+use crate::proposals::batcher::Route;
+use crate::protocol::message::Call;
+use crate::protocol::transport::{Lane, Peer, TransportError};
+use crate::protocol::types::{MemberId, Membership, StoredMembership, to_position};
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use openraft::ServerState;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
+use tenure_model::{Failure, LogPosition, Why, to_millis};
 
 /// How long the leader may take to confirm a read index for this member.
 const READ_INDEX_TIMEOUT: Duration = Duration::from_secs(2);
@@ -25,8 +25,8 @@ const HEDGE_DELAY: Duration = Duration::from_millis(5);
 /// A member that asks the leader for a read index, and the latest term it had seen when it asked.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Requester {
-    pub(crate) id: MemberId,
-    pub(crate) term: u64,
+    pub id: MemberId,
+    pub term: u64,
 }
 
 /// This member's term, commit index and membership while it leads.

@@ -1,11 +1,10 @@
 //! Sends a snapshot to another member. The sender announces the file, and the receiver replies with how much of it it
 //! already has.
 
-use crate::model::codec;
-use crate::raft::protocol::message::{Call, Head, Purpose};
-use crate::raft::protocol::transport::{Lane, Peer, ResponseStream, Transport, TransportError, to_transport_error};
-use crate::raft::protocol::types::Types;
-use crate::raft::snapshots::stored::SnapshotHandle;
+use crate::protocol::message::{Call, Head, Purpose};
+use crate::protocol::transport::{Lane, Peer, ResponseStream, Transport, TransportError, to_transport_error};
+use crate::protocol::types::Types;
+use crate::snapshots::stored::SnapshotHandle;
 use bytes::Bytes;
 use futures_util::StreamExt;
 use futures_util::stream;
@@ -15,6 +14,7 @@ use serde::de::DeserializeOwned;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
+use tenure_model::codec;
 use tokio::sync::oneshot;
 
 /// Sends a snapshot from this member's store and returns the receiver's response.
@@ -31,10 +31,10 @@ pub(crate) async fn send_snapshot<T: DeserializeOwned>(
 /// A snapshot that has been announced to the receiver but not sent yet.
 pub(crate) struct Offer {
     /// How many bytes of the file the receiver already has.
-    pub(crate) offset: u64,
+    pub offset: u64,
     bytes: u64,
     /// How many bytes after `offset` have been passed to the transport.
-    pub(crate) sent_bytes: Arc<AtomicU64>,
+    pub sent_bytes: Arc<AtomicU64>,
     offset_sender: oneshot::Sender<u64>,
     responses: ResponseStream,
 }

@@ -2,14 +2,14 @@
 //! the leader, which would wake each of those tasks for every write. This module must not know what they do.
 
 use super::RaftNode;
-use crate::env::TaskSet;
-use crate::raft::protocol::types::Types;
+use crate::protocol::types::Types;
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::metrics::RaftServerMetrics;
+use tenure_env::TaskSet;
 use tokio::sync::watch;
 
 /// The channel closes when Raft ends.
-pub(in crate::raft) fn watch_server_changes(raft: &RaftNode, tasks: &TaskSet) -> watch::Receiver<()> {
+pub(crate) fn watch_server_changes(raft: &RaftNode, tasks: &TaskSet) -> watch::Receiver<()> {
     let (mut server, (changed, changes)) = (raft.server_metrics(), watch::channel(()));
     let summarize = |server: &RaftServerMetrics<Types>| {
         (server.vote, server.state, server.current_leader, *server.membership_config.log_id())

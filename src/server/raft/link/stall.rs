@@ -8,14 +8,14 @@
 //! Invariants: nothing here waits for the disk; a stall ends as soon as the write does; proposals from before the stall
 //! keep their own deadlines.
 
-use crate::env::start_aligned_interval;
-use crate::model::{Fault, to_millis};
-use crate::raft::settings::DiskStall;
-use crate::storage::Fatal;
-use crate::telemetry::metrics::Metrics;
+use crate::settings::DiskStall;
 use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
+use tenure_env::start_aligned_interval;
+use tenure_model::{Fault, to_millis};
+use tenure_storage::Fatal;
+use tenure_telemetry::metrics::Metrics;
 
 /// How many times the watchdog checks the disk within the stall threshold. By default, that is at each heartbeat.
 const CHECKS_PER_THRESHOLD: u32 = 12;
@@ -110,10 +110,10 @@ pub(crate) async fn run_watchdog(stall: DiskStall, raft: Arc<impl TransferLeader
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::env::{ManualClock, TaskSet};
     use parking_lot::Mutex;
     use prometheus_client::registry::Registry;
     use std::sync::atomic::{AtomicUsize, Ordering};
+    use tenure_env::{ManualClock, TaskSet};
 
     const THRESHOLD: Duration = Duration::from_millis(1200);
     const ABORT_LIMIT: Duration = Duration::from_secs(60);

@@ -3,10 +3,10 @@
 //! Once a leader has started a transfer, it accepts no more writes in its term. So the target is first asked whether it
 //! is willing. If it does not take over within an election timeout, openraft makes this member stand for election again.
 
-use crate::raft::link::Link;
-use crate::raft::protocol::message::Call;
-use crate::raft::protocol::transport::{Lane, Peer, TransportError};
-use crate::raft::protocol::types::MemberId;
+use crate::link::Link;
+use crate::protocol::message::Call;
+use crate::protocol::transport::{Lane, Peer, TransportError};
+use crate::protocol::types::MemberId;
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::{Instant, ServerState};
 use std::pin::pin;

@@ -31,17 +31,17 @@
 //!    salvage such a log. If it was set aside, neither it nor any older log lowers the bound.
 //! 5. `replace_log` writes the bound and the new log atomically, so a crash cannot leave the log without its bound.
 
-use crate::model::{Fault, LogPosition, codec};
-use crate::raft::log::store::next_index;
-use crate::raft::log::vote::StoredVote;
-use crate::raft::protocol::entry;
-use crate::raft::protocol::types::{LogId, MemberId, Vote, to_log_id, to_position};
-use crate::storage::disk::{Disk, is_host_fault};
-use crate::storage::snapshot::SnapshotStore;
-use crate::storage::wal::{LogEnd, NewLog, Recovered, Remains, Wal, WalError, WalOptions};
+use crate::log::store::next_index;
+use crate::log::vote::StoredVote;
+use crate::protocol::entry;
+use crate::protocol::types::{LogId, MemberId, Vote, to_log_id, to_position};
 use bytes::Bytes;
 use std::path::Path;
 use std::sync::Arc;
+use tenure_model::{Fault, LogPosition, codec};
+use tenure_storage::disk::{Disk, is_host_fault};
+use tenure_storage::snapshot::SnapshotStore;
+use tenure_storage::wal::{LogEnd, NewLog, Recovered, Remains, Wal, WalError, WalOptions};
 
 /// The index in `StoredVote::lost_up_to` if damage hides how far the log went.
 const UNKNOWN_INDEX: u64 = u64::MAX;
@@ -129,7 +129,7 @@ fn keep_newer_vote((wal, mut recovered): (Wal, Recovered)) -> Result<(Wal, Recov
 
 /// Copies what can be used of the log in `from` to a new one, and does not change the original. Returns whether damage
 /// has cost entries.
-pub(crate) fn copy_readable_log(
+pub fn copy_readable_log(
     disk: &dyn Disk,
     from: &Path,
     to: &WalOptions,

@@ -4,13 +4,10 @@
 //! returns at once and reports when it is durable; a vote is durable before it is answered; saving the commit index
 //! never causes a sync of its own. It must not know what a batch means.
 
-use crate::env::block_in_place_if;
-use crate::model::{Fault, LogPosition, codec};
-use crate::raft::log::flushed::FlushTracker;
-use crate::raft::log::vote::StoredVote;
-use crate::raft::protocol::entry::{self, Entry};
-use crate::raft::protocol::types::{LogId, Member, MemberId, Types, Vote, to_log_id, to_position};
-use crate::storage::wal::{CompletionCallback, Recovered, Wal, WalEntry};
+use crate::log::flushed::FlushTracker;
+use crate::log::vote::StoredVote;
+use crate::protocol::entry::{self, Entry};
+use crate::protocol::types::{LogId, Member, MemberId, Types, Vote, to_log_id, to_position};
 use openraft::alias::EntryOf;
 use openraft::storage::{IOFlushed, LogState, RaftLogReader, RaftLogStorage};
 use parking_lot::Mutex;
@@ -20,6 +17,9 @@ use std::future::Future;
 use std::io;
 use std::ops::{Bound, RangeBounds};
 use std::sync::Arc;
+use tenure_env::block_in_place_if;
+use tenure_model::{Fault, LogPosition, codec};
+use tenure_storage::wal::{CompletionCallback, Recovered, Wal, WalEntry};
 use tokio::sync::oneshot;
 
 /// The size limit of one read from the log while collecting entries.

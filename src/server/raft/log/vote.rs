@@ -1,16 +1,16 @@
 //! The vote as it is stored. It carries the limit on further votes, so that both have the same two copies.
 
-use crate::model::codec::Since;
-use crate::model::{Fault, LogPosition, codec};
-use crate::raft::protocol::types::Vote;
-use crate::raft::protocol::wire;
+use crate::protocol::types::Vote;
+use crate::protocol::wire;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
+use tenure_model::codec::Since;
+use tenure_model::{Fault, LogPosition, codec};
 
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 pub(crate) struct StoredVote {
     #[serde(with = "wire")]
-    pub(crate) vote: Vote,
+    pub vote: Vote,
     /// Set while damage has cost the log entries: no entry that this member acknowledged comes after this position.
     /// It is a bound, and need not name an entry: a number that damage hides is `u64::MAX`.
     ///

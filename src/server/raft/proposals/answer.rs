@@ -5,13 +5,13 @@
 //! dropping one half never leaves the other without a result; a proposal whose caller has gone is not handed to
 //! Raft, unless it is marked to outlive it.
 
-use crate::model::log;
-use crate::model::{Failure, Outcome, Why};
 use parking_lot::Mutex;
 use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
+use tenure_model::log;
+use tenure_model::{Failure, Outcome, Why};
 
 pub(crate) type ProposalResult = Result<log::Outcome, Failure>;
 

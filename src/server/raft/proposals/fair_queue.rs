@@ -7,10 +7,10 @@
 //! is long too.
 
 use super::answer::Ticket;
-use crate::model::{NamespaceId, limits};
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
+use tenure_model::{NamespaceId, limits};
 
 /// The credit that a namespace gets per turn: enough for a few dozen small proposals.
 const TURN_BYTES: i64 = 16 << 10;
@@ -21,14 +21,14 @@ const PROPOSAL_BYTES: i64 = 256;
 #[derive(Debug)]
 pub(crate) struct QueuedProposal {
     /// The result of `Proposal::encode`.
-    pub(crate) encoded: Bytes,
+    pub encoded: Bytes,
     /// The deadline on the monotonic clock.
-    pub(crate) deadline: Duration,
+    pub deadline: Duration,
     pub(crate) ticket: Ticket,
     /// Whether another member forwarded it. If so, it is never forwarded again.
     pub(crate) forwarded: bool,
     /// The namespace that is charged for it.
-    pub(crate) namespace: NamespaceId,
+    pub namespace: NamespaceId,
     /// Whether it takes long to apply. If so, its namespace waits until it is applied, while other namespaces go on.
     pub(crate) is_long: bool,
 }

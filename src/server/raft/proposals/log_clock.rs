@@ -74,8 +74,8 @@ fn to_micros(duration: Duration) -> i128 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::env::{Clock, ManualClock};
     use proptest::prelude::*;
+    use tenure_env::{Clock, ManualClock};
 
     fn take_timestamp(log: &mut LogClock, clock: &ManualClock, term: u64, applied_ms: u64) -> u64 {
         log.next_timestamp(term, applied_ms, clock.monotonic(), clock.wall_ms())

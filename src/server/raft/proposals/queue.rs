@@ -9,11 +9,11 @@
 //! Invariants: the queue is bounded; at most two ordinary batches and one long command are in flight; proposals that
 //! are left at shutdown fail when they are dropped.
 
-use crate::model::{Why, limits};
-use crate::raft::proposals::fair_queue::{FairQueue, QueuedProposal};
+use crate::proposals::fair_queue::{FairQueue, QueuedProposal};
 use parking_lot::Mutex;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use tenure_model::{Why, limits};
 use tokio::sync::Notify;
 
 /// How many times a small batch yields before it is sent. Of 0, 8, 16, 32 and 64, values from 16 up used a sixth less
@@ -208,10 +208,10 @@ impl Drop for InFlightGuard {
 mod tests {
     use super::super::answer::{ResultReceiver, result_channel};
     use super::*;
-    use crate::model::{Failure, Outcome};
     use futures_util::FutureExt;
     use std::pin::pin;
     use std::time::Duration;
+    use tenure_model::{Failure, Outcome};
 
     fn push_proposal(queue: &Queue, bytes: usize) -> ResultReceiver {
         let (item, waiting) = build_proposal(bytes);

@@ -4,20 +4,20 @@
 //! batch's payload is its encoded bytes, unchanged, and a membership is encoded with `wire`. Decoding never
 //! panics and does not copy a batch.
 
-use crate::model::log::{Batch, Proposal};
-use crate::model::{Fault, LogPosition};
-use crate::raft::protocol::types::{LogBatch, LogId, Types, to_log_id, to_position};
-use crate::raft::protocol::wire;
-use crate::storage::wal::WalEntry;
+use crate::protocol::types::{LogBatch, LogId, Types, to_log_id, to_position};
+use crate::protocol::wire;
 use bytes::Bytes;
 use openraft::EntryPayload;
 use openraft::alias::EntryOf;
+use tenure_model::log::{Batch, Proposal};
+use tenure_model::{Fault, LogPosition};
+use tenure_storage::wal::WalEntry;
 
 pub(crate) type Entry = EntryOf<Types>;
 
 const FORMAT: u8 = 1;
 const HEADER_BYTES: usize = 26;
-const _: () = assert!(HEADER_BYTES >= crate::storage::wal::ENTRY_PAYLOAD_BYTES_MIN);
+const _: () = assert!(HEADER_BYTES >= tenure_storage::wal::ENTRY_PAYLOAD_BYTES_MIN);
 const BLANK: u8 = 0;
 const BATCH: u8 = 1;
 const MEMBERSHIP: u8 = 2;
@@ -103,8 +103,8 @@ fn corrupt_entry_error(detail: String) -> Fault {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::raft::protocol::incarnation::Incarnation;
-    use crate::raft::protocol::types::Member;
+    use crate::protocol::incarnation::Incarnation;
+    use crate::protocol::types::Member;
     use openraft::Membership;
     use proptest::prelude::*;
     use std::collections::{BTreeMap, BTreeSet};

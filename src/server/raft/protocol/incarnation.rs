@@ -26,18 +26,18 @@ impl Incarnation {
 
     /// Returns the hash of the member's key, or `None` if the incarnation is not based on a key.
     #[must_use]
-    pub(crate) fn key_hash(self) -> Option<u128> {
+    pub fn key_hash(self) -> Option<u128> {
         (self.0 & KEY_FLAG != 0).then_some(self.0 & !(KEY_FLAG | AUTO_PROMOTE_FLAG))
     }
 
     #[must_use]
-    pub(crate) fn is_awaiting_join(self) -> bool {
+    pub fn is_awaiting_join(self) -> bool {
         self.without_auto_promote() == Self::EXPECTED
     }
 
     /// Returns a copy with the flag that promotes this learner to a voter once it has caught up.
     #[must_use]
-    pub(crate) fn with_auto_promote(self) -> Self {
+    pub fn with_auto_promote(self) -> Self {
         Self(self.0 | AUTO_PROMOTE_FLAG)
     }
 
@@ -48,11 +48,11 @@ impl Incarnation {
 
     /// Whether both identify the same data directory. Ignores the promotion flag.
     #[must_use]
-    pub(crate) fn is_same_directory(self, other: Self) -> bool {
+    pub fn is_same_directory(self, other: Self) -> bool {
         self.without_auto_promote() == other.without_auto_promote()
     }
 
-    pub(in crate::raft) fn without_auto_promote(self) -> Self {
+    pub(crate) fn without_auto_promote(self) -> Self {
         Self(self.0 & !AUTO_PROMOTE_FLAG)
     }
 }
@@ -72,7 +72,7 @@ impl fmt::Debug for Incarnation {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::codec;
+    use tenure_model::codec;
 
     #[test]
     fn random_keyed_and_unjoined_incarnations_are_distinguished() {

@@ -3,18 +3,18 @@
 //! Invariant: messages that a released version sends or understands keep their bytes, so variants are only ever
 //! appended, and a new field is marked with `codec::Since`.
 
-use crate::model::codec::Since;
-use crate::model::group::moves::MoveId;
-use crate::model::namespace::{DEFAULT_ID, NamespaceId};
-use crate::model::{Fault, LogPosition};
-use crate::raft::protocol::incarnation::Incarnation;
-use crate::raft::protocol::types::{Member, MemberId, Types, Vote};
-use crate::raft::protocol::wire::{self, Portable, WireVoteRequest};
-use crate::storage::record::Place;
+use crate::protocol::incarnation::Incarnation;
+use crate::protocol::types::{Member, MemberId, Types, Vote};
+use crate::protocol::wire::{self, Portable, WireVoteRequest};
 use bytes::Bytes;
 use openraft::raft::{AppendEntriesRequest, TransferLeaderRequest};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
+use tenure_model::codec::Since;
+use tenure_model::group::moves::MoveId;
+use tenure_model::namespace::{DEFAULT_ID, NamespaceId};
+use tenure_model::{Fault, LogPosition};
+use tenure_storage::record::Place;
 
 /// A request sent with `Transport::call`. `remaining_ms` is the time left until the caller's deadline.
 #[derive(Serialize, Deserialize)]
@@ -124,9 +124,9 @@ pub(crate) enum ProposalFate {
 /// A proposal that a follower forwards to the leader.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct Forwarded {
-    pub(crate) remaining_ms: u64,
+    pub remaining_ms: u64,
     /// The result of `Proposal::encode`.
-    pub(crate) encoded: Bytes,
+    pub encoded: Bytes,
 }
 
 pub(crate) type Meta = openraft::alias::SnapshotMetaOf<Types>;
@@ -181,7 +181,7 @@ pub enum Change {
 
 /// A member's replication state, as the leader knows it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct MemberState {
+pub struct MemberState {
     pub id: MemberId,
     pub member: Member,
     pub voter: bool,
@@ -197,7 +197,7 @@ pub(crate) struct MemberState {
 
 /// What a member reports about itself.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct About {
+pub struct About {
     pub version: String,
     pub leads: bool,
     pub applied: Option<u64>,
@@ -285,9 +285,9 @@ pub(crate) struct Head {
     #[serde(with = "wire")]
     pub(crate) purpose: Purpose,
     #[serde(with = "wire")]
-    pub(crate) meta: Meta,
-    pub(crate) digest: [u8; 32],
-    pub(crate) bytes: u64,
+    pub meta: Meta,
+    pub digest: [u8; 32],
+    pub bytes: u64,
     /// Whether the file is assembled while it is sent. Its digest is not known yet, so `digest` only identifies it.
     #[serde(with = "Since::<5>")]
     pub(crate) is_assembled: bool,

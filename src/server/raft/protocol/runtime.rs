@@ -1,9 +1,9 @@
 //! openraft's runtime for tokio, except that its random numbers come from `env`, so that a simulation can seed them.
 
-use crate::env::simulation::{SmallRng, new_thread_rng};
 use openraft::impls::TokioRuntime;
 use openraft::{AsyncRuntime, OptionalSend};
 use std::time::Duration;
+use tenure_env::simulation::{SmallRng, new_thread_rng};
 
 #[derive(Debug)]
 pub(crate) struct Runtime(TokioRuntime);

@@ -4,14 +4,14 @@ use super::incarnation::Incarnation;
 use super::message::{About, Call, Change, Forwarded, Head, MemberState, Meta, ProposalFate, Purpose, Verdict};
 use super::types::{LogBatch, LogId, Member, Membership, Payload, StoredMembership, Types, Vote, to_log_id};
 use super::wire::{self, Portable, WireHeartbeatResponse, WireVoteRequest};
-use crate::model::codec::check_message;
-use crate::model::log::{Outcome, Reply};
-use crate::model::{Failure, LogPosition, Why};
+use crate::tests::check_message;
 use openraft::raft::{
     AppendEntriesRequest, AppendError, AppendResult, SnapshotResponse, TransferLeaderError, TransferLeaderRequest,
     TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use std::collections::BTreeMap;
+use tenure_model::log::{Outcome, Reply};
+use tenure_model::{Failure, LogPosition, Why};
 use tenure_test_support::recordings::assert_message_is_recorded;
 
 /// Like `check_message`, for a type of openraft.

@@ -1,6 +1,6 @@
 //! The transport between members, which other modules implement. It carries opaque bytes on separate lanes.
 
-use crate::raft::protocol::types::{Member, MemberId};
+use crate::protocol::types::{Member, MemberId};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use futures_util::stream::BoxStream;
@@ -9,7 +9,7 @@ use std::time::Duration;
 use thiserror::Error;
 
 /// The longest pause after a failed dial. During it, calls on that lane fail as `Unreachable` even if the peer is back.
-pub(crate) const REDIAL_PAUSE_MAX: Duration = Duration::from_millis(500);
+pub const REDIAL_PAUSE_MAX: Duration = Duration::from_millis(500);
 
 /// A class of traffic. Lanes are separate so that a large append or a snapshot never delays a heartbeat or a vote.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -80,17 +80,17 @@ pub trait Transport: Debug + Send + Sync + 'static {
 
 /// The transport of a member that has no peers. Every call fails as unreachable.
 #[derive(Debug, Default)]
-#[cfg(test)]
+#[cfg(any(test, feature = "test-cluster"))]
 pub(crate) struct NoPeers;
 
-#[cfg(test)]
+#[cfg(any(test, feature = "test-cluster"))]
 impl NoPeers {
     fn unreachable_error(peer: &Peer) -> TransportError {
         TransportError::Unreachable(format!("this member has no way to reach member {}", peer.id))
     }
 }
 
-#[cfg(test)]
+#[cfg(any(test, feature = "test-cluster"))]
 impl Transport for NoPeers {
     fn call(&self, peer: Peer, _: Lane, _: Bytes, _: Duration) -> BoxFuture<'static, Result<Bytes, TransportError>> {
         Box::pin(async move { Err(Self::unreachable_error(&peer)) })

@@ -3,16 +3,16 @@
 //! Invariants: an entry's payload is a batch's encoded bytes, which are never decoded before apply. Only `Member` and
 //! `MemberId` are exported from `raft`.
 
-use crate::model::LogPosition;
-use crate::model::log::Outcome;
-use crate::raft::protocol::incarnation::Incarnation;
+use crate::protocol::incarnation::Incarnation;
 use bytes::Bytes;
-use openraft::alias::{LogIdOf, StoredMembershipOf, VoteOf};
+use openraft::alias::{LogIdOf, StoredMembershipOf};
 use openraft::impls::{BoxedErrorSource, InlineBatch, leader_id_adv};
 use openraft::raft::responder::Responder;
 use openraft::{ChangeMembers, EntryPayload, RaftTypeConfig};
 use serde::{Deserialize, Serialize};
 use std::fmt::{self, Debug};
+use tenure_model::LogPosition;
+use tenure_model::log::Outcome;
 
 /// A member's id. It is assigned once and never reused.
 pub type MemberId = u64;
@@ -39,7 +39,7 @@ impl RaftTypeConfig for Types {
     type Node = Member;
     type Term = u64;
     type LeaderId = leader_id_adv::LeaderId<u64, MemberId>;
-    type Vote = openraft::Vote<Self::LeaderId>;
+    type Vote = Vote;
     type Membership = Membership;
     type MembershipEdit = ChangeMembers<MemberId, Member>;
     type Payload = Payload;
@@ -58,7 +58,7 @@ impl RaftTypeConfig for Types {
 
 pub(crate) type Payload = EntryPayload<LogBatch, Membership>;
 pub(crate) type LogId = LogIdOf<Types>;
-pub(crate) type Vote = VoteOf<Types>;
+pub(crate) type Vote = openraft::Vote<leader_id_adv::LeaderId<u64, MemberId>>;
 pub(crate) type Membership = openraft::Membership<MemberId, Member>;
 pub(crate) type StoredMembership = StoredMembershipOf<Types>;
 
@@ -88,7 +88,7 @@ impl<T: Send + 'static> Responder<Types, T> for Callback<T> {
 /// One `model::log::Batch`, encoded by the proposer.
 #[derive(Clone, PartialEq, Eq)]
 pub(crate) struct LogBatch {
-    pub(crate) bytes: Bytes,
+    pub bytes: Bytes,
 }
 
 impl fmt::Debug for LogBatch {

@@ -3,8 +3,7 @@
 //!
 //! Invariant: the types keep the bytes that 0.3.0 wrote. This module must not know who sends or stores them.
 
-use crate::model::{Fault, LogPosition, codec};
-use crate::raft::protocol::types::{
+use crate::protocol::types::{
     LogBatch, LogId, Member, MemberId, Membership, Payload, StoredMembership, Types, Vote, to_log_id, to_position,
 };
 use bytes::Bytes;
@@ -16,6 +15,7 @@ use openraft::raft::{
 use serde::de::{DeserializeOwned, Error};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use std::collections::{BTreeMap, BTreeSet};
+use tenure_model::{Fault, LogPosition, codec};
 
 /// A value that is written as another type.
 pub(crate) trait Portable: Sized {

@@ -1,11 +1,11 @@
 //! Tracks how long the log's disk has not responded. Request handlers check it, so a stalled member refuses requests at
 //! once.
 
-use crate::env::Clock;
-use crate::model::to_millis;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
+use tenure_env::Clock;
+use tenure_model::to_millis;
 
 /// The engine's watchdog repeats its report every second.
 const ENGINE_REPORT_TTL: Duration = Duration::from_millis(1_500);
@@ -47,7 +47,7 @@ impl DiskStall {
     }
 
     /// Returns a detector for another log. It shares the abort limit.
-    pub(crate) fn for_another_log(&self) -> Self {
+    pub fn for_another_log(&self) -> Self {
         let Inner { clock, threshold, abort_after_ms, .. } = &*self.0;
         let (clock, abort_after_ms) = (Arc::clone(clock), Arc::clone(abort_after_ms));
         let (write_began_ns, last_write_ns, engine_reported_ns, engine_hung_ns) = Default::default();
@@ -63,7 +63,7 @@ impl DiskStall {
     }
 
     /// Changes the abort limit. It also applies to a stall that is in progress.
-    pub(crate) fn set_abort_after(&self, abort_after: Option<Duration>) {
+    pub fn set_abort_after(&self, abort_after: Option<Duration>) {
         let millis = abort_after.map_or(0, |after| to_millis(after).max(1));
         self.0.abort_after_ms.store(millis, Ordering::Relaxed);
     }
@@ -76,18 +76,18 @@ impl DiskStall {
     }
 
     /// Records the start of a write to the log's disk. Writes never overlap.
-    pub(crate) fn write_began(&self) {
+    pub fn write_began(&self) {
         self.0.write_began_ns.store(self.now_ns().max(1), Ordering::Relaxed);
     }
 
     /// Records that the write has completed.
-    pub(crate) fn write_ended(&self) {
+    pub fn write_ended(&self) {
         let began_ns = self.0.write_began_ns.swap(0, Ordering::Relaxed);
         self.0.last_write_ns.store(self.now_ns().saturating_sub(began_ns), Ordering::Relaxed);
     }
 
     /// Records that a call to the history's engine hangs, which is a stall too. Returns whether the process must end.
-    pub(crate) fn report_engine_hang(&self, hung_for: Duration) -> bool {
+    pub fn report_engine_hang(&self, hung_for: Duration) -> bool {
         self.0.engine_hung_ns.store(u64::try_from(hung_for.as_nanos()).unwrap_or(u64::MAX), Ordering::Relaxed);
         self.0.engine_reported_ns.store(self.now_ns().max(1), Ordering::Release);
         self.abort_after().is_some_and(|limit| hung_for >= limit)
@@ -109,7 +109,7 @@ impl DiskStall {
 
     /// Returns how long the current write has been outstanding, if that is long enough to be a stall.
     #[must_use]
-    pub(crate) fn stalled_for(&self) -> Option<Duration> {
+    pub fn stalled_for(&self) -> Option<Duration> {
         let age = |at_ns| (at_ns > 0).then(|| self.0.clock.monotonic().saturating_sub(Duration::from_nanos(at_ns)));
         let log = age(self.0.write_began_ns.load(Ordering::Relaxed));
         let engine = age(self.0.engine_reported_ns.load(Ordering::Acquire)).filter(|age| *age <= ENGINE_REPORT_TTL);
@@ -121,7 +121,7 @@ impl DiskStall {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::env::ManualClock;
+    use tenure_env::ManualClock;
 
     #[test]
     fn hanging_engine_is_a_stall_that_ends_the_process_only_at_the_limit() {

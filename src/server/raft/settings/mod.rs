@@ -4,12 +4,12 @@ mod disk;
 
 pub use disk::DiskStall;
 
-use crate::model::{Fault, to_millis};
-use crate::raft::protocol::types::MemberId;
-use crate::storage::mutant::PlantedBug;
+use crate::protocol::types::MemberId;
 use openraft::{Config, SnapshotPolicy};
 use std::sync::Arc;
 use std::time::Duration;
+use tenure_model::{Fault, to_millis};
+use tenure_storage::mutant::PlantedBug;
 
 /// The maximum number of entries in one message to a follower. The log store limits their size.
 const APPEND_ENTRIES_MAX: u64 = 256;
@@ -45,7 +45,7 @@ impl Options {
             election_max: Duration::from_millis(600),
             snapshot_log_bytes: 64 << 20,
             disk: None,
-            mutant: crate::storage::mutant::PlantedBug::find_selected(),
+            mutant: tenure_storage::mutant::PlantedBug::find_selected(),
         }
     }
 }

@@ -1,24 +1,24 @@
 //! Writes a snapshot while entries continue to be applied.
 
-use crate::env::yield_if_background;
-use crate::machine::{BlockCopies, Images};
-use crate::model::{Fault, codec};
-use crate::raft::protocol::message::Meta;
-use crate::raft::protocol::types::{Types, to_log_id};
-use crate::raft::snapshots::stored::SnapshotHandle;
-use crate::raft::snapshots::{BuiltBy, LocalSnapshot, Snapshots};
-use crate::raft::state::applier::Applier;
-use crate::raft::state::health::Event;
-use crate::raft::state::restored::decode_membership;
-use crate::storage::blocks::BlockExport;
-use crate::storage::mutant::PlantedBug;
-use crate::storage::snapshot::{SnapshotId, SnapshotMeta, SnapshotSummary};
+use crate::protocol::message::Meta;
+use crate::protocol::types::{Types, to_log_id};
+use crate::snapshots::stored::SnapshotHandle;
+use crate::snapshots::{BuiltBy, LocalSnapshot, Snapshots};
+use crate::state::applier::Applier;
+use crate::state::health::Event;
+use crate::state::restored::decode_membership;
 use openraft::alias::SnapshotOf;
 use openraft::{RaftSnapshotBuilder, Snapshot};
 use std::cell::Cell;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
+use tenure_env::yield_if_background;
+use tenure_machine::{BlockCopies, Images};
+use tenure_model::{Fault, codec};
+use tenure_storage::blocks::BlockExport;
+use tenure_storage::mutant::PlantedBug;
+use tenure_storage::snapshot::{SnapshotId, SnapshotMeta, SnapshotSummary};
 
 /// The pause after a failed write. Each attempt may fill the disk, and the log needs a chance to take its next segment.
 pub(super) const FAILURE_PAUSE: Duration = Duration::from_secs(1);

@@ -3,18 +3,18 @@
 //!
 //! Invariant: such a member keeps its vote, and every log entry that the snapshot does not contradict.
 
-use crate::model::{Failure, Fault, Why, codec, limits};
-use crate::raft::log::store::LogStore;
-use crate::raft::protocol::message::{Call, Head, Meta, Purpose};
-use crate::raft::protocol::transport::{Lane, Peer, Transport};
-use crate::raft::protocol::types::{Membership, to_log_id};
-use crate::raft::protocol::{entry, wire};
-use crate::raft::snapshots::Snapshots;
-use crate::storage::snapshot::{SnapshotStore, VerifiedImport};
+use crate::log::store::LogStore;
+use crate::protocol::message::{Call, Head, Meta, Purpose};
+use crate::protocol::transport::{Lane, Peer, Transport};
+use crate::protocol::types::{Membership, to_log_id};
+use crate::protocol::{entry, wire};
+use crate::snapshots::Snapshots;
 use bytes::Bytes;
 use futures_util::{StreamExt, stream};
 use openraft::EntryPayload;
 use std::time::Duration;
+use tenure_model::{Failure, Fault, Why, codec, limits};
+use tenure_storage::snapshot::{SnapshotStore, VerifiedImport};
 
 /// The time limit for writing and sending one image.
 pub(crate) const DOWNLOAD_TIMEOUT: Duration = Duration::from_secs(600);

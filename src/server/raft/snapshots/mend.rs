@@ -3,14 +3,14 @@
 //! Invariant: no snapshot is replaced before the mended snapshot has been loaded, which verifies it. This module must
 //! not know the layout of a snapshot.
 
-use crate::machine::{Machines, SalvagedImage};
-use crate::model::Fault;
-use crate::raft::snapshots::Snapshots;
-use crate::storage::disk::is_host_fault;
-use crate::storage::snapshot::{SnapshotBytes, SnapshotMeta, SnapshotStore};
+use crate::snapshots::Snapshots;
 use bytes::Bytes;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
+use tenure_machine::{Machines, SalvagedImage};
+use tenure_model::Fault;
+use tenure_storage::disk::is_host_fault;
+use tenure_storage::snapshot::{SnapshotBytes, SnapshotMeta, SnapshotStore};
 
 /// Returns the snapshots that can be opened, newest first.
 pub(super) fn scan_snapshots(

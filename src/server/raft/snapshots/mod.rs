@@ -19,19 +19,13 @@ pub(super) mod state_machine;
 pub(super) mod stored;
 pub(super) mod temp_export;
 
-use crate::env::{Clock, TaskSet};
-use crate::machine::Machines;
-use crate::model::{Fault, LogPosition, codec};
-use crate::raft::protocol::message::{Head, Meta};
-use crate::raft::protocol::types::{MemberId, to_log_id, to_position};
-use crate::raft::settings::Options;
-use crate::raft::state::applier::Applier;
-use crate::raft::state::health::SharedHealth;
-use crate::raft::state::restored::{Digest, MachineFactory, Restored, decode_membership};
-use crate::raft::state::tail::LogTail;
-use crate::storage::blocks::BlockStore;
-use crate::storage::snapshot::{SnapshotId, SnapshotImport, SnapshotReader, SnapshotStore, SnapshotSummary};
-use crate::telemetry::metrics::Metrics;
+use crate::protocol::message::{Head, Meta};
+use crate::protocol::types::{MemberId, to_log_id, to_position};
+use crate::settings::Options;
+use crate::state::applier::Applier;
+use crate::state::health::SharedHealth;
+use crate::state::restored::{Digest, MachineFactory, Restored, decode_membership};
+use crate::state::tail::LogTail;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -40,6 +34,12 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
+use tenure_env::{Clock, TaskSet};
+use tenure_machine::Machines;
+use tenure_model::{Fault, LogPosition, codec};
+use tenure_storage::blocks::BlockStore;
+use tenure_storage::snapshot::{SnapshotId, SnapshotImport, SnapshotReader, SnapshotStore, SnapshotSummary};
+use tenure_telemetry::metrics::Metrics;
 use tokio::sync::{Notify, watch};
 
 /// How many blocks are read ahead while the state machine is restored.
@@ -73,7 +73,7 @@ pub(crate) struct Snapshots {
     /// Why the last snapshot could not be written.
     failure: Mutex<Option<String>>,
     /// Wakes those who wait when writing a snapshot has failed.
-    pub(in crate::raft) write_failed: Notify,
+    pub(crate) write_failed: Notify,
     partial: Mutex<Option<PartialSnapshot>>,
     staging: Staging,
 }
@@ -103,11 +103,11 @@ pub(crate) struct PartialSnapshot {
 #[derive(Debug)]
 pub(crate) struct Staging {
     /// A file that a log entry refers to and that this member lacks.
-    pub(crate) missing: watch::Sender<Option<Digest>>,
+    pub missing: watch::Sender<Option<Digest>>,
     /// The index of the log entry that activated each file.
     pub(crate) activated: Mutex<BTreeMap<Digest, u64>>,
     /// The backup that was staged last and is not activated yet, and the time until which it still may be.
-    pub(crate) awaited: Mutex<Option<(Digest, Duration)>>,
+    pub awaited: Mutex<Option<(Digest, Duration)>>,
 }
 
 impl Default for Staging {

@@ -4,27 +4,27 @@
 //! A record is read from a snapshot, or else rebuilt by applying the log to that snapshot in a scratch store. Invariant:
 //! the files are only read. This module must not know other members.
 
-use crate::machine::recovery::{Recovery, UncertainWrite};
-use crate::machine::{self, Machines, Repair, SalvagedImage};
-use crate::model::log::Batch;
-use crate::model::{Fault, LogPosition, NamespaceId, limits};
-use crate::raft::protocol::entry;
-use crate::raft::snapshots::mend::{load_mended, scan_snapshots};
-use crate::raft::snapshots::seed::{Replayed, RestoreEntry, replay_entry_with, replay_until_restore};
-use crate::raft::snapshots::{Snapshots, load_newest};
-use crate::raft::state::restored::{MachineFactory, NewStore};
-use crate::storage::blocks::Search;
-use crate::storage::disk::is_disk_full_fault;
-use crate::storage::record::Record;
-use crate::storage::snapshot::{SnapshotId, SnapshotStore};
-use crate::storage::wal::{Wal, WalEntry};
+use crate::protocol::entry;
+use crate::snapshots::mend::{load_mended, scan_snapshots};
+use crate::snapshots::seed::{Replayed, RestoreEntry, replay_entry_with, replay_until_restore};
+use crate::snapshots::{Snapshots, load_newest};
+use crate::state::restored::{MachineFactory, NewStore};
 use openraft::EntryPayload;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use tenure_machine::recovery::{Recovery, UncertainWrite};
+use tenure_machine::{Machines, Repair, SalvagedImage};
+use tenure_model::log::Batch;
+use tenure_model::{Fault, LogPosition, NamespaceId, limits};
+use tenure_storage::blocks::Search;
+use tenure_storage::disk::is_disk_full_fault;
+use tenure_storage::record::Record;
+use tenure_storage::snapshot::{SnapshotId, SnapshotStore};
+use tenure_storage::wal::{Wal, WalEntry};
 
 const RECOVERY_SEARCHES_MAX: usize = 3;
 
-pub(crate) struct OwnFiles {
+pub struct OwnFiles {
     wal: Wal,
     snapshots: SnapshotStore,
     factory: MachineFactory,
@@ -40,11 +40,11 @@ pub(crate) struct UncommittedPuts {
 }
 
 /// The state at the end of a stopped member's log.
-pub(crate) struct RecoveredState {
-    pub(crate) machines: Machines,
+pub struct RecoveredState {
+    pub machines: Machines,
     /// The entry before which the replay had to stop, because it names a backup that never reached the member.
-    pub(crate) stopped_at: Option<u64>,
-    pub(crate) uncertain_writes: Vec<UncertainWrite>,
+    pub stopped_at: Option<u64>,
+    pub uncertain_writes: Vec<UncertainWrite>,
 }
 
 impl Snapshots {
@@ -80,13 +80,13 @@ fn can_replay_help(snapshot: &Machines, repairs: &[(NamespaceId, Repair)]) -> bo
 }
 
 impl OwnFiles {
-    pub(crate) fn new(wal: Wal, snapshots: SnapshotStore, new_store: NewStore, machine: machine::Options) -> Self {
+    pub fn new(wal: Wal, snapshots: SnapshotStore, new_store: NewStore, machine: tenure_machine::Options) -> Self {
         Self { wal, snapshots, factory: MachineFactory { new_store, machine } }
     }
 
     /// Looks for the missing records that it has not looked for yet, in the log up to entry `applied`. Those that it
     /// does not find become `Search::NotHere`. Returns `false` if some have to be looked for again.
-    pub(crate) fn search(
+    pub fn search(
         &self,
         repairs: &[(NamespaceId, Repair)],
         applied: u64,
@@ -303,7 +303,7 @@ impl OwnFiles {
     }
 
     /// Builds the state at the end of the log, committed or not. Records of which these files have no copy are lost.
-    pub(crate) fn recover_state(&self) -> Result<RecoveredState, Fault> {
+    pub fn recover_state(&self) -> Result<RecoveredState, Fault> {
         let load = |_, reader| self.factory.load_into_store(reader, (self.factory.new_store)()?);
         let mut loaded = load_newest(&self.snapshots, &mut BTreeSet::new(), load)?.map(|loaded| loaded.machine);
         if let (None, Some((purged, _))) = (&loaded, self.wal.purged()) {

@@ -1,16 +1,16 @@
 //! When snapshots are taken, and how far the log is purged.
 
-use crate::machine::levels;
-use crate::model::{Failure, LogPosition, Why};
-use crate::raft::protocol::types::MemberId;
-use crate::raft::snapshots::state_machine::RaftNode;
-use crate::raft::snapshots::{LocalSnapshot, Snapshots};
-use crate::raft::state::applier::Applier;
-use crate::raft::state::health::Health;
-use crate::storage::snapshot::SnapshotId;
+use crate::protocol::types::MemberId;
+use crate::snapshots::state_machine::RaftNode;
+use crate::snapshots::{LocalSnapshot, Snapshots};
+use crate::state::applier::Applier;
+use crate::state::health::Health;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
+use tenure_machine::levels;
+use tenure_model::{Failure, LogPosition, Why};
+use tenure_storage::snapshot::SnapshotId;
 
 /// How long to wait before requesting a snapshot again, in case another one was being built.
 const RETRY_PAUSE: Duration = Duration::from_millis(50);

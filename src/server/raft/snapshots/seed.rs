@@ -4,24 +4,24 @@
 //! The files look as if bootstrap's first entry had produced the state, and that entry had then been purged after a
 //! snapshot. A member that starts on them elects itself.
 
-use crate::machine::Machines;
-use crate::model::log::{Batch, LeasePolicy, RestoreKind};
-use crate::model::{Fault, LogPosition, Revision, codec, limits};
-use crate::raft::log::store::LogStore;
-use crate::raft::protocol::types::{Member, MemberId, to_log_id, to_position};
-use crate::raft::protocol::{entry, wire};
-use crate::raft::snapshots::BuiltBy;
-use crate::raft::state::restored::{Digest, RestoreTarget};
-use crate::storage::snapshot::{SnapshotMeta, SnapshotStore, SnapshotSummary};
-use crate::storage::wal::{CompletionCallback, Wal, WalEntry};
+use crate::log::store::LogStore;
+use crate::protocol::types::{Member, MemberId, to_log_id, to_position};
+use crate::protocol::{entry, wire};
+use crate::snapshots::BuiltBy;
+use crate::state::restored::{Digest, RestoreTarget};
 use bytes::Bytes;
 use openraft::{EntryPayload, Membership};
 use std::collections::BTreeMap;
 use std::sync::mpsc;
+use tenure_machine::Machines;
+use tenure_model::log::{Batch, LeasePolicy, RestoreKind};
+use tenure_model::{Fault, LogPosition, Revision, codec, limits};
+use tenure_storage::snapshot::{SnapshotMeta, SnapshotStore, SnapshotSummary};
+use tenure_storage::wal::{CompletionCallback, Wal, WalEntry};
 
 /// The identity of the new cluster and of its first member.
 #[derive(Debug, Clone)]
-pub(crate) struct Seed {
+pub struct Seed {
     pub cluster_id: u64,
     pub id: MemberId,
     pub member: Member,
@@ -32,7 +32,7 @@ pub(crate) struct Seed {
 
 /// Prepares `machine` for a new cluster and writes it as that cluster's first snapshot. The log and the snapshot
 /// directory must be empty. Everything is durable on return.
-pub(crate) fn seed_cluster(
+pub fn seed_cluster(
     policy: LeasePolicy,
     seed: Seed,
     machine: &mut Machines,
@@ -66,11 +66,7 @@ pub(crate) fn seed_cluster(
 ///
 /// No joint configuration is needed: the single voter that `seed_cluster` wrote has never run, so it has committed
 /// nothing.
-pub(crate) fn write_initial_voters(
-    wal: &Wal,
-    founder: MemberId,
-    voters: BTreeMap<MemberId, Member>,
-) -> Result<(), Fault> {
+pub fn write_initial_voters(wal: &Wal, founder: MemberId, voters: BTreeMap<MemberId, Member>) -> Result<(), Fault> {
     if wal.last_index().is_some_and(|last| last > 0) {
         return Ok(());
     }
@@ -129,7 +125,7 @@ pub(super) fn replay_until_restore(
 
 /// The result of replaying one log entry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Replayed {
+pub enum Replayed {
     Applied,
     /// The entry was not applied, because its log time is after the limit.
     Later,
@@ -141,7 +137,7 @@ pub(crate) enum Replayed {
 ///
 /// # Errors
 /// If the entry cannot be decoded or applied.
-pub(crate) fn replay_entry(machine: &mut Machines, logged: &Bytes, until_ms: Option<u64>) -> Result<Replayed, Fault> {
+pub fn replay_entry(machine: &mut Machines, logged: &Bytes, until_ms: Option<u64>) -> Result<Replayed, Fault> {
     replay_entry_with(machine, logged, until_ms, |machine, at, batch| machine.apply_batch(at, batch).map(drop))
 }
 
@@ -177,17 +173,17 @@ pub(super) fn replay_entry_with(
 
 /// Whether this encoded log entry restores a backup.
 #[must_use]
-pub(crate) fn is_restore(logged: &Bytes) -> bool {
+pub fn is_restore(logged: &Bytes) -> bool {
     RestoreEntry::parse(logged).is_some()
 }
 
 /// Whether this encoded log entry has commands. Only those have a log time.
-pub(crate) fn has_commands(logged: &Bytes) -> bool {
+pub fn has_commands(logged: &Bytes) -> bool {
     entry::is_batch(logged)
 }
 
 /// Returns the log time of this encoded entry, if it adopts a moving namespace.
-pub(crate) fn find_adoption_time(logged: &Bytes) -> Option<u64> {
+pub fn find_adoption_time(logged: &Bytes) -> Option<u64> {
     let RestoreEntry { batch, .. } = RestoreEntry::parse(logged)?;
     matches!(batch.restore_kind(), RestoreKind::Adoption(_)).then_some(batch.proposed_at_ms)
 }
@@ -226,7 +222,7 @@ pub(crate) fn find_restore_digests(log: &LogStore) -> Result<Vec<Digest>, Fault>
 ///
 /// # Errors
 /// If an entry cannot be decoded.
-pub(crate) fn log_time(entries: &[WalEntry]) -> Result<Option<u64>, Fault> {
+pub fn log_time(entries: &[WalEntry]) -> Result<Option<u64>, Fault> {
     for logged in entries.iter().rev() {
         if let EntryPayload::Normal(batch) = entry::decode(&logged.bytes)?.payload {
             return Ok(Some(Batch::decode(&batch.bytes)?.proposed_at_ms));

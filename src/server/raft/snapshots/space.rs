@@ -4,11 +4,11 @@
 //! Invariant: neither a delete nor a snapshot takes space that was not counted before, so the free space beyond the
 //! estimate does not depend on when snapshots are written. This module must not decide what is refused.
 
-use crate::machine::Stats;
-use crate::raft::snapshots::Snapshots;
-use crate::raft::state::applier::Applier;
-use crate::storage::blocks::BlockSizes;
-use crate::storage::snapshot::SnapshotSizes;
+use crate::snapshots::Snapshots;
+use crate::state::applier::Applier;
+use tenure_machine::Stats;
+use tenure_storage::blocks::BlockSizes;
+use tenure_storage::snapshot::SnapshotSizes;
 
 /// What the record of a deletion takes besides its key.
 const TOMBSTONE_BYTES: u64 = 16;

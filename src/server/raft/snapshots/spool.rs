@@ -5,21 +5,21 @@
 //! memory, and the file grows on the receiver's disk; a file is used only when it is complete and matches its digest;
 //! at most one partial file is kept, and none across a restart.
 
-use crate::model::Fault;
-use crate::raft::protocol::message::{Head, Purpose};
-use crate::raft::snapshots::{PartialSnapshot, Snapshots};
-use crate::storage::snapshot::{SnapshotImport, VerifiedImport};
+use crate::protocol::message::{Head, Purpose};
+use crate::snapshots::{PartialSnapshot, Snapshots};
 use bytes::Bytes;
 use futures_util::StreamExt;
 use futures_util::stream::BoxStream;
 use std::sync::Arc;
+use tenure_model::Fault;
+use tenure_storage::snapshot::{SnapshotImport, VerifiedImport};
 
 /// A file that is being received. If it is dropped while incomplete, the partial file is kept for another attempt.
 pub(crate) struct Spool {
     snapshots: Arc<Snapshots>,
     digest: [u8; 32],
     /// The number of bytes received so far.
-    pub(crate) bytes: u64,
+    pub bytes: u64,
     import: Option<SnapshotImport>,
 }
 

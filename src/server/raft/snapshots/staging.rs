@@ -1,12 +1,12 @@
 //! Backups that are staged on this member, under their digests.
 
-use crate::model::Fault;
-use crate::model::namespace::DEFAULT_ID;
-use crate::raft::snapshots::Snapshots;
-use crate::raft::state::applier::Applier;
-use crate::raft::state::restored::{Digest, RestoreTarget};
+use crate::snapshots::Snapshots;
+use crate::state::applier::Applier;
+use crate::state::restored::{Digest, RestoreTarget};
 use std::sync::Arc;
 use std::time::Duration;
+use tenure_model::Fault;
+use tenure_model::namespace::DEFAULT_ID;
 
 /// The pause before asking the other members again for a file that a log entry refers to.
 pub(crate) const FETCH_RETRY_PAUSE: Duration = Duration::from_millis(500);

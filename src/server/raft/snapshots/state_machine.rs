@@ -1,22 +1,22 @@
 //! The state machine as openraft sees it: applies what is committed, builds and installs snapshots.
 
-use crate::env::TaskSet;
-use crate::machine::DetachedEntry;
-use crate::model::Fault;
-use crate::raft::protocol::types::{LogId, Outcomes, Payload, StoredMembership, Types, to_log_id, to_position};
-use crate::raft::protocol::wire;
-use crate::raft::snapshots::Snapshots;
-use crate::raft::snapshots::builder::Builder;
-use crate::raft::snapshots::stored::SnapshotHandle;
-use crate::raft::state::applier::{Applier, Step};
-use crate::raft::state::restored::decode_membership;
-use crate::storage::mutant::PlantedBug;
+use crate::protocol::types::{LogId, Outcomes, Payload, StoredMembership, Types, to_log_id, to_position};
+use crate::protocol::wire;
+use crate::snapshots::Snapshots;
+use crate::snapshots::builder::Builder;
+use crate::snapshots::stored::SnapshotHandle;
+use crate::state::applier::{Applier, Step};
+use crate::state::restored::decode_membership;
 use futures_util::{Stream, StreamExt, TryFutureExt};
 use openraft::EntryPayload;
 use openraft::alias::{SnapshotMetaOf, SnapshotOf};
 use openraft::storage::{ApplyResponder, EntryResponder, RaftStateMachine};
 use std::io;
 use std::sync::Arc;
+use tenure_env::TaskSet;
+use tenure_machine::DetachedEntry;
+use tenure_model::Fault;
+use tenure_storage::mutant::PlantedBug;
 
 pub(crate) type RaftNode = openraft::Raft<Types, StateMachine>;
 
@@ -24,7 +24,7 @@ pub(crate) type RaftNode = openraft::Raft<Types, StateMachine>;
 #[derive(Debug)]
 pub(crate) struct StateMachine {
     pub(crate) applier: Arc<Applier>,
-    pub(crate) snapshots: Arc<Snapshots>,
+    pub snapshots: Arc<Snapshots>,
 }
 
 impl StateMachine {

@@ -1,13 +1,10 @@
 //! The snapshot handle that openraft holds, and the installation of a received snapshot.
 
-use crate::model::Fault;
-use crate::raft::protocol::message::Meta;
-use crate::raft::protocol::types::{MemberId, Types};
-use crate::raft::snapshots::Snapshots;
-use crate::raft::snapshots::builder::FAILURE_PAUSE;
-use crate::raft::state::restored::{Digest, Restored};
-use crate::storage::disk::is_disk_full_fault;
-use crate::storage::snapshot::{RawSnapshot, SnapshotId, SnapshotSummary, VerifiedImport};
+use crate::protocol::message::Meta;
+use crate::protocol::types::{MemberId, Types};
+use crate::snapshots::Snapshots;
+use crate::snapshots::builder::FAILURE_PAUSE;
+use crate::state::restored::{Digest, Restored};
 use bytes::Bytes;
 use futures_util::StreamExt;
 use futures_util::stream::{self, BoxStream};
@@ -16,6 +13,9 @@ use openraft::alias::SnapshotOf;
 use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use tenure_model::Fault;
+use tenure_storage::disk::is_disk_full_fault;
+use tenure_storage::snapshot::{RawSnapshot, SnapshotId, SnapshotSummary, VerifiedImport};
 
 /// A fresh snapshot is written before sending if the log has grown by more than the snapshot threshold divided by this.
 const STALE_THRESHOLD_DIVISOR: u64 = 8;

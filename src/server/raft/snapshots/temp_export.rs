@@ -1,18 +1,18 @@
 //! Exports one namespace's state, or that of all groups, to a temporary file, which is removed once it has been read.
 
-use crate::env::yield_if_background;
-use crate::machine::{Image, Images};
-use crate::model::group::moves::MoveId;
-use crate::model::{Fault, LogPosition, NamespaceId, Revision, codec};
-use crate::raft::protocol::types::MemberId;
-use crate::raft::snapshots::stored::SnapshotHandle;
-use crate::raft::snapshots::{BuiltBy, Snapshots};
-use crate::raft::state::applier::Applier;
-use crate::raft::state::restored::Digest;
-use crate::storage::snapshot::{RawSnapshot, SnapshotMeta, SnapshotStore, SnapshotWriter, VerifiedImport};
+use crate::protocol::types::MemberId;
+use crate::snapshots::stored::SnapshotHandle;
+use crate::snapshots::{BuiltBy, Snapshots};
+use crate::state::applier::Applier;
+use crate::state::restored::Digest;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use tenure_env::yield_if_background;
+use tenure_machine::{Image, Images};
+use tenure_model::group::moves::MoveId;
+use tenure_model::{Fault, LogPosition, NamespaceId, Revision, codec};
+use tenure_storage::snapshot::{RawSnapshot, SnapshotMeta, SnapshotStore, SnapshotWriter, VerifiedImport};
 
 /// Returns the move that a staged file was exported for, or `None` for a backup.
 pub(crate) fn read_move_id(store: &SnapshotStore, digest: &Digest) -> Option<MoveId> {
@@ -29,12 +29,12 @@ pub struct SavedNamespace {
 
 impl SavedNamespace {
     /// Returns `None` for the file of a cluster, and for those of releases before 0.8.0.
-    pub(crate) fn from_meta(meta: &SnapshotMeta) -> Option<Self> {
+    pub fn from_meta(meta: &SnapshotMeta) -> Option<Self> {
         codec::decode::<(BuiltBy, Self)>("a snapshot's namespace", &meta.extra).ok().map(|(_, saved)| saved)
     }
 
     /// Returns a file's `SnapshotMeta::extra`. A name is never empty, so `read_move_id` does not take it for a move.
-    pub(crate) fn encode(&self, builder: MemberId) -> Result<Vec<u8>, Fault> {
+    pub fn encode(&self, builder: MemberId) -> Result<Vec<u8>, Fault> {
         codec::encode(&(BuiltBy(builder), self))
     }
 }

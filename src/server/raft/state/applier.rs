@@ -5,30 +5,30 @@
 //! runs, a fault ends the process through the `fatal` handler, except that a damaged value makes its entry wait
 //! (`blockage`). It must not know what a command means.
 
-use crate::env::{Clock, block_in_place_if};
-use crate::machine::{
-    Changes, DetachedEntry, EntryResult, LeaseChange, Machine, Machines, Reader, Readers, must_wait_for,
-};
-use crate::model::log::{Batch, Command, Op, Outcome, RestoreKind};
-use crate::model::{Fault, LogPosition, NamespaceId, Revision};
-use crate::raft::log::flushed::FlushTracker;
-use crate::raft::log::store::to_io_error;
-use crate::raft::protocol::types::Outcomes;
-use crate::raft::state::blockage::{Admission, Amended, Blockage, ProposalId};
-use crate::raft::state::health::{Event, SharedHealth};
-use crate::raft::state::recent_hashes::HashHistory;
-use crate::raft::state::restored::{Digest, PreparedBackup, RestoreTarget, Restored};
-use crate::raft::state::tail::LogTail;
-use crate::storage::Fatal;
-use crate::storage::blocks::BlockStore;
-use crate::storage::mutant::PlantedBug;
-use crate::telemetry::metrics::Metrics;
+use crate::log::flushed::FlushTracker;
+use crate::log::store::to_io_error;
+use crate::protocol::types::Outcomes;
+use crate::state::blockage::{Admission, Amended, Blockage, ProposalId};
+use crate::state::health::{Event, SharedHealth};
+use crate::state::recent_hashes::HashHistory;
+use crate::state::restored::{Digest, PreparedBackup, RestoreTarget, Restored};
+use crate::state::tail::LogTail;
 use arc_swap::ArcSwap;
 use parking_lot::{Mutex, MutexGuard};
 use std::fmt::{self, Debug};
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use tenure_env::{Clock, block_in_place_if};
+use tenure_machine::{
+    Changes, DetachedEntry, EntryResult, LeaseChange, Machine, Machines, Reader, Readers, must_wait_for,
+};
+use tenure_model::log::{Batch, Command, Op, Outcome, RestoreKind};
+use tenure_model::{Fault, LogPosition, NamespaceId, Revision};
+use tenure_storage::Fatal;
+use tenure_storage::blocks::BlockStore;
+use tenure_storage::mutant::PlantedBug;
+use tenure_telemetry::metrics::Metrics;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
@@ -87,10 +87,10 @@ pub(crate) struct Applier {
     retired: Mutex<Vec<Machine>>,
     /// Set when a namespace has moved away, until `take_snapshot_request` is called.
     is_snapshot_wanted: AtomicBool,
-    pub(crate) progress: watch::Sender<Progress>,
+    pub progress: watch::Sender<Progress>,
     tail: Arc<LogTail>,
     hash_history: HashHistory,
-    pub(crate) health: SharedHealth,
+    pub health: SharedHealth,
     pub(crate) blockage: Blockage,
     /// A loaded backup, ready for a log entry to activate it.
     pub(crate) prepared: Mutex<PreparedBackup>,
@@ -119,13 +119,13 @@ impl Debug for Applier {
 pub(crate) struct ApplierOptions {
     pub(crate) flush_tracker: Arc<FlushTracker>,
     pub(crate) tail: Arc<LogTail>,
-    pub(crate) health: SharedHealth,
+    pub health: SharedHealth,
     pub(crate) voided: Vec<ProposalId>,
     pub(crate) mutant: Option<PlantedBug>,
-    pub(crate) publisher: Arc<dyn Publisher>,
-    pub(crate) clock: Arc<dyn Clock>,
-    pub(crate) metrics: Metrics,
-    pub(crate) fatal: Fatal,
+    pub publisher: Arc<dyn Publisher>,
+    pub clock: Arc<dyn Clock>,
+    pub metrics: Metrics,
+    pub fatal: Fatal,
 }
 
 impl Applier {

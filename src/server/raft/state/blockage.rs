@@ -6,10 +6,10 @@
 //! Invariants: no entry is applied while an earlier one is stuck. Once an entry has been skipped, none is applied until
 //! the state is replaced. This module must not know which way is taken.
 
-use crate::model::log::{Batch, Outcome};
-use crate::model::{Failure, Fault, Rejection};
-use crate::raft::state::health::{Event, SharedHealth};
+use crate::state::health::{Event, SharedHealth};
 use std::collections::BTreeMap;
+use tenure_model::log::{Batch, Outcome};
+use tenure_model::{Failure, Fault, Rejection};
 use tokio::sync::watch;
 
 /// A log entry's index, and the position of one of its proposals.

@@ -3,13 +3,13 @@
 //! A new replica's state is empty, and damage can set a state back by any amount. Neither shows who may access the store
 //! now. This module must not know how a replica catches up.
 
-use crate::machine::Readers;
-use crate::model::log::Batch;
-use crate::model::{Fault, limits};
-use crate::raft::log::store::{LogStore, next_index};
-use crate::raft::protocol::entry;
-use crate::raft::protocol::types::{LogId, MemberId, Membership};
+use crate::log::store::{LogStore, next_index};
+use crate::protocol::entry;
+use crate::protocol::types::{LogId, MemberId, Membership};
 use openraft::EntryPayload;
+use tenure_machine::Readers;
+use tenure_model::log::Batch;
+use tenure_model::{Fault, limits};
 
 /// Whether the state at entry `applied`, which has this membership, has every restriction of access that the replica may
 /// have applied before this start.

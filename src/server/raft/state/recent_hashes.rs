@@ -1,8 +1,8 @@
 //! The state hashes at the most recent log entries, which are used to compare members.
 
-use crate::model::{LogPosition, limits};
 use parking_lot::Mutex;
 use std::collections::VecDeque;
+use tenure_model::{LogPosition, limits};
 
 /// A bounded list of the state hash after each recent entry.
 #[derive(Debug, Default)]

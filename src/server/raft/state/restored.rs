@@ -1,13 +1,13 @@
 //! A state that was loaded from a file and is about to replace the current one.
 
-use crate::machine::{self, Machines};
-use crate::model::log::Batch;
-use crate::model::namespace::DEFAULT_ID;
-use crate::model::{Fault, NamespaceId};
-use crate::raft::protocol::types::{StoredMembership, to_log_id};
-use crate::raft::protocol::wire;
-use crate::storage::blocks::BlockStore;
+use crate::protocol::types::{StoredMembership, to_log_id};
+use crate::protocol::wire;
 use std::sync::Arc;
+use tenure_machine::Machines;
+use tenure_model::log::Batch;
+use tenure_model::namespace::DEFAULT_ID;
+use tenure_model::{Fault, NamespaceId};
+use tenure_storage::blocks::BlockStore;
 
 /// The digest of a staged backup's file.
 pub(crate) type Digest = [u8; 32];
@@ -16,8 +16,8 @@ pub(crate) type Digest = [u8; 32];
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct RestoreTarget {
     /// The namespace to replace. `default` stands for all namespaces.
-    pub(crate) namespace: NamespaceId,
-    pub(crate) digest: Digest,
+    pub namespace: NamespaceId,
+    pub digest: Digest,
 }
 
 impl RestoreTarget {
@@ -38,14 +38,14 @@ pub type NewStore = Arc<dyn Fn() -> Result<Arc<BlockStore>, Fault> + Send + Sync
 /// The factory and options for creating an empty state machine.
 #[derive(Clone)]
 pub(crate) struct MachineFactory {
-    pub(crate) new_store: NewStore,
-    pub(crate) machine: machine::Options,
+    pub new_store: NewStore,
+    pub machine: tenure_machine::Options,
 }
 
 /// A machine and the block store under it.
 pub(crate) struct Restored {
-    pub(crate) machine: Machines,
-    pub(crate) store: Arc<BlockStore>,
+    pub machine: Machines,
+    pub store: Arc<BlockStore>,
 }
 
 /// A staged backup that is loaded next to the current state, if any.

@@ -5,13 +5,13 @@
 //! takes, above a minimum that grows while the trimmer is behind. It must not decide what is compacted: a log entry
 //! does that.
 
-use crate::env::{Clock, TaskSet};
-use crate::machine::{Readers, TrimStep};
-use crate::model::namespace::DEFAULT_ID;
-use crate::model::{Fault, NamespaceId};
-use crate::raft::state::applier::Applier;
+use crate::state::applier::Applier;
 use std::sync::Arc;
 use std::time::Duration;
+use tenure_env::{Clock, TaskSet};
+use tenure_machine::{Readers, TrimStep};
+use tenure_model::namespace::DEFAULT_ID;
+use tenure_model::{Fault, NamespaceId};
 
 /// The minimum number of records per step. With fewer, the same blocks would be read again and again.
 const BUDGET_MIN: usize = 512;

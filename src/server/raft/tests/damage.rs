@@ -1,20 +1,20 @@
 //! Members whose value files and snapshots are damaged: what they repair, from where, and what happens without a copy.
 
-use super::cluster::{Cluster, Direction};
 use super::long_commands::{build_system_proposal, create_namespace};
+use super::network::{Cluster, Direction};
 use super::value_files::{DIR, VALUE_BYTES, build_value, list_files, try_start};
 use super::*;
-use crate::machine::recovery::RecoveryOutcome::{Applied, LeftOut, NotApplied};
-use crate::machine::{Changes, Copies, LeaseChange, Readers};
-use crate::model::log::{Batch, NamespaceCommand};
-use crate::model::namespace::DEFAULT_ID;
-use crate::model::{
+use crate::protocol::types::LogBatch;
+use std::path::Path;
+use tenure_machine::recovery::RecoveryOutcome::{Applied, LeftOut, NotApplied};
+use tenure_machine::{Changes, Copies, LeaseChange, Readers};
+use tenure_model::log::{Batch, NamespaceCommand};
+use tenure_model::namespace::DEFAULT_ID;
+use tenure_model::{
     Compare, CompareOp, CompareTarget, DeleteReason, HistoryOp, KeyRange, NamespaceId, Revision, Why, limits,
 };
-use crate::raft::protocol::types::LogBatch;
-use crate::storage::disk::Disk;
-use crate::storage::record::Record;
-use std::path::Path;
+use tenure_storage::disk::Disk;
+use tenure_storage::record::Record;
 
 fn key_of(number: usize) -> Bytes {
     format!("k{number:03}").into()
@@ -112,7 +112,7 @@ impl Node {
         self.consensus.storage().write_snapshot(LONG).await.unwrap();
         let snapshots = self.consensus.snapshots();
         let blocks = snapshots.store().read(snapshots.newest_id().unwrap()).unwrap();
-        let copy = machine::Machines::restore(snapshots.new_block_store().unwrap(), &Default::default(), blocks);
+        let copy = tenure_machine::Machines::restore(snapshots.new_block_store().unwrap(), &Default::default(), blocks);
         assert_eq!(copy.unwrap().reader().view().stats().keys, self.consensus.reader().view().stats().keys);
     }
 }
@@ -480,7 +480,7 @@ async fn write_that_needs_a_value_which_all_members_have_lost_is_refused_by_all(
     let follower = cluster.nodes.values().find(|node| !node.consensus.state().is_leader).unwrap();
     let mut result = follower.run(delete_if_unchanged(7)).await;
     // A busy machine may cause an election, which leaves the outcome of a forwarded write unknown.
-    if let Err(Failure::Unavailable { why: Why::NoLeader, outcome: crate::model::Outcome::Unknown }) = result {
+    if let Err(Failure::Unavailable { why: Why::NoLeader, outcome: tenure_model::Outcome::Unknown }) = result {
         result = follower.run(delete_if_unchanged(7)).await;
     }
     assert_refused_as_lost(result);

@@ -4,11 +4,11 @@ use super::damage::{put_op, recover};
 use super::long_commands::create_namespace;
 use super::value_files::list_files;
 use super::*;
-use crate::model::namespace::DEFAULT_ID;
-use crate::model::{NamespaceId, Revision};
-use crate::storage::disk::Disk;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
+use tenure_model::namespace::DEFAULT_ID;
+use tenure_model::{NamespaceId, Revision};
+use tenure_storage::disk::Disk;
 
 /// Both snapshots have the values before this one. Only the newest snapshot and the log have the others.
 const IN_BOTH: usize = 1500;
@@ -30,7 +30,7 @@ fn build_value(namespace: NamespaceId, number: usize) -> String {
 async fn try_start(disk: &SimDisk) -> Result<Node, StartError> {
     let engines = Rotation::new(Arc::new(|| Ok(Arc::new(MemoryEngine::default()))));
     let rotation = Some(Rotation { full_bytes_min: 256 << 10, ..engines });
-    let machine = machine::Options { value_cache_bytes: 0, ..Default::default() };
+    let machine = tenure_machine::Options { value_cache_bytes: 0, ..Default::default() };
     let (transport, publisher) = (Arc::new(NoPeers), Arc::new(NoopPublisher));
     let node = Node::start_with_storage(disk, default_options(), transport, publisher, rotation, machine).await?;
     if node.consensus.roster().list().is_empty() {
@@ -100,13 +100,18 @@ impl LargeStore {
     }
 }
 
-fn read(readers: &machine::Readers, id: NamespaceId, number: usize, at: Revision) -> Result<Option<Bytes>, Failure> {
+fn read(
+    readers: &tenure_machine::Readers,
+    id: NamespaceId,
+    number: usize,
+    at: Revision,
+) -> Result<Option<Bytes>, Failure> {
     let found = readers.get(id).unwrap().view().get(&Caller::System, &key_of(number).into(), at)?;
     Ok(found.map(|found| found.value))
 }
 
 #[track_caller]
-fn assert_values(readers: &machine::Readers, namespaces: &[NamespaceId], is_wanted: impl Fn(usize) -> bool) {
+fn assert_values(readers: &tenure_machine::Readers, namespaces: &[NamespaceId], is_wanted: impl Fn(usize) -> bool) {
     for (&id, number) in namespaces.iter().flat_map(|id| (0..VALUES).map(move |number| (id, number))) {
         if is_wanted(number) {
             let found = read(readers, id, number, 0);

@@ -1,13 +1,13 @@
 //! Members whose state has diverged are detected, and are repaired with the majority's state.
 
-use super::cluster::Cluster;
+use super::network::Cluster;
 use super::*;
-use crate::model::{Outcome as Known, Why, codec};
-use crate::raft::protocol::message::{Head, Purpose, Verdict};
-use crate::raft::protocol::transport::Lane;
-use crate::storage::mutant::PlantedBug;
+use crate::protocol::message::{Head, Purpose, Verdict};
+use crate::protocol::transport::Lane;
 use futures_util::{StreamExt, stream};
 use openraft::async_runtime::watch::WatchReceiver;
+use tenure_model::{Outcome as Known, Why, codec};
+use tenure_storage::mutant::PlantedBug;
 
 /// Starts a cluster in which only member `odd` corrupts values that begin with "flip".
 async fn start_with_corrupting_member(odd: MemberId) -> Cluster {

@@ -4,11 +4,11 @@
 //! These tests use the real clock, because the paused one stands still while they hold up a blocking task.
 
 use super::*;
-use crate::machine::Changes;
-use crate::model::log::{NamespaceCommand, NamespaceLimits};
-use crate::model::namespace::DEFAULT_ID;
-use crate::model::{KeyRange, NamespaceId, limits};
 use futures_util::FutureExt;
+use tenure_machine::Changes;
+use tenure_model::log::{NamespaceCommand, NamespaceLimits};
+use tenure_model::namespace::DEFAULT_ID;
+use tenure_model::{KeyRange, NamespaceId, limits};
 use tokio::sync::watch;
 
 const KEYS: usize = 10_000;

@@ -2,12 +2,10 @@
 
 use super::purged::log_id_at;
 use super::*;
-use crate::model::codec;
-use crate::raft::link::network::{Client, Network};
-use crate::raft::log::store::LogStore;
-use crate::raft::protocol::types::{Types, Vote};
-use crate::raft::protocol::wire::{self, WireHeartbeatResponse};
-use crate::telemetry::peers::PeerMetrics;
+use crate::link::network::{Client, Network};
+use crate::log::store::LogStore;
+use crate::protocol::types::{Types, Vote};
+use crate::protocol::wire::{self, WireHeartbeatResponse};
 use futures_util::future::BoxFuture;
 use futures_util::stream::{self, BoxStream};
 use futures_util::{FutureExt, StreamExt};
@@ -15,6 +13,8 @@ use openraft::errors::RPCError;
 use openraft::network::{NetStreamAppend, RPCOption, RaftNetworkFactory};
 use openraft::raft::{AppendEntriesRequest, AppendError, AppendResult};
 use openraft::storage::RaftLogStorage;
+use tenure_model::codec;
+use tenure_telemetry::peers::PeerMetrics;
 
 /// A member that gives the same response to every append and heartbeat.
 #[derive(Debug)]

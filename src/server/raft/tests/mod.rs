@@ -1,47 +1,64 @@
 //! Whole members in one process, over simulated disks and an in-memory transport. Nearly all tests use the paused
 //! clock.
+//!
+//! With the feature `test-cluster`, the tests of `service` get the members and their network too.
 
-pub(crate) mod cluster;
+#![cfg_attr(not(test), allow(dead_code, clippy::unwrap_used, reason = "these are test helpers in either build"))]
+
+#[cfg(test)]
+mod cluster;
+#[cfg(test)]
 mod damage;
+#[cfg(test)]
 mod damaged_snapshots;
+#[cfg(test)]
 mod divergence;
+#[cfg(test)]
 mod long_commands;
+#[cfg(test)]
 mod lost_entries;
+pub mod network;
+#[cfg(test)]
 mod order;
 mod paused_time;
+#[cfg(test)]
 mod purged;
+#[cfg(test)]
 mod salvage;
+#[cfg(test)]
 mod single;
+#[cfg(test)]
 mod value_files;
 
 use super::*;
-use crate::env::TaskSet;
-use crate::machine::{self};
-use crate::model::log::{Command, Op, OpReply, Outcome, Proposal, Reply, Txn};
-use crate::model::{Caller, Failure, Fault, LeaseChoice, PutOp};
-use crate::storage::blocks::{BlockOptions, BlockStore, Rotation};
-use crate::storage::memory::MemoryEngine;
-use crate::storage::simdisk::SimDisk;
-use crate::storage::snapshot::SnapshotStore;
-use crate::storage::wal::{Recovered, Threading, Wal, WalOptions};
-use crate::telemetry::metrics::Metrics;
+use crate::protocol::transport::NoPeers;
 use bytes::Bytes;
 use parking_lot::Mutex;
 use paused_time::{BlockStores, DiskDriver};
-use prometheus_client::registry::Registry;
 use std::sync::Arc;
 use std::time::Duration;
+use tenure_env::TaskSet;
+use tenure_model::codec::{decode, encode};
+use tenure_model::log::{Command, Op, OpReply, Outcome, Proposal, Reply, Txn};
+use tenure_model::{Caller, Failure, Fault, LeaseChoice, PutOp};
+use tenure_storage::blocks::{BlockOptions, BlockStore, Rotation};
+use tenure_storage::memory::MemoryEngine;
+use tenure_storage::simdisk::SimDisk;
+use tenure_storage::snapshot::SnapshotStore;
+use tenure_storage::wal::{Recovered, Threading, Wal, WalOptions};
+use tenure_telemetry::Registry;
+use tenure_telemetry::metrics::Metrics;
 
-pub(crate) use paused_time::RuntimeClock;
-pub(crate) use tenure_test_support::wait::eventually;
+pub use paused_time::RuntimeClock;
+use tenure_test_support::wait::eventually;
 
-pub(crate) const LONG: Duration = Duration::from_secs(30);
+pub const LONG: Duration = Duration::from_secs(30);
 
 #[derive(Debug, Default)]
 struct NoopPublisher;
 
 impl Publisher for NoopPublisher {
-    fn notify(&self, _: &crate::machine::Changes) {}
+    fn notify(&self, _: &tenure_machine::Changes) {}
 }
 
 fn memory_store_factory(faults: Arc<Mutex<Vec<String>>>) -> NewStore {
@@ -49,7 +66,7 @@ fn memory_store_factory(faults: Arc<Mutex<Vec<String>>>) -> NewStore {
 }
 
 fn rotating_store_factory(faults: Arc<Mutex<Vec<String>>>, rotation: Option<Rotation>) -> NewStore {
-    let fatal: crate::storage::Fatal = Arc::new(move |fault: &Fault| faults.lock().push(fault.to_string()));
+    let fatal: tenure_storage::Fatal = Arc::new(move |fault: &Fault| faults.lock().push(fault.to_string()));
     Arc::new(move || {
         let options = BlockOptions { rotation: rotation.clone(), ..BlockOptions::new(fatal.clone()) };
         Ok(Arc::new(BlockStore::new(Arc::new(MemoryEngine::default()), options)?))
@@ -57,9 +74,9 @@ fn rotating_store_factory(faults: Arc<Mutex<Vec<String>>>, rotation: Option<Rota
 }
 
 /// A running member. Its simulated disk outlives it.
-pub(crate) struct Node {
-    pub(crate) consensus: Consensus,
-    pub(crate) tasks: TaskSet,
+pub struct Node {
+    pub consensus: Consensus,
+    pub tasks: TaskSet,
     faults: Arc<Mutex<Vec<String>>>,
     disk_driver: DiskDriver,
 }
@@ -83,7 +100,7 @@ impl Node {
         transport: Arc<dyn Transport>,
         publisher: Arc<dyn Publisher>,
     ) -> Result<Self, StartError> {
-        Self::start_with_storage(disk, options, transport, publisher, None, machine::Options::default()).await
+        Self::start_with_storage(disk, options, transport, publisher, None, tenure_machine::Options::default()).await
     }
 
     async fn start_with_storage(
@@ -92,7 +109,7 @@ impl Node {
         transport: Arc<dyn Transport>,
         publisher: Arc<dyn Publisher>,
         rotation: Option<Rotation>,
-        machine: machine::Options,
+        machine: tenure_machine::Options,
     ) -> Result<Self, StartError> {
         let faults = Arc::new(Mutex::new(Vec::new()));
         let (wal, recovered) = open_wal(disk, &faults);
@@ -142,11 +159,11 @@ impl Node {
     }
 
     /// Pauses applying. Entries are still committed.
-    pub(crate) fn pause_applying(&self) {
+    pub fn pause_applying(&self) {
         self.consensus.link().applier.health.force_apply_limit(Some(0));
     }
 
-    pub(crate) fn resume_applying(&self) {
+    pub fn resume_applying(&self) {
         self.consensus.link().applier.health.force_apply_limit(None);
     }
 
@@ -195,4 +212,11 @@ fn unwrap_put_key(outcome: &Outcome) -> String {
         },
         other => panic!("{other:?}"),
     }
+}
+
+/// Checks both directions: the message has the bytes that the releases sent, and reading those loses nothing.
+pub fn check_message<T: serde::Serialize + serde::de::DeserializeOwned>(name: &str, message: &T) {
+    let bytes = encode(message).unwrap();
+    tenure_test_support::recordings::assert_message_is_recorded(name, &bytes);
+    assert_eq!(encode(&decode::<T>(name, &bytes).unwrap()).unwrap(), bytes, "{name}");
 }

@@ -2,18 +2,18 @@
 //! must detect.
 
 use super::*;
-use crate::model::LogPosition;
-use crate::model::log::Batch;
-use crate::raft::log::flushed::FlushTracker;
-use crate::raft::protocol::types::{LogBatch, to_log_id};
-use crate::raft::snapshots::Snapshots;
-use crate::raft::snapshots::state_machine::StateMachine;
-use crate::raft::state::applier::{Applier, ApplierOptions};
-use crate::raft::state::health::{Health, SharedHealth};
-use crate::raft::state::restored::MachineFactory;
-use crate::storage::mutant::PlantedBug;
+use crate::log::flushed::FlushTracker;
+use crate::protocol::types::{LogBatch, to_log_id};
+use crate::snapshots::Snapshots;
+use crate::snapshots::state_machine::StateMachine;
+use crate::state::applier::{Applier, ApplierOptions};
+use crate::state::health::{Health, SharedHealth};
+use crate::state::restored::MachineFactory;
 use openraft::storage::RaftStateMachine;
 use openraft::{EntryPayload, RaftSnapshotBuilder};
+use tenure_model::LogPosition;
+use tenure_model::log::Batch;
+use tenure_storage::mutant::PlantedBug;
 
 struct Fixture {
     flushed: Arc<FlushTracker>,
@@ -27,8 +27,10 @@ impl Fixture {
         let store = SnapshotStore::open(Arc::new(SimDisk::new()), "/data/snapshot").unwrap();
         let (tasks, clock) = (TaskSet::new(), Arc::new(RuntimeClock::new()));
         let metrics = Metrics::new(&mut Registry::default());
-        let restorer =
-            MachineFactory { new_store: memory_store_factory(Arc::default()), machine: machine::Options::default() };
+        let restorer = MachineFactory {
+            new_store: memory_store_factory(Arc::default()),
+            machine: tenure_machine::Options::default(),
+        };
         let health = SharedHealth::new(Health::at_start(false, false, None));
         let snapshots = Snapshots::new(
             &default_options(),

@@ -3,12 +3,12 @@
 //! Tokio holds that clock for blocking tasks, but not for other threads. Invariant: time does not pass while the log or
 //! a block store has work to do. Both parts also work on the real clock. This module must not know what is tested.
 
-use crate::env::{Clock, SystemClock, TaskSet};
-use crate::storage::blocks::BlockStore;
-use crate::storage::wal::Wal;
 use parking_lot::Mutex;
 use std::sync::{Arc, LazyLock, Weak};
 use std::time::Duration;
+use tenure_env::{Clock, SystemClock, TaskSet};
+use tenure_storage::blocks::BlockStore;
+use tenure_storage::wal::Wal;
 use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::time::Instant;
 
@@ -21,10 +21,10 @@ static ORIGIN: LazyLock<(Instant, u64)> = LazyLock::new(|| {
 
 /// The clock of the test's runtime, on whichever thread it is read.
 #[derive(Debug)]
-pub(crate) struct RuntimeClock(Handle);
+pub struct RuntimeClock(Handle);
 
 impl RuntimeClock {
-    pub(crate) fn new() -> Self {
+    pub fn new() -> Self {
         Self(Handle::current())
     }
 }

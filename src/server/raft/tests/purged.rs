@@ -1,12 +1,12 @@
 //! When a requested range of the log has been purged, later entries are never sent in its place.
 
 use super::*;
-use crate::model::LogPosition;
-use crate::raft::log::store::LogStore;
-use crate::raft::protocol::types::{LogBatch, LogId, Types, to_log_id};
+use crate::log::store::LogStore;
+use crate::protocol::types::{LogBatch, LogId, Types, to_log_id};
 use openraft::EntryPayload;
 use openraft::alias::EntryOf;
 use openraft::storage::{IOFlushed, RaftLogReader, RaftLogStorage};
+use tenure_model::LogPosition;
 
 pub(super) fn log_id_at(index: u64) -> LogId {
     to_log_id(LogPosition { term: 1, node: 1, index })

@@ -1,20 +1,20 @@
 //! Damages a log at every place, and checks what a start makes of it.
 
-use crate::model::{LogPosition, codec};
-use crate::raft::log::salvage::{copy_readable_log, open_log};
-use crate::raft::log::store::LogStore;
-use crate::raft::protocol::entry::{self, Entry};
-use crate::raft::protocol::types::{LogBatch, Vote, to_log_id};
-use crate::raft::protocol::wire;
-use crate::storage::disk::Disk;
-use crate::storage::simdisk::{Operation, SimDisk, Survivors};
-use crate::storage::snapshot::{SnapshotMeta, SnapshotStore};
-use crate::storage::wal::{Threading, Wal, WalEntry, WalError, WalOptions};
+use crate::log::salvage::{copy_readable_log, open_log};
+use crate::log::store::LogStore;
+use crate::protocol::entry::{self, Entry};
+use crate::protocol::types::{LogBatch, Vote, to_log_id};
+use crate::protocol::wire;
 use bytes::Bytes;
 use openraft::EntryPayload;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use tenure_model::{LogPosition, codec};
+use tenure_storage::disk::Disk;
+use tenure_storage::simdisk::{Operation, SimDisk, Survivors};
+use tenure_storage::snapshot::{SnapshotMeta, SnapshotStore};
+use tenure_storage::wal::{Threading, Wal, WalEntry, WalError, WalOptions};
 
 const DIR: &str = "/data/wal";
 const SNAPSHOT: LogPosition = LogPosition { term: 1, node: 1, index: 12 };

@@ -1,11 +1,11 @@
 //! A single-member cluster keeps its acknowledged writes across any shutdown or crash.
 
 use super::*;
-use crate::model::{Outcome as Known, Why};
-use crate::storage::disk::Disk;
-use crate::storage::simdisk::Survivors;
 use openraft::RaftSnapshotBuilder;
 use std::path::Path;
+use tenure_model::{Outcome as Known, Why};
+use tenure_storage::disk::Disk;
+use tenure_storage::simdisk::Survivors;
 
 #[tokio::test(start_paused = true)]
 async fn writes_survive_a_restart() {

@@ -1,14 +1,14 @@
 //! Members whose snapshots refer to value files: when they use them, what a crash or damage leaves, and what other
 //! members get.
 
-use super::cluster::Cluster;
+use super::network::Cluster;
 use super::*;
-use crate::model::KeyRange;
-use crate::storage::disk::Disk;
-use crate::storage::simdisk::{Injected, Operation, Survivors};
-use crate::storage::snapshot::SnapshotId;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
+use tenure_model::KeyRange;
+use tenure_storage::disk::Disk;
+use tenure_storage::simdisk::{Injected, Operation, Survivors};
+use tenure_storage::snapshot::SnapshotId;
 use tenure_test_support::settings::short_or_long;
 
 pub(super) const DIR: &str = "/data/snapshot";
@@ -163,7 +163,7 @@ async fn power_cut_after_any_operation_leaves_whole_snapshots_and_every_write() 
     let node = start_with_values(&prepared, 20).await;
     // Wait for the purge and the log's last mark, so that slow and fast runs start from the same files.
     eventually("the log is purged", LONG, async || node.consensus.state().purged.is_some()).await;
-    tokio::time::sleep(Duration::from_millis(3 * crate::model::limits::WAL_IDLE_MARK_MS)).await;
+    tokio::time::sleep(Duration::from_millis(3 * tenure_model::limits::WAL_IDLE_MARK_MS)).await;
     node.stop().await;
     let (mut has_finished, mut cuts) = (false, 0);
     while !has_finished {
@@ -210,7 +210,7 @@ async fn check_snapshot_with_failing_sync() -> Result<(), Option<(Operation, Pat
     node.put_values(20..22).await;
     node.consensus.link().applier.block_store().wait_until_idle().unwrap();
     // Wait for the log's last mark. The snapshot then creates its file, and syncs the new value file.
-    tokio::time::sleep(Duration::from_millis(3 * crate::model::limits::WAL_IDLE_MARK_MS)).await;
+    tokio::time::sleep(Duration::from_millis(3 * tenure_model::limits::WAL_IDLE_MARK_MS)).await;
     let operation = disk.operation_count() + 1;
     disk.inject_fault(operation, Injected::Eio);
     let before = node.consensus.state().snapshot;

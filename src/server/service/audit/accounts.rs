@@ -2,9 +2,9 @@
 //!
 //! It must not know passwords, tokens or their hashes. A token's id does not help to find the token.
 
-use crate::machine::AccountChange;
-use crate::model::auth::rule::Rule;
 use serde_json::{Value, json};
+use tenure_machine::AccountChange;
+use tenure_model::auth::rule::Rule;
 
 pub(super) fn describe_change(change: &AccountChange) -> Value {
     let describe = |rules: &Vec<Rule>| rules.iter().map(ToString::to_string).collect::<Vec<_>>();

@@ -1,10 +1,10 @@
 //! Decides from a command and its reply whether it has changed anything, and which keys it has compared.
 
-use crate::model::log::{Command, Op, OpReply, Reply, Txn, TxnReply};
-use crate::model::{Compare, CompareTarget, KeyRange};
+use tenure_model::log::{Command, Op, OpReply, Reply, Txn, TxnReply};
+use tenure_model::{Compare, CompareTarget, KeyRange};
 
 /// Whether the command could change something. A write whose condition fails changes nothing, but is still audited.
-pub(in crate::service) fn is_mutating(command: &Command) -> bool {
+pub(crate) fn is_mutating(command: &Command) -> bool {
     match command {
         Command::Txn(txn) => has_writes(txn),
         Command::Fenced { command, .. }
@@ -55,7 +55,7 @@ mod tests {
     #[test]
     fn a_renewal_and_a_read_change_nothing() {
         let read = Txn {
-            success: vec![Op::Range(crate::model::RangeOp::at_latest_revision(KeyRange::all()))],
+            success: vec![Op::Range(tenure_model::RangeOp::at_latest_revision(KeyRange::all()))],
             ..Txn::default()
         };
         let delete = Op::Delete { range: KeyRange::all(), prev_kv: false };

@@ -22,7 +22,7 @@ impl FrequentItem {
     /// Splits the item into its owner, which may be empty, and its name. `observations` separates them with a zero
     /// byte.
     #[must_use]
-    pub(crate) fn owner_and_name(&self) -> (&[u8], &[u8]) {
+    pub fn owner_and_name(&self) -> (&[u8], &[u8]) {
         let zero = self.thing.iter().position(|byte| *byte == 0).unwrap_or(0);
         (&self.thing[..zero], self.thing.get(zero + 1..).unwrap_or_default())
     }
@@ -100,8 +100,8 @@ pub struct FrequentItems {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::env::{Entropy as _, SeededEntropy};
     use std::collections::BTreeMap;
+    use tenure_env::{Entropy as _, SeededEntropy};
 
     #[test]
     fn counts_are_exact_below_capacity() {

@@ -17,17 +17,14 @@ mod request_summary;
 mod trail;
 
 pub(super) use effect::is_mutating;
-pub(crate) use frequent_items::FrequentItems;
-pub(crate) use observations::{Observation, OperationStats, RequestStats};
-pub(crate) use recent::RECENT_LINES_MAX;
+pub use frequent_items::FrequentItems;
+pub use observations::OperationStats;
+pub(crate) use observations::{Observation, RequestStats};
+pub use recent::RECENT_LINES_MAX;
 pub use request_summary::Ending;
 pub use trail::Request;
-pub(crate) use trail::{AuthMethod, Trail};
+pub use trail::{AuthMethod, Trail};
 
-use crate::env::{Clock, format_timestamp};
-use crate::machine::Reader;
-use crate::model::{KeyRange, LeaseId, NamespaceId, Revision};
-use crate::telemetry::Metrics;
 use bytes::Bytes;
 use observations::Observations;
 use parking_lot::Mutex;
@@ -35,6 +32,10 @@ use recent::RecentLines;
 use serde::Serialize;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
+use tenure_env::{Clock, format_timestamp};
+use tenure_machine::Reader;
+use tenure_model::{KeyRange, LeaseId, NamespaceId, Revision};
+use tenure_telemetry::Metrics;
 use tokio::sync::Notify;
 
 /// The size limit of the line buffer. The writer may hold about as much again.
@@ -126,7 +127,7 @@ struct LineBuffer {
 }
 
 /// Returns the time of a line, which is its first field. These texts sort like the times themselves.
-pub(crate) fn read_line_time(line: &[u8]) -> &[u8] {
+pub fn read_line_time(line: &[u8]) -> &[u8] {
     line.split(|byte| *byte == b'"').nth(3).unwrap_or_default()
 }
 
@@ -159,7 +160,7 @@ impl Audit {
 
     /// Starts the audit trail of a request. Returns `None` if there is no log and no active observation.
     #[must_use]
-    pub(crate) fn start_trail<'a>(&self, request: impl FnOnce() -> Request<'a>) -> Option<Arc<Trail>> {
+    pub fn start_trail<'a>(&self, request: impl FnOnce() -> Request<'a>) -> Option<Arc<Trail>> {
         let rounds = self.observations.active_recorders();
         let is_told = self.log.is_some() || !rounds.is_empty();
         is_told.then(|| Arc::new(Trail::new(self.log.clone(), rounds, &request())))
@@ -189,7 +190,7 @@ impl Audit {
     }
 
     /// Logs that this member has admitted another, which gets a copy of the data.
-    pub(crate) fn log_member_join(&self, name: &str, description: &str) {
+    pub fn log_member_join(&self, name: &str, description: &str) {
         let Some(log) = &self.log else { return };
         let request = Request { api: "member", operation: "member_join", administers: true, ..Request::default() };
         let trail = Trail::new(Some(Arc::clone(log)), Vec::new(), &request);
@@ -199,7 +200,7 @@ impl Audit {
     }
 
     /// Logs a step that autopilot has taken.
-    pub(in crate::service) fn log_autopilot_step(&self, description: &str) {
+    pub(crate) fn log_autopilot_step(&self, description: &str) {
         let Some(log) = &self.log else { return };
         let request = Request { api: "member", operation: "autopilot_step", administers: true, ..Request::default() };
         let trail = Trail::new(Some(Arc::clone(log)), Vec::new(), &request);
@@ -213,7 +214,7 @@ impl Audit {
     }
 
     /// Takes the next batch of lines to write. Waits for a first line, then briefly for more.
-    pub(crate) async fn wait_for_lines(&self) -> Vec<u8> {
+    pub async fn wait_for_lines(&self) -> Vec<u8> {
         let Some(log) = &self.log else { return std::future::pending().await };
         loop {
             if log.buffer.lock().lines.is_empty() {
@@ -229,19 +230,19 @@ impl Audit {
 
     /// Takes the buffered lines without waiting.
     #[must_use]
-    pub(crate) fn take_buffered_lines(&self) -> Vec<u8> {
+    pub fn take_buffered_lines(&self) -> Vec<u8> {
         self.log.as_ref().map(|log| log.take_lines()).unwrap_or_default()
     }
 
     /// Records whether the last attempt to write a batch from `wait_for_lines` failed.
-    pub(crate) fn set_stuck(&self, is_stuck: bool) {
+    pub fn set_stuck(&self, is_stuck: bool) {
         if let Some(log) = &self.log {
             log.buffer.lock().is_stuck = is_stuck;
         }
     }
 
     /// Counts lines that were taken but never written.
-    pub(crate) fn count_lost_lines(&self, lines: u64) {
+    pub fn count_lost_lines(&self, lines: u64) {
         if let Some(log) = &self.log {
             log.metrics.audit_lost.inc_by(lines);
         }

@@ -6,8 +6,6 @@
 use super::frequent_items::{FrequencyCounter, FrequentItems};
 use super::latency::LatencyHistogram;
 use super::request_summary::{AuditTarget, Ending};
-use crate::model::KeyRange;
-use crate::model::limits::TOP_REQUESTS_MAX;
 use parking_lot::{Mutex, RwLock};
 use std::collections::HashMap;
 use std::io::Write as _;
@@ -15,6 +13,8 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
+use tenure_model::KeyRange;
+use tenure_model::limits::TOP_REQUESTS_MAX;
 
 const TRACKED_KEYS: usize = 512;
 const TRACKED_CLIENTS: usize = 256;
@@ -242,7 +242,7 @@ fn is_server_failure(ending: Ending, status: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::service::audit::frequent_items::FrequentItem;
+    use crate::audit::frequent_items::FrequentItem;
     use bytes::Bytes;
 
     fn build_request<'a>(on: &'a [AuditTarget], reads: &'a [AuditTarget]) -> FinishedRequest<'a> {

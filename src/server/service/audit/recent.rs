@@ -1,10 +1,10 @@
 //! The newest lines of the audit log, kept in memory for `GET /v1/audit`. It must not know what a line says.
 
-use crate::model::NamespaceId;
 use bytes::Bytes;
 use std::collections::VecDeque;
+use tenure_model::NamespaceId;
 
-pub(crate) const RECENT_LINES_MAX: usize = 1_000;
+pub const RECENT_LINES_MAX: usize = 1_000;
 const RECENT_BYTES_MAX: usize = 1 << 20;
 
 #[derive(Debug, Default)]

@@ -1,11 +1,11 @@
 //! What the audit log and live observers both record of a request: what it touched, and how it ended.
 
-use crate::model::auth::rule::Target;
-use crate::model::{KeyRange, LeaseId, Need};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use serde::ser::{Serialize, SerializeMap as _, Serializer};
+use tenure_model::auth::rule::Target;
+use tenure_model::{KeyRange, LeaseId, Need};
 
 /// How a request ended.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]

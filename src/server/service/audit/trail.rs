@@ -5,15 +5,15 @@ use super::effect::{find_compared_range, is_mutating, may_have_changed};
 use super::observations::{self, Recorder};
 use super::request_summary::{AuditTarget, Ending};
 use super::{AuditedReads, Line, Log};
-use crate::env::host_time;
-use crate::machine::AccountChange;
-use crate::model::log::{AuthCommand, Command, Op, Reply, Txn};
-use crate::model::{Caller, ClaimName, Failure, KeyRange, LeaseId, NamedTokenId, Rejection, Revision, Why};
 use bytes::Bytes;
 use parking_lot::Mutex;
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
+use tenure_env::host_time;
+use tenure_machine::AccountChange;
+use tenure_model::log::{AuthCommand, Command, Op, Reply, Txn};
+use tenure_model::{Caller, ClaimName, Failure, KeyRange, LeaseId, NamedTokenId, Rejection, Revision, Why};
 
 /// A line lists objects up to this many bytes in total, and only counts the rest.
 const TARGET_BYTES_MAX: usize = 64 << 10;
@@ -21,7 +21,7 @@ const ACCOUNT_CHANGES_MAX: usize = 256;
 
 /// How the caller authenticated.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(crate) enum AuthMethod {
+pub enum AuthMethod {
     #[default]
     Nobody,
     Password,
@@ -149,7 +149,7 @@ impl Trail {
 
     /// Returns a trail for one request on a stream, which gets its own line.
     #[must_use]
-    pub(crate) fn fork_for_stream_request(&self) -> Self {
+    pub fn fork_for_stream_request(&self) -> Self {
         Self {
             log: self.log.clone(),
             recorders: self.recorders.clone(),
@@ -161,19 +161,19 @@ impl Trail {
     }
 
     /// Suppresses this trail's line, because its parts have their own.
-    pub(crate) fn suppress_line(&self) {
+    pub fn suppress_line(&self) {
         self.notes.lock().has_ended = true;
     }
 
     /// Records the authentication method and the claimed user, verified or not.
-    pub(crate) fn record_auth_method(&self, by: AuthMethod, user: Option<&str>) {
+    pub fn record_auth_method(&self, by: AuthMethod, user: Option<&str>) {
         let mut notes = self.notes.lock();
         notes.auth_method = by;
         notes.user = user.map(str::to_owned).or(notes.user.take());
     }
 
     /// Records the namespace that the request runs in.
-    pub(crate) fn record_namespace(&self, namespace: &Arc<str>) {
+    pub fn record_namespace(&self, namespace: &Arc<str>) {
         self.notes.lock().namespace = Some(Arc::clone(namespace));
     }
 
@@ -185,7 +185,7 @@ impl Trail {
     }
 
     /// Records the failure if it is an authentication or permission error.
-    pub(crate) fn record_access_denial(&self, failure: &Failure) {
+    pub fn record_access_denial(&self, failure: &Failure) {
         if failure.is_access_denied() {
             self.notes.lock().refusal = Some(failure.clone());
         }
@@ -200,33 +200,33 @@ impl Trail {
         (notes.token_id, notes.token_name) = (Some(id), name);
     }
 
-    pub(crate) fn record_message(&self, message: &str) {
+    pub fn record_message(&self, message: &str) {
         self.notes.lock().message = Some(message.to_owned());
     }
 
-    pub(crate) fn record_action(&self, name: &'static str) {
+    pub fn record_action(&self, name: &'static str) {
         self.notes.lock().action = Some(name);
     }
 
-    pub(crate) fn mark_monitoring(&self) {
+    pub fn mark_monitoring(&self) {
         self.notes.lock().is_monitoring = true;
     }
 
     /// Notes that the operation changes something only through proposals.
-    pub(crate) fn expect_proposals(&self) {
+    pub fn expect_proposals(&self) {
         self.notes.lock().has_changed.get_or_insert(false);
     }
 
-    pub(crate) fn record_claim(&self, ClaimName { kind, name }: &ClaimName) {
+    pub fn record_claim(&self, ClaimName { kind, name }: &ClaimName) {
         self.notes.lock().claim = Some(AuditTarget::Claims { kind: kind.singular(), name: name.to_string() });
     }
 
-    pub(in crate::service) fn mark_polling(&self) {
+    pub(crate) fn mark_polling(&self) {
         self.notes.lock().is_polling = true;
     }
 
     /// Notes what a request is about, unless something is noted already. `kind` is a plural, such as `users`.
-    pub(crate) fn record_target(&self, kind: &str, name: &str) {
+    pub fn record_target(&self, kind: &str, name: &str) {
         let make = match kind {
             "users" | "guests" => AuditTarget::User,
             "roles" => AuditTarget::Role,
@@ -241,19 +241,19 @@ impl Trail {
         }
     }
 
-    pub(in crate::service) fn record_account_changes(&self, changes: Vec<AccountChange>, is_exact: bool) {
+    pub(crate) fn record_account_changes(&self, changes: Vec<AccountChange>, is_exact: bool) {
         let mut notes = self.notes.lock();
         notes.has_raced |= !is_exact;
         notes.account_changes.extend(changes);
     }
 
     /// Notes that a proposal whose reply cannot show it has changed nothing. An earlier one may have changed accounts.
-    pub(in crate::service) fn record_no_change(&self) {
+    pub(crate) fn record_no_change(&self) {
         let mut notes = self.notes.lock();
         notes.has_changed = Some(!notes.account_changes.is_empty());
     }
 
-    pub(in crate::service) fn record_read(&self, range: &KeyRange) {
+    pub(crate) fn record_read(&self, range: &KeyRange) {
         // Record the keys only if the log or an observation needs them.
         if self.log.as_ref().is_some_and(|log| log.options.reads != AuditedReads::None) {
             self.notes.lock().add_target(AuditTarget::from_range(range));
@@ -265,16 +265,16 @@ impl Trail {
         }
     }
 
-    pub(crate) fn is_auditing_secrets(&self) -> bool {
+    pub fn is_auditing_secrets(&self) -> bool {
         self.log.is_some() && !self.notes.lock().is_api_recording_secrets
     }
 
-    pub(crate) fn leave_secrets_to_api(&self) {
+    pub fn leave_secrets_to_api(&self) {
         self.notes.lock().is_api_recording_secrets = true;
     }
 
     /// Records that secret values are returned. After the response has begun, that gets a line of its own.
-    pub(crate) fn record_secret_read(&self, range: &KeyRange) {
+    pub fn record_secret_read(&self, range: &KeyRange) {
         let (mut notes, on) = (self.notes.lock(), AuditTarget::from_range(range));
         if notes.has_ended {
             self.write_line(&Notes { is_follow_up: true, secrets: vec![on], ..notes.copy_caller() }, Ending::Done, "");
@@ -287,7 +287,7 @@ impl Trail {
     ///
     /// # Errors
     /// `Unaudited`: the line could not be written.
-    pub(in crate::service) fn ensure_auditable(&self) -> Result<(), Failure> {
+    pub(crate) fn ensure_auditable(&self) -> Result<(), Failure> {
         if self.log.as_ref().is_some_and(|log| log.should_reject_changes()) {
             Err(Failure::not_proposed(Why::Unaudited))
         } else {
@@ -295,20 +295,20 @@ impl Trail {
         }
     }
 
-    pub(in crate::service) fn add_namespace_target(&self, name: &str) {
+    pub(crate) fn add_namespace_target(&self, name: &str) {
         self.notes.lock().add_target(AuditTarget::Namespace(name.to_owned()));
     }
 
-    pub(in crate::service) fn add_member_target(&self, name: &str) {
+    pub(crate) fn add_member_target(&self, name: &str) {
         self.notes.lock().add_target(AuditTarget::Member(name.to_owned()));
     }
 
-    pub(in crate::service) fn has_ended(&self) -> bool {
+    pub(crate) fn has_ended(&self) -> bool {
         self.notes.lock().has_ended
     }
 
     /// Records a proposed command, and its reply if there was one. After the response, a change gets a line of its own.
-    pub(in crate::service) fn record_proposal(
+    pub(crate) fn record_proposal(
         &self,
         command: &Command,
         reply: Option<&Reply>,
@@ -335,12 +335,12 @@ impl Trail {
         }
     }
 
-    pub(crate) fn mark_dry_run(&self) {
+    pub fn mark_dry_run(&self) {
         self.notes.lock().is_dry_run = true;
     }
 
     /// Records a command that was only tried. Its answer can reveal as much as that of a real one.
-    pub(in crate::service) fn record_trial(&self, command: &Command) {
+    pub(crate) fn record_trial(&self, command: &Command) {
         let mut notes = self.notes.lock();
         notes.is_dry_run = true;
         notes.add_command_targets(command, None, self.audited_reads());
@@ -365,7 +365,7 @@ impl Trail {
     }
 
     /// Ends the trail when the response begins, and writes its line if the request is audited.
-    pub(crate) fn finish(&self, ending: Ending, status: &str) {
+    pub fn finish(&self, ending: Ending, status: &str) {
         let mut notes = self.notes.lock();
         if !std::mem::replace(&mut notes.has_ended, true) {
             self.write_line(&notes, ending, status);

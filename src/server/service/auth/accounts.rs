@@ -7,12 +7,12 @@ use super::guests::{GuestChanges, sort_and_dedup};
 use super::password::Attempt;
 use super::password_checker::Purpose;
 use super::{Password, names, reject_auth};
-use crate::machine::{Credentials, UserInfo, UserResources};
-use crate::model::log::{AuthCommand, Command, Reply};
-use crate::model::{AuthRefusal, Caller, Failure, Need, PasswordHash, ROOT, Rejection};
-use crate::service::{Accounts, Answer, Context, ReadOptions, mark_outcome_unknown};
+use crate::{Accounts, Answer, Context, ReadOptions, mark_outcome_unknown};
 use futures_util::future::join_all;
 use std::net::IpAddr;
+use tenure_machine::{Credentials, UserInfo, UserResources};
+use tenure_model::log::{AuthCommand, Command, Reply};
+use tenure_model::{AuthRefusal, Caller, Failure, Need, PasswordHash, ROOT, Rejection};
 
 /// How many times an update is attempted when it races with another change.
 const UPDATE_ATTEMPTS: usize = 4;
@@ -26,7 +26,7 @@ impl Accounts<'_> {
     ///
     /// # Errors
     /// `RootUserMissing`, or `Invalid` if root has no password and did not present a certificate.
-    pub(crate) async fn enable_auth_safely(self, context: &Context, root_has_certificate: bool) -> Result<(), Failure> {
+    pub async fn enable_auth_safely(self, context: &Context, root_has_certificate: bool) -> Result<(), Failure> {
         self.core.read_barrier(context).await?;
         let root = self.core.view().credentials(ROOT);
         if !root_has_certificate && root.is_some_and(|root| root.password.is_none()) {
@@ -38,7 +38,7 @@ impl Accounts<'_> {
 
     /// Creates root and turns authentication on, in one log entry. Does nothing if another member has done that, or if
     /// the cluster has been used meanwhile.
-    pub(crate) async fn close_new_cluster(self, context: &Context, password: Password) -> Result<(), Failure> {
+    pub async fn close_new_cluster(self, context: &Context, password: Password) -> Result<(), Failure> {
         let password = Some(self.hash_password(context, ROOT, password).await?);
         self.core.read_barrier(context).await?;
         if !self.core.view().is_unused() {
@@ -59,7 +59,7 @@ impl Accounts<'_> {
 
     /// # Errors
     /// `Invalid` in a namespace while the cluster has authentication on, and if it would lock out other hosts.
-    pub(crate) async fn disable_auth(self, context: &Context) -> Result<Answer<i64>, Failure> {
+    pub async fn disable_auth(self, context: &Context) -> Result<Answer<i64>, Failure> {
         let refusal = if self.service.auth().is_enforced_by_cluster() {
             let problem = "authentication cannot be disabled in a namespace while it is enabled for the cluster";
             Err(Rejection::invalid("enabled", problem))
@@ -89,7 +89,7 @@ impl Accounts<'_> {
     }
 
     /// Lists a user's roles. Only that user and root may ask.
-    pub(crate) async fn list_user_roles(
+    pub async fn list_user_roles(
         self,
         context: &Context,
         read: ReadOptions,
@@ -99,30 +99,30 @@ impl Accounts<'_> {
     }
 
     /// Waits until this member's accounts are as current as `read` asks for.
-    pub(crate) async fn wait_until_readable(self, context: &Context, read: ReadOptions) -> Result<(), Failure> {
+    pub async fn wait_until_readable(self, context: &Context, read: ReadOptions) -> Result<(), Failure> {
         self.core.read_view(context, read).await.map(drop)
     }
 
     /// Whether somebody has added a user to any namespace. A root that comes from the member's settings does not count.
-    pub(crate) fn has_added_users(self) -> bool {
+    pub fn has_added_users(self) -> bool {
         let has_initial_root = self.service.auth().open_policy().is_some_and(|policy| policy.has_initial_root_password);
         let namespaces = self.service.namespace_table().list_handles().into_iter();
         namespaces.map(|service| service.core.view().list_user_names().count()).sum::<usize>()
             > usize::from(has_initial_root)
     }
 
-    pub(crate) fn last_login_ms(self, user: &str) -> Option<u64> {
+    pub fn last_login_ms(self, user: &str) -> Option<u64> {
         self.core.view().last_login_ms(user)
     }
 
-    pub(crate) async fn list_user_holdings(self, context: &Context, user: &str) -> Result<UserResources, Failure> {
+    pub async fn list_user_holdings(self, context: &Context, user: &str) -> Result<UserResources, Failure> {
         let (_, view) = self.core.read_view(context, ReadOptions::default()).await?;
         view.require_access(&context.caller, &Need::User(user.to_owned()))?;
         Ok(view.list_user_resources(user))
     }
 
     /// Whether the caller is this user of this namespace.
-    pub(crate) fn is_same_user(self, caller: &Caller, user: &str) -> bool {
+    pub fn is_same_user(self, caller: &Caller, user: &str) -> bool {
         caller.account().is_some_and(|account| account.name == user && account.namespace == self.core.namespace.id)
     }
 
@@ -216,7 +216,7 @@ impl Accounts<'_> {
     }
 
     /// Changes the caller's password. It requires the current one, so that a leaked token cannot take over the account.
-    pub(crate) async fn change_own_password(
+    pub async fn change_own_password(
         self,
         context: &Context,
         from: Option<IpAddr>,
@@ -279,7 +279,7 @@ impl Accounts<'_> {
 
     /// Removes a user, and returns what the user held. `ends_leases` revokes the user's leases, even if the user was
     /// removed earlier.
-    pub(crate) async fn delete_with_holdings(
+    pub async fn delete_with_holdings(
         self,
         context: &Context,
         name: &str,
@@ -339,7 +339,7 @@ impl Accounts<'_> {
     /// Proposes a change, and returns the new revision of users and roles.
     pub(super) async fn propose_change(self, context: &Context, change: AuthCommand) -> Result<Answer<i64>, Failure> {
         let command = Command::Auth(change.clone());
-        crate::machine::validate_command(&command)?;
+        tenure_machine::validate_command(&command)?;
         self.core.read_barrier(context).await?;
         let view = self.core.view();
         // Only administrators may learn which names exist. Other callers are refused at apply time.

@@ -9,15 +9,15 @@ use super::password::{Attempt, Password};
 use super::password_checker::Purpose;
 use super::tokens::{TOKEN_PREFIX, Token, issued_ttl_ms};
 use super::{AUTHENTICATE_TIMEOUT, JwtConfig, PresentedCredentials, jwt, reject_auth};
-use crate::model::group::{GROUP_0, GroupId};
-use crate::model::log::{AuthCommand, Command};
-use crate::model::namespace::DEFAULT_ID;
-use crate::model::{AuthRefusal, Caller, Failure, Need, Rejection, TokenHash, Why, to_millis};
-use crate::service::audit::{AuthMethod, Trail};
-use crate::service::delays::Wait;
-use crate::service::{Answer, Context, Login, Priority, Sender, Service};
+use crate::audit::{AuthMethod, Trail};
+use crate::delays::Wait;
+use crate::{Answer, Context, Login, Priority, Sender, Service};
 use std::net::IpAddr;
 use std::time::Duration;
+use tenure_model::group::{GROUP_0, GroupId};
+use tenure_model::log::{AuthCommand, Command};
+use tenure_model::namespace::DEFAULT_ID;
+use tenure_model::{AuthRefusal, Caller, Failure, Need, Rejection, TokenHash, Why, to_millis};
 
 /// How many times a login is attempted if the password changes while it is being checked.
 const ISSUE_ATTEMPTS: usize = 4;
@@ -32,7 +32,7 @@ fn parse_token_namespace(token: &str) -> Option<TokenNamespace<'_>> {
 
 impl PresentedCredentials<'_> {
     /// Whether this is a token that claims to belong to a namespace other than `default`.
-    pub(crate) fn names_namespace(self) -> bool {
+    pub fn names_namespace(self) -> bool {
         matches!(self, Self::Token(token) if parse_token_namespace(token).is_some())
     }
 }
@@ -57,7 +57,7 @@ impl Login<'_> {
 
     /// Like `enter`, but does not count the request. If no namespace is named and the cluster does not know the user,
     /// `home` is tried.
-    pub(crate) async fn identify_and_route(
+    pub async fn identify_and_route(
         self,
         named: Option<&str>,
         home: Option<&str>,
@@ -101,7 +101,7 @@ impl Login<'_> {
     }
 
     /// Returns the group that must check a token, or `None` unless the token belongs to a known namespace.
-    pub(crate) async fn find_token_group(self, token: &str) -> Option<GroupId> {
+    pub async fn find_token_group(self, token: &str) -> Option<GroupId> {
         match parse_token_namespace(token)? {
             TokenNamespace::Named(name) => self.service.groups().find_group_of(name).await,
             TokenNamespace::Numbered(id) => Some(self.core.group_table().group_of_namespace(id)),
@@ -119,11 +119,7 @@ impl Login<'_> {
 
     /// Returns the namespace of a request's token, or else the named one, if this member holds it. It checks no
     /// credentials.
-    pub(crate) fn find_claimed_namespace(
-        self,
-        named: Option<&str>,
-        shown: PresentedCredentials<'_>,
-    ) -> Option<Service> {
+    pub fn find_claimed_namespace(self, named: Option<&str>, shown: PresentedCredentials<'_>) -> Option<Service> {
         let of_token = if let PresentedCredentials::Token(token) = shown { parse_token_namespace(token) } else { None };
         let id = match of_token.or(named.map(TokenNamespace::Named))? {
             TokenNamespace::Named(name) => self.core.table_view().find_namespace_id(name)?,
@@ -133,7 +129,7 @@ impl Login<'_> {
     }
 
     /// Records whose token was refused in another namespace.
-    pub(crate) async fn audit_foreign_token(self, trail: &Trail, shown: PresentedCredentials<'_>) {
+    pub async fn audit_foreign_token(self, trail: &Trail, shown: PresentedCredentials<'_>) {
         if matches!(shown, PresentedCredentials::Token(_))
             && let Ok((bearer, home)) = self.identify_and_route(None, None, shown, None).await
         {
@@ -237,7 +233,7 @@ impl Login<'_> {
     }
 
     /// Records the caller and its token in the audit trail.
-    pub(crate) fn audit_caller(self, trail: &Trail, caller: &Caller, shown: PresentedCredentials<'_>) {
+    pub fn audit_caller(self, trail: &Trail, caller: &Caller, shown: PresentedCredentials<'_>) {
         trail.record_caller(caller);
         if caller.name().is_none() {
             return;
@@ -269,7 +265,7 @@ impl Login<'_> {
     /// Returns the user of this namespace that a certificate names: `NAME@NAMESPACE`, or `NAME` in `default`. A
     /// certificate for one namespace therefore names nobody in another.
     #[must_use]
-    pub(crate) fn parse_certified_name(self, name: &str) -> Option<&str> {
+    pub fn parse_certified_name(self, name: &str) -> Option<&str> {
         match self.service.namespace() {
             Some(namespace) => name.strip_suffix(&**namespace)?.strip_suffix('@'),
             None => Some(name),

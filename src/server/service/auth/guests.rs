@@ -4,14 +4,14 @@
 //! once the namespace's group has applied it; a new role has no guests, whatever an earlier one of its name had.
 
 use super::reject_auth;
-use crate::machine::{AccountChange, UserResources, View};
-use crate::model::auth::guest::Guest;
-use crate::model::auth::qualified_names::{SEPARATOR, qualify_name};
-use crate::model::log::{AuthCommand, Command, NamespaceCommand};
-use crate::model::namespace::DEFAULT_NAME;
-use crate::model::{AuthRefusal, Caller, Failure, Need, ROOT, Rejection};
-use crate::service::{Accounts, Answer, Context, ReadOptions};
+use crate::{Accounts, Answer, Context, ReadOptions};
 use std::collections::BTreeMap;
+use tenure_machine::{AccountChange, UserResources, View};
+use tenure_model::auth::guest::Guest;
+use tenure_model::auth::qualified_names::{SEPARATOR, qualify_name};
+use tenure_model::log::{AuthCommand, Command, NamespaceCommand};
+use tenure_model::namespace::DEFAULT_NAME;
+use tenure_model::{AuthRefusal, Caller, Failure, Need, ROOT, Rejection};
 
 /// The changes to guests that go with a change of a namespace's roles.
 #[derive(Debug, Default)]
@@ -23,24 +23,19 @@ pub(super) struct GuestChanges {
 }
 
 impl Accounts<'_> {
-    pub(crate) async fn list_guests(self, context: &Context) -> Result<Answer<Vec<Guest>>, Failure> {
+    pub async fn list_guests(self, context: &Context) -> Result<Answer<Vec<Guest>>, Failure> {
         let list = |view: &View| self.require_host(view, context).map(|()| view.list_guests().cloned().collect());
         self.core.read(context, ReadOptions::default(), list).await
     }
 
-    pub(crate) async fn describe_guest(self, context: &Context, user: &str) -> Result<Answer<Guest>, Failure> {
+    pub async fn describe_guest(self, context: &Context, user: &str) -> Result<Answer<Guest>, Failure> {
         let Answer { header, body, .. } = self.list_guests(context).await?;
         let guest = body.into_iter().find(|guest| guest.user == user);
         Ok(Answer::new(header, guest.ok_or_else(|| AuthRefusal::UserNotFound(user.to_owned()))?))
     }
 
     /// Replaces the roles that a user of the cluster has in this namespace. Without roles, it removes the guest.
-    pub(crate) async fn set_guest(
-        self,
-        context: &Context,
-        user: &str,
-        roles: Vec<String>,
-    ) -> Result<Answer<Guest>, Failure> {
+    pub async fn set_guest(self, context: &Context, user: &str, roles: Vec<String>) -> Result<Answer<Guest>, Failure> {
         context.audit_target_user(user);
         self.require_host(&self.core.view(), context)?;
         self.core.read_barrier(context).await?;
@@ -68,7 +63,7 @@ impl Accounts<'_> {
 
     /// Removes a guest, and returns what the guest held here. `ends_leases` revokes the guest's leases, even if the guest
     /// was removed earlier.
-    pub(crate) async fn remove_guest(
+    pub async fn remove_guest(
         self,
         context: &Context,
         user: &str,
@@ -90,7 +85,7 @@ impl Accounts<'_> {
 
     /// Returns the roles that a user of the cluster or of the identity provider has in each namespace, as far as this
     /// member knows.
-    pub(crate) fn list_namespace_roles(self, caller: &Caller) -> BTreeMap<String, Vec<String>> {
+    pub fn list_namespace_roles(self, caller: &Caller) -> BTreeMap<String, Vec<String>> {
         let mut found: BTreeMap<String, Vec<String>> = BTreeMap::new();
         match caller {
             Caller::User { name, .. } => {
@@ -108,7 +103,7 @@ impl Accounts<'_> {
     }
 
     /// Whether the caller belongs to the cluster, and has only the roles that it was given in this namespace.
-    pub(crate) fn is_guest(self, caller: &Caller) -> bool {
+    pub fn is_guest(self, caller: &Caller) -> bool {
         !self.core.is_default()
             && matches!(caller, Caller::User { .. } | Caller::External { .. })
             && self.core.cluster_view().require_access(caller, &Need::Administer).is_err()

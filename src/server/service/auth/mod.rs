@@ -21,33 +21,33 @@ mod roles;
 mod tasks;
 pub mod tokens;
 
-pub(crate) use open_access::{Hold, OpenAccess, OpenPolicy};
-pub(crate) use open_tokens::OpenToken;
+pub use open_access::{Hold, OpenAccess, OpenPolicy};
+pub use open_tokens::OpenToken;
 pub use password::Password;
 pub(super) use password_checker::PasswordState;
-pub(crate) use policy::PasswordPolicy;
-pub(crate) use review::Grant;
+pub use policy::PasswordPolicy;
+pub use review::Grant;
 pub use review::Verdict;
 pub(super) use roles::PlanLock;
-pub(crate) use roles::{RoleEdit, RoleInfo, StoredRole};
+pub use roles::{RoleEdit, RoleInfo, StoredRole};
 pub use tasks::run;
-pub(crate) use tokens::KeyHolder;
+pub use tokens::KeyHolder;
 pub use tokens::Token;
 pub(super) use tokens::TokenState;
 
 use super::{Answer, Auth, Context, ReadOptions};
-use crate::machine::{NeedsRights, RequiredRights};
-use crate::model::{AuthRefusal, Caller, Failure, Need, Why};
 use jwt::{OwnTokens, Provider};
 use open_access::OpenState;
 use std::sync::Arc;
 use std::time::Duration;
+use tenure_machine::{NeedsRights, RequiredRights};
+use tenure_model::{AuthRefusal, Caller, Failure, Need, Why};
 use tokio::sync::watch;
 
 /// The timeout for calls to the cluster that are made to authenticate a request.
 const AUTHENTICATE_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long an operation that needs no leader waits for this member to catch up. `doctor` makes several in a row.
-pub(crate) const LOCAL_WAIT_MAX: Duration = Duration::from_millis(500);
+pub const LOCAL_WAIT_MAX: Duration = Duration::from_millis(500);
 const RETRY_PAUSE: Duration = Duration::from_millis(20);
 
 /// The credentials that a request presents.
@@ -76,7 +76,7 @@ impl std::fmt::Debug for PresentedCredentials<'_> {
 
 /// The callers that may attempt an operation. Access to keys is checked later, where the operation runs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Admits {
+pub enum Admits {
     Anybody,
     /// Any user.
     Users,
@@ -106,7 +106,7 @@ pub struct AuthStatus {
 
 /// Whether callers must authenticate.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum AuthMode {
+pub enum AuthMode {
     On,
     Off,
     /// This member's state is new, or damage has set it back, and it has not caught up yet. Or it has a `Hold`.
@@ -143,7 +143,7 @@ fn reject_auth<T>(refusal: AuthRefusal) -> Result<T, Failure> {
 impl<'a> Auth<'a> {
     /// The identity provider whose tokens this member accepts.
     #[must_use]
-    pub(crate) fn identity_provider(self) -> Option<&'a Arc<Provider>> {
+    pub fn identity_provider(self) -> Option<&'a Arc<Provider>> {
         self.state.jwt_config.provider.as_ref()
     }
 
@@ -161,11 +161,11 @@ impl<'a> Auth<'a> {
     /// Whether authentication is on in this member's state. `false` does not prove that it is off in the cluster, because
     /// the member may not have caught up.
     #[must_use]
-    pub(crate) fn is_enabled(self) -> bool {
+    pub fn is_enabled(self) -> bool {
         self.local_status().enabled
     }
 
-    pub(crate) fn mode(self) -> AuthMode {
+    pub fn mode(self) -> AuthMode {
         match (self.is_mode_known(), self.is_enabled()) {
             (false, _) => AuthMode::Unknown,
             (true, true) => AuthMode::On,
@@ -174,7 +174,7 @@ impl<'a> Auth<'a> {
     }
 
     /// A namespace in another group also depends on group 0, which has the cluster's users and tokens.
-    pub(crate) fn is_mode_known(self) -> bool {
+    pub fn is_mode_known(self) -> bool {
         self.core.cluster().is_state_known()
             && self.core.parts().consensus.is_state_known()
             && self.find_hold().is_none()
@@ -184,7 +184,7 @@ impl<'a> Auth<'a> {
     ///
     /// # Errors
     /// `NotReady`.
-    pub(crate) async fn wait_until_mode_is_known(self, timeout: Duration) -> Result<(), Failure> {
+    pub async fn wait_until_mode_is_known(self, timeout: Duration) -> Result<(), Failure> {
         let (cluster, own) = (self.core.cluster(), &self.core.parts().consensus);
         let known = async {
             let clock = &self.core.parts().clock;
@@ -206,12 +206,12 @@ impl<'a> Auth<'a> {
     ///
     /// # Errors
     /// `NotReady`.
-    pub(crate) async fn wait_and_check_enabled(self) -> Result<bool, Failure> {
+    pub async fn wait_and_check_enabled(self) -> Result<bool, Failure> {
         self.wait_until_mode_is_known(LOCAL_WAIT_MAX).await.map(|()| self.is_enabled())
     }
 
     /// Catches up with the leader, and waits for one for the whole `timeout`, as a change of members does.
-    pub(crate) async fn catch_up_with_leader(self, timeout: Duration) -> Result<(), Failure> {
+    pub async fn catch_up_with_leader(self, timeout: Duration) -> Result<(), Failure> {
         let clock = &self.core.parts().clock;
         let deadline = clock.monotonic().saturating_add(timeout);
         loop {
@@ -225,7 +225,7 @@ impl<'a> Auth<'a> {
 
     /// Whether authentication is on, rechecked after a read barrier if it seems off. A request with credentials
     /// suggests that it is on, and this member may not have applied that yet.
-    pub(crate) async fn confirm_enabled(self) -> bool {
+    pub async fn confirm_enabled(self) -> bool {
         if !self.is_enabled() && self.core.parts().consensus.state().leader.is_some() {
             self.core.read_barrier(&Context::system(AUTHENTICATE_TIMEOUT)).await.ok();
         }
@@ -244,7 +244,7 @@ impl<'a> Auth<'a> {
     }
 
     /// Fails unless the caller is among those that `admits` names. With `is_on_call_duty`, the role `on-call` is admitted wherever operators are.
-    pub(crate) async fn admit(
+    pub async fn admit(
         self,
         caller: &Caller,
         admits: Admits,
@@ -274,7 +274,7 @@ impl<'a> Auth<'a> {
     }
 
     /// Like `admit`, on the state that this member has now.
-    pub(crate) fn check_admission(self, caller: &Caller, admits: Admits, is_on_call_duty: bool) -> Result<(), Failure> {
+    pub fn check_admission(self, caller: &Caller, admits: Admits, is_on_call_duty: bool) -> Result<(), Failure> {
         match admits {
             Admits::Anybody => Ok(()),
             Admits::Users => self.authorize(caller, &Need::Grant),
@@ -288,7 +288,7 @@ impl<'a> Auth<'a> {
     }
 
     /// Returns the refusal once `check_admission` fails.
-    pub(crate) async fn wait_until_denied(self, caller: &Caller, admits: Admits, is_on_call_duty: bool) -> Failure {
+    pub async fn wait_until_denied(self, caller: &Caller, admits: Admits, is_on_call_duty: bool) -> Failure {
         let mut rights = self.subscribe_to_rights();
         loop {
             if let Err(denial) = self.check_admission(caller, admits, is_on_call_duty) {
@@ -300,7 +300,7 @@ impl<'a> Auth<'a> {
     }
 
     /// Checks a request against the rights that this member knows.
-    pub(crate) fn authorize(self, caller: &Caller, request: &dyn NeedsRights) -> Result<(), Failure> {
+    pub fn authorize(self, caller: &Caller, request: &dyn NeedsRights) -> Result<(), Failure> {
         if !self.is_mode_known() && *caller != Caller::System {
             return Err(Failure::not_proposed(Why::NotReady));
         }
@@ -308,7 +308,7 @@ impl<'a> Auth<'a> {
     }
 
     /// Whether one of the caller's roles has `read-masked`, on any keys.
-    pub(crate) fn has_masked_right(self, caller: &Caller) -> bool {
+    pub fn has_masked_right(self, caller: &Caller) -> bool {
         self.core.view().has_masked_right(caller)
     }
 

@@ -2,10 +2,10 @@
 //!
 //! This runs before a proposal and never in apply, because Unicode's tables differ between releases.
 
-use crate::machine::View;
-use crate::model::Rejection;
-use crate::model::auth::qualified_names::SEPARATOR;
-use crate::model::log::AuthCommand;
+use tenure_machine::View;
+use tenure_model::Rejection;
+use tenure_model::auth::qualified_names::SEPARATOR;
+use tenure_model::log::AuthCommand;
 use unicode_normalization::UnicodeNormalization as _;
 use unicode_security::GeneralSecurityProfile as _;
 use unicode_security::general_security_profile::IdentifierType;

@@ -4,19 +4,19 @@
 //! must not know how a hold is resolved, or how a protocol words a refusal.
 
 use super::AuthMode;
-use crate::model::Rejection;
-use crate::service::Auth;
-use crate::service::cluster::feature_level::is_new_cluster;
+use crate::Auth;
+use crate::cluster::feature_level::is_new_cluster;
 use std::net::IpAddr;
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
+use tenure_model::Rejection;
 
 /// The highest feature level of a release that served every host without being asked to.
 const LAST_OPEN_LEVEL: u32 = 8;
 
 /// The callers that a member serves without a login.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum OpenAccess {
+pub enum OpenAccess {
     /// Callers at a loopback address, and clients with a certificate. This is the default.
     Loopback,
     /// The operator has consented with `allow-open-access`.
@@ -27,7 +27,7 @@ pub(crate) enum OpenAccess {
 
 impl OpenAccess {
     /// Whether a caller at this address is served although it has no credential at all.
-    pub(crate) fn admits(self, address: Option<IpAddr>) -> bool {
+    pub fn admits(self, address: Option<IpAddr>) -> bool {
         match self {
             Self::Loopback => address.is_some_and(|address| address.is_loopback()),
             Self::Anybody => true,
@@ -38,14 +38,14 @@ impl OpenAccess {
 
 /// A member's settings for the time in which authentication is off.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct OpenPolicy {
-    pub(crate) access: OpenAccess,
+pub struct OpenPolicy {
+    pub access: OpenAccess,
     /// Whether clients on other hosts can connect, to a listener or through a load balancer.
-    pub(crate) is_exposed: bool,
+    pub is_exposed: bool,
     /// The port at which clients on this host can connect through loopback, if there is one.
-    pub(crate) loopback_port: Option<u16>,
-    pub(crate) requires_tls: bool,
-    pub(crate) has_initial_root_password: bool,
+    pub loopback_port: Option<u16>,
+    pub requires_tls: bool,
+    pub has_initial_root_password: bool,
 }
 
 impl OpenPolicy {
@@ -55,7 +55,7 @@ impl OpenPolicy {
     }
 
     /// Tells an operator how to make this member serve other hosts.
-    pub(crate) fn describe_ways_out(self) -> String {
+    pub fn describe_ways_out(self) -> String {
         let (restart, port) = match self.loopback_port {
             Some(port) => ("", port),
             None => ("add 127.0.0.1:2379 to the member's --listen-client and restart it. Then, ", 2379),
@@ -71,7 +71,7 @@ impl OpenPolicy {
 
 /// Why a member that has just started serves nobody.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Hold {
+pub enum Hold {
     /// The cluster is new, and authentication has yet to be turned on with root's first password.
     RootPassword,
     /// The cluster is open, and its feature level is that of a release that served every host. If this member became
@@ -91,22 +91,22 @@ pub(super) struct OpenState {
 
 impl Auth<'_> {
     /// Call this once, before any request. Call `release_holds` when this member has caught up and has no hold.
-    pub(crate) fn set_open_policy(self, policy: OpenPolicy) {
+    pub fn set_open_policy(self, policy: OpenPolicy) {
         self.state.open.policy.get_or_init(|| policy);
         self.state.open.may_be_held.store(true, Ordering::Release);
     }
 
-    pub(crate) fn open_policy(self) -> Option<OpenPolicy> {
+    pub fn open_policy(self) -> Option<OpenPolicy> {
         self.state.open.policy.get().copied()
     }
 
     /// Whether this member serves a client at this address only with a login or a certificate.
-    pub(crate) fn needs_credentials_from(self, address: IpAddr) -> bool {
+    pub fn needs_credentials_from(self, address: IpAddr) -> bool {
         self.open_policy().is_some_and(|policy| !policy.access.admits(Some(address)))
     }
 
     /// Whether this member now relies on its clients being on its own host.
-    pub(crate) fn is_loopback_only(self) -> bool {
+    pub fn is_loopback_only(self) -> bool {
         self.open_policy().is_some_and(|policy| policy.access == OpenAccess::Loopback) && self.mode() == AuthMode::Off
     }
 
@@ -124,7 +124,7 @@ impl Auth<'_> {
         Err(Rejection::invalid(field, problem))
     }
 
-    pub(crate) fn find_hold(self) -> Option<Hold> {
+    pub fn find_hold(self) -> Option<Hold> {
         let level_hold = || (!self.service.settings().has_baseline_level()).then_some(Hold::FeatureLevel);
         let Some(policy) = self.open_policy() else { return level_hold() };
         if !self.state.open.may_be_held.load(Ordering::Acquire) {
@@ -142,7 +142,7 @@ impl Auth<'_> {
     }
 
     /// Like `mode`, but does not wait for the feature level, which a new cluster raises a moment after its start.
-    pub(crate) fn predict_mode(self) -> AuthMode {
+    pub fn predict_mode(self) -> AuthMode {
         let may_be_closed = self.open_policy().is_some_and(|policy| policy.has_initial_root_password);
         let only_lacks_level = self.find_hold() == Some(Hold::FeatureLevel) && self.core.cluster().is_state_known();
         match (only_lacks_level, self.is_enabled()) {
@@ -152,7 +152,7 @@ impl Auth<'_> {
         }
     }
 
-    pub(crate) fn release_holds(self) {
+    pub fn release_holds(self) {
         self.state.open.may_be_held.store(false, Ordering::Release);
     }
 }

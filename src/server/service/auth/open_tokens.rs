@@ -6,14 +6,14 @@
 
 use super::PresentedCredentials;
 use super::jwt;
-use crate::machine::{TokenInfo, TokenLife};
-use crate::model::{Caller, Need, TokenHash};
-use crate::service::{Service, Tokens};
+use crate::{Service, Tokens};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
+use tenure_machine::{TokenInfo, TokenLife};
+use tenure_model::{Caller, Need, TokenHash};
 use tokio_util::sync::CancellationToken;
 
 /// Requests end at the second check that misses their token. Until then, a stream whose user was deleted or has a new
@@ -32,7 +32,7 @@ pub(super) struct OpenTokens(Mutex<BTreeMap<TokenHash, Weak<OpenToken>>>);
 
 /// A stored token, shared by all requests in progress that were made with it.
 #[derive(Debug)]
-pub(crate) struct OpenToken {
+pub struct OpenToken {
     /// The namespace that stores the token.
     home: Service,
     hash: TokenHash,
@@ -45,13 +45,13 @@ pub(crate) struct OpenToken {
 
 impl OpenToken {
     /// Completes shortly after this member has applied the token's revocation.
-    pub(crate) async fn wait_until_revoked(&self) {
+    pub async fn wait_until_revoked(&self) {
         self.revoked.cancelled().await;
     }
 
     /// Whether data must be withheld now. Call it after the data was read, so that nothing that was written after the
     /// revocation goes out. A caller whose account has changed is refused wherever data is read, so that needs no check.
-    pub(crate) fn is_revoked(&self) -> bool {
+    pub fn is_revoked(&self) -> bool {
         self.is_missing() && self.home.auth().authorize(&self.caller, &Need::Grant).is_ok()
     }
 
@@ -85,7 +85,7 @@ enum Lookup {
 impl Tokens<'_> {
     /// Tracks the token that identified `caller` until the result is dropped. Returns `None` for credentials that cannot
     /// be revoked.
-    pub(crate) fn track(self, caller: &Caller, shown: PresentedCredentials<'_>) -> Option<Arc<OpenToken>> {
+    pub fn track(self, caller: &Caller, shown: PresentedCredentials<'_>) -> Option<Arc<OpenToken>> {
         let PresentedCredentials::Token(token) = shown else { return None };
         if caller.account().is_none() || jwt::is_signed(token) {
             return None;

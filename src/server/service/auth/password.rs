@@ -5,8 +5,6 @@
 //! together with the stored hash, so a password change invalidates it; nothing here prints or keeps a password.
 
 use super::password_queue::{KeyedHash, QueueSlots};
-use crate::env::{Clock, Entropy, TaskSet};
-use crate::model::{Failure, NamespaceId, PasswordHash, Rejection, Why, limits};
 use argon2::password_hash::SaltString;
 use argon2::{Argon2, PasswordHasher, PasswordVerifier};
 use futures_util::FutureExt;
@@ -18,6 +16,8 @@ use std::fmt;
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
+use tenure_env::{Clock, Entropy, TaskSet};
+use tenure_model::{Failure, NamespaceId, PasswordHash, Rejection, Why, limits};
 use tokio::sync::Semaphore;
 
 /// A plaintext password from a client.
@@ -232,10 +232,10 @@ fn verify(password: &str, stored: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::env::{ManualClock, SeededEntropy};
     use futures_util::future::join_all;
     use futures_util::poll;
     use std::pin::pin;
+    use tenure_env::{ManualClock, SeededEntropy};
 
     fn build_passwords(clock: &Arc<ManualClock>) -> Passwords {
         Passwords::new(TaskSet::new(), clock.clone(), Arc::new(SeededEntropy::new(1)))

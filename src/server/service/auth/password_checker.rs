@@ -3,10 +3,10 @@
 use super::password::{Attempt, Password, Passwords};
 use super::policy::PasswordPolicy;
 use super::{AUTHENTICATE_TIMEOUT, reject_auth};
-use crate::machine::Credentials;
-use crate::model::{AuthRefusal, Caller, Failure, NamespaceId, PasswordHash, Rejection};
-use crate::service::{Context, Parts, PasswordChecker};
+use crate::{Context, Parts, PasswordChecker};
 use std::sync::OnceLock;
+use tenure_machine::Credentials;
+use tenure_model::{AuthRefusal, Caller, Failure, NamespaceId, PasswordHash, Rejection};
 
 /// What a password is checked for. That it has worked for one purpose lets it skip no delay for another.
 #[derive(Debug, Clone, Copy)]
@@ -17,13 +17,13 @@ pub(super) enum Purpose {
 }
 
 #[derive(Debug)]
-pub(in crate::service) struct PasswordState {
+pub(crate) struct PasswordState {
     passwords: Passwords,
     policy: OnceLock<PasswordPolicy>,
 }
 
 impl PasswordState {
-    pub(in crate::service) fn new(parts: &Parts) -> Self {
+    pub(crate) fn new(parts: &Parts) -> Self {
         let passwords = Passwords::new(parts.tasks.clone(), parts.clock.clone(), parts.entropy.clone());
         Self { passwords, policy: OnceLock::new() }
     }
@@ -31,7 +31,7 @@ impl PasswordState {
 
 impl PasswordChecker<'_> {
     /// Sets the password policy. Call this once, before any request.
-    pub(crate) fn set_policy(self, policy: PasswordPolicy) {
+    pub fn set_policy(self, policy: PasswordPolicy) {
         self.state.policy.get_or_init(|| policy);
     }
 

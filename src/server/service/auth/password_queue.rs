@@ -3,11 +3,11 @@
 //! Invariants: no address ever holds all slots, nor all slots of one user; it makes no difference whether a user
 //! exists; dropping a slot frees it.
 
-use crate::model::limits;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::Arc;
+use tenure_model::limits;
 
 /// A keyed hash that stands for a user name or a password.
 pub(super) type KeyedHash = [u8; 32];

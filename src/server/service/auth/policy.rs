@@ -10,7 +10,6 @@
 
 use super::Password;
 use super::password_queue::{KeyedHash, truncate_ipv6_to_subnet};
-use crate::model::{Failure, Rejection, Why};
 use parking_lot::{Mutex, MutexGuard};
 use quick_cache::sync::Cache;
 use sha2::{Digest, Sha256};
@@ -19,6 +18,7 @@ use std::convert::Infallible;
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
+use tenure_model::{Failure, Rejection, Why};
 use tokio::time::{Instant, sleep, sleep_until};
 
 const SOURCES_MAX: usize = 16_384;
@@ -109,14 +109,14 @@ fn add_to_now(delay: Duration) -> Instant {
 }
 
 #[derive(Debug)]
-pub(crate) struct PasswordPolicy {
+pub struct PasswordPolicy {
     min_length: usize,
     delay: Duration,
     sources: Cache<SourceKey, Arc<Source>>,
 }
 
 impl PasswordPolicy {
-    pub(crate) fn new(min_length: usize, delay: Duration) -> Self {
+    pub fn new(min_length: usize, delay: Duration) -> Self {
         Self { min_length, delay, sources: Cache::new(SOURCES_MAX) }
     }
 
@@ -189,7 +189,7 @@ async fn run_in_turn<T>(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::AuthRefusal;
+    use tenure_model::AuthRefusal;
 
     const DELAY: Duration = Duration::from_secs(5);
     const RIGHT: u8 = 0;

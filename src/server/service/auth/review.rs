@@ -3,25 +3,25 @@
 //! Invariant: users learn only about themselves, and a namespace's root learns no names of the cluster's users but
 //! those of its guests. It must not decide any right itself.
 
-use crate::machine::{Coverage, NarrowRight, RequiredRights, RoleCoverage};
-use crate::model::auth::qualified_names::qualify_name;
-use crate::model::auth::rule::{ON_CALL_ROLES, READ_MASKED};
-use crate::model::namespace::DEFAULT_ID;
-use crate::model::{AuthRefusal, Caller, Failure, Need, ROOT, Rejection};
-use crate::service::{Answer, Auth, Context, ReadOptions};
+use crate::{Answer, Auth, Context, ReadOptions};
+use tenure_machine::{Coverage, NarrowRight, RequiredRights, RoleCoverage};
+use tenure_model::auth::qualified_names::qualify_name;
+use tenure_model::auth::rule::{ON_CALL_ROLES, READ_MASKED};
+use tenure_model::namespace::DEFAULT_ID;
+use tenure_model::{AuthRefusal, Caller, Failure, Need, ROOT, Rejection};
 
 /// A role that grants a right, and the users who have that role.
 #[derive(Debug, Clone)]
-pub(crate) struct Grant {
-    pub(crate) role: String,
-    pub(crate) namespace: String,
-    pub(crate) coverage: Coverage,
+pub struct Grant {
+    pub role: String,
+    pub namespace: String,
+    pub coverage: Coverage,
     /// The role's users. `None` if the caller may not see them.
-    pub(crate) users: Option<Vec<String>>,
+    pub users: Option<Vec<String>>,
     /// The cluster's users who have the role in its namespace.
-    pub(crate) guests: Vec<String>,
+    pub guests: Vec<String>,
     /// Claims of the identity provider that give the role, such as `groups=platform`.
-    pub(crate) claims: Vec<String>,
+    pub claims: Vec<String>,
 }
 
 /// Whether a user may do something, and why.
@@ -32,7 +32,7 @@ pub struct Verdict {
 }
 
 impl Auth<'_> {
-    pub(crate) async fn check_access(
+    pub async fn check_access(
         self,
         context: &Context,
         user: Option<&str>,
@@ -75,11 +75,7 @@ impl Auth<'_> {
 
     /// Lists the roles and users that have all or part of a right. This is for root, except that `doctor` must be able
     /// to list the operators.
-    pub(crate) async fn list_grants(
-        self,
-        context: &Context,
-        demand: &RequiredRights,
-    ) -> Result<Answer<Vec<Grant>>, Failure> {
+    pub async fn list_grants(self, context: &Context, demand: &RequiredRights) -> Result<Answer<Vec<Grant>>, Failure> {
         let (header, view) = self.core.read_view(context, ReadOptions::default()).await?;
         let required = if demand.needs == [Need::Operate] {
             RequiredRights::for_on_call_role()

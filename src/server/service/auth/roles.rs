@@ -4,21 +4,21 @@
 //! applies only to that revision, so concurrent changes cannot undo each other. It must not know JSON.
 
 use super::reject_auth;
-use crate::machine::{View, levels};
-use crate::model::auth::ON_CALL;
-use crate::model::auth::rule::{READ_MASKED, Rule, list_rules};
-use crate::model::log::AuthCommand;
-use crate::model::{
+use crate::{Answer, Context, ReadOptions, Roles};
+use std::collections::BTreeMap;
+use tenure_machine::{View, levels};
+use tenure_model::auth::ON_CALL;
+use tenure_model::auth::rule::{READ_MASKED, Rule, list_rules};
+use tenure_model::log::AuthCommand;
+use tenure_model::{
     Access, AuthRefusal, BuiltinRole, Caller, Failure, KeyRange, Need, Permission, ROOT, Rejection, Why,
 };
-use crate::service::{Answer, Context, ReadOptions, Roles};
-use std::collections::BTreeMap;
 
 #[derive(Debug, Clone)]
-pub(crate) struct RoleEdit {
-    pub(crate) grant: Vec<Permission>,
-    pub(crate) revoke: Vec<Permission>,
-    pub(crate) new_name: Option<String>,
+pub struct RoleEdit {
+    pub grant: Vec<Permission>,
+    pub revoke: Vec<Permission>,
+    pub new_name: Option<String>,
 }
 
 /// A role as an administrator sees it.
@@ -39,7 +39,7 @@ pub struct StoredRole {
 
 /// Lets one change of roles be planned at a time on this member.
 #[derive(Debug, Default)]
-pub(in crate::service) struct PlanLock(tokio::sync::Mutex<()>);
+pub(crate) struct PlanLock(tokio::sync::Mutex<()>);
 
 impl Roles<'_> {
     pub async fn list_names(self, context: &Context) -> Result<Answer<Vec<String>>, Failure> {
@@ -65,7 +65,7 @@ impl Roles<'_> {
     /// Lists a role's permissions for its holders and for root. For `root`, which has all permissions, it returns
     /// `None` only if a role named `root` was added, and otherwise fails with `RoleNotFound` (see
     /// `View::role_permissions`).
-    pub(crate) async fn list_permissions(
+    pub async fn list_permissions(
         self,
         context: &Context,
         name: &str,
@@ -74,16 +74,16 @@ impl Roles<'_> {
     }
 
     /// Lists what these roles allow, as far as this member knows.
-    pub(crate) fn list_rules(self, roles: &[String]) -> impl Iterator<Item = Rule> {
+    pub fn list_rules(self, roles: &[String]) -> impl Iterator<Item = Rule> {
         let view = self.core.view();
         roles.iter().filter_map(move |role| view.find_role_rules(role)).flatten()
     }
 
-    pub(crate) fn list_caller_roles(self, caller: &Caller) -> Vec<String> {
+    pub fn list_caller_roles(self, caller: &Caller) -> Vec<String> {
         self.core.view().list_caller_roles(caller)
     }
 
-    pub(crate) fn is_builtin(self, name: &str) -> bool {
+    pub fn is_builtin(self, name: &str) -> bool {
         self.core.view().is_builtin_role(name)
     }
 
@@ -130,12 +130,7 @@ impl Roles<'_> {
     }
 
     /// Grants and revokes single rights, and renames the role for all its users.
-    pub(crate) async fn edit(
-        self,
-        context: &Context,
-        name: &str,
-        edit: &RoleEdit,
-    ) -> Result<Answer<RoleInfo>, Failure> {
+    pub async fn edit(self, context: &Context, name: &str, edit: &RoleEdit) -> Result<Answer<RoleInfo>, Failure> {
         let new_name = edit.new_name.as_deref().unwrap_or(name);
         let plan = |view: &View| {
             if let Some(builtin) = [name, new_name].into_iter().find(|name| view.is_builtin_role(name)) {
@@ -256,7 +251,7 @@ fn read_role_info(view: &View, caller: &Caller, name: String) -> Result<RoleInfo
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::auth::rule::{Action, Target};
+    use tenure_model::auth::rule::{Action, Target};
 
     #[test]
     fn masked_right_is_granted_only_from_its_level_on() {

@@ -5,10 +5,10 @@
 //! only once it can be read.
 
 use super::open_tokens::check_open_tokens;
-use crate::model::log::{AuthCommand, Command};
-use crate::model::{NamespaceId, TokenHash};
-use crate::service::{Context, Service};
+use crate::{Context, Service};
 use std::time::Duration;
+use tenure_model::log::{AuthCommand, Command};
+use tenure_model::{NamespaceId, TokenHash};
 
 /// How often the leader checks for expired tokens.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);

@@ -7,17 +7,17 @@ use super::jwt::{self, Bearer};
 use super::open_tokens::OpenTokens;
 use super::password::random_bytes;
 use super::{AUTHENTICATE_TIMEOUT, reject_auth};
-use crate::machine::{NamedTokenInfo, TokenInfo, TokenLife};
-use crate::model::log::{AuthCommand, Command};
-use crate::model::namespace::DEFAULT_NAME;
-use crate::model::{Account, AuthRefusal, Caller, Failure, NamedTokenId, NamespaceId, TokenHash, limits, to_millis};
-use crate::service::{Answer, Context, ReadOptions, Tokens};
+use crate::{Answer, Context, ReadOptions, Tokens};
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use parking_lot::Mutex;
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
+use tenure_machine::{NamedTokenInfo, TokenInfo, TokenLife};
+use tenure_model::log::{AuthCommand, Command};
+use tenure_model::namespace::DEFAULT_NAME;
+use tenure_model::{Account, AuthRefusal, Caller, Failure, NamedTokenId, NamespaceId, TokenHash, limits, to_millis};
 use tokio::sync::Notify;
 
 /// How often the use of a named token or an account is recorded, so that unused ones can be found.
@@ -31,7 +31,7 @@ pub struct Token(pub(super) String);
 
 impl Token {
     #[must_use]
-    pub(crate) fn into_text(self) -> String {
+    pub fn into_text(self) -> String {
         self.0
     }
 
@@ -47,9 +47,9 @@ impl std::fmt::Debug for Token {
 }
 
 #[derive(Debug)]
-pub(in crate::service) struct TokenState {
+pub(crate) struct TokenState {
     /// How long a token stays valid after its last use.
-    pub(in crate::service) idle_ttl: Duration,
+    pub(crate) idle_ttl: Duration,
     /// The last applied log time, and the monotonic time at which it was seen.
     pub(super) log_time: Mutex<(u64, Duration)>,
     /// Tokens waiting to be renewed, with their namespaces.
@@ -63,7 +63,7 @@ pub(in crate::service) struct TokenState {
 }
 
 impl TokenState {
-    pub(in crate::service) fn new(promised: Duration, now: Duration) -> Self {
+    pub(crate) fn new(promised: Duration, now: Duration) -> Self {
         Self {
             idle_ttl: promised,
             log_time: Mutex::new((0, now)),
@@ -112,7 +112,7 @@ pub fn locate_token(token: &str) -> Option<(NamedTokenId, &str)> {
 
 /// The identity that a named token acts as.
 #[derive(Debug, Clone)]
-pub(crate) enum KeyHolder {
+pub enum KeyHolder {
     User(String),
     /// A new user with these roles, named after the token and without a password.
     Roles(Vec<String>),
@@ -124,12 +124,12 @@ pub(super) fn format_token(namespace: &str, secret: &str) -> String {
 }
 
 impl Tokens<'_> {
-    pub(crate) async fn list_named(self, context: &Context) -> Result<Answer<Vec<NamedTokenInfo>>, Failure> {
+    pub async fn list_named(self, context: &Context) -> Result<Answer<Vec<NamedTokenInfo>>, Failure> {
         self.core.read(context, ReadOptions::default(), |view| view.list_named_tokens(&context.caller)).await
     }
 
     /// Creates a named token for a program. Its text is returned only this once.
-    pub(crate) async fn create_named(
+    pub async fn create_named(
         self,
         context: &Context,
         name: String,
@@ -159,7 +159,7 @@ impl Tokens<'_> {
     }
 
     /// Revokes the named token with this id, or the login token.
-    pub(crate) async fn delete_named(self, context: &Context, id: NamedTokenId) -> Result<Answer<i64>, Failure> {
+    pub async fn delete_named(self, context: &Context, id: NamedTokenId) -> Result<Answer<i64>, Failure> {
         self.core.read_barrier(context).await?;
         let change = match self.core.view().find_login_token_hash(id) {
             Some(hash) => AuthCommand::TokenEnd { hash },

@@ -5,10 +5,10 @@
 
 use super::plan::MEMBERS_MIN;
 use super::steps::STEP_TIMEOUT;
-use crate::model::group::autopilot::{AutopilotCommand, AutopilotMode, AutopilotPatch, Departure};
-use crate::model::{Failure, Rejection};
-use crate::service::{Autopilot, Context};
+use crate::{Autopilot, Context};
 use std::time::Duration;
+use tenure_model::group::autopilot::{AutopilotCommand, AutopilotMode, AutopilotPatch, Departure};
+use tenure_model::{Failure, Rejection};
 
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
 
@@ -36,7 +36,7 @@ impl Autopilot<'_> {
 
     /// Turns autopilot on in a cluster that this member has created, unless an operator has turned it on or off first.
     /// Returns once either is committed.
-    pub(crate) async fn turn_on_in_new_cluster(self) {
+    pub async fn turn_on_in_new_cluster(self) {
         self.service.settings().wait_for_baseline_level().await;
         while self.propose(AutopilotCommand::TurnOnUnlessChosen, STEP_TIMEOUT).await.is_err() {
             tokio::time::sleep(RETRY_PAUSE).await;
@@ -80,7 +80,7 @@ impl Autopilot<'_> {
 
     /// # Errors
     /// If there is no such member.
-    pub(crate) async fn cancel_drain(self, context: &Context, id_or_name: &str) -> Result<(), Failure> {
+    pub async fn cancel_drain(self, context: &Context, id_or_name: &str) -> Result<(), Failure> {
         let (member, _) = self.find_drainable(context, id_or_name).await?;
         if !self.read_table().departures.contains_key(&member) {
             return Ok(());
@@ -101,7 +101,7 @@ impl Autopilot<'_> {
     }
 
     /// Whether an operator has asked for this member to be drained and then removed.
-    pub(crate) fn is_leaving(self) -> bool {
+    pub fn is_leaving(self) -> bool {
         self.read_table().departures.get(&self.core.member().id) == Some(&Departure::Leaving)
     }
 }

@@ -1,9 +1,9 @@
 //! The state of the cluster that autopilot decides by. It must not know how the facts are collected.
 
-use crate::model::group::GroupId;
-use crate::model::group::autopilot::{AutopilotSettings, Departure};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
+use tenure_model::group::GroupId;
+use tenure_model::group::autopilot::{AutopilotSettings, Departure};
 
 #[derive(Debug, Clone, Default)]
 pub(super) struct ClusterFacts {
@@ -19,7 +19,7 @@ pub(super) struct ClusterFacts {
 
 /// Ordered from worst to best.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(crate) enum MemberHealth {
+pub enum MemberHealth {
     /// It has been silent for `dead_after`.
     #[default]
     Dead,
@@ -32,7 +32,7 @@ pub(crate) enum MemberHealth {
 }
 
 impl MemberHealth {
-    pub(crate) fn name(self) -> &'static str {
+    pub fn name(self) -> &'static str {
         match self {
             Self::Dead => "dead",
             Self::Down => "down",

@@ -19,14 +19,14 @@ mod steps;
 pub use admin::DrainOptions;
 pub use rejoin::Readmission;
 pub use status::AutopilotStatus;
-pub(crate) use status::{MemberStatus, StepDescription};
+pub use status::{MemberStatus, StepDescription};
 
 use super::Autopilot;
-use crate::model::Failure;
-use crate::model::group::GroupCommand;
-use crate::model::group::autopilot::{AutopilotCommand, AutopilotMode, AutopilotTable};
 use parking_lot::Mutex;
 use std::time::Duration;
+use tenure_model::Failure;
+use tenure_model::group::GroupCommand;
+use tenure_model::group::autopilot::{AutopilotCommand, AutopilotMode, AutopilotTable};
 
 #[derive(Debug, Default)]
 pub(super) struct AutopilotState {
@@ -42,12 +42,12 @@ impl Autopilot<'_> {
         self.core.group_table().autopilot.clone().unwrap_or_default()
     }
 
-    pub(crate) fn mode(self) -> AutopilotMode {
+    pub fn mode(self) -> AutopilotMode {
         self.core.group_table().autopilot_mode()
     }
 
     /// Returns what keeps autopilot from going on until an operator acts. It is empty unless this member leads.
-    pub(crate) fn list_blockers(self) -> Vec<String> {
+    pub fn list_blockers(self) -> Vec<String> {
         self.state.blockers.lock().clone()
     }
 

@@ -4,18 +4,18 @@
 //! clocks are used. It must not judge the facts.
 
 use super::facts::{ClusterFacts, GroupFacts, MemberFacts, MemberHealth};
-use crate::model::codec::Since;
-use crate::model::group::autopilot::{AutopilotSettings, AutopilotTable};
-use crate::model::group::{Group, GroupId, GroupTable, Stage};
-use crate::model::{Failure, Why, codec, to_millis};
-use crate::raft::MemberState;
-use crate::service::cluster::capacity::Resource;
-use crate::service::questions::{Question, ReportRequest};
-use crate::service::{Autopilot, Service};
+use crate::cluster::capacity::Resource;
+use crate::questions::{Question, ReportRequest};
+use crate::{Autopilot, Service};
 use futures_util::future::join_all;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
+use tenure_model::codec::Since;
+use tenure_model::group::autopilot::{AutopilotSettings, AutopilotTable};
+use tenure_model::group::{Group, GroupId, GroupTable, Stage};
+use tenure_model::{Failure, Why, codec, to_millis};
+use tenure_raft::MemberState;
 
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
 const BARRIER_TIMEOUT: Duration = Duration::from_secs(2);
@@ -37,7 +37,7 @@ pub(super) struct OwnHealth {
 
 /// What a member tells the leader.
 #[derive(Debug, Serialize, Deserialize)]
-pub(in crate::service) struct MemberReport {
+pub(crate) struct MemberReport {
     id: u64,
     version: String,
     zone: String,
@@ -157,7 +157,7 @@ impl Autopilot<'_> {
         }
     }
 
-    pub(in crate::service) fn build_own_report(self) -> MemberReport {
+    pub(crate) fn build_own_report(self) -> MemberReport {
         self.check_own_health();
         let find_led_term = |replica: Service| {
             let state = replica.core.parts().consensus.state();

@@ -4,12 +4,12 @@
 //! repeated after an interruption. The caller has checked the member's credentials. It must not change any vote.
 
 use super::facts::MemberHealth;
-use crate::model::Failure;
-use crate::model::group::autopilot::{AutopilotCommand, AutopilotMode, Departure};
-use crate::raft::{Change, Member};
-use crate::service::cluster::roster::DESCRIBE_TIMEOUT;
-use crate::service::{Autopilot, Context, PlantedBug};
+use crate::cluster::roster::DESCRIBE_TIMEOUT;
+use crate::{Autopilot, Context, PlantedBug};
 use std::time::Duration;
+use tenure_model::Failure;
+use tenure_model::group::autopilot::{AutopilotCommand, AutopilotMode, Departure};
+use tenure_raft::{Change, Member};
 
 const TIMEOUT: Duration = Duration::from_millis(2_500);
 

@@ -2,9 +2,9 @@
 //! a wait or a failure means.
 
 use super::plan::Wait;
-use crate::model::group::autopilot::AutopilotSettings;
 use std::collections::BTreeMap;
 use std::time::Duration;
+use tenure_model::group::autopilot::AutopilotSettings;
 
 /// After this many failures in a row, an operator is told.
 const FAILURES_MAX: u32 = 10;

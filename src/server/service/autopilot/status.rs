@@ -4,46 +4,46 @@
 
 use super::facts::{ClusterFacts, MemberFacts, MemberHealth};
 use super::plan::{Wait, plan_next_step};
-use crate::model::Failure;
-use crate::model::group::GroupId;
-use crate::model::group::autopilot::{AutopilotSettings, Departure, StepRecord};
-use crate::service::questions::Question;
-use crate::service::{Answer, Autopilot, Context};
+use crate::questions::Question;
+use crate::{Answer, Autopilot, Context};
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
+use tenure_model::Failure;
+use tenure_model::group::GroupId;
+use tenure_model::group::autopilot::{AutopilotSettings, Departure, StepRecord};
 
 /// While autopilot runs, the members' answers are always newer than this, so a request does not wait for them.
 const OBSERVATION_AGE_MAX: Duration = Duration::from_millis(3_500);
 
 #[derive(Debug, Serialize, Deserialize)]
 pub struct AutopilotStatus {
-    pub(crate) settings: AutopilotSettings,
-    pub(crate) next: Option<StepDescription>,
-    pub(crate) waits: Vec<Wait>,
+    pub settings: AutopilotSettings,
+    pub next: Option<StepDescription>,
+    pub waits: Vec<Wait>,
     /// Ordered by name.
-    pub(crate) members: Vec<MemberStatus>,
-    pub(crate) managed_groups: Vec<GroupId>,
+    pub members: Vec<MemberStatus>,
+    pub managed_groups: Vec<GroupId>,
     /// Newest first.
-    pub(crate) recent_steps: Vec<StepRecord>,
+    pub recent_steps: Vec<StepRecord>,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct StepDescription {
-    pub(crate) action: String,
-    pub(crate) text: String,
-    pub(crate) reason: String,
+pub struct StepDescription {
+    pub action: String,
+    pub text: String,
+    pub reason: String,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct MemberStatus {
-    pub(crate) id: u64,
-    pub(crate) name: String,
-    pub(crate) zone: String,
-    pub(crate) is_voter: bool,
-    pub(crate) health: MemberHealth,
-    pub(crate) departure: Option<Departure>,
-    pub(crate) groups: Vec<GroupId>,
-    pub(crate) leads: Vec<GroupId>,
+pub struct MemberStatus {
+    pub id: u64,
+    pub name: String,
+    pub zone: String,
+    pub is_voter: bool,
+    pub health: MemberHealth,
+    pub departure: Option<Departure>,
+    pub groups: Vec<GroupId>,
+    pub leads: Vec<GroupId>,
 }
 
 impl AutopilotStatus {
@@ -82,7 +82,7 @@ impl Autopilot<'_> {
         Ok(Answer::new(self.core.header(), status))
     }
 
-    pub(in crate::service) async fn describe_as_leader(self) -> Result<AutopilotStatus, Failure> {
+    pub(crate) async fn describe_as_leader(self) -> Result<AutopilotStatus, Failure> {
         let (facts, table) = self.collect_facts(OBSERVATION_AGE_MAX).await?;
         let mut plan = plan_next_step(&facts);
         // The rounds know which waits have lasted, and which steps keep failing.

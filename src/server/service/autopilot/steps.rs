@@ -5,14 +5,14 @@
 use super::facts::ClusterFacts;
 use super::plan::{Action, Step, plan_next_step};
 use super::setbacks::Setbacks;
-use crate::model::group::autopilot::{AutopilotCommand, AutopilotMode, AutopilotTable, StepRecord};
-use crate::model::group::{GROUP_0, GroupId};
-use crate::model::{Failure, Why, codec};
-use crate::raft::Change;
-use crate::service::Autopilot;
-use crate::service::questions::Question;
+use crate::Autopilot;
+use crate::questions::Question;
 use std::collections::BTreeMap;
 use std::time::Duration;
+use tenure_model::group::autopilot::{AutopilotCommand, AutopilotMode, AutopilotTable, StepRecord};
+use tenure_model::group::{GROUP_0, GroupId};
+use tenure_model::{Failure, Why, codec};
+use tenure_raft::Change;
 
 const IDLE_INTERVAL: Duration = Duration::from_secs(1);
 /// The pause after a step, and while a group is changing.
@@ -130,7 +130,7 @@ impl Autopilot<'_> {
     }
 
     /// Asks a group's leader to transfer the leadership to this member, and does not wait for it.
-    pub(in crate::service) fn request_leadership(self, group: GroupId) {
+    pub(crate) fn request_leadership(self, group: GroupId) {
         let Some(replica) = self.service.groups().find_running(group) else { return };
         let (consensus, to) = (replica.core.parts().consensus.clone(), Some(replica.core.raft_id()));
         replica.core.parts().tasks.spawn_until_stop("leadership request", async move {

@@ -3,13 +3,13 @@
 //! The member decides before it stages a backup. The command line asks the same question for a dry run, and before the
 //! first of several groups is restored. This module must not know where the facts come from.
 
-use crate::machine::{Machines, levels};
-use crate::model::NamespaceId;
-use crate::model::log::KeptPresent;
-use crate::raft::SavedNamespace;
-use crate::storage::snapshot::SnapshotMeta;
 use std::collections::BTreeMap;
 use std::fmt;
+use tenure_machine::{Machines, levels};
+use tenure_model::NamespaceId;
+use tenure_model::log::KeptPresent;
+use tenure_raft::SavedNamespace;
+use tenure_storage::snapshot::SnapshotMeta;
 
 /// What a backup holds.
 #[derive(Debug, Clone)]
@@ -28,7 +28,7 @@ pub struct BackupFacts {
 }
 
 impl BackupFacts {
-    pub(crate) fn new(meta: &SnapshotMeta, backup: &Machines) -> Self {
+    pub fn new(meta: &SnapshotMeta, backup: &Machines) -> Self {
         let view = backup.reader().view();
         let namespaces: BTreeMap<_, _> =
             view.namespaces().into_iter().map(|(name, id)| (name.to_string(), id)).collect();

@@ -5,18 +5,18 @@
 //! are stored.
 
 use super::idle_groups::GroupProgress;
-use crate::machine::View;
-use crate::model::backup_periods::{IdleNotices, Restorable, TimelineCoverage};
-use crate::model::group::{GROUP_0, GroupId};
-use crate::model::{Failure, KeyRange, NamespaceId, Rejection, Revision, Why, to_millis};
-use crate::service::questions::Question;
-use crate::service::{Answer, Context, ContinuousBackup, Point, ReadOptions};
+use crate::questions::Question;
+use crate::{Answer, Context, ContinuousBackup, Point, ReadOptions};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use std::fmt::Debug;
 use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
+use tenure_machine::View;
+use tenure_model::backup_periods::{IdleNotices, Restorable, TimelineCoverage};
+use tenure_model::group::{GROUP_0, GroupId};
+use tenure_model::{Failure, KeyRange, NamespaceId, Rejection, Revision, Why, to_millis};
 use tokio::sync::{Mutex, Semaphore, oneshot, watch};
 use tokio_util::sync::CancellationToken;
 
@@ -33,7 +33,7 @@ const REBUILD_BYTES_MAX: u64 = 128 << 20;
 const FREE_SPACE_DIVISOR: u64 = 4;
 
 /// Access to the backup location.
-pub(crate) trait BackupReader: Debug + Send + Sync {
+pub trait BackupReader: Debug + Send + Sync {
     fn settings(&self) -> &BackupSettings;
 
     /// Returns a name for this member's key that does not reveal it, once the key file can be read.
@@ -51,89 +51,89 @@ pub(crate) trait BackupReader: Debug + Send + Sync {
 
 /// What `tenure restore` needs to find this member's backups. It holds no credentials.
 #[derive(Debug)]
-pub(crate) struct BackupSettings {
-    pub(crate) location: String,
+pub struct BackupSettings {
+    pub location: String,
     /// The path of the key file, if backups are encrypted.
-    pub(crate) key_file: Option<String>,
+    pub key_file: Option<String>,
     /// The settings for images and retention that are not at their defaults, with their values.
-    pub(crate) retention_flags: Vec<(&'static str, String)>,
+    pub retention_flags: Vec<(&'static str, String)>,
 }
 
 #[derive(Debug, Clone)]
-pub(crate) struct BackupImage {
-    pub(crate) at_ms: u64,
-    pub(crate) bytes: u64,
-    pub(crate) is_verified: bool,
+pub struct BackupImage {
+    pub at_ms: u64,
+    pub bytes: u64,
+    pub is_verified: bool,
 }
 
 #[derive(Debug, Clone, Default)]
-pub(crate) struct BackupListing {
+pub struct BackupListing {
     /// The newest images, newest first.
-    pub(crate) images: Vec<BackupImage>,
-    pub(crate) coverage: TimelineCoverage,
+    pub images: Vec<BackupImage>,
+    pub coverage: TimelineCoverage,
     /// The version of the table of groups that the backups last recorded, and the log time of that.
-    pub(crate) layout_time: Option<(u64, u64)>,
+    pub layout_time: Option<(u64, u64)>,
 }
 
 #[derive(Debug)]
 pub struct BackupStatus {
-    pub(crate) images: Vec<BackupImage>,
+    pub images: Vec<BackupImage>,
     pub restorable: Restorable,
     /// The leader's alarm, or else why the location could not be listed.
-    pub(crate) warning: Option<String>,
+    pub warning: Option<String>,
 }
 
 #[derive(Debug)]
-pub(crate) struct RestoreDryRunJob {
+pub struct RestoreDryRunJob {
     /// The moment to rebuild. `None` selects the newest state.
-    pub(crate) at_ms: Option<u64>,
-    pub(crate) range: KeyRange,
+    pub at_ms: Option<u64>,
+    pub range: KeyRange,
     /// `None` for `default`.
-    pub(crate) namespace: Option<Arc<str>>,
-    pub(crate) namespace_id: NamespaceId,
+    pub namespace: Option<Arc<str>>,
+    pub namespace_id: NamespaceId,
     /// The namespace's group. `applied` is an index of its log.
-    pub(crate) group: GroupId,
-    pub(crate) timeline: u32,
+    pub group: GroupId,
+    pub timeline: u32,
     /// The namespace's current keys.
-    pub(crate) current: View,
-    pub(crate) applied: u64,
-    pub(crate) now_ms: u64,
-    pub(crate) bytes_max: u64,
-    pub(crate) cancelled: CancellationToken,
+    pub current: View,
+    pub applied: u64,
+    pub now_ms: u64,
+    pub bytes_max: u64,
+    pub cancelled: CancellationToken,
 }
 
 /// What a restore of keys would change.
 #[derive(Debug, Default)]
-pub(crate) struct RestoreDryRun {
+pub struct RestoreDryRun {
     /// The time with which a real restore gets the same state.
-    pub(crate) target_ms: u64,
+    pub target_ms: u64,
     /// The log time of the last entry in the rebuilt state.
-    pub(crate) at_ms: u64,
-    pub(crate) revision: Revision,
-    pub(crate) written: u64,
-    pub(crate) deleted: u64,
-    pub(crate) unchanged: u64,
-    pub(crate) skipped_leased: u64,
-    pub(crate) skipped_secrets: u64,
+    pub at_ms: u64,
+    pub revision: Revision,
+    pub written: u64,
+    pub deleted: u64,
+    pub unchanged: u64,
+    pub skipped_leased: u64,
+    pub skipped_secrets: u64,
     /// The first changes, in key order.
-    pub(crate) changes: Vec<RestoredKey>,
-    pub(crate) has_more: bool,
+    pub changes: Vec<RestoredKey>,
+    pub has_more: bool,
 }
 
 #[derive(Debug)]
-pub(crate) struct RestoredKey {
-    pub(crate) key: Bytes,
+pub struct RestoredKey {
+    pub key: Bytes,
     /// `None` if the key would be deleted.
-    pub(crate) restored: Option<Bytes>,
+    pub restored: Option<Bytes>,
     /// `None` if the key does not exist now.
-    pub(crate) current: Option<Bytes>,
-    pub(crate) is_truncated: bool,
+    pub current: Option<Bytes>,
+    pub is_truncated: bool,
     /// It may be secret only in the backup.
-    pub(crate) is_secret: bool,
+    pub is_secret: bool,
 }
 
 #[derive(Debug)]
-pub(crate) enum RestoreDryRunError {
+pub enum RestoreDryRunError {
     /// This member has no backup location.
     NotSetUp,
     NoImage,
@@ -162,7 +162,7 @@ struct CachedListing {
 }
 
 #[derive(Debug)]
-pub(in crate::service) struct ContinuousBackupState {
+pub(crate) struct ContinuousBackupState {
     reader: OnceLock<Arc<dyn BackupReader>>,
     /// The lock is held during a listing, so that concurrent requests share it.
     listing: Arc<Mutex<Option<CachedListing>>>,
@@ -186,12 +186,12 @@ impl Default for ContinuousBackupState {
 
 impl<'a> ContinuousBackup<'a> {
     /// Only the first call counts.
-    pub(crate) fn set_reader(self, reader: Arc<dyn BackupReader>) {
+    pub fn set_reader(self, reader: Arc<dyn BackupReader>) {
         self.state.reader.get_or_init(|| reader);
     }
 
     /// Returns `None` if this member has no backup location.
-    pub(crate) fn settings(self) -> Option<&'a BackupSettings> {
+    pub fn settings(self) -> Option<&'a BackupSettings> {
         self.state.reader.get().map(|reader| reader.settings())
     }
 
@@ -264,7 +264,7 @@ impl<'a> ContinuousBackup<'a> {
     ///
     /// # Errors
     /// If the point is a revision, because backups are searched by time.
-    pub(crate) fn resolve_time(self, point: Point) -> Result<u64, Rejection> {
+    pub fn resolve_time(self, point: Point) -> Result<u64, Rejection> {
         match point {
             Point::At(at_ms) => Ok(at_ms),
             Point::Ago(ago) => Ok(self.core.parts().clock.wall_ms().saturating_sub(to_millis(ago))),
@@ -276,7 +276,7 @@ impl<'a> ContinuousBackup<'a> {
 
     /// Rebuilds a moment from the backups, and compares its keys in `range` with the current ones. The caller must have
     /// been admitted to take backups, which reveal every key. Dropping the future cancels the work.
-    pub(crate) async fn dry_run_restore(
+    pub async fn dry_run_restore(
         self,
         context: &Context,
         at_ms: Option<u64>,

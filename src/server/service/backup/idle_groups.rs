@@ -7,16 +7,16 @@
 //! Invariant: this does not count as a write, so an idle cluster proposes nothing. It must not know how backups are
 //! written.
 
-use crate::model::backup_periods::{IdleNotice, IdleNotices};
-use crate::model::codec::Since;
-use crate::model::group::{GroupCommand, GroupId};
-use crate::model::log::Command;
-use crate::model::namespace::DEFAULT_ID;
-use crate::service::{Context, ContinuousBackup, Service};
+use crate::{Context, ContinuousBackup, Service};
 use futures_util::future::join_all;
 use serde::{Deserialize, Serialize};
 use std::sync::atomic::Ordering;
 use std::time::Duration;
+use tenure_model::backup_periods::{IdleNotice, IdleNotices};
+use tenure_model::codec::Since;
+use tenure_model::group::{GroupCommand, GroupId};
+use tenure_model::log::Command;
+use tenure_model::namespace::DEFAULT_ID;
 use tokio::sync::watch;
 
 /// Well below the ten seconds after which a group counts as behind.
@@ -27,8 +27,8 @@ const LOG_TIME_LAG_MAX_MS: u64 = 3_600_000;
 /// How far a group is, as its leader reports it.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 pub(crate) struct GroupProgress {
-    pub(in crate::service) group: GroupId,
-    pub(in crate::service) applied: u64,
+    pub(crate) group: GroupId,
+    pub(crate) applied: u64,
     /// The log time that the other groups must reach. It is not before the newest write to any of its namespaces.
     needed_ms: u64,
     /// Whether the log up to `applied` has been uploaded.
@@ -42,7 +42,7 @@ fn build_idle_notices(groups: &[GroupProgress], until_ms: u64) -> IdleNotices {
 }
 
 /// Runs on every member that has a backup location, until it is stopped.
-pub(crate) async fn run(service: Service) {
+pub async fn run(service: Service) {
     let mut previous_ms = 0;
     loop {
         tokio::time::sleep(INTERVAL).await;
@@ -71,11 +71,11 @@ pub(crate) async fn run(service: Service) {
 }
 
 impl ContinuousBackup<'_> {
-    pub(crate) fn record_chain_start(self, at_ms: u64) {
+    pub fn record_chain_start(self, at_ms: u64) {
         self.state.chain_start_ms.fetch_max(at_ms, Ordering::Relaxed);
     }
 
-    pub(crate) fn watch_idle_notices(self) -> watch::Receiver<IdleNotices> {
+    pub fn watch_idle_notices(self) -> watch::Receiver<IdleNotices> {
         self.state.idle_notices.subscribe()
     }
 
@@ -85,7 +85,7 @@ impl ContinuousBackup<'_> {
         all.filter(|replica| replica.core.is_leader()).collect()
     }
 
-    pub(in crate::service) fn list_own_progress(self) -> Vec<GroupProgress> {
+    pub(crate) fn list_own_progress(self) -> Vec<GroupProgress> {
         self.list_led_groups().iter().map(measure_progress).collect()
     }
 }

@@ -5,26 +5,26 @@
 //! `machine` decides how a restore changes the state.
 
 pub mod consent;
-pub(crate) mod continuous;
-pub(crate) mod idle_groups;
-pub(crate) mod policy;
+pub mod continuous;
+pub mod idle_groups;
+pub mod policy;
 
 use self::consent::{Accounts, Approval, BackupFacts, Consents, Refusal, TargetFacts};
 use super::questions::Question;
 use super::{Answer, Backups, Context, Service, SnapshotStream, fault_to_failure, mark_outcome_unknown};
-use crate::env::TaskSet;
-use crate::machine::{LeftOut, Machines, Stats};
-use crate::model::group::GroupId;
-use crate::model::log::{LeasePolicy, Restore, RestoreKind};
-use crate::model::namespace::DEFAULT_NAME;
-use crate::model::{Failure, Fault, NamespaceId, Need, Rejection, Revision, Why, codec};
-use crate::raft::SavedNamespace;
-use crate::storage::disk::is_disk_full_fault;
-use crate::storage::snapshot::{RawSnapshot, SnapshotId, SnapshotImport, SnapshotMeta};
 use bytes::Bytes;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
+use tenure_env::TaskSet;
+use tenure_machine::{LeftOut, Machines, Stats};
+use tenure_model::group::GroupId;
+use tenure_model::log::{LeasePolicy, Restore, RestoreKind};
+use tenure_model::namespace::DEFAULT_NAME;
+use tenure_model::{Failure, Fault, NamespaceId, Need, Rejection, Revision, Why, codec};
+use tenure_raft::SavedNamespace;
+use tenure_storage::disk::is_disk_full_fault;
+use tenure_storage::snapshot::{RawSnapshot, SnapshotId, SnapshotImport, SnapshotMeta};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 /// How long the members may take to switch to the backup once it is staged on all of them.
@@ -70,14 +70,14 @@ pub struct RestoreOptions {
 
 #[derive(Debug)]
 pub struct Restored {
-    pub(crate) revision: Revision,
+    pub revision: Revision,
     /// The log time of the backup's last write.
-    pub(crate) backup_ms: u64,
-    pub(crate) left_out: LeftOut,
+    pub backup_ms: u64,
+    pub left_out: LeftOut,
     /// The namespaces that got the backup's users and roles.
-    pub(crate) restored_accounts: Vec<String>,
+    pub restored_accounts: Vec<String>,
     /// Voters that did not get the backup. They fetch it when they are back.
-    pub(crate) missing: Vec<String>,
+    pub missing: Vec<String>,
 }
 
 #[derive(Debug)]
@@ -145,7 +145,7 @@ impl<'a> Backups<'a> {
     }
 
     /// Without `with_other_groups`, a snapshot of `default` only lists the namespaces that are not in group 0.
-    pub(crate) async fn take_snapshot_of_groups(
+    pub async fn take_snapshot_of_groups(
         self,
         context: &Context,
         with_other_groups: bool,
@@ -189,7 +189,7 @@ impl<'a> Backups<'a> {
         Ok(Answer::new(self.core.header_at(revision), body))
     }
 
-    pub(crate) fn count_whole_snapshots(self) -> u64 {
+    pub fn count_whole_snapshots(self) -> u64 {
         self.state.whole_snapshots.load(Ordering::Relaxed)
     }
 
@@ -223,7 +223,7 @@ impl<'a> Backups<'a> {
 
     /// Refuses to go on with an upload if the disk is low, or if no backup within the namespace's limits can be so large. The cluster's root may
     /// restore a namespace from a file of the whole cluster.
-    pub(crate) fn check_upload_size(self, context: &Context, bytes: u64) -> Result<(), Failure> {
+    pub fn check_upload_size(self, context: &Context, bytes: u64) -> Result<(), Failure> {
         self.service.disk().ensure_not_low()?;
         let Stats { quota_bytes, used_bytes, .. } = self.core.view().stats();
         let bytes_max = quota_bytes.max(used_bytes).saturating_mul(FILE_QUOTA_FACTOR).saturating_add(FILE_EXTRA_BYTES);

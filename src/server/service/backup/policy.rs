@@ -4,17 +4,17 @@
 //! the key takes all members, so one that was started with the wrong settings cannot do it. It must not know how backups
 //! are written.
 
-use crate::model::Failure;
-use crate::model::backup_policy::{BackupPolicy, describe_wrong_key};
-use crate::model::group::GroupCommand;
-use crate::service::{Context, ContinuousBackup, PlantedBug, Service};
+use crate::{Context, ContinuousBackup, PlantedBug, Service};
 use std::time::Duration;
+use tenure_model::Failure;
+use tenure_model::backup_policy::{BackupPolicy, describe_wrong_key};
+use tenure_model::group::GroupCommand;
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 const PROPOSE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Runs on every member until it is stopped.
-pub(crate) async fn run(service: Service) {
+pub async fn run(service: Service) {
     service.settings().wait_for_baseline_level().await;
     let mut logged = None;
     loop {
@@ -71,7 +71,7 @@ fn only_adds(own: Option<&BackupPolicy>, recorded: Option<&BackupPolicy>) -> boo
 }
 
 impl ContinuousBackup<'_> {
-    pub(in crate::service) fn own_policy(self) -> Option<BackupPolicy> {
+    pub(crate) fn own_policy(self) -> Option<BackupPolicy> {
         self.settings().map(|settings| BackupPolicy {
             location: settings.location.trim_end_matches('/').to_owned(),
             is_encrypted: settings.key_file.is_some(),
@@ -84,7 +84,7 @@ impl ContinuousBackup<'_> {
     }
 
     /// Says why the cluster's backups lack the writes of a group that this member leads.
-    pub(in crate::service) fn describe_shortfall(self) -> Option<String> {
+    pub(crate) fn describe_shortfall(self) -> Option<String> {
         let recorded = self.recorded_policy()?;
         let BackupPolicy { location, is_encrypted, .. } = &recorded;
         Some(match self.own_policy() {
@@ -105,7 +105,7 @@ impl ContinuousBackup<'_> {
     }
 
     /// Returns the backup settings that a new member needs, as flags with their values.
-    pub(crate) fn list_flags_for_new_member(self) -> Vec<(&'static str, String)> {
+    pub fn list_flags_for_new_member(self) -> Vec<(&'static str, String)> {
         let Some(policy) = self.recorded_policy().or_else(|| self.own_policy()) else { return Vec::new() };
         let own = self.settings();
         // Only a member with the setting knows where the key file is.

@@ -7,12 +7,12 @@
 use super::queue::{QueueHead, read_semaphore_limit};
 use super::queue_position::{Confirmed, QueuedClaim, SavedClaim};
 use super::{Claim, ClaimRequest, Hold, Session, txns};
-use crate::machine::View;
-use crate::model::log::{Reply, Txn, TxnReply};
-use crate::model::{ClaimKind, ClaimName, Failure, Idempotency, LeaseId, Outcome, Rejection, Why, to_millis};
-use crate::service::{Answer, Claims, Context, Header, mark_outcome_unknown};
-use crate::telemetry::Metrics;
+use crate::{Answer, Claims, Context, Header, mark_outcome_unknown};
 use std::time::Duration;
+use tenure_machine::View;
+use tenure_model::log::{Reply, Txn, TxnReply};
+use tenure_model::{ClaimKind, ClaimName, Failure, Idempotency, LeaseId, Outcome, Rejection, Why, to_millis};
+use tenure_telemetry::Metrics;
 use tokio::sync::oneshot;
 
 /// The outcome of a request for a claim.
@@ -88,7 +88,7 @@ impl Claims<'_> {
     }
 
     /// Like `acquire`, but continues with the claim in `known`, or else records the new claim there.
-    pub(crate) async fn acquire_or_resume(
+    pub async fn acquire_or_resume(
         self,
         context: &Context,
         request: ClaimRequest,
@@ -185,7 +185,7 @@ impl Claims<'_> {
     }
 
     /// Like `hold`, but continues with the claim in `known`, or else records the new claim there.
-    pub(crate) async fn hold_or_resume(
+    pub async fn hold_or_resume(
         self,
         context: &Context,
         request: ClaimRequest,
@@ -396,7 +396,7 @@ impl Claims<'_> {
     }
 
     /// Runs `work` to completion even if the client disconnects.
-    pub(in crate::service) async fn run_detached<T: Send + 'static>(
+    pub(crate) async fn run_detached<T: Send + 'static>(
         self,
         work: impl Future<Output = Result<T, Failure>> + Send + 'static,
     ) -> Result<T, Failure> {

@@ -2,11 +2,11 @@
 
 use super::id::resolve_lease;
 use super::{Claim, ClaimQueue, txns};
-use crate::model::{ClaimKind, ClaimName, Failure, Idempotency, LeaseId, Rejection, Revision};
-use crate::service::{Answer, Claims, Context, ReadOptions, Service};
-use crate::watch::{Kinds, WatchSpec, Watcher};
+use crate::{Answer, Claims, Context, ReadOptions, Service};
 use bytes::Bytes;
 use std::time::Duration;
+use tenure_model::{ClaimKind, ClaimName, Failure, Idempotency, LeaseId, Rejection, Revision};
+use tenure_watch::{Kinds, WatchSpec, Watcher};
 
 /// An election's leader, and the revision at which it was read.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -70,7 +70,7 @@ impl Claims<'_> {
     }
 
     /// Lists the candidates once the leader's token differs from `known`, or after `wait`.
-    pub(crate) async fn wait_for_new_leader(
+    pub async fn wait_for_new_leader(
         self,
         context: &Context,
         read: ReadOptions,
@@ -119,7 +119,7 @@ impl Claims<'_> {
 
 impl Observer {
     /// Returns the current leader on the first call, and after that waits for a change. Cancel safe.
-    pub(crate) async fn next(&mut self) -> Result<Leader, Failure> {
+    pub async fn next(&mut self) -> Result<Leader, Failure> {
         loop {
             let view = self.service.core.view();
             let head = self.service.claim().read_head(&view, &self.context.caller, &self.of)?;
@@ -135,7 +135,7 @@ impl Observer {
 
     /// Returns the newest revision that this member has applied, for use in a bookmark.
     #[must_use]
-    pub(crate) fn revision(&self) -> Revision {
+    pub fn revision(&self) -> Revision {
         self.service.core.view().revision()
     }
 }

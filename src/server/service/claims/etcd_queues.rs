@@ -8,17 +8,17 @@
 
 use super::txns::build_put;
 use super::{SavedClaim, txns};
-use crate::machine::{QueueOrder, View};
-use crate::model::claim::check_etcd_name;
-use crate::model::log::{Op, OpReply, Reply, Txn};
-use crate::model::{
+use crate::{Answer, Context, Header, LeaseGrant, Queues, Service, mark_outcome_unknown};
+use bytes::Bytes;
+use std::time::Duration;
+use tenure_machine::{QueueOrder, View};
+use tenure_model::claim::check_etcd_name;
+use tenure_model::log::{Op, OpReply, Reply, Txn};
+use tenure_model::{
     ClaimKind, ClaimName, Compare, CompareOp, CompareTarget, Failure, KeyRange, KeyValue, LeaseChoice, LeaseId, Need,
     RangeOp, Rejection, Revision, Why,
 };
-use crate::service::{Answer, Context, Header, LeaseGrant, Queues, Service, mark_outcome_unknown};
-use crate::watch::{Kinds, WatchSpec, Watcher};
-use bytes::Bytes;
-use std::time::Duration;
+use tenure_watch::{Kinds, WatchSpec, Watcher};
 
 /// The timeout for withdrawing the entry of an abandoned call. After that, it expires with its lease.
 const WITHDRAWAL_TIMEOUT: Duration = Duration::from_secs(5);
@@ -105,7 +105,7 @@ impl Queues<'_> {
     }
 
     /// Like `enter`, but continues with the entry in `known`, or else records the new entry there.
-    pub(crate) async fn enter_or_resume(
+    pub async fn enter_or_resume(
         self,
         context: &Context,
         request: QueueRequest,
@@ -262,12 +262,7 @@ impl Queues<'_> {
     }
 
     /// Writes a new value into an entry. Returns false if the entry is gone.
-    pub(crate) async fn set_value(
-        self,
-        context: &Context,
-        entry: &QueueEntry,
-        value: Bytes,
-    ) -> Result<Answer<bool>, Failure> {
+    pub async fn set_value(self, context: &Context, entry: &QueueEntry, value: Bytes) -> Result<Answer<bool>, Failure> {
         let lease = if entry.lease == 0 { LeaseChoice::Keep } else { LeaseChoice::Attach(entry.lease) };
         let success = vec![build_put(&entry.key, value, lease)];
         self.run_txn(
@@ -288,7 +283,7 @@ impl Queues<'_> {
         Ok(Answer { header, body: reply.succeeded, replayed })
     }
 
-    pub(crate) async fn get_first(self, context: &Context, name: Bytes) -> Result<Answer<Option<KeyValue>>, Failure> {
+    pub async fn get_first(self, context: &Context, name: Bytes) -> Result<Answer<Option<KeyValue>>, Failure> {
         check_etcd_name(&name)?;
         self.core.read_barrier(context).await?;
         let (view, range) = (self.core.view(), queue_key_range(&name));
@@ -338,7 +333,7 @@ impl QueueObserver {
     ///
     /// # Errors
     /// This member is shutting down, or the read fails.
-    pub(crate) async fn next(&mut self) -> Result<(Header, KeyValue), Failure> {
+    pub async fn next(&mut self) -> Result<(Header, KeyValue), Failure> {
         if self.last_reported.is_none() {
             self.service.core.ensure_rights_are_usable(&self.context).await?;
         }

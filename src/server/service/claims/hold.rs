@@ -7,9 +7,9 @@
 use super::Claim;
 use super::queue::QueueHead;
 use super::queue_position::QueuedClaim;
-use crate::model::{Failure, Why};
-use crate::net::ClientProbe;
 use std::time::Duration;
+use tenure_model::{Failure, Why};
+use tenure_net::ClientProbe;
 
 const RENEW_RETRY_DELAY: Duration = Duration::from_millis(200);
 /// How often a stream reports the status of its claim.
@@ -64,12 +64,12 @@ impl Hold {
     }
 
     /// Returns the probe that must get an answer from the client before each renewal.
-    pub(crate) fn client_probe(&self) -> ClientProbe {
+    pub fn client_probe(&self) -> ClientProbe {
         self.probe.clone()
     }
 
     /// The TTL of the claim's own lease, which this stream renews.
-    pub(crate) fn own_ttl(&self) -> Option<Duration> {
+    pub fn own_ttl(&self) -> Option<Duration> {
         self.queued.own_ttl_ms.map(Duration::from_millis)
     }
 

@@ -7,8 +7,8 @@
 //! Invariant: a claim has one of these two leases at a time, and keeps it until it ends. This module must not know how
 //! ids are written in requests.
 
-use crate::machine::View;
-use crate::model::{ClaimName, LeaseId, Revision};
+use tenure_machine::View;
+use tenure_model::{ClaimName, LeaseId, Revision};
 
 /// Returns the lease of the claim with this id. If there is no such claim, returns the lease of the last one that
 /// history remembers, or else `id`.

@@ -23,15 +23,15 @@ pub(super) mod txns;
 
 pub use acquire::Acquired;
 pub use election::Leader;
-pub(crate) use election::Observer;
+pub use election::Observer;
 pub use hold::Hold;
-pub(crate) use hold::HoldStep;
-pub(crate) use put::{ClaimPut, ClaimPutResult};
-pub(crate) use queue::ClaimList;
-pub(crate) use queue_position::SavedClaim;
+pub use hold::HoldStep;
+pub use put::{ClaimPut, ClaimPutResult};
+pub use queue::ClaimList;
+pub use queue_position::SavedClaim;
 
-use crate::model::{ClaimName, LeaseId, LeaseLabel, Revision};
 use bytes::Bytes;
+use tenure_model::{ClaimName, LeaseId, LeaseLabel, Revision};
 
 /// The lease to attach a claim to.
 #[derive(Debug, Clone)]
@@ -76,7 +76,7 @@ pub struct Claim {
 
 /// All claims on a name, holders first.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct ClaimQueue {
+pub struct ClaimQueue {
     pub of: ClaimName,
     /// A semaphore's limit. `None` if it has not been set.
     pub limit: Option<u64>,
@@ -85,16 +85,16 @@ pub(crate) struct ClaimQueue {
 }
 
 impl ClaimQueue {
-    pub(crate) fn holders(&self) -> impl Iterator<Item = &Claim> {
+    pub fn holders(&self) -> impl Iterator<Item = &Claim> {
         self.claims.iter().take_while(|claim| claim.held)
     }
 
-    pub(crate) fn waiters(&self) -> impl Iterator<Item = &Claim> {
+    pub fn waiters(&self) -> impl Iterator<Item = &Claim> {
         self.claims.iter().skip_while(|claim| claim.held)
     }
 
     #[must_use]
-    pub(crate) fn find(&self, lease: LeaseId) -> Option<&Claim> {
+    pub fn find(&self, lease: LeaseId) -> Option<&Claim> {
         self.claims.iter().find(|claim| claim.lease == lease)
     }
 }

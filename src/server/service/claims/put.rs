@@ -11,39 +11,39 @@ use super::acquire::{ClaimProposal, Submitted, missing_claim_error};
 use super::id::{find_token, resolve_lease};
 use super::queue_position::{Confirmed, QueuedClaim};
 use super::{Claim, ClaimRequest, Session, txns};
-use crate::machine::{View, levels};
-use crate::model::log::ReleasedAfter;
-use crate::model::{Failure, LeaseId, Rejection, Revision, to_millis};
-use crate::service::{Answer, Claims, Context, mark_outcome_unknown};
+use crate::{Answer, Claims, Context, mark_outcome_unknown};
 use bytes::Bytes;
 use std::time::Duration;
+use tenure_machine::{View, levels};
+use tenure_model::log::ReleasedAfter;
+use tenure_model::{Failure, LeaseId, Rejection, Revision, to_millis};
 
 /// How many times to try if the lease keeps appearing or ending between the look and the write.
 const ENQUEUE_ATTEMPTS: u32 = 4;
 
 #[derive(Debug, Clone)]
-pub(crate) struct ClaimPut {
+pub struct ClaimPut {
     /// The claim to create if there is none. Its session describes the lease to grant if there is none.
-    pub(crate) request: ClaimRequest,
-    pub(crate) lease: LeaseId,
+    pub request: ClaimRequest,
+    pub lease: LeaseId,
     /// The client named `lease` itself, so it may be in use for something else. Otherwise it is derived from the name.
-    pub(crate) is_lease_id: bool,
+    pub is_lease_id: bool,
     /// The TTL that the client counts on, if it gave one.
-    pub(crate) ttl_ms: Option<u64>,
+    pub ttl_ms: Option<u64>,
     /// The client gave a candidate's value. Otherwise an existing candidate keeps its own.
-    pub(crate) has_value: bool,
+    pub has_value: bool,
     /// The token of the claim that the client believes it holds.
-    pub(crate) token: Option<Revision>,
-    pub(crate) wait: Duration,
+    pub token: Option<Revision>,
+    pub wait: Duration,
     /// The client never uses this id again, so a call that finds the claim ended is a delayed one.
-    pub(crate) is_once: bool,
+    pub is_once: bool,
 }
 
 #[derive(Debug, Clone)]
-pub(crate) struct ClaimPutResult {
-    pub(crate) claim: Claim,
+pub struct ClaimPutResult {
+    pub claim: Claim,
     /// How long the call waited before the renewal that the claim's TTL counts from.
-    pub(crate) waited_ms: u64,
+    pub waited_ms: u64,
 }
 
 /// How one attempt finds or creates the claim, judging by this member's state.
@@ -65,7 +65,7 @@ impl Claims<'_> {
     /// # Errors
     /// `LeaseNotFound` or `ClaimNotFound` if the claim with `put.token` has ended, or if the claim ended during the
     /// wait.
-    pub(crate) async fn put(self, context: &Context, put: ClaimPut) -> Result<Option<Answer<ClaimPutResult>>, Failure> {
+    pub async fn put(self, context: &Context, put: ClaimPut) -> Result<Option<Answer<ClaimPutResult>>, Failure> {
         context.trail.iter().for_each(|trail| trail.mark_polling());
         if let Some(token) = put.token {
             return self.renew_held(context, &put, token).await.map(Some);

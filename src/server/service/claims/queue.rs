@@ -1,19 +1,19 @@
 //! Reading queues of claims.
 
 use super::{Claim, ClaimQueue};
-use crate::machine::{QueueOrder, QueuedKey, View};
-use crate::model::claim::{count_holders, count_holders_by_permits, parse_permits};
-use crate::model::{
+use crate::core::Namespace;
+use crate::{Answer, Claims, Context, ReadOptions};
+use bytes::Bytes;
+use std::collections::VecDeque;
+use tenure_machine::{QueueOrder, QueuedKey, View};
+use tenure_model::claim::{count_holders, count_holders_by_permits, parse_permits};
+use tenure_model::{
     Caller, ClaimKind, ClaimName, Delimiter, Failure, KeyRange, KeyValue, LeaseId, ListOp, RangeOp, RangeSort,
     Rejection, Revision,
 };
-use crate::service::core::Namespace;
-use crate::service::{Answer, Claims, Context, ReadOptions};
-use bytes::Bytes;
-use std::collections::VecDeque;
 
 #[derive(Debug, Clone)]
-pub(crate) struct ClaimList {
+pub struct ClaimList {
     pub kind: ClaimKind,
     pub name_prefix: String,
     pub limit: u64,
@@ -22,7 +22,7 @@ pub(crate) struct ClaimList {
 }
 
 #[derive(Debug, Clone)]
-pub(crate) struct ClaimPage {
+pub struct ClaimPage {
     pub items: Vec<ClaimQueue>,
     pub next: Option<Bytes>,
 }
@@ -42,7 +42,7 @@ pub(super) enum ClaimStatus {
 }
 
 impl Claims<'_> {
-    pub(crate) async fn get_queue(
+    pub async fn get_queue(
         self,
         context: &Context,
         read: ReadOptions,
@@ -54,7 +54,7 @@ impl Claims<'_> {
 
     /// Lists queues by name. Locks and elections without claims are left out. A semaphore is listed while its limit is
     /// stored.
-    pub(crate) async fn list_queues(
+    pub async fn list_queues(
         self,
         context: &Context,
         read: ReadOptions,
@@ -160,7 +160,7 @@ impl Claims<'_> {
     }
 
     /// Calls `read` with the order of the keys under the prefix `range` at `revision`.
-    pub(in crate::service) fn with_queue_order<T>(
+    pub(crate) fn with_queue_order<T>(
         self,
         view: &View,
         caller: &Caller,

@@ -2,11 +2,11 @@
 //!
 //! Invariant: answers do not depend on what is cached. It must not know what a queue is for.
 
-use crate::machine::{QueueOrder, Reader, View};
-use crate::model::{Caller, Failure, KeyRange, Need, Revision};
 use bytes::Bytes;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
+use tenure_machine::{QueueOrder, Reader, View};
+use tenure_model::{Caller, Failure, KeyRange, Need, Revision};
 
 /// Shorter queues are cheap to sort each time.
 const CACHED_LENGTH_MIN: u64 = 16;
@@ -15,7 +15,7 @@ const CACHED_QUEUES_MAX: usize = 256;
 
 /// One namespace's cached queues, by their prefix.
 #[derive(Debug, Default)]
-pub(in crate::service) struct QueueOrders(Mutex<BTreeMap<Bytes, QueueOrder>>);
+pub(crate) struct QueueOrders(Mutex<BTreeMap<Bytes, QueueOrder>>);
 
 impl QueueOrders {
     /// Calls `read` with the order of the keys under the prefix `range` at `revision`.

@@ -6,14 +6,14 @@
 
 use super::queue::{ClaimStatus, QueueHead, claim_gone_error};
 use super::{Claim, txns};
-use crate::machine::View;
-use crate::model::{Caller, ClaimName, Failure, Fence, KeyRange, LeaseId, Rejection, Revision, Why, limits};
-use crate::service::{Claims, Context, Header, Service};
-use crate::storage::mutant::PlantedBug;
-use crate::watch::{Hub, KeyWait, Kinds, WatchSpec, Watcher};
+use crate::{Claims, Context, Header, Service};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
+use tenure_machine::View;
+use tenure_model::{Caller, ClaimName, Failure, Fence, KeyRange, LeaseId, Rejection, Revision, Why, limits};
+use tenure_storage::mutant::PlantedBug;
+use tenure_watch::{Hub, KeyWait, Kinds, WatchSpec, Watcher};
 
 /// How many times to try withdrawing the claim of a disconnected client. After that, it expires with its lease.
 const WITHDRAWAL_ATTEMPTS: u32 = 5;
@@ -45,7 +45,7 @@ pub(super) struct QueuedClaim {
 
 /// The fields of a `QueuedClaim` that let its call continue in another group.
 #[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
-pub(crate) struct SavedClaim {
+pub struct SavedClaim {
     pub(super) token: Revision,
     pub(super) lease: LeaseId,
     pub(super) own_ttl_ms: Option<u64>,
@@ -317,20 +317,14 @@ async fn wait_for_blocker_change(before: &mut Option<Blockers>) -> bool {
 }
 
 impl Claims<'_> {
-    pub(in crate::service) fn check_key_permission(self, context: &Context, key: &Bytes) -> Result<(), Failure> {
+    pub(crate) fn check_key_permission(self, context: &Context, key: &Bytes) -> Result<(), Failure> {
         self.service.auth().authorize(&context.caller, &txns::delete_claims(&[(key.clone(), 0)]))
     }
 
     /// Deletes the claim of a disconnected client, if the key still has that token. If the client has lost its
     /// permission, the member deletes a waiting claim itself. A held one stays until its lease expires, since its
     /// holder may still be working.
-    pub(in crate::service) async fn withdraw(
-        self,
-        mut context: Context,
-        key: &Bytes,
-        token: Revision,
-        is_waiting: bool,
-    ) {
+    pub(crate) async fn withdraw(self, mut context: Context, key: &Bytes, token: Revision, is_waiting: bool) {
         let mut pause = Duration::from_millis(50);
         for _ in 0..WITHDRAWAL_ATTEMPTS {
             if self.service.has_moved() {

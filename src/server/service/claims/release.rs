@@ -3,9 +3,9 @@
 use super::id::resolve_lease;
 use super::queue_position::{Confirmed, QueuedClaim};
 use super::{Claim, txns};
-use crate::model::{Caller, ClaimKind, ClaimName, Failure, HIDDEN_PREFIX, Idempotency, LeaseId, Rejection, Revision};
-use crate::service::{Answer, Claims, Context, ReadOptions};
+use crate::{Answer, Claims, Context, ReadOptions};
 use std::time::Duration;
+use tenure_model::{Caller, ClaimKind, ClaimName, Failure, HIDDEN_PREFIX, Idempotency, LeaseId, Rejection, Revision};
 
 /// How many times a forced release is attempted while the holders keep changing.
 const FORCE_RELEASE_ATTEMPTS: u32 = 5;
@@ -133,7 +133,7 @@ impl Claims<'_> {
     /// Deletes the holders' claims and returns them. A semaphore without any claims left forgets its limit.
     ///
     /// With a `token`, only that holder's claim is deleted, and the limit stays.
-    pub(crate) async fn force_release(
+    pub async fn force_release(
         self,
         context: &Context,
         of: &ClaimName,
@@ -160,7 +160,7 @@ impl Claims<'_> {
             }
             return Ok(Answer::new(self.core.header(), holders));
         }
-        Err(Failure::not_proposed(crate::model::Why::Timeout))
+        Err(Failure::not_proposed(tenure_model::Why::Timeout))
     }
 }
 

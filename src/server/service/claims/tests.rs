@@ -1,14 +1,15 @@
 //! Tests of claims on three members, one of which lags behind.
 
 use super::{Acquired, ClaimRequest, Session};
-use crate::env::TaskSet;
-use crate::model::log::{Command, Op};
-use crate::model::{Caller, ClaimKind, ClaimName, Failure, Idempotency, KeyRange, LeaseId, Rejection};
-use crate::raft::tests::{LONG, eventually};
-use crate::service::tests::{ServiceCluster, anonymous_context};
-use crate::service::{Context, LeaseGrant, QueueRequest, Service};
+use crate::tests::{ServiceCluster, anonymous_context};
+use crate::{Context, LeaseGrant, QueueRequest, Service};
 use bytes::Bytes;
 use std::time::Duration;
+use tenure_env::TaskSet;
+use tenure_model::log::{Command, Op};
+use tenure_model::{Caller, ClaimKind, ClaimName, Failure, Idempotency, KeyRange, LeaseId, Rejection};
+use tenure_raft::tests::LONG;
+use tenure_test_support::wait::eventually;
 use tokio::sync::oneshot;
 
 async fn grant_lease(service: &Service, id: LeaseId) {

@@ -1,13 +1,13 @@
 //! Pure functions that build the transaction for each claim operation, and read its reply.
 
 use super::{ClaimRequest, Session};
-use crate::model::claim::RESTORE_HOLD_KEY;
-use crate::model::log::{Op, OpReply, ReleasedAfter, Txn, TxnReply};
-use crate::model::{
+use bytes::Bytes;
+use tenure_model::claim::RESTORE_HOLD_KEY;
+use tenure_model::log::{Op, OpReply, ReleasedAfter, Txn, TxnReply};
+use tenure_model::{
     ClaimKind, ClaimName, Compare, CompareOp, CompareTarget, Fence, KeyRange, LeaseChoice, LeaseId, PutOp, RangeOp,
     Revision,
 };
-use bytes::Bytes;
 
 /// The content type of the key of a claim that has an id of its own. Such a claim outlives the release of another claim
 /// on the same lease, which claims with the same hexadecimal id got below `SEPARATE_CLAIM_LEASES`.
@@ -20,7 +20,7 @@ fn build_compare(key: &Bytes, op: CompareOp, target: CompareTarget) -> Compare {
     Compare { range: KeyRange::key(key.clone()), op, target }
 }
 
-pub(in crate::service) fn build_put(key: &Bytes, value: Bytes, lease: LeaseChoice) -> Op {
+pub(crate) fn build_put(key: &Bytes, value: Bytes, lease: LeaseChoice) -> Op {
     build_typed_put(key.clone(), value, lease, None)
 }
 
@@ -142,7 +142,7 @@ pub(super) fn claim_if_free(request: &ClaimRequest, lease: LeaseId) -> Txn {
 }
 
 /// Deletes the claims if they all still have these tokens.
-pub(in crate::service) fn delete_claims(keys: &[(Bytes, Revision)]) -> Txn {
+pub(crate) fn delete_claims(keys: &[(Bytes, Revision)]) -> Txn {
     let compares =
         keys.iter().map(|(key, token)| build_compare(key, CompareOp::Equal, CompareTarget::CreateRevision(*token)));
     let deletes = keys.iter().map(|(key, _)| Op::Delete { range: KeyRange::key(key.clone()), prev_kv: false });

@@ -5,16 +5,16 @@
 //! others, so that a write gets the same answer everywhere. It must not measure, and apply never depends on it.
 
 use super::growth::{AdmittedGrowth, GrowthAllowance, MeasuredWrites};
-use crate::model::group::GROUP_0;
-use crate::model::{Failure, Rejection, Why, codec};
-use crate::raft::member_of_replica;
-use crate::service::questions::{Question, Room};
-use crate::service::{Disk, DiskSpace, Service};
+use crate::questions::{Question, Room};
+use crate::{Disk, DiskSpace, Service};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
+use tenure_model::group::GROUP_0;
+use tenure_model::{Failure, Rejection, Why, codec};
+use tenure_raft::member_of_replica;
 use tokio::sync::Notify;
 
 const REPORT_INTERVAL: Duration = Duration::from_millis(250);
@@ -28,10 +28,10 @@ const OVERDRAWN_WRITES_MAX: u64 = 1_000;
 
 /// How much more data a member can take.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
-pub(crate) struct Headroom {
+pub struct Headroom {
     /// The free space above the reserve.
-    pub(crate) disk_bytes: u64,
-    pub(crate) memory_bytes: Option<u64>,
+    pub disk_bytes: u64,
+    pub memory_bytes: Option<u64>,
 }
 
 /// What a member needs in order to take more data.
@@ -67,7 +67,7 @@ struct Shortage {
 }
 
 #[derive(Debug, Default)]
-pub(in crate::service) struct DiskState {
+pub(crate) struct DiskState {
     disk: Shortage,
     memory: Shortage,
     /// The size of the data directory.
@@ -89,7 +89,7 @@ impl DiskState {
 }
 
 /// Reports to the other members while this member is low on disk space or memory. Runs until stopped.
-pub(crate) async fn run(service: Service) {
+pub async fn run(service: Service) {
     tokio::join!(report_shortage(&service, Resource::Disk), report_shortage(&service, Resource::Memory));
 }
 
@@ -120,11 +120,7 @@ async fn report_shortage(service: &Service, resource: Resource) {
 
 impl<'a> Disk<'a> {
     /// Admits a write that adds about `bytes` to the store. Hold the result until the write has finished.
-    pub(in crate::service) async fn admit_growth(
-        self,
-        bytes: u64,
-        timeout: Duration,
-    ) -> Result<AdmittedGrowth<'a>, Failure> {
+    pub(crate) async fn admit_growth(self, bytes: u64, timeout: Duration) -> Result<AdmittedGrowth<'a>, Failure> {
         self.ensure_cluster_has_space()?;
         match self.state.growth.try_admit(bytes) {
             Some(admitted) => Ok(admitted),
@@ -133,7 +129,7 @@ impl<'a> Disk<'a> {
     }
 
     /// Admits a small, urgent write that `admit_growth` has refused, unless too many came before it.
-    pub(in crate::service) fn try_overdraw(self) -> bool {
+    pub(crate) fn try_overdraw(self) -> bool {
         let count = |resource| self.state.shortage(resource).overdrawn_writes.fetch_add(1, Ordering::Relaxed);
         let mut lacking = [Resource::Disk, Resource::Memory].into_iter().filter(|one| self.is_cluster_short_of(*one));
         lacking.all(|resource| count(resource) < OVERDRAWN_WRITES_MAX)
@@ -158,17 +154,17 @@ impl<'a> Disk<'a> {
     }
 
     /// Waits for `pause`, or until a write needs a new measurement of the disk.
-    pub(crate) async fn wait_for_next_measurement(self, pause: Duration) {
+    pub async fn wait_for_next_measurement(self, pause: Duration) {
         tokio::time::sleep(pause.min(MEASUREMENT_PAUSE)).await;
         drop(tokio::time::timeout(pause.saturating_sub(MEASUREMENT_PAUSE), self.state.growth.used_up.notified()).await);
     }
 
-    pub(crate) fn begin_measurement(self) -> MeasuredWrites {
+    pub fn begin_measurement(self) -> MeasuredWrites {
         self.state.growth.begin_measurement()
     }
 
     /// Lets writes take `disk_bytes` until the next measurement. Call `note_usage` first.
-    pub(crate) fn allow_growth(self, began: MeasuredWrites, disk_bytes: u64) {
+    pub fn allow_growth(self, began: MeasuredWrites, disk_bytes: u64) {
         // Until a member that has run low has counted the voters, it does not know whether to refuse writes.
         let is_undecided =
             self.is_low_on(Resource::Disk) && !self.state.disk.reports.lock().contains_key(&self.core.member().id);
@@ -177,7 +173,7 @@ impl<'a> Disk<'a> {
 
     /// Records the latest measurement: whether the disk is nearly full, its space, the fixed part of the reserve, and
     /// the data directory's size.
-    pub(crate) fn note_usage(self, low: bool, space: DiskSpace, margin_bytes: u64, used_bytes: u64) {
+    pub fn note_usage(self, low: bool, space: DiskSpace, margin_bytes: u64, used_bytes: u64) {
         self.state.margin_bytes.store(margin_bytes, Ordering::Relaxed);
         *self.state.space.lock() = Some(space);
         let was = self.set_low_on(Resource::Disk, low);
@@ -193,7 +189,7 @@ impl<'a> Disk<'a> {
     }
 
     /// Records whether this member is low on `resource`, and returns whether it was.
-    pub(in crate::service) fn set_low_on(self, resource: Resource, is_low: bool) -> bool {
+    pub(crate) fn set_low_on(self, resource: Resource, is_low: bool) -> bool {
         let shortage = self.state.shortage(resource);
         let was_low = shortage.is_low_here.swap(is_low, Ordering::Relaxed);
         if was_low != is_low {
@@ -202,11 +198,11 @@ impl<'a> Disk<'a> {
         was_low
     }
 
-    pub(in crate::service) fn is_low_on(self, resource: Resource) -> bool {
+    pub(crate) fn is_low_on(self, resource: Resource) -> bool {
         self.state.shortage(resource).is_low_here.load(Ordering::Relaxed)
     }
 
-    pub(in crate::service) fn record_member_report(self, resource: Resource, member: u64, room: Room) {
+    pub(crate) fn record_member_report(self, resource: Resource, member: u64, room: Room) {
         let Shortage { reports, changed, .. } = self.state.shortage(resource);
         let expiry = self.core.parts().clock.monotonic() + REPORT_TTL;
         if room == Room::Enough {
@@ -228,14 +224,14 @@ impl<'a> Disk<'a> {
     }
 
     /// Call this before a small write that grows the store, and `admit_growth` before any other.
-    pub(in crate::service) fn ensure_cluster_has_space(self) -> Result<(), Rejection> {
+    pub(crate) fn ensure_cluster_has_space(self) -> Result<(), Rejection> {
         let lacking =
             [Resource::Disk, Resource::Memory].into_iter().find(|resource| self.is_cluster_short_of(*resource));
         lacking.map_or(Ok(()), |resource| Err(resource.to_rejection()))
     }
 
     /// Returns whether too few voters of this handle's group have enough of `resource`.
-    pub(in crate::service) fn is_cluster_short_of(self, resource: Resource) -> bool {
+    pub(crate) fn is_cluster_short_of(self, resource: Resource) -> bool {
         if self.core.group_id() != GROUP_0 {
             return self.is_group_short_of(resource);
         }
@@ -260,17 +256,17 @@ impl<'a> Disk<'a> {
         nodes.filter(|node| !reports.contains_key(&member_of_replica(node))).count() <= voters.len() / 2
     }
 
-    pub(crate) fn note_headroom(self, headroom: Headroom) {
+    pub fn note_headroom(self, headroom: Headroom) {
         *self.state.headroom.lock() = Some(headroom);
     }
 
-    pub(in crate::service) fn headroom(self) -> Option<Headroom> {
+    pub(crate) fn headroom(self) -> Option<Headroom> {
         *self.state.headroom.lock()
     }
 
     /// Call this before writing a temporary file of about the size of this handle's namespace, or of all of them in
     /// `default`. It may borrow the store's part of the reserve, so that a full store can be saved before it is emptied.
-    pub(in crate::service) fn ensure_local_space(self) -> Result<(), Rejection> {
+    pub(crate) fn ensure_local_space(self) -> Result<(), Rejection> {
         let Some(space) = self.space().filter(|_| self.is_low_on(Resource::Disk)) else { return Ok(()) };
         let stores = self.core.parts().consensus.readers().all();
         let included = stores.iter().filter(|(id, _)| self.core.is_default() || **id == self.core.namespace.id);
@@ -280,15 +276,15 @@ impl<'a> Disk<'a> {
     }
 
     /// Call this while writing a file of unknown size, which must not use the reserve.
-    pub(in crate::service) fn ensure_not_low(self) -> Result<(), Rejection> {
+    pub(crate) fn ensure_not_low(self) -> Result<(), Rejection> {
         if self.is_low_on(Resource::Disk) { Err(Rejection::DiskFull) } else { Ok(()) }
     }
 
-    pub(in crate::service) fn space(self) -> Option<DiskSpace> {
+    pub(crate) fn space(self) -> Option<DiskSpace> {
         *self.state.space.lock()
     }
 
-    pub(in crate::service) fn used_bytes(self) -> u64 {
+    pub(crate) fn used_bytes(self) -> u64 {
         self.state.used_bytes.load(Ordering::Relaxed)
     }
 }

@@ -7,11 +7,11 @@
 //! Invariant: the level never rises beyond what a member that has reported its release supports. This module must not know
 //! what a level changes.
 
-use crate::machine::{View, levels};
-use crate::model::log::Command;
-use crate::model::{Failure, Why};
-use crate::service::{ClusterSettings, Context};
+use crate::{ClusterSettings, Context};
 use std::time::Duration;
+use tenure_machine::{View, levels};
+use tenure_model::log::Command;
+use tenure_model::{Failure, Why};
 
 /// Each level from the baseline on, with the first release that supports it. The newest is first.
 const RELEASES: [(u32, [u64; 3]); 2] = [(9, [0, 8, 0]), (8, [0, 7, 0])];
@@ -24,9 +24,9 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// A member that runs a release from before the baseline.
 #[derive(Debug)]
-pub(crate) struct OutdatedMember {
-    pub(crate) name: String,
-    pub(crate) version: String,
+pub struct OutdatedMember {
+    pub name: String,
+    pub version: String,
 }
 
 /// The levels that the members support, as far as they have answered.
@@ -49,7 +49,7 @@ impl Support {
 }
 
 /// Whether the cluster has served nobody yet, with this release or an earlier one.
-pub(in crate::service) fn is_new_cluster(view: &View) -> bool {
+pub(crate) fn is_new_cluster(view: &View) -> bool {
     view.feature_level() == levels::INITIAL && view.is_unused()
 }
 
@@ -67,7 +67,7 @@ impl ClusterSettings<'_> {
     }
 
     /// Asks every member for its release. This needs no leader.
-    pub(crate) async fn find_outdated_member(self) -> Option<OutdatedMember> {
+    pub async fn find_outdated_member(self) -> Option<OutdatedMember> {
         let roster = self.core.cluster().roster();
         let mut versions = roster.fetch_versions(DESCRIBE_TIMEOUT).await.into_iter();
         let (id, version) = versions.find(|(_, version)| find_supported_level(version).is_none())?;

@@ -23,11 +23,11 @@ pub(super) struct GrowthAllowance {
 
 /// The bytes of the writes that had finished when a measurement began.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct MeasuredWrites(u64);
+pub struct MeasuredWrites(u64);
 
 /// A write in progress.
 #[derive(Debug)]
-pub(in crate::service) struct AdmittedGrowth<'a> {
+pub(crate) struct AdmittedGrowth<'a> {
     allowance: &'a GrowthAllowance,
     bytes: u64,
 }

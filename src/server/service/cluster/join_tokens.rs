@@ -4,13 +4,13 @@
 //! Invariants: a token becomes invalid when it expires, once it has been used, and when its member is removed; it is
 //! presented only to members that existed when it was created.
 
-use crate::net::tls::{MemberKey, PublicKey, Signature, TlsError};
-use crate::raft::{Member, MemberId};
-use crate::service::Membership;
+use crate::Membership;
 use base64::Engine;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
 use std::collections::BTreeMap;
 use std::time::Duration;
+use tenure_net::tls::{MemberKey, PublicKey, Signature, TlsError};
+use tenure_raft::{Member, MemberId};
 
 const TOKEN_TTL: Duration = Duration::from_secs(24 * 3_600);
 const FORMAT_VERSION: u8 = 1;
@@ -18,7 +18,7 @@ const FORMAT_VERSION: u8 = 1;
 const MEMBERS_MAX: usize = 9;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Invitation {
+pub struct Invitation {
     /// The id of the member that is expected to join.
     pub place: MemberId,
     /// The expiry in seconds since 1970.
@@ -63,7 +63,7 @@ impl Invitation {
     ///
     /// # Errors
     /// The text is truncated, or is not a join token.
-    pub(crate) fn parse(text: &str) -> Result<Self, String> {
+    pub fn parse(text: &str) -> Result<Self, String> {
         let read = || {
             let bytes = BASE64_URL_SAFE_NO_PAD.decode(text.trim()).ok()?;
             let (&FORMAT_VERSION, rest) = bytes.split_first()? else { return None };
@@ -90,7 +90,7 @@ impl Invitation {
     ///
     /// # Errors
     /// A message with the reason and what to do.
-    pub(crate) fn check(
+    pub fn check(
         &self,
         cluster_id: u64,
         members: &BTreeMap<MemberId, Member>,
@@ -119,7 +119,7 @@ impl Invitation {
 impl Membership<'_> {
     /// Makes a join token for a member that was added and has not joined yet. `None` while members have no keys.
     #[must_use]
-    pub(crate) fn invite(self, place: MemberId) -> Option<String> {
+    pub fn invite(self, place: MemberId) -> Option<String> {
         let (parts, cluster_id) = (self.core.parts(), self.core.member().cluster_id);
         let members = self.core.cluster().roster().list();
         // List this member first, because it is sure to know of the new member.
@@ -134,7 +134,7 @@ impl Membership<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::raft::Incarnation;
+    use tenure_raft::Incarnation;
 
     fn generate_member_key() -> MemberKey {
         MemberKey::from_pem(&MemberKey::generate_pem().unwrap()).unwrap()

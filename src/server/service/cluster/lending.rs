@@ -3,18 +3,18 @@
 //! Invariants: nothing is lent while the member uses `LENDING_PERCENT` of its limit or more; a budget's limit shrinks only
 //! as its loan is repaid, so the reserves above it stay free for more urgent requests.
 
-use crate::telemetry::memory::MemoryUse;
+use tenure_telemetry::memory::MemoryUse;
 
 /// Memory is lent up to this percentage of the limit. The rest is kept for writes and the guaranteed shares.
 const LENDING_PERCENT: u64 = 70;
 
 /// A budget's guaranteed share, current limit and use, in bytes.
 #[derive(Debug, Clone, Copy)]
-pub(in crate::service) struct Account {
-    pub(in crate::service) share: u64,
+pub(crate) struct Account {
+    pub(crate) share: u64,
     /// The share with its current loan.
-    pub(in crate::service) limit: u64,
-    pub(in crate::service) used: u64,
+    pub(crate) limit: u64,
+    pub(crate) used: u64,
 }
 
 /// Returns what each budget may borrow until the next measurement. `promised_bytes` are reserved, but may not be
@@ -25,7 +25,7 @@ pub(super) fn find_spare_bytes(memory: MemoryUse, promised_bytes: u64) -> u64 {
 }
 
 impl Account {
-    pub(in crate::service) fn find_next_limit(self, spare_bytes: u64, ceiling: u64) -> u64 {
+    pub(crate) fn find_next_limit(self, spare_bytes: u64, ceiling: u64) -> u64 {
         (self.used.min(self.limit) + spare_bytes).min(ceiling).max(self.share)
     }
 }

@@ -1,13 +1,13 @@
 //! Cluster membership: adds, changes, promotes and removes members. Members are addressed by name or by id.
 
-use crate::model::group::GROUP_0;
-use crate::model::{Failure, Outcome, Rejection, Why, limits, to_millis};
-use crate::raft::{Change, Incarnation, Member, member_of_replica};
-use crate::service::{
+use crate::{
     Answer, ClusterMember, ClusterReply, Context, KnownMember, MemberPatch, MemberRole, MemberStanding, Membership,
     NewMember,
 };
 use std::time::Duration;
+use tenure_model::group::GROUP_0;
+use tenure_model::{Failure, Outcome, Rejection, Why, limits, to_millis};
+use tenure_raft::{Change, Incarnation, Member, member_of_replica};
 
 /// The timeout for the membership change itself, once the learner has caught up.
 pub(super) const CHANGE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -16,7 +16,7 @@ const ANNOUNCE_TIMEOUT: Duration = Duration::from_secs(3);
 
 impl Membership<'_> {
     /// Describes the cluster and its members. Works even if no other member answers.
-    pub(crate) async fn describe_cluster(self) -> Answer<ClusterReply> {
+    pub async fn describe_cluster(self) -> Answer<ClusterReply> {
         self.service.roster().describe_cluster().await
     }
 
@@ -33,11 +33,11 @@ impl Membership<'_> {
         if self.core.group_id() == GROUP_0 { state.leader } else { state.leader_member.as_ref().map(member_of_replica) }
     }
 
-    pub(crate) async fn wait_out_election(self) {
+    pub async fn wait_out_election(self) {
         self.core.parts().consensus.leader().wait_out_election().await;
     }
 
-    pub(crate) async fn wait_until_leaderless_for(self, patience: Duration) {
+    pub async fn wait_until_leaderless_for(self, patience: Duration) {
         self.core.parts().consensus.leader().wait_until_leaderless_for(patience).await;
     }
 
@@ -52,7 +52,7 @@ impl Membership<'_> {
 
     /// Waits until the membership has the peer URL and the key that a join command needs. The only member of a restored
     /// or recovered cluster records them just after it starts. Returns false if there is still no peer URL.
-    pub(crate) async fn wait_for_peer_url(self) -> bool {
+    pub async fn wait_for_peer_url(self) -> bool {
         let list = || self.core.cluster().roster().list();
         let is_incomplete = |member: &Member| member.peer_url.is_empty() || member.incarnation.key_hash().is_none();
         let announced = async {
@@ -67,7 +67,7 @@ impl Membership<'_> {
 
     /// Fails if another running member has this peer address, because the member `id_or_name` could never be reached there.
     /// The address of a member that is down can be given to its successor.
-    pub(crate) async fn reject_peer_url_in_use(self, id_or_name: &str, peer_url: &str) -> Result<(), Failure> {
+    pub async fn reject_peer_url_in_use(self, id_or_name: &str, peer_url: &str) -> Result<(), Failure> {
         let to_address = |url: &str| url.rsplit("://").next().unwrap_or(url).trim_end_matches('/').to_ascii_lowercase();
         let own_id = self.service.roster().find(id_or_name).ok().map(|(id, _)| id);
         let has_address = |id: u64, url: &str| Some(id) != own_id && to_address(url) == to_address(peer_url);
@@ -189,7 +189,7 @@ impl Membership<'_> {
 }
 
 impl MemberRole {
-    pub(crate) fn name(self) -> &'static str {
+    pub fn name(self) -> &'static str {
         match self {
             Self::Voter => "voter",
             Self::Learner => "learner",
@@ -198,7 +198,7 @@ impl MemberRole {
 }
 
 impl MemberStanding {
-    pub(crate) fn name(self) -> &'static str {
+    pub fn name(self) -> &'static str {
         match self {
             Self::Leader => "leader",
             Self::Follower => "follower",

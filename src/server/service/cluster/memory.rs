@@ -4,16 +4,16 @@
 //! a write is refused before it is proposed. It must not measure memory, and apply never depends on it.
 
 use super::memory_pools::Pools;
-use crate::model::log::{Op, Txn};
-use crate::model::{KeyRange, Rejection};
-use crate::service::cluster::capacity::Resource;
-use crate::service::rules::cache::SchemaCache;
-use crate::service::watch::buffers::WatchBuffers;
-use crate::service::{Memory, Service};
-use crate::telemetry::memory::MemoryUse;
+use crate::cluster::capacity::Resource;
+use crate::rules::cache::SchemaCache;
+use crate::watch::buffers::WatchBuffers;
+use crate::{Memory, Service};
 use parking_lot::Mutex;
 use std::sync::Arc;
 use std::time::Duration;
+use tenure_model::log::{Op, Txn};
+use tenure_model::{KeyRange, Rejection};
+use tenure_telemetry::memory::MemoryUse;
 
 /// Growth stops at `STOP_PERCENT` of the limit, and goes on below `WARN_PERCENT`.
 const WARN_PERCENT: u64 = 80;
@@ -38,14 +38,14 @@ const DELETE_WAIT_PERCENT: u32 = 75;
 const DELETE_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 #[derive(Debug)]
-pub(in crate::service) struct MemoryState {
+pub(crate) struct MemoryState {
     latest: Mutex<Option<MemoryUse>>,
     pressure: Mutex<Pressure>,
     pub(super) pools: Pools,
 }
 
 impl MemoryState {
-    pub(in crate::service) fn new(watch_buffers: Arc<WatchBuffers>, schemas: SchemaCache) -> Self {
+    pub(crate) fn new(watch_buffers: Arc<WatchBuffers>, schemas: SchemaCache) -> Self {
         Self { latest: Mutex::default(), pressure: Mutex::default(), pools: Pools::new(watch_buffers, schemas) }
     }
 }
@@ -78,7 +78,7 @@ impl Pressure {
 
 impl Memory<'_> {
     /// Records the latest measurement, which is `None` if the member has no limit.
-    pub(crate) fn note_use(self, memory: Option<MemoryUse>) {
+    pub fn note_use(self, memory: Option<MemoryUse>) {
         let previous = std::mem::replace(&mut *self.state.latest.lock(), memory);
         self.lend_spare_memory(memory);
         if self.is_near_limit() {
@@ -117,33 +117,29 @@ impl Memory<'_> {
     }
 
     /// Returns the latest measurement, or `None` if the member has no limit.
-    pub(crate) fn latest_use(self) -> Option<MemoryUse> {
+    pub fn latest_use(self) -> Option<MemoryUse> {
         *self.state.latest.lock()
     }
 
     /// Returns whether the operator should be warned, and watches must give back what they have borrowed.
-    pub(in crate::service) fn is_near_limit(self) -> bool {
+    pub(crate) fn is_near_limit(self) -> bool {
         self.latest_use().is_some_and(|memory| memory.percent() >= WARN_PERCENT)
     }
 
     /// Returns how much the member can grow before it is low on memory, or `None` if it has no limit.
-    pub(crate) fn growth_bytes(self) -> Option<u64> {
+    pub fn growth_bytes(self) -> Option<u64> {
         let MemoryUse { used_bytes, limit_bytes } = self.latest_use()?;
         Some((limit_bytes / 100 * STOP_PERCENT).saturating_sub(used_bytes))
     }
 
     /// Returns at most how many keys the range deletes of `txn` remove, if they are enough to need `wait_until_delete_fits`.
-    pub(in crate::service) fn count_large_delete(self, txn: &Txn) -> Option<u64> {
+    pub(crate) fn count_large_delete(self, txn: &Txn) -> Option<u64> {
         Some(count_deleted_keys(txn, &|range| self.core.view().count_keys_in(range)))
             .filter(|keys| *keys > DELETE_KEYS_MIN)
     }
 
     /// Waits until this member has the memory to delete `keys` keys, or refuses.
-    pub(in crate::service) async fn wait_until_delete_fits(
-        self,
-        keys: u64,
-        timeout: Duration,
-    ) -> Result<(), Rejection> {
+    pub(crate) async fn wait_until_delete_fits(self, keys: u64, timeout: Duration) -> Result<(), Rejection> {
         let deadline = self.core.parts().clock.monotonic() + timeout * DELETE_WAIT_PERCENT / 100;
         while let Err(keys_max) = self.reserve_for_delete(keys) {
             if self.core.parts().clock.monotonic() >= deadline || self.core.shutdown_token().is_cancelled() {

@@ -4,19 +4,19 @@
 //! left for it. This module must not measure memory, and apply never depends on it.
 
 use super::lending::find_spare_bytes;
-use crate::model::limits::memory_shares::{LONG_REQUEST_BYTES, MemoryShares, PLAN_BYTES};
-use crate::model::limits::{SMALL_MESSAGE_BYTES_MAX, SMALL_TREE_BYTES_MAX};
-use crate::model::log::{Op, Txn};
-use crate::model::{Failure, KeyRange, PutOp, RangeOp, Rejection};
-use crate::service::rules::cache::SchemaCache;
-use crate::service::watch::buffers::WatchBuffers;
-use crate::service::{Admission, Context, Memory, Pool, Priority};
-use crate::telemetry::memory::MemoryUse;
+use crate::rules::cache::SchemaCache;
+use crate::watch::buffers::WatchBuffers;
+use crate::{Admission, Context, Memory, Pool, Priority};
 use parking_lot::Mutex;
 use std::borrow::Cow;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
+use tenure_model::limits::memory_shares::{LONG_REQUEST_BYTES, MemoryShares, PLAN_BYTES};
+use tenure_model::limits::{SMALL_MESSAGE_BYTES_MAX, SMALL_TREE_BYTES_MAX};
+use tenure_model::log::{Op, Txn};
+use tenure_model::{Failure, KeyRange, PutOp, RangeOp, Rejection};
+use tenure_telemetry::memory::MemoryUse;
 
 /// With their loan, long requests may take this many eighths of the limit. 1 GiB then admits 5,000 instances over REST.
 const LONG_REQUEST_EIGHTHS_MAX: u64 = 5;
@@ -24,7 +24,7 @@ const OVERDRAWN_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// How a translator sends a transaction's reply.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum ReplyEncoding {
+pub enum ReplyEncoding {
     /// The reply is built as JSON in memory, where base64 makes values a third larger.
     Json,
     /// The values are sent from the store's own buffers.
@@ -65,7 +65,7 @@ impl Memory<'_> {
     }
 
     /// Call it before the other groups start.
-    pub(crate) fn set_shares(self, shares: MemoryShares) {
+    pub fn set_shares(self, shares: MemoryShares) {
         let pools = &self.state.pools;
         *pools.shares.lock() = shares;
         pools.long_requests.resize(shares.long_request_bytes);
@@ -75,7 +75,7 @@ impl Memory<'_> {
         pools.schemas.resize(shares);
     }
 
-    pub(crate) fn set_admission_ceiling(self, bytes: u64) {
+    pub fn set_admission_ceiling(self, bytes: u64) {
         self.state.pools.shares.lock().admission_ceiling_bytes = bytes;
     }
 
@@ -100,19 +100,19 @@ impl Memory<'_> {
         self.core.parts().metrics.admission_refused.inc_by(cut_off);
     }
 
-    pub(in crate::service) fn count_borrowed_long_requests(self) -> usize {
+    pub(crate) fn count_borrowed_long_requests(self) -> usize {
         let budget = self.state.pools.long_requests.budget();
         usize::try_from(budget.used_bytes().saturating_sub(budget.share())).unwrap_or(usize::MAX) / LONG_REQUEST_BYTES
     }
 
     /// Returns how many connections and requests the client port may have beyond their shares, which keeps changing. Each
     /// long request beyond its own share needs one.
-    pub(crate) fn extra_slots(self) -> Arc<AtomicUsize> {
+    pub fn extra_slots(self) -> Arc<AtomicUsize> {
         Arc::clone(&self.state.pools.extra_slots)
     }
 
     /// Takes the memory that a watch, a wait or a hold needs for as long as it lasts.
-    pub(crate) fn admit_long_request(self, priority: Priority, bytes: usize) -> Result<Admission, Failure> {
+    pub fn admit_long_request(self, priority: Priority, bytes: usize) -> Result<Admission, Failure> {
         self.state
             .pools
             .long_requests
@@ -121,7 +121,7 @@ impl Memory<'_> {
     }
 
     /// Returns how many more holds fit, once the memory is so nearly used up that claims will soon be refused.
-    pub(in crate::service) fn count_last_long_requests(self) -> Option<usize> {
+    pub(crate) fn count_last_long_requests(self) -> Option<usize> {
         const LAST_PART_DIVISOR: u64 = 32;
         let budget = self.state.pools.long_requests.budget();
         let (limit, used) = (budget.limit(), budget.used_bytes());
@@ -130,12 +130,12 @@ impl Memory<'_> {
     }
 
     /// Returns the memory for the copies that let a request follow its namespace to another group.
-    pub(crate) fn recordings(self) -> Pool {
+    pub fn recordings(self) -> Pool {
         self.state.pools.recordings.clone()
     }
 
     /// Waits for the memory of one plan, whose request takes `parsed_bytes`. Hold it until the response is built.
-    pub(crate) async fn admit_plan(self, context: &Context, parsed_bytes: usize) -> Result<Admission, Failure> {
+    pub async fn admit_plan(self, context: &Context, parsed_bytes: usize) -> Result<Admission, Failure> {
         self.ensure_fits(parsed_bytes as u64, self.find_largest_bytes())?;
         let taken = async {
             let memory = self.state.pools.plans.take(PLAN_BYTES.saturating_add(parsed_bytes)).await;
@@ -156,12 +156,12 @@ impl Memory<'_> {
     }
 
     /// Returns the most memory that one request may take now.
-    pub(crate) fn find_largest_bytes(self) -> u64 {
+    pub fn find_largest_bytes(self) -> u64 {
         self.growth_bytes().map_or(u64::MAX, |bytes| bytes / 4 * 3).max(self.service.admission().state.share())
     }
 
     /// `largest_bytes` is from before the request took any memory.
-    pub(crate) fn ensure_fits(self, bytes: u64, largest_bytes: u64) -> Result<(), Rejection> {
+    pub fn ensure_fits(self, bytes: u64, largest_bytes: u64) -> Result<(), Rejection> {
         if bytes <= largest_bytes {
             return Ok(());
         }
@@ -174,7 +174,7 @@ impl Memory<'_> {
     }
 
     /// Takes the memory for the parsed form of a request. Hold it until that is dropped.
-    pub(crate) fn admit_tree(self, bytes: usize) -> Result<Option<Admission>, Failure> {
+    pub fn admit_tree(self, bytes: usize) -> Result<Option<Admission>, Failure> {
         if bytes <= SMALL_TREE_BYTES_MAX {
             return Ok(None);
         }
@@ -188,14 +188,14 @@ impl Memory<'_> {
     }
 
     /// Takes the memory for a reply that is read in one go. Hold it until the reply is built.
-    pub(in crate::service) fn admit_range_reply(self, context: &Context, op: &RangeOp) -> Result<Admission, Failure> {
+    pub(crate) fn admit_range_reply(self, context: &Context, op: &RangeOp) -> Result<Admission, Failure> {
         let bytes = self.estimate_reply_bytes(context, op);
         self.ensure_fits(bytes, self.find_largest_bytes())?;
         self.service.admission().admit(usize::try_from(bytes).unwrap_or(usize::MAX))
     }
 
     /// Like `admit_range_reply`, for the larger branch of a transaction. Most read too little to need anything.
-    pub(in crate::service) fn admit_txn_reply(
+    pub(crate) fn admit_txn_reply(
         self,
         context: &Context,
         txn: &Txn,
@@ -222,7 +222,7 @@ impl Memory<'_> {
     }
 }
 
-pub(in crate::service) fn explain_oversized_tree(largest_bytes: u64) -> Rejection {
+pub(crate) fn explain_oversized_tree(largest_bytes: u64) -> Rejection {
     Rejection::TooLargeForMemory(format!(
         "parsing the data of this request needs more than the {} MiB of memory that this member can spare for one. Use \
          fewer items and fields, or raise the member's memory limit",

@@ -5,20 +5,20 @@
 //! repeated after an interruption. It must not know how the new member is started.
 
 use super::membership::CHANGE_TIMEOUT;
-use crate::model::{Failure, Rejection, to_millis};
-use crate::raft::{Change, Member};
-use crate::service::{Answer, ClusterMember, Context, MemberPatch, MemberStanding, Membership, NewMember};
+use crate::{Answer, ClusterMember, Context, MemberPatch, MemberStanding, Membership, NewMember};
 use std::time::Duration;
+use tenure_model::{Failure, Rejection, to_millis};
+use tenure_raft::{Change, Member};
 
 /// Names are unique, so a member whose successor keeps its name gets this suffix until the swap.
 const OUTGOING_SUFFIX: &str = "-replaced";
 
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Replacement {
-    pub(crate) old: u64,
+pub struct Replacement {
+    pub old: u64,
     /// The id of the new member, which is a learner.
-    pub(crate) new: u64,
-    pub(crate) has_joined: bool,
+    pub new: u64,
+    pub has_joined: bool,
 }
 
 impl Membership<'_> {
@@ -54,7 +54,7 @@ impl Membership<'_> {
     }
 
     /// Finds the member being replaced, with the name that it had before any replacement began.
-    pub(crate) fn find_outgoing_member(self, id_or_name: &str) -> Result<(u64, Member), Failure> {
+    pub fn find_outgoing_member(self, id_or_name: &str) -> Result<(u64, Member), Failure> {
         let roster = self.core.cluster().roster();
         let (named, renamed) = (roster.find(id_or_name), roster.find(&format!("{id_or_name}{OUTGOING_SUFFIX}")));
         let voter = [&named, &renamed].into_iter().flatten().find(|(id, _)| roster.voters().contains(id));
@@ -71,7 +71,7 @@ impl Membership<'_> {
     }
 
     /// Adds the new member as a learner, unless it is one already.
-    pub(crate) async fn prepare_replacement(
+    pub async fn prepare_replacement(
         self,
         context: &Context,
         old: &str,

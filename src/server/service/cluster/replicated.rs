@@ -1,13 +1,13 @@
 //! The replicated settings, which apply depends on: the leader proposes its own configured values. It also
 //! looks for the moment at which the feature level can rise.
 
-use crate::machine::levels;
-use crate::model::Failure;
-use crate::model::log::Command;
-use crate::service::auth::Hold;
-use crate::service::{ClusterSettings, Context, Service};
+use crate::auth::Hold;
+use crate::{ClusterSettings, Context, Service};
 use std::sync::Arc;
 use std::time::Duration;
+use tenure_machine::levels;
+use tenure_model::Failure;
+use tenure_model::log::Command;
 use tokio::sync::Notify;
 
 /// How often the leader compares the replicated settings with its own.
@@ -17,7 +17,7 @@ const CHECKS_PER_VERSION_POLL: u32 = 10;
 const PROPOSE_TIMEOUT: Duration = Duration::from_secs(10);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Replicated {
+pub struct Replicated {
     pub quota_bytes: u64,
     /// The maximum size of a value, however it is produced. It equals the request size limit.
     pub value_bytes_max: u64,
@@ -26,7 +26,7 @@ pub(crate) struct Replicated {
 
 /// Runs until stopped, and reads the current settings at each check. `settings_changed` starts a check before the
 /// interval has passed.
-pub(crate) async fn run(service: Service, settings: impl Fn() -> Replicated, settings_changed: Arc<Notify>) {
+pub async fn run(service: Service, settings: impl Fn() -> Replicated, settings_changed: Arc<Notify>) {
     service.settings().wait_for_baseline_level().await;
     let mut looks = tokio::time::interval(CHECK_INTERVAL);
     let mut until_asked = 0;
@@ -72,7 +72,7 @@ impl ClusterSettings<'_> {
         Ok(())
     }
 
-    pub(crate) fn txn_ops_max(self) -> usize {
+    pub fn txn_ops_max(self) -> usize {
         self.core.view().txn_ops_max()
     }
 

@@ -1,17 +1,17 @@
 //! Lists the members, finds one by name or id, and reports their status. It changes nothing, and must not know the groups.
 
-use crate::model::{Failure, Rejection};
-use crate::raft::{About, Member, MemberState};
-use crate::service::{Answer, ClusterMember, ClusterReply, KnownMember, MemberRole, MemberStanding, Roster};
+use crate::{Answer, ClusterMember, ClusterReply, KnownMember, MemberRole, MemberStanding, Roster};
 use std::collections::BTreeMap;
 use std::time::Duration;
+use tenure_model::{Failure, Rejection};
+use tenure_raft::{About, Member, MemberState};
 
 /// How long a member may take to report its status.
-pub(in crate::service) const DESCRIBE_TIMEOUT: Duration = Duration::from_millis(500);
+pub(crate) const DESCRIBE_TIMEOUT: Duration = Duration::from_millis(500);
 
 impl Roster<'_> {
     /// Describes the cluster and its members. Works even if no other member answers.
-    pub(in crate::service) async fn describe_cluster(self) -> Answer<ClusterReply> {
+    pub(crate) async fn describe_cluster(self) -> Answer<ClusterReply> {
         let members = self.describe_all().await;
         let voters = members.iter().filter(|member| member.role == MemberRole::Voter);
         let (count, up) = voters.fold((0u64, 0u64), |(count, up), member| {
@@ -31,7 +31,7 @@ impl Roster<'_> {
     }
 
     /// The members that this one knows, ordered by id. Asks no other member.
-    pub(in crate::service) fn list(self) -> Vec<KnownMember> {
+    pub(crate) fn list(self) -> Vec<KnownMember> {
         let voters = self.core.cluster().roster().voters();
         let known = |(id, member): (u64, Member)| KnownMember {
             id,
@@ -43,7 +43,7 @@ impl Roster<'_> {
         self.core.cluster().roster().list().into_iter().map(known).collect()
     }
 
-    pub(in crate::service) async fn describe_all(self) -> Vec<ClusterMember> {
+    pub(crate) async fn describe_all(self) -> Vec<ClusterMember> {
         let consensus = self.core.cluster();
         let (states, about) = tokio::join!(
             consensus.roster().fetch_states(DESCRIBE_TIMEOUT),
@@ -61,7 +61,7 @@ impl Roster<'_> {
         consensus.roster().list().into_iter().map(one).collect()
     }
 
-    pub(in crate::service) fn find(self, id_or_name: &str) -> Result<(u64, Member), Failure> {
+    pub(crate) fn find(self, id_or_name: &str) -> Result<(u64, Member), Failure> {
         let found = self.core.cluster().roster().find(id_or_name);
         found.ok_or_else(|| Rejection::MemberNotFound(id_or_name.to_owned()).into())
     }

@@ -6,14 +6,14 @@
 //! This module must not know who asked for the erasure.
 
 use super::{LooseFiles, OtherReplica};
-use crate::model::group::{GROUP_0, GroupId};
-use crate::raft::{EraseError, Eraser};
-use crate::service::Service;
-use crate::service::groups::GroupState;
-use crate::service::observe::health::prefix_with_group;
-use crate::service::questions::EraseOrder;
+use crate::Service;
+use crate::groups::GroupState;
+use crate::observe::health::prefix_with_group;
+use crate::questions::EraseOrder;
 use std::sync::Arc;
 use std::time::Duration;
+use tenure_model::group::{GROUP_0, GroupId};
+use tenure_raft::{EraseError, Eraser};
 
 const TABLE_CHANGED: &str = "a namespace was moving, or a group was changing";
 const TABLE_CHECK_INTERVAL: Duration = Duration::from_secs(5);

@@ -9,9 +9,6 @@ mod job;
 use super::observe::reports::MemberAnswer;
 use super::questions::{EraseOrder, Question};
 use super::{Context, Erasure, Service};
-use crate::model::group::{GroupCommand, GroupId};
-use crate::model::log::Command;
-use crate::model::{Failure, Fault};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -20,12 +17,15 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
+use tenure_model::group::{GroupCommand, GroupId};
+use tenure_model::log::Command;
+use tenure_model::{Failure, Fault};
 use tokio_util::sync::CancellationToken;
 
 const OUTCOME_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The parts of the data directory that no log or snapshot store keeps track of. The methods block.
-pub(crate) trait LooseFiles: Debug + Send + Sync {
+pub trait LooseFiles: Debug + Send + Sync {
     /// Returns the directories of a replica's history engines. Their names are never reused.
     fn list_engines(&self, group: GroupId) -> Result<Vec<PathBuf>, Fault>;
 
@@ -48,17 +48,17 @@ pub(crate) trait LooseFiles: Debug + Send + Sync {
 
 /// What a member has to see through, even if it restarts.
 #[derive(Debug, Clone, Copy)]
-pub(crate) enum Duty {
+pub enum Duty {
     OwnFiles,
     /// A member that is down misses the order, so the member that started the erasure must remember that.
     AllMembers,
 }
 
 #[derive(Debug)]
-pub(crate) struct OtherReplica {
-    pub(crate) path: PathBuf,
+pub struct OtherReplica {
+    pub path: PathBuf,
     /// The group, if this is a replica of this cluster that was set aside as lost.
-    pub(crate) lost_from: Option<GroupId>,
+    pub lost_from: Option<GroupId>,
 }
 
 /// What a member says about its newest order.
@@ -70,16 +70,16 @@ pub(super) struct EraseReport {
 }
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
-pub(crate) struct EraseProgress {
+pub struct EraseProgress {
     /// What the member is doing, or `None` once it has ended.
-    pub(crate) step: Option<String>,
-    pub(crate) problems: Vec<String>,
-    pub(crate) deleted_replicas: Vec<String>,
+    pub step: Option<String>,
+    pub problems: Vec<String>,
+    pub deleted_replicas: Vec<String>,
 }
 
 /// The state of one member or of all. That of all is the greatest of theirs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum EraseState {
+pub enum EraseState {
     Done,
     Incomplete,
     Running,
@@ -90,7 +90,7 @@ impl EraseProgress {
         Self { problems: vec![problem], ..Self::default() }
     }
 
-    pub(crate) fn state(&self) -> EraseState {
+    pub fn state(&self) -> EraseState {
         match self.step {
             Some(_) => EraseState::Running,
             None if self.problems.is_empty() => EraseState::Done,
@@ -100,23 +100,23 @@ impl EraseProgress {
 }
 
 #[derive(Debug)]
-pub(crate) struct MemberErasure {
-    pub(crate) name: String,
-    pub(crate) has_answered: bool,
-    pub(crate) progress: EraseProgress,
+pub struct MemberErasure {
+    pub name: String,
+    pub has_answered: bool,
+    pub progress: EraseProgress,
 }
 
 #[derive(Debug)]
-pub(crate) struct EraseStatus {
+pub struct EraseStatus {
     /// The newest erasure that a member knows of, or 0.
-    pub(crate) id: u64,
-    pub(crate) members: Vec<MemberErasure>,
+    pub id: u64,
+    pub members: Vec<MemberErasure>,
     /// The locations of the continuous backups, which are not erased.
-    pub(crate) backups: BTreeSet<String>,
+    pub backups: BTreeSet<String>,
 }
 
 impl EraseStatus {
-    pub(crate) fn state(&self) -> EraseState {
+    pub fn state(&self) -> EraseState {
         self.members.iter().map(|member| member.progress.state()).max().unwrap_or(EraseState::Incomplete)
     }
 }
@@ -136,7 +136,7 @@ pub(super) struct ErasureState {
 
 impl Erasure<'_> {
     /// Only the first call counts.
-    pub(crate) fn set_files(self, files: Arc<dyn LooseFiles>) {
+    pub fn set_files(self, files: Arc<dyn LooseFiles>) {
         let is_unfinished = files.is_unfinished(Duty::OwnFiles) || files.is_unfinished(Duty::AllMembers);
         self.state.was_unfinished_at_start.store(is_unfinished, Ordering::Relaxed);
         self.state.files.get_or_init(|| files);
@@ -166,7 +166,7 @@ impl Erasure<'_> {
     }
 
     /// Has every member begin to erase.
-    pub(crate) async fn start(self, context: &Context) -> Result<EraseStatus, Failure> {
+    pub async fn start(self, context: &Context) -> Result<EraseStatus, Failure> {
         // This entry gives the erasure an id of its own, and has apply check the caller's rights.
         self.core.propose(context, Command::Group(GroupCommand::AdvanceTime), None).await?;
         self.core.read_barrier(context).await?;
@@ -181,14 +181,14 @@ impl Erasure<'_> {
     }
 
     /// Whether the newest erasure has left data behind: on this member, or on any if it was started here.
-    pub(crate) fn is_incomplete(self) -> bool {
+    pub fn is_incomplete(self) -> bool {
         let report = self.state.report.lock();
         let is_newest = |order: EraseOrder| order.id == self.state.incomplete_id.load(Ordering::Relaxed);
         let was_unfinished = || self.state.was_unfinished_at_start.load(Ordering::Relaxed);
         report.progress.state() == EraseState::Incomplete || report.order.map_or_else(was_unfinished, is_newest)
     }
 
-    pub(crate) async fn fetch_status(self, context: &Context) -> Result<EraseStatus, Failure> {
+    pub async fn fetch_status(self, context: &Context) -> Result<EraseStatus, Failure> {
         // An outdated list of members could leave one out.
         self.core.read_barrier(context).await?;
         Ok(self.poll_members().await)
@@ -281,9 +281,9 @@ async fn carry_out_orders(service: Service, files: Arc<dyn LooseFiles>, mut orde
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::raft::REDIAL_PAUSE_MAX;
-    use crate::raft::tests::LONG;
-    use crate::service::tests::{ServiceCluster, anonymous_context};
+    use crate::tests::{ServiceCluster, anonymous_context};
+    use tenure_raft::REDIAL_PAUSE_MAX;
+    use tenure_raft::tests::LONG;
 
     #[tokio::test(start_paused = true)]
     async fn incomplete_erasure_is_recorded_although_its_client_has_left() {

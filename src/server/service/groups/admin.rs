@@ -4,14 +4,14 @@
 //! the caller's rights. It must not know how a group carries a change out.
 
 use super::GroupInfo;
-use crate::model::group::autopilot::AutopilotCommand;
-use crate::model::group::{GROUP_0, Group, GroupCommand, GroupId, GroupTable};
-use crate::model::log::{Command, Reply};
-use crate::model::{Failure, Rejection, Why};
-use crate::raft::Change;
-use crate::service::{Answer, Context, Groups, mark_outcome_unknown};
+use crate::{Answer, Context, Groups, mark_outcome_unknown};
 use std::collections::BTreeSet;
 use std::time::Duration;
+use tenure_model::group::autopilot::AutopilotCommand;
+use tenure_model::group::{GROUP_0, Group, GroupCommand, GroupId, GroupTable};
+use tenure_model::log::{Command, Reply};
+use tenure_model::{Failure, Rejection, Why};
+use tenure_raft::Change;
 
 fn invalid(field: &str, problem: String) -> Failure {
     Rejection::invalid(field, problem).into()
@@ -54,7 +54,7 @@ impl Groups<'_> {
     ///
     /// # Errors
     /// `Invalid` for group 0, an unknown group, or one with namespaces.
-    pub(crate) async fn remove(self, context: &Context, id: GroupId) -> Result<Answer<()>, Failure> {
+    pub async fn remove(self, context: &Context, id: GroupId) -> Result<Answer<()>, Failure> {
         if id == GROUP_0 {
             return Err(invalid("id", "group 0 cannot be removed".to_owned()));
         }
@@ -97,7 +97,7 @@ impl Groups<'_> {
     }
 
     /// Proposes a command in group 0. Returns the id that it concerned.
-    pub(in crate::service) async fn propose(self, command: &GroupCommand, timeout: Duration) -> Result<u64, Failure> {
+    pub(crate) async fn propose(self, command: &GroupCommand, timeout: Duration) -> Result<u64, Failure> {
         let cluster = self.service.default_namespace_handle();
         match cluster.core.propose(&Context::system(timeout), Command::Group(command.clone()), None).await?.body {
             Reply::TableChanged { id } => Ok(id),
@@ -135,7 +135,7 @@ impl Groups<'_> {
 
 /// What changes to the cluster's members mean for groups.
 impl Groups<'_> {
-    pub(in crate::service) fn ensure_holds_no_replica(self, member: u64) -> Result<(), Rejection> {
+    pub(crate) fn ensure_holds_no_replica(self, member: u64) -> Result<(), Rejection> {
         let groups: Vec<String> =
             self.core.group_table().list_groups_on(member).map(|(id, _)| format!("group {id}")).collect();
         if groups.is_empty() {
@@ -145,7 +145,7 @@ impl Groups<'_> {
         Err(Rejection::MemberHoldsReplica(format!("{name} holds a replica of {groups}")))
     }
 
-    pub(in crate::service) fn ensure_not_sole_member(self, member: u64) -> Result<(), Rejection> {
+    pub(crate) fn ensure_not_sole_member(self, member: u64) -> Result<(), Rejection> {
         let table = self.core.group_table();
         match table
             .list_groups_on(member)
@@ -160,12 +160,7 @@ impl Groups<'_> {
     }
 
     /// Puts `new` in the place of `old` in every group. Returns whether `old` is still in any.
-    pub(in crate::service) async fn hand_over_replicas(
-        self,
-        context: &Context,
-        old: u64,
-        new: u64,
-    ) -> Result<bool, Failure> {
+    pub(crate) async fn hand_over_replicas(self, context: &Context, old: u64, new: u64) -> Result<bool, Failure> {
         let table = self.core.group_table();
         // Such a group would end up with one member fewer. All groups are checked first, so that a refusal changes
         // none.
@@ -189,7 +184,7 @@ impl Groups<'_> {
     }
 
     /// Waits until a member is in no group. It leaves one once its successor has caught up.
-    pub(in crate::service) async fn wait_until_member_left(self, member: u64, wait: Duration) -> Result<(), Failure> {
+    pub(crate) async fn wait_until_member_left(self, member: u64, wait: Duration) -> Result<(), Failure> {
         let has_left = |table: &GroupTable| table.list_groups_on(member).next().is_none();
         match self.wait_for_table(wait, has_left).await {
             Err(Failure::Unavailable { why: Why::Timeout, .. }) => Err(Rejection::ChangeInProgress.into()),

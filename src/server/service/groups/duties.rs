@@ -4,14 +4,14 @@
 //! Invariants: every step can be repeated, and starts from committed state only; the membership is changed only after a
 //! barrier in group 0, and only once the table has recorded the previous change. It must not know who changed the table.
 
-use crate::model::group::{Group, GroupCommand, GroupTable};
-use crate::model::log::Command;
-use crate::model::{Failure, Why};
-use crate::raft::{MembershipStep, build_replica_node, plan_membership_step, take_membership_step};
-use crate::service::{Context, Groups};
+use crate::{Context, Groups};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
+use tenure_model::group::{Group, GroupCommand, GroupTable};
+use tenure_model::log::Command;
+use tenure_model::{Failure, Why};
+use tenure_raft::{MembershipStep, build_replica_node, plan_membership_step, take_membership_step};
 use tokio::sync::watch;
 
 const STEP_TIMEOUT: Duration = Duration::from_secs(5);

@@ -3,18 +3,18 @@
 //! Invariant: each namespace is whole and has every write that was acknowledged before the request, but different groups
 //! are read at different moments. It must not know the format of the file.
 
-use crate::model::{Failure, NamespaceId, Revision, Why};
-use crate::service::{Context, Groups};
-use crate::storage::snapshot::{RawSnapshot, VerifiedImport};
+use crate::{Context, Groups};
 use std::collections::BTreeMap;
 use std::time::Duration;
+use tenure_model::{Failure, NamespaceId, Revision, Why};
+use tenure_storage::snapshot::{RawSnapshot, VerifiedImport};
 
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
 /// These methods are called on the handle of `default`.
 impl Groups<'_> {
     /// Whether any namespace is in a group other than 0.
-    pub(in crate::service) fn has_placed_namespaces(self) -> bool {
+    pub(crate) fn has_placed_namespaces(self) -> bool {
         !self.core.group_table().placements.is_empty()
     }
 
@@ -22,10 +22,7 @@ impl Groups<'_> {
     ///
     /// # Errors
     /// `Unavailable` if a namespace is not served within the request's timeout.
-    pub(in crate::service) async fn gather_snapshot(
-        self,
-        context: &Context,
-    ) -> Result<(Revision, RawSnapshot), Failure> {
+    pub(crate) async fn gather_snapshot(self, context: &Context) -> Result<(Revision, RawSnapshot), Failure> {
         let storage = self.core.parts().consensus.storage();
         let (own, mut placed) = (storage.capture_images().await?, BTreeMap::new());
         for namespace in own.list_placed() {

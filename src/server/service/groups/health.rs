@@ -3,11 +3,11 @@
 //! Invariant: a group that is down makes no member unready for long, because its other groups still serve. This module
 //! must not ask other members.
 
-use crate::model::group::GroupId;
-use crate::service::{Check, Context, Groups};
-use crate::telemetry::groups::{GroupSample, GroupsSample, ReplicaSample};
+use crate::{Check, Context, Groups};
 use futures_util::future::join_all;
 use std::time::Duration;
+use tenure_model::group::GroupId;
+use tenure_telemetry::groups::{GroupSample, GroupsSample, ReplicaSample};
 
 /// How long after a replica has loaded its member waits for a leader there, before it reports that it is ready without.
 const LEADER_PATIENCE: Duration = Duration::from_secs(10);
@@ -21,7 +21,7 @@ struct Trouble {
 /// These methods are called on the handle of `default`.
 impl Groups<'_> {
     /// Checks the replicas that vote here, if any. A rolling restart thus waits until they have caught up.
-    pub(in crate::service) async fn check_replicas(self, timeout: Duration) -> Option<Check> {
+    pub(crate) async fn check_replicas(self, timeout: Duration) -> Option<Check> {
         let (table, member) = (self.core.group_table(), self.core.member().id);
         let held = table.groups.iter().filter(|(_, group)| group.list_holders().any(|holder| holder == member));
         let checked = join_all(held.map(|(id, _)| self.find_trouble(*id, timeout))).await;
@@ -57,7 +57,7 @@ impl Groups<'_> {
         Some(Trouble { text: format!("group {group}: {why}"), is_starting })
     }
 
-    pub(crate) fn sample_metrics(self) -> GroupsSample {
+    pub fn sample_metrics(self) -> GroupsSample {
         let table = self.core.group_table();
         let groups = table.groups.iter().map(|(id, group)| GroupSample {
             group: *id,

@@ -4,21 +4,21 @@
 //! Invariant: a group is reported only if none of its replicas can ever be elected. This module must not know how a lost
 //! group is restored.
 
-use crate::model::Failure;
-use crate::model::group::{GroupCommand, GroupId, GroupMembership, ReplicaId};
-use crate::raft::member_of_replica;
-use crate::service::Groups;
-use crate::service::questions::Question;
+use crate::Groups;
+use crate::questions::Question;
 use futures_util::future::join_all;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
+use tenure_model::Failure;
+use tenure_model::group::{GroupCommand, GroupId, GroupMembership, ReplicaId};
+use tenure_raft::member_of_replica;
 
 /// Voters of which a leader needs a majority, each with its member.
 type VoterSet = BTreeMap<ReplicaId, u64>;
 
 impl Groups<'_> {
     /// Answers `Question::Voters`.
-    pub(in crate::service) fn list_voter_sets(self, group: GroupId) -> Option<Vec<VoterSet>> {
+    pub(crate) fn list_voter_sets(self, group: GroupId) -> Option<Vec<VoterSet>> {
         let running = self.find_running(group)?;
         let roster = running.core.parts().consensus.roster();
         let add_members = |voters: BTreeSet<ReplicaId>| {

@@ -18,24 +18,23 @@ mod replica;
 mod status;
 mod supervisor;
 
-pub use crate::model::group::moves::MoveStage;
-pub(crate) use crate::raft::CopyProgress;
-pub(crate) use replica::ReplicaBackups;
+pub use replica::ReplicaBackups;
 pub use replica::{ReplicaParts, ReplicaStore};
 pub use status::{GroupInfo, GroupState};
-pub(crate) use status::{MoveInfo, ReplicaInfo};
+pub use status::{MoveInfo, ReplicaInfo};
 pub use supervisor::Supervisor;
+pub use tenure_model::group::moves::MoveStage;
+pub use tenure_raft::CopyProgress;
 
 use super::{Context, Groups, PlantedBug, Service, State, mark_outcome_unknown};
-use crate::model::group::{GROUP_0, Group, GroupId, GroupTable, Stage};
-use crate::model::namespace::DEFAULT_NAME;
-use crate::model::{Failure, NamespaceId, Rejection, Why};
-use crate::raft;
 use parking_lot::RwLock;
 use sha2::{Digest, Sha256};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{OnceLock, Weak};
 use std::time::Duration;
+use tenure_model::group::{GROUP_0, Group, GroupId, GroupTable, Stage};
+use tenure_model::namespace::DEFAULT_NAME;
+use tenure_model::{Failure, NamespaceId, Rejection, Why};
 
 /// How long a request for an unknown namespace or group waits for the newest table.
 const TABLE_TIMEOUT: Duration = Duration::from_secs(1);
@@ -49,7 +48,7 @@ pub(super) struct LocalGroups {
     /// The groups whose replica has passed a readiness check since this member started.
     caught_up: RwLock<BTreeSet<GroupId>>,
     /// Set once the supervisor runs.
-    raft: OnceLock<raft::Groups>,
+    raft: OnceLock<tenure_raft::Groups>,
 }
 
 /// Returns the weight of a group for a namespace or a member. In rendezvous hashing, the highest weight wins.
@@ -64,7 +63,7 @@ fn choose_group(groups: impl Iterator<Item = GroupId>, namespace: &str) -> Group
 
 impl Groups<'_> {
     /// Whether the cluster has a group besides 0, as far as this member knows.
-    pub(crate) fn has_others(self) -> bool {
+    pub fn has_others(self) -> bool {
         !self.core.table_view().group_table().groups.is_empty()
     }
 
@@ -74,29 +73,29 @@ impl Groups<'_> {
     }
 
     /// Returns the handles on the root stores of the groups other than 0 that run here.
-    pub(in crate::service) fn list_running(self) -> Vec<Service> {
+    pub(crate) fn list_running(self) -> Vec<Service> {
         self.state.running.read().values().filter_map(Weak::upgrade).map(Service::from_state).collect()
     }
 
     /// Returns this member's replicas of all groups, including group 0. Call it on the handle of that group.
-    pub(crate) fn list_local_replicas(self) -> Vec<raft::Consensus> {
+    pub fn list_local_replicas(self) -> Vec<tenure_raft::Consensus> {
         let others = self.list_running();
         others.iter().chain([self.service]).map(|replica| replica.core.parts().consensus.clone()).collect()
     }
 
     /// Returns the members that this one cannot exchange calls with although others could, in any of its groups.
-    pub(crate) fn list_broken_links(self) -> BTreeSet<u64> {
+    pub fn list_broken_links(self) -> BTreeSet<u64> {
         let mut broken =
             BTreeSet::from_iter(self.core.cluster().reachability().list_broken_links().iter().map(|peer| peer.id));
         for replica in self.list_running() {
             let peers = replica.core.parts().consensus.reachability().list_broken_links();
-            broken.extend(peers.iter().map(|peer| raft::member_of_replica(&peer.member)));
+            broken.extend(peers.iter().map(|peer| tenure_raft::member_of_replica(&peer.member)));
         }
         broken
     }
 
     /// Returns a namespace's group, or `None` if this member does not know the namespace.
-    pub(crate) async fn find_group_of(self, name: &str) -> Option<GroupId> {
+    pub async fn find_group_of(self, name: &str) -> Option<GroupId> {
         let look_up = || {
             let view = self.core.table_view();
             view.find_namespace_id(name).map(|id| view.group_table().group_of_namespace(id))
@@ -111,14 +110,14 @@ impl Groups<'_> {
     }
 
     /// Brings the table up to date if group 0 has a leader.
-    pub(crate) async fn try_catch_up(self) {
+    pub async fn try_catch_up(self) {
         if self.core.cluster().state().leader.is_some() {
             self.core.cluster().read_barrier(TABLE_TIMEOUT).await.ok();
         }
     }
 
     /// Returns the members that can answer for a group in this one's place, or `None` if this member should answer.
-    pub(crate) fn find_other_holders(self, id: GroupId) -> Option<Vec<u64>> {
+    pub fn find_other_holders(self, id: GroupId) -> Option<Vec<u64>> {
         let table = self.core.group_table();
         let group = table.groups.get(&id)?;
         // A replica that runs here is not enough: a learner may still be copying, and a removed one gets no updates.
@@ -130,7 +129,7 @@ impl Groups<'_> {
     }
 
     /// Whether this member runs a replica of the group that knows a leader, and is not shutting down.
-    pub(crate) fn can_serve(self, group: GroupId) -> bool {
+    pub fn can_serve(self, group: GroupId) -> bool {
         self.find_running(group)
             .is_some_and(|running| !running.stopping().is_cancelled() && running.core.header().leader_name.is_some())
     }
@@ -143,7 +142,7 @@ impl Groups<'_> {
     }
 
     /// Prefers the groups that autopilot places, because an operator's own are meant for particular namespaces.
-    pub(crate) fn choose_for_namespace(self, name: &str) -> GroupId {
+    pub fn choose_for_namespace(self, name: &str) -> GroupId {
         let table = self.core.group_table();
         let usable = table.groups.iter().filter(|(_, group)| group.stage == Stage::Formed && !self.is_lost(group));
         let (managed, named): (Vec<_>, Vec<_>) = usable.map(|(id, _)| *id).partition(|id| table.is_managed(*id));

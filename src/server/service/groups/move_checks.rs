@@ -4,14 +4,14 @@
 //! by the move's first stage. This module must not know the other steps of a move.
 
 use super::mover::PREPARE_TIMEOUT;
-use crate::model::group::{GROUP_0, GroupId};
-use crate::model::{Failure, NamespaceId, Rejection};
-use crate::service::cluster::capacity::Headroom;
-use crate::service::namespaces::NamespaceReport;
-use crate::service::questions::{Question, ReportRequest};
-use crate::service::{Groups, NamespaceUsage};
+use crate::cluster::capacity::Headroom;
+use crate::namespaces::NamespaceReport;
+use crate::questions::{Question, ReportRequest};
+use crate::{Groups, NamespaceUsage};
 use futures_util::future::join_all;
 use std::time::Duration;
+use tenure_model::group::{GROUP_0, GroupId};
+use tenure_model::{Failure, NamespaceId, Rejection};
 
 const MIB: u64 = 1 << 20;
 /// About ten times the speed of the larger move in `docs/figures.md`, to allow for faster machines.

@@ -6,12 +6,12 @@
 //! who asked for the move.
 
 use super::duties::TableWatch;
-use crate::model::group::moves::{Move, MoveStage};
-use crate::model::group::{GROUP_0, GroupCommand, GroupId};
-use crate::model::{Failure, Rejection};
-use crate::raft::{self, Peer, TargetReplicas, build_replica_node};
-use crate::service::{Groups, Service};
+use crate::{Groups, Service};
 use std::time::Duration;
+use tenure_model::group::moves::{Move, MoveStage};
+use tenure_model::group::{GROUP_0, GroupCommand, GroupId};
+use tenure_model::{Failure, Rejection};
+use tenure_raft::{Peer, TargetReplicas, build_replica_node};
 
 /// How long the target has to confirm that it expects the namespace.
 pub(super) const PREPARE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -25,7 +25,7 @@ const RETRY_PAUSE: Duration = Duration::from_millis(200);
 /// These methods are called on the handle of `default`.
 impl Groups<'_> {
     /// Runs until the table's sender is gone.
-    pub(super) async fn carry_out_moves(self, replicas: &raft::Groups, mut table: TableWatch) {
+    pub(super) async fn carry_out_moves(self, replicas: &tenure_raft::Groups, mut table: TableWatch) {
         loop {
             let current = table.borrow_and_update().current_move;
             let work = async {
@@ -67,7 +67,7 @@ impl Groups<'_> {
         self.decide(&GroupCommand::UndoMove { id: current.id }).await;
     }
 
-    async fn deliver_and_decide(self, replicas: &raft::Groups, current: Move) {
+    async fn deliver_and_decide(self, replicas: &tenure_raft::Groups, current: Move) {
         if current.stage != MoveStage::Copying {
             return;
         }

@@ -5,20 +5,20 @@
 
 use super::mover::PREPARE_TIMEOUT;
 use super::{CopyProgress, MoveStage};
-use crate::model::group::{GroupCommand, GroupId};
-use crate::model::{Failure, NamespaceId, Rejection, to_millis};
-use crate::service::questions::{Question, ReportRequest};
-use crate::service::{Context, Groups, mark_outcome_unknown};
+use crate::questions::{Question, ReportRequest};
+use crate::{Context, Groups, mark_outcome_unknown};
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use std::time::Duration;
+use tenure_model::group::{GroupCommand, GroupId};
+use tenure_model::{Failure, NamespaceId, Rejection, to_millis};
 
 impl Groups<'_> {
     /// Returns once the group `to` serves the namespace.
     ///
     /// # Errors
     /// `ChangeInProgress` while another move is under way, a failed check, `MoveUndone`, or an unknown outcome.
-    pub(in crate::service) async fn move_namespace(
+    pub(crate) async fn move_namespace(
         self,
         context: &Context,
         namespace: NamespaceId,
@@ -49,7 +49,7 @@ impl Groups<'_> {
     }
 
     /// Returns how much of the moving namespace has been sent, or `None` while nothing is being sent.
-    pub(crate) async fn fetch_copy_progress(self) -> Option<CopyProgress> {
+    pub async fn fetch_copy_progress(self) -> Option<CopyProgress> {
         let current = self.core.group_table().current_move.filter(|current| current.stage == MoveStage::Copying)?;
         let question = Question::Report(ReportRequest::CopyProgress);
         let holders = self.list_holders(current.from).into_iter();
@@ -57,7 +57,7 @@ impl Groups<'_> {
         answers.filter_map(std::future::ready).next().await
     }
 
-    pub(in crate::service) fn own_copy_progress(self) -> Option<CopyProgress> {
+    pub(crate) fn own_copy_progress(self) -> Option<CopyProgress> {
         self.state.raft.get()?.copy_progress()
     }
 

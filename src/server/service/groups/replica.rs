@@ -4,23 +4,23 @@
 //! leases. It must not know when a replica should run, or where its files are.
 
 use super::duties::TableWatch;
-use crate::env::TaskSet;
-use crate::model::Fault;
-use crate::model::group::{Group, GroupId, ReplicaId, Stage};
-use crate::raft::{self, Consensus, GroupTransport, NewStore, StartError, Transport};
-use crate::service::core::GroupReplica;
-use crate::service::kv::compactor::{self, AutoCompact};
-use crate::service::leases::lessor;
-use crate::service::{Groups, Lessor, Parts, Service, Watchers, auth};
-use crate::storage::Fatal;
-use crate::storage::snapshot::SnapshotStore;
-use crate::storage::wal::{Recovered, Wal};
-use crate::telemetry::Metrics;
-use crate::watch::{Hub, HubOptions, Hubs, LateHistory};
+use crate::core::GroupReplica;
+use crate::kv::compactor::{self, AutoCompact};
+use crate::leases::lessor;
+use crate::{Groups, Lessor, Parts, Service, Watchers, auth};
 use futures_util::future::BoxFuture;
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
+use tenure_env::TaskSet;
+use tenure_model::Fault;
+use tenure_model::group::{Group, GroupId, ReplicaId, Stage};
+use tenure_raft::{Consensus, GroupTransport, NewStore, StartError, Transport};
+use tenure_storage::Fatal;
+use tenure_storage::snapshot::SnapshotStore;
+use tenure_storage::wal::{Recovered, Wal};
+use tenure_telemetry::Metrics;
+use tenure_watch::{Hub, HubOptions, Hubs, LateHistory};
 use tokio::sync::watch;
 
 /// How long a replica's tasks may take to end.
@@ -49,7 +49,7 @@ pub trait ReplicaBackups: Send + Sync + 'static {
 
 impl Groups<'_> {
     /// Returns the task that backs up this handle's group.
-    pub(crate) fn run_backups(self, backups: &dyn ReplicaBackups) -> BoxFuture<'static, ()> {
+    pub fn run_backups(self, backups: &dyn ReplicaBackups) -> BoxFuture<'static, ()> {
         backups.run(self.core.group_id(), self.service, self.core.parts())
     }
 }
@@ -57,12 +57,12 @@ impl Groups<'_> {
 /// A replica's opened files, and the settings to run it with.
 pub struct ReplicaParts {
     /// `id` is the replica's id.
-    pub options: raft::Options,
+    pub options: tenure_raft::Options,
     pub wal: Wal,
     pub recovered: Recovered,
     pub snapshots: SnapshotStore,
     pub new_store: NewStore,
-    pub machine: crate::machine::Options,
+    pub machine: tenure_machine::Options,
     /// Reaches the other members, and is used by this replica alone.
     pub transport: Arc<dyn Transport>,
     pub metrics: Metrics,
@@ -96,7 +96,7 @@ impl RunningReplica {
         let hubs = Hubs::new(Hub::new(history.clone(), hub_options, tasks.clone(), metrics.clone()));
         let lessor = Arc::new(Lessor::new(clock.clone()));
         let replica = GroupReplica { group, id: options.id, cluster: group_0.clone() };
-        let parts = raft::Parts {
+        let parts = tenure_raft::Parts {
             wal,
             recovered,
             snapshots: snapshots.clone(),

@@ -4,17 +4,17 @@
 //!
 //! This module must not know how the description is shown to a client.
 
-use crate::model::group::moves::{Move, MoveStage};
-use crate::model::group::{GROUP_0, Group, GroupId, ReplicaId, Stage};
-use crate::model::{Failure, NamespaceId, codec};
-use crate::service::cluster::roster::DESCRIBE_TIMEOUT;
-use crate::service::namespaces::NamespaceReport;
-use crate::service::questions::Question;
-use crate::service::{Answer, Groups, KnownMember, MemberRole, MemberStanding};
+use crate::cluster::roster::DESCRIBE_TIMEOUT;
+use crate::namespaces::NamespaceReport;
+use crate::questions::Question;
+use crate::{Answer, Groups, KnownMember, MemberRole, MemberStanding};
 use futures_util::future::join_all;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
+use tenure_model::group::moves::{Move, MoveStage};
+use tenure_model::group::{GROUP_0, Group, GroupId, ReplicaId, Stage};
+use tenure_model::{Failure, NamespaceId, codec};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct GroupInfo {
@@ -49,7 +49,7 @@ pub enum GroupState {
 }
 
 impl GroupState {
-    pub(crate) fn name(self) -> &'static str {
+    pub fn name(self) -> &'static str {
         match self {
             Self::Forming => "forming",
             Self::Changing => "changing",
@@ -70,7 +70,7 @@ pub struct ReplicaInfo {
 
 /// What a member reports about its replica.
 #[derive(Debug, Serialize, Deserialize)]
-pub(in crate::service) struct ReplicaReport {
+pub(crate) struct ReplicaReport {
     id: ReplicaId,
     term: u64,
     leader: Option<ReplicaId>,
@@ -182,7 +182,7 @@ impl Groups<'_> {
     }
 
     /// Returns the members that answer for a group without relaying, ordered by name.
-    pub(crate) fn list_holders(self, id: GroupId) -> Vec<KnownMember> {
+    pub fn list_holders(self, id: GroupId) -> Vec<KnownMember> {
         let (table, mut members) = (self.core.group_table(), self.service.roster().list());
         if let Some(group) = table.groups.get(&id) {
             members.retain(|member| group.list_holders().any(|holder| holder == member.id));
@@ -197,7 +197,7 @@ impl Groups<'_> {
     }
 
     /// Returns what the replica that has applied the most knows about these namespaces.
-    pub(in crate::service) async fn fetch_namespace_reports(
+    pub(crate) async fn fetch_namespace_reports(
         self,
         id: GroupId,
         namespaces: Vec<NamespaceId>,
@@ -209,7 +209,7 @@ impl Groups<'_> {
     }
 
     /// Whether a member's replica of a group says that it hears from a leader.
-    pub(in crate::service) async fn knows_leader(self, member: u64, group: GroupId) -> bool {
+    pub(crate) async fn knows_leader(self, member: u64, group: GroupId) -> bool {
         let question = Question::Replica { group, namespaces: Vec::new() };
         self.ask_member::<ReplicaReport>(member, &question).await.is_some_and(|report| report.leader.is_some())
     }
@@ -232,7 +232,7 @@ impl Groups<'_> {
         codec::decode("a member's report", &answer.ok()??).ok()?
     }
 
-    pub(in crate::service) fn build_report(self, group: GroupId, namespaces: &[NamespaceId]) -> Option<ReplicaReport> {
+    pub(crate) fn build_report(self, group: GroupId, namespaces: &[NamespaceId]) -> Option<ReplicaReport> {
         let running = self.find_running(group)?;
         let consensus = &running.core.parts().consensus;
         let state = consensus.state();

@@ -7,16 +7,16 @@
 
 use super::duties::TableWatch;
 use super::replica::{ReplicaBackups, ReplicaParts, ReplicaStore, RunningReplica};
-use crate::model::Fault;
-use crate::model::group::{Group, GroupCommand, GroupId, GroupTable, ReplicaId};
-use crate::raft::{self, build_replica_node};
-use crate::service::kv::compactor::AutoCompact;
-use crate::service::{PlantedBug, Service};
-use crate::storage::Fatal;
+use crate::kv::compactor::AutoCompact;
+use crate::{PlantedBug, Service};
 use std::collections::BTreeSet;
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
+use tenure_model::Fault;
+use tenure_model::group::{Group, GroupCommand, GroupId, GroupTable, ReplicaId};
+use tenure_raft::build_replica_node;
+use tenure_storage::Fatal;
 use tokio::sync::watch;
 
 const ENROL_TIMEOUT: Duration = Duration::from_secs(5);
@@ -30,7 +30,7 @@ const BATCH_DELAY_WITHOUT_GROUPS: Duration = Duration::from_millis(100);
 pub struct Supervisor {
     /// The handle on `default`.
     pub service: Service,
-    pub groups: raft::Groups,
+    pub groups: tenure_raft::Groups,
     pub store: Arc<dyn ReplicaStore>,
     pub auto_compact: watch::Receiver<AutoCompact>,
     /// Backs up each replica's group while that replica leads it.

@@ -5,18 +5,18 @@
 //! writes a short-lived record instead. This module must not know what an instance's value means.
 
 use super::history::STALE_READ;
-use crate::machine::{MaskedView, View};
-use crate::model::limits::{HISTORY_PAGE_MAX, LIST_PAGE_BYTES_MAX};
-use crate::model::{
-    Caller, Changed, ChangesOp, DeleteReason, Failure, HistoryItem, HistoryOp, KeyRange, KeyValue, LeaseChoice,
-    LeaseId, ListOp, PutOp, Revision, Stamp,
-};
-use crate::service::rules::masking::HiddenSecrets;
-use crate::service::{Context, Past, ReadOptions};
+use crate::rules::masking::HiddenSecrets;
+use crate::{Context, Past, ReadOptions};
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
 use tenure_dial::internal::service_names::{
     CHECK_FAILED_TAG, FAILING_PREFIX, InstanceName, LOST_CONTACT_TAG, MAINTENANCE_PREFIX, SERVICES_PREFIX,
+};
+use tenure_machine::{MaskedView, View};
+use tenure_model::limits::{HISTORY_PAGE_MAX, LIST_PAGE_BYTES_MAX};
+use tenure_model::{
+    Caller, Changed, ChangesOp, DeleteReason, Failure, HistoryItem, HistoryOp, KeyRange, KeyValue, LeaseChoice,
+    LeaseId, ListOp, PutOp, Revision, Stamp,
 };
 
 /// An instance that has left is listed for this long. Maintenance and failures are listed while they last.
@@ -31,7 +31,7 @@ const DELETION_RECORD_TYPE: &str = "application/vnd.tenure.deleted";
 const DELETION_RECORD_TTL_MS: u64 = 1000;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum AbsenceReason {
+pub enum AbsenceReason {
     /// Its lease was revoked, or its maintenance has ended.
     Deregistered,
     /// A request has deleted its key.
@@ -43,34 +43,29 @@ pub(crate) enum AbsenceReason {
 }
 
 #[derive(Debug)]
-pub(crate) struct Absence {
-    pub(crate) reason: AbsenceReason,
-    pub(crate) message: String,
+pub struct Absence {
+    pub reason: AbsenceReason,
+    pub message: String,
     /// When the reason was recorded, and by whom.
-    pub(crate) stamp: Stamp,
+    pub stamp: Stamp,
     /// What the instance last registered, if the history has that.
-    pub(crate) last_entry: Option<KeyValue>,
+    pub last_entry: Option<KeyValue>,
 }
 
 #[derive(Debug, Default)]
-pub(crate) struct Absences {
+pub struct Absences {
     /// By the instance's key.
-    pub(crate) items: BTreeMap<Bytes, Absence>,
+    pub items: BTreeMap<Bytes, Absence>,
     /// Whether a limit has cut the list short.
-    pub(crate) has_more: bool,
+    pub has_more: bool,
     /// The time to compare the stamps with.
-    pub(crate) now_ms: u64,
+    pub now_ms: u64,
 }
 
 impl Past<'_> {
     /// Lists the instances that are absent at a revision which this member has reached. `scope` is empty for all
     /// services, or has the form `web/`.
-    pub(crate) async fn list_absences(
-        self,
-        context: &Context,
-        scope: &str,
-        revision: Revision,
-    ) -> Result<Absences, Failure> {
+    pub async fn list_absences(self, context: &Context, scope: &str, revision: Revision) -> Result<Absences, Failure> {
         let wall_ms = self.core.parts().clock.wall_ms();
         let search = |view: &View| -> Result<Absences, Failure> {
             let found = Absences { now_ms: view.now_ms().max(wall_ms), ..Absences::default() };
@@ -86,7 +81,7 @@ impl Past<'_> {
 
     /// Returns the put that must go with a request to delete an instance, if it is absent because it has lost contact.
     /// Readers would otherwise go on using it as a fallback.
-    pub(crate) async fn plan_deletion_record(
+    pub async fn plan_deletion_record(
         self,
         context: &Context,
         name: &InstanceName,

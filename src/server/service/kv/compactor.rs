@@ -1,10 +1,10 @@
 //! Automatic compaction. The leader proposes it as configured: by available space, by age or by number of revisions.
 //! Above the quota's pressure threshold, a configured age is capped at one minute, and a number of revisions at 1,000.
 
-use crate::machine::View;
-use crate::model::{Revision, limits, to_millis};
-use crate::service::{CompactTarget, Context, Service};
+use crate::{CompactTarget, Context, Service};
 use std::time::Duration;
+use tenure_machine::View;
+use tenure_model::{Revision, limits, to_millis};
 use tokio::sync::watch;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -75,7 +75,7 @@ fn check_interval(setting: AutoCompact) -> Duration {
 }
 
 /// Makes compaction by a number of revisions spare the younger ones, in all groups.
-pub(crate) fn set_min_age(service: &Service, age: Duration) {
+pub fn set_min_age(service: &Service, age: Duration) {
     *service.core.compaction_min_age().lock() = age;
 }
 
@@ -127,11 +127,11 @@ async fn compact_periodically(service: &Service, setting: AutoCompact) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::machine::{Machine, Options};
-    use crate::model::Fault;
-    use crate::storage::blocks::{BlockOptions, BlockStore};
-    use crate::storage::memory::MemoryEngine;
     use std::sync::Arc;
+    use tenure_machine::{Machine, Options};
+    use tenure_model::Fault;
+    use tenure_storage::blocks::{BlockOptions, BlockStore};
+    use tenure_storage::memory::MemoryEngine;
 
     fn target_for_empty_store(setting: AutoCompact, pressed: bool) -> Option<CompactTarget> {
         let store = MemoryEngine::new();

@@ -1,13 +1,13 @@
 //! The result of a dry run: what its writes would have changed.
 
-use crate::machine::{DryRunOutcome, Usage, View};
-use crate::model::failure::TooMany;
-use crate::model::log::Reply;
-use crate::model::{Event, EventKind, Rejection, limits};
 use bytes::Bytes;
 use parking_lot::Mutex;
 use sha2::{Digest, Sha256};
 use std::collections::BTreeSet;
+use tenure_machine::{DryRunOutcome, Usage, View};
+use tenure_model::failure::TooMany;
+use tenure_model::log::Reply;
+use tenure_model::{Event, EventKind, Rejection, limits};
 
 /// Collects the effects of the writes that a request would have proposed. All of its writes share one.
 #[derive(Debug, Default)]
@@ -23,7 +23,7 @@ struct TotalGrowth {
 
 /// The effects that the writes would have.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct DryRunEffects {
+pub struct DryRunEffects {
     /// A transaction's conditions do not hold, so the effects are those of its failure branch.
     pub failed: bool,
     pub written: u64,
@@ -33,13 +33,13 @@ pub(crate) struct DryRunEffects {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct DryRunKey {
+pub struct DryRunKey {
     pub key: Bytes,
     pub change: KeyChange,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum KeyChange {
+pub enum KeyChange {
     Created,
     Changed,
     Deleted,
@@ -47,12 +47,12 @@ pub(crate) enum KeyChange {
 
 impl DryRun {
     /// Takes the effects recorded since the last call. `None` if nothing would have been proposed.
-    pub(crate) fn take(&self) -> Option<DryRunEffects> {
+    pub fn take(&self) -> Option<DryRunEffects> {
         self.0.lock().take()
     }
 
     /// Each write is tried on the unchanged store, so check here that all of them together fit its limits.
-    pub(in crate::service) fn check_total_growth(&self, trial: &DryRunOutcome, view: &View) -> Result<(), Rejection> {
+    pub(crate) fn check_total_growth(&self, trial: &DryRunOutcome, view: &View) -> Result<(), Rejection> {
         let (mut total, stats, limits) = (self.1.lock(), view.stats(), view.namespace_limits());
         let events = trial.events.iter().flat_map(|revision| revision.events.iter());
         let created = events.filter(|event| limits.keys.is_some() && event.kv.version == 1);
@@ -77,7 +77,7 @@ impl DryRun {
         })
     }
 
-    pub(in crate::service) fn record_effects(&self, trial: &DryRunOutcome) {
+    pub(crate) fn record_effects(&self, trial: &DryRunOutcome) {
         let mut noted = self.0.lock();
         let tried = noted.get_or_insert_default();
         tried.failed |= matches!(&trial.outcome.result, Ok(Reply::Txn(txn)) if !txn.succeeded);

@@ -3,9 +3,9 @@
 //!
 //! Invariant: every key that is not excluded stays compared. This module must not know what a plan changes.
 
-use crate::machine::View;
-use crate::model::key::rules::find_pattern_range;
-use crate::model::{HIDDEN_PREFIX, KeyPattern, KeyRange, Revert, Reverted, Revision, limits};
+use tenure_machine::View;
+use tenure_model::key::rules::find_pattern_range;
+use tenure_model::{HIDDEN_PREFIX, KeyPattern, KeyRange, Revert, Reverted, Revision, limits};
 
 /// The most changed keys that a plan can ignore. Each splits a checked range, and a command has only so many ranges.
 const CHANGED_KEYS_MAX: usize = limits::REVERT_KEYS_MAX / 4;

@@ -1,14 +1,14 @@
 //! The history of keys: finds the revision at a given time, lists changes, reverts them, and compacts.
 
-use crate::machine::View;
-use crate::model::log::{Command, Reply};
-use crate::model::{
+use crate::{Answer, ChangePlan, CompactTarget, Consistency, Context, Past, ReadOptions};
+use std::sync::Arc;
+use std::time::Duration;
+use tenure_machine::View;
+use tenure_model::log::{Command, Reply};
+use tenure_model::{
     Changed, ChangesOp, ChangesPage, DiffOp, DiffPage, Difference, Failure, HistoryItem, Idempotency, Rejection,
     Revert, Revision, to_millis,
 };
-use crate::service::{Answer, ChangePlan, CompactTarget, Consistency, Context, Past, ReadOptions};
-use std::sync::Arc;
-use std::time::Duration;
 
 /// A point in history, given as a revision or as a time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -19,26 +19,26 @@ pub enum Point {
     Ago(Duration),
 }
 
-pub(crate) struct ResolvedPoint {
-    pub(crate) revision: Revision,
+pub struct ResolvedPoint {
+    pub revision: Revision,
     /// The time in ms since 1970, if the point was given as a time.
     at_ms: Option<u64>,
     /// Set if the time is before the history. `revision` is then only the oldest that is left.
-    pub(crate) before_history: Option<BeforeHistory>,
+    pub before_history: Option<BeforeHistory>,
 }
 
 /// A time whose state the store does not know. All times are in ms since 1970.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct BeforeHistory {
-    pub(crate) requested_ms: u64,
-    pub(crate) oldest_revision: Revision,
+pub struct BeforeHistory {
+    pub requested_ms: u64,
+    pub oldest_revision: Revision,
     /// `None` if nothing was written since the history began.
-    pub(crate) oldest_ms: Option<u64>,
+    pub oldest_ms: Option<u64>,
 }
 
 impl ResolvedPoint {
     /// Whether some changes after this point may have been discarded.
-    pub(crate) fn is_compacted(&self) -> bool {
+    pub fn is_compacted(&self) -> bool {
         self.before_history.is_some_and(|before| before.oldest_revision > 1)
     }
 }
@@ -62,13 +62,13 @@ impl Past<'_> {
     }
 
     /// Returns the revision that divides history at a point: it and all later ones were written after the point.
-    pub(crate) fn find_first_revision_after(self, ResolvedPoint { revision, at_ms, .. }: ResolvedPoint) -> Revision {
+    pub fn find_first_revision_after(self, ResolvedPoint { revision, at_ms, .. }: ResolvedPoint) -> Revision {
         // A time before the retained history resolves to a revision that was written after it.
         let is_later = at_ms.is_some_and(|at_ms| self.find_time(revision).is_some_and(|written| written > at_ms));
         if is_later { revision } else { revision.saturating_add(1) }
     }
 
-    pub(crate) async fn resolve_point(
+    pub async fn resolve_point(
         self,
         context: &Context,
         read: ReadOptions,
@@ -100,12 +100,12 @@ impl Past<'_> {
     }
 
     /// Returns the message that a revision was written with. It checks no rights.
-    pub(crate) fn find_message(self, revision: Revision) -> Option<Arc<str>> {
+    pub fn find_message(self, revision: Revision) -> Option<Arc<str>> {
         self.core.view().find_message(revision)
     }
 
     /// Lists the newest changes in a range.
-    pub(crate) async fn list_changes(
+    pub async fn list_changes(
         self,
         context: &Context,
         read: ReadOptions,
@@ -116,7 +116,7 @@ impl Past<'_> {
     }
 
     /// Like `list_changes`, but ends the listing at revision `oldest`.
-    pub(crate) async fn list_changes_back_to(
+    pub async fn list_changes_back_to(
         self,
         context: &Context,
         read: ReadOptions,

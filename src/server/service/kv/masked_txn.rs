@@ -7,11 +7,11 @@
 //!
 //! This module must not know which API a transaction came from.
 
-use crate::machine::{Mask as _, View};
-use crate::model::log::{Command, Op, OpReply, Reply, Txn, TxnReply};
-use crate::model::{Caller, Failure, Idempotency, Need, PutOp, RangeOp, Rejection, Revision};
-use crate::service::rules::masking::HiddenSecrets;
-use crate::service::{Answer, Context, Kv, OnSecret, ReadOptions};
+use crate::rules::masking::HiddenSecrets;
+use crate::{Answer, Context, Kv, OnSecret, ReadOptions};
+use tenure_machine::{Mask as _, View};
+use tenure_model::log::{Command, Op, OpReply, Reply, Txn, TxnReply};
+use tenure_model::{Caller, Failure, Idempotency, Need, PutOp, RangeOp, Rejection, Revision};
 
 fn never_writes(txn: &Txn) -> bool {
     txn.success.iter().chain(&txn.failure).all(|op| match op {

@@ -12,16 +12,16 @@ pub(super) mod ratelimits;
 
 use super::rules::Purpose;
 use super::{Answer, Consistency, Context, HashReply, Kv, OnSecret, ReadOptions, ReplyEncoding, WaitOp};
-use crate::machine::View;
-use crate::model::claim::is_valid_name;
-use crate::model::guard::GUARD_PREFIX;
-use crate::model::key::services::is_maintenance_entry;
-use crate::model::log::{Command, Op, Proposal, Reply, Txn};
-use crate::model::{
+use bytes::Bytes;
+use tenure_machine::View;
+use tenure_model::claim::is_valid_name;
+use tenure_model::guard::GUARD_PREFIX;
+use tenure_model::key::services::is_maintenance_entry;
+use tenure_model::log::{Command, Op, Proposal, Reply, Txn};
+use tenure_model::{
     Caller, Failure, Guard, HIDDEN_PREFIX, HistoryOp, HistoryPage, Idempotency, KeyPattern, KeyRange, ListOp, ListPage,
     PutOp, RangeOp, RangeReply, Rejection, Revision, Why,
 };
-use bytes::Bytes;
 
 /// About what a write adds to the store besides its key and value.
 const WRITE_OVERHEAD_BYTES: u64 = 64;
@@ -38,7 +38,7 @@ impl Kv<'_> {
     }
 
     /// Like `run_txn`. `encoding` decides how much memory the reply needs, and whether it can have masked entries.
-    pub(crate) async fn run_txn_for(
+    pub async fn run_txn_for(
         self,
         encoding: ReplyEncoding,
         context: &Context,
@@ -112,7 +112,7 @@ impl Kv<'_> {
     }
 
     /// Checks that the newest state would allow `op` by the caller's rights, its fences and the schemas.
-    pub(crate) async fn check_op(self, context: &Context, op: Op) -> Result<(), Failure> {
+    pub async fn check_op(self, context: &Context, op: Op) -> Result<(), Failure> {
         let txn = Command::Txn(Txn { success: vec![op], ..Txn::default() });
         let command = Command::Fenced { fences: context.fences.clone(), command: Box::new(txn) };
         self.core.read_barrier(context).await?;
@@ -125,7 +125,7 @@ impl Kv<'_> {
     }
 
     /// Runs one operation as a transaction without conditions.
-    pub(crate) async fn run_single_op(
+    pub async fn run_single_op(
         self,
         context: &Context,
         op: Op,
@@ -177,7 +177,7 @@ impl Kv<'_> {
 
     /// Reads one page of the keys that match `pattern`, in key order and without a count. A page examines a limited
     /// number of keys, so it may be empty although more follow.
-    pub(crate) async fn search(
+    pub async fn search(
         self,
         context: &Context,
         read: ReadOptions,
@@ -236,11 +236,7 @@ impl Kv<'_> {
     }
 
     /// Returns the logical hash of this member's newest applied state.
-    pub(crate) async fn hash_state(
-        self,
-        context: &Context,
-        revision: Option<Revision>,
-    ) -> Result<Answer<HashReply>, Failure> {
+    pub async fn hash_state(self, context: &Context, revision: Option<Revision>) -> Result<Answer<HashReply>, Failure> {
         let read = ReadOptions { consistency: Consistency::Stale { max_staleness: None }, min_revision: revision };
         // The hash reveals no key and is needed when members are out of step, so it must work without a leader.
         let (header, view) = self.core.read_view(&Context::system(context.timeout), read).await?;
@@ -298,7 +294,7 @@ impl Kv<'_> {
     }
 
     /// Whether this member has the key, and the caller may read it.
-    pub(crate) fn is_visible_locally(self, caller: &Caller, key: &Bytes) -> bool {
+    pub fn is_visible_locally(self, caller: &Caller, key: &Bytes) -> bool {
         let read = RangeOp::at_latest_revision(KeyRange::key(key.clone()));
         self.core.mask_view(&self.core.view(), caller).range(&read).is_ok_and(|found| !found.kvs.is_empty())
     }
@@ -339,14 +335,15 @@ fn estimate_growth_bytes(txn: &Txn) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::log::{OpReply, TxnReply};
-    use crate::model::{Compare, CompareOp, CompareTarget, LeaseChoice};
-    use crate::raft::tests::{LONG, eventually};
-    use crate::service::cluster::capacity::Resource;
-    use crate::service::questions::Room;
-    use crate::service::tests::{ServiceCluster, anonymous_context};
-    use crate::service::{DiskSpace, Service};
+    use crate::cluster::capacity::Resource;
+    use crate::questions::Room;
+    use crate::tests::{ServiceCluster, anonymous_context};
+    use crate::{DiskSpace, Service};
     use std::time::Duration;
+    use tenure_model::log::{OpReply, TxnReply};
+    use tenure_model::{Compare, CompareOp, CompareTarget, LeaseChoice};
+    use tenure_raft::tests::LONG;
+    use tenure_test_support::wait::eventually;
 
     const STALE: ReadOptions =
         ReadOptions { consistency: Consistency::Stale { max_staleness: None }, min_revision: None };

@@ -7,11 +7,11 @@
 //!
 //! This module must not know where keys come from, or how a plan is written.
 
-use crate::model::{KeyPattern, KeyValue};
-use crate::schema::scalars::is_type_hint;
 use bytes::Bytes;
 use std::cmp::Ordering;
 use std::collections::VecDeque;
+use tenure_model::{KeyPattern, KeyValue};
+use tenure_schema::scalars::is_type_hint;
 
 /// One side of a key that exists.
 #[derive(Debug, Clone, Copy, Default)]

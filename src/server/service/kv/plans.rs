@@ -7,43 +7,43 @@
 use super::exclusions::{build_reverts, list_compared_ranges};
 use super::history::STALE_READ;
 use super::planner::{Action, KeyState, Planner};
-use crate::machine::View;
-use crate::model::failure::TooMany;
-use crate::model::key::rules::{SCHEMA_PREFIX, SECRET_PREFIX, Scope};
-use crate::model::{
+use crate::core::Core;
+use crate::{Answer, Context, Past, ReadOptions, Secrets};
+use bytes::Bytes;
+use std::collections::{BTreeMap, BTreeSet};
+use tenure_machine::View;
+use tenure_model::failure::TooMany;
+use tenure_model::key::rules::{SCHEMA_PREFIX, SECRET_PREFIX, Scope};
+use tenure_model::{
     Caller, ChangesOp, DeleteReason, DiffOp, DiffPage, Difference, Failure, HIDDEN_PREFIX, HistoryItem, HistoryOp,
     KeyPattern, KeyRange, KeyValue, ListOp, Need, Rejection, Revert, Reverted, Revision, Stamp, limits,
 };
-use crate::service::core::Core;
-use crate::service::{Answer, Context, Past, ReadOptions, Secrets};
-use bytes::Bytes;
-use std::collections::{BTreeMap, BTreeSet};
 
 /// A value and its content type.
 type TypedValue = (Bytes, Option<String>);
 
 /// What an apply wants a key to be.
 #[derive(Debug)]
-pub(crate) struct ApplyItem {
+pub struct ApplyItem {
     /// `None` if the source has masked it, or if the key has a lease there.
-    pub(crate) value: Option<Bytes>,
-    pub(crate) content_type: Option<String>,
-    pub(crate) has_lease: bool,
-    pub(crate) is_secret: bool,
+    pub value: Option<Bytes>,
+    pub content_type: Option<String>,
+    pub has_lease: bool,
+    pub is_secret: bool,
 }
 
 /// A request to make the keys under a prefix equal to `items`.
 #[derive(Debug)]
-pub(crate) struct ApplyOp {
-    pub(crate) prefix: Bytes,
-    pub(crate) items: BTreeMap<Bytes, ApplyItem>,
-    pub(crate) planner: Planner,
+pub struct ApplyOp {
+    pub prefix: Bytes,
+    pub items: BTreeMap<Bytes, ApplyItem>,
+    pub planner: Planner,
     /// Another prefix, whose keys are deleted in the same revision.
-    pub(crate) delete_prefix: Option<Bytes>,
+    pub delete_prefix: Option<Bytes>,
     /// The schema that the prefix gets in the same revision.
-    pub(crate) schema: Option<Bytes>,
+    pub schema: Option<Bytes>,
     /// The revision to plan at. `None` uses the current one.
-    pub(crate) seen: Option<Revision>,
+    pub seen: Option<Revision>,
 }
 
 /// A request to revert a range of keys to an earlier revision.
@@ -58,17 +58,17 @@ pub struct RevertOp {
 }
 
 #[derive(Debug, Default)]
-pub(crate) struct PlannedChange {
-    pub(crate) key: Bytes,
+pub struct PlannedChange {
+    pub key: Bytes,
     /// Once the plan holds too many bytes of former values, the others have only their size. So has a lost one.
-    pub(crate) before: Option<KeyValue>,
-    pub(crate) after: Option<TypedValue>,
+    pub before: Option<KeyValue>,
+    pub after: Option<TypedValue>,
     /// The revision that wrote the older of the two values, if one is stored.
-    pub(crate) written_at: Option<Revision>,
+    pub written_at: Option<Revision>,
     /// The write or deletion that this change takes back. An apply leaves it to `Past::find_stamp`.
-    pub(crate) undone: Option<(Revision, Stamp)>,
+    pub undone: Option<(Revision, Stamp)>,
     /// The key may already have this value, because one of the two is masked for the caller.
-    pub(crate) is_uncompared: bool,
+    pub is_uncompared: bool,
 }
 
 impl PlannedChange {
@@ -99,21 +99,21 @@ impl PlanSize {
 
 #[derive(Debug, Default)]
 pub struct ChangePlan {
-    pub(crate) seen: Revision,
+    pub seen: Revision,
     /// In key order.
-    pub(crate) changes: Vec<PlannedChange>,
-    pub(crate) unchanged: u64,
-    pub(crate) excluded: u64,
+    pub changes: Vec<PlannedChange>,
+    pub unchanged: u64,
+    pub excluded: u64,
     /// Keys that differ, but are attached to leases.
-    pub(crate) left_alone: u64,
+    pub left_alone: u64,
     /// Those of them that have a lease on only one side of an apply.
-    pub(crate) blocked_keys: Vec<Bytes>,
+    pub blocked_keys: Vec<Bytes>,
     /// At most `REVERT_KEYS_MAX` of them.
-    pub(crate) skipped_secrets: Vec<Bytes>,
+    pub skipped_secrets: Vec<Bytes>,
     /// The items to write that have no value, in key order. Such a plan has empty values for them, and can only be shown.
-    pub(crate) missing_values: Vec<Bytes>,
+    pub missing_values: Vec<Bytes>,
     /// The patterns of `exclude` that have matched no key.
-    pub(crate) unused_patterns: Vec<KeyPattern>,
+    pub unused_patterns: Vec<KeyPattern>,
     /// The ranges that must not have changed since `seen`, in key order.
     ranges: Vec<KeyRange>,
     /// The keys that must be secret afterwards.
@@ -269,7 +269,7 @@ impl ChangePlan {
         self.size.check()
     }
 
-    pub(in crate::service) fn to_reverts(&self) -> Vec<Revert> {
+    pub(crate) fn to_reverts(&self) -> Vec<Revert> {
         let is_mark = |key: &Bytes| self.marks.binary_search_by(|mark| mark.range.start.cmp(key)).is_ok();
         let changes = self.changes.iter().filter(|change| !is_mark(&change.key));
         let changes = changes.map(|change| Reverted { key: change.key.clone(), value: change.after.clone() });
@@ -289,7 +289,7 @@ impl ChangePlan {
 impl Past<'_> {
     /// # Errors
     /// `TooManyOps` or `TooLarge` if more would change than in one revert.
-    pub(crate) async fn plan_apply(self, context: &Context, mut op: ApplyOp) -> Result<Answer<ChangePlan>, Failure> {
+    pub async fn plan_apply(self, context: &Context, mut op: ApplyOp) -> Result<Answer<ChangePlan>, Failure> {
         let (header, view) = self.core.read_view(context, ReadOptions::default()).await?;
         let seen = op.seen.unwrap_or(view.revision());
         let mut plan = ChangePlan::new(&op.planner, seen);
@@ -388,7 +388,7 @@ impl Past<'_> {
     }
 
     /// Returns when and by whom a version was written, unless it has been compacted or lost. It checks no rights.
-    pub(crate) fn find_stamp(self, KeyValue { key, mod_revision, .. }: &KeyValue) -> Option<Stamp> {
+    pub fn find_stamp(self, KeyValue { key, mod_revision, .. }: &KeyValue) -> Option<Stamp> {
         let op = HistoryOp { key: key.clone(), limit: 1, before: Some(mod_revision + 1), keys_only: true };
         let (HistoryItem::Put(_, stamp) | HistoryItem::Delete { stamp, .. }) =
             self.core.view().history(&Caller::System, &op).ok()??.items.pop()?;
@@ -396,7 +396,7 @@ impl Past<'_> {
     }
 
     /// Returns the newest revision that changed a prefix or one of its schemas, other than through leases.
-    pub(crate) async fn find_newest_change(self, context: &Context, prefix: Bytes) -> Result<Revision, Failure> {
+    pub async fn find_newest_change(self, context: &Context, prefix: Bytes) -> Result<Revision, Failure> {
         let schemas = KeyRange::prefix([SCHEMA_PREFIX.as_bytes(), &prefix].concat());
         let of_keys = self.find_newest_change_in(context, KeyRange::prefix(prefix)).await?;
         // A caller who may read a prefix may read its schemas, but only one at a time.
@@ -423,7 +423,7 @@ impl Past<'_> {
     }
 
     /// Plans the reverse of what a revision did under `prefix`. The caller needs rights only for the keys that it changed.
-    pub(crate) async fn plan_undo(
+    pub async fn plan_undo(
         self,
         context: &Context,
         revision: Revision,

@@ -1,11 +1,11 @@
 //! Rate limits. Each key has one stored value under the hidden prefix, and the policy comes with the request. Only
 //! apply knows the authoritative time, so reading a limit goes through the log just as taking permits does.
 
-use crate::model::key::RATE_LIMIT_PREFIX;
-use crate::model::log::{Op, OpReply, Reply, TxnReply};
-use crate::model::{Failure, Idempotency, KeyRange, Rate};
-use crate::service::{Answer, Context, RateLimits};
+use crate::{Answer, Context, RateLimits};
 use bytes::Bytes;
+use tenure_model::key::RATE_LIMIT_PREFIX;
+use tenure_model::log::{Op, OpReply, Reply, TxnReply};
+use tenure_model::{Failure, Idempotency, KeyRange, Rate};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RateState {
@@ -43,7 +43,7 @@ impl RateLimits<'_> {
     }
 
     /// Refills a rate limit.
-    pub(crate) async fn refill(
+    pub async fn refill(
         self,
         context: &Context,
         key: &[u8],

@@ -10,15 +10,15 @@ pub(super) mod renewals;
 
 use super::questions::{Question, Renewed};
 use super::{Answer, Context, Header, Leases, ReadOptions};
-use crate::machine::{LeaseInfo, View};
-use crate::model::log::{Command, Reply};
-use crate::model::{
-    Caller, Failure, Idempotency, KeyRange, LeaseId, LeaseLabel, Need, Outcome, RangeOp, Rejection, Why, limits,
-};
-use crate::storage::mutant::PlantedBug;
 use bytes::Bytes;
 use lessor::{LessorReply, Renewal};
 use std::time::Duration;
+use tenure_machine::{LeaseInfo, View};
+use tenure_model::log::{Command, Reply};
+use tenure_model::{
+    Caller, Failure, Idempotency, KeyRange, LeaseId, LeaseLabel, Need, Outcome, RangeOp, Rejection, Why, limits,
+};
+use tenure_storage::mutant::PlantedBug;
 
 /// How many leases a listing copies at a time. It is small because most pages are full long before the scan ends.
 const LIST_CHUNK_LEASES: usize = 32;
@@ -58,7 +58,7 @@ pub struct LeaseList {
 pub struct LeasePage {
     pub items: Vec<LeaseState>,
     /// The ids of the listed leases that the caller may not renew or revoke.
-    pub(crate) read_only: Vec<LeaseId>,
+    pub read_only: Vec<LeaseId>,
     /// The id at which the next page begins. A page may be shorter than its limit and still have a next one.
     pub next: Option<LeaseId>,
 }
@@ -78,7 +78,7 @@ fn unexpected_reply_error<T>(reply: &Reply) -> Result<T, Failure> {
 impl Leases<'_> {
     /// Draws a random lease id. Apply refuses it in the unlikely case that it is taken.
     #[must_use]
-    pub(crate) fn new_id(self) -> LeaseId {
+    pub fn new_id(self) -> LeaseId {
         self.core.parts().entropy.positive_id()
     }
 
@@ -110,7 +110,7 @@ impl Leases<'_> {
         id: LeaseId,
         idempotency: Option<Idempotency>,
     ) -> Result<Answer<u64>, Failure> {
-        let command = Command::LeaseRevoke { id, reason: crate::model::DeleteReason::LeaseRevoked };
+        let command = Command::LeaseRevoke { id, reason: tenure_model::DeleteReason::LeaseRevoked };
         let Answer { header, body, replayed } = self.core.propose(context, command, idempotency).await?;
         match body {
             Reply::LeaseRevoked { deleted, .. } => Ok(Answer { header, body: deleted, replayed }),
@@ -313,7 +313,7 @@ impl Leases<'_> {
     /// Waits for `wait`, and returns true only if the lease has certainly not been renewed after the moment that
     /// `start` returns. The barrier, the short timeout and the lack of refusals show that the cluster could have served
     /// a renewal. During a lag, a renewal may be on its way. After an outage, every lease looks renewed.
-    pub(crate) async fn stays_unrenewed(
+    pub async fn stays_unrenewed(
         self,
         id: LeaseId,
         start: impl Future<Output = Option<Duration>>,
@@ -336,7 +336,7 @@ impl Leases<'_> {
         })
     }
 
-    pub(crate) fn was_paused_within(self, time: Duration) -> bool {
+    pub fn was_paused_within(self, time: Duration) -> bool {
         let parts = self.core.parts();
         let resumed_at = parts.consensus.leader().check_outages().resumed_at;
         resumed_at.is_some_and(|resumed_at| resumed_at + time > parts.clock.monotonic())
@@ -436,7 +436,7 @@ impl Leases<'_> {
         self.local_remaining_ms(id, ttl_ms)
     }
 
-    pub(crate) async fn get_key_ttl(
+    pub async fn get_key_ttl(
         self,
         context: &Context,
         read: ReadOptions,
@@ -465,7 +465,7 @@ impl Leases<'_> {
     ///
     /// # Errors
     /// `SharedLease` if the key is attached to an explicitly granted lease.
-    pub(crate) async fn set_key_ttl(
+    pub async fn set_key_ttl(
         self,
         context: &Context,
         key: Bytes,
@@ -478,7 +478,7 @@ impl Leases<'_> {
     }
 
     /// Detaches a key from its lease, so that the key outlives it.
-    pub(crate) async fn clear_key_ttl(
+    pub async fn clear_key_ttl(
         self,
         context: &Context,
         key: Bytes,

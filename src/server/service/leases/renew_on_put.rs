@@ -3,20 +3,16 @@
 //! Invariant: a renewal is reported only if the key still had that value after its TTL was restarted. In every other
 //! case the caller goes on with the put. This module must not know HTTP.
 
-use crate::machine::View;
-use crate::model::log::{Op, Txn};
-use crate::model::{Failure, KeyValue, LeaseChoice, PutOp, Rejection};
-use crate::service::core::Core;
-use crate::service::{Answer, Context, Leases, ReadOptions, mark_outcome_unknown};
+use crate::core::Core;
+use crate::{Answer, Context, Leases, ReadOptions, mark_outcome_unknown};
+use tenure_machine::View;
+use tenure_model::log::{Op, Txn};
+use tenure_model::{Failure, KeyValue, LeaseChoice, PutOp, Rejection};
 
 impl Leases<'_> {
     /// Gives the key the TTL of `put` without a new revision, if it has the value and content type of `put` already.
     /// Returns the key then, and otherwise `None`.
-    pub(crate) async fn renew_if_unchanged(
-        self,
-        context: &Context,
-        put: &PutOp,
-    ) -> Result<Option<Answer<KeyValue>>, Failure> {
+    pub async fn renew_if_unchanged(self, context: &Context, put: &PutOp) -> Result<Option<Answer<KeyValue>>, Failure> {
         let LeaseChoice::Implicit { ttl_ms, .. } = put.lease else { return Ok(None) };
         let (_, view) = self.core.read_view(context, ReadOptions::default()).await?;
         view.require_access(&context.caller, &Txn { success: vec![Op::Put(put.clone())], ..Txn::default() })?;

@@ -6,13 +6,13 @@
 //! waits for a lease; the queue is never longer than the number of requests. It must not know what becomes of a
 //! lease: only the leader does.
 
-use crate::model::{Caller, Failure, LeaseId, NamespaceId, Revision, Why, limits};
-use crate::service::questions::{Question, Renewed};
-use crate::service::{Answer, Context, Parts, Service};
+use crate::questions::{Question, Renewed};
+use crate::{Answer, Context, Parts, Service};
 use futures_util::future::join_all;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::time::Duration;
+use tenure_model::{Caller, Failure, LeaseId, NamespaceId, Revision, Why, limits};
 use tokio::sync::{Semaphore, oneshot};
 
 /// How long a batch may take before its renewals are sent individually.
@@ -21,7 +21,7 @@ const BATCH_TIMEOUT: Duration = Duration::from_secs(1);
 const SINGLE_RENEWALS_MAX: usize = limits::PEER_CALLS_MAX / 2;
 
 #[derive(Debug)]
-pub(in crate::service) struct Renewals {
+pub(crate) struct Renewals {
     queue: Mutex<RenewalQueue>,
     single_renewals: Semaphore,
 }

@@ -4,15 +4,15 @@
 //! more. This module must not know any protocol.
 
 use super::request_budget::Sender;
-use crate::model::Rejection;
-use crate::service::NamespaceTable;
+use crate::NamespaceTable;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use tenure_model::Rejection;
 
 /// The open holds of a namespace. Each has a reference to the namespace's counter, and one to its sender's.
 #[derive(Debug, Default)]
-pub(in crate::service) struct OpenHolds {
+pub(crate) struct OpenHolds {
     all: Arc<()>,
     senders: Mutex<SenderCounters>,
 }
@@ -26,7 +26,7 @@ struct SenderCounters {
 
 /// Counts a hold until it is dropped.
 #[derive(Debug)]
-pub(crate) struct CountedHold {
+pub struct CountedHold {
     _counters: [Arc<()>; 2],
 }
 
@@ -35,7 +35,7 @@ impl NamespaceTable<'_> {
     ///
     /// # Errors
     /// `TooManyRequests` if the sender or the namespace has more than its share.
-    pub(crate) fn count_hold(self, sender: Sender) -> Result<CountedHold, Rejection> {
+    pub fn count_hold(self, sender: Sender) -> Result<CountedHold, Rejection> {
         let holds = &self.core.namespace.share.holds;
         let SenderCounters { by_sender, sweep_at } = &mut *holds.senders.lock();
         if by_sender.len() >= *sweep_at {

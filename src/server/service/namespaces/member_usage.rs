@@ -4,30 +4,30 @@
 
 use super::hold_shares::OpenHolds;
 use super::request_limit::RequestBudgets;
-use crate::model::NamespaceId;
-use crate::service::claims::queue_orders::QueueOrders;
-use crate::service::rules::scope_locks::ScopeLocks;
+use crate::claims::queue_orders::QueueOrders;
+use crate::rules::scope_locks::ScopeLocks;
 use parking_lot::RwLock;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
+use tenure_model::NamespaceId;
 
 #[derive(Debug, Default)]
-pub(in crate::service) struct NamespaceShare {
-    pub(in crate::service) in_flight_bytes: Arc<AtomicU64>,
-    pub(in crate::service) watch_buffer_bytes: Arc<AtomicU64>,
+pub(crate) struct NamespaceShare {
+    pub(crate) in_flight_bytes: Arc<AtomicU64>,
+    pub(crate) watch_buffer_bytes: Arc<AtomicU64>,
     /// Held by the first of the namespace's watches that wait for buffer space. The others queue behind it.
-    pub(in crate::service) buffer_wait_lock: tokio::sync::Mutex<()>,
-    pub(in crate::service) holds: OpenHolds,
-    pub(in crate::service) requests: RequestBudgets,
-    pub(in crate::service) queue_orders: QueueOrders,
-    pub(in crate::service) scope_locks: ScopeLocks,
+    pub(crate) buffer_wait_lock: tokio::sync::Mutex<()>,
+    pub(crate) holds: OpenHolds,
+    pub(crate) requests: RequestBudgets,
+    pub(crate) queue_orders: QueueOrders,
+    pub(crate) scope_locks: ScopeLocks,
     /// Held while a write is validated, so that one namespace's schemas cannot take more than one core.
-    pub(in crate::service) validation_lock: Arc<tokio::sync::Mutex<()>>,
+    pub(crate) validation_lock: Arc<tokio::sync::Mutex<()>>,
 }
 
 #[derive(Debug, Default)]
-pub(in crate::service) struct Shares(RwLock<Table>);
+pub(crate) struct Shares(RwLock<Table>);
 
 #[derive(Debug, Default)]
 struct Table {
@@ -41,7 +41,7 @@ impl Shares {
         self.0.read().shares.get(&namespace).cloned()
     }
 
-    pub(in crate::service) fn get_or_insert(
+    pub(crate) fn get_or_insert(
         &self,
         namespace: NamespaceId,
         is_there: impl Fn(NamespaceId) -> bool,

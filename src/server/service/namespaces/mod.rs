@@ -13,21 +13,21 @@ pub(crate) mod request_limit;
 
 use super::core::Namespace;
 use super::{Answer, Context, Header, NamespaceTable, ReadOptions, Service};
-use crate::machine::{Stats, View};
-use crate::model::group::{GROUP_0, GroupCommand, GroupId, Placement};
-use crate::model::log::{Command, NamespaceCommand, NamespaceLimits, Reply};
-use crate::model::namespace::NamespaceColor;
-use crate::model::namespace::{DEFAULT_ID, DEFAULT_NAME};
-use crate::model::{Caller, Failure, NamespaceId, Need, Rejection, Revision, Why};
 use futures_util::future::join_all;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
+use tenure_machine::{Stats, View};
+use tenure_model::group::{GROUP_0, GroupCommand, GroupId, Placement};
+use tenure_model::log::{Command, NamespaceCommand, NamespaceLimits, Reply};
+use tenure_model::namespace::NamespaceColor;
+use tenure_model::namespace::{DEFAULT_ID, DEFAULT_NAME};
+use tenure_model::{Caller, Failure, NamespaceId, Need, Rejection, Revision, Why};
 
 /// A namespace's current usage. It is all zeros if no member of the namespace's group reports it.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct NamespaceUsage {
+pub struct NamespaceUsage {
     pub keys: u64,
     pub leases: u64,
     /// The bytes that count against the quota.
@@ -38,16 +38,16 @@ pub(crate) struct NamespaceUsage {
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NamespaceDetails {
-    pub(crate) name: Arc<str>,
-    pub(crate) limits: NamespaceLimits,
-    pub(crate) hosts: Vec<String>,
-    pub(crate) usage: NamespaceUsage,
+    pub name: Arc<str>,
+    pub limits: NamespaceLimits,
+    pub hosts: Vec<String>,
+    pub usage: NamespaceUsage,
     /// The namespace was found damaged and is read-only.
-    pub(crate) is_stopped: bool,
+    pub is_stopped: bool,
 }
 
 /// A namespace's limits, and the host names by which clients reach it.
-pub(crate) type LimitsAndHosts = (NamespaceLimits, Vec<String>);
+pub type LimitsAndHosts = (NamespaceLimits, Vec<String>);
 
 /// What only the members that hold a namespace know about it.
 #[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
@@ -77,7 +77,7 @@ impl NamespaceDetails {
     }
 
     /// Whether a member of the namespace's group has reported its usage. Revisions start at 1.
-    pub(crate) fn is_available(&self) -> bool {
+    pub fn is_available(&self) -> bool {
         self.usage.revision != 0
     }
 }
@@ -159,7 +159,7 @@ impl NamespaceTable<'_> {
     }
 
     /// Returns a namespace's group, as far as this member knows. An unknown name counts as in group 0.
-    pub(crate) fn group_of(self, name: &str) -> GroupId {
+    pub fn group_of(self, name: &str) -> GroupId {
         self.find_id_locally(name).map_or(GROUP_0, |id| self.core.group_table().group_of_namespace(id))
     }
 
@@ -219,7 +219,7 @@ impl NamespaceTable<'_> {
     }
 
     /// Returns a handle on the namespace that has the caller's account.
-    pub(crate) fn find_caller_namespace(self, caller: &Caller) -> Service {
+    pub fn find_caller_namespace(self, caller: &Caller) -> Service {
         match caller.account().map_or(DEFAULT_ID, |account| account.namespace) {
             id if id == self.core.namespace.id => self.service.clone(),
             id => self.find_by_id(id).unwrap_or_else(|_| self.service.clone()),
@@ -241,28 +241,28 @@ impl NamespaceTable<'_> {
 
     /// Returns the name of the namespace that has this lower-case host name.
     #[must_use]
-    pub(crate) fn find_by_host(self, host: &str) -> Option<Arc<str>> {
+    pub fn find_by_host(self, host: &str) -> Option<Arc<str>> {
         self.core.table_view().namespace_of_host(host)
     }
 
     /// Whether any namespace has host names of its own.
     #[must_use]
-    pub(crate) fn has_hosts(self) -> bool {
+    pub fn has_hosts(self) -> bool {
         self.core.table_view().has_namespace_hosts()
     }
 
     /// The limits of this handle's namespace.
-    pub(crate) fn own_limits(self) -> NamespaceLimits {
+    pub fn own_limits(self) -> NamespaceLimits {
         self.core.view().namespace_limits()
     }
 
     /// The usage of this handle's namespace.
-    pub(crate) fn own_stats(self) -> Stats {
+    pub fn own_stats(self) -> Stats {
         self.core.view().stats()
     }
 
     /// Lists all namespaces, `default` first. Requires the right to administer.
-    pub(crate) async fn list_details(
+    pub async fn list_details(
         self,
         context: &Context,
         read: ReadOptions,
@@ -306,7 +306,7 @@ impl NamespaceTable<'_> {
     ///
     /// # Errors
     /// `NamespaceNotFound`, or a missing right.
-    pub(crate) async fn get_details(
+    pub async fn get_details(
         self,
         context: &Context,
         read: ReadOptions,
@@ -385,21 +385,16 @@ impl NamespaceTable<'_> {
     }
 
     /// Returns the id of a namespace other than `default`. No other namespace has it, or will get it.
-    pub(crate) fn find_known_id(self, name: &str) -> Option<NamespaceId> {
+    pub fn find_known_id(self, name: &str) -> Option<NamespaceId> {
         self.core.table_view().find_namespace_id(name)
     }
 
     /// Returns a namespace's colour, as far as this member knows.
-    pub(crate) fn find_color(self, name: &str) -> Option<NamespaceColor> {
+    pub fn find_color(self, name: &str) -> Option<NamespaceColor> {
         self.core.table_view().find_namespace_color(name)
     }
 
-    pub(crate) async fn set_color(
-        self,
-        context: &Context,
-        name: &str,
-        color: Option<NamespaceColor>,
-    ) -> Result<(), Failure> {
+    pub async fn set_color(self, context: &Context, name: &str, color: Option<NamespaceColor>) -> Result<(), Failure> {
         let id = self.require_changeable(name, context).await?;
         self.core.propose(context, Command::Namespace(NamespaceCommand::SetColor { id, color }), None).await.map(drop)
     }

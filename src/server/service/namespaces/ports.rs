@@ -3,13 +3,13 @@
 //! These are per-member settings and not replicated, so the members are asked. For a member that is down, its last
 //! answer is used. It must not know URL schemes.
 
-use crate::model::codec;
-use crate::service::Ports;
-use crate::service::questions::Question;
+use crate::Ports;
+use crate::questions::Question;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
+use tenure_model::codec;
 
 const ASK_TIMEOUT: Duration = Duration::from_millis(500);
 
@@ -18,14 +18,14 @@ type Listeners = Vec<(String, SocketAddr)>;
 
 /// Each member's last known listeners, by member id.
 #[derive(Debug, Default)]
-pub(in crate::service) struct KnownPorts(Mutex<BTreeMap<u64, Listeners>>);
+pub(crate) struct KnownPorts(Mutex<BTreeMap<u64, Listeners>>);
 
 impl Ports<'_> {
-    pub(crate) fn set_own_listeners(self, listeners: Listeners) {
+    pub fn set_own_listeners(self, listeners: Listeners) {
         self.state.0.lock().insert(self.core.member().id, listeners);
     }
 
-    pub(in crate::service) fn describe_own_listeners(self) -> (u64, Listeners) {
+    pub(crate) fn describe_own_listeners(self) -> (u64, Listeners) {
         let id = self.core.member().id;
         (id, self.state.0.lock().get(&id).cloned().unwrap_or_default())
     }
@@ -33,7 +33,7 @@ impl Ports<'_> {
     /// Returns `HOST:PORT` of the other members, for a client that called this one at `asked_url`. Returns none if that
     /// is not this namespace's port: the client then came by a host name or through a port mapping, and may be unable
     /// to reach anything else.
-    pub(crate) async fn find_peer_addresses(self, asked_url: &str) -> BTreeMap<u64, String> {
+    pub async fn find_peer_addresses(self, asked_url: &str) -> BTreeMap<u64, String> {
         let is_ours = |name: &str| self.service.namespace().is_some_and(|own| **own == *name);
         let (own_id, own) = self.describe_own_listeners();
         let asked =

@@ -4,11 +4,11 @@
 //! namespace that has left fails as `NotReady` and has changed nothing, so it can be sent to the new group. Streams end
 //! as they do at shutdown. This module must not know where the namespace has gone.
 
-use crate::model::log::{Outcome, Proposal};
-use crate::model::{Failure, Need, Rejection, Why};
-use crate::service::Context;
-use crate::service::core::Core;
+use crate::Context;
+use crate::core::Core;
 use std::time::Duration;
+use tenure_model::log::{Outcome, Proposal};
+use tenure_model::{Failure, Need, Rejection, Why};
 use tokio_util::sync::CancellationToken;
 
 impl Core {
@@ -18,16 +18,16 @@ impl Core {
     }
 
     /// Whether the namespace has left this handle's store, and still exists as far as this member knows.
-    pub(in crate::service) fn has_moved(&self) -> bool {
+    pub(crate) fn has_moved(&self) -> bool {
         !self.has_current_store() && self.table_view().name_of_namespace(self.namespace.id).is_some()
     }
 
-    pub(in crate::service) fn is_open(&self) -> bool {
+    pub(crate) fn is_open(&self) -> bool {
         self.is_default() || (!self.view().is_closed() && self.has_current_store())
     }
 
     /// Fails if the namespace has moved or been deleted since this handle was made.
-    pub(in crate::service) fn ensure_exists(&self) -> Result<(), Failure> {
+    pub(crate) fn ensure_exists(&self) -> Result<(), Failure> {
         if self.has_current_store() {
             return Ok(());
         }
@@ -40,7 +40,7 @@ impl Core {
     }
 
     /// Waits while the store is closed. A namespace that has been deleted is no error here.
-    pub(in crate::service) async fn wait_until_open(&self, timeout: Duration) -> Result<(), Failure> {
+    pub(crate) async fn wait_until_open(&self, timeout: Duration) -> Result<(), Failure> {
         if self.is_open() { Ok(()) } else { Box::pin(self.wait_for_decision(timeout)).await }
     }
 
@@ -56,11 +56,7 @@ impl Core {
     }
 
     /// Proposes a command once the store is open, and again if the store was closed before the command reached it.
-    pub(in crate::service) async fn propose_when_open(
-        &self,
-        context: &Context,
-        proposal: &Proposal,
-    ) -> Result<Outcome, Failure> {
+    pub(crate) async fn propose_when_open(&self, context: &Context, proposal: &Proposal) -> Result<Outcome, Failure> {
         let (consensus, clock) = (&self.parts().consensus, &self.parts().clock);
         if self.is_default() {
             return consensus.submit(proposal, context.timeout).await;
@@ -94,7 +90,7 @@ impl Core {
     }
 
     /// Cancelled when shutdown begins, or the namespace moves away.
-    pub(in crate::service) fn shutdown_token(&self) -> &CancellationToken {
+    pub(crate) fn shutdown_token(&self) -> &CancellationToken {
         let stopping = self.parts().tasks.stopping();
         if self.is_default() {
             return stopping;

@@ -1,9 +1,9 @@
 //! The token buckets behind a namespace's limit of requests: one for the namespace, and one for each sender. It must
 //! not know where the limit or the time comes from.
 
-use crate::model::{Caller, NamespaceId};
 use std::collections::BTreeMap;
 use std::net::IpAddr;
+use tenure_model::{Caller, NamespaceId};
 
 /// One request, in the unit of `TokenBucket::left`.
 const TOKEN: u64 = 1_000;
@@ -11,7 +11,7 @@ pub(super) const SECOND_MS: u64 = 1_000;
 
 /// Whose budget a request is charged to, besides the namespace's.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Sender {
+pub enum Sender {
     Anonymous,
     /// A host whose credentials are invalid, or that has not logged in yet. A client whose token has expired must hear that,
     /// whatever other hosts send.
@@ -46,7 +46,7 @@ pub(super) enum Exhausted {
 }
 
 #[derive(Debug, Default)]
-pub(in crate::service) struct RequestBudget {
+pub(crate) struct RequestBudget {
     namespace: TokenBucket,
     senders: BTreeMap<Sender, SenderBuckets>,
     /// Buckets that are full again are dropped once a second.

@@ -6,11 +6,11 @@
 
 use super::member_usage::NamespaceShare;
 use super::request_budget::{Claim, Exhausted, RequestBudget, SECOND_MS, Sender};
-use crate::model::{NamespaceId, Rejection, to_millis};
-use crate::service::{NamespaceTable, Priority};
+use crate::{NamespaceTable, Priority};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use tenure_model::{NamespaceId, Rejection, to_millis};
 
 /// How long a namespace counts as being at its limit after a refusal.
 const REFUSAL_MEMORY_MS: u64 = 60_000;
@@ -20,7 +20,7 @@ const RESERVE_MIN: u64 = 100;
 const RENEWALS_PER_LEASE: u64 = 3;
 
 /// A namespace's budgets. The ordinary one is that of `Bulk`.
-pub(in crate::service) type RequestBudgets = Mutex<BTreeMap<Priority, RequestBudget>>;
+pub(crate) type RequestBudgets = Mutex<BTreeMap<Priority, RequestBudget>>;
 
 /// Returns the budget that a request of this priority uses, and how far that exceeds the namespace's limit.
 fn choose_budget(priority: Priority, leases: u64) -> (Priority, u64) {
@@ -36,16 +36,16 @@ fn choose_budget(priority: Priority, leases: u64) -> (Priority, u64) {
 
 /// A request that has used a part of its namespace's budget, if that has one.
 #[derive(Debug, Default)]
-pub(crate) struct CountedRequest(Option<(Arc<NamespaceShare>, Priority)>);
+pub struct CountedRequest(Option<(Arc<NamespaceShare>, Priority)>);
 
 impl CountedRequest {
     /// Gives that part back. Call it if the request turns out to lack a right.
-    pub(crate) fn refund(self) {
+    pub fn refund(self) {
         self.0.inspect(|(share, budget)| share.requests.lock().entry(*budget).or_default().refund());
     }
 
     /// Whether the request was counted as a renewal. One of a missing lease is its sender's doing, so refund that too.
-    pub(crate) fn is_renewal(&self) -> bool {
+    pub fn is_renewal(&self) -> bool {
         matches!(self.0, Some((_, Priority::Renewal)))
     }
 }
@@ -56,7 +56,7 @@ impl NamespaceTable<'_> {
     ///
     /// # Errors
     /// `TooManyRequests`.
-    pub(crate) fn count_request(
+    pub fn count_request(
         self,
         sender: impl FnOnce() -> Sender,
         admitted_as: Option<Priority>,
@@ -91,7 +91,7 @@ impl NamespaceTable<'_> {
     }
 
     /// Whether a namespace of this handle's group has lately had a request refused for its limit.
-    pub(in crate::service) fn is_at_request_limit(self, namespace: NamespaceId) -> bool {
+    pub(crate) fn is_at_request_limit(self, namespace: NamespaceId) -> bool {
         let share = self.state.get(namespace);
         let refused_at_ms =
             share.and_then(|share| share.requests.lock().values().filter_map(|budget| budget.refused_at_ms).max());

@@ -4,18 +4,9 @@
 
 use super::certificates;
 use super::certificates::CERTIFICATE;
-use crate::machine::RequiredRights;
-use crate::machine::{LimitUsage, View};
-use crate::model::backup_policy::{BackupAlarm, BackupTrouble};
-use crate::model::group::{GROUP_0, GroupId};
-use crate::model::namespace::DEFAULT_NAME;
-use crate::model::{Caller, NamespaceId, Revision, to_millis};
-use crate::raft::{DamageReport, DivergenceStatus, LISTED_KEYS_MAX};
-use crate::service::auth::Hold;
-use crate::service::cluster::capacity::Resource;
-use crate::service::{Certificates, Check, Context, Health, Service, Status};
-use crate::telemetry::damage::DamageSample;
-use crate::telemetry::limits::LimitSample;
+use crate::auth::Hold;
+use crate::cluster::capacity::Resource;
+use crate::{Certificates, Check, Context, Health, Service, Status};
 use bytes::Bytes;
 use futures_util::future::OptionFuture;
 use parking_lot::Mutex;
@@ -24,47 +15,56 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
+use tenure_machine::RequiredRights;
+use tenure_machine::{LimitUsage, View};
+use tenure_model::backup_policy::{BackupAlarm, BackupTrouble};
+use tenure_model::group::{GROUP_0, GroupId};
+use tenure_model::namespace::DEFAULT_NAME;
+use tenure_model::{Caller, NamespaceId, Revision, to_millis};
+use tenure_raft::{DamageReport, DivergenceStatus, LISTED_KEYS_MAX};
+use tenure_telemetry::damage::DamageSample;
+use tenure_telemetry::limits::LimitSample;
 
 /// The member serves, but its log grows because it cannot write a snapshot.
-pub(crate) const SNAPSHOT_FAILED: &str = "snapshot-failed";
+pub const SNAPSHOT_FAILED: &str = "snapshot-failed";
 /// The disk that holds the member's log is not responding.
-pub(crate) const SLOW_DISK: &str = "slow-disk";
+pub const SLOW_DISK: &str = "slow-disk";
 /// The cluster's backups have fallen behind.
 pub const BACKUP: &str = "backup-behind";
 /// A namespace was found damaged and is read-only.
-pub(crate) const NAMESPACE_STOPPED: &str = "namespace-stopped";
+pub const NAMESPACE_STOPPED: &str = "namespace-stopped";
 /// The cluster has found a second cluster that was made from the same restore.
-pub(crate) const SPLIT_RESTORE: &str = "split-restore";
+pub const SPLIT_RESTORE: &str = "split-restore";
 /// An address in this member's `--join`, or in another's, leads from one cluster to another.
-pub(crate) const SECOND_CLUSTER: &str = "second-cluster";
+pub const SECOND_CLUSTER: &str = "second-cluster";
 /// The member's disk is nearly full, but enough others have room.
-pub(crate) const DISK_LOW: &str = "disk-low";
+pub const DISK_LOW: &str = "disk-low";
 /// The alarm of a member that is near its memory limit.
-pub(crate) const MEMORY_LOW: &str = "memory-low";
+pub const MEMORY_LOW: &str = "memory-low";
 /// The alarm while writes that add data are refused, because too few voters have memory left.
-pub(crate) const MEMORY_FULL: &str = "memory-full";
+pub const MEMORY_FULL: &str = "memory-full";
 /// This member has damaged values that it has not repaired, or a key's value is lost.
-pub(crate) const VALUES_DAMAGED: &str = "values-damaged";
-pub(crate) const LOG_DAMAGED: &str = "log-damaged";
+pub const VALUES_DAMAGED: &str = "values-damaged";
+pub const LOG_DAMAGED: &str = "log-damaged";
 /// Autopilot cannot go on until an operator acts. Only the leader raises it.
-pub(crate) const AUTOPILOT_BLOCKED: &str = "autopilot-blocked";
+pub const AUTOPILOT_BLOCKED: &str = "autopilot-blocked";
 /// This store runs where another cluster expects one of its members.
-pub(crate) const WRONG_CLUSTER: &str = "wrong-cluster";
+pub const WRONG_CLUSTER: &str = "wrong-cluster";
 /// This member has lately been behind with renewals, so leases end later.
-pub(crate) const RENEWALS_DELAYED: &str = "renewals-delayed";
+pub const RENEWALS_DELAYED: &str = "renewals-delayed";
 const NEAR_LIMIT_PERCENT: u64 = 80;
 /// Bounds the series in the metrics.
 const NAMESPACE_SERIES_MAX: usize = 100;
 
-pub(crate) struct LostKey {
-    pub(crate) namespace: Arc<str>,
-    pub(crate) key: Bytes,
+pub struct LostKey {
+    pub namespace: Arc<str>,
+    pub key: Bytes,
     /// The revision that wrote the lost value.
-    pub(crate) revision: Revision,
+    pub revision: Revision,
 }
 
 #[derive(Debug, Default)]
-pub(in crate::service) struct HealthState {
+pub(crate) struct HealthState {
     started: Duration,
     /// Another cluster expects one of its members at this address.
     is_in_wrong_cluster: AtomicBool,
@@ -80,7 +80,7 @@ pub(in crate::service) struct HealthState {
 }
 
 impl HealthState {
-    pub(in crate::service) fn new(started: Duration) -> Self {
+    pub(crate) fn new(started: Duration) -> Self {
         Self { started, ..Self::default() }
     }
 }
@@ -123,7 +123,7 @@ impl<'a> Health<'a> {
             db_bytes_in_use: stats.used_bytes,
             quota_bytes: stats.quota_bytes,
             feature_level: view.feature_level(),
-            feature_level_max: crate::machine::levels::MAX,
+            feature_level_max: tenure_machine::levels::MAX,
             keys: stats.keys,
             leases: stats.leases,
             watchers: u64::try_from(self.service.watches().count_open()).unwrap_or(u64::MAX),
@@ -190,7 +190,7 @@ impl<'a> Health<'a> {
     }
 
     /// Says why this member does not know yet whether authentication is on. `None` if it knows.
-    pub(crate) fn explain_unknown_state(self) -> Option<&'static str> {
+    pub fn explain_unknown_state(self) -> Option<&'static str> {
         self.explain_lag().or_else(|| self.explain_hold())
     }
 
@@ -222,7 +222,7 @@ impl<'a> Health<'a> {
     }
 
     /// Returns how far log time is ahead of this member's clock, in the group where it is furthest ahead.
-    pub(crate) fn log_time_ahead(self) -> Duration {
+    pub fn log_time_ahead(self) -> Duration {
         let newest_ms = self.list_replicas().iter().map(|replica| replica.core.view().now_ms()).max().unwrap_or(0);
         Duration::from_millis(newest_ms.saturating_sub(self.core.parts().clock.wall_ms()))
     }
@@ -240,7 +240,7 @@ impl<'a> Health<'a> {
     }
 
     /// Returns the names of the namespaces on this member that are read-only because their data is damaged.
-    pub(crate) fn list_stopped_namespaces(self) -> Vec<Arc<str>> {
+    pub fn list_stopped_namespaces(self) -> Vec<Arc<str>> {
         let mut stopped = Vec::new();
         self.for_each_namespace(|_, _, namespace, view| stopped.extend(view.is_stopped().then_some(namespace)));
         stopped.truncate(NAMESPACE_SERIES_MAX);
@@ -248,7 +248,7 @@ impl<'a> Health<'a> {
     }
 
     /// Returns the limits that the namespaces on this member have reached or are near, the fullest first.
-    pub(crate) fn list_near_limits(self) -> Vec<LimitSample> {
+    pub fn list_near_limits(self) -> Vec<LimitSample> {
         let mut near = Vec::new();
         self.for_each_namespace(|replica, id, namespace, view| {
             let usages = view.list_limit_usage().chain(list_usage_of_member(replica, id, view));
@@ -266,7 +266,7 @@ impl<'a> Health<'a> {
         near.into_iter().take(NAMESPACE_SERIES_MAX).map(to_sample).collect()
     }
 
-    pub(crate) fn count_mass_expired_leases(self) -> u64 {
+    pub fn count_mass_expired_leases(self) -> u64 {
         self.list_replicas().iter().map(|replica| replica.core.parts().lessor.count_mass_expired()).sum()
     }
 
@@ -274,7 +274,7 @@ impl<'a> Health<'a> {
         self.list_replicas().iter().map(|replica| replica.core.parts().consensus.repairs().report()).collect()
     }
 
-    pub(crate) fn sample_damage(self) -> DamageSample {
+    pub fn sample_damage(self) -> DamageSample {
         let reports = self.list_damage_reports();
         let sum = |count: fn(&DamageReport) -> u64| reports.iter().map(count).sum();
         DamageSample {
@@ -289,7 +289,7 @@ impl<'a> Health<'a> {
     }
 
     /// Returns some of the keys on this member whose current value is lost. Only those on call may see them.
-    pub(crate) fn list_lost_keys(self, caller: &Caller) -> Vec<LostKey> {
+    pub fn list_lost_keys(self, caller: &Caller) -> Vec<LostKey> {
         let table = self.core.table_view();
         let is_known = *caller == Caller::System || self.core.cluster().is_state_known();
         let may_see = is_known && table.require_access(caller, &RequiredRights::for_on_call_role()).is_ok();
@@ -320,7 +320,7 @@ impl<'a> Health<'a> {
     }
 
     /// Updates the metrics about the store's contents. Call this before each scrape.
-    pub(crate) fn update_size_metrics(self) {
+    pub fn update_size_metrics(self) {
         let (view, metrics) = (self.core.view(), &self.core.parts().metrics);
         let stats = view.stats();
         let gauge = |count: u64| i64::try_from(count).unwrap_or(i64::MAX);
@@ -393,40 +393,40 @@ impl<'a> Health<'a> {
     }
 
     /// Records the missing voters while there is no quorum. Call it with an empty list when quorum is back.
-    pub(crate) fn set_missing_voters(self, names: Vec<String>) {
+    pub fn set_missing_voters(self, names: Vec<String>) {
         *self.state.missing_voters.lock() = names;
     }
 
     /// Returns the voters whose absence costs the quorum. Empty if there is a quorum, or if that is not known, as
     /// in any group other than 0.
     #[must_use]
-    pub(crate) fn missing_voters(self) -> Vec<String> {
+    pub fn missing_voters(self) -> Vec<String> {
         if self.core.group_id() == GROUP_0 { self.state.missing_voters.lock().clone() } else { Vec::new() }
     }
 
-    pub(crate) fn set_wrong_cluster_alarm(self, is_on: bool) {
+    pub fn set_wrong_cluster_alarm(self, is_on: bool) {
         self.state.is_in_wrong_cluster.store(is_on, Ordering::Relaxed);
     }
 
-    pub(crate) fn set_split_restore_alarm(self, is_split: bool) {
+    pub fn set_split_restore_alarm(self, is_split: bool) {
         self.state.has_split_restore.store(is_split, Ordering::Relaxed);
     }
 
-    pub(crate) fn set_second_cluster_alarm(self, is_on: bool) {
+    pub fn set_second_cluster_alarm(self, is_on: bool) {
         self.state.has_met_second_cluster.store(is_on, Ordering::Relaxed);
     }
 
     /// Makes the APIs refuse all requests for data until this process ends.
-    pub(crate) fn take_out_of_service(self, why: String) {
+    pub fn take_out_of_service(self, why: String) {
         self.state.out_of_service.get_or_init(|| why);
     }
 
-    pub(crate) fn out_of_service_reason(self) -> Option<&'a str> {
+    pub fn out_of_service_reason(self) -> Option<&'a str> {
         self.state.out_of_service.get().map(String::as_str)
     }
 
     /// Returns what is wrong with the backups. Only a group's leader knows.
-    pub(crate) fn backup_alarm(self) -> Option<BackupAlarm> {
+    pub fn backup_alarm(self) -> Option<BackupAlarm> {
         self.find_backup_shortfall().map(|text| BackupTrouble::Settings.with_text(text)).or_else(|| {
             let alarms = self.state.backup_alarms.lock();
             let (group, alarm) = alarms.first_key_value()?;
@@ -434,19 +434,19 @@ impl<'a> Health<'a> {
         })
     }
 
-    pub(in crate::service) fn describe_backup_alarm(self) -> Option<String> {
+    pub(crate) fn describe_backup_alarm(self) -> Option<String> {
         self.backup_alarm().map(|alarm| alarm.text)
     }
 
     /// Returns how this member's backup settings fall short of the cluster's, if it leads a group.
-    pub(in crate::service) fn find_backup_shortfall(self) -> Option<String> {
+    pub(crate) fn find_backup_shortfall(self) -> Option<String> {
         let shortfall = self.service.continuous_backup().describe_shortfall()?;
         let led = self.list_replicas().into_iter().find(|replica| replica.core.is_leader())?;
         Some(prefix_with_group(led.core.group_id(), &shortfall))
     }
 
     /// Records what is wrong with the backups of this handle's group. `None` clears the alarm.
-    pub(crate) fn set_backup_alarm(self, alarm: Option<BackupAlarm>) {
+    pub fn set_backup_alarm(self, alarm: Option<BackupAlarm>) {
         let (group, mut known) = (self.core.group_id(), self.state.backup_alarms.lock());
         if let Some(alarm) = alarm {
             known.insert(group, alarm);
@@ -456,7 +456,7 @@ impl<'a> Health<'a> {
     }
 
     /// Records the certificates that a port has loaded.
-    pub(crate) fn set_certificates(self, port: &'static str, certificates: Certificates) {
+    pub fn set_certificates(self, port: &'static str, certificates: Certificates) {
         self.state.certificates.lock().insert(port, certificates);
     }
 
@@ -476,7 +476,7 @@ impl<'a> Health<'a> {
     }
 }
 
-pub(in crate::service) fn prefix_with_group(group: GroupId, text: &str) -> String {
+pub(crate) fn prefix_with_group(group: GroupId, text: &str) -> String {
     if group == GROUP_0 { text.to_owned() } else { format!("group {group}: {text}") }
 }
 

@@ -2,6 +2,6 @@
 
 pub(super) mod certificates;
 pub(super) mod health;
-pub(crate) mod reports;
-pub(crate) mod samples;
+pub mod reports;
+pub mod samples;
 pub mod top;

@@ -4,13 +4,9 @@
 //! its own entry. The API layer has checked the caller's rights. It must not know what the `Reporter`'s documents say.
 
 use super::samples::{Sample, SampleHistory};
-use crate::model::backup_policy::BackupPolicy;
-use crate::model::{Failure, Fault, Why, codec};
-use crate::raft::REDIAL_PAUSE_MAX;
-use crate::service::backup::idle_groups::GroupProgress;
-use crate::service::questions::{Question, ReportRequest};
-use crate::service::{Context, Reports, Service};
-use crate::telemetry::process::resident_bytes;
+use crate::backup::idle_groups::GroupProgress;
+use crate::questions::{Question, ReportRequest};
+use crate::{Context, Reports, Service};
 use bytes::Bytes;
 use futures_util::future::{BoxFuture, join_all};
 use parking_lot::Mutex;
@@ -19,6 +15,10 @@ use serde::{Deserialize, Serialize};
 use std::fmt::Debug;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
+use tenure_model::backup_policy::BackupPolicy;
+use tenure_model::{Failure, Fault, Why, codec};
+use tenure_raft::REDIAL_PAUSE_MAX;
+use tenure_telemetry::process::resident_bytes;
 
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long collected samples are reused. Anybody may ask for them, and they share a connection with snapshots, so the
@@ -27,7 +27,7 @@ const SAMPLES_TTL: Duration = Duration::from_secs(1);
 
 /// A document that the API serves about its own member.
 #[derive(Debug, Clone, Copy)]
-pub(crate) enum Document {
+pub enum Document {
     Status,
     /// The status with what only operators may see.
     FullStatus,
@@ -36,7 +36,7 @@ pub(crate) enum Document {
 }
 
 /// The parts of a report that only higher layers can provide.
-pub(crate) trait Reporter: Debug + Send + Sync {
+pub trait Reporter: Debug + Send + Sync {
     /// Returns `None` once the API has shut down.
     fn render(&self, document: Document) -> Option<String>;
 
@@ -45,7 +45,7 @@ pub(crate) trait Reporter: Debug + Send + Sync {
 }
 
 #[derive(Debug, Default)]
-pub(in crate::service) struct ReportState {
+pub(crate) struct ReportState {
     reporter: OnceLock<Box<dyn Reporter>>,
     samples: Mutex<SampleHistory>,
     /// The lock is held while the members are asked, so that concurrent requests share the answers.
@@ -59,23 +59,23 @@ struct CollectedSamples {
 }
 
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct StatusReport {
-    pub(crate) status: String,
-    pub(crate) memory_bytes: Option<u64>,
+pub struct StatusReport {
+    pub status: String,
+    pub memory_bytes: Option<u64>,
 }
 
 /// What the doctor needs to know about a member.
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct Checkup {
-    pub(crate) status: String,
-    pub(crate) settings: String,
-    pub(crate) metrics: String,
-    pub(crate) backup_warning: Option<String>,
+pub struct Checkup {
+    pub status: String,
+    pub settings: String,
+    pub metrics: String,
+    pub backup_warning: Option<String>,
 }
 
 /// Why a member gave no report. It has no details such as addresses, because anybody may ask for samples.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum NoReport {
+pub enum NoReport {
     Unreachable,
     TimedOut,
     Unsupported,
@@ -83,7 +83,7 @@ pub(crate) enum NoReport {
 
 impl NoReport {
     /// Returns a sentence for the user, with `member` as its subject.
-    pub(crate) fn describe(self, member: &str) -> String {
+    pub fn describe(self, member: &str) -> String {
         match self {
             Self::Unreachable => format!("{member} cannot be reached on its peer port"),
             Self::TimedOut => format!("{member} did not answer within {} s", ANSWER_TIMEOUT.as_secs()),
@@ -93,27 +93,27 @@ impl NoReport {
 }
 
 #[derive(Debug)]
-pub(crate) struct MemberAnswer<T> {
-    pub(crate) name: String,
-    pub(crate) report: Result<T, NoReport>,
+pub struct MemberAnswer<T> {
+    pub name: String,
+    pub report: Result<T, NoReport>,
 }
 
 impl Reports<'_> {
     /// Only the first call counts.
-    pub(crate) fn set_reporter(self, reporter: Box<dyn Reporter>) {
+    pub fn set_reporter(self, reporter: Box<dyn Reporter>) {
         self.state.reporter.get_or_init(|| reporter);
     }
 
-    pub(crate) fn record_sample(self, sample: Sample) {
+    pub fn record_sample(self, sample: Sample) {
         self.state.samples.lock().push(sample);
     }
 
-    pub(crate) async fn collect_statuses(self) -> Vec<MemberAnswer<StatusReport>> {
+    pub async fn collect_statuses(self) -> Vec<MemberAnswer<StatusReport>> {
         self.ask_all(ReportRequest::Status).await
     }
 
     /// Returns each member's samples, oldest first.
-    pub(crate) async fn collect_samples(self) -> Arc<[MemberAnswer<Vec<Sample>>]> {
+    pub async fn collect_samples(self) -> Arc<[MemberAnswer<Vec<Sample>>]> {
         let clock = &self.core.parts().clock;
         let mut collected = self.state.collected.lock().await;
         if let Some(fresh) = collected.as_ref().filter(|collected| clock.monotonic() < collected.expires) {
@@ -126,12 +126,12 @@ impl Reports<'_> {
 
     /// Returns each member's newest audit lines, newest first, or `None` for a member without an audit log. In `default`
     /// these are all lines, and in another namespace only its own.
-    pub(crate) async fn collect_audit_lines(self, limit: usize) -> Vec<MemberAnswer<Option<Vec<Bytes>>>> {
+    pub async fn collect_audit_lines(self, limit: usize) -> Vec<MemberAnswer<Option<Vec<Bytes>>>> {
         let namespace = (!self.core.is_default()).then_some(self.core.namespace.id);
         self.ask_all(ReportRequest::AuditLines { namespace, limit }).await
     }
 
-    pub(in crate::service) async fn collect_backup_policies(self) -> Vec<MemberAnswer<Option<BackupPolicy>>> {
+    pub(crate) async fn collect_backup_policies(self) -> Vec<MemberAnswer<Option<BackupPolicy>>> {
         self.ask_all(ReportRequest::BackupPolicy).await
     }
 
@@ -142,17 +142,17 @@ impl Reports<'_> {
     }
 
     /// Returns the progress of each group whose leader answers.
-    pub(in crate::service) async fn collect_group_progress(self) -> Vec<GroupProgress> {
+    pub(crate) async fn collect_group_progress(self) -> Vec<GroupProgress> {
         let answers = self.ask_all::<Vec<GroupProgress>>(ReportRequest::GroupProgress).await;
         answers.into_iter().filter_map(|answer| answer.report.ok()).flatten().collect()
     }
 
-    pub(crate) async fn fetch_checkup(self, member: u64) -> Result<Checkup, NoReport> {
+    pub async fn fetch_checkup(self, member: u64) -> Result<Checkup, NoReport> {
         self.ask(member, &Question::Report(ReportRequest::Checkup)).await
     }
 
     /// Returns the doctor's report.
-    pub(crate) async fn examine_cluster(self, context: &Context) -> Result<String, Failure> {
+    pub async fn examine_cluster(self, context: &Context) -> Result<String, Failure> {
         let reporter = self.state.reporter.get().ok_or(Failure::not_proposed(Why::NotReady))?;
         Ok(reporter.examine_cluster(self.service, context).await)
     }
@@ -163,10 +163,7 @@ impl Reports<'_> {
 
     /// Returns the answers sorted by the members' names. An order to erase is tried twice, because no later poll would
     /// make up for it.
-    pub(in crate::service) async fn ask_every_member<T: DeserializeOwned>(
-        self,
-        question: &Question,
-    ) -> Vec<MemberAnswer<T>> {
+    pub(crate) async fn ask_every_member<T: DeserializeOwned>(self, question: &Question) -> Vec<MemberAnswer<T>> {
         let mut members = self.service.membership().list();
         members.sort_by(|a, b| a.name.cmp(&b.name));
         let asked = members.into_iter().map(|member| async move {
@@ -191,7 +188,7 @@ impl Reports<'_> {
         codec::decode("a member's report", &answer).map_err(|_| NoReport::Unsupported)
     }
 
-    pub(in crate::service) fn build_own_report(self, request: ReportRequest) -> Result<Bytes, Fault> {
+    pub(crate) fn build_own_report(self, request: ReportRequest) -> Result<Bytes, Fault> {
         let render = |document| {
             let text = self.state.reporter.get().and_then(|reporter| reporter.render(document));
             text.ok_or_else(|| Fault::Invariant("this member serves no API".to_owned()))
@@ -224,8 +221,8 @@ impl Reports<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::service::questions::EraseOrder;
-    use crate::service::tests::ServiceCluster;
+    use crate::questions::EraseOrder;
+    use crate::tests::ServiceCluster;
 
     #[tokio::test(start_paused = true)]
     async fn order_to_erase_outlasts_the_pause_between_dials() {

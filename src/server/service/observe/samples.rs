@@ -4,11 +4,11 @@ use serde::{Deserialize, Serialize};
 use std::collections::VecDeque;
 
 /// Samples are taken at wall-clock multiples of this, so that those of different members line up.
-pub(crate) const SAMPLE_INTERVAL_MS: u64 = 5_000;
+pub const SAMPLE_INTERVAL_MS: u64 = 5_000;
 const RETENTION_MS: u64 = 3_600_000;
 
 /// The names of a sample's values. Their order is part of the peer protocol, so new ones are appended.
-pub(crate) const SERIES: [&str; 15] = [
+pub const SERIES: [&str; 15] = [
     "reads",
     "writes",
     "errors",
@@ -27,11 +27,11 @@ pub(crate) const SERIES: [&str; 15] = [
 ];
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub(crate) struct Sample {
+pub struct Sample {
     /// The end of the interval that the sample describes.
-    pub(crate) at_ms: u64,
+    pub at_ms: u64,
     /// One value for each of `SERIES`, or `None` if nothing was observed. Another release may send more or fewer.
-    pub(crate) values: Vec<Option<u64>>,
+    pub values: Vec<Option<u64>>,
 }
 
 /// Samples in strictly ascending order of time.
@@ -39,13 +39,13 @@ pub(crate) struct Sample {
 pub(super) struct SampleHistory(VecDeque<Sample>);
 
 impl SampleHistory {
-    pub(in crate::service) fn push(&mut self, sample: Sample) {
+    pub(crate) fn push(&mut self, sample: Sample) {
         // After the wall clock was set back, some samples lie in the future.
         self.0.retain(|kept| kept.at_ms < sample.at_ms && sample.at_ms - kept.at_ms < RETENTION_MS);
         self.0.push_back(sample);
     }
 
-    pub(in crate::service) fn list(&self) -> Vec<&Sample> {
+    pub(crate) fn list(&self) -> Vec<&Sample> {
         self.0.iter().collect()
     }
 }

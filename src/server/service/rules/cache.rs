@@ -2,21 +2,21 @@
 //!
 //! This module must not know which keys a schema covers.
 
-use crate::model::limits::memory_shares::MemoryShares;
-use crate::schema::Schema;
-use crate::service::Pool;
+use crate::Pool;
 use bytes::Bytes;
 use parking_lot::Mutex;
 use quick_cache::sync::{Cache, DefaultLifecycle};
 use quick_cache::{DefaultHashBuilder, OptionsBuilder, Weighter};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use tenure_model::limits::memory_shares::MemoryShares;
+use tenure_schema::Schema;
 
 const TYPICAL_SCHEMAS: usize = 64;
 
 /// All groups of a member share one.
 #[derive(Debug, Clone)]
-pub(in crate::service) struct SchemaCache {
+pub(crate) struct SchemaCache {
     compiled: Arc<Cache<Bytes, Arc<Schema>, BySize>>,
     /// The memory for the checks that are running.
     pub(super) checks: Pool,
@@ -53,12 +53,12 @@ impl Default for SchemaCache {
 }
 
 impl SchemaCache {
-    pub(in crate::service) fn resize(&self, shares: MemoryShares) {
+    pub(crate) fn resize(&self, shares: MemoryShares) {
         self.compiled.set_capacity(shares.schema_cache_bytes);
         self.checks.resize(shares.schema_check_bytes);
     }
 
-    pub(in crate::service) fn set_largest_check_bytes(&self, bytes: u64) {
+    pub(crate) fn set_largest_check_bytes(&self, bytes: u64) {
         self.largest_check_bytes.store(bytes, Ordering::Relaxed);
     }
 

@@ -5,14 +5,14 @@
 //!
 //! This module must not know where a value comes from.
 
-use crate::model::log::Op;
-use crate::model::{Failure, LeaseChoice, PutOp};
-use crate::service::{Context, Rules};
+use crate::{Context, Rules};
 use bytes::Bytes;
+use tenure_model::log::Op;
+use tenure_model::{Failure, LeaseChoice, PutOp};
 
 impl Rules<'_> {
     /// Appends puts to a transaction's branch, which mark those of `secret_keys` that no rule covers yet.
-    pub(crate) async fn append_marks(
+    pub async fn append_marks(
         self,
         context: &Context,
         branch: &mut Vec<Op>,

@@ -5,24 +5,21 @@
 
 use super::cache::SchemaCache;
 use super::secrets::Secrets;
-use crate::machine::{Mask, MaskedView, View};
-use crate::model::{Caller, KeyRange, KeyValue, Rejection, Revision};
-use crate::service::core::Core;
+use crate::core::Core;
 use std::cell::RefCell;
+use tenure_machine::{Mask, MaskedView, View};
+use tenure_model::{Caller, KeyRange, KeyValue, Rejection, Revision};
 
 /// What a read does with the value of a secret that is hidden from its caller.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum OnSecret {
+pub enum OnSecret {
     Mask,
     /// For a response that has no way to say that a value is masked.
     Refuse,
 }
 
 impl OnSecret {
-    pub(in crate::service) fn check<'a>(
-        self,
-        entries: impl IntoIterator<Item = &'a KeyValue>,
-    ) -> Result<(), Rejection> {
+    pub(crate) fn check<'a>(self, entries: impl IntoIterator<Item = &'a KeyValue>) -> Result<(), Rejection> {
         let refused = if self == Self::Refuse { entries.into_iter().find(|kv| kv.is_masked()) } else { None };
         refused.map_or(Ok(()), |kv| Err(Rejection::secret_hidden(&kv.key)))
     }
@@ -30,7 +27,7 @@ impl OnSecret {
 
 /// The secrets that one caller must not see. It costs nothing until it is asked.
 #[derive(Debug)]
-pub(in crate::service) struct HiddenSecrets<'a> {
+pub(crate) struct HiddenSecrets<'a> {
     view: &'a View,
     caller: &'a Caller,
     cache: &'a SchemaCache,
@@ -40,11 +37,11 @@ pub(in crate::service) struct HiddenSecrets<'a> {
 }
 
 impl<'a> HiddenSecrets<'a> {
-    pub(in crate::service) fn new(view: &'a View, caller: &'a Caller, cache: &'a SchemaCache) -> Self {
+    pub(crate) fn new(view: &'a View, caller: &'a Caller, cache: &'a SchemaCache) -> Self {
         Self { view, caller, cache, shown: None, secrets: RefCell::default() }
     }
 
-    pub(in crate::service) fn show_only_in(self, shown: Option<&'a [KeyRange]>) -> Self {
+    pub(crate) fn show_only_in(self, shown: Option<&'a [KeyRange]>) -> Self {
         Self { shown, ..self }
     }
 }
@@ -63,11 +60,7 @@ impl Mask for HiddenSecrets<'_> {
 
 impl Core {
     /// Returns the view for reads that accept the right `read-masked`.
-    pub(in crate::service) fn mask_view<'a>(
-        &'a self,
-        view: &'a View,
-        caller: &'a Caller,
-    ) -> MaskedView<'a, HiddenSecrets<'a>> {
+    pub(crate) fn mask_view<'a>(&'a self, view: &'a View, caller: &'a Caller) -> MaskedView<'a, HiddenSecrets<'a>> {
         MaskedView::new(view, caller, HiddenSecrets::new(view, caller, self.schema_cache()))
     }
 }

@@ -19,31 +19,31 @@ mod validate;
 pub(super) use validate::Purpose;
 
 use super::{Answer, Context, ReadOptions, Rules};
-use crate::model::key::rules::Scope;
-use crate::model::{Failure, KeyRange, Need, Revision};
-use crate::schema::FieldDescription;
 use bytes::Bytes;
+use tenure_model::key::rules::Scope;
+use tenure_model::{Failure, KeyRange, Need, Revision};
+use tenure_schema::FieldDescription;
 
 #[derive(Debug)]
-pub(crate) struct SchemaInfo {
-    pub(crate) scope: Scope,
+pub struct SchemaInfo {
+    pub scope: Scope,
     /// The revision at which the schema was set.
-    pub(crate) revision: Revision,
-    pub(crate) field: Option<FieldDescription>,
+    pub revision: Revision,
+    pub field: Option<FieldDescription>,
 }
 
 #[derive(Debug)]
-pub(crate) struct SchemaList {
-    pub(crate) items: Vec<SchemaInfo>,
+pub struct SchemaList {
+    pub items: Vec<SchemaInfo>,
     /// Set if a key was asked for.
-    pub(crate) is_secret: Option<bool>,
+    pub is_secret: Option<bool>,
     /// Whether the key's next value will be secret. The present one stays secret when its rule is removed.
-    pub(crate) is_marked: Option<bool>,
+    pub is_marked: Option<bool>,
 }
 
 impl Rules<'_> {
     /// Lists the schemas that cover `key`, with what they say about it. Without a key, lists all that the caller may read.
-    pub(crate) async fn list_schemas(
+    pub async fn list_schemas(
         self,
         context: &Context,
         read: ReadOptions,

@@ -7,31 +7,27 @@
 //! This module must not know the rules of JSON Schema.
 
 use super::Purpose;
-use crate::machine::View;
-use crate::model::key::rules::Scope;
-use crate::model::limits::SCHEMA_TURN_MS;
-use crate::model::log::{Command, Outcome, Proposal, SchemaCheck};
-use crate::model::{Failure, Rejection, Why};
-use crate::service::Context;
-use crate::service::core::Core;
+use crate::Context;
+use crate::core::Core;
 use std::collections::BTreeSet;
 use std::time::Duration;
+use tenure_machine::View;
+use tenure_model::key::rules::Scope;
+use tenure_model::limits::SCHEMA_TURN_MS;
+use tenure_model::log::{Command, Outcome, Proposal, SchemaCheck};
+use tenure_model::{Failure, Rejection, Why};
 
 fn is_unchecked(outcome: &Outcome) -> bool {
     matches!(outcome.result, Err(Rejection::SchemaUnchecked(_)))
 }
 
 impl Core {
-    pub(in crate::service) fn needs_validation(&self, view: &View, command: &Command) -> bool {
+    pub(crate) fn needs_validation(&self, view: &View, command: &Command) -> bool {
         !view.find_rules_in_reach(command).is_empty()
     }
 
     /// Proposes any command. A violation is returned as a rejection in the outcome.
-    pub(in crate::service) async fn propose_if_valid(
-        &self,
-        context: &Context,
-        proposal: &Proposal,
-    ) -> Result<Outcome, Failure> {
+    pub(crate) async fn propose_if_valid(&self, context: &Context, proposal: &Proposal) -> Result<Outcome, Failure> {
         if !self.needs_validation(&self.view(), &proposal.command) {
             let outcome = self.propose_when_open(context, proposal).await?;
             // This member may not have applied a new schema yet.

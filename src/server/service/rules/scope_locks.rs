@@ -1,14 +1,14 @@
 //! The locks through which the writers of one schema's scope take turns on this member. This module must not know what
 //! they write.
 
-use crate::model::key::rules::Scope;
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Weak};
+use tenure_model::key::rules::Scope;
 
 /// The locks of the scopes that this member is writing to.
 #[derive(Debug, Default)]
-pub(in crate::service) struct ScopeLocks(Mutex<BTreeMap<Option<Scope>, Weak<tokio::sync::Mutex<()>>>>);
+pub(crate) struct ScopeLocks(Mutex<BTreeMap<Option<Scope>, Weak<tokio::sync::Mutex<()>>>>);
 
 impl ScopeLocks {
     /// The first scope is the outermost, so writers under nested schemas share a lock.

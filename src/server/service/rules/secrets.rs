@@ -6,24 +6,24 @@
 //! This module must not know how a value is masked.
 
 use super::cache::SchemaCache;
-use crate::machine::View;
-use crate::model::key::rules::{SECRET_PREFIX, Scope, find_pattern_range, is_plain_name, to_mark_key};
-use crate::model::limits::SECRET_PATTERNS_MAX;
-use crate::model::log::{OpReply, TxnReply};
-use crate::model::{Caller, Failure, HIDDEN_PREFIX, KeyPattern, KeyRange, KeyValue, Rejection, Revision};
-use crate::schema::Schema;
-use crate::service::audit::Trail;
-use crate::service::{Context, Rules};
+use crate::audit::Trail;
+use crate::{Context, Rules};
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use tenure_machine::View;
+use tenure_model::key::rules::{SECRET_PREFIX, Scope, find_pattern_range, is_plain_name, to_mark_key};
+use tenure_model::limits::SECRET_PATTERNS_MAX;
+use tenure_model::log::{OpReply, TxnReply};
+use tenure_model::{Caller, Failure, HIDDEN_PREFIX, KeyPattern, KeyRange, KeyValue, Rejection, Revision};
+use tenure_schema::Schema;
 
 /// How many bytes of schemas one response keeps. The cache may have evicted them, and then nothing else counts them.
 const LOADED_BYTES_MAX: usize = 8 << 20;
 
 /// The secret keys of one state. It holds a view, so keep it only for one response.
 #[derive(Debug)]
-pub(crate) struct Secrets {
+pub struct Secrets {
     view: View,
     schemas: StoredSchemas,
     planned: PlannedRules,
@@ -91,12 +91,12 @@ impl Secrets {
     }
 
     /// For a state that no member serves, such as that of a backup.
-    pub(crate) fn from_view(view: View) -> Self {
+    pub fn from_view(view: View) -> Self {
         Self::new(view, SchemaCache::default())
     }
 
     /// Also counts a rule that is about to be written, or a schema that is about to be deleted. Other keys are ignored.
-    pub(crate) fn plan_rule(&mut self, key: &[u8], value: Option<&[u8]>) {
+    pub fn plan_rule(&mut self, key: &[u8], value: Option<&[u8]>) {
         if let Some(scope) = Scope::from_schema_key(key) {
             self.planned.schemas.insert(scope, value.and_then(|value| self.schemas.cache.compile(value).ok()));
         } else if let Some(pattern) = key.strip_prefix(SECRET_PREFIX.as_bytes()).filter(|_| value.is_some()) {
@@ -110,7 +110,7 @@ impl Secrets {
     }
 
     /// Returns the keys of the marks that these keys need in order to be secret once the planned rules are written.
-    pub(in crate::service) fn plan_marks(&mut self, keys: &[Bytes]) -> BTreeSet<Bytes> {
+    pub(crate) fn plan_marks(&mut self, keys: &[Bytes]) -> BTreeSet<Bytes> {
         let is_uncovered = |key: &&Bytes| {
             let Self { view, schemas, planned } = self;
             // A schema that cannot be read is no lasting cover, because it will be repaired.
@@ -127,11 +127,11 @@ impl Secrets {
     }
 
     /// Whether the key's newest version, or the next one, is secret.
-    pub(crate) fn contains(&mut self, key: &[u8]) -> bool {
+    pub fn contains(&mut self, key: &[u8]) -> bool {
         self.contains_version(key, self.view.find_last_change(key).unwrap_or(Revision::MAX))
     }
 
-    pub(crate) fn contains_version(&mut self, key: &[u8], written_at: Revision) -> bool {
+    pub fn contains_version(&mut self, key: &[u8], written_at: Revision) -> bool {
         if key.starts_with(HIDDEN_PREFIX) {
             return false;
         }
@@ -187,22 +187,22 @@ fn list_returned_versions<'a>(reply: &'a TxnReply, versions: &mut Vec<ReturnedVe
 }
 
 impl Rules<'_> {
-    pub(crate) fn find_secrets(self) -> Secrets {
+    pub fn find_secrets(self) -> Secrets {
         Secrets::new(self.core.view(), self.core.schema_cache().clone())
     }
 
     /// Returns the revision that last wrote a mark or a schema. Either can make a key secret without changing it.
-    pub(crate) fn find_last_rule_revision(self) -> Option<Revision> {
+    pub fn find_last_rule_revision(self) -> Option<Revision> {
         self.core.view().find_last_rule_revision()
     }
 
-    pub(in crate::service) fn audit_entries(self, context: &Context, entries: &[KeyValue]) {
+    pub(crate) fn audit_entries(self, context: &Context, entries: &[KeyValue]) {
         if let Some(trail) = find_auditing_trail(context) {
             self.audit_versions(trail, iter_versions_with_values(entries).collect());
         }
     }
 
-    pub(in crate::service) fn audit_txn_reply(self, context: &Context, reply: &TxnReply) {
+    pub(crate) fn audit_txn_reply(self, context: &Context, reply: &TxnReply) {
         if let Some(trail) = find_auditing_trail(context) {
             let mut versions = Vec::new();
             list_returned_versions(reply, &mut versions);
@@ -211,7 +211,7 @@ impl Rules<'_> {
     }
 
     /// A counter's refusal has its value.
-    pub(in crate::service) fn audit_failure(self, context: &Context, failure: &Failure) {
+    pub(crate) fn audit_failure(self, context: &Context, failure: &Failure) {
         if let (Some(trail), Failure::Rejected(Rejection::OutOfRange { key, .. })) =
             (find_auditing_trail(context), failure)
         {
@@ -220,7 +220,7 @@ impl Rules<'_> {
     }
 
     /// A watch is audited once, when it opens.
-    pub(in crate::service) fn audit_watch(self, context: &Context, targets: &[KeyRange]) {
+    pub(crate) fn audit_watch(self, context: &Context, targets: &[KeyRange]) {
         if let Some(trail) = find_auditing_trail(context) {
             let mut secrets = self.find_secrets();
             targets.iter().filter(|range| secrets.may_overlap(range)).for_each(|range| trail.record_secret_read(range));

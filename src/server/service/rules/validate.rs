@@ -9,30 +9,30 @@
 use super::cache::SchemaCache;
 use super::masking::HiddenSecrets;
 use super::secrets::Secrets;
-use crate::machine::{DryRunOutcome, Mask, Preview, View};
-use crate::model::Violations;
-use crate::model::key::rules::{SECRET_PREFIX, Scope};
-use crate::model::limits::memory_shares::SCHEMA_CHECK_BYTES;
-use crate::model::limits::{SCHEMAS_MAX, SCHEMAS_PER_WRITE_MAX, SECRET_PATTERNS_MAX};
-use crate::model::log::{Command, Proposal};
-use crate::model::{Caller, Failure, HIDDEN_PREFIX, KeyPattern, KeyRange, KeyValue, Need, Rejection, Revision, Why};
-use crate::schema::Schema;
-use crate::service::cluster::memory_pools::explain_oversized_tree;
-use crate::service::core::Core;
-use crate::service::{ChangePlan, Context, Rules};
+use crate::cluster::memory_pools::explain_oversized_tree;
+use crate::core::Core;
+use crate::{ChangePlan, Context, Rules};
 use bytes::Bytes;
 use std::cell::Cell;
 use std::sync::Arc;
+use tenure_machine::{DryRunOutcome, Mask, Preview, View};
+use tenure_model::Violations;
+use tenure_model::key::rules::{SECRET_PREFIX, Scope};
+use tenure_model::limits::memory_shares::SCHEMA_CHECK_BYTES;
+use tenure_model::limits::{SCHEMAS_MAX, SCHEMAS_PER_WRITE_MAX, SECRET_PATTERNS_MAX};
+use tenure_model::log::{Command, Proposal};
+use tenure_model::{Caller, Failure, HIDDEN_PREFIX, KeyPattern, KeyRange, KeyValue, Need, Rejection, Revision, Why};
+use tenure_schema::Schema;
 
 /// A dry run whose result is valid.
-pub(in crate::service) struct ValidTrial {
-    pub(in crate::service) result: DryRunOutcome,
-    pub(in crate::service) seen: Revision,
+pub(crate) struct ValidTrial {
+    pub(crate) result: DryRunOutcome,
+    pub(crate) seen: Revision,
     pub(super) digest: u128,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(in crate::service) enum Purpose {
+pub(crate) enum Purpose {
     Write,
     DryRun,
 }
@@ -200,7 +200,7 @@ impl Validation {
 impl Core {
     /// Tries a proposal on the newest state. Only a violation or a bad rule is returned as a rejection; apply's own
     /// rejections are in the trial's result.
-    pub(in crate::service) async fn simulate_and_validate(
+    pub(crate) async fn simulate_and_validate(
         &self,
         context: &Context,
         proposal: &Proposal,
@@ -250,7 +250,7 @@ impl Core {
 
 impl Rules<'_> {
     /// Whether the stored keys match their schema. They may not, because the end of a lease is not checked.
-    pub(crate) async fn is_scope_valid(self, context: &Context, scope: Scope) -> Result<bool, Failure> {
+    pub async fn is_scope_valid(self, context: &Context, scope: Scope) -> Result<bool, Failure> {
         let work = move |validation: &Validation| {
             let view = &validation.view;
             let (Some(stored), entries) = (view.read_schema(&scope)?, view.read_scope(&scope)?) else {
@@ -263,7 +263,7 @@ impl Rules<'_> {
     }
 
     /// Validates a plan without asking for the right to write or for fences. The caller has read the plan's ranges.
-    pub(crate) async fn validate_plan(self, context: &Context, plan: &ChangePlan) -> Result<(), Failure> {
+    pub async fn validate_plan(self, context: &Context, plan: &ChangePlan) -> Result<(), Failure> {
         let command = Command::Reverts(plan.to_reverts());
         if !self.core.needs_validation(&self.core.view(), &command) {
             return Ok(());

@@ -4,16 +4,16 @@
 //! waits for the memory that it has held for a while, or if its loan is recalled. This module must not know what is
 //! sent, or how a client is cut off.
 
-use crate::model::limits::SMALL_MESSAGE_BYTES_MAX;
-use crate::model::limits::memory_shares::MemoryShares;
-use crate::model::{Failure, Why};
-use crate::service::admission::{Budget, BudgetUser};
-use crate::service::{Admission, Watches};
+use crate::admission::{Budget, BudgetUser};
+use crate::{Admission, Watches};
 use parking_lot::Mutex;
 use std::fmt;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
+use tenure_model::limits::SMALL_MESSAGE_BYTES_MAX;
+use tenure_model::limits::memory_shares::MemoryShares;
+use tenure_model::{Failure, Why};
 
 /// How long a watch waits for buffer space before it ends.
 const BUFFER_WAIT: Duration = Duration::from_secs(10);
@@ -22,7 +22,7 @@ const STALL_TIME: Duration = Duration::from_secs(3);
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 #[derive(Debug)]
-pub(in crate::service) struct WatchBuffers {
+pub(crate) struct WatchBuffers {
     budget: Arc<Budget>,
     clients: Mutex<Clients>,
 }
@@ -35,7 +35,7 @@ struct Clients {
 }
 
 /// The client of one stream, which may carry many watches.
-pub(crate) struct WatchClient {
+pub struct WatchClient {
     /// The number of its buffers that count against the budget, and how many such it has finished so far.
     held: AtomicU64,
     finished: AtomicU64,
@@ -50,7 +50,7 @@ pub(crate) struct WatchClient {
 
 /// Room for one message. Keep it until the message has been written.
 #[derive(Debug)]
-pub(crate) struct WatchBuffer {
+pub struct WatchBuffer {
     /// `None` if it does not count against the budget.
     admission: Option<Admission>,
     bytes: usize,
@@ -65,7 +65,7 @@ impl Default for WatchBuffers {
 }
 
 impl WatchBuffers {
-    pub(in crate::service) fn resize(&self, bytes: u64) {
+    pub(crate) fn resize(&self, bytes: u64) {
         self.budget.resize(bytes);
     }
 
@@ -75,7 +75,7 @@ impl WatchBuffers {
 
     /// Cuts off up to `count_max` of the streams that use borrowed memory, the newest first. Returns how many.
     /// They stay marked, because a stream whose response has not begun can only be cut off by a later call.
-    pub(in crate::service) fn cut_off_borrowers(&self, count_max: usize) -> u64 {
+    pub(crate) fn cut_off_borrowers(&self, count_max: usize) -> u64 {
         let (clients, mut count) = (self.clients.lock(), 0);
         let newest_first = clients.all.iter().rev().filter_map(Weak::upgrade);
         for client in newest_first.filter(|client| client.is_on_loan.load(Relaxed)).take(count_max) {
@@ -135,7 +135,7 @@ impl WatchBuffer {
     }
 
     /// Counts the message's size once it is encoded, even beyond the limit.
-    pub(crate) fn grow_to(&mut self, bytes: usize) {
+    pub fn grow_to(&mut self, bytes: usize) {
         self.admission.iter_mut().for_each(|admission| admission.grow_to(bytes));
     }
 }
@@ -154,7 +154,7 @@ impl Drop for WatchBuffer {
 impl Watches<'_> {
     /// Registers the client of a stream. `cut_off` is called if it stalls while others need its buffers, or if its
     /// loan is recalled, and should close its connection.
-    pub(crate) fn register_client(self, cut_off: impl Fn() + Send + Sync + 'static) -> Arc<WatchClient> {
+    pub fn register_client(self, cut_off: impl Fn() + Send + Sync + 'static) -> Arc<WatchClient> {
         let (client, all) = (WatchClient::new(cut_off), &mut self.state.clients.lock().all);
         client.is_on_loan.store(self.service.memory().count_borrowed_long_requests() > 0, Relaxed);
         if all.len() == all.capacity() {

@@ -3,10 +3,10 @@
 //! Invariant: a bookmark follows a recent read barrier. Hearing from a leader would not do, because that leader may have
 //! lost its quorum, or this member may be far behind. This module must not know what a stream delivers.
 
-use crate::model::{Failure, Revision, Why};
-use crate::service::{Context, Service, Watches};
+use crate::{Context, Service, Watches};
 use futures_util::stream::{self, BoxStream, StreamExt as _};
 use std::time::Duration;
+use tenure_model::{Failure, Revision, Why};
 
 /// A member counts as cut off after this long without a confirmation. An ordinary election is much shorter.
 const CUT_OFF_AFTER: Duration = Duration::from_secs(8);
@@ -19,7 +19,7 @@ const TICK_NANOS: u32 = 20_000_000;
 const CONFIRMATION_AGE_MAX: Duration = Duration::from_millis(100);
 
 /// Says when a stream may send its next bookmark.
-pub(crate) struct BookmarkTimer {
+pub struct BookmarkTimer {
     confirmations: BoxStream<'static, Option<Confirmation>>,
     latest: Option<Confirmation>,
 }
@@ -32,7 +32,7 @@ struct Confirmation {
 }
 
 impl BookmarkTimer {
-    pub(crate) fn new(service: Service, interval: Duration) -> Self {
+    pub fn new(service: Service, interval: Duration) -> Self {
         let start = service.core.parts().clock.monotonic();
         let confirmations = stream::unfold(service, move |service| async move {
             let due = service.core.parts().clock.monotonic().saturating_add(interval);
@@ -54,7 +54,7 @@ impl BookmarkTimer {
     }
 
     /// Cancel safe.
-    pub(crate) async fn wait_until_due(&mut self) {
+    pub async fn wait_until_due(&mut self) {
         self.latest = self.confirmations.next().await.flatten();
     }
 
@@ -83,7 +83,7 @@ impl Watches<'_> {
     }
 
     /// Fails if this member is cut off. It waits for the end of an election.
-    pub(crate) async fn ensure_current(self) -> Result<(), Failure> {
+    pub async fn ensure_current(self) -> Result<(), Failure> {
         let age_max = self.core.parts().consensus.election_max();
         let confirmed = Box::pin(tokio::time::timeout(CUT_OFF_AFTER, self.wait_until_current(age_max)));
         match self.service.stopping().run_until_cancelled(confirmed).await {
@@ -93,7 +93,7 @@ impl Watches<'_> {
     }
 
     /// Returns the error that ends a request once this member is cut off.
-    pub(crate) async fn wait_until_cut_off(self) -> Failure {
+    pub async fn wait_until_cut_off(self) -> Failure {
         loop {
             tokio::time::sleep(CHECK_INTERVAL).await;
             if let Err(failure) = self.ensure_current().await {

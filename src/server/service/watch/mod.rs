@@ -17,15 +17,6 @@ use super::{
     Admission, Answer, Change, Context, OnCompacted, OnSecret, Priority, Service, WatchRequest, WatchStart, WatchStep,
     Watches,
 };
-use crate::machine::{Mask, View};
-use crate::model::limits::memory_shares::WATCH_BYTES;
-use crate::model::{
-    Caller, DeleteReason, Event, EventKind, Failure, KeyRange, KeyValue, ListOp, Need, Rejection, Revision,
-    RevisionEvents, Why, codec, key, limits,
-};
-use crate::storage::mutant::PlantedBug;
-use crate::telemetry::watch::WatchLag;
-use crate::watch::{Closed, Delivery, Group, Reader, Tag, WatchItem, WatchSpec, Watched, Watcher, events_bytes};
 use buffers::{WatchBuffer, WatchClient};
 use bytes::Bytes;
 use liveness::BookmarkTimer;
@@ -34,6 +25,15 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
+use tenure_machine::{Mask, View};
+use tenure_model::limits::memory_shares::WATCH_BYTES;
+use tenure_model::{
+    Caller, DeleteReason, Event, EventKind, Failure, KeyRange, KeyValue, ListOp, Need, Rejection, Revision,
+    RevisionEvents, Why, codec, key, limits,
+};
+use tenure_storage::mutant::PlantedBug;
+use tenure_telemetry::watch::WatchLag;
+use tenure_watch::{Closed, Delivery, Group, Reader, Tag, WatchItem, WatchSpec, Watched, Watcher, events_bytes};
 
 /// How long another member may take to list its watchers.
 const ASK_TIMEOUT: Duration = Duration::from_millis(500);
@@ -106,7 +106,7 @@ impl Watches<'_> {
     }
 
     /// Like `open`. `on_secret` decides what the stream does with a value that is hidden from the caller.
-    pub(crate) async fn open_with(
+    pub async fn open_with(
         self,
         context: &Context,
         request: WatchRequest,
@@ -172,7 +172,7 @@ impl Watches<'_> {
     }
 
     /// Whether a watch resumes after a revision that the cluster has not reached. Its client saw it in another store.
-    pub(crate) async fn is_ahead_of_store(self, context: &Context, start: WatchStart) -> Result<bool, Failure> {
+    pub async fn is_ahead_of_store(self, context: &Context, start: WatchStart) -> Result<bool, Failure> {
         let is_ahead = || matches!(start, WatchStart::After(seen) if seen > self.core.view().revision());
         if is_ahead() {
             Box::pin(self.core.read_barrier(context)).await?;
@@ -181,19 +181,19 @@ impl Watches<'_> {
     }
 
     /// Returns a name for this store's history. A cluster or a namespace that is created anew has another.
-    pub(crate) fn format_store_id(self) -> String {
+    pub fn format_store_id(self) -> String {
         format!("{:016x}-{}", self.core.member().cluster_id, self.core.namespace.id)
     }
 
     /// # Errors
     /// `NamespaceNotFound` if the namespace has been deleted.
-    pub(crate) fn open_group(self, caller: Caller) -> Result<WatchGroup, Failure> {
+    pub fn open_group(self, caller: Caller) -> Result<WatchGroup, Failure> {
         Ok(WatchGroup { service: self.service.clone(), caller, group: self.core.watch_hub()?.create_group() })
     }
 
     /// Measures how far the streams are behind, for the metrics.
     #[must_use]
-    pub(crate) fn measure_lag(self) -> WatchLag {
+    pub fn measure_lag(self) -> WatchLag {
         let lag = self.core.parts().hubs.lag();
         let number = |count: usize| u64::try_from(count).unwrap_or(u64::MAX);
         WatchLag {
@@ -214,7 +214,7 @@ impl Watches<'_> {
 
     /// Lists the watched ranges that contain one of these keys, with their number of watchers on all members that
     /// answer.
-    pub(crate) async fn find_watchers(self, keys: Vec<Bytes>) -> Vec<Watched> {
+    pub async fn find_watchers(self, keys: Vec<Bytes>) -> Vec<Watched> {
         let mut all: BTreeMap<KeyRange, u64> = BTreeMap::new();
         let mut add = |watched: Vec<Watched>| {
             watched.into_iter().for_each(|watched| *all.entry(watched.range).or_default() += watched.watchers);
@@ -292,25 +292,25 @@ pub struct WatchGroup {
 
 impl WatchGroup {
     /// Waits until one of the watches may have changes. Cancel safe.
-    pub(crate) async fn wait_for_changes(&self) {
+    pub async fn wait_for_changes(&self) {
         self.group.wait_for_events().await;
     }
 
     /// Takes the room for changes that `deliver_changes` has passed on, if there is any.
-    pub(crate) fn try_take_buffer(&self, client: &Arc<WatchClient>, changes: &[Change]) -> Option<WatchBuffer> {
+    pub fn try_take_buffer(&self, client: &Arc<WatchClient>, changes: &[Change]) -> Option<WatchBuffer> {
         self.service.watches().try_take_buffer(client, measure_changes(changes))
     }
 
     /// Returns the revision up to which changes have been delivered, and the watches that are caught up.
     #[must_use]
-    pub(crate) fn progress_and_watch_ids(&self) -> (Revision, BTreeSet<i64>) {
+    pub fn progress_and_watch_ids(&self) -> (Revision, BTreeSet<i64>) {
         self.group.progress_and_member_ids()
     }
 
     /// Passes the available changes to `hand`, watch by watch with its id, without waiting. If a watch has lost the
     /// full right to read, or `hand` returns false for lack of room, its own stream takes over. Returns true if there
     /// is more, in which case `wait_for_changes` completes again.
-    pub(crate) fn deliver_changes(&self, mut hand: impl FnMut(i64, Vec<Change>) -> bool) -> bool {
+    pub fn deliver_changes(&self, mut hand: impl FnMut(i64, Vec<Change>) -> bool) -> bool {
         // Take the view after the changes were published, so that a caller whose rights ended earlier does not receive
         // them.
         let view = OnceCell::new();
@@ -368,17 +368,17 @@ impl WatchStream {
     }
 
     /// Counts this watch's buffers as that client's.
-    pub(crate) fn set_client(&mut self, client: Arc<WatchClient>) {
+    pub fn set_client(&mut self, client: Arc<WatchClient>) {
         self.client = client;
     }
 
     /// Returns the room for the step that was returned last, so that it can be kept beyond the next.
-    pub(crate) fn take_buffer(&mut self) -> Option<WatchBuffer> {
+    pub fn take_buffer(&mut self) -> Option<WatchBuffer> {
         self.buffer.take()
     }
 
     /// Records the reader's user and address, for the report on slow watches.
-    pub(crate) fn record_client_address(&self, address: Option<IpAddr>) {
+    pub fn record_client_address(&self, address: Option<IpAddr>) {
         let user = self.caller.name().map(Into::into);
         self.watcher.set_reader(Reader { user, address });
     }
@@ -396,30 +396,30 @@ impl WatchStream {
     }
 
     /// For a bookmark at `revision`, returns how long after the stream's start that revision was still current.
-    pub(crate) fn find_confirmed_time(&self, revision: Revision) -> Option<Duration> {
+    pub fn find_confirmed_time(&self, revision: Revision) -> Option<Duration> {
         self.progress_ticks.as_ref()?.find_confirmed_time(revision)
     }
 
     /// Whether more entries of the initial state follow those that were returned.
-    pub(crate) fn has_more_to_list(&self) -> bool {
+    pub fn has_more_to_list(&self) -> bool {
         self.listing.as_ref().is_some_and(|listing| !listing.ranges.is_empty())
     }
 
     /// Returns why a lease was revoked, if the change is such a revoke and has a message. Other changes skip the
     /// lookup.
-    pub(crate) fn find_revoke_message(&self, change: &Change) -> Option<Arc<str>> {
+    pub fn find_revoke_message(&self, change: &Change) -> Option<Arc<str>> {
         let is_revoke = change.events.events.first()?.kind == EventKind::Delete(DeleteReason::LeaseRevoked);
         is_revoke.then(|| self.service.past().find_message(change.events.revision))?
     }
 
     /// Returns the revision after which another stream can continue this one. The initial state cannot be continued
     /// halfway.
-    pub(crate) fn find_delivered_revision(&self) -> Option<Revision> {
+    pub fn find_delivered_revision(&self) -> Option<Revision> {
         self.listing.is_none().then(|| self.progress().unwrap_or(self.start_revision()))
     }
 
     /// If the stream has ended because its namespace moved, returns the revision after which it continues there.
-    pub(crate) fn find_resume_revision(&self) -> Option<Revision> {
+    pub fn find_resume_revision(&self) -> Option<Revision> {
         self.find_delivered_revision().filter(|_| self.service.has_moved())
     }
 
@@ -624,7 +624,7 @@ impl WatchStream {
 }
 
 impl Change {
-    pub(crate) fn measure_bytes(&self) -> usize {
+    pub fn measure_bytes(&self) -> usize {
         events_bytes(&self.events.events) + self.previous.iter().flatten().map(entry_bytes).sum::<usize>()
     }
 }

@@ -1,12 +1,12 @@
 //! Passes applied changes to the watch hubs and to the lessor.
 
-use crate::machine::{Changes, Readers};
-use crate::model::NamespaceId;
-use crate::model::group::GROUP_0;
-use crate::raft::Publisher;
-use crate::service::Lessor;
-use crate::watch::Hubs;
+use crate::Lessor;
 use std::sync::Arc;
+use tenure_machine::{Changes, Readers};
+use tenure_model::NamespaceId;
+use tenure_model::group::GROUP_0;
+use tenure_raft::Publisher;
+use tenure_watch::Hubs;
 
 /// The hub and the lessor as the apply path sees them.
 #[derive(Debug, Clone)]

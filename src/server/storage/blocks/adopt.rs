@@ -10,30 +10,30 @@
 use super::read::find_block_from;
 use super::state::{EncodedBlock, History, HistoryHandle};
 use super::{BlockStore, Shared, engine_key, parse_engine_key};
-use crate::model::{Fault, Revision};
-use crate::storage::engine::{Engine, EngineBatch};
-use crate::storage::record::Place;
+use crate::engine::{Engine, EngineBatch};
+use crate::record::Place;
 use bytes::Bytes;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
+use tenure_model::{Fault, Revision};
 
 /// The blocks that a snapshot copied from one history.
 #[derive(Debug)]
-pub(crate) struct CopiedHistory {
+pub struct CopiedHistory {
     /// The compacted and the newest revision of the state that was copied.
-    pub(crate) compacted: Revision,
-    pub(crate) revision: Revision,
+    pub compacted: Revision,
+    pub revision: Revision,
     /// The result of `count_gap_changes` before the copy began.
-    pub(crate) gap_changes: u64,
-    pub(crate) spans: Vec<CopiedSpan>,
+    pub gap_changes: u64,
+    pub spans: Vec<CopiedSpan>,
 }
 
 /// The readable records of some adjacent blocks.
 #[derive(Debug)]
-pub(crate) struct CopiedSpan {
-    pub(crate) places: RangeInclusive<Place>,
+pub struct CopiedSpan {
+    pub places: RangeInclusive<Place>,
     /// Their stored ids are their offsets in the file.
-    pub(crate) blocks: Vec<EncodedBlock>,
+    pub blocks: Vec<EncodedBlock>,
 }
 
 #[derive(Debug)]
@@ -119,7 +119,7 @@ impl Shared {
 impl BlockStore {
     /// Whether the store is large enough to read from its snapshots. A small one saves little space that way, and is
     /// safer with one more copy.
-    pub(crate) fn wants_snapshot_blocks(&self) -> bool {
+    pub fn wants_snapshot_blocks(&self) -> bool {
         let engines = &self.shared.state.lock().engines;
         let bytes = engines.content_bytes().saturating_sub(engines.generations.value_file_content_bytes());
         self.shared.options.rotation.as_ref().is_some_and(|rotation| bytes >= rotation.full_bytes_min)
@@ -127,7 +127,7 @@ impl BlockStore {
 
     /// Offers the blocks in `file` to the stores that they were copied from, if those share this store's engines. The
     /// key of a block in `file` is its offset.
-    pub(crate) fn offer_snapshot_blocks(
+    pub fn offer_snapshot_blocks(
         &self,
         file: Arc<dyn Engine>,
         copies: Vec<(Arc<Self>, CopiedHistory)>,
@@ -142,7 +142,7 @@ impl BlockStore {
 
     /// Replaces this history's blocks by the offered ones, unless a reader may still need what they lack. No reader
     /// needs the records that a compaction at `trimmable_upto` has released, except for the holders of pins.
-    pub(crate) fn adopt_offered_blocks(&self, trimmable_upto: Revision) -> Result<(), Fault> {
+    pub fn adopt_offered_blocks(&self, trimmable_upto: Revision) -> Result<(), Fault> {
         let _one = self.trim_lock.lock();
         loop {
             let mut state = self.shared.state.lock();

@@ -1,9 +1,9 @@
 //! A small cache of verified blocks, so that nearby reads do not fetch and check the same block repeatedly. Its size is
 //! bounded by the number of slots and the largest block that it accepts.
 
-use crate::model::limits;
-use crate::storage::record::Block;
+use crate::record::Block;
 use parking_lot::Mutex;
+use tenure_model::limits;
 
 /// A direct-mapped cache keyed by block id. Ids are never reused.
 #[derive(Debug)]

@@ -8,18 +8,18 @@ use super::generations::BlockKey;
 use super::read::{BlockLocation, BlockSource};
 use super::state::{DamageCounts, SealedBlock, SealedContent, State};
 use super::{BlockStore, Shared};
-use crate::model::{Fault, Revision};
-use crate::storage::disk::is_host_fault;
-use crate::storage::record::Block;
+use crate::disk::is_host_fault;
+use crate::record::Block;
 use std::ops::Bound;
 use std::sync::Arc;
+use tenure_model::{Fault, Revision};
 
 /// How many blocks one step of the check lists while it holds the store's lock.
 const CHECKED_BLOCKS_MAX: usize = 256;
 
 /// How far a check of the value files has got.
 #[derive(Debug, Clone, Copy, Default)]
-pub(crate) struct CheckCursor {
+pub struct CheckCursor {
     /// The number of the file among the engines, and the last block in it that was checked.
     file: u64,
     after: Option<BlockKey>,
@@ -131,13 +131,13 @@ impl Shared {
 
 impl BlockStore {
     /// Whether a block of any history that shares the engines waits for repair, or its file for a check.
-    pub(crate) fn has_any_damaged_block(&self) -> bool {
+    pub fn has_any_damaged_block(&self) -> bool {
         let damage = &self.shared.state.lock().engines.damage;
         !damage.blocks.is_empty() || !damage.suspects.is_empty()
     }
 
     /// Queues all damaged blocks of the files in which a read has failed, so that one repair covers them.
-    pub(crate) fn check_suspect_files(&self, is_stopping: &dyn Fn() -> bool) -> Result<(), Fault> {
+    pub fn check_suspect_files(&self, is_stopping: &dyn Fn() -> bool) -> Result<(), Fault> {
         let suspects = self.shared.state.lock().engines.damage.suspects.clone();
         for number in suspects {
             let checked = self.shared.check_blocks_in(number, is_stopping);
@@ -149,13 +149,13 @@ impl BlockStore {
 
     /// Queues the damaged blocks of the engines that are no longer written, which include the snapshots that are read
     /// from.
-    pub(crate) fn check_older_engines(&self, is_stopping: &dyn Fn() -> bool) -> Result<(), Fault> {
+    pub fn check_older_engines(&self, is_stopping: &dyn Fn() -> bool) -> Result<(), Fault> {
         let numbers = self.shared.state.lock().engines.generations.list_older_numbers();
         numbers.into_iter().try_for_each(|number| self.shared.check_blocks_in(number, is_stopping))
     }
 
     /// Returns how many blocks of this history wait for repair.
-    pub(crate) fn count_damaged_blocks(&self) -> usize {
+    pub fn count_damaged_blocks(&self) -> usize {
         self.shared.state.lock().engines.damage.blocks.range(self.all_block_keys()).count()
     }
 
@@ -164,7 +164,7 @@ impl BlockStore {
     }
 
     /// Returns what has happened in all histories that share the engines since the last call.
-    pub(crate) fn take_damage_counts(&self) -> DamageCounts {
+    pub fn take_damage_counts(&self) -> DamageCounts {
         std::mem::take(&mut self.shared.state.lock().engines.damage.counts)
     }
 
@@ -189,7 +189,7 @@ impl BlockStore {
 
     /// Verifies about `bytes_max` of the value files on the disk, for all histories that share them. Returns how many
     /// bytes that was, or `None` at the end.
-    pub(crate) fn check_value_files(&self, cursor: &mut CheckCursor, bytes_max: u64) -> Result<Option<u64>, Fault> {
+    pub fn check_value_files(&self, cursor: &mut CheckCursor, bytes_max: u64) -> Result<Option<u64>, Fault> {
         let blocks = self.shared.state.lock().list_blocks_to_check(cursor, bytes_max)?;
         let Some(BlockSource::ValueFile(engine)) = blocks.first().map(|first| &first.source) else { return Ok(None) };
         let blocks: Vec<_> =

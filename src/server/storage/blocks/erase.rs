@@ -9,12 +9,12 @@ use super::BlockStore;
 use super::read::next_place;
 use super::state::HistoryHandle;
 use super::trim::KeepPredicate;
-use crate::model::{Fault, Revision};
 use std::sync::Arc;
+use tenure_model::{Fault, Revision};
 
 /// The result of `BlockStore::erase_in_next_block`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum EraseStep {
+pub enum EraseStep {
     More,
     /// The engine has to catch up first.
     Busy,
@@ -23,7 +23,7 @@ pub(crate) enum EraseStep {
 
 impl BlockStore {
     /// Schedules an erasure in all histories that share the engines.
-    pub(crate) fn begin_erasure(&self) {
+    pub fn begin_erasure(&self) {
         let mut state = self.shared.state.lock();
         for history in state.histories.values_mut() {
             history.erasure_cursor = Some((Revision::MIN, 0));
@@ -34,7 +34,7 @@ impl BlockStore {
 
     /// Rewrites this history's next block without the records up to revision `upto` that `keep` rejects. It ignores
     /// pins, so `keep` must accept all that their holders need.
-    pub(crate) fn erase_in_next_block(&self, upto: Revision, keep: KeepPredicate<'_>) -> Result<EraseStep, Fault> {
+    pub fn erase_in_next_block(&self, upto: Revision, keep: KeepPredicate<'_>) -> Result<EraseStep, Fault> {
         let _one = self.trim_lock.lock();
         let step = self.rewrite_next_block(upto, keep).inspect_err(|fault| self.shared.mark_failed(fault));
         self.shared.work_available.notify_one();
@@ -84,26 +84,26 @@ impl BlockStore {
     }
 
     /// Whether every history that `begin_erasure` scheduled has lost its dead records, or has left the engines.
-    pub(crate) fn has_erased_dead_records(&self) -> bool {
+    pub fn has_erased_dead_records(&self) -> bool {
         let state = self.shared.state.lock();
         state.dropped_histories.is_empty() && state.histories.values().all(|history| history.erasure_cursor.is_none())
     }
 
     /// Has the write-behind thread start a new engine, and drain all others.
-    pub(crate) fn replace_engines(&self) {
+    pub fn replace_engines(&self) {
         self.shared.state.lock().engines.is_replacement_wanted = self.shared.options.rotation.is_some();
         self.shared.work_available.notify_one();
     }
 
     /// Whether blocks are left in an engine from before `replace_engines`.
-    pub(crate) fn is_replacing_engines(&self) -> Result<bool, Fault> {
+    pub fn is_replacing_engines(&self) -> Result<bool, Fault> {
         let engines = &self.shared.state.lock().engines;
         engines.check_writable()?;
         Ok(engines.is_replacement_wanted || engines.generations.find_replaced_engine().is_some())
     }
 
     /// Returns the size of the blocks of all histories that share the engines.
-    pub(crate) fn shared_content_bytes(&self) -> u64 {
+    pub fn shared_content_bytes(&self) -> u64 {
         self.shared.state.lock().engines.content_bytes()
     }
 }

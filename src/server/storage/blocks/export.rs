@@ -13,19 +13,19 @@ use super::generations::BlockKey;
 use super::read::{BlockContent, BlockLocation, BlockSource, find_block_from};
 use super::state::HistoryHandle;
 use super::{BlockStore, Shared};
-use crate::model::Fault;
-use crate::storage::record::Place;
-use crate::storage::snapshot::YieldHooks;
-use crate::storage::value_files::{NamedFile, Slot, ValueFile};
+use crate::record::Place;
+use crate::snapshot::YieldHooks;
+use crate::value_files::{NamedFile, Slot, ValueFile};
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::sync::Arc;
+use tenure_model::Fault;
 
 /// How many blocks are listed or reassigned before readers and apply get the store's lock again.
 const BLOCKS_PER_LOCK: usize = 256;
 
 /// The value files that one snapshot refers to.
-pub(crate) struct BlockExport {
+pub struct BlockExport {
     shared: Arc<Shared>,
     settings: FileSettings,
     hooks: YieldHooks,
@@ -52,17 +52,17 @@ struct CopiedFile {
 }
 
 /// A stored block that holds a large value.
-pub(crate) struct LargeBlock {
-    pub(crate) first: Place,
-    pub(crate) last: Place,
-    pub(crate) records: u32,
+pub struct LargeBlock {
+    pub first: Place,
+    pub last: Place,
+    pub records: u32,
     location: BlockLocation,
 }
 
 impl BlockStore {
     /// Starts an export, once the blocks that are queued now have been written. Returns `None` unless the store uses
     /// value files and has a large block.
-    pub(crate) fn begin_export(&self, hooks: YieldHooks) -> Result<Option<BlockExport>, Fault> {
+    pub fn begin_export(&self, hooks: YieldHooks) -> Result<Option<BlockExport>, Fault> {
         let mut state = self.shared.state.lock();
         let settings = state.engines.file_settings.clone().filter(|_| state.engines.large_bytes > 0);
         let Some(settings) = settings else { return Ok(None) };
@@ -88,7 +88,7 @@ impl BlockStore {
 
 impl BlockExport {
     /// Returns some of the blocks from `from` on, up to the first that is small or still queued. Reads nothing.
-    pub(crate) fn list_large_blocks(&self, store: &BlockStore, from: Place) -> Result<Vec<LargeBlock>, Fault> {
+    pub fn list_large_blocks(&self, store: &BlockStore, from: Place) -> Result<Vec<LargeBlock>, Fault> {
         if !Arc::ptr_eq(&self.shared, &store.shared) {
             return Ok(Vec::new());
         }
@@ -109,7 +109,7 @@ impl BlockExport {
     }
 
     /// Returns the number of the value file that has `block`, and its slot there.
-    pub(crate) fn refer_to(&mut self, block: LargeBlock) -> Result<(u64, Slot), Fault> {
+    pub fn refer_to(&mut self, block: LargeBlock) -> Result<(u64, Slot), Fault> {
         let located = &block.location;
         let engine = match &located.source {
             BlockSource::ValueFile(engine) => Arc::clone(engine),
@@ -159,12 +159,12 @@ impl BlockExport {
     }
 
     /// Makes every block that was referred to durable. Call it before the snapshot is published.
-    pub(crate) fn make_durable(&self, go_on: &dyn Fn() -> Result<(), Fault>) -> Result<(), Fault> {
+    pub fn make_durable(&self, go_on: &dyn Fn() -> Result<(), Fault>) -> Result<(), Fault> {
         self.settings.files.make_durable(self.referenced.values().map(|referenced| &*referenced.file), go_on)
     }
 
     /// Has the store read the copied blocks from their value files. Call it once the snapshot is published.
-    pub(crate) fn finish(self) {
+    pub fn finish(self) {
         self.referenced.values().for_each(|referenced| referenced.file.note_referenced_up_to(referenced.last));
         for CopiedFile { engine, blocks } in self.copies {
             let mut state = self.shared.state.lock();

@@ -2,13 +2,13 @@
 //! go to value files.
 
 use super::parse_engine_key;
-use crate::model::Fault;
-use crate::storage::engine::{Engine, EngineBatch};
-use crate::storage::value_files::{Slot, ValueFile, ValueFiles};
+use crate::engine::{Engine, EngineBatch};
+use crate::value_files::{Slot, ValueFile, ValueFiles};
 use bytes::Bytes;
 use parking_lot::RwLock;
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use tenure_model::Fault;
 
 /// A file is full at one part in this many of all files, so their number grows only with the logarithm of the data.
 const FULL_SHARE: u64 = 8;

@@ -10,13 +10,13 @@ use super::read::{BlockLocation, BlockSource, KeyFilter, WalkResult, find_block_
 use super::state::HistoryHandle;
 use super::trim::KeepPredicate;
 use super::{BlockStore, Shared};
-use crate::model::{Fault, Revision, Stamp, limits};
-use crate::storage::record::{Place, Record, RecordKind};
-use crate::storage::value_files::Extent;
+use crate::record::{Place, Record, RecordKind};
+use crate::value_files::Extent;
 use bytes::Bytes;
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
+use tenure_model::{Fault, Revision, Stamp, limits};
 
 /// Damaged blocks are taken out until they have about this many records. Each missing record takes memory.
 const TAKEN_OUT_RECORDS_MAX: u64 = 250_000;
@@ -105,7 +105,7 @@ impl BlockStore {
     /// Takes this history's damaged blocks out of the queue, except those with records after revision `newest` and
     /// those beyond `TAKEN_OUT_RECORDS_MAX`. `describe` gets the spans of the unreadable blocks, in order. It returns
     /// their records that the state at `newest` knows.
-    pub(crate) fn take_out_damaged_blocks(
+    pub fn take_out_damaged_blocks(
         &self,
         (compacted, newest): (Revision, Revision),
         describe: impl FnOnce(&[RangeInclusive<Place>]) -> BTreeMap<Place, MissingRecord>,
@@ -145,7 +145,7 @@ impl BlockStore {
     }
 
     /// Registers the records that a loaded image lacks. `found_blocks` of the remains were not known to be damaged.
-    pub(crate) fn add_gaps(&self, missing: BTreeMap<Place, MissingRecord>, remains: Vec<Remains>, found_blocks: u64) {
+    pub fn add_gaps(&self, missing: BTreeMap<Place, MissingRecord>, remains: Vec<Remains>, found_blocks: u64) {
         self.with_gaps(|gaps| {
             gaps.missing.extend(missing);
             gaps.remains.extend(remains);
@@ -155,7 +155,7 @@ impl BlockStore {
     }
 
     /// Puts verified copies of missing records back. They must be in order. Other records are ignored.
-    pub(crate) fn fill_gaps(&self, mut records: Vec<Arc<Record>>) -> Result<(), Fault> {
+    pub fn fill_gaps(&self, mut records: Vec<Arc<Record>>) -> Result<(), Fault> {
         let _one = self.trim_lock.lock();
         self.with_gaps(|gaps| records.retain(|record| gaps.missing.contains_key(&record.place())));
         let mut rest = &records[..];
@@ -203,7 +203,7 @@ impl BlockStore {
     }
 
     /// Records how far the search for these records has got. It never goes back.
-    pub(crate) fn advance_search(&self, places: &[Place], search: Search) {
+    pub fn advance_search(&self, places: &[Place], search: Search) {
         self.with_gaps(|gaps| {
             for place in places {
                 gaps.missing.entry(*place).and_modify(|missing| missing.search = missing.search.max(search));
@@ -211,21 +211,21 @@ impl BlockStore {
         });
     }
 
-    pub(crate) fn list_missing(&self, revisions: RangeInclusive<Revision>) -> Vec<(Place, MissingRecord)> {
+    pub fn list_missing(&self, revisions: RangeInclusive<Revision>) -> Vec<(Place, MissingRecord)> {
         let copy = |(place, missing): (&Place, &MissingRecord)| (*place, missing.clone());
         self.with_gaps(|gaps| gaps.missing.range(places_in(revisions)).map(copy).collect())
     }
 
-    pub(crate) fn find_missing(&self, place: Place) -> Option<MissingRecord> {
+    pub fn find_missing(&self, place: Place) -> Option<MissingRecord> {
         self.with_gaps(|gaps| gaps.missing.get(&place).cloned())
     }
 
-    pub(crate) fn has_missing(&self, revisions: RangeInclusive<Revision>) -> bool {
+    pub fn has_missing(&self, revisions: RangeInclusive<Revision>) -> bool {
         self.with_gaps(|gaps| gaps.missing.range(places_in(revisions)).next().is_some())
     }
 
     /// Returns the damaged blocks that held a record which is still missing.
-    pub(crate) fn list_remains(&self) -> Vec<Remains> {
+    pub fn list_remains(&self) -> Vec<Remains> {
         self.with_gaps(|gaps| {
             gaps.drop_unneeded_remains();
             gaps.remains.clone()
@@ -233,7 +233,7 @@ impl BlockStore {
     }
 
     /// Returns a number that changes whenever records go missing, come back or are rewritten.
-    pub(crate) fn count_gap_changes(&self) -> u64 {
+    pub fn count_gap_changes(&self) -> u64 {
         self.with_gaps(|gaps| gaps.changes)
     }
 

@@ -10,12 +10,12 @@
 //! engine keeps it alive.
 
 use super::file_engine::FileEngine;
-use crate::model::Fault;
-use crate::storage::engine::Engine;
-use crate::storage::record::Place;
+use crate::engine::Engine;
+use crate::record::Place;
 use std::collections::BTreeSet;
 use std::fmt::{self, Debug};
 use std::sync::Arc;
+use tenure_model::Fault;
 
 /// An engine whose content fills at least this share of its file is not worth copying. sled's files do not get much
 /// more than half full.
@@ -47,7 +47,7 @@ impl Rotation {
     /// Returns the default policy: an engine is full at 24 MiB or an eighth of the total, files may take 1.8 times
     /// their content, and there are at most sixteen engines.
     #[must_use]
-    pub(crate) fn new(factory: Arc<dyn Fn() -> Result<Arc<dyn Engine>, Fault> + Send + Sync>) -> Self {
+    pub fn new(factory: Arc<dyn Fn() -> Result<Arc<dyn Engine>, Fault> + Send + Sync>) -> Self {
         Self { factory, full_bytes_min: 24 << 20, full_share: 8, factor_percent: 180, engines_max: 16 }
     }
 
@@ -283,7 +283,7 @@ impl Generations {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::storage::memory::MemoryEngine;
+    use crate::memory::MemoryEngine;
 
     const MIB: u64 = 1 << 20;
 

@@ -8,9 +8,9 @@ use super::file_engine::{FileEngine, FileSettings};
 use super::generations::{Destination, Generation};
 use super::state::Engines;
 use super::{BlockStore, Shared};
-use crate::model::Fault;
-use crate::storage::value_files::{Slot, ValueFile, ValueFiles};
+use crate::value_files::{Slot, ValueFile, ValueFiles};
 use std::sync::Arc;
+use tenure_model::Fault;
 
 impl Engines {
     /// Adds a value file to the engines, and returns its number among them.
@@ -76,7 +76,7 @@ impl BlockStore {
     /// Returns the size of the large blocks that are not in value files, if the store should begin to use such files:
     /// because those blocks have reached `bytes_min`, or because it was loaded from some. sled keeps large blocks in
     /// memory far beyond its cache's size, so they may take no more than what waits for the engine.
-    pub(crate) fn find_need_for_value_files(&self, bytes_min: u64) -> Option<u64> {
+    pub fn find_need_for_value_files(&self, bytes_min: u64) -> Option<u64> {
         let bytes_min = bytes_min.min(self.shared.options.pending_bytes_max as u64);
         let engines = &self.shared.state.lock().engines;
         if engines.file_settings.is_some() {
@@ -88,7 +88,7 @@ impl BlockStore {
 
     /// Writes large blocks to value files from now on, for all histories that share the engines. A file takes at least
     /// `full_bytes_min`. The next export moves the blocks that were written before.
-    pub(crate) fn use_value_files(&self, files: Arc<ValueFiles>, full_bytes_min: u64) {
+    pub fn use_value_files(&self, files: Arc<ValueFiles>, full_bytes_min: u64) {
         self.shared.state.lock().engines.file_settings = Some(FileSettings { files, full_bytes_min });
     }
 }

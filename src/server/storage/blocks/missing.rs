@@ -2,18 +2,18 @@
 //! date. This module must not know the block map.
 
 use super::engine_key;
-use crate::model::{Fault, Revision};
-use crate::storage::engine::Engine;
-use crate::storage::record::{Block, Place, Record, guess_records};
-use crate::storage::value_files::{Extent, ValueFile};
+use crate::engine::Engine;
+use crate::record::{Block, Place, Record, guess_records};
+use crate::value_files::{Extent, ValueFile};
 use bytes::Bytes;
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
+use tenure_model::{Fault, Revision};
 
 /// How far the search for a missing record has got.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Search {
+pub enum Search {
     Open,
     /// This member's files have no copy.
     NotHere,
@@ -22,17 +22,17 @@ pub(crate) enum Search {
 }
 
 #[derive(Debug, Clone)]
-pub(crate) struct MissingRecord {
-    pub(crate) key: Bytes,
-    pub(crate) search: Search,
+pub struct MissingRecord {
+    pub key: Bytes,
+    pub search: Search,
     /// The value, if it was still cached. The record cannot be rebuilt from it, because its time and author are gone.
-    pub(crate) value: Option<Bytes>,
+    pub value: Option<Bytes>,
 }
 
 /// A damaged block that has left the map.
 #[derive(Debug, Clone)]
-pub(crate) struct Remains {
-    pub(crate) span: RangeInclusive<Place>,
+pub struct Remains {
+    pub span: RangeInclusive<Place>,
     pub(super) source: RemainsSource,
 }
 
@@ -50,7 +50,7 @@ pub(super) enum RemainsSource {
 }
 
 /// What could be read from a damaged block.
-pub(crate) enum Salvage {
+pub enum Salvage {
     Intact(Block),
     /// Any field of these records may be wrong.
     Guessed(Vec<Record>),
@@ -78,17 +78,17 @@ impl MissingRecord {
 
 impl Remains {
     /// Returns `None` for an extent that does not say which records it has.
-    pub(crate) fn from_extent(extent: Extent, file: Option<Arc<ValueFile>>) -> Option<Self> {
+    pub fn from_extent(extent: Extent, file: Option<Arc<ValueFile>>) -> Option<Self> {
         let (first, last) = extent.span?;
         Some(Self { span: first..=last, source: RemainsSource::ValueFile { extent, file } })
     }
 
     /// Returns the block's place in a value file. Only such remains outlast a restart.
-    pub(crate) fn extent(&self) -> Option<&Extent> {
+    pub fn extent(&self) -> Option<&Extent> {
         if let RemainsSource::ValueFile { extent, .. } = &self.source { Some(extent) } else { None }
     }
 
-    pub(crate) fn salvage(&self) -> Salvage {
+    pub fn salvage(&self) -> Salvage {
         let (block, bytes) = match &self.source {
             RemainsSource::ValueFile { file: None, .. } => (None, None),
             RemainsSource::ValueFile { extent, file: Some(file) } => match file.read_extent(extent) {

@@ -35,29 +35,29 @@ mod state;
 mod trim;
 mod writer;
 
-pub(crate) use adopt::{CopiedHistory, CopiedSpan};
-pub(crate) use damage::CheckCursor;
-pub(crate) use erase::EraseStep;
-pub(crate) use export::{BlockExport, LargeBlock};
-pub(crate) use generations::Rotation;
-pub(crate) use missing::{MissingRecord, Remains, Salvage, Search};
-pub(crate) use read::{WalkedBlock, WalkedContent, next_place};
-pub(crate) use space::BlockSizes;
-pub(crate) use state::EncodedBlock;
+pub use adopt::{CopiedHistory, CopiedSpan};
+pub use damage::CheckCursor;
+pub use erase::EraseStep;
+pub use export::{BlockExport, LargeBlock};
+pub use generations::Rotation;
+pub use missing::{MissingRecord, Remains, Salvage, Search};
+pub use read::{WalkedBlock, WalkedContent, next_place};
+pub use space::BlockSizes;
+pub use state::EncodedBlock;
 
 use super::Fatal;
 use super::engine::Engine;
 use super::record::Record;
-use crate::model::{Fault, Revision, limits};
 use cache::BlockCache;
 use parking_lot::{Condvar, Mutex, MutexGuard};
 use state::{HistoryHandle, State};
 use std::fmt::{self, Debug};
 use std::sync::Arc;
 use std::thread::JoinHandle;
+use tenure_model::{Fault, Revision, limits};
 
 /// A wrapper that runs an engine commit, for example to time it.
-pub(crate) type CommitWrapper = Arc<dyn Fn(&mut dyn FnMut()) + Send + Sync>;
+pub type CommitWrapper = Arc<dyn Fn(&mut dyn FnMut()) + Send + Sync>;
 
 #[derive(Clone)]
 pub struct BlockOptions {
@@ -167,7 +167,7 @@ impl BlockStore {
 
     /// Creates another, empty history that shares this store's engines.
     #[must_use]
-    pub(crate) fn new_sibling(&self) -> Self {
+    pub fn new_sibling(&self) -> Self {
         let number = self.shared.state.lock().create_history();
         Self { shared: Arc::clone(&self.shared), writer: Arc::clone(&self.writer), number, trim_lock: Mutex::new(()) }
     }
@@ -185,7 +185,7 @@ impl BlockStore {
     ///
     /// # Errors
     /// A fault if the engine fails, or if this store is not new.
-    pub(crate) fn adopt_engine(&self, engine: Arc<dyn Engine>) -> Result<(), Fault> {
+    pub fn adopt_engine(&self, engine: Arc<dyn Engine>) -> Result<(), Fault> {
         let file_bytes = engine.disk_bytes()?;
         self.shared.state.lock().engines.adopt_engine(engine, file_bytes)
     }
@@ -194,7 +194,7 @@ impl BlockStore {
     ///
     /// # Errors
     /// Same as `append`.
-    pub(crate) fn append_encoded(&self, blocks: Vec<EncodedBlock>) -> Result<(), Fault> {
+    pub fn append_encoded(&self, blocks: Vec<EncodedBlock>) -> Result<(), Fault> {
         if blocks.is_empty() {
             Ok(())
         } else {
@@ -225,7 +225,7 @@ impl BlockStore {
     /// that trims, and only once the `keep` function of trims rejects the record too. A block whose records have all
     /// been reported dead is dropped without being read. A wrong report causes an extra examination, but never loses a
     /// record.
-    pub(crate) fn note_dead(&self, main: Revision, sub: u32) {
+    pub fn note_dead(&self, main: Revision, sub: u32) {
         if let Some(history) = self.shared.state.lock().history_mut(self.number) {
             history.mark_record_dead((main, sub));
         }
@@ -247,7 +247,7 @@ impl BlockStore {
     }
 
     /// Returns whether the queue for the engine is so long that `append` may soon have to wait.
-    pub(crate) fn is_queue_long(&self) -> bool {
+    pub fn is_queue_long(&self) -> bool {
         self.shared.state.lock().engines.pending_bytes > self.shared.options.pending_bytes_max / 2
     }
 
@@ -273,7 +273,7 @@ impl BlockStore {
 
     /// From now on, `append` succeeds even if the queue is full and cannot be written. This is only for a member's live
     /// state: it must apply the deletes that empty a full disk, and its snapshots take the queued blocks over.
-    pub(crate) fn allow_overfull_queue(&self) {
+    pub fn allow_overfull_queue(&self) {
         self.shared.state.lock().engines.may_overfill_queue = true;
     }
 

@@ -5,10 +5,10 @@ use super::file_engine::FileEngine;
 use super::generations::BlockKey;
 use super::state::{BlockInfo, Engines, History, HistoryHandle, SealedBlock, SealedContent};
 use super::{BlockStore, Shared, engine_key};
-use crate::model::{Fault, Revision, limits};
-use crate::storage::engine::Engine;
-use crate::storage::record::{Block, Place, Record};
+use crate::engine::Engine;
+use crate::record::{Block, Place, Record};
 use std::sync::Arc;
+use tenure_model::{Fault, Revision, limits};
 
 /// Where a block can be read from.
 pub(super) enum BlockSource {
@@ -37,14 +37,14 @@ pub(super) enum BlockContent {
 
 /// A block as returned by a scan over all blocks.
 #[derive(Debug)]
-pub(crate) struct WalkedBlock {
+pub struct WalkedBlock {
     pub first: Place,
     pub last: Place,
     pub content: WalkedContent,
 }
 
 #[derive(Debug)]
-pub(crate) enum WalkedContent {
+pub enum WalkedContent {
     Records(Vec<Arc<Record>>),
     Encoded(Block),
 }
@@ -276,7 +276,7 @@ pub(crate) type KeyFilter<'a> = &'a dyn Fn(&[u8]) -> bool;
 
 /// The result of a scan.
 #[derive(Debug)]
-pub(crate) struct WalkResult {
+pub struct WalkResult {
     pub records: Vec<Record>,
     /// `records` has every matching record up to this revision. `None` if the scan reached the end of history.
     pub upto: Option<Revision>,
@@ -365,7 +365,7 @@ pub(super) fn find_block_from(history: &History, place: Place) -> Option<(Place,
 
 /// Returns the position right after `place`.
 #[must_use]
-pub(crate) fn next_place(place: Place) -> Place {
+pub fn next_place(place: Place) -> Place {
     match place.1.checked_add(1) {
         Some(sub) => (place.0, sub),
         None => (place.0.saturating_add(1), 0),
@@ -393,7 +393,7 @@ impl BlockStore {
     ///
     /// # Errors
     /// Same as `get`.
-    pub(crate) fn first_write_time_from(&self, from: Revision) -> Result<Option<(Revision, u64)>, Fault> {
+    pub fn first_write_time_from(&self, from: Revision) -> Result<Option<(Revision, u64)>, Fault> {
         self.shared.first_write_time_from(self.number, from).inspect_err(|fault| self.shared.mark_failed(fault))
     }
 
@@ -401,7 +401,7 @@ impl BlockStore {
     ///
     /// # Errors
     /// Same as `get`.
-    pub(crate) fn first_block_from(&self, from: Place) -> Result<Option<WalkedBlock>, Fault> {
+    pub fn first_block_from(&self, from: Place) -> Result<Option<WalkedBlock>, Fault> {
         self.shared.first_block_from(self.number, from).inspect_err(|fault| self.shared.mark_failed(fault))
     }
 
@@ -410,8 +410,7 @@ impl BlockStore {
     ///
     /// # Errors
     /// Same as `get`.
-    #[cfg(test)]
-    pub(crate) fn walk(&self, from: Revision, max_records: usize) -> Result<Vec<Record>, Fault> {
+    pub fn walk(&self, from: Revision, max_records: usize) -> Result<Vec<Record>, Fault> {
         self.walk_filtered(from, max_records, &|_| true).map(|walked| walked.records)
     }
 
@@ -420,7 +419,7 @@ impl BlockStore {
     ///
     /// # Errors
     /// Same as `get`.
-    pub(crate) fn walk_filtered(
+    pub fn walk_filtered(
         &self,
         from: Revision,
         max_records: usize,
@@ -432,7 +431,7 @@ impl BlockStore {
     }
 
     /// Like `walk`, but skips missing records.
-    pub(crate) fn walk_present(&self, from: Revision, max_records: usize) -> Result<Vec<Record>, Fault> {
+    pub fn walk_present(&self, from: Revision, max_records: usize) -> Result<Vec<Record>, Fault> {
         let walked = self.shared.walk_records(self.number, from, max_records, &|_| true);
         Ok(walked.inspect_err(|fault| self.shared.mark_failed(fault))?.records)
     }

@@ -5,7 +5,7 @@ use super::generations::{BlockKey, Destination, Generation, Rotation};
 use super::read::BlockLocation;
 use super::state::{Engines, State};
 use super::writer::{OutgoingBlock, ignore_disk_faults};
-use crate::model::Fault;
+use tenure_model::Fault;
 
 /// The size of one chunk of copying. Writes wait while a chunk is copied.
 const COPY_BLOCKS: usize = 16;

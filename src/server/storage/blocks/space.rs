@@ -5,20 +5,20 @@
 
 use super::state::Engines;
 use super::{BlockStore, Shared};
-use crate::model::Fault;
 use rustix::io::Errno;
+use tenure_model::Fault;
 
 /// The sizes of the blocks of all histories that share the engines.
 #[derive(Debug, Clone, Copy, Default)]
-pub(crate) struct BlockSizes {
+pub struct BlockSizes {
     /// What every snapshot copies.
-    pub(crate) copied_bytes: u64,
+    pub copied_bytes: u64,
     /// What snapshots refer to in value files.
-    pub(crate) referenced_bytes: u64,
+    pub referenced_bytes: u64,
     /// What is still to be written to an engine or to a value file.
-    pub(crate) unwritten_bytes: u64,
+    pub unwritten_bytes: u64,
     /// The size at which a value file is full, or 0 if the store has none.
-    pub(crate) value_file_bytes: u64,
+    pub value_file_bytes: u64,
 }
 
 impl Engines {
@@ -56,17 +56,17 @@ impl Shared {
 }
 
 impl BlockStore {
-    pub(crate) fn measure_sizes(&self) -> BlockSizes {
+    pub fn measure_sizes(&self) -> BlockSizes {
         self.shared.state.lock().engines.measure_sizes()
     }
 
     /// Keeps blocks in memory while no more than `bytes` are free besides what the log needs.
-    pub(crate) fn leave_space_for_snapshot(&self, bytes: u64) {
+    pub fn leave_space_for_snapshot(&self, bytes: u64) {
         self.shared.state.lock().engines.snapshot_bytes = Some(bytes);
     }
 
     /// Returns why blocks cannot be written for now.
-    pub(crate) fn find_write_failure(&self) -> Option<Fault> {
+    pub fn find_write_failure(&self) -> Option<Fault> {
         self.shared.state.lock().engines.write_failure.clone()
     }
 }

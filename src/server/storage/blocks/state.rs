@@ -6,13 +6,13 @@ use super::adopt::Offer;
 use super::file_engine::FileSettings;
 use super::generations::{BlockKey, Generations};
 use super::missing::Gaps;
-use crate::model::{Fault, Revision, limits};
-use crate::storage::engine::Engine;
-use crate::storage::record::{Place, Record};
-use crate::storage::value_files::{Slot, ValueFile};
+use crate::engine::Engine;
+use crate::record::{Place, Record};
+use crate::value_files::{Slot, ValueFile};
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
+use tenure_model::{Fault, Revision, limits};
 
 /// A block with a record of this size belongs in a value file.
 const LARGE_RECORD_BYTES: u64 = 1 << 10;
@@ -97,7 +97,7 @@ impl BlockTotals {
 
 /// An already encoded block, with the totals of its records.
 #[derive(Debug)]
-pub(crate) struct EncodedBlock {
+pub struct EncodedBlock {
     bytes: Bytes,
     span: Option<(Place, Place)>,
     size: BlockTotals,
@@ -110,22 +110,22 @@ pub(crate) struct EncodedBlock {
 impl EncodedBlock {
     /// Wraps an encoded block. Pass each of its records to `count_record` afterwards, in order.
     #[must_use]
-    pub(crate) fn new(bytes: Bytes) -> Self {
+    pub fn new(bytes: Bytes) -> Self {
         Self { bytes, span: None, size: BlockTotals::default(), stored_id: None, stored_slot: None }
     }
 
     /// Stands for a block in a value file. Pass each of its records to `count_record` afterwards, in order.
-    pub(crate) fn from_slot(file: Arc<ValueFile>, slot: Slot) -> Self {
+    pub fn from_slot(file: Arc<ValueFile>, slot: Slot) -> Self {
         Self { stored_slot: Some((file, slot)), ..Self::new(Bytes::new()) }
     }
 
     /// Marks the block as stored in the adopted engine under the id `number`.
     #[must_use]
-    pub(crate) fn with_stored_id(self, number: u64) -> Self {
+    pub fn with_stored_id(self, number: u64) -> Self {
         Self { stored_id: Some(number), ..self }
     }
 
-    pub(crate) fn count_record(&mut self, record: &Record) {
+    pub fn count_record(&mut self, record: &Record) {
         let place = record.place();
         self.span = Some((self.span.map_or(place, |(first, _)| first), place));
         self.size.add_record(record);
@@ -133,7 +133,7 @@ impl EncodedBlock {
 
     /// Returns the positions of the first and last records, or `None` if there are none.
     #[must_use]
-    pub(crate) fn span(&self) -> Option<(Place, Place)> {
+    pub fn span(&self) -> Option<(Place, Place)> {
         self.span
     }
 }
@@ -231,9 +231,9 @@ pub(super) struct Damage {
 }
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(crate) struct DamageCounts {
-    pub(crate) found_blocks: u64,
-    pub(crate) repaired_records: u64,
+pub struct DamageCounts {
+    pub found_blocks: u64,
+    pub repaired_records: u64,
 }
 
 /// One store's records: its block map, its tail, and the counts of what is still live.

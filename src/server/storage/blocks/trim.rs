@@ -7,9 +7,9 @@
 use super::read::{BlockLocation, next_place};
 use super::state::{History, HistoryHandle};
 use super::{BlockStore, Shared};
-use crate::model::{Fault, Revision, limits};
-use crate::storage::record::{Place, Record};
+use crate::record::{Place, Record};
 use std::sync::Arc;
+use tenure_model::{Fault, Revision, limits};
 
 /// Maximum empty blocks dropped, and neighbours merged, in one turn.
 const EMPTY_BLOCKS_MAX: usize = 64;

@@ -10,14 +10,14 @@ use super::file_engine::FileSettings;
 use super::generations::{BlockKey, Destination};
 use super::state::{Engines, SealedBlock, SealedContent};
 use super::{Shared, engine_key};
-use crate::model::Fault;
-use crate::storage::engine::{Engine, EngineBatch};
-use crate::storage::panic_message;
-use crate::storage::record::encode_block;
+use crate::engine::{Engine, EngineBatch};
+use crate::panic_message;
+use crate::record::encode_block;
 use bytes::Bytes;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::time::Duration;
+use tenure_model::Fault;
 
 /// A commit takes at least one block and stops at this size, because readers wait for the engine during it.
 const COMMIT_BYTES: usize = 256 << 10;

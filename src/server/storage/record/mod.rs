@@ -14,9 +14,9 @@
 //! If any record has a time and author, the block has version 2. Its body then starts with the earliest time and a list
 //! of authors, which records refer to by number.
 
-use crate::model::{DeleteReason, Fault, LeaseId, Revision, Stamp};
 use bytes::Bytes;
 use std::sync::Arc;
+use tenure_model::{DeleteReason, Fault, LeaseId, Revision, Stamp};
 
 /// A record's position in history: its revision, and its index within the transaction.
 pub type Place = (Revision, u32);
@@ -65,7 +65,7 @@ impl Record {
 
     /// Returns the approximate size of this record in a block. All size accounting uses it.
     #[must_use]
-    pub(crate) fn approximate_size(&self) -> usize {
+    pub fn approximate_size(&self) -> usize {
         let content_type = self.content_type.as_ref().map_or(0, |content_type| content_type.len() + 1);
         let lease = if self.lease == 0 { 0 } else { 8 };
         // The 12 below covers the length, deltas, sub, flags, version and key length at their typical sizes.
@@ -75,7 +75,7 @@ impl Record {
 
     /// Returns a copy that owns its key and value, so that it does not keep a larger buffer alive.
     #[must_use]
-    pub(crate) fn deep_copy(&self) -> Self {
+    pub fn deep_copy(&self) -> Self {
         Self { key: Bytes::copy_from_slice(&self.key), value: Bytes::copy_from_slice(&self.value), ..self.clone() }
     }
 
@@ -216,10 +216,10 @@ pub struct Block {
 }
 
 impl Block {
-    pub(crate) const HEADER_BYTES: usize = HEADER_BYTES;
+    pub const HEADER_BYTES: usize = HEADER_BYTES;
 
     /// Returns the encoded size of the block whose header `bytes` seem to begin with.
-    pub(crate) fn peek_size(bytes: &[u8]) -> Option<u64> {
+    pub fn peek_size(bytes: &[u8]) -> Option<u64> {
         let [PLAIN_FORMAT | STAMPED_FORMAT, fields @ ..] = bytes else { return None };
         let Header { length, .. } = Cursor { bytes: fields }.read_header()?;
         Some(u64::from(length) + length_to_u64(HEADER_BYTES + TRAILER_BYTES))
@@ -350,13 +350,13 @@ impl Block {
 }
 
 /// Whether two encoded blocks have the same length, and end with the same checksum.
-pub(crate) fn has_same_checksum(a: &[u8], b: &[u8]) -> bool {
+pub fn has_same_checksum(a: &[u8], b: &[u8]) -> bool {
     a.len() == b.len() && a.last_chunk::<TRAILER_BYTES>() == b.last_chunk()
 }
 
 /// Decodes what it can of a block that fails its checksum. Any field of any record may be wrong, so the caller must
 /// have another way to verify them.
-pub(crate) fn guess_records(bytes: Bytes) -> Vec<Record> {
+pub fn guess_records(bytes: Bytes) -> Vec<Record> {
     let mut fields = Cursor { bytes: bytes.get(1..).unwrap_or_default() };
     let Some(Header { count, mut main, sub, .. }) = fields.read_header() else { return Vec::new() };
     let stamps = if bytes[0] == PLAIN_FORMAT { None } else { StampTable::decode(&mut fields) };

@@ -166,8 +166,7 @@ impl SimDisk {
 
     /// Returns the number of mutating operations so far.
     #[must_use]
-    #[cfg(test)]
-    pub(crate) fn operation_count(&self) -> u64 {
+    pub fn operation_count(&self) -> u64 {
         self.state.lock().trace.len() as u64
     }
 
@@ -206,8 +205,7 @@ impl SimDisk {
     }
 
     /// Sets the disk's total size. Growth beyond it fails as on a full disk.
-    #[cfg(test)]
-    pub(crate) fn set_capacity(&self, bytes: Option<u64>) {
+    pub fn set_capacity(&self, bytes: Option<u64>) {
         self.state.lock().capacity = bytes;
     }
 

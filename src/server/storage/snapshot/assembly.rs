@@ -5,10 +5,10 @@
 
 use super::format::{self, Format, Hasher};
 use super::reader::SnapshotReader;
-use crate::model::Fault;
 use bytes::Bytes;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use tenure_model::Fault;
 
 /// Returns the length of the file that an `Assembly` of `reader` produces.
 pub(super) fn measure_assembled_bytes(mut reader: SnapshotReader) -> Result<u64, Fault> {

@@ -3,12 +3,12 @@
 //! It must not know when that is due, or how a damaged snapshot is replaced.
 
 use super::{Inner, SnapshotId, SnapshotReader, SnapshotStore};
-use crate::model::Fault;
-use crate::storage::value_files::parse_file_name;
+use crate::value_files::parse_file_name;
 use std::sync::atomic::Ordering;
+use tenure_model::Fault;
 
 /// The check of one snapshot file. It does not read the values that the file refers to.
-pub(crate) struct SnapshotCheck {
+pub struct SnapshotCheck {
     store: SnapshotStore,
     id: SnapshotId,
     /// `None` before the first step.
@@ -24,23 +24,23 @@ impl Inner {
 
 impl SnapshotStore {
     /// Whether a snapshot could not be read for sending since the last call.
-    pub(crate) fn take_failed_read(&self) -> bool {
+    pub fn take_failed_read(&self) -> bool {
         self.inner.has_failed_read.swap(false, Ordering::Relaxed)
     }
 
     /// Returns the snapshots in the directory, newest first, including damaged ones.
-    pub(crate) fn list_ids(&self) -> Result<Vec<SnapshotId>, Fault> {
+    pub fn list_ids(&self) -> Result<Vec<SnapshotId>, Fault> {
         self.inner.list_ids_newest_first()
     }
 
     /// Returns a check for each snapshot that is not known to be damaged.
-    pub(crate) fn begin_checks(&self) -> Result<Vec<SnapshotCheck>, Fault> {
+    pub fn begin_checks(&self) -> Result<Vec<SnapshotCheck>, Fault> {
         let ids = self.list_ids()?.into_iter().filter(|id| !self.inner.is_known_damaged(*id));
         Ok(ids.map(|id| SnapshotCheck { store: self.clone(), id, reader: None }).collect())
     }
 
     /// Whether a verified snapshot is still in the directory, with all of its value files.
-    pub(crate) fn has_all_files(&self, id: SnapshotId) -> Result<bool, Fault> {
+    pub fn has_all_files(&self, id: SnapshotId) -> Result<bool, Fault> {
         let Some(verified) = self.find_verified(id) else { return Ok(false) };
         let names = self.inner.list_file_names()?;
         let has_file = |number: &u64| names.iter().any(|name| parse_file_name(name) == Some(*number));
@@ -53,7 +53,7 @@ impl SnapshotCheck {
     ///
     /// # Errors
     /// The damage that was found. The snapshot no longer counts, unless the fault is the host's.
-    pub(crate) fn check_next_blocks(&mut self, bytes_max: u64) -> Result<Option<u64>, Fault> {
+    pub fn check_next_blocks(&mut self, bytes_max: u64) -> Result<Option<u64>, Fault> {
         let checked = self.read_next_blocks(bytes_max);
         let inner = &self.store.inner;
         // Holding on to a snapshot that was replaced meanwhile would keep its space from being freed.

@@ -7,7 +7,7 @@
 //! Invariant: once `close` has returned, every `Disk` method fails. Open files stay usable. This module must not know
 //! what the files hold.
 
-use crate::storage::disk::{Disk, DiskFile};
+use crate::disk::{Disk, DiskFile};
 use parking_lot::RwLock;
 use std::io;
 use std::path::Path;

@@ -11,9 +11,9 @@
 //! member.
 
 use super::SnapshotMeta;
-use crate::model::{Fault, codec, limits};
 use ring::digest::{Context, SHA256};
 use std::fmt;
+use tenure_model::{Fault, codec, limits};
 
 const MAGIC: [u8; 8] = *b"TENURESN";
 pub(super) const HEADER_FIXED_BYTES: usize = 16;

@@ -3,27 +3,27 @@
 //! This module must not know what that state contains.
 
 use super::{SNAPSHOTS_KEPT, STAGED_SUFFIX, SnapshotId, SnapshotStore, TEMPORARY_SUFFIX};
-use crate::model::Fault;
-use crate::storage::disk::Disk;
-use crate::storage::value_files::parse_file_name;
+use crate::disk::Disk;
+use crate::value_files::parse_file_name;
 use std::path::PathBuf;
+use tenure_model::Fault;
 
 /// The disk space that snapshot files take. Uploads, exports and removed files that are still read count nowhere,
 /// because nothing says when their space comes back.
 #[derive(Debug, Clone, Copy, Default)]
-pub(crate) struct SnapshotSizes {
+pub struct SnapshotSizes {
     /// The newest two.
-    pub(crate) kept_bytes: u64,
+    pub kept_bytes: u64,
     /// What has been written of the next snapshot.
-    pub(crate) written_bytes: u64,
+    pub written_bytes: u64,
     /// Files that are being removed, or only wait for `free_removed_files`.
-    pub(crate) removed_bytes: u64,
+    pub removed_bytes: u64,
 }
 
 impl SnapshotStore {
     /// Frees the removed files that have no readers left. Then returns a snapshot from before entry `index`, a value
     /// file up to the number `last_value_file`, or a staged or temporary file, if there is one.
-    pub(crate) fn find_leftover(&self, index: u64, last_value_file: u64) -> Result<Option<PathBuf>, Fault> {
+    pub fn find_leftover(&self, index: u64, last_value_file: u64) -> Result<Option<PathBuf>, Fault> {
         self.free_removed_files()?;
         self.inner.remove_unused_value_files()?;
         let is_leftover = |name: &String| match SnapshotId::parse(name) {
@@ -35,12 +35,12 @@ impl SnapshotStore {
     }
 
     /// Frees the space of removed snapshots that have lost their last reader.
-    pub(crate) fn free_removed_files(&self) -> Result<(), Fault> {
+    pub fn free_removed_files(&self) -> Result<(), Fault> {
         self.inner.free_unused_removed_files()
     }
 
     /// A file that cannot be measured counts as empty.
-    pub(crate) fn measure_sizes(&self) -> SnapshotSizes {
+    pub fn measure_sizes(&self) -> SnapshotSizes {
         let mut names = self.inner.list_file_names().unwrap_or_default();
         names.sort_unstable();
         let to_path = |name: &String| self.inner.dir.join(name);
@@ -63,7 +63,7 @@ impl SnapshotStore {
         }
     }
 
-    pub(crate) fn measure_free_bytes(&self) -> Result<u64, Fault> {
+    pub fn measure_free_bytes(&self) -> Result<u64, Fault> {
         self.inner.disk.free_bytes(&self.inner.dir).map_err(|error| Fault::io("measure the free disk space", &error))
     }
 }

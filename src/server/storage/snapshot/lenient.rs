@@ -5,16 +5,16 @@
 
 use super::format::{COUNTS_BYTES, FRAME_BYTES, block_crc, encode_trailer_counts};
 use super::{ReferencedFiles, SnapshotBytes, SnapshotId, SnapshotMeta, SnapshotReader, SnapshotStore};
-use crate::model::{Fault, limits};
-use crate::storage::disk::{DiskFile, is_host_error, is_host_fault, read_fully};
+use crate::disk::{DiskFile, is_host_error, is_host_fault, read_fully};
 use bytes::Bytes;
 use std::ops::Range;
 use std::sync::{Arc, OnceLock};
+use tenure_model::{Fault, limits};
 
 /// After a read error, the file is read in pieces of this size.
 const PAGE_BYTES: usize = 4096;
 
-pub(crate) struct LenientFile {
+pub struct LenientFile {
     file: Arc<dyn DiskFile>,
     display_name: String,
     file_bytes: u64,
@@ -25,7 +25,7 @@ pub(crate) struct LenientFile {
 }
 
 /// A part of the file, with its file offsets.
-pub(crate) enum Frame {
+pub enum Frame {
     Intact(u64, Bytes),
     /// One block that fails its checksum. The next one is intact, which confirms its length.
     Damaged(Range<u64>),
@@ -33,7 +33,7 @@ pub(crate) enum Frame {
     Rest(Range<u64>),
 }
 
-pub(crate) struct Frames<'a> {
+pub struct Frames<'a> {
     file: &'a LenientFile,
     /// The offset of the next block's length. `None` at the end.
     next: Option<u64>,
@@ -42,7 +42,7 @@ pub(crate) struct Frames<'a> {
 }
 
 impl SnapshotStore {
-    pub(crate) fn open_lenient(&self, id: SnapshotId) -> Result<LenientFile, Fault> {
+    pub fn open_lenient(&self, id: SnapshotId) -> Result<LenientFile, Fault> {
         let (path, give_way) = (self.inner.snapshot_path(id), self.inner.yield_hooks.give_way);
         let (file, display_name) = (self.inner.open_file(&path)?, path.display().to_string());
         let file_bytes = file.len().map_err(|error| Fault::io(format!("measure {display_name}"), &error))?;
@@ -56,22 +56,22 @@ impl SnapshotStore {
 
 impl LenientFile {
     /// Returns the header's content, and a handle for loading other blocks than the file's own.
-    pub(crate) fn header(&self) -> Result<(&SnapshotMeta, SnapshotBytes), Fault> {
+    pub fn header(&self) -> Result<(&SnapshotMeta, SnapshotBytes), Fault> {
         let reader = self.reader.as_ref().ok_or_else(|| self.corruption_fault("its header is damaged"))?;
         Ok((reader.meta(), reader.random_access_handle().without_offsets()))
     }
 
-    pub(crate) fn corruption_fault(&self, detail: impl Into<String>) -> Fault {
+    pub fn corruption_fault(&self, detail: impl Into<String>) -> Fault {
         Fault::corrupt(self.display_name.as_str(), detail)
     }
 
     /// Fails if the disk has refused to read a part. Such an error may pass.
-    pub(crate) fn require_no_read_error(&self) -> Result<(), Fault> {
+    pub fn require_no_read_error(&self) -> Result<(), Fault> {
         self.read_error.get().cloned().map_or(Ok(()), Err)
     }
 
     /// Returns zeros for the pages that cannot be read, and nothing beyond the file's end.
-    pub(crate) fn read(&self, range: Range<u64>) -> Result<Bytes, Fault> {
+    pub fn read(&self, range: Range<u64>) -> Result<Bytes, Fault> {
         (self.give_way)();
         let (start, length) = (range.start, range.end.min(self.file_bytes).saturating_sub(range.start));
         let mut bytes = vec![0; usize::try_from(length).map_err(|_| self.corruption_fault("a block is too long"))?];
@@ -94,7 +94,7 @@ impl LenientFile {
         Ok(bytes.into())
     }
 
-    pub(crate) fn frames(&self) -> Frames<'_> {
+    pub fn frames(&self) -> Frames<'_> {
         let first = self.header().map_or(0, |(_, file)| file.first_block_offset() - FRAME_BYTES as u64);
         Frames { file: self, next: Some(first), blocks: 0, payload_bytes: 0 }
     }

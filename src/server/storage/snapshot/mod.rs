@@ -26,17 +26,16 @@ mod values;
 mod voided;
 mod writer;
 
-pub(crate) use leftovers::SnapshotSizes;
-pub(crate) use lenient::{Frame, LenientFile};
-pub(crate) use raw::RawSnapshot;
-pub(crate) use reader::{SnapshotBytes, SnapshotReader};
+pub use leftovers::SnapshotSizes;
+pub use lenient::{Frame, LenientFile};
+pub use raw::RawSnapshot;
+pub use reader::{SnapshotBytes, SnapshotReader};
 pub use reader::{read_file, verify_file};
-pub(crate) use references::{LOCAL_KIND, Reference, ReferencedFiles};
-pub(crate) use writer::{SnapshotImport, SnapshotWriter, VerifiedImport};
+pub use references::{LOCAL_KIND, Reference, ReferencedFiles};
+pub use writer::{SnapshotImport, SnapshotWriter, VerifiedImport};
 
 use super::disk::{Disk, DiskFile, is_host_fault, remove_incrementally};
 use super::value_files::ValueFiles;
-use crate::model::{Fault, LogPosition, Revision};
 use bytes::Bytes;
 use closable_disk::ClosableDisk;
 use format::Format;
@@ -47,6 +46,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock, Weak};
+use tenure_model::{Fault, LogPosition, Revision};
 
 const SUFFIX: &str = ".snap";
 const TEMPORARY_SUFFIX: &str = ".tmp";
@@ -93,12 +93,12 @@ pub struct SnapshotId {
 
 impl SnapshotId {
     #[must_use]
-    pub(crate) fn from_meta(meta: &SnapshotMeta) -> Self {
+    pub fn from_meta(meta: &SnapshotMeta) -> Self {
         Self { index: meta.last.index, term: meta.last.term }
     }
 
     #[must_use]
-    pub(crate) fn file_name(self) -> String {
+    pub fn file_name(self) -> String {
         format!("{:020}-{:020}{SUFFIX}", self.index, self.term)
     }
 
@@ -216,7 +216,7 @@ impl VerifiedSnapshot {
 
 /// Hooks that keep work on large files from delaying requests.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct YieldHooks {
+pub struct YieldHooks {
     /// Yields the CPU. Called between reads of blocks.
     pub give_way: fn(),
     /// Runs the sync of one part of a file, and may pause afterwards.
@@ -238,11 +238,7 @@ impl SnapshotStore {
     ///
     /// # Errors
     /// Same as `open`.
-    pub(crate) fn open_with_hooks(
-        disk: Arc<dyn Disk>,
-        dir: impl Into<PathBuf>,
-        courtesy: YieldHooks,
-    ) -> Result<Self, Fault> {
+    pub fn open_with_hooks(disk: Arc<dyn Disk>, dir: impl Into<PathBuf>, courtesy: YieldHooks) -> Result<Self, Fault> {
         let dir = dir.into();
         disk.create_dir_all(&dir).map_err(|error| Fault::io("create the snapshot directory", &error))?;
         if let Some(parent) = dir.parent().filter(|parent| !parent.as_os_str().is_empty()) {
@@ -259,7 +255,7 @@ impl SnapshotStore {
     }
 
     /// Like `open`, but changes nothing in the directory, which must exist.
-    pub(crate) fn open_for_reading(disk: Arc<dyn Disk>, dir: PathBuf) -> Result<Self, Fault> {
+    pub fn open_for_reading(disk: Arc<dyn Disk>, dir: PathBuf) -> Result<Self, Fault> {
         Self::find_files(disk, dir, NO_YIELD)
     }
 
@@ -272,11 +268,11 @@ impl SnapshotStore {
 
     /// Stops this store and its clones from opening, creating, renaming or removing files, so that another store can
     /// reuse the directory's path. Files that are already open stay usable. This waits for disk calls in progress.
-    pub(crate) fn close(&self) {
+    pub fn close(&self) {
         self.inner.disk.close();
     }
 
-    pub(crate) fn is_closed(&self) -> bool {
+    pub fn is_closed(&self) -> bool {
         self.inner.disk.is_closed()
     }
 
@@ -330,7 +326,7 @@ impl SnapshotStore {
 
     /// Like `newest_verified`, but does not read the value files. Loading the snapshot verifies them. If that fails, ask
     /// `has_damaged_values`, and then call this again.
-    pub(crate) fn newest_loadable(&self) -> Result<Found<(SnapshotSummary, SnapshotReader)>, Fault> {
+    pub fn newest_loadable(&self) -> Result<Found<(SnapshotSummary, SnapshotReader)>, Fault> {
         let found = self.inner.find_nth_newest_valid(1)?;
         let snapshot = match found.snapshot {
             None => None,
@@ -346,7 +342,7 @@ impl SnapshotStore {
     ///
     /// # Errors
     /// A disk fault outside the snapshot files themselves.
-    pub(crate) fn second_newest_verified(&self) -> Result<Found<SnapshotSummary>, Fault> {
+    pub fn second_newest_verified(&self) -> Result<Found<SnapshotSummary>, Fault> {
         self.inner.find_nth_newest_valid(SNAPSHOTS_KEPT)
     }
 
@@ -354,7 +350,7 @@ impl SnapshotStore {
     ///
     /// # Errors
     /// A disk fault.
-    pub(crate) fn discard(&self, unwanted: impl Fn(SnapshotId) -> bool) -> Result<(), Fault> {
+    pub fn discard(&self, unwanted: impl Fn(SnapshotId) -> bool) -> Result<(), Fault> {
         for id in self.inner.list_ids_newest_first()?.into_iter().filter(|id| unwanted(*id)) {
             self.inner.remove_file_when_unused(&self.inner.snapshot_path(id))?;
             self.inner.state.lock().verifications.remove(&id);
@@ -366,7 +362,7 @@ impl SnapshotStore {
     ///
     /// # Errors
     /// A disk fault, or a damaged header.
-    pub(crate) fn read_staged(&self, digest: &[u8; 32]) -> Result<Option<SnapshotReader>, Fault> {
+    pub fn read_staged(&self, digest: &[u8; 32]) -> Result<Option<SnapshotReader>, Fault> {
         let Some(path) = self.inner.find_staged_backup(digest)? else { return Ok(None) };
         let give_way = self.inner.yield_hooks.give_way;
         SnapshotReader::new(&self.inner.open_file(&path)?, path.display().to_string(), give_way, None).map(Some)
@@ -376,12 +372,12 @@ impl SnapshotStore {
     ///
     /// # Errors
     /// A disk fault.
-    pub(crate) fn read_staged_raw(&self, digest: &[u8; 32]) -> Result<Option<RawSnapshot>, Fault> {
+    pub fn read_staged_raw(&self, digest: &[u8; 32]) -> Result<Option<RawSnapshot>, Fault> {
         let Some(path) = self.inner.find_staged_backup(digest)? else { return Ok(None) };
         RawSnapshot::open(self.inner.open_file(&path)?).map(Some)
     }
 
-    pub(crate) fn list_staged(&self) -> Result<Vec<[u8; 32]>, Fault> {
+    pub fn list_staged(&self) -> Result<Vec<[u8; 32]>, Fault> {
         Ok(self.inner.list_file_names()?.iter().filter_map(|name| parse_staged_file_name(name)).collect())
     }
 
@@ -389,7 +385,7 @@ impl SnapshotStore {
     ///
     /// # Errors
     /// A disk fault.
-    pub(crate) fn remove_staged(&self, unwanted: impl Fn(&[u8; 32]) -> bool) -> Result<(), Fault> {
+    pub fn remove_staged(&self, unwanted: impl Fn(&[u8; 32]) -> bool) -> Result<(), Fault> {
         for name in self.inner.list_file_names()? {
             if parse_staged_file_name(&name).is_some_and(|digest| unwanted(&digest)) {
                 self.inner.remove_file_when_unused(&self.inner.dir.join(name))?;
@@ -402,17 +398,17 @@ impl SnapshotStore {
     ///
     /// # Errors
     /// A disk fault.
-    pub(crate) fn is_suspect(&self) -> Result<bool, Fault> {
+    pub fn is_suspect(&self) -> Result<bool, Fault> {
         self.has_marker(SUSPECT_MARKER)
     }
 
     /// Returns whether `mark_rolled_back` was ever called on this directory.
-    pub(crate) fn is_rolled_back(&self) -> Result<bool, Fault> {
+    pub fn is_rolled_back(&self) -> Result<bool, Fault> {
         self.has_marker(ROLLED_BACK_MARKER)
     }
 
     /// Durably records that the member has lost log entries that it acknowledged.
-    pub(crate) fn mark_rolled_back(&self) -> Result<(), Fault> {
+    pub fn mark_rolled_back(&self) -> Result<(), Fault> {
         self.set_marker(ROLLED_BACK_MARKER, true)
     }
 
@@ -420,7 +416,7 @@ impl SnapshotStore {
     ///
     /// # Errors
     /// A disk fault.
-    pub(crate) fn set_suspect(&self, suspect: bool) -> Result<(), Fault> {
+    pub fn set_suspect(&self, suspect: bool) -> Result<(), Fault> {
         self.set_marker(SUSPECT_MARKER, suspect)
     }
 
@@ -453,7 +449,7 @@ impl SnapshotStore {
     ///
     /// # Errors
     /// A disk fault.
-    pub(crate) fn read_raw(&self, id: SnapshotId) -> Result<RawSnapshot, Fault> {
+    pub fn read_raw(&self, id: SnapshotId) -> Result<RawSnapshot, Fault> {
         self.assemble(id).inspect_err(|_| self.inner.note_failed_read(id))
     }
 }

@@ -3,14 +3,14 @@
 use super::assembly::Assembly;
 use super::reader::BUFFER_BYTES;
 use super::temporary::TemporaryFile;
-use crate::model::Fault;
-use crate::storage::disk::DiskFile;
+use crate::disk::DiskFile;
 use bytes::Bytes;
 use std::sync::Arc;
+use tenure_model::Fault;
 
 /// An iterator over the bytes of a self-contained snapshot, in chunks. The receiver verifies the digest.
 #[derive(Debug)]
-pub(crate) struct RawSnapshot {
+pub struct RawSnapshot {
     file: Arc<dyn DiskFile>,
     offset: u64,
     length: u64,
@@ -36,17 +36,17 @@ impl RawSnapshot {
 
     /// Returns the size of the whole file.
     #[must_use]
-    pub(crate) fn length(&self) -> u64 {
+    pub fn length(&self) -> u64 {
         self.length
     }
 
     /// Returns another reader at the start of a temporary file, which lasts only as long as the first reader.
-    pub(crate) fn reopen(&self) -> Self {
+    pub fn reopen(&self) -> Self {
         Self { file: Arc::clone(&self.file), offset: 0, length: self.length, assembly: None, _temporary: None }
     }
 
     /// Reads the digest at the end of a temporary file.
-    pub(crate) fn read_digest(&self) -> Result<[u8; 32], Fault> {
+    pub fn read_digest(&self) -> Result<[u8; 32], Fault> {
         let mut end = self.reopen();
         end.seek(self.length.saturating_sub(32));
         let bytes = end.collect::<Result<Vec<_>, _>>()?.concat();
@@ -54,7 +54,7 @@ impl RawSnapshot {
     }
 
     /// Continues from this file offset, to resume an interrupted download.
-    pub(crate) fn seek(&mut self, offset: u64) {
+    pub fn seek(&mut self, offset: u64) {
         self.offset = offset.min(self.length);
     }
 

@@ -6,15 +6,15 @@ use super::format::{
 };
 use super::references::{Reference, ReferencedFiles, is_local};
 use super::{SnapshotMeta, SnapshotSummary, VerifiedSnapshot};
-use crate::model::{Fault, codec, limits};
-use crate::storage::disk::{Disk, DiskFile, is_host_fault, read_fully};
-use crate::storage::panic_message;
+use crate::disk::{Disk, DiskFile, is_host_fault, read_fully};
+use crate::panic_message;
 use bytes::Bytes;
 use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, sync_channel};
 use std::thread::JoinHandle;
+use tenure_model::{Fault, codec, limits};
 
 pub(super) const BUFFER_BYTES: usize = 256 << 10;
 const NOT_SELF_CONTAINED: &str = "it is a member's own snapshot, which works only in its data directory. Take a backup \
@@ -173,12 +173,12 @@ impl SnapshotReader {
     }
 
     /// Returns references as they are stored. The caller reads their blocks through `random_access_handle`.
-    pub(crate) fn keep_references(self) -> Self {
+    pub fn keep_references(self) -> Self {
         Self { keeps_references: true, ..self }
     }
 
     /// Checks only the blocks' checksums, and not the digest. Use it for a file that this process has verified.
-    pub(crate) fn skip_digest(mut self) -> Self {
+    pub fn skip_digest(mut self) -> Self {
         self.source.digest = None;
         self
     }
@@ -245,13 +245,13 @@ impl SnapshotReader {
     }
 
     #[must_use]
-    pub(crate) fn meta(&self) -> &SnapshotMeta {
+    pub fn meta(&self) -> &SnapshotMeta {
         &self.meta
     }
 
     /// Returns a handle for random access to the same file later.
     #[must_use]
-    pub(crate) fn random_access_handle(&self) -> SnapshotBytes {
+    pub fn random_access_handle(&self) -> SnapshotBytes {
         let HashingReader { file, display_name: what, length, .. } = &self.source;
         let first_block = u64::try_from(self.header_bytes + CRC_BYTES + FRAME_BYTES).unwrap_or(u64::MAX);
         SnapshotBytes {
@@ -268,7 +268,7 @@ impl SnapshotReader {
     ///
     /// # Errors
     /// A fault if the thread cannot be started.
-    pub(crate) fn read_ahead(self, blocks: usize) -> Result<ReadAhead, Fault> {
+    pub fn read_ahead(self, blocks: usize) -> Result<ReadAhead, Fault> {
         ReadAhead::start(self, blocks)
     }
 
@@ -368,7 +368,7 @@ impl Iterator for SnapshotReader {
 
 /// A reader on its own thread, so that decoding and reading overlap. The thread stops when this is dropped.
 #[derive(Debug)]
-pub(crate) struct ReadAhead {
+pub struct ReadAhead {
     blocks: Option<Receiver<Result<Bytes, Fault>>>,
     thread: Option<JoinHandle<()>>,
 }
@@ -418,7 +418,7 @@ impl Drop for ReadAhead {
 /// Unchecked random access to a snapshot file. The file stays readable while this handle lives, even if it is renamed
 /// or removed.
 #[derive(Debug)]
-pub(crate) struct SnapshotBytes {
+pub struct SnapshotBytes {
     file: Arc<dyn DiskFile>,
     display_name: String,
     file_bytes: u64,
@@ -429,12 +429,12 @@ pub(crate) struct SnapshotBytes {
 
 impl SnapshotBytes {
     /// Returns the value files that the snapshot may refer to, or `None` if it is self-contained.
-    pub(crate) fn value_files(&self) -> Option<ReferencedFiles> {
+    pub fn value_files(&self) -> Option<ReferencedFiles> {
         self.value_files.clone()
     }
 
     /// Returns whether the reader returns the blocks as they are in the file, so that their offsets can be computed.
-    pub(crate) fn matches_stream(&self) -> bool {
+    pub fn matches_stream(&self) -> bool {
         self.matches_stream
     }
 
@@ -444,25 +444,25 @@ impl SnapshotBytes {
     }
 
     #[must_use]
-    pub(crate) fn display_name(&self) -> &str {
+    pub fn display_name(&self) -> &str {
         &self.display_name
     }
 
     /// Returns the file's size.
     #[must_use]
-    pub(crate) fn file_bytes(&self) -> u64 {
+    pub fn file_bytes(&self) -> u64 {
         self.file_bytes
     }
 
     /// Returns the offset of the first block's payload.
     #[must_use]
-    pub(crate) fn first_block_offset(&self) -> u64 {
+    pub fn first_block_offset(&self) -> u64 {
         self.first_block_offset
     }
 
     /// Returns the number of framing bytes between one block's payload and the next.
     #[must_use]
-    pub(crate) fn block_frame_bytes(&self) -> u64 {
+    pub fn block_frame_bytes(&self) -> u64 {
         u64::try_from(FRAME_BYTES).unwrap_or(u64::MAX)
     }
 
@@ -470,7 +470,7 @@ impl SnapshotBytes {
     ///
     /// # Errors
     /// `Fault::Io` if the file cannot be read, `Fault::Corrupt` if it ends too early.
-    pub(crate) fn read(&self, out: &mut [u8], place: u64) -> Result<(), Fault> {
+    pub fn read(&self, out: &mut [u8], place: u64) -> Result<(), Fault> {
         let filled = read_fully(&*self.file, out, place);
         let filled = filled.map_err(|error| Fault::io(format!("read {}", self.display_name), &error))?;
         if filled < out.len() { Err(Fault::corrupt(self.display_name.as_str(), "it ends early")) } else { Ok(()) }

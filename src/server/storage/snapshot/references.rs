@@ -9,15 +9,15 @@
 //! Invariant: references are followed only in a file on this member's disk. One that arrives from elsewhere could
 //! otherwise read another namespace's values. This module must not know what the first byte means.
 
-use crate::model::{Fault, codec};
-use crate::storage::record::encode_block;
-use crate::storage::value_files::{Extent, StoredBlock, ValueFile, ValueFiles};
+use crate::record::encode_block;
+use crate::value_files::{Extent, StoredBlock, ValueFile, ValueFiles};
 use bytes::Bytes;
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use tenure_model::{Fault, codec};
 
 const MARKER: u8 = 0xff;
-pub(crate) const LOCAL_KIND: u8 = 0xfe;
+pub const LOCAL_KIND: u8 = 0xfe;
 
 pub(super) fn is_local(block: &[u8]) -> bool {
     matches!(block, [LOCAL_KIND, ..] | [MARKER, LOCAL_KIND, ..])
@@ -25,31 +25,31 @@ pub(super) fn is_local(block: &[u8]) -> bool {
 
 /// A block whose content is in value files.
 #[derive(Debug)]
-pub(crate) struct Reference {
-    pub(crate) kind: u8,
-    pub(crate) extents: Vec<Extent>,
+pub struct Reference {
+    pub kind: u8,
+    pub extents: Vec<Extent>,
 }
 
 impl Reference {
-    pub(crate) fn encode(&self) -> Result<Vec<u8>, Fault> {
+    pub fn encode(&self) -> Result<Vec<u8>, Fault> {
         Ok([&[MARKER, self.kind][..], &codec::encode(&self.extents)?].concat())
     }
 
     /// Returns `None` for an ordinary block.
-    pub(crate) fn parse(block: &[u8]) -> Result<Option<Self>, Fault> {
+    pub fn parse(block: &[u8]) -> Result<Option<Self>, Fault> {
         let [MARKER, kind, extents @ ..] = block else { return Ok(None) };
         Ok(Some(Self { kind: *kind, extents: codec::decode("a reference to a value file", extents)? }))
     }
 
     /// Returns the number of bytes that it refers to.
-    pub(crate) fn bytes(&self) -> u64 {
+    pub fn bytes(&self) -> u64 {
         self.extents.iter().map(|extent| u64::from(extent.length)).sum()
     }
 }
 
 /// The value files that one snapshot refers to. Each stays open from its first use on.
 #[derive(Debug, Clone)]
-pub(crate) struct ReferencedFiles {
+pub struct ReferencedFiles {
     files: Arc<ValueFiles>,
     opened: BTreeMap<u64, Arc<ValueFile>>,
 }
@@ -59,7 +59,7 @@ impl ReferencedFiles {
         Self { files, opened: BTreeMap::new() }
     }
 
-    pub(crate) fn open(&mut self, number: u64) -> Result<Arc<ValueFile>, Fault> {
+    pub fn open(&mut self, number: u64) -> Result<Arc<ValueFile>, Fault> {
         if let Some(file) = self.opened.get(&number) {
             return Ok(Arc::clone(file));
         }

@@ -1,11 +1,11 @@
 //! A snapshot file while it is written, before it has its final name.
 
 use super::{Inner, SnapshotMeta, SnapshotSummary};
-use crate::model::Fault;
-use crate::storage::disk::{Disk, DiskFile, SYNC_STEP_BYTES};
+use crate::disk::{Disk, DiskFile, SYNC_STEP_BYTES};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use tenure_model::Fault;
 
 const BUFFER_BYTES: usize = 256 << 10;
 

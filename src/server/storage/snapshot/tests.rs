@@ -1,7 +1,7 @@
 //! Snapshot files: damage at every byte, crashes between all steps, and what is kept.
 
 use super::*;
-use crate::storage::simdisk::{Injected, Operation, SimDisk, Survivors};
+use crate::simdisk::{Injected, Operation, SimDisk, Survivors};
 use proptest::prelude::*;
 
 const DIR: &str = "/data/snapshot";

@@ -6,28 +6,28 @@ use super::assembly::{Assembly, measure_assembled_bytes};
 use super::format::Format;
 use super::{Inner, RawSnapshot, ReferencedFiles, SnapshotId, SnapshotMeta, SnapshotReader, SnapshotStore};
 use super::{SnapshotWriter, Verification, VerifiedSnapshot, YieldHooks};
-use crate::model::Fault;
-use crate::storage::disk::is_host_fault;
-use crate::storage::mutant::PlantedBug;
-use crate::storage::value_files::ValueFiles;
+use crate::disk::is_host_fault;
+use crate::mutant::PlantedBug;
+use crate::value_files::ValueFiles;
 use std::sync::Arc;
+use tenure_model::Fault;
 
 impl SnapshotStore {
-    pub(crate) fn value_files(&self) -> &Arc<ValueFiles> {
+    pub fn value_files(&self) -> &Arc<ValueFiles> {
         &self.inner.value_files
     }
 
-    pub(crate) fn yield_hooks(&self) -> YieldHooks {
+    pub fn yield_hooks(&self) -> YieldHooks {
         self.inner.yield_hooks
     }
 
     /// Like `begin_snapshot`, but a block may be a `Reference`. Make its value files durable before you finish it.
-    pub(crate) fn begin_snapshot_with_references(&self, meta: SnapshotMeta) -> Result<SnapshotWriter, Fault> {
+    pub fn begin_snapshot_with_references(&self, meta: SnapshotMeta) -> Result<SnapshotWriter, Fault> {
         SnapshotWriter::begin(Arc::clone(&self.inner), meta, Format::WithReferences)
     }
 
     /// Returns whether a verified snapshot differs from its self-contained form.
-    pub(crate) fn has_references(&self, id: SnapshotId) -> bool {
+    pub fn has_references(&self, id: SnapshotId) -> bool {
         self.find_verified(id).is_some_and(|verified| verified.has_references)
     }
 
@@ -39,17 +39,17 @@ impl SnapshotStore {
     }
 
     /// Returns how many bytes of value files a verified snapshot refers to.
-    pub(crate) fn referenced_bytes(&self, id: SnapshotId) -> u64 {
+    pub fn referenced_bytes(&self, id: SnapshotId) -> u64 {
         self.find_verified(id).map_or(0, |verified| verified.referenced_bytes)
     }
 
     /// Whether a verified snapshot would not load if one of the values that it refers to were damaged.
-    pub(crate) fn needs_intact_values(&self, id: SnapshotId) -> bool {
+    pub fn needs_intact_values(&self, id: SnapshotId) -> bool {
         self.find_verified(id).is_some_and(|verified| verified.needs_intact_values)
     }
 
     /// Whether a snapshot has failed to load because of its values. It then counts as damaged from now on.
-    pub(crate) fn has_damaged_values(&self, id: SnapshotId) -> bool {
+    pub fn has_damaged_values(&self, id: SnapshotId) -> bool {
         self.needs_intact_values(id) && self.has_intact_values(id).is_ok_and(|is_intact| !is_intact)
     }
 
@@ -69,7 +69,7 @@ impl SnapshotStore {
     }
 
     /// Removes the value files that have no handle, and that no snapshot refers to.
-    pub(crate) fn remove_unused_value_files(&self) -> Result<(), Fault> {
+    pub fn remove_unused_value_files(&self) -> Result<(), Fault> {
         self.inner.remove_unused_value_files()
     }
 

@@ -7,8 +7,8 @@ use super::raw::RawSnapshot;
 use super::reader::SnapshotReader;
 use super::temporary::{Pacing, TemporaryFile};
 use super::{Inner, SnapshotMeta, SnapshotSummary};
-use crate::model::Fault;
 use std::sync::Arc;
+use tenure_model::Fault;
 
 /// A snapshot being written.
 #[derive(Debug)]
@@ -30,12 +30,12 @@ impl SnapshotWriter {
     }
 
     /// Counts this file as `SnapshotSizes::written_bytes`. Use it for a file that will replace the older snapshot.
-    pub(crate) fn count_as_next_snapshot(&self) {
+    pub fn count_as_next_snapshot(&self) {
         self.file.inner.state.lock().next_snapshot = Some(self.file.path.clone());
     }
 
     /// Stops syncing the file while it is written. Use it for a file that will not be published.
-    pub(crate) fn skip_syncs(&mut self) {
+    pub fn skip_syncs(&mut self) {
         self.file.pacing = Pacing::Never;
     }
 
@@ -53,7 +53,7 @@ impl SnapshotWriter {
     }
 
     /// Returns the file offset that the next block's payload will have.
-    pub(crate) fn next_block_offset(&self) -> u64 {
+    pub fn next_block_offset(&self) -> u64 {
         self.file.position() + FRAME_BYTES as u64
     }
 
@@ -75,7 +75,7 @@ impl SnapshotWriter {
     ///
     /// # Errors
     /// A disk fault.
-    pub(crate) fn finish_without_publishing(mut self) -> Result<RawSnapshot, Fault> {
+    pub fn finish_without_publishing(mut self) -> Result<RawSnapshot, Fault> {
         self.write_trailer()?;
         self.file.write_buffer_to_file()?;
         RawSnapshot::from_temporary(Arc::clone(&self.file.file), self.file)
@@ -109,7 +109,7 @@ impl SnapshotImport {
     }
 
     /// Stops pausing for other users of the disk. Use it for a file that clients are waiting for.
-    pub(crate) fn skip_pauses(&mut self) {
+    pub fn skip_pauses(&mut self) {
         self.file.pacing = Pacing::Parts;
     }
 
@@ -117,7 +117,7 @@ impl SnapshotImport {
     ///
     /// # Errors
     /// A disk fault.
-    pub(crate) fn write(&mut self, bytes: &[u8]) -> Result<(), Fault> {
+    pub fn write(&mut self, bytes: &[u8]) -> Result<(), Fault> {
         self.file.write(bytes)
     }
 
@@ -126,7 +126,7 @@ impl SnapshotImport {
     /// # Errors
     /// `Fault::Corrupt` if the bytes are not an intact snapshot, which is the sender's fault and not this disk's.
     /// `Fault::Io` if the disk fails.
-    pub(crate) fn verify(mut self) -> Result<VerifiedImport, Fault> {
+    pub fn verify(mut self) -> Result<VerifiedImport, Fault> {
         self.file.flush_and_sync()?;
         let summary = read_import(&self.file)?.verify()?;
         Ok(VerifiedImport { file: self.file, summary })
@@ -147,7 +147,7 @@ pub struct VerifiedImport {
 
 impl VerifiedImport {
     #[must_use]
-    pub(crate) fn summary(&self) -> &SnapshotSummary {
+    pub fn summary(&self) -> &SnapshotSummary {
         &self.summary
     }
 
@@ -155,7 +155,7 @@ impl VerifiedImport {
     ///
     /// # Errors
     /// A disk fault.
-    pub(crate) fn read(&self) -> Result<SnapshotReader, Fault> {
+    pub fn read(&self) -> Result<SnapshotReader, Fault> {
         read_import(&self.file)
     }
 
@@ -163,7 +163,7 @@ impl VerifiedImport {
     ///
     /// # Errors
     /// A disk fault.
-    pub(crate) fn stage(&self) -> Result<(), Fault> {
+    pub fn stage(&self) -> Result<(), Fault> {
         self.file.stage_as_backup(&self.summary.digest)
     }
 
@@ -171,7 +171,7 @@ impl VerifiedImport {
     ///
     /// # Errors
     /// A fault if the disk fails or a newer snapshot exists.
-    pub(crate) fn publish(&self) -> Result<SnapshotSummary, Fault> {
+    pub fn publish(&self) -> Result<SnapshotSummary, Fault> {
         self.file.publish(&self.summary.meta, Some(&self.summary))
     }
 }

@@ -5,16 +5,16 @@
 
 use super::ValueFiles;
 use super::extent::{Extent, LENGTH_BYTES, Slot, StoredBlock, add_to_checksum};
-use crate::model::Fault;
-use crate::storage::disk::{DiskFile, SYNC_STEP_BYTES, read_fully};
-use crate::storage::mutant::PlantedBug;
-use crate::storage::record::Block;
+use crate::disk::{DiskFile, SYNC_STEP_BYTES, read_fully};
+use crate::mutant::PlantedBug;
+use crate::record::Block;
 use bytes::Bytes;
 use parking_lot::Mutex;
 use std::fmt;
 use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use tenure_model::Fault;
 
 /// A file is synced whenever it has grown by this much. Otherwise the kernel writes hundreds of megabytes at once, and
 /// the log's syncs have to wait for that.
@@ -22,7 +22,7 @@ const SYNC_INTERVAL_BYTES: u64 = 2 * SYNC_STEP_BYTES;
 /// The largest unit in which Linux caches a file. It drops only the units that lie wholly within a range.
 const CACHE_UNIT_BYTES: u64 = 2 << 20;
 
-pub(crate) struct ValueFile {
+pub struct ValueFile {
     files: Arc<ValueFiles>,
     number: u64,
     file: Arc<dyn DiskFile>,
@@ -47,7 +47,7 @@ impl ValueFile {
     }
 
     /// Opens the file again by its name, as the next start will. The result is only for reading.
-    pub(crate) fn reopen(&self) -> Result<NamedFile, Fault> {
+    pub fn reopen(&self) -> Result<NamedFile, Fault> {
         let file = self.files.open_by_name(self.number)?;
         Ok(NamedFile { file, name: self.display_name() })
     }
@@ -56,7 +56,7 @@ impl ValueFile {
         self.number
     }
 
-    pub(crate) fn bytes(&self) -> u64 {
+    pub fn bytes(&self) -> u64 {
         self.length.load(Ordering::Acquire)
     }
 
@@ -69,7 +69,7 @@ impl ValueFile {
     }
 
     /// Appends encoded blocks with one write, and returns their slots. They are not durable yet.
-    pub(crate) fn append<'a>(&self, blocks: impl Iterator<Item = &'a [u8]> + Clone) -> Result<Vec<Slot>, Fault> {
+    pub fn append<'a>(&self, blocks: impl Iterator<Item = &'a [u8]> + Clone) -> Result<Vec<Slot>, Fault> {
         let start = self.bytes();
         let mut buffer = Vec::with_capacity(blocks.clone().map(|block| block.len() + LENGTH_BYTES as usize).sum());
         let mut slots = Vec::new();
@@ -102,7 +102,7 @@ impl ValueFile {
     }
 
     /// Makes the file durable, and returns the offset up to which it is.
-    pub(crate) fn sync(&self) -> Result<u64, Fault> {
+    pub fn sync(&self) -> Result<u64, Fault> {
         let mut synced_to = self.synced_to.lock();
         // The length is read before the sync, because blocks that are appended during it may not become durable.
         let length = self.bytes();
@@ -132,7 +132,7 @@ impl ValueFile {
     }
 
     /// Reads and verifies the blocks of an extent. They share one buffer.
-    pub(crate) fn read_extent(&self, extent: &Extent) -> Result<Vec<StoredBlock>, Fault> {
+    pub fn read_extent(&self, extent: &Extent) -> Result<Vec<StoredBlock>, Fault> {
         self.check_reaches(extent)?;
         let mut bytes = self.read_bytes(extent.offset, extent.length)?;
         let (mut blocks, mut offset) = (Vec::new(), extent.offset);
@@ -171,14 +171,14 @@ impl ValueFile {
 }
 
 /// A value file as it is found under its name, which may be another file than the one that is in use.
-pub(crate) struct NamedFile {
+pub struct NamedFile {
     file: Arc<dyn DiskFile>,
     name: String,
 }
 
 impl NamedFile {
     /// Drops the system's cached copies of these blocks, so that `check_block` reads them from the disk.
-    pub(crate) fn evict_from_cache(&self, slots: impl Iterator<Item = Slot> + Clone) {
+    pub fn evict_from_cache(&self, slots: impl Iterator<Item = Slot> + Clone) {
         let start = slots.clone().map(|slot| slot.offset - slot.offset % CACHE_UNIT_BYTES).min();
         let end = slots.map(|slot| (slot.offset + slot.bytes()).next_multiple_of(CACHE_UNIT_BYTES)).max();
         start.zip(end).into_iter().for_each(|(start, end)| self.file.evict_from_cache(start, end - start));

@@ -19,23 +19,25 @@
 mod extent;
 mod file;
 
-pub(crate) use extent::{Extent, Slot, StoredBlock};
-pub(crate) use file::{NamedFile, ValueFile};
+pub(crate) use extent::Slot;
+pub use extent::{Extent, StoredBlock};
+pub(crate) use file::NamedFile;
+pub use file::ValueFile;
 
 use super::disk::{Disk, DiskFile, remove_incrementally};
-use crate::model::Fault;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::io;
 use std::path::PathBuf;
 use std::sync::{Arc, Weak};
+use tenure_model::Fault;
 
 const SUFFIX: &str = ".values";
 const NEW_SUFFIX: &str = ".values.new";
 
 /// The value files in one directory.
 #[derive(Debug)]
-pub(crate) struct ValueFiles {
+pub struct ValueFiles {
     disk: Arc<dyn Disk>,
     dir: PathBuf,
     registry: Mutex<Registry>,
@@ -68,7 +70,7 @@ fn parse_number(name: &str, suffix: &str) -> Option<u64> {
 
 impl ValueFiles {
     /// Finds the files in `dir`, without changing any.
-    pub(crate) fn find(disk: Arc<dyn Disk>, dir: PathBuf) -> Result<Arc<Self>, Fault> {
+    pub fn find(disk: Arc<dyn Disk>, dir: PathBuf) -> Result<Arc<Self>, Fault> {
         let mut registry = Registry::default();
         for name in disk.list(&dir).map_err(|error| Fault::io(format!("list {}", dir.display()), &error))? {
             let new_number = parse_number(&name, NEW_SUFFIX);
@@ -86,7 +88,7 @@ impl ValueFiles {
     }
 
     /// Creates an empty file.
-    pub(crate) fn create(self: &Arc<Self>) -> Result<Arc<ValueFile>, Fault> {
+    pub fn create(self: &Arc<Self>) -> Result<Arc<ValueFile>, Fault> {
         let mut registry = self.registry.lock();
         registry.last_number += 1;
         let (number, path) = (registry.last_number, self.path(registry.last_number, true));
@@ -97,7 +99,7 @@ impl ValueFiles {
     }
 
     /// Returns a file that a snapshot refers to. It is not removed while the handle lives.
-    pub(crate) fn open(self: &Arc<Self>, number: u64) -> Result<Arc<ValueFile>, Fault> {
+    pub fn open(self: &Arc<Self>, number: u64) -> Result<Arc<ValueFile>, Fault> {
         let mut registry = self.registry.lock();
         // The number of a missing file is not used again, so that an operator can put the file back.
         registry.last_number = registry.last_number.max(number);
@@ -127,7 +129,7 @@ impl ValueFiles {
     }
 
     /// Prepares these files for a snapshot that refers to them: makes their contents and their final names durable.
-    pub(crate) fn make_durable<'a>(
+    pub fn make_durable<'a>(
         &self,
         files: impl Iterator<Item = &'a ValueFile>,
         go_on: &dyn Fn() -> Result<(), Fault>,
@@ -152,7 +154,7 @@ impl ValueFiles {
     }
 
     /// Returns the size of the files that have no handle. Only snapshots can still need them.
-    pub(crate) fn idle_bytes(&self) -> u64 {
+    pub fn idle_bytes(&self) -> u64 {
         self.registry.lock().files.values().filter(|entry| entry.is_idle()).map(|entry| entry.bytes).sum()
     }
 
@@ -179,7 +181,7 @@ impl ValueFiles {
     }
 
     /// Returns the number of the most recently created file.
-    pub(crate) fn last_number(&self) -> u64 {
+    pub fn last_number(&self) -> u64 {
         self.registry.lock().last_number
     }
 }

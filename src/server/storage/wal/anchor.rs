@@ -8,13 +8,13 @@
 
 use super::index::Position;
 use super::small_file;
-use crate::model::Fault;
-use crate::storage::disk::{Disk, DiskFile, is_disk_full};
+use crate::disk::{Disk, DiskFile, is_disk_full};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use tenure_model::Fault;
 
 /// An earlier release adds to the log without updating the anchor, which must then no longer count. 0.5.0 deletes all
 /// files with this suffix when it starts, and the releases before it leave `OLD_SPARE_NAME`.
@@ -35,10 +35,10 @@ pub(super) struct Anchor {
 
 /// Where the entries of a log end.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct LogEnd {
-    pub(crate) next_index: u64,
+pub struct LogEnd {
+    pub next_index: u64,
     /// The first bytes of the last entry, if they are known.
-    pub(crate) last_head: Option<Bytes>,
+    pub last_head: Option<Bytes>,
 }
 
 impl LogEnd {

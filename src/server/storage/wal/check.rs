@@ -5,27 +5,27 @@
 use super::index::Position;
 use super::recover::saturating_offset;
 use super::{Wal, record, segment};
-use crate::model::Fault;
-use crate::storage::disk::{DiskFile, is_host_error, read_fully};
+use crate::disk::{DiskFile, is_host_error, read_fully};
+use tenure_model::Fault;
 
 /// One pass over the segments, up to where the log ended when it began.
 #[derive(Debug)]
-pub(crate) struct LogCheck {
+pub struct LogCheck {
     wal: Wal,
     next: Position,
     end: Position,
     /// The newest segment that was found damaged.
-    pub(crate) damaged_segment: Option<u32>,
+    pub damaged_segment: Option<u32>,
 }
 
 impl Wal {
-    pub(crate) fn begin_check(&self) -> LogCheck {
+    pub fn begin_check(&self) -> LogCheck {
         let end = self.inner.shared.state.lock().written;
         LogCheck { wal: self.clone(), next: Position::default(), end, damaged_segment: None }
     }
 
     /// Flushes the anchor, and writes it again if it is damaged. Returns whether it was.
-    pub(crate) fn mend_anchor(&self) -> Result<bool, Fault> {
+    pub fn mend_anchor(&self) -> Result<bool, Fault> {
         let (shared, disk) = (&self.inner.shared, &*self.inner.disk);
         // The writer needs the lock for each group, so it is not held during this flush.
         let file = shared.anchor.lock().handle();
@@ -43,7 +43,7 @@ impl Wal {
 
 impl LogCheck {
     /// Reads about `max_bytes`, and returns how many it has read. Returns `None` at the end.
-    pub(crate) fn check_next_records(&mut self, max_bytes: u64) -> Result<Option<u64>, Fault> {
+    pub fn check_next_records(&mut self, max_bytes: u64) -> Result<Option<u64>, Fault> {
         let state = self.wal.inner.shared.state.lock();
         let mut files = state.files.range(self.next.segment..);
         let Some((&number, open)) = files.next().filter(|(number, _)| **number <= self.end.segment) else {

@@ -3,12 +3,12 @@
 //! This module must not know what the entries mean.
 
 use super::{Wal, segment};
-use crate::model::Fault;
 use std::path::PathBuf;
+use tenure_model::Fault;
 
 impl Wal {
     /// Starts a new segment, and returns its number.
-    pub(crate) fn cut_segment(&self) -> Result<u32, Fault> {
+    pub fn cut_segment(&self) -> Result<u32, Fault> {
         let mut number = None;
         self.enqueue_change(Box::new(drop), |state| {
             state.begin_segment();
@@ -20,7 +20,7 @@ impl Wal {
 
     /// Returns the file of a segment before this one, even if it is no longer part of the log. If there is none, a
     /// power cut cannot bring one back.
-    pub(crate) fn find_segment_before(&self, number: u32) -> Result<Option<PathBuf>, Fault> {
+    pub fn find_segment_before(&self, number: u32) -> Result<Option<PathBuf>, Fault> {
         // An idle writer does not notice that the last reader of a dropped segment has gone.
         self.inner.shared.work_available.notify_one();
         let dir = &self.inner.options.dir;
@@ -36,12 +36,12 @@ impl Wal {
         Ok(older.map(|name| dir.join(name)))
     }
 
-    pub(crate) fn segment_bytes(&self) -> u64 {
+    pub fn segment_bytes(&self) -> u64 {
         self.inner.options.segment_bytes
     }
 
     /// Returns the disk space that a purge of all entries would free.
-    pub(crate) fn purgeable_bytes(&self) -> u64 {
+    pub fn purgeable_bytes(&self) -> u64 {
         self.inner.shared.state.lock().files.values().rev().skip(1).map(|open| u64::from(open.allocated)).sum()
     }
 }

@@ -1,8 +1,8 @@
 //! The errors of opening a log. Their messages tell the operator what to do.
 
 use super::segment::file_name;
-use crate::model::Fault;
 use std::fmt;
+use tenure_model::Fault;
 use thiserror::Error;
 
 /// The evidence that corrupt bytes had been durable, and so are not a torn write.

@@ -3,11 +3,11 @@
 
 use super::anchor::Anchor;
 use super::{segment, small_file};
-use crate::model::Fault;
-use crate::storage::disk::Disk;
+use crate::disk::Disk;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::path::Path;
+use tenure_model::Fault;
 
 /// The suffix of a segment that a rewrite has written and not yet renamed.
 pub(super) const NEW_SUFFIX: &str = ".new";

@@ -32,16 +32,16 @@ mod read;
 mod remains;
 mod rewrite;
 
-pub(crate) use anchor::LogEnd;
+pub use anchor::LogEnd;
 pub use error::Damage;
-pub(crate) use error::{Missing, WalError};
+pub(crate) use error::Missing;
+pub use error::WalError;
 pub use recover::fuzz_recover;
-pub(crate) use remains::{ENTRY_PAYLOAD_BYTES_MIN, Remains};
-pub(crate) use rewrite::NewLog;
+pub use remains::{ENTRY_PAYLOAD_BYTES_MIN, Remains};
+pub use rewrite::NewLog;
 
 use super::disk::Disk;
 use super::mutant::PlantedBug;
-use crate::model::{Fault, limits};
 use bytes::Bytes;
 use parking_lot::{Condvar, Mutex};
 use state::{Lifecycle, State};
@@ -50,6 +50,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::Duration;
+use tenure_model::{Fault, limits};
 use writer::Writer;
 
 const MEMBERS_FILE: &str = "MEMBERS";
@@ -262,7 +263,7 @@ impl Wal {
     }
 
     /// Records whether others have a copy of the log. The entries say so too, but they may be what is damaged.
-    pub(crate) fn set_replicated(&self, is_replicated: bool) {
+    pub fn set_replicated(&self, is_replicated: bool) {
         self.enqueue_change(Box::new(drop), |state| {
             state.set_replicated(is_replicated);
             Ok(())
@@ -270,7 +271,7 @@ impl Wal {
     }
 
     /// Stores who has the other copies, for when that is in no entry and no snapshot any more. The bytes are opaque.
-    pub(crate) fn save_members(&self, members: &Bytes) -> Result<(), Fault> {
+    pub fn save_members(&self, members: &Bytes) -> Result<(), Fault> {
         if self.read_members().as_ref() != Some(members) {
             small_file::replace(&*self.inner.disk, &self.inner.options.dir, MEMBERS_FILE, members)
                 .map_err(|error| Fault::io(format!("log: write {MEMBERS_FILE}"), &error))?;
@@ -278,13 +279,13 @@ impl Wal {
         Ok(())
     }
 
-    pub(crate) fn read_members(&self) -> Option<Bytes> {
+    pub fn read_members(&self) -> Option<Bytes> {
         small_file::read(&*self.inner.disk, &self.inner.options.dir.join(MEMBERS_FILE)).ok()?
     }
 
     /// Returns whether so much is queued that `append` would wait.
     #[must_use]
-    pub(crate) fn is_queue_full(&self) -> bool {
+    pub fn is_queue_full(&self) -> bool {
         self.has_full_queue(&self.inner.shared.state.lock())
     }
 
@@ -339,7 +340,7 @@ impl Wal {
     }
 
     /// Drops all entries after `last`, or all entries if it is `None`.
-    pub(crate) fn truncate_after(&self, last: impl Into<Option<u64>>, done: CompletionCallback) {
+    pub fn truncate_after(&self, last: impl Into<Option<u64>>, done: CompletionCallback) {
         let from = last.into().map_or(0, |last| last.saturating_add(1));
         self.enqueue_change(done, |state| {
             state.truncate(from);
@@ -375,7 +376,7 @@ impl Wal {
     }
 
     /// Returns the vote's second copy. After a crash, either copy may be the newer one.
-    pub(crate) fn anchored_vote(&self) -> Option<Bytes> {
+    pub fn anchored_vote(&self) -> Option<Bytes> {
         self.inner.shared.anchor.lock().content.vote.clone()
     }
 
@@ -413,7 +414,7 @@ impl Wal {
 
     /// Returns the approximate size of all segments, including reserved space.
     #[must_use]
-    pub(crate) fn disk_bytes(&self) -> u64 {
+    pub fn disk_bytes(&self) -> u64 {
         let state = self.inner.shared.state.lock();
         let spare = state.spare_ready.then_some(state.segment_bytes);
         state.files.values().map(|open| open.allocated).chain(spare).map(u64::from).sum()

@@ -9,13 +9,13 @@ use super::rewrite::finish_rewrite;
 use super::state::{Lifecycle, OpenSegment, State, Tail};
 use super::writer::Writer;
 use super::{Missing, Recovered, Shared, Threading, Wal, WalError, WalInner, WalOptions, WriterRunner, segment};
-use crate::model::Fault;
-use crate::storage::disk::{Disk, DiskFile, read_fully};
-use crate::storage::mutant::PlantedBug;
+use crate::disk::{Disk, DiskFile, read_fully};
+use crate::mutant::PlantedBug;
 use parking_lot::{Condvar, Mutex};
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
+use tenure_model::Fault;
 
 pub(super) fn open(disk: Arc<dyn Disk>, options: WalOptions) -> Result<(Wal, Recovered), WalError> {
     let io = |what: &str, error: &io::Error| Fault::io(format!("log: {what} {}", options.dir.display()), error);

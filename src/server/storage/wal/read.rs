@@ -3,9 +3,9 @@
 use super::index::EntryLocation;
 use super::state::OpenSegment;
 use super::{Shared, WalEntry, record, segment};
-use crate::model::Fault;
-use crate::storage::disk::read_fully;
+use crate::disk::read_fully;
 use bytes::Bytes;
+use tenure_model::Fault;
 
 /// One read from disk covers at most this many bytes, or one record.
 const RUN_BYTES_MAX: u32 = 1 << 20;

@@ -13,15 +13,15 @@ use super::record::{self, Checkpoint, Kind};
 use super::recover::{decode_segment_header, find_later_durable_record, find_nonzero_end, saturating_offset};
 use super::state::OpenSegment;
 use super::{WalError, read, segment};
-use crate::model::Fault;
-use crate::storage::disk::{Disk, DiskFile, is_host_error, is_host_fault, read_fully};
+use crate::disk::{Disk, DiskFile, is_host_error, is_host_fault, read_fully};
 use bytes::Bytes;
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::path::Path;
+use tenure_model::Fault;
 
 /// No entry may be shorter, which the layer above must ensure.
-pub(crate) const ENTRY_PAYLOAD_BYTES_MIN: usize = 25;
+pub const ENTRY_PAYLOAD_BYTES_MIN: usize = 25;
 /// A shorter stretch of damage has held no entry.
 const ENTRY_BYTES_MIN: usize = record::HEADER_BYTES + ENTRY_PAYLOAD_BYTES_MIN.next_multiple_of(record::ALIGNMENT);
 /// A read error costs this much.
@@ -43,13 +43,13 @@ impl Run {
 }
 
 #[derive(Debug, Default)]
-pub(crate) struct Remains {
+pub struct Remains {
     /// The newest vote and purge that the segments still show.
-    pub(crate) vote: Option<Bytes>,
-    pub(crate) purged: Option<(u64, Bytes)>,
+    pub vote: Option<Bytes>,
+    pub purged: Option<(u64, Bytes)>,
     /// `None` if damage hides where the log ended.
-    pub(crate) end: Option<LogEnd>,
-    pub(crate) has_read_errors: bool,
+    pub end: Option<LogEnd>,
+    pub has_read_errors: bool,
     pub(super) anchor: Option<Anchor>,
     /// The last segment that is known to have existed.
     pub(super) last_segment: u32,
@@ -60,7 +60,7 @@ pub(crate) struct Remains {
 impl Remains {
     /// # Errors
     /// If a file cannot be opened, or is not damaged but belongs to another log or release.
-    pub(crate) fn read(disk: &dyn Disk, dir: &Path) -> Result<Self, WalError> {
+    pub fn read(disk: &dyn Disk, dir: &Path) -> Result<Self, WalError> {
         let (names, anchor) = (list_names(disk, dir)?, Anchor::read(disk, dir)?);
         let segments = log_files::list_current_segments(&names, anchor.as_ref());
         let (last_segment, lacks_anchor) =
@@ -72,7 +72,7 @@ impl Remains {
     ///
     /// # Errors
     /// The same as `read`.
-    pub(crate) fn read_set_aside(&self, disk: &dyn Disk, dir: &Path) -> Result<Vec<Self>, Fault> {
+    pub fn read_set_aside(&self, disk: &dyn Disk, dir: &Path) -> Result<Vec<Self>, Fault> {
         let names = list_names(disk, dir)?;
         let mut logs = Vec::new();
         for files in log_files::list_set_aside(disk, dir, &names, self.first_segment())? {
@@ -146,21 +146,21 @@ impl Remains {
     }
 
     /// Returns the second copy of the vote, or `None` if the anchor is lost. The inner `None` means that there was no vote.
-    pub(crate) fn anchored_vote(&self) -> Option<Option<&Bytes>> {
+    pub fn anchored_vote(&self) -> Option<Option<&Bytes>> {
         self.anchor.as_ref().map(|anchor| anchor.vote.as_ref())
     }
 
     /// See `Wal::set_replicated`.
-    pub(crate) fn is_replicated(&self) -> bool {
+    pub fn is_replicated(&self) -> bool {
         self.anchor.as_ref().is_some_and(|anchor| anchor.is_replicated)
     }
 
     /// Returns the indexes of the last run that begins at or before `index`. It may have entries that were purged.
-    pub(crate) fn find_run(&self, index: u64) -> Option<Range<u64>> {
+    pub fn find_run(&self, index: u64) -> Option<Range<u64>> {
         self.runs.iter().map(Run::indexes).rfind(|run| run.start <= index)
     }
 
-    pub(crate) fn read_entry(&self, index: u64) -> Result<Bytes, Fault> {
+    pub fn read_entry(&self, index: u64) -> Result<Bytes, Fault> {
         let locate = |run: &Run| run.locations.get(usize::try_from(index.checked_sub(run.first_index)?).ok()?).copied();
         let location = self.runs.iter().find_map(locate);
         let found = location.and_then(|location| Some((self.files.get(&location.at.segment)?, location)));

@@ -11,32 +11,26 @@ use super::log_files::{NEW_SUFFIX, OLD_ANCHOR_SUFFIX, SetAside, list_current_seg
 use super::remains::Remains;
 use super::state::{SegmentWrite, State, Tail};
 use super::{Wal, WalOptions, record, segment, small_file};
-use crate::model::Fault;
-use crate::storage::disk::Disk;
+use crate::disk::Disk;
 use bytes::Bytes;
 use std::collections::BTreeMap;
 use std::io;
 use std::ops::Range;
 use std::path::Path;
+use tenure_model::Fault;
 
 /// What the new log holds.
 #[derive(Debug)]
-pub(crate) struct NewLog {
-    pub(crate) vote: Option<Bytes>,
-    pub(crate) purged: Option<(u64, Bytes)>,
-    pub(crate) entries: Range<u64>,
+pub struct NewLog {
+    pub vote: Option<Bytes>,
+    pub purged: Option<(u64, Bytes)>,
+    pub entries: Range<u64>,
 }
 
 impl Remains {
     /// Writes the log that the next `Wal::open` with these options finds in place of this one. Its entries come from
     /// `source`, which is this log or one that was set aside.
-    pub(crate) fn rewrite(
-        &self,
-        source: &Self,
-        disk: &dyn Disk,
-        options: &WalOptions,
-        log: NewLog,
-    ) -> Result<(), Fault> {
+    pub fn rewrite(&self, source: &Self, disk: &dyn Disk, options: &WalOptions, log: NewLog) -> Result<(), Fault> {
         let (dir, mut index) = (&options.dir, LogIndex::default());
         let to_fault = |error| Fault::io(format!("log: write a new log in {}", dir.display()), &error);
         log.purged.into_iter().for_each(|(last, position)| index.purge(last, position));
@@ -101,7 +95,7 @@ pub(super) fn finish_rewrite(disk: &dyn Disk, dir: &Path, anchor: Option<&Anchor
 
 impl Wal {
     /// Deletes the files that a rewrite has set aside. Returns whether there were any.
-    pub(crate) fn remove_damaged_segments(&self) -> Result<bool, Fault> {
+    pub fn remove_damaged_segments(&self) -> Result<bool, Fault> {
         let (disk, dir) = (&self.inner.disk, &self.inner.options.dir);
         let to_fault = |error| Fault::io(format!("log: remove the damaged files in {}", dir.display()), &error);
         let mut names = disk.list(dir).map_err(to_fault)?;

@@ -1,7 +1,6 @@
 //! A small file beside the segments: a length, a checksum and an encoded value. It must not know what the value means.
 
-use crate::model::{Fault, codec};
-use crate::storage::disk::{Disk, DiskFile, is_host_error, read_fully};
+use crate::disk::{Disk, DiskFile, is_host_error, read_fully};
 use bytes::Buf;
 use crc32c::crc32c;
 use serde::Serialize;
@@ -9,6 +8,7 @@ use serde::de::DeserializeOwned;
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
+use tenure_model::{Fault, codec};
 
 /// A file is padded to one sector, which a disk writes whole, and which needs no more space later.
 const SECTOR_BYTES: usize = 512;

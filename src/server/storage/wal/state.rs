@@ -8,11 +8,11 @@
 use super::index::{EntryLocation, LogIndex, Position};
 use super::record::{self, Checkpoint, Kind};
 use super::{CompletionCallback, WalOptions, segment};
-use crate::model::Fault;
-use crate::storage::disk::DiskFile;
+use crate::disk::DiskFile;
 use bytes::Bytes;
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use tenure_model::Fault;
 
 /// Where the next record goes.
 #[derive(Debug, Clone, Copy, Default)]

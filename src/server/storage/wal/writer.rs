@@ -6,12 +6,12 @@
 use super::anchor::LogEnd;
 use super::state::{Lifecycle, OpenSegment, SegmentWrite};
 use super::{CompletionCallback, Fatal, Shared, Threading, WalOptions, read, segment};
-use crate::model::Fault;
-use crate::storage::disk::{Disk, DiskFile, is_disk_full};
-use crate::storage::mutant::PlantedBug;
+use crate::disk::{Disk, DiskFile, is_disk_full};
+use crate::mutant::PlantedBug;
 use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
+use tenure_model::Fault;
 
 /// A buffer larger than this is not kept for the next group.
 const RECYCLED_BYTES_MAX: usize = 4 << 20;

@@ -2,7 +2,7 @@
 
 use super::super::index::{Index, to_visible_ranges};
 use super::*;
-use crate::watch::hub::Lag;
+use crate::hub::Lag;
 
 const WATCHERS: u64 = 10_000;
 

@@ -1,10 +1,10 @@
 //! Tests of the hub, one behaviour each.
 
 use super::*;
-use crate::model::{Failure, Rejection, Stamp, Why};
 use futures_util::FutureExt;
 use std::pin::pin;
 use std::task::{Context, Poll, Waker};
+use tenure_model::{Failure, Rejection, Stamp, Why};
 
 #[tokio::test]
 async fn a_watcher_gets_what_matches_and_nothing_else() {

@@ -8,14 +8,14 @@ mod hub;
 mod index;
 
 use super::*;
-use crate::env::TaskSet;
-use crate::model::{DeleteReason, Event, EventKind, EventPage, KeyRange, KeyValue, RevisionEvents, Stamp};
-use crate::telemetry::Metrics;
 use bytes::Bytes;
 use parking_lot::Mutex;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
+use tenure_env::TaskSet;
+use tenure_model::{DeleteReason, Event, EventKind, EventPage, KeyRange, KeyValue, RevisionEvents, Stamp};
+use tenure_telemetry::Metrics;
 
 /// A fake history. Revision 1 is the empty store. It has deliberate gaps below the compacted revision.
 #[derive(Debug)]

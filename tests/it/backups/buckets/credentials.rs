@@ -9,8 +9,8 @@ use serde_json::json;
 use std::io::{Read, Write};
 use std::sync::Arc;
 use std::time::Duration;
-use tenure::env::{Clock, SystemClock};
-use tenure::net::tls::{Issued, Validity, self_signed};
+use tenure_env::{Clock, SystemClock};
+use tenure_net::tls::{Issued, Validity, self_signed};
 
 /// Returns the error of `backup status`, which always fails because the bucket is empty.
 async fn fetch_backup_status_error(rig: &Fixture) -> String {

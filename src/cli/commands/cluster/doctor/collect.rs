@@ -5,16 +5,16 @@ use super::members::{DiscoveredCluster, MemberEndpoint, describe_unless_denied, 
 use crate::client::replies::{Grant, GroupList, LoginMethods};
 use crate::client::{Endpoint, Error, Kind, Method, Request};
 use crate::commands::access::rights::who_can_request;
-use crate::env::host_time;
 use crate::exit::CliError;
-use crate::node::doctor::Metrics;
-use crate::node::doctor::facts::{
-    ClockOffset, ClusterFacts, GroupFacts, MemberFacts, MemberReport, SAMPLE_INTERVAL, Settings, Status,
-};
 use crate::session::Session;
 use futures_util::future::{join, join_all};
 use serde::Deserialize;
 use serde_json::json;
+use tenure_env::host_time;
+use tenure_node::doctor::Metrics;
+use tenure_node::doctor::facts::{
+    ClockOffset, ClusterFacts, GroupFacts, MemberFacts, MemberReport, SAMPLE_INTERVAL, Settings, Status,
+};
 
 #[derive(Debug, Default, Deserialize)]
 struct GrantList {

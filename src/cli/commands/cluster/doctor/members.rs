@@ -3,12 +3,12 @@
 
 use crate::client::{Answer, Endpoint, Error, Kind, Method, Request};
 use crate::exit::CliError;
-use crate::net::tls::ClientFiles;
-use crate::node::doctor::facts::{ForeignStore, Known, SilentEndpoint, View};
 use crate::session::Session;
 use futures_util::future::join_all;
 use serde::Deserialize;
 use std::cmp::Reverse;
+use tenure_net::tls::ClientFiles;
+use tenure_node::doctor::facts::{ForeignStore, Known, SilentEndpoint, View};
 
 /// A member and its endpoint, or the reason why it cannot be queried.
 #[derive(Debug, Clone)]

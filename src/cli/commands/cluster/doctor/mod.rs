@@ -9,13 +9,13 @@ pub(super) mod members;
 use crate::args::Doctor;
 use crate::commands::configuration::stored_schemas::report_rule_problems;
 use crate::exit::{self, CliError};
-use crate::node::doctor::facts::ClusterFacts;
-use crate::node::doctor::{Finding, Level, build_json_report, run_checks};
 use crate::output::{Mode, escape_multiline};
 use crate::session::Session;
 use crate::session::destination::qualify_cluster_commands;
 use owo_colors::Style;
 use std::time::Duration;
+use tenure_node::doctor::facts::ClusterFacts;
+use tenure_node::doctor::{Finding, Level, build_json_report, run_checks};
 
 const SCHEMAS_TIMEOUT: Duration = Duration::from_secs(5);
 const PERMISSION_HINT: &str = "check that --user names a cluster-wide user with the role `on-call`, `operator` or \

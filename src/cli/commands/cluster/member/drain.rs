@@ -6,12 +6,12 @@ use super::replace::MEMBERS;
 use crate::args::MemberDrain;
 use crate::client::{Answer, Method, Request, quote};
 use crate::commands::cluster::autopilot::{AUTOPILOT, AutopilotStatus, MemberStatus, describe_wait};
-use crate::env::host_time;
 use crate::exit::{CliError, OUTCOME_UNKNOWN};
 use crate::output::Mode;
 use crate::session::{Session, print_note};
 use serde_json::Value;
 use std::time::Duration;
+use tenure_env::host_time;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 

@@ -8,12 +8,12 @@ use crate::client::replies::{GroupList, Member};
 use crate::client::{Answer, Error, Kind, Method, Request, format_api_duration};
 use crate::commands::access::tokens::try_fetch;
 use crate::commands::cluster::MEMBER_CHANGE_TIMEOUT;
-use crate::env::host_time;
 use crate::exit::{CliError, OUTCOME_UNKNOWN};
 use crate::output::Mode;
 use crate::session::{Session, print_note};
 use serde::Deserialize;
 use std::time::Duration;
+use tenure_env::host_time;
 
 pub(super) const MEMBERS: &str = "/v1/cluster/members";
 pub(super) const SYSTEMD_HINT: &str = "with systemd, put these options in /etc/default/tenure instead (--join as \

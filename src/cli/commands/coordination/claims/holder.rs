@@ -7,7 +7,6 @@
 use super::mistaken_name::describe_mistaken_name;
 use crate::args::HoldArgs;
 use crate::client::Client;
-use crate::env::host_time;
 use crate::exit::{CliError, NOT_FOUND, WRAPPER_FAILED, status_to_exit_code};
 use crate::output::units::format_duration_ms;
 use crate::output::{Mode, Printer};
@@ -21,6 +20,7 @@ use std::time::Duration;
 use tenure_client::internal::claim::{AcquireError, Claim, ClaimKind, ClaimPlan};
 use tenure_client::internal::time::add_jitter;
 use tenure_dial::internal::Backoff;
+use tenure_env::host_time;
 
 /// How long to try to leave the queue.
 const WITHDRAW_TIMEOUT: Duration = Duration::from_secs(3);

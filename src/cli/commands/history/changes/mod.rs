@@ -11,7 +11,6 @@ use crate::commands::configuration::omissions::Omissions;
 use crate::commands::folder_hints::{folder_hint, note_folder_hint};
 use crate::commands::keys::write::{Summary, describe_writes, format_key_count, print_response};
 use crate::commands::masking::{MASK, choose_secrets, describe_mark, explain_refused_mark, print_masked_diff};
-use crate::env::{Clock as _, SystemClock};
 use crate::exit::{self, CliError};
 use crate::output::units::format_duration_ms;
 use crate::output::{Mode, escape_bytes};
@@ -20,6 +19,7 @@ use crate::session::{Session, print_note, with_idempotency_key};
 use owo_colors::Style;
 use serde::Deserialize;
 use serde_json::{Value, json};
+use tenure_env::{Clock as _, SystemClock};
 
 const PAGE_MAX: u64 = 1000;
 

@@ -10,11 +10,11 @@ use crate::commands::keys::pages::{DecodedEntry, Pager};
 use crate::commands::masking::{mask_change, print_masked_diff};
 use crate::exit::{CliError, DENIED};
 use crate::output::{Mode, escape_bytes};
-use crate::service::planner;
 use crate::session::{Session, print_note};
 use owo_colors::Style;
 use serde_json::{Value, json};
 use std::collections::VecDeque;
+use tenure_service::planner;
 
 /// The keys of one namespace that have not been compared yet.
 struct Side {

@@ -4,12 +4,12 @@
 //! Invariant: the file never holds a revision whose changes have not been handled. After a crash it may hold an earlier
 //! one, so some changes are seen again.
 
-use crate::env::{Clock as _, SystemClock};
 use crate::exit::CliError;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use tenure_client::internal::follow::Position;
 use tenure_dial::internal::replace_file;
+use tenure_env::{Clock as _, SystemClock};
 
 /// Minimum interval between writes, so that a busy watch does not write the file for every change.
 const WRITE_EVERY: Duration = Duration::from_millis(200);
@@ -26,14 +26,14 @@ pub(super) struct Checkpoint {
 impl Checkpoint {
     /// Reads the file, if there is one.
     pub(super) fn open(path: &Path) -> Result<Self, CliError> {
-        let revision = match crate::env::read_small_text(path) {
+        let revision = match tenure_env::read_small_text(path) {
             Ok(text) => Some(text.trim().parse().ok().filter(|revision| *revision >= 0).ok_or_else(|| {
                 CliError::Usage(format!("{} is not a watch checkpoint: it does not contain a revision", path.display()))
             })?),
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => None,
             Err(error) => return Err(CliError::io(&path.display().to_string(), &error)),
         };
-        let store = crate::env::read_small_text(store_path(path)).ok().map(|text| text.trim().into());
+        let store = tenure_env::read_small_text(store_path(path)).ok().map(|text| text.trim().into());
         let position = revision.map(|revision| Position { revision, store });
         Ok(Self {
             path: path.to_owned(),

@@ -5,9 +5,7 @@
 
 use super::registry::Registry;
 use crate::commands::transfer::export::AtomicFile;
-use crate::env::TaskSet;
 use crate::exit::CliError;
-use crate::model::namespace::DEFAULT_NAME;
 use crate::session::print_note;
 use parking_lot::RwLock;
 use serde::{Deserialize, Serialize};
@@ -15,6 +13,8 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
 use tenure_client::internal::follow::Position;
+use tenure_env::TaskSet;
+use tenure_model::namespace::DEFAULT_NAME;
 use tokio::sync::Notify;
 use tokio::time::timeout;
 

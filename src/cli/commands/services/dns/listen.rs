@@ -6,12 +6,12 @@
 use super::message::{Transport, respond};
 use super::udp::Socket;
 use super::zone::Zone;
-use crate::env::TaskSet;
 use std::collections::VecDeque;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
+use tenure_env::TaskSet;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::{sleep, timeout};

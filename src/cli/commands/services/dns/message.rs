@@ -6,12 +6,12 @@
 
 use super::records::InstanceRecords;
 use super::zone::{Answer, Zone};
-use crate::env::{Entropy as _, SystemEntropy};
 use hickory_proto::op::{Edns, Header, HeaderCounts, Message, MessageType, Metadata, OpCode, Query, ResponseCode};
 use hickory_proto::rr::{Name, Record, RecordType};
 use hickory_proto::serialize::binary::{BinDecodable as _, BinEncodable as _};
 use std::collections::BTreeSet;
 use std::net::IpAddr;
+use tenure_env::{Entropy as _, SystemEntropy};
 
 /// HAProxy does not fall back to TCP, and can be set to accept this much.
 const UDP_BYTES_MAX: u16 = 8192;

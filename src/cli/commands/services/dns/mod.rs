@@ -16,13 +16,13 @@ mod udp;
 mod zone;
 
 use crate::args::Dns;
-use crate::env::TaskSet;
 use crate::exit::CliError;
 use crate::session::{Session, print_note};
 use crate::signals::Signals;
 use cache::Cache;
 use rustix::process::Signal;
 use std::sync::Arc;
+use tenure_env::TaskSet;
 use tokio::sync::Notify;
 use zone::Zone;
 

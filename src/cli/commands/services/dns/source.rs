@@ -10,8 +10,6 @@ use crate::commands::access::auth::WHOAMI;
 use crate::commands::keys::follow::RETRY_DELAY;
 use crate::commands::services::absent::{Absence, REASON_PREFIXES, fetch_absences, list_reason_prefixes};
 use crate::commands::services::lost::LOSS_AGE_MAX;
-use crate::env::{Clock as _, SystemClock};
-use crate::model::limits::WATCH_TARGETS_MAX;
 use crate::session::print_note;
 use futures_util::future::try_join_all;
 use parking_lot::RwLock;
@@ -23,6 +21,8 @@ use std::time::Duration;
 use tenure_client::internal::follow::{Follower, Position, Step};
 use tenure_client::internal::http::WatchEvent;
 use tenure_dial::internal::service_names::{LOST_CONTACT_TAG, SERVICES_PREFIX};
+use tenure_env::{Clock as _, SystemClock};
+use tenure_model::limits::WATCH_TARGETS_MAX;
 use tokio::time::sleep;
 
 /// How often a user who may read only some services looks for new rights. A lost right ends the watch at once.

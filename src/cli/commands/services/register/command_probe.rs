@@ -4,12 +4,12 @@
 //! which may contain a password. This module must not know what a failure leads to.
 
 use crate::commands::health_probe::to_plain_line;
-use crate::env::host_time;
 use crate::exit::{COMMAND_NOT_FOUND, CliError, NOT_EXECUTABLE};
 use crate::warden::{CapturedCommand, CommandEnd};
 use std::ffi::OsString;
 use std::process::ExitStatus;
 use std::time::Duration;
+use tenure_env::host_time;
 use tokio::time::timeout;
 
 /// How long to wait for killed processes. One that hangs on a disk, or belongs to another user, can survive SIGKILL.

@@ -8,7 +8,6 @@ mod command_probe;
 
 use crate::args::Register;
 use crate::exit::{CliError, HELD};
-use crate::model::quote;
 use crate::session::{Session, print_note};
 use crate::signals::{Signals, signal_exit_code};
 use crate::warden::{CommandEnd, NO_DEADLINE, Revoker, WrappedCommand, map_to_wrapper_failure};
@@ -19,6 +18,7 @@ use std::collections::BTreeSet;
 use std::pin::pin;
 use std::time::Duration;
 use tenure_client::internal::register::{Event, Health, RegisterError, RegisterPlan, RegisteredKey, Registrar};
+use tenure_model::quote;
 use tokio::sync::watch;
 
 pub(crate) async fn register(session: &mut Session, args: &Register) -> Result<(), CliError> {

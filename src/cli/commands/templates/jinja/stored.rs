@@ -7,11 +7,11 @@
 
 use super::mask::Mask;
 use super::missing::{DEPTH_MAX, list_members};
-use crate::schema::literals::{read_ambiguous_number, to_json_literal};
 use minijinja::value::{Enumerator, Kwargs, Object, ObjectRepr, Tuple, Value, ValueKind};
 use minijinja::{AutoEscape, Error, ErrorKind, State, filters};
 use std::fmt;
 use std::sync::Arc;
+use tenure_schema::literals::{read_ambiguous_number, to_json_literal};
 
 /// What the store says about a value's type.
 #[derive(Debug, Clone, Copy, PartialEq)]

@@ -10,14 +10,14 @@ use crate::client::etcd::pb::authpb::Permission;
 use crate::client::etcd::{Etcd, EtcdError, Login};
 use crate::commands::listing::format_count;
 use crate::commands::map_diff::{ChangeKind, Difference, diff_maps};
-use crate::env::Entropy as _;
-use crate::env::SystemEntropy;
 use crate::exit::CliError;
 use crate::output::Printer;
 use crate::session::print_note;
 use bytes::Bytes;
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
+use tenure_env::Entropy as _;
+use tenure_env::SystemEntropy;
 
 const ROOT: &str = "root";
 

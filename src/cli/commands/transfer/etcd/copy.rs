@@ -6,13 +6,13 @@ use super::clusters::{Clusters, PassError};
 use super::leases::LeaseMirror;
 use crate::client::etcd::{Etcd, EtcdError, Write};
 use crate::exit::CliError;
-use crate::model::key::REVISION_KEY;
-use crate::node::restore::REVISION_BUMP;
 use crate::output::progress::Progress;
 use crate::session::print_warning;
 use bytes::Bytes;
 use std::collections::BTreeSet;
 use std::time::Duration;
+use tenure_model::key::REVISION_KEY;
+use tenure_node::restore::REVISION_BUMP;
 
 /// Target size of a page, which is read into memory as a whole.
 const PAGE_BYTES: usize = 4 << 20;

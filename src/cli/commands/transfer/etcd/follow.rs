@@ -6,10 +6,10 @@ use crate::client::etcd::pb::mvccpb::Event;
 use crate::client::etcd::pb::mvccpb::event::EventType;
 use crate::client::etcd::{Change, Changes, Etcd, EtcdError, Write};
 use crate::commands::listing::format_count;
-use crate::env::Clock;
 use crate::session::print_note;
 use crate::signals::Signals;
 use std::time::Duration;
+use tenure_env::Clock;
 
 /// Interval for checking the source's progress and the leases.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);

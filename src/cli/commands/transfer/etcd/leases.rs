@@ -6,9 +6,9 @@
 
 use super::clusters::{Clusters, PassError};
 use crate::client::etcd::{Etcd, Write};
-use crate::env::Clock;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
+use tenure_env::Clock;
 
 /// Minimum interval between renewal rounds.
 const RENEWAL_INTERVAL_MIN: Duration = Duration::from_millis(500);

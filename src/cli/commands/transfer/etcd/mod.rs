@@ -16,7 +16,6 @@ use crate::args::Import;
 use crate::client::etcd::Login;
 use crate::commands::keys::write::format_key_count;
 use crate::commands::listing::format_count;
-use crate::env::SystemClock;
 use crate::exit::{self, CliError};
 use crate::output::Mode;
 use crate::session::{Session, print_note};
@@ -27,6 +26,7 @@ use copy::EtcdImport;
 use follow::FinalRevisions;
 use leases::LeaseMirror;
 use serde_json::json;
+use tenure_env::SystemClock;
 
 const SOURCE_HINT: &str = "set --from-etcd to a client URL of etcd, such as http://10.0.0.1:2379";
 const TARGET_HINT: &str = "set --endpoints to the cluster to import into, or start one with `tenure serve`";

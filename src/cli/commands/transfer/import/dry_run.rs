@@ -9,7 +9,6 @@ use crate::commands::keys::write::format_key_count;
 use crate::commands::listing::format_count;
 use crate::exit::{CONDITION_FAILED, CliError, DENIED};
 use crate::output::{Mode, escape_bytes};
-use crate::service::planner::KeyState;
 use crate::session::Session;
 use base64::Engine as _;
 use base64::engine::general_purpose::{STANDARD, STANDARD_NO_PAD};
@@ -18,6 +17,7 @@ use serde_json::value::RawValue;
 use serde_json::{Number, Value, json};
 use std::collections::BTreeMap;
 use tenure_dial::files::decode_text;
+use tenure_service::planner::KeyState;
 
 /// Keys per read. With the largest values, the response still fits a member's default byte budget.
 const KEYS_PER_READ: usize = 64;

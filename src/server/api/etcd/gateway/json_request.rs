@@ -12,7 +12,7 @@ use std::fmt;
 
 /// A JSON value that has no duplicate fields.
 #[derive(Debug)]
-pub(super) struct StrictJson(pub(in crate::api::etcd) Value);
+pub(super) struct StrictJson(pub(in crate::etcd) Value);
 
 impl<'de> Deserialize<'de> for StrictJson {
     fn deserialize<D: Deserializer<'de>>(json: D) -> Result<Self, D::Error> {
@@ -123,8 +123,8 @@ fn normalize_field(kind: &Kind, value: &mut Value) -> Result<(), String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::api::etcd::gateway::json_response::protobuf_to_json;
-    use crate::api::etcd::pb;
+    use crate::etcd::gateway::json_response::protobuf_to_json;
+    use crate::etcd::pb;
     use prost_reflect::DescriptorPool;
     use serde_json::json;
 

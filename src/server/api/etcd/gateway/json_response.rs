@@ -17,7 +17,7 @@ pub(super) struct Chunks {
 }
 
 impl Chunks {
-    pub(in crate::api::etcd) fn push(&mut self, chunk: Bytes) {
+    pub(in crate::etcd) fn push(&mut self, chunk: Bytes) {
         if !chunk.is_empty() {
             self.remaining_bytes += chunk.len();
             self.chunks.push_back(chunk);
@@ -100,7 +100,7 @@ struct OpenMessage {
 }
 
 impl JsonTranscoder {
-    pub(in crate::api::etcd) fn new(descriptor: &MessageDescriptor, message: Chunks) -> Self {
+    pub(in crate::etcd) fn new(descriptor: &MessageDescriptor, message: Chunks) -> Self {
         let outermost =
             OpenMessage { descriptor: descriptor.clone(), bytes_after: 0, is_empty: true, open_list_field: None };
         Self { message, missing_bytes: 0, has_started: false, open_messages: vec![outermost] }
@@ -252,7 +252,7 @@ pub(super) fn protobuf_to_json(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::api::etcd::pb;
+    use crate::etcd::pb;
     use prost::Message;
     use prost_reflect::{DescriptorPool, DynamicMessage};
 

@@ -11,15 +11,8 @@ use super::audit::ByGateway;
 use super::chunked_response::{FRAME_HEADER_BYTES, PIECE_BYTES};
 use super::errors::{failure_to_status, oversized_message_status};
 use super::{Etcd, pb, post_required_response};
-use crate::api::access::resolve_namespace::{self, ResolvedNamespace};
-use crate::api::request_id::X_REQUEST_ID;
-use crate::env::Clock;
-use crate::model::limits::{BODY_GRACE_S, BODY_RATE_BYTES_PER_S, SMALL_MESSAGE_BYTES_MAX};
-use crate::net::Hangup;
-use crate::net::tls::Certificate;
-use crate::net::{Client, Encrypted};
-use crate::schema::tree_size::estimate_json_tree_bytes;
-use crate::service::{Admission, Service, attach_guard};
+use crate::access::resolve_namespace::{self, ResolvedNamespace};
+use crate::request_id::X_REQUEST_ID;
 use axum::body::Body;
 use axum::extract::Request;
 use axum::response::Response;
@@ -37,6 +30,13 @@ use std::collections::BTreeMap;
 use std::io;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
+use tenure_env::Clock;
+use tenure_model::limits::{BODY_GRACE_S, BODY_RATE_BYTES_PER_S, SMALL_MESSAGE_BYTES_MAX};
+use tenure_net::Hangup;
+use tenure_net::tls::Certificate;
+use tenure_net::{Client, Encrypted};
+use tenure_schema::tree_size::estimate_json_tree_bytes;
+use tenure_service::{Admission, Service, attach_guard};
 use tonic::{Code, Status};
 
 /// The paths under `/v3` and `/v3beta`, with their gRPC methods.
@@ -117,7 +117,7 @@ impl Gateway {
         Self { methods: methods.collect() }
     }
 
-    pub(in crate::api) async fn handle_request(&self, etcd: &Arc<Etcd>, request: Request) -> Response {
+    pub(crate) async fn handle_request(&self, etcd: &Arc<Etcd>, request: Request) -> Response {
         let path = request.uri().path();
         let path = path.strip_prefix("/v3beta").or_else(|| path.strip_prefix("/v3")).unwrap_or(path);
         let Some(method) = self.methods.get(path) else { return error_response(&Status::not_found("Not Found")) };

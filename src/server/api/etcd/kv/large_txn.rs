@@ -1,9 +1,9 @@
 //! Serves a transaction that the fast path has not taken. An operation of two bytes takes hundreds once it is decoded,
 //! so the operations are counted first, and their memory is reserved. This module must not know what they mean.
 
-use crate::api::etcd::GrpcHandler;
-use crate::api::etcd::errors::failure_to_status;
-use crate::api::etcd::pb::etcdserverpb::{TxnRequest, TxnResponse, kv_server::Kv};
+use crate::etcd::GrpcHandler;
+use crate::etcd::errors::failure_to_status;
+use crate::etcd::pb::etcdserverpb::{TxnRequest, TxnResponse, kv_server::Kv};
 use axum::extract::Request;
 use bytes::{Buf, Bytes};
 use futures_util::future::BoxFuture;
@@ -24,7 +24,7 @@ const COMPARE: u32 = 1;
 const REQUEST_TXN: u32 = 4;
 
 /// Estimates the memory of a decoded `TxnRequest`, without its keys and values.
-pub(in crate::api::etcd) fn estimate_txn_bytes(message: &[u8]) -> usize {
+pub(in crate::etcd) fn estimate_txn_bytes(message: &[u8]) -> usize {
     count_ops(message, 0) * OP_BYTES
 }
 
@@ -51,7 +51,7 @@ fn iter_nested_fields(mut message: &[u8]) -> impl Iterator<Item = (u32, &[u8])> 
     })
 }
 
-pub(in crate::api::etcd) async fn serve_txn(
+pub(in crate::etcd) async fn serve_txn(
     handler: GrpcHandler,
     request: Request,
     message_bytes_max: usize,
@@ -108,7 +108,7 @@ impl Decoder for Undecoded {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::api::etcd::pb::etcdserverpb::{Compare, RequestOp, request_op};
+    use crate::etcd::pb::etcdserverpb::{Compare, RequestOp, request_op};
 
     #[test]
     fn operations_are_counted_in_nested_transactions_and_after_unknown_fields() {

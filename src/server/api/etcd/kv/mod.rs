@@ -10,12 +10,12 @@ use super::errors::{INVALID_SORT, TOO_LARGE, etcd_error_to_status};
 use super::pb::etcdserverpb as pb;
 use super::pb::etcdserverpb::kv_server::Kv;
 use super::{GrpcHandler, ResponseStream};
-use crate::model::log::{Op, OpReply, Reply, Txn, TxnReply};
-use crate::model::{RangeOp, RangeSort};
-use crate::service::{Answer, CompactTarget, Context, Priority, ReadOptions, ReplyEncoding};
 use futures_util::{StreamExt, TryStreamExt};
 use prost::Message;
 use range_pages::{RangePager, to_read_options};
+use tenure_model::log::{Op, OpReply, Reply, Txn, TxnReply};
+use tenure_model::{RangeOp, RangeSort};
+use tenure_service::{Answer, CompactTarget, Context, Priority, ReadOptions, ReplyEncoding};
 use tonic::{Request, Response, Status};
 
 /// The number of keys in a stream's first chunk. Each later chunk has four times as many, up to a page.

@@ -4,17 +4,17 @@
 //! finds any error while that can still be reported properly. No view is held in between, so a slow client keeps no
 //! history from being compacted.
 
-use crate::api::etcd::chunked_response::{ChunkedResponse, estimate_memory_bytes};
-use crate::api::etcd::convert::{self, header_to_proto};
-use crate::api::etcd::errors::COMPACTED;
-use crate::api::etcd::pb::etcdserverpb as pb;
-use crate::api::etcd::{GrpcHandler, unavailable_status};
-use crate::model::{RangeOp, Revision, SortOrder};
-use crate::service::{Consistency, Context, Priority, ReadOptions};
+use crate::etcd::chunked_response::{ChunkedResponse, estimate_memory_bytes};
+use crate::etcd::convert::{self, header_to_proto};
+use crate::etcd::errors::COMPACTED;
+use crate::etcd::pb::etcdserverpb as pb;
+use crate::etcd::{GrpcHandler, unavailable_status};
 use bytes::Bytes;
 use futures_util::{Stream, StreamExt, stream};
 use prost::Message;
 use std::mem;
+use tenure_model::{RangeOp, Revision, SortOrder};
+use tenure_service::{Consistency, Context, Priority, ReadOptions};
 use tonic::Status;
 
 /// How many keys and bytes of a range are read before yielding to other tasks.

@@ -12,10 +12,10 @@ const BUFFER_BYTES: usize = 256;
 /// How many bytes of ready responses may share a frame.
 const BATCH_BYTES: usize = 32 << 10;
 
-pub(in crate::api::etcd) struct StreamCodec<Response, Request>(PhantomData<(Response, Request)>);
+pub(in crate::etcd) struct StreamCodec<Response, Request>(PhantomData<(Response, Request)>);
 
 impl<Response: Message + 'static, Request: Message + Default + 'static> StreamCodec<Response, Request> {
-    pub(in crate::api::etcd) fn build_server(message_bytes_max: usize) -> Grpc<Self> {
+    pub(in crate::etcd) fn build_server(message_bytes_max: usize) -> Grpc<Self> {
         Grpc::new(Self(PhantomData))
             .accept_compressed(CompressionEncoding::Gzip)
             .max_decoding_message_size(message_bytes_max)

@@ -3,20 +3,20 @@
 //! The decoder reads ahead, so the end of each message is noted as it passes. This module must not know what the
 //! messages contain.
 
-use crate::api::etcd::chunked_response::FRAME_HEADER_BYTES;
-use crate::api::etcd::incoming::MessageScanner;
-use crate::api::relay::Continuation;
-use crate::service::Service;
+use crate::etcd::chunked_response::FRAME_HEADER_BYTES;
+use crate::etcd::incoming::MessageScanner;
+use crate::relay::Continuation;
 use axum::body::Body;
 use axum::extract::Request;
 use http_body_util::BodyExt;
 use parking_lot::Mutex;
 use std::collections::VecDeque;
 use std::sync::Arc;
+use tenure_service::Service;
 
 /// A request extension. Offsets count from the start of the client's stream.
 #[derive(Debug, Clone)]
-pub(in crate::api::etcd) struct HandledRequests(Arc<Mutex<Offsets>>);
+pub(in crate::etcd) struct HandledRequests(Arc<Mutex<Offsets>>);
 
 #[derive(Debug, Default)]
 struct Offsets {
@@ -28,7 +28,7 @@ struct Offsets {
 
 impl HandledRequests {
     /// Adds the extension, unless the request is for `default`, which never moves.
-    pub(in crate::api::etcd) fn track(mut request: Request, service: &Service) -> Request {
+    pub(in crate::etcd) fn track(mut request: Request, service: &Service) -> Request {
         if service.namespace().is_none() {
             return request;
         }
@@ -43,12 +43,12 @@ impl HandledRequests {
         })
     }
 
-    pub(in crate::api::etcd) fn mark_next_handled(&self) {
+    pub(in crate::etcd) fn mark_next_handled(&self) {
         let mut offsets = self.0.lock();
         offsets.handled = offsets.pending_ends.pop_front().unwrap_or(offsets.handled);
     }
 
-    pub(in crate::api::etcd) fn bytes(&self) -> u64 {
+    pub(in crate::etcd) fn bytes(&self) -> u64 {
         self.0.lock().handled
     }
 }

@@ -6,11 +6,11 @@
 use super::super::errors::moved_status;
 use super::super::pb::etcdserverpb as pb;
 use super::{Opening, Session, SharedStreamState, StreamEnd};
-use crate::api::relay::{Progress, WatchProgress};
-use crate::net::relay::CONTINUATION_BYTES_MAX;
+use crate::relay::{Progress, WatchProgress};
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use prost::Message;
+use tenure_net::relay::CONTINUATION_BYTES_MAX;
 use tonic::Status;
 
 #[derive(Clone, PartialEq, Message)]

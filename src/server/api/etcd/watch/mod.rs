@@ -29,16 +29,9 @@ use super::pb::mvccpb;
 use super::streams::codec::StreamCodec;
 use super::streams::handled_requests::HandledRequests;
 use super::{GrpcHandler, Identity};
-use crate::api::access::credentials::client_ip;
-use crate::api::long_request::register_watch_client;
-use crate::api::relay::{Continuation, Progress};
-use crate::model::limits::TIMEOUT_ETCD_MS;
-use crate::model::limits::WATCHES_PER_STREAM_MAX;
-use crate::model::{Caller, EventKind, Failure, Rejection, Revision, Why};
-use crate::service::audit::Trail;
-use crate::service::{
-    Answer, Change, Context, Kinds, OnCompacted, WatchClient, WatchGroup, WatchRequest, WatchStart, WatchStream,
-};
+use crate::access::credentials::client_ip;
+use crate::long_request::register_watch_client;
+use crate::relay::{Continuation, Progress};
 use codec::SharedResponse;
 use futures_util::StreamExt;
 use futures_util::future::BoxFuture;
@@ -52,6 +45,13 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
+use tenure_model::limits::TIMEOUT_ETCD_MS;
+use tenure_model::limits::WATCHES_PER_STREAM_MAX;
+use tenure_model::{Caller, EventKind, Failure, Rejection, Revision, Why};
+use tenure_service::audit::Trail;
+use tenure_service::{
+    Answer, Change, Context, Kinds, OnCompacted, WatchClient, WatchGroup, WatchRequest, WatchStart, WatchStream,
+};
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 use tonic::{Code, Request, Response, Status, Streaming};
@@ -121,10 +121,10 @@ impl GrpcHandler {
         let session =
             Session { shared: side, caller, address: client_ip(request.extensions()), trail, new_watches: follow };
         let serving = Box::pin(async move {
-            crate::net::set_low_priority(true);
+            tenure_net::set_low_priority(true);
             serve_watch_stream(session, request, followed).await;
         });
-        self.state.tasks.spawn("etcd watch stream", crate::net::run_in_turns(serving));
+        self.state.tasks.spawn("etcd watch stream", tenure_net::run_in_turns(serving));
         Ok(())
     }
 }

@@ -8,12 +8,12 @@
 //! their position at the end of the round. If one watch has sent an event newer than another's reported position, the
 //! round is repeated.
 
-use crate::env::Signal;
-use crate::model::Revision;
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
+use tenure_env::Signal;
+use tenure_model::Revision;
 use tokio_util::sync::CancellationToken;
 
 #[derive(Debug, Default)]

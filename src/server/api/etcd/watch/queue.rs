@@ -10,14 +10,14 @@ use super::super::chunked_response::{FRAME_HEADER_BYTES, build_trailers};
 use super::super::pb::etcdserverpb as pb;
 use super::super::pb::mvccpb::KeyValue;
 use super::codec::{SharedResponse, WatchCodec};
-use crate::model::limits::{WATCH_RESPONSES_QUEUED_BYTES_MAX, WATCH_RESPONSES_QUEUED_MAX};
-use crate::service::{WatchBuffer, attach_guard};
 use bytes::Bytes;
 use futures_util::Stream;
 use futures_util::{StreamExt, stream};
 use hyper::body::Frame;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use tenure_model::limits::{WATCH_RESPONSES_QUEUED_BYTES_MAX, WATCH_RESPONSES_QUEUED_MAX};
+use tenure_service::{WatchBuffer, attach_guard};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tonic::Status;
 

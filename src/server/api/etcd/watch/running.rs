@@ -9,11 +9,11 @@ use super::{
     SharedStreamState, compacted_cancel_response, events_response, format_cancel_reason, header_at_revision,
     progress_response,
 };
-use crate::model::{Failure, Rejection, Revision};
-use crate::service::{Change, WatchStep, WatchStream};
 use prost::Message;
 use std::sync::Arc;
 use std::time::Duration;
+use tenure_model::{Failure, Rejection, Revision};
+use tenure_service::{Change, WatchStep, WatchStream};
 use tokio_util::sync::DropGuard;
 
 /// The delay before asking a watch again that has not yet reached the revision of a progress request.

@@ -1,29 +1,29 @@
 //! Users, roles and named tokens: `/v1/users`, `/v1/roles`, `/v1/tokens`.
 
 use super::rules;
-use crate::api::access::check::Scope;
-use crate::api::access::credentials::{Credentials, client_ip};
-use crate::api::call::{ALWAYS, Call, NAMESPACE, NAMESPACED_PARAMS, Outcome, Reply, WRITE};
-use crate::api::errors::problem::Problem;
-use crate::api::errors::status::Code;
-use crate::api::json::{Value, Writer};
-use crate::api::receive;
-use crate::api::rest::codec::fields::Fields;
-use crate::api::rest::codec::idempotency;
-use crate::api::rest::codec::query::AllowedParams;
-use crate::env::format_timestamp;
-use crate::model::auth::rule::{Rule, list_rules};
-use crate::model::namespace::DEFAULT_ID;
-use crate::model::{AuthRefusal, Caller, Failure, Need, ROOT, Rejection};
-use crate::service::auth::RoleEdit;
-use crate::service::{
-    Answer, Context, Header, KeyHolder, NamedTokenInfo, Password, RoleInfo, Service, StoredRole, UserInfo,
-    UserResources,
-};
+use crate::access::check::Scope;
+use crate::access::credentials::{Credentials, client_ip};
+use crate::call::{ALWAYS, Call, NAMESPACE, NAMESPACED_PARAMS, Outcome, Reply, WRITE};
+use crate::errors::problem::Problem;
+use crate::errors::status::Code;
+use crate::json::{Value, Writer};
+use crate::receive;
+use crate::rest::codec::fields::Fields;
+use crate::rest::codec::idempotency;
+use crate::rest::codec::query::AllowedParams;
 use bytes::Bytes;
 use hyper::StatusCode;
 use hyper::header::{HeaderValue, LOCATION};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
+use tenure_env::format_timestamp;
+use tenure_model::auth::rule::{Rule, list_rules};
+use tenure_model::namespace::DEFAULT_ID;
+use tenure_model::{AuthRefusal, Caller, Failure, Need, ROOT, Rejection};
+use tenure_service::auth::RoleEdit;
+use tenure_service::{
+    Answer, Context, Header, KeyHolder, NamedTokenInfo, Password, RoleInfo, Service, StoredRole, UserInfo,
+    UserResources,
+};
 
 /// The characters to percent-encode in a path segment: all but the unreserved ones.
 const PATH_SEGMENT_ESCAPES: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~');
@@ -45,29 +45,29 @@ pub(super) fn parse_write_context(call: &mut Call) -> Result<Context, Problem> {
 }
 
 /// Returns the context and the JSON body of a write.
-pub(in crate::api::rest) async fn read_write_request(call: &mut Call) -> Result<(Context, Bytes), Problem> {
+pub(in crate::rest) async fn read_write_request(call: &mut Call) -> Result<(Context, Bytes), Problem> {
     let context = parse_write_context(call)?;
     call.require_content_type(&["application/json"])?;
     Ok((context, receive::read_whole_body(call).await?))
 }
 
 /// Parses the fields of a JSON body. Secrets must come in the body, because queries get logged in transit.
-pub(in crate::api::rest) fn parse_body_fields(body: &[u8]) -> Result<Fields<'_>, Problem> {
+pub(in crate::rest) fn parse_body_fields(body: &[u8]) -> Result<Fields<'_>, Problem> {
     Fields::from_optional_body(body)
 }
 
-pub(in crate::api::rest) fn missing_field_error(name: &str) -> Problem {
+pub(in crate::rest) fn missing_field_error(name: &str) -> Problem {
     Problem::invalid_body(format!("`{name}` is missing")).with_string_field("parameter", name)
 }
 
-pub(in crate::api::rest) fn write_string_array(json: &mut Writer, name: &str, texts: &[String]) {
+pub(in crate::rest) fn write_string_array(json: &mut Writer, name: &str, texts: &[String]) {
     json.write_field_name(name);
     json.begin_array();
     texts.iter().for_each(|text| json.write_string_item(text));
     json.end_array();
 }
 
-pub(in crate::api::rest) fn write_string_or_null(json: &mut Writer, name: &str, text: Option<&str>) {
+pub(in crate::rest) fn write_string_or_null(json: &mut Writer, name: &str, text: Option<&str>) {
     match text {
         Some(text) => json.write_string(name, text),
         None => json.write_raw_json(name, b"null"),
@@ -75,7 +75,7 @@ pub(in crate::api::rest) fn write_string_or_null(json: &mut Writer, name: &str, 
 }
 
 /// Reads an array of strings. Returns `None` if the field is absent.
-pub(in crate::api::rest) fn take_string_array(
+pub(in crate::rest) fn take_string_array(
     fields: &mut Fields<'_>,
     name: &'static str,
 ) -> Result<Option<Vec<String>>, Problem> {
@@ -91,7 +91,7 @@ pub(in crate::api::rest) fn take_string_array(
     items.map(|item| text(item.value)).collect::<Option<Vec<_>>>().map(Some).ok_or(wrong)
 }
 
-pub(in crate::api::rest) fn respond_with_json(
+pub(in crate::rest) fn respond_with_json(
     call: &mut Call,
     status: StatusCode,
     header: Header,
@@ -102,7 +102,7 @@ pub(in crate::api::rest) fn respond_with_json(
     call.json_response(status, Some(header), json)
 }
 
-pub(in crate::api::rest) fn respond_with_list<T>(
+pub(in crate::rest) fn respond_with_list<T>(
     call: &mut Call,
     name: &str,
     answer: &Answer<Vec<T>>,
@@ -118,7 +118,7 @@ pub(in crate::api::rest) fn respond_with_list<T>(
     })
 }
 
-pub(in crate::api::rest) fn with_location_header(call: &Call, mut reply: Reply, at: &str, name: &str) -> Reply {
+pub(in crate::rest) fn with_location_header(call: &Call, mut reply: Reply, at: &str, name: &str) -> Reply {
     let location = format!("/v1/{at}/{}", utf8_percent_encode(name, PATH_SEGMENT_ESCAPES));
     if let Ok(location) = HeaderValue::try_from(call.link_in_namespace(&location)) {
         reply.response.headers_mut().insert(LOCATION, location);
@@ -126,7 +126,7 @@ pub(in crate::api::rest) fn with_location_header(call: &Call, mut reply: Reply, 
     reply
 }
 
-pub(in crate::api::rest) fn respond_deleted(call: &mut Call, header: Header) -> Outcome {
+pub(in crate::rest) fn respond_deleted(call: &mut Call, header: Header) -> Outcome {
     let revision = header.revision;
     respond_with_json(call, StatusCode::OK, header, |json| {
         json.begin_object();

@@ -1,25 +1,25 @@
 //! `/v1/auth`: turning authentication on and off, logging in and out, and checking permissions.
 
 use super::{accounts, rules};
-use crate::api::access::credentials::{Credentials, client_ip, find_certified_name};
-use crate::api::access::session_cookie;
-use crate::api::call::{ALWAYS, Call, NAMESPACE, NAMESPACED_PARAMS, Outcome, READ, Reply, parse_read_options};
-use crate::api::errors::problem::Problem;
-use crate::api::json::Writer;
-use crate::api::rest::codec::fields::Fields;
-use crate::api::rest::codec::query::AllowedParams;
-use crate::api::rest::ttl::format_expiry_time;
-use crate::model::auth::ON_CALL;
-use crate::model::auth::qualified_names::SEPARATOR;
-use crate::model::auth::rule::{Action, READ_MASKED};
-use crate::model::limits::{AUTH_TOKEN_TTL_MAX_S, AUTH_TOKEN_TTL_MIN_S};
-use crate::model::namespace::DEFAULT_NAME;
-use crate::model::{Access, Caller, Need, ROOT, to_millis};
-use crate::service::auth::Grant;
-use crate::service::auth::tokens::locate_token;
-use crate::service::{Context, Coverage, Header, NarrowRight, Password, RequiredRights};
+use crate::access::credentials::{Credentials, client_ip, find_certified_name};
+use crate::access::session_cookie;
+use crate::call::{ALWAYS, Call, NAMESPACE, NAMESPACED_PARAMS, Outcome, READ, Reply, parse_read_options};
+use crate::errors::problem::Problem;
+use crate::json::Writer;
+use crate::rest::codec::fields::Fields;
+use crate::rest::codec::query::AllowedParams;
+use crate::rest::ttl::format_expiry_time;
 use hyper::StatusCode;
 use std::time::Duration;
+use tenure_model::auth::ON_CALL;
+use tenure_model::auth::qualified_names::SEPARATOR;
+use tenure_model::auth::rule::{Action, READ_MASKED};
+use tenure_model::limits::{AUTH_TOKEN_TTL_MAX_S, AUTH_TOKEN_TTL_MIN_S};
+use tenure_model::namespace::DEFAULT_NAME;
+use tenure_model::{Access, Caller, Need, ROOT, to_millis};
+use tenure_service::auth::Grant;
+use tenure_service::auth::tokens::locate_token;
+use tenure_service::{Context, Coverage, Header, NarrowRight, Password, RequiredRights};
 
 const WHOAMI: AllowedParams = AllowedParams { allowed: &[NAMESPACE, READ, ALWAYS, &["cookie"]] };
 /// The default lifetime of a login token: one working day.
@@ -115,9 +115,9 @@ pub(super) fn set_session_cookie(call: &Call, reply: &mut Reply, token: &str, se
 
 pub(crate) async fn logout(call: &mut Call) -> Outcome {
     let query = call.parse_query(&NAMESPACED_PARAMS)?;
-    crate::api::rest::codec::idempotency::reject_if_present(call)?;
+    crate::rest::codec::idempotency::reject_if_present(call)?;
     let context = call.build_context(&query)?;
-    let shown = Credentials::from_rest(&call.parts.headers).map_err(crate::model::Rejection::from)?;
+    let shown = Credentials::from_rest(&call.parts.headers).map_err(tenure_model::Rejection::from)?;
     let header = match &shown {
         Credentials::Token(token) | Credentials::Cookie(token) => end_login(call, &context, token).await?,
         // These credentials are sent with every request, so there is no session to end.
@@ -157,7 +157,7 @@ pub(crate) async fn whoami(call: &mut Call) -> Outcome {
     let (context, read) = (call.build_context(&query)?, parse_read_options(&query)?);
     let name = call.caller.name().map(str::to_owned);
     let home = call.service.namespace_table().find_caller_namespace(&call.caller);
-    let shown = Credentials::from_rest(&call.parts.headers).map_err(crate::model::Rejection::from)?;
+    let shown = Credentials::from_rest(&call.parts.headers).map_err(tenure_model::Rejection::from)?;
     let via = match shown {
         _ if name.is_none() => None,
         Credentials::Token(_) => Some("token"),

@@ -5,13 +5,13 @@ use super::accounts::{
     respond_with_list, take_string_array, write_string_array,
 };
 use super::rules;
-use crate::api::call::{Call, NAMESPACED_PARAMS, Outcome};
-use crate::api::errors::problem::Problem;
-use crate::api::errors::status::Code;
-use crate::api::json::Writer;
-use crate::model::Failure;
-use crate::model::auth::guest::Guest;
+use crate::call::{Call, NAMESPACED_PARAMS, Outcome};
+use crate::errors::problem::Problem;
+use crate::errors::status::Code;
+use crate::json::Writer;
 use hyper::StatusCode;
+use tenure_model::Failure;
+use tenure_model::auth::guest::Guest;
 
 fn write_guest(json: &mut Writer, guest: &Guest, more: impl FnOnce(&mut Writer)) {
     json.begin_object();

@@ -1,7 +1,7 @@
 //! The operations on users, roles, tokens and logins.
 
-pub(in crate::api) mod accounts;
-pub(in crate::api) mod auth;
-pub(in crate::api) mod guests;
-pub(in crate::api) mod oidc;
+pub(crate) mod accounts;
+pub(crate) mod auth;
+pub(crate) mod guests;
+pub(crate) mod oidc;
 mod rules;

@@ -4,17 +4,17 @@
 
 use super::accounts::parse_body_fields;
 use super::auth::set_session_cookie;
-use crate::api::call::{Call, NAMESPACED_PARAMS, Outcome};
-use crate::api::errors::problem::Problem;
-use crate::api::errors::status::Code;
-use crate::api::json::Writer;
-use crate::api::receive;
-use crate::env::format_timestamp;
-use crate::model::{AuthRefusal, Failure, Need};
-use crate::service::PresentedCredentials;
-use crate::service::audit::AuthMethod;
-use crate::service::auth::jwt::device::{Challenge, SignInStatus};
+use crate::call::{Call, NAMESPACED_PARAMS, Outcome};
+use crate::errors::problem::Problem;
+use crate::errors::status::Code;
+use crate::json::Writer;
+use crate::receive;
 use hyper::StatusCode;
+use tenure_env::format_timestamp;
+use tenure_model::{AuthRefusal, Failure, Need};
+use tenure_service::PresentedCredentials;
+use tenure_service::audit::AuthMethod;
+use tenure_service::auth::jwt::device::{Challenge, SignInStatus};
 
 /// The default polling interval of RFC 8628.
 const POLL_INTERVAL_S: u64 = 5;

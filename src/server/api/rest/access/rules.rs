@@ -3,15 +3,15 @@
 //!
 //! Invariant: writing permissions as rules and reading them back gives the same permissions.
 
-use crate::api::errors::problem::Problem;
-use crate::api::json::{Items, Value, Writer};
-use crate::api::rest::codec::fields::Fields;
-use crate::model::auth::ON_CALL;
-use crate::model::auth::rule::{Action, CLAIM_KINDS, READ_MASKED, Rule, Target};
-use crate::model::limits::AUTH_ROLE_PERMISSIONS_MAX;
-use crate::model::{Access, BuiltinRole, KeyRange, Permission};
+use crate::errors::problem::Problem;
+use crate::json::{Items, Value, Writer};
+use crate::rest::codec::fields::Fields;
 use bytes::Bytes;
 use std::collections::BTreeMap;
+use tenure_model::auth::ON_CALL;
+use tenure_model::auth::rule::{Action, CLAIM_KINDS, READ_MASKED, Rule, Target};
+use tenure_model::limits::AUTH_ROLE_PERMISSIONS_MAX;
+use tenure_model::{Access, BuiltinRole, KeyRange, Permission};
 
 /// Replaces an empty start with `\0`. A permission must start at a valid key, and keys are never empty.
 fn replace_empty_range_start(range: &mut KeyRange) {
@@ -163,7 +163,7 @@ fn write_key_range(json: &mut Writer, range: &KeyRange) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::api::json::parse;
+    use crate::json::parse;
     use proptest::prelude::*;
 
     fn parse_rules_json(rules: &str) -> Result<Vec<Permission>, Problem> {
@@ -175,7 +175,7 @@ mod tests {
 
     fn permissions_to_json(permissions: &[Permission]) -> String {
         let mut json = Writer::default();
-        write_rules(&mut json, crate::model::auth::rule::list_rules(permissions));
+        write_rules(&mut json, tenure_model::auth::rule::list_rules(permissions));
         String::from_utf8(json.into_bytes()).unwrap()
     }
 

@@ -1,10 +1,10 @@
 //! Claims and their queues as JSON.
 
-use crate::api::errors::problem::Problem;
-use crate::api::errors::status::Code;
-use crate::api::json::Writer;
-use crate::model::{ClaimKind, Fence, Revision};
-use crate::service::claims::{Claim, ClaimPutResult, ClaimQueue};
+use crate::errors::problem::Problem;
+use crate::errors::status::Code;
+use crate::json::Writer;
+use tenure_model::{ClaimKind, Fence, Revision};
+use tenure_service::claims::{Claim, ClaimPutResult, ClaimQueue};
 
 pub(super) fn write_claim(json: &mut Writer, claim: &Claim) {
     json.begin_object();

@@ -5,23 +5,23 @@
 
 use super::request::{AcquireRequest, allowed_params_for_kind, claim_name_from_path, parse_acquire_request};
 use super::{add_saved_claim, encode};
-use crate::api::body::Body;
-use crate::api::call::{Call, Outcome};
-use crate::api::errors::problem::{Problem, ProblemContext};
-use crate::api::json::Writer;
-use crate::api::receive;
-use crate::api::relay::{HoldTtl, Progress, ResumePoint};
-use crate::api::rest::codec::idempotency;
-use crate::api::rest::codec::streaming::{NDJSON, reply_with_stream};
-use crate::model::limits::HOLD_TIMEOUT_S;
-use crate::model::{ClaimKind, to_millis};
-use crate::net::AckTimeout;
-use crate::service::Service;
-use crate::service::claims::{Acquired, Hold, HoldStep, SavedClaim};
+use crate::body::Body;
+use crate::call::{Call, Outcome};
+use crate::errors::problem::{Problem, ProblemContext};
+use crate::json::Writer;
+use crate::receive;
+use crate::relay::{HoldTtl, Progress, ResumePoint};
+use crate::rest::codec::idempotency;
+use crate::rest::codec::streaming::{NDJSON, reply_with_stream};
 use bytes::Bytes;
 use futures_util::stream::unfold;
 use std::io;
 use std::time::Duration;
+use tenure_model::limits::HOLD_TIMEOUT_S;
+use tenure_model::{ClaimKind, to_millis};
+use tenure_net::AckTimeout;
+use tenure_service::Service;
+use tenure_service::claims::{Acquired, Hold, HoldStep, SavedClaim};
 
 pub(crate) async fn post(call: &mut Call, kind: ClaimKind) -> Outcome {
     let query = call.parse_query(allowed_params_for_kind(kind))?;

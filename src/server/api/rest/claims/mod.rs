@@ -3,11 +3,12 @@
 
 mod election;
 mod encode;
-pub(in crate::api) mod hold;
+pub(crate) mod hold;
 mod put;
 mod request;
 
-pub(crate) use election::{get_or_wait_for_leader, observe, put_or_proclaim};
+pub(crate) use election::observe;
+pub(crate) use election::{get_or_wait_for_leader, put_or_proclaim};
 pub(crate) use hold::post as hold;
 pub(crate) use put::put_claim;
 
@@ -15,19 +16,19 @@ use super::codec::cursor::{Cursor, hash_filter_parts};
 use super::codec::idempotency;
 use super::codec::query::AllowedParams;
 use super::list::add_next_page_link;
-use crate::api::call::{ALWAYS, Call, NAMESPACE, NAMESPACED_PARAMS, Outcome, READ, parse_read_options};
-use crate::api::errors::problem::Problem;
-use crate::api::json::Writer;
-use crate::api::receive;
-use crate::api::relay::Progress;
-use crate::model::ClaimKind;
-use crate::model::limits::{LIST_PAGE_DEFAULT, LIST_PAGE_MAX, WAIT_MAX_MS};
-use crate::service::claims::{Acquired, ClaimList, SavedClaim};
+use crate::call::{ALWAYS, Call, NAMESPACE, NAMESPACED_PARAMS, Outcome, READ, parse_read_options};
+use crate::errors::problem::Problem;
+use crate::json::Writer;
+use crate::receive;
+use crate::relay::Progress;
 use hyper::StatusCode;
 use request::{
     AcquireRequest, allowed_params_for_kind, claim_name_from_path, name_and_lease_from_path, parse_acquire_request,
 };
 use std::time::Duration;
+use tenure_model::ClaimKind;
+use tenure_model::limits::{LIST_PAGE_DEFAULT, LIST_PAGE_MAX, WAIT_MAX_MS};
+use tenure_service::claims::{Acquired, ClaimList, SavedClaim};
 
 const LIST: AllowedParams = AllowedParams { allowed: &[&["prefix", "limit", "cursor"], READ, NAMESPACE, ALWAYS] };
 const GET: AllowedParams = AllowedParams { allowed: &[READ, NAMESPACE, ALWAYS] };

@@ -7,18 +7,18 @@ use super::encode;
 use super::request::{
     ClaimParams, claim_id_from_path, claim_id_to_lease, claim_name_from_path, has_json_body, validate_election_value,
 };
-use crate::api::call::{ALWAYS, Call, NAMESPACE, Outcome};
-use crate::api::errors::problem::Problem;
-use crate::api::errors::status::Code;
-use crate::api::json::Writer;
-use crate::api::receive;
-use crate::api::rest::codec::fence::{TENURE_FENCE, is_valid_fencing_token};
-use crate::api::rest::codec::fields::QueryOrBodyParams;
-use crate::api::rest::codec::query::AllowedParams;
-use crate::api::rest::ttl::parse_lease_id;
-use crate::model::{ClaimKind, ClaimName, Failure, Rejection, Revision};
-use crate::service::claims::ClaimPut;
+use crate::call::{ALWAYS, Call, NAMESPACE, Outcome};
+use crate::errors::problem::Problem;
+use crate::errors::status::Code;
+use crate::json::Writer;
+use crate::receive;
+use crate::rest::codec::fence::{TENURE_FENCE, is_valid_fencing_token};
+use crate::rest::codec::fields::QueryOrBodyParams;
+use crate::rest::codec::query::AllowedParams;
+use crate::rest::ttl::parse_lease_id;
 use hyper::StatusCode;
+use tenure_model::{ClaimKind, ClaimName, Failure, Rejection, Revision};
+use tenure_service::claims::ClaimPut;
 
 const PUT_PARAMS: &[&str] = &["ttl", "wait", "owner", "token", "once"];
 const LOCK: AllowedParams = AllowedParams { allowed: &[PUT_PARAMS, NAMESPACE, ALWAYS] };

@@ -1,18 +1,18 @@
 //! Reads the path, query and body of requests for locks, semaphores and elections.
 
-use crate::api::call::{ALWAYS, Call, NAMESPACE, strip_media_type_parameters};
-use crate::api::errors::problem::Problem;
-use crate::api::errors::status::Code;
-use crate::api::rest::codec::fence::validate_claim_name;
-use crate::api::rest::codec::fields::{Fields, QueryOrBodyParams};
-use crate::api::rest::codec::query::{AllowedParams, Query, percent_decode, require_positive};
-use crate::api::rest::leases::parse_metadata;
-use crate::api::rest::ttl::{parse_lease_id, validate_and_round_ttl};
-use crate::model::limits::{CLAIM_WAIT_MAX_MS, ELECTION_VALUE_BYTES_MAX, LEASE_NAME_BYTES_MAX};
-use crate::model::{ClaimKind, ClaimName, LeaseId, LeaseLabel};
-use crate::service::claims::{ClaimRequest, Session};
+use crate::call::{ALWAYS, Call, NAMESPACE, strip_media_type_parameters};
+use crate::errors::problem::Problem;
+use crate::errors::status::Code;
+use crate::rest::codec::fence::validate_claim_name;
+use crate::rest::codec::fields::{Fields, QueryOrBodyParams};
+use crate::rest::codec::query::{AllowedParams, Query, percent_decode, require_positive};
+use crate::rest::leases::parse_metadata;
+use crate::rest::ttl::{parse_lease_id, validate_and_round_ttl};
 use bytes::Bytes;
 use std::time::Duration;
+use tenure_model::limits::{CLAIM_WAIT_MAX_MS, ELECTION_VALUE_BYTES_MAX, LEASE_NAME_BYTES_MAX};
+use tenure_model::{ClaimKind, ClaimName, LeaseId, LeaseLabel};
+use tenure_service::claims::{ClaimRequest, Session};
 
 const ACQUIRE_PARAMS: &[&str] = &["ttl", "wait", "owner", "lease", "enqueue"];
 const LOCK: AllowedParams = AllowedParams { allowed: &[ACQUIRE_PARAMS, NAMESPACE, ALWAYS] };
@@ -126,7 +126,7 @@ impl ClaimParams {
         let given =
             [("ttl", ttl_ms.is_some()), ("owner", label.name.is_some()), ("metadata", label.metadata.is_some())];
         let default_ttl_ms =
-            if of.kind == ClaimKind::Election { ELECTION_TTL_MS } else { crate::model::limits::CLAIM_TTL_DEFAULT_MS };
+            if of.kind == ClaimKind::Election { ELECTION_TTL_MS } else { tenure_model::limits::CLAIM_TTL_DEFAULT_MS };
         let session = match (lease, given.into_iter().find(|(_, is_given)| *is_given)) {
             (None, _) => Session::New { ttl_ms: ttl_ms.unwrap_or(default_ttl_ms), label },
             (Some(lease), None) => Session::Lease(lease),

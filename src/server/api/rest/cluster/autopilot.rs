@@ -4,20 +4,20 @@
 
 use super::groups::read_group_request;
 use super::members::{BASIC_PARAMS, member_name_from_path};
-use crate::api::call::{ALWAYS, Call, Outcome};
-use crate::api::errors::problem::Problem;
-use crate::api::json::Writer;
-use crate::api::receive;
-use crate::api::rest::access::accounts::{parse_body_fields, respond_with_json, write_string_or_null};
-use crate::api::rest::codec::fields::QueryOrBodyParams;
-use crate::api::rest::codec::idempotency::reject_if_present;
-use crate::api::rest::codec::query::AllowedParams;
-use crate::env::format_timestamp;
-use crate::model::group::autopilot::{AutopilotMode, AutopilotPatch, Departure, StepRecord};
-use crate::model::to_millis;
-use crate::service::autopilot::{AutopilotStatus, DrainOptions, MemberStatus, StepDescription};
-use crate::service::{Context, mark_outcome_unknown};
+use crate::call::{ALWAYS, Call, Outcome};
+use crate::errors::problem::Problem;
+use crate::json::Writer;
+use crate::receive;
+use crate::rest::access::accounts::{parse_body_fields, respond_with_json, write_string_or_null};
+use crate::rest::codec::fields::QueryOrBodyParams;
+use crate::rest::codec::idempotency::reject_if_present;
+use crate::rest::codec::query::AllowedParams;
 use hyper::StatusCode;
+use tenure_env::format_timestamp;
+use tenure_model::group::autopilot::{AutopilotMode, AutopilotPatch, Departure, StepRecord};
+use tenure_model::to_millis;
+use tenure_service::autopilot::{AutopilotStatus, DrainOptions, MemberStatus, StepDescription};
+use tenure_service::{Context, mark_outcome_unknown};
 
 const DRAIN: AllowedParams = AllowedParams { allowed: &[&["remove", "force"], ALWAYS] };
 const MODES: [AutopilotMode; 3] = [AutopilotMode::On, AutopilotMode::Paused, AutopilotMode::Off];

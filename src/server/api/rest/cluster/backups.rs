@@ -2,22 +2,22 @@
 //!
 //! It must not know how backups are stored or rebuilt.
 
-use crate::api::call::{ALWAYS, Call, NAMESPACE, Outcome};
-use crate::api::errors::problem::Problem;
-use crate::api::errors::status::Code;
-use crate::api::json::Writer;
-use crate::api::rest::codec::query::AllowedParams;
-use crate::api::rest::codec::response::ValueDisplay;
-use crate::api::rest::codec::secrets::SecretPolicy;
-use crate::env::format_timestamp;
-use crate::model::backup_periods::{Period, Restorable};
-use crate::model::key::rules::to_mark_key;
-use crate::model::namespace::CLUSTER_NAME;
-use crate::model::{KeyRange, quote};
-use crate::service::Service;
-use crate::service::backup::continuous::{BackupSettings, BackupStatus, RestoreDryRunError, RestoredKey};
-use crate::service::backup::read_status;
+use crate::call::{ALWAYS, Call, NAMESPACE, Outcome};
+use crate::errors::problem::Problem;
+use crate::errors::status::Code;
+use crate::json::Writer;
+use crate::rest::codec::query::AllowedParams;
+use crate::rest::codec::response::ValueDisplay;
+use crate::rest::codec::secrets::SecretPolicy;
 use hyper::StatusCode;
+use tenure_env::format_timestamp;
+use tenure_model::backup_periods::{Period, Restorable};
+use tenure_model::key::rules::to_mark_key;
+use tenure_model::namespace::CLUSTER_NAME;
+use tenure_model::{KeyRange, quote};
+use tenure_service::Service;
+use tenure_service::backup::continuous::{BackupSettings, BackupStatus, RestoreDryRunError, RestoredKey};
+use tenure_service::backup::read_status;
 
 const STATUS: AllowedParams = AllowedParams { allowed: &[ALWAYS] };
 const DRY_RUN: AllowedParams = AllowedParams { allowed: &[&["at", "prefix"], NAMESPACE, ALWAYS] };

@@ -2,12 +2,12 @@
 //!
 //! This module must not know the steps of an erasure.
 
-use crate::api::call::{ALWAYS, Call, Outcome};
-use crate::api::json::Writer;
-use crate::api::rest::codec::idempotency;
-use crate::api::rest::codec::query::AllowedParams;
-use crate::service::erasure::{EraseState, EraseStatus, MemberErasure};
+use crate::call::{ALWAYS, Call, Outcome};
+use crate::json::Writer;
+use crate::rest::codec::idempotency;
+use crate::rest::codec::query::AllowedParams;
 use hyper::StatusCode;
+use tenure_service::erasure::{EraseState, EraseStatus, MemberErasure};
 
 const PARAMS: AllowedParams = AllowedParams { allowed: &[ALWAYS] };
 

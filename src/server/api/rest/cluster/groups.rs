@@ -3,22 +3,22 @@
 //! This module must not know how a group is changed.
 
 use super::members::{self, BASIC_PARAMS, check_wait};
-use crate::api::call::{Call, Outcome};
-use crate::api::errors::problem::Problem;
-use crate::api::errors::status::Code;
-use crate::api::json::Writer;
-use crate::api::receive;
-use crate::api::rest::access::accounts::{
+use crate::call::{Call, Outcome};
+use crate::errors::problem::Problem;
+use crate::errors::status::Code;
+use crate::json::Writer;
+use crate::receive;
+use crate::rest::access::accounts::{
     missing_field_error, parse_body_fields, respond_deleted, respond_with_json, respond_with_list, take_string_array,
     with_location_header, write_string_array, write_string_or_null,
 };
-use crate::model::Need;
-use crate::model::group::{GROUP_0, GroupId};
-use crate::service::groups::{CopyProgress, GroupInfo, MoveInfo, MoveStage, ReplicaInfo};
-use crate::service::{Answer, Context};
 use bytes::Bytes;
 use hyper::StatusCode;
 use std::time::Duration;
+use tenure_model::Need;
+use tenure_model::group::{GROUP_0, GroupId};
+use tenure_service::groups::{CopyProgress, GroupInfo, MoveInfo, MoveStage, ReplicaInfo};
+use tenure_service::{Answer, Context};
 
 const WAIT_DEFAULT: Duration = Duration::from_secs(30);
 
@@ -65,7 +65,7 @@ pub(crate) async fn patch(call: &mut Call) -> Outcome {
 pub(crate) async fn delete(call: &mut Call) -> Outcome {
     let id = group_id_from_path(call)?;
     let query = call.parse_query(&BASIC_PARAMS)?;
-    crate::api::rest::codec::idempotency::reject_if_present(call)?;
+    crate::rest::codec::idempotency::reject_if_present(call)?;
     let context = call.build_context(&query)?;
     let answer = call.service.groups().remove(&context, id).await?;
     respond_deleted(call, answer.header)
@@ -97,7 +97,7 @@ struct MembersRequest {
 /// Reads a change that takes neither `dry_run` nor an idempotency key.
 pub(super) async fn read_group_request(call: &mut Call) -> Result<(Context, Bytes), Problem> {
     let query = call.parse_query(&BASIC_PARAMS)?;
-    crate::api::rest::codec::idempotency::reject_if_present(call)?;
+    crate::rest::codec::idempotency::reject_if_present(call)?;
     let context = call.build_context(&query)?;
     call.require_content_type(&["application/json"])?;
     Ok((context, receive::read_whole_body(call).await?))

@@ -1,27 +1,27 @@
 //! Maintenance endpoints: this member's status, hash, settings, log level and snapshot, plus compaction and restore.
 
-use crate::api::body::Body;
-use crate::api::call::{ALWAYS, Call, NAMESPACE, NAMESPACED_PARAMS, Outcome, Reply};
-use crate::api::errors::problem::Problem;
-use crate::api::errors::status::Code;
-use crate::api::json::Writer;
-use crate::api::receive::BodyReader;
-use crate::api::rest::access::accounts::write_string_array;
-use crate::api::rest::codec::fields::QueryOrBodyParams;
-use crate::api::rest::codec::query::{AllowedParams, parse_choice};
-use crate::api::{ETCD_VERSION, receive};
-use crate::env::format_timestamp as wall_moment;
-use crate::model::group::autopilot::AutopilotMode;
-use crate::model::namespace::CLUSTER_NAME;
-use crate::model::{Caller, to_millis};
-use crate::net::tls::format_unix_seconds;
-use crate::service::backup::consent::{Consents, Refusal};
-use crate::service::{CompactTarget, Header, ReadOptions, RestoreFailure, RestoreOptions, SLOW_DISK, Service};
+use crate::body::Body;
+use crate::call::{ALWAYS, Call, NAMESPACE, NAMESPACED_PARAMS, Outcome, Reply};
+use crate::errors::problem::Problem;
+use crate::errors::status::Code;
+use crate::json::Writer;
+use crate::receive::BodyReader;
+use crate::rest::access::accounts::write_string_array;
+use crate::rest::codec::fields::QueryOrBodyParams;
+use crate::rest::codec::query::{AllowedParams, parse_choice};
+use crate::{ETCD_VERSION, receive};
 use futures_util::stream::unfold;
 use hyper::header::{CACHE_CONTROL, CONTENT_DISPOSITION, CONTENT_TYPE, HeaderValue};
 use hyper::{Response, StatusCode};
 use std::io;
 use std::time::Duration;
+use tenure_env::format_timestamp as wall_moment;
+use tenure_model::group::autopilot::AutopilotMode;
+use tenure_model::namespace::CLUSTER_NAME;
+use tenure_model::{Caller, to_millis};
+use tenure_net::tls::format_unix_seconds;
+use tenure_service::backup::consent::{Consents, Refusal};
+use tenure_service::{CompactTarget, Header, ReadOptions, RestoreFailure, RestoreOptions, SLOW_DISK, Service};
 
 const BASIC_PARAMS: AllowedParams = AllowedParams { allowed: &[ALWAYS] };
 const COMPACT: AllowedParams = AllowedParams { allowed: &[&["revision", "keep_revisions", "keep"], NAMESPACE, ALWAYS] };
@@ -42,7 +42,7 @@ const LOG_LEVEL_DURATION_MAX: Duration = Duration::from_secs(24 * 3600);
 
 pub(crate) async fn compact(call: &mut Call) -> Outcome {
     let query = call.parse_query(&COMPACT)?;
-    crate::api::rest::codec::idempotency::reject_if_present(call)?;
+    crate::rest::codec::idempotency::reject_if_present(call)?;
     let context = call.build_context(&query)?;
     let body = receive::read_json_body(call).await?;
     let mut scalars = QueryOrBodyParams::new(&query, &body)?;
@@ -245,7 +245,7 @@ pub(crate) async fn set_log_level(call: &mut Call) -> Outcome {
 /// Replaces the whole store with an uploaded snapshot. `confirm` guards against restoring into the wrong cluster.
 pub(crate) async fn restore_snapshot(call: &mut Call) -> Outcome {
     let query = call.parse_query(&RESTORE)?;
-    crate::api::rest::codec::idempotency::reject_if_present(call)?;
+    crate::rest::codec::idempotency::reject_if_present(call)?;
     let context = call.build_context(&query)?;
     call.require_content_type(&["application/octet-stream"])?;
     let (id, confirmed) = (format!("{:016x}", call.service.header().cluster_id), query.get_string("confirm")?);

@@ -1,20 +1,20 @@
 //! The cluster and its members: `/v1/cluster`.
 
-use crate::api::address::is_host_and_port;
-use crate::api::call::{ALWAYS, Call, Outcome};
-use crate::api::errors::problem::Problem;
-use crate::api::errors::status::Code;
-use crate::api::json::Writer;
-use crate::api::receive;
-use crate::api::rest::codec::fields::QueryOrBodyParams;
-use crate::api::rest::codec::query::{AllowedParams, Query};
-use crate::model::namespace::CLUSTER_NAME;
-use crate::model::quote;
-use crate::service::{Answer, ClusterMember, ClusterReply, Context, MemberPatch, NewMember};
+use crate::address::is_host_and_port;
+use crate::call::{ALWAYS, Call, Outcome};
+use crate::errors::problem::Problem;
+use crate::errors::status::Code;
+use crate::json::Writer;
+use crate::receive;
+use crate::rest::codec::fields::QueryOrBodyParams;
+use crate::rest::codec::query::{AllowedParams, Query};
 use hyper::StatusCode;
 use hyper::header::{HeaderValue, LOCATION};
 use std::net::SocketAddr;
 use std::time::Duration;
+use tenure_model::namespace::CLUSTER_NAME;
+use tenure_model::quote;
+use tenure_service::{Answer, ClusterMember, ClusterReply, Context, MemberPatch, NewMember};
 
 pub(super) const BASIC_PARAMS: AllowedParams = AllowedParams { allowed: &[ALWAYS] };
 const MEMBER: AllowedParams = AllowedParams { allowed: &[&["name", "peer_url", "client_url"], ALWAYS] };
@@ -80,7 +80,7 @@ pub(crate) async fn get_member(call: &mut Call) -> Outcome {
 
 pub(crate) async fn add_member(call: &mut Call) -> Outcome {
     let query = call.parse_query(&MEMBER)?;
-    crate::api::rest::codec::idempotency::reject_if_present(call)?;
+    crate::rest::codec::idempotency::reject_if_present(call)?;
     let context = call.build_context(&query)?;
     let body = receive::read_json_body(call).await?;
     let mut scalars = QueryOrBodyParams::new(&query, &body)?;
@@ -106,7 +106,7 @@ pub(crate) async fn add_member(call: &mut Call) -> Outcome {
 
 pub(crate) async fn patch_member(call: &mut Call) -> Outcome {
     let query = call.parse_query(&MEMBER)?;
-    crate::api::rest::codec::idempotency::reject_if_present(call)?;
+    crate::rest::codec::idempotency::reject_if_present(call)?;
     let (context, name) = (call.build_context(&query)?, member_name_from_path(call)?);
     let body = receive::read_json_body(call).await?;
     let mut scalars = QueryOrBodyParams::new(&query, &body)?;
@@ -125,7 +125,7 @@ pub(crate) async fn patch_member(call: &mut Call) -> Outcome {
 
 pub(crate) async fn promote_member(call: &mut Call) -> Outcome {
     let query = call.parse_query(&PROMOTE)?;
-    crate::api::rest::codec::idempotency::reject_if_present(call)?;
+    crate::rest::codec::idempotency::reject_if_present(call)?;
     let (context, name) = (call.build_context(&query)?, member_name_from_path(call)?);
     let body = receive::read_json_body(call).await?;
     let mut scalars = QueryOrBodyParams::new(&query, &body)?;
@@ -137,7 +137,7 @@ pub(crate) async fn promote_member(call: &mut Call) -> Outcome {
 
 pub(crate) async fn remove_member(call: &mut Call) -> Outcome {
     let query = call.parse_query(&REMOVE)?;
-    crate::api::rest::codec::idempotency::reject_if_present(call)?;
+    crate::rest::codec::idempotency::reject_if_present(call)?;
     let (context, name) = (call.build_context(&query)?, member_name_from_path(call)?);
     let answer = call.service.membership().remove(&context, &name, query.get_flag("force")?).await?;
     respond_with_member(call, answer)
@@ -145,7 +145,7 @@ pub(crate) async fn remove_member(call: &mut Call) -> Outcome {
 
 pub(crate) async fn replace_member(call: &mut Call) -> Outcome {
     let query = call.parse_query(&REPLACE)?;
-    crate::api::rest::codec::idempotency::reject_if_present(call)?;
+    crate::rest::codec::idempotency::reject_if_present(call)?;
     let (context, name) = (call.build_context(&query)?, member_name_from_path(call)?);
     let body = receive::read_json_body(call).await?;
     let mut scalars = QueryOrBodyParams::new(&query, &body)?;
@@ -209,7 +209,7 @@ pub(crate) async fn transfer_leadership(call: &mut Call) -> Outcome {
 /// Returns the context, and the member that should lead.
 pub(super) async fn read_leader_request(call: &mut Call) -> Result<(Context, Option<String>), Problem> {
     let query: Query = call.parse_query(&LEADER)?;
-    crate::api::rest::codec::idempotency::reject_if_present(call)?;
+    crate::rest::codec::idempotency::reject_if_present(call)?;
     let context = call.build_context(&query)?;
     let body = receive::read_json_body(call).await?;
     let mut scalars = QueryOrBodyParams::new(&query, &body)?;

@@ -1,25 +1,25 @@
 //! `/v1/namespaces`: namespaces, their usage and their limits.
 
 use super::groups::read_group_request;
-use crate::api::call::{ALWAYS, Call, Outcome, READ, WRITE, parse_read_options};
-use crate::api::errors::problem::Problem;
-use crate::api::errors::status::Code;
-use crate::api::json::Writer;
-use crate::api::rest::access::accounts::{
+use crate::call::{ALWAYS, Call, Outcome, READ, WRITE, parse_read_options};
+use crate::errors::problem::Problem;
+use crate::errors::status::Code;
+use crate::json::Writer;
+use crate::rest::access::accounts::{
     missing_field_error, parse_body_fields, read_write_request, respond_deleted, respond_with_json, respond_with_list,
     take_string_array, with_location_header, write_string_array, write_string_or_null,
 };
-use crate::api::rest::codec::fields::Fields;
-use crate::api::rest::codec::query::AllowedParams;
-use crate::model::group::{GROUP_0, GroupId};
-use crate::model::log::NamespaceLimits;
-use crate::model::namespace::DEFAULT_NAME;
-use crate::model::namespace::NamespaceColor;
-use crate::service::{Answer, KnownMember, LimitsAndHosts, NamespaceDetails};
-use crate::service::{Context, Service, mark_outcome_unknown};
+use crate::rest::codec::fields::Fields;
+use crate::rest::codec::query::AllowedParams;
 use hyper::StatusCode;
 use std::ops::RangeInclusive;
 use std::time::Duration;
+use tenure_model::group::{GROUP_0, GroupId};
+use tenure_model::log::NamespaceLimits;
+use tenure_model::namespace::DEFAULT_NAME;
+use tenure_model::namespace::NamespaceColor;
+use tenure_service::{Answer, KnownMember, LimitsAndHosts, NamespaceDetails};
+use tenure_service::{Context, Service, mark_outcome_unknown};
 
 const GET_PARAMS: AllowedParams = AllowedParams { allowed: &[READ, ALWAYS] };
 const MAX_PAUSE_DEFAULT: Duration = Duration::from_secs(30);
@@ -276,7 +276,7 @@ pub(crate) async fn move_to_group(call: &mut Call) -> Outcome {
 pub(crate) async fn delete(call: &mut Call) -> Outcome {
     let name = call.require_name("name", "namespace")?;
     let query = call.parse_query(&DELETE)?;
-    crate::api::rest::codec::idempotency::reject_if_present(call)?;
+    crate::rest::codec::idempotency::reject_if_present(call)?;
     let context = call.build_context(&query)?;
     if query.get_string("confirm")? != Some(&*name) {
         let info = call.service.namespace_table().get_details(&context, parse_read_options(&query)?, &name).await?.body;

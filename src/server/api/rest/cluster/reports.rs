@@ -3,18 +3,18 @@
 //! Invariant: a member that gives no report has a `problem` in its entry, and never fails the request.
 
 use super::maintenance::render_status;
-use crate::api::State;
-use crate::api::call::{ALWAYS, Call, NAMESPACE, Outcome};
-use crate::api::errors::problem::Problem;
-use crate::api::json::Writer;
-use crate::api::ops::metrics::write_member_metrics;
-use crate::api::rest::codec::query::AllowedParams;
-use crate::model::{Caller, Need};
-use crate::service::audit::{RECENT_LINES_MAX, read_line_time};
-use crate::service::observe::reports::{Document, MemberAnswer};
-use crate::service::observe::samples::{SAMPLE_INTERVAL_MS, SERIES, Sample};
+use crate::State;
+use crate::call::{ALWAYS, Call, NAMESPACE, Outcome};
+use crate::errors::problem::Problem;
+use crate::json::Writer;
+use crate::ops::metrics::write_member_metrics;
+use crate::rest::codec::query::AllowedParams;
 use bytes::Bytes;
 use hyper::StatusCode;
+use tenure_model::{Caller, Need};
+use tenure_service::audit::{RECENT_LINES_MAX, read_line_time};
+use tenure_service::observe::reports::{Document, MemberAnswer};
+use tenure_service::observe::samples::{SAMPLE_INTERVAL_MS, SERIES, Sample};
 
 const BASIC_PARAMS: AllowedParams = AllowedParams { allowed: &[ALWAYS] };
 const SAMPLES: AllowedParams = AllowedParams { allowed: &[&["after_ms"], ALWAYS] };
@@ -22,7 +22,7 @@ const AUDIT: AllowedParams = AllowedParams { allowed: &[&["limit"], NAMESPACE, A
 const AUDIT_LIMIT_DEFAULT: i64 = 200;
 
 /// Renders one of this member's documents, for a report to another member.
-pub(crate) fn render_document(state: &State, document: Document) -> Option<String> {
+pub fn render_document(state: &State, document: Document) -> Option<String> {
     let status = |caller| String::from_utf8(render_status(&state.service, caller, state.clock.wall_ms()).into_bytes());
     match document {
         Document::Status => status(None).ok(),

@@ -1,14 +1,14 @@
 //! `/v1/top`: this member's current activity.
 
-use crate::api::call::{ALWAYS, Call, Outcome};
-use crate::api::errors::problem::Problem;
-use crate::api::json::Writer;
-use crate::api::rest::codec::query::AllowedParams;
-use crate::model::{KeyRange, to_millis};
-use crate::service::audit::{FrequentItems, OperationStats};
-use crate::service::{PrefixSize, SlowWatch, Top};
+use crate::call::{ALWAYS, Call, Outcome};
+use crate::errors::problem::Problem;
+use crate::json::Writer;
+use crate::rest::codec::query::AllowedParams;
 use hyper::StatusCode;
 use std::time::Duration;
+use tenure_model::{KeyRange, to_millis};
+use tenure_service::audit::{FrequentItems, OperationStats};
+use tenure_service::{PrefixSize, SlowWatch, Top};
 
 const TOP: AllowedParams = AllowedParams { allowed: &[&["for", "sizes"], ALWAYS] };
 const WINDOW_DEFAULT: Duration = Duration::from_secs(2);

@@ -1,11 +1,11 @@
 //! Conditional requests. An ETag is a mod revision in quotes. A condition on a write becomes a compare in the write's
 //! transaction, so it is checked atomically with the write.
 
-use crate::api::call::Call;
-use crate::api::errors::problem::Problem;
-use crate::model::{Compare, CompareOp, CompareTarget, KeyRange, KeyValue, Revision};
+use crate::call::Call;
+use crate::errors::problem::Problem;
 use bytes::Bytes;
 use hyper::header::{HeaderName, HeaderValue, IF_MATCH, IF_NONE_MATCH};
+use tenure_model::{Compare, CompareOp, CompareTarget, KeyRange, KeyValue, Revision};
 
 /// The tags of `If-Match` or `If-None-Match` that could match an entry.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -3,11 +3,11 @@
 //! may request anyway.
 
 use super::keys::{from_base64url, to_base64url};
-use crate::api::errors::problem::Problem;
-use crate::api::errors::status::Code;
-use crate::model::Revision;
+use crate::errors::problem::Problem;
+use crate::errors::status::Code;
 use bytes::Bytes;
 use sha2::{Digest, Sha256};
+use tenure_model::Revision;
 
 const VERSION: u8 = 1;
 const FILTER_BYTES: usize = 8;
@@ -18,7 +18,7 @@ pub(crate) type FilterHash = [u8; FILTER_BYTES];
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Cursor {
-    pub(crate) revision: Revision,
+    pub revision: Revision,
     pub(crate) filter: FilterHash,
     pub(crate) resume: Bytes,
 }

@@ -1,11 +1,11 @@
 //! The response to a dry run of any write. A write that would be refused gets its normal error instead.
 
-use crate::api::call::{Call, Outcome};
-use crate::api::json::Writer;
-use crate::model::{HIDDEN_PREFIX, KeyRange, Need};
-use crate::service::{DryRunEffects, DryRunKey, KeyChange, Watched};
+use crate::call::{Call, Outcome};
+use crate::json::Writer;
 use hyper::StatusCode;
 use hyper::header::{CONTENT_TYPE, ETAG, HeaderValue};
+use tenure_model::{HIDDEN_PREFIX, KeyRange, Need};
+use tenure_service::{DryRunEffects, DryRunKey, KeyChange, Watched};
 
 const DRY_RUN_MEDIA_TYPE: &str = "application/vnd.tenure.dry-run+json";
 
@@ -30,7 +30,7 @@ pub(crate) async fn dry_run_response(call: &mut Call, tried: DryRunEffects, tag:
 }
 
 /// Writes the affected keys and the watches on them.
-pub(in crate::api::rest) async fn write_keys_and_watchers(call: &Call, json: &mut Writer, tried: &DryRunEffects) {
+pub(in crate::rest) async fn write_keys_and_watchers(call: &Call, json: &mut Writer, tried: &DryRunEffects) {
     json.write_field_name("keys");
     json.begin_array();
     // Deleting a range or a lease needs no read permission, so it must not reveal keys that the caller cannot read.

@@ -2,12 +2,12 @@
 //! is applied.
 
 use super::query::percent_decode;
-use crate::api::errors::problem::Problem;
-use crate::api::headers::list_header_values;
-use crate::model::claim::is_valid_name;
-use crate::model::limits::{FENCES_MAX, NAME_BYTES_MAX, REVISION_MAX};
-use crate::model::{ClaimKind, ClaimName, Fence, Revision};
+use crate::errors::problem::Problem;
+use crate::headers::list_header_values;
 use hyper::header::HeaderMap;
+use tenure_model::claim::is_valid_name;
+use tenure_model::limits::{FENCES_MAX, NAME_BYTES_MAX, REVISION_MAX};
+use tenure_model::{ClaimKind, ClaimName, Fence, Revision};
 
 pub(crate) const TENURE_FENCE: &str = "tenure-fence";
 
@@ -43,7 +43,7 @@ fn parse(text: &str) -> Result<Fence, Problem> {
 }
 
 /// Checks that a number can be a fencing token, which is the revision that created the claim.
-pub(in crate::api::rest) fn is_valid_fencing_token(token: Revision) -> bool {
+pub(in crate::rest) fn is_valid_fencing_token(token: Revision) -> bool {
     (1..=REVISION_MAX).contains(&token)
 }
 

@@ -9,13 +9,13 @@ use super::query::{
     Query, invalid_duration_error, parse_choice, parse_duration, parse_integer, round_to_millis, unknown_name_error,
 };
 use super::revision::{invalid_revision_or_time_error, parse_revision_or_time};
-use crate::api::errors::problem::Problem;
-use crate::api::json::{Items, Node, Value, parse};
-use crate::model::KeyPattern;
-use crate::service::Point;
+use crate::errors::problem::Problem;
+use crate::json::{Items, Node, Value, parse};
 use bytes::Bytes;
 use std::borrow::Cow;
 use std::time::Duration;
+use tenure_model::KeyPattern;
+use tenure_service::Point;
 
 /// No request has nearly this many fields in one object.
 const FIELDS_MAX: usize = 256;
@@ -208,7 +208,7 @@ impl<'a> Fields<'a> {
     /// etcd's API stores longer keys than REST does. They can still be read, deleted and imported.
     pub(crate) fn take_key_of_any_length(&mut self) -> Result<Option<Bytes>, Problem> {
         match self.take_bytes("key", "key_base64")? {
-            Some(key) if key.is_empty() => Err(crate::model::Rejection::EmptyKey.into()),
+            Some(key) if key.is_empty() => Err(tenure_model::Rejection::EmptyKey.into()),
             key => Ok(key),
         }
     }
@@ -245,7 +245,7 @@ impl<'a> Fields<'a> {
 
 #[derive(Debug)]
 pub(crate) struct RequestValue {
-    pub(crate) value: Bytes,
+    pub value: Bytes,
     /// The value was given as `value_json`.
     pub(crate) is_json: bool,
 }
@@ -376,7 +376,7 @@ fn merge_query_and_body_value<T: PartialEq>(
 mod tests {
     use super::super::query::AllowedParams;
     use super::*;
-    use crate::api::errors::problem::ProblemContext;
+    use crate::errors::problem::ProblemContext;
 
     fn parse_fields(text: &str) -> Fields<'_> {
         Fields::from_object(parse(text.as_bytes()).unwrap(), "then[0].put").unwrap()

@@ -2,15 +2,15 @@
 
 use super::fence::TENURE_FENCE;
 use super::query::Query;
-use crate::api::call::{Call, Outcome};
-use crate::api::errors::problem::Problem;
-use crate::api::json::Writer;
-use crate::model::limits::IDEMPOTENCY_KEY_BYTES_MAX;
-use crate::model::{Caller, Idempotency};
-use crate::service::Header;
+use crate::call::{Call, Outcome};
+use crate::errors::problem::Problem;
+use crate::json::Writer;
 use hyper::StatusCode;
 use hyper::header::{CONTENT_TYPE, HeaderMap, HeaderName, HeaderValue, IF_MATCH, IF_NONE_MATCH};
 use sha2::{Digest, Sha256};
+use tenure_model::limits::IDEMPOTENCY_KEY_BYTES_MAX;
+use tenure_model::{Caller, Idempotency};
+use tenure_service::Header;
 
 const IDEMPOTENCY_KEY: &str = "idempotency-key";
 pub(crate) const IDEMPOTENCY_REPLAYED: HeaderName = HeaderName::from_static("idempotency-replayed");

@@ -1,13 +1,13 @@
 //! Decodes keys from URL paths. A key can be any bytes, and is taken from the raw URI without normalization.
 
 use super::query::{Query, percent_decode};
-use crate::api::errors::problem::Problem;
-use crate::model::Rejection;
-use crate::model::limits::KEY_BYTES_MAX;
+use crate::errors::problem::Problem;
 use base64::Engine as _;
 use base64::alphabet::{STANDARD, URL_SAFE};
 use base64::engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig};
 use bytes::Bytes;
+use tenure_model::Rejection;
+use tenure_model::limits::KEY_BYTES_MAX;
 
 const OPTIONAL_PADDING: GeneralPurposeConfig =
     GeneralPurposeConfig::new().with_decode_padding_mode(DecodePaddingMode::Indifferent);
@@ -77,7 +77,7 @@ pub(crate) fn from_base64url(text: &str) -> Option<Vec<u8>> {
 mod tests {
     use super::super::query::AllowedParams;
     use super::*;
-    use crate::api::errors::status::Code;
+    use crate::errors::status::Code;
     use proptest::prelude::*;
 
     const NAMES: AllowedParams = AllowedParams { allowed: &[KEY_ENCODING] };

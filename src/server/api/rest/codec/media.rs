@@ -1,13 +1,13 @@
 //! Validates a value's content type: RFC 9110's `type/subtype`, with parameters. The type is served back as
 //! `Content-Type`, so an invalid one would break readers.
 
-use crate::model::limits::CONTENT_TYPE_BYTES_MAX;
+use tenure_model::limits::CONTENT_TYPE_BYTES_MAX;
 
 /// Describes a valid content type, for error messages.
-pub(in crate::api::rest) const EXPECTED_MEDIA_TYPE: &str =
+pub(in crate::rest) const EXPECTED_MEDIA_TYPE: &str =
     "a media type such as `text/plain; charset=utf-8`, at most 256 bytes";
 
-pub(in crate::api::rest) fn is_media_type(text: &str) -> bool {
+pub(in crate::rest) fn is_media_type(text: &str) -> bool {
     text.len() <= CONTENT_TYPE_BYTES_MAX && validate_media_type(text.as_bytes()).is_some()
 }
 

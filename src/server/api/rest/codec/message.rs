@@ -1,13 +1,13 @@
 //! `Tenure-Message`: why a write is made. It is stored with the write's revision, and appears in the audit log.
 
 use super::query::percent_decode;
-use crate::api::call::Call;
-use crate::api::errors::problem::Problem;
-use crate::api::json::Writer;
-use crate::api::operation::Effect;
-use crate::model::Revision;
-use crate::model::limits::MESSAGE_BYTES_MAX;
-use crate::service::Service;
+use crate::call::Call;
+use crate::errors::problem::Problem;
+use crate::json::Writer;
+use crate::operation::Effect;
+use tenure_model::Revision;
+use tenure_model::limits::MESSAGE_BYTES_MAX;
+use tenure_service::Service;
 
 pub(crate) const TENURE_MESSAGE: &str = "tenure-message";
 
@@ -44,7 +44,7 @@ pub(crate) async fn attach_from_header(call: &mut Call) -> Result<(), Problem> {
     Ok(())
 }
 
-pub(in crate::api::rest) fn write_message(json: &mut Writer, service: &Service, revision: Revision) {
+pub(in crate::rest) fn write_message(json: &mut Writer, service: &Service, revision: Revision) {
     if let Some(message) = service.past().find_message(revision) {
         json.write_string("message", &message);
     }

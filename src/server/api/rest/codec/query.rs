@@ -1,17 +1,17 @@
 //! Strict parsing of query strings. Every operation declares its parameters. An unknown one is refused with a
 //! suggestion, a repeated one is refused, and the error for an invalid value names its parameter.
 
-use crate::api::errors::problem::Problem;
-use crate::model::Revision;
-use crate::model::key::spelling::find_closest_name;
-use crate::model::limits::REVISION_MAX;
+use crate::errors::problem::Problem;
 use std::str::FromStr;
 use std::time::Duration;
+use tenure_model::Revision;
+use tenure_model::key::spelling::find_closest_name;
+use tenure_model::limits::REVISION_MAX;
 
 /// The parameter names that one operation accepts.
 #[derive(Debug)]
 pub(crate) struct AllowedParams {
-    pub(crate) allowed: &'static [&'static [&'static str]],
+    pub allowed: &'static [&'static [&'static str]],
 }
 
 /// Extracts `ns` from a raw query, before the operation's other parameters are known.
@@ -40,12 +40,12 @@ pub(crate) struct Query {
 
 impl Query {
     #[cfg(test)]
-    pub(crate) fn parse(raw: Option<&str>, names: &AllowedParams) -> Result<Self, Problem> {
+    pub fn parse(raw: Option<&str>, names: &AllowedParams) -> Result<Self, Problem> {
         Self::parse_with_extra_names(raw, names, &[], &[])
     }
 
     /// Parses one parameter, and ignores all others.
-    pub(in crate::api::rest) fn parse_single_param(raw: Option<&str>, name: &str) -> Result<Self, Problem> {
+    pub(in crate::rest) fn parse_single_param(raw: Option<&str>, name: &str) -> Result<Self, Problem> {
         let is_wanted =
             |part: &&str| part.split('=').next().and_then(form_decode).is_some_and(|found| found == name.as_bytes());
         Self::parse_with_extra_names(
@@ -253,7 +253,7 @@ pub(crate) fn parse_duration(text: &str) -> Option<Duration> {
     if text.trim().parse().is_ok_and(|seconds: f64| seconds >= UNIX_TIME_MIN) {
         return None;
     }
-    round_to_millis(crate::env::parse_duration(text).ok()?.as_secs_f64() * 1000.0)
+    round_to_millis(tenure_env::parse_duration(text).ok()?.as_secs_f64() * 1000.0)
 }
 
 /// Decodes percent escapes, and `+` as a space, as forms and `URLSearchParams` write it. Returns `None` for a malformed
@@ -279,7 +279,7 @@ pub(crate) fn percent_decode(text: &str) -> Option<Vec<u8>> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::api::errors::problem::ProblemContext;
+    use crate::errors::problem::ProblemContext;
     use proptest::prelude::*;
     use proptest::test_runner::RngSeed;
 

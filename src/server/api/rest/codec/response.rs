@@ -1,10 +1,10 @@
 //! Writes JSON responses, with fields in the order of the API contract.
 
-use crate::api::json::Writer;
-use crate::env::format_timestamp;
-use crate::model::auth::qualified_names::Author;
-use crate::model::namespace::DEFAULT_NAME;
-use crate::model::{DeleteReason, KeyValue, LeaseId, Revision, Stamp};
+use crate::json::Writer;
+use tenure_env::format_timestamp;
+use tenure_model::auth::qualified_names::Author;
+use tenure_model::namespace::DEFAULT_NAME;
+use tenure_model::{DeleteReason, KeyValue, LeaseId, Revision, Stamp};
 
 /// How much of a value is written.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -106,11 +106,11 @@ pub(crate) fn delete_reason_name(reason: DeleteReason) -> &'static str {
 
 #[derive(Debug)]
 pub(crate) struct PutResult<'a> {
-    pub(crate) key: &'a [u8],
-    pub(crate) revision: Revision,
-    pub(crate) version: i64,
+    pub key: &'a [u8],
+    pub revision: Revision,
+    pub version: i64,
     pub(crate) created: bool,
-    pub(crate) lease: LeaseId,
+    pub lease: LeaseId,
     pub(crate) expires_at: Option<&'a str>,
     pub(crate) previous: Option<&'a KeyValue>,
 }
@@ -147,10 +147,10 @@ pub(crate) fn write_delete_result(json: &mut Writer, deleted: u64, revision: Rev
 
 #[derive(Debug)]
 pub(crate) struct CounterResult<'a> {
-    pub(crate) key: &'a [u8],
-    pub(crate) value: i64,
+    pub key: &'a [u8],
+    pub value: i64,
     pub(crate) previous: i64,
-    pub(crate) revision: Revision,
+    pub revision: Revision,
     pub(crate) clamped: bool,
 }
 

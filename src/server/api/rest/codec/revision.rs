@@ -1,14 +1,14 @@
 //! Parses the ways in which a request names a revision: by number, or by a time at which it was the newest.
 
 use super::query::{Query, parse_duration};
-use crate::api::call::Call;
-use crate::api::errors::problem::Problem;
-use crate::api::errors::status::Code;
-use crate::api::json::Writer;
-use crate::env::{format_timestamp, parse_timestamp};
-use crate::model::Revision;
-use crate::model::limits::REVISION_MAX;
-use crate::service::{BeforeHistory, Context, Point, ReadOptions, ResolvedPoint};
+use crate::call::Call;
+use crate::errors::problem::Problem;
+use crate::errors::status::Code;
+use crate::json::Writer;
+use tenure_env::{format_timestamp, parse_timestamp};
+use tenure_model::Revision;
+use tenure_model::limits::REVISION_MAX;
+use tenure_service::{BeforeHistory, Context, Point, ReadOptions, ResolvedPoint};
 
 /// Parses a revision (`812`), a time (`2026-12-17T09:00Z`) or an age (`2h`, meaning two hours ago).
 pub(crate) fn parse_revision_or_time(text: &str) -> Option<Point> {

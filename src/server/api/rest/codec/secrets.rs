@@ -6,25 +6,25 @@
 //! This module must not know how secret patterns are stored.
 
 use super::response::ValueDisplay;
-use crate::api::call::Call;
-use crate::api::errors::problem::Problem;
-use crate::model::{KeyRange, KeyValue, Revision};
-use crate::service::audit::Trail;
-use crate::service::{Secrets, Service};
+use crate::call::Call;
+use crate::errors::problem::Problem;
 use std::sync::Arc;
+use tenure_model::{KeyRange, KeyValue, Revision};
+use tenure_service::audit::Trail;
+use tenure_service::{Secrets, Service};
 
-pub(in crate::api::rest) const TENURE_SECRETS: &str = "tenure-secrets";
+pub(in crate::rest) const TENURE_SECRETS: &str = "tenure-secrets";
 
 /// How one request treats secret values.
 #[derive(Debug, Clone)]
-pub(in crate::api::rest) struct SecretPolicy {
+pub(in crate::rest) struct SecretPolicy {
     display: ValueDisplay,
     /// `None` without an audit log.
     trail: Option<Arc<Trail>>,
 }
 
 impl SecretPolicy {
-    pub(in crate::api::rest) fn from_request(call: &Call) -> Result<Self, Problem> {
+    pub(in crate::rest) fn from_request(call: &Call) -> Result<Self, Problem> {
         let display = match call.header_text(TENURE_SECRETS)? {
             None => ValueDisplay::Shown,
             Some("mask") => ValueDisplay::Masked,
@@ -35,47 +35,47 @@ impl SecretPolicy {
     }
 
     /// For an export, whose marks must reach the import even if nobody has asked for them.
-    pub(in crate::api::rest) fn with_marks(self) -> Self {
+    pub(in crate::rest) fn with_marks(self) -> Self {
         if self.is_requested() { self } else { Self { display: ValueDisplay::Marked, ..self } }
     }
 
-    pub(in crate::api::rest) fn with_masks(self) -> Self {
+    pub(in crate::rest) fn with_masks(self) -> Self {
         Self { display: ValueDisplay::Masked, ..self }
     }
 
     /// Keeps the service from auditing what it reads, because every value of the response goes through a `SecretFilter`.
-    pub(in crate::api::rest) fn take_over_audit(&self) {
+    pub(in crate::rest) fn take_over_audit(&self) {
         self.trail.iter().for_each(|trail| trail.leave_secrets_to_api());
     }
 
-    pub(in crate::api::rest) fn is_requested(&self) -> bool {
+    pub(in crate::rest) fn is_requested(&self) -> bool {
         self.display != ValueDisplay::Shown
     }
 
-    pub(in crate::api::rest) fn masks(&self) -> bool {
+    pub(in crate::rest) fn masks(&self) -> bool {
         self.display == ValueDisplay::Masked
     }
 
     /// Call it after the read, so that the rules are at least as new as the values.
-    pub(in crate::api::rest) fn build_filter(&self, service: &Service) -> SecretFilter<'_> {
+    pub(in crate::rest) fn build_filter(&self, service: &Service) -> SecretFilter<'_> {
         let is_needed = self.is_requested() || self.trail.is_some();
         SecretFilter { policy: self, secrets: is_needed.then(|| service.rules().find_secrets()) }
     }
 }
 
 #[derive(Debug)]
-pub(in crate::api::rest) struct SecretFilter<'a> {
+pub(in crate::rest) struct SecretFilter<'a> {
     policy: &'a SecretPolicy,
     secrets: Option<Secrets>,
 }
 
 impl SecretFilter<'_> {
-    pub(in crate::api::rest) fn add_planned_rule(&mut self, key: &[u8], value: &[u8]) {
+    pub(in crate::rest) fn add_planned_rule(&mut self, key: &[u8], value: &[u8]) {
         self.secrets.iter_mut().for_each(|secrets| secrets.plan_rule(key, Some(value)));
     }
 
     /// Like `choose_display`, for a stored entry. The service may have masked it already.
-    pub(in crate::api::rest) fn choose_entry_display(&mut self, kv: &KeyValue, keys_only: bool) -> ValueDisplay {
+    pub(in crate::rest) fn choose_entry_display(&mut self, kv: &KeyValue, keys_only: bool) -> ValueDisplay {
         if kv.is_masked() {
             ValueDisplay::Masked
         } else {
@@ -85,7 +85,7 @@ impl SecretFilter<'_> {
 
     /// Returns how to write the value that a key got at a revision, and audits it if a secret is about to be shown. Two
     /// values of one key go by the older one, because a diff shows both. `None` is for a value that is not stored yet.
-    pub(in crate::api::rest) fn choose_display(
+    pub(in crate::rest) fn choose_display(
         &mut self,
         key: &[u8],
         written_at: Option<Revision>,

@@ -9,24 +9,19 @@
 //! ended says when that was (`find_silence_start`).
 
 use super::lease_id_from_path;
-use crate::api::body::Body;
-use crate::api::call::{ALWAYS, Call, NAMESPACE, Outcome};
-use crate::api::errors::problem::Problem;
-use crate::api::json::Writer;
-use crate::api::receive;
-use crate::api::relay::disconnect::{
+use crate::body::Body;
+use crate::call::{ALWAYS, Call, NAMESPACE, Outcome};
+use crate::errors::problem::Problem;
+use crate::json::Writer;
+use crate::receive;
+use crate::relay::disconnect::{
     RENEWAL_IN_FLIGHT, TENURE_CLIENT_CLOSED, TENURE_ON_DISCONNECT, UNLESS_RENEWED, WATCHING_ACK_TIMEOUT,
     wait_for_ending,
 };
-use crate::api::relay::{HoldTtl, Progress, Relayed, ResumePoint};
-use crate::api::rest::codec::fields::QueryOrBodyParams;
-use crate::api::rest::codec::query::AllowedParams;
-use crate::api::rest::codec::streaming::{NDJSON, reply_with_stream};
-use crate::env::{Clock, TaskSet};
-use crate::model::limits::HOLD_TIMEOUT_S;
-use crate::model::{Failure, LeaseId, Rejection};
-use crate::net::{AckTimeout, ClientProbe, StreamEnd};
-use crate::service::{Context, ReadOptions, Service};
+use crate::relay::{HoldTtl, Progress, Relayed, ResumePoint};
+use crate::rest::codec::fields::QueryOrBodyParams;
+use crate::rest::codec::query::AllowedParams;
+use crate::rest::codec::streaming::{NDJSON, reply_with_stream};
 use bytes::Bytes;
 use futures_util::FutureExt;
 use futures_util::stream::unfold;
@@ -37,6 +32,11 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 use tenure_dial::internal::service_names::LOST_CONTACT_TAG;
+use tenure_env::{Clock, TaskSet};
+use tenure_model::limits::HOLD_TIMEOUT_S;
+use tenure_model::{Failure, LeaseId, Rejection};
+use tenure_net::{AckTimeout, ClientProbe, StreamEnd};
+use tenure_service::{Context, ReadOptions, Service};
 
 const HOLD: AllowedParams =
     AllowedParams { allowed: &[&["revoke_on_disconnect", "unless_renewed", "every", "renew"], NAMESPACE, ALWAYS] };

@@ -1,23 +1,23 @@
 //! Leases, which serve as sessions: `/v1/leases`. `hold` has its own module.
 
-pub(in crate::api) mod hold;
+pub(crate) mod hold;
 
 use super::codec::fields::{Fields, QueryOrBodyParams};
 use super::codec::query::AllowedParams;
 use super::codec::{idempotency, response};
 use super::list::add_next_page_link;
 use super::ttl::{parse_lease_id, validate_and_round_ttl};
-use crate::api::call::{ALWAYS, Call, NAMESPACE, NAMESPACED_PARAMS, Outcome, READ, WRITE, parse_read_options};
-use crate::api::errors::problem::Problem;
-use crate::api::errors::status::Code;
-use crate::api::json::{Value, Writer};
-use crate::api::receive;
-use crate::model::limits::{LEASE_METADATA_BYTES_MAX, LEASE_NAME_BYTES_MAX, LIST_PAGE_DEFAULT, LIST_PAGE_MAX};
-use crate::model::{LeaseId, LeaseLabel};
-use crate::service::{LeaseGrant, LeaseList, LeaseState};
+use crate::call::{ALWAYS, Call, NAMESPACE, NAMESPACED_PARAMS, Outcome, READ, WRITE, parse_read_options};
+use crate::errors::problem::Problem;
+use crate::errors::status::Code;
+use crate::json::{Value, Writer};
+use crate::receive;
 use bytes::Bytes;
 use hyper::StatusCode;
 use hyper::header::{HeaderValue, LOCATION};
+use tenure_model::limits::{LEASE_METADATA_BYTES_MAX, LEASE_NAME_BYTES_MAX, LIST_PAGE_DEFAULT, LIST_PAGE_MAX};
+use tenure_model::{LeaseId, LeaseLabel};
+use tenure_service::{LeaseGrant, LeaseList, LeaseState};
 
 const GRANT: AllowedParams = AllowedParams { allowed: &[&["ttl", "name", "id"], WRITE, NAMESPACE, ALWAYS] };
 const LIST: AllowedParams = AllowedParams { allowed: &[&["prefix", "limit", "cursor"], READ, NAMESPACE, ALWAYS] };

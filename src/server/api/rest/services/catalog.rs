@@ -4,21 +4,21 @@
 //! not know how instances register.
 
 use super::instance::Instance;
-use crate::api::call::{ALWAYS, Call, NAMESPACE, Outcome, READ, parse_read_options};
-use crate::api::errors::problem::Problem;
-use crate::api::json::Writer;
-use crate::api::rest::codec::query::{AllowedParams, Query};
-use crate::api::rest::codec::response::{ValueDisplay, write_time_and_author};
-use crate::api::rest::codec::secrets::{SecretFilter, SecretPolicy};
-use crate::model::limits::{LIST_PAGE_MAX, WAIT_MAX_MS};
-use crate::model::{Failure, KeyRange, KeyValue, ListOp, Rejection, Revision, Why};
-use crate::service::{
-    Absence, AbsenceReason, Absences, Context, Kinds, OnCompacted, OnSecret, WatchRequest, WatchStart, WatchStep,
-};
+use crate::call::{ALWAYS, Call, NAMESPACE, Outcome, READ, parse_read_options};
+use crate::errors::problem::Problem;
+use crate::json::Writer;
+use crate::rest::codec::query::{AllowedParams, Query};
+use crate::rest::codec::response::{ValueDisplay, write_time_and_author};
+use crate::rest::codec::secrets::{SecretFilter, SecretPolicy};
 use hyper::StatusCode;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tenure_dial::internal::service_names::{FAILING_PREFIX, InstanceName, MAINTENANCE_PREFIX, SERVICES_PREFIX};
+use tenure_model::limits::{LIST_PAGE_MAX, WAIT_MAX_MS};
+use tenure_model::{Failure, KeyRange, KeyValue, ListOp, Rejection, Revision, Why};
+use tenure_service::{
+    Absence, AbsenceReason, Absences, Context, Kinds, OnCompacted, OnSecret, WatchRequest, WatchStart, WatchStep,
+};
 
 const LIST: AllowedParams =
     AllowedParams { allowed: &[&["tag", "absent", "format", "after", "wait", "revision"], READ, NAMESPACE, ALWAYS] };

@@ -3,7 +3,7 @@
 //! Invariant: an entry is an instance here exactly if `tenure discover` lists it, unless its address alone is larger than
 //! an instance may be. This module must not know requests.
 
-use crate::api::json::{Members, Node, Value, Writer, parse};
+use crate::json::{Members, Node, Value, Writer, parse};
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 use tenure_dial::internal::service_names::{Address, INSTANCE_BYTES_MAX, InstanceName, RESOLVER_FIELD, is_plain_word};

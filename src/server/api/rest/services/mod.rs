@@ -1,5 +1,5 @@
 //! Services: `/v1/services`. They are a view of the keys below `services/`, with the rights of those keys.
 
-pub(in crate::api) mod catalog;
+pub(crate) mod catalog;
 mod instance;
-pub(in crate::api) mod registration;
+pub(crate) mod registration;

@@ -5,30 +5,30 @@
 //! This module must not know how services are listed.
 
 use super::instance::Instance;
-use crate::api::call::{ALWAYS, Call, NAMESPACE, Outcome, WRITE};
-use crate::api::errors::problem::Problem;
-use crate::api::errors::status::Code;
-use crate::api::json::{Value, Writer};
-use crate::api::receive;
-use crate::api::rest::codec::conditions::{Conditions, strong_etag};
-use crate::api::rest::codec::fields::{Fields, strip_byte_order_mark};
-use crate::api::rest::codec::query::{AllowedParams, Query};
-use crate::api::rest::codec::secrets::SecretPolicy;
-use crate::api::rest::codec::{idempotency, keys, response};
-use crate::api::rest::kv::unexpected_reply_error;
-use crate::api::rest::ttl::validate_and_round_ttl;
-use crate::model::limits::MESSAGE_BYTES_MAX;
-use crate::model::log::{Op, OpReply, Reply, Txn, TxnReply};
-use crate::model::{
-    Compare, CompareOp, CompareTarget, Failure, KeyRange, KeyValue, LeaseChoice, PutOp, RangeOp, Revision,
-};
-use crate::service::{Answer, Context, Header, Priority, ReadOptions, Sender};
+use crate::call::{ALWAYS, Call, NAMESPACE, Outcome, WRITE};
+use crate::errors::problem::Problem;
+use crate::errors::status::Code;
+use crate::json::{Value, Writer};
+use crate::receive;
+use crate::rest::codec::conditions::{Conditions, strong_etag};
+use crate::rest::codec::fields::{Fields, strip_byte_order_mark};
+use crate::rest::codec::query::{AllowedParams, Query};
+use crate::rest::codec::secrets::SecretPolicy;
+use crate::rest::codec::{idempotency, keys, response};
+use crate::rest::kv::unexpected_reply_error;
+use crate::rest::ttl::validate_and_round_ttl;
 use bytes::Bytes;
 use hyper::StatusCode;
 use hyper::header::ETAG;
 use tenure_dial::internal::service_names::{
     Address, INSTANCE_BYTES_MAX, InstanceName, RESOLVER_FIELD, check_instance_size, is_plain_word,
 };
+use tenure_model::limits::MESSAGE_BYTES_MAX;
+use tenure_model::log::{Op, OpReply, Reply, Txn, TxnReply};
+use tenure_model::{
+    Compare, CompareOp, CompareTarget, Failure, KeyRange, KeyValue, LeaseChoice, PutOp, RangeOp, Revision,
+};
+use tenure_service::{Answer, Context, Header, Priority, ReadOptions, Sender};
 
 const REGISTER: AllowedParams = AllowedParams { allowed: &[&["ttl"], WRITE, NAMESPACE, ALWAYS] };
 const CHANGE: AllowedParams = AllowedParams { allowed: &[WRITE, NAMESPACE, ALWAYS] };

@@ -8,19 +8,19 @@ use super::codec::query::{AllowedParams, parse_integer, unknown_name_error};
 use super::codec::response::{self, ValueDisplay};
 use super::kv::unexpected_reply_error;
 use super::ttl::{LeaseIdGenerator, format_lease_expiry, lease_choice_from_fields, parse_lease_id};
-use crate::api::call::{ALWAYS, Call, NAMESPACE, Outcome, WRITE};
-use crate::api::errors::problem::Problem;
-use crate::api::errors::status::Code;
-use crate::api::json::{Items, Members, Node, Value, Writer};
-use crate::api::receive;
-use crate::model::limits::{LIST_PAGE_BYTES_MAX, LIST_PAGE_DEFAULT, LIST_PAGE_MAX};
-use crate::model::log::{Op, OpReply, Reply, Txn, TxnReply};
-use crate::model::{
+use crate::call::{ALWAYS, Call, NAMESPACE, Outcome, WRITE};
+use crate::errors::problem::Problem;
+use crate::errors::status::Code;
+use crate::json::{Items, Members, Node, Value, Writer};
+use crate::receive;
+use bytes::Bytes;
+use hyper::StatusCode;
+use tenure_model::limits::{LIST_PAGE_BYTES_MAX, LIST_PAGE_DEFAULT, LIST_PAGE_MAX};
+use tenure_model::log::{Op, OpReply, Reply, Txn, TxnReply};
+use tenure_model::{
     ClaimKind, ClaimName, Compare, CompareOp, CompareTarget, Fence, KeyRange, KeyValue, LeaseChoice, LeaseId, PutOp,
     RangeOp, RangeSort, Revision, SortOrder,
 };
-use bytes::Bytes;
-use hyper::StatusCode;
 
 const PARAMS: AllowedParams = AllowedParams { allowed: &[&["strict"], WRITE, NAMESPACE, ALWAYS] };
 const OPERATIONS: [&str; 5] = ["put", "delete", "get", "list", "add"];

@@ -1,8 +1,8 @@
 //! Tests of JSON transactions: the documented example, each form of compare, and invalid input.
 
 use super::*;
-use crate::api::errors::problem::ProblemContext;
-use crate::model::RangeReply;
+use crate::errors::problem::ProblemContext;
+use tenure_model::RangeReply;
 
 const NO_LEASE_TIMES: LeaseTimeLookup<'static> = LeaseTimeLookup { ttl_ms: &|_| None, expires_at: &|_| None };
 

@@ -3,11 +3,11 @@
 //! Invariant: every line but the last of a revision, or of the initial state, is marked `partial`. A line has an event
 //! id only if the stream can be resumed after it.
 
-use crate::api::errors::problem::Problem;
-use crate::api::json::Writer;
-use crate::api::rest::codec::response::{self, ValueDisplay};
-use crate::model::{Event, EventKind, KeyValue, Revision};
-use crate::service::Change;
+use crate::errors::problem::Problem;
+use crate::json::Writer;
+use crate::rest::codec::response::{self, ValueDisplay};
+use tenure_model::{Event, EventKind, KeyValue, Revision};
+use tenure_service::Change;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Format {
@@ -183,7 +183,7 @@ fn write_put_fields(json: &mut Writer, kv: &KeyValue, shape: EventOptions) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::{DeleteReason, Failure, Rejection, RevisionEvents, Stamp};
+    use tenure_model::{DeleteReason, Failure, Rejection, RevisionEvents, Stamp};
 
     const ALL: EventOptions = EventOptions { values: true, prev: true };
 

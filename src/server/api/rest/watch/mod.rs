@@ -11,17 +11,17 @@ use super::codec::keys;
 use super::codec::query::{AllowedParams, Query, parse_choice};
 use super::codec::streaming::{NDJSON, SSE};
 use super::list::parse_start_and_end;
-use crate::api::call::{ALWAYS, Call, NAMESPACE, Outcome};
-use crate::api::errors::problem::Problem;
-use crate::model::limits::{
-    BOOKMARK_DEFAULT_MS, BOOKMARK_MAX_MS, BOOKMARK_MIN_MS, REVISION_MAX, TIMEOUT_DEFAULT_MS, WAIT_MAX_MS,
-    WATCH_POLL_EVENTS_DEFAULT, WATCH_POLL_EVENTS_MAX, WATCH_TARGETS_MAX,
-};
-use crate::model::{KeyRange, Revision};
-use crate::service::{Context, Kinds, OnCompacted, Point, ReadOptions, WatchRequest, WatchStart};
+use crate::call::{ALWAYS, Call, NAMESPACE, Outcome};
+use crate::errors::problem::Problem;
 use bytes::Bytes;
 use encode::{EventOptions, Format};
 use std::time::Duration;
+use tenure_model::limits::{
+    BOOKMARK_DEFAULT_MS, BOOKMARK_MAX_MS, BOOKMARK_MIN_MS, REVISION_MAX, TIMEOUT_DEFAULT_MS, WAIT_MAX_MS,
+    WATCH_POLL_EVENTS_DEFAULT, WATCH_POLL_EVENTS_MAX, WATCH_TARGETS_MAX,
+};
+use tenure_model::{KeyRange, Revision};
+use tenure_service::{Context, Kinds, OnCompacted, Point, ReadOptions, WatchRequest, WatchStart};
 
 const LAST_EVENT_ID: &str = "last-event-id";
 const TENURE_STORE: &str = "tenure-store";
@@ -201,7 +201,7 @@ fn choose_stream_format(call: &Call, query: &Query) -> Result<Format, Problem> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::api::errors::status::Code;
+    use crate::errors::status::Code;
 
     fn parse_query(raw: &str) -> Query {
         Query::parse_with_extra_names(Some(raw), &GET, &[], REPEATABLE).unwrap()

@@ -4,14 +4,14 @@
 use super::super::codec::revision::compacted_error;
 use super::super::kv::TENURE_WAIT_MS;
 use super::encode::{EventOptions, write_change_items, write_initial_item};
-use crate::api::call::{Call, Outcome};
-use crate::api::errors::problem::Problem;
-use crate::api::json::Writer;
-use crate::model::limits::{SMALL_MESSAGE_BYTES_MAX, WAIT_MAX_MS, WATCH_POLL_BYTES_MAX};
-use crate::model::{Failure, Rejection, Revision, Why};
-use crate::service::{Change, Context, OnSecret, WatchRequest, WatchStart, WatchStep, WatchStream};
+use crate::call::{Call, Outcome};
+use crate::errors::problem::Problem;
+use crate::json::Writer;
 use hyper::StatusCode;
 use std::time::Duration;
+use tenure_model::limits::{SMALL_MESSAGE_BYTES_MAX, WAIT_MAX_MS, WATCH_POLL_BYTES_MAX};
+use tenure_model::{Failure, Rejection, Revision, Why};
+use tenure_service::{Change, Context, OnSecret, WatchRequest, WatchStart, WatchStep, WatchStream};
 
 #[derive(Debug, Clone, Copy)]
 pub(super) struct PollLimits {

@@ -6,18 +6,14 @@
 
 use super::encode::{EventOptions, EventWriter, Format};
 use super::read_last_event_id;
-use crate::api::access::browser::is_from_browser;
-use crate::api::access::credentials::client_ip;
-use crate::api::body::Body;
-use crate::api::call::{Call, Outcome, Reply};
-use crate::api::errors::problem::Problem;
-use crate::api::long_request::register_watch_client;
-use crate::api::relay::ResumePoint;
-use crate::api::rest::codec::streaming::{NDJSON, SSE, SSE_RETRY, reply_with_stream};
-use crate::env::Clock;
-use crate::model::limits::SMALL_MESSAGE_BYTES_MAX;
-use crate::model::{Failure, Rejection, Why};
-use crate::service::{Context, OnCompacted, OnSecret, WatchRequest, WatchStart, WatchStep, WatchStream, attach_guard};
+use crate::access::browser::is_from_browser;
+use crate::access::credentials::client_ip;
+use crate::body::Body;
+use crate::call::{Call, Outcome, Reply};
+use crate::errors::problem::Problem;
+use crate::long_request::register_watch_client;
+use crate::relay::ResumePoint;
+use crate::rest::codec::streaming::{NDJSON, SSE, SSE_RETRY, reply_with_stream};
 use bytes::Bytes;
 use futures_util::future::{BoxFuture, OptionFuture};
 use futures_util::{FutureExt as _, Stream, stream};
@@ -27,6 +23,10 @@ use std::io;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
+use tenure_env::Clock;
+use tenure_model::limits::SMALL_MESSAGE_BYTES_MAX;
+use tenure_model::{Failure, Rejection, Why};
+use tenure_service::{Context, OnCompacted, OnSecret, WatchRequest, WatchStart, WatchStep, WatchStream, attach_guard};
 use tokio::time::Sleep;
 
 #[derive(Debug, Clone, Copy)]

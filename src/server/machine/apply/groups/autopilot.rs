@@ -3,10 +3,10 @@
 //! Invariant: a step that changes a group is recorded in the same entry. It must not know why a step was chosen.
 
 use super::table::{add_group, remove_group, set_members};
-use crate::machine::levels;
-use crate::model::Rejection;
-use crate::model::group::GroupTable;
-use crate::model::group::autopilot::{AutopilotCommand, AutopilotMode, AutopilotTable, GroupChange, RECENT_STEPS_MAX};
+use crate::levels;
+use tenure_model::Rejection;
+use tenure_model::group::GroupTable;
+use tenure_model::group::autopilot::{AutopilotCommand, AutopilotMode, AutopilotTable, GroupChange, RECENT_STEPS_MAX};
 
 pub(super) fn apply_autopilot_command(
     table: &mut GroupTable,
@@ -85,10 +85,10 @@ fn change_group(table: &mut GroupTable, autopilot: &mut AutopilotTable, change: 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::codec;
-    use crate::model::group::autopilot::{AutopilotPatch, Departure};
     use AutopilotCommand::TurnOnUnlessChosen;
     use AutopilotMode::{Off, On, Paused};
+    use tenure_model::codec;
+    use tenure_model::group::autopilot::{AutopilotPatch, Departure};
 
     fn configure(mode: Option<AutopilotMode>) -> AutopilotCommand {
         AutopilotCommand::Configure(AutopilotPatch { mode, groups: Some(2), ..AutopilotPatch::default() })

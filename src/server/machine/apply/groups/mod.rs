@@ -8,20 +8,20 @@
 mod autopilot;
 mod table;
 
-use crate::machine::error::MachineError;
-use crate::machine::levels;
-use crate::machine::state::root::Root;
-use crate::machine::writer::Machine;
-use crate::model::Rejection;
-use crate::model::group::{GROUP_0, GroupCommand, GroupUpdate};
-use crate::model::limits::LOST_REVISIONS;
-use crate::model::log::Reply;
-use crate::model::namespace::{check_hosts, check_name};
+use crate::error::MachineError;
+use crate::levels;
+use crate::state::root::Root;
+use crate::writer::Machine;
 use autopilot::apply_autopilot_command;
 use table::{
     add_group, begin_move, enrol, finish_move, record_membership, reinstate, remove_group, require_formed,
     require_group, require_move, set_members,
 };
+use tenure_model::Rejection;
+use tenure_model::group::{GROUP_0, GroupCommand, GroupUpdate};
+use tenure_model::limits::LOST_REVISIONS;
+use tenure_model::log::Reply;
+use tenure_model::namespace::{check_hosts, check_name};
 
 impl Machine {
     pub(super) fn apply_group_command(&mut self, command: GroupCommand) -> Result<Reply, MachineError> {

@@ -1,14 +1,14 @@
 //! The changes to the table of groups that operators' commands and autopilot's steps are made of. This module must not
 //! know who asked for a change.
 
-use crate::model::group::moves::{Move, MoveId, MoveStage};
-use crate::model::group::{
+use std::collections::BTreeSet;
+use tenure_model::group::moves::{Move, MoveId, MoveStage};
+use tenure_model::group::{
     GROUP_0, GROUPS_MAX, GROUPS_PER_MEMBER_MAX, Group, GroupId, GroupMembership, GroupTable, Placement, ReplicaId,
     Stage,
 };
-use crate::model::log::NamespaceLimits;
-use crate::model::{NamespaceId, Rejection};
-use std::collections::BTreeSet;
+use tenure_model::log::NamespaceLimits;
+use tenure_model::{NamespaceId, Rejection};
 
 pub(super) fn require_group(table: &mut GroupTable, id: GroupId) -> Result<&mut Group, Rejection> {
     table.groups.get_mut(&id).ok_or_else(|| Rejection::group_not_found(id))

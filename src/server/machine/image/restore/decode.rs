@@ -3,17 +3,17 @@
 //! This module must not know the order of the blocks, or the state that they are loaded into.
 
 use super::{WRITTEN_TWICE, corrupt_image_error, to_u64};
-use crate::machine::image::BLOCK_LENGTH_BYTES;
-use crate::machine::state::hash;
-use crate::machine::state::index::{self, Head, History, KeyRecord, ValueSlot};
-use crate::machine::writer::ContentTypes;
-use crate::model::Fault;
-use crate::storage::blocks::{EncodedBlock, Remains};
-use crate::storage::disk::is_host_fault;
-use crate::storage::record::{Block, Place, Record, RecordKind};
-use crate::storage::value_files::{Extent, StoredBlock, ValueFile};
+use crate::image::BLOCK_LENGTH_BYTES;
+use crate::state::hash;
+use crate::state::index::{self, Head, History, KeyRecord, ValueSlot};
+use crate::writer::ContentTypes;
 use bytes::Bytes;
 use std::sync::Arc;
+use tenure_model::Fault;
+use tenure_storage::blocks::{EncodedBlock, Remains};
+use tenure_storage::disk::is_host_fault;
+use tenure_storage::record::{Block, Place, Record, RecordKind};
+use tenure_storage::value_files::{Extent, StoredBlock, ValueFile};
 
 /// A block of the image that holds records.
 pub(super) enum RecordBlock {

@@ -4,15 +4,15 @@
 //! record is repaired.
 
 use super::{Indexing, WRITTEN_TWICE, corrupt_image_error};
-use crate::machine::image::outline::{Outline, is_within};
-use crate::machine::state::index::{self, Head, History, KeyRecord, ValueSlot};
-use crate::model::Fault;
-use crate::storage::blocks::{BlockStore, MissingRecord, Remains, Search};
-use crate::storage::record::Place;
+use crate::image::outline::{Outline, is_within};
+use crate::state::index::{self, Head, History, KeyRecord, ValueSlot};
 use bytes::Bytes;
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
+use tenure_model::Fault;
+use tenure_storage::blocks::{BlockStore, MissingRecord, Remains, Search};
+use tenure_storage::record::Place;
 
 #[derive(Default)]
 pub(super) struct ImageGaps {

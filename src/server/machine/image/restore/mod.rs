@@ -5,32 +5,32 @@
 
 mod decode;
 mod gaps;
-pub(in crate::machine) mod verify;
+pub(crate) mod verify;
 
 use super::file::BlockOffsets;
-use crate::machine::image::{
+use crate::image::{
     ATTACHMENTS, AUTH, CLOCK_OFFSET, CLOSED, END, End, GROUPS, HEADER, Header, IDEMPOTENCY, LEASES, LIMITS, LOST,
     MESSAGES, NAMESPACE, NAMESPACES, OWNERS, PARKED, PortableLease, RECORDS, REVISION_FLOOR, STOPPED, VALUE_LIMIT,
 };
-use crate::machine::levels;
-use crate::machine::state::auth::PortableAuth;
-use crate::machine::state::hash;
-use crate::machine::state::idempotency::Portable;
-use crate::machine::state::index::{History, Index, KeyRecord};
-use crate::machine::state::leases::{self, Lease};
-use crate::machine::state::root::Root;
-use crate::machine::state::scalars::logical_bytes;
-use crate::machine::state::values::ValueCache;
-use crate::machine::writer::{Machine, Options};
-use crate::model::namespace::DEFAULT_ID;
-use crate::model::{Fault, LeaseId, NamespaceId, codec};
-use crate::storage::blocks::{BlockStore, EncodedBlock, Remains, Search};
-use crate::storage::record::Place;
-use crate::storage::snapshot::{LOCAL_KIND, Reference, ReferencedFiles, SnapshotBytes};
+use crate::levels;
+use crate::state::auth::PortableAuth;
+use crate::state::hash;
+use crate::state::idempotency::Portable;
+use crate::state::index::{History, Index, KeyRecord};
+use crate::state::leases::{self, Lease};
+use crate::state::root::Root;
+use crate::state::scalars::logical_bytes;
+use crate::state::values::ValueCache;
+use crate::writer::{Machine, Options};
 use bytes::Bytes;
 use decode::{DecodedBlock, RecordBlock};
 use gaps::ImageGaps;
 use std::sync::Arc;
+use tenure_model::namespace::DEFAULT_ID;
+use tenure_model::{Fault, LeaseId, NamespaceId, codec};
+use tenure_storage::blocks::{BlockStore, EncodedBlock, Remains, Search};
+use tenure_storage::record::Place;
+use tenure_storage::snapshot::{LOCAL_KIND, Reference, ReferencedFiles, SnapshotBytes};
 
 /// The number of threads that decode record blocks, and how many bytes they get at a time. Referenced blocks count for
 /// less, because they are read only while they are decoded.
@@ -46,7 +46,7 @@ const KEYS_PER_YIELD: usize = 128;
 const WRITTEN_TWICE: &str = "a key written twice at one revision";
 
 /// How a load indexes the records of a namespace.
-pub(in crate::machine) enum Indexing {
+pub(crate) enum Indexing {
     Build,
     /// Uses the entries of a later state for the keys that have not changed. The value cache must be untracked.
     ShareWith(Index),
@@ -55,9 +55,9 @@ pub(in crate::machine) enum Indexing {
 }
 
 /// The machines loaded from a member's image, with `default` first.
-pub(in crate::machine) struct RestoredMachines {
+pub(crate) struct RestoredMachines {
     /// Each machine with its namespace id.
-    pub(in crate::machine) machines: Vec<(NamespaceId, Machine)>,
+    pub(crate) machines: Vec<(NamespaceId, Machine)>,
 }
 
 impl RestoredMachines {
@@ -66,7 +66,7 @@ impl RestoredMachines {
     ///
     /// # Errors
     /// `Corrupt` if the blocks are not whole images; faults of the blocks or of the store.
-    pub(in crate::machine) fn load(
+    pub(crate) fn load(
         file: Option<SnapshotBytes>,
         store: Arc<BlockStore>,
         options: &Options,
@@ -77,7 +77,7 @@ impl RestoredMachines {
     }
 
     /// Like `load`, but uses an existing value cache.
-    pub(in crate::machine) fn load_with_cache(
+    pub(crate) fn load_with_cache(
         file: Option<SnapshotBytes>,
         values: Arc<ValueCache>,
         options: &Options,

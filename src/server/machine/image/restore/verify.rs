@@ -6,19 +6,19 @@
 
 use super::decode::RecordBlock;
 use super::{ImageLoader, RestoredMachines, WRITTEN_TWICE, corrupt_image_error, new_empty_root};
-use crate::machine::image::{NAMESPACE, RECORDS};
-use crate::machine::state::hash;
-use crate::machine::state::index::KeyRecord;
-use crate::machine::state::scalars::logical_bytes;
-use crate::machine::state::values::ValueCache;
-use crate::machine::writer::{Machine, Options};
-use crate::model::namespace::DEFAULT_ID;
-use crate::model::{Fault, LogPosition, Revision, codec};
-use crate::storage::blocks::BlockStore;
+use crate::image::{NAMESPACE, RECORDS};
+use crate::state::hash;
+use crate::state::index::KeyRecord;
+use crate::state::scalars::logical_bytes;
+use crate::state::values::ValueCache;
+use crate::writer::{Machine, Options};
 use bytes::{Buf, BufMut, Bytes};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Read};
 use std::sync::Arc;
+use tenure_model::namespace::DEFAULT_ID;
+use tenure_model::{Fault, LogPosition, Revision, codec};
+use tenure_storage::blocks::BlockStore;
 use twox_hash::XxHash3_128;
 
 const PARTITIONS: usize = 256;
@@ -27,22 +27,22 @@ const DIGEST_BYTES: usize = 56;
 const BUFFERED_DIGESTS_MAX: usize = if cfg!(test) { 1 } else { 256 };
 
 /// Temporary storage outside of memory.
-pub(crate) trait Spill {
+pub trait Spill {
     fn append(&mut self, pile: usize, bytes: &[u8]) -> io::Result<()>;
     /// Returns what was appended, and empties the partition.
     fn take(&mut self, pile: usize) -> io::Result<Box<dyn Read>>;
 }
 
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct Verified {
-    pub(crate) applied: Option<LogPosition>,
-    pub(crate) state_hash: u128,
-    pub(crate) keys: u64,
+pub struct Verified {
+    pub applied: Option<LogPosition>,
+    pub state_hash: u128,
+    pub keys: u64,
 }
 
 impl RestoredMachines {
     /// Returns machines that have the right hashes but no keys, and the number of keys.
-    pub(in crate::machine) fn verify(
+    pub(crate) fn verify(
         store: Arc<BlockStore>,
         options: &Options,
         blocks: impl Iterator<Item = Result<Bytes, Fault>>,

@@ -4,11 +4,11 @@
 //! tables give a meaning. This module must not know which namespaces exist.
 
 use super::{AuthState, hashes, too_many_error};
-use crate::machine::state::hash::HashSum;
-use crate::model::auth::guest::Guest;
-use crate::model::{AuthRefusal, limits};
+use crate::state::hash::HashSum;
 use imbl::OrdMap;
 use std::sync::Arc;
+use tenure_model::auth::guest::Guest;
+use tenure_model::{AuthRefusal, limits};
 
 /// The guests by user, and then by namespace.
 pub(super) type Guests = OrdMap<Arc<str>, OrdMap<Arc<str>, Guest>>;

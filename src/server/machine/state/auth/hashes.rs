@@ -1,9 +1,9 @@
 //! Hashes of the entries in the auth tables.
 
 use super::{FIRST_REVISION, LoginToken, NamedToken, User};
-use crate::machine::state::hash::{ItemHasher, ItemKind};
-use crate::model::auth::guest::Guest;
-use crate::model::{PasswordHash, Permission, TokenHash};
+use crate::state::hash::{ItemHasher, ItemKind};
+use tenure_model::auth::guest::Guest;
+use tenure_model::{PasswordHash, Permission, TokenHash};
 
 pub(super) fn hash_user(name: &str, user: &User) -> u128 {
     let User { password, roles, since, created } = user;

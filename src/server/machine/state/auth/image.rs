@@ -4,17 +4,17 @@
 //! Entries are validated on load, never trusted.
 
 use super::{AuthState, FIRST_REVISION, LoginToken, NamedToken, User, hashes, permission_bytes};
-use crate::machine::state::hash::HashSum;
-use crate::model::auth::ON_CALL;
-use crate::model::auth::guest::Guest;
-use crate::model::codec::Since;
-use crate::model::{BuiltinRole, PasswordHash, Permission, ROOT, TokenHash};
+use crate::state::hash::HashSum;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
+use tenure_model::auth::ON_CALL;
+use tenure_model::auth::guest::Guest;
+use tenure_model::codec::Since;
+use tenure_model::{BuiltinRole, PasswordHash, Permission, ROOT, TokenHash};
 
 /// One entry of the auth tables in an image. Add new variants only at the end.
 #[derive(Debug, Serialize, Deserialize)]
-pub(in crate::machine) enum PortableAuth {
+pub(crate) enum PortableAuth {
     Settings {
         enabled: bool,
         revision: i64,
@@ -55,7 +55,7 @@ pub(in crate::machine) enum PortableAuth {
 }
 
 impl PortableAuth {
-    pub(in crate::machine) fn estimate_bytes(&self) -> usize {
+    pub(crate) fn estimate_bytes(&self) -> usize {
         match self {
             Self::Settings { .. } => 0,
             Self::Role { name, permissions } => name.len() + permissions.iter().map(permission_bytes).sum::<usize>(),
@@ -69,7 +69,7 @@ impl PortableAuth {
 
 impl AuthState {
     /// Returns all entries for an image. Roles come before the users that have them, and users before their tokens.
-    pub(in crate::machine) fn to_image_entries(&self) -> impl Iterator<Item = PortableAuth> + '_ {
+    pub(crate) fn to_image_entries(&self) -> impl Iterator<Item = PortableAuth> + '_ {
         let changed = self.enabled || self.revision != FIRST_REVISION;
         let settings = changed.then_some(PortableAuth::Settings { enabled: self.enabled, revision: self.revision });
         let roles = self
@@ -95,11 +95,7 @@ impl AuthState {
     }
 
     /// Loads one entry from an image. The error describes the inconsistency.
-    pub(in crate::machine) fn restore_entry(
-        &mut self,
-        entry: PortableAuth,
-        sum: &mut HashSum,
-    ) -> Result<(), &'static str> {
+    pub(crate) fn restore_entry(&mut self, entry: PortableAuth, sum: &mut HashSum) -> Result<(), &'static str> {
         match entry {
             PortableAuth::Settings { enabled, revision } => {
                 if self.enabled || self.revision != FIRST_REVISION || revision < FIRST_REVISION {
@@ -153,7 +149,7 @@ impl AuthState {
     }
 
     /// Returns the tables' part of the state hash.
-    pub(in crate::machine) fn recompute_hash(&self) -> HashSum {
+    pub(crate) fn recompute_hash(&self) -> HashSum {
         let mut sum = HashSum::default();
         sum.add(hashes::hash_settings(self.enabled, self.revision));
         self.roles.iter().for_each(|(name, role)| sum.add(hashes::hash_role(name, &role.permissions)));

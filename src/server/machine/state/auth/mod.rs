@@ -12,21 +12,21 @@ mod named_tokens;
 mod ranges;
 mod roots;
 
-pub(in crate::machine) use image::PortableAuth;
+pub(crate) use image::PortableAuth;
 
 use super::hash::HashSum;
 use super::scalars::Numbers;
-use crate::machine::levels;
-use crate::model::auth::{ACCOUNT_BYTES, ON_CALL};
-use crate::model::key::{COMPACT_KEY, union};
-use crate::model::log::AuthCommand;
-use crate::model::{
-    AuthRefusal, BuiltinRole, KeyRange, NamedTokenId, PasswordHash, Permission, ROOT, TokenHash, limits,
-};
+use crate::levels;
 use bytes::Bytes;
 use imbl::{OrdMap, OrdSet};
 use ranges::{is_covered, merge_permission_ranges};
 use std::sync::Arc;
+use tenure_model::auth::{ACCOUNT_BYTES, ON_CALL};
+use tenure_model::key::{COMPACT_KEY, union};
+use tenure_model::log::AuthCommand;
+use tenure_model::{
+    AuthRefusal, BuiltinRole, KeyRange, NamedTokenId, PasswordHash, Permission, ROOT, TokenHash, limits,
+};
 
 /// The auth revision before any change.
 pub(super) const FIRST_REVISION: i64 = 1;
@@ -394,7 +394,7 @@ impl AuthState {
     ///
     /// # Errors
     /// If the user root lacks the role root, which a restore must not grant.
-    pub(in crate::machine) fn enable_with_root(&mut self, sum: &mut HashSum) -> Result<(), AuthRefusal> {
+    pub(crate) fn enable_with_root(&mut self, sum: &mut HashSum) -> Result<(), AuthRefusal> {
         if self.user(ROOT).is_none() {
             // No password matches this hash, until `auth reset-root` sets one.
             self.bump_revision(sum);

@@ -5,9 +5,9 @@
 //! record it.
 
 use super::{AuthState, NamedToken, hashes, too_many_error};
-use crate::machine::state::hash::HashSum;
-use crate::model::{AuthRefusal, NamedTokenId, TokenHash, limits};
+use crate::state::hash::HashSum;
 use std::sync::Arc;
+use tenure_model::{AuthRefusal, NamedTokenId, TokenHash, limits};
 
 impl AuthState {
     /// Returns the named token with this hash, unless it has expired.

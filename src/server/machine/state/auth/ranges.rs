@@ -3,8 +3,8 @@
 //! Invariant: a range is covered exactly if every key visible in it is visible in one of the set's ranges. An empty or
 //! inverted range is covered only if its start key is, so a malformed range cannot bypass the check.
 
-use crate::model::{KeyRange, Permission, key};
 use bytes::Bytes;
+use tenure_model::{KeyRange, Permission, key};
 
 /// Merges the visible parts of the permissions' ranges into sorted, disjoint ranges.
 pub(super) fn merge_permission_ranges<'a>(permissions: impl Iterator<Item = &'a Permission>) -> Vec<KeyRange> {
@@ -57,8 +57,8 @@ fn find_coverage_end<'a>(at: &[u8], lists: impl Iterator<Item = &'a [KeyRange]>)
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::Access;
     use proptest::prelude::*;
+    use tenure_model::Access;
 
     /// Every key of up to three bytes of a small alphabet, with the edges of the hidden space among them.
     fn sample_keys() -> Vec<Vec<u8>> {
@@ -97,7 +97,7 @@ mod tests {
     fn probe_keys() -> Vec<Vec<u8>> {
         let after = |key: &Vec<u8>| [&key[..], b"\0"].concat();
         let mut probes: Vec<Vec<u8>> = sample_keys().iter().flat_map(|key| [key.clone(), after(key)]).collect();
-        probes.extend(sample_keys().iter().flat_map(|key| crate::model::key::prefix_end(key)).map(|end| end.to_vec()));
+        probes.extend(sample_keys().iter().flat_map(|key| tenure_model::key::prefix_end(key)).map(|end| end.to_vec()));
         probes.extend(probes.clone().iter().map(|probe| [&probe[..], b"\0"].concat()));
         probes
     }

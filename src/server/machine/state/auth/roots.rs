@@ -3,12 +3,12 @@
 //! Invariant: the copy has no password hashes and no tokens. It must not know how the copy reaches a group.
 
 use super::{AuthState, User};
-use crate::machine::state::hash::HashSum;
-use crate::model::group::{AccountRevisions, RootRights};
-use crate::model::log::AuthCommand;
-use crate::model::{NamedTokenId, ROOT};
+use crate::state::hash::HashSum;
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use tenure_model::group::{AccountRevisions, RootRights};
+use tenure_model::log::AuthCommand;
+use tenure_model::{NamedTokenId, ROOT};
 
 impl User {
     fn to_revisions(&self) -> AccountRevisions {

@@ -2,9 +2,9 @@
 
 use super::key::KeyRecord;
 use super::node::Node;
-use crate::model::{KeyRange, Revision};
 use bytes::Bytes;
 use std::sync::Arc;
+use tenure_model::{KeyRange, Revision};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Direction {

@@ -5,11 +5,11 @@
 //! This module must not know what values mean.
 
 use super::ValueSlot;
-use crate::model::{LeaseId, Revision};
 use bytes::Bytes;
 use imbl::Vector;
 use smallvec::SmallVec;
 use std::sync::Arc;
+use tenure_model::{LeaseId, Revision};
 
 /// The newest version of a key, which may be a tombstone.
 #[derive(Debug, Clone)]

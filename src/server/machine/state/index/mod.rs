@@ -16,9 +16,9 @@ pub(crate) use iter::{Direction, Iter};
 pub(crate) use key::{Head, History, KeyRecord, VersionRef};
 pub(crate) use slot::{MemoryChange, ValueSlot};
 
-use crate::model::{KeyRange, Revision};
 use node::{Node, Summary};
 use std::sync::Arc;
+use tenure_model::{KeyRange, Revision};
 
 #[derive(Debug, Clone)]
 pub(crate) struct Index {

@@ -7,9 +7,9 @@
 
 use super::key::KeyRecord;
 use super::sorted::SortedKeys;
-use crate::model::Revision;
 use bytes::Bytes;
 use std::sync::Arc;
+use tenure_model::Revision;
 
 pub(super) const LEAF_MAX: usize = 32;
 pub(super) const INNER_MAX: usize = 32;

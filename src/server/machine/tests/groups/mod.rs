@@ -4,12 +4,12 @@ mod moves;
 
 use super::namespaces::{LIMITS, image_blocks, put_in_namespace, restore_machines, system_proposal};
 use super::support::new_block_store;
-use crate::machine::{Machines, Options};
-use crate::model::backup_policy::BackupPolicy;
-use crate::model::group::{GroupCommand, GroupMembership, GroupTable, Placement, ReplicaId, Stage};
-use crate::model::log::{AuthCommand, Batch, Command, NamespaceCommand, NamespaceLimits, Proposal, Reply};
-use crate::model::{Caller, LogPosition, Rejection};
+use crate::{Machines, Options};
 use bytes::Bytes;
+use tenure_model::backup_policy::BackupPolicy;
+use tenure_model::group::{GroupCommand, GroupMembership, GroupTable, Placement, ReplicaId, Stage};
+use tenure_model::log::{AuthCommand, Batch, Command, NamespaceCommand, NamespaceLimits, Proposal, Reply};
+use tenure_model::{Caller, LogPosition, Rejection};
 
 /// The state that one group's log produces.
 pub(super) struct Log {
@@ -242,7 +242,7 @@ fn new_cluster_from_a_backup_has_no_groups() {
     cluster.create_namespace("elsewhere", 1).unwrap();
     let mut backup = cluster.take_backup();
     assert!(["elsewhere", "unknown"].iter().all(|name| backup.require_namespace(name).is_err()));
-    backup.start_new_history(crate::model::log::LeasePolicy::Drop, 0, cluster.next_position(), Bytes::new()).unwrap();
+    backup.start_new_history(tenure_model::log::LeasePolicy::Drop, 0, cluster.next_position(), Bytes::new()).unwrap();
     let view = backup.reader().view();
     assert_eq!((&**view.group_table(), view.namespaces()), (&GroupTable::default(), Vec::new()));
 }

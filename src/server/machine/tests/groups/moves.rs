@@ -1,13 +1,13 @@
 //! Tests a namespace's move as entries in three logs. Every state on the way is also checked to survive a snapshot.
 
 use super::Log;
-use crate::machine::tests::namespaces::{LIMITS, put_in_namespace, system_proposal};
-use crate::machine::{LeaseChange, Machines, Options, View};
-use crate::model::group::moves::MoveId;
-use crate::model::group::{GroupCommand, GroupId};
-use crate::model::log::{Batch, Command, NamespaceCommand, NamespaceLimits, Proposal, Reply, Restore, RestoreKind};
-use crate::model::{Idempotency, NamespaceId, Rejection, codec};
+use crate::tests::namespaces::{LIMITS, put_in_namespace, system_proposal};
+use crate::{LeaseChange, Machines, Options, View};
 use bytes::Bytes;
+use tenure_model::group::moves::MoveId;
+use tenure_model::group::{GroupCommand, GroupId};
+use tenure_model::log::{Batch, Command, NamespaceCommand, NamespaceLimits, Proposal, Reply, Restore, RestoreKind};
+use tenure_model::{Idempotency, NamespaceId, Rejection, codec};
 
 const ALL_ROUTES: [(GroupId, GroupId); 3] = [(0, 1), (1, 0), (1, 2)];
 const OWN_LIMITS: NamespaceLimits = NamespaceLimits { keys: Some(77), ..LIMITS };
@@ -274,7 +274,7 @@ fn backup_from_the_middle_of_a_move_opens_its_store_and_is_not_restored_during_o
         cluster.copy(from, to);
         let (mut founded, restored) = (cluster.log(0).take_backup(), cluster.log(0).take_backup());
         founded
-            .start_new_history(crate::model::log::LeasePolicy::Drop, 0, cluster.log(0).next_position(), Bytes::new())
+            .start_new_history(tenure_model::log::LeasePolicy::Drop, 0, cluster.log(0).next_position(), Bytes::new())
             .unwrap();
         let log = cluster.log(0);
         let (at, batch) = (log.next_position(), Batch { proposed_at_ms: 1_000, wall_ms: 0, proposals: Vec::new() });

@@ -6,14 +6,14 @@ mod record;
 use super::generate::TestRng;
 use super::namespaces::image_blocks;
 use super::support::new_block_store;
-use crate::machine::{Machines, Options};
-use crate::model::log::{AuthCommand, Batch, Command, LeasePolicy, Outcome, RestoreKind};
-use crate::model::namespace::DEFAULT_ID;
-use crate::model::{LogPosition, codec};
+use crate::{Machines, Options};
 use bytes::Bytes;
 use sha2::{Digest, Sha256};
 use std::collections::HashSet;
 use std::mem::discriminant;
+use tenure_model::log::{AuthCommand, Batch, Command, LeasePolicy, Outcome, RestoreKind};
+use tenure_model::namespace::DEFAULT_ID;
+use tenure_model::{LogPosition, codec};
 use tenure_test_support::recordings::list_recorded_files;
 
 const LEVEL_4_COMMANDS: &[u8] = include_bytes!("../../../../../tests/released/0.3.0/commands.bin");

@@ -3,21 +3,21 @@
 //! The commands are chosen from the state that they meet, so that most of them take effect.
 
 use super::{Entries, Replay};
-use crate::machine::View;
-use crate::machine::tests::auth::{add_user, grant_permission, grant_role, txn_command};
-use crate::machine::tests::generate::{TestRng, random_key, random_next_time_ms, random_proposal, random_range};
-use crate::machine::tests::namespaces::{LIMITS, system_proposal};
-use crate::machine::tests::support::{delete_op, put_op};
-use crate::model::backup_policy::BackupPolicy;
-use crate::model::group::autopilot::{
+use crate::View;
+use crate::tests::auth::{add_user, grant_permission, grant_role, txn_command};
+use crate::tests::generate::{TestRng, random_key, random_next_time_ms, random_proposal, random_range};
+use crate::tests::namespaces::{LIMITS, system_proposal};
+use crate::tests::support::{delete_op, put_op};
+use tenure_model::backup_policy::BackupPolicy;
+use tenure_model::group::autopilot::{
     AutopilotCommand, AutopilotMode, AutopilotPatch, Departure, FormerVoters, GroupChange, StepRecord,
 };
-use crate::model::group::{GroupCommand, GroupMembership, Placement};
-use crate::model::log::{
+use tenure_model::group::{GroupCommand, GroupMembership, Placement};
+use tenure_model::log::{
     AuthCommand, Batch, Command, LeasePolicy, NamespaceCommand, Proposal, Reply, Restore, RestoreKind, SchemaCheck,
 };
-use crate::model::namespace::{DEFAULT_ID, NamespaceColor};
-use crate::model::{Access, Caller, KeyRange, NamespaceId, Revert, Reverted, codec};
+use tenure_model::namespace::{DEFAULT_ID, NamespaceColor};
+use tenure_model::{Access, Caller, KeyRange, NamespaceId, Revert, Reverted, codec};
 use tenure_test_support::recordings::find_folder_to_record;
 
 const ENTRIES: usize = 2_000;
@@ -63,7 +63,7 @@ impl Recorder {
     }
 
     fn set_up_cluster(&mut self) {
-        self.apply(0, Command::RaiseFeatureLevel { level: crate::machine::levels::MAX }).unwrap();
+        self.apply(0, Command::RaiseFeatureLevel { level: crate::levels::MAX }).unwrap();
         let group = self.change_table(GroupCommand::Add { members: [1].into() });
         let replica = self.change_table(GroupCommand::Enrol { group, member: 1, replaces: None });
         let membership = GroupMembership { index: 1, voters: [replica].into(), learners: [].into() };

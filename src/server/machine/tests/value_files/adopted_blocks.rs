@@ -1,16 +1,16 @@
 //! A machine that reads its history from the snapshots that it writes behaves like one that does not.
 
 use super::{Member, apply_random_command, assert_same_history};
-use crate::machine::tests::against_model::{PrintSeedOnPanic, choose_seeds};
-use crate::machine::tests::generate::TestRng;
-use crate::machine::tests::support::{Rig, restore_machine};
-use crate::machine::{Image, Machine, Options, View};
-use crate::model::log::Command;
-use crate::model::{Caller, KeyRange, RangeOp, RangeReply};
-use crate::storage::blocks::{BlockOptions, BlockStore, EraseStep, Rotation};
-use crate::storage::engine::Engine;
-use crate::storage::memory::MemoryEngine;
+use crate::tests::against_model::{PrintSeedOnPanic, choose_seeds};
+use crate::tests::generate::TestRng;
+use crate::tests::support::{Rig, restore_machine};
+use crate::{Image, Machine, Options, View};
 use std::sync::Arc;
+use tenure_model::log::Command;
+use tenure_model::{Caller, KeyRange, RangeOp, RangeReply};
+use tenure_storage::blocks::{BlockOptions, BlockStore, EraseStep, Rotation};
+use tenure_storage::engine::Engine;
+use tenure_storage::memory::MemoryEngine;
 use tenure_test_support::settings::short_or_long;
 
 /// It caches no values, and every commit fills an engine.

@@ -1,11 +1,11 @@
 //! Scratch stores: they reach the same states as the live store, without a second index.
 
-use crate::machine::state::index::Direction;
-use crate::machine::tests::support::*;
-use crate::machine::{Machines, Options};
-use crate::model::log::{Batch, Command};
-use crate::model::{KeyRange, LogPosition};
+use crate::state::index::Direction;
+use crate::tests::support::*;
+use crate::{Machines, Options};
 use std::sync::Arc;
+use tenure_model::log::{Batch, Command};
+use tenure_model::{KeyRange, LogPosition};
 
 fn build_batch(commands: impl IntoIterator<Item = Command>) -> Batch {
     Batch { proposed_at_ms: 0, wall_ms: 0, proposals: commands.into_iter().map(anonymous_proposal).collect() }

@@ -3,8 +3,7 @@
 mod openssl;
 
 use super::*;
-use crate::env::TaskSet;
-use crate::net::{DialTimeouts, Limits, Listener, Security, Unprotected, Wire, root_cause};
+use crate::{DialTimeouts, Limits, Listener, Security, Unprotected, Wire, root_cause};
 use bytes::Bytes;
 use futures_util::FutureExt;
 use http_body_util::Full;
@@ -15,6 +14,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use tempfile::TempDir;
+use tenure_env::TaskSet;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
@@ -109,7 +109,7 @@ impl TestServer {
             idle_timeout: LONG,
             stall_timeout: LONG,
         };
-        let handler = |request: Request<crate::net::RequestBody>| {
+        let handler = |request: Request<crate::RequestBody>| {
             let named = request.extensions().get::<Certificate>().and_then(|shown| shown.name(Naming::CommonName));
             let who = named.map_or_else(|| "nobody".to_owned(), str::to_owned);
             let who = if request.extensions().get::<Unprotected>().is_some() { "unprotected".to_owned() } else { who };
@@ -302,7 +302,7 @@ fn certificate_files_load_in_common_encodings() {
 fn pkcs1_pkcs8_and_sec1_keys_load() {
     let office = TestCa::new("ours");
     let pkcs8 = office.issue_server_files().key;
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("server/net/tls/tests");
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tls/tests");
     for path in [pkcs8, folder.join("rsa.pkcs1.pem"), folder.join("p256.sec1.pem")] {
         let key = read_key(&path).unwrap();
         assert!(crypto_provider().key_provider.load_private_key(key).is_ok(), "{}", path.display());

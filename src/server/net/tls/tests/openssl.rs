@@ -1,7 +1,7 @@
 //! Tests with certificates as the `openssl` program makes them. The handshakes run in memory.
 
-use crate::net::tls::{ClientAuth, ClientFiles, ClientTls, LoadedTls, ServerFiles, Version, Versions};
-use crate::net::tls::{explain, read_certificates};
+use crate::tls::{ClientAuth, ClientFiles, ClientTls, LoadedTls, ServerFiles, Version, Versions};
+use crate::tls::{explain, read_certificates};
 use rustls::client::danger::ServerCertVerifier;
 use rustls::pki_types::UnixTime;
 use rustls::{ClientConnection, Connection, ServerConnection};

@@ -3,7 +3,7 @@
 //! As in etcd, the file replaces etcd's other flags and variables. This module must not know what a flag does.
 
 use super::{ENV_PREFIX, SHARED_SETTINGS, is_flag};
-use crate::node::config::Layers;
+use crate::config::Layers;
 use serde_json::{Map, Value};
 use std::path::Path;
 
@@ -18,10 +18,10 @@ const SECTIONS: [(&str, &str); 4] = [
 ];
 
 /// Returns warnings.
-pub(in crate::node::config) fn expand_config_file(layers: &mut Layers) -> Result<Vec<String>, String> {
+pub(in crate::config) fn expand_config_file(layers: &mut Layers) -> Result<Vec<String>, String> {
     let path = layers.flags.remove(FLAG).or(layers.env.remove(VARIABLE));
     let Some(path) = path.filter(|path| !matches!(path.as_str(), "" | "false")) else { return Ok(Vec::new()) };
-    let text = crate::env::read_small_text(Path::new(&path)).map_err(|error| format!("{path}: {error}"))?;
+    let text = tenure_env::read_small_text(Path::new(&path)).map_err(|error| format!("{path}: {error}"))?;
     let settings: Option<Map<String, Value>> = serde_saphyr::from_str(&text)
         .map_err(|error| format!("{path} is not etcd's YAML (for Tenure's TOML, use --config): {error}"))?;
     let is_known = |name: &str| is_flag(name) || SHARED_SETTINGS.contains(&name);
@@ -73,7 +73,7 @@ fn to_flag_text(value: &Value) -> String {
 
 #[cfg(test)]
 mod tests {
-    use crate::node::config::{Config, Layers, Settings};
+    use crate::config::{Config, Layers, Settings};
     use std::time::Duration;
 
     fn load(text: &str) -> Result<Settings, String> {

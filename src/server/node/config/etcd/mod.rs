@@ -10,10 +10,10 @@ pub(super) use file::expand_config_file;
 
 use super::Source;
 use super::address::{CLIENT_PORT, PEER_PORT, listen_client};
-use crate::env::parse_duration;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tenure_dial::Address;
+use tenure_env::parse_duration;
 
 /// How an etcd flag is handled.
 #[derive(Debug, Clone, Copy)]
@@ -485,7 +485,7 @@ mod tests {
 
     #[test]
     fn values_that_mean_off_or_default_are_accepted() {
-        use crate::node::config::{AutoCompact, Config, Layers, Settings};
+        use crate::config::{AutoCompact, Config, Layers, Settings};
         let load = |line: &str| {
             let flags = line.split(' ').map(|flag| flag.split_once('=').unwrap());
             let flags = flags.map(|(name, text)| (name.to_owned(), text.to_owned())).collect();
@@ -504,7 +504,7 @@ mod tests {
 
     #[test]
     fn listen_urls_beyond_loopback_consent_to_open_access() {
-        use crate::node::config::{Config, Layers, Settings};
+        use crate::config::{Config, Layers, Settings};
         let allows = |flags: &[(&str, &str)], env: &[(&str, &str)]| {
             let [flags, env] =
                 [flags, env].map(|all| all.iter().map(|&(name, text)| (name.into(), text.into())).collect());

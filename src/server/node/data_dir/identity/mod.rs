@@ -6,9 +6,6 @@
 //! a voter that comes back under its old name without its log can elect a leader that lacks acknowledged writes.
 
 use super::permissions::{self, IDENTITY_SUM_FILE};
-use crate::env::Entropy;
-use crate::storage::disk::{Disk, read_fully};
-use crate::storage::realdisk::RealDisk;
 use serde::{Deserialize, Serialize};
 use std::fs::{File, OpenOptions};
 use std::io::{self, Write};
@@ -16,6 +13,9 @@ use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
 use tenure_dial::internal::{create_temp_file, sync_dir};
+use tenure_env::Entropy;
+use tenure_storage::disk::{Disk, read_fully};
+use tenure_storage::realdisk::RealDisk;
 use thiserror::Error;
 
 const FILE: &str = "IDENTITY";
@@ -141,11 +141,11 @@ impl DataDir {
     }
 
     /// Where a restore keeps its files until it has saved the identity.
-    pub(in crate::node) fn restore_scratch(&self) -> PathBuf {
+    pub(crate) fn restore_scratch(&self) -> PathBuf {
         self.state().join("restore")
     }
 
-    pub(in crate::node) fn has_unfinished_restore(&self) -> bool {
+    pub(crate) fn has_unfinished_restore(&self) -> bool {
         self.restore_scratch().exists() && !self.wal().join(FILE).exists()
     }
 
@@ -224,7 +224,7 @@ impl DataDir {
     }
 
     /// Deletes the log and the snapshots, durably. The identity stays.
-    pub(in crate::node) fn discard_state(&self) -> Result<(), IdentityError> {
+    pub(crate) fn discard_state(&self) -> Result<(), IdentityError> {
         for dir in [self.wal(), self.snapshot()] {
             let clear = || {
                 for entry in std::fs::read_dir(&dir)? {
@@ -241,7 +241,7 @@ impl DataDir {
     }
 
     /// Whether there is neither a log nor a snapshot.
-    pub(in crate::node) fn is_empty(&self) -> Result<bool, IdentityError> {
+    pub(crate) fn is_empty(&self) -> Result<bool, IdentityError> {
         for dir in [self.wal(), self.snapshot()] {
             let entries = std::fs::read_dir(&dir).map_err(io_error(format!("list {}", dir.display())))?;
             for entry in entries {
@@ -256,7 +256,7 @@ impl DataDir {
 }
 
 /// Keeps a member from starting on a directory for as long as the result lives. It changes nothing there.
-pub(in crate::node) fn lock_for_reading(root: &Path) -> Result<Option<File>, IdentityError> {
+pub(crate) fn lock_for_reading(root: &Path) -> Result<Option<File>, IdentityError> {
     let path = root.join("LOCK");
     let lock = match File::open(&path) {
         // A running member would have created the file.
@@ -271,12 +271,12 @@ pub(in crate::node) fn lock_for_reading(root: &Path) -> Result<Option<File>, Ide
 }
 
 /// Whether the member in this directory has joined a cluster.
-pub(in crate::node) fn has_joined(root: &Path) -> bool {
+pub(crate) fn has_joined(root: &Path) -> bool {
     find_best_copy(root).is_some_and(|identity| identity.bootstrapped)
 }
 
 /// Whether a store was created in this directory, even if one copy of its identity is lost.
-pub(in crate::node) fn exists_in(root: &Path) -> bool {
+pub(crate) fn exists_in(root: &Path) -> bool {
     root.join(FILE).exists() || root.join("wal").join(FILE).exists()
 }
 
@@ -319,7 +319,7 @@ fn find_best_copy(root: &Path) -> Option<Identity> {
 }
 
 /// Returns the cluster that the directory belongs to, if a copy can be read. It changes nothing.
-pub(in crate::node) fn read_cluster_id(root: &Path) -> Result<Option<u64>, IdentityError> {
+pub(crate) fn read_cluster_id(root: &Path) -> Result<Option<u64>, IdentityError> {
     match &list_readable_copies(root)[..] {
         // Damage that leaves a copy readable does not change two numbers.
         [wal, own] if wal.node_id != own.node_id && wal.incarnation != own.incarnation => {

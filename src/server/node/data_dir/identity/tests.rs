@@ -1,7 +1,7 @@
 //! Tests of the identity files under crashes and damage.
 
 use super::*;
-use crate::env::SeededEntropy;
+use tenure_env::SeededEntropy;
 
 #[test]
 fn restore_is_unfinished_until_it_has_saved_the_identity() {

@@ -2,9 +2,9 @@
 
 use super::run_checks;
 use super::tests::{certificates_expiring_at, healthy_cluster, make_unreachable, report_mut, set_memory_percent};
-use crate::node::doctor::facts::ClusterFacts;
-use crate::node::doctor::finding::Level;
-use crate::node::doctor::metrics_page::Metrics;
+use crate::doctor::facts::ClusterFacts;
+use crate::doctor::finding::Level;
+use crate::doctor::metrics_page::Metrics;
 use serde_json::json;
 
 /// These rules are about Prometheus itself, or need more than one look at the cluster.
@@ -104,7 +104,7 @@ fn cause_fault(all: &mut ClusterFacts, alert: &str, is_critical: bool) -> &'stat
 
 #[test]
 fn doctor_and_the_alert_rules_agree_on_severities() {
-    let rules = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../deploy/prometheus/alerts.yaml"));
+    let rules = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../../../deploy/prometheus/alerts.yaml"));
     let (rules, mut compared) = (rules.unwrap(), 0);
     for rule in rules.split("- alert: Tenure").skip(1) {
         let (alert, is_critical) = (rule.lines().next().unwrap(), rule.contains("severity: critical"));

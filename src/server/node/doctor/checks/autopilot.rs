@@ -1,8 +1,8 @@
 //! Checks whether autopilot is doing its work. It must not know how autopilot decides.
 
-use crate::model::quote;
-use crate::node::doctor::facts::{ClusterFacts, MemberReport};
-use crate::node::doctor::finding::{Finding, Level, join_with_and};
+use crate::doctor::facts::{ClusterFacts, MemberReport};
+use crate::doctor::finding::{Finding, Level, join_with_and};
+use tenure_model::quote;
 
 pub(super) fn is_autopilot(examined: &ClusterFacts, state: &str) -> bool {
     examined.member_reports().any(|(_, own)| own.status.autopilot.as_deref() == Some(state))

@@ -5,11 +5,11 @@ use super::autopilot::{advise_on_lost_identity, is_autopilot, join_startable_mem
 use super::groups::{describe_outage, name_group_0, name_groups_on, name_leaderless_groups_on};
 use super::latency::advise_on_latency;
 use super::maintenance::{advice_for_tls_failure, format_rough_duration};
-use crate::model::{quote, to_millis};
-use crate::node::doctor::facts::{ClockOffset, ClusterFacts, MemberFacts, MemberReport};
-use crate::node::doctor::finding::{Finding, Level, join_with_and};
+use crate::doctor::facts::{ClockOffset, ClusterFacts, MemberFacts, MemberReport};
+use crate::doctor::finding::{Finding, Level, join_with_and};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
+use tenure_model::{quote, to_millis};
 
 /// Tolerated clock skew. A clock kept by NTP is only a few milliseconds off.
 const CLOCK_SKEW_MS_MAX: i64 = 500;

@@ -2,14 +2,14 @@
 
 use super::connectivity::format_replace_command;
 use super::maintenance::format_rough_duration;
-use crate::env::parse_timestamp;
-use crate::model::namespace::DEFAULT_NAME;
-use crate::model::quote;
-use crate::node::doctor::facts::{ClusterFacts, LostKey, MemberReport};
-use crate::node::doctor::finding::{Finding, Level, format_count};
+use crate::doctor::facts::{ClusterFacts, LostKey, MemberReport};
+use crate::doctor::finding::{Finding, Level, format_count};
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use std::collections::BTreeSet;
+use tenure_env::parse_timestamp;
+use tenure_model::namespace::DEFAULT_NAME;
+use tenure_model::quote;
 
 /// A disk that has damaged data this often since the member started counts as failing.
 const FAILING_DISK_INCIDENTS: u64 = 3;

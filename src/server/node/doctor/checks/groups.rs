@@ -3,8 +3,8 @@
 use super::LAG_ENTRIES_MAX;
 use super::autopilot::{is_autopilot, join_startable_members};
 use super::latency::advise_on_latency;
-use crate::node::doctor::facts::{ClusterFacts, GroupFacts, MoveFacts};
-use crate::node::doctor::finding::{Finding, Level, join_with_and};
+use crate::doctor::facts::{ClusterFacts, GroupFacts, MoveFacts};
+use crate::doctor::finding::{Finding, Level, join_with_and};
 
 pub(super) fn check_groups(examined: &ClusterFacts) -> Vec<Finding> {
     if examined.has_unknown_groups() {
@@ -186,8 +186,8 @@ mod tests {
     use super::super::run_checks;
     use super::super::tests::{healthy_cluster, make_unreachable};
     use super::*;
-    use crate::node::doctor::Metrics;
-    use crate::node::doctor::facts::{Known, MemberFacts, MemberReport};
+    use crate::doctor::Metrics;
+    use crate::doctor::facts::{Known, MemberFacts, MemberReport};
     use serde_json::{Value, json};
 
     fn judge(changes: &Value, down: &[&str]) -> Vec<(Level, &'static str, Vec<String>)> {

@@ -1,8 +1,8 @@
 //! Names the slow disks and links behind failed or frequent elections. They are not findings by themselves, because a
 //! cluster that spans regions can be healthy.
 
-use crate::node::doctor::facts::{ClusterFacts, MemberReport};
-use crate::node::doctor::finding::join_with_and;
+use crate::doctor::facts::{ClusterFacts, MemberReport};
+use crate::doctor::finding::join_with_and;
 use std::collections::BTreeMap;
 
 /// A flush or a round trip that takes longer than this is slow.

@@ -1,8 +1,8 @@
 //! Checks that leases end only because their holders have died.
 
-use crate::node::doctor::facts::ClusterFacts;
-use crate::node::doctor::finding::{Finding, Level, format_count};
-use crate::service::RENEWALS_DELAYED;
+use crate::doctor::facts::ClusterFacts;
+use crate::doctor::finding::{Finding, Level, format_count};
+use tenure_service::RENEWALS_DELAYED;
 
 pub(super) fn check_delayed_renewals(examined: &ClusterFacts) -> Vec<Finding> {
     let report = |(name, _): (&str, _)| {

@@ -1,16 +1,16 @@
 //! Checks on what an operator must maintain: certificates, backups, settings and access control.
 
-use crate::env::parse_duration;
-use crate::env::parse_timestamp;
-use crate::model::backup_policy::BackupTrouble;
-use crate::model::{quote, to_millis};
-use crate::node::config::{KEYS, parse};
-use crate::node::doctor::facts::{Certificate, ClusterFacts, MemberReport};
-use crate::node::doctor::finding::{Finding, Level, format_count, join_with_and};
-use crate::telemetry::build::{INSTALL_COMMAND, UNOPTIMISED_LABEL};
+use crate::config::{KEYS, parse};
+use crate::doctor::facts::{Certificate, ClusterFacts, MemberReport};
+use crate::doctor::finding::{Finding, Level, format_count, join_with_and};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
+use tenure_env::parse_duration;
+use tenure_env::parse_timestamp;
+use tenure_model::backup_policy::BackupTrouble;
+use tenure_model::{quote, to_millis};
+use tenure_telemetry::build_info::{INSTALL_COMMAND, UNOPTIMISED_LABEL};
 
 const DAY: Duration = Duration::from_secs(24 * 3_600);
 /// Warning periods before a certificate expires: the last days, time to renew it by hand, and time to verify that

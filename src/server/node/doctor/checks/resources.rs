@@ -1,9 +1,9 @@
 //! Checks for scarce resources: quota, disk space, memory, disk latency, open files, and watchers that do not keep up.
 
 use super::maintenance::format_rough_duration;
-use crate::node::config::parse;
-use crate::node::doctor::facts::{ClusterFacts, MemberReport};
-use crate::node::doctor::finding::{Finding, Level, format_count};
+use crate::config::parse;
+use crate::doctor::facts::{ClusterFacts, MemberReport};
+use crate::doctor::finding::{Finding, Level, format_count};
 use std::collections::BTreeMap;
 
 /// Quota usage that triggers a finding, and an urgent one.

@@ -1,13 +1,13 @@
 //! Tests every check by changing one thing in a healthy cluster.
 
 use super::run_checks;
-use crate::node::config::KEYS;
-use crate::node::doctor::facts::{
+use crate::config::KEYS;
+use crate::doctor::facts::{
     Certificate, ClockOffset, ClusterFacts, ForeignStore, Known, LostKey, MemberFacts, MemberReport, Setting,
     SilentEndpoint, Status, resolve_wildcard_host,
 };
-use crate::node::doctor::finding::{Finding, Level};
-use crate::node::doctor::metrics_page::Metrics;
+use crate::doctor::finding::{Finding, Level};
+use crate::doctor::metrics_page::Metrics;
 
 const DAY_MS: u64 = 24 * 3_600_000;
 
@@ -507,7 +507,7 @@ fn commands_name_the_backups_by_absolute_paths() {
     let setting = |name, value| serde_json::json!({ "name": name, "value": value, "source": "flag" });
     let settings = [setting("backup-to", "backups"), setting("backup-key-file", "/etc/key")];
     let document = serde_json::json!({ "settings": settings, "directory": "/srv" });
-    let settings = serde_json::from_value::<crate::node::doctor::facts::Settings>(document).unwrap().index_by_name();
+    let settings = serde_json::from_value::<crate::doctor::facts::Settings>(document).unwrap().index_by_name();
     let options = MemberReport { settings, ..MemberReport::default() }.format_backup_options();
     assert_eq!(options.unwrap(), " --from /srv/backups --backup-key-file /etc/key");
 }

@@ -4,11 +4,11 @@ use super::LAG_ENTRIES_MAX;
 use super::autopilot::is_autopilot;
 use super::connectivity::{has_leader, member_names};
 use super::groups::{name_group_0, name_groups_on};
-use crate::model::quote;
-use crate::node::doctor::facts::{ClusterFacts, MemberFacts};
-use crate::node::doctor::finding::{Finding, Level, format_count, join_with_and};
+use crate::doctor::facts::{ClusterFacts, MemberFacts};
+use crate::doctor::finding::{Finding, Level, format_count, join_with_and};
 use std::collections::BTreeMap;
 use std::net::IpAddr;
+use tenure_model::quote;
 
 /// Checks the number and placement of voters, and reports learners that are ready for promotion.
 pub(super) fn check_voters_and_learners(examined: &ClusterFacts) -> Vec<Finding> {

@@ -12,14 +12,14 @@
 //! know what Raft does.
 
 use super::founding::{FormedCluster, RETRY_PAUSE, adopt_members, choose_cluster_id, join_as_learner};
-use crate::node::data_dir::identity::Identity;
-use crate::node::error::{NodeError, setting_error};
-use crate::node::join::client::{DiscoveredMember, FormingClient};
-use crate::node::join::discovery::{Discovery, Refusals, discover_members, list_known_urls};
-use crate::node::join::progress::WaitLogger;
-use crate::node::join::server::JoinHandler;
-use crate::raft::MemberId;
+use crate::data_dir::identity::Identity;
+use crate::error::{NodeError, setting_error};
+use crate::join::client::{DiscoveredMember, FormingClient};
+use crate::join::discovery::{Discovery, Refusals, discover_members, list_known_urls};
+use crate::join::progress::WaitLogger;
+use crate::join::server::JoinHandler;
 use std::collections::BTreeSet;
+use tenure_raft::MemberId;
 
 const NEVER_STARTED_HINT: &str =
     "If this lasts and the cluster has never served, stop its members, empty their data directories, and start again";
@@ -232,7 +232,7 @@ async fn found_unless_contested(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::node::join::server::Card;
+    use crate::join::server::Card;
 
     /// The member `n<id>`. Its key is its id.
     fn member(id: u64, cluster_id: u64, begun: bool) -> DiscoveredMember {

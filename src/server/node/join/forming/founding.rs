@@ -1,24 +1,24 @@
 //! The steps that all ways into a cluster share: choosing a cluster id, adopting members, and joining as a learner.
 //! This module must not know who should take them.
 
-use crate::node::data_dir::identity::Identity;
-use crate::node::error::NodeError;
-use crate::node::join::client::{DiscoveredMember, FormingClient, PeerResponse};
-use crate::node::join::progress::WaitLogger;
-use crate::node::join::server::{Answer, Asked, JoinHandler, Question, Told};
-use crate::node::join::wrong_cluster::wait_while_expected_elsewhere;
-use crate::raft::{Member, MemberId};
+use crate::data_dir::identity::Identity;
+use crate::error::NodeError;
+use crate::join::client::{DiscoveredMember, FormingClient, PeerResponse};
+use crate::join::progress::WaitLogger;
+use crate::join::server::{Answer, Asked, JoinHandler, Question, Told};
+use crate::join::wrong_cluster::wait_while_expected_elsewhere;
 use std::collections::BTreeMap;
 use std::time::Duration;
+use tenure_raft::{Member, MemberId};
 
 pub(super) const RETRY_PAUSE: Duration = Duration::from_millis(200);
 
 /// The result of forming or joining a cluster.
 #[derive(Debug)]
-pub(in crate::node) struct FormedCluster {
-    pub(in crate::node) identity: Identity,
+pub(crate) struct FormedCluster {
+    pub(crate) identity: Identity,
     /// The initial members, set only on the founder. It initialises Raft with them if it has no log.
-    pub(in crate::node) members: Option<BTreeMap<MemberId, Member>>,
+    pub(crate) members: Option<BTreeMap<MemberId, Member>>,
 }
 
 /// Founds a cluster whose members are fixed. If another founder has adopted this member meanwhile, it stays in that

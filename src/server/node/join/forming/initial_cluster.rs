@@ -2,13 +2,13 @@
 //! others wait for it. This module must not know how a founder adopts a member.
 
 use super::founding::{FormedCluster, RETRY_PAUSE, found_new_cluster};
-use crate::node::data_dir::identity::Identity;
-use crate::node::data_dir::member_key::Met;
-use crate::node::error::{NodeError, setting_error};
-use crate::node::join::client::{DiscoveredMember, FormingClient, PeerResponse};
-use crate::node::join::progress::WaitLogger;
-use crate::node::join::server::{Answer, Card, JoinHandler, Question};
-use crate::node::recovery::restore_forming::{JoinOutcome, try_join_restored_cluster};
+use crate::data_dir::identity::Identity;
+use crate::data_dir::member_key::Met;
+use crate::error::{NodeError, setting_error};
+use crate::join::client::{DiscoveredMember, FormingClient, PeerResponse};
+use crate::join::progress::WaitLogger;
+use crate::join::server::{Answer, Card, JoinHandler, Question};
+use crate::recovery::restore_forming::{JoinOutcome, try_join_restored_cluster};
 use std::collections::BTreeMap;
 
 pub(super) async fn form_from_initial_cluster(

@@ -12,17 +12,17 @@ mod initial_cluster;
 
 use super::client::FormingClient;
 use super::server::JoinHandler;
-use crate::node::config::Forming;
-use crate::node::error::NodeError;
-use crate::storage::wal::Recovered;
+use crate::config::Forming;
+use crate::error::NodeError;
 use expected_count::form_with_expected_count;
 use founding::{found_new_cluster, join_as_learner};
 use initial_cluster::form_from_initial_cluster;
+use tenure_storage::wal::Recovered;
 
-pub(in crate::node) use founding::FormedCluster;
+pub(crate) use founding::FormedCluster;
 
 /// Waits until this member belongs to a cluster. Returns at once if it already has a log.
-pub(in crate::node) async fn form_or_join_cluster(
+pub(crate) async fn form_or_join_cluster(
     forming: &Forming,
     stored: &Recovered,
     reception: &JoinHandler,
@@ -34,7 +34,7 @@ pub(in crate::node) async fn form_or_join_cluster(
     let awaits_log = identity.cluster_id != 0 && !identity.founder;
     // A vote shows that the cluster has started.
     let may_founder_have_given_up = matches!(forming, Forming::Expect { .. }) && stored.vote.is_none();
-    if crate::raft::has_had_entries(stored) || identity.bootstrapped || (awaits_log && !may_founder_have_given_up) {
+    if tenure_raft::has_had_entries(stored) || identity.bootstrapped || (awaits_log && !may_founder_have_given_up) {
         return Ok(FormedCluster { identity, members: None });
     }
     match forming {

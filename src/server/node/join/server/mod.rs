@@ -7,22 +7,13 @@ mod restored;
 #[cfg(test)]
 mod tests;
 
-pub(in crate::node) use restored::{Report, RestoreState, Stage};
+pub(crate) use restored::{Report, RestoreState, Stage};
 
 use super::second_cluster::add_cluster_to_refusal;
 use super::secret::{Proof, Secret};
-use crate::env::{Clock, TaskSet};
-use crate::model::limits::MEMBER_NAME_BYTES_MAX;
-use crate::model::{Rejection, Why, codec};
-use crate::net::tls::MemberKey;
-use crate::node::data_dir::identity::{DataDir, Identity};
-use crate::node::data_dir::member_key::Met;
-use crate::node::error::{NodeError, setting_error};
-use crate::peer::{Introduction, MeetHandler};
-use crate::raft::{Consensus, Incarnation, Member, MemberId};
-use crate::service::auth::{AuthMode, OpenAccess};
-use crate::service::autopilot::Readmission;
-use crate::service::{Invitation, Service};
+use crate::data_dir::identity::{DataDir, Identity};
+use crate::data_dir::member_key::Met;
+use crate::error::{NodeError, setting_error};
 use bytes::Bytes;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
@@ -32,6 +23,15 @@ use std::net::IpAddr;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
+use tenure_env::{Clock, TaskSet};
+use tenure_model::limits::MEMBER_NAME_BYTES_MAX;
+use tenure_model::{Rejection, Why, codec};
+use tenure_net::tls::MemberKey;
+use tenure_peer::{Introduction, MeetHandler};
+use tenure_raft::{Consensus, Incarnation, Member, MemberId};
+use tenure_service::auth::{AuthMode, OpenAccess};
+use tenure_service::autopilot::Readmission;
+use tenure_service::{Invitation, Service};
 use tokio::sync::watch;
 
 /// The most members that are remembered while a cluster forms.
@@ -43,21 +43,21 @@ const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// A member's description of itself.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(in crate::node) struct Card {
-    pub(in crate::node) name: String,
-    pub(in crate::node) node_id: MemberId,
-    pub(in crate::node) incarnation: u64,
+pub(crate) struct Card {
+    pub(crate) name: String,
+    pub(crate) node_id: MemberId,
+    pub(crate) incarnation: u64,
     /// 0 if the member has no cluster.
-    pub(in crate::node) cluster_id: u64,
+    pub(crate) cluster_id: u64,
     /// Whether the member's cluster has started, which means that the member has a log.
-    pub(in crate::node) begun: bool,
-    pub(in crate::node) peer_url: String,
-    pub(in crate::node) client_url: String,
+    pub(crate) begun: bool,
+    pub(crate) peer_url: String,
+    pub(crate) client_url: String,
 }
 
 impl Card {
     /// Builds the membership entry. It identifies the member by `key`.
-    pub(in crate::node) fn to_member(&self, key: u128) -> Member {
+    pub(crate) fn to_member(&self, key: u128) -> Member {
         Member {
             name: self.name.clone(),
             peer_url: self.peer_url.clone(),
@@ -68,7 +68,7 @@ impl Card {
 }
 
 #[derive(Debug, Serialize, Deserialize)]
-pub(in crate::node) enum Question {
+pub(crate) enum Question {
     /// Introduces the sender, and asks for the receiver's card and the cards that it has collected.
     Describe(Card),
     /// Asks the receiver to bind itself to this new cluster.
@@ -88,13 +88,13 @@ pub(in crate::node) enum Question {
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub(in crate::node) struct Expectation {
-    pub(in crate::node) cluster_id: u64,
-    pub(in crate::node) name: String,
+pub(crate) struct Expectation {
+    pub(crate) cluster_id: u64,
+    pub(crate) name: String,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
-pub(in crate::node) enum Answer {
+pub(crate) enum Answer {
     Card {
         card: Card,
         others: Vec<Card>,
@@ -117,30 +117,30 @@ pub(in crate::node) enum Answer {
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Asked {
     pub(super) question: Question,
-    pub(in crate::node) proof: Option<Proof>,
+    pub(crate) proof: Option<Proof>,
     /// The join token from `tenure member add`.
     pub(super) token: Option<String>,
     /// For `Adopt`: the key hashes of the new cluster's members, with the founder's last.
-    pub(in crate::node) members: Vec<u128>,
+    pub(crate) members: Vec<u128>,
 }
 
 /// A response over TLS.
 #[derive(Debug, Serialize, Deserialize)]
-pub(in crate::node) struct Told {
-    pub(in crate::node) answer: Answer,
-    pub(in crate::node) proof: Option<Proof>,
+pub(crate) struct Told {
+    pub(crate) answer: Answer,
+    pub(crate) proof: Option<Proof>,
     /// For `Welcome`: the members' keys and the new member's introduction.
-    pub(in crate::node) met: Met,
+    pub(crate) met: Met,
 }
 
 impl Asked {
-    pub(in crate::node) fn new(question: Question) -> Self {
+    pub(crate) fn new(question: Question) -> Self {
         Self { question, proof: None, token: None, members: Vec::new() }
     }
 }
 
 impl Told {
-    pub(in crate::node) fn new(answer: Answer) -> Self {
+    pub(crate) fn new(answer: Answer) -> Self {
         Self { answer, proof: None, met: Met::default() }
     }
 }
@@ -157,7 +157,7 @@ struct Requester {
 
 /// Handles requests to form or join a cluster. Cheap to clone.
 #[derive(Debug, Clone)]
-pub(in crate::node) struct JoinHandler(Arc<Inner>);
+pub(crate) struct JoinHandler(Arc<Inner>);
 
 struct Inner {
     data: Arc<DataDir>,
@@ -195,28 +195,28 @@ impl fmt::Debug for Inner {
 
 /// This member's credentials, which it uses to check joining members and to endorse them.
 #[derive(Debug, Clone)]
-pub(in crate::node) struct Credentials {
-    pub(in crate::node) key: Arc<MemberKey>,
-    pub(in crate::node) secret: Option<Secret>,
+pub(crate) struct Credentials {
+    pub(crate) key: Arc<MemberKey>,
+    pub(crate) secret: Option<Secret>,
     /// Whether the peer port requires a certificate from the members' CA.
-    pub(in crate::node) uses_peer_ca: bool,
+    pub(crate) uses_peer_ca: bool,
     /// Who may join without a credential while authentication is off.
-    pub(in crate::node) open_access: OpenAccess,
-    pub(in crate::node) clock: Arc<dyn Clock>,
+    pub(crate) open_access: OpenAccess,
+    pub(crate) clock: Arc<dyn Clock>,
     /// A random number that identifies this process.
-    pub(in crate::node) session: u64,
+    pub(crate) session: u64,
 }
 
 /// This member's name and URLs.
 #[derive(Debug, Clone)]
-pub(in crate::node) struct NameAndUrls {
-    pub(in crate::node) name: String,
-    pub(in crate::node) peer_url: String,
-    pub(in crate::node) client_url: String,
+pub(crate) struct NameAndUrls {
+    pub(crate) name: String,
+    pub(crate) peer_url: String,
+    pub(crate) client_url: String,
 }
 
 impl JoinHandler {
-    pub(in crate::node) fn new(
+    pub(crate) fn new(
         data: Arc<DataDir>,
         identity: Identity,
         at: NameAndUrls,
@@ -257,21 +257,21 @@ impl JoinHandler {
         }))
     }
 
-    pub(in crate::node) fn identity(&self) -> Identity {
+    pub(crate) fn identity(&self) -> Identity {
         self.0.identity.borrow().clone()
     }
 
     /// Starts accepting join requests.
-    pub(in crate::node) fn accept_joins(&self, consensus: Consensus) {
+    pub(crate) fn accept_joins(&self, consensus: Consensus) {
         self.0.consensus.get_or_init(|| consensus);
     }
 
     /// Starts accepting members that have lost their disks.
-    pub(in crate::node) fn accept_rejoins(&self, service: Service) {
+    pub(crate) fn accept_rejoins(&self, service: Service) {
         self.0.service.get_or_init(|| service);
     }
 
-    pub(in crate::node) fn own_card(&self) -> Card {
+    pub(crate) fn own_card(&self) -> Card {
         let identity = self.identity();
         let begun =
             identity.bootstrapped || self.0.consensus.get().is_some_and(|inside| inside.state().last_log.is_some());
@@ -305,7 +305,7 @@ impl JoinHandler {
     }
 
     /// Whether a founder has taken this member into a new cluster since it started.
-    pub(in crate::node) fn was_adopted(&self) -> bool {
+    pub(crate) fn was_adopted(&self) -> bool {
         self.0.was_adopted.load(Ordering::Relaxed)
     }
 
@@ -401,7 +401,7 @@ impl JoinHandler {
         Ok(identity)
     }
 
-    pub(in crate::node) fn to_peer_callback(&self) -> MeetHandler {
+    pub(crate) fn to_peer_callback(&self) -> MeetHandler {
         let this = self.clone();
         Arc::new(move |question: Bytes, key, address| {
             let this = this.clone();
@@ -412,7 +412,7 @@ impl JoinHandler {
     /// Decodes, authenticates and answers a request.
     async fn handle_request(&self, question: &Bytes, key: u128, address: Option<IpAddr>) -> Result<Bytes, String> {
         let Credentials { key: own, secret, .. } = &self.0.credentials;
-        let failed = |fault: crate::model::Fault| fault.to_string();
+        let failed = |fault: tenure_model::Fault| fault.to_string();
         let asked: Asked = codec::decode("peer's question", question).map_err(failed)?;
         let is_proven = secret.as_ref().is_some_and(|secret| secret.verify_proof(asked.proof, key, own.hash()));
         // A join may bring a token instead of the secret, and `handle_join` checks its credentials.
@@ -568,9 +568,9 @@ impl JoinHandler {
         }
 
         let joined = consensus.membership().add_joining(place.unwrap_or(card.node_id), member, JOIN_TIMEOUT).await;
-        let refused = |failure: crate::model::Failure| match failure {
-            crate::model::Failure::Unavailable { why: Why::NoLeader, .. } => "the cluster has no leader now".to_owned(),
-            crate::model::Failure::Rejected(Rejection::MemberExists(name)) => format!(
+        let refused = |failure: tenure_model::Failure| match failure {
+            tenure_model::Failure::Unavailable { why: Why::NoLeader, .. } => "the cluster has no leader now".to_owned(),
+            tenure_model::Failure::Rejected(Rejection::MemberExists(name)) => format!(
                 "a member named {name} already exists. If it has lost its disk, run `tenure member replace`; autopilot \
                  replaces it only if all members have --cluster-secret-file or certificates"
             ),

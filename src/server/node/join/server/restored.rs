@@ -5,14 +5,14 @@
 //! how the founder is chosen.
 
 use super::{Answer, Card, JOIN_TIMEOUT, JoinHandler, Requester, Told};
-use crate::node::error::{NodeError, setting_error};
-use crate::node::join::secret::Proof;
-use crate::node::recovery::restore_marker::{Phase, RestoreMarker};
-use crate::raft::MemberId;
+use crate::error::{NodeError, setting_error};
+use crate::join::secret::Proof;
+use crate::recovery::restore_marker::{Phase, RestoreMarker};
 use serde::{Deserialize, Serialize};
+use tenure_raft::MemberId;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub(in crate::node) enum Stage {
+pub(crate) enum Stage {
     /// It has no data, and waits for the members of its `--initial-cluster`.
     Empty,
     /// It was restored, and belongs to no cluster yet.
@@ -27,19 +27,19 @@ pub(in crate::node) enum Stage {
 
 /// A member's restore status, as sent to other members.
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub(in crate::node) struct Report {
-    pub(in crate::node) card: Card,
-    pub(in crate::node) stage: Stage,
+pub(crate) struct Report {
+    pub(crate) card: Card,
+    pub(crate) stage: Stage,
     /// The label of its origin, and a proof of that origin. Both are empty if it was not restored.
-    pub(in crate::node) label: String,
-    pub(in crate::node) proof: Option<Proof>,
+    pub(crate) label: String,
+    pub(crate) proof: Option<Proof>,
     /// Whether the answering member has the asking member's name in `RestoreMarker::awaited`. Always false in a
     /// question.
-    pub(in crate::node) is_awaiting_you: bool,
+    pub(crate) is_awaiting_you: bool,
 }
 
 /// This member's restore state.
-pub(in crate::node) struct RestoreState {
+pub(crate) struct RestoreState {
     marker: Option<RestoreMarker>,
     has_initial_cluster: bool,
     is_founding: bool,
@@ -48,7 +48,7 @@ pub(in crate::node) struct RestoreState {
 }
 
 impl RestoreState {
-    pub(in crate::node) fn new(marker: Option<RestoreMarker>, has_initial_cluster: bool) -> Self {
+    pub(crate) fn new(marker: Option<RestoreMarker>, has_initial_cluster: bool) -> Self {
         Self { marker, has_initial_cluster, is_founding: false, split_cluster_member: None }
     }
 }
@@ -56,18 +56,18 @@ impl RestoreState {
 impl Card {
     /// Returns the id that a restored cluster gives to this member. Copies of one restored directory share their random
     /// id, but each generates its own key.
-    pub(in crate::node) fn restored_member_id(&self, key: u128) -> MemberId {
+    pub(crate) fn restored_member_id(&self, key: u128) -> MemberId {
         (self.node_id ^ u64::try_from(key >> 76).unwrap_or_default()) | 1
     }
 }
 
 impl JoinHandler {
-    pub(in crate::node) fn restore_marker(&self) -> Option<RestoreMarker> {
+    pub(crate) fn restore_marker(&self) -> Option<RestoreMarker> {
         self.0.restore.lock().marker.clone()
     }
 
     /// Saves the marker, and carries out the decision in it.
-    pub(in crate::node) async fn save_and_apply_marker(&self, mut marker: RestoreMarker) -> Result<(), NodeError> {
+    pub(crate) async fn save_and_apply_marker(&self, mut marker: RestoreMarker) -> Result<(), NodeError> {
         // Only joining writes a new identity to disk, and the one in memory must match it. Take it now, because
         // `apply_decision` replaces the phase.
         let joined = if let Phase::Joining { identity, .. } = &marker.phase { Some(identity.clone()) } else { None };
@@ -85,15 +85,15 @@ impl JoinHandler {
         Ok(())
     }
 
-    pub(in crate::node) fn set_founding(&self, is_founding: bool) {
+    pub(crate) fn set_founding(&self, is_founding: bool) {
         self.0.restore.lock().is_founding = is_founding;
     }
 
-    pub(in crate::node) fn take_split_cluster_member(&self) -> Option<Card> {
+    pub(crate) fn take_split_cluster_member(&self) -> Option<Card> {
         self.0.restore.lock().split_cluster_member.take()
     }
 
-    pub(in crate::node) fn restore_report(&self) -> Report {
+    pub(crate) fn restore_report(&self) -> Report {
         let (card, state) = (self.own_card(), self.0.restore.lock());
         let stage = match &state.marker {
             None if state.has_initial_cluster && card.cluster_id == 0 => Stage::Empty,
@@ -109,7 +109,7 @@ impl JoinHandler {
     }
 
     /// Returns whether the member with this key has the same origin, and remembers it if it serves another cluster.
-    pub(in crate::node) fn compare_origin(&self, other: &Report, key: u128) -> bool {
+    pub(crate) fn compare_origin(&self, other: &Report, key: u128) -> bool {
         let is_same = self.restore_marker().is_some_and(|marker| marker.origin.verify_proof(other.proof, key));
         let own = self.restore_report();
         if is_same && [own.stage, other.stage] == [Stage::Serving; 2] && own.card.cluster_id != other.card.cluster_id {

@@ -1,7 +1,7 @@
 //! Whom a member that has no cluster yet listens to.
 
 use super::*;
-use crate::env::{SystemClock, SystemEntropy};
+use tenure_env::{SystemClock, SystemEntropy};
 
 fn build_new_member(dir: &std::path::Path, open_access: OpenAccess) -> JoinHandler {
     let data = Arc::new(DataDir::open(dir).unwrap());

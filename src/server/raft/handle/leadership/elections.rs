@@ -7,14 +7,13 @@
 //! evidence, so one member deposes nobody. An early election is safe, because reads, renewals and expiries are confirmed
 //! by a quorum, and never rely on the leader's lease.
 
-use crate::env::start_aligned_interval;
-use crate::raft::handle::replica::Replica;
-use crate::raft::handle::roster::Roster;
-use crate::raft::protocol::message::{About, Call};
-use crate::raft::protocol::transport::{Lane, Peer, TransportError, to_transport_error};
-use crate::raft::protocol::types::{Types, Vote};
-use crate::raft::protocol::wire::WireVoteRequest;
-use crate::raft::settings::Options;
+use crate::handle::replica::Replica;
+use crate::handle::roster::Roster;
+use crate::protocol::message::{About, Call};
+use crate::protocol::transport::{Lane, Peer, TransportError, to_transport_error};
+use crate::protocol::types::{Types, Vote};
+use crate::protocol::wire::WireVoteRequest;
+use crate::settings::Options;
 use openraft::Instant;
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::raft::{TransferLeaderRequest, VoteRequest, VoteResponse};
@@ -23,6 +22,7 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 use tenure_dial::internal::Backoff;
+use tenure_env::start_aligned_interval;
 use tokio::time::{sleep, timeout};
 
 /// The longest wait for an election to end, in multiples of the longest election timeout. An election takes two
@@ -32,7 +32,7 @@ const ELECTION_WAIT_FACTOR_MAX: u32 = 4;
 const TURNS_PER_HEARTBEAT: u32 = 4;
 
 #[derive(Debug)]
-pub(in crate::raft::handle) struct Elections {
+pub(in crate::handle) struct Elections {
     replica: Arc<Replica>,
     roster: Arc<Roster>,
     vote_at_start: Vote,
@@ -44,14 +44,14 @@ pub(in crate::raft::handle) struct Elections {
 }
 
 impl Elections {
-    pub(in crate::raft::handle) fn new(replica: Arc<Replica>, roster: Arc<Roster>) -> Self {
+    pub(in crate::handle) fn new(replica: Arc<Replica>, roster: Arc<Roster>) -> Self {
         let vote_at_start = replica.link.server_metrics.borrow_watched().vote;
         let (requested_vote, failed_vote, last_pre_vote_granted_at) = Default::default();
         Self { replica, roster, vote_at_start, requested_vote, failed_vote, last_pre_vote_granted_at }
     }
 
     /// Starts again whenever this member's vote changes. openraft calls a vote committed once its candidate has won.
-    pub(in crate::raft::handle) async fn run(self: Arc<Self>) {
+    pub(in crate::handle) async fn run(self: Arc<Self>) {
         let (link, election_max) = (&self.replica.link, self.replica.options.election_max);
         let (server, mut changes) = (&link.server_metrics, link.server_changes.clone());
         let election_waits = Backoff::new(election_max, election_max * ELECTION_WAIT_FACTOR_MAX);
@@ -250,7 +250,7 @@ impl Elections {
         }
     }
 
-    pub(in crate::raft::handle) async fn answer_vote(
+    pub(in crate::handle) async fn answer_vote(
         &self,
         request: WireVoteRequest,
     ) -> Result<VoteResponse<Types>, TransportError> {
@@ -268,7 +268,7 @@ impl Elections {
     }
 
     /// Grants a pre-vote if Raft does, and this member has given up on its own leader or candidate.
-    pub(in crate::raft::handle) async fn answer_pre_vote(
+    pub(in crate::handle) async fn answer_pre_vote(
         &self,
         request: VoteRequest<Types>,
     ) -> Result<VoteResponse<Types>, TransportError> {

@@ -3,23 +3,23 @@
 pub(super) mod elections;
 pub(super) mod reachability;
 
-use crate::env::start_aligned_interval;
-use crate::model::{Failure, Fault, Why};
-use crate::raft::handle::replica::Replica;
-use crate::raft::handle::roster::Roster;
-use crate::raft::link::Outages;
-use crate::raft::link::transfer::TransferOutcome;
-use crate::raft::proposals::batcher::Route;
-use crate::raft::protocol::message::{About, Call};
-use crate::raft::protocol::transport::Lane;
-use crate::raft::protocol::types::{LogId, MemberId};
-use crate::storage::Fatal;
+use crate::handle::replica::Replica;
+use crate::handle::roster::Roster;
+use crate::link::Outages;
+use crate::link::transfer::TransferOutcome;
+use crate::proposals::batcher::Route;
+use crate::protocol::message::{About, Call};
+use crate::protocol::transport::Lane;
+use crate::protocol::types::{LogId, MemberId};
 use openraft::ServerState;
 use openraft::async_runtime::watch::WatchReceiver;
 use parking_lot::Mutex;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
+use tenure_env::start_aligned_interval;
+use tenure_model::{Failure, Fault, Why};
+use tenure_storage::Fatal;
 use tokio::sync::watch;
 
 /// The pause before a member that declined to lead is asked again.
@@ -81,7 +81,7 @@ impl Leadership {
 
     /// The leader's name, if it is another member and a quorum has confirmed it recently.
     #[must_use]
-    pub(crate) fn name(&self) -> Option<Arc<str>> {
+    pub fn name(&self) -> Option<Arc<str>> {
         let server = self.replica.link.server_metrics.borrow_watched();
         let leader = server.current_leader.filter(|_| self.replica.link.leader_contact.is_confirmed())?;
         let membership = *server.membership_config.log_id();
@@ -114,7 +114,7 @@ impl Leadership {
 
     /// Like `wait_until_leaderless`, but costs nothing while there is a leader. It may never return once shutdown has
     /// begun, because `monitor_raft_state` ends then.
-    pub(crate) async fn wait_until_leaderless_for(&self, patience: Duration) {
+    pub async fn wait_until_leaderless_for(&self, patience: Duration) {
         let mut since = self.replica.leaderless_since.subscribe();
         loop {
             since.wait_for(Option::is_some).await.ok();
@@ -125,7 +125,7 @@ impl Leadership {
     }
 
     /// Waits for a leader, but only until this member has been without one for an election timeout.
-    pub(crate) async fn wait_out_election(&self) {
+    pub async fn wait_out_election(&self) {
         let (clock, patience) = (self.replica.clock(), self.replica.options.election_max);
         let until = self.replica.leaderless_since.borrow().unwrap_or_else(|| clock.monotonic()) + patience;
         while self.replica.state().leader.is_none() && clock.monotonic() < until {
@@ -134,14 +134,14 @@ impl Leadership {
     }
 
     /// Returns the outages so far. It checks for a pause first, because its caller may wake before the monitor does.
-    pub(crate) fn check_outages(&self) -> Outages {
+    pub fn check_outages(&self) -> Outages {
         let mut outages = self.replica.link.outages.lock();
         outages.record_check(self.replica.clock().monotonic(), false, self.replica.link.leader_contact.timeout);
         *outages
     }
 
     /// For how long this member was in contact with the leader before the current one. `None` if it has known no other.
-    pub(crate) fn last_term_length(&self) -> Option<Duration> {
+    pub fn last_term_length(&self) -> Option<Duration> {
         *self.replica.last_term_length.lock()
     }
 
@@ -151,17 +151,17 @@ impl Leadership {
 
     /// Whether a leader has transferred leadership to this member since the last call.
     #[must_use]
-    pub(crate) fn take_offer(&self) -> bool {
+    pub fn take_offer(&self) -> bool {
         self.offered.swap(false, Ordering::Relaxed)
     }
 
     /// Whether this member would accept a transfer.
-    pub(crate) fn can_accept_transfer(&self) -> bool {
+    pub fn can_accept_transfer(&self) -> bool {
         !self.resigned.load(Ordering::SeqCst) && self.replica.ensure_ready().is_ok()
     }
 
     /// Calls `transfer`, and declines all later transfers to this member.
-    pub(crate) async fn resign(&self) {
+    pub async fn resign(&self) {
         self.resigned.store(true, Ordering::SeqCst);
         self.transfer().await;
     }

@@ -8,14 +8,12 @@
 //! better links, so a member that is down or reaches nobody deposes no leader; a link counts as broken only if the
 //! leader's probes fail before, while and after another voter's succeed, so neither does a member that stalls.
 
-use crate::env::start_aligned_interval;
-use crate::raft::handle::leadership::Leadership;
-use crate::raft::handle::replica::Replica;
-use crate::raft::handle::roster::Roster;
-use crate::raft::protocol::message::Call;
-use crate::raft::protocol::transport::{Lane, Peer, TransportError};
-use crate::raft::protocol::types::{Member, MemberId};
-use crate::storage::mutant::PlantedBug;
+use crate::handle::leadership::Leadership;
+use crate::handle::replica::Replica;
+use crate::handle::roster::Roster;
+use crate::protocol::message::Call;
+use crate::protocol::transport::{Lane, Peer, TransportError};
+use crate::protocol::types::{Member, MemberId};
 use futures_util::StreamExt;
 use futures_util::future::join_all;
 use futures_util::stream::FuturesUnordered;
@@ -24,6 +22,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 use tenure_dial::internal::Backoff;
+use tenure_env::start_aligned_interval;
+use tenure_storage::mutant::PlantedBug;
 use tokio::time::sleep;
 
 /// How often the leader probes its links while nothing is written, and while clients write.
@@ -43,7 +43,7 @@ type LinksByVoter = BTreeMap<MemberId, BTreeSet<MemberId>>;
 
 /// Checks the links between this member and the others.
 #[derive(Debug)]
-pub(crate) struct Reachability {
+pub struct Reachability {
     replica: Arc<Replica>,
     roster: Arc<Roster>,
     leadership: Arc<Leadership>,
@@ -79,21 +79,17 @@ impl CoolDown {
 }
 
 impl Reachability {
-    pub(in crate::raft::handle) fn new(
-        replica: Arc<Replica>,
-        roster: Arc<Roster>,
-        leadership: Arc<Leadership>,
-    ) -> Self {
+    pub(in crate::handle) fn new(replica: Arc<Replica>, roster: Arc<Roster>, leadership: Arc<Leadership>) -> Self {
         Self { replica, roster, leadership, broken_links: Mutex::default() }
     }
 
     /// Returns the members that others could reach while this member led, and that it has not reached since.
-    pub(crate) fn list_broken_links(&self) -> Vec<Peer> {
+    pub fn list_broken_links(&self) -> Vec<Peer> {
         let broken = self.broken_links.lock().clone();
         self.roster.other_members().filter(|peer| broken.contains(&peer.id)).collect()
     }
 
-    pub(in crate::raft::handle) async fn run(self: Arc<Self>) {
+    pub(in crate::handle) async fn run(self: Arc<Self>) {
         let (link, clock) = (&self.replica.link, self.replica.clock());
         let (mut idle_looks, mut busy_looks) =
             (start_aligned_interval(IDLE_LOOK_INTERVAL), start_aligned_interval(BUSY_LOOK_INTERVAL));
@@ -253,7 +249,7 @@ impl Reachability {
     }
 
     /// Answers `Call::ListLinks`. Usually the members in `missed` are down, and then no others need to be called.
-    pub(in crate::raft::handle) async fn list_links(&self, missed: &BTreeSet<MemberId>) -> BTreeSet<MemberId> {
+    pub(in crate::handle) async fn list_links(&self, missed: &BTreeSet<MemberId>) -> BTreeSet<MemberId> {
         let (first, rest) = self.roster.other_members().partition(|peer| missed.contains(&peer.id));
         let gained = self.select_linked(first).await;
         if gained.is_empty() { gained } else { &gained | &self.select_linked(rest).await }
@@ -275,7 +271,7 @@ impl Reachability {
     }
 
     /// Answers `Call::ProbeLink`. A new learner does not know the caller yet, so the call describes it.
-    pub(in crate::raft::handle) async fn call_back(&self, id: MemberId, member: Member) -> bool {
+    pub(in crate::handle) async fn call_back(&self, id: MemberId, member: Member) -> bool {
         let caller = Peer { id, member: self.roster.get(id).unwrap_or(member) };
         let timeout = self.call_back_timeout();
         let call = |lane| self.replica.link.call::<u64>(caller.clone(), lane, &Call::WallClock, timeout);

@@ -8,18 +8,13 @@
 //! never sent; a queued proposal is dropped, not proposed, if its deadline has passed, or if its caller has gone and it
 //! is not essential.
 
-use crate::env::{Clock, TaskSet};
-use crate::model::log::{Command, Proposal, join_proposals};
-use crate::model::{Failure, Fault, Outcome, Why, limits, to_millis};
-use crate::raft::proposals::answer::{ProposalResult, ResultReceiver, result_channel};
-use crate::raft::proposals::fair_queue::QueuedProposal;
-use crate::raft::proposals::log_clock::LogClock;
-use crate::raft::proposals::queue::{InFlightGuard, Queue};
-use crate::raft::protocol::message::Forwarded;
-use crate::raft::protocol::transport::{Peer, TransportError};
-use crate::raft::protocol::types::{Callback, LogBatch, Types};
-use crate::storage::mutant::PlantedBug;
-use crate::telemetry::metrics::Metrics;
+use crate::proposals::answer::{ProposalResult, ResultReceiver, result_channel};
+use crate::proposals::fair_queue::QueuedProposal;
+use crate::proposals::log_clock::LogClock;
+use crate::proposals::queue::{InFlightGuard, Queue};
+use crate::protocol::message::Forwarded;
+use crate::protocol::transport::{Peer, TransportError};
+use crate::protocol::types::{Callback, LogBatch, Types};
 use bytes::Bytes;
 use futures_util::future::join_all;
 use openraft::errors::ClientWriteError;
@@ -30,6 +25,11 @@ use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 use tenure_dial::internal::Backoff;
+use tenure_env::{Clock, TaskSet};
+use tenure_model::log::{Command, Proposal, join_proposals};
+use tenure_model::{Failure, Fault, Outcome, Why, limits, to_millis};
+use tenure_storage::mutant::PlantedBug;
+use tenure_telemetry::metrics::Metrics;
 use tokio::sync::{mpsc, watch};
 
 /// The backoff after the first refusal. It doubles with each further one, up to the maximum. The maximum is short

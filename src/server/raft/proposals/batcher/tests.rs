@@ -1,16 +1,16 @@
 //! Tests of the batcher against a fake Raft whose responses the test controls.
 
 use super::*;
-use crate::env::ManualClock;
-use crate::model::log::{Batch, Command, Outcome as Applied, Reply};
-use crate::model::{Caller, LogPosition};
-use crate::raft::protocol::types::{Outcomes, to_log_id};
+use crate::protocol::types::{Outcomes, to_log_id};
 use openraft::errors::{ForwardReason, ForwardToLeader};
 use openraft::raft::ClientWriteResponse;
 use parking_lot::Mutex;
 use prometheus_client::registry::Registry;
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use tenure_env::ManualClock;
+use tenure_model::log::{Batch, Command, Outcome as Applied, Reply};
+use tenure_model::{Caller, LogPosition};
 use tokio::sync::{Notify, oneshot, watch};
 
 const LONG: Duration = Duration::from_secs(60);
@@ -98,7 +98,7 @@ impl FakeLog {
 }
 
 fn remote_leader_route() -> Route {
-    Route::To(Peer { id: 2, member: crate::raft::Member::default() })
+    Route::To(Peer { id: 2, member: crate::Member::default() })
 }
 
 struct Fixture {
@@ -389,7 +389,7 @@ async fn discarded_or_lost_write_has_unknown_outcome() {
 #[tokio::test(start_paused = true)]
 async fn only_a_release_is_proposed_after_its_caller_has_gone() {
     let bench = Fixture::new();
-    let command = Command::LeaseRevoke { id: 1, reason: crate::model::DeleteReason::LeaseRevoked };
+    let command = Command::LeaseRevoke { id: 1, reason: tenure_model::DeleteReason::LeaseRevoked };
     let release = Proposal { command, ..build_quota_proposal(0) };
     for proposal in [&build_quota_proposal(1), &release] {
         assert!(futures_util::poll!(Box::pin(bench.batcher.propose(proposal, LONG))).is_pending());

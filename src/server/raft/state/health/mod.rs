@@ -4,14 +4,14 @@
 //! markers `SUSPECT` and `ROLLED-BACK`, and the lost entries in the stored vote. This module must not know how a fault is
 //! found or mended.
 
-use crate::model::Why;
-use crate::raft::protocol::types::LogId;
-use crate::storage::mutant::PlantedBug;
+use crate::protocol::types::LogId;
+use tenure_model::Why;
+use tenure_storage::mutant::PlantedBug;
 use tokio::sync::watch;
 
 /// Whether this member's state is known to have diverged.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum DivergenceStatus {
+pub enum DivergenceStatus {
     /// No divergence has been detected.
     Sound,
     /// The members' states differ, and none of them has a majority.
@@ -26,7 +26,7 @@ pub(crate) enum DivergenceStatus {
 impl DivergenceStatus {
     /// Whether clients may see the state.
     #[must_use]
-    pub(crate) fn may_serve(self) -> bool {
+    pub fn may_serve(self) -> bool {
         matches!(self, Self::Sound | Self::Undecided)
     }
 
@@ -209,7 +209,7 @@ impl SharedHealth {
     }
 
     /// Holds up apply on a sound member.
-    #[cfg(test)]
+    #[cfg(any(test, feature = "test-cluster"))]
     pub(crate) fn force_apply_limit(&self, limit: Option<u64>) {
         self.0.send_modify(|health| health.apply_limit = limit);
     }

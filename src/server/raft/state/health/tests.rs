@@ -2,8 +2,8 @@
 
 use super::Event::*;
 use super::*;
-use crate::model::LogPosition;
-use crate::raft::protocol::types::to_log_id;
+use crate::protocol::types::to_log_id;
+use tenure_model::LogPosition;
 
 fn id(term: u64, index: u64) -> LogId {
     to_log_id(LogPosition { term, node: 1, index })

@@ -3,16 +3,16 @@
 //! Invariant: a member keeps no state between the steps, so any member can handle the next one. The PKCE verifier
 //! therefore travels inside the device code that the client gets. It must not know HTTP.
 
-pub(crate) use super::provider::ProviderClient;
+pub use super::provider::ProviderClient;
 
 use super::Provider;
-use crate::env::Entropy;
-use crate::service::auth::password::random_bytes;
+use crate::auth::password::random_bytes;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use serde::Deserialize;
 use serde_json::Value;
 use sha2::{Digest as _, Sha256};
+use tenure_env::Entropy;
 
 const SCOPES: [&str; 4] = ["openid", "profile", "email", "groups"];
 const GRANT_TYPE: &str = "urn:ietf:params:oauth:grant-type:device_code";
@@ -50,17 +50,17 @@ impl ProofKey {
 }
 
 #[derive(Deserialize)]
-pub(crate) struct Challenge {
-    pub(crate) device_code: String,
-    pub(crate) user_code: String,
+pub struct Challenge {
+    pub device_code: String,
+    pub user_code: String,
     #[serde(alias = "verification_url")]
-    pub(crate) verification_uri: String,
-    pub(crate) verification_uri_complete: Option<String>,
+    pub verification_uri: String,
+    pub verification_uri_complete: Option<String>,
     /// Seconds to wait between two polls.
-    pub(crate) interval: Option<u64>,
+    pub interval: Option<u64>,
 }
 
-pub(crate) enum SignInStatus {
+pub enum SignInStatus {
     Pending,
     SlowDown,
     Confirmed { token: String },
@@ -68,11 +68,11 @@ pub(crate) enum SignInStatus {
 }
 
 impl Provider {
-    pub(crate) fn set_http_client(&self, relay: Box<dyn ProviderClient>) {
+    pub fn set_http_client(&self, relay: Box<dyn ProviderClient>) {
         self.http_client.get_or_init(|| relay);
     }
 
-    pub(crate) async fn begin_sign_in(&self, entropy: &dyn Entropy) -> Result<Challenge, String> {
+    pub async fn begin_sign_in(&self, entropy: &dyn Entropy) -> Result<Challenge, String> {
         let description = self.require_http_client()?.fetch_discovery_document().await?;
         let offered = description["scopes_supported"].as_array().map(Vec::as_slice).unwrap_or_default();
         let scopes: Vec<&str> = SCOPES
@@ -90,7 +90,7 @@ impl Provider {
         Ok(challenge)
     }
 
-    pub(crate) async fn poll_sign_in(&self, device_code: &str) -> Result<SignInStatus, String> {
+    pub async fn poll_sign_in(&self, device_code: &str) -> Result<SignInStatus, String> {
         let description = self.require_http_client()?.fetch_discovery_document().await?;
         let mut fields = vec![("grant_type", GRANT_TYPE)];
         match device_code.strip_prefix(PKCE_PREFIX).and_then(|rest| rest.split_once('.')) {

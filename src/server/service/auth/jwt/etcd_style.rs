@@ -4,16 +4,16 @@
 //! not affect it.
 
 use super::{Bearer, NAMESPACE, crypto, reject_token, validate_time_claims};
-use crate::model::{AuthRefusal, Caller};
 use jsonwebtoken::{Algorithm, AlgorithmFamily, DecodingKey, EncodingKey, Header, Validation, decode, encode};
 use serde_json::{Map, Value, json};
 use std::fmt;
 use std::str::FromStr;
 use std::time::Duration;
+use tenure_model::{AuthRefusal, Caller};
 
 /// A signing algorithm, parsed from etcd's name for it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct SignMethod(Algorithm);
+pub struct SignMethod(Algorithm);
 
 impl FromStr for SignMethod {
     type Err = String;
@@ -45,7 +45,7 @@ impl OwnTokens {
     ///
     /// # Errors
     /// Neither key is given, one is not a key for this algorithm, or they do not match.
-    pub(crate) fn new(
+    pub fn new(
         SignMethod(algorithm): SignMethod,
         public: Option<&[u8]>,
         private: Option<&[u8]>,
@@ -93,7 +93,7 @@ impl OwnTokens {
     ///
     /// # Errors
     /// This member has no private key.
-    pub(in crate::service::auth) fn issue(&self, caller: &Caller, now_ms: u64) -> Result<String, String> {
+    pub(in crate::auth) fn issue(&self, caller: &Caller, now_ms: u64) -> Result<String, String> {
         let key = self.signing_key.as_ref().ok_or("this member has no priv-key to sign tokens with")?;
         let exp = now_ms / 1000 + self.ttl.as_secs();
         let claims = match caller {
@@ -107,7 +107,7 @@ impl OwnTokens {
     }
 
     /// Verifies a token and returns its bearer. Returns `None` if it was not signed with this cluster's key.
-    pub(in crate::service::auth) fn verify(&self, token: &str, now_ms: u64) -> Option<Result<Bearer, AuthRefusal>> {
+    pub(in crate::auth) fn verify(&self, token: &str, now_ms: u64) -> Option<Result<Bearer, AuthRefusal>> {
         let claims = self.decode_claims(token)?;
         let (name, revision) = (claims.get("username").and_then(Value::as_str), claims.get("revision"));
         let (Some(name), Some(auth_revision)) = (name, revision.and_then(Value::as_i64)) else {

@@ -13,15 +13,15 @@ mod rules;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use etcd_style::{OwnTokens, SignMethod};
+pub use etcd_style::{OwnTokens, SignMethod};
 pub use provider::Provider;
-pub(crate) use provider::{ProviderKeys, Settings as ProviderSettings};
+pub use provider::{ProviderKeys, Settings as ProviderSettings};
 pub use rules::Rules;
 
-use crate::model::{AuthRefusal, Caller, NamespaceId};
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use serde_json::{Map, Value};
+use tenure_model::{AuthRefusal, Caller, NamespaceId};
 
 /// How far a provider's clock may be ahead of ours.
 const CLOCK_SKEW_S: u64 = 60;

@@ -4,8 +4,6 @@
 //! unknown key triggers a fetch and waits for it.
 
 use super::{Bearer, Rules, crypto, reject_token, validate_time_claims};
-use crate::model::auth::qualified_names::SEPARATOR;
-use crate::model::{AuthRefusal, Caller, limits};
 use futures_util::future::BoxFuture;
 use jsonwebtoken::errors::ErrorKind;
 use jsonwebtoken::jwk::{Jwk, JwkSet};
@@ -14,13 +12,15 @@ use serde_json::{Map, Value};
 use std::str::FromStr;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
+use tenure_model::auth::qualified_names::SEPARATOR;
+use tenure_model::{AuthRefusal, Caller, limits};
 use tokio::sync::{Notify, watch};
 
 /// How long a request waits for the provider's keys to be fetched.
 const KEY_FETCH_WAIT: Duration = Duration::from_secs(4);
 
 /// Calls the provider.
-pub(crate) trait ProviderClient: std::fmt::Debug + Send + Sync {
+pub trait ProviderClient: std::fmt::Debug + Send + Sync {
     fn fetch_discovery_document(&self) -> BoxFuture<'_, Result<Value, String>>;
     fn post_form<'a>(&'a self, url: &'a str, form: &'a [(&'a str, &'a str)]) -> BoxFuture<'a, Result<Value, String>>;
 }
@@ -47,7 +47,7 @@ struct Key {
 
 /// The keys that a provider signs with.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct ProviderKeys(Arc<Vec<Key>>);
+pub struct ProviderKeys(Arc<Vec<Key>>);
 
 impl Key {
     fn from_jwk(jwk: &Jwk) -> Option<Self> {
@@ -85,7 +85,7 @@ impl FromStr for ProviderKeys {
 pub struct Provider {
     settings: Settings,
     /// The scopes that a sign-in asks for. If there are none, it asks for the usual ones that the provider supports.
-    pub(crate) scopes: Vec<String>,
+    pub scopes: Vec<String>,
     /// The current keys. Receivers are notified after every fetch, even a failed one.
     keys: watch::Sender<ProviderKeys>,
     refresh_requested: Notify,
@@ -111,13 +111,13 @@ impl Provider {
     }
 
     /// Waits until a token arrives that is signed by an unknown key.
-    pub(crate) async fn wait_for_refresh_request(&self) {
+    pub async fn wait_for_refresh_request(&self) {
         self.refresh_requested.notified().await;
     }
 
     /// Stores the result of fetching the provider's keys. `None` means that the fetch failed, and keeps the current
     /// keys.
-    pub(crate) fn store_fetched_keys(&self, found: Option<ProviderKeys>) {
+    pub fn store_fetched_keys(&self, found: Option<ProviderKeys>) {
         self.keys.send_modify(|keys| {
             if let Some(found) = found {
                 *keys = found;
@@ -129,7 +129,7 @@ impl Provider {
     ///
     /// # Errors
     /// `Unacceptable`, with the reason.
-    pub(in crate::service::auth) async fn verify_token(&self, token: &str, now_ms: u64) -> Result<Bearer, AuthRefusal> {
+    pub(in crate::auth) async fn verify_token(&self, token: &str, now_ms: u64) -> Result<Bearer, AuthRefusal> {
         let Ok(header) = decode_header(token) else {
             return reject_token("it is not a JWT, or its algorithm is unknown");
         };

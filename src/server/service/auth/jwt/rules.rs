@@ -1,9 +1,9 @@
 //! Maps the claims of an identity provider's token to roles.
 
-use crate::model::auth::qualified_names::{SEPARATOR, qualify_name};
-use crate::model::{ROOT, limits};
 use serde_json::{Map, Value};
 use std::str::FromStr;
+use tenure_model::auth::qualified_names::{SEPARATOR, qualify_name};
+use tenure_model::{ROOT, limits};
 use thiserror::Error;
 
 /// A list of rules, such as `groups=platform:root; groups=tenure-*:*; sub=*:reader`.
@@ -110,7 +110,7 @@ impl Rules {
     }
 
     /// Lists the claims that grant a role, as `CLAIM=VALUE`.
-    pub(in crate::service::auth) fn list_claims_for(&self, role: &str) -> Vec<String> {
+    pub(in crate::auth) fn list_claims_for(&self, role: &str) -> Vec<String> {
         let describe = |rule: &Rule| {
             let pattern = rule.roles.iter().find(|pattern| {
                 pattern.capture_wildcard(role).and_then(|matched| pattern.build_role_name(matched)).is_some()
@@ -122,7 +122,7 @@ impl Rules {
     }
 
     /// Whether rules or roles seem to be separated by commas. A value may contain commas, so this is not an error.
-    pub(crate) fn has_stray_comma(&self) -> bool {
+    pub fn has_stray_comma(&self) -> bool {
         self.0.iter().any(|Rule { value, roles, .. }| {
             let value = value.fill_wildcard("*");
             let next_rule = value.split_once(':').and_then(|(_, rest)| rest.split_once(','));

@@ -2,7 +2,6 @@
 
 use super::provider::{Provider, ProviderKeys, Settings};
 use super::{Bearer, OwnTokens, SignMethod};
-use crate::model::{AuthRefusal, Caller};
 use base64::Engine as _;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 use jsonwebtoken::{Algorithm, EncodingKey, Header, encode};
@@ -11,6 +10,7 @@ use ring::signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair, Ed25519KeyP
 use serde_json::{Value, json};
 use std::sync::Arc;
 use std::time::Duration;
+use tenure_model::{AuthRefusal, Caller};
 
 const NOW_MS: u64 = 1_000_000;
 const ISSUER: &str = "https://id.example";

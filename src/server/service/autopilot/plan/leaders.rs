@@ -3,10 +3,10 @@
 //! Invariant: leadership goes only to a stable member. It must not know how much load a group has.
 
 use super::{Action, Plan};
-use crate::model::group::{GROUP_0, GroupId};
-use crate::service::PlantedBug;
-use crate::service::autopilot::facts::{ClusterFacts, MemberHealth};
+use crate::PlantedBug;
+use crate::autopilot::facts::{ClusterFacts, MemberHealth};
 use std::collections::BTreeSet;
+use tenure_model::group::{GROUP_0, GroupId};
 
 fn count_leads(facts: &ClusterFacts, member: u64) -> usize {
     facts.list_groups_led_by(member).count()

@@ -11,10 +11,10 @@ mod tests;
 mod voters;
 
 use super::facts::{ClusterFacts, MemberHealth};
-use crate::model::group::GroupId;
-use crate::model::group::autopilot::{Departure, GroupChange};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
+use tenure_model::group::GroupId;
+use tenure_model::group::autopilot::{Departure, GroupChange};
 
 /// With fewer members, no group survives a failure. Only a forced drain takes a group below this number.
 pub(super) const MEMBERS_MIN: usize = 3;
@@ -53,10 +53,10 @@ pub(super) struct Step {
 
 /// Something that holds up a step.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Wait {
-    pub(crate) text: String,
+pub struct Wait {
+    pub text: String,
     /// Whether it lasts until an operator acts.
-    pub(crate) needs_operator: bool,
+    pub needs_operator: bool,
 }
 
 #[derive(Debug, Default)]

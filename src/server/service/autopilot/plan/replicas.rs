@@ -6,12 +6,12 @@
 //! only to the successor of a member that lost its disk. It must not know how much data or load a group has.
 
 use super::{Action, MEMBERS_MIN, Plan, fit_odd_size, omit_member, replace_member, suggest_more_members};
-use crate::model::group::autopilot::GroupChange;
-use crate::model::group::{GROUPS_MAX, GROUPS_PER_MEMBER_MAX, GroupId};
-use crate::service::autopilot::facts::{ClusterFacts, GroupFacts, MemberFacts, MemberHealth};
-use crate::service::groups::weigh_for_rendezvous;
+use crate::autopilot::facts::{ClusterFacts, GroupFacts, MemberFacts, MemberHealth};
+use crate::groups::weigh_for_rendezvous;
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
+use tenure_model::group::autopilot::GroupChange;
+use tenure_model::group::{GROUPS_MAX, GROUPS_PER_MEMBER_MAX, GroupId};
 
 fn list_managed_groups(facts: &ClusterFacts) -> impl DoubleEndedIterator<Item = (GroupId, &GroupFacts)> {
     facts.groups.iter().filter(|(_, group)| group.is_managed).map(|(id, group)| (*id, group))

@@ -1,9 +1,9 @@
 //! Runs the decision against a model of the cluster, in which every step takes effect at once.
 
 use super::*;
-use crate::model::group::autopilot::AutopilotSettings;
-use crate::service::autopilot::facts::{GroupFacts, MemberFacts};
+use crate::autopilot::facts::{GroupFacts, MemberFacts};
 use proptest::prelude::*;
+use tenure_model::group::autopilot::AutopilotSettings;
 
 fn add_member(facts: &mut ClusterFacts, zone: &str) -> u64 {
     let id = facts.members.last_key_value().map_or(1, |(id, _)| id + 1);

@@ -4,7 +4,7 @@
 //! groups.
 
 use super::{Action, MEMBERS_MIN, Plan, fit_odd_size, omit_member, replace_member, suggest_more_members};
-use crate::service::autopilot::facts::{ClusterFacts, MemberHealth};
+use crate::autopilot::facts::{ClusterFacts, MemberHealth};
 use std::collections::BTreeSet;
 
 pub(super) fn replace_and_promote(facts: &ClusterFacts, plan: &mut Plan) {

@@ -6,9 +6,9 @@
 
 use super::core::Deadlines;
 use super::find_logged_ms;
-use crate::machine::LeaseInfo;
-use crate::model::to_millis;
 use std::time::Duration;
+use tenure_machine::LeaseInfo;
+use tenure_model::to_millis;
 
 /// Leases with a longer TTL are long. After a leader change, a lease may outlive its deadline by up to this much, which
 /// covers `SWEEP_INTERVAL_MAX` plus `LONG_LEASE_GAIN_MIN_MS`.

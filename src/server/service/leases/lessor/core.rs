@@ -5,10 +5,10 @@
 //! forgotten; a renewal moves only the deadline, and the item is requeued when it comes up. Memory is kept small for a
 //! million leases: 16 bytes each in the table and in the queue, plus their spare capacity.
 
-use crate::model::{LeaseId, to_millis};
 use std::cmp::Reverse;
 use std::collections::{BinaryHeap, HashMap};
 use std::time::Duration;
+use tenure_model::{LeaseId, to_millis};
 
 /// A deadline in ms, packed with five flags in the low bits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -65,7 +65,7 @@ pub(crate) enum Renewal {
 /// A lease whose deadline has passed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct DueLease {
-    pub(crate) id: LeaseId,
+    pub id: LeaseId,
     pub(crate) deadline_ms: u64,
     pub(crate) was_renewed: bool,
 }

@@ -9,20 +9,20 @@ use super::checkpoints::CheckpointPlan;
 use super::core::{Deadlines, DueLease};
 use super::mass_expiry::{Burst, WINDOW};
 use super::{CHUNK_LEASES, DeadlinesByNamespace, Lessor, LessorReply, count_leases};
-use crate::machine::View;
-use crate::model::log::{Command, Outcome, Proposal, Reply};
-use crate::model::namespace::{DEFAULT_ID, DEFAULT_NAME};
-use crate::model::{
-    Caller, Failure, LeaseId, LeaseRemaining, LeaseStart, NamespaceId, Outcome as Fate, Rejection, Why, limits,
-};
-use crate::raft::Consensus;
-use crate::service::audit::Audit;
-use crate::storage::mutant::PlantedBug;
-use crate::telemetry::Metrics;
+use crate::audit::Audit;
 use futures_util::future::join_all;
 use std::sync::Arc;
 use std::time::Duration;
 use tenure_dial::internal::Backoff;
+use tenure_machine::View;
+use tenure_model::log::{Command, Outcome, Proposal, Reply};
+use tenure_model::namespace::{DEFAULT_ID, DEFAULT_NAME};
+use tenure_model::{
+    Caller, Failure, LeaseId, LeaseRemaining, LeaseStart, NamespaceId, Outcome as Fate, Rejection, Why, limits,
+};
+use tenure_raft::Consensus;
+use tenure_storage::mutant::PlantedBug;
+use tenure_telemetry::Metrics;
 
 /// How long a proposal or a leadership check may take before it is retried.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(5);

@@ -3,11 +3,11 @@
 //! Invariant: a lag is a distance. However long it lasts and however often it is reported, leases end later by the
 //! largest current report, and by no more than `LAG_MAX`. This module must not know why a member is behind.
 
-use crate::model::NamespaceId;
 use std::collections::BTreeMap;
 use std::time::Duration;
+use tenure_model::NamespaceId;
 
-pub(in crate::service) const LAG_MAX: Duration = Duration::from_secs(300);
+pub(crate) const LAG_MAX: Duration = Duration::from_secs(300);
 /// A report counts for as long as its lag, within these bounds. That bridges the gap to the next report of a slow member,
 /// and lets refused holders retry.
 const REPORT_SPAN_MIN: Duration = Duration::from_secs(2);

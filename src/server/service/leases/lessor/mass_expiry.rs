@@ -1,9 +1,9 @@
 //! Notices that many leases of a namespace expire at once. Holders rarely die together, so that points to the network
 //! or the store. The code is pure: the time is passed in.
 
-use crate::model::NamespaceId;
 use std::collections::BTreeMap;
 use std::time::Duration;
+use tenure_model::NamespaceId;
 
 /// Leases that lose contact together expire over a part of their TTL, depending on when each was last renewed.
 pub(super) const WINDOW: Duration = Duration::from_secs(30);

@@ -17,22 +17,22 @@ mod tests;
 
 pub use driver::run;
 
-pub(in crate::service) use self::core::Renewal;
+pub(crate) use self::core::Renewal;
 use self::core::{Deadlines, DueLease};
-pub(in crate::service) use self::lags::LAG_MAX;
+pub(crate) use self::lags::LAG_MAX;
 use self::lags::Lags;
 use self::mass_expiry::MassExpiries;
-use crate::env::Clock;
-use crate::machine::{LeaseChange, LeaseInfo, Readers, View};
-use crate::model::{NamespaceId, limits, to_millis};
-use crate::raft::Outages;
-use crate::storage::mutant::PlantedBug;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
+use tenure_env::Clock;
+use tenure_machine::{LeaseChange, LeaseInfo, Readers, View};
+use tenure_model::{NamespaceId, limits, to_millis};
+use tenure_raft::Outages;
+use tenure_storage::mutant::PlantedBug;
 use tokio::sync::{Notify, watch};
 
 /// The number of leases read from a view at once, so that nothing is blocked for long.
@@ -60,7 +60,7 @@ type DeadlinesByNamespace = BTreeMap<NamespaceId, Deadlines>;
 
 /// The lessor's answer to a query about a lease.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(in crate::service) enum LessorReply<T> {
+pub(crate) enum LessorReply<T> {
     Known(T),
     /// A term has just begun. Retry when `settled` changes.
     Loading,
@@ -159,7 +159,7 @@ impl Lessor {
 
     /// Renews a lease from a view that was taken after confirming leadership. Only that view is sure to show the last
     /// leader's checkpoints, because the deadlines may be loaded before those are applied.
-    pub(in crate::service) fn renew(&self, namespace: NamespaceId, lease: &LeaseInfo) -> LessorReply<Renewal> {
+    pub(crate) fn renew(&self, namespace: NamespaceId, lease: &LeaseInfo) -> LessorReply<Renewal> {
         self.with_deadlines(namespace, |core, now| match core.renew(lease.id, lease.ttl_ms, now) {
             Renewal::Renewed if lease.checkpoint_ms.is_some() => Renewal::MustLog,
             renewal => renewal,
@@ -168,7 +168,7 @@ impl Lessor {
 
     /// Returns a lease's remaining time, with what it has yet to get for the member's `outages`.
     /// `Known(None)` means that there is no such lease.
-    pub(in crate::service) fn remaining_ms(
+    pub(crate) fn remaining_ms(
         &self,
         namespace: NamespaceId,
         lease: &LeaseInfo,
@@ -184,11 +184,11 @@ impl Lessor {
     }
 
     /// Records how far a member is behind with the renewals in these namespaces. `None` stands for all.
-    pub(in crate::service) fn record_lags(&self, lags: &[(Option<NamespaceId>, Duration)]) {
+    pub(crate) fn record_lags(&self, lags: &[(Option<NamespaceId>, Duration)]) {
         self.lags.lock().record(lags, self.clock.monotonic());
     }
 
-    pub(in crate::service) fn has_lag(&self, namespace: NamespaceId) -> bool {
+    pub(crate) fn has_lag(&self, namespace: NamespaceId) -> bool {
         let now = self.clock.monotonic();
         self.find_heard_until(namespace, now) < now
     }
@@ -198,7 +198,7 @@ impl Lessor {
     }
 
     /// Returns how many leases have expired together with many others while this member led.
-    pub(in crate::service) fn count_mass_expired(&self) -> u64 {
+    pub(crate) fn count_mass_expired(&self) -> u64 {
         self.mass_expiries.lock().total
     }
 
@@ -311,7 +311,7 @@ impl Lessor {
         cores.iter_mut().filter_map(|(id, core)| is_due(*id, core).then_some(*id)).take(limit).collect()
     }
 
-    pub(in crate::service) fn remove_namespace(&self, namespace: NamespaceId) {
+    pub(crate) fn remove_namespace(&self, namespace: NamespaceId) {
         if let State::Leading { cores, .. } = &mut *self.state.lock() {
             cores.remove(&namespace);
         }

@@ -2,19 +2,19 @@
 
 mod prefixes;
 
-pub(crate) use prefixes::PrefixSize;
+pub use prefixes::PrefixSize;
 
-use crate::env::yield_if_background;
-use crate::model::key::HIDDEN_PREFIX;
-use crate::model::{Caller, Failure, KeyRange, ListOp, Why};
-use crate::service::Activity;
-use crate::service::audit::RequestStats;
-use crate::watch::SlowWatch;
+use crate::Activity;
+use crate::audit::RequestStats;
 use parking_lot::Mutex;
 use prefixes::PrefixSizer;
 use std::cmp::Reverse;
 use std::sync::Arc;
 use std::time::Duration;
+use tenure_env::yield_if_background;
+use tenure_model::key::HIDDEN_PREFIX;
+use tenure_model::{Caller, Failure, KeyRange, ListOp, Why};
+use tenure_watch::SlowWatch;
 
 /// The number of slowest watches to report.
 const SLOW_WATCHES_MAX: usize = 32;
@@ -38,7 +38,7 @@ pub struct Top {
 
 /// The most recent prefix sizes.
 #[derive(Debug, Default)]
-pub(in crate::service) struct PrefixSizeCache(Mutex<State>);
+pub(crate) struct PrefixSizeCache(Mutex<State>);
 
 #[derive(Debug, Default)]
 struct State {

@@ -116,8 +116,8 @@ impl PrefixSizer {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::env::{Entropy as _, SeededEntropy};
     use std::collections::BTreeMap;
+    use tenure_env::{Entropy as _, SeededEntropy};
 
     fn compute_sizes(keys: &BTreeMap<String, u64>) -> Vec<(String, u64, u64)> {
         let mut summing = PrefixSizer::default();

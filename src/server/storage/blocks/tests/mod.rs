@@ -7,18 +7,18 @@ mod model;
 mod soak;
 
 use super::*;
-use crate::env::{Clock, SystemClock};
-use crate::model::Stamp;
-use crate::storage::blocks::read::KeyFilter;
-use crate::storage::blocks::trim::TrimProgress;
-use crate::storage::engine::EngineBatch;
-use crate::storage::memory::MemoryEngine;
-use crate::storage::record::{Block, Place, RecordKind, encode_block};
+use crate::blocks::read::KeyFilter;
+use crate::blocks::trim::TrimProgress;
+use crate::engine::EngineBatch;
+use crate::memory::MemoryEngine;
+use crate::record::{Block, Place, RecordKind, encode_block};
 use bytes::Bytes;
 use parking_lot::RwLock;
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
+use tenure_env::{Clock, SystemClock};
+use tenure_model::Stamp;
 
 fn panicking_fatal_handler() -> Fatal {
     Arc::new(|fault: &Fault| panic!("{fault}"))

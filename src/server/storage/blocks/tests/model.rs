@@ -1,7 +1,7 @@
 //! Runs random operations on histories that share engines, and checks each history against its own map of records.
 
 use super::*;
-use crate::storage::sled::SledFactory;
+use crate::sled::SledFactory;
 use proptest::prelude::*;
 use std::collections::BTreeMap;
 use tenure_test_support::settings::short_or_long;

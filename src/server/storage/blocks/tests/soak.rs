@@ -1,11 +1,11 @@
 //! Floods sled with batches of all sizes, along with overwrites, trims and reads, and checks that nothing stalls.
 
 use super::*;
-use crate::env::{Clock, SystemClock};
-use crate::storage::sled::SledFactory;
-use crate::storage::watched::WatchdogEngine;
+use crate::sled::SledFactory;
+use crate::watched::WatchdogEngine;
 use std::collections::VecDeque;
 use std::time::Duration;
+use tenure_env::{Clock, SystemClock};
 
 const STALL_MAX: Duration = Duration::from_secs(1);
 const BATCH_SIZES: [u32; 10] = [1, 2, 3, 8, 16, 32, 64, 128, 256, 512];

@@ -1,10 +1,10 @@
 //! Tests of the log's normal operation.
 
 use super::harness::*;
-use crate::storage::disk::Disk;
-use crate::storage::realdisk::RealDisk;
-use crate::storage::simdisk::{Operation, SimDisk, Survivors};
-use crate::storage::wal::{
+use crate::disk::Disk;
+use crate::realdisk::RealDisk;
+use crate::simdisk::{Operation, SimDisk, Survivors};
+use crate::wal::{
     CompletionCallback, SHORT_SEGMENT_BYTES, SHORT_SEGMENTS_MAX, Threading, Wal, WalEntry, WalOptions, segment,
 };
 use bytes::Bytes;

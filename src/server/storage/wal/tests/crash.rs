@@ -1,9 +1,9 @@
 //! Tests of power loss after every single disk operation, with random subsets of the unsynced data surviving.
 
 use super::harness::*;
-use crate::storage::mutant::PlantedBug;
-use crate::storage::simdisk::{Operation, SimDisk, Survivors};
-use crate::storage::wal::Threading;
+use crate::mutant::PlantedBug;
+use crate::simdisk::{Operation, SimDisk, Survivors};
+use crate::wal::Threading;
 use tenure_test_support::settings::short_or_long;
 
 const SEGMENT_BYTES: u64 = 2048;

@@ -1,11 +1,11 @@
 //! Tests with a log that is truncated, bit-flipped, zeroed, overwritten or duplicated at every byte.
 
 use super::harness::*;
-use crate::storage::disk::Disk;
-use crate::storage::mutant::PlantedBug;
-use crate::storage::simdisk::{SimDisk, Survivors};
-use crate::storage::wal::segment::HEADER_BYTES;
-use crate::storage::wal::{WalError, record};
+use crate::disk::Disk;
+use crate::mutant::PlantedBug;
+use crate::simdisk::{SimDisk, Survivors};
+use crate::wal::segment::HEADER_BYTES;
+use crate::wal::{WalError, record};
 use std::path::{Path, PathBuf};
 
 const SEGMENT_BYTES: u64 = 8192;
@@ -146,7 +146,7 @@ fn bit_flip_in_durable_data_is_rejected_without_changing_the_log() {
 
 /// Returns the end of the first segment's checkpoint. Damage before it is never a torn write.
 fn checkpoint_end_offset(specimen: &SampleLog) -> usize {
-    let checkpoint = crate::storage::wal::record::Checkpoint::default().encode();
+    let checkpoint = crate::wal::record::Checkpoint::default().encode();
     let end = HEADER_BYTES + record::size_on_disk(checkpoint.len());
     assert!(end <= specimen.records[0].0);
     end

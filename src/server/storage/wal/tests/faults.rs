@@ -1,9 +1,9 @@
 //! Disk errors: every operation fails once, in every way.
 
 use super::harness::*;
-use crate::storage::mutant::PlantedBug;
-use crate::storage::simdisk::{Injected, Operation, SimDisk, Survivors};
-use crate::storage::wal::segment::SPARE_SUFFIX;
+use crate::mutant::PlantedBug;
+use crate::simdisk::{Injected, Operation, SimDisk, Survivors};
+use crate::wal::segment::SPARE_SUFFIX;
 
 const SEGMENT_BYTES: u64 = 2048;
 

@@ -1,10 +1,10 @@
 //! Tests that recovery from arbitrary bytes terminates without a panic.
 
 use super::harness::*;
-use crate::storage::simdisk::SimDisk;
-use crate::storage::wal::record::{self, Checkpoint, Kind};
-use crate::storage::wal::recover::replay_concatenated_segments;
-use crate::storage::wal::{fuzz_recover, segment};
+use crate::simdisk::SimDisk;
+use crate::wal::record::{self, Checkpoint, Kind};
+use crate::wal::recover::replay_concatenated_segments;
+use crate::wal::{fuzz_recover, segment};
 use bytes::Bytes;
 use proptest::prelude::*;
 use std::path::Path;

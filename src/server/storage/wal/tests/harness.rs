@@ -1,15 +1,15 @@
 //! Shared test code: calls to the log, a naive model of it, and the check of a recovered log.
 
-use crate::model::Fault;
-use crate::storage::disk::Disk;
-use crate::storage::mutant::PlantedBug;
-use crate::storage::simdisk::{Operation, SimDisk};
-use crate::storage::wal::{CompletionCallback, Fatal, Recovered, Threading, Wal, WalEntry, WalError, WalOptions};
+use crate::disk::Disk;
+use crate::mutant::PlantedBug;
+use crate::simdisk::{Operation, SimDisk};
+use crate::wal::{CompletionCallback, Fatal, Recovered, Threading, Wal, WalEntry, WalError, WalOptions};
 use bytes::Bytes;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
+use tenure_model::Fault;
 
 pub(super) const DIR: &str = "/data/wal";
 

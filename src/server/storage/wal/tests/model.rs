@@ -1,7 +1,7 @@
 //! Random calls, restarts and crashes against the naive model.
 
 use super::harness::*;
-use crate::storage::simdisk::{SimDisk, Survivors};
+use crate::simdisk::{SimDisk, Survivors};
 use proptest::prelude::*;
 use tenure_test_support::settings::short_or_long;
 

@@ -2,7 +2,7 @@
 
 use super::harness::*;
 use super::{crash, damage, faults};
-use crate::storage::mutant::PlantedBug;
+use crate::mutant::PlantedBug;
 
 const LOST_ACK_MESSAGE: &str = "acknowledged up to record";
 

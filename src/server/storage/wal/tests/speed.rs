@@ -1,9 +1,9 @@
 //! A benchmark that prints the log's throughput on the disk of the temporary directory.
 
 use super::harness::make_payload;
-use crate::storage::disk::Disk;
-use crate::storage::realdisk::RealDisk;
-use crate::storage::wal::{Wal, WalEntry, WalOptions};
+use crate::disk::Disk;
+use crate::realdisk::RealDisk;
+use crate::wal::{Wal, WalEntry, WalOptions};
 use std::sync::{Arc, mpsc};
 
 fn run_pipelined_appends(wal: &Wal, from: u64, count: u64, in_flight: u64, len: usize) {

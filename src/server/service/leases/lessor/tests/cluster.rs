@@ -1,12 +1,13 @@
 //! Lease tests on three members, such as a partitioned leader being replaced.
 
-use crate::model::log::{Command, NamespaceCommand, Op, Proposal, Reply, Txn};
-use crate::model::{Caller, DeleteReason, EventKind, KeyRange, LeaseChoice, PutOp, RangeOp, Rejection};
-use crate::raft::tests::{LONG, eventually};
-use crate::service::LeaseGrant;
-use crate::service::tests::{ServiceCluster, anonymous_context};
+use crate::LeaseGrant;
+use crate::tests::{ServiceCluster, anonymous_context};
 use std::sync::atomic::Ordering;
 use std::time::Duration;
+use tenure_model::log::{Command, NamespaceCommand, Op, Proposal, Reply, Txn};
+use tenure_model::{Caller, DeleteReason, EventKind, KeyRange, LeaseChoice, PutOp, RangeOp, Rejection};
+use tenure_raft::tests::LONG;
+use tenure_test_support::wait::eventually;
 use tokio::time::Instant;
 
 const TTL: Duration = Duration::from_secs(2);
@@ -68,7 +69,7 @@ async fn expiry_with_stale_term_or_generation_expires_nothing() {
     members.put_key(1, "key", LeaseChoice::Attach(7)).await;
     let consensus = &members.cluster.nodes[&1].consensus;
     let term = consensus.state().term;
-    let start = |generation| crate::model::LeaseStart { id: 7, generation };
+    let start = |generation| tenure_model::LeaseStart { id: 7, generation };
     let generation = consensus.reader().view().lease(7).unwrap().generation;
     let expire = async |term, generation| {
         let command = Command::LeaseExpire { term, leases: vec![start(generation)] };

@@ -1,10 +1,10 @@
 //! Tests the core against a naive oracle on a simulated clock.
 
-use crate::model::to_millis;
-use crate::service::leases::lessor::core::{Deadlines, DueLease, Renewal};
+use crate::leases::lessor::core::{Deadlines, DueLease, Renewal};
 use proptest::prelude::*;
 use std::collections::BTreeMap;
 use std::time::Duration;
+use tenure_model::to_millis;
 use tenure_test_support::settings::short_or_long;
 
 /// How late a lease may become due, because of rounding to ms at both ends.

@@ -1,5 +1,5 @@
-//! The command core (rank 4), which defines every operation for any client. The REST and etcd APIs translate onto it.
-//! It is designed for an ideal client and shaped by neither.
+//! The command core, which defines every operation for any client. The REST and etcd APIs translate onto it. It is
+//! designed for an ideal client and shaped by neither.
 //!
 //! It validates, admits by bytes, authorises early (apply decides), proposes with a deadline, and reads behind a
 //! barrier. Invariants: every write carries a `Caller` and a deadline; every failure says whether the write may have
@@ -15,16 +15,16 @@ pub mod auth;
 pub mod autopilot;
 pub mod backup;
 pub mod claims;
-pub(crate) mod cluster;
+pub mod cluster;
 mod core;
 pub mod delays;
-pub(crate) mod erasure;
+pub mod erasure;
 pub mod groups;
 mod kv;
 pub mod leader;
 mod leases;
 mod namespaces;
-pub(crate) mod observe;
+pub mod observe;
 mod questions;
 mod rules;
 #[cfg(test)]
@@ -33,58 +33,57 @@ pub mod types;
 mod watch;
 
 pub use self::core::{Member, Parts};
-pub(crate) use crate::machine::{Coverage, NamedTokenInfo, NarrowRight, RequiredRights, UserInfo, UserResources};
-pub(crate) use crate::storage::mutant::PlantedBug;
-pub(crate) use crate::watch::SlowWatch;
-pub use crate::watch::Watched;
-pub(crate) use admission::{Admission, Pool, Priority, attach_guard};
-pub(crate) use auth::{Admits, KeyHolder, PresentedCredentials, RoleInfo, StoredRole};
+pub use admission::{Admission, Pool, Priority, attach_guard};
+pub use auth::{Admits, KeyHolder, PresentedCredentials, RoleInfo, StoredRole};
 pub use auth::{AuthStatus, Password, Token, Verdict};
 pub use backup::{RestoreFailure, RestoreOptions, Upload};
-pub(crate) use claims::etcd_queues::{QueueEntry, QueueObserver, QueueRequest};
-pub(crate) use cluster::feature_level::OutdatedMember;
-pub(crate) use cluster::join_tokens::Invitation;
-pub(crate) use cluster::memory_pools::ReplyEncoding;
+pub use claims::etcd_queues::{QueueEntry, QueueObserver, QueueRequest};
+pub use cluster::feature_level::OutdatedMember;
+pub use cluster::join_tokens::Invitation;
+pub use cluster::memory_pools::ReplyEncoding;
 pub use cluster::replicated;
-pub(crate) use kv::absences::{Absence, AbsenceReason, Absences};
+pub use kv::absences::{Absence, AbsenceReason, Absences};
 pub use kv::compactor;
-pub(crate) use kv::dry_run::{DryRun, DryRunEffects, DryRunKey, KeyChange};
+pub use kv::dry_run::{DryRun, DryRunEffects, DryRunKey, KeyChange};
 pub use kv::history::Point;
-pub(crate) use kv::history::{BeforeHistory, ResolvedPoint};
+pub use kv::history::{BeforeHistory, ResolvedPoint};
 pub use kv::planner;
-pub(crate) use kv::plans::{ApplyItem, ApplyOp, PlannedChange};
+pub use kv::plans::{ApplyItem, ApplyOp, PlannedChange};
 pub use kv::plans::{ChangePlan, RevertOp};
-pub(crate) use kv::ratelimits::RateState;
+pub use kv::ratelimits::RateState;
 pub use leases::lessor;
 pub use leases::lessor::Lessor;
 pub use leases::{KeyTtl, LeaseGrant, LeasePage};
-pub(crate) use leases::{LeaseList, LeaseState};
-pub(crate) use namespaces::hold_shares::CountedHold;
-pub(crate) use namespaces::request_budget::Sender;
-pub(crate) use namespaces::request_limit::CountedRequest;
-pub(crate) use namespaces::{LimitsAndHosts, NamespaceDetails, NamespaceUsage};
+pub use leases::{LeaseList, LeaseState};
+pub(crate) use namespaces::NamespaceUsage;
+pub use namespaces::hold_shares::CountedHold;
+pub use namespaces::request_budget::Sender;
+pub use namespaces::request_limit::CountedRequest;
+pub use namespaces::{LimitsAndHosts, NamespaceDetails};
 pub use observe::certificates::CERTIFICATE;
-pub(crate) use observe::certificates::{CertificateEnd, Certificates};
+pub use observe::certificates::{CertificateEnd, Certificates};
 pub use observe::health::BACKUP;
-pub(crate) use observe::health::{
+pub use observe::health::{
     AUTOPILOT_BLOCKED, DISK_LOW, LOG_DAMAGED, MEMORY_FULL, MEMORY_LOW, NAMESPACE_STOPPED, RENEWALS_DELAYED,
     SECOND_CLUSTER, SLOW_DISK, SNAPSHOT_FAILED, SPLIT_RESTORE, VALUES_DAMAGED, WRONG_CLUSTER,
 };
 pub use observe::top;
-pub(crate) use observe::top::PrefixSize;
+pub use observe::top::PrefixSize;
 pub use observe::top::Top;
-pub(crate) use rules::masking::OnSecret;
-pub(crate) use rules::secrets::Secrets;
+pub use rules::masking::OnSecret;
+pub use rules::secrets::Secrets;
+pub use tenure_machine::{Coverage, NamedTokenInfo, NarrowRight, RequiredRights, UserInfo, UserResources};
+pub use tenure_storage::mutant::PlantedBug;
+pub use tenure_watch::SlowWatch;
+pub use tenure_watch::Watched;
 pub use types::*;
-pub(crate) use watch::WatchGroup;
+pub use watch::WatchGroup;
 pub use watch::WatchStream;
-pub(crate) use watch::buffers::{WatchBuffer, WatchClient};
-pub(crate) use watch::liveness::BookmarkTimer;
+pub use watch::buffers::{WatchBuffer, WatchClient};
+pub use watch::liveness::BookmarkTimer;
 pub use watch::publisher::Watchers;
 
 use self::core::{Core, GroupReplica, Namespace};
-use crate::model::Failure;
-use crate::model::namespace::{DEFAULT_ID, DEFAULT_NAME};
 use admission::Budget;
 use audit::Audit;
 use auth::{AuthState, PasswordState, PlanLock, TokenState};
@@ -105,6 +104,8 @@ use observe::top::PrefixSizeCache;
 use rules::cache::SchemaCache;
 use std::sync::Arc;
 use std::time::Duration;
+use tenure_model::Failure;
+use tenure_model::namespace::{DEFAULT_ID, DEFAULT_NAME};
 use tokio_util::sync::CancellationToken;
 use watch::buffers::WatchBuffers;
 
@@ -173,9 +174,9 @@ topics! {
     /// Finds the Raft groups and their replicas, and changes the table of groups.
     pub groups => Groups(service) { groups: Arc<LocalGroups> };
     /// Tracks this member's use of memory, and hands out its shares.
-    pub(crate) memory => Memory(service) { memory: Arc<MemoryState> };
+    pub memory => Memory(service) { memory: Arc<MemoryState> };
     /// Reports that renewals are delayed on this member.
-    pub(crate) delays => Delays(service) { delays: Arc<DelayState> };
+    pub delays => Delays(service) { delays: Arc<DelayState> };
     /// Looks up and manages namespaces.
     pub namespace_table => NamespaceTable(service) { shares: Shares };
     /// Lists and changes the members of the cluster.
@@ -183,13 +184,13 @@ topics! {
     /// Promotes, replaces and drains members, and places groups, without an operator.
     pub autopilot => Autopilot(service) { autopilot: Arc<AutopilotState> };
     /// Knows the ports on which members serve single namespaces.
-    pub(crate) ports => Ports(service) { ports: Arc<KnownPorts> };
+    pub ports => Ports(service) { ports: Arc<KnownPorts> };
     /// Reports whether authentication is on, and what a caller may do.
     pub auth => Auth(service) { auth: AuthState };
     /// Checks and hashes passwords.
-    pub(crate) passwords => PasswordChecker { passwords: Arc<PasswordState> };
+    pub passwords => PasswordChecker { passwords: Arc<PasswordState> };
     /// Describes schemas, and tells which keys are secret.
-    pub(crate) rules => Rules;
+    pub rules => Rules;
     /// Reads and writes keys.
     pub kv => Kv(service);
     /// Reads, reverts and compacts the history of keys.
@@ -217,13 +218,13 @@ topics! {
     /// Shows what the member is busy with.
     pub activity => Activity(service) { sums: PrefixSizeCache };
     /// Shows the continuous backups, and tries a restore from them.
-    pub(crate) continuous_backup => ContinuousBackup(service) { continuous_backup: Arc<ContinuousBackupState> };
+    pub continuous_backup => ContinuousBackup(service) { continuous_backup: Arc<ContinuousBackupState> };
     /// Reports the member's status and alarms.
     pub health => Health(service) { health: Arc<HealthState> };
     /// Collects what each member reports about itself.
-    pub(crate) reports => Reports(service) { reports: Arc<ReportState> };
+    pub reports => Reports(service) { reports: Arc<ReportState> };
     /// Erases compacted history from the files of all members.
-    pub(crate) erasure => Erasure(service) { erasure: Arc<ErasureState> };
+    pub erasure => Erasure(service) { erasure: Arc<ErasureState> };
 }
 
 impl Service {
@@ -316,7 +317,7 @@ impl Service {
     }
 
     /// Returns a handle whose writes store `message` with their revisions.
-    pub(crate) fn with_message(&self, message: &str) -> Self {
+    pub fn with_message(&self, message: &str) -> Self {
         Self { core: Arc::new(self.core.with_message(message)), state: Arc::clone(&self.state) }
     }
 
@@ -340,7 +341,7 @@ impl Service {
 
     /// Returns the cluster's id, this member's id and the term. These parts of a header are nearly free to get.
     #[must_use]
-    pub(crate) fn ids_and_term(&self) -> (u64, u64, u64) {
+    pub fn ids_and_term(&self) -> (u64, u64, u64) {
         let (term, _) = self.core.parts().consensus.leader().term_and_leader();
         (self.core.member().cluster_id, self.core.member().id, self.core.to_client_term(term))
     }
@@ -353,17 +354,17 @@ impl Service {
     }
 
     /// Whether the namespace has moved to another group since this handle was made.
-    pub(crate) fn has_moved(&self) -> bool {
+    pub fn has_moved(&self) -> bool {
         self.core.has_moved()
     }
 
     /// Whether a request that has done a part of its work could continue in another group.
-    pub(crate) fn can_hand_over(&self) -> bool {
+    pub fn can_hand_over(&self) -> bool {
         !self.core.is_default()
     }
 
     /// Whether a request has failed because its namespace has moved, and can continue in the new group.
-    pub(crate) fn should_hand_over(&self, failure: &Failure) -> bool {
+    pub fn should_hand_over(&self, failure: &Failure) -> bool {
         matches!(failure, Failure::Unavailable { .. }) && self.has_moved() && self.can_hand_over()
     }
 

@@ -1,4 +1,4 @@
-//! The watch hub (rank 3): delivers key changes to watchers, in revision order and in bounded memory.
+//! The watch hub: delivers key changes to watchers, in revision order and in bounded memory.
 //!
 //! Apply publishes each revision's events once, into a bounded ring buffer (`ring`), and continues. Its cost does not
 //! depend on the number of watchers. The hub's own task (`Hub::run`) matches published events against the live watchers
@@ -23,18 +23,18 @@ mod stored;
 mod watcher;
 
 pub use filter::Kinds;
-pub(crate) use group::Tag;
+pub use group::Tag;
 pub use group::{Delivery, Group};
-pub(crate) use hub::SlowWatch;
+pub use hub::SlowWatch;
 pub use hub::{Hub, Watched};
 pub use hubs::Hubs;
 pub use live::{HubOptions, Reader};
-pub(crate) use ring::events_bytes;
+pub use ring::events_bytes;
 pub use stored::LateHistory;
-pub(crate) use watcher::{Closed, KeyWait, WatchItem, WatchSpec, Watcher};
+pub use watcher::{Closed, KeyWait, WatchItem, WatchSpec, Watcher};
 
-use crate::model::{EventPage, Fault, KeyRange, Revision};
 use std::fmt::Debug;
+use tenure_model::{EventPage, Fault, KeyRange, Revision};
 
 /// Access to the store's history. Each call sees the current state. The publisher makes a revision readable here before
 /// it publishes that revision to the hub.

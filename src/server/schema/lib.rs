@@ -1,4 +1,4 @@
-//! Checks a tree of keys against a JSON Schema (rank 1).
+//! Checks a tree of keys against a JSON Schema.
 //!
 //! The `jsonschema` crate decides what is valid. `graph` tells which subschemas apply where, `document` uses that to
 //! turn keys into JSON (with `names`, `scalars` and `yaml`), `cost` bounds the validator's work, `tree_size` estimates
@@ -22,16 +22,12 @@ pub mod scalars;
 #[cfg(test)]
 mod tests;
 pub mod tree;
-pub(crate) mod tree_size;
+pub mod tree_size;
 mod violation;
 pub mod yaml;
 
-pub(crate) use graph::FieldDescription;
+pub use graph::FieldDescription;
 
-use crate::model::KeyValue;
-use crate::model::Violations;
-use crate::model::key::rules::Scope;
-use crate::model::limits::{CHECK_STEPS_MAX, CHECKED_BYTES_MAX, CHECKED_KEYS_MAX, SCHEMA_BYTES_MAX};
 use bytes::Bytes;
 use document::{Document, Reading};
 use findings::{Finding, Flaw};
@@ -40,6 +36,10 @@ use graph::SchemaGraph;
 use jsonschema::{ValidationError, Validator};
 use serde_json::Value;
 use std::collections::BTreeSet;
+use tenure_model::KeyValue;
+use tenure_model::Violations;
+use tenure_model::key::rules::Scope;
+use tenure_model::limits::{CHECK_STEPS_MAX, CHECKED_BYTES_MAX, CHECKED_KEYS_MAX, SCHEMA_BYTES_MAX};
 
 /// How often a document is read again with more ambiguous values flipped. Each round settles one level of unions.
 const REREADS_MAX: usize = 3;
@@ -92,7 +92,7 @@ impl Schema {
     }
 
     /// Estimates the memory that `compile` needs: the graph and the validator each copy parts of the JSON.
-    pub(crate) fn estimate_compile_bytes(source: &[u8]) -> usize {
+    pub fn estimate_compile_bytes(source: &[u8]) -> usize {
         let is_parsed = measure_without_white_space(source) <= SCHEMA_BYTES_MAX;
         if is_parsed { 3 * tree_size::estimate_json_tree_bytes(source) } else { 0 }
     }
@@ -109,7 +109,7 @@ impl Schema {
     }
 
     /// Like `check`, but asks before it uses memory. Returns `None` if it gets too little to decide.
-    pub(crate) fn check_within(
+    pub fn check_within(
         &self,
         scope: &Bytes,
         entries: &[KeyValue],
@@ -134,7 +134,9 @@ impl Schema {
             let can_use_more = |bytes: usize| can_use(bytes.saturating_add(used_bytes));
             let reading = self.read_and_validate(&document, CHECK_STEPS_MAX, copied_bytes, &can_use_more);
             if !reading.is_copy_limit_reached || copied_bytes == COPIED_BYTES_MAX {
-                reading.findings.iter().for_each(|finding| violations.add_finding(&document, finding, can_show));
+                for finding in &reading.findings {
+                    violations.push(|| violation::describe_finding(&document, finding, can_show));
+                }
                 return Some(violations);
             }
             copied_bytes = COPIED_BYTES_MAX.min(4 * copied_bytes);
@@ -201,7 +203,7 @@ impl Schema {
     }
 
     /// Finds a masked key on whose value the rules for other keys depend. Without that value, there is no verdict.
-    pub(crate) fn find_tested_masked_key<'e>(&self, scope: &Scope, entries: &'e [KeyValue]) -> Option<&'e Bytes> {
+    pub fn find_tested_masked_key<'e>(&self, scope: &Scope, entries: &'e [KeyValue]) -> Option<&'e Bytes> {
         entries.iter().filter(|entry| entry.is_masked()).map(|entry| &entry.key).find(|key| {
             let rest = String::from_utf8_lossy(scope.strip_from(key).unwrap_or_default());
             self.graph.is_tested_from_above(self.list_names(&rest))
@@ -209,7 +211,7 @@ impl Schema {
     }
 
     /// Whether `writeOnly` applies to the key `rest` below the schema's scope, or to a part of its value.
-    pub(crate) fn is_secret(&self, rest: &[u8]) -> bool {
+    pub fn is_secret(&self, rest: &[u8]) -> bool {
         let rest = String::from_utf8_lossy(rest);
         self.graph.is_secret(names::split_plainly(&rest)) || self.graph.is_secret(self.list_names(&rest))
     }
@@ -218,7 +220,7 @@ impl Schema {
         self.is_secret(b"")
     }
 
-    pub(crate) fn describe_field(&self, rest: &[u8]) -> FieldDescription {
+    pub fn describe_field(&self, rest: &[u8]) -> FieldDescription {
         self.graph.find_field(self.list_names(&String::from_utf8_lossy(rest))).describe()
     }
 
@@ -227,7 +229,7 @@ impl Schema {
     }
 
     /// A rough size in memory, for a cache.
-    pub(crate) fn estimate_bytes(&self) -> usize {
+    pub fn estimate_bytes(&self) -> usize {
         (self.graph.nodes.len() * 1024).max(self.tree_bytes) + self.graph.pattern_bytes
     }
 }

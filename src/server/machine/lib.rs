@@ -1,5 +1,5 @@
-//! The replicated state machine (rank 2): applies batches of proposals to an MVCC store, and serves reads from
-//! immutable views of it.
+//! The replicated state machine: applies batches of proposals to an MVCC store, and serves reads from immutable views
+//! of it.
 //!
 //! Each submodule imports only from those before it (checked by `tests/tidy`): `state`, `read`, `writer`, `apply`,
 //! then the rest.
@@ -32,20 +32,20 @@ mod tests;
 mod trim;
 mod writer;
 
-pub(crate) use apply::{validate_command, validate_within_limit};
-pub(crate) use dry_run::{DryRunOutcome, Preview, Usage};
-pub(crate) use image::restore::verify::{Spill, Verified};
-pub(crate) use image::salvage::SalvagedImage;
-pub(crate) use image::{BlockCopies, Image};
+pub use apply::{validate_command, validate_within_limit};
+pub use dry_run::{DryRunOutcome, Preview, Usage};
+pub use image::restore::verify::{Spill, Verified};
+pub use image::salvage::SalvagedImage;
+pub use image::{BlockCopies, Image};
 pub use namespaces::{Changes, Machines, Readers};
-pub(crate) use namespaces::{DetachedEntry, EntryResult, Images, SINGLE_GROUP, must_wait_for, recovery};
+pub use namespaces::{DetachedEntry, EntryResult, Images, SINGLE_GROUP, must_wait_for, recovery};
 pub use new_history::LeftOut;
-pub(crate) use read::{
+pub use read::{
     AccountChange, Coverage, LeaseInfo, LimitUsage, Mask, MaskedView, NamedTokenInfo, NarrowRight, NeedsRights,
     QueueOrder, QueuedKey, RequiredRights, RoleCoverage, Stats, TokenInfo, TokenLife, UserInfo, UserResources,
 };
 pub use read::{Credentials, Reader, View};
-pub(crate) use repair::{Copies, Losses, Repair};
-pub(crate) use trim::TrimStep;
-pub(crate) use writer::LeaseChange;
+pub use repair::{Copies, Losses, Repair};
+pub use trim::TrimStep;
+pub use writer::LeaseChange;
 pub use writer::{Machine, Options};

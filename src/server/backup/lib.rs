@@ -1,6 +1,5 @@
-//! Continuous backups (rank 4). While this member leads a Raft group, it ships that group's log to a directory or
-//! bucket as it is applied, and periodically a full image of the state. The state at any moment can be rebuilt from
-//! these.
+//! Continuous backups. While this member leads a Raft group, it ships that group's log to a directory or bucket as it
+//! is applied, and periodically a full image of the state. The state at any moment can be rebuilt from these.
 //!
 //! Each timeline of a cluster has a folder for each group, with `image/` and `log/` (`catalog`). Invariants: no object
 //! is ever overwritten; an image counts only once it has been read back and verified, and only then are older ones
@@ -24,11 +23,11 @@ pub mod timeline;
 mod verify;
 
 pub use catalog::list_cluster_ids;
-pub(crate) use catalog::{Catalog, Image};
-pub(crate) use encryption::{check_key_file, find_key_problem, read_key_id};
-pub(crate) use error::BackupError;
+pub use catalog::{Catalog, Image};
+pub use encryption::{check_key_file, find_key_problem, read_key_id};
+pub use error::BackupError;
 pub use location::Place;
-pub(crate) use rebuild::{Rebuilt, RestorePoint, rebuild_groups, rebuild_with_summary, uncovered_time_error};
+pub use rebuild::{Rebuilt, RestorePoint, rebuild_groups, rebuild_with_summary, uncovered_time_error};
 pub use shipper::Retention;
-pub(crate) use shipper::{AuditState, GroupShipper};
-pub(crate) use verify::remove_scratch_dir;
+pub use shipper::{AuditState, GroupShipper};
+pub use verify::remove_scratch_dir;

@@ -1,6 +1,6 @@
-//! Consensus (rank 3), the only module that uses openraft. It contains the log store, the state machine adapter, the
-//! proposal batcher, the read barrier, log time, the snapshot schedule, the comparison of members' states, the disk
-//! watchdog, and the handle to all of these.
+//! Consensus, the only crate that uses openraft. It contains the log store, the state machine adapter, the proposal
+//! batcher, the read barrier, log time, the snapshot schedule, the comparison of members' states, the disk watchdog,
+//! and the handle to all of these.
 //!
 //! Each part imports only from those listed before it (`tests/tidy` checks this): `protocol` and `settings`, `log`,
 //! `state`, `snapshots`, `proposals`, `link`, `handle`, `groups`.
@@ -20,45 +20,43 @@ mod settings;
 mod snapshots;
 mod state;
 
-#[cfg(test)]
-pub(crate) mod tests;
+#[cfg(any(test, feature = "test-cluster"))]
+pub mod tests;
 
-pub(crate) use crate::storage::mutant::PlantedBug;
 pub use groups::Groups;
-pub(crate) use groups::{
+pub use groups::{
     CopyProgress, GroupTransport, MembershipStep, TargetReplicas, build_replica_node, member_of_replica,
     plan_membership_step, take_membership_step,
 };
-pub(crate) use handle::consensus::StartError;
+pub use handle::consensus::StartError;
 pub use handle::consensus::{Consensus, Parts};
-pub(crate) use handle::erase::{EraseError, Eraser};
+pub use handle::erase::{EraseError, Eraser};
 pub use handle::membership::Membership;
 pub use handle::peers::Responder;
-pub(crate) use handle::questions::LeaderHandler;
+pub use handle::questions::LeaderHandler;
 pub use handle::reads::Reads;
-pub(crate) use handle::repair::{DamageReport, LISTED_KEYS_MAX, MendFiles};
+pub use handle::repair::{DamageReport, LISTED_KEYS_MAX, MendFiles};
 pub use handle::replica::State;
 pub use handle::restore::Restores;
-pub(crate) use handle::retention::SpaceNeed;
-pub(crate) use link::Outages;
-pub(crate) use log::salvage::copy_readable_log;
+pub use handle::retention::SpaceNeed;
+pub use link::Outages;
+pub use log::salvage::copy_readable_log;
 pub use log::salvage::{has_had_entries, open_log};
 pub use protocol::incarnation::Incarnation;
 pub use protocol::message::Change;
-pub(crate) use protocol::message::{About, MemberState};
-#[cfg(test)]
-use protocol::transport::NoPeers;
-pub(crate) use protocol::transport::REDIAL_PAUSE_MAX;
+pub use protocol::message::{About, MemberState};
+pub use protocol::transport::REDIAL_PAUSE_MAX;
 pub use protocol::transport::{Lane, Peer, Transport, TransportError};
 pub use protocol::types::{Member, MemberId};
 pub use settings::{DiskStall, Options};
-pub(crate) use snapshots::own_files::{OwnFiles, RecoveredState};
+pub use snapshots::own_files::{OwnFiles, RecoveredState};
 pub use snapshots::seed::replay;
-pub(crate) use snapshots::seed::{
+pub use snapshots::seed::{
     Replayed, Seed, find_adoption_time, has_commands, is_restore, log_time, replay_entry, seed_cluster,
     write_initial_voters,
 };
 pub use snapshots::temp_export::SavedNamespace;
 pub use state::applier::{Progress, Publisher};
-pub(crate) use state::health::DivergenceStatus;
+pub use state::health::DivergenceStatus;
 pub use state::restored::NewStore;
+pub use tenure_storage::mutant::PlantedBug;

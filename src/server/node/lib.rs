@@ -1,6 +1,6 @@
-//! The composition root (rank 6): the validated configuration, the wiring of one member, and its startup and shutdown
-//! order. Each lower module receives its own `Options`, and only this module knows all of them. It must not know the
-//! command line.
+//! The composition root: the validated configuration, the wiring of one member, and its startup and shutdown order.
+//! Each lower crate receives its own `Options`, and only this crate knows all of them. It must not know the command
+//! line.
 //!
 //! Startup: lock and identity, log, snapshots, consensus (which restores the state machine), then the client port is
 //! served. Shutdown: leadership is transferred, the port closes and open requests get time to finish, waits and streams
@@ -25,12 +25,6 @@ pub use recovery::restore_parts;
 pub use recovery::{backups, recover, restore};
 pub use tasks::{reload, rescue};
 
-use crate::api;
-use crate::env::{TaskSet, set_timer_grid};
-use crate::model::limits::memory_shares::MemoryShares;
-use crate::net::{Limits, Listener, PortShare};
-use crate::raft::Groups;
-use crate::telemetry::{self, LogControl, Metrics, Registry};
 use config::Settings;
 use error::io_error;
 use futures_util::FutureExt;
@@ -42,6 +36,11 @@ use std::sync::Arc;
 use std::time::Duration;
 use tasks::reload::ReadSettings;
 use tasks::systemd::SystemdNotifier;
+use tenure_env::{TaskSet, set_timer_grid};
+use tenure_model::limits::memory_shares::MemoryShares;
+use tenure_net::{Limits, Listener, PortShare};
+use tenure_raft::Groups;
+use tenure_telemetry::{LogControl, Metrics, Registry};
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio_util::sync::CancellationToken;
 
@@ -50,11 +49,11 @@ const DRAIN_PERCENT: u32 = 60;
 /// How long the audit log may take to write its last lines.
 const AUDIT_FLUSH_TIMEOUT: Duration = Duration::from_secs(2);
 
-fn log_format(config: &Settings) -> telemetry::LogFormat {
+fn log_format(config: &Settings) -> tenure_telemetry::LogFormat {
     match config.log_format {
-        config::LogFormat::Auto => telemetry::LogFormat::Auto,
-        config::LogFormat::Text => telemetry::LogFormat::Text,
-        config::LogFormat::Json => telemetry::LogFormat::Json,
+        config::LogFormat::Auto => tenure_telemetry::LogFormat::Auto,
+        config::LogFormat::Text => tenure_telemetry::LogFormat::Text,
+        config::LogFormat::Json => tenure_telemetry::LogFormat::Json,
     }
 }
 
@@ -63,7 +62,7 @@ fn log_format(config: &Settings) -> telemetry::LogFormat {
 /// # Errors
 /// If it cannot start. Once it serves, a storage fault ends the process instead.
 pub fn run(config: Settings, reread: ReadSettings) -> Result<(), NodeError> {
-    let logs = telemetry::logs::install(log_format(&config), &config.log_level);
+    let logs = tenure_telemetry::logs::install(log_format(&config), &config.log_level);
     let logs = logs.map_err(|error| NodeError::Setting(error.to_string()))?;
     for warning in config.warnings.iter().chain(&config.find_likely_mistakes()) {
         tracing::warn!("{warning}");
@@ -141,14 +140,14 @@ async fn serve(config: Settings, reread: ReadSettings, logs: LogControl) -> Resu
         tasks::rescue::serve_password_reset(config.data_dir.clone(), state.service.clone()),
     );
     let service = state.service.clone();
-    let handlers = api::Handlers::new(state, Arc::new(start::wiring::start_relay(&node, &raft)));
+    let handlers = tenure_api::Handlers::new(state, Arc::new(start::wiring::start_relay(&node, &raft)));
     peers.door.set_relay_handler(handlers.for_relayed_requests());
     monitor.serve(&handlers, tasks);
 
     let listener = listener.with_disconnect_token(background.disconnect);
     let (shares, extra) = (config.shares, service.memory().extra_slots());
     let overload = Arc::clone(service.delays().overload());
-    tasks.spawn_until_stop("backlog watch", crate::net::watch_backlog(Arc::clone(&overload)));
+    tasks.spawn_until_stop("backlog watch", tenure_net::watch_backlog(Arc::clone(&overload)));
     let share = PortShare { connections: shares.connections, requests: shares.requests, extra, overload };
     let listener = listener.with_share(share);
     let access = Box::pin(settle_holds(config, &service, &raft.consensus));
@@ -174,7 +173,7 @@ fn listen_for_signal(kind: SignalKind) -> Result<Signal, NodeError> {
 async fn serve_until_stopped(
     node: &Node,
     listener: Listener,
-    handlers: api::Handlers,
+    handlers: tenure_api::Handlers,
     groups: &Groups,
     access: impl Future<Output = Result<(), NodeError>>,
 ) -> Result<(), NodeError> {

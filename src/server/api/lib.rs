@@ -1,9 +1,12 @@
-//! The HTTP APIs (rank 5). They only translate requests into calls to `service`.
+//! The HTTP APIs. They only translate requests into calls to `service`.
 //!
 //! Invariants: a handler decodes the request, calls one service method and encodes the result. Every failure goes
 //! through `status`. Unknown parameters and JSON fields are refused, never ignored. A failed write says whether it may
 //! have been applied. Each REST operation is one row in `routes`, and every protocol identifies the caller through
 //! `access::check`. It must not know raft, the state machine or storage.
+
+// The future of a gRPC call nests deeper than the compiler's default limit.
+#![recursion_limit = "256"]
 
 mod accept;
 mod access;
@@ -29,19 +32,19 @@ mod traffic;
 
 pub use body::Body;
 pub use dispatch::handler;
-pub(crate) use dispatch::{Handlers, operation_ids};
-pub(crate) use ops::respond_before_join;
-pub(crate) use rest::cluster::reports::render_document;
+pub use dispatch::{Handlers, operation_ids};
+pub use ops::respond_before_join;
+pub use rest::cluster::reports::render_document;
 pub use routes::ROUTES;
-pub(crate) use traffic::Traffic;
+pub use traffic::Traffic;
 
-use crate::env::{Clock, Entropy, TaskSet};
-use crate::net::tls::Naming;
-use crate::service::Service;
-use crate::telemetry::grpc::GrpcMetrics;
-use crate::telemetry::{HttpMetrics, LogControl, Registry};
 use std::net::SocketAddr;
 use std::sync::Arc;
+use tenure_env::{Clock, Entropy, TaskSet};
+use tenure_net::tls::Naming;
+use tenure_service::Service;
+use tenure_telemetry::grpc::GrpcMetrics;
+use tenure_telemetry::{HttpMetrics, LogControl, Registry};
 use tokio::sync::watch;
 
 /// The etcd release whose API `/version` and `/v1/status` claim to implement.

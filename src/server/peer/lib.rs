@@ -1,7 +1,6 @@
-//! The transport between members (rank 5). It carries opaque bytes, with three connections to each peer, so that
-//! neither a large append nor a snapshot delays a heartbeat. Appends and calls use `frames`.
-//! Snapshots use gRPC streams. Clients' requests that are relayed to
-//! another member have a connection of their own.
+//! The transport between members. It carries opaque bytes, with three connections to each peer, so that neither a large
+//! append nor a snapshot delays a heartbeat. Appends and calls use `frames`. Snapshots use gRPC streams. Clients'
+//! requests that are relayed to another member have a connection of their own.
 //!
 //! Invariants: no request is answered until both ends have shown that they belong to one cluster and have the identity
 //! that the other expects; a request reported as "never sent" was never sent; an unreachable peer is retried with
@@ -24,10 +23,10 @@ mod transport;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use admission::JoinTimeKeys;
+pub use admission::JoinTimeKeys;
 pub use hello::Identity;
-pub(crate) use introduction::Introduction;
-pub(crate) use meet_client::{MeetClient, MeetError};
-pub(crate) use server::{MeetHandler, PeerServer};
+pub use introduction::Introduction;
+pub use meet_client::{MeetClient, MeetError};
+pub use server::{MeetHandler, PeerServer};
 pub use transport::Settings;
-pub(crate) use transport::{PeerRelay, PeerTransport};
+pub use transport::{PeerRelay, PeerTransport};

@@ -1,5 +1,4 @@
-//! The data types that the layers share (rank 0): keys, revisions, events, commands, replies, failures, callers and
-//! limits.
+//! The data types that the layers share: keys, revisions, events, commands, replies, failures, callers and limits.
 //!
 //! Invariants: plain data only, with no I/O, async, clock or hash-ordered maps. It must not know JSON field names,
 //! HTTP, protobuf, the Raft library or the storage engine. Types serialised here go into the Raft log and snapshots
@@ -8,7 +7,7 @@
 
 pub mod auth;
 pub mod backup_periods;
-pub(crate) mod backup_policy;
+pub mod backup_policy;
 pub mod caller;
 pub mod claim;
 pub mod codec;
@@ -29,28 +28,28 @@ pub mod reply;
 mod shell;
 
 pub use auth::{Access, Permission, ROOT};
-pub(crate) use auth::{AuthRefusal, BuiltinRole, NamedTokenId, Need, PasswordHash, TokenHash};
-pub(crate) use caller::Account;
+pub use auth::{AuthRefusal, BuiltinRole, NamedTokenId, Need, PasswordHash, TokenHash};
+pub use caller::Account;
 pub use caller::Caller;
 pub use claim::{ClaimKind, ClaimName, Fence};
 pub use command::{
     Compare, CompareOp, CompareTarget, Idempotency, LeaseChoice, LeaseLabel, PutOp, RangeOp, Revert, SortOrder,
 };
-pub(crate) use command::{LeaseRemaining, LeaseStart, RangeSort, Reverted};
-pub(crate) use event::EventPage;
+pub use command::{LeaseRemaining, LeaseStart, RangeSort, Reverted};
+pub use event::EventPage;
 pub use event::{DeleteReason, Event, EventKind, RevisionEvents, Stamp};
 pub use failure::{Failure, Fault, Outcome, Violations, Why};
-pub(crate) use failure::{Rejection, Violation};
+pub use failure::{Rejection, Violation};
 pub use guard::Guard;
-pub(crate) use key::HIDDEN_PREFIX;
+pub use key::HIDDEN_PREFIX;
 pub use key::KeyRange;
 pub use pattern::KeyPattern;
 pub use position::LogPosition;
-pub(crate) use rate::Rate;
+pub use rate::Rate;
 pub use read::{Changed, DiffOp, Difference, HistoryPage};
-pub(crate) use read::{ChangesOp, ChangesPage, Delimiter, DiffPage, HistoryItem, HistoryOp, ListOp, ListPage};
+pub use read::{ChangesOp, ChangesPage, Delimiter, DiffPage, HistoryItem, HistoryOp, ListOp, ListPage};
 pub use reply::KeyValue;
-pub(crate) use reply::RangeReply;
+pub use reply::RangeReply;
 pub use shell::quote;
 
 /// A store-wide revision. 1 is the empty store, every write transaction adds one, so the first
@@ -65,6 +64,6 @@ pub type LeaseId = i64;
 pub type NamespaceId = u64;
 
 /// Rounds down to whole milliseconds, and saturates.
-pub(crate) fn to_millis(duration: std::time::Duration) -> u64 {
+pub fn to_millis(duration: std::time::Duration) -> u64 {
     u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }

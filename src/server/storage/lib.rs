@@ -1,5 +1,5 @@
-//! On-disk storage (rank 1): the write-ahead log, snapshot files and the value files that they refer to, the ordered
-//! key-value engine, and the block store for history records on top of that engine.
+//! On-disk storage: the write-ahead log, snapshot files and the value files that they refer to, the ordered key-value
+//! engine, and the block store for history records on top of that engine.
 //!
 //! Invariants: the log, the snapshots and their value files are the source of truth, and all their I/O goes through
 //! `disk::Disk`. The engine's files are a cache that is rebuilt at every start. It must not know Raft, what a
@@ -11,19 +11,19 @@ pub mod engine;
 #[cfg(test)]
 mod engine_suite;
 pub mod memory;
-pub(crate) mod mutant;
+pub mod mutant;
 pub mod realdisk;
 pub mod record;
 pub mod simdisk;
 pub mod sled;
 pub mod snapshot;
-pub(crate) mod value_files;
+pub mod value_files;
 pub mod wal;
 pub mod watched;
 
-use crate::model::Fault;
 use std::any::Any;
 use std::sync::Arc;
+use tenure_model::Fault;
 
 /// The handler for a fault that must end the process.
 pub type Fatal = Arc<dyn Fn(&Fault) + Send + Sync>;
