@@ -17,7 +17,6 @@ use std::process::ExitCode;
 use tenure_telemetry::stderr;
 
 /// Parses the process's arguments, runs the command and returns its exit code.
-#[must_use]
 pub fn run() -> ExitCode {
     let _flush = stderr::FlushGuard;
     if let Some(arguments) = warden::arguments_if_warden() {

@@ -2,7 +2,7 @@
 
 use jiff::civil::{Date, DateTime, Time, Weekday};
 use jiff::tz::TimeZone;
-use jiff::{Timestamp, Zoned};
+use jiff::{Timestamp, ZonedDateTime};
 use tenure_env::parse_duration;
 use tenure_env::{Clock as _, SystemClock};
 
@@ -16,7 +16,7 @@ impl RevisionOrTime {
     pub(crate) fn parse(text: &str) -> Result<Self, String> {
         let wall_ms = i64::try_from(SystemClock::new().wall_ms()).unwrap_or(i64::MAX);
         let now = Timestamp::from_millisecond(wall_ms).map_err(|_| SYNTAX_ERROR.to_owned())?;
-        resolve_revision_or_time(text.trim(), &now.to_zoned(TimeZone::system())).map(Self)
+        resolve_revision_or_time(text.trim(), &now.to_zoned_datetime(TimeZone::system())).map(Self)
     }
 
     /// Returns the revision, or `None` if the user typed a time.
@@ -31,7 +31,7 @@ impl std::fmt::Display for RevisionOrTime {
     }
 }
 
-fn resolve_revision_or_time(text: &str, now: &Zoned) -> Result<String, String> {
+fn resolve_revision_or_time(text: &str, now: &ZonedDateTime) -> Result<String, String> {
     if text.parse::<u64>().is_ok() {
         return Ok(text.to_owned());
     }
@@ -48,7 +48,7 @@ fn resolve_revision_or_time(text: &str, now: &Zoned) -> Result<String, String> {
 }
 
 /// Parses an absolute time. It is in the local time zone unless it has an offset.
-fn parse_absolute_time(text: &str, now: &Zoned) -> Option<Timestamp> {
+fn parse_absolute_time(text: &str, now: &ZonedDateTime) -> Option<Timestamp> {
     if let Ok(at) = text.parse::<Timestamp>() {
         return Some(at);
     }
@@ -57,9 +57,9 @@ fn parse_absolute_time(text: &str, now: &Zoned) -> Option<Timestamp> {
     let time = time.trim().strip_prefix("at ").unwrap_or(time.trim());
     if let Some(time) = parse_time_of_day(day).filter(|_| time.is_empty()) {
         // A time of day means its most recent occurrence.
-        let today = now.date().to_datetime(time).to_zoned(zone.clone()).ok()?;
+        let today = now.date().to_datetime(time).to_zoned_datetime(zone.clone()).ok()?;
         let last = if today > *now {
-            now.date().yesterday().ok()?.to_datetime(time).to_zoned(zone.clone()).ok()?
+            now.date().yesterday().ok()?.to_datetime(time).to_zoned_datetime(zone.clone()).ok()?
         } else {
             today
         };
@@ -67,14 +67,14 @@ fn parse_absolute_time(text: &str, now: &Zoned) -> Option<Timestamp> {
     }
     let time = if time.is_empty() { Time::midnight() } else { parse_time_of_day(time)? };
     let at: DateTime = parse_date(day, now.date())?.to_datetime(time);
-    Some(at.to_zoned(zone.clone()).ok()?.timestamp())
+    Some(at.to_zoned_datetime(zone.clone()).ok()?.timestamp())
 }
 
 /// Parses a time of day, such as `9:00` or `09:00:30`.
 fn parse_time_of_day(text: &str) -> Option<Time> {
     let mut parts = text.split(':').map(|part| part.parse::<i8>().ok().filter(|_| part.len() <= 2));
     let (hour, minute) = (parts.next()??, parts.next()??);
-    let second = parts.next().map_or(Some(0), |second| second)?;
+    let second = parts.next().unwrap_or(Some(0))?;
     parts.next().is_none().then(|| Time::new(hour, minute, second, 0).ok()).flatten()
 }
 

@@ -8,7 +8,7 @@ use super::nemesis::{FaultOutcome, Nemesis};
 use super::{choose_seed, eventually_blocking, lock_test_machine, report_skipped, size_for_run};
 use rand::rngs::StdRng;
 use rand::seq::{IndexedRandom, SliceRandom};
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use std::ffi::OsStr;
 use std::io::{BufRead, BufReader};
 use std::process::{Child, Command, ExitStatus, Stdio};

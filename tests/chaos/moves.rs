@@ -9,7 +9,7 @@ use super::witness::Observers;
 use super::{choose_seed, eventually_blocking, lock_test_machine, size_for_run};
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use serde_json::{Value, json};
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};

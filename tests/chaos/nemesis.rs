@@ -6,7 +6,7 @@
 
 use super::eventually_blocking;
 use super::fleet::Fleet;
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 use rand::seq::SliceRandom;
 use std::process::{Child, Command, Stdio};

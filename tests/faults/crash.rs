@@ -4,7 +4,7 @@
 use super::campaign::Campaign;
 use super::server::{LaunchConfig, crash};
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use std::time::Duration;
 use tenure_test_support::process::PROCESS_TIMEOUT;
 

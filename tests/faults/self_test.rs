@@ -2,7 +2,7 @@
 //! anomaly must fail, and for the right reason.
 
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng, seq::IteratorRandom};
+use rand::{RngExt, SeedableRng, seq::IteratorRandom};
 use std::collections::BTreeMap;
 use tenure_test_support::check::{Kind, check_history};
 use tenure_test_support::linear::{self, Verdict};

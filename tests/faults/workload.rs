@@ -1,7 +1,7 @@
 //! Clients that write, compare-and-swap, delete, count and read through REST until stopped, and record the responses.
 
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};

@@ -320,7 +320,7 @@ impl Worker {
             Workload::Put | Workload::Reads { .. } | Workload::Range { .. } | Workload::Count { .. } => 1,
         };
         let rest = |left: u64| Some(if left == u64::MAX { left } else { left.saturating_sub(wanted) });
-        let before = self.shared.operations_left.fetch_update(Ordering::Relaxed, Ordering::Relaxed, rest);
+        let before = self.shared.operations_left.try_update(Ordering::Relaxed, Ordering::Relaxed, rest);
         before.unwrap_or(0).min(wanted)
     }
 

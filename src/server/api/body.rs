@@ -60,7 +60,7 @@ impl Body {
     }
 
     /// Returns the length, or `None` for a stream.
-    pub fn len(&self) -> Option<usize> {
+    pub(crate) fn len(&self) -> Option<usize> {
         match &self.content {
             Content::Full(bytes) => Some(bytes.len()),
             Content::Stream(..) => None,

@@ -103,7 +103,7 @@ pub fn format_timestamp(ms: u64) -> String {
 pub fn parse_timestamp(text: &str) -> Option<u64> {
     let at = text.parse::<jiff::Timestamp>().ok().or_else(|| {
         let day: jiff::civil::Date = text.parse().ok().filter(|_| text.len() == "2026-12-17".len())?;
-        Some(day.to_zoned(jiff::tz::TimeZone::UTC).ok()?.timestamp())
+        Some(day.to_zoned_datetime(jiff::tz::TimeZone::UTC).ok()?.timestamp())
     })?;
     u64::try_from(at.as_millisecond()).ok()
 }

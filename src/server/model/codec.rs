@@ -5,7 +5,6 @@
 //! version that can hold it, so its bytes stay the same until a newer field is used.
 
 use super::Fault;
-use postcard::ser_flavors::Size;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use std::cell::Cell;
@@ -57,10 +56,11 @@ pub(super) fn encode_from<T: Serialize>(version: u8, value: &T) -> Result<Vec<u8
     let to_fault = |error| Fault::Invariant(format!("encode: {error}"));
     VERSION.set(version);
     // Measuring first costs less than growing the buffer. It also finds the version that the value needs.
-    let length: usize = postcard::serialize_with_flavor(value, Size::default()).map_err(to_fault)?;
+    let length = postcard::serialized_size(value).map_err(to_fault)?;
     let mut bytes = Vec::with_capacity(1 + length);
     bytes.push(VERSION.get());
-    postcard::to_extend(value, bytes).map_err(to_fault)
+    postcard::to_extend(value, &mut bytes).map_err(to_fault)?;
+    Ok(bytes)
 }
 
 /// Decodes the output of `encode`. Trailing bytes, an unknown version and corruption are faults.

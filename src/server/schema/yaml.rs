@@ -51,7 +51,7 @@ fn syntax_error(line: usize, problem: impl Into<String>) -> ReadError {
 
 /// Whether a scalar has a tag that means nothing, or has nothing but a tag or an anchor.
 fn loses_text(text: &str, style: ScalarStyle, anchor: usize, tag: Option<&Tag>) -> bool {
-    let is_empty = style == ScalarStyle::Plain && matches!(text, "" | "~");
+    let is_empty = matches!(style, ScalarStyle::Plain { .. }) && matches!(text, "" | "~");
     let Some(tag) = tag else { return is_empty && anchor != 0 };
     let name = tag.suffix_in_namespace("tag:yaml.org,2002:");
     !name.is_some_and(|name| name == "str" || !is_empty && KNOWN_TAGS.contains(&&*name))
@@ -115,8 +115,8 @@ impl<'t> YamlReader<'t> {
     pub fn read_document(&mut self) -> Result<Option<YamlDocument>, ReadError> {
         loop {
             match self.next_event()? {
-                Event::StreamEnd => return Ok(None),
-                Event::DocumentStart(..) => {}
+                Event::StreamEnd { .. } => return Ok(None),
+                Event::DocumentStart { .. } => {}
                 _ => continue,
             }
             let start_line = self.line;
@@ -136,39 +136,40 @@ impl<'t> YamlReader<'t> {
 
     fn read_node(&mut self, event: Event<'t>, depth: usize) -> Result<Tree, ReadError> {
         check_depth(self.line, depth)?;
-        if let Event::Scalar(.., Some(tag)) | Event::SequenceStart(.., Some(tag)) | Event::MappingStart(.., Some(tag)) =
-            &event
+        if let Event::Scalar { tag: Some(tag), .. }
+        | Event::SequenceStart { tag: Some(tag), .. }
+        | Event::MappingStart { tag: Some(tag), .. } = &event
             && !KNOWN_TAGS.contains(&tag.suffix())
         {
             self.unknown_tags.push(self.line);
         }
         let (anchor, tree) = match event {
-            Event::Alias(id) => {
+            Event::Alias { anchor_id: id, .. } => {
                 let Some(tree) = self.anchors.get(&id) else {
                     return self.fail_at_line("an alias refers to a value that contains it");
                 };
                 self.count_copied_bytes(self.measure_copy_size(tree, depth)?)?;
                 return Ok(self.anchors[&id].clone());
             }
-            Event::Scalar(text, style, anchor, tag)
+            Event::Scalar { value: text, style, anchor_id: anchor, tag, .. }
                 if self.is_manifest && loses_text(&text, style, anchor, tag.as_deref()) =>
             {
                 (anchor, Tree::Literal(LOST_TEXT.to_owned()))
             }
-            Event::Scalar(text, style, anchor, tag) => {
+            Event::Scalar { value: text, style, anchor_id: anchor, tag, .. } => {
                 let tag = tag.as_ref().map(|tag| tag.suffix().to_owned());
                 (anchor, self.convert_scalar(&text, style, tag.as_deref())?)
             }
-            Event::SequenceStart(_, anchor, _) => {
+            Event::SequenceStart { anchor_id: anchor, .. } => {
                 let mut items = Vec::new();
                 loop {
                     match self.next_event()? {
-                        Event::SequenceEnd => break (anchor, Tree::List(items)),
+                        Event::SequenceEnd { .. } => break (anchor, Tree::List(items)),
                         item => items.push(self.read_node(item, depth + 1)?),
                     }
                 }
             }
-            Event::MappingStart(_, anchor, _) => (anchor, self.read_map(depth)?),
+            Event::MappingStart { anchor_id: anchor, .. } => (anchor, self.read_map(depth)?),
             _ => return self.fail_at_line("a value is missing"),
         };
         if anchor != 0 {
@@ -210,11 +211,12 @@ impl<'t> YamlReader<'t> {
         loop {
             let event = self.next_event()?;
             let line = self.line;
-            let is_merge = matches!(&event, Event::Scalar(text, ScalarStyle::Plain, ..) if text == "<<");
+            let is_merge =
+                matches!(&event, Event::Scalar { value, style: ScalarStyle::Plain { .. }, .. } if value == "<<");
             let name = match event {
-                Event::MappingEnd => break,
+                Event::MappingEnd { .. } => break,
                 // A name such as `NULL` keeps its spelling.
-                Event::Scalar(text, _, 0, None) => Tree::from_text(&text),
+                Event::Scalar { value, anchor_id: 0, tag: None, .. } => Tree::from_text(&value),
                 name => self.read_node(name, depth + 1)?,
             };
             let name = match name {
@@ -252,7 +254,7 @@ impl<'t> YamlReader<'t> {
             };
         }
         Ok(match text {
-            _ if style != ScalarStyle::Plain || tag == Some("str") => Tree::from_text(text),
+            _ if !matches!(style, ScalarStyle::Plain { .. }) || tag == Some("str") => Tree::from_text(text),
             "" | "~" | "Null" | "NULL" => Tree::Literal("null".to_owned()),
             _ if to_json_literal(text).is_some() => Tree::Literal(text.to_owned()),
             _ if read_ambiguous_number(text).is_some() => Tree::Ambiguous(text.to_owned()),

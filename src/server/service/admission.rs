@@ -127,7 +127,7 @@ impl Budget {
     fn try_reserve(&self, by: &BudgetUser, more: u64, limit: u64) -> bool {
         let fits =
             |taken: u64| taken.checked_add(more).filter(|sum| *sum <= limit && by.fits_fair_share(taken, more, limit));
-        let is_taken = self.used.fetch_update(Ordering::Relaxed, Ordering::Relaxed, fits).is_ok();
+        let is_taken = self.used.try_update(Ordering::Relaxed, Ordering::Relaxed, fits).is_ok();
         if is_taken {
             by.held_bytes.fetch_add(more, Ordering::Relaxed);
         }

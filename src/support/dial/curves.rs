@@ -7,10 +7,10 @@
 use p521::ecdh::EphemeralSecret;
 use p521::ecdsa::signature::Signer as _;
 use p521::ecdsa::signature::hazmat::PrehashVerifier as _;
-use p521::elliptic_curve::rand_core::OsRng;
-use p521::elliptic_curve::sec1::ToEncodedPoint as _;
+use p521::elliptic_curve::Generate as _;
+use p521::elliptic_curve::sec1::ToSec1Point as _;
 use p521::pkcs8::DecodePrivateKey as _;
-use p521::{EncodedPoint, PublicKey, SecretKey};
+use p521::{PublicKey, Sec1Point, SecretKey};
 use rustls::crypto::{ActiveKeyExchange, CryptoProvider, KeyProvider, SharedSecret, SupportedKxGroup};
 use rustls::pki_types::{AlgorithmIdentifier, InvalidSignature, PrivateKeyDer, alg_id};
 use rustls::pki_types::{SignatureVerificationAlgorithm, SubjectPublicKeyInfoDer};
@@ -55,7 +55,7 @@ pub(crate) fn extend_provider(mut provider: CryptoProvider) -> CryptoProvider {
     provider
 }
 
-type Verify = fn(key: &[u8], message: &[u8], signature: &[u8]) -> p521::ecdsa::Result<()>;
+type Verify = fn(key: &[u8], message: &[u8], signature: &[u8]) -> p521::ecdsa::signature::Result<()>;
 
 #[derive(Debug)]
 struct Ecdsa {
@@ -78,17 +78,17 @@ impl SignatureVerificationAlgorithm for Ecdsa {
     }
 }
 
-fn verify_p256(key: &[u8], message: &[u8], signature: &[u8]) -> p521::ecdsa::Result<()> {
+fn verify_p256(key: &[u8], message: &[u8], signature: &[u8]) -> p521::ecdsa::signature::Result<()> {
     let signature = p256::ecdsa::Signature::from_der(signature)?;
     p256::ecdsa::VerifyingKey::from_sec1_bytes(key)?.verify_prehash(&Sha512::digest(message), &signature)
 }
 
-fn verify_p384(key: &[u8], message: &[u8], signature: &[u8]) -> p521::ecdsa::Result<()> {
+fn verify_p384(key: &[u8], message: &[u8], signature: &[u8]) -> p521::ecdsa::signature::Result<()> {
     let signature = p384::ecdsa::Signature::from_der(signature)?;
     p384::ecdsa::VerifyingKey::from_sec1_bytes(key)?.verify_prehash(&Sha512::digest(message), &signature)
 }
 
-fn verify_p521<Hash: Digest>(key: &[u8], message: &[u8], signature: &[u8]) -> p521::ecdsa::Result<()> {
+fn verify_p521<Hash: Digest>(key: &[u8], message: &[u8], signature: &[u8]) -> p521::ecdsa::signature::Result<()> {
     // The library refuses a hash as short as SHA-256, which is OpenSSL's default. Leading zeros keep its value.
     let (hash, mut padded) = (Hash::digest(message), [0; P521_BYTES]);
     padded[P521_BYTES - hash.len()..].copy_from_slice(&hash);
@@ -120,12 +120,12 @@ impl KeyProvider for Keys {
 #[derive(Clone)]
 struct P521Key {
     secret: p521::ecdsa::SigningKey,
-    public: EncodedPoint,
+    public: Sec1Point,
 }
 
 impl P521Key {
     fn new(secret: &SecretKey) -> Option<Self> {
-        let public = secret.public_key().to_encoded_point(false);
+        let public = secret.public_key().to_sec1_point(false);
         Some(Self { secret: p521::ecdsa::SigningKey::from_bytes(&secret.to_bytes()).ok()?, public })
     }
 }
@@ -152,7 +152,8 @@ impl SigningKey for P521Key {
 
 impl Signer for P521Key {
     fn sign(&self, message: &[u8]) -> Result<Vec<u8>, Error> {
-        let signature = self.secret.try_sign(message).map_err(|error| Error::General(error.to_string()))?;
+        let signature: p521::ecdsa::Signature =
+            self.secret.try_sign(message).map_err(|error| Error::General(error.to_string()))?;
         Ok(signature.to_der().as_bytes().to_vec())
     }
 
@@ -167,8 +168,8 @@ pub(crate) struct Secp521r1;
 
 impl SupportedKxGroup for Secp521r1 {
     fn start(&self) -> Result<Box<dyn ActiveKeyExchange>, Error> {
-        let secret = EphemeralSecret::random(&mut OsRng);
-        Ok(Box::new(KeyExchange { public: secret.public_key().to_encoded_point(false), secret }))
+        let secret = EphemeralSecret::try_generate().map_err(|_| Error::FailedToGetRandomBytes)?;
+        Ok(Box::new(KeyExchange { public: secret.public_key().to_sec1_point(false), secret }))
     }
 
     fn name(&self) -> NamedGroup {
@@ -178,7 +179,7 @@ impl SupportedKxGroup for Secp521r1 {
 
 struct KeyExchange {
     secret: EphemeralSecret,
-    public: EncodedPoint,
+    public: Sec1Point,
 }
 
 impl ActiveKeyExchange for KeyExchange {

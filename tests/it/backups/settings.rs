@@ -117,6 +117,7 @@ async fn location_changes_and_backups_end_once_all_members_agree() {
 async fn another_key_needs_all_members() {
     let mut fixture = Fixture::start().await;
     eventually("the key is recorded", TIMEOUT, async || fixture.cluster.log(0).contains("key_id")).await;
+    #[expect(deprecated, reason = "backups take X25519 keys")]
     let identity = age::x25519::Identity::generate().to_string();
     std::fs::write(fixture.dir.path().join("other"), age::secrecy::ExposeSecret::expose_secret(&identity)).unwrap();
     let arguments = "--backup-to DIR/first --backup-key-file DIR/other";

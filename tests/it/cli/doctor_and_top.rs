@@ -276,7 +276,7 @@ async fn top_aggregates_hot_keys_across_all_members() {
     let asking = tokio::spawn(async move {
         // "app/hot" in base64.
         let range = r#"{"key":"YXBwL2hvdA=="}"#;
-        for round in 0.. {
+        for round in 0..u32::MAX {
             for client in &clients {
                 client.put("app/hot", "v").await;
                 for (method, target, body) in [

@@ -5,7 +5,7 @@
 
 use crate::support::members::Cluster;
 use crate::support::{check_duration, eventually, http_client_builder};
-use rand::Rng;
+use rand::RngExt;
 use serde_json::{Value, json};
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use etcd::watch_create_request::FilterType;
 use etcd::watch_request::RequestUnion;
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::sync::{Arc, Mutex};

@@ -65,6 +65,7 @@ impl BackupSetup {
         let dir = tempfile::tempdir().unwrap();
         let key_file = rng.percent_chance(25).then(|| dir.path().join("key"));
         if let Some(file) = &key_file {
+            #[expect(deprecated, reason = "backups take X25519 keys")]
             std::fs::write(file, age::x25519::Identity::generate().to_string().expose_secret()).unwrap();
         }
         let [age, image_every] = [(); 2].map(|()| Duration::from_secs(if rng.percent_chance(30) { 5 } else { 3_600 }));

@@ -111,7 +111,7 @@ impl DigestVerifier {
         if computed[..] != self.tail[..] {
             return Err("its SHA-256 does not match its content");
         }
-        Ok(format!("{computed:x}"))
+        Ok(data_encoding::HEXLOWER.encode(&computed))
     }
 }
 

@@ -289,7 +289,7 @@ impl<V: Clone + PartialEq> Planner<V> {
         if is_first_start && view.find_standing(self.to_candidate(&self.newest)) == Standing::Failed {
             view.record.forget_results_of_good(self.to_candidate(&self.newest));
         }
-        let current_turn = Some(&self.running).filter(|_| self.is_in_turn);
+        let current_turn = self.is_in_turn.then_some(&self.running);
         match start.map_or(current_turn, |next| Some(next).filter(|next| self.needs_turn(next))) {
             Some(version) => view.begin_turn(self.to_attempt(self.to_candidate(version), Outcome::Trying)),
             None => view.record.end_turn(self.process),
@@ -346,7 +346,7 @@ impl<V: Clone + PartialEq> Planner<V> {
 
     fn choose_while_down(&self, view: &View, access: Access, now: Duration) -> Option<&Version<V>> {
         let may_try = |version: &&Version<V>| self.may_try(version, view, access);
-        let newest = Some(&self.newest).filter(|_| self.is_behind() && self.rejection.is_none()).filter(may_try);
+        let newest = (self.is_behind() && self.rejection.is_none()).then_some(&self.newest).filter(may_try);
         // A program that keeps failing cycles through the known versions, from the newest to the good one.
         let versions = self.list_versions();
         let at = versions.iter().position(|version| version.value == self.running.value).unwrap_or(0);
@@ -395,7 +395,7 @@ impl<V: Clone + PartialEq> Planner<V> {
         Status {
             state,
             change: self.served.change,
-            divergence: self.served.find_divergence(Some(&self.newest).filter(|_| !self.is_blocked)),
+            divergence: self.served.find_divergence((!self.is_blocked).then_some(&self.newest)),
             is_unhealthy: self.health.has_settled && !self.is_serving(),
             failure: self.rejection.clone().map(|why| (self.newest.change.revision, why)),
         }

@@ -29,7 +29,7 @@ use tonic::metadata::MetadataMap;
 /// The fields of a message of this size share its buffer. Smaller ones are copied, so that they do not keep it alive.
 const SHARED_BYTES_MIN: usize = 2 << 10;
 
-type BodyFrames = SmallVec<[Result<Frame<Bytes>, axum::Error>; 1]>;
+type BodyFrames = SmallVec<Result<Frame<Bytes>, axum::Error>, 1>;
 
 /// Answers the call, or returns `None` if the request is for tonic. `bytes_max` limits the size of the message.
 ///

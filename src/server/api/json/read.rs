@@ -217,7 +217,7 @@ impl<'a> Reader<'a> {
     }
 
     fn check_object(&mut self) -> Result<(), JsonError> {
-        let mut names = SmallVec::<[NameRef; 8]>::new();
+        let mut names = SmallVec::<NameRef, 8>::new();
         self.skip_space();
         if self.consume_if(b'}') {
             return Ok(());

@@ -83,6 +83,7 @@ pub(super) fn key_object_path(cluster: &str) -> String {
 async fn create_key_object(passphrase: &SecretString, place: &Place, name: &str) -> Result<Bytes, BackupError> {
     let mut recipient = age::scrypt::Recipient::new(passphrase.clone());
     recipient.set_work_factor(SCRYPT_WORK_FACTOR);
+    #[expect(deprecated, reason = "members of the last release read only this kind of key")]
     let text = x25519::Identity::generate().to_string();
     let object = block_in_place_if(true, || age::encrypt(&recipient, text.expose_secret().as_bytes()));
     let object = Bytes::from(object.map_err(|why| BackupError::store(name, why))?);

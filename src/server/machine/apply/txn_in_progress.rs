@@ -31,9 +31,9 @@ pub(super) struct OpenTxn<'m> {
     /// The tables before the transaction. The index is rolled back key by key instead, because holding the old index
     /// would force a copy of every changed path.
     before: SavedTables,
-    undo: SmallVec<[IndexChange; 1]>,
+    undo: SmallVec<IndexChange, 1>,
     /// The superseded versions, one for each record that this transaction added to `machine.pending`.
-    pub(super) superseded: SmallVec<[SupersededVersion; 1]>,
+    pub(super) superseded: SmallVec<SupersededVersion, 1>,
     first_pending: usize,
     first_change: usize,
     pub(super) superseded_bytes: u64,

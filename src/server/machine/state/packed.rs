@@ -69,7 +69,7 @@ impl<T: Row> PackedTable<T> {
     /// Returns the rows at or above `from`.
     pub(super) fn range(&self, from: T::Bound) -> impl Iterator<Item = &T> {
         let first = self.runs.get_prev(&from).map_or_else(|| from.clone(), |(bound, _)| bound.clone());
-        let rows = self.runs.range(first..).flat_map(|(_, run)| run.iter());
+        let rows = self.runs.range::<_, T::Bound>(first..).flat_map(|(_, run)| run.iter());
         rows.skip_while(move |row| row.compare_to_bound(&from) == Ordering::Less)
     }
 
@@ -149,13 +149,13 @@ impl<T: Row> PackedTable<T> {
         if run.len() < RUN_MIN {
             let fits = |(_, other): &(&T::Bound, &Arc<[T]>)| run.len() + other.len() <= MERGED_RUN_MAX;
             let owned = |(bound, other): (&T::Bound, &Arc<[T]>)| (bound.clone(), Arc::clone(other));
-            let before = self.runs.range(..&first).next_back().filter(fits).map(owned);
+            let before = self.runs.range::<_, T::Bound>(..&first).next_back().filter(fits).map(owned);
             if let Some((bound, before)) = before {
                 self.runs.remove(&first);
                 self.runs.insert(bound, before.iter().chain(run.iter()).cloned().collect());
                 return;
             }
-            let next = self.runs.range(&first..).nth(1).filter(fits).map(owned);
+            let next = self.runs.range::<_, T::Bound>(&first..).nth(1).filter(fits).map(owned);
             if let Some((bound, next)) = next {
                 self.runs.remove(&bound);
                 self.runs.insert(first, run.iter().chain(next.iter()).cloned().collect());

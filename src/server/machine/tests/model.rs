@@ -709,7 +709,7 @@ impl OpenTxn<'_> {
                 let value = value.to_string();
                 check_value_size(model, value.len(), old.value.len())?;
                 let kv = self.put(key, value.into(), content_type, *lease)?;
-                let prev = Some(old).filter(|_| *prev_kv);
+                let prev = prev_kv.then_some(old);
                 Ok(OpReply::MergePatch { key: kv.key, version: kv.version, lease: kv.lease, prev })
             }
         }

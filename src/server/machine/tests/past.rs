@@ -169,7 +169,8 @@ impl Scenario {
 
     fn check_changes(&mut self, range: &KeyRange) {
         let view = self.rig.machine.reader().view();
-        let before = Some((self.random_readable_revision(), 0)).filter(|_| self.dice.one_in(2));
+        let position = (self.random_readable_revision(), 0);
+        let before = self.dice.one_in(2).then_some(position);
         let mut op = ChangesOp { range: range.clone(), before, limit: 1 + self.dice.below(20), keys_only: false };
         let mut told = Vec::new();
         while told.len() < 60 {

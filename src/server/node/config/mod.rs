@@ -404,8 +404,11 @@ impl SettingsParser<'_> {
                 ElectionTimeout { min: Duration::MAX, max: Duration::MAX },
             ),
             max_request_bytes: self.parse_max_request_bytes(),
-            disk_reserve_bytes: Some(self.parse_size("disk-reserve-bytes", 0, u64::MAX))
-                .filter(|_| self.is_set("disk-reserve-bytes")),
+            disk_reserve_bytes: self.is_set("disk-reserve-bytes").then_some(self.parse_size(
+                "disk-reserve-bytes",
+                0,
+                u64::MAX,
+            )),
             disk_stall_abort: self.parse_disk_stall_abort(),
             watch_progress_notify_interval: self
                 .parse_duration("watch-progress-notify-interval", Duration::from_millis(100)),

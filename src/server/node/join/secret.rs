@@ -3,7 +3,7 @@
 //! Invariant: a proof is valid only for the two keys that it was made for, so a man in the middle cannot reuse it.
 
 use crate::error::{NodeError, setting_error};
-use hmac::{Hmac, Mac};
+use hmac::{Hmac, KeyInit, Mac};
 use sha2::Sha256;
 use std::fmt;
 use std::path::Path;

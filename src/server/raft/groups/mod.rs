@@ -93,7 +93,6 @@ impl Groups {
     }
 
     /// Answers the requests of a peer's `Transport::stream`. The first one says which group the stream is for.
-    #[must_use]
     pub fn answer_stream(&self, lane: Lane, mut requests: BoxStream<'static, Bytes>) -> ResponseStream {
         let groups = self.clone();
         let open = async move {

@@ -168,7 +168,6 @@ impl Responder<'_> {
 
     /// Answers the requests of a peer's `Transport::stream`, in order. The answers end with the requests, or at the
     /// first error.
-    #[must_use]
     pub fn answer_stream(self, lane: Lane, requests: BoxStream<'static, Bytes>) -> ResponseStream {
         match lane {
             Lane::Append => drop_repeated_responses(self.answer_appends(requests)),

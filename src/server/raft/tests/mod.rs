@@ -3,7 +3,8 @@
 //!
 //! With the feature `test-cluster`, the tests of `service` get the members and their network too.
 
-#![cfg_attr(not(test), allow(dead_code, clippy::unwrap_used, reason = "these are test helpers in either build"))]
+#![allow(clippy::unwrap_used, reason = "these are test helpers in either build")]
+#![cfg_attr(not(test), allow(dead_code, reason = "the tests of `service` use only some"))]
 
 #[cfg(test)]
 mod cluster;

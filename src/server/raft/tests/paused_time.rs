@@ -24,6 +24,7 @@ static ORIGIN: LazyLock<(Instant, u64)> = LazyLock::new(|| {
 pub struct RuntimeClock(Handle);
 
 impl RuntimeClock {
+    #[expect(clippy::new_without_default, reason = "it panics outside a runtime")]
     pub fn new() -> Self {
         Self(Handle::current())
     }

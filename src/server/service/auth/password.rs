@@ -5,7 +5,6 @@
 //! together with the stored hash, so a password change invalidates it; nothing here prints or keeps a password.
 
 use super::password_queue::{KeyedHash, QueueSlots};
-use argon2::password_hash::SaltString;
 use argon2::{Argon2, PasswordHasher, PasswordVerifier};
 use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, Shared, WeakShared};
@@ -220,8 +219,7 @@ fn cache_result(found: &mut ResultCache, cache_key: KeyedHash, right: bool, now:
 }
 
 fn hash(password: &str, salt: &[u8; 16]) -> Option<String> {
-    let salt = SaltString::encode_b64(salt).ok()?;
-    Some(Argon2::default().hash_password(password.as_bytes(), &salt).ok()?.to_string())
+    Some(Argon2::default().hash_password_with_salt(password.as_bytes(), salt).ok()?.to_string())
 }
 
 fn verify(password: &str, stored: &str) -> bool {

@@ -50,7 +50,7 @@ impl GrowthAllowance {
     pub(super) fn try_admit(&self, bytes: u64) -> Option<AdmittedGrowth<'_>> {
         let limit = self.limit_bytes.load(Ordering::Relaxed);
         let add = |admitted| (admitted < limit).then_some(admitted + bytes);
-        let added = self.admitted_bytes.fetch_update(Ordering::Relaxed, Ordering::Relaxed, add);
+        let added = self.admitted_bytes.try_update(Ordering::Relaxed, Ordering::Relaxed, add);
         added.is_ok().then(|| AdmittedGrowth { allowance: self, bytes })
     }
 

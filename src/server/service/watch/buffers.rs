@@ -118,7 +118,7 @@ impl WatchClient {
 
     fn try_hold_uncounted(self: &Arc<Self>, bytes: usize) -> Option<WatchBuffer> {
         let fits = |held: usize| held.checked_add(bytes).filter(|sum| *sum <= SMALL_MESSAGE_BYTES_MAX);
-        self.uncounted_bytes.fetch_update(Relaxed, Relaxed, fits).ok()?;
+        self.uncounted_bytes.try_update(Relaxed, Relaxed, fits).ok()?;
         Some(WatchBuffer { admission: None, bytes, client: Arc::clone(self) })
     }
 }

@@ -110,6 +110,7 @@ async fn record_continuous_backups() {
     let has_timelines = RELEASE.version() >= [0, 4, 0];
     let (root, data, older) = (TempDir::new().unwrap(), TempDataDir::new(), TempDataDir::new());
     let [identity, plain, passphrase] = ["identity", "plain", "passphrase"].map(|name| root.path().join(name));
+    #[expect(deprecated, reason = "backups take X25519 keys")]
     let key = age::x25519::Identity::generate().to_string();
     std::fs::write(identity.with_extension("key"), format!("{}\n", key.expose_secret())).unwrap();
     std::fs::write(passphrase.with_extension("key"), "this passphrase protects nothing\n").unwrap();

@@ -15,7 +15,7 @@ use crate::support::members::Cluster;
 use crate::support::{eventually, http_client_builder};
 use oracle::{ChangeRecord, GROUPS, KEY_COUNT, KEYS_PER_GROUP, key_name};
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use reader::{Reader, SharedState};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};

@@ -2,7 +2,7 @@
 
 use super::oracle::{ChangeRecord, KEY_COUNT, Line, StreamChecker};
 use super::stream::{OpenOutcome, WatchStream};
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 use std::io;
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};

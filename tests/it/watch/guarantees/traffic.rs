@@ -3,7 +3,7 @@
 use super::oracle::{ChangeRecord, Event, KEY_COUNT, key_name};
 use crate::support::http_client_builder;
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

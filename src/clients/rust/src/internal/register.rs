@@ -112,7 +112,7 @@ pub struct RegisteredKey {
 /// The reason why the key was not written.
 enum WriteError {
     /// Another instance has the name.
-    NameTaken(Entry),
+    NameTaken(Box<Entry>),
     InMaintenance,
     Failed(Error),
 }
@@ -173,7 +173,7 @@ impl Registrar {
         loop {
             let entering = async {
                 match self.fetch_foreign_entry().await? {
-                    Some(entry) => Err(WriteError::NameTaken(entry)),
+                    Some(entry) => Err(WriteError::NameTaken(Box::new(entry))),
                     None if only_look => Ok(None),
                     None => self.grant_lease_and_put_key().await.map(Some),
                 }
@@ -344,7 +344,7 @@ impl Registrar {
                     // Report the loss first, because the revoke can take seconds.
                     (self.on_event)(Event::Absent);
                     revoke_best_effort(&self.client, &lease).await;
-                    return Err(WriteError::NameTaken(entry));
+                    return Err(WriteError::NameTaken(Box::new(entry)));
                 }
                 Some(Err(_)) | None => return Err(error.into()),
             }

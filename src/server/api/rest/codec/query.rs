@@ -40,7 +40,7 @@ pub(crate) struct Query {
 
 impl Query {
     #[cfg(test)]
-    pub fn parse(raw: Option<&str>, names: &AllowedParams) -> Result<Self, Problem> {
+    pub(crate) fn parse(raw: Option<&str>, names: &AllowedParams) -> Result<Self, Problem> {
         Self::parse_with_extra_names(raw, names, &[], &[])
     }
 

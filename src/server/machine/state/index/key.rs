@@ -164,11 +164,11 @@ pub(crate) struct LongHistory {
     /// costs more than copying those.
     older: Arc<Vector<Entry>>,
     /// The newest 1 to `FEW_MAX` versions.
-    newest: SmallVec<[Entry; FEW_MAX]>,
+    newest: SmallVec<Entry, FEW_MAX>,
 }
 
 impl LongHistory {
-    fn new(older: Vector<Entry>, newest: SmallVec<[Entry; FEW_MAX]>) -> Self {
+    fn new(older: Vector<Entry>, newest: SmallVec<Entry, FEW_MAX>) -> Self {
         Self { oldest: older.front().copied(), older: Arc::new(older), newest }
     }
 
@@ -195,18 +195,18 @@ impl LongHistory {
 
     fn with_appended(&self, new: Entry) -> Self {
         if self.newest.len() < FEW_MAX {
-            let mut newest = SmallVec::from_slice(&self.newest);
+            let mut newest = self.newest.clone();
             newest.push(new);
             return Self { oldest: self.oldest, older: self.older.clone(), newest };
         }
         let mut older = Vector::clone(&self.older);
         older.extend(self.newest.iter().copied());
-        Self::new(older, SmallVec::from_slice(&[new]))
+        Self::new(older, SmallVec::from([new]))
     }
 
     /// Returns a copy without the first `count` entries of `older`.
     fn without_oldest(&self, count: usize) -> Self {
-        Self::new(self.older.skip(count), SmallVec::from_slice(&self.newest))
+        Self::new(self.older.skip(count), self.newest.clone())
     }
 }
 

@@ -47,7 +47,9 @@ impl Replay {
         self.results.update(self.groups[group].state_hash().to_le_bytes());
         if self.index.is_multiple_of(ENTRIES_PER_DIGEST) {
             let images = Sha256::digest(self.groups.iter().flat_map(image_blocks).collect::<Vec<_>>().concat());
-            self.digests += &format!("{} {:x} {images:x}\n", self.index, self.results.finalize_reset());
+            let [results, images] = [self.results.finalize_reset(), images]
+                .map(|digest| digest.iter().map(|byte| format!("{byte:02x}")).collect::<String>());
+            self.digests += &format!("{} {results} {images}\n", self.index);
         }
         outcomes
     }

@@ -50,9 +50,8 @@ impl Log for FakeLog {
         if self.wall_clocks_hang.load(Ordering::Relaxed) {
             std::future::pending::<()>().await;
         }
-        let unheard = self
-            .wall_clock_failures_left
-            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(1));
+        let unheard =
+            self.wall_clock_failures_left.try_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(1));
         unheard.is_err().then_some(own_ms)
     }
 
