@@ -15,6 +15,7 @@ use bytes::Bytes;
 use hyper::header::{ACCEPT, CACHE_CONTROL, CONTENT_TYPE, HeaderName, HeaderValue};
 use hyper::http::request::Parts;
 use hyper::{Response, StatusCode};
+use serde::Serialize;
 use std::borrow::Cow;
 use std::sync::Arc;
 use std::time::Duration;
@@ -194,6 +195,13 @@ impl Call {
     pub(crate) fn charge_problem_to_budget(&mut self, problem: Problem) -> Problem {
         let share = self.force_charge_response(problem.extra_fields_len());
         problem.with_admission(share)
+    }
+
+    /// Like `json_response`, for a type of `tenure_messages`.
+    pub(crate) fn respond(&mut self, status: StatusCode, header: Option<Header>, message: &impl Serialize) -> Outcome {
+        let mut json = Writer::with_capacity(256);
+        json.write_message(message);
+        self.json_response(status, header, json)
     }
 
     /// Builds a JSON response. A read is refused if the byte budget is exhausted. Completed writes, and essential or

@@ -84,6 +84,13 @@ impl Writer {
         self.needs_comma = true;
     }
 
+    /// Writes a type of `tenure_messages` as an item, or as the value of the field whose name was just written.
+    pub(crate) fn write_message(&mut self, message: &impl serde::Serialize) {
+        self.write_comma_if_needed();
+        serde_json::to_writer(&mut self.buffer, message).expect("a message has only strings as keys");
+        self.needs_comma = true;
+    }
+
     pub(crate) fn write_string(&mut self, name: &str, text: &str) {
         self.write_field_name(name);
         self.write_string_item(text);

@@ -1,0 +1,1 @@
+//! Members, groups, autopilot, backups and maintenance.

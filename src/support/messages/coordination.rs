@@ -1,0 +1,1 @@
+//! Leases, locks, elections, counters, rate limits and services.

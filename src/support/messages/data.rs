@@ -1,0 +1,1 @@
+//! Namespaces, schemas, and the results of changes to many keys.
