@@ -20,8 +20,6 @@ use sha2::{Digest, Sha256, Sha384, Sha512};
 use std::fmt;
 use std::sync::Arc;
 
-const P521_BYTES: usize = 66;
-
 static P256_SHA512: Ecdsa = Ecdsa { curve: alg_id::ECDSA_P256, hash: alg_id::ECDSA_SHA512, verify: verify_p256 };
 static P384_SHA512: Ecdsa = Ecdsa { curve: alg_id::ECDSA_P384, hash: alg_id::ECDSA_SHA512, verify: verify_p384 };
 static P521_SHA256: Ecdsa =
@@ -89,11 +87,8 @@ fn verify_p384(key: &[u8], message: &[u8], signature: &[u8]) -> p521::ecdsa::sig
 }
 
 fn verify_p521<Hash: Digest>(key: &[u8], message: &[u8], signature: &[u8]) -> p521::ecdsa::signature::Result<()> {
-    // The library refuses a hash as short as SHA-256, which is OpenSSL's default. Leading zeros keep its value.
-    let (hash, mut padded) = (Hash::digest(message), [0; P521_BYTES]);
-    padded[P521_BYTES - hash.len()..].copy_from_slice(&hash);
     let signature = p521::ecdsa::Signature::from_der(signature)?;
-    p521::ecdsa::VerifyingKey::from_sec1_bytes(key)?.verify_prehash(&padded, &signature)
+    p521::ecdsa::VerifyingKey::from_sec1_bytes(key)?.verify_prehash(&Hash::digest(message), &signature)
 }
 
 /// Loads P-521 keys, and leaves all others to ring.
