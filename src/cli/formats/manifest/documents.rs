@@ -77,8 +77,8 @@ fn split_at_separators(text: &str) -> Vec<&str> {
     parts
 }
 
-/// Kubernetes' parser accepts texts that ours does not, such as a quoted value whose lines are not indented. Returns the
-/// first fields of such a document, if they can be parsed and no later line can make it a ConfigMap, a Secret or a list.
+/// Kubernetes' parser accepts texts that ours does not, such as a comment right after a quote. Returns the first fields
+/// of such a document, if they can be parsed and no later line can make it a ConfigMap, a Secret or a list.
 fn read_head_of_other_kind<'t>(reader: &mut YamlReader<'t>, text: &'t str) -> Option<Tree> {
     let find_line_end = |is_wanted: &dyn Fn(&str) -> bool| {
         let mut lines = text.split_inclusive('\n');

@@ -345,12 +345,12 @@ mod tests {
 
     const CONFIG_MAP: &str = "apiVersion: v1\nkind: ConfigMap\nmetadata: {labels: {a: b, a: b}}\ndata: {a: b}\n";
     const JOB: &str = "apiVersion: batch/v1\nkind: Job\nmetadata:\n  name: x\n";
-    const UNINDENTED: &str = "  annotations:\n    a: '{\n    }'\n";
+    const MISINDENTED: &str = "  annotations:\n    a: 'b'\n   c: d\n";
 
     #[test]
     fn flaw_in_an_object_of_another_kind_is_skipped_with_it() {
         for flaw in
-            [UNINDENTED, "  name: y\n", "kind: Job\n", "a: \"\\'\"\n", "a: 'b'#c\n", "a: b\u{2028}c\n", "a: !b\n"]
+            [MISINDENTED, "  name: y\n", "kind: Job\n", "a: \"\\'\"\n", "a: 'b'#c\n", "a: b\u{2028}c\n", "a: !b\n"]
         {
             assert_eq!(
                 describe(&format!("{JOB}{flaw}---\n{CONFIG_MAP}--- # c\n{JOB}{flaw}")),
@@ -358,7 +358,7 @@ mod tests {
                 "{flaw}"
             );
         }
-        let name_comes_last = format!("apiVersion: batch/v1\nkind: Job\nmetadata:\n{UNINDENTED}  name: x\n");
+        let name_comes_last = format!("apiVersion: batch/v1\nkind: Job\nmetadata:\n{MISINDENTED}  name: x\n");
         assert_eq!(describe(&name_comes_last), "Job");
         assert_eq!(describe(&format!("%YAML 1.1\n# c\n\n---\n{CONFIG_MAP}")), "a=b");
         let json = r#"{"apiVersion":"v1","kind":"Pod","metadata":{"name":"x","labels":{"a":"b","a":"b"}}}"#;
@@ -370,15 +370,15 @@ mod tests {
     fn flawed_document_that_may_have_data_is_an_error() {
         for (text, line) in [
             (format!("{JOB}{CONFIG_MAP}"), 10),
-            (format!("{JOB}{UNINDENTED}{CONFIG_MAP}"), 12),
-            (format!("{JOB}{UNINDENTED}...\n{{apiVersion: v1, kind: Secret}}"), 12),
-            (format!("{JOB}{UNINDENTED}'kind': Secret"), 12),
-            (format!("{JOB}{UNINDENTED}  kind: Secret"), 12),
+            (format!("{JOB}{MISINDENTED}{CONFIG_MAP}"), 12),
+            (format!("{JOB}{MISINDENTED}...\n{{apiVersion: v1, kind: Secret}}"), 12),
+            (format!("{JOB}{MISINDENTED}'kind': Secret"), 12),
+            (format!("{JOB}{MISINDENTED}  kind: Secret"), 12),
             (format!("{JOB}  labels: 'cut"), 10),
             (format!("{JOB}spe"), 10),
-            (format!("apiVersion: v1\nkind: Secret\nmetadata:\n{UNINDENTED}"), 11),
-            (format!("apiVersion: v1\nkind: List\nmetadata:\n{UNINDENTED}"), 11),
-            ("apiVersion: v1\na: 'b\nkind: Job\n'\n".to_owned(), 8),
+            (format!("apiVersion: v1\nkind: Secret\nmetadata:\n{MISINDENTED}"), 11),
+            (format!("apiVersion: v1\nkind: List\nmetadata:\n{MISINDENTED}"), 11),
+            ("apiVersion: v1\na: 'b\nkind: Job\n'\n".to_owned(), 6),
         ] {
             let found = describe(&format!("{CONFIG_MAP}---\n{text}"));
             assert!(found.starts_with(&format!("line {line}: ")), "{text}: {found}");
