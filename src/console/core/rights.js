@@ -1,10 +1,16 @@
 // What the user's rules allow. Pages use this to ask for the right keys; the member still decides.
-import { keyBytes } from "./entries.js";
+import { keyBytes, toByteString } from "./entries.js";
 import { identity } from "./session.js";
 
-/** @typedef {import("./session.js").Rule} Rule */
+/**
+ * @typedef {import("./session.js").Rule} Rule
+ * @typedef {{ start: string, end: string }} KeyRange Its bounds have one character per byte. `end` is not part of it.
+ */
 
 const READ_ACTIONS = ["read", "read-masked"];
+const HIDDEN_PREFIX = "_tenure/";
+/** Sorts after every key. */
+const OPEN_END = "\u0100";
 
 /** Whether authentication is off, or the user has the role `root` here. */
 export function isRoot() {
@@ -22,8 +28,8 @@ export const hasAction = (action) => isRoot() || rulesFor(action).length > 0;
 const rulesFor = (...wanted) => (identity.value?.rules ?? []).filter(({ actions }) => actions.some((action) => wanted.includes(action)));
 
 /**
- * Returns the parts below a prefix that the user may read, without overlaps. A range counts only if it holds the whole
- * prefix. Rules for binary keys are left out.
+ * Returns the parts below a prefix that the user may read, without overlaps. Ranges count only if the rules together
+ * cover the whole prefix. Rules for binary keys are left out.
  * @param {string} below
  * @param {string[]} actions The actions that count as reading.
  * @returns {{ prefixes: string[], keys: string[] }}
@@ -31,7 +37,7 @@ const rulesFor = (...wanted) => (identity.value?.rules ?? []).filter(({ actions 
 export function readableParts(below, actions = READ_ACTIONS) {
   const rules = isRoot() ? [{ actions: ["read"], all: true }] : rulesFor(...actions);
   const granted = rules.flatMap(({ all, prefix }) => (all ? [""] : (prefix ?? [])));
-  const isCovered = granted.some((prefix) => below.startsWith(prefix)) || rules.some((rule) => rangeHolds(rule, below));
+  const isCovered = granted.some((prefix) => below.startsWith(prefix)) || coversPrefix(rules, below);
   if (isCovered) return { prefixes: [below], keys: [] };
   const keys = rules.flatMap(({ key }) => key ?? []);
   const isBelow = (/** @type {string} */ name) => name.startsWith(below);
@@ -51,35 +57,61 @@ export function findWritablePrefix(folder) {
   return parts.sort().find((part) => part.startsWith(folder) && (folder !== "" || !part.startsWith("_tenure/")));
 }
 
-/** Returns the rules that can allow a write. Below `_tenure/`, only those count that begin there. @param {string} name */
-const listWriteRules = (name) =>
-  rulesFor("write").filter(({ key, prefix, start }) => !name.startsWith("_tenure/") || (key ?? prefix ?? start)?.startsWith("_tenure/"));
-
 /** Whether the user may write every key with a prefix. @param {string} prefix */
-export const canWriteFolder = (prefix) =>
-  isRoot() || listWriteRules(prefix).some((rule) => rule.all || (rule.prefix !== undefined && prefix.startsWith(rule.prefix)) || rangeHolds(rule, prefix));
+export const canWriteFolder = (prefix) => isRoot() || coversPrefix(rulesFor("write"), prefix);
 
 /** @param {import("./entries.js").Named} named */
-export const canWriteKey = (named) => isRoot() || listWriteRules(named.key ?? "").some((rule) => coversKey(rule, named));
+export const canWriteKey = (named) => isRoot() || coversRange(rulesFor("write"), toKeyRange(keyBytes(named)));
+
+/** Whether the user may create and release their own claims among the keys with a prefix. @param {string} prefix */
+export const canTakeClaims = (prefix) => coversPrefix(rulesFor("take"), prefix);
 
 /** Whether a rule's range holds the first key with this prefix. @param {Rule} rule @param {string} prefix */
 const rangeHoldsFirstKey = ({ start, end }, prefix) => start !== undefined && start <= prefix && (!end || prefix < end);
 
-/** Whether a rule's range holds every key with this prefix. @param {Rule} rule @param {string} prefix */
-function rangeHolds({ start, end, end_base64 }, prefix) {
-  if (start === undefined || end_base64 !== undefined || prefix < start) return false;
-  return !end || (prefix < end && !end.startsWith(prefix));
+/** @param {string} bytes @returns {KeyRange} */
+const toKeyRange = (bytes) => ({ start: bytes, end: `${bytes}\0` });
+
+/** @param {string} bytes @returns {KeyRange} */
+function toPrefixRange(bytes) {
+  const stem = bytes.replace(/\xff+$/, "");
+  const end = stem ? stem.slice(0, -1) + String.fromCharCode(stem.charCodeAt(stem.length - 1) + 1) : OPEN_END;
+  // There is no empty key.
+  return { start: bytes || "\0", end };
 }
 
-/** @param {Rule} rule @param {import("./entries.js").Named} named */
-function coversKey(rule, named) {
-  const bytes = keyBytes(named);
+/** Returns the keys that a rule names, unless it is about claims or has no target. @param {Rule} rule @returns {KeyRange | undefined} */
+function findRange(rule) {
   const [key, prefix, start, end] = /** @type {const} */ (["key", "prefix", "start", "end"]).map((field) => {
     const bound = { key: rule[field], key_base64: rule[`${field}_base64`] };
     return (bound.key ?? bound.key_base64) === undefined ? undefined : keyBytes(bound);
   });
-  if (start !== undefined) return start <= bytes && (!end || bytes < end);
-  return rule.all === true || bytes === key || (prefix !== undefined && bytes.startsWith(prefix));
+  if (start !== undefined) return { start, end: end || OPEN_END };
+  if (key !== undefined) return toKeyRange(key);
+  return rule.all || prefix !== undefined ? toPrefixRange(prefix ?? "") : undefined;
+}
+
+/** A range includes keys below `_tenure/` only if it starts there. @param {KeyRange} range @returns {KeyRange[]} */
+function listVisibleParts({ start, end }) {
+  const hidden = toPrefixRange(HIDDEN_PREFIX);
+  if (start >= hidden.start || end <= hidden.start) return [{ start, end }];
+  return [{ start, end: hidden.start }, { start: hidden.end, end }].filter((part) => part.start < part.end);
+}
+
+/** Whether some rules together cover a range. It must agree with the member's `is_covered`. @param {Rule[]} rules @param {KeyRange} range */
+function coversRange(rules, range) {
+  const granted = rules.flatMap((rule) => findRange(rule) ?? []).flatMap(listVisibleParts).sort((a, b) => (a.start < b.start ? -1 : 1));
+  const findFirstGap = (/** @type {string} */ from) => granted.reduce((at, { start, end }) => (start <= at && at < end ? end : at), from);
+  return listVisibleParts(range).every(({ start, end }) => findFirstGap(start) >= end);
+}
+
+/** @param {Rule[]} rules @param {string} prefix */
+const coversPrefix = (rules, prefix) => coversRange(rules, toPrefixRange(toByteString(prefix)));
+
+/** @param {Rule} rule @param {import("./entries.js").Named} named */
+function coversKey(rule, named) {
+  const [range, bytes] = [findRange(rule), keyBytes(named)];
+  return range !== undefined && range.start <= bytes && bytes < range.end;
 }
 
 /** Whether the user may read a key, but not its value if that is secret. @param {import("./entries.js").Named} named */

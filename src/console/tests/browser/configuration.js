@@ -212,3 +212,34 @@ test("a reader is offered nothing that writes", async () => {
   for (const text of ["holder", "worker"]) await see(page.getByRole("table"), text);
   assert.deepEqual(await listOffers(), []);
 });
+
+async function addUser(name, rules) {
+  await suite.api("PUT", `/v1/roles/${name}`, { rules });
+  await suite.api("POST", "/v1/users", { name, password: `${name}pw`, roles: [name] });
+}
+
+test("two ranges that together cover a folder allow Undo, Restore and Delete", async () => {
+  await addUser("hal", [["halves/", "halves/m"], ["halves/m", "halves0"]].map(([start, end]) => ({ actions: ["read", "write"], start, end })));
+  await put("halves/a", "1");
+  const revision = await put("halves/z", "1");
+  const { page, panel, dialog } = await open("halves/", { user: "hal" });
+  await panel.getByRole("tab", { name: "History" }).click();
+  for (const name of ["Restore", `Undo revision ${revision}`, `Restore to revision ${revision}`]) await button(panel, name).waitFor();
+  await button(panel, "Delete").click();
+  await button(dialog, "Delete 2 keys").click();
+  await see(page, "Deleted 2 keys");
+  assert.deepEqual(await values("halves/"), {});
+});
+
+test("a user who may write one key of a folder can undo its changes, and no others", async () => {
+  await addUser("cole", [{ actions: ["read"], prefix: "theme/" }, { actions: ["write"], key: "theme/color" }]);
+  await put("theme/color", "blue");
+  const [own, foreign] = [await put("theme/color", "green"), await put("theme/font", "serif")];
+  const { page, panel, dialog } = await open("theme/", { user: "cole" });
+  await panel.getByRole("tab", { name: "History" }).click();
+  await button(panel, `Undo revision ${own}`).click();
+  await button(dialog, "Undo 1 change").click();
+  await see(page, `Undid revision ${own}`);
+  assert.deepEqual(await values("theme/"), { color: "blue", font: "serif" });
+  assert.equal(await button(panel, `Undo revision ${foreign}`).count(), 0);
+});

@@ -42,3 +42,20 @@ test("a write needs a rule for the whole folder, and one of its own below _tenur
   for (const target of [{ all: true }, { prefix: "_" }, { start: "A" }]) assert.deepEqual(allows(target, "_tenure/locks/"), [false, false]);
   assert.deepEqual(allows({ prefix: "_tenure/locks/" }, "_tenure/locks/a/"), [true, true]);
 });
+
+test("rules add up to cover a folder, unless they leave a gap", () => {
+  const allows = (prefix, ...targets) => {
+    identity.set({ user: "ann", roles: [], rules: targets.map((target) => ({ actions: ["read", "write"], ...target })) });
+    assert.equal(readableParts(prefix).prefixes.includes(prefix), canWriteFolder(prefix));
+    return canWriteFolder(prefix);
+  };
+  const [lower, upper] = [{ start: "app/", end: "app/m" }, { start: "app/m", end: "app0" }];
+  assert.ok(allows("app/", upper, lower));
+  assert.ok(allows("app/", lower, { prefix: "app/m" }, { start: "app/n" }));
+  assert.ok(allows("app/", lower, { key: "app/m" }, { start: "app/m\0" }));
+  assert.ok(allows("é/", { start: "é/", end_base64: btoa("\xc3\xa9/\xff") }, { prefix_base64: btoa("\xc3\xa9/\xff") }));
+  assert.ok(allows("", { start: "\0", end: "_tenure/" }, { start: "_tenure0" }));
+  assert.ok(!allows("app/", lower));
+  assert.ok(!allows("app/", lower, { start: "app/m\0" }));
+  assert.ok(!allows("app/", lower, { start: "app/m", end: "app/z" }));
+});
