@@ -12,6 +12,9 @@ const CONTEXT_LINES = 3;
 /** @param {string} text */
 const linesOf = (text) => (text === "" ? [] : text.split("\n"));
 
+/** Like `linesOf`, but a final line break does not start another line. @param {string} text */
+const fullLinesOf = (text) => (text.endsWith("\n") ? linesOf(text).slice(0, -1) : linesOf(text));
+
 /** @param {Hunk} hunk */
 export const keepsLength = ({ from, to, lines }) => lines.length === to - from;
 
@@ -76,9 +79,12 @@ function conflicts(first, second) {
  */
 export function merge(base, mine, theirs) {
   if (mine === theirs) return mine;
-  const lines = linesOf(base);
-  const both = [mine, theirs].flatMap((text) => listHunks(lines, linesOf(text))).sort((a, b) => a.from - b.from || a.to - b.to);
+  // Text that is typed after the final line break must count as an insertion, not as an edit of an empty line.
+  const lines = fullLinesOf(base);
+  const both = [mine, theirs].flatMap((text) => listHunks(lines, fullLinesOf(text))).sort((a, b) => a.from - b.from || a.to - b.to);
   // Two equal deletions may mean two of several equal lines, so only an edit in place counts once.
   const hunks = both.filter((hunk, at) => !keepsLength(hunk) || JSON.stringify(hunk) !== JSON.stringify(both[at - 1]));
-  return hunks.some((hunk, at) => at > 0 && conflicts(hunks[at - 1], hunk)) ? null : applyHunks(lines, hunks, (hunk) => hunk.lines).join("\n");
+  if (hunks.some((hunk, at) => at > 0 && conflicts(hunks[at - 1], hunk))) return null;
+  const hasFinalBreak = (mine.endsWith("\n") === base.endsWith("\n") ? theirs : mine).endsWith("\n");
+  return applyHunks(lines, hunks, (hunk) => hunk.lines).concat(hasFinalBreak ? [""] : []).join("\n");
 }

@@ -45,8 +45,20 @@ test("changes of neighbouring lines are merged, but two insertions at one place 
 
 test("an insertion is not merged with added or removed lines beside it", () => {
   assert.equal(merge("a=1\nb=2", "a=1\nx=1\nb=2", "a=1\nx=1\nb=9"), null);
+  const [appended, rewritten] = ["host=a\nport=1\ntls=on", "host=a\nport=2\ntls=off\n"];
+  for (const mine of [appended, `${appended}\n`]) {
+    assert.equal(merge("host=a\nport=1\n", mine, rewritten), null);
+    assert.equal(merge("host=a\nport=1\n", rewritten, mine), null);
+  }
   const base = "db:\n  host: a\ncache:\n  size: 1";
   assert.equal(merge(base, `${base}\n  ttl: 5`, "db:\n  host: a"), null);
+});
+
+test("a merge keeps either side's change of the final line break", () => {
+  assert.equal(merge("a=1\nb=2\n", "a=1\nb=2\nc=3", "a=9\nb=2\n"), "a=9\nb=2\nc=3");
+  assert.equal(merge("a=1\nb=2", "a=9\nb=2", "a=1\nb=2\n"), "a=9\nb=2\n");
+  const texts = ["", "\n", "\n\n", "a", "a\n", "a\n\n", "\na"];
+  for (const base of texts) for (const text of texts) assert.deepEqual([merge(base, base, text), merge(base, text, base)], [text, text]);
 });
 
 test("edits among equal lines stay where they were made", () => {
