@@ -86,14 +86,17 @@ const remembered = new Map();
 
 /**
  * Like `useState`, but the value stays in this tab's memory while other pages are open. Each user has one in each namespace.
+ * With `outlastsReload` it is also written to the browser's storage, so it must not contain any part of a stored value.
  * @template T @param {string} name @param {T} initial @returns {[T, (value: T) => void]}
  */
-export function useRemembered(name, initial) {
-  const key = `${identifyOwner()} ${name}`;
+export function useRemembered(name, initial, { outlastsReload = false } = {}) {
+  const key = `tenure.remembered ${identifyOwner()} ${name}`;
   const [, setCount] = useState(0);
+  if (outlastsReload && !remembered.has(key)) remembered.set(key, JSON.parse(sessionStorage.getItem(key) ?? "null"));
   const set = (/** @type {T} */ value) => {
     remembered.set(key, value);
     setCount((count) => count + 1);
+    if (outlastsReload) sessionStorage.setItem(key, JSON.stringify(value));
   };
   return [/** @type {T | undefined} */ (remembered.get(key)) ?? initial, set];
 }

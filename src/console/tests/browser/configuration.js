@@ -196,6 +196,21 @@ test("the exclusions of a promotion stay while other pages are open", async () =
   assert.doesNotMatch(await panel.innerText(), /1 to overwrite/);
 });
 
+test("the choices of a promotion outlast a reload", async () => {
+  await suite.api("POST", "/v1/namespaces", { name: "draft" });
+  for (const key of ["reloaded/host", "reloaded/pool"]) await put(`${key}?ns=draft`, "new");
+  for (const key of ["reloaded/host", "reloaded/extra"]) await put(key, "own");
+  const { page, panel } = await open("reloaded/");
+  await compareWith(panel, "draft");
+  await field(panel, "Exclude keys").fill("host");
+  await field(panel, "Delete nothing").check();
+  await page.reload();
+  await compareWith(panel, "draft");
+  await see(panel, "1 to create");
+  assert.equal(await field(panel, "Exclude keys").inputValue(), "host");
+  assert.doesNotMatch(await panel.innerText(), /1 to (overwrite|delete)/);
+});
+
 test("a reader is offered nothing that writes", async () => {
   await suite.api("POST", "/v1/users", { name: "rita", password: "ritapw", roles: ["reader"] });
   for (const value of ["old", "new"]) await put("look/only", value);

@@ -65,8 +65,8 @@ async function planPromotion({ prefix, source }, { exclusions, keepsExtra, inclu
 /** @param {Props} props */
 export function NamespaceDifferences({ prefix, source }) {
   const id = useId();
-  const [patterns, setPatterns] = useRemembered(`exclusions of ${prefix}`, "");
-  const [keepsExtra, setKeepsExtra] = useRemembered(`keeps extra keys of ${prefix}`, false);
+  const [patterns, setPatterns] = useRemembered(`exclusions of ${prefix}`, "", { outlastsReload: true });
+  const [keepsExtra, setKeepsExtra] = useRemembered(`keeps extra keys of ${prefix}`, false, { outlastsReload: true });
   const [includesSecrets, setIncludesSecrets] = useState(/** @type {boolean | undefined} */ (undefined));
   const [isConfirming, setConfirming] = useState(false);
   const isSettled = useDebounced(patterns, 400) === patterns;
