@@ -7,6 +7,8 @@ import { nameOf, textOf } from "../../core/entries.js";
 import { count, parseLocalTime, plural, time, toLocalTime } from "../../core/format.js";
 import { useUnmountSignal } from "../../core/hooks.js";
 import { html } from "../../core/html.js";
+import { identity } from "../../core/session.js";
+import { useStore } from "../../core/store.js";
 import { ChangeList } from "../../parts/change-list.js";
 import { Field, Form, TimeField } from "../../parts/controls.js";
 import { Command, CopyAsCurl } from "../../parts/copy.js";
@@ -27,15 +29,17 @@ const PATH = "/v1/backups/dry-run";
 export function DryRun({ newest }) {
   const [moment, setMoment] = useState(() => toLocalTime(newest));
   const [prefix, setPrefix] = useState("");
-  const [shown, setShown] = useState(/** @type {{ outcome: Outcome, comparedAt: number, asked: string } | null} */ (null));
+  const [shown, setShown] = useState(/** @type {{ outcome: Outcome, comparedAt: number, asked: string, secretsRevision?: number } | null} */ (null));
   // The member stops rebuilding when the request ends.
   const leaving = useUnmountSignal();
   const query = { at: parseLocalTime(moment), prefix: prefix || undefined };
   const asked = JSON.stringify(query);
+  // A dry run rebuilds a backup, which is too costly to repeat unasked as `usePreview` would.
+  const secretsRevision = useStore(identity)?.secrets_revision;
   const run = async () => {
     setShown(null);
     const outcome = await ask("POST", PATH, { query, signal: leaving, timeoutMs: 0 });
-    setShown({ outcome, comparedAt: Date.now(), asked });
+    setShown({ outcome, comparedAt: Date.now(), asked, secretsRevision });
     announce(`A restore would change ${plural(outcome.written + outcome.deleted, "key")}.`);
   };
   const about = "The member reads the backup as of the chosen time and compares it with your current keys. Nothing is changed.";
@@ -46,7 +50,11 @@ export function DryRun({ newest }) {
         <${Field} label="Only keys that begin with" placeholder="All keys of this namespace" value=${prefix} onChange=${setPrefix} />
       </div>
     <//>
-    ${shown?.asked === asked && html`<${Result} ...${shown} query=${query} leaving=${leaving} />`}
+    ${shown?.asked === asked && (shown.secretsRevision === secretsRevision
+      ? html`<${Result} ...${shown} query=${query} leaving=${leaving} />`
+      : html`<${Notice} title="The preview is hidden, because a key may have become secret">
+        <p>Choose <strong>Show what would change</strong> to see it again.</p>
+      <//>`)}
   <//>`;
 }
 

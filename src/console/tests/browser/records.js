@@ -80,6 +80,22 @@ describe("with an audit log and a backup", () => {
     await page.getByText("- new-pin+ old-pin").waitFor();
   });
 
+  test("a dry run is hidden when one of its keys becomes secret", async () => {
+    const { restorable } = await api("GET", "/v1/backups");
+    await api("PUT", "/v1/kv/late/pin", "visible-1234");
+    const page = await open("backups", { user: "root", timezoneId: "UTC" });
+    await page.getByLabel("Point in time").fill(restorable.to.slice(0, 19).replace(/:00$/, ""));
+    await page.getByLabel("Only keys that begin with").fill("late/pin");
+    await page.getByRole("button", { name: "Show what would change" }).click();
+    await page.getByText("visible-1234").waitFor();
+    await api("PUT", "/v1/kv/_tenure/secrets/late/pin", "");
+    await page.getByText("a key may have become secret").waitFor();
+    assert.doesNotMatch(await page.content(), /visible-1234/);
+    await page.getByRole("button", { name: "Show what would change" }).click();
+    await page.locator(".result").waitFor();
+    assert.doesNotMatch(await page.content(), /visible-1234/);
+  });
+
   test("both pages name the right that is missing", async () => {
     for (const route of ["audit", "backups"]) {
       const page = await open(route, { user: "ann" });

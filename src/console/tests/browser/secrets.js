@@ -226,3 +226,49 @@ test("a value that is on the screen is masked when its key becomes secret", asyn
     await eventually(async () => !(await showsValue(page)));
   }
 });
+
+/** Marks a key while a dialog shows its value. */
+async function assertMaskedOnceMarked(dialog, key) {
+  await see(dialog, "hunter");
+  await put(`_tenure/secrets/${key}`, "");
+  await eventually(async () => !(await dialog.page().content()).includes("hunter"));
+  await assertMasked(dialog);
+}
+
+test("the dialog that deletes a key masks its value when it becomes secret", async () => {
+  await rotate("late/deleted");
+  const { page, panel, dialog } = await open("late/deleted");
+  await button(panel, "Delete").click();
+  await assertMaskedOnceMarked(dialog, "late/deleted");
+  await assertReveals(dialog, ["- hunter2"]);
+  await button(dialog, "Delete key").click();
+  await see(page, "Deleted late/deleted");
+});
+
+for (const state of ["present", "deleted"]) {
+  test(`the dialog that restores a ${state} key masks its value when it becomes secret`, async () => {
+    const key = `late/restored-${state}`;
+    await rotate(key);
+    if (state === "deleted") await suite.api("DELETE", `/v1/kv/${key}`);
+    const { page, panel, dialog } = await open(key);
+    await chooseTab(panel, "History");
+    await panel.getByRole("radio").last().check();
+    await button(panel, "Restore this version").click();
+    await assertMaskedOnceMarked(dialog, key);
+    await button(dialog, "Restore").click();
+    await see(page, "Restored revision");
+    assert.equal(await read(key), "hunter1");
+  });
+}
+
+test("a promotion masks a value that becomes secret in the source", async () => {
+  await suite.api("POST", "/v1/namespaces", { name: "source" });
+  await put("lifted/pin?ns=source", "hunter1");
+  const { panel, dialog } = await open("lifted/");
+  await chooseTab(panel, "Compare");
+  await field(panel, "Compare with").selectOption("namespace");
+  await field(panel, "Source namespace").selectOption("source");
+  await button(panel, "Promote to default…").click();
+  await assertMaskedOnceMarked(dialog, "lifted/pin?ns=source");
+  await see(dialog, "1 key will be marked as secret");
+});

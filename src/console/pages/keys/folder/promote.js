@@ -1,10 +1,10 @@
 // Compares a folder with the same folder in another namespace, and makes it equal to that one in a single revision.
 import { useId, useState } from "../../../vendor/hooks.js";
 import { toast } from "../../../core/announce.js";
-import { ask, jsonBody } from "../../../core/api.js";
+import { ask, get, jsonBody } from "../../../core/api.js";
 import { nameOf } from "../../../core/entries.js";
 import { plural } from "../../../core/format.js";
-import { useDebounced, useRemembered } from "../../../core/hooks.js";
+import { useDebounced, useLoaded, useRemembered } from "../../../core/hooks.js";
 import { html } from "../../../core/html.js";
 import { canWriteFolder } from "../../../core/rights.js";
 import { isMasked } from "../../../core/secrets.js";
@@ -29,6 +29,7 @@ import { expandExclusion, findUnusedExclusions, summarizePlan, toChange } from "
  */
 
 const LABELS = { added: "Create", changed: "Overwrite", removed: "Delete" };
+const SOURCE_EVERY_MS = 2000;
 
 /** A key with a lease is named without its value, so that its twin in the target is left alone. @param {import("../../../core/entries.js").Entry} entry */
 const toItem = ({ key, key_base64, lease, value, value_base64, content_type, secret }) =>
@@ -62,6 +63,16 @@ async function planPromotion({ prefix, source }, { exclusions, keepsExtra, inclu
   return { ...dryRun, ...counts, request, skipped, withheld, unused, changes };
 }
 
+/**
+ * Follows the `secrets_revision` of the source, because the session follows only that of the namespace on the screen.
+ * It is `undefined` until the first request has ended.
+ * @param {string} source @returns {number | undefined}
+ */
+function useSourceSecretsRevision(source) {
+  const { data, error } = useLoaded((signal) => get("/v1/auth/whoami", { ns: source }, signal), [source], { every: SOURCE_EVERY_MS });
+  return data || error ? (data?.secrets_revision ?? 0) : undefined;
+}
+
 /** @param {Props} props */
 export function NamespaceDifferences({ prefix, source }) {
   const id = useId();
@@ -69,10 +80,11 @@ export function NamespaceDifferences({ prefix, source }) {
   const [keepsExtra, setKeepsExtra] = useRemembered(`keeps extra keys of ${prefix}`, false, { outlastsReload: true });
   const [includesSecrets, setIncludesSecrets] = useState(/** @type {boolean | undefined} */ (undefined));
   const [isConfirming, setConfirming] = useState(false);
-  const isSettled = useDebounced(patterns, 400) === patterns;
+  const secretsRevision = useSourceSecretsRevision(source);
+  const isSettled = useDebounced(patterns, 400) === patterns && secretsRevision !== undefined;
   const choices = { exclusions: [...new Set(patterns.split("\n").map((line) => line.trim()).filter(Boolean))], keepsExtra, includesSecrets };
   const load = async (/** @type {AbortSignal} */ signal) => (isSettled ? planPromotion({ prefix, source }, choices, signal) : undefined);
-  const preview = usePreview(load, [prefix, source, patterns, keepsExtra, includesSecrets, isSettled]);
+  const preview = usePreview(load, [prefix, source, patterns, keepsExtra, includesSecrets, secretsRevision, isSettled]);
   const plan = preview.data;
   const onInput = (/** @type {{ currentTarget: HTMLTextAreaElement }} */ event) => setPatterns(event.currentTarget.value);
   return html`

@@ -3,24 +3,41 @@ import { useState } from "../../../vendor/hooks.js";
 import { toast } from "../../../core/announce.js";
 import { parseName } from "../../../core/entries.js";
 import { count } from "../../../core/format.js";
+import { useLoaded } from "../../../core/hooks.js";
 import { html } from "../../../core/html.js";
 import { unmask } from "../../../core/secrets.js";
 import { Button, FormDialog } from "../../../parts/controls.js";
 import { Notice } from "../../../parts/feedback.js";
 import { MessageField } from "../message.js";
 import { ChangeSentence, StoredChanges } from "./changes.js";
+import { readHistory } from "./data.js";
 
 /** @typedef {import("./data.js").Snapshot} Snapshot */
 /** @typedef {{ name: string, snapshot: Snapshot, writer: import("./data.js").Writer, onClose: () => void }} Props */
 
+/**
+ * Masks a version that a dialog holds on to, once it has become secret. The key's entry cannot always tell, because the
+ * key may be deleted.
+ * @template {import("../../../core/entries.js").Valued | null} T
+ * @param {string} name @param {T} held @param {number | undefined} revision @param {Snapshot} snapshot @returns {T}
+ */
+function useMasked(name, held, revision, { entry }) {
+  const load = async (/** @type {AbortSignal} */ signal) => (revision ? readHistory(name, { before: revision + 1, limit: 1 }, signal) : undefined);
+  const { data } = useLoaded(load, [name, revision]);
+  const isSecret = entry?.secret || data?.items[0]?.secret;
+  return held && isSecret ? { ...held, secret: true, value: undefined, value_base64: undefined } : held;
+}
+
 /** Holds on to the entry that a dialog opened with. A later change blocks the dialog until the user accepts it. @param {string} name @param {Snapshot} snapshot */
-function useShownEntry(name, { entry, latest }, canGoOn = true) {
-  const [shown, setShown] = useState(entry);
+function useShownEntry(name, snapshot, canGoOn = true) {
+  const { entry, latest } = snapshot;
+  const [held, setHeld] = useState(entry);
+  const shown = useMasked(name, held, held?.mod_revision, snapshot);
   const isOutdated = shown?.mod_revision !== entry?.mod_revision;
   const accept = (/** @type {{ currentTarget: HTMLElement }} */ event) => {
     // The button is about to disappear, and the focus with it.
     event.currentTarget.closest("dialog")?.querySelector("button")?.focus();
-    setShown(entry);
+    setHeld(entry);
   };
   const notice = isOutdated && html`<${Notice} tone="warn" title=${html`<${ChangeSentence} version=${latest} />`}>
     ${entry && html`<${StoredChanges} name=${name} title="Since you opened this dialog" before=${shown} after=${entry} />`}
@@ -48,6 +65,7 @@ export function RestoreDialog({ name, snapshot, version, writer, onClose }) {
   const { shown, isOutdated, notice } = useShownEntry(name, snapshot);
   const [message, setMessage] = useState("");
   const { content_type, revision } = version;
+  const shownVersion = useMasked(name, version, revision, snapshot);
   const restore = async () => {
     const { value, value_base64, secret } = await unmask(parseName(name), version, revision);
     await writer.restore({ value, value_base64, content_type, secret }, shown, message);
@@ -63,7 +81,7 @@ export function RestoreDialog({ name, snapshot, version, writer, onClose }) {
       ${version.secret && " This value is secret, so the key is marked as secret unless it already is."}
     </p>
     ${notice}
-    <${StoredChanges} name=${name} title="Changes to the value" before=${shown} after=${version} />
+    <${StoredChanges} name=${name} title="Changes to the value" before=${shown} after=${shownVersion} />
     <${MessageField} value=${message} onChange=${setMessage} />
   <//>`;
 }
