@@ -7,7 +7,7 @@ import { count, shorten } from "../../core/format.js";
 import { useLoaded } from "../../core/hooks.js";
 import { html } from "../../core/html.js";
 import { LeaseTimes } from "../../core/lease-times.js";
-import { canWriteFolder, isRoot } from "../../core/rights.js";
+import { canTakeClaims, canWriteFolder, isRoot } from "../../core/rights.js";
 import { identity } from "../../core/session.js";
 import { useStore } from "../../core/store.js";
 import { Button, FormDialog } from "../../parts/controls.js";
@@ -18,14 +18,14 @@ import { Card, Table } from "../../parts/layout.js";
 import { Elapsed, LeaseLeft, Pairs, formatPairs } from "../../parts/leases.js";
 import { Bounded, ShowMore } from "../../parts/lists.js";
 import { baseKey, visibleScopes } from "./kinds.js";
-import { NAMES_MAX, claimsOf, endClaim, loadQueues, removeSemaphore } from "./queues.js";
+import { NAMES_MAX, claimsOf, endClaim, loadQueues, mayBeOwnClaim, releaseClaim, removeSemaphore } from "./queues.js";
 
 /**
  * @typedef {import("./kinds.js").Kind} Kind
  * @typedef {import("./kinds.js").Claim} Claim
  * @typedef {import("./kinds.js").Queue} Queue
- * @typedef {{ queue: Queue, claim?: Claim, isFirst?: boolean, place?: number, isShowMore?: boolean }} Row
- *   `place` is a waiter's place in line. `hidden` counts the claims that the row stands for.
+ * @typedef {{ queue: Queue, claim?: Claim, isFirst?: boolean, place?: number, isShowMore?: boolean, isRelease?: boolean }} Row
+ *   `place` is a waiter's place in line. With `isRelease`, the user ends the claim as its owner.
  */
 
 const EVERY_MS = 2000;
@@ -37,12 +37,17 @@ const BREAK_ACTIONS = ["lock", "write"];
 /** @param {Claim} claim */
 const nameHolder = ({ owner, lease }) => owner ?? `lease ${lease}`;
 
-/** Whether the user may end the claims of others. The action `take` covers only their own. @param {Kind} kind @param {string} name */
-function canBreak(kind, name) {
-  const patterns = (identity.value?.rules ?? []).flatMap((rule) => (rule.actions.some((action) => BREAK_ACTIONS.includes(action)) && rule[kind.path]) || []);
-  const isNamed = patterns.some((pattern) => (pattern.endsWith("*") ? name.startsWith(pattern.slice(0, -1)) : name === pattern));
-  return isNamed || canWriteFolder(`${baseKey(kind, name)}/`);
+/** Whether a rule for claims gives the user one of these actions on a name. @param {string[]} actions @param {Kind} kind @param {string} name */
+function hasClaimRule(actions, kind, name) {
+  const patterns = (identity.value?.rules ?? []).flatMap((rule) => (rule.actions.some((action) => actions.includes(action)) && rule[kind.path]) || []);
+  return patterns.some((pattern) => (pattern.endsWith("*") ? name.startsWith(pattern.slice(0, -1)) : name === pattern));
 }
+
+/** Whether the user may end the claims of others. @param {Kind} kind @param {string} name */
+const canBreak = (kind, name) => hasClaimRule(BREAK_ACTIONS, kind, name) || canWriteFolder(`${baseKey(kind, name)}/`);
+
+/** Whether the user may end their own claims. @param {Kind} kind @param {string} name */
+const canRelease = (kind, name) => hasClaimRule(["take"], kind, name) || canTakeClaims(`${baseKey(kind, name)}/`);
 
 /** @param {{ kind: Kind, search: string }} props */
 export function Claims({ kind, search }) {
@@ -125,7 +130,7 @@ function Queues({ kind, queues, search, onEnd }) {
     { title: "Token", cell: ({ claim }) => claim && html`<span class="mono dim">${claim.token}</span>` },
     { title: "Duration", cell: ({ claim }) => claim && html`<${Elapsed} since=${claim.since} />` },
     { title: "Lease left", cell: ({ claim }) => claim && claim.ttl_ms > 0 && html`<${LeaseLeft} remainingMs=${claim.remaining_ms} ttlMs=${claim.ttl_ms} />` },
-    { title: "", cell: (row) => !row.isShowMore && row.claim?.state !== "waiting" && canBreak(kind, row.queue.name) && html`<${EndButton} kind=${kind} row=${row} onEnd=${onEnd} />` },
+    { title: "", cell: (row) => !row.isShowMore && row.claim?.state !== "waiting" && html`<${EndButton} kind=${kind} row=${row} onEnd=${onEnd} />` },
   ];
   const rowKey = (/** @type {Row} */ { queue, claim }) => `${claim?.token} ${claim?.lease} ${queue.name}`;
   return html`<${Bounded} rows=${found} step=${NAMES_SHOWN} noun=${kind.path}>${(/** @type {Queue[]} */ shown) =>
@@ -159,17 +164,27 @@ function Who({ claim }) {
 
 /** @param {{ kind: Kind, row: Row, onEnd: (row: Row) => void }} props */
 function EndButton({ kind, row, onEnd }) {
+  if (!canBreak(kind, row.queue.name)) {
+    return row.claim && canRelease(kind, row.queue.name) && html`<${ReleaseButton} kind=${kind} claim=${row.claim} onClick=${() => onEnd({ ...row, isRelease: true })} />`;
+  }
   const label = row.claim ? `${kind.end}: ${row.queue.name}, held by ${nameHolder(row.claim)}` : `Remove ${row.queue.name}`;
   return html`<${Button} kind="quiet" label=${label} onClick=${() => onEnd(row)}>${row.claim ? kind.end : "Remove"}<//>`;
+}
+
+/** @param {{ kind: Kind, claim: Claim, onClick: () => void }} props */
+function ReleaseButton({ kind, claim, onClick }) {
+  const { data: isOffered } = useLoaded((signal) => mayBeOwnClaim(kind, claim, signal), [claim.name, claim.token]);
+  const label = `${kind.release}: ${claim.name}, held by ${nameHolder(claim)}`;
+  return isOffered && html`<${Button} kind="quiet" label=${label} onClick=${onClick}>${kind.release}<//>`;
 }
 
 /**
  * `row` is what the user saw when they pressed the button.
  * @param {{ kind: Kind, row: Row, onDone: () => void, onClose: () => void }} props
  */
-function EndDialog({ kind, row: { queue, claim }, onDone, onClose }) {
+function EndDialog({ kind, row: { queue, claim, isRelease }, onDone, onClose }) {
   const end = async () => {
-    await (claim ? endClaim(kind, claim) : removeSemaphore(kind, queue)).finally(onDone);
+    await (claim ? (isRelease ? releaseClaim : endClaim)(kind, claim) : removeSemaphore(kind, queue)).finally(onDone);
     toast(claim ? `Ended the claim of ${nameHolder(claim)} on the ${kind.noun} ${queue.name}.` : `Removed the semaphore ${queue.name}.`);
   };
   if (!claim) {
@@ -178,8 +193,9 @@ function EndDialog({ kind, row: { queue, claim }, onDone, onClose }) {
     <//>`;
   }
   const [next] = queue.waiters;
-  const title = kind.path === "elections" ? `Remove the leader of the election ${queue.name}?` : `Break the ${kind.noun} ${queue.name}?`;
-  return html`<${FormDialog} kind="danger" title=${title} submit=${kind.end} onSubmit=${end} onClose=${onClose}>
+  const verb = isRelease ? kind.release : kind.end;
+  const action = kind.path === "elections" ? (isRelease ? "Resign from" : "Remove the leader of") : verb;
+  return html`<${FormDialog} kind="danger" title=${`${action} the ${kind.noun} ${queue.name}?`} submit=${verb} onSubmit=${end} onClose=${onClose}>
     <p>
       <strong>${nameHolder(claim)}</strong> loses its claim with the token ${claim.token}.${" "}
       ${next ? html`Next in line is <strong>${nameHolder(next)}</strong>.` : "No one is waiting."}

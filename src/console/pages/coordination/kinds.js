@@ -2,7 +2,8 @@
 
 /**
  * @typedef {{ path: "locks" | "semaphores" | "elections", noun: string, title: string, icon: import("../../parts/icon.js").IconName,
- *   holds: string, end: string, about: string, example: string }} Kind
+ *   holds: string, end: string, release: string, fencePrefix: string, about: string, example: string }} Kind
+ *   `end` is the verb for anybody's claim, and `release` for the user's own.
  * @typedef {{ name: string, isPrefix: boolean }} Scope One name, or all names that begin with it.
  * @typedef {import("../../core/entries.js").Valued & { name: string, state: "held" | "waiting", token: number, lease: string,
  *   owner?: string, permits?: number, metadata?: Record<string, unknown>, ttl_ms: number, remaining_ms?: number,
@@ -13,15 +14,15 @@
 /** @type {Kind[]} */
 export const KINDS = [
   {
-    path: "locks", noun: "lock", title: "Locks", icon: "lock", holds: "Holding", end: "Break",
+    path: "locks", noun: "lock", title: "Locks", icon: "lock", holds: "Holding", end: "Break", release: "Release", fencePrefix: "",
     about: "A lock lets one program run at a time. The others wait in order.", example: "lock deploy -- sleep 60",
   },
   {
-    path: "semaphores", noun: "semaphore", title: "Semaphores", icon: "ticket", holds: "Holding", end: "Break",
+    path: "semaphores", noun: "semaphore", title: "Semaphores", icon: "ticket", holds: "Holding", end: "Break", release: "Release", fencePrefix: "sem:",
     about: "A semaphore lets a limited number of programs run at a time.", example: "sem builders --limit 3 -- sleep 60",
   },
   {
-    path: "elections", noun: "election", title: "Elections", icon: "vote", holds: "Leader", end: "Remove leader",
+    path: "elections", noun: "election", title: "Elections", icon: "vote", holds: "Leader", end: "Remove leader", release: "Resign", fencePrefix: "election:",
     about: "An election picks one leader. If the leader fails, the next candidate takes over.", example: "elect scheduler --value node-1 -- sleep 60",
   },
 ];

@@ -1,6 +1,7 @@
 // Loads the locks, semaphores or elections that a user may see, and ends a claim.
 import { ask, get, isRefusal, jsonBody, rephrase } from "../../core/api.js";
 import { nameAddress } from "../../core/entries.js";
+import { identity } from "../../core/session.js";
 import { baseKey, claimsPrefix } from "./kinds.js";
 import { findSince } from "./since.js";
 
@@ -100,7 +101,7 @@ async function addSince(kind, scope, queues, cache, signal) {
 
 /**
  * A log that the user may not read counts as empty.
- * @param {{ prefix: string, since?: number }} query @param {AbortSignal} signal
+ * @param {{ prefix: string, since?: number, before?: number }} query @param {AbortSignal} signal
  * @returns {Promise<{ items: import("./since.js").LoggedChange[], more: boolean }>}
  */
 const readLog = (query, signal) =>
@@ -109,11 +110,31 @@ const readLog = (query, signal) =>
     throw error;
   });
 
+/**
+ * Whether the user may have taken a claim. A claim does not name its user, so only the log can tell, until it is compacted.
+ * @param {Kind} kind @param {Claim} claim @param {AbortSignal} signal
+ */
+export async function mayBeOwnClaim(kind, { name, token }, signal) {
+  const { items: [created] } = await readLog({ prefix: `${baseKey(kind, name)}/`, since: token - 1, before: token + 1 }, signal);
+  const me = identity.value;
+  return !created || (created.by === me?.user && (created.by_namespace ?? me?.namespace) === me?.user_namespace);
+}
+
+/** @param {Kind} kind */
+const describeEnded = (kind) => `This claim has already ended, so nothing was changed. The ${kind.noun} may have a new holder.`;
+
+/** Releases the user's own claim. The fence protects a later claim on the same lease. @param {Kind} kind @param {Claim} claim */
+export function releaseClaim(kind, { name, token, lease }) {
+  const { path, query } = nameAddress(`/v1/${kind.path}`, name, `/claims/${lease}`);
+  const headers = { "Tenure-Fence": `${kind.fencePrefix}${encodeURIComponent(name)}=${token}` };
+  const forbidden = "You may release only your own claims, and another user has taken this one.";
+  return rephrase(ask("DELETE", path, { query, headers }), { "claim-not-found": describeEnded(kind), fenced: describeEnded(kind), forbidden });
+}
+
 /** Deletes exactly this claim, and never a later one of the same or another holder. @param {Kind} kind @param {Claim} claim */
 export function endClaim(kind, { name, token }) {
   const { path, query } = nameAddress(`/v1/${kind.path}`, name);
-  const hasEnded = `This claim has already ended, so nothing was changed. The ${kind.noun} may have a new holder.`;
-  return rephrase(ask("DELETE", path, { query: { ...query, token } }), { "claim-not-found": hasEnded });
+  return rephrase(ask("DELETE", path, { query: { ...query, token } }), { "claim-not-found": describeEnded(kind) });
 }
 
 /** Deletes the limit of a semaphore that nobody uses. @param {Kind} kind @param {Queue} queue */

@@ -1,7 +1,8 @@
 // Works out since when a claim has been held or waiting, from the changes of the keys that hold the claims.
 
 /**
- * @typedef {{ key?: string, type: "put" | "delete", revision: number, version: number, value?: string, at?: string }} LoggedChange
+ * @typedef {{ key?: string, type: "put" | "delete", revision: number, version: number, value?: string, at?: string,
+ *   by?: string, by_namespace?: string }} LoggedChange
  * @typedef {import("./kinds.js").Claim} Claim
  */
 

@@ -99,3 +99,35 @@ test("a namespace's user sees the locks that her rights cover, and which rights 
   await claim("locks/ci-lint?ns=team", "linter");
   await row(page, "linter").waitFor();
 });
+
+test("a user who may take claims releases her own, but not a later one or another user's", async () => {
+  const rules = ["locks", "semaphores", "elections"].map((kind) => ({ actions: ["take"], [kind]: "*" }));
+  await suite.api("PUT", "/v1/roles/taker", { rules });
+  await suite.api("POST", "/v1/users", { name: "tara", password: "tarapw", roles: ["taker"] });
+  const asTara = (method, path, body) => suite.api(method, `/v1/${path}`, body, { headers: { authorization: `Basic ${btoa("tara:tarapw")}` } });
+  const { id: lease } = await asTara("POST", "leases", { ttl: "1h" });
+  const name = "sem:é/a,b=1%";
+  const lock = `locks/${encodeURIComponent(name)}`;
+  await asTara("POST", `${lock}?lease=${lease}`);
+  await claim("semaphores/shared", "foreign", { limit: 2 });
+  await asTara("POST", "semaphores/shared", { owner: "own", ttl: "1h", limit: 2 });
+  await asTara("POST", "elections/chief", { owner: "own", ttl: "1h", value: "x" });
+  const page = await suite.open("coordination", { user: "tara" });
+  await page.getByRole("button", { name: `Release: ${name}` }).click();
+  await asTara("DELETE", `${lock}/claims/${lease}`);
+  const { token } = await asTara("POST", `${lock}?lease=${lease}`);
+  await confirm(page, "Release");
+  await page.getByText("This claim has already ended").waitFor();
+  await confirm(page, "Cancel");
+  await row(page, name).getByText(`${token}`, { exact: true }).waitFor();
+  for (const [verb, target] of [["Release", name], ["Release", "shared, held by own"], ["Resign", "chief"]]) {
+    const offer = page.getByRole("button", { name: `${verb}: ${target}` });
+    await offer.click();
+    await confirm(page, verb);
+    await page.getByRole("dialog").waitFor({ state: "detached" });
+    await offer.waitFor({ state: "detached" });
+  }
+  assert.equal((await suite.api("GET", `/v1/${lock}`)).held, false);
+  assert.deepEqual((await suite.api("GET", "/v1/semaphores/shared")).holders.map(({ owner }) => owner), ["foreign"]);
+  assert.equal(await row(page, "foreign").getByRole("button").count(), 0);
+});
