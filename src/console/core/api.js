@@ -32,6 +32,9 @@ export function isRefusal(error) {
   return status >= 400 && status < 500 && status !== 408 && status !== 429;
 }
 
+/** Whether a request failed because the member or its quorum was out of reach. @param {unknown} error */
+export const isOutage = (error) => hasCode(error, "no-answer") || [503, 504].includes(problemOf(error)?.status ?? 0);
+
 const TIMEOUT_MS = 20_000;
 
 /** Operations on the whole cluster, which refuse the parameter `ns`. */
@@ -77,6 +80,10 @@ export async function call(method, path, { query, headers: given, body, signal, 
   if (!problem.code) throw noAnswer(method, response.status);
   // A wrong password does not end the session that the user has.
   if (problem.status === 401 && method === "GET") identity.set(null);
+  // The member's hint lists the user's rights in `default` as those "here", which a guest would read as their namespace.
+  if (problem.code === "forbidden" && identity.value?.is_guest && CLUSTER_PATHS.test(path)) {
+    problem.hint = `This concerns the whole cluster, so your roles in the namespace ${identity.value.namespace} do not count`;
+  }
   throw new ApiError(problem);
 }
 

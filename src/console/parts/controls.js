@@ -1,7 +1,9 @@
 // Buttons, fields, forms and dialogs.
 import { useId, useLayoutEffect, useRef, useState } from "../vendor/hooks.js";
+import { isOutage, problemOf } from "../core/api.js";
 import { useUnmountSignal } from "../core/hooks.js";
 import { html } from "../core/html.js";
+import { connection } from "../core/session.js";
 import { ActionProblem } from "./feedback.js";
 import { Icon } from "./icon.js";
 
@@ -18,10 +20,20 @@ export function Button({ kind, icon, label, href, children, ...attributes }) {
   return href ? html`<a href=${href} ...${shared}>${content}</a>` : html`<button type="button" ...${shared}>${content}</button>`;
 }
 
-/** Runs what the user has asked for, one call at a time, and keeps its error for a `Problem`. */
-export function useAction() {
+const OUTCOME_UNKNOWN = "The connection is back. Your change may or may not have been made, so check before you try again.";
+
+/**
+ * Runs what the user has asked for, one call at a time, and keeps its error for a `Problem`. The error of an outage ends
+ * with the outage. If the outcome is unknown, a warning stays, unless the page itself `showsOutcome`.
+ */
+export function useAction({ showsOutcome = false } = {}) {
   const [state, setState] = useState(/** @type {{ isBusy?: boolean, error?: Error }} */ ({}));
   const isRunning = useRef(false);
+  useLayoutEffect(() => {
+    if (!isOutage(state.error)) return undefined;
+    const needsCheck = problemOf(state.error)?.applied === "unknown" && !showsOutcome;
+    return connection.subscribe(() => connection.value.state === "live" && setState(needsCheck ? { error: new Error(OUTCOME_UNKNOWN) } : {}));
+  }, [state.error]);
   /** @param {() => unknown} action */
   const run = async (action) => {
     if (isRunning.current) return;

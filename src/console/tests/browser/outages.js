@@ -66,6 +66,40 @@ test("a page that is opened during an outage appears afterwards", async () => {
   await page.getByRole("heading", { name: "Coordination" }).waitFor();
 });
 
+test("the error of a save ends with the outage, and the draft stays", async () => {
+  await eventually(() => suite.api("PUT", "/v1/kv/app/size", "1"));
+  const page = await suite.open("keys/app%2Fsize", { user: "root" });
+  await page.locator(".key-panel textarea").fill("2");
+  const [, ...others] = suite.cluster.members;
+  for (const member of others) await suite.cluster.kill(member);
+  const error = page.locator(".key-panel").getByRole("alert");
+  try {
+    await see(page, "This member has no leader");
+    await button(page, "Save").click();
+    await page.locator(".in-view").getByRole("alert").waitFor();
+  } finally {
+    await Promise.all(others.map(suite.cluster.restart));
+  }
+  await see(page, "Connected");
+  await eventually(async () => (await error.count()) === 0);
+  await button(page, "Save").click();
+  await see(page, "Saved app/size");
+});
+
+test("after an outage, a dialog still warns that its change may have been made", async () => {
+  await eventually(() => suite.api("PUT", "/v1/kv/app/old", "1"));
+  const page = await suite.open("keys/app%2Fold", { user: "root" });
+  const dialog = page.getByRole("dialog");
+  await button(page, "Delete").click();
+  page.proxy.cut();
+  await see(page, "Connection lost");
+  await button(dialog, "Delete key").click();
+  await see(dialog, "The member is not responding");
+  page.proxy.heal();
+  await see(dialog, "The connection is back. Your change may or may not have been made");
+  assert.doesNotMatch(await dialog.innerText(), /not responding/);
+});
+
 test("hidden tabs leave the browser's connections to others, and catch up when they are shown", async () => {
   // A headless browser never hides a tab by itself.
   const setHidden = (page, value) => page.evaluate((value) => {

@@ -104,6 +104,14 @@ describe("with an audit log and a backup", () => {
     }
   });
 
+  test("a guest with the role root learns that the state of backups needs a role of the cluster", async () => {
+    await api("POST", "/v1/users", { name: "gina", password: "ginapw" });
+    await api("PUT", "/v1/guests/gina?ns=team", { roles: ["root"] });
+    const page = await open("backups", { user: "gina", ns: "team" });
+    await page.getByText("your roles in the namespace team do not count").waitFor();
+    assert.doesNotMatch(await page.getByRole("main").innerText(), /no permissions/);
+  });
+
   test("the audit log names a broken lock, and a token", async () => {
     await api("POST", "/v1/locks/deploy", { owner: "ci-42", ttl: "1h" });
     const { token } = await api("POST", "/v1/tokens", { name: "robot", roles: ["root"] });

@@ -35,7 +35,7 @@ const HEX_BYTES_MAX = 64 * 1024;
  *   news?: import("../../../core/html.js").Children }} props
  */
 export function ValueTab({ name, snapshot: { entry, latest }, source, draft, updateDraft, writer, schemas, canWrite, news }) {
-  const { run, isBusy, error } = useAction();
+  const { run, isBusy, error } = useAction({ showsOutcome: true });
   const [malformed, setMalformed] = useState(/** @type {import("./text.js").Malformed | undefined} */ (undefined));
   const root = useRef(/** @type {HTMLElement | null} */ (null));
   const stored = useMemo(() => editableText(source), [source.value]);
