@@ -28,8 +28,9 @@ function App() {
   useLayoutEffect(() => ["hashchange", "popstate"].forEach((type) => addEventListener(type, () => setRoute(currentRoute()))), []);
   useLayoutEffect(landInOwnKeys, [me?.user]);
   const page = me === null ? LOGIN : (PAGES.find(({ path }) => path === route.page) ?? PAGES[0]);
-  const Content = usePage(page);
-  const content = Content ? html`<${Content} key=${`${me?.namespace} ${me?.user}`} rest=${route.rest} />` : html`<${Loading} />`;
+  const loaded = usePage(page);
+  const Content = me?.isUnconfirmed && !page.worksUnconfirmed ? UserUnconfirmed : loaded;
+  const content = Content ? html`<${Content} key=${`${me?.namespace} ${me?.user} ${me?.isUnconfirmed}`} rest=${route.rest} />` : html`<${Loading} />`;
   return html`
     ${me ? html`<${Frame} page=${page} me=${me}>${content}<//>` : html`<main class="page-login"><${ConnectionNotice} />${me === null && content}</main>`}
     <${Announcement} />
@@ -65,6 +66,10 @@ function usePage(page) {
 /** A browser does not fetch a module again that has failed to load, so only a reload helps. */
 const PageFailure = () => html`<${Notice} tone="bad" title="This page could not be loaded">
   <p><${Button} onClick=${() => location.reload()}>Try again<//></p>
+<//>`;
+
+const UserUnconfirmed = () => html`<${Notice} title="This page opens as soon as there is a leader">
+  <p>Until then, the member cannot confirm your permissions. Overview and Members work without them.</p>
 <//>`;
 
 function Announcement() {

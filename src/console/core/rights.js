@@ -15,7 +15,7 @@ const OPEN_END = "\u0100";
 /** Whether authentication is off, or the user has the role `root` here. */
 export function isRoot() {
   const me = identity.value;
-  return !me?.user || me.roles.includes("root");
+  return !me?.isUnconfirmed && (!me?.user || me.roles.includes("root"));
 }
 
 /** Whether the user's roles here are those of the cluster, and not those of a namespace's own user or guest. */

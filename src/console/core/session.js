@@ -7,8 +7,9 @@ import { Store } from "./store.js";
  *   elections?: string }} Rule
  * @typedef {{ user: string | null, roles: string[], via: string | null, namespace: string, user_namespace?: string,
  *   is_guest?: boolean, namespace_color?: string, namespace_roles?: Record<string, string[]>, rules?: Rule[],
- *   secrets_revision?: number }} Identity
+ *   secrets_revision?: number, isUnconfirmed?: boolean }} Identity
  *   Any change of it reloads every `useLoaded`. So a new `secrets_revision` masks a key that has become secret.
+ *   With `isUnconfirmed`, it is a placeholder without rights, because the member cannot say who the user is.
  */
 
 const STORAGE_KEY = "tenure.namespace";

@@ -65,6 +65,7 @@ function NamespaceChooser({ current, color }) {
 
 /** @param {{ me: Identity }} props */
 function Account({ me }) {
+  if (me.isUnconfirmed) return null;
   const finishLogout = (/** @type {{ ended: boolean }} */ { ended }) => {
     identity.set(null);
     if (!ended) toast("This browser has forgotten your token. The token itself stays valid until it expires or is revoked.");

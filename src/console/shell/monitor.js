@@ -1,11 +1,12 @@
 // Keeps the session current: asks the member who the user is and whether it has a leader, and notices when it is gone.
-import { call, problemOf } from "../core/api.js";
+import { ask, call, problemOf } from "../core/api.js";
 import { currentRoute, linkTo } from "../core/route.js";
 import { chooseNamespace, connection, identity, namespace } from "../core/session.js";
 import { toast } from "../core/announce.js";
 
 const EVERY_MS = 2000;
 const TIMEOUT_MS = 5000;
+const CLUSTER_TIMEOUT_MS = 3000;
 /** A member without a quorum must say so before the request times out, or it would be taken for dead. */
 const MEMBER_TIMEOUT = "2s";
 
@@ -26,9 +27,9 @@ export async function checkSession() {
 
 /** @param {AbortSignal} signal @returns {Promise<typeof connection.value.state>} */
 async function askMember(signal) {
+  // No page opens without an identity, and the pages about the cluster are needed most while it has no quorum.
+  const isStuck = (identity.value === undefined || identity.value?.isUnconfirmed) && connection.value.state === "no-leader";
   try {
-    // No page opens without an identity, and the pages about the cluster are needed most while it has no quorum.
-    const isStuck = identity.value === undefined && connection.value.state === "no-leader";
     const query = { consistency: isStuck ? "stale" : undefined, timeout: MEMBER_TIMEOUT };
     const response = await call("GET", "/v1/auth/whoami", { query, signal, timeoutMs: TIMEOUT_MS });
     const me = await response.json();
@@ -36,10 +37,17 @@ async function askMember(signal) {
     const home = namespace.value === "" && findGuestNamespace(me);
     if (home) redirectToNamespace(home);
     else identity.set(me);
-    return response.headers.get("tenure-leader") ? "live" : "no-leader";
+    // A stale read may still name a leader that has lost its quorum.
+    return response.headers.get("tenure-leader") && !isStuck ? "live" : "no-leader";
   } catch (error) {
     const problem = problemOf(error);
-    if (!problem || problem.code === "no-answer") return "offline";
+    const isUnanswered = !problem || problem.code === "no-answer";
+    // Without a quorum, `whoami` can outlast its timeout. A member that has restarted meanwhile refuses even a stale one.
+    if ((isUnanswered || (isStuck && problem.status >= 500)) && (await isUpWithoutLeader(signal))) {
+      if (isStuck && identity.value === undefined) identity.set({ user: null, roles: [], via: null, namespace: namespace.value, isUnconfirmed: true });
+      return "no-leader";
+    }
+    if (isUnanswered) return "offline";
     if (namespace.value && (problem.status >= 500 || problem.code === "namespace-not-found")) failedNamespace = namespace.value;
     if (problem.status >= 500) return "no-leader";
     if (problem.code === "namespace-not-found" && namespace.value) {
@@ -51,6 +59,13 @@ async function askMember(signal) {
     return "live";
   }
 }
+
+/** Whether the member responds, and knows of no leader. @param {AbortSignal} signal */
+const isUpWithoutLeader = (signal) =>
+  ask("GET", "/v1/cluster", { signal, timeoutMs: CLUSTER_TIMEOUT_MS }).then(
+    (/** @type {import("../pages/members/health.js").Cluster} */ { members }) => !members.some(({ state }) => state === "leader"),
+    () => false,
+  );
 
 /** Returns where a user without any rights in `default` has roles. @param {import("../core/session.js").Identity} me */
 function findGuestNamespace({ roles, rules = [], namespace_roles = {} }) {

@@ -1,8 +1,8 @@
 // The list of pages. A page's code and styles are loaded when it is first opened.
 
 /**
- * @typedef {{ path: string, folder: string, title: string, icon: import("../parts/icon.js").IconName, key: string, group: string }} Page
- *   `key` is the letter that follows `g`.
+ * @typedef {{ path: string, folder: string, title: string, icon: import("../parts/icon.js").IconName, key: string, group: string,
+ *   worksUnconfirmed?: boolean }} Page `key` is the letter that follows `g`. With `worksUnconfirmed`, it opens before the user is known.
  * @typedef {import("../vendor/preact.js").FunctionComponent<{ rest: string }>} PageComponent
  */
 
@@ -10,12 +10,12 @@ const RETRY_MS = 1000;
 
 /** @type {Page[]} */
 export const PAGES = [
-  { path: "", folder: "overview", title: "Overview", icon: "layout-dashboard", key: "o", group: "" },
+  { path: "", folder: "overview", title: "Overview", icon: "layout-dashboard", key: "o", group: "", worksUnconfirmed: true },
   { path: "services", folder: "services", title: "Services", icon: "boxes", key: "s", group: "Data" },
   { path: "keys", folder: "keys", title: "Keys", icon: "key-round", key: "k", group: "Data" },
   { path: "coordination", folder: "coordination", title: "Coordination", icon: "lock", key: "c", group: "Data" },
   { path: "live", folder: "live", title: "Live", icon: "radio", key: "l", group: "Data" },
-  { path: "members", folder: "members", title: "Members", icon: "server", key: "e", group: "Cluster" },
+  { path: "members", folder: "members", title: "Members", icon: "server", key: "e", group: "Cluster", worksUnconfirmed: true },
   { path: "metrics", folder: "metrics", title: "Metrics", icon: "chart-line", key: "m", group: "Cluster" },
   { path: "backups", folder: "backups", title: "Backups", icon: "archive", key: "b", group: "Cluster" },
   { path: "access", folder: "access", title: "Access", icon: "users", key: "a", group: "Administration" },

@@ -5,6 +5,7 @@ import { isRefusal } from "../../core/api.js";
 import { plural, time } from "../../core/format.js";
 import { html } from "../../core/html.js";
 import { hasAction, isClusterUser } from "../../core/rights.js";
+import { identity } from "../../core/session.js";
 import { Button, useAction } from "../../parts/controls.js";
 import { CopyAsCurl } from "../../parts/copy.js";
 import { Empty, Loaded, Notice, Problem } from "../../parts/feedback.js";
@@ -57,7 +58,7 @@ const Health = ({ verdicts: [worst, ...others] }) =>
     ${others.map(({ sentence, detail }) => html`<p>${sentence}. ${detail}</p>`)}
   <//>`;
 
-const MissingRights = () => html`<${Notice} title="You do not have permission to see more">
+const MissingRights = () => !identity.value?.isUnconfirmed && html`<${Notice} title="You do not have permission to see more">
   ${!isClusterUser() && html`<p>Uptime, disk, memory and alarms of all members are shown only to users of the namespace default.</p>`}
   <p>To run diagnostics or transfer leadership, you need the cluster's role on-call, operator or root. To add a member, you need operator or root.</p>
 <//>`;

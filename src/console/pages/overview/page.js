@@ -28,15 +28,16 @@ export default function Overview() {
   const cluster = useCluster();
   const reports = useReports();
   const groups = useGroups();
+  const me = identity.value;
   const statuses = (!reports.error && reports.data?.map((report) => report.status)) || [];
   const isCurrent = cluster.isCurrent && !cluster.error && !status.error && !(groups.error && groups.data?.length);
   return html`
-    <${PageHeader} title="Overview" about=${`Cluster health, and usage of the namespace ${identity.value?.namespace}.`}>
+    <${PageHeader} title="Overview" about=${`Cluster health, and usage of ${me?.namespace ? `the namespace ${me.namespace}` : "your namespace"}.`}>
       <${CopyAsCurl} path="/v1/cluster" />
     <//>
     <${Loaded} state=${{ ...status, error: status.error ?? cluster.error }}>${(/** @type {Status} */ own) => html`
       <${Banner} cluster=${(groups.data || groups.error) && cluster.data} groups=${groups.data} alarms=${listAlarms([own, ...statuses])} isCurrent=${isCurrent} />
-      ${own.keys === 0 && html`<${FirstStep} />`}
+      ${own.keys === 0 && !me?.isUnconfirmed && html`<${FirstStep} />`}
       <${Figures} status=${own} />
       ${isClusterUser() && html`<${Charts} nowMs=${Date.parse(own.time)} />`}
       <div class="pair">
@@ -44,7 +45,7 @@ export default function Overview() {
           ${cluster.data && html`<${Members} members=${cluster.data.members} />`}
           ${isOnCall() && (cluster.data || cluster.error) && html`<${Advice} members=${cluster.data?.members ?? []} />`}
         </div>
-        <${RecentChanges} />
+        ${!me?.isUnconfirmed && html`<${RecentChanges} />`}
       </div>
     `}<//>
   `;

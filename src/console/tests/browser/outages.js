@@ -45,6 +45,47 @@ test("Overview and Members open without a quorum", async (context) => {
   assert.doesNotMatch(await page.locator("body").innerText(), /group/i);
 });
 
+test("a member that restarts without a quorum is not offline, and opens Overview and Members", async () => {
+  const [own, ...others] = suite.cluster.members;
+  const page = await suite.open("members", { user: "root" });
+  await see(page, "3 of 3 voters are up");
+  for (const member of suite.cluster.members) await suite.cluster.kill(member);
+  await see(page, "Connection lost");
+  const kill = suite.cluster.startUnready(own);
+  try {
+    await see(page, "1 of 3 voters");
+    await page.reload();
+    await see(page, "1 of 3 voters");
+    await see(page.locator(".member", { hasText: /^n1/ }), "No leader");
+    assert.doesNotMatch(await page.locator("body").innerText(), /Offline|Authentication is off|permission/);
+    await go(page, "Overview");
+    await see(page, "Unavailable: 1 of 3 voters");
+    assert.doesNotMatch(await page.locator("body").innerText(), /Offline|Authentication is off|permission/);
+    await go(page, "Access");
+    await see(page, "This page opens as soon as there is a leader");
+    await suite.cluster.restart(others[0]);
+    await page.getByRole("row", { name: /root/ }).waitFor();
+  } finally {
+    // Each restart waits for a quorum.
+    for (const member of others) await suite.cluster.restart(member);
+    await kill();
+    await suite.cluster.restart(own);
+  }
+});
+
+test("a member without a quorum is not offline, even if it is slow to say so", async (context) => {
+  const page = await suite.open("members", { user: "root" });
+  await see(page, "3 of 3 voters are up");
+  const [, ...others] = suite.cluster.members;
+  for (const member of others) await suite.cluster.kill(member);
+  context.after(() => Promise.all(others.map(suite.cluster.restart)));
+  await see(page, "This member has no leader");
+  await page.route(/whoami/, () => {});
+  for (let round = 0; round < 2; round++) await page.waitForRequest(/whoami/);
+  assert.equal(await page.locator(".connection").innerText(), "No leader");
+  await see(page, "1 of 3 voters");
+});
+
 test("no member is shown as up while the console's own is dead", async () => {
   const [own] = suite.cluster.members;
   const page = await suite.open("members", { user: "root" });

@@ -60,6 +60,15 @@ export async function startCluster({ size = 1, flags = () => [] } = {}) {
     unusedPort,
     kill: order("kill"),
     restart: order("start"),
+    /** Starts a killed member without waiting until it is ready, which `restart` does. Returns a function that kills it again. */
+    startUnready({ name, port, peerPort }) {
+      const peers = members.map((member) => `${member.name}=http://127.0.0.1:${member.peerPort}`).join();
+      const addresses = [`--listen-client=127.0.0.1:${port}`, `--listen-peer=127.0.0.1:${peerPort}`, `--initial-cluster=${peers}`];
+      const options = [`--name=${name}`, `--data-dir=${join(directory, `${name}.data`)}`, ...addresses, ...timers, ...flags(name, directory)];
+      const child = spawn(binary, ["serve", ...options], { cwd: directory, env: {}, stdio: "ignore" });
+      const ended = once(child, "exit");
+      return () => (child.kill("SIGKILL"), ended);
+    },
     /** Turns authentication on, with the user `root` and the password `rootpw`. */
     async enableAuth() {
       await api("POST", "/v1/users", { name: "root", password: "rootpw", roles: ["root"] });
