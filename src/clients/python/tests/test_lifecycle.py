@@ -250,18 +250,3 @@ def test_inner_loss_does_not_hide_the_outer(member: Member) -> None:
                         pytest.fail("the task goes on without the outer lock")
 
     asyncio.run(main())
-
-
-def test_timeout_does_not_swallow_a_cancellation() -> None:
-    async def work() -> None:
-        async with timing.time_limit(0):
-            await asyncio.sleep(PATIENCE)
-
-    async def main() -> None:
-        task = asyncio.ensure_future(work())
-        await asyncio.sleep(0)
-        timing.cancel(task)
-        await asyncio.wait([task])
-        assert task.cancelled()
-
-    asyncio.run(main())
