@@ -1,6 +1,5 @@
 #!/usr/bin/env bash
-# Checks the Python client. It uses python3.9, the oldest supported version, if PATH or pyenv has it.
-# Set PYTHON to use another interpreter.
+# Checks the Python client. Set PYTHON to use another interpreter than python3.
 #
 #   python.sh --build   lints, checks types, builds the wheel and installs it afresh, if something has changed
 #   python.sh           builds if something has changed, then runs the tests and the scenarios against that environment
@@ -16,16 +15,9 @@ case "${1:-}" in
 *) echo "usage: $0 [--build | --sync | --moving]" >&2 && exit 2 ;;
 esac
 
-python=
-candidates=(python3.9 "$(PYENV_VERSION=3.9 pyenv which python3.9 2>/dev/null || true)" python3)
-[ -z "${PYTHON:-}" ] || candidates=("$PYTHON")
-for candidate in "${candidates[@]}"; do
-  if "$candidate" -c 'import ensurepip, sys; sys.exit(sys.version_info < (3, 9))' 2>/dev/null; then
-    python=$candidate
-    break
-  fi
-done
-[ -n "$python" ] || { echo "SKIPPED the Python client: there is no Python 3.9 or later with venv" >&2 && exit 77; }
+python=${PYTHON:-python3}
+"$python" -c 'import ensurepip, sys; sys.exit(sys.version_info < (3, 15))' 2>/dev/null ||
+  { echo "SKIPPED the Python client: $python is not Python 3.15 or later with venv" >&2 && exit 77; }
 
 target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
 work=$target/ci/clients/python
@@ -48,7 +40,7 @@ build() {
   wanted=$(fingerprint "$package"/tools/*.txt)
   if [ "$(cat "$work/tools/fingerprint" 2>/dev/null)" != "$wanted" ]; then
     "$python" -m venv --clear "$work/tools"
-    "$tools/pip" install -q --no-compile -U pip==25.2 \
+    "$tools/pip" install -q --no-compile -U pip==26.3.1 \
       -r "$package/tools/lint-requirements.txt" -r "$package/tools/test-requirements.txt"
     echo "$wanted" >"$work/tools/fingerprint"
   fi

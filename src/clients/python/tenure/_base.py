@@ -1,7 +1,5 @@
 """The parts of the public classes that never wait, and so are the same in `tenure` and `tenure.aio`."""
 
-from __future__ import annotations
-
 import ssl
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """`Entry` has its own module because `_errors` and `_values` both need it, and `_values` imports `_errors`."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 

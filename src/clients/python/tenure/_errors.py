@@ -1,7 +1,5 @@
 """The errors of the public API, by what a program can do about them."""
 
-from __future__ import annotations
-
 from ._entry import Entry
 
 

@@ -1,7 +1,5 @@
 """The blocking API. It only starts jobs of the core and waits for them, and must not know the protocols."""
 
-from __future__ import annotations
-
 import asyncio
 import builtins
 import inspect
@@ -9,8 +7,8 @@ import os
 import threading
 import time
 import weakref
-from collections.abc import Iterable, Iterator, Mapping
-from typing import Any, Callable, Generic, TypeVar
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from typing import Any, Self
 
 from ._base import (
     ABANDON_TIMEOUT,
@@ -53,12 +51,8 @@ from ._values import (
     to_bytes,
 )
 
-T = TypeVar("T")
-Self = TypeVar("Self")
-ScopeSelf = TypeVar("ScopeSelf", bound="BlockingScope")
 
-
-def start(engine: Engine, body: Body[T], is_abandoned: Callable[[], bool] = lambda: False) -> Job[T]:
+def start[T](engine: Engine, body: Body[T], is_abandoned: Callable[[], bool] = lambda: False) -> Job[T]:
     """Returns the job once it has a value. An interrupt stops it."""
     job = engine.start(body)
     try:
@@ -75,7 +69,7 @@ def finish(job: Job[Any], timeout: float | None = None) -> None:
     job.wait(job.is_done, timeout)
 
 
-def subscribe(subscription: Subscription[T]) -> Subscription[T]:
+def subscribe[T](subscription: Subscription[T]) -> Subscription[T]:
     subscription.adopt(start(subscription.engine, subscription.prepare()))
     return subscription
 
@@ -87,7 +81,7 @@ class Client(Handle):
     before it began.
     """
 
-    def _call(self, body: Body[T]) -> T:
+    def _call[T](self, body: Body[T]) -> T:
         return start(self._engine, body).result()
 
     def get(self, key: Data) -> Entry | None:
@@ -283,7 +277,9 @@ class Client(Handle):
         """
         return Live(Subscription(self._engine, name, follow_services(name)))
 
-    def config(self, prefix: str, schema: type[T], *, file: File | None = None, allow_empty: bool = False) -> Live[T]:
+    def config[T](
+        self, prefix: str, schema: type[T], *, file: File | None = None, allow_empty: bool = False
+    ) -> Live[T]:
         """Reads the keys below a prefix into a dataclass or a pydantic 2 model, and keeps the result up to date.
 
         The key `app/db/host` below `app/` is the field `db.host`. A `str` field takes the value as it is, and other
@@ -327,7 +323,7 @@ class Tenure(Root, Client):
         self._engine.stop()
         self._engine.join()
 
-    def __enter__(self: Self) -> Self:
+    def __enter__(self) -> Self:
         return self
 
     def __exit__(self, *_: object) -> None:
@@ -363,7 +359,7 @@ class BlockingScope(Scope):
     def _end_block(self, kind: type[BaseException] | None) -> None:
         raise NotImplementedError
 
-    def __enter__(self: ScopeSelf) -> ScopeSelf:
+    def __enter__(self) -> Self:
         began = now()
         with self._turns.entering(threading.current_thread()) as turn:
             if not self._turns.wait(lambda: self._turns.current is turn, self._wait):
@@ -493,7 +489,7 @@ class Candidate:
         """Waits until this candidate leads."""
         return Leadership(self._client, start(self._client._engine, self._plan.keep))
 
-    def run(self, lead: Callable[[Leadership], T]) -> T:
+    def run[T](self, lead: Callable[[Leadership], T]) -> T:
         """Calls `lead` whenever this candidate leads, until it returns. Then this resigns, and returns its result.
 
         The candidate stands again if `lead` raises `Fenced`, `Unavailable` or `OutcomeUnknown`, or returns after the
@@ -503,7 +499,7 @@ class Candidate:
         check_blocking_function("lead", lead)
         return self._run(lead, lambda: Leadership(self._client, start(self._client._engine, self._plan.campaign)))
 
-    def _run(self, lead: Callable[[Leadership], T], acquire: Callable[[], Leadership]) -> T:
+    def _run[T](self, lead: Callable[[Leadership], T], acquire: Callable[[], Leadership]) -> T:
         while True:
             # A candidate that was made through a lost lock could never write.
             self._client._context.check_fences()
@@ -518,7 +514,7 @@ class Candidate:
                 pause = self._plan.choose_campaign_pause(error, claim)
             time.sleep(pause)
 
-    def __call__(self, lead: Callable[[Leadership], T]) -> Campaign[T]:
+    def __call__[T](self, lead: Callable[[Leadership], T]) -> Campaign[T]:
         check_blocking_function("lead", lead)
         return Campaign(self, lead)
 
@@ -531,7 +527,7 @@ class Candidate:
         self._blocks.pop(threading.current_thread()).__exit__(kind)
 
 
-class Campaign(Generic[T]):
+class Campaign[T]:
     """A candidate that stands in the background. It does not keep the program alive: `wait` does."""
 
     def __init__(self, candidate: Candidate, lead: Callable[[Leadership], T]) -> None:
@@ -661,7 +657,7 @@ class Watch:
         self.close()
 
 
-class Live(Generic[T]):
+class Live[T]:
     """A value that is kept up to date until it is closed, by `with` too, or collected. In an outage it stays as it was.
 
     Iterating gives the current value, and then the newest one after each change. A `with` block on a closed value

@@ -1,16 +1,14 @@
 """The plain values of the public API, and their JSON form. It must not know how requests are sent."""
 
-from __future__ import annotations
-
 import base64
 from dataclasses import dataclass, field
-from typing import Any, Protocol, Union
+from typing import Any, Protocol
 
 from ._core.timing import format_ttl
 from ._entry import Entry as Entry
 from ._errors import Denied, Invalid
 
-Data = Union[str, bytes]
+Data = str | bytes
 Json = dict[str, Any]
 
 

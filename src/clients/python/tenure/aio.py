@@ -5,16 +5,13 @@ work with `async with`, and the last three with `async for`. Cancelling a call t
 The functions for `update`, `on_lost` and an election can be `def` or `async def`.
 """
 
-from __future__ import annotations
-
 import asyncio
 import builtins
 import contextlib
 import inspect
-import sys
 import weakref
-from collections.abc import AsyncIterable, AsyncIterator, Awaitable, Coroutine, Generator, Iterable, Mapping
-from typing import Any, Callable, Generic, TypeVar
+from collections.abc import AsyncIterable, AsyncIterator, Awaitable, Callable, Coroutine, Generator, Iterable, Mapping
+from typing import Any, Self
 
 from ._base import (
     ABANDON_TIMEOUT,
@@ -93,12 +90,8 @@ __all__ = [
     "Watch",
 ]
 
-T = TypeVar("T")
-Self = TypeVar("Self")
-Resource = TypeVar("Resource", bound=contextlib.AbstractAsyncContextManager[Any], covariant=True)
 
-
-async def _start(engine: Engine, body: Body[T]) -> Job[T]:
+async def _start[T](engine: Engine, body: Body[T]) -> Job[T]:
     """Returns the job once it has a value. Cancelling stops it."""
     job = engine.start(body)
     try:
@@ -118,7 +111,7 @@ async def _finish(job: Job[Any], timeout: float | None = None) -> None:
     await job.wait_async(job.is_done, timeout)
 
 
-async def _subscribe(subscription: Subscription[T]) -> Subscription[T]:
+async def _subscribe[T](subscription: Subscription[T]) -> Subscription[T]:
     subscription.adopt(await _start(subscription.engine, subscription.prepare()))
     return subscription
 
@@ -133,8 +126,7 @@ class _Guard:
         task = asyncio.current_task()
         assert task
         self.task, self._deadline = task, deadline
-        if sys.version_info >= (3, 11):
-            self._cancellations = task.cancelling()
+        self._cancellations = task.cancelling()
         self._is_armed, self._has_cancelled = True, False
         self._timer = task.get_loop().call_later(deadline.step(), self._look)
         self._listening = deadline.calling_on_loop(self._look)
@@ -144,7 +136,6 @@ class _Guard:
         self._timer.cancel()
         if self._is_armed and self._deadline.has_passed():
             self._is_armed, self._has_cancelled = False, True
-            _FIRED_GUARDS.setdefault(self.task, weakref.WeakSet()).add(self)
             self.task.cancel()
         elif self._is_armed:
             self._timer = self.task.get_loop().call_later(self._deadline.step(), self._look)
@@ -157,21 +148,14 @@ class _Guard:
         self.disarm()
         self._timer.cancel()
         self._listening.__exit__(None, None, None)
-        fired = _FIRED_GUARDS.get(self.task, weakref.WeakSet())
-        fired.discard(self)
-        if sys.version_info >= (3, 11) and self._has_cancelled and self.task.uncancel() > self._cancellations:
+        if self._has_cancelled and self.task.uncancel() > self._cancellations:
             return False  # Somebody else has cancelled the task too.
         if kind is None:
             return self._has_cancelled or self._deadline.is_lost()
-        # Before Python 3.11, cancellations are not counted. One that an outer guard has asked for too must reach it.
-        return self._has_cancelled and issubclass(kind, asyncio.CancelledError) and not fired
+        return self._has_cancelled and issubclass(kind, asyncio.CancelledError)
 
 
-# The guards of each task that have cancelled it, and whose blocks have not ended yet.
-_FIRED_GUARDS: weakref.WeakKeyDictionary[object, weakref.WeakSet[_Guard]] = weakref.WeakKeyDictionary()
-
-
-class Opening(Generic[Resource]):
+class Opening[Resource: contextlib.AbstractAsyncContextManager[Any]]:
     """A call that has not started yet. Await it to get its result, or enter it with `async with`."""
 
     def __init__(self, open: Callable[[], Coroutine[Any, Any, Resource]]) -> None:
@@ -191,7 +175,7 @@ class Opening(Generic[Resource]):
         await self._blocks.pop(asyncio.current_task()).__aexit__(*error)
 
 
-class OpeningStream(Opening[Resource], Generic[Resource, T]):
+class OpeningStream[Resource: contextlib.AbstractAsyncContextManager[Any], T](Opening[Resource]):
     """An `Opening` that also works with `async for`."""
 
     async def __aiter__(self) -> AsyncIterator[T]:
@@ -205,7 +189,7 @@ class OpeningStream(Opening[Resource], Generic[Resource, T]):
 class Client(Handle):
     """The calls that `Tenure`, `Lock` and `Leadership` share. A write that you cancel may still be applied."""
 
-    async def _call(self, body: Body[T]) -> T:
+    async def _call[T](self, body: Body[T]) -> T:
         return (await _start(self._engine, body)).result()
 
     async def get(self, key: Data) -> Entry | None:
@@ -389,13 +373,13 @@ class Client(Handle):
         """Returns the instances of a service, ordered by name, and keeps the list up to date."""
         return self._follow(name, follow_services(name))
 
-    def config(
+    def config[T](
         self, prefix: str, schema: type[T], *, file: File | None = None, allow_empty: bool = False
     ) -> OpeningStream[Live[T], T]:
         """Reads the keys below a prefix into a dataclass or a pydantic 2 model, and keeps the result up to date."""
         return self._follow(prefix, ConfigSource(prefix, schema, file, allow_empty).follow)
 
-    def _follow(self, name: str, source: Source[T]) -> OpeningStream[Live[T], T]:
+    def _follow[T](self, name: str, source: Source[T]) -> OpeningStream[Live[T], T]:
         async def open() -> Live[T]:
             return Live(await _subscribe(Subscription(self._engine, name, source)))
 
@@ -422,7 +406,7 @@ class Tenure(Root, Client):
             await campaign.stop()
         await self._engine.wait_for_worker()
 
-    async def __aenter__(self: Self) -> Self:
+    async def __aenter__(self) -> Self:
         return self
 
     async def __aexit__(self, *_: object) -> None:
@@ -453,7 +437,7 @@ class _CancellingScope(Scope):
 
         loop.call_soon(look)
 
-    async def run(self, work: Awaitable[T]) -> T:
+    async def run[T](self, work: Awaitable[T]) -> T:
         """Awaits `work` while the scope is held. If it is lost, `work` is cancelled, and this raises `Fenced`."""
         if self._deadline.has_passed():
             if inspect.iscoroutine(work):
@@ -492,7 +476,7 @@ class _CancellingScope(Scope):
     async def _acquire_if_released(self, began: float) -> None:
         raise NotImplementedError
 
-    async def __aenter__(self: _Scope) -> _Scope:
+    async def __aenter__(self) -> Self:
         began = now()
         with self._turns.entering(asyncio.current_task()) as turn:
             if not await self._turns.wait_async(lambda: self._turns.current is turn, self._wait):
@@ -517,9 +501,6 @@ class _CancellingScope(Scope):
             self._turns.leave()
         if is_fenced:
             raise Fenced from None
-
-
-_Scope = TypeVar("_Scope", bound=_CancellingScope)
 
 
 class Lock(ClaimScope, _CancellingScope, Client):
@@ -608,7 +589,7 @@ class Candidate(Opening[Leadership]):
         """Waits until this candidate leads."""
         return Leadership(self._client, await _start(self._client._engine, self._plan.keep))
 
-    async def run(self, lead: Callable[[Leadership], Awaitable[T]]) -> T:
+    async def run[T](self, lead: Callable[[Leadership], Awaitable[T]]) -> T:
         """Awaits `lead` whenever this candidate leads, until it returns. Then this resigns, and returns its result.
 
         If the leadership is lost, `lead` is cancelled and the candidate stands again. It also stands again if `lead`
@@ -630,12 +611,12 @@ class Candidate(Opening[Leadership]):
                 pause = self._plan.choose_campaign_pause(error, claim)
             await asyncio.sleep(pause)
 
-    def __call__(self, lead: Callable[[Leadership], Awaitable[T]]) -> Campaign[T]:
+    def __call__[T](self, lead: Callable[[Leadership], Awaitable[T]]) -> Campaign[T]:
         check_function("lead", lead)
         return Campaign(self, lead)
 
 
-class Campaign(Generic[T]):
+class Campaign[T]:
     """A candidate that stands in a task of its own."""
 
     def __init__(self, candidate: Candidate, lead: Callable[[Leadership], Awaitable[T]]) -> None:
@@ -664,10 +645,9 @@ class Campaign(Generic[T]):
 
     async def stop(self) -> None:
         """Cancels the function if it leads, and stops standing."""
-        # Before Python 3.11, a cancellation that coincides with a loss is taken for the loss.
-        while not self._task.done() and self._task is not asyncio.current_task():
+        if not self._task.done() and self._task is not asyncio.current_task():
             self._task.cancel()
-            await asyncio.wait([self._task], timeout=None if sys.version_info >= (3, 11) else ABANDON_TIMEOUT * 2)
+            await asyncio.wait([self._task])
 
 
 # An event loop keeps only weak references to its tasks.
@@ -745,7 +725,7 @@ class Watch:
         await self.close()
 
 
-class Live(Generic[T]):
+class Live[T]:
     """A value that is kept up to date. `async for` gives the current value, and the newest one after each change."""
 
     def __init__(self, subscription: Subscription[T]) -> None:

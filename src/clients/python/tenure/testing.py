@@ -6,8 +6,6 @@ each test a new `TestServer`.
 
 # This module must not know the environment's `TENURE_` settings: a test never reaches a real cluster.
 
-from __future__ import annotations
-
 import contextlib
 import os
 import subprocess

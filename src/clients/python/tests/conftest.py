@@ -1,16 +1,14 @@
 """Real members for the tests. TENURE_BIN names the server, and TENURE_TEST_PORT the first port to try."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import socket
 import subprocess
 import sys
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from pathlib import Path
-from typing import Any, Callable
+from typing import Any
 
 import pytest
 

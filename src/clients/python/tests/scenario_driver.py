@@ -4,8 +4,6 @@ It uses `tenure.aio`, or `tenure` with `--sync`. It must use only the public API
 anything: the scenarios test the client.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import json

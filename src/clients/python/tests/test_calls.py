@@ -3,9 +3,10 @@
 import json
 import re
 import threading
+from collections.abc import Callable
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import Any, Callable, Optional
+from typing import Any
 
 import pydantic
 import pytest
@@ -118,7 +119,7 @@ def test_decorated_leader_stands_again(t: Tenure) -> None:
     tokens = []
 
     @t.elect("again", value="one")
-    def lead(me: Leadership) -> Optional[str]:
+    def lead(me: Leadership) -> str | None:
         tokens.append(me.token)
         if len(tokens) == 1:
             raise Fenced
@@ -156,13 +157,13 @@ class Database:
 @dataclass
 class Settings:
     db: Database
-    ratio: Optional[float]
+    ratio: float | None
     tags: list[str] = field(default_factory=list)
 
 
 class Model(pydantic.BaseModel):
     db: Database
-    ratio: Optional[float] = None
+    ratio: float | None = None
     tags: list[str] = []
 
 

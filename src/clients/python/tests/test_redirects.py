@@ -1,7 +1,5 @@
 """Endpoints that answer with a redirect, as a proxy from HTTP to HTTPS does."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Iterator
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer

@@ -1,8 +1,9 @@
 """Objects that are entered again, nested, or shared by threads and tasks."""
 
 import asyncio
+from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
-from typing import Any, Callable
+from typing import Any
 
 import pytest
 from conftest import PATIENCE, Member, wait_until

@@ -7,7 +7,7 @@ import uuid
 from dataclasses import dataclass, field, make_dataclass
 from decimal import Decimal
 from pathlib import Path
-from typing import Annotated, Any, Literal, Optional, Union
+from typing import Annotated, Any, Literal
 
 import pytest
 from conftest import Member
@@ -19,8 +19,8 @@ from tenure import Op, Tenure, TenureError
 @dataclass
 class Tree:
     size: int
-    label: Optional[str]
-    children: "list[Tree]" = field(default_factory=list)
+    label: str | None
+    children: list[Tree] = field(default_factory=list)
 
 
 class Price(BaseModel):
@@ -33,8 +33,8 @@ class Shop(BaseModel):
 
 BOTH: list[Any] = [
     (str, "1.10", "1.10"),
-    (Optional[str], "1.10", "1.10"),
-    (Optional[int], "null", None),
+    (str | None, "1.10", "1.10"),
+    (int | None, "null", None),
     (float, "1", 1.0),
     (bool, "true", True),
     (Any, "[1.5]", [1.5]),
@@ -45,10 +45,10 @@ BOTH: list[Any] = [
 ]
 PYDANTIC: list[Any] = [
     (Decimal, "1.000000000000000001", Decimal("1.000000000000000001")),
-    (Optional[list[Decimal]], "[1.10]", [Decimal("1.10")]),
-    (Union[None, list[str], Annotated[str, Field(min_length=1)]], "1.10", "1.10"),
-    (Union[list[str], SecretStr], '["a"]', ["a"]),
-    (Optional[SecretStr], "null", SecretStr("null")),
+    (list[Decimal] | None, "[1.10]", [Decimal("1.10")]),
+    (None | list[str] | Annotated[str, Field(min_length=1)], "1.10", "1.10"),
+    (list[str] | SecretStr, '["a"]', ["a"]),
+    (SecretStr | None, "null", SecretStr("null")),
     (uuid.UUID, "1" * 32, uuid.UUID("1" * 32)),
     (StrictInt, "7", 7),
     (bool, "yes", True),
@@ -120,7 +120,7 @@ def test_document(member: Member, t: Tenure, tmp_path: Path, case: Any) -> None:
 
 @pytest.mark.parametrize("make", [make_dataclass, make_model])
 def test_applied_file_keeps_its_meaning(member: Member, t: Tenure, tmp_path: Path, make: Any) -> None:
-    fields = [("port", int), ("mode", int), ("word", str), ("none", Optional[str]), ("labels", dict[str, str])]
+    fields = [("port", int), ("mode", int), ("word", str), ("none", str | None), ("labels", dict[str, str])]
     (tmp_path / "a.yaml").write_text("port: '80'\nmode: 0755\nword: True\nnone:\nlabels: {example.org/team: a, b: c}\n")
     member.run("apply", str(tmp_path / "a.yaml"), "--prefix", "applied/", "--yes")
     found = vars(t.config("applied/", make("Settings", fields)).value)

@@ -41,7 +41,7 @@ UWSGI = ["-c", "import pyuwsgi; pyuwsgi.run()", "--http-socket=fd://{}", "--modu
 
 
 class WebServer:
-    def __init__(self, process: "subprocess.Popen[bytes]", port: int) -> None:
+    def __init__(self, process: subprocess.Popen[bytes], port: int) -> None:
         self.process, self._port = process, port
 
     def get(self, path: str) -> Any:

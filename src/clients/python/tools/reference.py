@@ -1,9 +1,9 @@
 """Prints REFERENCE.md from the docstrings of the installed package."""
 
-from __future__ import annotations
-
 import dataclasses
 import inspect
+from annotationlib import Format, get_annotations
+from collections import ChainMap
 from collections.abc import Iterator
 from typing import Any
 
@@ -14,7 +14,7 @@ FIRST = ["Tenure", "Client", "Lock", "Lease", "Candidate", "Leadership", "Campai
 
 
 def format_signature(name: str, function: Any) -> str:
-    signature = inspect.signature(function)
+    signature = inspect.signature(function, annotation_format=Format.STRING)
     parameters = [each for each in signature.parameters.values() if each.name != "self"]
     text = str(signature.replace(parameters=parameters)).replace("'", "").replace("builtins.", "")
     text = text.replace("LeaseLike", "Lease")
@@ -28,14 +28,15 @@ def describe_class(module: Any, name: str) -> Iterator[str]:
         yield f"`{format_signature(name, kind.__init__).removesuffix(' -> None')}`"
     yield inspect.cleandoc(kind.__doc__)
     if dataclasses.is_dataclass(kind) and (fields := [f for f in dataclasses.fields(kind) if f.name[0] != "_"]):
-        yield "Fields: " + ", ".join(f"`{field.name}: {field.type}`" for field in fields)
+        types = ChainMap(*(get_annotations(base, format=Format.STRING) for base in getattr(module, name).__mro__))
+        yield "Fields: " + ", ".join(f"`{field.name}: {types[field.name]}`" for field in fields)
     documented = {base for parent in kind.__mro__[1:] if parent.__name__ in module.__all__ for base in parent.__mro__}
     for owner in (base for base in kind.__mro__ if base not in documented and base.__module__.startswith("tenure")):
         listed = getattr(owner, "__dataclass_fields__", ())
         for member in (member for member in vars(owner) if not member.startswith("_") and member not in listed):
             value = getattr(kind, member)
             if isinstance(value, property):
-                yield f"**`{member}: {inspect.signature(getattr(value, 'fget')).return_annotation}`**"  # noqa: B009
+                yield f"**`{member}: {get_annotations(value.fget, format=Format.STRING)['return']}`**"
             else:
                 yield f"**`{format_signature(member, value)}`**"
             yield inspect.cleandoc(value.__doc__ or "")

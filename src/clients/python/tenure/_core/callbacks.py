@@ -1,14 +1,9 @@
 """Makes sure that a function of the program is run or refused, never dropped. It must not know what it is for."""
 
-from __future__ import annotations
-
 import inspect
 from collections.abc import Awaitable
-from typing import TypeVar
 
 from .._errors import Invalid
-
-T = TypeVar("T")
 
 
 def check_function(name: str, function: object) -> None:
@@ -24,7 +19,7 @@ def check_blocking_function(name: str, function: object) -> None:
         raise Invalid(f"`{name}` is not awaited here: define it with `def`, not `async def`")
 
 
-def refuse_coroutine(name: str, result: T) -> T:
+def refuse_coroutine[T](name: str, result: T) -> T:
     """A lambda or a decorator can hide an `async def` until it is called."""
     if inspect.iscoroutine(result):
         result.close()
@@ -32,7 +27,7 @@ def refuse_coroutine(name: str, result: T) -> T:
     return result
 
 
-async def await_if_needed(result: Awaitable[T] | T) -> T:
+async def await_if_needed[T](result: Awaitable[T] | T) -> T:
     if isinstance(result, Awaitable):
         return await result
     return result

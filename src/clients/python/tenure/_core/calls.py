@@ -1,11 +1,9 @@
 """The calls that give one result: keys, counters and transactions. Each function returns the body of a job."""
 
-from __future__ import annotations
-
 import asyncio
-from collections.abc import Awaitable, Iterable, Mapping
+from collections.abc import Awaitable, Callable, Iterable, Mapping
 from dataclasses import dataclass, replace
-from typing import Any, Callable, TypeVar
+from typing import Any
 from urllib.parse import quote
 
 from .._errors import Fenced, Invalid, OutcomeUnknown
@@ -33,8 +31,7 @@ from .http.transport import Transport
 from .json_schema import export_schema
 from .timing import Deadline, check_seconds, format_duration, format_ttl
 
-T = TypeVar("T")
-Body = Callable[[Transport, Job[T]], Awaitable[None]]
+type Body[T] = Callable[[Transport, Job[T]], Awaitable[None]]
 
 
 @dataclass(frozen=True)
@@ -68,7 +65,7 @@ class WriteContext:
         return request.as_write(",".join(fence.header for fence in self.fences))
 
 
-def write(context: WriteContext, request: Request, decode: Callable[[Json], T]) -> Body[T]:
+def write[T](context: WriteContext, request: Request, decode: Callable[[Json], T]) -> Body[T]:
     context.check_fences()
     request = context.prepare(request)
 

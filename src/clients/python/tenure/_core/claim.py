@@ -5,8 +5,6 @@ renewal names the claim's token, so a lost claim is never replaced unnoticed. A 
 renewed, but it is released only when its scope ends, because the work may still be running.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import math
@@ -23,7 +21,7 @@ from .engine import Job, log
 from .http.failure import Failure, Kind
 from .http.request import Request, named_request
 from .http.transport import HEDGE_DELAY, ONE_ROUND, Patience, Transport
-from .timing import Deadline, add_jitter, cancel, check_seconds, format_duration, now, sleep_until
+from .timing import Deadline, add_jitter, check_seconds, format_duration, now, sleep_until
 
 # How long the last request of a wait may be late.
 WAIT_GRACE = 1.0
@@ -187,7 +185,7 @@ class Claim:
         except asyncio.CancelledError:
             # Only the answer names the claim that has to be withdrawn.
             await asyncio.wait([posting], timeout=GIVE_UP_TIMEOUT)
-            cancel(posting)
+            posting.cancel()
             await asyncio.gather(posting, return_exceptions=True)
             raise
 
@@ -209,7 +207,7 @@ class Claim:
             raise
         finally:
             if not putting.done():
-                cancel(putting)
+                putting.cancel()
             await asyncio.gather(putting, return_exceptions=True)
 
     async def _create_by_post(self) -> None:

@@ -3,26 +3,20 @@
 Invariant: an error names the key but never shows its value, which may be a secret.
 """
 
-from __future__ import annotations
-
 import contextlib
 import copy
 import dataclasses
 import enum
 import json
 import pathlib
-import types
 import typing
 from collections import abc
 from decimal import Decimal
-from typing import Any, Literal, TypeVar, Union
+from typing import Any, Literal, Union
 
 from .._errors import Invalid
 from .document import Folder, Leaf, build_tree, read_leaf
 
-T = TypeVar("T")
-
-UNIONS = (Union, getattr(types, "UnionType", Union))
 SEQUENCES = {list: list, set: set, frozenset: frozenset, tuple: tuple, abc.Sequence: list}
 
 
@@ -35,7 +29,7 @@ def has_default(field: dataclasses.Field[Any]) -> bool:
 
 
 def is_optional(kind: Any) -> bool:
-    return typing.get_origin(kind) in UNIONS and type(None) in typing.get_args(kind)
+    return typing.get_origin(kind) is Union and type(None) in typing.get_args(kind)
 
 
 def is_model(kind: Any) -> bool:
@@ -56,14 +50,14 @@ def field_types(kind: Any) -> dict[str, Any]:
         raise Invalid(f"cannot resolve the annotations of {kind.__name__}: {error}") from None
 
 
-def read_tree(schema: type[T], prefix: str, values: dict[str, str], content_types: dict[str, str]) -> T:
+def read_tree[T](schema: type[T], prefix: str, values: dict[str, str], content_types: dict[str, str]) -> T:
     return typing.cast(T, convert(schema, build_tree(values, content_types), prefix.rstrip("/")))
 
 
 def to_json(leaf: Leaf) -> Any:
     try:
         return json.loads(leaf.source or "")
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return str(leaf)
 
 
@@ -91,7 +85,7 @@ def convert(kind: Any, node: Any, path: str) -> Any:
         return to_data(node)
     if hasattr(kind, "__supertype__"):
         return convert(kind.__supertype__, node, path)
-    if origin in UNIONS:
+    if origin is Union:
         if isinstance(node, Leaf) and node.is_null and type(None) in arguments:
             return None
         errors, prefers_text = [], isinstance(node, Leaf) and node.prefers_text
@@ -109,7 +103,7 @@ def convert(kind: Any, node: Any, path: str) -> Any:
     value = to_json(node) if isinstance(node, Leaf) else node
     if is_model(kind):
         return convert_model(kind, node, path)
-    if origin is Literal or isinstance(kind, enum.EnumMeta):
+    if origin is Literal or isinstance(kind, enum.EnumType):
         for option in arguments or kind:
             wanted = option.value if isinstance(option, enum.Enum) else option
             if wanted == node or (type(wanted) is type(value) and wanted == value):
@@ -127,7 +121,7 @@ def convert(kind: Any, node: Any, path: str) -> Any:
             is_fixed = origin is tuple and arguments and arguments[-1] is not ...
             kinds = arguments if is_fixed else (arguments[:1] or (Any,)) * len(value)
             if len(kinds) == len(value):
-                return SEQUENCES[origin](convert(each, item, path) for each, item in zip(kinds, value))
+                return SEQUENCES[origin](convert(each, item, path) for each, item in zip(kinds, value, strict=True))
     elif kind not in (bool, int, float, type(None)):
         raise Invalid(f"{path}: a field of type {kind} cannot be read: use a simpler type, or a pydantic model")
     elif type(value) is kind:
@@ -197,7 +191,7 @@ def prepare_for_model(kind: Any, node: Any) -> Any:
         if node.is_null and (type(None) in options or Any in options):
             return None
         # In a union without `str`, the first type decides. If pydantic refuses that, it gets the text.
-        has_str = typing.get_origin(kind) in UNIONS and str in typing.get_args(kind)
+        has_str = typing.get_origin(kind) is Union and str in typing.get_args(kind)
         if not has_str and not takes_text(options[0], node) and not (node.prefers_text and Any in options):
             with contextlib.suppress(ValueError, RecursionError):
                 return prepare_for_model(kind, json.loads(node.source or "", parse_float=Fraction))
@@ -213,7 +207,7 @@ def prepare_for_model(kind: Any, node: Any) -> Any:
 def list_options(kind: Any) -> list[Any]:
     """Flattens unions, and removes what only wraps a type."""
     origin, arguments = typing.get_origin(kind), typing.get_args(kind)
-    if origin in UNIONS:
+    if origin is Union:
         return [option for argument in arguments for option in list_options(argument)]
     if origin is typing.Annotated:
         return list_options(arguments[0])
@@ -227,7 +221,7 @@ def takes_text(kind: Any, text: str) -> bool:
     origin = typing.get_origin(kind)
     if origin is Literal:
         return text in typing.get_args(kind)
-    if isinstance(kind, enum.EnumMeta):
+    if isinstance(kind, enum.EnumType):
         return any(option.value == text for option in typing.cast(Any, kind))
     is_text = isinstance(kind, type) and not origin and issubclass(kind, (str, bytes, pathlib.PurePath))
     return is_text or hasattr(kind, "get_secret_value")

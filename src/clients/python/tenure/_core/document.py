@@ -3,8 +3,6 @@
 This module must not know the program's type.
 """
 
-from __future__ import annotations
-
 import contextlib
 import json
 import re

@@ -7,8 +7,6 @@ Invariants: a job is cancelled only once, so it can clean up undisturbed, unless
 long. A forked child never runs or stops its parent's jobs. Jobs do not refer to the `Engine`, so it can be collected.
 """
 
-from __future__ import annotations
-
 import asyncio
 import atexit
 import contextlib
@@ -17,8 +15,8 @@ import os
 import socket
 import threading
 import weakref
-from collections.abc import Awaitable
-from typing import Any, Callable, Generic, TypeVar
+from collections.abc import Awaitable, Callable
+from typing import Any
 
 from .._errors import Invalid
 from .http.failure import Failure
@@ -26,9 +24,7 @@ from .http.settings import Settings
 from .http.transport import Transport
 from .loop import BackgroundCall, Loop
 from .native import create_mutex
-from .timing import Signal, cancel
-
-T = TypeVar("T")
+from .timing import Signal
 
 # How long jobs get to release what they hold when the client closes. After that it expires with its TTL.
 CLOSE_TIMEOUT = 5.0
@@ -37,7 +33,7 @@ CLOSED = "the client is closed"
 log = logging.getLogger("tenure")
 
 
-class Job(Signal, Generic[T]):
+class Job[T](Signal):
     """A coroutine on the client's thread. It publishes a value, and may go on running after that."""
 
     def __init__(self, worker: Worker, body: Callable[[Transport, Job[T]], Awaitable[None]]) -> None:
@@ -79,7 +75,7 @@ class Job(Signal, Generic[T]):
         if not self._is_stopped:
             self._is_stopped = True
             if self._task:
-                cancel(self._task)
+                self._task.cancel()
             else:
                 self._finish(None)
 
@@ -142,7 +138,7 @@ class Worker:
         while tasks := asyncio.all_tasks() - {asyncio.current_task()}:
             _, late = await asyncio.wait(tasks, timeout=CLOSE_TIMEOUT)
             for task in late:
-                cancel(task)
+                task.cancel()
         if self._transport:
             await self._transport.close()
         # A TLS connection would wait for the member's goodbye, which a paused member never sends.
@@ -178,14 +174,14 @@ class Engine:
         reset_if_forked()
         return self._mutex
 
-    def start(self, body: Callable[[Transport, Job[T]], Awaitable[None]], first: tuple[T] | None = None) -> Job[T]:
+    def start[T](self, body: Callable[[Transport, Job[T]], Awaitable[None]], first: tuple[T] | None = None) -> Job[T]:
         """Starts a job. `first` is a value that it has from the start."""
         with self.mutex:
             if self.is_closed:
                 raise Invalid(CLOSED)
             if self._worker is None:
                 self._worker = Worker(self.settings)
-                weakref.finalize(self, self._worker.stop).atexit = False  # type: ignore[misc]
+                weakref.finalize(self, self._worker.stop).atexit = False
             job = Job(self._worker, body)
             if first:
                 job.publish(first[0])

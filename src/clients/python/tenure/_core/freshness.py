@@ -1,7 +1,5 @@
 """Records whether followed keys are current, and logs each outage once. It must not know how they are followed."""
 
-from __future__ import annotations
-
 import math
 
 from .._values import Status

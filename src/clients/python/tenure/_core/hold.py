@@ -8,17 +8,15 @@ Invariants: only a member's word that the lease is gone ends the holding. An arm
 lease is wanted, even before its answer: its member could notice that much later, between two ordinary renewals.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
-from typing import Callable
+from collections.abc import Callable
 
 from .engine import log
 from .http.failure import Failure, Kind
 from .http.request import Request
 from .http.transport import HEDGE_DELAY, Patience, Stream, Transport
-from .timing import add_jitter, now, race, sleep_until, time_limit
+from .timing import add_jitter, now, race, sleep_until
 
 # A member sends a line every five seconds.
 SILENCE_MAX = 6.0
@@ -68,7 +66,7 @@ class Holder:
                     pause = RETRY_DELAY
                     if await self._read_end_code(stream) == "lease-not-found":
                         return
-            except (Failure, asyncio.TimeoutError) as error:
+            except (TimeoutError, Failure) as error:
                 if isinstance(error, Failure) and error.kind is Kind.NOT_FOUND:
                     return
             if self._is_armed:
@@ -90,7 +88,7 @@ class Holder:
 
     async def _read_end_code(self, stream: Stream) -> str:
         while True:
-            async with time_limit(None if self._is_armed else 2 * SILENCE_MAX):
+            async with asyncio.timeout(None if self._is_armed else 2 * SILENCE_MAX):
                 line = await stream.read_line()
             if line.get("code"):
                 return str(line["code"])

@@ -4,8 +4,6 @@ Invariant: names and addresses are plain words, whoever wrote them. They cannot 
 configuration file that is rendered from them.
 """
 
-from __future__ import annotations
-
 import contextlib
 import ipaddress
 import re

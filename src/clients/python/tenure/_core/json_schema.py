@@ -3,8 +3,6 @@
 The schema has to accept what `config_schema` accepts, so the two change together.
 """
 
-from __future__ import annotations
-
 import dataclasses
 import enum
 import importlib
@@ -15,7 +13,7 @@ from typing import Any, Literal
 
 from .._errors import Invalid
 from .._values import Json
-from .config_schema import SEQUENCES, UNIONS, check_schema, field_types, has_default, is_model, is_optional
+from .config_schema import SEQUENCES, check_schema, field_types, has_default, is_model, is_optional
 
 SCALARS = {str: "string", pathlib.Path: "string", bool: "boolean", int: "integer", float: "number", type(None): "null"}
 BOOLEAN_WORDS = ["0", "1", "f", "t", "n", "y", "no", "yes", "off", "on", "false", "true"]
@@ -55,11 +53,11 @@ class Exporter:
             return {}
         if hasattr(kind, "__supertype__"):
             return self.describe(kind.__supertype__)
-        if origin in UNIONS:
+        if origin is typing.Union:
             return {"anyOf": [self.describe(option) for option in arguments]}
         if origin in SCALARS:
             return {"type": SCALARS[origin]}
-        if origin is Literal or isinstance(kind, enum.EnumMeta):
+        if origin is Literal or isinstance(kind, enum.EnumType):
             values = [option.value if isinstance(option, enum.Enum) else option for option in arguments or kind]
             return {"enum": values, **({"type": "string"} if all(isinstance(each, str) for each in values) else {})}
         if is_model(kind) or dataclasses.is_dataclass(kind):

@@ -3,8 +3,6 @@
 Invariant: as for a claim, the lease is safe for one TTL after the last acknowledged renewal was *sent*.
 """
 
-from __future__ import annotations
-
 import asyncio
 
 from .calls import WriteContext

@@ -4,8 +4,6 @@ Invariants: every published value is the state at one revision, so an outage nev
 file only ever holds a state that fits the schema, and is replaced as a whole.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import errno
@@ -14,9 +12,8 @@ import json
 import os
 import tempfile
 import weakref
-from collections.abc import Awaitable
+from collections.abc import Awaitable, Callable
 from pathlib import Path
-from typing import Callable, Generic, TypeVar
 
 from .._errors import Invalid
 from .._values import Instance, Revision, Status, to_bytes
@@ -33,8 +30,7 @@ from .text_files import read_text_file
 from .timing import now, race
 from .watch import Deliver, Follower
 
-T = TypeVar("T")
-Source = Callable[[Freshness, Transport, Job[T]], Awaitable[None]]
+type Source[T] = Callable[[Freshness, Transport, Job[T]], Awaitable[None]]
 
 RETRY_DELAY = 1.0
 # The file has the content types under this name.
@@ -47,7 +43,7 @@ CATCH_UP_TIMEOUT = 2.0
 WRONG_PATH_ERRORS = (errno.ENOENT, errno.ENOTDIR, errno.EACCES, errno.EPERM, errno.EROFS)
 
 
-async def follow_prefix(
+async def follow_prefix[T](
     freshness: Freshness, transport: Transport, prefix: bytes, deliver: Deliver, job: Job[T]
 ) -> None:
     """Raises if there is no first value within the timeout. After that, only a lost permission ends it."""
@@ -117,12 +113,12 @@ def follow_services(name: str) -> Source[list[Instance]]:
     return body
 
 
-def publish_if_new(job: Job[T], value: T) -> None:
+def publish_if_new[T](job: Job[T], value: T) -> None:
     if not job.is_ready() or job.result() != value:
         job.publish(value)
 
 
-class ConfigSource(Generic[T]):
+class ConfigSource[T]:
     def __init__(self, prefix: str, schema: type[T], file: File | None, allow_empty: bool) -> None:
         check_schema(schema)
         self._prefix, self._raw_prefix, self._schema = prefix, to_bytes("prefix", prefix), schema
@@ -219,7 +215,7 @@ def save(file: Path, values: dict[str, str]) -> None:
         raise
 
 
-class Subscription(Generic[T]):
+class Subscription[T]:
     """The program's side of a live value. It stops the job when it is collected, and starts another after a fork."""
 
     def __init__(self, engine: Engine, name: str, source: Source[T]) -> None:

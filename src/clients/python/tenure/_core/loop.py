@@ -3,19 +3,16 @@
 It uses no executor. Python joins an executor's threads at exit, which hangs in a child that was forked without hooks.
 """
 
-from __future__ import annotations
-
 import asyncio
 import selectors
-from typing import Any, Callable, Generic, TypeVar
+from collections.abc import Callable
+from typing import Any
 
 from .native import get_original, start_thread
 from .timing import Signal, now
 
-T = TypeVar("T")
 
-
-class BackgroundCall(Signal, Generic[T]):
+class BackgroundCall[T](Signal):
     """A function that runs in a native daemon thread."""
 
     def __init__(self, name: str, function: Callable[[], T]) -> None:
@@ -72,7 +69,7 @@ class Loop(asyncio.SelectorEventLoop):
         return await run_blocking(lambda: get_original("socket", "getaddrinfo")(host, port, **options))
 
 
-async def run_blocking(function: Callable[[], T]) -> T:
+async def run_blocking[T](function: Callable[[], T]) -> T:
     loop = asyncio.get_running_loop()
     assert isinstance(loop, Loop)
     try:

@@ -4,13 +4,12 @@ asyncio records the running loop per native thread. A loop in a greenlet would t
 so Django would refuse its queries and no second loop could start. A greenlet would also survive a fork.
 """
 
-from __future__ import annotations
-
 import _thread
 import importlib
 import sys
 import threading
-from typing import Any, Callable
+from collections.abc import Callable
+from typing import Any
 
 
 def is_gevent_active() -> bool:

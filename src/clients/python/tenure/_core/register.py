@@ -5,8 +5,6 @@ Its key is attached to a lease that is tied to this process. A new lease is gran
 Invariant: the key is written only if it is free, is ours, or belongs to a process that is known to be dead.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import json
@@ -27,7 +25,7 @@ from .http.failure import Failure, Kind, Redirected
 from .http.request import Request, key_request
 from .http.transport import ONE_ROUND, Patience, Transport, parse_object
 from .instance import INSTANCE_BYTES_MAX, MAINTENANCE_PREFIX, PREFIX, split_address, split_name
-from .timing import Deadline, add_jitter, check_seconds, format_duration, now, race, time_limit
+from .timing import Deadline, add_jitter, check_seconds, format_duration, now, race
 
 # A member that renews a lease notices within this time that the holder's host has vanished.
 DEAD_HOST_TIMEOUT = 15.0
@@ -116,10 +114,10 @@ class Registrar:
             attempted = now()
             try:
                 try:
-                    async with time_limit(self._transport.timeout):
+                    async with asyncio.timeout(self._transport.timeout):
                         await self._check_name_is_free()
                         return await self._grant_lease_and_put_key()
-                except asyncio.TimeoutError:
+                except TimeoutError:
                     raise Failure.from_silence("the members", True, "timed out") from None
                 except NameTaken as taken:
                     await self._wait_for_name(taken.entry, began)
@@ -276,7 +274,7 @@ class Registrar:
     async def _revoke(self, lease: str) -> None:
         """If no member can be reached, the lease expires with its TTL."""
         with contextlib.suppress(Failure, asyncio.TimeoutError):
-            async with time_limit(REVOKE_TIMEOUT):
+            async with asyncio.timeout(REVOKE_TIMEOUT):
                 await self._transport.send(Request("DELETE", f"/v1/leases/{lease}"), Patience(REVOKE_TIMEOUT / 4))
 
 

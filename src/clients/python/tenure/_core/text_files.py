@@ -1,7 +1,5 @@
 """Reads text files, whichever editor or shell has written them. Only a byte-order mark selects the encoding."""
 
-from __future__ import annotations
-
 import codecs
 import io
 from pathlib import Path

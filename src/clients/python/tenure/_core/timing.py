@@ -4,8 +4,6 @@ Invariant: a deadline that has passed stays passed. It is read from the clock ea
 client's thread does not get to run.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import functools
@@ -14,24 +12,14 @@ import os
 import random
 import sys
 import time
-import weakref
-from collections.abc import AsyncIterator, Coroutine, Iterator
-from typing import Any, Callable, TypeVar
+from collections.abc import Callable, Coroutine, Iterator
+from typing import Any
 
 from .._errors import Invalid
 from .native import Wakeup, create_mutex
 
-if sys.version_info >= (3, 11):
-    from asyncio import timeout as cancel_after
-else:
-    from async_timeout import timeout as cancel_after
-
-T = TypeVar("T")
-
 # Timers stand still while the machine is suspended, so no wait goes longer than this without a look at the clock.
 TICK = 0.25
-# How often `cancel` was called for each task.
-CANCELLATIONS: weakref.WeakKeyDictionary[object, int] = weakref.WeakKeyDictionary()
 
 # `now` reads a monotonic clock that also counts while the machine is suspended. `partial` hides the real function from
 # tools that fake the clock, which replace it in `time` and in every module that has imported it.
@@ -63,33 +51,12 @@ def format_ttl(ttl: float) -> str:
     return format_duration(check_seconds("ttl", ttl, 1))
 
 
-def cancel(task: asyncio.Future[Any]) -> None:
-    """Cancels a task so that no `time_limit` can swallow the cancellation."""
-    CANCELLATIONS[task] = CANCELLATIONS.get(task, 0) + 1
-    task.cancel()
-
-
-@contextlib.asynccontextmanager
-async def time_limit(seconds: float | None) -> AsyncIterator[None]:
-    """Raises `asyncio.TimeoutError` if the block takes longer."""
-    task = asyncio.current_task()
-    before = CANCELLATIONS.get(task, 0)
-    try:
-        async with cancel_after(seconds):
-            yield
-    except Exception:
-        # Before Python 3.11, a cancellation that coincides with a timeout, also one of aiohttp, is taken for it.
-        if CANCELLATIONS.get(task, 0) > before:
-            raise asyncio.CancelledError from None
-        raise
-
-
 async def sleep_until(moment: float) -> None:
     while (left := moment - now()) > 0:
         await asyncio.sleep(min(left, TICK))
 
 
-async def race(*coroutines: Coroutine[Any, Any, T]) -> T:
+async def race[T](*coroutines: Coroutine[Any, Any, T]) -> T:
     """Returns the result of the first to finish, and cancels the others."""
     tasks = [asyncio.ensure_future(coroutine) for coroutine in coroutines]
     try:
@@ -97,7 +64,7 @@ async def race(*coroutines: Coroutine[Any, Any, T]) -> T:
         return done.pop().result()
     finally:
         for task in tasks:
-            cancel(task)
+            task.cancel()
         await asyncio.gather(*tasks, return_exceptions=True)
 
 

@@ -3,8 +3,6 @@
 Invariant: a write is tried again only after a conflict, so it is never applied twice.
 """
 
-from __future__ import annotations
-
 import random
 from dataclasses import replace
 

@@ -8,12 +8,9 @@ delivered once and whole, however often the connection breaks. Compaction gives 
 So does another store at the same address.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import deque
-from collections.abc import Awaitable
-from typing import Callable
+from collections.abc import Awaitable, Callable
 
 from .._errors import Invalid
 from .._values import Change, Revision, decode_field, masked_value_error
@@ -22,7 +19,7 @@ from .freshness import Freshness
 from .http.failure import Failure, Kind
 from .http.request import Request
 from .http.transport import ONE_ROUND, Answer, Stream, Transport
-from .timing import Signal, add_jitter, now, race, time_limit
+from .timing import Signal, add_jitter, now, race
 
 # A member sends a bookmark twice in this time.
 PROBE_INTERVAL = 2.0
@@ -146,7 +143,7 @@ class Follower:
                     await asyncio.sleep(add_jitter(self._pause))
                     self._pause = min(self._pause * 2, PAUSE_MAX)
                     await self._connect()
-            except asyncio.TimeoutError:
+            except TimeoutError:
                 self._disconnect()
                 self._transport.leave(self._transport.current)
             except Failure as failure:
@@ -160,7 +157,7 @@ class Follower:
         snapshot: list[Change] = []
         changes: list[Change] = []
         while True:
-            async with time_limit(SILENCE_MAX):
+            async with asyncio.timeout(SILENCE_MAX):
                 line = await stream.read_line()
             self._pause, kind, whole = PAUSE_FIRST, line.get("type"), None
             if kind == "put" and (denied := masked_value_error(line)):
@@ -222,9 +219,9 @@ class Follower:
                 await asyncio.sleep(self._probe_at - now())
             reached = self._reached
             try:
-                async with time_limit(PROBE_TIMEOUT):
+                async with asyncio.timeout(PROBE_TIMEOUT):
                     probe = await self._transport.send(self._probe_request, ONE_ROUND)
-            except (Failure, asyncio.TimeoutError) as error:
+            except (TimeoutError, Failure) as error:
                 self._unreached = None
                 if self._freshness:
                     self._freshness.record_outage(str(error) or "timed out")

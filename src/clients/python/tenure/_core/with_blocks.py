@@ -1,16 +1,11 @@
 """Tracks the `with` blocks of an object that threads or tasks share. It must not know what the object holds."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
-from typing import Generic, TypeVar
 
 from .timing import Signal
-
-T = TypeVar("T")
 
 
 @dataclass(eq=False)
@@ -70,7 +65,7 @@ class Turns(Signal):
             self.notify()
 
 
-class OpenBlocks(Generic[T]):
+class OpenBlocks[T]:
     """The resources of an object that opens a new one for each block."""
 
     def __init__(self) -> None:

@@ -1,9 +1,7 @@
 """Provides the `Authorization` header of each request. It must not know how requests are sent."""
 
-from __future__ import annotations
-
 import asyncio
-from typing import Callable
+from collections.abc import Callable
 
 from ..._errors import Invalid
 from ..callbacks import refuse_coroutine

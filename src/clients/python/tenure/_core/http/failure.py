@@ -1,7 +1,5 @@
 """Failed requests, classified by what the caller can conclude from them."""
 
-from __future__ import annotations
-
 import enum
 
 from ..._errors import (

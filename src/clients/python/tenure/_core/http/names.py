@@ -4,8 +4,6 @@ Invariants: a name that has had addresses keeps them until a look-up finds other
 the name server shuffles them.
 """
 
-from __future__ import annotations
-
 import asyncio
 import math
 import socket
@@ -14,7 +12,7 @@ from collections import Counter
 import aiohttp
 from aiohttp.abc import AbstractResolver, ResolveResult
 
-from ..timing import cancel, now
+from ..timing import now
 
 # The system waits five seconds for each silent name server, and has up to three. It does that again for each domain
 # of its search list, so a longer timeout of the client extends this.
@@ -62,7 +60,7 @@ class Host:
 
     async def close(self) -> None:
         if self._lookup:
-            cancel(self._lookup)
+            self._lookup.cancel()
             await asyncio.wait([self._lookup])
 
 

@@ -1,7 +1,5 @@
 """The connections to one address. It must not know why they are retired."""
 
-from __future__ import annotations
-
 import weakref
 from typing import Any
 

@@ -1,7 +1,5 @@
 """A request as plain data, and the encoding of keys and names in URLs. It must not know how requests are sent."""
 
-from __future__ import annotations
-
 import base64
 import json
 import re

@@ -9,8 +9,6 @@
 Until a member has served the client, only outages are retried. So wrong settings fail at once.
 """
 
-from __future__ import annotations
-
 import logging
 import math
 

@@ -4,18 +4,15 @@ Invariants: secrets leave the process only in requests, and leave the host unenc
 with `http://`. `repr` and errors do not show them.
 """
 
-from __future__ import annotations
-
 import base64
 import contextlib
 import ipaddress
 import os
 import re
 import ssl
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import Callable, Union
 
 from yarl import URL
 
@@ -25,8 +22,8 @@ from ..text_files import read_text_file
 from ..timing import check_seconds
 from .tls import TlsFiles
 
-File = Union[str, "os.PathLike[str]"]
-Token = Union[str, Callable[[], str]]
+File = str | os.PathLike[str]
+Token = str | Callable[[], str]
 
 DEFAULT_PORT = 2379
 # The cluster remembers an `Idempotency-Key` for ten minutes, so a write must not be repeated for that long.

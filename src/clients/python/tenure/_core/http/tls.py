@@ -1,7 +1,5 @@
 """Loads TLS files, and loads them again when they are renewed. It must not know how connections are made."""
 
-from __future__ import annotations
-
 import contextlib
 import logging
 import os
@@ -63,7 +61,7 @@ def load_tls(ca: str | None, cert: str | None, key: str | None) -> ssl.SSLContex
             context = ssl.create_default_context(cafile=plain_ca)
     except (OSError, UnicodeDecodeError) as error:
         raise Invalid(f"`ca`: cannot use {ca}: {error}") from None
-    # Python 3.13 turns this on. It refuses certificates that earlier versions and the other clients accept.
+    # Python turns this on by default. It refuses certificates that the other clients accept.
     context.verify_flags &= ~ssl.VERIFY_X509_STRICT
     if cert:
         try:

@@ -7,8 +7,6 @@ Invariants: a write is reported as not applied only if no attempt may have appli
 because that would send credentials and values to an address that the program has not named.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import io
@@ -16,16 +14,16 @@ import json
 import logging
 import math
 import socket
-from collections.abc import Awaitable, Iterator
+from collections.abc import Awaitable, Callable, Iterator
 from dataclasses import dataclass
-from typing import Any, Callable, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 import aiohttp
 from yarl import URL
 
 from ..._values import Json
 from ..native import get_original
-from ..timing import add_jitter, cancel, now, time_limit
+from ..timing import add_jitter, now
 from .authorization import Authorization
 from .failure import Failure, Kind, Redirected
 from .names import Host, Resolver
@@ -34,8 +32,6 @@ from .request import Request
 from .retry import RetryState
 from .settings import Settings
 from .tls import TlsFiles
-
-T = TypeVar("T")
 
 # A member sends this header, except before it has joined a cluster. Then it sends a retryable problem.
 SERVED_BY = "Tenure-Served-By"
@@ -88,7 +84,7 @@ class Answer:
 def parse_object(raw: str | bytes | bytearray) -> Json | None:
     try:
         parsed = json.loads(raw)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return None
     return parsed if isinstance(parsed, dict) else None
 
@@ -107,7 +103,7 @@ def classifying_errors(endpoint: str, is_read: bool) -> Iterator[None]:
         yield
     except (aiohttp.ClientConnectorError, aiohttp.ConnectionTimeoutError) as error:
         raise Failure(Kind.UNAVAILABLE, f"cannot reach {endpoint}: {error.__cause__ or error}") from None
-    except (aiohttp.ClientError, OSError, asyncio.TimeoutError) as error:
+    except (TimeoutError, aiohttp.ClientError, OSError) as error:
         raise Failure.from_silence(endpoint, is_read, str(error) or "timed out") from None
 
 
@@ -273,13 +269,16 @@ class Transport:
     async def _attempt(self, route: Route, request: Request) -> Answer:
         sent = now()
         with classifying_errors(route.endpoint, request.is_read):
-            async with time_limit(self.timeout + request.wait + GRACE), await self._open(route, request) as response:
+            async with (
+                asyncio.timeout(self.timeout + request.wait + GRACE),
+                await self._open(route, request) as response,
+            ):
                 body = await response.read()
         if response.status in (204, 304):
             return Answer(response.status, {}, sent)
         return Answer(response.status, parse_answer(route.endpoint, body), sent)
 
-    async def _fail_over(self, attempt: Callable[[Route], Awaitable[T]]) -> T:
+    async def _fail_over[T](self, attempt: Callable[[Route], Awaitable[T]]) -> T:
         """Tries the next route only if the request has certainly had no effect."""
         first, failure, tried = self.current, None, 0
         while tried < len(order := self._round(first)):
@@ -312,12 +311,12 @@ class Transport:
         async def attempt(route: Route) -> Stream:
             nonlocal tried
             tried = route
-            async with time_limit(timeout):
+            async with asyncio.timeout(timeout):
                 return await self.open_stream_at(route, request)
 
         try:
             return await self._fail_over(attempt)
-        except asyncio.TimeoutError:
+        except TimeoutError:
             self.leave(tried)
             raise Failure.from_silence(tried.endpoint, True, "timed out") from None
 
@@ -381,7 +380,7 @@ class Transport:
                     await asyncio.sleep(left)
         finally:
             for task in running:
-                cancel(task)
+                task.cancel()
             await asyncio.gather(*running, return_exceptions=True)
         endpoint = first.endpoint
         if running and not request.is_read:
@@ -415,7 +414,7 @@ async def read_refusal(endpoint: str, request: Request, response: aiohttp.Client
     status, body = response.status, b""
     # The status already gives the outcome. A truncated body only loses the explanation.
     with contextlib.suppress(aiohttp.ClientError, OSError, asyncio.TimeoutError):
-        async with response, time_limit(GRACE):
+        async with response, asyncio.timeout(GRACE):
             body = await response.read()
     problem = parse_object(body) or {}
     is_foreign = not (problem.get("code") and isinstance(problem["code"], str))
