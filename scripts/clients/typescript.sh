@@ -6,7 +6,7 @@
 #   typescript.sh --moving      run only the scenarios, in a namespace that is relayed and keeps moving
 #   typescript.sh --reference   write REFERENCE.md from the doc comments
 set -euo pipefail
-# Newer versions of `node --test` pass if a pattern matches no file.
+# `node --test` passes if a pattern matches no file.
 shopt -s failglob
 
 root=$(cd "$(dirname "$0")/../.." && pwd)
@@ -16,8 +16,8 @@ home=$target/ci/clients/typescript
 TENURE_BIN=$(realpath -m "${TENURE_BIN:-$target/debug/tenure}")
 export TENURE_BIN TENURE_DOCUMENT_CASES=$root/tests/document.json
 
-if ! command -v npm >/dev/null || ! node -e 'process.exit(parseInt(process.versions.node) < 20 ? 1 : 0)'; then
-    echo 'SKIPPED the TypeScript client: there is no Node 20 or later with npm'
+if ! command -v npm >/dev/null || ! node -e 'process.exit(parseInt(process.versions.node) < 26 ? 1 : 0)'; then
+    echo 'SKIPPED the TypeScript client: there is no Node 26 or later with npm'
     exit 77
 fi
 

@@ -1,9 +1,10 @@
 // The lint rules for the package, its examples and its tests.
 
 import js from '@eslint/js';
+import { defineConfig } from 'eslint/config';
 import ts from 'typescript-eslint';
 
-export default ts.config({
+export default defineConfig({
   files: ['**/*.ts'],
   extends: [js.configs.recommended, ts.configs.strictTypeChecked],
   languageOptions: { parserOptions: { project: ['tsconfig.json', 'tsconfig.programs.json'] } },

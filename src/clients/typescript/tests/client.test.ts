@@ -142,6 +142,7 @@ test('an unknown condition or namespace is refused, and nothing is written', asy
   for (const name of ['ifRevision', 'If-Match', 'prevValue', 'mod_revision', 'createOnly', 'NX', 'CAS'])
     refusals.push([() => t.put('owner', 'bob', { [name]: 1 }), /use `cas` or `create`/]);
   const elsewhere = { namespace: 'team' } as never;
+  /* eslint-disable @typescript-eslint/no-unsafe-never -- JavaScript callers can pass what the types forbid. */
   for (const call of [
     () => t.get('owner', elsewhere),
     () => t.list('owner', elsewhere),
@@ -163,6 +164,7 @@ test('an unknown condition or namespace is refused, and nothing is written', asy
     () => new Tenure(member.endpoint, { ns: 'team' } as never).close(),
   ])
     refusals.push([async () => call(), /set `namespace`/]);
+  /* eslint-enable @typescript-eslint/no-unsafe-never */
   for (const [call, message] of refusals) await assert.rejects(call, { name: 'Invalid', message });
   assert.equal((await t.get('owner'))?.text, 'ann');
 });

@@ -122,5 +122,5 @@ export const platform: Platform = {
   isAlive: () => undefined,
 };
 
-// Older runtimes lack this symbol. Compilers that translate `await using` look for it, or else for this very key.
+// Some browsers lack this symbol. Compilers that translate `await using` look for it, or else for this very key.
 (Symbol as { asyncDispose?: symbol }).asyncDispose ??= Symbol.for('Symbol.asyncDispose');

@@ -70,8 +70,8 @@ function runAbortActions(this: AbortSignal): void {
 /**
  * Calls `action` when the signal is aborted, at once if it is already. Returns the function that cancels it.
  *
- * All actions share one listener, because Node warns of more than ten. `AbortSignal.any` is no way out: early Node 20
- * lacks it, and later it leaks with a long-lived signal.
+ * All actions share one listener, because Node warns of more than ten. `AbortSignal.any` is no way out: it has leaked
+ * memory with long-lived signals.
  */
 export function onAbort(signal: AbortSignal | undefined, action: () => void): () => void {
   if (signal?.aborted) action();
@@ -126,8 +126,8 @@ export async function runTask<T>(
 
 /** Waits for the promise, or throws the signal's reason. */
 export async function abortable<T>(promise: Promise<T>, signal: AbortSignal | undefined): Promise<T> {
-  let cancel: () => void = ignore;
-  const aborted = new Promise<never>((_, reject) => (cancel = onAbort(signal, () => reject(signal?.reason as Error))));
+  const { promise: aborted, reject } = Promise.withResolvers<never>();
+  const cancel = onAbort(signal, () => reject(signal?.reason));
   try {
     return await Promise.race([aborted, promise]);
   } finally {
@@ -141,9 +141,10 @@ export function addJitter(ms: number): number {
 }
 
 export async function sleep(ms: number, signal: AbortSignal | undefined): Promise<void> {
-  let cancel: () => void = ignore;
+  const { promise, resolve }: PromiseWithResolvers<void> = Promise.withResolvers();
+  const cancel = schedule(now() + ms, resolve);
   try {
-    await abortable(new Promise<void>((resolve) => (cancel = schedule(now() + ms, resolve))), signal);
+    await abortable(promise, signal);
   } finally {
     cancel();
   }
@@ -158,9 +159,10 @@ export class Notifier {
   }
 
   async wait(signal: AbortSignal | undefined): Promise<void> {
-    let wake: () => void = ignore;
+    const { promise, resolve: wake }: PromiseWithResolvers<void> = Promise.withResolvers();
+    this.#waiters.add(wake);
     try {
-      await abortable(new Promise<void>((resolve) => this.#waiters.add((wake = resolve))), signal);
+      await abortable(promise, signal);
     } finally {
       this.#waiters.delete(wake);
     }
