@@ -6,8 +6,7 @@ source .ci/steps/bad-days.sh
 prepare() {
     prepare_fleet
     require_program chromium chromium
-    require_program javac default-jdk-headless
-    require_program mvn maven
+    require_java
     tests/system/programs.py --build java-service
 }
 

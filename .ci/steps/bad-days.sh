@@ -15,7 +15,7 @@ prepare_fleet() {
     require_program haproxy
     build_binary
     for language in rust python typescript; do tests/system/behaviour/build-client.sh current "$language"; done
-    npx --yes esbuild@0.25.0 --log-level=warning src/clients/typescript/tests/driver.ts \
+    npx --yes esbuild@0.28.2 --log-level=warning src/clients/typescript/tests/driver.ts \
         "--outfile=$TOOLS/programs/driver.mjs"
     tests/system/programs.py --build go-service
     # The same flags as in programs.py, so that both share the compiled packages.

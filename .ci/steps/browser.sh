@@ -2,7 +2,7 @@
 # A real browser follows a watch with EventSource.
 
 prepare() {
-    require_program python3 python3
+    require_python
     require_program chromium chromium
     build_binary
 }

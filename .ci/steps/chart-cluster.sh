@@ -6,7 +6,7 @@ prepare() {
     require_program ip iproute2
     require_program unshare util-linux
     install_helm
-    install_python_program PyYAML 6.0.3
+    install_python_program PyYAML 6.0.5
     build_binary
     [ -n "${TENURE_RELEASED:-}" ] || scripts/released-binaries.sh >/dev/null
 }

@@ -7,7 +7,7 @@ prepare() {
     is_installed nginx || unpack_packages "$TOOLS/console-proxy" nginx || true
     require_program nginx
     require_program chromium chromium
-    require_program python3 python3
+    require_python
     build_binary
     install_console "$TOOLS/console-pages"
 }

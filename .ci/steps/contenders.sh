@@ -2,7 +2,7 @@
 # Locks and elections stay exclusive while twelve competing clients and the servers are paused or killed.
 
 prepare() {
-    require_program python3 python3
+    require_python
     build_binary
 }
 

@@ -3,7 +3,7 @@
 
 prepare() {
     install_c_compiler
-    require_program python3 python3
+    require_python
     require_program valgrind valgrind
     scripts/released-binaries.sh --last-optimised >"$RUN_DIR/last-release"
     # Without --package, tokio would get a feature that only the tests need.

@@ -2,7 +2,7 @@
 # A node and a real etcd give the same responses to the same random requests.
 
 prepare() {
-    require_program python3 python3
+    require_python
     require_program etcd etcd-server
     build_binary
 }

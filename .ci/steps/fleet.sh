@@ -3,7 +3,7 @@
 
 prepare() {
     install_c_compiler
-    require_program python3 python3
+    require_python
     require_go
     scripts/released-binaries.sh --last-optimised >"$RUN_DIR/fleet-release"
     cargo build --quiet --locked --release --package tenure

@@ -6,7 +6,7 @@ KUBERNETES_VERSION=1.34.3
 KUBERNETES_DIR=$TOOLS/kubernetes-$KUBERNETES_VERSION
 
 prepare() {
-    require_program python3 python3
+    require_python
     require_program openssl openssl
     if [ ! -x "$KUBERNETES_DIR/bin/kube-apiserver" ] || [ ! -x "$KUBERNETES_DIR/bin/kubectl" ]; then
         require_program micromamba

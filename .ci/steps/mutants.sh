@@ -5,7 +5,7 @@ prepare() {
     is_root || skip_step 'the whole step' 'cutting the power takes root'
     require_program strace strace
     require_program mkfs.ext4 e2fsprogs
-    require_program python3 python3
+    require_python
     build_tests
 }
 

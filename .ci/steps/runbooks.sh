@@ -3,7 +3,7 @@
 
 prepare() {
     is_root || skip_step 'the whole step' 'creating network namespaces takes root'
-    require_program python3 python3
+    require_python
     require_program ip iproute2
     require_program unshare util-linux
     require_program age age

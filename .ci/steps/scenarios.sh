@@ -2,7 +2,7 @@
 # The scenarios of the Rust client and the command line, on three members with injected faults.
 
 prepare() {
-    require_program python3 python3
+    require_python
     build_binary
 }
 

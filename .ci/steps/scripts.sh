@@ -18,8 +18,9 @@ prepare() {
 
 check() {
     export RUFF_CACHE_DIR=$TOOLS/ruff/cache MYPY_CACHE_DIR=$TOOLS/mypy/cache MYPYPATH=tests/system
-    "$TOOLS/ruff/bin/ruff" format --check --line-length 120 "${TYPED_PYTHON[@]}" scripts/packages
-    "$TOOLS/ruff/bin/ruff" check --line-length 120 "${TYPED_PYTHON[@]}" scripts/packages
+    local options=(--line-length 120 --target-version "py${PYTHON_VERSION/./}")
+    "$TOOLS/ruff/bin/ruff" format --check "${options[@]}" "${TYPED_PYTHON[@]}" scripts/packages
+    "$TOOLS/ruff/bin/ruff" check "${options[@]}" "${TYPED_PYTHON[@]}" scripts/packages
     "$TOOLS/mypy/bin/mypy" --strict "${TYPED_PYTHON[@]}"
     if install_program shellcheck shellcheck; then
         shellcheck "${SHELL_SCRIPTS[@]}"

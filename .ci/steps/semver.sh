@@ -33,7 +33,7 @@ release_dir() {
 
 prepare() {
     local commit
-    require_program python3 python3
+    require_python
     install_c_compiler
     # conda-forge has no build of it. Its own profile optimises all dependencies, which takes longer than it saves.
     [ -x "$SEMVER_DIR/bin/cargo-semver-checks" ] ||

@@ -4,8 +4,10 @@
 SPRING_DIR=$TOOLS/spring
 
 prepare() {
-    require_program mvn maven
-    require_program python3 python3
+    require_java
+    require_python
+    # Jars of earlier versions would stay on the class path.
+    rm -rf "${SPRING_DIR:?}/lib"
     mvn --quiet --batch-mode --file tests/interop/spring/pom.xml "-Dmade=$SPRING_DIR" \
         compile dependency:copy-dependencies "-DoutputDirectory=$SPRING_DIR/lib"
     build_binary

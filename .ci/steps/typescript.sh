@@ -2,7 +2,7 @@
 # The TypeScript client: lints, types, its package, its tests and the scenarios.
 
 prepare() {
-    require_program python3 python3
+    require_python
     require_node
     install_program chromium chromium || echo 'SKIPPED the client in a browser: chromium is not installed'
     build_binary

@@ -19,21 +19,21 @@ class File:
 class Content(dict[str, File]):
     """Maps paths to files. Paths have no leading slash."""
 
-    def add(self, path: str, content: bytes | None, *, mode: int = 0o644, owner: int = 0) -> "Content":
+    def add(self, path: str, content: bytes | None, *, mode: int = 0o644, owner: int = 0) -> Content:
         """Adds a file and returns self."""
         self[path] = File(content, mode, owner)
         return self
 
-    def with_all(self, others: "Content") -> "Content":
+    def with_all(self, others: Content) -> Content:
         """Adds all files of `others` and returns self."""
         self.update(others)
         return self
 
-    def under(self, folder: str) -> "Content":
+    def under(self, folder: str) -> Content:
         """Returns a copy with every path moved into `folder`."""
         return Content({f"{folder}/{path}": file for path, file in self.items()})
 
-    def within(self, folder: str) -> "Content":
+    def within(self, folder: str) -> Content:
         """Returns the files in `folder`, with paths relative to it."""
         return Content({p.removeprefix(f"{folder}/"): f for p, f in self.items() if p.startswith(f"{folder}/")})
 

@@ -26,7 +26,7 @@ class Release:
     metadata: dict[str, Any]
 
     @classmethod
-    def of(cls, root: Path) -> "Release":
+    def of(cls, root: Path) -> Release:
         """Reads the release's details from the checkout at `root`."""
         architecture = platform.machine()
         command = ["cargo", "metadata", "--locked", "--format-version=1"]

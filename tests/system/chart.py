@@ -143,7 +143,7 @@ class Pod:
     sandbox: str
     addresses: list[str]
     env: dict[str, str] = field(default_factory=dict)
-    process: "subprocess.Popen[bytes] | None" = None
+    process: subprocess.Popen[bytes] | None = None
     restarts: int = 0
 
     @property
@@ -162,7 +162,7 @@ class Pod:
                 connection.request("GET", path)
                 response = connection.getresponse()
                 return response.read().decode() if response.status == 200 else None
-            except (OSError, http.client.HTTPException):
+            except OSError, http.client.HTTPException:
                 return None
 
     def passes(self, probe: str) -> bool:
@@ -474,7 +474,7 @@ class User:
             try:
                 connection.request("PUT", path, "value", headers)
                 return connection.getresponse().status
-            except (OSError, http.client.HTTPException):
+            except OSError, http.client.HTTPException:
                 return 0
 
     def write_until(self, stop: threading.Event) -> None:

@@ -4,8 +4,6 @@
 TENURE_BIN names the binary [default: target/debug/tenure]. See tests/behaviour/README.md.
 """
 
-from __future__ import annotations
-
 import argparse
 import os
 import subprocess

@@ -312,7 +312,7 @@ def request(port: int, method: str, path: str, body: str = "", timeout: float = 
             connection.request(method, path, body or None)
             response = connection.getresponse()
             return response.status, response.read()
-        except (OSError, http.client.HTTPException):
+        except OSError, http.client.HTTPException:
             return 0, b""
 
 
@@ -324,7 +324,7 @@ def watch(port: int, prefixes: list[str], after: int) -> Iterator[Json]:
             for line in connection.getresponse():
                 if line.endswith(b"\n") and (event := json.loads(line))["type"] in ("put", "delete"):
                     yield event
-        except (OSError, http.client.HTTPException):
+        except OSError, http.client.HTTPException:
             return
 
 

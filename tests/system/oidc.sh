@@ -18,7 +18,7 @@ export XDG_CONFIG_HOME=$work TENURE_ENDPOINTS=$member
 mkdir -p "$tools"
 cp "$root"/tests/interop/oidc/*.mjs "$tools"
 [ -e "$tools/node_modules/globals" ] || npm install --silent --no-audit --no-fund --prefix "$tools" \
-    oidc-provider@9.16.1 eslint@10.17.0 @eslint/js@10.0.1 globals@17.0.0
+    oidc-provider@9.17.0 eslint@10.17.0 @eslint/js@10.0.1 globals@17.16.0
 (cd "$tools" && node_modules/.bin/eslint ./*.mjs)
 
 declare -A running=()

@@ -106,7 +106,7 @@ class Writer:
             status = connection.getresponse().status
             load.unauthorized += status == 401
             return status
-        except (OSError, http.client.HTTPException):
+        except OSError, http.client.HTTPException:
             return 0
         finally:
             connection.close()
@@ -790,7 +790,7 @@ def walk(runbook: str, hosts: dict[str, str], current: Path, former: Path | None
         try:
             RUNBOOKS[runbook](cluster)
             print(f"{runbook}: {cluster.verify()}", flush=True)
-        except (AssertionError, TimeoutError):
+        except AssertionError, TimeoutError:
             for name in cluster.processes:
                 log = SPARE_LOG if name == "spare" else Path(name, "log")
                 print(name, *log.read_text().splitlines()[-8:], sep="\n", file=sys.stderr)

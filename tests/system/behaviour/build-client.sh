@@ -18,9 +18,11 @@ skip() {
 }
 
 build_python() {
-    python3 -c 'import ensurepip' 2>/dev/null || skip "Python's venv module is not installed"
-    [ -x "$cache/pip/bin/pip" ] || python3 -m venv "$cache/pip"
-    "$cache/pip/bin/pip" install --quiet --disable-pip-version-check --target "$output" ./src/clients/python
+    python3 -c 'import ensurepip, sys; sys.exit(sys.version_info < (3, 15))' 2>/dev/null ||
+        skip 'there is no Python 3.15 or later with venv'
+    # A cached environment could belong to an older Python, whose packages this one cannot load.
+    python3 -m venv venv
+    venv/bin/pip install --quiet --disable-pip-version-check --target "$output" ./src/clients/python
 }
 
 build_typescript() {
@@ -54,8 +56,8 @@ fi
 case $language in
     python) runtime=$(python3 -VV) ;;
     typescript)
-        { command -v npm && node -e 'process.exit(parseInt(process.versions.node) < 20 ? 1 : 0)'; } >/dev/null ||
-            skip 'there is no Node 20 or later with npm'
+        { command -v npm && node -e 'process.exit(parseInt(process.versions.node) < 26 ? 1 : 0)'; } >/dev/null ||
+            skip 'there is no Node 26 or later with npm'
         ;;
 esac
 if [ "$version" = current ]; then

@@ -1,7 +1,5 @@
 """Reads and writes the programs, the recordings and the list of accepted differences."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from dataclasses import dataclass, field

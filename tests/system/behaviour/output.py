@@ -1,7 +1,5 @@
 """Turns output into the lines of a recording, without what differs from run to run, and compares such lines."""
 
-from __future__ import annotations
-
 import difflib
 import json
 import re

@@ -1,7 +1,5 @@
 """Runs the programs of a case against a new server. It knows nothing of recordings."""
 
-from __future__ import annotations
-
 import os
 import re
 import shlex

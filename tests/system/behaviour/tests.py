@@ -1,7 +1,5 @@
 """Tests that the comparison overlooks only what it should."""
 
-from __future__ import annotations
-
 import unittest
 
 from .formats import Difference, Failure, format_differences, parse_accepted

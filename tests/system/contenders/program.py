@@ -54,7 +54,7 @@ class Client:
             response = self.connection.getresponse()
             body = json.loads(response.read())
             answer = Answer(time.monotonic(), response.status, body)
-        except (OSError, http.client.HTTPException):
+        except OSError, http.client.HTTPException:
             answer = Answer(time.monotonic())
         if answer.status == 0 or answer.status >= 429:
             self.connection.close()

@@ -165,7 +165,7 @@ class Cluster:
                     writer.write(head.encode() + content)
                     answer_head, _, content = (await reader.read()).partition(b"\r\n\r\n")
             return Answer(int(answer_head[9:12]), json.loads(content) if content.startswith(b"{") else {})
-        except (OSError, ValueError):
+        except OSError, ValueError:
             return Answer(0, {})
 
     async def send(self, request: str, body: str = "") -> Answer:
