@@ -13,7 +13,8 @@
     <dependency>
       <groupId>org.springframework.boot</groupId>
       <artifactId>spring-boot</artifactId>
-      <version>4.2.1</version>
+      <!-- Spring Boot 4 binds an empty map from `{}` in YAML, which our properties leave out. -->
+      <version>3.5.16</version>
     </dependency>
     <dependency>
       <groupId>org.yaml</groupId>
