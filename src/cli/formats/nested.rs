@@ -192,6 +192,14 @@ fn format_yaml_text(text: &str) -> String {
     if is_plain { text.to_owned() } else { quote_for_yaml(text) }
 }
 
+/// Keeps the spellings in the data that was made from `nested`.
+pub(crate) fn spell_nested(json: &mut Value, nested: &Nested<'_>) {
+    match nested {
+        Nested::Leaf { entry, .. } => spell_value(json, entry),
+        Nested::Map(members) => members.iter().for_each(|(name, inner)| spell_nested(&mut json[name], inner)),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -3,7 +3,6 @@
 //! This module must not know the syntax of any file format, or how a template uses a value.
 
 use super::converted::{Converted, Pair};
-use super::nested::Nested;
 use super::prefix_schema::PrefixSchema;
 use crate::client::Entry;
 use serde_json::{Number, Value, json};
@@ -55,14 +54,6 @@ pub(crate) fn spell_document(mut document: Value, entries: &[Entry], prefix: &st
     document
 }
 
-/// Keeps the spellings in the data that was made from `nested`.
-pub(crate) fn spell_nested(json: &mut Value, nested: &Nested<'_>) {
-    match nested {
-        Nested::Leaf { entry, .. } => spell_value(json, entry),
-        Nested::Map(members) => members.iter().for_each(|(name, inner)| spell_nested(&mut json[name], inner)),
-    }
-}
-
 /// Returns an instance as a template sees it. Its labels can be any JSON, and `entry` has their spellings.
 pub(crate) fn spell_instance(instance: &Instance, entry: &Entry) -> Value {
     let mut json = json!(instance);
@@ -107,7 +98,7 @@ fn copy_spellings(json: &mut Value, tree: &Tree) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::formats::nested::read_document;
+    use crate::formats::nested::{Nested, read_document};
     use crate::formats::{Form, Layout, convert};
     use tenure_env::{Entropy as _, SeededEntropy};
 

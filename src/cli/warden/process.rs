@@ -7,7 +7,7 @@
 
 use super::protocol::{Channel, Group, Order, Report, Revocation, WARDEN_ARGUMENT};
 use super::revoker::{REVOKE_TIMEOUT, revoke_lease};
-use super::tracker::Tracker;
+use super::tracker::{Tracker, print_note};
 use super::tree;
 use crate::exit::{CliError, USAGE};
 use crate::signals::Signals;
@@ -90,12 +90,6 @@ async fn run_warden(arguments: &[OsString]) -> std::io::Result<()> {
     while wrapper.revocation.is_some() && wrapper.receive_order().await.is_some() {}
     wrapper.revoke_lease().await;
     Ok(())
-}
-
-/// Prints a note without blocking. Few wardens ever print one, so the queue and its thread start only here.
-pub(super) fn print_note(text: &str) {
-    stderr::start_queue();
-    crate::session::print_note(text);
 }
 
 fn start_command(command: &mut Command, group: Group) -> std::io::Result<Pid> {

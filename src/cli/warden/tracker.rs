@@ -4,7 +4,6 @@
 //! the descendants that `ps` has shown, and the warden refreshes it before sending any signal. A process that is
 //! orphaned before it was seen is found only if the command has its own process group and the process is still in it.
 
-use super::process::print_note;
 use rustix::io::Errno;
 use rustix::process::{Pid, Signal, getpid, kill_process, test_kill_process_group};
 use std::cell::{Cell, RefCell};
@@ -13,6 +12,7 @@ use std::process::{Command, Stdio};
 use std::sync::Once;
 use std::time::Duration;
 use tenure_env::host_time;
+use tenure_telemetry::stderr;
 
 /// Interval for polling whether all processes have exited. It backs off for those that survive SIGKILL.
 const POLL_INTERVAL: Duration = Duration::from_millis(25);
@@ -138,6 +138,12 @@ fn parse_process(line: &str) -> Option<Process> {
     let (pid, parent, group) = (next_id()?, next_id(), next_id());
     let is_zombie = fields.next()?.starts_with('Z');
     (!is_zombie).then(|| Process { pid, parent, group, started: fields.collect::<Vec<_>>().join(" ") })
+}
+
+/// Prints a note without blocking. Few wardens ever print one, so the queue and its thread start only here.
+pub(super) fn print_note(text: &str) {
+    stderr::start_queue();
+    crate::session::print_note(text);
 }
 
 #[cfg(test)]

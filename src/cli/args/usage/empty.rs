@@ -3,7 +3,7 @@
 //! Invariant: an argument may be empty only if `MAY_BE_EMPTY` lists it, so a new one is safe without a check of its own.
 //! This module must not know what a command does with its arguments.
 
-use super::translate::find_option;
+use super::nearest::find_option;
 use crate::args::ineffective::{TypedCommand, display_name, find_argument};
 use crate::exit::CliError;
 use clap::{Arg, ArgMatches, Command};

@@ -105,7 +105,7 @@ fn with_useful_suggestions(mut error: clap::Error, arguments: &[OsString]) -> cl
         let is_short = !typed.starts_with("--");
         let nearest =
             if is_short { Vec::new() } else { nearest::describe_nearest_options(command, &path.join(" "), &typed) };
-        if translate::find_option(command, &typed).is_some() {
+        if nearest::find_option(command, &typed).is_some() {
             tips.push(format!("{typed} must come before --"));
         } else if is_short
             && !arguments.contains(&typed.as_str().into())

@@ -69,3 +69,12 @@ fn summarize_help(arg: &Arg) -> String {
     let help = arg.get_help().map(ToString::to_string).unwrap_or_default();
     help.split(". ").next().unwrap_or_default().to_owned()
 }
+
+pub(super) fn find_option<'a>(command: &'a Command, word: &str) -> Option<&'a Arg> {
+    command.get_arguments().find(|option| match word.strip_prefix("--") {
+        Some(name) => {
+            option.get_long() == Some(name) || option.get_all_aliases().is_some_and(|all| all.contains(&name))
+        }
+        None => option.get_short().is_some_and(|letter| word == format!("-{letter}")),
+    })
+}

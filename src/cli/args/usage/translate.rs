@@ -5,6 +5,7 @@
 
 use super::empty::has_empty_argument;
 use super::habits::HABITS;
+use super::nearest::find_option;
 use crate::args::Cli;
 use crate::args::ineffective::find_ineffective_options;
 use clap::{Arg, ArgMatches, Command};
@@ -71,15 +72,6 @@ fn rejoin_option_values(words: &[String], typed: &[String]) -> Vec<String> {
         }
     }
     joined
-}
-
-pub(super) fn find_option<'a>(command: &'a Command, word: &str) -> Option<&'a Arg> {
-    command.get_arguments().find(|option| match word.strip_prefix("--") {
-        Some(name) => {
-            option.get_long() == Some(name) || option.get_all_aliases().is_some_and(|all| all.contains(&name))
-        }
-        None => option.get_short().is_some_and(|letter| word == format!("-{letter}")),
-    })
 }
 
 fn count_leading_client_options(root: &Command, words: &[String]) -> usize {

@@ -8,7 +8,7 @@ use crate::output::{Mode, Printer};
 use crate::session::{print_note, print_warning};
 use serde_json::{Value, json};
 use tenure_env::{Clock as _, SystemClock, format_timestamp};
-use tenure_node::recovery::namespace_auth::NamespaceAuth;
+use tenure_node::recovery::restore::NamespaceAuth;
 use tenure_node::restore::{LeftOut, Outcome, RestoreError, Source};
 
 const CLOCK_ERROR_MAX_MS: u64 = 60_000;

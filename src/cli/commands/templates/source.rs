@@ -20,8 +20,8 @@ use crate::commands::rolling::{Change, KeyRevisions, Origin, Version, hash_sourc
 use crate::commands::services::absent::{Absence, Cause, fetch_absences, list_reason_prefixes};
 use crate::commands::services::vanished::{LastInstances, describe_vanished, fetch_position};
 use crate::exit::{CliError, NOT_FOUND};
-use crate::formats::nested::{Nested, is_folder_marker, parse_stored_file, read_document, require_text};
-use crate::formats::numbers::{spell_document, spell_instance, spell_nested};
+use crate::formats::nested::{Nested, is_folder_marker, parse_stored_file, read_document, require_text, spell_nested};
+use crate::formats::numbers::{spell_document, spell_instance};
 use crate::formats::prefix_schema::PrefixSchema;
 use crate::output::escape_bytes;
 use crate::session::{Session, print_note};

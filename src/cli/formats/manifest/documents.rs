@@ -3,13 +3,12 @@
 //! Invariant: a document with a syntax error is passed on only if its kind is certain, and is one that has no data for
 //! us. This module must not know how an object holds its data.
 
-use super::read::{find_items, find_text, is_data_kind, list_kinds};
 use crate::formats::json;
 use crate::formats::json_comments::blank_comments;
 use crate::formats::line_numbers::{count_newlines, normalize_line_endings};
 use crate::formats::yaml::COPIED_BYTES_MAX;
 use serde_json::value::RawValue;
-use tenure_schema::tree::Tree;
+use tenure_schema::tree::{Member, Tree};
 use tenure_schema::yaml::YamlReader;
 
 pub(super) struct Document {
@@ -123,4 +122,32 @@ fn find_unclear_line_end(text: &str, first_line: usize) -> Option<String> {
     Some(format!(
         "line {line}: U+{code:04X} may be text or a line's end; write \\u{code:04X} in double quotes, or use JSON"
     ))
+}
+
+/// Returns the first word after each `kind:` that starts a line, at any depth.
+pub(super) fn list_kinds(text: &str) -> impl Iterator<Item = &str> {
+    let rests = text.lines().filter_map(|line| line.trim_start_matches([' ', '-', '"']).strip_prefix("kind"));
+    let values = rests.filter_map(|rest| rest.trim_start_matches('"').strip_prefix(':'));
+    values.filter_map(|value| value.split(|c: char| !c.is_alphanumeric()).find(|word| !word.is_empty()))
+}
+
+pub(super) fn find_field<'a>(tree: &'a Tree, name: &str) -> Option<&'a Member> {
+    let Tree::Map(members) = tree else { return None };
+    members.iter().find(|member| member.name == name.as_bytes())
+}
+
+pub(super) fn find_text<'a>(tree: &'a Tree, name: &str) -> Option<&'a str> {
+    let Tree::Text(text) = &find_field(tree, name)?.value else { return None };
+    str::from_utf8(text).ok()
+}
+
+/// Returns the items of a `List`, or of a typed list such as a `SecretList`.
+pub(super) fn find_items(tree: &Tree) -> Option<&[Tree]> {
+    find_text(tree, "kind").filter(|kind| kind.ends_with("List"))?;
+    let Tree::List(items) = &find_field(tree, "items")?.value else { return None };
+    Some(items)
+}
+
+pub(super) fn is_data_kind(kind: &str) -> bool {
+    ["ConfigMap", "Secret"].iter().any(|known| kind.eq_ignore_ascii_case(known))
 }

@@ -3,7 +3,7 @@
 //! Invariants: a mistake that makes Kubernetes refuse an object's data is an error here too, because a key that is
 //! missed would be deleted. No error quotes a value. This module must not know the store.
 
-use super::documents::{Document, parse_documents};
+use super::documents::{Document, find_field, find_items, find_text, is_data_kind, list_kinds, parse_documents};
 use super::{KEY_RULE, is_valid_key};
 use crate::formats::converted::{Converted, Pair};
 use crate::formats::detect::starts_with_entry;
@@ -97,36 +97,12 @@ fn has_secret_line(text: &str) -> bool {
     list_kinds(text).any(|kind| kind == "Secret")
 }
 
-/// Returns the first word after each `kind:` that starts a line, at any depth.
-pub(super) fn list_kinds(text: &str) -> impl Iterator<Item = &str> {
-    let rests = text.lines().filter_map(|line| line.trim_start_matches([' ', '-', '"']).strip_prefix("kind"));
-    let values = rests.filter_map(|rest| rest.trim_start_matches('"').strip_prefix(':'));
-    values.filter_map(|value| value.split(|c: char| !c.is_alphanumeric()).find(|word| !word.is_empty()))
-}
-
-fn find_field<'a>(tree: &'a Tree, name: &str) -> Option<&'a Member> {
-    let Tree::Map(members) = tree else { return None };
-    members.iter().find(|member| member.name == name.as_bytes())
-}
-
-pub(super) fn find_text<'a>(tree: &'a Tree, name: &str) -> Option<&'a str> {
-    let Tree::Text(text) = &find_field(tree, name)?.value else { return None };
-    str::from_utf8(text).ok()
-}
-
 fn find_type(tree: &Tree) -> Option<ObjectType<'_>> {
     Some(ObjectType { api_version: find_text(tree, "apiVersion")?, kind: find_text(tree, "kind")? })
 }
 
 fn has_any_field(tree: &Tree, names: &[&str]) -> bool {
     names.iter().any(|name| find_field(tree, name).is_some())
-}
-
-/// Returns the items of a `List`, or of a typed list such as a `SecretList`.
-pub(super) fn find_items(tree: &Tree) -> Option<&[Tree]> {
-    find_text(tree, "kind").filter(|kind| kind.ends_with("List"))?;
-    let Tree::List(items) = &find_field(tree, "items")?.value else { return None };
-    Some(items)
 }
 
 /// Flux has objects of the kind `Kustomization` too, in another group.
@@ -161,10 +137,6 @@ fn is_meant_as_object(tree: &Tree) -> bool {
         "" => has_metadata && has_data && find_text(tree, "apiVersion") == Some("v1"),
         _ => has_version && has_metadata,
     }
-}
-
-pub(super) fn is_data_kind(kind: &str) -> bool {
-    ["ConfigMap", "Secret"].iter().any(|known| kind.eq_ignore_ascii_case(known))
 }
 
 /// An object without a kind counts, because it may be a Secret.

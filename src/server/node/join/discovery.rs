@@ -1,8 +1,7 @@
 //! Finds the members that `--join` leads to. It must not know what is decided from them.
 
 use super::client::{DiscoveredMember, FormingClient};
-use super::second_cluster::find_cluster_in_refusal;
-use super::server::{Card, JoinHandler};
+use super::server::{Card, JoinHandler, find_cluster_in_refusal};
 use futures_util::future::join_all;
 use std::collections::{BTreeMap, BTreeSet};
 use tenure_peer::MeetError;

@@ -7,7 +7,7 @@
 //! a newer secret, refuses requests too. Neither cluster stops serving, because only an operator knows which one to keep.
 
 use super::client::FormingClient;
-use super::server::{Card, JoinHandler};
+use super::server::{JoinHandler, find_cluster_in_refusal};
 use crate::config::Forming;
 use futures_util::future::join_all;
 use std::time::Duration;
@@ -17,18 +17,6 @@ use tenure_service::Service;
 const ASK_INTERVAL: Duration = Duration::from_secs(3);
 /// The alarm ends after this long without evidence of the other cluster.
 const ALARM_DURATION: Duration = Duration::from_secs(15);
-
-/// A refusal is only text. That of a running member ends with this and its cluster's id. Other releases parse
-/// it, so it must never change.
-const CLUSTER_IN_REFUSAL: &str = "; it belongs to cluster ";
-
-pub(super) fn add_cluster_to_refusal(refusal: String, own: &Card) -> String {
-    if own.begun { format!("{refusal}{CLUSTER_IN_REFUSAL}{:016x}", own.cluster_id) } else { refusal }
-}
-
-pub(super) fn find_cluster_in_refusal(refusal: &str) -> Option<u64> {
-    u64::from_str_radix(refusal.rsplit_once(CLUSTER_IN_REFUSAL)?.1, 16).ok()
-}
 
 pub(crate) struct SecondClusterDetector {
     pub(crate) reception: JoinHandler,
@@ -75,19 +63,6 @@ impl SecondClusterDetector {
             self.service.health().set_second_cluster_alarm(true);
             while tokio::time::timeout(ALARM_DURATION, reports.changed()).await.is_ok() {}
             self.service.health().set_second_cluster_alarm(false);
-        }
-    }
-}
-
-impl JoinHandler {
-    /// Notes a member that this one has asked, or was asked by, if their running clusters differ.
-    pub(super) fn note_if_in_other_cluster(&self, other: &Card) {
-        let own = self.own_card();
-        if other.begun && own.begun && ![0, own.cluster_id].contains(&other.cluster_id) {
-            let Card { name, peer_url, cluster_id, .. } = other;
-            self.note_second_cluster(format!(
-                "the member {name:?} at {peer_url:?} belongs to cluster {cluster_id:016x}"
-            ));
         }
     }
 }

@@ -6,7 +6,6 @@ pub(super) mod backup_reader;
 pub mod backups;
 pub mod contents;
 pub mod left_out;
-pub mod namespace_auth;
 pub mod point_in_time;
 pub mod recover;
 pub mod restore;

@@ -2,8 +2,7 @@
 //! what that gave.
 
 use super::backups::{Restored, write_snapshot_file};
-use super::namespace_auth::protect_namespace;
-use super::restore::{BackupContent, Outcome, Plan, RestoreError, Source, TargetDir};
+use super::restore::{BackupContent, Outcome, Plan, RestoreError, Source, TargetDir, protect_namespace};
 use std::path::{Path, PathBuf};
 use tenure_backup::rebuild::RestoreRequest;
 use tenure_backup::rebuild::summary::RestoreSummary;

@@ -7,7 +7,6 @@
 //!
 //! Live statistics (`observations`) are collected from the same requests at the same point, with or without a log.
 
-mod accounts;
 mod effect;
 mod frequent_items;
 mod latency;

@@ -1,17 +1,18 @@
 //! The audit trail of one request. The code that handles the request adds notes to it along the way.
 
-use super::accounts::describe_change;
 use super::effect::{find_compared_range, is_mutating, may_have_changed};
 use super::observations::{self, Recorder};
 use super::request_summary::{AuditTarget, Ending};
 use super::{AuditedReads, Line, Log};
 use bytes::Bytes;
 use parking_lot::Mutex;
+use serde_json::{Value, json};
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 use tenure_env::host_time;
 use tenure_machine::AccountChange;
+use tenure_model::auth::rule::Rule;
 use tenure_model::log::{AuthCommand, Command, Op, Reply, Txn};
 use tenure_model::{Caller, ClaimName, Failure, KeyRange, LeaseId, NamedTokenId, Rejection, Revision, Why};
 
@@ -650,6 +651,28 @@ impl Notes {
             | AuthCommand::RequireRevision { .. }
             | AuthCommand::KeyDelete { .. }
             | AuthCommand::TokenEnd { .. } => {}
+        }
+    }
+}
+
+/// Returns the `changes` of an audit line: users, roles and tokens before and after. They must not have passwords, tokens
+/// or their hashes. A token's id does not help to find the token.
+fn describe_change(change: &AccountChange) -> Value {
+    let describe = |rules: &Vec<Rule>| rules.iter().map(ToString::to_string).collect::<Vec<_>>();
+    match change {
+        AccountChange::Role { name, before, after } => {
+            json!({"role": name, "before": before.as_ref().map(describe), "after": after.as_ref().map(describe)})
+        }
+        AccountChange::User { name, before, after, has_new_password } => {
+            json!({"user": name, "before": before, "after": after, "password_changed": has_new_password})
+        }
+        AccountChange::Guest { before, after: guest } => {
+            let [before, after] = [before, &guest.roles].map(|roles| (!roles.is_empty()).then_some(roles));
+            json!({"guest": guest.user, "namespace": guest.namespace, "before": before, "after": after})
+        }
+        AccountChange::TokenCreated(token) | AccountChange::TokenRevoked(token) => {
+            let (id, is_revoked) = (format!("{:016x}", token.id), matches!(change, AccountChange::TokenRevoked(_)));
+            json!({"token_id": id, "token_name": token.name, "user": token.user, "revoked": is_revoked})
         }
     }
 }

@@ -8,7 +8,7 @@
 //! copied. This module must not know the snapshot's format.
 
 use super::read::find_block_from;
-use super::state::{EncodedBlock, History, HistoryHandle};
+use super::state::{CopiedHistory, CopiedSpan, EncodedBlock, History, HistoryHandle, Offer, SnapshotEngine};
 use super::{BlockStore, Shared, engine_key, parse_engine_key};
 use crate::engine::{Engine, EngineBatch};
 use crate::record::Place;
@@ -16,39 +16,6 @@ use bytes::Bytes;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 use tenure_model::{Fault, Revision};
-
-/// The blocks that a snapshot copied from one history.
-#[derive(Debug)]
-pub struct CopiedHistory {
-    /// The compacted and the newest revision of the state that was copied.
-    pub compacted: Revision,
-    pub revision: Revision,
-    /// The result of `count_gap_changes` before the copy began.
-    pub gap_changes: u64,
-    pub spans: Vec<CopiedSpan>,
-}
-
-/// The readable records of some adjacent blocks.
-#[derive(Debug)]
-pub struct CopiedSpan {
-    pub places: RangeInclusive<Place>,
-    /// Their stored ids are their offsets in the file.
-    pub blocks: Vec<EncodedBlock>,
-}
-
-#[derive(Debug)]
-pub(super) struct Offer {
-    pub(super) copy: CopiedHistory,
-    engine: SnapshotEngine,
-}
-
-/// A snapshot file, in which a block's id is its offset plus `first_id`.
-#[derive(Debug, Clone)]
-struct SnapshotEngine {
-    file: Arc<dyn Engine>,
-    number: u64,
-    first_id: u64,
-}
 
 impl Engine for SnapshotEngine {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, Fault> {

@@ -35,7 +35,6 @@ mod state;
 mod trim;
 mod writer;
 
-pub use adopt::{CopiedHistory, CopiedSpan};
 pub use damage::CheckCursor;
 pub use erase::EraseStep;
 pub use export::{BlockExport, LargeBlock};
@@ -43,7 +42,7 @@ pub use generations::Rotation;
 pub use missing::{MissingRecord, Remains, Salvage, Search};
 pub use read::{WalkedBlock, WalkedContent, next_place};
 pub use space::BlockSizes;
-pub use state::EncodedBlock;
+pub use state::{CopiedHistory, CopiedSpan, EncodedBlock};
 
 use super::Fatal;
 use super::engine::Engine;

@@ -2,7 +2,6 @@
 //! histories share the engines and the write queue. This is plain data under one lock, and makes no engine calls.
 
 use super::BlockStats;
-use super::adopt::Offer;
 use super::file_engine::FileSettings;
 use super::generations::{BlockKey, Generations};
 use super::missing::Gaps;
@@ -11,6 +10,7 @@ use crate::record::{Place, Record};
 use crate::value_files::{Slot, ValueFile};
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 use tenure_model::{Fault, Revision, limits};
 
@@ -690,4 +690,38 @@ fn insert_or_remove(set: &mut BTreeSet<Place>, place: Place, member: bool) {
     } else {
         set.remove(&place);
     }
+}
+
+/// The blocks that a snapshot copied from one history.
+#[derive(Debug)]
+pub struct CopiedHistory {
+    /// The compacted and the newest revision of the state that was copied.
+    pub compacted: Revision,
+    pub revision: Revision,
+    /// The result of `count_gap_changes` before the copy began.
+    pub gap_changes: u64,
+    pub spans: Vec<CopiedSpan>,
+}
+
+/// The readable records of some adjacent blocks.
+#[derive(Debug)]
+pub struct CopiedSpan {
+    pub places: RangeInclusive<Place>,
+    /// Their stored ids are their offsets in the file.
+    pub blocks: Vec<EncodedBlock>,
+}
+
+/// A snapshot's blocks, which wait to replace the store's: see `adopt`.
+#[derive(Debug)]
+pub(super) struct Offer {
+    pub(super) copy: CopiedHistory,
+    pub(super) engine: SnapshotEngine,
+}
+
+/// A snapshot file, in which a block's id is its offset plus `first_id`.
+#[derive(Debug, Clone)]
+pub(super) struct SnapshotEngine {
+    pub(super) file: Arc<dyn Engine>,
+    pub(super) number: u64,
+    pub(super) first_id: u64,
 }

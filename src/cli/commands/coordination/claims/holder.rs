@@ -4,7 +4,6 @@
 //! just before it, so it has exited before another client can hold the claim. Its `warden` enforces this even if this
 //! process cannot. Writes that arrive after the whole host was paused must be rejected by fencing.
 
-use super::mistaken_name::describe_mistaken_name;
 use crate::args::HoldArgs;
 use crate::client::Client;
 use crate::exit::{CliError, NOT_FOUND, WRAPPER_FAILED, status_to_exit_code};
@@ -339,4 +338,23 @@ async fn release_within(claim: &Claim, timeout: Duration) {
         Ok(Err(error)) => print_note(&format!("could not release {plan}; it will expire after its TTL: {error}")),
         Err(_) => print_note(&format!("could not release {plan}; it will expire after its TTL")),
     }
+}
+
+/// Warns when the name looks like a subcommand, as in `tenure lock show`. Such a name is valid, so the command still
+/// claims it. Without a warning, it would seem to hang.
+fn describe_mistaken_name(claim: &ClaimPlan) -> Option<String> {
+    let command = match claim.kind {
+        ClaimKind::Lock => "lock",
+        ClaimKind::Semaphore => "sem",
+        ClaimKind::Election => "elect",
+    };
+    let arguments = match (claim.name.as_str(), claim.kind) {
+        ("show" | "get", _) => "status NAME",
+        ("add" | "create", ClaimKind::Semaphore) => "NAME --limit COUNT",
+        ("add" | "create", _) => "NAME",
+        ("remove" | "rm" | "delete", ClaimKind::Election) => "resign NAME --lease ID",
+        ("remove" | "rm" | "delete", _) => "break NAME",
+        _ => return None,
+    };
+    Some(format!("this claims {claim} until you press Ctrl-C. You probably meant `tenure {command} {arguments}`"))
 }

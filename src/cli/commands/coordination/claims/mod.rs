@@ -1,7 +1,6 @@
 //! `lock`, `sem` and `elect`: showing and releasing claims, and holding one (`holder`) with or without a command.
 
 mod holder;
-mod mistaken_name;
 mod observe;
 
 use crate::args::{ClaimCommand, ClaimLeased, ClaimLs, Elect, ElectCommand, Lock, Sem};

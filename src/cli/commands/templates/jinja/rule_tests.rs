@@ -5,8 +5,8 @@
 
 use super::*;
 use crate::client::Entry;
-use crate::formats::nested::{Nested, parse_stored_file, read_document};
-use crate::formats::numbers::{spell_document, spell_instance, spell_nested};
+use crate::formats::nested::{Nested, parse_stored_file, read_document, spell_nested};
+use crate::formats::numbers::{spell_document, spell_instance};
 use crate::formats::prefix_schema::PrefixSchema;
 use minijinja::Value;
 use serde_json::json;

@@ -9,7 +9,6 @@ mod tests;
 
 pub(crate) use restored::{Report, RestoreState, Stage};
 
-use super::second_cluster::add_cluster_to_refusal;
 use super::secret::{Proof, Secret};
 use crate::data_dir::identity::{DataDir, Identity};
 use crate::data_dir::member_key::Met;
@@ -40,6 +39,9 @@ const DISCOVERED_MAX: usize = 64;
 const JOIN_TIMEOUT: Duration = Duration::from_millis(2_500);
 /// The poll interval while waiting for a new member to appear in the local membership.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
+/// A refusal is only text. That of a running member ends with this and its cluster's id. Other releases parse
+/// it, so it must never change.
+const CLUSTER_IN_REFUSAL: &str = "; it belongs to cluster ";
 
 /// A member's description of itself.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -294,6 +296,17 @@ impl JoinHandler {
 
     pub(super) fn watch_expectations(&self) -> watch::Receiver<Option<Expectation>> {
         self.0.expectation.subscribe()
+    }
+
+    /// Notes a member that this one has asked, or was asked by, if their running clusters differ.
+    pub(super) fn note_if_in_other_cluster(&self, other: &Card) {
+        let own = self.own_card();
+        if other.begun && own.begun && ![0, own.cluster_id].contains(&other.cluster_id) {
+            let Card { name, peer_url, cluster_id, .. } = other;
+            self.note_second_cluster(format!(
+                "the member {name:?} at {peer_url:?} belongs to cluster {cluster_id:016x}"
+            ));
+        }
     }
 
     pub(super) fn note_second_cluster(&self, evidence: String) {
@@ -671,4 +684,12 @@ impl JoinHandler {
         let introduction = introduction.map_err(|error| error.to_string())?.to_base64();
         Ok(Met { members: members.values().filter_map(|member| member.incarnation.key_hash()).collect(), introduction })
     }
+}
+
+fn add_cluster_to_refusal(refusal: String, own: &Card) -> String {
+    if own.begun { format!("{refusal}{CLUSTER_IN_REFUSAL}{:016x}", own.cluster_id) } else { refusal }
+}
+
+pub(super) fn find_cluster_in_refusal(refusal: &str) -> Option<u64> {
+    u64::from_str_radix(refusal.rsplit_once(CLUSTER_IN_REFUSAL)?.1, 16).ok()
 }
