@@ -84,10 +84,11 @@ fn random_txn(rng: &mut StdRng) -> Txn {
 
 fn random_batch(rng: &mut StdRng) -> Batch {
     let proposals = (0..rng.random_range(0..5))
-        .map(|_| Proposal {
-            caller: Caller::User { name: "ann".to_owned(), auth_revision: rng.random() },
-            idempotency: Some(Idempotency { key: "again".to_owned(), fingerprint: rng.random() }),
-            command: Asked::Txn(Txn { success: vec![random_op(rng, 0)], ..random_txn(rng) }),
+        .map(|_| {
+            let caller = Caller::User { name: "ann".to_owned(), auth_revision: rng.random() };
+            let idempotency = Some(Idempotency { key: "again".to_owned(), fingerprint: rng.random() });
+            let command = Asked::Txn(Txn { success: vec![random_op(rng, 0)], ..random_txn(rng) });
+            Proposal { idempotency, ..Proposal::new(caller, command) }
         })
         .collect();
     Batch { proposed_at_ms: rng.random(), wall_ms: rng.random(), proposals }
@@ -216,7 +217,7 @@ fn block_store() -> Arc<BlockStore> {
 /// Returns a valid image as length-prefixed blocks.
 fn generate_image(rng: &mut StdRng) -> Vec<u8> {
     let mut machine = Machines::new(block_store(), &Options::default());
-    let proposal = |command| Proposal { caller: Caller::System, idempotency: None, command };
+    let proposal = |command| Proposal::new(Caller::System, command);
     let limits =
         NamespaceLimits { bytes: 1 << 20, keys: None, leases: None, history_ms: None, requests: None, watches: None };
     let beside = NamespaceCommand::Create { name: "beside".into(), limits, hosts: Vec::new() };
@@ -234,11 +235,9 @@ fn generate_image(rng: &mut StdRng) -> Vec<u8> {
             ignore_value: false,
         });
         let mut batch = random_batch(rng);
-        batch.proposals.push(Proposal {
-            caller: Caller::Anonymous,
-            idempotency: None,
-            command: Asked::Txn(Txn { success: vec![put], ..Txn::default() }),
-        });
+        batch
+            .proposals
+            .push(Proposal::new(Caller::Anonymous, Asked::Txn(Txn { success: vec![put], ..Txn::default() })));
         machine.apply_batch(LogPosition { term: 1, node: 1, index }, &batch).expect("a sound batch");
     }
     let mut out = Vec::new();

@@ -87,7 +87,7 @@ pub(crate) fn run_seed(seed: u64) -> Report {
 }
 
 async fn propose(client: &Client, member: MemberId, command: Command) -> bool {
-    let proposal = Proposal { caller: Caller::System, idempotency: None, command };
+    let proposal = Proposal::new(Caller::System, command);
     let write = move |home: MemberHandles| async move { home.consensus.submit(&proposal, WRITE_TIMEOUT).await.is_ok() };
     let outcome = client.net.call_member(member, WRITE_TIMEOUT, move |home| Box::pin(write(home))).await;
     matches!(outcome, CallOutcome::Response(true))

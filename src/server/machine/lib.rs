@@ -32,7 +32,7 @@ mod tests;
 mod trim;
 mod writer;
 
-pub use apply::{validate_command, validate_within_limit};
+pub use apply::{validate_command, validate_envelope, validate_within_limit};
 pub use dry_run::{DryRunOutcome, Preview, Usage};
 pub use image::restore::verify::{Spill, Verified};
 pub use image::salvage::SalvagedImage;

@@ -197,7 +197,7 @@ impl Machine {
     }
 
     fn apply_without_log(&mut self, commands: impl IntoIterator<Item = Command>) -> Result<(), Fault> {
-        let propose = |command| Proposal { caller: Caller::System, idempotency: None, command };
+        let propose = |command| Proposal::new(Caller::System, command);
         let proposals = commands.into_iter().map(propose).collect();
         let next = self.root.applied.map_or(1, |applied| applied.index + 1);
         let at = LogPosition { index: next, ..self.root.applied.unwrap_or_default() };

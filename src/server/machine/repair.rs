@@ -87,10 +87,6 @@ pub struct Losses {
 fn list_puts(command: &Command) -> Vec<&PutOp> {
     let mut txns = match command {
         Command::Txn(txn) => vec![txn],
-        Command::In { command, .. }
-        | Command::Fenced { command, .. }
-        | Command::Annotated { command, .. }
-        | Command::Checked { command, .. } => return list_puts(command),
         _ => Vec::new(),
     };
     let mut puts = Vec::new();
@@ -303,8 +299,7 @@ impl Repair {
     /// to, because the index has the rest of each record, and its hash. This is the store of `namespace`.
     pub fn accept_logged_puts(&self, namespace: NamespaceId, batch: &Batch) -> Result<(), Fault> {
         let mut records = BTreeMap::new();
-        for Proposal { caller, command, .. } in batch.proposals.iter().filter(|at| at.command.namespace() == namespace)
-        {
+        for Proposal { caller, command, .. } in batch.proposals.iter().filter(|at| at.namespace == namespace) {
             for put in list_puts(command) {
                 let Some(KeyRecord { key, head, .. }) = self.root.index.get(&put.key).map(|key| &**key) else {
                     continue;

@@ -53,30 +53,45 @@ pub fn encode<T: Serialize>(value: &T) -> Result<Vec<u8>, Fault> {
 
 /// Like `encode`, with at least this version.
 pub(super) fn encode_from<T: Serialize>(version: u8, value: &T) -> Result<Vec<u8>, Fault> {
-    let to_fault = |error| Fault::Invariant(format!("encode: {error}"));
     VERSION.set(version);
     // Measuring first costs less than growing the buffer. It also finds the version that the value needs.
-    let length = postcard::serialized_size(value).map_err(to_fault)?;
-    let mut bytes = Vec::with_capacity(1 + length);
+    let mut bytes = Vec::with_capacity(1 + measure(value)?);
     bytes.push(VERSION.get());
-    postcard::to_extend(value, &mut bytes).map_err(to_fault)?;
+    postcard::to_extend(value, &mut bytes).map_err(to_encode_fault)?;
     Ok(bytes)
 }
 
-/// Decodes the output of `encode`. Trailing bytes, an unknown version and corruption are faults.
-pub fn decode<T: DeserializeOwned>(what: &str, bytes: &[u8]) -> Result<T, Fault> {
-    let (value, rest) = decode_first(what, bytes)?;
-    require_end(what, rest).map(|()| value)
+/// Returns the size of a value in the version that is being encoded.
+pub(super) fn measure<T: Serialize>(value: &T) -> Result<usize, Fault> {
+    postcard::serialized_size(value).map_err(to_encode_fault)
 }
 
-/// Like `decode`, but returns the bytes that follow the value.
-pub(super) fn decode_first<'a, T: DeserializeOwned>(what: &str, bytes: &'a [u8]) -> Result<(T, &'a [u8]), Fault> {
-    let (&version, rest) = bytes.split_first().ok_or_else(|| Fault::corrupt(what, "empty"))?;
+fn to_encode_fault(error: impl std::fmt::Display) -> Fault {
+    Fault::Invariant(format!("encode: {error}"))
+}
+
+/// Decodes the output of `encode`. Trailing bytes, an unknown version and corruption are faults.
+pub fn decode<T: DeserializeOwned>(what: &str, mut bytes: &[u8]) -> Result<T, Fault> {
+    take_version(what, &mut bytes)?;
+    let value = take(what, &mut bytes)?;
+    require_end(what, bytes).map(|()| value)
+}
+
+/// Removes the version byte from the front of `rest`. It applies to the following calls of `take`.
+pub(super) fn take_version(what: &str, rest: &mut &[u8]) -> Result<u8, Fault> {
+    let &version = rest.split_off_first().ok_or_else(|| Fault::corrupt(what, "empty"))?;
     if version != FIRST_VERSION && !LATER_VERSIONS.contains(&version) {
         return Err(Fault::corrupt(what, format!("format version {version} is unknown to this release")));
     }
     VERSION.set(version);
-    postcard::take_from_bytes(rest).map_err(|error| Fault::corrupt(what, error.to_string()))
+    Ok(version)
+}
+
+/// Removes one value from the front of `rest`.
+pub(super) fn take<T: DeserializeOwned>(what: &str, rest: &mut &[u8]) -> Result<T, Fault> {
+    let (value, after) = postcard::take_from_bytes(rest).map_err(|error| Fault::corrupt(what, error.to_string()))?;
+    *rest = after;
+    Ok(value)
 }
 
 pub(super) fn require_end(what: &str, rest: &[u8]) -> Result<(), Fault> {

@@ -399,16 +399,18 @@ impl Core {
         command: Command,
         idempotency: Option<Idempotency>,
     ) -> Result<Answer<Reply>, Failure> {
-        let command = match context.fences.is_empty() {
-            true => command,
-            false => Command::Fenced { fences: context.fences.clone(), command: Box::new(command) },
+        let proposal = Proposal {
+            caller: context.caller.clone(),
+            idempotency: idempotency.filter(|_| !PlantedBug::RequestIdForgotten.is_active()),
+            // A dry run uses the namespace's own state. Everything else goes into the group's log.
+            namespace: if context.dry_run.is_some() { DEFAULT_ID } else { self.namespace.id },
+            check: None,
+            message: self.message.as_deref().filter(|_| command.can_carry_message()).map(str::to_owned),
+            fences: context.fences.clone(),
+            command,
         };
-        let command = command.with_message(self.message.as_deref());
-        // A dry run uses the namespace's own state. Everything else goes into the group's log.
-        let command = if context.dry_run.is_some() { command } else { command.in_namespace(self.namespace.id) };
-        self.validate_command(&command)?;
-        let idempotency = idempotency.filter(|_| !PlantedBug::RequestIdForgotten.is_active());
-        let proposal = Proposal { caller: context.caller.clone(), idempotency, command };
+        tenure_machine::validate_envelope(&proposal)?;
+        self.validate_command(&proposal.command)?;
         if let Some(dry_run) = &context.dry_run {
             return self.simulate_proposal(context, &proposal, dry_run).await;
         }

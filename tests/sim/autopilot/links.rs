@@ -155,7 +155,7 @@ impl Client {
     async fn use_replica(mut self, (group, member): (GroupId, MemberId), progress: Progress, until_us: u64) {
         let write_and_read = move |home: MemberHandles| async move {
             let replica = find_replica(&home, group)?;
-            let write = Proposal { caller: Caller::System, idempotency: None, command: Command::Txn(Txn::default()) };
+            let write = Proposal::new(Caller::System, Command::Txn(Txn::default()));
             replica.submit(&write, REQUEST_TIMEOUT).await.ok()?;
             replica.read_barrier(REQUEST_TIMEOUT).await.ok()
         };

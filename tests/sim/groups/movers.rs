@@ -80,8 +80,8 @@ async fn increment(home: MemberHandles, group: GroupId, namespace: &str) -> Opti
     let (_, id) = home.consensus.reader().view().namespaces().into_iter().find(|(name, _)| &**name == namespace)?;
     let (key, lease) = ("everywhere".into(), LeaseChoice::Keep);
     let add = Op::Add { key, by: 1, initial: 0, min: None, max: None, clamp: false, lease };
-    let command = Command::Txn(single_op_txn(add)).in_namespace(id);
-    let proposal = Proposal { caller: Caller::System, idempotency: None, command };
+    let command = Command::Txn(single_op_txn(add));
+    let proposal = Proposal::new(Caller::System, command).in_namespace(id);
     let Reply::Txn(reply) = find_replica(&home, group)?.submit(&proposal, WRITE_TIMEOUT).await.ok()?.result.ok()?
     else {
         return None;

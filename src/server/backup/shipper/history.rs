@@ -183,7 +183,7 @@ impl GroupShipper {
                     reserved = Some(to);
                 }
                 let command = Command::Group(GroupCommand::StartBackupTimeline { from, to: reserved.unwrap_or(from) });
-                let proposal = Proposal { caller: Caller::System, idempotency: None, command };
+                let proposal = Proposal::new(Caller::System, command);
                 let proposed = self.cluster.submit(&proposal, CONSENSUS_TIMEOUT).await;
                 proposed.map(drop).map_err(|failure| BackupError::store("starting a new timeline", failure))
             };

@@ -9,8 +9,8 @@ use super::compare::BranchPlan;
 use crate::error::MachineError;
 use crate::read::authority::Authorized;
 use crate::read::{ReadSource, View};
-use tenure_model::log::{Command, Op, Txn};
-use tenure_model::{Caller, ClaimName, Compare, CompareOp, CompareTarget, Failure, Fence, KeyRange, PutOp};
+use tenure_model::log::{Command, Op, Proposal, Txn};
+use tenure_model::{ClaimName, Compare, CompareOp, CompareTarget, Failure, Fence, KeyRange, PutOp};
 
 /// What a command writes, and the compares that are evaluated on the way.
 #[derive(Default)]
@@ -40,26 +40,17 @@ impl<'a> PlannedWrites<'a> {
 }
 
 impl View {
-    /// Checks a command's rights, fences and guards without running it.
-    pub fn check_write(&self, caller: &Caller, command: &Command) -> Result<(), Failure> {
-        self.read_source().check_fencing(self.authorize(caller, command)?)?;
-        Ok(())
+    /// Checks a proposal's rights, fences and guards without running it.
+    pub fn check_write(&self, proposal: &Proposal) -> Result<(), Failure> {
+        Ok(self.read_source().check_fencing(self.authorize(&proposal.caller, proposal)?)?)
     }
 }
 
 impl ReadSource<'_> {
-    /// Checks that the fences around a command hold, and that they satisfy the guards. Returns the command inside them.
-    pub(super) fn check_fencing<'c>(
-        &self,
-        command: Authorized<&'c Command>,
-    ) -> Result<Authorized<&'c Command>, MachineError> {
-        let (fences, command) = command.as_fenced().unwrap_or((&[], command));
+    /// Checks that a proposal's fences hold, and that they satisfy the guards.
+    pub(super) fn check_fencing(&self, proposal: Authorized<&Proposal>) -> Result<(), MachineError> {
+        let (fences, command) = (&proposal.get().fences, proposal.command());
         self.check_fences(fences)?;
-        self.check_guards(command, fences)?;
-        Ok(command)
-    }
-
-    fn check_guards(&self, command: Authorized<&Command>, fences: &[Fence]) -> Result<(), MachineError> {
         let mut writes = PlannedWrites::default();
         match (command.get(), command.as_txn()) {
             (_, Some(txn)) if self.has_guards() => writes.add_txn(txn.get(), &self.plan_branches(txn)?),

@@ -47,7 +47,7 @@ impl LikelyWrites {
 }
 
 impl Machine {
-    /// Uses up the revision that `command` has created if it succeeded. The command must not be wrapped in another.
+    /// Uses up the revision that `command` has created if it succeeded.
     pub(crate) fn skip_revision_of(&mut self, command: &Command) {
         let mut writes = LikelyWrites::default();
         let authorized = Authorizer::new(&self.root, None).authorize(&Caller::System, command);

@@ -27,7 +27,7 @@ mod write;
 
 pub(super) use present::Present;
 pub(super) use schema::CoveredWrites;
-pub use validate::{validate_command, validate_within_limit};
+pub use validate::{validate_command, validate_envelope, validate_within_limit};
 
 use crate::error::MachineError;
 use crate::levels;
@@ -90,25 +90,21 @@ impl Machine {
     pub(super) fn apply_proposal(
         &mut self,
         scope: Option<&NamespaceScope>,
-        Proposal { caller, idempotency, command }: &Proposal,
+        proposal @ Proposal { caller, idempotency, command, .. }: &Proposal,
         events: &mut Vec<RevisionEvents>,
     ) -> Result<Outcome, Fault> {
         let tables = Authorizer::new(&self.root, scope);
         let author = tables.resolve_author_name(caller);
         let idempotency =
             idempotency.as_ref().map(|asked| ScopedRequest::new(caller, tables.find_creation_revision(caller), asked));
-        let command = match (scope, command) {
-            (None, _) => tables.authorize(caller, command),
-            (Some(_), command) => {
-                let command = command.without_namespace();
-                tables.authorize(caller, command).and_then(|allowed| reject_cluster_command(command).map(|()| allowed))
-            }
-        };
+        let authorized = tables
+            .authorize(caller, proposal)
+            .and_then(|allowed| scope.map_or(Ok(()), |_| reject_cluster_command(command)).map(|()| allowed));
         self.is_cluster_auth_enabled = scope.is_some_and(|scope| scope.cluster.auth.is_enabled());
         let now_ms = self.root.numbers.now_ms;
         self.root.idempotency.remove_expired(now_ms, &mut self.root.sum);
-        let command = match command {
-            Ok(command) => command,
+        let proposal = match authorized {
+            Ok(proposal) => proposal,
             Err(rejection) => return Ok(Outcome::new(Err(rejection))),
         };
         if let Some(asked) = &idempotency {
@@ -122,7 +118,7 @@ impl Machine {
             }
         }
         self.author = author;
-        let result = match self.validate_and_execute(command, events) {
+        let result = match self.validate_and_execute(proposal, events) {
             Ok(reply) => Ok(reply),
             Err(MachineError::Rejected(rejection)) => Err(rejection),
             Err(MachineError::Fault(fault)) => return Err(fault),
@@ -149,16 +145,16 @@ impl Machine {
 
     fn validate_and_execute(
         &mut self,
-        command: Authorized<&Command>,
+        authorized: Authorized<&Proposal>,
         events: &mut Vec<RevisionEvents>,
     ) -> Result<Reply, MachineError> {
-        validate_within_limit(command.get(), self.root.numbers.txn_ops_max())?;
-        let (check, command) = command.split_schema_check();
-        self.schema_check = check;
-        let (message, command) = command.split_message();
-        self.message = message.map(Arc::from);
-        let command = self.read_source().check_fencing(command)?;
-        self.execute_command(command, events)
+        let proposal = authorized.get();
+        validate_envelope(proposal)?;
+        validate_within_limit(&proposal.command, self.root.numbers.txn_ops_max())?;
+        self.schema_check = proposal.check;
+        self.message = proposal.message.as_deref().map(Arc::from);
+        self.read_source().check_fencing(authorized)?;
+        self.execute_command(authorized.command(), events)
     }
 
     fn execute_command(
@@ -170,10 +166,7 @@ impl Machine {
             return self.run_in_txn(events, |open| open.run_txn(txn)).map(Reply::Txn);
         }
         match command.get() {
-            Command::Txn(_) | Command::Fenced { .. } | Command::Annotated { .. } | Command::Checked { .. } => {
-                Err(MachineError::invariant("not a command of its own"))
-            }
-            Command::In { .. } => Err(MachineError::invariant("a command of another namespace")),
+            Command::Txn(_) => Err(MachineError::invariant("not a command of its own")),
             Command::Namespace(command) => self.apply_namespace_command(command),
             Command::Group(command) => self.apply_group_command(command.clone()),
             Command::SetLimits(limits) => Ok(self.set_limits(*limits)),

@@ -4,9 +4,9 @@ use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use tenure_model::failure::TooMany;
-use tenure_model::log::{AuthCommand, Command, NamespaceCommand, Op, Txn};
-use tenure_model::namespace::{check_hosts, check_name};
-use tenure_model::{AuthRefusal, Fence, KeyRange, LeaseChoice, LeaseId, LeaseLabel, Rejection, Revert, limits};
+use tenure_model::log::{AuthCommand, Command, NamespaceCommand, Op, Proposal, Txn};
+use tenure_model::namespace::{DEFAULT_ID, check_hosts, check_name};
+use tenure_model::{AuthRefusal, KeyRange, LeaseChoice, LeaseId, LeaseLabel, Rejection, Revert, limits};
 
 /// The maximum TTL in ms. It is the same as etcd's: 9,000,000,000 seconds.
 const LEASE_TTL_CEILING_MS: u64 = 9_000_000_000_000;
@@ -46,23 +46,7 @@ pub fn validate_within_limit(command: &Command, txn_ops_max: usize) -> Result<()
         }
         Command::TtlClear { key } => require_nonempty_key(key),
         Command::Revert(_) | Command::Reverts(_) => validate_reverts(command.list_reverts()),
-        Command::Annotated { message, command } => {
-            if message.len() > limits::MESSAGE_BYTES_MAX || !command.can_carry_message() {
-                return Err(Rejection::invalid("message", "it is too long, or this command cannot have one"));
-            }
-            validate_within_limit(command, txn_ops_max)
-        }
-        Command::Checked { command, .. } => {
-            if !command.can_carry_message() && !matches!(**command, Command::Annotated { .. }) {
-                return Err(Rejection::invalid("schema", "this command writes no keys"));
-            }
-            validate_within_limit(command, txn_ops_max)
-        }
-        Command::Fenced { fences, command } => validate_fenced_command(fences, command, txn_ops_max),
         Command::Auth(command) => validate_auth_command(command),
-        Command::In { command, .. } => {
-            reject_cluster_command(command).and_then(|()| validate_within_limit(command, txn_ops_max))
-        }
         Command::Namespace(NamespaceCommand::Create { name, hosts, .. }) => {
             check_name(name)?;
             check_hosts(hosts)
@@ -94,12 +78,30 @@ pub fn validate_within_limit(command: &Command, txn_ops_max: usize) -> Result<()
     }
 }
 
+/// Rejects a proposal whose namespace, message, schema check or fences do not suit its command.
+pub fn validate_envelope(proposal: &Proposal) -> Result<(), Rejection> {
+    let Proposal { namespace, check, message, fences, command, .. } = proposal;
+    if *namespace != DEFAULT_ID {
+        reject_cluster_command(command)?;
+    }
+    let is_too_long = |message: &String| message.len() > limits::MESSAGE_BYTES_MAX;
+    if message.as_ref().is_some_and(|message| is_too_long(message) || !command.can_carry_message()) {
+        Err(Rejection::invalid("message", "it is too long, or this command cannot have one"))
+    } else if check.is_some() && !command.can_carry_message() {
+        Err(Rejection::invalid("schema", "this command writes no keys"))
+    } else if fences.len() > limits::FENCES_MAX {
+        Err(Rejection::invalid("fence", format!("{} fences, the limit is {}", fences.len(), limits::FENCES_MAX)))
+    } else if !fences.is_empty() && matches!(command, Command::Restore(_) | Command::Namespace(_) | Command::Group(_)) {
+        Err(Rejection::invalid("fence", "fences do not nest, and a restore has none"))
+    } else {
+        Ok(())
+    }
+}
+
 /// Rejects cluster-wide commands, which cannot be addressed to one namespace.
 pub(super) fn reject_cluster_command(command: &Command) -> Result<(), Rejection> {
-    let asked = if let Command::Fenced { command, .. } = command { command } else { command };
-    match asked {
-        Command::In { .. }
-        | Command::Namespace(_)
+    match command {
+        Command::Namespace(_)
         | Command::Group(_)
         | Command::SetLimits(_)
         | Command::Restore(_)
@@ -213,29 +215,6 @@ fn validate_revert(Revert { range, changes, .. }: &Revert) -> Result<(), Rejecti
     } else {
         Err(Rejection::invalid("changes", "they are not in key order, or not of the range"))
     }
-}
-
-fn validate_fenced_command(fences: &[Fence], command: &Command, txn_ops_max: usize) -> Result<(), Rejection> {
-    if fences.len() > limits::FENCES_MAX {
-        return Err(Rejection::invalid(
-            "fence",
-            format!("{} fences, the limit is {}", fences.len(), limits::FENCES_MAX),
-        ));
-    }
-    // Fences cannot nest, so the recursion ends here.
-    if matches!(
-        command,
-        Command::Fenced { .. }
-            | Command::Annotated { .. }
-            | Command::Checked { .. }
-            | Command::Restore(_)
-            | Command::In { .. }
-            | Command::Namespace(_)
-            | Command::Group(_)
-    ) {
-        return Err(Rejection::invalid("fence", "fences do not nest, and a restore has none"));
-    }
-    validate_within_limit(command, txn_ops_max)
 }
 
 /// Checks a transaction's size and depth. As in etcd, a nested transaction may use what its parents left of the limit.

@@ -4,11 +4,11 @@
 //! Invariants: at most one namespace is detached. No entry that affects it, or all namespaces, is applied meanwhile.
 //! The result is therefore the same as applying the command in log order, and members need not agree on what is long.
 
-use super::entry::modifies_cluster_state;
+use super::entry::{affects_all_namespaces, modifies_cluster_state};
 use super::{Changes, Machines, Readers};
 use crate::writer::Machine;
 use std::sync::Arc;
-use tenure_model::log::{Batch, Command, Outcome};
+use tenure_model::log::{Batch, Outcome, Proposal};
 use tenure_model::{Fault, LogPosition, NamespaceId};
 
 /// A command on this many keys takes about ten milliseconds, which others should not wait for.
@@ -35,24 +35,17 @@ pub struct FinishedEntry {
 
 impl Readers {
     /// Whether this command would hold up other namespaces.
-    pub fn is_long_command(&self, command: &Command) -> bool {
+    pub fn is_long_command(&self, Proposal { namespace, command, .. }: &Proposal) -> bool {
         let is_large = |id| {
             self.get(id).is_some_and(|reader| reader.view().root.estimate_command_keys(command) >= SLOW_COMMAND_KEYS)
         };
-        !command.touches_only_single_keys() && self.has_multiple_namespaces() && is_large(command.namespace())
+        !command.touches_only_single_keys() && self.has_multiple_namespaces() && is_large(*namespace)
     }
 }
 
 /// Whether this entry must wait until the namespace `away` is reattached.
 pub fn must_wait_for(batch: &Batch, away: NamespaceId) -> bool {
-    batch.proposals.iter().any(|proposal| match &proposal.command {
-        Command::Namespace(_)
-        | Command::Group(_)
-        | Command::RaiseFeatureLevel { .. }
-        | Command::SetTxnLimit { .. }
-        | Command::SetValueLimit { .. } => true,
-        command => command.namespace() == away,
-    })
+    batch.proposals.iter().any(|proposal| proposal.namespace == away || affects_all_namespaces(&proposal.command))
 }
 
 impl Machines {
@@ -63,8 +56,8 @@ impl Machines {
     /// As `apply_batch`.
     pub fn detach_store(&mut self, at: LogPosition, batch: &Batch) -> Result<Option<DetachedEntry>, Fault> {
         let [proposal] = &*batch.proposals else { return Ok(None) };
-        let namespace = proposal.command.namespace();
-        if modifies_cluster_state(&proposal.command)
+        let namespace = proposal.namespace;
+        if modifies_cluster_state(proposal)
             || self.interrupted.is_some()
             || self.get(namespace).is_none_or(|machine| machine.root.is_stopped)
         {

@@ -102,14 +102,14 @@ pub(super) fn rejected_outcome(rejection: Rejection) -> Outcome {
     Outcome::new(Err(rejection))
 }
 
-/// Whether a command can change what `ClusterState` holds, apart from log time and position.
-pub(super) fn modifies_cluster_state(command: &Command) -> bool {
-    match command {
-        Command::Fenced { command, .. } => modifies_cluster_state(command),
-        Command::Auth(_) | Command::Namespace(_) | Command::Group(_) => true,
-        Command::RaiseFeatureLevel { .. } | Command::SetTxnLimit { .. } | Command::SetValueLimit { .. } => true,
-        _ => false,
-    }
+/// Whether a proposal can change what `ClusterState` holds, apart from log time and position.
+pub(super) fn modifies_cluster_state(Proposal { namespace, command, .. }: &Proposal) -> bool {
+    *namespace == DEFAULT_ID && (matches!(command, Command::Auth(_)) || affects_all_namespaces(command))
+}
+
+pub(super) fn affects_all_namespaces(command: &Command) -> bool {
+    use Command::{Group, Namespace, RaiseFeatureLevel, SetTxnLimit, SetValueLimit};
+    matches!(command, Namespace(_) | Group(_) | RaiseFeatureLevel { .. } | SetTxnLimit { .. } | SetValueLimit { .. })
 }
 
 impl Machines {
@@ -197,7 +197,7 @@ impl Machines {
         }
         changes.reverse();
         for (proposal, outcome) in batch.proposals.iter().zip(&mut outcomes) {
-            if entry.done.stopped.contains(&proposal.command.namespace()) {
+            if entry.done.stopped.contains(&proposal.namespace) {
                 *outcome = rejected_outcome(Rejection::NamespaceStopped);
             }
         }
@@ -236,13 +236,11 @@ impl Machines {
     }
 
     fn apply_proposal(&mut self, proposal: &Proposal, entry: &mut Entry<'_>) -> Result<Outcome, Fault> {
-        let mut namespace = proposal.command.namespace();
+        let mut namespace = proposal.namespace;
         if PlantedBug::AppliesToNeighbour.is_active() && namespace != DEFAULT_ID {
             namespace = self.stores.range(namespace + 1..).next().map_or(namespace, |(id, _)| *id);
         }
-        // The log never wraps a command for `default`, so `In` cannot name it.
-        let is_misaddressed = matches!(proposal.command, Command::In { namespace: DEFAULT_ID, .. });
-        let Some(store) = self.stores.get_mut(&namespace).filter(|_| !is_misaddressed) else {
+        let Some(store) = self.stores.get_mut(&namespace) else {
             return Ok(rejected_outcome(self.cluster.missing_namespace_error(&proposal.caller, namespace)));
         };
         let is_frozen = |table: &GroupTable| table.outgoing_move().is_some();
@@ -259,7 +257,7 @@ impl Machines {
         let mut applied = store.machine.apply_proposal(scope.as_ref(), proposal, events);
         if PlantedBug::RevokeDamagesNamespace.is_active()
             && namespace != DEFAULT_ID
-            && matches!(proposal.command.without_namespace(), Command::LeaseRevoke { .. })
+            && matches!(proposal.command, Command::LeaseRevoke { .. })
         {
             applied = Err(Fault::corrupt("the lease index", "a planted bug"));
         }
@@ -274,7 +272,7 @@ impl Machines {
         if namespace != DEFAULT_ID && self.cluster.feature_level >= levels::PLACEMENT_IN_OUTCOMES {
             outcome.placement_version = store.machine.root.numbers.placement_version;
         }
-        if modifies_cluster_state(&proposal.command) {
+        if modifies_cluster_state(proposal) {
             let before = Arc::clone(self.cluster.namespaces.groups());
             self.reload_cluster_state();
             if let Outcome { result: Ok(reply), replayed: false, .. } = &outcome {

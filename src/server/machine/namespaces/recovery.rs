@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use tenure_model::guard::GUARD_PREFIX;
 use tenure_model::key::rules::SCHEMA_PREFIX;
-use tenure_model::log::{Batch, Command, Op, OpReply, Outcome, Reply, Txn, TxnReply};
+use tenure_model::log::{Batch, Command, Op, OpReply, Outcome, Proposal, Reply, Txn, TxnReply};
 use tenure_model::{CompareTarget, Fault, Fence, KeyRange, LeaseChoice, LogPosition, NamespaceId, Revision};
 
 /// A write whose outcome in a recovery may not be the one that its client was told.
@@ -65,9 +65,9 @@ impl Recovery {
             if !fault.is_value_lost() {
                 repair(machines)?;
             } else if without_reads.replace(position) == Some(position) {
-                machines.update_store(proposal.command.namespace(), |machine| {
+                machines.update_store(proposal.namespace, |machine| {
                     left_out.insert(position, machine.root.numbers.revision);
-                    machine.skip_revision_of(proposal.command.innermost_mut());
+                    machine.skip_revision_of(&proposal.command);
                 });
                 proposal.void();
             } else {
@@ -76,9 +76,9 @@ impl Recovery {
         };
 
         for (position, (proposal, outcome)) in batch.proposals.iter().zip(&outcomes).enumerate() {
-            let (id, left_out_after) = (proposal.command.namespace(), left_out.get(&position).copied());
+            let (id, left_out_after) = (proposal.namespace, left_out.get(&position).copied());
             let mut footprint = Footprint::default();
-            footprint.add_command(&proposal.command);
+            footprint.add_proposal(proposal);
             if let Some(outcome) = self.judge_write(id, &footprint, outcome, left_out_after) {
                 let (namespace, keys) = (machines.readers.find_name(id), footprint.writes);
                 self.uncertain_writes.push(UncertainWrite { namespace, log_index: at.index, keys, outcome });
@@ -160,19 +160,14 @@ struct Footprint {
 }
 
 impl Footprint {
-    fn add_command(&mut self, command: &Command) {
+    fn add_proposal(&mut self, Proposal { check, fences, command, .. }: &Proposal) {
+        if check.is_some() {
+            // It fails if anything under its schemas has changed since it was checked.
+            self.add_revision(Revision::MAX);
+        }
+        fences.iter().for_each(|fence| self.add_fence(fence));
         match command {
             Command::Txn(txn) => self.add_txn(txn),
-            Command::In { command, .. } | Command::Annotated { command, .. } => self.add_command(command),
-            Command::Fenced { fences, command } => {
-                fences.iter().for_each(|fence| self.add_fence(fence));
-                self.add_command(command);
-            }
-            Command::Checked { command, .. } => {
-                // It fails if anything under its schemas has changed since it was checked.
-                self.add_revision(Revision::MAX);
-                self.add_command(command);
-            }
             Command::TtlSet { key, .. } | Command::TtlClear { key } => self.add_update(key),
             _ => {
                 for revert in command.list_reverts() {

@@ -12,11 +12,10 @@ use crate::state::root::Root;
 use std::borrow::Cow;
 use std::sync::Arc;
 use tenure_model::auth::qualified_names::{SEPARATOR, add_account_revision, qualify_name};
-use tenure_model::log::{AuthCommand, Command, Op, SchemaCheck, Txn};
+use tenure_model::log::{AuthCommand, Command, Op, Proposal, Txn};
 use tenure_model::namespace::{DEFAULT_ID, DEFAULT_NAME};
 use tenure_model::{
-    Account, AuthRefusal, Caller, Compare, CompareTarget, Fence, KeyRange, LeaseChoice, NamespaceId, Need, RangeOp,
-    Rejection,
+    Account, AuthRefusal, Caller, Compare, CompareTarget, KeyRange, LeaseChoice, NamespaceId, Need, RangeOp, Rejection,
 };
 
 /// A request that has passed authorisation.
@@ -30,30 +29,13 @@ impl<T: Copy> Authorized<T> {
 }
 
 /// The parts of an authorised request are authorised too.
+impl<'a> Authorized<&'a Proposal> {
+    pub(crate) fn command(self) -> Authorized<&'a Command> {
+        Authorized(&self.0.command)
+    }
+}
+
 impl<'a> Authorized<&'a Command> {
-    /// Splits a fenced command into its fences and the inner command.
-    pub(crate) fn as_fenced(self) -> Option<(&'a [Fence], Authorized<&'a Command>)> {
-        if let Command::Fenced { fences, command } = self.0 { Some((fences, Authorized(command))) } else { None }
-    }
-
-    /// Splits a command into its schema check, if it has one, and the rest.
-    pub(crate) fn split_schema_check(self) -> (Option<SchemaCheck>, Self) {
-        if let Command::Checked { check, command } = self.0 {
-            (Some(*check), Authorized(command))
-        } else {
-            (None, self)
-        }
-    }
-
-    /// Splits a command into its message, if it has one, and the rest.
-    pub(crate) fn split_message(self) -> (Option<&'a str>, Self) {
-        if let Command::Annotated { message, command } = self.0 {
-            (Some(message), Authorized(command))
-        } else {
-            (None, self)
-        }
-    }
-
     pub(crate) fn as_txn(self) -> Option<Authorized<&'a Txn>> {
         if let Command::Txn(txn) = self.0 { Some(Authorized(txn)) } else { None }
     }
@@ -346,10 +328,25 @@ impl<'a> Authorizer<'a> {
     }
 }
 
+impl NeedsRights for Proposal {
+    fn narrow_right(&self) -> Option<NarrowRight<'_>> {
+        self.command.narrow_right()
+    }
+
+    fn needs(&self, need: &mut dyn FnMut(Need)) {
+        self.needs_except(&|_, _| false, need);
+    }
+
+    fn needs_except(&self, is_waived: ExemptionCheck<'_>, need: &mut dyn FnMut(Need)) {
+        // A rejection reveals the current holder, so a fence needs read access.
+        self.fences.iter().for_each(|fence| need(Need::Read(fence.of.claims_range())));
+        self.command.needs_except(is_waived, need);
+    }
+}
+
 impl NeedsRights for Command {
     fn narrow_right(&self) -> Option<NarrowRight<'_>> {
         match self {
-            Self::Fenced { command, .. } => command.narrow_right(),
             Self::Compact { .. } => Some(NarrowRight::Compact),
             Self::Auth(AuthCommand::UserPassword { name, .. }) => Some(NarrowRight::OwnPassword(name)),
             _ => None,
@@ -372,7 +369,6 @@ impl NeedsRights for Command {
             | Self::SetLimits(_)
             | Self::Namespace(_)
             | Self::Group(_) => need(Need::Administer),
-            Self::In { namespace, .. } => need(Need::Namespace(*namespace)),
             Self::Restore(_) => need(Need::Administer),
             Self::Auth(command) => command.needs(need),
             Self::LeaseExpire { .. } | Self::LeaseCheckpoint { .. } => need(Need::Administer),
@@ -394,12 +390,6 @@ impl NeedsRights for Command {
                     need(Need::ReadMasked(revert.range.clone()));
                     need(Need::Write(revert.range.clone()));
                 }
-            }
-            Self::Annotated { command, .. } | Self::Checked { command, .. } => command.needs_except(is_waived, need),
-            // A rejection reveals the current holder, so a fence needs read access.
-            Self::Fenced { fences, command } => {
-                fences.iter().for_each(|fence| need(Need::Read(fence.of.claims_range())));
-                command.needs_except(is_waived, need);
             }
         }
     }

@@ -13,10 +13,6 @@ impl Root {
     pub(crate) fn estimate_command_keys(&self, command: &Command) -> u64 {
         match command {
             Command::Txn(txn) => self.estimate_txn_keys(txn),
-            Command::Fenced { command, .. }
-            | Command::In { command, .. }
-            | Command::Annotated { command, .. }
-            | Command::Checked { command, .. } => self.estimate_command_keys(command),
             Command::LeaseRevoke { id, .. } => self.estimate_lease_keys(*id),
             Command::LeaseExpire { leases, .. } => leases.iter().map(|lease| self.estimate_lease_keys(lease.id)).sum(),
             _ => command

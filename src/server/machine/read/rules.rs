@@ -29,9 +29,6 @@ impl RulesInReach {
     fn add_command(&mut self, view: &View, command: &Command) {
         match command {
             Command::Txn(txn) => self.add_txn(view, txn),
-            Command::In { command, .. } | Command::Annotated { command, .. } | Command::Fenced { command, .. } => {
-                self.add_command(view, command);
-            }
             _ => {
                 let changes = command.list_reverts().iter().flat_map(|revert| &revert.changes);
                 changes.for_each(|change| self.add_key(view, &change.key));

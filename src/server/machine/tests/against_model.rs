@@ -126,8 +126,9 @@ fn apply_and_compare_batch(rig: &mut Rig, model: &mut Model, proposals: &[Propos
 
 /// Runs the first proposal on a view, without the log, if it is a read-only transaction.
 fn run_first_proposal_as_read(view: &View, proposals: &[Proposal]) -> Option<Result<Reply, Rejection>> {
-    let valid = proposals.first().filter(|proposal| validate_command(&proposal.command).is_ok());
-    let Some(Proposal { caller, idempotency: None, command: Command::Txn(txn) }) = valid else { return None };
+    let valid =
+        proposals.first().filter(|proposal| proposal.fences.is_empty() && validate_command(&proposal.command).is_ok());
+    let Some(Proposal { caller, idempotency: None, command: Command::Txn(txn), .. }) = valid else { return None };
     let read = match view.run_read_only_txn(caller, txn) {
         Ok(reply) => reply.map(|reply| Ok(Reply::Txn(reply))),
         Err(Failure::Rejected(rejection)) => Some(Err(rejection)),

@@ -19,7 +19,7 @@ fn new_auth_rig() -> Rig {
 }
 
 fn change_auth_as(rig: &mut Rig, caller: Caller, command: AuthCommand) -> Result<i64, AuthRefusal> {
-    let proposal = Proposal { caller, idempotency: None, command: Command::Auth(command) };
+    let proposal = Proposal::new(caller, Command::Auth(command));
     match rig.apply(vec![proposal]).outcomes.remove(0).result {
         Ok(Reply::Auth { auth_revision, .. }) => Ok(auth_revision),
         Err(Rejection::Auth(refusal)) => Err(refusal),
@@ -85,7 +85,7 @@ pub(super) fn new_rig_with_users() -> Rig {
 }
 
 pub(super) fn apply_as(rig: &mut Rig, caller: &Caller, command: Command) -> Result<Reply, Rejection> {
-    let proposal = Proposal { caller: caller.clone(), idempotency: None, command };
+    let proposal = Proposal::new(caller.clone(), command);
     rig.apply(vec![proposal]).outcomes.remove(0).result
 }
 
@@ -161,7 +161,7 @@ fn fleet_with_one_password_keeps_its_logins_from_level_7_on() {
         let since = current_view(&rig).credentials("ann").unwrap().since;
         let logins = (0..=kept).map(|number| {
             let login = AuthCommand::TokenIssue { hash: hash(number), user: "ann".into(), since, ttl_ms: 10_000 };
-            Proposal { caller: Caller::System, idempotency: None, command: Command::Auth(login) }
+            Proposal::new(Caller::System, Command::Auth(login))
         });
         rig.apply(logins.collect());
         let is_valid = |number| current_view(&rig).token(&hash(number)).is_some();

@@ -243,7 +243,7 @@ fn random_lease_command(dice: &mut TestRng) -> Command {
     }
 }
 
-fn random_command(dice: &mut TestRng, current: Revision) -> Command {
+fn random_command(dice: &mut TestRng, current: Revision, fences: &mut Vec<Fence>) -> Command {
     match dice.below(100) {
         0..=39 => Command::Txn(Txn { success: vec![random_op(dice, current, 3)], ..Txn::default() }),
         40..=78 => Command::Txn(random_txn(dice, current, 0)),
@@ -252,10 +252,10 @@ fn random_command(dice: &mut TestRng, current: Revision) -> Command {
             id: if dice.one_in(2) { random_lease_id(dice) } else { 10 + dice.below(30) as i64 },
             reason: dice.pick(&[DeleteReason::Expired, DeleteReason::LeaseRevoked]),
         },
-        79 => Command::Fenced {
-            fences: vec![random_fence(dice, current)],
-            command: Box::new(random_command(dice, current)),
-        },
+        79 => {
+            fences.push(random_fence(dice, current));
+            random_command(dice, current, fences)
+        }
         94 | 95 => Command::Compact {
             revision: if dice.one_in(3) { current } else { (current - dice.below(30) as i64).max(0) + 1 },
         },
@@ -276,7 +276,9 @@ pub(super) fn random_proposal(dice: &mut TestRng, current: Revision) -> Proposal
     let idempotency = dice
         .one_in(4)
         .then(|| Idempotency { key: format!("request-{}", dice.below(12)), fingerprint: [dice.below(2) as u8; 16] });
-    Proposal { caller, idempotency, command: random_command(dice, current) }
+    let mut fences = Vec::new();
+    let command = random_command(dice, current, &mut fences);
+    Proposal { idempotency, fences, ..Proposal::new(caller, command) }
 }
 
 /// Picks the next batch's time: usually soon, sometimes beyond every age limit, sometimes in the past.

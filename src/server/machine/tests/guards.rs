@@ -8,7 +8,7 @@ use bytes::Bytes;
 use proptest::prelude::*;
 use std::collections::BTreeSet;
 use tenure_model::key::HIDDEN_END;
-use tenure_model::log::{Command, Op};
+use tenure_model::log::{Command, Op, Proposal};
 use tenure_model::{
     Access, Caller, ClaimKind, ClaimName, Compare, CompareOp, CompareTarget, Fence, Guard, HIDDEN_PREFIX, KeyRange,
     LeaseChoice, PutOp, Rate, Rejection, Revert, Reverted, Revision,
@@ -72,7 +72,7 @@ fn write_without_the_fence_changes_nothing_and_succeeds_with_it() {
         assert!(result.as_ref().is_err_and(is_missing_fence), "{command:?}: {result:?}");
         assert!(applied.events.is_empty() && applied.leases.is_empty(), "{command:?}");
         assert_eq!(rig.machine.state_hash(), before, "{command:?}");
-        let result = rig.apply_command(Command::Fenced { fences: vec![fence], command: Box::new(command.clone()) });
+        let result = rig.apply_proposal(Proposal { fences: vec![fence], ..anonymous_proposal(command.clone()) });
         assert!(result.is_ok(), "{command:?}: {result:?}");
         assert_ne!(rig.machine.state_hash(), before, "{command:?}");
     }

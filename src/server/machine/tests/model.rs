@@ -182,7 +182,7 @@ impl Model {
                 self.remembered.remove(0);
             }
         }
-        let Some(asked) = &proposal.idempotency else { return (self.execute(&proposal.command), false) };
+        let Some(asked) = &proposal.idempotency else { return (self.execute(proposal), false) };
         let scope = (proposal.caller.clone(), asked.key.clone());
         let known =
             self.remembered.iter().find(|record| record.scope == scope && !is_old(record, self.within_terms_ms));
@@ -196,7 +196,7 @@ impl Model {
         if self.remembered.len() >= self.remembered_max {
             return (Err(Rejection::IdempotencyTableFull), false);
         }
-        let result = self.execute(&proposal.command);
+        let result = self.execute(proposal);
         if matches!(result, Err(Rejection::QuotaExceeded { .. })) {
             return (result, false);
         }
@@ -218,8 +218,12 @@ impl Model {
         (result, false)
     }
 
-    fn execute(&mut self, command: &Command) -> Result<Reply, Rejection> {
+    fn execute(&mut self, Proposal { fences, command, .. }: &Proposal) -> Result<Reply, Rejection> {
         validate_command(command)?;
+        if let Some(fence) = fences.iter().find(|fence| !self.is_fence_held(fence)) {
+            let holder = self.first_claim(fence).map(|kv| Holder { token: kv.create_revision, lease: kv.lease });
+            return Err(Rejection::Fenced { of: fence.of.clone(), token: fence.token, holder });
+        }
         match command {
             Command::Txn(txn) => {
                 let before = self.state.keys.clone();
@@ -302,9 +306,6 @@ impl Model {
             | Command::SetTxnLimit { .. }
             | Command::Revert(_)
             | Command::Reverts(_)
-            | Command::Annotated { .. }
-            | Command::Checked { .. }
-            | Command::In { .. }
             | Command::Namespace(_)
             | Command::Group(_)
             | Command::SetLimits(_) => unreachable!("they are not generated"),
@@ -315,16 +316,6 @@ impl Model {
             Command::SetValueLimit { bytes } => {
                 self.value_bytes_max = Some(*bytes);
                 Ok(Reply::ValueLimit { bytes: *bytes })
-            }
-            Command::Fenced { fences, command } => {
-                for fence in fences {
-                    let first = self.first_claim(fence);
-                    if !self.is_fence_held(fence) {
-                        let holder = first.map(|kv| Holder { token: kv.create_revision, lease: kv.lease });
-                        return Err(Rejection::Fenced { of: fence.of.clone(), token: fence.token, holder });
-                    }
-                }
-                self.execute(command)
             }
             Command::RaiseFeatureLevel { .. } => Ok(Reply::FeatureLevel { level: 1 }),
             Command::Auth(_) => panic!("users and roles have a model of their own"),

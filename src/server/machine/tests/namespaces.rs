@@ -97,11 +97,9 @@ impl Fixture {
         let mut of_default = Vec::new();
         let mut theirs: BTreeMap<NamespaceId, Vec<(usize, Proposal)>> = BTreeMap::new();
         for (position, proposal) in proposals.into_iter().enumerate() {
-            match proposal.command {
-                Command::In { namespace, command } => {
-                    theirs.entry(namespace).or_default().push((position, Proposal { command: *command, ..proposal }));
-                }
-                _ => of_default.push((position, proposal)),
+            match proposal.namespace {
+                0 => of_default.push((position, proposal)),
+                namespace => theirs.entry(namespace).or_default().push((position, proposal.in_namespace(0))),
             }
         }
         let outcomes = &all.outcomes;
@@ -237,12 +235,12 @@ impl Fixture {
 }
 
 pub(super) fn system_proposal(command: Command) -> Proposal {
-    Proposal { caller: Caller::System, idempotency: None, command }
+    Proposal::new(Caller::System, command)
 }
 
 /// Checks that a command is valid inside a namespace, where cluster-wide commands are refused.
-fn is_allowed_in_namespace(command: &Command) -> bool {
-    crate::validate_command(&command.clone().in_namespace(1)) == crate::validate_command(command)
+fn is_allowed_in_namespace(proposal: &Proposal) -> bool {
+    crate::validate_envelope(&proposal.clone().in_namespace(1)) == crate::validate_envelope(proposal)
 }
 
 #[test]
@@ -292,9 +290,9 @@ fn each_namespace_behaves_like_a_standalone_store() {
                         let to = if dice.one_in(40) { 99 } else { to };
                         let revision =
                             world.references.get(&to).map_or(9, |(_, machine)| machine.root.numbers.revision);
-                        let Proposal { caller, idempotency, command } = random_proposal(&mut dice, revision);
-                        if is_allowed_in_namespace(&command) {
-                            proposals.push(Proposal { caller, idempotency, command: command.in_namespace(to) });
+                        let proposal = random_proposal(&mut dice, revision);
+                        if is_allowed_in_namespace(&proposal) {
+                            proposals.push(proposal.in_namespace(to));
                         }
                     }
                     world.apply_and_compare(proposals);
@@ -327,8 +325,7 @@ fn detaching_a_namespace_for_several_entries_changes_no_result() {
                 apart.all.apply_empty_entry(at, membership).unwrap();
                 continue;
             }
-            let Proposal { caller, idempotency, command } = random_proposal(&mut dice, 9);
-            let proposals = vec![Proposal { caller, idempotency, command: command.in_namespace(dice.below(4)) }];
+            let proposals = vec![random_proposal(&mut dice, 9).in_namespace(dice.below(4))];
             let batch = Batch { proposed_at_ms: now_ms, wall_ms: 0, proposals };
             if let Some((away, expected)) = away.take_if(|(away, _)| must_wait_for(&batch, away.namespace())) {
                 let back = { away }.run().unwrap();
@@ -358,7 +355,7 @@ fn trim_random_namespace(world: &mut Fixture, dice: &mut TestRng) {
 
 pub(super) fn put_in_namespace(namespace: NamespaceId, keys: &[&str]) -> Proposal {
     let success: Vec<Op> = keys.iter().map(|key| put_op(key, "v")).collect();
-    system_proposal(Command::Txn(Txn { success, ..Txn::default() }).in_namespace(namespace))
+    system_proposal(Command::Txn(Txn { success, ..Txn::default() })).in_namespace(namespace)
 }
 
 #[test]
@@ -369,7 +366,7 @@ fn namespace_at_its_limits_rejects_only_new_keys_and_leases() {
         .apply_namespace_command(NamespaceCommand::Create { name: "a".into(), limits, hosts: Vec::new() })
         .unwrap();
     let mut ask = |command: Command| {
-        world.apply_and_compare(vec![system_proposal(command.in_namespace(id))]).outcomes.remove(0).result.map(drop)
+        world.apply_and_compare(vec![system_proposal(command).in_namespace(id)]).outcomes.remove(0).result.map(drop)
     };
     let txn = |success: Vec<Op>| Command::Txn(Txn { success, ..Txn::default() });
     let full = |what, limit| Err(Rejection::LimitReached { what, limit });
@@ -389,17 +386,14 @@ fn namespace_at_its_limits_rejects_only_new_keys_and_leases() {
 fn cluster_commands_are_rejected_inside_a_namespace() {
     let mut world = Fixture::new(Options::default());
     let id = world.create_namespace("a");
-    let inner = || Box::new(Command::LeaseRenew { id: 1 });
     for command in [
-        Command::In { namespace: id, command: inner() },
         Command::SetQuota { bytes: 1 },
         Command::SetLimits(LIMITS),
         Command::RaiseFeatureLevel { level: 3 },
         Command::Namespace(NamespaceCommand::Delete { id }),
-        Command::Fenced { fences: Vec::new(), command: Box::new(Command::In { namespace: id, command: inner() }) },
     ] {
         let result =
-            world.apply_without_references(vec![system_proposal(command.clone().in_namespace(id))]).remove(0).result;
+            world.apply_without_references(vec![system_proposal(command.clone()).in_namespace(id)]).remove(0).result;
         assert!(matches!(result, Err(Rejection::Invalid { .. })), "{command:?}: {result:?}");
     }
 }
@@ -442,7 +436,7 @@ fn users_are_per_namespace_and_cluster_root_can_access_all() {
         [Some(add), grant].into_iter().flatten().collect::<Vec<_>>()
     };
     let of_cluster = [user("root", Some("root")), user("ann", None)].concat();
-    let of_a = |proposal: Proposal| Proposal { command: proposal.command.in_namespace(a), ..proposal };
+    let of_a = |proposal: Proposal| proposal.in_namespace(a);
     let own = [user("root", Some("root")), user("eve", None)].concat().into_iter().map(of_a);
     world.apply_and_compare(of_cluster.into_iter().chain(own).collect());
     let named = |name: &str| Caller::User { name: name.into(), auth_revision: 99 };
@@ -467,7 +461,7 @@ fn users_are_per_namespace_and_cluster_root_can_access_all() {
     };
     let set = |world: &mut Fixture, to: NamespaceId, command| {
         let outcome =
-            world.apply_without_references(vec![system_proposal(Command::Auth(command).in_namespace(to))]).remove(0);
+            world.apply_without_references(vec![system_proposal(Command::Auth(command)).in_namespace(to)]).remove(0);
         outcome.result.unwrap();
     };
     assert_eq!(table(&mut world), ["www"; 8], "nobody has to say who he is");
@@ -531,7 +525,7 @@ fn fault_makes_only_its_own_namespace_read_only() {
     let backup = collect_blocks(|keep| world.all.export_namespace(a).unwrap().write_to(&|| Ok(()), keep));
     world.apply_and_compare(vec![
         put_in_namespace(a, &["l"]),
-        system_proposal(Command::LeaseGrant { id: 7, ttl_ms: 1000 }.in_namespace(a)),
+        system_proposal(Command::LeaseGrant { id: 7, ttl_ms: 1000 }).in_namespace(a),
     ]);
     let before = world.all.readers().get(a).unwrap().view().revision();
     world.all.update_store(a, |machine| machine.root.attached.insert(7, "nowhere".into()));
@@ -541,7 +535,7 @@ fn fault_makes_only_its_own_namespace_read_only() {
     let asked = vec![
         put_in_namespace(a, &["x"]),
         put_in_namespace(b, &["x"]),
-        system_proposal(revoke.in_namespace(a)),
+        system_proposal(revoke).in_namespace(a),
         put_in_namespace(0, &["x"]),
         put_in_namespace(a, &["y"]),
     ];
@@ -572,7 +566,7 @@ fn new_namespace_starts_above_deleted_revisions_from_level_4() {
         world.apply_without_references(vec![system_proposal(Command::Namespace(create))]);
         let id = world.all.reader().view().find_namespace_id("team").unwrap();
         let write = super::support::build_txn(Vec::new(), vec![super::support::put_op("k", "v")], Vec::new());
-        world.apply_without_references(vec![system_proposal(Command::Txn(write).in_namespace(id))]);
+        world.apply_without_references(vec![system_proposal(Command::Txn(write)).in_namespace(id)]);
         (id, world.all.readers().get(id).unwrap().view().revision())
     }
     for (level, expected) in [(3, [2, 2, 2]), (4, [2, 4, 6])] {

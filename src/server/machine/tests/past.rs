@@ -5,7 +5,7 @@ use super::generate::TestRng;
 use super::support::{Rig, anonymous_proposal, put_op, put_op_with_lease};
 use bytes::Bytes;
 use std::collections::BTreeMap;
-use tenure_model::log::{Command, Op, Reply, TxnReply};
+use tenure_model::log::{Command, Op, Proposal, Reply, TxnReply};
 use tenure_model::{
     Caller, ChangesOp, DeleteReason, DiffOp, HistoryItem, KeyRange, LeaseChoice, Rejection, Revert, Reverted, Revision,
 };
@@ -224,11 +224,13 @@ fn single_op_txn(op: Op) -> Command {
 #[test]
 fn message_is_stored_once_survives_an_image_and_goes_with_its_history() {
     let mut rig = Rig::new();
-    let explained =
-        |ops| Command::Txn(super::support::build_txn(Vec::new(), ops, Vec::new())).with_message(Some("why"));
+    let explained = |ops| Proposal {
+        message: Some("why".into()),
+        ..super::support::anonymous_proposal(super::auth::txn_command(ops))
+    };
     let find = |rig: &Rig, revision| rig.machine.reader().view().find_message(revision);
-    rig.apply_command(explained(vec![super::support::put_op("a", ""), super::support::put_op("b", "")])).unwrap();
-    rig.apply_command(explained(vec![super::support::delete_op("none")])).unwrap();
+    rig.apply_proposal(explained(vec![super::support::put_op("a", ""), super::support::put_op("b", "")])).unwrap();
+    rig.apply_proposal(explained(vec![super::support::delete_op("none")])).unwrap();
     let plain = rig.put("c", "");
     let mut copy = rig.restore_copy();
     assert_eq!([find(&copy, plain - 1), find(&copy, plain)], [Some("why".into()), None]);

@@ -8,7 +8,7 @@ use crate::Preview;
 use proptest::prelude::*;
 use tenure_model::key::rules::Scope;
 use tenure_model::limits::SCHEMA_TURN_MS;
-use tenure_model::log::{Command, Op, Reply, SchemaCheck};
+use tenure_model::log::{Command, Op, Proposal, Reply, SchemaCheck};
 use tenure_model::{CompareOp, CompareTarget, KeyRange, KeyValue, Rejection};
 
 const KEYS: &[&str] =
@@ -28,10 +28,10 @@ fn preview(rig: &Rig, command: &Command) -> Preview {
     rig.machine.reader().view().preview_proposal(&anonymous_proposal(command.clone()), 0).unwrap().1
 }
 
-fn check(rig: &Rig, command: &Command, writer: u64) -> Command {
+fn check(rig: &Rig, command: &Command, writer: u64) -> Proposal {
     let check =
         SchemaCheck { seen: rig.machine.reader().view().revision(), digest: preview(rig, command).digest(), writer };
-    Command::Checked { check, command: Box::new(command.clone()) }
+    Proposal { check: Some(check), ..anonymous_proposal(command.clone()) }
 }
 
 fn is_unchecked(result: &Result<Reply, Rejection>) -> bool {
@@ -73,15 +73,15 @@ proptest! {
         for (late, early, compacts) in rounds {
             let (checked, validated) = (check(&rig, &late, 1), list_documents(&rig, &late));
             prop_assert!(validated.is_empty() || !rig.machine.reader().view().find_rules_in_reach(&late).is_empty());
-            prop_assert!(!is_unchecked(&rig.apply_command(check(&rig, &early, 2))));
+            prop_assert!(!is_unchecked(&rig.apply_proposal(check(&rig, &early, 2))));
             if compacts {
                 rig.apply_command(Command::Compact { revision: rig.machine.reader().view().revision() }).ok();
             }
             let (actual, mut copy) = (list_documents(&rig, &late), rig.restore_copy());
             copy.trim_fully();
-            let result = rig.apply_command(checked.clone());
+            let result = rig.apply_proposal(checked.clone());
             prop_assert!(result.is_err() || actual.iter().all(|document| validated.contains(document)));
-            prop_assert_eq!(copy.apply_command(checked), result);
+            prop_assert_eq!(copy.apply_proposal(checked), result);
             prop_assert_eq!(copy.machine.state_hash(), rig.machine.state_hash());
         }
     }
@@ -95,9 +95,9 @@ fn unchecked_write_leaves_no_trace_and_its_retry_may_reuse_the_idempotency_key()
         assert!(is_unchecked(&rig.apply(vec![idempotent_proposal("id", 0, command.clone())]).outcomes[0].result));
         assert_eq!(rig.machine.state_hash(), before);
         rig.put("free", "");
-        let checked = check(&rig, &command, 1);
+        let check = check(&rig, &command, 1).check;
         rig.put("p", "a change outside the scope is no conflict");
-        assert!(rig.apply(vec![idempotent_proposal("id", 0, checked)]).outcomes[0].result.is_ok());
+        assert!(rig.apply_proposal(Proposal { check, ..idempotent_proposal("id", 0, command) }).is_ok());
     }
 }
 
@@ -105,14 +105,14 @@ fn unchecked_write_leaves_no_trace_and_its_retry_may_reuse_the_idempotency_key()
 fn writers_that_lost_a_race_go_first_in_order() {
     let (mut rig, command) = (new_rig(), txn_command(vec![add_op("p/a", 1)]));
     for checked in [1, 2, 3].map(|writer| check(&rig, &command, writer)) {
-        rig.apply_command(checked).ok();
+        rig.apply_proposal(checked).ok();
     }
     let turns = |rig: &Rig, later_ms| {
         let view = rig.machine.reader().view();
         [1, 2, 3].map(|writer| view.is_turn_of(writer, &[Scope("p/".into())].into(), view.now_ms() + later_ms))
     };
     assert_eq!(turns(&rig, 0), [false, true, false]);
-    rig.apply_command(check(&rig, &command, 2)).unwrap();
+    rig.apply_proposal(check(&rig, &command, 2)).unwrap();
     assert_eq!(turns(&rig, 0), [false, false, true]);
     assert_eq!(turns(&rig, SCHEMA_TURN_MS), [true; 3]);
 }

@@ -55,6 +55,10 @@ impl Rig {
         self.apply_for_outcome(command).result
     }
 
+    pub(super) fn apply_proposal(&mut self, proposal: Proposal) -> Result<Reply, Rejection> {
+        self.apply(vec![proposal]).outcomes.remove(0).result
+    }
+
     pub(super) fn apply_txn(&mut self, txn: Txn) -> Result<TxnReply, Rejection> {
         match self.apply_command(Command::Txn(txn))? {
             Reply::Txn(reply) => Ok(reply),
@@ -188,12 +192,12 @@ pub(super) fn write_snapshot_file(blocks: &[Bytes]) -> SnapshotReader {
 }
 
 pub(super) fn anonymous_proposal(command: Command) -> Proposal {
-    Proposal { caller: Caller::Anonymous, idempotency: None, command }
+    Proposal::new(Caller::Anonymous, command)
 }
 
 pub(super) fn idempotent_proposal(key: &str, fingerprint: u8, command: Command) -> Proposal {
     let idempotency = Some(Idempotency { key: key.into(), fingerprint: [fingerprint; 16] });
-    Proposal { caller: Caller::Anonymous, idempotency, command }
+    Proposal { idempotency, ..anonymous_proposal(command) }
 }
 
 pub(super) fn put_op(key: &str, value: &str) -> Op {

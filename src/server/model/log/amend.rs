@@ -8,32 +8,16 @@ use crate::Caller;
 impl Proposal {
     /// Replaces this with a proposal that changes nothing in its namespace.
     pub fn void(&mut self) {
-        let command = Command::Txn(Txn::default()).in_namespace(self.command.namespace());
-        *self = Self { caller: Caller::System, idempotency: None, command };
+        *self = Self::new(Caller::System, Command::Txn(Txn::default())).in_namespace(self.namespace);
     }
 
     /// Keeps what this writes, but no longer asks for any value in the reply.
     pub fn drop_reads(&mut self) {
         // A retry of the request must not get that reply.
         self.idempotency.iter_mut().for_each(|idempotency| idempotency.fingerprint = [0; 16]);
-        if let Command::Txn(txn) = self.command.innermost_mut() {
+        if let Command::Txn(txn) = &mut self.command {
             txn.drop_reads();
         }
-    }
-}
-
-impl Command {
-    /// Returns the command without its namespace, fences, message and schema check.
-    pub fn innermost_mut(&mut self) -> &mut Self {
-        let mut command = self;
-        while let Self::In { command: inner, .. }
-        | Self::Fenced { command: inner, .. }
-        | Self::Annotated { command: inner, .. }
-        | Self::Checked { command: inner, .. } = command
-        {
-            command = inner;
-        }
-        command
     }
 }
 

@@ -22,16 +22,25 @@ pub struct Batch {
     pub proposals: Vec<Proposal>,
 }
 
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq)]
 pub struct Proposal {
     pub caller: Caller,
     pub idempotency: Option<Idempotency>,
+    pub namespace: NamespaceId,
+    /// Set if the write's result has been validated against its schemas. Needs feature level 5.
+    pub check: Option<SchemaCheck>,
+    /// Stored with the revision that the command creates. Needs feature level 5.
+    pub message: Option<String>,
+    /// The command runs only if all these claims are still held.
+    pub fences: Vec<Fence>,
     pub command: Command,
 }
 
 /// An operation on the replicated state. New variants must be appended. An unknown variant in the log is a fault, and
 /// is never skipped.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+// This derives functions instead of traits, because only `encoding` knows the tags that the variants have in the log.
+#[serde(remote = "Self")]
 pub enum Command {
     Txn(Txn),
     /// Discards the versions that were superseded at or before `revision`.
@@ -86,12 +95,6 @@ pub enum Command {
     TtlClear {
         key: Bytes,
     },
-    /// Runs another command only if all these claims are still held. It wraps the command, so that no nested operation
-    /// can bypass the fences.
-    Fenced {
-        fences: Vec<Fence>,
-        command: Box<Command>,
-    },
     /// It is the only command in its log entry.
     Restore(Restore),
     /// A change of users, roles or tokens.
@@ -102,11 +105,6 @@ pub enum Command {
     },
     /// Atomically restores keys to earlier values, unless they have changed in the meantime.
     Revert(Revert),
-    /// A command for a namespace other than `default`. It is always outermost, so no command spans two namespaces.
-    In {
-        namespace: NamespaceId,
-        command: Box<Command>,
-    },
     /// Creates or deletes a namespace, or changes its limits.
     Namespace(NamespaceCommand),
     /// Sets the limits of the namespace that it is applied to.
@@ -115,17 +113,6 @@ pub enum Command {
     Group(GroupCommand),
     /// Several reverts of disjoint ranges, in key order, at one revision. Needs feature level 5.
     Reverts(Vec<Revert>),
-    /// Stores a message with the revision that the command creates. Only `In` and `Checked` may be around it. Needs
-    /// feature level 5.
-    Annotated {
-        message: String,
-        command: Box<Command>,
-    },
-    /// A write whose result has been validated against its schemas. Only `In` may be around it. Needs feature level 5.
-    Checked {
-        check: SchemaCheck,
-        command: Box<Command>,
-    },
     /// Removes the values from these idempotency records, for an erasure. Needs feature level 5.
     ShortenOutcomes {
         sequences: Vec<u64>,
@@ -197,9 +184,10 @@ pub enum RestoreKind {
 impl Batch {
     /// Returns the restore that this entry consists of, with its namespace.
     pub fn find_restore(&self) -> Option<(NamespaceId, Restore)> {
-        let [Proposal { command, .. }] = &self.proposals[..] else { return None };
-        let Command::Restore(restore) = command.without_namespace() else { return None };
-        Some((command.namespace(), *restore))
+        let [Proposal { namespace, check: None, message: None, fences, command, .. }] = &self.proposals[..] else {
+            return None;
+        };
+        if let (Command::Restore(restore), []) = (command, &fences[..]) { Some((*namespace, *restore)) } else { None }
     }
 
     /// Whether applying this entry may take access away from anybody. `has_auth` says whether any namespace has
@@ -221,26 +209,22 @@ impl Batch {
     }
 }
 
-impl Command {
-    /// Addresses the command to a namespace. Commands for `default` are not wrapped.
+impl Proposal {
+    /// Creates a proposal for `default` that has only a caller and a command.
+    pub fn new(caller: Caller, command: Command) -> Self {
+        let (namespace, fences) = (DEFAULT_ID, Vec::new());
+        Self { caller, idempotency: None, namespace, check: None, message: None, fences, command }
+    }
+
     pub fn in_namespace(self, namespace: NamespaceId) -> Self {
-        if namespace == DEFAULT_ID { self } else { Self::In { namespace, command: Box::new(self) } }
+        Self { namespace, ..self }
     }
+}
 
-    /// Returns the namespace that the command runs in.
-    pub fn namespace(&self) -> NamespaceId {
-        if let Self::In { namespace, .. } = self { *namespace } else { DEFAULT_ID }
-    }
-
-    /// Returns the command that `in_namespace` was called on.
-    pub fn without_namespace(&self) -> &Self {
-        if let Self::In { command, .. } = self { command } else { self }
-    }
-
+impl Command {
     fn may_restrict_access(&self, has_auth: bool) -> bool {
         use AuthCommand::{Enable, RecordLogin, TokenIssue, TokensExpire, TokensRenew};
         match self {
-            Self::In { command, .. } | Self::Fenced { command, .. } => command.may_restrict_access(has_auth),
             Self::Group(GroupCommand::Follow(update)) => update.rights.is_auth_enabled,
             Self::Auth(TokenIssue { .. } | TokensRenew { .. } | TokensExpire | RecordLogin { .. }) => false,
             Self::Auth(command) => has_auth || command.list_changes().contains(&Enable),
@@ -248,26 +232,14 @@ impl Command {
         }
     }
 
-    /// Adds a message, unless the command can create no revision.
-    pub fn with_message(self, message: Option<&str>) -> Self {
-        match message.filter(|_| self.can_carry_message()) {
-            Some(message) => Self::Annotated { message: message.to_owned(), command: Box::new(self) },
-            None => self,
-        }
-    }
-
+    /// Whether the command can create a revision, and so can have a message or a schema check.
     pub fn can_carry_message(&self) -> bool {
-        let command = if let Self::Fenced { command, .. } = self { command } else { self };
-        matches!(command, Self::Txn(_) | Self::Revert(_) | Self::Reverts(_) | Self::LeaseRevoke { .. })
+        matches!(self, Self::Txn(_) | Self::Revert(_) | Self::Reverts(_) | Self::LeaseRevoke { .. })
     }
 
     /// Whether the command renews or releases something, or logs a user in. A full queue refuses these last.
     pub fn is_essential(&self) -> bool {
         match self {
-            Self::In { command, .. }
-            | Self::Fenced { command, .. }
-            | Self::Annotated { command, .. }
-            | Self::Checked { command, .. } => command.is_essential(),
             Self::Txn(txn) => matches!(txn.success[..], [Op::Delete { .. }]) && txn.failure.is_empty(),
             Self::Auth(command) => matches!(command, AuthCommand::TokenIssue { .. } | AuthCommand::TokensRenew { .. }),
             _ => matches!(self, Self::LeaseRenew { .. } | Self::LeaseRevoke { .. } | Self::TtlSet { .. }),
@@ -287,10 +259,6 @@ impl Command {
     pub fn touches_only_single_keys(&self) -> bool {
         match self {
             Self::Txn(txn) => txn.touches_only_single_keys(),
-            Self::Fenced { command, .. }
-            | Self::In { command, .. }
-            | Self::Annotated { command, .. }
-            | Self::Checked { command, .. } => command.touches_only_single_keys(),
             Self::LeaseRevoke { .. }
             | Self::LeaseExpire { .. }
             | Self::Restore(_)
@@ -334,8 +302,7 @@ mod tests {
             Command::LeaseExpire { term: 1, leases: Vec::new() },
         ];
         for command in long {
-            let fenced = Command::Fenced { fences: Vec::new(), command: Box::new(command.clone()) };
-            assert!(!command.touches_only_single_keys() && !fenced.touches_only_single_keys(), "{command:?}");
+            assert!(!command.touches_only_single_keys(), "{command:?}");
         }
     }
 }

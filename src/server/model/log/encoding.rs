@@ -3,29 +3,110 @@
 //! A proposal is encoded once, by its proposer, and the leader joins encoded proposals into a batch. A batch has a
 //! version byte, two times, a count and the proposals. Each proposal has a version byte of its own. Old logs also have
 //! version 1, in which the proposals share the batch's byte and some commands have the forms of `level4`.
+//!
+//! A proposal is its caller, its idempotency key, its wrappers and its command. A wrapper is a tag and the value of one
+//! field. It is left out if the field is unset. Releases wrote each wrapper at most once, and in the order namespace,
+//! check, message, fences. Anything else is corrupt.
 
-use super::{Batch, Proposal, level4};
+use super::{Batch, Command, Proposal, level4};
+use crate::namespace::DEFAULT_ID;
 use crate::{Fault, codec, limits};
+use serde::de::value::EnumAccessDeserializer;
+use serde::de::{DeserializeOwned, DeserializeSeed, EnumAccess, IntoDeserializer, VariantAccess};
+use serde::{Serialize, Serializer};
 
 /// The version from which every command has a tag of its own.
 const OWN_TAGS: u8 = 5;
+const WHAT: &str = "a proposal";
+
+const FENCED: u8 = 12;
+const IN: u8 = 17;
+const ANNOTATED: u8 = 22;
+const CHECKED: u8 = 23;
+/// The tags of the wrappers, in ascending order. The variants of `Command` take the other tags in turn.
+const WRAPPER_TAGS: [u8; 4] = [FENCED, IN, ANNOTATED, CHECKED];
+
+struct Wrapper<T>(u8, Option<T>);
+
+impl<T: Serialize> Serialize for Wrapper<T> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        match &self.1 {
+            Some(value) => (self.0, value).serialize(serializer),
+            None => serializer.serialize_unit(),
+        }
+    }
+}
+
+#[derive(Serialize)]
+struct WithCommand<'a, T>(T, #[serde(serialize_with = "Command::serialize")] &'a Command);
+
+/// A variant's position in its enum, and the source of its fields.
+struct Variant<V>(u8, V);
+
+impl<'de, V: VariantAccess<'de>> EnumAccess<'de> for Variant<V> {
+    type Error = V::Error;
+    type Variant = V;
+
+    fn variant_seed<S: DeserializeSeed<'de>>(self, seed: S) -> Result<(S::Value, V), V::Error> {
+        Ok((seed.deserialize(IntoDeserializer::<V::Error>::into_deserializer(self.0))?, self.1))
+    }
+}
+
+fn take_wrapper<T: DeserializeOwned>(tag: u8, rest: &mut &[u8]) -> Result<Option<T>, Fault> {
+    (rest.first() == Some(&tag)).then(|| codec::take::<(u8, T)>(WHAT, rest).map(|(_, value)| value)).transpose()
+}
+
+fn take_command(rest: &mut &[u8]) -> Result<Command, Fault> {
+    let tag: u8 = codec::take(WHAT, rest)?;
+    if WRAPPER_TAGS.contains(&tag) {
+        return Err(Fault::corrupt(WHAT, "a wrapper is repeated or out of order"));
+    }
+    let position = tag - WRAPPER_TAGS.iter().map(|wrapper| u8::from(*wrapper < tag)).sum::<u8>();
+    let mut fields = postcard::Deserializer::from_bytes(rest);
+    let command = Command::deserialize(EnumAccessDeserializer::new(Variant(position, &mut fields)));
+    let taken = command.and_then(|command| fields.finalize().map(|after| *rest = after).map(|()| command));
+    taken.map_err(|error| Fault::corrupt(WHAT, error.to_string()))
+}
 
 impl Proposal {
     pub fn encode(&self) -> Result<Vec<u8>, Fault> {
-        codec::encode_from(OWN_TAGS, self)
+        let head = (
+            (&self.caller, &self.idempotency),
+            Wrapper(IN, (self.namespace != DEFAULT_ID).then_some(self.namespace)),
+            Wrapper(CHECKED, self.check.as_ref()),
+            Wrapper(ANNOTATED, self.message.as_ref()),
+            Wrapper(FENCED, (!self.fences.is_empty()).then_some(&self.fences)),
+        );
+        let mut bytes = codec::encode_from(OWN_TAGS, &WithCommand(&head, &self.command))?;
+        // Serde has written the variant's position, which becomes its tag here.
+        let tag = &mut bytes[1 + codec::measure(&head)?];
+        WRAPPER_TAGS.iter().for_each(|wrapper| *tag += u8::from(*wrapper <= *tag));
+        Ok(bytes)
     }
 
-    pub fn decode(bytes: &[u8]) -> Result<Self, Fault> {
-        let (proposal, rest) = Self::decode_first(bytes)?;
-        codec::require_end("a proposal", rest).map(|()| proposal)
+    pub fn decode(mut bytes: &[u8]) -> Result<Self, Fault> {
+        let proposal = Self::take(&mut bytes)?;
+        codec::require_end(WHAT, bytes).map(|()| proposal)
     }
 
-    fn decode_first(bytes: &[u8]) -> Result<(Self, &[u8]), Fault> {
-        let (mut proposal, rest): (Self, _) = codec::decode_first("a proposal", bytes)?;
-        if codec::is_first_version(bytes) {
+    fn take(rest: &mut &[u8]) -> Result<Self, Fault> {
+        let version = codec::take_version(WHAT, rest)?;
+        let mut proposal = Self::take_fields(rest)?;
+        if version == codec::FIRST_VERSION {
             level4::reveal_command(&mut proposal.command)?;
         }
-        Ok((proposal, rest))
+        Ok(proposal)
+    }
+
+    fn take_fields(rest: &mut &[u8]) -> Result<Self, Fault> {
+        let (caller, idempotency) = codec::take(WHAT, rest)?;
+        let (namespace, check) = (take_wrapper(IN, rest)?, take_wrapper(CHECKED, rest)?);
+        let (message, fences) = (take_wrapper(ANNOTATED, rest)?, take_wrapper(FENCED, rest)?);
+        if namespace == Some(DEFAULT_ID) || fences.as_ref().is_some_and(Vec::is_empty) {
+            return Err(Fault::corrupt(WHAT, "a wrapper is empty"));
+        }
+        let (namespace, fences) = (namespace.unwrap_or(DEFAULT_ID), fences.unwrap_or_default());
+        Ok(Self { caller, idempotency, namespace, check, message, fences, command: take_command(rest)? })
     }
 }
 
@@ -35,19 +116,17 @@ impl Batch {
         join_proposals(self.proposed_at_ms, self.wall_ms, encoded.iter().map(Vec::as_slice))
     }
 
-    pub fn decode(bytes: &[u8]) -> Result<Self, Fault> {
-        if codec::is_first_version(bytes) {
-            let (proposed_at_ms, wall_ms, proposals) = codec::decode("batch", bytes)?;
-            return level4::reveal_batch(Self { proposed_at_ms, wall_ms, proposals });
-        }
-        let ((proposed_at_ms, wall_ms, count), mut rest): ((_, _, usize), _) = codec::decode_first("batch", bytes)?;
+    pub fn decode(mut bytes: &[u8]) -> Result<Self, Fault> {
+        let rest = &mut bytes;
+        let is_first_version = codec::take_version("batch", rest)? == codec::FIRST_VERSION;
+        let (proposed_at_ms, wall_ms, count): (_, _, usize) = codec::take("batch", rest)?;
         let mut proposals = Vec::with_capacity(count.min(limits::BATCH_PROPOSALS_MAX));
         for _ in 0..count {
-            let (proposal, after) = Proposal::decode_first(rest)?;
-            proposals.push(proposal);
-            rest = after;
+            proposals.push(if is_first_version { Proposal::take_fields(rest) } else { Proposal::take(rest) }?);
         }
-        codec::require_end("batch", rest).map(|()| Self { proposed_at_ms, wall_ms, proposals })
+        codec::require_end("batch", rest)?;
+        let batch = Self { proposed_at_ms, wall_ms, proposals };
+        if is_first_version { level4::reveal_batch(batch) } else { Ok(batch) }
     }
 }
 
@@ -67,11 +146,11 @@ pub fn join_proposals<'a>(
 mod tests {
     use super::*;
     use crate::group::GroupCommand;
-    use crate::log::{AuthCommand, Command, KeptPresent, LeasePolicy, Restore, RestoreKind};
-    use crate::{Caller, KeyRange};
+    use crate::log::{AuthCommand, KeptPresent, LeasePolicy, Restore, RestoreKind, SchemaCheck};
+    use crate::{Caller, ClaimKind, ClaimName, Fence, KeyRange};
 
     fn propose(command: Command) -> Proposal {
-        Proposal { caller: Caller::System, idempotency: None, command }
+        Proposal::new(Caller::System, command)
     }
 
     fn keeping_restore() -> Command {
@@ -96,9 +175,57 @@ mod tests {
     }
 
     #[test]
+    fn commands_skip_the_tags_of_wrappers() {
+        for (command, bytes) in [
+            (Command::TtlClear { key: "k".into() }, &[11, 1, b'k'][..]),
+            (Command::SetValueLimit { bytes: 9 }, &[15, 9]),
+            (Command::Reverts(Vec::new()), &[21, 0]),
+            (Command::ShortenOutcomes { sequences: Vec::new() }, &[24, 0]),
+            (Command::SetTxnLimit { ops: 9 }, &[25, 9]),
+        ] {
+            let (proposal, bytes) = (propose(command), [&[5, 1, 0], bytes].concat());
+            assert_eq!(proposal.encode().unwrap(), bytes);
+            assert_eq!(Proposal::decode(&bytes).unwrap(), proposal);
+        }
+        assert!((26..=u8::MAX).all(|tag| Proposal::decode(&[5, 1, 0, tag, 0]).is_err()));
+    }
+
+    const WRAPPERS: [&[u8]; 4] = [&[17, 7], &[23, 2, 3, 4], &[22, 1, b'm'], &[12, 1, 0, 1, b'l', 6]];
+
+    fn wrap_renewal(wrappers: &[&[u8]]) -> Vec<u8> {
+        [&[5, 1, 0][..], &wrappers.concat(), &[9, 2]].concat()
+    }
+
+    #[test]
+    fn each_field_that_is_set_has_a_wrapper() {
+        for subset in 0..16 {
+            let has = |at: usize| subset >> at & 1 == 1;
+            let fence = Fence { of: ClaimName::new(ClaimKind::Lock, "l"), token: 3 };
+            let proposal = Proposal {
+                namespace: if has(0) { 7 } else { DEFAULT_ID },
+                check: has(1).then_some(SchemaCheck { seen: 1, digest: 3, writer: 4 }),
+                message: has(2).then(|| "m".into()),
+                fences: Vec::from_iter(has(3).then_some(fence)),
+                ..propose(Command::LeaseRenew { id: 1 })
+            };
+            let bytes = wrap_renewal(&Vec::from_iter((0..4).filter(|at| has(*at)).map(|at| WRAPPERS[at])));
+            assert_eq!(proposal.encode().unwrap(), bytes);
+            assert_eq!(Proposal::decode(&bytes).unwrap(), proposal);
+        }
+    }
+
+    #[test]
+    fn repeated_misordered_and_empty_wrappers_are_corrupt() {
+        for (at, outer) in WRAPPERS.iter().enumerate() {
+            assert!(WRAPPERS[..=at].iter().all(|inner| Proposal::decode(&wrap_renewal(&[outer, inner])).is_err()));
+        }
+        assert!([IN, FENCED].iter().all(|tag| Proposal::decode(&wrap_renewal(&[&[*tag, 0]])).is_err()));
+    }
+
+    #[test]
     fn batch_may_have_proposals_of_several_versions() {
         let quota = propose(Command::SetQuota { bytes: 9 });
-        let encoded = [codec::encode(&quota), quota.encode(), codec::encode(&quota)].map(Result::unwrap);
+        let encoded = [vec![1, 1, 0, 3, 9], quota.encode().unwrap(), vec![1, 1, 0, 3, 9]];
         assert!(codec::is_first_version(&encoded[0]));
         let mut bytes = join_proposals(1, 2, encoded.iter().map(Vec::as_slice)).unwrap();
         assert_eq!(Batch::decode(&bytes).unwrap(), Batch { proposed_at_ms: 1, wall_ms: 2, proposals: vec![quota; 3] });

@@ -38,7 +38,7 @@ fn unwrap_host_name(command: &Command) -> Option<Vec<u8>> {
 /// Joins a restore with the proposals that stand for its options. Returns `None` for any other proposals.
 fn join_restore(proposals: &[Proposal]) -> Option<Command> {
     let [first, options @ ..] = proposals else { return None };
-    let Command::Restore(mut restore) = *first.command.without_namespace() else { return None };
+    let Command::Restore(mut restore) = first.command else { return None };
     for Proposal { command, .. } in options {
         if *command == KEEP_LEASES {
             restore.leases = LeasePolicy::Keep;
@@ -50,7 +50,7 @@ fn join_restore(proposals: &[Proposal]) -> Option<Command> {
             _ => return None,
         };
     }
-    Some(Command::Restore(restore).in_namespace(first.command.namespace()))
+    Some(Command::Restore(restore))
 }
 
 pub(super) fn reveal_batch(mut batch: Batch) -> Result<Batch, Fault> {
@@ -63,14 +63,10 @@ pub(super) fn reveal_batch(mut batch: Batch) -> Result<Batch, Fault> {
 }
 
 pub(super) fn reveal_command(command: &mut Command) -> Result<(), Fault> {
-    match command {
-        Command::Fenced { command, .. } | Command::In { command, .. } => reveal_command(command)?,
-        Command::Auth(command) => reveal_auth_command(command),
-        _ => {
-            if let Some(bytes) = unwrap_host_name(command) {
-                *command = Command::Group(decode_group_command(bytes)?);
-            }
-        }
+    if let Command::Auth(command) = command {
+        reveal_auth_command(command);
+    } else if let Some(bytes) = unwrap_host_name(command) {
+        *command = Command::Group(decode_group_command(bytes)?);
     }
     Ok(())
 }

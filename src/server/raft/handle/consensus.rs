@@ -403,7 +403,7 @@ impl Consensus {
     /// Keeps a proposal out of the log if applying it would block this member.
     async fn require_inputs(&self, proposal: &Proposal, timeout: Duration) -> Result<(), Failure> {
         // The key may just have been overwritten through another member.
-        self.read_barrier_in(proposal.command.namespace(), timeout).await?;
+        self.read_barrier_in(proposal.namespace, timeout).await?;
         let check = || self.0.repairs.find_missing_input(proposal).map_or(Ok(()), |fault| Err(Failure::from(fault)));
         match check() {
             Err(failure) if failure.is_repair_pending() => self.retry_after_repair(timeout, check).await,

@@ -12,6 +12,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tenure_model::group::GroupCommand;
 use tenure_model::log::{Command, Proposal};
+use tenure_model::namespace::DEFAULT_ID;
 use tenure_model::{Caller, Failure, Fault, NamespaceId, Why};
 use tenure_storage::blocks::EraseStep;
 use thiserror::Error;
@@ -65,7 +66,7 @@ impl<'a> Eraser<'a> {
             let Some(reader) = self.0.readers().get(namespace) else { continue };
             let sequences = self.run_blocking(move || reader.list_outcomes_to_shorten()).await?;
             for sequences in sequences.chunks(OUTCOMES_PER_PROPOSAL) {
-                self.commit(Command::ShortenOutcomes { sequences: sequences.to_vec() }.in_namespace(namespace)).await?;
+                self.commit(namespace, Command::ShortenOutcomes { sequences: sequences.to_vec() }).await?;
             }
         }
         Ok(())
@@ -185,7 +186,7 @@ impl<'a> Eraser<'a> {
 
     /// Writes a snapshot that is newer than every entry so far, and returns its index.
     async fn write_newer_snapshot(self) -> Result<u64, EraseError> {
-        self.commit(Command::Group(GroupCommand::AdvanceTime)).await?;
+        self.commit(DEFAULT_ID, Command::Group(GroupCommand::AdvanceTime)).await?;
         let (storage, applied) = (self.0.storage(), self.0.state().applied.unwrap_or(0));
         let obstacle = "the continuous backup still needs the log: see `tenure backup status`";
         self.wait_for(obstacle, || (!storage.backup_work().needs_entry(applied)).then_some(())).await?;
@@ -215,8 +216,8 @@ impl<'a> Eraser<'a> {
     }
 
     /// Proposes a command that is safe to repeat, and waits until it is applied here.
-    async fn commit(self, command: Command) -> Result<(), EraseError> {
-        let proposal = Proposal { caller: Caller::System, idempotency: None, command };
+    async fn commit(self, namespace: NamespaceId, command: Command) -> Result<(), EraseError> {
+        let proposal = Proposal::new(Caller::System, command).in_namespace(namespace);
         let outcome = self.retry_while_unavailable(|| self.0.submit(&proposal, ATTEMPT_TIMEOUT)).await?;
         outcome.result.map_err(Failure::from)?;
         self.catch_up().await

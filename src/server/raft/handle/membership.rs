@@ -418,7 +418,7 @@ impl Membership {
 
         let announcement = link.applier.default_reader().view().group_table().announce_voter_change(former_voters);
         if let Some(command) = announcement.filter(|_| level >= levels::AUTOPILOT_RECORDS) {
-            let proposal = Proposal { caller: Caller::System, idempotency: None, command: Command::Group(command) };
+            let proposal = Proposal::new(Caller::System, Command::Group(command));
             // An announcement alone changes nothing, so the caller may try again whatever has happened to it.
             let announced = self.replica.batcher.propose(&proposal, ANNOUNCE_TIMEOUT).await;
             // In another term, another leader may have announced the opposite since. Whoever finishes this change would

@@ -196,7 +196,7 @@ impl Repairs {
         if !self.has_missing_records.load(Ordering::Relaxed) {
             return None;
         }
-        let view = self.replica.link.applier.readers().get(proposal.command.namespace())?.view();
+        let view = self.replica.link.applier.readers().get(proposal.namespace)?.view();
         let simulate = || view.simulate(proposal, self.replica.clock().wall_ms());
         let simulated = block_in_place_if(!proposal.command.touches_only_single_keys(), simulate);
         simulated.err().filter(Fault::is_value_damaged)

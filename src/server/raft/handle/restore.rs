@@ -261,7 +261,7 @@ impl Restores {
         if let Some(now_ms) = read_clock() {
             return Ok(now_ms);
         }
-        let nothing = Proposal { caller: Caller::System, idempotency: None, command: Command::Txn(Txn::default()) };
+        let nothing = Proposal::new(Caller::System, Command::Txn(Txn::default()));
         // The empty transaction only starts the term's clock, so its outcome does not matter.
         drop(batcher.propose(&nothing, CLOCK_TIMEOUT).await);
         read_clock().ok_or(Failure::not_proposed(Why::NoLeader))
@@ -278,8 +278,7 @@ impl Restores {
         wall_ms: u64,
     ) -> Result<Revision, Failure> {
         self.replica.ensure_writable()?;
-        let command = Command::Restore(restore).in_namespace(namespace);
-        let proposals = vec![Proposal { caller: Caller::System, idempotency: None, command }];
+        let proposals = vec![Proposal::new(Caller::System, Command::Restore(restore)).in_namespace(namespace)];
         let proposed_at_ms = self.find_log_time(wall_ms).await?;
         let bytes = Batch { proposed_at_ms, wall_ms, proposals }.encode()?;
 

@@ -178,7 +178,7 @@ pub(super) async fn write_newer_snapshot(replica: &Replica) -> Result<(), Failur
     // Only a snapshot at a later entry replaces the older one.
     if snapshots.newest_id().map(|id| id.index) >= replica.state().applied {
         let command = Command::Group(GroupCommand::AdvanceTime);
-        let proposal = Proposal { caller: Caller::System, idempotency: None, command };
+        let proposal = Proposal::new(Caller::System, command);
         batcher.propose(&proposal, RECLAIM_TIMEOUT).await?;
         // A follower gets the outcome before it has applied the entry.
         let next = snapshots.newest_id().map_or(0, |id| id.index + 1);

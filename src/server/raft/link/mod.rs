@@ -37,7 +37,7 @@ use std::collections::BTreeSet;
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
-use tenure_model::log::Command;
+use tenure_model::log::Proposal;
 use tenure_model::{Failure, Outcome, Why, codec};
 
 /// The timeout for asking a member for its wall clock, after which all members are asked again. The first batch of a
@@ -247,8 +247,8 @@ impl batcher::Log for Link {
         self.applier.progress().now_ms
     }
 
-    fn is_long_command(&self, command: &Command) -> bool {
-        self.applier.readers().is_long_command(command)
+    fn is_long_command(&self, proposal: &Proposal) -> bool {
+        self.applier.readers().is_long_command(proposal)
     }
 
     async fn fetch_median_wall_ms(&self, own_ms: u64) -> Option<u64> {

@@ -487,7 +487,7 @@ impl Applier {
         }
 
         if let [proposal] = &*batch.proposals
-            && self.readers.is_long_command(&proposal.command)
+            && self.readers.is_long_command(proposal)
         {
             // Only one namespace can be detached at a time.
             if away.is_some() {

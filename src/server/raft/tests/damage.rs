@@ -264,7 +264,7 @@ async fn write_that_is_the_first_to_need_a_lost_value_is_refused_now_and_after_a
     for (command, is_long) in [(delete_if_unchanged(7), false), (delete_all, true)] {
         let disk = disk.fork();
         let node = try_start(&disk).await.unwrap();
-        assert_eq!(node.consensus.readers().is_long_command(&command), is_long);
+        assert_eq!(node.consensus.readers().is_long_command(&build_system_proposal(command.clone())), is_long);
         damage_value(&disk, 7);
         let (before, refused, after) =
             tokio::join!(node.put("before", "v"), node.run(command.clone()), node.put("after", "v"));
@@ -556,9 +556,10 @@ async fn rebuilt_member_reports_what_the_interrupted_and_the_skipped_entries_did
     let bytes = Batch { proposed_at_ms: 0, wall_ms: 0, proposals }.encode().unwrap().into();
     leader.consensus.raft().client_write(LogBatch { bytes }).await.unwrap();
     let created = create_namespace(leader, "created").await;
-    for command in [revoke(revoked), revoke(restarted), grant(restarted), grant(granted).in_namespace(created)] {
+    for command in [revoke(revoked), revoke(restarted), grant(restarted)] {
         leader.run(command).await.unwrap();
     }
+    leader.run_in(created, grant(granted)).await.unwrap();
     leader.put_values(41..43).await;
     let_go_of_value_7(&cluster, leader).await;
 

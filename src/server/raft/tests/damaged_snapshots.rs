@@ -70,7 +70,7 @@ impl LargeStore {
                 for &id in &namespaces {
                     let puts = (first..first + 100).map(|number| put_op(&key_of(number), &build_value(id, number)));
                     let txn = Command::Txn(Txn { success: puts.collect(), ..Txn::default() });
-                    node.run(txn.in_namespace(id)).await.unwrap().result.unwrap();
+                    node.run_in(id, txn).await.unwrap().result.unwrap();
                 }
             }
             node.consensus.storage().write_snapshot(LONG).await.unwrap()

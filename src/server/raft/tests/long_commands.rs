@@ -28,11 +28,11 @@ impl Publisher for BlockingPublisher {
 }
 
 pub(super) fn build_system_proposal(command: Command) -> Proposal {
-    Proposal { caller: Caller::System, idempotency: None, command }
+    Proposal::new(Caller::System, command)
 }
 
 fn build_namespaced_put(namespace: NamespaceId, key: &str) -> Proposal {
-    build_system_proposal(build_put_proposal(key, "v").command.in_namespace(namespace))
+    build_system_proposal(build_put_proposal(key, "v").command).in_namespace(namespace)
 }
 
 pub(super) async fn create_namespace(node: &Node, name: &str) -> NamespaceId {
@@ -73,11 +73,11 @@ async fn assert_long_command_does_not_block_others(busy: NamespaceId, other: Nam
             }
         });
         let txn = Command::Txn(Txn { success: puts.collect(), ..Txn::default() });
-        node.consensus.submit(&build_system_proposal(txn.in_namespace(busy)), LONG).await.unwrap();
+        node.consensus.submit(&build_system_proposal(txn).in_namespace(busy), LONG).await.unwrap();
     }
 
     let all = Op::Delete { range: KeyRange::all(), prev_kv: false };
-    let long = build_system_proposal(Command::Txn(Txn { success: vec![all], ..Txn::default() }).in_namespace(busy));
+    let long = build_system_proposal(Command::Txn(Txn { success: vec![all], ..Txn::default() })).in_namespace(busy);
     let mut long = Box::pin(node.consensus.submit(&long, LONG));
     assert!(long.as_mut().now_or_never().is_none());
     let is_away = || node.consensus.link().applier.is_applying_long_command(busy);

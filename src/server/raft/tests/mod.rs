@@ -202,7 +202,7 @@ fn build_put_proposal(key: &str, value: &str) -> Proposal {
         ignore_value: false,
     });
     let txn = Txn { success: vec![op], ..Txn::default() };
-    Proposal { caller: Caller::Anonymous, idempotency: None, command: Command::Txn(txn) }
+    Proposal::new(Caller::Anonymous, Command::Txn(txn))
 }
 
 fn unwrap_put_key(outcome: &Outcome) -> String {

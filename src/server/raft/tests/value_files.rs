@@ -42,7 +42,15 @@ async fn start_with_values(disk: &SimDisk, count: usize) -> Node {
 
 impl Node {
     pub(super) async fn run(&self, command: Command) -> Result<Outcome, Failure> {
-        self.consensus.submit(&Proposal { caller: Caller::System, idempotency: None, command }, LONG).await
+        self.run_in(tenure_model::namespace::DEFAULT_ID, command).await
+    }
+
+    pub(super) async fn run_in(
+        &self,
+        namespace: tenure_model::NamespaceId,
+        command: Command,
+    ) -> Result<Outcome, Failure> {
+        self.consensus.submit(&Proposal::new(Caller::System, command).in_namespace(namespace), LONG).await
     }
 
     pub(super) async fn put_values(&self, numbers: Range<usize>) {

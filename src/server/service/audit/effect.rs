@@ -7,10 +7,6 @@ use tenure_model::{Compare, CompareTarget, KeyRange};
 pub(crate) fn is_mutating(command: &Command) -> bool {
     match command {
         Command::Txn(txn) => has_writes(txn),
-        Command::Fenced { command, .. }
-        | Command::In { command, .. }
-        | Command::Annotated { command, .. }
-        | Command::Checked { command, .. } => is_mutating(command),
         Command::LeaseRenew { .. } => false,
         _ => true,
     }
@@ -62,6 +58,6 @@ mod tests {
         let write =
             Txn { failure: vec![Op::Txn(Box::new(Txn { success: vec![delete], ..Txn::default() }))], ..read.clone() };
         assert!(!is_mutating(&Command::LeaseRenew { id: 1 }) && !is_mutating(&Command::Txn(read)));
-        assert!(is_mutating(&Command::Fenced { fences: Vec::new(), command: Box::new(Command::Txn(write)) }));
+        assert!(is_mutating(&Command::Txn(write)));
     }
 }

@@ -567,10 +567,6 @@ impl Notes {
     fn add_command_targets(&mut self, command: &Command, succeeded: Option<bool>, reads: &AuditedReads) {
         match command {
             Command::Txn(txn) => self.add_txn_targets(txn, succeeded, reads),
-            Command::Fenced { command, .. }
-            | Command::In { command, .. }
-            | Command::Annotated { command, .. }
-            | Command::Checked { command, .. } => self.add_command_targets(command, succeeded, reads),
             Command::LeaseGrant { id, .. }
             | Command::LeaseGrantLabelled { id, .. }
             | Command::LeaseRevoke { id, .. } => self.add_target(AuditTarget::Lease(*id)),

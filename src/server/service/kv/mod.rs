@@ -114,11 +114,10 @@ impl Kv<'_> {
     /// Checks that the newest state would allow `op` by the caller's rights, its fences and the schemas.
     pub async fn check_op(self, context: &Context, op: Op) -> Result<(), Failure> {
         let txn = Command::Txn(Txn { success: vec![op], ..Txn::default() });
-        let command = Command::Fenced { fences: context.fences.clone(), command: Box::new(txn) };
+        let proposal = Proposal { fences: context.fences.clone(), ..Proposal::new(context.caller.clone(), txn) };
         self.core.read_barrier(context).await?;
-        self.core.view().check_write(&context.caller, &command)?;
-        if self.core.needs_validation(&self.core.view(), &command) {
-            let proposal = Proposal { caller: context.caller.clone(), idempotency: None, command };
+        self.core.view().check_write(&proposal)?;
+        if self.core.needs_validation(&self.core.view(), &proposal.command) {
             self.core.simulate_and_validate(context, &proposal, Purpose::DryRun).await?;
         }
         Ok(())

@@ -59,9 +59,7 @@ impl Core {
             };
             // A command that the dry run rejects is proposed too, so that apply records its outcome as for any other.
             let check = SchemaCheck { seen: trial.seen, digest: trial.digest, writer };
-            let command = Command::Checked { check, command: Box::new(proposal.command.without_namespace().clone()) };
-            let (caller, idempotency) = (proposal.caller.clone(), proposal.idempotency.clone());
-            let checked = Proposal { caller, idempotency, command: command.in_namespace(self.namespace.id) };
+            let checked = Proposal { check: Some(check), ..proposal.clone() };
             let outcome = self.propose_when_open(&with_time_left()?, &checked).await?;
             if !is_unchecked(&outcome) {
                 return Ok(outcome);

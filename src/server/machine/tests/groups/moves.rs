@@ -93,11 +93,10 @@ impl Cluster {
 
     fn restore(&mut self, group: GroupId, kind: RestoreKind, image: &[Bytes]) -> Result<Reply, Rejection> {
         let namespace = self.namespace;
-        let (log, restore) =
-            (self.log(group), Command::Restore(Restore { kind, ..Restore::default() }).in_namespace(namespace));
+        let (log, restore) = (self.log(group), Command::Restore(Restore { kind, ..Restore::default() }));
         let blocks = image.iter().cloned().map(Ok);
         let copy = Machines::restore_with_shared_storage(&log.machines.reader(), &Options::default(), blocks).unwrap();
-        let proposals = vec![system_proposal(restore)];
+        let proposals = vec![system_proposal(restore).in_namespace(namespace)];
         let (at, batch) = (log.next_position(), Batch { proposed_at_ms: 1_000, wall_ms: 0, proposals });
         let result = log.machines.restore_backup(Some(namespace), copy, at, &batch).unwrap().outcomes.remove(0).result;
         assert_eq!(log.take_backup().state_hash(), log.machines.state_hash());
@@ -248,7 +247,7 @@ fn idempotency_keys_move_and_leases_stop_while_closed() {
     let namespace = cluster.namespace;
     let grant = Proposal {
         idempotency: Some(Idempotency { key: "once".into(), fingerprint: [1; 16] }),
-        ..system_proposal(Command::LeaseGrant { id: 7, ttl_ms: 5_000 }.in_namespace(namespace))
+        ..system_proposal(Command::LeaseGrant { id: 7, ttl_ms: 5_000 }).in_namespace(namespace)
     };
     let granted = cluster.log(0).propose(grant.clone());
     let mut apply = |command: GroupCommand| {

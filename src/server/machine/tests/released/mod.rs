@@ -102,7 +102,7 @@ fn recording_has_every_command_that_had_no_tag_or_field() {
         read_entries(LEVEL_4_COMMANDS).iter().map(|(_, bytes)| Batch::decode(bytes).unwrap()).collect();
     let (mut group_commands, mut has_login, mut has_revision) = (HashSet::new(), false, false);
     for proposal in batches.iter().flat_map(|batch| &batch.proposals) {
-        match proposal.command.without_namespace() {
+        match &proposal.command {
             Command::Group(command) => drop(group_commands.insert(discriminant(command))),
             Command::Auth(command) => {
                 has_login |= matches!(command, AuthCommand::RecordLogin { .. });

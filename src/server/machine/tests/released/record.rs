@@ -81,7 +81,7 @@ impl Recorder {
         let id = self.change_table(GroupCommand::BeginMove { namespace, to: to as u64, max_pause_ms: 1 });
         self.update_second_group();
         let adoption = Restore { kind: RestoreKind::Adoption(id), ..Restore::default() };
-        self.apply(to, Command::Restore(adoption).in_namespace(namespace)).unwrap();
+        self.append_entry(to, vec![system_proposal(Command::Restore(adoption)).in_namespace(namespace)]).unwrap();
         let end = if self.dice.one_in(4) { GroupCommand::UndoMove { id } } else { GroupCommand::FinishMove { id } };
         self.change_table(end);
     }
@@ -94,21 +94,21 @@ impl Recorder {
         let group = usize::from(cluster.group_table().placements.contains_key(&namespace));
         let view = self.replay.groups[group].readers().get(namespace).unwrap().view();
         let dice = &mut self.dice;
-        let (group, command) = match dice.below(100) {
+        let (group, namespace, command) = match dice.below(100) {
             0 if namespace != DEFAULT_ID => return self.move_namespace(namespace, 1 - group),
             1 => {
                 let restore = Restore { leases: LeasePolicy::from_keep_flag(dice.one_in(2)), ..Restore::default() };
-                (group, Command::Restore(restore).in_namespace(namespace))
+                (group, namespace, Command::Restore(restore))
             }
-            2..=7 => (0, Command::Group(random_table_command(dice, &cluster))),
-            8..=13 => (0, random_cluster_command(dice, namespace)),
-            14..=23 => (group, Command::Auth(random_auth_command(dice)).in_namespace(namespace)),
+            2..=7 => (0, DEFAULT_ID, Command::Group(random_table_command(dice, &cluster))),
+            8..=13 => (0, DEFAULT_ID, random_cluster_command(dice, namespace)),
+            14..=23 => (group, namespace, Command::Auth(random_auth_command(dice))),
             _ => {
                 let proposals = (0..=dice.below(3)).map(|_| random_write(dice, namespace, &view)).collect();
                 return drop(self.append_entry(group, proposals));
             }
         };
-        self.apply(group, command);
+        self.append_entry(group, vec![system_proposal(command).in_namespace(namespace)]);
     }
 }
 
@@ -120,7 +120,7 @@ fn random_write(dice: &mut TestRng, namespace: NamespaceId, view: &View) -> Prop
     }
     let rule = dice.pick(&["_tenure/schemas/d/", "_tenure/secrets/a*", "_tenure/guards/e/"]);
     let service_key = dice.pick(&["services/web/1", "_tenure/maintenance/web/1", "_tenure/failing/web/1"]);
-    let command = match dice.below(40) {
+    proposal.command = match dice.below(40) {
         0 => txn_command(vec![put_op(rule, "true")]),
         1 => txn_command(vec![delete_op(rule)]),
         2 => Command::ShortenOutcomes { sequences: (0..5).map(|_| dice.below(100)).collect() },
@@ -132,13 +132,12 @@ fn random_write(dice: &mut TestRng, namespace: NamespaceId, view: &View) -> Prop
         5 => txn_command(vec![delete_op(service_key)]),
         _ => proposal.command,
     };
-    proposal.command = command.with_message(dice.one_in(5).then_some("why"));
+    proposal.message = (dice.one_in(5) && proposal.command.can_carry_message()).then(|| "why".into());
     if !view.find_rules_in_reach(&proposal.command).is_empty() && !dice.one_in(5) {
         let digest = view.preview_proposal(&proposal, 0).unwrap().1.digest();
-        let check = SchemaCheck { seen, digest, writer: dice.below(3) };
-        proposal.command = Command::Checked { check, command: Box::new(proposal.command) };
+        proposal.check = Some(SchemaCheck { seen, digest, writer: dice.below(3) });
     }
-    Proposal { command: proposal.command.in_namespace(namespace), ..proposal }
+    proposal.in_namespace(namespace)
 }
 
 fn random_auth_command(dice: &mut TestRng) -> AuthCommand {

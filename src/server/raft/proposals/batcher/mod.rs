@@ -26,7 +26,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tenure_dial::internal::Backoff;
 use tenure_env::{Clock, TaskSet};
-use tenure_model::log::{Command, Proposal, join_proposals};
+use tenure_model::log::{Proposal, join_proposals};
 use tenure_model::{Failure, Fault, Outcome, Why, limits, to_millis};
 use tenure_storage::mutant::PlantedBug;
 use tenure_telemetry::metrics::Metrics;
@@ -43,7 +43,7 @@ pub(crate) trait Log: Send + Sync + 'static {
     /// The log time of the newest applied entry.
     fn applied_log_time_ms(&self) -> u64;
     /// Whether the command takes so long to apply that other namespaces should not wait for it.
-    fn is_long_command(&self, command: &Command) -> bool;
+    fn is_long_command(&self, proposal: &Proposal) -> bool;
     /// Returns the median of a quorum's wall clocks, given that this member's reads `own_ms`.
     fn fetch_median_wall_ms(&self, own_ms: u64) -> impl Future<Output = Option<u64>> + Send;
     /// Returns where to send the next batch.
@@ -79,7 +79,7 @@ struct RejectedBatch {
 #[derive(Clone)]
 pub(crate) struct Batcher {
     queue: Arc<Queue>,
-    is_long: Arc<dyn Fn(&Command) -> bool + Send + Sync>,
+    is_long: Arc<dyn Fn(&Proposal) -> bool + Send + Sync>,
     clock: Arc<dyn Clock>,
     log_clock: Arc<Mutex<LogClock>>,
     metrics: Metrics,
@@ -109,7 +109,7 @@ impl Batcher {
         };
         tasks.spawn_until_stop("batcher", worker.run());
 
-        Self { queue, is_long: Arc::new(move |command| gauge.is_long_command(command)), clock, log_clock, metrics }
+        Self { queue, is_long: Arc::new(move |proposal| gauge.is_long_command(proposal)), clock, log_clock, metrics }
     }
 
     /// Returns the current log time, for an entry of `term` that bypasses the batcher. It is `None` before the term's
@@ -129,7 +129,7 @@ impl Batcher {
 
     /// Queues a proposal and waits up to `timeout` for its outcome.
     pub(crate) async fn propose(&self, proposal: &Proposal, timeout: Duration) -> ProposalResult {
-        let mut waiting = self.enqueue(proposal.encode()?.into(), timeout, &proposal.command, false)?;
+        let mut waiting = self.enqueue(proposal.encode()?.into(), timeout, proposal, false)?;
 
         let pending = PendingGuard::new(&self.metrics);
         let answer = match tokio::time::timeout(timeout, &mut waiting).await {
@@ -152,16 +152,16 @@ impl Batcher {
         &self,
         encoded: Bytes,
         timeout: Duration,
-        command: &Command,
+        proposal: &Proposal,
         forwarded: bool,
     ) -> Result<ResultReceiver, Failure> {
         let deadline = self.clock.monotonic().saturating_add(timeout);
         let (mut ticket, waiting) = result_channel();
         // A process that exits during an election still wants its lock released.
-        ticket.outlives_caller = command.is_essential();
-        let (namespace, is_long) = (command.namespace(), (self.is_long)(command));
+        ticket.outlives_caller = proposal.command.is_essential();
+        let (namespace, is_long) = (proposal.namespace, (self.is_long)(proposal));
         let queued = QueuedProposal { encoded, deadline, ticket, forwarded, namespace, is_long };
-        self.queue.push(queued, command.is_essential()).map_err(Failure::not_proposed)?;
+        self.queue.push(queued, proposal.command.is_essential()).map_err(Failure::not_proposed)?;
         Ok(waiting)
     }
 
@@ -171,7 +171,7 @@ impl Batcher {
         let queued = batch.into_iter().map(|item| {
             // Decode the peer's bytes first. Once they are in the log, an entry that cannot be applied is a fault.
             let proposal = Proposal::decode(&item.encoded)?;
-            self.enqueue(item.encoded, Duration::from_millis(item.remaining_ms), &proposal.command, true)
+            self.enqueue(item.encoded, Duration::from_millis(item.remaining_ms), &proposal, true)
         });
         let queued: Vec<Result<ResultReceiver, Failure>> = queued.collect();
         join_all(queued.into_iter().map(|queued| async move { queued?.await })).await

@@ -42,7 +42,7 @@ impl Log for FakeLog {
         0
     }
 
-    fn is_long_command(&self, _: &Command) -> bool {
+    fn is_long_command(&self, _: &Proposal) -> bool {
         false
     }
 
@@ -134,7 +134,7 @@ async fn yield_to_other_tasks() {
 }
 
 fn build_quota_proposal(bytes: u64) -> Proposal {
-    Proposal { caller: Caller::default(), idempotency: None, command: Command::SetQuota { bytes } }
+    Proposal::new(Caller::default(), Command::SetQuota { bytes })
 }
 
 fn build_outcomes(batch: &Batch) -> Outcomes {

@@ -277,8 +277,7 @@ impl Driver {
 
     /// Proposes a command. `StaleTerm` means that another member leads, which the watch on the term will report.
     async fn propose(&self, namespace: NamespaceId, command: Command) -> Result<Outcome, Failure> {
-        let command = command.in_namespace(namespace);
-        let proposal = Proposal { caller: Caller::System, idempotency: None, command };
+        let proposal = Proposal::new(Caller::System, command).in_namespace(namespace);
         let outcome = self.consensus.submit(&proposal, ATTEMPT_TIMEOUT).await?;
         match outcome.result {
             Err(Rejection::StaleTerm { .. }) => Err(Failure::not_proposed(Why::NoLeader)),

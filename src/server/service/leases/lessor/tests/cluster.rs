@@ -73,7 +73,7 @@ async fn expiry_with_stale_term_or_generation_expires_nothing() {
     let generation = consensus.reader().view().lease(7).unwrap().generation;
     let expire = async |term, generation| {
         let command = Command::LeaseExpire { term, leases: vec![start(generation)] };
-        let proposal = Proposal { caller: Caller::System, idempotency: None, command };
+        let proposal = Proposal::new(Caller::System, command);
         consensus.submit(&proposal, LONG).await.unwrap().result
     };
     let refused = expire(term - 1, generation).await;
@@ -96,7 +96,7 @@ async fn lease_stays_alive_while_its_renewal_waits_for_a_long_command() {
     let members = ServiceCluster::start().await;
     let consensus = &members.cluster.nodes[&1].consensus;
     let propose = async |command| {
-        let proposal = Proposal { caller: Caller::System, idempotency: None, command };
+        let proposal = Proposal::new(Caller::System, command);
         consensus.submit(&proposal, LONG).await.unwrap().result.unwrap();
     };
     let txn = |success| Command::Txn(Txn { success, ..Txn::default() });
