@@ -2,8 +2,7 @@
 //!
 //! It must not know the table or any handler, because handlers read these descriptions.
 
-use super::access::check::{RequiredAccess, RunsOn, Scope};
-use super::access::recheck::Recheck;
+use super::access::required::{Recheck, RequiredAccess, RunsOn, Scope};
 use tenure_service::{Admits, Priority};
 use tenure_telemetry::totals::RequestTotals;
 

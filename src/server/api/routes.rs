@@ -3,8 +3,7 @@
 //! Invariants: a row does not compile without its effect, right, reach and handler. Tests compare the table with
 //! openapi.yaml in both directions.
 
-use super::access::check::{RunsOn, Scope};
-use super::access::recheck::Recheck;
+use super::access::required::{Recheck, RunsOn, Scope};
 use super::call::{Call, Outcome};
 use super::operation::Honours::{BothMatches, IfNoneMatch};
 use super::operation::{Effect, OperationDef, Route};

@@ -6,9 +6,10 @@
 //! does not know whether authentication is on admits nobody, and shows only its status. This module must not know how a
 //! protocol formats a refusal.
 
-use super::credentials::{Credentials, client_ip};
+use super::credentials::{Credentials, Relayed, client_ip};
 use super::other_hosts;
-use super::recheck::{AccessRecheck, Recheck};
+use super::recheck::AccessRecheck;
+use super::required::{RequiredAccess, RunsOn, Scope};
 use super::resolve_namespace::is_non_default_namespace;
 use super::token_expiry::TokenLimits;
 use crate::State;
@@ -19,46 +20,11 @@ use hyper::http::Extensions;
 use std::time::Duration;
 use tenure_model::limits::{TIMEOUT_DEFAULT_MS, TIMEOUT_ETCD_MS, TIMEOUT_MAX_MS};
 use tenure_model::namespace::USER_NAMESPACE_HEADER;
-use tenure_model::{AuthRefusal, Caller, Failure, Need, Rejection};
+use tenure_model::{AuthRefusal, Caller, Failure, Need, Rejection, Why};
 use tenure_service::audit::Trail;
 use tenure_service::auth::jwt::Bearer;
 use tenure_service::auth::{AuthMode, LOCAL_WAIT_MAX};
 use tenure_service::{Admits, CountedRequest, Priority, Sender, Service};
-
-/// The scope of an operation.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Scope {
-    /// One namespace, which a request can name in several ways.
-    Namespace,
-    /// The whole cluster.
-    Cluster,
-    /// This process, whichever namespace the request names.
-    Member,
-}
-
-/// The right that an operation needs.
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct RequiredAccess {
-    pub(crate) admits: Admits,
-    pub(crate) scope: Scope,
-    /// The role `on-call` is admitted wherever operators are.
-    pub(crate) is_on_call_duty: bool,
-    pub(crate) runs_on: RunsOn,
-    pub(crate) recheck: Recheck,
-}
-
-/// The state that an operation runs on, which decides how long its access check waits.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum RunsOn {
-    /// This member's status. It has no stored data, and tells an operator why a member does not catch up.
-    OwnStatus,
-    /// This member's state, even without a leader.
-    OwnState,
-    /// The state of the request's group. The operation itself waits for a leader if it needs one.
-    Group,
-    /// The state of group 0's leader, which trusts this member to have checked the caller.
-    Leader,
-}
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Protocol {
@@ -157,7 +123,7 @@ impl AccessCheck<'_> {
         if needs_authentication && !auth.is_enabled() {
             let has_credentials = !matches!(credentials, Credentials::Nothing);
             if !(has_credentials && Box::pin(auth.confirm_enabled()).await) {
-                return Err(other_hosts::build_refusal(self.extensions, state));
+                return Err(refuse_other_host(self.extensions, state));
             }
         }
         let (Bearer { caller, ends_ms }, entered) = match login.identify_and_route(named, home, shown, from).await {
@@ -190,7 +156,7 @@ impl AccessCheck<'_> {
         let permission = self.authorize(authority, &caller).await;
         // The checks above admit anybody if authentication has been turned off meanwhile, or is not on yet in this group.
         if needs_authentication && caller == Caller::Anonymous && permission.is_ok() {
-            return Err(other_hosts::build_refusal(self.extensions, state));
+            return Err(refuse_other_host(self.extensions, state));
         }
         // Logins have no user yet, so hosts share their budget. The same goes for renewals without authentication.
         let is_told_by_host = caller == Caller::Anonymous && self.priority >= Priority::Essential && permission.is_ok();
@@ -244,4 +210,13 @@ fn count_request(
 ) -> Result<CountedRequest, IdentifyError> {
     let counted = service.namespace_table().count_request(sender, admitted_as);
     counted.map_err(|rejection| IdentifyError::Throttled(service.clone(), rejection))
+}
+
+/// Returns the error for a request that needs authentication, and has found it off.
+fn refuse_other_host(extensions: &Extensions, state: &State) -> IdentifyError {
+    // In these cases it is on in the cluster, and this member or the request's group is behind.
+    if extensions.get::<Relayed>().is_some() || state.service.auth().is_enabled() {
+        return IdentifyError::Entry(Failure::not_proposed(Why::NotReady));
+    }
+    IdentifyError::LoopbackOnly
 }

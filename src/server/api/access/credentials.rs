@@ -4,7 +4,6 @@
 
 use super::session_cookie;
 use crate::headers::find_header;
-use crate::relay::Relayed;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use hyper::header::{AUTHORIZATION, HeaderMap};
@@ -15,6 +14,12 @@ use tenure_net::Client;
 use tenure_net::tls::{Certificate, Naming};
 use tenure_service::PresentedCredentials;
 use tenure_service::audit::{AuthMethod, Trail};
+
+/// A request extension: another member has relayed this request, and has made the checks for browsers.
+#[derive(Debug, Clone)]
+pub(crate) struct Relayed {
+    pub(crate) certified_name: Option<String>,
+}
 
 /// Returns the client's IP address, also for requests through the etcd gateway.
 pub(crate) fn client_ip(extensions: &Extensions) -> Option<IpAddr> {

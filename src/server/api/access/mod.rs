@@ -6,6 +6,7 @@ pub(super) mod check;
 pub(super) mod credentials;
 pub(super) mod other_hosts;
 pub(super) mod recheck;
+pub(super) mod required;
 pub(super) mod resolve_namespace;
 pub(super) mod session_cookie;
 pub(super) mod token_expiry;

@@ -3,14 +3,11 @@
 //! Invariant: the member that has the client's connection decides. It relays no request that it would refuse, and
 //! marks those that need a login, because the holder may not have heard yet that authentication is on. This module must not know how a protocol formats a refusal.
 
-use super::check::IdentifyError;
-use super::credentials::client_ip;
+use super::credentials::{Relayed, client_ip};
 use crate::State;
-use crate::relay::Relayed;
 use hyper::header::{HeaderMap, HeaderName, HeaderValue};
 use hyper::http::Extensions;
 use hyper::http::request::Parts;
-use tenure_model::{Failure, Why};
 use tenure_net::tls::Certificate;
 use tenure_service::auth::OpenPolicy;
 
@@ -35,13 +32,4 @@ pub(crate) fn mark_before_relaying(parts: &mut Parts, state: &State) {
     if needs_authentication(&parts.headers, &parts.extensions, state) {
         parts.headers.insert(NEEDS_LOGIN, HeaderValue::from_static("true"));
     }
-}
-
-/// Returns the error for a request that needs authentication, and has found it off.
-pub(super) fn build_refusal(extensions: &Extensions, state: &State) -> IdentifyError {
-    // In these cases it is on in the cluster, and this member or the request's group is behind.
-    if extensions.get::<Relayed>().is_some() || state.service.auth().is_enabled() {
-        return IdentifyError::Entry(Failure::not_proposed(Why::NotReady));
-    }
-    IdentifyError::LoopbackOnly
 }

@@ -4,20 +4,10 @@
 //! that admitted it. Invariant: the result goes only to a caller that the newest state admits. This module must not know
 //! what an operation does.
 
-use super::check::RequiredAccess;
+use super::required::{Recheck, RequiredAccess};
 use std::pin::Pin;
 use tenure_model::{Caller, Failure};
 use tenure_service::Service;
-
-/// When an operation's right is checked again.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Recheck {
-    /// The operation is public, or checks the right itself on the state that it uses, as apply does.
-    Never,
-    BeforeResponse,
-    /// The operation is also abandoned as soon as the caller loses the right.
-    Throughout,
-}
 
 /// What is needed to repeat the access check of a running operation. It is boxed, because the hottest ones need none.
 #[derive(Default)]

@@ -6,8 +6,9 @@ use super::relaying::{find_namespace_in_path, relay_rest_request, route_rest_req
 use super::response::{error_response, into_head_response};
 use super::run::run_operation;
 use crate::State;
-use crate::access::check::{AccessCheck, IdentifiedCaller, IdentifyError, Protocol, Scope};
+use crate::access::check::{AccessCheck, IdentifiedCaller, IdentifyError, Protocol};
 use crate::access::credentials::client_ip;
+use crate::access::required::Scope;
 use crate::access::token_expiry::TokenLimits;
 use crate::access::{browser, other_hosts, resolve_namespace};
 use crate::call::Call;

@@ -2,8 +2,7 @@
 //!
 //! Invariant: a method without a row is for root only, and fails a test.
 
-use crate::access::check::{RequiredAccess, RunsOn, Scope};
-use crate::access::recheck::Recheck;
+use crate::access::required::{Recheck, RequiredAccess, RunsOn, Scope};
 use crate::operation::TrafficKind;
 use crate::routes::Operation;
 use tenure_service::Admits::{self, Anybody, Backups, Operators, OperatorsHere, Root, RootHere, Users};

@@ -32,11 +32,13 @@ pub(super) use audit::ByGateway;
 pub(super) use call_metrics::read_method_totals;
 
 use super::State;
-use super::access::check::{AccessCheck, IdentifiedCaller, IdentifyError, Protocol, RequiredAccess};
+use super::access::check::{AccessCheck, IdentifiedCaller, IdentifyError, Protocol};
+use super::access::credentials::Relayed;
 use super::access::recheck::AccessRecheck;
+use super::access::required::RequiredAccess;
 use super::access::token_expiry::{TokenEnd, TokenLimits};
 use super::access::{other_hosts, resolve_namespace};
-use super::relay::{Continuation, Relay, Relayed, RepeatableRequest, resume_after_moves};
+use super::relay::{Continuation, Relay, RepeatableRequest, resume_after_moves};
 use crate::headers::find_header;
 use crate::long_request::LongRequest;
 use axum::body::Body;

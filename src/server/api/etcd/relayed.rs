@@ -6,7 +6,8 @@ use super::errors::{asks_for_leader, failure_to_status, status_to_trailers, to_r
 use super::methods::WATCH;
 use super::status_response;
 use crate::State;
-use crate::access::check::{Protocol, RequiredAccess};
+use crate::access::check::Protocol;
+use crate::access::required::RequiredAccess;
 use crate::relay::{Relay, Route};
 use axum::body::Body;
 use axum::extract::Request;

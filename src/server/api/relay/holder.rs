@@ -9,6 +9,7 @@ use super::envelope::{self, Headers, RequestHead, ResponseHead};
 use super::holds::{HoldTtl, keep_if_relay_is_lost};
 use super::stalled::end_on_hangup;
 use crate::State;
+use crate::access::credentials::Relayed;
 use crate::access::resolve_namespace::ResolvedNamespace;
 use crate::etcd::ByGateway;
 use axum::BoxError;
@@ -21,12 +22,6 @@ use tenure_model::namespace::DEFAULT_NAME;
 use tenure_net::relay::{RelayBody, RelayReply};
 use tenure_net::{AckTimeout, Client, ClientProbe, Encrypted, Hangup};
 use tenure_service::PlantedBug;
-
-/// A request extension: another member has relayed this request, and has made the checks for browsers.
-#[derive(Debug, Clone)]
-pub(crate) struct Relayed {
-    pub(crate) certified_name: Option<String>,
-}
 
 /// Answers a relayed request with `handler`. One that is malformed gets an empty response.
 pub(crate) async fn serve_relayed(

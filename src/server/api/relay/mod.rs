@@ -17,7 +17,7 @@ mod sender;
 mod stalled;
 
 pub(super) use continuation::{Continuation, ImportProgress, Progress, WatchProgress};
-pub(super) use holder::{Relayed, serve_relayed};
+pub(super) use holder::serve_relayed;
 pub(super) use holds::HoldTtl;
 pub(super) use reroute::{RepeatableRequest, Reroute};
 pub(super) use resume::{ResumePoint, append_resume_trailer, resume_after_moves};

@@ -3,10 +3,10 @@
 //! Invariant: a request that cannot be routed stays here, where the access check refuses it as usual. It must not check
 //! credentials: it only reads which namespace they claim.
 
-use super::Relayed;
 use crate::State;
-use crate::access::check::{Protocol, RequiredAccess, Scope};
-use crate::access::credentials::{Credentials, find_certified_name};
+use crate::access::check::Protocol;
+use crate::access::credentials::{Credentials, Relayed, find_certified_name};
+use crate::access::required::{RequiredAccess, Scope};
 use crate::access::{other_hosts, resolve_namespace};
 use hyper::http::request::Parts;
 use std::sync::Arc;

@@ -1,8 +1,8 @@
 //! Users, roles and named tokens: `/v1/users`, `/v1/roles`, `/v1/tokens`.
 
 use super::rules;
-use crate::access::check::Scope;
 use crate::access::credentials::{Credentials, client_ip};
+use crate::access::required::Scope;
 use crate::call::{ALWAYS, Call, NAMESPACE, NAMESPACED_PARAMS, Outcome, Reply, WRITE};
 use crate::errors::problem::Problem;
 use crate::errors::status::Code;

@@ -9,6 +9,7 @@
 //! ended says when that was (`find_silence_start`).
 
 use super::lease_id_from_path;
+use crate::access::credentials::Relayed;
 use crate::body::Body;
 use crate::call::{ALWAYS, Call, NAMESPACE, Outcome};
 use crate::errors::problem::Problem;
@@ -18,7 +19,7 @@ use crate::relay::disconnect::{
     RENEWAL_IN_FLIGHT, TENURE_CLIENT_CLOSED, TENURE_ON_DISCONNECT, UNLESS_RENEWED, WATCHING_ACK_TIMEOUT,
     wait_for_ending,
 };
-use crate::relay::{HoldTtl, Progress, Relayed, ResumePoint};
+use crate::relay::{HoldTtl, Progress, ResumePoint};
 use crate::rest::codec::fields::QueryOrBodyParams;
 use crate::rest::codec::query::AllowedParams;
 use crate::rest::codec::streaming::{NDJSON, reply_with_stream};
