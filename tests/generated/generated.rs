@@ -29,14 +29,15 @@ fn project_root() -> PathBuf {
     Path::new(&std::env::var_os("CARGO_MANIFEST_DIR").unwrap()).join("../..")
 }
 
-/// Writes the messages, the servers and the clients of etcd's services, without needing `protoc`.
+/// Writes the messages and the clients of etcd's services, without needing `protoc`. The server gets only an index of
+/// the messages, and their descriptors.
 fn generate_grpc_code(into: &Path) {
     let descriptors = protox::compile(PROTO_FILES, [project_root().join("src/server/api/etcd/proto")]).unwrap();
     for part in ["messages", "server", "client"] {
         fs::create_dir(into.join(part)).unwrap();
         tonic_prost_build::configure()
             .bytes(".")
-            .build_server(part == "server")
+            .build_server(false)
             .build_client(part == "client")
             .build_transport(false)
             .include_file(INDEX_FILE)

@@ -341,3 +341,15 @@ async fn grpc_health_and_reflection_services_respond() {
         }
     }
 }
+
+#[tokio::test]
+async fn unary_call_needs_exactly_one_message() {
+    let node = Node::start().await;
+    let mut sender = connect_raw_http2(&node).await;
+    for path in ["/etcdserverpb.KV/Txn", "/etcdserverpb.Lease/LeaseLeases"] {
+        for (messages, expected) in [(0, Code::Internal), (1, Code::Ok), (2, Code::Internal)] {
+            let request = build_grpc_request(path, build_grpc_frame(&[], 0).repeat(messages).into());
+            assert_eq!(Code::from(send_for_grpc_status(&mut sender, request).await), expected, "{path}, {messages}");
+        }
+    }
+}

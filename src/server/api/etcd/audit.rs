@@ -42,10 +42,6 @@ pub(super) fn is_access_denied(headers: &HeaderMap) -> bool {
     code_to_ending(read_code(headers)) == Ending::Refused
 }
 
-pub(super) fn is_success(headers: &HeaderMap) -> bool {
-    read_code(headers) == Code::Ok
-}
-
 fn read_code(headers: &HeaderMap) -> Code {
     find_header(headers, "grpc-status")
         .and_then(|code| code.to_str().ok()?.parse::<i32>().ok())

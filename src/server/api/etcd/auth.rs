@@ -8,103 +8,123 @@ use super::convert::{header_to_proto, to_key_range};
 use super::errors::{INVALID_AUTH_MGMT, PERMISSION_NOT_GIVEN, etcd_error_to_status};
 use super::pb::authpb;
 use super::pb::etcdserverpb as pb;
-use super::pb::etcdserverpb::auth_server::Auth;
 use crate::access::credentials::client_ip;
 use authpb::permission::Type;
 use bytes::Bytes;
 use tenure_model::{Access, KeyRange, Permission};
 use tenure_service::{Password, ReadOptions};
-use tonic::{Request, Response, Status};
+use tonic::{Request, Status};
 
-/// Implements `Auth`. Each row is an RPC that calls one service method and returns only a header. `others` holds the
-/// remaining RPCs.
+impl GrpcHandler {
+    pub(super) async fn auth_status(
+        &self,
+        request: Request<pb::AuthStatusRequest>,
+    ) -> Result<pb::AuthStatusResponse, Status> {
+        let context = self.unary_context(&request)?;
+        let answer = self
+            .service()
+            .auth()
+            .read_status(&context)
+            .await
+            .map_err(|failure| self.audit_failure_to_status(&failure))?;
+        Ok(pb::AuthStatusResponse {
+            header: Some(header_to_proto(&answer.header)),
+            enabled: answer.body.enabled,
+            auth_revision: answer.body.auth_revision.unsigned_abs(),
+        })
+    }
+
+    pub(super) async fn authenticate(
+        &self,
+        request: Request<pb::AuthenticateRequest>,
+    ) -> Result<pb::AuthenticateResponse, Status> {
+        let context = self.unary_context(&request)?;
+        let from = client_ip(request.extensions());
+        let pb::AuthenticateRequest { name, password } = request.into_inner();
+        let answer = self.service().login().authenticate(&context, from, name, Password::new(password), None).await;
+        let answer = answer.map_err(|failure| self.audit_failure_to_status(&failure))?;
+        let header = Some(header_to_proto(&answer.header));
+        Ok(pb::AuthenticateResponse { header, token: answer.body.into_text() })
+    }
+
+    pub(super) async fn user_get(
+        &self,
+        request: Request<pb::AuthUserGetRequest>,
+    ) -> Result<pb::AuthUserGetResponse, Status> {
+        let context = self.unary_context(&request)?;
+        let name = request.into_inner().name;
+        let answer = self
+            .service()
+            .accounts()
+            .list_user_roles(&context, ReadOptions::default(), &name)
+            .await
+            .map_err(|failure| self.audit_failure_to_status(&failure))?;
+        Ok(pb::AuthUserGetResponse { header: Some(header_to_proto(&answer.header)), roles: answer.body })
+    }
+
+    pub(super) async fn user_list(
+        &self,
+        request: Request<pb::AuthUserListRequest>,
+    ) -> Result<pb::AuthUserListResponse, Status> {
+        let context = self.unary_context(&request)?;
+        let answer = self
+            .service()
+            .accounts()
+            .list_names(&context)
+            .await
+            .map_err(|failure| self.audit_failure_to_status(&failure))?;
+        Ok(pb::AuthUserListResponse { header: Some(header_to_proto(&answer.header)), users: answer.body })
+    }
+
+    pub(super) async fn role_get(
+        &self,
+        request: Request<pb::AuthRoleGetRequest>,
+    ) -> Result<pb::AuthRoleGetResponse, Status> {
+        let context = self.unary_context(&request)?;
+        let role = request.into_inner().role;
+        let answer = self
+            .service()
+            .rbac()
+            .list_permissions(&context, &role)
+            .await
+            .map_err(|failure| self.audit_failure_to_status(&failure))?;
+        // etcd shows the root role as access to everything from the empty key on.
+        let everything = || vec![Permission { range: KeyRange::all(), access: Access::ReadWrite }];
+        let permissions = answer.body.unwrap_or_else(everything);
+        let perm = permissions.into_iter().map(permission_to_proto).collect();
+        Ok(pb::AuthRoleGetResponse { header: Some(header_to_proto(&answer.header)), perm })
+    }
+
+    pub(super) async fn role_list(
+        &self,
+        request: Request<pb::AuthRoleListRequest>,
+    ) -> Result<pb::AuthRoleListResponse, Status> {
+        let context = self.unary_context(&request)?;
+        let answer = self
+            .service()
+            .rbac()
+            .list_names(&context)
+            .await
+            .map_err(|failure| self.audit_failure_to_status(&failure))?;
+        Ok(pb::AuthRoleListResponse { header: Some(header_to_proto(&answer.header)), roles: answer.body })
+    }
+}
+
+/// Defines the methods that call one service method and return only a header.
 macro_rules! changes {
-    (others { $($other:tt)* }
-     $($method:ident $request:ident $response:ident |$service:ident, $context:ident, $asked:ident| $call:expr;)+) => {
-        #[tonic::async_trait]
-        impl Auth for GrpcHandler {
-            $(async fn $method(&self, request: Request<pb::$request>) -> Result<Response<pb::$response>, Status> {
+    ($($method:ident $request:ident $response:ident |$service:ident, $context:ident, $asked:ident| $call:expr;)+) => {
+        impl GrpcHandler {
+            $(pub(super) async fn $method(&self, request: Request<pb::$request>) -> Result<pb::$response, Status> {
                 let $context = &self.unary_context(&request)?;
                 let ($service, $asked) = (self.service(), request.into_inner());
                 let answer = $call.await.map_err(|failure| self.audit_failure_to_status(&failure))?;
-                Ok(Response::new(pb::$response { header: Some(header_to_proto(&answer.header)) }))
+                Ok(pb::$response { header: Some(header_to_proto(&answer.header)) })
             })+
-
-            $($other)*
         }
     };
 }
 
 changes! {
-    others {
-        async fn auth_status(
-            &self,
-            request: Request<pb::AuthStatusRequest>,
-        ) -> Result<Response<pb::AuthStatusResponse>, Status> {
-            let context = self.unary_context(&request)?;
-            let answer = self.service().auth().read_status(&context).await.map_err(|failure| self.audit_failure_to_status(&failure))?;
-            Ok(Response::new(pb::AuthStatusResponse {
-                header: Some(header_to_proto(&answer.header)),
-                enabled: answer.body.enabled,
-                auth_revision: answer.body.auth_revision.unsigned_abs(),
-            }))
-        }
-
-        async fn authenticate(
-            &self,
-            request: Request<pb::AuthenticateRequest>,
-        ) -> Result<Response<pb::AuthenticateResponse>, Status> {
-            let context = self.unary_context(&request)?;
-            let from = client_ip(request.extensions());
-            let pb::AuthenticateRequest { name, password } = request.into_inner();
-            let answer = self.service().login().authenticate(&context, from, name, Password::new(password), None).await;
-            let answer = answer.map_err(|failure| self.audit_failure_to_status(&failure))?;
-            let header = Some(header_to_proto(&answer.header));
-            Ok(Response::new(pb::AuthenticateResponse { header, token: answer.body.into_text() }))
-        }
-
-        async fn user_get(
-            &self,
-            request: Request<pb::AuthUserGetRequest>,
-        ) -> Result<Response<pb::AuthUserGetResponse>, Status> {
-            let context = self.unary_context(&request)?;
-            let name = request.into_inner().name;
-            let answer = self.service().accounts().list_user_roles(&context, ReadOptions::default(), &name).await.map_err(|failure| self.audit_failure_to_status(&failure))?;
-            Ok(Response::new(pb::AuthUserGetResponse { header: Some(header_to_proto(&answer.header)), roles: answer.body }))
-        }
-
-        async fn user_list(
-            &self,
-            request: Request<pb::AuthUserListRequest>,
-        ) -> Result<Response<pb::AuthUserListResponse>, Status> {
-            let context = self.unary_context(&request)?;
-            let answer = self.service().accounts().list_names(&context).await.map_err(|failure| self.audit_failure_to_status(&failure))?;
-            Ok(Response::new(pb::AuthUserListResponse { header: Some(header_to_proto(&answer.header)), users: answer.body }))
-        }
-
-        async fn role_get(
-            &self,
-            request: Request<pb::AuthRoleGetRequest>,
-        ) -> Result<Response<pb::AuthRoleGetResponse>, Status> {
-            let context = self.unary_context(&request)?;
-            let role = request.into_inner().role;
-            let answer = self.service().rbac().list_permissions(&context, &role).await.map_err(|failure| self.audit_failure_to_status(&failure))?;
-            // etcd shows the root role as access to everything from the empty key on.
-            let everything = || vec![Permission { range: KeyRange::all(), access: Access::ReadWrite }];
-            let permissions = answer.body.unwrap_or_else(everything);
-            let perm = permissions.into_iter().map(permission_to_proto).collect();
-            Ok(Response::new(pb::AuthRoleGetResponse { header: Some(header_to_proto(&answer.header)), perm }))
-        }
-
-        async fn role_list(
-            &self,
-            request: Request<pb::AuthRoleListRequest>,
-        ) -> Result<Response<pb::AuthRoleListResponse>, Status> {
-            let context = self.unary_context(&request)?;
-            let answer = self.service().rbac().list_names(&context).await.map_err(|failure| self.audit_failure_to_status(&failure))?;
-            Ok(Response::new(pb::AuthRoleListResponse { header: Some(header_to_proto(&answer.header)), roles: answer.body }))
-        }
-    }
     auth_enable AuthEnableRequest AuthEnableResponse |service, context, _asked| service.accounts().enable_auth(context);
     auth_disable AuthDisableRequest AuthDisableResponse |service, context, _asked| service.accounts().disable_auth(context);
     user_add AuthUserAddRequest AuthUserAddResponse |service, context, asked| {

@@ -5,14 +5,11 @@
 //! client counts against the member's byte budget.
 
 use super::errors::failure_to_status;
-use super::methods::{SNAPSHOT, WATCH};
 use super::pb::etcdserverpb as pb;
 use super::pb::mvccpb::KeyValue;
 use super::{ResponseStream, unavailable_status};
-use axum::body::Body as Outgoing;
 use bytes::{BufMut, Bytes};
 use futures_util::StreamExt;
-use hyper::Response;
 use hyper::body::{Body, Frame, SizeHint};
 use hyper::header::{HeaderMap, HeaderValue};
 use prost::Message;
@@ -20,7 +17,6 @@ use prost::encoding::{WireType, encode_key, encode_varint};
 use std::collections::VecDeque;
 use std::mem;
 use std::pin::Pin;
-use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::vec;
 use sync_wrapper::SyncWrapper;
@@ -185,6 +181,13 @@ impl ChunkedResponse {
         })
     }
 
+    /// Encodes a message without stored values in one piece.
+    pub(super) fn from_whole_message(message: &impl Message) -> Result<Self, Status> {
+        let mut response = Self::with_length(message.encoded_len())?;
+        append_encoded(message, &mut response.next_piece_start);
+        Ok(response)
+    }
+
     pub(super) fn from_message(message: impl SplittableMessage) -> Result<Self, Status> {
         let length = message.encoded_len();
         let mut response = Self::with_length(length)?;
@@ -244,13 +247,6 @@ impl ChunkedResponse {
     pub(super) fn with_write_admission(self, mut admission: Admission) -> Self {
         admission.grow_to(self.budget_bytes);
         self.with_admission(admission)
-    }
-
-    /// Builds a response that sends these pieces instead of its message, which tonic would encode into one buffer.
-    pub(super) fn into_response<T: Default>(self) -> tonic::Response<T> {
-        let mut response = tonic::Response::new(T::default());
-        response.extensions_mut().insert(ChunkedExtension(Arc::new(self)));
-        response
     }
 
     fn next_piece(&mut self) -> Option<Bytes> {
@@ -343,20 +339,21 @@ pub(super) fn build_trailers(status: &Status) -> Result<Frame<Bytes>, Status> {
     Ok(Frame::trailers(trailers))
 }
 
-/// A response extension that carries the pieces through tonic.
-#[derive(Debug, Clone)]
-struct ChunkedExtension(Arc<ChunkedResponse>);
-
-/// The body of a response that is not sent as `ChunkedResponse`. A large frame counts against the byte budget until it
-/// is written. With `FailIfExhausted`, an exhausted budget ends the call with an error.
-struct BudgetedBody {
-    body: tonic::body::Body,
+/// A body that has not reserved its memory. A large frame counts against the byte budget until it is written.
+pub(super) struct BudgetedBody<B> {
+    body: B,
     service: Service,
     policy: BudgetPolicy,
     ended: bool,
 }
 
-impl Body for BudgetedBody {
+impl<B> BudgetedBody<B> {
+    pub(super) fn new(body: B, service: &Service, policy: BudgetPolicy) -> Self {
+        Self { body, service: service.clone(), policy, ended: false }
+    }
+}
+
+impl<B: Body<Data = Bytes, Error = Status> + Unpin> Body for BudgetedBody<B> {
     type Data = Bytes;
     type Error = Status;
 
@@ -396,44 +393,13 @@ impl Body for BudgetedBody {
     }
 }
 
-/// How responses that tonic encodes are charged to the byte budget.
+/// How a `BudgetedBody` is charged to the byte budget.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum BudgetPolicy {
     /// Charge even if the budget is exhausted, because a running backup matters more than other requests.
     ForceCharge,
     /// End the call if the budget is exhausted.
     FailIfExhausted,
-}
-
-impl BudgetPolicy {
-    /// Returns the rule for a method. Watches have none, because they have a budget of their own.
-    pub(super) fn for_method(path: &str) -> Option<Self> {
-        match path {
-            WATCH => None,
-            SNAPSHOT => Some(Self::ForceCharge),
-            _ => Some(Self::FailIfExhausted),
-        }
-    }
-}
-
-/// Gives a tonic response its final body: the attached `ChunkedResponse`, or else its own body, charged as `counting`
-/// says.
-pub(super) fn attach_final_body(
-    answer: Response<tonic::body::Body>,
-    counting: Option<BudgetPolicy>,
-    service: &Service,
-) -> Response<Outgoing> {
-    let (mut parts, body) = answer.into_parts();
-    let in_place =
-        parts.extensions.remove::<ChunkedExtension>().and_then(|ChunkedExtension(pieces)| Arc::into_inner(pieces));
-    let body = match (in_place, counting) {
-        (Some(pieces), _) => Outgoing::new(pieces),
-        (None, None) => Outgoing::new(body),
-        (None, Some(counting)) => {
-            Outgoing::new(BudgetedBody { body, service: service.clone(), policy: counting, ended: false })
-        }
-    };
-    Response::from_parts(parts, body)
 }
 
 #[cfg(test)]

@@ -5,12 +5,11 @@ use super::GrpcHandler;
 use super::convert::header_to_proto;
 use super::errors::{MEMBER_BAD_URLS, MEMBER_NOT_FOUND, MEMBER_NOT_LEARNER, PEER_URL_EXISTS, etcd_error_to_status};
 use super::pb::etcdserverpb as pb;
-use super::pb::etcdserverpb::cluster_server::Cluster;
 use crate::address::is_host_and_port;
 use std::time::Duration;
 use tenure_model::{Failure, Rejection};
 use tenure_service::{Context, Header, KnownMember, MemberPatch, MemberRole, NewMember};
-use tonic::{Request, Response, Status};
+use tonic::{Request, Status};
 
 /// How many times a membership change is tried while another is in progress. etcd queues changes, but the service
 /// refuses concurrent ones.
@@ -19,12 +18,11 @@ const CHANGE_RETRY_DELAY: Duration = Duration::from_millis(50);
 /// How many entries a learner may lag when it is promoted. This is also REST's default.
 const LAG_MAX: u64 = 1_000;
 
-#[tonic::async_trait]
-impl Cluster for GrpcHandler {
-    async fn member_add(
+impl GrpcHandler {
+    pub(super) async fn member_add(
         &self,
         request: Request<pb::MemberAddRequest>,
-    ) -> Result<Response<pb::MemberAddResponse>, Status> {
+    ) -> Result<pb::MemberAddResponse, Status> {
         let context = self.unary_context(&request)?;
         let pb::MemberAddRequest { peer_ur_ls, is_learner } = request.into_inner();
         let peer_url = require_single_peer_url(peer_ur_ls)?;
@@ -39,26 +37,26 @@ impl Cluster for GrpcHandler {
         let answer = answer.map_err(|failure| self.audit_failure_to_status(&failure))?;
         let members = self.list_members();
         let member = members.iter().find(|member| member.id == answer.body.id).cloned();
-        Ok(Response::new(pb::MemberAddResponse { header: Some(header_to_proto(&answer.header)), member, members }))
+        Ok(pb::MemberAddResponse { header: Some(header_to_proto(&answer.header)), member, members })
     }
 
-    async fn member_remove(
+    pub(super) async fn member_remove(
         &self,
         request: Request<pb::MemberRemoveRequest>,
-    ) -> Result<Response<pb::MemberRemoveResponse>, Status> {
+    ) -> Result<pb::MemberRemoveResponse, Status> {
         let context = self.unary_context(&request)?;
         let member = self.require_member(request.into_inner().id)?;
         let name = format_member_id(member.id);
         let answer =
             retry_while_change_in_progress(|| self.service().membership().remove(&context, &name, false)).await;
         let header = self.change_result_to_header(answer.map(|answer| answer.header))?;
-        Ok(Response::new(pb::MemberRemoveResponse { header, members: self.list_members() }))
+        Ok(pb::MemberRemoveResponse { header, members: self.list_members() })
     }
 
-    async fn member_update(
+    pub(super) async fn member_update(
         &self,
         request: Request<pb::MemberUpdateRequest>,
-    ) -> Result<Response<pb::MemberUpdateResponse>, Status> {
+    ) -> Result<pb::MemberUpdateResponse, Status> {
         let context = self.unary_context(&request)?;
         let pb::MemberUpdateRequest { id, peer_ur_ls } = request.into_inner();
         let peer_url = require_single_peer_url(peer_ur_ls)?;
@@ -68,13 +66,13 @@ impl Cluster for GrpcHandler {
         let answer =
             retry_while_change_in_progress(|| self.service().membership().update(&context, &name, patch.clone())).await;
         let header = self.change_result_to_header(answer.map(|answer| answer.header))?;
-        Ok(Response::new(pb::MemberUpdateResponse { header, members: self.list_members() }))
+        Ok(pb::MemberUpdateResponse { header, members: self.list_members() })
     }
 
-    async fn member_list(
+    pub(super) async fn member_list(
         &self,
         request: Request<pb::MemberListRequest>,
-    ) -> Result<Response<pb::MemberListResponse>, Status> {
+    ) -> Result<pb::MemberListResponse, Status> {
         let context = self.unary_context(&request)?;
         if request.into_inner().linearizable {
             self.confirm_linearizable(&context).await?;
@@ -90,13 +88,13 @@ impl Cluster for GrpcHandler {
                 }
             }
         }
-        Ok(Response::new(pb::MemberListResponse { header: Some(self.current_header()), members }))
+        Ok(pb::MemberListResponse { header: Some(self.current_header()), members })
     }
 
-    async fn member_promote(
+    pub(super) async fn member_promote(
         &self,
         request: Request<pb::MemberPromoteRequest>,
-    ) -> Result<Response<pb::MemberPromoteResponse>, Status> {
+    ) -> Result<pb::MemberPromoteResponse, Status> {
         let context = self.unary_context(&request)?;
         let member = self.require_member(request.into_inner().id)?;
         if member.role == MemberRole::Voter {
@@ -108,7 +106,7 @@ impl Cluster for GrpcHandler {
         })
         .await;
         let header = self.change_result_to_header(answer.map(|answer| answer.header))?;
-        Ok(Response::new(pb::MemberPromoteResponse { header, members: self.list_members() }))
+        Ok(pb::MemberPromoteResponse { header, members: self.list_members() })
     }
 }
 

@@ -8,9 +8,7 @@ use super::convert::{header_to_proto, key_value_into_proto};
 use super::errors::moved_status;
 use super::pb::etcdserverpb as pb;
 use super::pb::v3electionpb as election;
-use super::pb::v3electionpb::election_server::Election;
 use super::pb::v3lockpb as lock;
-use super::pb::v3lockpb::lock_server::Lock;
 use super::{GrpcHandler, ResponseStream, parse_grpc_timeout};
 use crate::relay::{Continuation, Progress, Reroute};
 use bytes::Bytes;
@@ -20,7 +18,7 @@ use tenure_model::log::{Op, Txn};
 use tenure_model::{CompareOp, CompareTarget, Failure, HIDDEN_PREFIX, LeaseChoice, LeaseId, Rejection};
 use tenure_service::{Context, QueueEntry, QueueObserver, QueueRequest};
 use tonic::metadata::MetadataMap;
-use tonic::{Code, Request, Response, Status};
+use tonic::{Code, Request, Status};
 
 const NO_LEADER: &str = "election: no leader";
 const NOT_LEADER: &str = "election: not leader";
@@ -52,16 +50,15 @@ pub(super) fn check_lock_names(txn: &Txn) -> Result<(), Rejection> {
     Ok(())
 }
 
-#[tonic::async_trait]
-impl Lock for GrpcHandler {
-    async fn lock(&self, request: Request<lock::LockRequest>) -> Result<Response<lock::LockResponse>, Status> {
+impl GrpcHandler {
+    pub(super) async fn lock(&self, request: Request<lock::LockRequest>) -> Result<lock::LockResponse, Status> {
         let context = self.unary_context(&request)?;
         let lock::LockRequest { name, lease } = request.get_ref().clone();
         let (at, entry) = self.enqueue_and_wait(&context, name, lease, None, request.metadata()).await?;
-        Ok(Response::new(lock::LockResponse { header: Some(at), key: entry.key }))
+        Ok(lock::LockResponse { header: Some(at), key: entry.key })
     }
 
-    async fn unlock(&self, request: Request<lock::UnlockRequest>) -> Result<Response<lock::UnlockResponse>, Status> {
+    pub(super) async fn unlock(&self, request: Request<lock::UnlockRequest>) -> Result<lock::UnlockResponse, Status> {
         let context = self.unary_context(&request)?;
         let op = super::convert::parse_delete_request(pb::DeleteRangeRequest {
             key: request.into_inner().key,
@@ -74,29 +71,24 @@ impl Lock for GrpcHandler {
             .run_single_op(&context, op, None)
             .await
             .map_err(|failure| self.failure_to_unknown_status(&failure))?;
-        Ok(Response::new(lock::UnlockResponse { header: Some(header_to_proto(&answer.header)) }))
+        Ok(lock::UnlockResponse { header: Some(header_to_proto(&answer.header)) })
     }
-}
 
-#[tonic::async_trait]
-impl Election for GrpcHandler {
-    type ObserveStream = ResponseStream<election::LeaderResponse>;
-
-    async fn campaign(
+    pub(super) async fn campaign(
         &self,
         request: Request<election::CampaignRequest>,
-    ) -> Result<Response<election::CampaignResponse>, Status> {
+    ) -> Result<election::CampaignResponse, Status> {
         let context = self.unary_context(&request)?;
         let election::CampaignRequest { name, lease, value } = request.get_ref().clone();
         let (at, entry) = self.enqueue_and_wait(&context, name.clone(), lease, Some(value), request.metadata()).await?;
         let leader = election::LeaderKey { name, key: entry.key, rev: entry.token, lease: entry.lease };
-        Ok(Response::new(election::CampaignResponse { header: Some(at), leader: Some(leader) }))
+        Ok(election::CampaignResponse { header: Some(at), leader: Some(leader) })
     }
 
-    async fn proclaim(
+    pub(super) async fn proclaim(
         &self,
         request: Request<election::ProclaimRequest>,
-    ) -> Result<Response<election::ProclaimResponse>, Status> {
+    ) -> Result<election::ProclaimResponse, Status> {
         let context = self.unary_context(&request)?;
         let election::ProclaimRequest { leader, value } = request.into_inner();
         let entry = leader_key_to_queue_entry(leader)?;
@@ -105,27 +97,27 @@ impl Election for GrpcHandler {
         if !answer.body {
             return Err(unknown_status(NOT_LEADER));
         }
-        Ok(Response::new(election::ProclaimResponse { header: Some(header_to_proto(&answer.header)) }))
+        Ok(election::ProclaimResponse { header: Some(header_to_proto(&answer.header)) })
     }
 
-    async fn leader(
+    pub(super) async fn leader(
         &self,
         request: Request<election::LeaderRequest>,
-    ) -> Result<Response<election::LeaderResponse>, Status> {
+    ) -> Result<election::LeaderResponse, Status> {
         let context = self.unary_context(&request)?;
         let answer = self.service().queue().get_first(&context, request.into_inner().name).await;
         let answer = answer.map_err(|failure| self.failure_to_unknown_status(&failure))?;
         let kv = answer.body.ok_or_else(|| unknown_status(NO_LEADER))?;
-        Ok(Response::new(election::LeaderResponse {
+        Ok(election::LeaderResponse {
             header: Some(header_to_proto(&answer.header)),
             kv: Some(key_value_into_proto(kv)),
-        }))
+        })
     }
 
-    async fn observe(
+    pub(super) async fn observe(
         &self,
         request: Request<election::LeaderRequest>,
-    ) -> Result<Response<ResponseStream<election::LeaderResponse>>, Status> {
+    ) -> Result<ResponseStream<election::LeaderResponse>, Status> {
         let context = self.stream_context(&request)?;
         let name = request.into_inner().name;
         let observer = self
@@ -133,13 +125,13 @@ impl Election for GrpcHandler {
             .queue()
             .observe(&context, name)
             .map_err(|failure| self.failure_to_unknown_status(&failure))?;
-        Ok(Response::new(stream_leader_changes(self.clone(), observer)))
+        Ok(stream_leader_changes(self.clone(), observer))
     }
 
-    async fn resign(
+    pub(super) async fn resign(
         &self,
         request: Request<election::ResignRequest>,
-    ) -> Result<Response<election::ResignResponse>, Status> {
+    ) -> Result<election::ResignResponse, Status> {
         let context = self.unary_context(&request)?;
         let entry = leader_key_to_queue_entry(request.into_inner().leader)?;
         let answer = self
@@ -148,7 +140,7 @@ impl Election for GrpcHandler {
             .leave(&context, &entry)
             .await
             .map_err(|failure| self.failure_to_unknown_status(&failure))?;
-        Ok(Response::new(election::ResignResponse { header: Some(header_to_proto(&answer.header)) }))
+        Ok(election::ResignResponse { header: Some(header_to_proto(&answer.header)) })
     }
 }
 

@@ -2,11 +2,10 @@
 
 use super::pb::grpc::health::v1 as health;
 use super::pb::grpc::health::v1::health_check_response::ServingStatus;
-use super::pb::grpc::health::v1::health_server::Health;
 use super::{GrpcHandler, ResponseStream};
 use futures_util::{StreamExt, stream};
 use std::time::Duration;
-use tonic::{Request, Response, Status};
+use tonic::{Request, Status};
 
 /// The service names that can be checked. The empty name means the whole server.
 const SERVICES: &[&str] = &[
@@ -22,25 +21,22 @@ const SERVICES: &[&str] = &[
 ];
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
-#[tonic::async_trait]
-impl Health for GrpcHandler {
-    type WatchStream = ResponseStream<health::HealthCheckResponse>;
-
-    async fn check(
+impl GrpcHandler {
+    pub(super) async fn check_health(
         &self,
         request: Request<health::HealthCheckRequest>,
-    ) -> Result<Response<health::HealthCheckResponse>, Status> {
+    ) -> Result<health::HealthCheckResponse, Status> {
         match self.serving_status(&request.into_inner().service) {
             ServingStatus::ServiceUnknown => Err(Status::not_found("unknown service")),
-            status => Ok(Response::new(health_response(status))),
+            status => Ok(health_response(status)),
         }
     }
 
-    async fn watch(
+    pub(super) async fn watch_health(
         &self,
         request: Request<health::HealthCheckRequest>,
-    ) -> Result<Response<ResponseStream<health::HealthCheckResponse>>, Status> {
-        Ok(Response::new(stream_status_changes(self.clone(), request.into_inner().service)))
+    ) -> Result<ResponseStream<health::HealthCheckResponse>, Status> {
+        Ok(stream_status_changes(self.clone(), request.into_inner().service))
     }
 }
 

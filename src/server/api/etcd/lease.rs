@@ -1,17 +1,15 @@
 //! etcd's `Lease` service. TTLs are whole seconds here and milliseconds in `service`.
 
+use super::codec::handled_requests::HandledRequests;
 use super::convert::header_to_proto;
 use super::errors::{LEASE_TTL_TOO_LARGE, asks_for_leader, etcd_error_to_status, moved_status, translate_size_error};
 use super::pb::etcdserverpb as pb;
-use super::pb::etcdserverpb::lease_server::Lease;
-use super::streams::codec::StreamCodec;
-use super::streams::handled_requests::HandledRequests;
 use super::{GrpcHandler, ResponseStream};
 use crate::relay::Progress;
 use futures_util::{StreamExt, stream};
 use tenure_model::{Failure, Need, Rejection, Why};
 use tenure_service::{Context, LeaseGrant, LeaseList, ReadOptions};
-use tonic::{Request, Response, Status, Streaming};
+use tonic::{Request, Status, Streaming};
 
 /// etcd's minimum TTL (with its default election timeout) and maximum TTL.
 const TTL_MIN_S: i64 = 2;
@@ -20,14 +18,11 @@ const TTL_MAX_S: i64 = 9_000_000_000;
 const CONCURRENT_KEEP_ALIVES_MAX: usize = 16;
 const LEASES_PER_PAGE: usize = 10_000;
 
-#[tonic::async_trait]
-impl Lease for GrpcHandler {
-    type LeaseKeepAliveStream = ResponseStream<pb::LeaseKeepAliveResponse>;
-
-    async fn lease_grant(
+impl GrpcHandler {
+    pub(super) async fn lease_grant(
         &self,
         request: Request<pb::LeaseGrantRequest>,
-    ) -> Result<Response<pb::LeaseGrantResponse>, Status> {
+    ) -> Result<pb::LeaseGrantResponse, Status> {
         let context = self.unary_context(&request)?;
         let request = request.into_inner();
         if request.ttl > TTL_MAX_S {
@@ -42,18 +37,18 @@ impl Lease for GrpcHandler {
             .grant(&context, grant, None)
             .await
             .map_err(|failure| self.audit_failure_to_status(&failure))?;
-        Ok(Response::new(pb::LeaseGrantResponse {
+        Ok(pb::LeaseGrantResponse {
             header: Some(header_to_proto(&answer.header)),
             id: answer.body.id,
             ttl: ms_to_seconds(answer.body.ttl_ms),
             error: String::new(),
-        }))
+        })
     }
 
-    async fn lease_revoke(
+    pub(super) async fn lease_revoke(
         &self,
         request: Request<pb::LeaseRevokeRequest>,
-    ) -> Result<Response<pb::LeaseRevokeResponse>, Status> {
+    ) -> Result<pb::LeaseRevokeResponse, Status> {
         let context = self.unary_context(&request)?;
         let id = request.into_inner().id;
         let answer = self
@@ -62,21 +57,21 @@ impl Lease for GrpcHandler {
             .revoke(&context, id, None)
             .await
             .map_err(|failure| self.audit_failure_to_status(&failure))?;
-        Ok(Response::new(pb::LeaseRevokeResponse { header: Some(header_to_proto(&answer.header)) }))
+        Ok(pb::LeaseRevokeResponse { header: Some(header_to_proto(&answer.header)) })
     }
 
-    async fn lease_keep_alive(
+    pub(super) fn lease_keep_alive(
         &self,
         request: Request<Streaming<pb::LeaseKeepAliveRequest>>,
-    ) -> Result<Response<ResponseStream<pb::LeaseKeepAliveResponse>>, Status> {
+    ) -> Result<ResponseStream<pb::LeaseKeepAliveResponse>, Status> {
         let context = self.stream_context(&request)?;
-        Ok(Response::new(stream_keep_alive_responses(self.clone(), context, request)))
+        Ok(stream_keep_alive_responses(self.clone(), context, request))
     }
 
-    async fn lease_time_to_live(
+    pub(super) async fn lease_time_to_live(
         &self,
         request: Request<pb::LeaseTimeToLiveRequest>,
-    ) -> Result<Response<pb::LeaseTimeToLiveResponse>, Status> {
+    ) -> Result<pb::LeaseTimeToLiveResponse, Status> {
         let context = self.unary_context(&request)?;
         let pb::LeaseTimeToLiveRequest { id, keys } = request.into_inner();
         if keys {
@@ -86,25 +81,25 @@ impl Lease for GrpcHandler {
         }
         let keys = keys.then_some(usize::MAX);
         match self.service().lease().describe(&context, ReadOptions::default(), id, keys).await {
-            Ok(answer) => Ok(Response::new(pb::LeaseTimeToLiveResponse {
+            Ok(answer) => Ok(pb::LeaseTimeToLiveResponse {
                 header: Some(header_to_proto(&answer.header)),
                 id,
                 ttl: ms_to_seconds(answer.body.remaining_ms),
                 granted_ttl: ms_to_seconds(answer.body.ttl_ms),
                 keys: answer.body.keys.unwrap_or_default(),
-            })),
+            }),
             Err(Failure::Rejected(Rejection::LeaseNotFound(_))) => {
                 let header = Some(header_to_proto(&self.service().header()));
-                Ok(Response::new(pb::LeaseTimeToLiveResponse { header, id, ttl: -1, ..Default::default() }))
+                Ok(pb::LeaseTimeToLiveResponse { header, id, ttl: -1, ..Default::default() })
             }
             Err(failure) => Err(self.audit_failure_to_status(&failure)),
         }
     }
 
-    async fn lease_leases(
+    pub(super) async fn lease_leases(
         &self,
         request: Request<pb::LeaseLeasesRequest>,
-    ) -> Result<Response<pb::LeaseLeasesResponse>, Status> {
+    ) -> Result<pb::LeaseLeasesResponse, Status> {
         let context = self.unary_context(&request)?;
         let mut leases = Vec::new();
         let mut list = LeaseList { implicit: true, limit: LEASES_PER_PAGE, ..LeaseList::default() };
@@ -116,14 +111,12 @@ impl Lease for GrpcHandler {
                 Some(next) => list.from = next,
                 None => {
                     let header = Some(header_to_proto(&page.header));
-                    return Ok(Response::new(pb::LeaseLeasesResponse { header, leases }));
+                    return Ok(pb::LeaseLeasesResponse { header, leases });
                 }
             }
         }
     }
-}
 
-impl GrpcHandler {
     async fn keep_alive(
         &self,
         context: &Context,
@@ -150,16 +143,6 @@ impl GrpcHandler {
             Err(failure) => Err(failure),
         }
     }
-}
-
-/// Serves the method `LeaseKeepAlive` as the generated server would, but with small buffers.
-pub(super) async fn serve_keep_alive(
-    handler: GrpcHandler,
-    request: axum::extract::Request,
-    message_bytes_max: usize,
-) -> hyper::Response<tonic::body::Body> {
-    let open = tower::service_fn(|request| handler.lease_keep_alive(request));
-    StreamCodec::build_server(message_bytes_max).streaming(open, request).await
 }
 
 fn stream_keep_alive_responses(

@@ -4,7 +4,6 @@
 use super::convert::header_to_proto;
 use super::errors::{BAD_TRANSFEREE, DOWNGRADE_FORMAT, DOWNGRADE_TARGET, NO_DOWNGRADE, etcd_error_to_status};
 use super::pb::etcdserverpb as pb;
-use super::pb::etcdserverpb::maintenance_server::Maintenance;
 use super::{GrpcHandler, ResponseStream};
 use crate::ETCD_VERSION;
 use futures_util::{StreamExt, stream};
@@ -13,7 +12,7 @@ use tenure_model::{KeyRange, RangeOp, Revision};
 use tenure_service::MEMORY_FULL;
 use tenure_service::RequiredRights;
 use tenure_service::{Consistency, Context, ReadOptions, SnapshotStream};
-use tonic::{Request, Response, Status};
+use tonic::{Request, Status};
 
 /// The storage format version, in etcd's numbering.
 const STORAGE_VERSION: &str = "3.6.0";
@@ -24,11 +23,8 @@ const HASH_PAGE_BYTES: u64 = 4 << 20;
 /// The timeout for a snapshot. It is long because the state is written to disk before it is streamed.
 const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(60);
 
-#[tonic::async_trait]
-impl Maintenance for GrpcHandler {
-    type SnapshotStream = ResponseStream<pb::SnapshotResponse>;
-
-    async fn alarm(&self, request: Request<pb::AlarmRequest>) -> Result<Response<pb::AlarmResponse>, Status> {
+impl GrpcHandler {
+    pub(super) async fn alarm(&self, request: Request<pb::AlarmRequest>) -> Result<pb::AlarmResponse, Status> {
         use pb::alarm_request::AlarmAction;
         let context = self.unary_context(&request)?;
         let request = request.into_inner();
@@ -39,19 +35,19 @@ impl Maintenance for GrpcHandler {
                     (wanted == pb::AlarmType::None || alarm.alarm == request.alarm)
                         && (request.member_id == 0 || alarm.member_id == request.member_id)
                 });
-                Ok(Response::new(pb::AlarmResponse { header: Some(self.current_header()), alarms: alarms.collect() }))
+                Ok(pb::AlarmResponse { header: Some(self.current_header()), alarms: alarms.collect() })
             }
             // Alarms reflect the state of the store. They clear only when their cause is gone.
             AlarmAction::Deactivate => {
                 let allowed = self.service().auth().authorize(&context.caller, &RequiredRights::for_on_call_role());
                 allowed.map_err(|failure| self.audit_failure_to_status(&failure))?;
-                Ok(Response::new(pb::AlarmResponse { header: Some(self.current_header()), alarms: Vec::new() }))
+                Ok(pb::AlarmResponse { header: Some(self.current_header()), alarms: Vec::new() })
             }
             AlarmAction::Activate => Err(Status::unimplemented("etcdserver: alarms cannot be raised manually")),
         }
     }
 
-    async fn status(&self, request: Request<pb::StatusRequest>) -> Result<Response<pb::StatusResponse>, Status> {
+    pub(super) async fn status(&self, request: Request<pb::StatusRequest>) -> Result<pb::StatusResponse, Status> {
         self.unary_context(&request)?;
         let (status, leader) = (self.service().health().status(), self.service().membership().leader_id());
         let size = |bytes: u64| i64::try_from(bytes).unwrap_or(i64::MAX);
@@ -61,7 +57,7 @@ impl Maintenance for GrpcHandler {
             errors.push("etcdserver: no leader".to_owned());
         }
         let header = self.current_header();
-        Ok(Response::new(pb::StatusResponse {
+        Ok(pb::StatusResponse {
             header: Some(header),
             version: ETCD_VERSION.to_owned(),
             // Report the bytes that count against the quota, because clients compare the two. They treat 0 as no
@@ -77,18 +73,18 @@ impl Maintenance for GrpcHandler {
             storage_version: STORAGE_VERSION.to_owned(),
             db_size_quota: size(status.quota_bytes),
             downgrade_info: Some(pb::DowngradeInfo::default()),
-        }))
+        })
     }
 
-    async fn defragment(
+    pub(super) async fn defragment(
         &self,
         request: Request<pb::DefragmentRequest>,
-    ) -> Result<Response<pb::DefragmentResponse>, Status> {
+    ) -> Result<pb::DefragmentResponse, Status> {
         self.unary_context(&request)?;
-        Ok(Response::new(pb::DefragmentResponse::default()))
+        Ok(pb::DefragmentResponse::default())
     }
 
-    async fn hash(&self, request: Request<pb::HashRequest>) -> Result<Response<pb::HashResponse>, Status> {
+    pub(super) async fn hash(&self, request: Request<pb::HashRequest>) -> Result<pb::HashResponse, Status> {
         let context = self.unary_context(&request)?;
         let answer = self
             .service()
@@ -99,28 +95,23 @@ impl Maintenance for GrpcHandler {
         // Use the first 32 bits of the hash.
         let hash = answer.body.hash.get(..8).and_then(|digits| u32::from_str_radix(digits, 16).ok());
         let hash = hash.ok_or_else(|| Status::internal("etcdserver: the hash is invalid"))?;
-        Ok(Response::new(pb::HashResponse { header: Some(header_to_proto(&answer.header)), hash }))
+        Ok(pb::HashResponse { header: Some(header_to_proto(&answer.header)), hash })
     }
 
-    async fn hash_kv(&self, request: Request<pb::HashKvRequest>) -> Result<Response<pb::HashKvResponse>, Status> {
+    pub(super) async fn hash_kv(&self, request: Request<pb::HashKvRequest>) -> Result<pb::HashKvResponse, Status> {
         let context = self.unary_context(&request)?;
         let revision = request.into_inner().revision.max(0);
         let status = self.service().health().status();
         let hash_revision = if revision == 0 { status.revision } else { revision };
         let hash = self.hash_keys_at_revision(&context, hash_revision).await?;
         let compact_revision = status.compacted_revision;
-        Ok(Response::new(pb::HashKvResponse {
-            header: Some(self.current_header()),
-            hash,
-            compact_revision,
-            hash_revision,
-        }))
+        Ok(pb::HashKvResponse { header: Some(self.current_header()), hash, compact_revision, hash_revision })
     }
 
-    async fn snapshot(
+    pub(super) async fn snapshot(
         &self,
         request: Request<pb::SnapshotRequest>,
-    ) -> Result<Response<ResponseStream<pb::SnapshotResponse>>, Status> {
+    ) -> Result<ResponseStream<pb::SnapshotResponse>, Status> {
         let context = Context { timeout: SNAPSHOT_TIMEOUT, ..self.unary_context(&request)? };
         let answer = self
             .service()
@@ -128,13 +119,13 @@ impl Maintenance for GrpcHandler {
             .take_snapshot(&context)
             .await
             .map_err(|failure| self.audit_failure_to_status(&failure))?;
-        Ok(Response::new(stream_snapshot_chunks(answer.body)))
+        Ok(stream_snapshot_chunks(answer.body))
     }
 
-    async fn move_leader(
+    pub(super) async fn move_leader(
         &self,
         request: Request<pb::MoveLeaderRequest>,
-    ) -> Result<Response<pb::MoveLeaderResponse>, Status> {
+    ) -> Result<pb::MoveLeaderResponse, Status> {
         let context = self.unary_context(&request)?;
         let target = request.into_inner().target_id;
         if !self.service().membership().list().iter().any(|member| member.id == target) {
@@ -142,13 +133,13 @@ impl Maintenance for GrpcHandler {
         }
         let moved = self.service().membership().transfer_leadership(&context, Some(&format!("{target:x}"))).await;
         let moved = moved.map_err(|failure| self.audit_failure_to_status(&failure))?;
-        Ok(Response::new(pb::MoveLeaderResponse { header: Some(header_to_proto(&moved.header)) }))
+        Ok(pb::MoveLeaderResponse { header: Some(header_to_proto(&moved.header)) })
     }
 
-    async fn downgrade(
+    pub(super) async fn downgrade(
         &self,
         request: Request<pb::DowngradeRequest>,
-    ) -> Result<Response<pb::DowngradeResponse>, Status> {
+    ) -> Result<pb::DowngradeResponse, Status> {
         use pb::downgrade_request::DowngradeAction;
         self.unary_context(&request)?;
         let request = request.into_inner();

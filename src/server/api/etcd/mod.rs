@@ -12,20 +12,19 @@ mod auth;
 mod call_metrics;
 mod chunked_response;
 mod cluster;
+mod codec;
 mod concurrency;
 mod convert;
 mod errors;
-mod fast_path;
 pub(super) mod gateway;
 mod health;
-mod incoming;
 mod kv;
 mod lease;
 mod maintenance;
 mod methods;
 mod pb;
+mod reflection;
 mod relayed;
-mod streams;
 mod watch;
 
 pub(super) use audit::ByGateway;
@@ -35,7 +34,6 @@ use super::State;
 use super::access::check::{AccessCheck, IdentifiedCaller, IdentifyError, Protocol};
 use super::access::credentials::Relayed;
 use super::access::recheck::AccessRecheck;
-use super::access::required::RequiredAccess;
 use super::access::token_expiry::{TokenEnd, TokenLimits};
 use super::access::{other_hosts, resolve_namespace};
 use super::relay::{Continuation, Relay, RepeatableRequest, resume_after_moves};
@@ -44,34 +42,23 @@ use crate::long_request::LongRequest;
 use axum::body::Body;
 use axum::extract::Request;
 use axum::response::Response;
-use chunked_response::{BudgetPolicy, attach_final_body};
-use errors::{
-    NO_LEADER, etcd_error_to_status, failure_to_status, status_to_trailers, to_resumable_status, translate_size_error,
-};
+use errors::{NO_LEADER, etcd_error_to_status, failure_to_status, status_to_trailers, to_resumable_status};
 use futures_util::future::BoxFuture;
 use futures_util::stream::BoxStream;
 use hyper::body::{Body as _, Frame};
 use hyper::header::CONTENT_TYPE;
 use hyper::{StatusCode, Version, http};
-use methods::{
-    AUTHENTICATE, CAMPAIGN, HEALTH_CHECK, KEEP_ALIVE, LOCK, OBSERVE, RANGE, REVOKE, TXN, UNKNOWN_METHOD_ACCESS, WATCH,
-    find_method,
-};
-use pb::etcdserverpb as etcd;
-use std::convert::Infallible;
-use std::fmt;
+use methods::{Lasts, MethodDef, Retries, find_method};
 use std::ops::ControlFlow;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
-use streams::handled_requests::HandledRequests;
 use tenure_model::limits::{TIMEOUT_ETCD_MS, TIMEOUT_MAX_MS};
 use tenure_model::{AuthRefusal, Caller, Failure, Rejection};
 use tenure_net::{Encrypted, OverCapacity};
 use tenure_service::audit::Trail;
 use tenure_service::{Admission, Admits, Context, CountedRequest, Priority, Service};
 use tonic::Status;
-use tonic::codec::CompressionEncoding;
-use tower::util::BoxCloneSyncService;
 
 /// The response stream of a call.
 type ResponseStream<T> = BoxStream<'static, Result<T, Status>>;
@@ -95,48 +82,13 @@ pub(super) struct GrpcHandler {
 pub(super) struct Etcd {
     handler: GrpcHandler,
     relay: Option<Arc<Relay>>,
-    reflection: Option<Reflection>,
     method_metrics: call_metrics::MetricsByMethod,
-    message_bytes_max: usize,
-}
-
-type ReflectionService = BoxCloneSyncService<Request, http::Response<tonic::body::Body>, Infallible>;
-
-struct Reflection {
-    v1: ReflectionService,
-    v1alpha: ReflectionService,
-}
-
-impl fmt::Debug for Etcd {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Etcd").finish_non_exhaustive()
-    }
-}
-
-/// Calls a gRPC service. The request may be compressed, and its size limit applies after decompression. Responses have
-/// no size limit.
-macro_rules! answered {
-    ($server:expr, $request:expr, $bytes:expr) => {
-        $server
-            .accept_compressed(CompressionEncoding::Gzip)
-            .max_decoding_message_size($bytes)
-            .max_encoding_message_size(usize::MAX)
-            .call($request)
-            .await
-    };
 }
 
 impl Etcd {
     pub(super) fn new(state: Arc<State>, relay: Option<Arc<Relay>>) -> Self {
-        let message_bytes_max = state.options.request_bytes_max.saturating_add(MESSAGE_OVERHEAD_BYTES);
-        let door = GrpcHandler { service: state.service.clone(), state, url: None, trail: None };
-        Self {
-            handler: door,
-            relay,
-            reflection: build_reflection_services(),
-            method_metrics: call_metrics::MetricsByMethod::new(),
-            message_bytes_max,
-        }
+        let handler = GrpcHandler { service: state.service.clone(), state, url: None, trail: None };
+        Self { handler, relay, method_metrics: call_metrics::MetricsByMethod::new() }
     }
 
     /// Handles a gRPC call to any service.
@@ -148,12 +100,12 @@ impl Etcd {
         if request.method() != http::Method::POST {
             return post_required_response();
         }
-        let priority = find_priority(request.uri().path());
-        tenure_net::set_low_priority(priority == Priority::Bulk && request.uri().path() != HEALTH_CHECK);
+        let method @ &MethodDef { priority, .. } = find_method(request.uri().path());
+        tenure_net::set_low_priority(priority == Priority::Bulk && !method.is_probe);
         if priority.is_essential() {
             OverCapacity::waive(&mut request);
         }
-        let is_long = is_long(request.uri().path());
+        let is_long = method.lasts != Lasts::Briefly;
         let admit = || LongRequest::admit(&self.handler.service, priority, request.extensions_mut());
         let long_request = match is_long.then(admit).transpose() {
             Ok(admitted) => admitted,
@@ -162,23 +114,22 @@ impl Etcd {
                 if priority == Priority::Renewal {
                     self.handler.service.delays().overload().record_refusal();
                 }
-                return status_response(refusal_to_status(&request, &failure));
+                return status_response(refusal_to_status(method, &request, &failure));
             }
         };
         let is_relayed = request.extensions().get::<Relayed>().is_some();
-        let is_refusal_to_retry = !is_relayed && is_retried_by_client(&request);
+        let is_refusal_to_retry = !is_relayed && find_retries(method, &request) == Retries::Always;
         if !is_relayed {
             Continuation::remove_from(request.headers_mut());
         }
         // Leave a relayed login's error unchanged. The relay detects a move by its text, and rewords it afterwards.
-        let is_login_to_retry =
-            !is_relayed && request.uri().path() == AUTHENTICATE && !errors::asks_for_leader(request.headers());
+        let is_login_to_retry = !is_relayed && method.is_login && !errors::asks_for_leader(request.headers());
         // A long call may outlast the time in which the cluster has only one group.
         let follows_moves = !is_relayed && (long_request.is_some() || self.handler.service.groups().has_others());
-        let mut response = if follows_moves && let Some(method) = find_method(request.uri().path()) {
-            Box::pin(self.call_and_follow_moves(request, method.required_access)).await
+        let mut response = if follows_moves && method.is_known() {
+            Box::pin(self.call_and_follow_moves(request, method)).await
         } else {
-            self.call_with_audit_and_metrics(request).await
+            self.call_with_audit_and_metrics(request, method).await
         };
         if is_login_to_retry {
             errors::make_login_retryable(response.headers_mut());
@@ -193,11 +144,13 @@ impl Etcd {
         }
     }
 
-    async fn call_and_follow_moves(self: &Arc<Self>, request: Request, access: RequiredAccess) -> Response {
+    async fn call_and_follow_moves(self: &Arc<Self>, request: Request, method: &'static MethodDef) -> Response {
         let (parts, body) = request.into_parts();
-        let is_resumable = matches!(parts.uri.path(), OBSERVE | WATCH | KEEP_ALIVE);
-        if is_resumable && !relayed::build_route(access).is_for_movable_namespace(&parts, &self.handler.state).await {
-            return self.call_with_audit_and_metrics(Request::from_parts(parts, body)).await;
+        let is_resumable = method.lasts == Lasts::Resumable;
+        if is_resumable
+            && !relayed::build_route(method.required_access).is_for_movable_namespace(&parts, &self.handler.state).await
+        {
+            return self.call_with_audit_and_metrics(Request::from_parts(parts, body), method).await;
         }
         // A chunk from the gateway holds a part of the byte budget, which a copy does not.
         let needs_copies = is_resumable || parts.extensions.get::<ByGateway>().is_some();
@@ -205,24 +158,24 @@ impl Etcd {
         if needs_copies {
             request.keep_recent_copies();
         }
-        let response = Arc::clone(self).call_with_repeats(&mut request, access).await;
+        let response = Arc::clone(self).call_with_repeats(&mut request, method).await;
         if !is_resumable || response.body().is_end_stream() {
             return response;
         }
         let etcd = Arc::clone(self);
-        resume_after_moves(response, request, move |request| Arc::clone(&etcd).call_with_repeats(request, access))
+        resume_after_moves(response, request, move |request| Arc::clone(&etcd).call_with_repeats(request, method))
     }
 
     /// Repeats the call if its namespace moves before it is answered.
-    fn call_with_repeats(
+    fn call_with_repeats<'a>(
         self: Arc<Self>,
-        request: &mut RepeatableRequest,
-        access: RequiredAccess,
-    ) -> BoxFuture<'_, Response> {
-        let route = relayed::build_route(access);
+        request: &'a mut RepeatableRequest,
+        method: &'static MethodDef,
+    ) -> BoxFuture<'a, Response> {
+        let route = relayed::build_route(method.required_access);
         Box::pin(async move {
             loop {
-                let mut response = self.call_with_audit_and_metrics(request.next_attempt()).await;
+                let mut response = self.call_with_audit_and_metrics(request.next_attempt(), method).await;
                 request.take_progress(response.headers_mut());
                 if !errors::may_mean_moved(response.headers())
                     || !request.prepare_repeat(|_| route, &self.handler.state).await
@@ -234,11 +187,10 @@ impl Etcd {
     }
 
     /// Runs the access check on a call, and notes the caller in the request's extensions.
-    async fn identify_caller(&self, request: &mut Request, right: RequiredAccess) -> Result<AuthorizedCall, Status> {
-        let (path, headers, extensions) = (request.uri().path(), request.headers(), request.extensions());
-        // Health checks are served even when the port is over its limits on connections or requests.
-        if path != HEALTH_CHECK && extensions.get::<OverCapacity>().is_some() {
-            return Err(refusal_to_status(request, &self.handler.service.admission().reject_overloaded()));
+    async fn identify_caller(&self, request: &mut Request, method: &MethodDef) -> Result<AuthorizedCall, Status> {
+        let (right, headers, extensions) = (method.required_access, request.headers(), request.extensions());
+        if !method.is_probe && extensions.get::<OverCapacity>().is_some() {
+            return Err(refusal_to_status(method, request, &self.handler.service.admission().reject_overloaded()));
         }
         let named = resolve_namespace::resolve_namespace(request.uri(), headers, extensions, &self.handler.state);
         let named = named.map_err(|problem| Status::invalid_argument(format!("etcdserver: {}", problem.detail())))?;
@@ -254,7 +206,7 @@ impl Etcd {
         let check = AccessCheck {
             protocol: Protocol::Etcd,
             required_access: right,
-            priority: find_priority(path),
+            priority: method.priority,
             namespace: named,
             headers,
             extensions,
@@ -274,8 +226,8 @@ impl Etcd {
             }
             Ok(IdentifiedCaller { permission: Err(failure), .. }) => failure,
             Err(IdentifyError::Namespace(failure)) => {
-                let resumable =
-                    to_resumable_status(&failure, errors::asks_for_leader(headers)).filter(|_| path == WATCH);
+                let resumable = to_resumable_status(&failure, errors::asks_for_leader(headers))
+                    .filter(|_| method.refuses_on_stream);
                 let status = resumable.or_else(|| missing_namespace_status(named, &failure));
                 return Err(status.unwrap_or_else(|| failure_to_status(&failure)));
             }
@@ -289,7 +241,9 @@ impl Etcd {
                 );
                 return Err(Status::permission_denied(message));
             }
-            Err(IdentifyError::Throttled(_, rejection)) if path == WATCH && extensions.get::<ByGateway>().is_none() => {
+            Err(IdentifyError::Throttled(_, rejection))
+                if method.refuses_on_stream && extensions.get::<ByGateway>().is_none() =>
+            {
                 // A refusal on the stream would end the client's watch for good.
                 return Err(failure_to_status(&rejection.into()));
             }
@@ -301,7 +255,7 @@ impl Etcd {
         if let Some(status) = missing_namespace_status(named, &failure) {
             return Err(status);
         }
-        if path != WATCH {
+        if !method.refuses_on_stream {
             return Err(failure_to_status(&failure));
         }
         if let Some(status) = to_resumable_status(&failure, errors::asks_for_leader(headers)) {
@@ -317,130 +271,65 @@ impl Etcd {
         })
     }
 
-    async fn call_with_audit_and_metrics(&self, mut request: Request) -> Response {
+    async fn call_with_audit_and_metrics(&self, mut request: Request, method: &MethodDef) -> Response {
         let metrics = &self.handler.state.grpc;
-        let method = find_method(request.uri().path());
-        let access = method.map_or(UNKNOWN_METHOD_ACCESS, |method| method.required_access);
         if let Some(relay) = self.relay.as_ref().filter(|_| self.handler.service.groups().has_others()) {
-            request = match Box::pin(relayed::try_relay(&self.handler.state, relay, request, access)).await {
+            request = match Box::pin(relayed::try_relay(&self.handler.state, relay, request, method)).await {
                 ControlFlow::Break(response) => return response,
                 ControlFlow::Continue(request) => request,
             };
         }
-        let Some(method) = method else { return self.dispatch_to_service(request, access).await };
+        if !method.is_known() {
+            return self.dispatch_to_service(request, method).await;
+        }
         let counted = self.method_metrics.begin_call(metrics, method);
         let trail = audit::begin_audit_trail(self.handler.service(), method, &mut request);
-        let answer = self.dispatch_to_service(call_metrics::count_received_bytes(request, metrics), access).await;
+        let answer = self.dispatch_to_service(call_metrics::count_received_bytes(request, metrics), method).await;
         if let Some(trail) = trail {
             audit::end_trail_from_headers(&trail, answer.headers());
         }
         call_metrics::count_sent_bytes(answer, counted)
     }
 
-    async fn dispatch_to_service(&self, mut request: Request, right: RequiredAccess) -> Response {
-        let AuthorizedCall { handler: door, token_limits, counted, access_recheck } =
-            match self.identify_caller(&mut request, right).await {
+    async fn dispatch_to_service(&self, mut request: Request, method: &MethodDef) -> Response {
+        let AuthorizedCall { handler, token_limits, counted, access_recheck } =
+            match self.identify_caller(&mut request, method).await {
                 Ok(admitted) => admitted,
                 Err(status) => return status_response(status),
             };
-        let answer = match fast_path::try_serve_directly(&door, &mut request, self.message_bytes_max).await {
-            Some(answer) => answer,
-            None if matches!(request.uri().path(), LOCK | CAMPAIGN) => {
-                let mut wait = Box::pin(self.serve_with_tonic(door, request));
-                let answer = token_limits.run_until_revoked(wait.as_mut()).await;
-                answer.unwrap_or_else(|| status_response(failure_to_status(&AuthRefusal::InvalidToken.into())))
+        let work = pin!(async {
+            if method.waits_out_election && errors::asks_for_leader(request.headers()) {
+                Box::pin(handler.service().membership().wait_out_election()).await;
             }
-            None => {
-                let trail = door.trail.clone();
-                let mut work = Box::pin(self.serve_with_tonic(door, request));
-                let answer = access_recheck.run(work.as_mut(), |answer| audit::is_success(answer.headers())).await;
-                answer.unwrap_or_else(|denial| {
-                    trail.inspect(|trail| trail.record_access_denial(&denial));
-                    status_response(failure_to_status(&denial))
-                })
-            }
+            (method.serve)(&handler, &mut request).await
+        });
+        let outcome = if method.lasts == Lasts::UntilClaimed {
+            let outcome = token_limits.run_until_revoked(work).await;
+            outcome.unwrap_or_else(|| Err(failure_to_status(&AuthRefusal::InvalidToken.into())))
+        } else {
+            let outcome = access_recheck.run(work, Result::is_ok).await;
+            outcome.unwrap_or_else(|denial| Err(handler.audit_failure_to_status(&denial)))
         };
+        let answer = outcome.unwrap_or_else(status_response);
         if audit::is_access_denied(answer.headers()) {
             counted.refund();
         }
         token_limits
             .limit_stream(answer, &*self.handler.state.clock, |end| Ok(Frame::trailers(token_end_trailers(end))))
     }
-
-    async fn serve_with_tonic(&self, handler: GrpcHandler, mut request: Request) -> Response {
-        use tonic::codegen::Service as _;
-        // A dead leader's clients all arrive during the election, and those with a password log in before each stream.
-        // Refusing them would end their watches, and make them all open new connections.
-        if matches!(request.uri().path(), WATCH | KEEP_ALIVE | AUTHENTICATE)
-            && errors::asks_for_leader(request.headers())
-        {
-            handler.service().membership().wait_out_election().await;
-        }
-        if matches!(request.uri().path(), WATCH | KEEP_ALIVE) {
-            request = HandledRequests::track(request, handler.service());
-        }
-        let request = incoming::charge_messages(request, handler.service(), self.message_bytes_max);
-        let path = request.uri().path();
-        let (budget_policy, bytes, budget_service) =
-            (BudgetPolicy::for_method(path), self.message_bytes_max, handler.service.clone());
-        let service = path.strip_prefix('/').and_then(|path| path.split_once('/')).map_or("", |(service, _)| service);
-        let answered = match service {
-            "etcdserverpb.KV" if path == TXN => Ok(kv::large_txn::serve_txn(handler, request, bytes).await),
-            "etcdserverpb.KV" => answered!(etcd::kv_server::KvServer::new(handler), request, bytes),
-            "etcdserverpb.Watch" if path == WATCH => Ok(watch::serve_watch(handler, request, bytes).await),
-            "etcdserverpb.Watch" => Ok(Status::unimplemented("").into_http()),
-            "etcdserverpb.Lease" if path == KEEP_ALIVE => Ok(lease::serve_keep_alive(handler, request, bytes).await),
-            "etcdserverpb.Lease" => answered!(etcd::lease_server::LeaseServer::new(handler), request, bytes),
-            "etcdserverpb.Cluster" => answered!(etcd::cluster_server::ClusterServer::new(handler), request, bytes),
-            "etcdserverpb.Maintenance" => {
-                answered!(etcd::maintenance_server::MaintenanceServer::new(handler), request, bytes)
-            }
-            "etcdserverpb.Auth" => answered!(etcd::auth_server::AuthServer::new(handler), request, bytes),
-            "v3lockpb.Lock" => answered!(pb::v3lockpb::lock_server::LockServer::new(handler), request, bytes),
-            "v3electionpb.Election" => {
-                answered!(pb::v3electionpb::election_server::ElectionServer::new(handler), request, bytes)
-            }
-            "grpc.health.v1.Health" => {
-                answered!(pb::grpc::health::v1::health_server::HealthServer::new(handler), request, bytes)
-            }
-            "grpc.reflection.v1.ServerReflection" if let Some(reflection) = &self.reflection => {
-                reflection.v1.clone().call(request).await
-            }
-            "grpc.reflection.v1alpha.ServerReflection" if let Some(reflection) = &self.reflection => {
-                reflection.v1alpha.clone().call(request).await
-            }
-            unknown => Ok(Status::unimplemented(format!("unknown service {unknown}")).into_http()),
-        };
-        let answered: http::Response<tonic::body::Body> = answered.unwrap_or_else(|never| match never {});
-        if let Some(status) = Status::from_header_map(answered.headers()).as_ref().and_then(translate_size_error) {
-            return status_response(status);
-        }
-        attach_final_body(answered, budget_policy, &budget_service)
-    }
 }
 
-/// Whether a request may stay open indefinitely. Such requests have a memory budget, and a relay does not
-/// wait for them at shutdown.
-fn is_long(path: &str) -> bool {
-    matches!(path, LOCK | CAMPAIGN | OBSERVE | WATCH | KEEP_ALIVE)
-}
-
-fn find_priority(path: &str) -> Priority {
-    find_method(path).map_or(Priority::Bulk, |method| method.priority)
-}
-
-/// Whether a client needs this call to keep its leases and watches, and repeats it by itself after `Unavailable`.
-fn is_retried_by_client(request: &Request) -> bool {
-    matches!(request.uri().path(), WATCH | KEEP_ALIVE | OBSERVE | REVOKE | AUTHENTICATE)
-        && request.extensions().get::<ByGateway>().is_none()
+/// The gateway's clients repeat nothing by themselves.
+fn find_retries(method: &MethodDef, request: &Request) -> Retries {
+    let is_by_gateway = || request.extensions().get::<ByGateway>().is_some();
+    if method.retries == Retries::Never || is_by_gateway() { Retries::Never } else { method.retries }
 }
 
 /// Returns the status for a call that the member has no room to open. If gRPC clients repeat such a call by themselves, it
 /// is the status that makes them do so. `net` also retires a connection that gets this status, and the first request
 /// of a new one has room.
-fn refusal_to_status(request: &Request, failure: &Failure) -> Status {
-    let is_grpc_range = request.uri().path() == RANGE && request.extensions().get::<ByGateway>().is_none();
-    let is_repeated = is_grpc_range || is_retried_by_client(request);
+fn refusal_to_status(method: &MethodDef, request: &Request, failure: &Failure) -> Status {
+    let is_repeated = find_retries(method, request) != Retries::Never;
     if is_repeated { etcd_error_to_status(errors::OVERLOADED) } else { failure_to_status(failure) }
 }
 
@@ -501,16 +390,6 @@ fn plain_text_response(status: StatusCode, text: &'static str) -> Response {
     response
 }
 
-fn build_reflection_services() -> Option<Reflection> {
-    let builder =
-        || tonic_reflection::server::Builder::configure().register_encoded_file_descriptor_set(pb::DESCRIPTORS);
-    // The build has validated the descriptors. If this fails anyway, everything but reflection still works.
-    Some(Reflection {
-        v1: BoxCloneSyncService::new(builder().build_v1().ok()?),
-        v1alpha: BoxCloneSyncService::new(builder().build_v1alpha().ok()?),
-    })
-}
-
 /// The caller of a request, or the reason why it was refused.
 #[derive(Debug, Clone)]
 struct Identity(Result<Caller, Failure>);
@@ -539,6 +418,10 @@ impl GrpcHandler {
 
     fn service(&self) -> &Service {
         &self.service
+    }
+
+    fn message_bytes_max(&self) -> usize {
+        self.state.options.request_bytes_max.saturating_add(MESSAGE_OVERHEAD_BYTES)
     }
 
     fn audit_failure_to_status(&self, failure: &Failure) -> Status {

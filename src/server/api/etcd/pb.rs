@@ -1,4 +1,4 @@
-//! The messages and services that `tests/generated` generates from `proto/`. Nothing here is handwritten, and
+//! The messages that `tests/generated` generates from `proto/`. Nothing here is handwritten, and
 //! the generated code does not depend on ours.
 #![allow(
     unreachable_pub,

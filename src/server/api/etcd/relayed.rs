@@ -3,7 +3,7 @@
 //! This module must not know which member is chosen, or how it is reached.
 
 use super::errors::{asks_for_leader, failure_to_status, status_to_trailers, to_resumable_status};
-use super::methods::WATCH;
+use super::methods::{Lasts, MethodDef};
 use super::status_response;
 use crate::State;
 use crate::access::check::Protocol;
@@ -29,19 +29,18 @@ pub(super) async fn try_relay(
     state: &State,
     relay: &Relay,
     request: Request,
-    required_access: RequiredAccess,
+    method: &MethodDef,
 ) -> ControlFlow<Response, Request> {
     let (parts, body) = request.into_parts();
-    let Some(destination) = build_route(required_access).find_destination(&parts, state).await else {
+    let Some(destination) = build_route(method.required_access).find_destination(&parts, state).await else {
         return ControlFlow::Continue(Request::from_parts(parts, body));
     };
-    let (is_watch, needs_leader) = (parts.uri.path() == WATCH, asks_for_leader(&parts.headers));
-    let may_last_long = super::is_long(parts.uri.path());
+    let (may_last_long, needs_leader) = (method.lasts != Lasts::Briefly, asks_for_leader(&parts.headers));
     ControlFlow::Break(match relay.pass_on(state, destination, parts, body, may_last_long).await {
         Ok(response) if response.body().is_end_stream() => response,
         Ok(response) => response.map(end_with_status_on_error),
         Err(failure) => {
-            let resumable = to_resumable_status(&failure, needs_leader).filter(|_| is_watch);
+            let resumable = to_resumable_status(&failure, needs_leader).filter(|_| method.refuses_on_stream);
             status_response(resumable.unwrap_or_else(|| failure_to_status(&failure)))
         }
     })

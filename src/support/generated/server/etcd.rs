@@ -3,12 +3,12 @@ pub mod authpb {
     include!("../messages/authpb.rs");
 }
 pub mod etcdserverpb {
-    include!("../messages/etcdserverpb.rs"); include!("etcdserverpb.rs");
+    include!("../messages/etcdserverpb.rs");
 }
 pub mod grpc {
     pub mod health {
         pub mod v1 {
-            include!("../messages/grpc.health.v1.rs"); include!("grpc.health.v1.rs");
+            include!("../messages/grpc.health.v1.rs");
         }
     }
 }
@@ -16,8 +16,8 @@ pub mod mvccpb {
     include!("../messages/mvccpb.rs");
 }
 pub mod v3electionpb {
-    include!("../messages/v3electionpb.rs"); include!("v3electionpb.rs");
+    include!("../messages/v3electionpb.rs");
 }
 pub mod v3lockpb {
-    include!("../messages/v3lockpb.rs"); include!("v3lockpb.rs");
+    include!("../messages/v3lockpb.rs");
 }

@@ -10,6 +10,7 @@ mod json_response;
 use super::audit::ByGateway;
 use super::chunked_response::{FRAME_HEADER_BYTES, PIECE_BYTES};
 use super::errors::{failure_to_status, oversized_message_status};
+use super::methods::METHODS;
 use super::{Etcd, pb, post_required_response};
 use crate::access::resolve_namespace::{self, ResolvedNamespace};
 use crate::request_id::X_REQUEST_ID;
@@ -39,61 +40,6 @@ use tenure_schema::tree_size::estimate_json_tree_bytes;
 use tenure_service::{Admission, Service, attach_guard};
 use tonic::{Code, Status};
 
-/// The paths under `/v3` and `/v3beta`, with their gRPC methods.
-const PATHS: &[(&str, &str)] = &[
-    ("/kv/range", "etcdserverpb.KV.Range"),
-    ("/kv/put", "etcdserverpb.KV.Put"),
-    ("/kv/deleterange", "etcdserverpb.KV.DeleteRange"),
-    ("/kv/txn", "etcdserverpb.KV.Txn"),
-    ("/kv/compaction", "etcdserverpb.KV.Compact"),
-    ("/watch", "etcdserverpb.Watch.Watch"),
-    ("/lease/grant", "etcdserverpb.Lease.LeaseGrant"),
-    ("/lease/revoke", "etcdserverpb.Lease.LeaseRevoke"),
-    ("/kv/lease/revoke", "etcdserverpb.Lease.LeaseRevoke"),
-    ("/lease/keepalive", "etcdserverpb.Lease.LeaseKeepAlive"),
-    ("/lease/timetolive", "etcdserverpb.Lease.LeaseTimeToLive"),
-    ("/kv/lease/timetolive", "etcdserverpb.Lease.LeaseTimeToLive"),
-    ("/lease/leases", "etcdserverpb.Lease.LeaseLeases"),
-    ("/kv/lease/leases", "etcdserverpb.Lease.LeaseLeases"),
-    ("/cluster/member/add", "etcdserverpb.Cluster.MemberAdd"),
-    ("/cluster/member/remove", "etcdserverpb.Cluster.MemberRemove"),
-    ("/cluster/member/update", "etcdserverpb.Cluster.MemberUpdate"),
-    ("/cluster/member/list", "etcdserverpb.Cluster.MemberList"),
-    ("/cluster/member/promote", "etcdserverpb.Cluster.MemberPromote"),
-    ("/maintenance/alarm", "etcdserverpb.Maintenance.Alarm"),
-    ("/maintenance/status", "etcdserverpb.Maintenance.Status"),
-    ("/maintenance/defragment", "etcdserverpb.Maintenance.Defragment"),
-    ("/maintenance/hash", "etcdserverpb.Maintenance.Hash"),
-    ("/maintenance/hashkv", "etcdserverpb.Maintenance.HashKV"),
-    ("/maintenance/snapshot", "etcdserverpb.Maintenance.Snapshot"),
-    ("/maintenance/transfer-leadership", "etcdserverpb.Maintenance.MoveLeader"),
-    ("/maintenance/downgrade", "etcdserverpb.Maintenance.Downgrade"),
-    ("/auth/enable", "etcdserverpb.Auth.AuthEnable"),
-    ("/auth/disable", "etcdserverpb.Auth.AuthDisable"),
-    ("/auth/status", "etcdserverpb.Auth.AuthStatus"),
-    ("/auth/authenticate", "etcdserverpb.Auth.Authenticate"),
-    ("/auth/user/add", "etcdserverpb.Auth.UserAdd"),
-    ("/auth/user/get", "etcdserverpb.Auth.UserGet"),
-    ("/auth/user/list", "etcdserverpb.Auth.UserList"),
-    ("/auth/user/delete", "etcdserverpb.Auth.UserDelete"),
-    ("/auth/user/changepw", "etcdserverpb.Auth.UserChangePassword"),
-    ("/auth/user/grant", "etcdserverpb.Auth.UserGrantRole"),
-    ("/auth/user/revoke", "etcdserverpb.Auth.UserRevokeRole"),
-    ("/auth/role/add", "etcdserverpb.Auth.RoleAdd"),
-    ("/auth/role/get", "etcdserverpb.Auth.RoleGet"),
-    ("/auth/role/list", "etcdserverpb.Auth.RoleList"),
-    ("/auth/role/delete", "etcdserverpb.Auth.RoleDelete"),
-    ("/auth/role/grant", "etcdserverpb.Auth.RoleGrantPermission"),
-    ("/auth/role/revoke", "etcdserverpb.Auth.RoleRevokePermission"),
-    ("/lock/lock", "v3lockpb.Lock.Lock"),
-    ("/lock/unlock", "v3lockpb.Lock.Unlock"),
-    ("/election/campaign", "v3electionpb.Election.Campaign"),
-    ("/election/proclaim", "v3electionpb.Election.Proclaim"),
-    ("/election/leader", "v3electionpb.Election.Leader"),
-    ("/election/observe", "v3electionpb.Election.Observe"),
-    ("/election/resign", "v3electionpb.Election.Resign"),
-];
-
 /// A JSON body may be this many times the request limit, to allow for base64, field names and whitespace.
 const JSON_FACTOR: usize = 2;
 /// Headers with this prefix are forwarded as gRPC metadata.
@@ -108,11 +54,10 @@ pub(crate) struct Gateway {
 impl Gateway {
     pub(crate) fn new() -> Self {
         let pool = DescriptorPool::decode(pb::DESCRIPTORS).unwrap_or_default();
-        let methods = PATHS.iter().filter_map(|(path, name)| {
-            let (service, method) = name.rsplit_once('.')?;
-            let service = pool.get_service_by_name(service)?;
-            let method = service.methods().find(|known| known.name() == method)?;
-            Some((*path, method))
+        let methods = METHODS.iter().flat_map(|row| {
+            let service = pool.get_service_by_name(row.service_name());
+            let method = service.and_then(|service| service.methods().find(|known| known.name() == row.name()));
+            row.gateway_paths.iter().filter_map(move |path| Some((*path, method.clone()?)))
         });
         Self { methods: methods.collect() }
     }
@@ -222,7 +167,7 @@ impl BodyReader {
     fn new(body: Body, etcd: &Arc<Etcd>) -> Self {
         let most = etcd.handler.state.options.request_bytes_max.saturating_mul(JSON_FACTOR);
         // etcd has another error for requests up to the gRPC message limit, so those must fit here as base64.
-        let most = most.max(etcd.message_bytes_max.saturating_add(etcd.message_bytes_max / 2));
+        let most = most.max(etcd.handler.message_bytes_max().saturating_add(etcd.handler.message_bytes_max() / 2));
         let clock = Arc::clone(&etcd.handler.state.clock);
         let since = clock.monotonic();
         let (service, charged_bytes) = (etcd.handler.service().clone(), SMALL_MESSAGE_BYTES_MAX);
@@ -591,7 +536,11 @@ mod tests {
     #[test]
     fn gateway_paths_cover_every_grpc_method() {
         let gateway = Gateway::new();
-        assert_eq!(gateway.methods.len(), PATHS.len(), "a path names a method that is not there");
+        assert_eq!(
+            gateway.methods.len(),
+            METHODS.iter().flat_map(|row| row.gateway_paths).count(),
+            "a path is used twice, or its method is not there"
+        );
         let pool = DescriptorPool::decode(pb::DESCRIPTORS).unwrap();
         let known: Vec<String> = pool
             .services()
@@ -601,7 +550,7 @@ mod tests {
             .filter(|name| name != "etcdserverpb.KV.RangeStream")
             .collect();
         for name in known {
-            assert!(PATHS.iter().any(|(_, method)| *method == name), "{name} has no path");
+            assert!(gateway.methods.values().any(|method| method.full_name() == name), "{name} has no path");
         }
     }
 }

@@ -1,19 +1,7 @@
-//! Serves a transaction that the fast path has not taken. An operation of two bytes takes hundreds once it is decoded,
-//! so the operations are counted first, and their memory is reserved. This module must not know what they mean.
+//! Estimates the memory of a transaction before it is decoded. An operation of two bytes takes hundreds once it is
+//! decoded, so the operations are counted first. This module must not know what they mean.
 
-use crate::etcd::GrpcHandler;
-use crate::etcd::errors::failure_to_status;
-use crate::etcd::pb::etcdserverpb::{TxnRequest, TxnResponse, kv_server::Kv};
-use axum::extract::Request;
-use bytes::{Buf, Bytes};
-use futures_util::future::BoxFuture;
-use hyper::http;
-use prost::Message;
 use prost::encoding::{DecodeContext, WireType, decode_key, decode_varint, skip_field};
-use tonic::Status;
-use tonic::codec::{BufferSettings, Codec, CompressionEncoding, DecodeBuf, Decoder};
-use tonic::server::{Grpc, UnaryService};
-use tonic_prost::ProstEncoder;
 
 /// A decoded operation or comparison in a list that has just grown, and its copy in the proposal.
 const OP_BYTES: usize = 512;
@@ -24,7 +12,7 @@ const COMPARE: u32 = 1;
 const REQUEST_TXN: u32 = 4;
 
 /// Estimates the memory of a decoded `TxnRequest`, without its keys and values.
-pub(in crate::etcd) fn estimate_txn_bytes(message: &[u8]) -> usize {
+pub(super) fn estimate_txn_bytes(message: &[u8]) -> usize {
     count_ops(message, 0) * OP_BYTES
 }
 
@@ -51,64 +39,11 @@ fn iter_nested_fields(mut message: &[u8]) -> impl Iterator<Item = (u32, &[u8])> 
     })
 }
 
-pub(in crate::etcd) async fn serve_txn(
-    handler: GrpcHandler,
-    request: Request,
-    message_bytes_max: usize,
-) -> http::Response<tonic::body::Body> {
-    let server = Grpc::new(Undecoded).accept_compressed(CompressionEncoding::Gzip);
-    server.max_decoding_message_size(message_bytes_max).unary(CountedTxn(handler), request).await
-}
-
-struct CountedTxn(GrpcHandler);
-
-impl UnaryService<Bytes> for CountedTxn {
-    type Response = TxnResponse;
-    type Future = BoxFuture<'static, Result<tonic::Response<TxnResponse>, Status>>;
-
-    fn call(&mut self, request: tonic::Request<Bytes>) -> Self::Future {
-        let handler = self.0.clone();
-        Box::pin(async move {
-            let (metadata, extensions, message) = request.into_parts();
-            let admitted = handler.service().memory().admit_tree(estimate_txn_bytes(&message));
-            let _memory = admitted.map_err(|failure| failure_to_status(&failure))?;
-            let txn = TxnRequest::decode(message).map_err(|error| Status::internal(error.to_string()))?;
-            handler.txn(tonic::Request::from_parts(metadata, extensions, txn)).await
-        })
-    }
-}
-
-/// A codec that leaves the request as bytes.
-struct Undecoded;
-
-impl Codec for Undecoded {
-    type Encode = TxnResponse;
-    type Decode = Bytes;
-    type Encoder = ProstEncoder<TxnResponse>;
-    type Decoder = Self;
-
-    fn encoder(&mut self) -> Self::Encoder {
-        ProstEncoder::new(BufferSettings::default())
-    }
-
-    fn decoder(&mut self) -> Self {
-        Self
-    }
-}
-
-impl Decoder for Undecoded {
-    type Item = Bytes;
-    type Error = Status;
-
-    fn decode(&mut self, message: &mut DecodeBuf<'_>) -> Result<Option<Bytes>, Status> {
-        Ok(Some(message.copy_to_bytes(message.remaining())))
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::etcd::pb::etcdserverpb::{Compare, RequestOp, request_op};
+    use crate::etcd::pb::etcdserverpb::{Compare, RequestOp, TxnRequest, request_op};
+    use prost::Message;
 
     #[test]
     fn operations_are_counted_in_nested_transactions_and_after_unknown_fields() {

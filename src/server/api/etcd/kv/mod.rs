@@ -1,38 +1,43 @@
 //! etcd's `KV`: ranges, writes, transactions and compaction.
 
-pub(super) mod large_txn;
+mod large_txn;
 mod range_pages;
 
 use super::chunked_response::ChunkedResponse;
+use super::codec::{FromMessage, Undecoded};
 use super::concurrency::check_lock_names;
 use super::convert::{self, header_to_proto};
-use super::errors::{INVALID_SORT, TOO_LARGE, etcd_error_to_status};
+use super::errors::{INVALID_SORT, TOO_LARGE, etcd_error_to_status, failure_to_status};
 use super::pb::etcdserverpb as pb;
-use super::pb::etcdserverpb::kv_server::Kv;
 use super::{GrpcHandler, ResponseStream};
 use futures_util::{StreamExt, TryStreamExt};
+use large_txn::estimate_txn_bytes;
 use prost::Message;
 use range_pages::{RangePager, to_read_options};
 use tenure_model::log::{Op, OpReply, Reply, Txn, TxnReply};
 use tenure_model::{RangeOp, RangeSort};
 use tenure_service::{Answer, CompactTarget, Context, Priority, ReadOptions, ReplyEncoding};
-use tonic::{Request, Response, Status};
+use tonic::{Request, Status};
 
 /// The number of keys in a stream's first chunk. Each later chunk has four times as many, up to a page.
 const CHUNK_KEYS_FIRST: u64 = 10;
 
-#[tonic::async_trait]
-impl Kv for GrpcHandler {
-    type RangeStreamStream = ResponseStream<pb::RangeStreamResponse>;
-
-    async fn range(&self, request: Request<pb::RangeRequest>) -> Result<Response<pb::RangeResponse>, Status> {
-        self.serve_range(request).await.map(ChunkedResponse::into_response)
+impl GrpcHandler {
+    pub(super) async fn range(&self, request: Request<pb::RangeRequest>) -> Result<ChunkedResponse, Status> {
+        let context = self.unary_context(&request)?;
+        let request = request.into_inner();
+        let read = to_read_options(request.serializable);
+        let op = convert::parse_range_request(request)?;
+        if op.range.single_key().is_none() && !op.count_only && op.sort == RangeSort::Key {
+            return Box::pin(self.read_range_by_pages(context, read, op)).await;
+        }
+        self.read_range_at_once(&context, read, op).await
     }
 
-    async fn range_stream(
+    pub(super) async fn range_stream(
         &self,
         request: Request<pb::RangeRequest>,
-    ) -> Result<Response<ResponseStream<pb::RangeStreamResponse>>, Status> {
+    ) -> Result<ResponseStream<pb::RangeStreamResponse>, Status> {
         use pb::range_request::{SortOrder as Order, SortTarget as Target};
         let context = self.unary_context(&request)?;
         let mut request = request.into_inner();
@@ -49,69 +54,10 @@ impl Kv for GrpcHandler {
         }
         let read = to_read_options(request.serializable);
         let rest = RangePager::new(context, read, convert::parse_range_request(request)?, CHUNK_KEYS_FIRST);
-        Ok(Response::new(stream_range_pages(self.clone(), rest)))
+        Ok(stream_range_pages(self.clone(), rest))
     }
 
-    async fn put(&self, request: Request<pb::PutRequest>) -> Result<Response<pb::PutResponse>, Status> {
-        self.serve_put(request).await.map(ChunkedResponse::into_response)
-    }
-
-    async fn delete_range(
-        &self,
-        request: Request<pb::DeleteRangeRequest>,
-    ) -> Result<Response<pb::DeleteRangeResponse>, Status> {
-        let context = self.unary_context(&request)?;
-        let request = request.into_inner();
-        let admission = self.reserve_byte_budget(self.check_request_size(&request)?)?;
-        let (header, result) = self.run_write_op(&context, convert::parse_delete_request(request)?).await?;
-        let OpReply::Delete { deleted, prev } = result else { return Err(unexpected_reply_error()) };
-        Ok(ChunkedResponse::from_message(convert::build_delete_response(Some(header), deleted, prev))?
-            .with_write_admission(admission)
-            .into_response())
-    }
-
-    async fn txn(&self, request: Request<pb::TxnRequest>) -> Result<Response<pb::TxnResponse>, Status> {
-        self.serve_txn(request).await.map(ChunkedResponse::into_response)
-    }
-
-    async fn compact(
-        &self,
-        request: Request<pb::CompactionRequest>,
-    ) -> Result<Response<pb::CompactionResponse>, Status> {
-        let context = self.unary_context(&request)?;
-        // Older revisions become unreadable at once. Space is always reclaimed in the background.
-        let target = CompactTarget::Revision(request.into_inner().revision);
-        let answer = self
-            .service()
-            .past()
-            .compact(&context, target)
-            .await
-            .map_err(|failure| self.audit_failure_to_status(&failure))?;
-        Ok(Response::new(pb::CompactionResponse { header: Some(header_to_proto(&answer.header)) }))
-    }
-}
-
-fn stream_range_pages(door: GrpcHandler, rest: RangePager) -> ResponseStream<pb::RangeStreamResponse> {
-    rest.into_stream(door).map_ok(|page| pb::RangeStreamResponse { range_response: Some(page) }).boxed()
-}
-
-fn unexpected_reply_error() -> Status {
-    Status::internal("etcdserver: internal error: unexpected response to a write")
-}
-
-impl GrpcHandler {
-    pub(super) async fn serve_range(&self, request: Request<pb::RangeRequest>) -> Result<ChunkedResponse, Status> {
-        let context = self.unary_context(&request)?;
-        let request = request.into_inner();
-        let read = to_read_options(request.serializable);
-        let op = convert::parse_range_request(request)?;
-        if op.range.single_key().is_none() && !op.count_only && op.sort == RangeSort::Key {
-            return Box::pin(self.read_range_by_pages(context, read, op)).await;
-        }
-        self.read_range_at_once(&context, read, op).await
-    }
-
-    pub(super) async fn serve_put(&self, request: Request<pb::PutRequest>) -> Result<ChunkedResponse, Status> {
+    pub(super) async fn put(&self, request: Request<pb::PutRequest>) -> Result<ChunkedResponse, Status> {
         let context = self.unary_context(&request)?;
         let request = request.into_inner();
         let admission = self.reserve_byte_budget(self.check_request_size(&request)?)?;
@@ -121,7 +67,24 @@ impl GrpcHandler {
         Ok(ChunkedResponse::from_message(reply)?.with_write_admission(admission))
     }
 
-    pub(super) async fn serve_txn(&self, request: Request<pb::TxnRequest>) -> Result<ChunkedResponse, Status> {
+    pub(super) async fn delete_range(
+        &self,
+        request: Request<pb::DeleteRangeRequest>,
+    ) -> Result<ChunkedResponse, Status> {
+        let context = self.unary_context(&request)?;
+        let request = request.into_inner();
+        let admission = self.reserve_byte_budget(self.check_request_size(&request)?)?;
+        let (header, result) = self.run_write_op(&context, convert::parse_delete_request(request)?).await?;
+        let OpReply::Delete { deleted, prev } = result else { return Err(unexpected_reply_error()) };
+        Ok(ChunkedResponse::from_message(convert::build_delete_response(Some(header), deleted, prev))?
+            .with_write_admission(admission))
+    }
+
+    pub(super) async fn txn(&self, request: Request<Undecoded>) -> Result<ChunkedResponse, Status> {
+        let tree = self.service().memory().admit_tree(estimate_txn_bytes(&request.get_ref().0));
+        let _tree_memory = tree.map_err(|failure| failure_to_status(&failure))?;
+        let (metadata, extensions, Undecoded(message)) = request.into_parts();
+        let request = Request::from_parts(metadata, extensions, pb::TxnRequest::from_message(message)?);
         let context = self.unary_context(&request)?;
         let request = request.into_inner();
         let admission = self.reserve_byte_budget(self.check_request_size(&request)?)?;
@@ -145,6 +108,32 @@ impl GrpcHandler {
         self.build_read_response(reply, Priority::Write)
     }
 
+    pub(super) async fn compact(
+        &self,
+        request: Request<pb::CompactionRequest>,
+    ) -> Result<pb::CompactionResponse, Status> {
+        let context = self.unary_context(&request)?;
+        // Older revisions become unreadable at once. Space is always reclaimed in the background.
+        let target = CompactTarget::Revision(request.into_inner().revision);
+        let answer = self
+            .service()
+            .past()
+            .compact(&context, target)
+            .await
+            .map_err(|failure| self.audit_failure_to_status(&failure))?;
+        Ok(pb::CompactionResponse { header: Some(header_to_proto(&answer.header)) })
+    }
+}
+
+fn stream_range_pages(door: GrpcHandler, rest: RangePager) -> ResponseStream<pb::RangeStreamResponse> {
+    rest.into_stream(door).map_ok(|page| pb::RangeStreamResponse { range_response: Some(page) }).boxed()
+}
+
+fn unexpected_reply_error() -> Status {
+    Status::internal("etcdserver: internal error: unexpected response to a write")
+}
+
+impl GrpcHandler {
     /// Returns the size of a write request, or an error if it exceeds the limit.
     fn check_request_size(&self, request: &impl Message) -> Result<usize, Status> {
         let bytes = request.encoded_len();

@@ -17,6 +17,8 @@ mod queue;
 mod running;
 
 use super::audit::end_trail_with_code;
+use super::codec::build_response;
+use super::codec::handled_requests::HandledRequests;
 use super::convert::{header_to_proto, key_value_to_proto, to_watch_range};
 use super::errors::{
     NO_LEADER, STOPPED, asks_for_leader, etcd_error_to_status, failure_to_status, to_resumable_status,
@@ -26,16 +28,15 @@ use super::pb::etcdserverpb as pb;
 use super::pb::etcdserverpb::watch_create_request::FilterType;
 use super::pb::etcdserverpb::watch_request::RequestUnion;
 use super::pb::mvccpb;
-use super::streams::codec::StreamCodec;
-use super::streams::handled_requests::HandledRequests;
 use super::{GrpcHandler, Identity};
 use crate::access::credentials::client_ip;
 use crate::long_request::register_watch_client;
 use crate::relay::{Continuation, Progress};
+use axum::response::Response;
 use codec::SharedResponse;
 use futures_util::StreamExt;
 use futures_util::future::BoxFuture;
-use futures_util::stream::{self, FuturesUnordered};
+use futures_util::stream::FuturesUnordered;
 use http_body_util::StreamBody;
 use parking_lot::Mutex;
 use progress::{WatchRegistry, WatchSignal};
@@ -54,7 +55,7 @@ use tenure_service::{
 };
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
-use tonic::{Code, Request, Response, Status, Streaming};
+use tonic::{Code, Request, Status, Streaming};
 
 /// How long a slow client gets to read its pending responses after a move.
 const HANDOVER_TIMEOUT: Duration = Duration::from_secs(30);
@@ -67,28 +68,17 @@ const DUPLICATE_ID: &str = "mvcc: duplicate watch ID provided on the WatchStream
 const EMPTY_RANGE: &str = "mvcc: watcher range is empty";
 const TOO_MANY_WATCHES: &str = "etcdserver: too many watches on one stream";
 
-/// Serves the method `Watch`. tonic only decodes its requests.
-pub(super) async fn serve_watch(
-    handler: GrpcHandler,
-    request: axum::extract::Request,
-    message_bytes_max: usize,
-) -> hyper::Response<tonic::body::Body> {
-    let (hangup, client) = register_watch_client(handler.service());
-    let (out, batches) = new_response_queue();
-    let open = tower::service_fn(move |request| {
-        let opened = handler.open_watch_stream(request, out.clone(), Arc::clone(&client));
-        std::future::ready(opened.map(|()| Response::new(stream::empty::<Result<pb::WatchResponse, Status>>())))
-    });
-    let mut response = StreamCodec::build_server(message_bytes_max).streaming(open, request).await;
-    // A call that is refused has its status in the headers.
-    if !response.headers().contains_key(Status::GRPC_STATUS) {
-        *response.body_mut() = tonic::body::Body::new(StreamBody::new(encode_batches(batches)));
-        response.extensions_mut().insert(hangup);
-    }
-    response
-}
-
 impl GrpcHandler {
+    pub(super) fn watch(&self, request: Request<Streaming<pb::WatchRequest>>) -> Result<Response, Status> {
+        let (hangup, client) = register_watch_client(self.service());
+        let (out, batches) = new_response_queue();
+        self.open_watch_stream(request, out, client)?;
+        // Watches have a budget of their own, so the byte budget is not charged.
+        let mut response = build_response(StreamBody::new(encode_batches(batches)));
+        response.extensions_mut().insert(hangup);
+        Ok(response)
+    }
+
     fn open_watch_stream(
         &self,
         request: Request<Streaming<pb::WatchRequest>>,

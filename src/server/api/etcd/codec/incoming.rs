@@ -1,9 +1,9 @@
 //! Finds the messages in a request's body as it arrives, and charges each to the byte budget before the decoder makes
 //! room for it. This module must not know what the messages contain.
 
-use super::ByGateway;
-use super::chunked_response::FRAME_HEADER_BYTES;
-use super::errors::failure_to_status;
+use crate::etcd::ByGateway;
+use crate::etcd::chunked_response::FRAME_HEADER_BYTES;
+use crate::etcd::errors::failure_to_status;
 use axum::body::Body;
 use axum::extract::Request;
 use futures_util::TryStreamExt;
@@ -36,12 +36,13 @@ impl MessageScanner {
     }
 }
 
-/// Fails the body if the budget has no room for a message. The decoder keeps its buffer until it drops the body, so the
-/// largest message counts for that long.
-pub(super) fn charge_messages(request: Request, service: &Service, bytes_max: usize) -> Request {
+/// Takes the body, which fails if the budget has no room for a message. The decoder keeps its buffer until it drops the
+/// body, so the largest message counts for that long.
+pub(in crate::etcd) fn take_charged_body(request: &mut Request, service: &Service, bytes_max: usize) -> Body {
+    let body = std::mem::take(request.body_mut());
     // The gateway has charged its JSON.
     if request.extensions().get::<ByGateway>().is_some() {
-        return request;
+        return body;
     }
     let (service, mut scanner) = (service.clone(), MessageScanner::default());
     let (mut charged_bytes, mut admission) = (SMALL_MESSAGE_BYTES_MAX, None);
@@ -58,11 +59,9 @@ pub(super) fn charge_messages(request: Request, service: &Service, bytes_max: us
         }
         Ok(())
     };
-    request.map(|body| {
-        let frames = BodyStream::new(body).and_then(move |frame| {
-            let charged = frame.data_ref().map_or(Ok(()), |chunk| charge(chunk));
-            std::future::ready(charged.map(|()| frame).map_err(|status: tonic::Status| axum::Error::new(status)))
-        });
-        Body::new(StreamBody::new(frames))
-    })
+    let frames = BodyStream::new(body).and_then(move |frame| {
+        let charged = frame.data_ref().map_or(Ok(()), |chunk| charge(chunk));
+        std::future::ready(charged.map(|()| frame).map_err(|status: tonic::Status| axum::Error::new(status)))
+    });
+    Body::new(StreamBody::new(frames))
 }

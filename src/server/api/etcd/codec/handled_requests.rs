@@ -3,14 +3,15 @@
 //! The decoder reads ahead, so the end of each message is noted as it passes. This module must not know what the
 //! messages contain.
 
+use super::incoming::MessageScanner;
 use crate::etcd::chunked_response::FRAME_HEADER_BYTES;
-use crate::etcd::incoming::MessageScanner;
 use crate::relay::Continuation;
 use axum::body::Body;
 use axum::extract::Request;
 use http_body_util::BodyExt;
 use parking_lot::Mutex;
 use std::collections::VecDeque;
+use std::mem;
 use std::sync::Arc;
 use tenure_service::Service;
 
@@ -28,19 +29,17 @@ struct Offsets {
 
 impl HandledRequests {
     /// Adds the extension, unless the request is for `default`, which never moves.
-    pub(in crate::etcd) fn track(mut request: Request, service: &Service) -> Request {
+    pub(in crate::etcd) fn track(request: &mut Request, service: &Service) {
         if service.namespace().is_none() {
-            return request;
+            return;
         }
         let handled = Continuation::from_request(request.headers(), service).body_offset();
         let offsets = Arc::new(Mutex::new(Offsets { handled, ..Offsets::default() }));
         request.extensions_mut().insert(Self(Arc::clone(&offsets)));
-        request.map(|body| {
-            Body::new(body.map_frame(move |frame| {
-                frame.data_ref().into_iter().for_each(|chunk| offsets.lock().find_message_ends(chunk));
-                frame
-            }))
-        })
+        *request.body_mut() = Body::new(mem::take(request.body_mut()).map_frame(move |frame| {
+            frame.data_ref().into_iter().for_each(|chunk| offsets.lock().find_message_ends(chunk));
+            frame
+        }));
     }
 
     pub(in crate::etcd) fn mark_next_handled(&self) {
