@@ -3,10 +3,11 @@
 //! Invariant: the counts are local to this member, and are forgotten when it stops or the namespace is deleted.
 
 use super::hold_shares::OpenHolds;
-use super::request_limit::RequestBudgets;
+use super::request_budget::RequestBudget;
+use crate::Priority;
 use crate::claims::queue_orders::QueueOrders;
 use crate::rules::scope_locks::ScopeLocks;
-use parking_lot::RwLock;
+use parking_lot::{Mutex, RwLock};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
@@ -19,7 +20,8 @@ pub(crate) struct NamespaceShare {
     /// Held by the first of the namespace's watches that wait for buffer space. The others queue behind it.
     pub(crate) buffer_wait_lock: tokio::sync::Mutex<()>,
     pub(crate) holds: OpenHolds,
-    pub(crate) requests: RequestBudgets,
+    /// The ordinary budget is that of `Bulk`.
+    pub(crate) requests: Mutex<BTreeMap<Priority, RequestBudget>>,
     pub(crate) queue_orders: QueueOrders,
     pub(crate) scope_locks: ScopeLocks,
     /// Held while a write is validated, so that one namespace's schemas cannot take more than one core.

@@ -5,10 +5,8 @@
 //! that leases depend on has budgets of its own, so that no other kind can crowd it out, and senders share those fairly. It must not know any protocol.
 
 use super::member_usage::NamespaceShare;
-use super::request_budget::{Claim, Exhausted, RequestBudget, SECOND_MS, Sender};
+use super::request_budget::{Claim, Exhausted, SECOND_MS, Sender};
 use crate::{NamespaceTable, Priority};
-use parking_lot::Mutex;
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use tenure_model::{NamespaceId, Rejection, to_millis};
 
@@ -18,9 +16,6 @@ const REFUSAL_MEMORY_MS: u64 = 60_000;
 const RESERVE_MIN: u64 = 100;
 /// The holder of a lease with the shortest TTL renews it this often each second.
 const RENEWALS_PER_LEASE: u64 = 3;
-
-/// A namespace's budgets. The ordinary one is that of `Bulk`.
-pub(crate) type RequestBudgets = Mutex<BTreeMap<Priority, RequestBudget>>;
 
 /// Returns the budget that a request of this priority uses, and how far that exceeds the namespace's limit.
 fn choose_budget(priority: Priority, leases: u64) -> (Priority, u64) {
