@@ -80,6 +80,7 @@ pub use types::*;
 pub use watch::WatchGroup;
 pub use watch::WatchStream;
 pub use watch::buffers::{WatchBuffer, WatchClient};
+pub use watch::catalog::{CatalogRequest, CatalogWriter};
 pub use watch::liveness::BookmarkTimer;
 pub use watch::publisher::Watchers;
 

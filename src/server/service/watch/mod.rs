@@ -7,6 +7,7 @@
 //! caller then stays hidden.
 
 pub(super) mod buffers;
+pub(crate) mod catalog;
 pub(super) mod liveness;
 pub(super) mod publisher;
 

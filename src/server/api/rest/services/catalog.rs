@@ -13,12 +13,10 @@ use crate::rest::codec::secrets::{SecretFilter, SecretPolicy};
 use hyper::StatusCode;
 use std::collections::BTreeMap;
 use std::time::Duration;
-use tenure_dial::internal::service_names::{FAILING_PREFIX, InstanceName, MAINTENANCE_PREFIX, SERVICES_PREFIX};
-use tenure_model::limits::{LIST_PAGE_MAX, WAIT_MAX_MS};
-use tenure_model::{Failure, KeyRange, KeyValue, ListOp, Rejection, Revision, Why};
-use tenure_service::{
-    Absence, AbsenceReason, Absences, Context, Kinds, OnCompacted, OnSecret, WatchRequest, WatchStart, WatchStep,
-};
+use tenure_dial::internal::service_names::InstanceName;
+use tenure_model::limits::WAIT_MAX_MS;
+use tenure_model::{KeyValue, Revision};
+use tenure_service::{Absence, AbsenceReason, Absences, Admission, CatalogRequest, CatalogWriter};
 
 const LIST: AllowedParams =
     AllowedParams { allowed: &[&["tag", "absent", "format", "after", "wait", "revision"], READ, NAMESPACE, ALWAYS] };
@@ -49,29 +47,11 @@ async fn respond_with_list(call: &mut Call, query: &Query, scope: &str, default_
     let (shape, lists_absent) = (shape.unwrap_or(default_shape), query.get_flag("absent")?);
     let (context, read) = (call.build_context(query)?, parse_read_options(query)?);
     let policy = SecretPolicy::from_request(call)?;
-    if let Some((after, wait)) = parse_wait(query)? {
-        let targets = list_watch_targets(call, scope, lists_absent);
-        Box::pin(wait_for_change(call, &context, targets, after, wait)).await?;
-    }
-
-    let mut op = ListOp::at_latest_revision(KeyRange::prefix(format!("{SERVICES_PREFIX}{scope}")), LIST_PAGE_MAX);
-    op.revision = query.get_revision("revision")?.unwrap_or(0);
-    let mut answer = call.service.kv().list(&context, read, op.clone()).await?;
-    op.revision = answer.body.revision;
-    let mut list = ListWriter::begin(shape, query, policy.build_filter(&call.service), op.revision);
-    let largest_bytes = call.service.memory().find_largest_bytes();
-    loop {
-        answer.body.items.iter().for_each(|entry| list.add_entry(entry));
-        let Some(next) = answer.body.next else { break };
-        // The list is copied when its buffer grows, and the old buffer is freed only after that.
-        call.service.memory().ensure_fits(3 * list.json.len() as u64, largest_bytes)?;
-        let _memory = call.reserve_response_budget(list.json.len())?;
-        answer = call.service.kv().list(&context, read, ListOp { resume: Some(next), ..op.clone() }).await?;
-    }
-    let absences = match lists_absent {
-        true => Some(call.service.past().list_absences(&context, scope, op.revision).await?),
-        false => None,
-    };
+    let wait = parse_wait(query)?.map(|(after, wait)| (after, call.continuation().remaining_wait(wait)));
+    let request = CatalogRequest { scope, revision: query.get_revision("revision")?, wait, lists_absent };
+    let begin = |revision| ListWriter::begin(call, shape, query, policy.build_filter(&call.service), revision);
+    let answer = call.service.watches().list_instances(&context, read, request, begin).await?;
+    let (list, absences) = answer.body;
     let json = list.finish(absences.as_ref());
     call.json_response(StatusCode::OK, Some(answer.header), json)
 }
@@ -87,55 +67,8 @@ fn parse_wait(query: &Query) -> Result<Option<(Revision, Duration)>, Problem> {
     }
 }
 
-fn list_watch_targets(call: &Call, scope: &str, lists_absent: bool) -> Vec<KeyRange> {
-    let to_range = |prefix| KeyRange::prefix(format!("{prefix}{scope}"));
-    let reasons = [FAILING_PREFIX, MAINTENANCE_PREFIX].map(to_range).into_iter();
-    let reasons = reasons.filter(|range| lists_absent && call.service.auth().authorize(&call.caller, range).is_ok());
-    reasons.chain([to_range(SERVICES_PREFIX)]).collect()
-}
-
-/// Returns at once if the history cannot tell what has changed since `after`, as after a compaction or a restore.
-async fn wait_for_change(
-    call: &Call,
-    context: &Context,
-    targets: Vec<KeyRange>,
-    after: Revision,
-    wait: Duration,
-) -> Result<(), Failure> {
-    let (watches, start) = (call.service.watches(), WatchStart::After(after));
-    if watches.is_ahead_of_store(context, start).await? {
-        return Ok(());
-    }
-    let request = WatchRequest {
-        targets,
-        start,
-        initial: false,
-        on_compacted: OnCompacted::Fail,
-        kinds: Kinds { puts: true, deletes: true },
-        prev: false,
-        keys_only: true,
-        progress_every: None,
-        min_revision: None,
-    };
-    let change = async {
-        match watches.open_with(context, request, OnSecret::Mask).await?.body.next().await {
-            Some(WatchStep::Failed(failure)) => Err(failure),
-            Some(_) => Ok(()),
-            None => Err(Failure::not_proposed(Why::ShuttingDown)),
-        }
-    };
-    tokio::select! {
-        biased;
-        changed = change => match changed {
-            Err(Failure::Rejected(Rejection::Compacted { .. })) => Ok(()),
-            changed => changed,
-        },
-        () = tokio::time::sleep(call.continuation().remaining_wait(wait)) => Ok(()),
-        failure = watches.wait_until_cut_off() => Err(failure),
-    }
-}
-
 struct ListWriter<'a> {
+    call: &'a Call,
     json: Writer,
     shape: Shape,
     tags: Vec<&'a [u8]>,
@@ -144,8 +77,31 @@ struct ListWriter<'a> {
     counts: BTreeMap<String, u64>,
 }
 
+impl CatalogWriter for ListWriter<'_> {
+    type Error = Problem;
+
+    fn add_entry(&mut self, entry: &KeyValue) {
+        let Some(instance) = self.read_instance(entry).filter(|instance| self.has_tags(instance)) else { return };
+        match self.shape {
+            Shape::Counts => *self.counts.entry(instance.name.service).or_default() += 1,
+            Shape::Prometheus => instance.write_prometheus_target(&mut self.json, None),
+            Shape::Instances => {
+                self.json.begin_object();
+                instance.write_fields(&mut self.json);
+                self.json.end_object();
+            }
+        }
+    }
+
+    fn reserve_memory(&self, largest_bytes: u64) -> Result<Admission, Problem> {
+        // The list is copied when its buffer grows, and the old buffer is freed only after that.
+        self.call.service.memory().ensure_fits(3 * self.json.len() as u64, largest_bytes)?;
+        self.call.reserve_response_budget(self.json.len())
+    }
+}
+
 impl<'a> ListWriter<'a> {
-    fn begin(shape: Shape, query: &'a Query, secrets: SecretFilter<'a>, revision: Revision) -> Self {
+    fn begin(call: &'a Call, shape: Shape, query: &'a Query, secrets: SecretFilter<'a>, revision: Revision) -> Self {
         let mut json = Writer::with_capacity(1024);
         if shape != Shape::Prometheus {
             json.begin_object();
@@ -154,7 +110,7 @@ impl<'a> ListWriter<'a> {
         }
         json.begin_array();
         let tags = query.get_all("tag").flat_map(|tags| tags.split(|byte| *byte == b',')).collect();
-        Self { json, shape, tags, secrets, counts: BTreeMap::new() }
+        Self { call, json, shape, tags, secrets, counts: BTreeMap::new() }
     }
 
     /// An instance whose value is masked has only its name.
@@ -171,19 +127,6 @@ impl<'a> ListWriter<'a> {
 
     fn has_tags(&self, instance: &Instance<'_>) -> bool {
         self.tags.iter().all(|tag| instance.has_tag(tag))
-    }
-
-    fn add_entry(&mut self, entry: &KeyValue) {
-        let Some(instance) = self.read_instance(entry).filter(|instance| self.has_tags(instance)) else { return };
-        match self.shape {
-            Shape::Counts => *self.counts.entry(instance.name.service).or_default() += 1,
-            Shape::Prometheus => instance.write_prometheus_target(&mut self.json, None),
-            Shape::Instances => {
-                self.json.begin_object();
-                instance.write_fields(&mut self.json);
-                self.json.end_object();
-            }
-        }
     }
 
     fn finish(mut self, absences: Option<&Absences>) -> Writer {
