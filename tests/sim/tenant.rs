@@ -3,9 +3,9 @@
 
 use super::client::{Client, RequestOutcome, put_op, single_op_txn};
 use bytes::Bytes;
-use tenure_model::log::{NamespaceLimits, Op, Reply};
+use tenure_model::log::{Op, Reply};
 use tenure_model::{KeyRange, LeaseChoice, LeaseLabel, RangeOp};
-use tenure_service::{Answer, LeaseGrant, ReadOptions};
+use tenure_service::{Answer, LeaseGrant, NamespacePatch, ReadOptions};
 
 /// A namespace, and the counts of increments that bound its counter.
 #[derive(Default)]
@@ -51,11 +51,7 @@ impl Client {
                 let (context, new) = (self.random_timeout_context(), name.clone());
                 let made = self.send_request(to, move |home| {
                     Box::pin(async move {
-                        home.service
-                            .namespace_table()
-                            .add(&context, &new, None, |limits| limits)
-                            .await
-                            .map(|(answer, _)| answer)
+                        home.service.namespace_table().add(&context, &new, None, NamespacePatch::default()).await
                     })
                 });
                 if matches!(made.await, RequestOutcome::Answer(..)) || self.should_stop() {
@@ -75,7 +71,7 @@ impl Client {
                 if !stays {
                     return home.service.namespace_table().delete(&context, &name).await;
                 }
-                let set = |(limits, hosts)| (NamespaceLimits { keys: Some(keys), ..limits }, hosts);
+                let set = NamespacePatch { keys: Some(Some(keys)), ..NamespacePatch::default() };
                 let Answer { header, replayed, .. } =
                     home.service.namespace_table().change_settings(&context, &name, set).await?;
                 Ok(Answer { header, replayed, body: () })

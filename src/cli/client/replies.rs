@@ -213,39 +213,6 @@ pub(crate) struct Move {
 }
 
 #[derive(Debug, Default, Deserialize)]
-pub(crate) struct NamespaceList {
-    pub(crate) namespaces: Vec<Namespace>,
-}
-
-#[derive(Debug, Default, Deserialize)]
-pub(crate) struct Namespace {
-    pub(crate) id: Option<u64>,
-    pub(crate) name: String,
-    pub(crate) revision: i64,
-    pub(crate) keys: u64,
-    pub(crate) bytes: u64,
-    pub(crate) leases: u64,
-    pub(crate) max_keys: Option<u64>,
-    pub(crate) max_bytes: u64,
-    pub(crate) max_leases: Option<u64>,
-    pub(crate) max_history: Option<String>,
-    pub(crate) hosts: Vec<String>,
-    #[serde(default)]
-    pub(crate) stopped: bool,
-    #[serde(default)]
-    pub(crate) unavailable: bool,
-    pub(crate) group: Option<u64>,
-    pub(crate) suggested_group: Option<u64>,
-    #[serde(default)]
-    pub(crate) members: Vec<NamespaceMember>,
-}
-
-#[derive(Debug, Deserialize)]
-pub(crate) struct NamespaceMember {
-    pub(crate) name: String,
-}
-
-#[derive(Debug, Default, Deserialize)]
 pub(crate) struct BackupStatus {
     pub(crate) location: Option<String>,
     pub(crate) timeline: Option<u32>,

@@ -44,7 +44,7 @@ impl Client {
         for name in names {
             let create = move |home: MemberHandles| async move {
                 let created =
-                    home.service.namespace_table().add(&Context::system(TIMEOUT), name, None, |limits| limits).await;
+                    home.service.namespace_table().add(&Context::system(TIMEOUT), name, None, Default::default()).await;
                 let exists = home.consensus.reader().view().namespaces().iter().any(|(known, _)| &**known == *name);
                 (created.is_ok() || exists).then_some(())
             };

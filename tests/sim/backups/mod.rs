@@ -269,7 +269,7 @@ impl Client {
             }
             let group = service.groups().add(&context, &MEMBERS.map(|id| format!("m{id}")), TIMEOUT * 3).await?.body.id;
             for (name, group) in [("a", group), ("b", 0)] {
-                service.namespace_table().add(&context, name, Some(group), |settings| settings).await?;
+                service.namespace_table().add(&context, name, Some(group), Default::default()).await?;
             }
             Ok::<_, Failure>(())
         };

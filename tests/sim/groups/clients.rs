@@ -61,7 +61,7 @@ impl Client {
             }
             for (members, namespace) in [(FAULTY_MEMBERS, FAULTY_NAMESPACE), (QUIET_MEMBERS, QUIET_NAMESPACE)] {
                 let group = service.groups().add(&context, &to_names(&members), TIMEOUT * 3).await?.body.id;
-                service.namespace_table().add(&context, namespace, Some(group), |settings| settings).await?;
+                service.namespace_table().add(&context, namespace, Some(group), Default::default()).await?;
             }
             service.accounts().create(&context, "root".to_owned(), None, vec!["root".to_owned()]).await?;
             service.accounts().enable_auth(&context).await

@@ -9,7 +9,6 @@ use super::outcome::{describe_time, restore_error_to_cli, warn_about_missing_nam
 use super::scope::Scope;
 use super::upload::{build_restore_request, upload_backup};
 use crate::args::RestoreTarget;
-use crate::client::replies::NamespaceList;
 use crate::client::{Answer, Method, Request};
 use crate::commands::access::tokens::try_get;
 use crate::commands::cluster::groups::fetch_groups;
@@ -22,6 +21,7 @@ use serde_json::json;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
+use tenure_messages::data::NamespaceList;
 use tenure_node::restore_parts::SnapshotSplitter;
 
 const MOVE_POLL_INTERVAL: Duration = Duration::from_millis(200);

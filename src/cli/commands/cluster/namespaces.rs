@@ -2,7 +2,7 @@
 
 use super::groups::format_move;
 use crate::args::{NamespaceCommand, NamespaceCreate, NamespaceMove, NamespaceName, NamespaceSet};
-use crate::client::replies::{Group, Namespace, NamespaceList};
+use crate::client::replies::Group;
 use crate::client::{Client, Method, Request, format_api_duration};
 use crate::commands::access::tokens::{json_request, resource_path, send_and_report};
 use crate::commands::listing::{fetch_or_print_items, format_optional, join_cells};
@@ -12,6 +12,7 @@ use crate::session::{Session, print_note, print_warning};
 use serde_json::{Value, json};
 use std::convert::Infallible;
 use std::time::Duration;
+use tenure_messages::data::{Namespace, NamespaceList};
 
 const NAMESPACES: &str = "/v1/namespaces";
 /// How long a move may take besides its pause.
@@ -228,7 +229,7 @@ async fn send_and_print_namespace(
     let mut lines: Vec<_> =
         list_column_names(is_terminal).into_iter().zip(namespace_table_row(&found, is_terminal)).collect();
     if is_outside_group_zero(&found) {
-        let members = found.members.iter().map(|member| &member.name);
+        let members = found.members.iter().flatten().map(|member| &member.name);
         lines.extend([("group", format_optional(found.group)), ("members", join_cells(members))]);
     }
     let width = if is_terminal { 18 } else { 10 };

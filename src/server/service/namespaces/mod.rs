@@ -11,14 +11,14 @@ mod presence;
 pub(crate) mod request_budget;
 pub(crate) mod request_limit;
 
-use super::core::Namespace;
-use super::{Answer, Context, Header, NamespaceTable, ReadOptions, Service};
+use super::{Answer, Context, Header, NamespaceTable, ReadOptions, Service, mark_outcome_unknown};
 use futures_util::future::join_all;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 use tenure_machine::{Stats, View};
+use tenure_messages::data::{Namespace, NamespaceList, NamespaceMember};
 use tenure_model::group::{GROUP_0, GroupCommand, GroupId, Placement};
 use tenure_model::log::{Command, NamespaceCommand, NamespaceLimits, Reply};
 use tenure_model::namespace::NamespaceColor;
@@ -27,7 +27,7 @@ use tenure_model::{Caller, Failure, NamespaceId, Need, Rejection, Revision, Why}
 
 /// A namespace's current usage. It is all zeros if no member of the namespace's group reports it.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct NamespaceUsage {
+pub(crate) struct NamespaceUsage {
     pub keys: u64,
     pub leases: u64,
     /// The bytes that count against the quota.
@@ -36,18 +36,38 @@ pub struct NamespaceUsage {
     pub compacted_revision: Revision,
 }
 
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct NamespaceDetails {
-    pub name: Arc<str>,
-    pub limits: NamespaceLimits,
-    pub hosts: Vec<String>,
-    pub usage: NamespaceUsage,
-    /// The namespace was found damaged and is read-only.
-    pub is_stopped: bool,
+struct NamespaceDetails {
+    name: Arc<str>,
+    limits: NamespaceLimits,
+    hosts: Vec<String>,
+    report: NamespaceReport,
 }
 
-/// A namespace's limits, and the host names by which clients reach it.
-pub type LimitsAndHosts = (NamespaceLimits, Vec<String>);
+/// The settings that a request changes. `None` leaves a setting as it is, and `Some(None)` removes it.
+#[derive(Debug, Default)]
+pub struct NamespacePatch {
+    pub bytes: Option<u64>,
+    pub keys: Option<Option<u64>>,
+    pub leases: Option<Option<u64>>,
+    pub history_ms: Option<Option<u64>>,
+    pub requests: Option<Option<u64>>,
+    pub watches: Option<Option<u64>>,
+    pub hosts: Option<Vec<String>>,
+    pub color: Option<Option<NamespaceColor>>,
+}
+
+impl NamespacePatch {
+    fn apply_to_limits(&self, now: NamespaceLimits) -> NamespaceLimits {
+        NamespaceLimits {
+            bytes: self.bytes.unwrap_or(now.bytes),
+            keys: self.keys.unwrap_or(now.keys),
+            leases: self.leases.unwrap_or(now.leases),
+            history_ms: self.history_ms.unwrap_or(now.history_ms),
+            requests: self.requests.unwrap_or(now.requests),
+            watches: self.watches.unwrap_or(now.watches),
+        }
+    }
+}
 
 /// What only the members that hold a namespace know about it.
 #[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
@@ -72,14 +92,15 @@ impl NamespaceReport {
 
 impl NamespaceDetails {
     fn new(name: Arc<str>, hosts: Vec<String>, view: &View) -> Self {
-        let NamespaceReport { usage, is_stopped } = NamespaceReport::new(view);
-        Self { name, limits: view.namespace_limits(), hosts, usage, is_stopped }
+        Self { name, limits: view.namespace_limits(), hosts, report: NamespaceReport::new(view) }
     }
+}
 
-    /// Whether a member of the namespace's group has reported its usage. Revisions start at 1.
-    pub fn is_available(&self) -> bool {
-        self.usage.revision != 0
-    }
+/// Formats a duration in the largest unit that divides it evenly.
+fn format_duration(ms: u64) -> String {
+    let units = [(86_400_000, "d"), (3_600_000, "h"), (60_000, "m"), (1_000, "s")];
+    let whole = units.into_iter().find(|(unit_ms, _)| ms.is_multiple_of(*unit_ms));
+    whole.map_or_else(|| format!("{ms}ms"), |(unit_ms, name)| format!("{}{name}", ms / unit_ms))
 }
 
 /// Records the namespace in the audit trail.
@@ -191,7 +212,7 @@ impl NamespaceTable<'_> {
         let readers = self.core.parts().consensus.readers();
         let reader = readers.get(id)?;
         let share = self.state.get_or_insert(id, |id| readers.get(id).is_some());
-        let core = Arc::new(self.core.with_namespace(Namespace::new(id, name, reader, share)));
+        let core = Arc::new(self.core.with_namespace(super::core::Namespace::new(id, name, reader, share)));
         Some(Service { core, state: Arc::clone(&self.service.state) })
     }
 
@@ -262,17 +283,54 @@ impl NamespaceTable<'_> {
     }
 
     /// Lists all namespaces, `default` first. Requires the right to administer.
-    pub async fn list_details(
-        self,
-        context: &Context,
-        read: ReadOptions,
-    ) -> Result<Answer<Vec<NamespaceDetails>>, Failure> {
+    pub async fn list_details(self, context: &Context, read: ReadOptions) -> Result<Answer<NamespaceList>, Failure> {
         let (header, view) = self.core.read_view(context, read).await?;
         view.require_access(&context.caller, &Need::Administer)?;
         let (default, namespaces) = (NamespaceDetails::new(DEFAULT_NAME.into(), Vec::new(), &view), view.namespaces());
         drop(view);
         let others = self.describe_from_table(namespaces).await;
-        Ok(Answer::new(header, std::iter::once(default).chain(others).collect()))
+        let namespaces =
+            std::iter::once(default).chain(others).map(|one| self.to_message(self.group_of(&one.name), one));
+        Ok(Answer::new(header, NamespaceList { namespaces: namespaces.collect() }))
+    }
+
+    fn to_message(
+        self,
+        group: GroupId,
+        NamespaceDetails { name, limits, hosts, report }: NamespaceDetails,
+    ) -> Namespace {
+        let (usage, groups) = (report.usage, self.service.groups());
+        let should_move = group == GROUP_0 && &*name != DEFAULT_NAME && groups.has_others();
+        Namespace {
+            name: name.to_string(),
+            revision: usage.revision,
+            compacted_revision: usage.compacted_revision,
+            keys: usage.keys,
+            bytes: usage.bytes,
+            leases: usage.leases,
+            max_keys: limits.keys,
+            max_bytes: limits.bytes,
+            max_leases: limits.leases,
+            max_history: limits.history_ms.map(format_duration),
+            max_requests: limits.requests,
+            max_watches: limits.watches,
+            hosts,
+            id: self.core.table_view().find_namespace_id(&name),
+            color: self.find_color(&name).map(|color| color.name().to_owned()),
+            stopped: report.is_stopped,
+            // Revisions start at 1.
+            unavailable: usage.revision == 0,
+            group: Some(group),
+            suggested_group: should_move.then(|| groups.choose_for_namespace(&name)),
+            members: None,
+        }
+    }
+
+    /// Like `to_message`, with the members that hold the namespace.
+    fn to_answer(self, header: Header, group: GroupId, details: NamespaceDetails) -> Answer<Namespace> {
+        let holders = self.service.groups().list_holders(group).into_iter();
+        let members = holders.map(|holder| NamespaceMember { name: holder.name, client_url: holder.client_url });
+        Answer::new(header, Namespace { members: Some(members.collect()), ..self.to_message(group, details) })
     }
 
     /// Describes namespaces of any group, and skips those that have been deleted. This must be a handle on `default`.
@@ -291,8 +349,7 @@ impl NamespaceTable<'_> {
             let Some(Placement { limits, .. }) = table.placements.get(&id).copied() else {
                 return Some(NamespaceDetails::new(name, hosts, &readers.get(id)?.view()));
             };
-            let NamespaceReport { usage, is_stopped } = reports.get(&id).copied().unwrap_or_default();
-            Some(NamespaceDetails { name, limits, hosts, usage, is_stopped })
+            Some(NamespaceDetails { name, limits, hosts, report: reports.get(&id).copied().unwrap_or_default() })
         };
         namespaces.into_iter().filter_map(describe).collect()
     }
@@ -311,7 +368,7 @@ impl NamespaceTable<'_> {
         context: &Context,
         read: ReadOptions,
         name: &str,
-    ) -> Result<Answer<NamespaceDetails>, Failure> {
+    ) -> Result<Answer<Namespace>, Failure> {
         let id = self.require_id(name, context).await?;
         if !self.core.is_default() && self.core.namespace.id != id {
             return Err(Rejection::PermissionDenied(Need::Namespace(id)).into());
@@ -319,7 +376,8 @@ impl NamespaceTable<'_> {
         if self.core.is_default() && self.core.group_table().group_of_namespace(id) != self.core.group_id() {
             let check = |view: &View| view.require_access(&context.caller, &Need::Administer);
             let header = self.core.read(context, read, check).await?.header;
-            return Ok(Answer::new(header, self.describe_one_from_table(id, name).await?));
+            let details = self.describe_one_from_table(id, name).await?;
+            return Ok(self.to_answer(header, self.group_of(name), details));
         }
         let service = self.find(name, context).await?.ok_or_else(|| self.not_found_error(name, &context.caller))?;
         let (header, view) = service.core.read_view(context, read).await?;
@@ -329,25 +387,22 @@ impl NamespaceTable<'_> {
         if service.groups().is_ahead_of_table() {
             service.groups().try_catch_up().await;
         }
-        Ok(Answer::new(
-            header,
-            NamespaceDetails::new(name.into(), self.core.table_view().hosts_of_namespace(id), &view),
-        ))
+        let details = NamespaceDetails::new(name.into(), self.core.table_view().hosts_of_namespace(id), &view);
+        Ok(self.to_answer(header, self.group_of(name), details))
     }
 
-    /// Creates a namespace, and also returns its group. Without `group`, the name decides. `settings` gets the defaults:
-    /// the byte quota of `default`, and no other limits.
+    /// Creates a namespace. Without `group`, the name decides. By default, its only limit is the quota of `default`.
     pub async fn add(
         self,
         context: &Context,
         name: &str,
         group: Option<GroupId>,
-        settings: impl FnOnce(LimitsAndHosts) -> LimitsAndHosts,
-    ) -> Result<(Answer<NamespaceDetails>, GroupId), Failure> {
+        patch: NamespacePatch,
+    ) -> Result<Answer<Namespace>, Failure> {
         self.core.view().require_access(&context.caller, &Need::Administer)?;
         self.core.read_barrier(context).await?;
         let limits = NamespaceLimits { bytes: self.core.view().namespace_limits().bytes, ..NamespaceLimits::default() };
-        let (limits, hosts) = settings((limits, Vec::new()));
+        let (limits, hosts) = (patch.apply_to_limits(limits), patch.hosts.unwrap_or_default());
         self.service.groups().ensure_name_is_free(name)?;
         let group = group.unwrap_or_else(|| self.service.groups().choose_for_namespace(name));
         let create = if group == GROUP_0 {
@@ -358,35 +413,30 @@ impl NamespaceTable<'_> {
         };
         audit_namespace(context, name);
         let header = self.propose_change(context, create, group).await?;
-        let usage = NamespaceUsage { revision: 1, ..NamespaceUsage::default() };
-        Ok((
-            Answer::new(header, NamespaceDetails { name: name.into(), limits, hosts, usage, is_stopped: false }),
-            group,
-        ))
+        self.patch_color(context, name, patch.color.filter(Option::is_some)).await?;
+        let report = NamespaceReport { usage: NamespaceUsage { revision: 1, ..Default::default() }, is_stopped: false };
+        Ok(self.to_answer(header, group, NamespaceDetails { name: name.into(), limits, hosts, report }))
     }
 
-    /// Changes a namespace's limits and host names. `settings` gets the current ones.
     pub async fn change_settings(
         self,
         context: &Context,
         name: &str,
-        settings: impl FnOnce(LimitsAndHosts) -> LimitsAndHosts,
-    ) -> Result<Answer<NamespaceDetails>, Failure> {
+        patch: NamespacePatch,
+    ) -> Result<Answer<Namespace>, Failure> {
+        // Removing a colour that is not there must work before all members know colours.
+        let color = patch.color.filter(|color| color.is_some() || self.find_color(name).is_some());
         self.core.view().require_access(&context.caller, &Need::Administer)?;
         let id = self.require_changeable(name, context).await?;
         // Settings that stay the same must start from their current values.
         self.core.read_barrier(context).await?;
         let current = self.describe_one_from_table(id, name).await?;
-        let (limits, hosts) = settings((current.limits, current.hosts));
+        let (limits, hosts) = (patch.apply_to_limits(current.limits), patch.hosts.unwrap_or(current.hosts));
         audit_namespace(context, name);
         let set = Command::Namespace(NamespaceCommand::Set { id, limits, hosts: hosts.clone() });
         let header = self.propose_change(context, set, self.core.group_table().group_of_namespace(id)).await?;
-        Ok(Answer::new(header, NamespaceDetails { limits, hosts, ..current }))
-    }
-
-    /// Returns the id of a namespace other than `default`. No other namespace has it, or will get it.
-    pub fn find_known_id(self, name: &str) -> Option<NamespaceId> {
-        self.core.table_view().find_namespace_id(name)
+        self.patch_color(context, name, color).await?;
+        Ok(self.to_answer(header, self.group_of(name), NamespaceDetails { limits, hosts, ..current }))
     }
 
     /// Returns a namespace's colour, as far as this member knows.
@@ -394,9 +444,17 @@ impl NamespaceTable<'_> {
         self.core.table_view().find_namespace_color(name)
     }
 
-    pub async fn set_color(self, context: &Context, name: &str, color: Option<NamespaceColor>) -> Result<(), Failure> {
-        let id = self.require_changeable(name, context).await?;
-        self.core.propose(context, Command::Namespace(NamespaceCommand::SetColor { id, color }), None).await.map(drop)
+    /// This follows the write of the other settings, so a failure leaves the outcome open.
+    async fn patch_color(
+        self,
+        context: &Context,
+        name: &str,
+        color: Option<Option<NamespaceColor>>,
+    ) -> Result<(), Failure> {
+        let Some(color) = color.filter(|_| context.dry_run.is_none()) else { return Ok(()) };
+        let id = self.require_changeable(name, context).await.map_err(mark_outcome_unknown)?;
+        let set = Command::Namespace(NamespaceCommand::SetColor { id, color });
+        self.core.propose(context, set, None).await.map(drop).map_err(mark_outcome_unknown)
     }
 
     /// Deletes a namespace and everything in it.
@@ -416,7 +474,7 @@ impl NamespaceTable<'_> {
         name: &str,
         group: GroupId,
         max_pause: Duration,
-    ) -> Result<Answer<NamespaceDetails>, Failure> {
+    ) -> Result<Answer<Namespace>, Failure> {
         self.core.view().require_access(&context.caller, &Need::Administer)?;
         if name == DEFAULT_NAME {
             let problem = "the default namespace is always in group 0".to_owned();
@@ -426,7 +484,7 @@ impl NamespaceTable<'_> {
         self.core.read_barrier(context).await?;
         audit_namespace(context, name);
         self.service.groups().move_namespace(context, id, group, max_pause).await?;
-        Ok(Answer::new(self.core.header(), self.describe_one_from_table(id, name).await?))
+        Ok(self.to_answer(self.core.header(), group, self.describe_one_from_table(id, name).await?))
     }
 
     /// Like `require_id`, but refuses `default`, which cannot be changed or deleted.
@@ -449,5 +507,16 @@ impl NamespaceTable<'_> {
             self.service.groups().wait_until_applied(context, group).await?;
         }
         Ok(answer.header)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn durations_are_formatted_in_the_largest_whole_unit() {
+        let shown = [604_800_000, 5_400_000, 60_000, 1_000, 1_500].map(format_duration);
+        assert_eq!(shown, ["7d", "90m", "1m", "1s", "1500ms"]);
     }
 }

@@ -4,13 +4,14 @@
 
 use super::replace::MEMBERS;
 use crate::args::MemberRemove;
-use crate::client::replies::{Group, NamespaceList};
+use crate::client::replies::Group;
 use crate::client::{Method, Request};
 use crate::commands::access::tokens::{send_and_report, try_get};
 use crate::commands::cluster::groups::fetch_groups;
 use crate::commands::history::approval::require_approval;
 use crate::exit::CliError;
 use crate::session::{Session, print_warning};
+use tenure_messages::data::NamespaceList;
 
 pub(super) async fn remove_member(session: &mut Session, args: &MemberRemove) -> Result<(), CliError> {
     let MemberRemove { member, force, yes } = args;
