@@ -2,6 +2,13 @@
 
 use serde::{Deserialize, Serialize};
 
+/// The reply to a delete. One of keys may also have their previous entries, so the server writes that by hand.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct Deleted {
+    pub deleted: u64,
+    pub revision: i64,
+}
+
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub struct NamespaceList {
     pub namespaces: Vec<Namespace>,

@@ -3,17 +3,16 @@
 use super::rules::describe_roles;
 use super::tokens::{json_request, resource_path, send_and_print, send_and_report};
 use crate::args::{Global, Login, ResetRoot};
-use crate::client::replies::{AuthStatus, Caller, LoginMethods, OidcSettings, User};
 use crate::client::{Credentials, Error, Method, Request, format_api_duration, oidc};
 use crate::exit::CliError;
 use crate::runtime::block_on;
 use crate::session::credentials::{self, find_configured_user, read_login, read_new_login};
 use crate::session::logins;
 use crate::session::{Session, print_note};
-use serde::Deserialize;
 use serde_json::json;
 use std::time::Duration;
 use tenure_env::SystemEntropy;
+use tenure_messages::access::{AuthStatus, Caller, LoginMethods, LoginToken, OidcSettings, User};
 use tenure_node::rescue;
 use tenure_service::auth::jwt::device::ProofKey;
 
@@ -24,12 +23,6 @@ const ROOT: &str = "root";
 const PASSWORD_OPTIONS_HINT: &str = "--password-file FILE, or as NAME:PASSWORD";
 /// Lifetime of the login that `auth enable` creates for root.
 const FIRST_LOGIN_TTL: Duration = Duration::from_secs(12 * 3_600);
-
-#[derive(Debug, Deserialize)]
-struct LoginToken {
-    token: String,
-    expires_at: String,
-}
 
 pub(crate) fn reset_root_password(args: &ResetRoot, global: &Global) -> Result<(), CliError> {
     let password = read_login(ROOT, global.password_file.as_deref(), "--password-file FILE")?.password;

@@ -4,13 +4,13 @@ use super::holdings::report_leases;
 use super::rules::{describe_roles, format_field, format_names_field, format_permissions_field};
 use super::tokens::{resource_exists, send_and_print, try_fetch};
 use crate::args::{GuestCommand, GuestName, GuestSet, UserRemove};
-use crate::client::replies::{Guest, Removal};
 use crate::client::{Method, Request, quote};
 use crate::commands::listing::{fetch_and_print_list, join_cells};
 use crate::exit::CliError;
 use crate::session::{Session, print_note};
 use serde_json::json;
 use std::collections::BTreeMap;
+use tenure_messages::access::{Guest, Removal};
 
 const GUESTS: &str = "/v1/guests";
 
@@ -56,7 +56,7 @@ pub(crate) async fn run_guest_command(session: &mut Session, command: &GuestComm
         GuestCommand::Remove(UserRemove { name, all }) => {
             let request = guest_request(Method::Delete, name).flag("all", *all);
             let answer = change_roles(session, name, &[], &request, &format!("removed guest {name}")).await?;
-            report_leases(&answer.holdings, *all, "guest", name);
+            report_leases(&answer.holdings.unwrap_or_default(), *all, "guest", name);
             Ok(())
         }
     }

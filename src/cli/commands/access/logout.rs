@@ -10,14 +10,9 @@ use crate::runtime::block_on;
 use crate::session::credentials::find_configured_user;
 use crate::session::logins::{self, SavedLogin};
 use crate::session::{Session, print_note};
-use serde::Deserialize;
+use tenure_messages::access::Logout;
 
 const LOGOUT: &str = "/v1/auth/logout";
-
-#[derive(Debug, Deserialize)]
-struct LogoutReply {
-    ended: bool,
-}
 
 pub(crate) fn logout(global: &Global) -> Result<(), CliError> {
     if global.curl {
@@ -95,7 +90,7 @@ fn end_token(session: Session) -> Result<bool, CliError> {
         match session.client.send(&Request::new(Method::Post, LOGOUT)).await {
             // The token was invalid already.
             Err(error) if error.has_code("unauthenticated") => {}
-            answer => is_invalid = answer?.json::<LogoutReply>()?.ended,
+            answer => is_invalid = answer?.json::<Logout>()?.ended,
         }
         Ok(())
     });

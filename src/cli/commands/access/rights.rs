@@ -8,7 +8,6 @@ use super::rules::{describe_rule, format_field, format_names_field, format_permi
 use super::tokens::{json_request, send_and_print, try_fetch};
 use super::users::user_request;
 use crate::args::{Action, Can};
-use crate::client::replies::{Caller, Grant, Guest, PermissionCheck, Rule, User};
 use crate::client::{Method, Request};
 use crate::commands::listing::{format_cell, join_cells, send_and_print_list};
 use crate::exit::{CliError, DENIED, NOT_FOUND};
@@ -17,6 +16,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use clap::ValueEnum as _;
 use serde_json::{Value, json};
+use tenure_messages::access::{Caller, Grant, Guest, PermissionCheck, Rule, User};
 
 const CHECK: &str = "/v1/auth/check";
 

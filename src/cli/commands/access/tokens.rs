@@ -1,16 +1,15 @@
 //! `token`, and the requests that it shares with `user`, `role` and `namespace`.
 
 use crate::args::{TokenAdd, TokenCommand};
-use crate::client::replies::{Role, Token};
 use crate::client::{Kind, Method, Request, encode_component, format_api_duration};
 use crate::commands::listing::{fetch_and_print_list, format_optional};
 use crate::exit::CliError;
 use crate::output::Mode;
 use crate::session::{Session, print_note, print_warning};
-use serde::Deserialize;
 use serde::de::{DeserializeOwned, IgnoredAny};
 use serde_json::{Value, json};
 use tenure_dial::files::read_text_from;
+use tenure_messages::access::{NewToken, Role, Token};
 use tenure_service::auth::tokens::locate_token;
 
 pub(super) const USERS: &str = "/v1/users";
@@ -19,12 +18,6 @@ const TOKENS: &str = "/v1/tokens";
 /// Every token is at least this long, and every id is shorter.
 const TOKEN_TEXT_BYTES_MIN: usize = 32;
 const TOKEN_INPUT_BYTES_MAX: u64 = 64 << 10;
-
-#[derive(Debug, Deserialize)]
-struct NewToken {
-    id: String,
-    token: String,
-}
 
 pub(in crate::commands) fn resource_path(root: &str, name: &str) -> String {
     format!("{root}/{}", encode_component(name.as_bytes()))
@@ -112,7 +105,7 @@ async fn add_token(session: &mut Session, add: &TokenAdd) -> Result<(), CliError
     session.out.flush()?;
     print_note(&format!(
         "created token {}. Save it now, because it will not be shown again. To revoke it, run `tenure token revoke {}`",
-        add.name, made.id
+        add.name, made.info.id
     ));
     Ok(())
 }

@@ -9,7 +9,6 @@ use super::holdings::{describe_leases, describe_tokens, report_leases};
 use super::rules::{describe_roles, format_field, format_names_field, format_permissions_field};
 use super::tokens::{USERS, json_request, send_and_print, send_and_report, try_fetch, warn_about_operator_role};
 use crate::args::{Passwd, UserAdd, UserCommand, UserPasswd, UserRemove, UserRoles};
-use crate::client::replies::{Caller, Removal, User};
 use crate::client::{Kind, Method, Request, quote};
 use crate::commands::listing::{fetch_and_print_list, format_optional, join_cells};
 use crate::exit::CliError;
@@ -17,6 +16,7 @@ use crate::session::credentials::{Login, ask_current_password, read_new_login};
 use crate::session::{Session, print_note};
 use serde_json::json;
 use std::path::Path;
+use tenure_messages::access::{Caller, Removal, User};
 
 const EMPTY_PASSWORD: &str = "the new password is empty: nothing was changed";
 const PASSWORD_OPTIONS_HINT: &str = "--new-password-file FILE, or as NAME:PASSWORD";
@@ -59,7 +59,10 @@ fn describe_user(user: &User) -> Vec<String> {
         format_names_field("roles", &user.roles),
         format_permissions_field(user.rules.as_deref()),
         format_field("guest roles", guest_roles),
-        format_field("owns", [describe_tokens(&user.holdings), describe_leases(&user.holdings)].concat()),
+        format_field(
+            "owns",
+            user.holdings.iter().flat_map(|held| [describe_tokens(held), describe_leases(held)].concat()),
+        ),
     ]
     .concat()
 }
@@ -141,8 +144,9 @@ async fn remove_user(session: &mut Session, UserRemove { name, all }: &UserRemov
     let request = user_request(Method::Delete, name).flag("all", *all);
     let answer: Removal =
         send_and_print(session, &request, |_| vec![format!("deleted user {name}")]).await?.unwrap_or_default();
-    describe_tokens(&answer.holdings).iter().for_each(|token| print_note(&format!("revoked {token}")));
-    report_leases(&answer.holdings, *all, "user", name);
+    let holdings = answer.holdings.unwrap_or_default();
+    describe_tokens(&holdings).iter().for_each(|token| print_note(&format!("revoked {token}")));
+    report_leases(&holdings, *all, "user", name);
     for namespace in account.iter().flat_map(|account| account.namespace_roles.keys()) {
         if *all {
             end_leases_as_guest(session, namespace, name).await?;
@@ -160,7 +164,7 @@ async fn remove_user(session: &mut Session, UserRemove { name, all }: &UserRemov
 async fn end_leases_as_guest(session: &mut Session, namespace: &str, name: &str) -> Result<(), CliError> {
     match session.send(&guest_request(Method::Delete, name).with("ns", namespace).flag("all", true)).await {
         Ok(answer) => {
-            let leases = describe_leases(&answer.json::<Removal>()?.holdings);
+            let leases = describe_leases(&answer.json::<Removal>()?.holdings.unwrap_or_default());
             leases.iter().for_each(|lease| print_note(&format!("revoked {lease} in namespace {namespace}")));
             Ok(())
         }

@@ -5,13 +5,14 @@
 
 use super::scope::Scope;
 use crate::args::{RestoreTarget, parse_cluster_id};
-use crate::client::replies::{AuthStatus, Items, UserList};
+use crate::client::replies::Items;
 use crate::client::{Entry, Method, Request};
 use crate::commands::access::tokens::try_fetch;
 use crate::exit::{CONDITION_FAILED, CliError, OTHER};
 use crate::session::Session;
 use serde::Deserialize;
 use std::collections::BTreeMap;
+use tenure_messages::access::{AuthStatus, UserList};
 use tenure_messages::data::NamespaceList;
 use tenure_model::ROOT;
 use tenure_model::namespace::{CLUSTER_NAME, DEFAULT_NAME};

@@ -4,11 +4,11 @@
 
 use super::restore_groups::index_groups_by_namespace;
 use crate::args::{Command, Global, RestoreTarget, SnapshotCommand};
-use crate::client::replies::Caller;
 use crate::client::{Method, Request};
 use crate::commands::access::auth::WHOAMI;
 use crate::exit::CliError;
 use crate::session::{Session, context, print_note};
+use tenure_messages::access::Caller;
 use tenure_model::namespace::DEFAULT_NAME;
 
 #[derive(PartialEq, Eq)]

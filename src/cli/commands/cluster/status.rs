@@ -2,7 +2,7 @@
 
 use super::own_member::{OwnMember, list_failed_checks};
 use crate::args::{Compact, Hash, Status};
-use crate::client::replies::{Caller, Compaction};
+use crate::client::replies::Compaction;
 use crate::client::{Answer, Endpoint, Error, Method, Request, format_api_duration};
 use crate::commands::access::auth::WHOAMI;
 use crate::commands::access::tokens::try_get;
@@ -13,6 +13,7 @@ use crate::session::{Session, print_note};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use std::time::Duration;
+use tenure_messages::access::Caller;
 use tenure_messages::data::NamespaceList;
 
 #[derive(Debug, Deserialize)]

@@ -1,13 +1,13 @@
 //! An instance's turn, which is a claim on a semaphore. This module must not know what happens during a turn.
 
 use crate::args::Rollout;
-use crate::client::replies::PermissionCheck;
 use crate::client::{Client, Method, Request};
 use crate::session::print_note;
 use serde_json::json;
 use std::convert::Infallible;
 use std::time::Duration;
 use tenure_client::internal::claim::{AcquireError, Claim, ClaimKind, ClaimPlan};
+use tenure_messages::access::PermissionCheck;
 use tokio::sync::watch;
 
 const RETRY_DELAY: Duration = Duration::from_secs(1);

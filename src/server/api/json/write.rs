@@ -2,6 +2,8 @@
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
+use serde_json::ser::{CharEscape, CompactFormatter, Formatter};
+use std::io;
 use tenure_model::limits::LIST_PAGE_BYTES_MAX;
 
 /// Appends object fields and array items. The writer inserts commas, and the caller must balance brackets.
@@ -87,7 +89,8 @@ impl Writer {
     /// Writes a type of `tenure_messages` as an item, or as the value of the field whose name was just written.
     pub(crate) fn write_message(&mut self, message: &impl serde::Serialize) {
         self.write_comma_if_needed();
-        serde_json::to_writer(&mut self.buffer, message).expect("a message has only strings as keys");
+        let mut serializer = serde_json::Serializer::with_formatter(&mut self.buffer, SameEscapes);
+        message.serialize(&mut serializer).expect("a message has only strings as keys");
         self.needs_comma = true;
     }
 
@@ -143,6 +146,19 @@ impl Writer {
     /// Writes a key as `key` or `key_base64`.
     pub(crate) fn write_store_key(&mut self, key: &[u8]) {
         self.write_utf8_or_base64("key", "key_base64", key);
+    }
+}
+
+/// Makes serde escape a string as `push_escaped_string` does.
+struct SameEscapes;
+
+impl Formatter for SameEscapes {
+    fn write_char_escape<W: ?Sized + io::Write>(&mut self, writer: &mut W, escape: CharEscape) -> io::Result<()> {
+        match escape {
+            CharEscape::Backspace => writer.write_all(br"\u0008"),
+            CharEscape::FormFeed => writer.write_all(br"\u000c"),
+            other => CompactFormatter.write_char_escape(writer, other),
+        }
     }
 }
 
@@ -271,6 +287,15 @@ pub(crate) fn pretty_print(compact: &[u8]) -> Vec<u8> {
 mod tests {
     use super::*;
     use proptest::prelude::*;
+
+    #[test]
+    fn messages_are_escaped_like_other_strings() {
+        let text: String = ('\0'..'\u{100}').collect();
+        let (mut by_hand, mut by_serde) = (Writer::default(), Writer::default());
+        by_hand.write_string_item(&text);
+        by_serde.write_message(&text);
+        assert_eq!(by_serde.into_bytes(), by_hand.into_bytes());
+    }
 
     #[test]
     fn writer_inserts_commas_between_fields_and_items() {

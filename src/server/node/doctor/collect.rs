@@ -128,5 +128,5 @@ async fn list_operators(service: &Service, context: &Context) -> Vec<String> {
     let grants = service.auth().list_grants(context, &RequiredRights::new(vec![Need::Operate])).await;
     let grants = grants.map(|answer| answer.body).unwrap_or_default().into_iter();
     let grants = grants.filter(|grant| grant.role == "operator");
-    grants.flat_map(|grant| grant.users.into_iter().flatten().chain(grant.claims)).collect()
+    grants.flat_map(|grant| [grant.users, grant.oidc_claims]).flatten().flatten().collect()
 }

@@ -26,8 +26,6 @@ pub use open_tokens::OpenToken;
 pub use password::Password;
 pub(super) use password_checker::PasswordState;
 pub use policy::PasswordPolicy;
-pub use review::Grant;
-pub use review::Verdict;
 pub(super) use roles::PlanLock;
 pub use roles::{RoleEdit, RoleInfo, StoredRole};
 pub use tasks::run;

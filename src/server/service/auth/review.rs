@@ -5,31 +5,11 @@
 
 use crate::{Answer, Auth, Context, ReadOptions};
 use tenure_machine::{Coverage, NarrowRight, RequiredRights, RoleCoverage};
+use tenure_messages::access::{Grant, PermissionCheck};
 use tenure_model::auth::qualified_names::qualify_name;
 use tenure_model::auth::rule::{ON_CALL_ROLES, READ_MASKED};
 use tenure_model::namespace::DEFAULT_ID;
 use tenure_model::{AuthRefusal, Caller, Failure, Need, ROOT, Rejection};
-
-/// A role that grants a right, and the users who have that role.
-#[derive(Debug, Clone)]
-pub struct Grant {
-    pub role: String,
-    pub namespace: String,
-    pub coverage: Coverage,
-    /// The role's users. `None` if the caller may not see them.
-    pub users: Option<Vec<String>>,
-    /// The cluster's users who have the role in its namespace.
-    pub guests: Vec<String>,
-    /// Claims of the identity provider that give the role, such as `groups=platform`.
-    pub claims: Vec<String>,
-}
-
-/// Whether a user may do something, and why.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Verdict {
-    pub allowed: bool,
-    pub because: String,
-}
 
 impl Auth<'_> {
     pub async fn check_access(
@@ -37,7 +17,7 @@ impl Auth<'_> {
         context: &Context,
         user: Option<&str>,
         demand: &RequiredRights,
-    ) -> Result<Answer<Verdict>, Failure> {
+    ) -> Result<Answer<PermissionCheck>, Failure> {
         let (header, view) = self.core.read_view(context, ReadOptions::default()).await?;
         let caller = match user {
             None => context.caller.clone(),
@@ -70,7 +50,7 @@ impl Auth<'_> {
                 None => "allowed by a combination of roles".to_owned(),
             },
         };
-        Ok(Answer::new(header, Verdict { allowed, because }))
+        Ok(Answer::new(header, PermissionCheck { allowed, because }))
     }
 
     /// Lists the roles and users that have all or part of a right. This is for root, except that `doctor` must be able
@@ -93,8 +73,8 @@ impl Auth<'_> {
             let reach = RequiredRights::new(vec![if only_reads { Need::Backup } else { Need::Administer }]);
             for role in cluster.core.view().list_covering_roles(&reach) {
                 let coverage = if role.role == ROOT { Coverage::All } else { Coverage::Indirect };
-                let grant = Grant { coverage, ..cluster.auth().describe_grant(role) };
-                grants.push(if is_visible { grant } else { Grant { users: None, claims: Vec::new(), ..grant } });
+                let grant = cluster.auth().describe_grant(RoleCoverage { coverage, ..role });
+                grants.push(if is_visible { grant } else { Grant { users: None, oidc_claims: None, ..grant } });
             }
         }
         Ok(Answer::new(header, grants))
@@ -107,6 +87,12 @@ impl Auth<'_> {
         let view = self.core.view();
         let guests =
             view.list_guests().filter(|guest| guest.roles.contains(&role)).map(|guest| guest.user.clone()).collect();
-        Grant { role, namespace, coverage, users: Some(users), guests, claims: claims.unwrap_or_default() }
+        let covers = match coverage {
+            Coverage::All => "all",
+            Coverage::Part => "part",
+            Coverage::Indirect => "indirect",
+        };
+        let (users, oidc_claims) = (Some(users), Some(claims.unwrap_or_default()));
+        Grant { role, namespace, covers: covers.to_owned(), users, oidc_claims, guests }
     }
 }

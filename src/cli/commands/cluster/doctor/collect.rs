@@ -2,7 +2,7 @@
 //! persist.
 
 use super::members::{DiscoveredCluster, MemberEndpoint, describe_unless_denied, fetch_cluster_view};
-use crate::client::replies::{Grant, GroupList, LoginMethods};
+use crate::client::replies::GroupList;
 use crate::client::{Endpoint, Error, Kind, Method, Request};
 use crate::commands::access::rights::who_can_request;
 use crate::exit::CliError;
@@ -11,6 +11,7 @@ use futures_util::future::{join, join_all};
 use serde::Deserialize;
 use serde_json::json;
 use tenure_env::host_time;
+use tenure_messages::access::{Grant, LoginMethods};
 use tenure_node::doctor::Metrics;
 use tenure_node::doctor::facts::{
     ClockOffset, ClusterFacts, GroupFacts, MemberFacts, MemberReport, SAMPLE_INTERVAL, Settings, Status,

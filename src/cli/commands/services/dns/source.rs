@@ -22,6 +22,7 @@ use tenure_client::internal::follow::{Follower, Position, Step};
 use tenure_client::internal::http::WatchEvent;
 use tenure_dial::internal::service_names::{LOST_CONTACT_TAG, SERVICES_PREFIX};
 use tenure_env::{Clock as _, SystemClock};
+use tenure_messages::access::Caller;
 use tenure_model::limits::WATCH_TARGETS_MAX;
 use tokio::time::sleep;
 
@@ -30,33 +31,18 @@ const RIGHTS_INTERVAL: Duration = Duration::from_secs(10);
 /// Each prefix of services is watched together with those of its reasons.
 const PREFIXES_PER_WATCH: usize = WATCH_TARGETS_MAX / (1 + REASON_PREFIXES.len());
 
-#[derive(Debug, Default, Deserialize)]
-#[serde(default)]
-struct Caller {
-    rules: Vec<Rule>,
-}
-
-#[derive(Debug, Deserialize)]
-struct Rule {
-    actions: Vec<String>,
-    prefix: Option<String>,
-}
-
-impl Caller {
-    /// Returns the readable prefixes that cover whole services, such as `services/web/` and `services/team-`.
-    fn list_service_prefixes(&self) -> Vec<String> {
-        let covers_services = |prefix: &String| {
-            prefix
-                .strip_prefix(SERVICES_PREFIX)
-                .is_some_and(|name| !name.strip_suffix('/').unwrap_or(name).contains('/'))
-        };
-        let is_read = |action: &String| action == "read" || action == "read-masked";
-        let readable = self.rules.iter().filter(|rule| rule.actions.iter().any(is_read));
-        let mut prefixes: Vec<_> = readable.filter_map(|rule| rule.prefix.clone()).filter(covers_services).collect();
-        prefixes.sort();
-        prefixes.dedup_by(|longer, shorter| longer.starts_with(shorter.as_str()));
-        prefixes
-    }
+/// Returns the readable prefixes that cover whole services, such as `services/web/` and `services/team-`.
+fn list_service_prefixes(caller: &Caller) -> Vec<String> {
+    let covers_services = |prefix: &String| {
+        prefix.strip_prefix(SERVICES_PREFIX).is_some_and(|name| !name.strip_suffix('/').unwrap_or(name).contains('/'))
+    };
+    let is_read = |action: &String| action == "read" || action == "read-masked";
+    let readable = caller.rules.iter().flatten().filter(|rule| rule.actions.iter().any(is_read));
+    let prefixes = readable.filter_map(|rule| Some(rule.target.get("prefix")?.as_str()?.to_owned()));
+    let mut prefixes: Vec<_> = prefixes.filter(covers_services).collect();
+    prefixes.sort();
+    prefixes.dedup_by(|longer, shorter| longer.starts_with(shorter.as_str()));
+    prefixes
 }
 
 /// What the store has below some prefixes.
@@ -141,7 +127,7 @@ impl Source<'_> {
         }
 
         let caller = self.fetch_caller().await?;
-        let prefixes = Caller::deserialize(&caller).unwrap_or_default().list_service_prefixes();
+        let prefixes = list_service_prefixes(&Caller::deserialize(&caller).unwrap_or_default());
         self.registry.write().set_readable(&prefixes);
         print_note(&match prefixes.as_slice() {
             [] => format!("dns: warning: you may read no service's prefix; your role needs --read {SERVICES_PREFIX}"),

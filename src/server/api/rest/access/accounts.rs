@@ -1,6 +1,6 @@
 //! Users, roles and named tokens: `/v1/users`, `/v1/roles`, `/v1/tokens`.
 
-use super::rules;
+use super::rules::{self, describe_rules};
 use crate::access::credentials::{Credentials, client_ip};
 use crate::access::required::Scope;
 use crate::call::{ALWAYS, Call, NAMESPACE, NAMESPACED_PARAMS, Outcome, Reply, WRITE};
@@ -16,7 +16,9 @@ use hyper::StatusCode;
 use hyper::header::{HeaderValue, LOCATION};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use tenure_env::format_timestamp;
-use tenure_model::auth::rule::{Rule, list_rules};
+use tenure_messages::access::{HeldClaim, Holdings, NewToken, Removal, Role, Token, TokenList, User, UserList};
+use tenure_messages::data::Deleted;
+use tenure_model::auth::rule::list_rules;
 use tenure_model::namespace::DEFAULT_ID;
 use tenure_model::{AuthRefusal, Caller, Failure, Need, ROOT, Rejection};
 use tenure_service::auth::RoleEdit;
@@ -127,111 +129,52 @@ pub(in crate::rest) fn with_location_header(call: &Call, mut reply: Reply, at: &
 }
 
 pub(in crate::rest) fn respond_deleted(call: &mut Call, header: Header) -> Outcome {
-    let revision = header.revision;
-    respond_with_json(call, StatusCode::OK, header, |json| {
-        json.begin_object();
-        json.write_i64("deleted", 1);
-        json.write_i64("revision", revision);
-        json.end_object();
-    })
+    let deleted = Deleted { deleted: 1, revision: header.revision };
+    call.respond(StatusCode::OK, Some(header), &deleted)
 }
 
-fn write_user(json: &mut Writer, user: &UserInfo) {
-    write_user_with_extras(json, user, None, |_| ());
+fn describe_user(UserInfo { name, roles, has_password, .. }: UserInfo) -> User {
+    User { name, roles, has_password, ..User::default() }
 }
 
-fn write_user_with_extras(
-    json: &mut Writer,
-    user: &UserInfo,
-    last_login_ms: Option<u64>,
-    more: impl FnOnce(&mut Writer),
-) {
-    json.begin_object();
-    json.write_string("name", &user.name);
-    write_string_array(json, "roles", &user.roles);
-    json.write_bool("has_password", user.has_password);
-    if let Some(at_ms) = last_login_ms {
-        json.write_string("last_login_at", &format_timestamp(at_ms));
+/// Also has the last login, and the roles that a user of the cluster has in namespaces.
+fn describe_user_with_activity(service: &Service, user: UserInfo) -> User {
+    let last_login_at = service.accounts().last_login_ms(&user.name).map(format_timestamp);
+    let as_guest = service.namespace().is_none().then(|| Caller::from_user(DEFAULT_ID, user.name.clone(), 0));
+    let namespace_roles = as_guest.map(|guest| service.accounts().list_namespace_roles(&guest)).unwrap_or_default();
+    User { last_login_at, namespace_roles, ..describe_user(user) }
+}
+
+fn describe_holdings(UserResources { tokens, leases, claims }: UserResources) -> Holdings {
+    let more = [leases.len(), claims.len()].iter().map(|count| count.saturating_sub(HOLDINGS_SHOWN_MAX) as u64).sum();
+    let claims = claims.into_iter().map(|claim| HeldClaim { kind: claim.kind.singular().to_owned(), name: claim.name });
+    Holdings {
+        tokens: tokens.into_iter().map(describe_token).collect(),
+        leases: leases.iter().take(HOLDINGS_SHOWN_MAX).map(|id| format!("{id:016x}")).collect(),
+        claims: claims.take(HOLDINGS_SHOWN_MAX).collect(),
+        more,
     }
-    more(json);
-    json.end_object();
-}
-
-fn write_roles_as_guest(json: &mut Writer, service: &Service, user: &str) {
-    if service.namespace().is_none() {
-        let user = Caller::from_user(DEFAULT_ID, user.to_owned(), 0);
-        write_namespace_roles(json, service, &user);
-    }
-}
-
-/// Writes the roles that a user of the cluster has in namespaces, if there are any.
-pub(super) fn write_namespace_roles(json: &mut Writer, service: &Service, user: &Caller) {
-    let roles = service.accounts().list_namespace_roles(user);
-    if !roles.is_empty() {
-        json.write_raw_json("namespace_roles", serde_json::json!(roles).to_string().as_bytes());
-    }
-}
-
-fn write_holdings(json: &mut Writer, UserResources { tokens, leases, claims }: &UserResources) {
-    json.write_field_name("holdings");
-    json.begin_object();
-    json.write_field_name("tokens");
-    json.begin_array();
-    tokens.iter().for_each(|token| write_token(json, token, None));
-    json.end_array();
-    write_string_array(
-        json,
-        "leases",
-        &leases.iter().take(HOLDINGS_SHOWN_MAX).map(|id| format!("{id:016x}")).collect::<Vec<_>>(),
-    );
-    json.write_field_name("claims");
-    json.begin_array();
-    for claim in claims.iter().take(HOLDINGS_SHOWN_MAX) {
-        json.begin_object();
-        json.write_string("kind", claim.kind.singular());
-        json.write_string("name", &claim.name);
-        json.end_object();
-    }
-    json.end_array();
-    json.write_u64(
-        "more",
-        [leases.len(), claims.len()].iter().map(|count| count.saturating_sub(HOLDINGS_SHOWN_MAX) as u64).sum(),
-    );
-    json.end_object();
 }
 
 pub(crate) async fn list_users(call: &mut Call) -> Outcome {
     let query = call.parse_query(&NAMESPACED_PARAMS)?;
     call.require_acceptable_type(&["application/json"])?;
     let answer = call.service.accounts().list(&call.build_context(&query)?).await?;
-    let service = call.service.clone();
-    respond_with_list(call, "users", &answer, |json, user| {
-        let write_more = |json: &mut Writer| write_roles_as_guest(json, &service, &user.name);
-        write_user_with_extras(json, user, service.accounts().last_login_ms(&user.name), write_more)
-    })
+    let users = answer.body.into_iter().map(|user| describe_user_with_activity(&call.service, user)).collect();
+    call.respond(StatusCode::OK, Some(answer.header), &UserList { users })
 }
 
 pub(crate) async fn get_user(call: &mut Call) -> Outcome {
     let query = call.parse_query(&USER_GET)?;
     call.require_acceptable_type(&["application/json"])?;
-    let (service, context, name) =
-        (call.service.clone(), call.build_context(&query)?, call.require_name("name", "user")?);
-    let Answer { header, body: user, .. } = service.accounts().describe(&context, &name).await?;
-    let holdings = if query.get_flag("details")? {
-        Some(service.accounts().list_user_holdings(&context, &name).await?)
-    } else {
-        None
-    };
-    let write_details = |json: &mut Writer| {
-        write_roles_as_guest(json, &service, &name);
-        let Some(holdings) = &holdings else { return };
-        json.write_field_name("rules");
-        rules::write_rules(json, service.rbac().list_rules(&user.roles));
-        write_holdings(json, holdings);
-    };
-    respond_with_json(call, StatusCode::OK, header, |json| {
-        write_user_with_extras(json, &user, service.accounts().last_login_ms(&name), write_details)
-    })
+    let (context, name) = (call.build_context(&query)?, call.require_name("name", "user")?);
+    let answer = call.service.accounts().describe(&context, &name).await?;
+    let mut user = describe_user_with_activity(&call.service, answer.body);
+    if query.get_flag("details")? {
+        user.holdings = Some(describe_holdings(call.service.accounts().list_user_holdings(&context, &name).await?));
+        user.rules = Some(describe_rules(call.service.rbac().list_rules(&user.roles)));
+    }
+    call.respond(StatusCode::OK, Some(answer.header), &user)
 }
 
 /// Refuses an empty password, which usually comes from an unset variable. `hint` says how to do without a password.
@@ -252,8 +195,9 @@ pub(crate) async fn add_user(call: &mut Call) -> Outcome {
     let roles = take_string_array(&mut fields, "roles")?.unwrap_or_default();
     fields.reject_unknown_fields()?;
     let answer = call.service.accounts().create(&context, name, password, roles).await?;
-    let reply = respond_with_json(call, StatusCode::CREATED, answer.header, |json| write_user(json, &answer.body))?;
-    Ok(with_location_header(call, reply, "users", &answer.body.name))
+    let user = describe_user(answer.body);
+    let reply = call.respond(StatusCode::CREATED, Some(answer.header), &user)?;
+    Ok(with_location_header(call, reply, "users", &user.name))
 }
 
 pub(crate) async fn patch_user(call: &mut Call) -> Outcome {
@@ -311,7 +255,7 @@ pub(crate) async fn patch_user(call: &mut Call) -> Outcome {
         }
         password => call.service.accounts().update(&context, &name, password, roles).await?,
     };
-    respond_with_json(call, StatusCode::OK, answer.header, |json| write_user(json, &answer.body))
+    call.respond(StatusCode::OK, Some(answer.header), &describe_user(answer.body))
 }
 
 pub(crate) async fn delete_user(call: &mut Call) -> Outcome {
@@ -329,42 +273,23 @@ pub(super) fn parse_removal(call: &mut Call) -> Result<(Context, bool), Problem>
 }
 
 pub(super) fn respond_removed(call: &mut Call, answer: Answer<UserResources>) -> Outcome {
-    let revision = answer.header.revision;
-    respond_with_json(call, StatusCode::OK, answer.header, |json| {
-        json.begin_object();
-        json.write_i64("deleted", 1);
-        json.write_i64("revision", revision);
-        if answer.body != UserResources::default() {
-            write_holdings(json, &answer.body);
-        }
-        json.end_object();
-    })
+    let holdings = (answer.body != UserResources::default()).then(|| describe_holdings(answer.body));
+    let removal = Removal { deleted: 1, revision: answer.header.revision, holdings };
+    call.respond(StatusCode::OK, Some(answer.header), &removal)
 }
 
-/// Writes a role that is not built in.
-fn write_custom_role(json: &mut Writer, role: &RoleInfo) {
-    write_role_with_rules(json, &role.name, list_rules(role.permissions.as_deref().unwrap_or_default()), false);
+/// Describes a role that is not built in.
+fn describe_custom_role(role: &RoleInfo) -> Role {
+    let rules = describe_rules(list_rules(role.permissions.as_deref().unwrap_or_default()));
+    Role { name: role.name.clone(), rules, builtin: false }
 }
 
-fn write_any_role(json: &mut Writer, service: &Service, role: &RoleInfo) {
+fn describe_any_role(service: &Service, role: &RoleInfo) -> Role {
     if !service.rbac().is_builtin(&role.name) {
-        return write_custom_role(json, role);
+        return describe_custom_role(role);
     }
-    write_role_with_rules(
-        json,
-        &role.name,
-        service.rbac().list_rules(std::slice::from_ref(&role.name)).collect(),
-        true,
-    );
-}
-
-fn write_role_with_rules(json: &mut Writer, role: &str, rules: Vec<Rule>, is_builtin: bool) {
-    json.begin_object();
-    json.write_string("name", role);
-    json.write_field_name("rules");
-    rules::write_rules(json, rules);
-    json.write_bool("builtin", is_builtin);
-    json.end_object();
+    let rules = describe_rules(service.rbac().list_rules(std::slice::from_ref(&role.name)));
+    Role { name: role.name.clone(), rules, builtin: true }
 }
 
 pub(crate) async fn list_roles(call: &mut Call) -> Outcome {
@@ -372,7 +297,7 @@ pub(crate) async fn list_roles(call: &mut Call) -> Outcome {
     call.require_acceptable_type(&["application/json"])?;
     let answer = call.service.rbac().list(&call.build_context(&query)?).await?;
     let service = call.service.clone();
-    respond_with_list(call, "roles", &answer, |json, role| write_any_role(json, &service, role))
+    respond_with_list(call, "roles", &answer, |json, role| json.write_message(&describe_any_role(&service, role)))
 }
 
 pub(crate) async fn get_role(call: &mut Call) -> Outcome {
@@ -380,8 +305,7 @@ pub(crate) async fn get_role(call: &mut Call) -> Outcome {
     call.require_acceptable_type(&["application/json"])?;
     let (context, name) = (call.build_context(&query)?, call.require_name("name", "role")?);
     let answer = call.service.rbac().describe(&context, &name).await?;
-    let service = call.service.clone();
-    respond_with_json(call, StatusCode::OK, answer.header, |json| write_any_role(json, &service, &answer.body))
+    call.respond(StatusCode::OK, Some(answer.header), &describe_any_role(&call.service, &answer.body))
 }
 
 pub(crate) async fn add_role(call: &mut Call) -> Outcome {
@@ -391,8 +315,7 @@ pub(crate) async fn add_role(call: &mut Call) -> Outcome {
     let permissions = rules::parse_permissions("rules", fields.take_array("rules")?)?;
     fields.reject_unknown_fields()?;
     let answer = call.service.rbac().put(&context, &name, permissions, false).await?;
-    let reply =
-        respond_with_json(call, StatusCode::CREATED, answer.header, |json| write_custom_role(json, &answer.body.info))?;
+    let reply = call.respond(StatusCode::CREATED, Some(answer.header), &describe_custom_role(&answer.body.info))?;
     Ok(with_location_header(call, reply, "roles", &name))
 }
 
@@ -415,7 +338,7 @@ pub(crate) async fn put_role(call: &mut Call) -> Outcome {
     let answer = call.service.rbac().put(&context, &name, permissions, true).await?;
     let StoredRole { info: role, is_new } = answer.body;
     let status = if is_new { StatusCode::CREATED } else { StatusCode::OK };
-    respond_with_json(call, status, answer.header, |json| write_custom_role(json, &role))
+    call.respond(status, Some(answer.header), &describe_custom_role(&role))
 }
 
 pub(crate) async fn patch_role(call: &mut Call) -> Outcome {
@@ -433,7 +356,7 @@ pub(crate) async fn patch_role(call: &mut Call) -> Outcome {
             .with_string_field("parameter", "grant"));
     }
     let answer = call.service.rbac().edit(&context, &name, &edit).await?;
-    respond_with_json(call, StatusCode::OK, answer.header, |json| write_custom_role(json, &answer.body))
+    call.respond(StatusCode::OK, Some(answer.header), &describe_custom_role(&answer.body))
 }
 
 pub(crate) async fn delete_role(call: &mut Call) -> Outcome {
@@ -443,25 +366,23 @@ pub(crate) async fn delete_role(call: &mut Call) -> Outcome {
     respond_deleted(call, answer.header)
 }
 
-fn write_token(json: &mut Writer, token: &NamedTokenInfo, secret: Option<&str>) {
-    json.begin_object();
-    json.write_string("id", &format!("{:016x}", token.id));
-    json.write_string("name", &token.name);
-    json.write_string("user", &token.user);
-    json.write_string("created_at", &format_timestamp(token.created_ms));
-    write_string_or_null(json, "expires_at", token.ends_ms.map(format_timestamp).as_deref());
-    write_string_or_null(json, "last_used_at", token.used_ms.map(format_timestamp).as_deref());
-    if let Some(secret) = secret {
-        json.write_string("token", secret);
+fn describe_token(token: NamedTokenInfo) -> Token {
+    Token {
+        id: format!("{:016x}", token.id),
+        name: token.name,
+        user: token.user,
+        created_at: format_timestamp(token.created_ms),
+        expires_at: token.ends_ms.map(format_timestamp),
+        last_used_at: token.used_ms.map(format_timestamp),
     }
-    json.end_object();
 }
 
 pub(crate) async fn list_tokens(call: &mut Call) -> Outcome {
     let query = call.parse_query(&NAMESPACED_PARAMS)?;
     call.require_acceptable_type(&["application/json"])?;
     let answer = call.service.tokens().list_named(&call.build_context(&query)?).await?;
-    respond_with_list(call, "tokens", &answer, |json, token| write_token(json, token, None))
+    let tokens = answer.body.into_iter().map(describe_token).collect();
+    call.respond(StatusCode::OK, Some(answer.header), &TokenList { tokens })
 }
 
 pub(crate) async fn add_token(call: &mut Call) -> Outcome {
@@ -481,10 +402,9 @@ pub(crate) async fn add_token(call: &mut Call) -> Outcome {
     };
     let answer = call.service.tokens().create_named(&context, name, holder, ttl).await?;
     let (token, secret) = answer.body;
-    let secret = secret.into_text();
-    let reply =
-        respond_with_json(call, StatusCode::CREATED, answer.header, |json| write_token(json, &token, Some(&secret)))?;
-    Ok(with_location_header(call, reply, "tokens", &format!("{:016x}", token.id)))
+    let created = NewToken { info: describe_token(token), token: secret.into_text() };
+    let reply = call.respond(StatusCode::CREATED, Some(answer.header), &created)?;
+    Ok(with_location_header(call, reply, "tokens", &created.info.id))
 }
 
 pub(crate) async fn delete_token(call: &mut Call) -> Outcome {

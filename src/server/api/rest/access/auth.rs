@@ -11,15 +11,15 @@ use crate::rest::codec::query::AllowedParams;
 use crate::rest::ttl::format_expiry_time;
 use hyper::StatusCode;
 use std::time::Duration;
+use tenure_messages::access::{self, AuthStatus, LoginMethods, LoginToken, Logout, OidcSettings};
 use tenure_model::auth::ON_CALL;
 use tenure_model::auth::qualified_names::SEPARATOR;
 use tenure_model::auth::rule::{Action, READ_MASKED};
 use tenure_model::limits::{AUTH_TOKEN_TTL_MAX_S, AUTH_TOKEN_TTL_MIN_S};
 use tenure_model::namespace::DEFAULT_NAME;
 use tenure_model::{Access, Caller, Need, ROOT, to_millis};
-use tenure_service::auth::Grant;
 use tenure_service::auth::tokens::locate_token;
-use tenure_service::{Context, Coverage, Header, NarrowRight, Password, RequiredRights};
+use tenure_service::{Context, Header, NarrowRight, Password, RequiredRights, Service};
 
 const WHOAMI: AllowedParams = AllowedParams { allowed: &[NAMESPACE, READ, ALWAYS, &["cookie"]] };
 /// The default lifetime of a login token: one working day.
@@ -29,15 +29,7 @@ pub(crate) async fn get_status(call: &mut Call) -> Outcome {
     let query = call.parse_query(&NAMESPACED_PARAMS)?;
     call.require_acceptable_type(&["application/json"])?;
     let answer = call.service.auth().read_status(&call.build_context(&query)?).await?;
-    respond_with_status(call, Some(answer.header), answer.body.enabled)
-}
-
-fn respond_with_status(call: &mut Call, header: Option<Header>, enabled: bool) -> Outcome {
-    let mut json = Writer::with_capacity(48);
-    json.begin_object();
-    json.write_bool("enabled", enabled);
-    json.end_object();
-    call.json_response(StatusCode::OK, header, json)
+    call.respond(StatusCode::OK, Some(answer.header), &AuthStatus { enabled: answer.body.enabled })
 }
 
 pub(crate) async fn set_enabled(call: &mut Call) -> Outcome {
@@ -52,33 +44,20 @@ pub(crate) async fn set_enabled(call: &mut Call) -> Outcome {
     } else {
         call.service.accounts().disable_auth(&context).await?;
     }
-    respond_with_status(call, None, enabled)
+    call.respond(StatusCode::OK, None, &AuthStatus { enabled })
 }
 
 /// Lists the available login methods, for clients that have no token yet.
 pub(crate) async fn list_login_methods(call: &mut Call) -> Outcome {
     call.parse_query(&NAMESPACED_PARAMS)?;
     call.require_acceptable_type(&["application/json"])?;
-    let is_enabled = call.service.auth().wait_and_check_enabled().await?;
-    let mut json = Writer::with_capacity(160);
-    json.begin_object();
-    json.write_bool("password", is_enabled);
-    match call.service.auth().identity_provider() {
-        Some(provider) => {
-            let settings = provider.settings();
-            json.write_field_name("oidc");
-            json.begin_object();
-            json.write_string("issuer", &settings.issuer);
-            json.write_string("client_id", settings.client_ids.first().map_or("", String::as_str));
-            if !provider.scopes.is_empty() {
-                accounts::write_string_array(&mut json, "scopes", &provider.scopes);
-            }
-            json.end_object();
-        }
-        None => json.write_raw_json("oidc", b"null"),
-    }
-    json.end_object();
-    call.json_response(StatusCode::OK, None, json)
+    let password = call.service.auth().wait_and_check_enabled().await?;
+    let oidc = call.service.auth().identity_provider().map(|provider| {
+        let settings = provider.settings();
+        let client_id = settings.client_ids.first().cloned().unwrap_or_default();
+        OidcSettings { issuer: settings.issuer.clone(), client_id, scopes: provider.scopes.clone() }
+    });
+    call.respond(StatusCode::OK, None, &LoginMethods { password, oidc })
 }
 
 pub(crate) async fn login(call: &mut Call) -> Outcome {
@@ -95,16 +74,11 @@ pub(crate) async fn login(call: &mut Call) -> Outcome {
     }
     let from = client_ip(&call.parts.extensions);
     let answer = call.service.login().authenticate(&context, from, user, Password::new(password), Some(ttl)).await?;
-    let token = answer.body.into_text();
-    let left_ms = to_millis(ttl);
-    let mut json = Writer::with_capacity(160);
-    json.begin_object();
-    json.write_string("token", &token);
-    json.write_string("expires_at", &format_expiry_time(&call.state, left_ms));
-    json.end_object();
-    let mut reply = call.json_response(StatusCode::OK, Some(answer.header), json)?;
+    let login =
+        LoginToken { token: answer.body.into_text(), expires_at: format_expiry_time(&call.state, to_millis(ttl)) };
+    let mut reply = call.respond(StatusCode::OK, Some(answer.header), &login)?;
     if is_for_browser {
-        set_session_cookie(call, &mut reply, &token, ttl.as_secs());
+        set_session_cookie(call, &mut reply, &login.token, ttl.as_secs());
     }
     Ok(reply)
 }
@@ -123,11 +97,8 @@ pub(crate) async fn logout(call: &mut Call) -> Outcome {
         // These credentials are sent with every request, so there is no session to end.
         Credentials::Nothing | Credentials::Password { .. } | Credentials::Certificate(_) => None,
     };
-    let mut json = Writer::with_capacity(24);
-    json.begin_object();
-    json.write_bool("ended", header.is_some());
-    json.end_object();
-    let mut reply = call.json_response(StatusCode::OK, header, json)?;
+    let logout = Logout { ended: header.is_some() };
+    let mut reply = call.respond(StatusCode::OK, header, &logout)?;
     if matches!(shown, Credentials::Cookie(_)) {
         set_session_cookie(call, &mut reply, "", 0);
     }
@@ -183,32 +154,23 @@ pub(crate) async fn whoami(call: &mut Call) -> Outcome {
         }
         (_, None) => (Vec::new(), None),
     };
-    let mut json = Writer::with_capacity(96);
-    json.begin_object();
-    accounts::write_string_or_null(&mut json, "user", name.as_deref());
-    accounts::write_string_array(&mut json, "roles", &roles);
-    accounts::write_string_or_null(&mut json, "via", via);
-    json.write_string("namespace", call.service.namespace().map_or(DEFAULT_NAME, |name| name));
-    if let Some(color) = call.service.namespace().and_then(|name| call.service.namespace_table().find_color(name)) {
-        json.write_string("namespace_color", color.name());
-    }
-    if let Some(revision) = call.service.rules().find_last_rule_revision() {
-        json.write_i64("secrets_revision", revision);
-    }
-    if name.is_some() {
-        json.write_string("user_namespace", home.namespace().map_or(DEFAULT_NAME, |name| name));
-        if is_guest {
-            json.write_bool("is_guest", true);
-        }
-        accounts::write_namespace_roles(&mut json, &call.service, &call.caller);
-        json.write_field_name("rules");
-        rules::write_rules(
-            &mut json,
-            call.service.rbac().list_rules(&call.service.rbac().list_caller_roles(&call.caller)),
-        );
-    }
-    json.end_object();
-    let mut reply = call.json_response(StatusCode::OK, header, json)?;
+    let (service, caller, has_user) = (&call.service, &call.caller, name.is_some());
+    let to_name = |service: &Service| service.namespace().map_or(DEFAULT_NAME, |name| name).to_owned();
+    let color = service.namespace().and_then(|name| service.namespace_table().find_color(name));
+    let described = access::Caller {
+        user: name,
+        roles,
+        via: via.map(str::to_owned),
+        namespace: to_name(service),
+        namespace_color: color.map(|color| color.name().to_owned()),
+        secrets_revision: service.rules().find_last_rule_revision(),
+        user_namespace: has_user.then(|| to_name(&home)),
+        is_guest: has_user && is_guest,
+        namespace_roles: service.accounts().list_namespace_roles(caller),
+        rules: has_user
+            .then(|| rules::describe_rules(service.rbac().list_rules(&service.rbac().list_caller_roles(caller)))),
+    };
+    let mut reply = call.respond(StatusCode::OK, header, &described)?;
     if let (true, Ok(Credentials::Token(token))) = (is_for_browser, Credentials::from_rest(&call.parts.headers)) {
         set_session_cookie(call, &mut reply, &token, LOGIN_TTL.as_secs());
     }
@@ -221,39 +183,14 @@ pub(crate) async fn check_permission(call: &mut Call) -> Outcome {
     let user = fields.take_string("user")?;
     let answer =
         call.service.auth().check_access(&context, user.as_deref(), &parse_required_permissions(fields)?).await?;
-    let mut json = Writer::with_capacity(96);
-    json.begin_object();
-    json.write_bool("allowed", answer.body.allowed);
-    json.write_string("because", &answer.body.because);
-    json.end_object();
-    call.json_response(StatusCode::OK, Some(answer.header), json)
+    call.respond(StatusCode::OK, Some(answer.header), &answer.body)
 }
 
 pub(crate) async fn list_who_has_access(call: &mut Call) -> Outcome {
     let (context, body) = accounts::read_write_request(call).await?;
     let demand = parse_required_permissions(accounts::parse_body_fields(&body)?)?;
     let answer = call.service.auth().list_grants(&context, &demand).await?;
-    accounts::respond_with_list(call, "grants", &answer, write_grant)
-}
-
-fn write_grant(json: &mut Writer, grant: &Grant) {
-    json.begin_object();
-    json.write_string("role", &grant.role);
-    json.write_string("namespace", &grant.namespace);
-    let covers = match grant.coverage {
-        Coverage::All => "all",
-        Coverage::Part => "part",
-        Coverage::Indirect => "indirect",
-    };
-    json.write_string("covers", covers);
-    if let Some(users) = &grant.users {
-        accounts::write_string_array(json, "users", users);
-        accounts::write_string_array(json, "oidc_claims", &grant.claims);
-    }
-    if !grant.guests.is_empty() {
-        accounts::write_string_array(json, "guests", &grant.guests);
-    }
-    json.end_object();
+    accounts::respond_with_list(call, "grants", &answer, Writer::write_message)
 }
 
 fn parse_required_permissions(mut fields: Fields<'_>) -> Result<RequiredRights, Problem> {

@@ -1,24 +1,20 @@
 //! The cluster's users who have roles in a namespace: `/v1/guests`.
 
 use super::accounts::{
-    missing_field_error, parse_body_fields, parse_removal, read_write_request, respond_removed, respond_with_json,
-    respond_with_list, take_string_array, write_string_array,
+    missing_field_error, parse_body_fields, parse_removal, read_write_request, respond_removed, respond_with_list,
+    take_string_array,
 };
-use super::rules;
+use super::rules::describe_rules;
 use crate::call::{Call, NAMESPACED_PARAMS, Outcome};
 use crate::errors::problem::Problem;
 use crate::errors::status::Code;
-use crate::json::Writer;
 use hyper::StatusCode;
+use tenure_messages::access;
 use tenure_model::Failure;
 use tenure_model::auth::guest::Guest;
 
-fn write_guest(json: &mut Writer, guest: &Guest, more: impl FnOnce(&mut Writer)) {
-    json.begin_object();
-    json.write_string("name", &guest.user);
-    write_string_array(json, "roles", &guest.roles);
-    more(json);
-    json.end_object();
+fn describe_guest(guest: &Guest) -> access::Guest {
+    access::Guest { name: guest.user.clone(), roles: guest.roles.clone(), rules: None }
 }
 
 fn explain_unknown_user(failure: Failure, detail: String, hint: &'static str) -> Problem {
@@ -38,22 +34,17 @@ pub(crate) async fn list_guests(call: &mut Call) -> Outcome {
     let query = call.parse_query(&NAMESPACED_PARAMS)?;
     call.require_acceptable_type(&["application/json"])?;
     let answer = call.service.accounts().list_guests(&call.build_context(&query)?).await?;
-    respond_with_list(call, "guests", &answer, |json, guest| write_guest(json, guest, |_| ()))
+    respond_with_list(call, "guests", &answer, |json, guest| json.write_message(&describe_guest(guest)))
 }
 
 pub(crate) async fn get_guest(call: &mut Call) -> Outcome {
     let query = call.parse_query(&NAMESPACED_PARAMS)?;
     call.require_acceptable_type(&["application/json"])?;
-    let (service, context, name) =
-        (call.service.clone(), call.build_context(&query)?, call.require_name("name", "user")?);
-    let found = service.accounts().describe_guest(&context, &name).await;
+    let (context, name) = (call.build_context(&query)?, call.require_name("name", "user")?);
+    let found = call.service.accounts().describe_guest(&context, &name).await;
     let answer = found.map_err(|failure| explain_unknown_guest(failure, &name))?;
-    respond_with_json(call, StatusCode::OK, answer.header, |json| {
-        write_guest(json, &answer.body, |json| {
-            json.write_field_name("rules");
-            rules::write_rules(json, service.rbac().list_rules(&answer.body.roles));
-        });
-    })
+    let rules = Some(describe_rules(call.service.rbac().list_rules(&answer.body.roles)));
+    call.respond(StatusCode::OK, Some(answer.header), &access::Guest { rules, ..describe_guest(&answer.body) })
 }
 
 pub(crate) async fn put_guest(call: &mut Call) -> Outcome {
@@ -70,7 +61,7 @@ pub(crate) async fn put_guest(call: &mut Call) -> Outcome {
         let hint = "a guest needs an account in the namespace default: ask the cluster's root for one";
         explain_unknown_user(failure, format!("the cluster has no user {name}"), hint)
     })?;
-    respond_with_json(call, StatusCode::OK, answer.header, |json| write_guest(json, &answer.body, |_| ()))
+    call.respond(StatusCode::OK, Some(answer.header), &describe_guest(&answer.body))
 }
 
 pub(crate) async fn delete_guest(call: &mut Call) -> Outcome {

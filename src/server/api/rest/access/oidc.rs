@@ -11,6 +11,7 @@ use crate::json::Writer;
 use crate::receive;
 use hyper::StatusCode;
 use tenure_env::format_timestamp;
+use tenure_messages::access::LoginToken;
 use tenure_model::{AuthRefusal, Failure, Need};
 use tenure_service::PresentedCredentials;
 use tenure_service::audit::AuthMethod;
@@ -75,12 +76,8 @@ async fn respond_with_token(call: &mut Call, token: &str, is_for_browser: bool) 
     }
     call.service.auth().authorize(&bearer.caller, &Need::Grant)?;
     let ends_ms = bearer.ends_ms.ok_or(Failure::from(AuthRefusal::InvalidToken))?;
-    let mut json = Writer::with_capacity(token.len() + 64);
-    json.begin_object();
-    json.write_string("token", token);
-    json.write_string("expires_at", &format_timestamp(ends_ms));
-    json.end_object();
-    let mut reply = call.json_response(StatusCode::OK, None, json)?;
+    let login = LoginToken { token: token.to_owned(), expires_at: format_timestamp(ends_ms) };
+    let mut reply = call.respond(StatusCode::OK, None, &login)?;
     if is_for_browser {
         set_session_cookie(call, &mut reply, token, ends_ms.saturating_sub(call.state.clock.wall_ms()) / 1_000);
     }

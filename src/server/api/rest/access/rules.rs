@@ -4,10 +4,12 @@
 //! Invariant: writing permissions as rules and reading them back gives the same permissions.
 
 use crate::errors::problem::Problem;
-use crate::json::{Items, Value, Writer};
+use crate::json::{Items, Value};
 use crate::rest::codec::fields::Fields;
+use base64::prelude::{BASE64_STANDARD, Engine as _};
 use bytes::Bytes;
 use std::collections::BTreeMap;
+use tenure_messages::access;
 use tenure_model::auth::ON_CALL;
 use tenure_model::auth::rule::{Action, CLAIM_KINDS, READ_MASKED, Rule, Target};
 use tenure_model::limits::AUTH_ROLE_PERMISSIONS_MAX;
@@ -127,36 +129,34 @@ fn role_for_global_action(action: &str) -> Option<&'static str> {
     }
 }
 
-pub(super) fn write_rules(json: &mut Writer, rules: impl IntoIterator<Item = Rule>) {
-    json.begin_array();
-    for rule in rules {
-        json.begin_object();
-        json.write_field_name("actions");
-        json.begin_array();
-        rule.action_names().iter().for_each(|action| json.write_string_item(action));
-        json.end_array();
-        match rule {
-            Rule::On { target: Target::Claims { kind, pattern }, .. } => json.write_string(kind.plural(), &pattern),
-            Rule::On { target: Target::Keys(range), .. } => write_key_range(json, &range),
-            Rule::Global(_) => {}
-        }
-        json.end_object();
-    }
-    json.end_array();
+pub(super) fn describe_rules(rules: impl IntoIterator<Item = Rule>) -> Vec<access::Rule> {
+    let describe = |rule: Rule| {
+        let actions = rule.action_names().iter().map(ToString::to_string).collect();
+        let target = match rule {
+            Rule::On { target: Target::Claims { kind, pattern }, .. } => {
+                vec![(kind.plural().to_owned(), pattern.into())]
+            }
+            Rule::On { target: Target::Keys(range), .. } => describe_key_range(&range),
+            Rule::Global(_) => Vec::new(),
+        };
+        access::Rule { actions, target: target.into_iter().collect() }
+    };
+    rules.into_iter().map(describe).collect()
 }
 
-fn write_key_range(json: &mut Writer, range: &KeyRange) {
+fn describe_key_range(range: &KeyRange) -> Vec<(String, serde_json::Value)> {
+    let to_field = |name: &str, bytes: &[u8]| match str::from_utf8(bytes) {
+        Ok(text) => (name.to_owned(), text.into()),
+        Err(_) => (format!("{name}_base64"), BASE64_STANDARD.encode(bytes).into()),
+    };
     if range.start[..] <= b"\0"[..] && range.end.is_none() {
-        json.write_bool("all", true);
+        vec![("all".to_owned(), true.into())]
     } else if let Some(key) = range.single_key() {
-        json.write_store_key(key);
+        vec![to_field("key", key)]
     } else if *range == KeyRange::prefix(range.start.clone()) {
-        json.write_utf8_or_base64("prefix", "prefix_base64", &range.start);
+        vec![to_field("prefix", &range.start)]
     } else {
-        json.write_utf8_or_base64("start", "start_base64", &range.start);
-        if let Some(end) = &range.end {
-            json.write_utf8_or_base64("end", "end_base64", end);
-        }
+        range.end.iter().map(|end| to_field("end", end)).chain([to_field("start", &range.start)]).collect()
     }
 }
 
@@ -174,9 +174,7 @@ mod tests {
     }
 
     fn permissions_to_json(permissions: &[Permission]) -> String {
-        let mut json = Writer::default();
-        write_rules(&mut json, tenure_model::auth::rule::list_rules(permissions));
-        String::from_utf8(json.into_bytes()).unwrap()
+        serde_json::to_string(&describe_rules(tenure_model::auth::rule::list_rules(permissions))).unwrap()
     }
 
     #[test]
