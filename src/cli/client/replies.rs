@@ -3,7 +3,6 @@
 //! Invariant: a field is required only if every release sends it to every caller. The types have only the fields that
 //! commands use, so `-o json` must print the reply itself. This module must not send requests.
 
-use super::TextOrBase64;
 use serde::Deserialize;
 
 #[derive(Debug, Deserialize)]
@@ -87,25 +86,4 @@ pub(crate) struct BackupStatus {
     pub(crate) location: Option<String>,
     pub(crate) timeline: Option<u32>,
     pub(crate) warning: Option<String>,
-}
-
-/// The reply of `/v1/schemas`. It has `secret` only if the request names a key.
-#[derive(Debug, Default, Deserialize)]
-pub(crate) struct SchemaList {
-    pub(crate) secret: Option<bool>,
-    pub(crate) items: Vec<SchemaInfo>,
-}
-
-#[derive(Debug, Deserialize)]
-pub(crate) struct SchemaInfo {
-    pub(crate) scope: Option<String>,
-    pub(crate) scope_base64: Option<String>,
-    pub(crate) revision: i64,
-    pub(crate) valid: Option<bool>,
-}
-
-impl SchemaInfo {
-    pub(crate) fn scope_bytes(&self) -> Vec<u8> {
-        TextOrBase64 { text: self.scope.as_deref(), base64: self.scope_base64.as_deref() }.to_bytes()
-    }
 }

@@ -5,13 +5,13 @@
 //! This module must not know the patterns of secrets.
 
 use crate::args::Reveal;
-use crate::client::replies::SchemaList;
 use crate::client::{Entry, Error, Method, Problem, Request, quote};
 use crate::exit::CliError;
 use crate::output::{Printer, escape_bytes};
 use crate::session::Session;
 use futures_util::future::try_join_all;
 use serde_json::Value;
+use tenure_messages::data::SchemaList;
 use tenure_model::key::rules::SECRET_PREFIX;
 
 pub(super) const MASK: &str = "(secret)";

@@ -199,9 +199,7 @@ impl Call {
 
     /// Like `json_response`, for a type of `tenure_messages`.
     pub(crate) fn respond(&mut self, status: StatusCode, header: Option<Header>, message: &impl Serialize) -> Outcome {
-        let mut json = Writer::with_capacity(256);
-        json.write_message(message);
-        self.json_response(status, header, json)
+        self.json_response(status, header, Writer::from_message(message))
     }
 
     /// Builds a JSON response. A read is refused if the byte budget is exhausted. Completed writes, and essential or

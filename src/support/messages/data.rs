@@ -1,6 +1,17 @@
 //! Namespaces, schemas, and the results of changes to many keys.
 
+use base64::prelude::{BASE64_STANDARD, Engine as _};
 use serde::{Deserialize, Serialize};
+use serde_json::value::RawValue;
+
+/// Returns a pair of fields such as `key` and `key_base64`. The second is for bytes that are not UTF-8.
+pub fn to_text_or_base64(bytes: &[u8]) -> (Option<String>, Option<String>) {
+    str::from_utf8(bytes).map_or_else(|_| (None, Some(BASE64_STANDARD.encode(bytes))), |text| (Some(text.into()), None))
+}
+
+pub fn from_text_or_base64(text: Option<&str>, base64: Option<&str>) -> Vec<u8> {
+    text.map(Vec::from).or_else(|| BASE64_STANDARD.decode(base64?).ok()).unwrap_or_default()
+}
 
 /// The reply to a delete. One of keys may also have their previous entries, so the server writes that by hand.
 #[derive(Debug, Serialize, Deserialize)]
@@ -52,4 +63,34 @@ pub struct Namespace {
 pub struct NamespaceMember {
     pub name: String,
     pub client_url: String,
+}
+
+/// The reply of `/v1/schemas`. It has `secret` and `marked` only if the request names a key.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub struct SchemaList {
+    pub revision: i64,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub secret: Option<bool>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub marked: Option<bool>,
+    pub items: Vec<SchemaInfo>,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub struct SchemaInfo {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub scope: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub scope_base64: Option<String>,
+    pub revision: i64,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub valid: Option<bool>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub field: Option<Box<RawValue>>,
+}
+
+impl SchemaInfo {
+    pub fn scope_bytes(&self) -> Vec<u8> {
+        from_text_or_base64(self.scope.as_deref(), self.scope_base64.as_deref())
+    }
 }

@@ -4,7 +4,6 @@
 //! which succeeds only if its keys have not changed in the meantime. A secret is sent as one, so the member marks it.
 
 use crate::args::Restore;
-use crate::client::replies::SchemaList;
 use crate::client::{Answer, Entry, Error, Lines, Method, Request, bytes_to_json_field};
 use crate::commands::keys::copy::{build_item, with_bytes};
 use crate::commands::keys::pages::{DecodedEntry, Page};
@@ -17,6 +16,7 @@ use futures_util::{TryStreamExt as _, stream};
 use serde_json::{Map, Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use tenure_client::TxnResult;
+use tenure_messages::data::SchemaList;
 use tenure_model::KeyValue;
 use tenure_model::limits::{APPLY_BODY_BYTES_MAX, KEY_BYTES_MAX, TXN_OPS_MAX};
 use tenure_node::recovery::point_in_time::BackupEntry;

@@ -4,7 +4,7 @@
 
 use super::sources::read_schema;
 use crate::args::{History, RawBytes, Reveal, SchemaCommand, SchemaSet, SecretCommand};
-use crate::client::replies::{SchemaInfo, SchemaList, WriteResult};
+use crate::client::replies::WriteResult;
 use crate::client::{Body, Method, Request, bytes_to_json_field, quote};
 use crate::commands::history::versions::show_history;
 use crate::commands::keys::pages::Pager;
@@ -13,6 +13,7 @@ use crate::exit::{CliError, NOT_FOUND};
 use crate::output::{Mode, escape_bytes};
 use crate::session::{Session, print_note};
 use serde_json::{Value, json};
+use tenure_messages::data::{SchemaInfo, SchemaList};
 use tenure_model::KeyPattern;
 use tenure_model::key::rules::{SCHEMA_PREFIX, SECRET_PREFIX, find_pattern_range};
 

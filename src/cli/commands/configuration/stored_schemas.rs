@@ -1,14 +1,13 @@
 //! Fetches schemas from the cluster, for readers of a prefix's document and for `doctor`. This module must not know
 //! what a schema says.
 
-use crate::client::replies::{SchemaInfo, SchemaList};
 use crate::client::{Method, Request, quote};
 use crate::commands::keys::pages::{Page, Pager};
 use crate::exit::{CliError, DENIED, NOT_FOUND};
 use crate::formats::prefix_schema::PrefixSchema;
 use crate::output::escape_bytes;
 use crate::session::Session;
-use tenure_messages::data::NamespaceList;
+use tenure_messages::data::{NamespaceList, SchemaInfo, SchemaList};
 use tenure_model::key::rules::{SCHEMA_PREFIX, SECRET_PREFIX};
 use tenure_model::namespace::DEFAULT_NAME;
 use tenure_node::doctor::facts::ClusterFacts;

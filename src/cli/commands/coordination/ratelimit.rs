@@ -8,19 +8,8 @@ use crate::exit::CliError;
 use crate::output::units::format_duration_ms;
 use crate::output::{Mode, escape_bytes};
 use crate::session::{Session, with_idempotency_key};
-use serde::Deserialize;
-
-#[derive(Debug, Deserialize)]
-struct State {
-    remaining: u64,
-    retry_after_ms: u64,
-    allowed: bool,
-}
-
-#[derive(Debug, Deserialize)]
-struct Reset {
-    deleted: u64,
-}
+use tenure_messages::coordination::RateDecision;
+use tenure_messages::data::Deleted;
 
 pub(crate) async fn ratelimit(session: &mut Session, args: &Ratelimit) -> Result<(), CliError> {
     let mode = session.mode.require_one_of(Mode::WITH_VALUE)?;
@@ -41,13 +30,13 @@ pub(crate) async fn ratelimit(session: &mut Session, args: &Ratelimit) -> Result
     let Some(answer) = session.send_or_print_curl(&request).await? else { return Ok(()) };
     if args.reset {
         let key = escape_bytes(&args.key.0);
-        let say = |reset: Reset| match reset.deleted {
+        let say = |reset: Deleted| match reset.deleted {
             0 => format!("nothing to reset: rate limit {key} has all its permits"),
             _ => format!("reset rate limit {key}"),
         };
-        return print_response(session, mode, &answer, |reset: Reset| Summary::new(say(reset), ""));
+        return print_response(session, mode, &answer, |reset: Deleted| Summary::new(say(reset), ""));
     }
-    print_response(session, mode, &answer, |state: State| {
+    print_response(session, mode, &answer, |state: RateDecision| {
         let verdict = if state.allowed { "allowed" } else { "not allowed" };
         let wait = if state.allowed { String::new() } else { format!(", again in {} ms", state.retry_after_ms) };
         let mut text = format!("{verdict}, {} left", format_count(state.remaining, "permit", "permits"));

@@ -19,18 +19,13 @@ use std::ffi::OsStr;
 use std::io::{BufRead as _, IsTerminal as _};
 use std::os::unix::ffi::OsStrExt as _;
 use tenure_dial::files::{read_text, read_text_from};
+use tenure_messages::data::Deleted;
 
 #[derive(Debug, Deserialize)]
 struct PutResult {
     revision: i64,
     version: i64,
     created: bool,
-}
-
-#[derive(Debug, Deserialize)]
-struct DeleteResult {
-    deleted: u64,
-    revision: i64,
 }
 
 #[derive(Debug, Deserialize)]
@@ -220,7 +215,7 @@ pub(crate) async fn del(session: &mut Session, args: &Del) -> Result<(), CliErro
     if let Some(keys) = question.filter(|_| !args.yes && !args.dry_run && (args.target.all || can_prompt())) {
         let mut trial = request.flag("dry_run", true);
         trial.headers.clear();
-        let found: DeleteResult = session.send(&trial).await?.json()?;
+        let found: Deleted = session.send(&trial).await?.json()?;
         require_approval(false, &format!("Delete {keys} ({})?", format_key_count(found.deleted)))?;
     }
     let key = args.target.key.as_ref().map_or(&b""[..], |key| &key.0);
@@ -233,7 +228,7 @@ pub(crate) async fn del(session: &mut Session, args: &Del) -> Result<(), CliErro
     if args.dry_run {
         return print_dry_run(session, mode, &answer);
     }
-    print_response(session, mode, &answer, |done: DeleteResult| {
+    print_response(session, mode, &answer, |done: Deleted| {
         Summary::new(format!("deleted {}, revision {}", done.deleted, done.revision), done.deleted).on_terminal(
             match done.deleted {
                 0 => "no matching key exists, so nothing was deleted".to_owned(),

@@ -12,8 +12,9 @@ use std::convert::Infallible;
 use std::time::Duration;
 use tenure_client::internal::host_name;
 use tenure_client::internal::instance::{InstanceName, ROLLOUT_RECORD, SERVICES_PREFIX};
-use tenure_client::internal::lease::{HoldPlan, Lease, grant_request, revoke_best_effort};
+use tenure_client::internal::lease::{HoldPlan, grant_request, revoke_best_effort};
 use tenure_env::{Entropy, SystemEntropy};
+use tenure_messages::coordination::Lease;
 use tokio::sync::{Notify, watch};
 
 const RETRY_DELAY: Duration = Duration::from_millis(500);

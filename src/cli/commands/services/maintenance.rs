@@ -7,12 +7,7 @@ use crate::client::{Body, Method, Request};
 use crate::exit::{CliError, NOT_FOUND};
 use crate::session::Session;
 use crate::session::destination::qualify_commands;
-use serde::Deserialize;
-
-#[derive(Debug, Deserialize)]
-struct Deleted {
-    deleted: u64,
-}
+use tenure_messages::data::Deleted;
 
 pub(crate) async fn change_maintenance(session: &mut Session, args: &Maintenance) -> Result<(), CliError> {
     let (name, path) = (&args.name, format!("/v1/services/{}/maintenance", args.name));
@@ -28,7 +23,7 @@ pub(crate) async fn change_maintenance(session: &mut Session, args: &Maintenance
         None => Request::new(Method::Delete, path),
     };
     let request = request.with_fence(args.fence.header_value());
-    let Some(Deleted { deleted }) = session.fetch_or_print_json(&request).await? else { return Ok(()) };
+    let Some(Deleted { deleted, .. }) = session.fetch_or_print_json(&request).await? else { return Ok(()) };
     session.out.print_line(qualify_commands(&match (args.end, deleted) {
         (false, _) => format!("{name} is in maintenance until you run `tenure maintenance {name} --end`"),
         (true, 0) => format!("{name} was not in maintenance"),

@@ -7,6 +7,7 @@ use futures_util::future::BoxFuture;
 use serde::Deserialize;
 use std::borrow::Cow;
 use std::time::Duration;
+use tenure_messages::data::Deleted;
 
 const KV: &str = "/v1/kv/";
 
@@ -54,11 +55,6 @@ struct Page {
 #[derive(Debug, Deserialize)]
 struct Written {
     revision: i64,
-}
-
-#[derive(Debug, Deserialize)]
-struct Deleted {
-    deleted: u64,
 }
 
 #[derive(Debug, Deserialize)]

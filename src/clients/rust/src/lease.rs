@@ -3,15 +3,14 @@
 //! This module must not know which keys are attached.
 
 use crate::internal::http::{Kind, Method, Patience, Request, format_api_duration};
-use crate::internal::lease::{
-    self, HoldEvent, LEASES, grant_request, keep_renewing, renew_request, revoke_best_effort,
-};
+use crate::internal::lease::{HoldEvent, LEASES, grant_request, keep_renewing, renew_request, revoke_best_effort};
 use crate::internal::time::Instant;
 use crate::scope::{Deadline, before_expiry, spawn};
 use crate::{Error, Result, Tenure};
 use serde_json::Value;
 use std::sync::Arc;
 use std::time::Duration;
+use tenure_messages::coordination;
 use tokio::sync::oneshot;
 
 const TTL: &str = "/v1/ttl/";
@@ -47,7 +46,7 @@ impl Tenure {
     pub async fn lease(&self, ttl: Duration) -> Result<Lease> {
         let mut renewed_at = Instant::now();
         let grant = grant_request(ttl, None, None, None).with_new_idempotency_key()?;
-        let lease::Lease { id, .. } = self.read(&grant).await?.json()?;
+        let id = self.read(&grant).await?.json::<coordination::Lease>()?.id;
         // A late answer leaves too little time to use the lease.
         if renewed_at.elapsed() > ttl / 3 {
             renewed_at =

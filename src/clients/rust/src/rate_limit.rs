@@ -3,8 +3,8 @@
 use crate::internal::http::{Method, Request, format_api_duration};
 use crate::{Result, Tenure};
 use futures_util::future::BoxFuture;
-use serde::Deserialize;
 use std::time::Duration;
+use tenure_messages::coordination::RateDecision;
 
 /// The answer to a request for permits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -17,13 +17,6 @@ pub struct RateLimit {
     pub remaining: u64,
     /// The time until there are enough permits. It is zero if you got them.
     pub retry_after: Duration,
-}
-
-#[derive(Deserialize)]
-struct Decision {
-    allowed: bool,
-    remaining: u64,
-    retry_after_ms: u64,
 }
 
 impl Tenure {
@@ -61,7 +54,8 @@ impl IntoFuture for RateLimitBuilder {
 
     fn into_future(self) -> Self::IntoFuture {
         Box::pin(async move {
-            let Decision { allowed, remaining, retry_after_ms } = self.tenure.write(self.request).await?.json()?;
+            let RateDecision { allowed, remaining, retry_after_ms, .. } =
+                self.tenure.write(self.request).await?.json()?;
             Ok(RateLimit { allowed, remaining, retry_after: Duration::from_millis(retry_after_ms) })
         })
     }

@@ -18,6 +18,19 @@ impl Writer {
         Self { buffer: Vec::with_capacity(bytes), needs_comma: false }
     }
 
+    pub(crate) fn from_message(message: &impl serde::Serialize) -> Self {
+        let mut json = Self::with_capacity(256);
+        json.write_message(message);
+        json
+    }
+
+    /// Turns a complete object into the fields that `append_fields` takes.
+    pub(crate) fn into_fields(mut self) -> Self {
+        self.buffer.pop();
+        self.buffer.remove(0);
+        self
+    }
+
     pub(crate) fn len(&self) -> usize {
         self.buffer.len()
     }

@@ -13,6 +13,7 @@ use crate::json::Writer;
 use crate::receive;
 use hyper::StatusCode;
 use std::time::Duration;
+use tenure_messages::coordination::RateDecision;
 use tenure_model::Rate;
 use tenure_model::limits::LEASE_TTL_MAX_MS;
 use tenure_model::log::{OpReply, Reply, TxnReply};
@@ -57,20 +58,8 @@ fn build_policy(limit: Option<i64>, per: Option<Duration>, burst: Option<i64>) -
     }
 }
 
-fn state_to_json(limit: u64, state: &RateState) -> Writer {
-    let mut json = Writer::with_capacity(128);
-    json.begin_object();
-    write_state_fields(&mut json, limit, state);
-    json.end_object();
-    json
-}
-
-fn write_state_fields(json: &mut Writer, limit: u64, state: &RateState) {
-    json.write_bool("allowed", state.allowed);
-    json.write_u64("limit", limit);
-    json.write_u64("remaining", state.remaining);
-    json.write_u64("retry_after_ms", state.retry_after_ms);
-    json.write_u64("reset_ms", state.reset_ms);
+fn state_to_json(limit: u64, &RateState { allowed, remaining, retry_after_ms, reset_ms }: &RateState) -> Writer {
+    Writer::from_message(&RateDecision { allowed, limit, remaining, retry_after_ms, reset_ms })
 }
 
 pub(crate) async fn get(call: &mut Call) -> Outcome {
@@ -104,8 +93,7 @@ pub(crate) async fn take_permits(call: &mut Call) -> Outcome {
     let idempotency = idempotency::from_request(call, &query, &body, &context.caller)?;
     let answer = call.service.rate_limit().take(&context, &key, rate, cost, idempotency).await?;
     if strict && !answer.body.allowed {
-        let mut refusal = Writer::default();
-        write_state_fields(&mut refusal, limit, &answer.body);
+        let refusal = state_to_json(limit, &answer.body).into_fields();
         let wait = humantime::format_duration(match answer.body.retry_after_ms {
             ms @ ..1000 => Duration::from_millis(ms),
             ms => Duration::from_secs(ms.div_ceil(1000)),

@@ -7,16 +7,16 @@ use crate::args::{ClaimCommand, ClaimLeased, ClaimLs, Elect, ElectCommand, Lock,
 use crate::client::replies::Items;
 use crate::client::{Body, Method, Request};
 use crate::commands::keys::write::{Summary, print_response};
+use crate::commands::listing::format_optional;
 use crate::exit::{CliError, NOT_FOUND};
 use crate::output::units::format_duration_ms;
 use crate::output::{Mode, escape_bytes};
 use crate::session::Session;
 use holder::ClaimOptions;
-use serde::Deserialize;
 use serde_json::Value;
 use tenure_client::internal::claim::ClaimKind;
 use tenure_client::internal::lease::LEASES;
-use tenure_client::internal::lease::Lease;
+use tenure_messages::coordination::{Claim, Lease, Page, Queue};
 
 /// Each lookup takes a request.
 const LEASE_LOOKUPS_MAX: usize = 20;
@@ -95,50 +95,10 @@ async fn send_and_print_status(session: &mut Session, request: Request, done: &s
     print_response(session, mode, &answer, |_: Value| Summary::new(done, ""))
 }
 
-#[derive(Debug, Deserialize)]
-struct Claim {
-    token: i64,
-    lease: String,
-    owner: Option<String>,
-    value: Option<String>,
-    permits: Option<u64>,
-    remaining_ms: Option<u64>,
-}
-
-/// A lock, semaphore or election. Each kind fills in only some of the fields.
-#[derive(Debug, Deserialize)]
-struct Queue {
-    name: String,
-    holder: Option<Claim>,
-    leader: Option<Claim>,
-    #[serde(default)]
-    holders: Vec<Claim>,
-    #[serde(default)]
-    waiters: Vec<Claim>,
-    #[serde(default)]
-    candidates: Vec<Claim>,
-}
-
-impl Queue {
-    fn all_holders(&self) -> impl Iterator<Item = &Claim> {
-        self.holder.iter().chain(&self.leader).chain(&self.holders)
-    }
-
-    fn all_waiters(&self) -> impl Iterator<Item = &Claim> {
-        self.waiters.iter().chain(&self.candidates)
-    }
-}
-
-#[derive(Debug, Deserialize)]
-struct Page {
-    items: Vec<Queue>,
-    next: Option<String>,
-}
-
 fn claim_table_row(state: &str, claim: &Claim, left: String) -> Vec<String> {
     let what = claim.value.clone().or_else(|| claim.permits.map(|permits| permits.to_string())).unwrap_or_default();
     let owner = claim.owner.clone().unwrap_or_default();
-    vec![state.to_owned(), owner, claim.token.to_string(), left, claim.lease.clone(), what]
+    vec![state.to_owned(), owner, format_optional(claim.token), left, claim.lease.clone(), what]
 }
 
 async fn list_claims(session: &mut Session, kind: ClaimKind, args: &ClaimLs) -> Result<(), CliError> {
@@ -151,7 +111,7 @@ async fn list_claims(session: &mut Session, kind: ClaimKind, args: &ClaimLs) -> 
     let mut rows = Vec::new();
     loop {
         let answer = session.send(&request).await?;
-        let page: Page = answer.json()?;
+        let page: Page<Queue> = answer.json()?;
         match mode {
             Mode::Json => session.out.print_raw_json(&answer.body)?,
             Mode::Ndjson => {
@@ -239,7 +199,7 @@ async fn print_election_leader(session: &mut Session, name: &str) -> Result<(), 
     let request = ClaimKind::Election.request(Method::Get, name, "");
     let Some(answer) = session.send_or_print_curl(&request).await? else { return Ok(()) };
     let queue: Queue = answer.json()?;
-    let Some(leader) = queue.leader else {
+    let Some(leader) = queue.leader.flatten() else {
         let message = format!("election '{name}' has no leader");
         return Err(CliError::new(NOT_FOUND, message));
     };

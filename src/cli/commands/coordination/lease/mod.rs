@@ -14,7 +14,9 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use std::cell::Cell;
 use std::time::Duration;
-use tenure_client::internal::lease::{HoldEvent, HoldPlan, LEASES, Lease, Renewed, grant_request, revoke_best_effort};
+use tenure_client::internal::lease::{HoldEvent, HoldPlan, LEASES, grant_request, revoke_best_effort};
+use tenure_messages::coordination::{Lease, Page, Renewed};
+use tenure_messages::data::{Deleted, from_text_or_base64};
 use tokio::io::{AsyncWriteExt as _, Stdout};
 use tokio::sync::mpsc;
 
@@ -23,27 +25,10 @@ const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(5);
 const QUEUED_EVENTS_MAX: usize = 16;
 
 #[derive(Debug, Deserialize)]
-struct LeasePage {
-    items: Vec<Value>,
-    next: Option<String>,
-}
-
-#[derive(Debug, Deserialize)]
 struct KeyTtl {
     ttl_ms: Option<u64>,
     remaining_ms: Option<u64>,
     lease: Option<String>,
-}
-
-#[derive(Debug, Deserialize)]
-struct Kept {
-    ttl_ms: u64,
-}
-
-#[derive(Debug, Deserialize)]
-struct Revoked {
-    deleted: u64,
-    revision: i64,
 }
 
 fn format_millis(ms: u64) -> String {
@@ -114,7 +99,7 @@ async fn list_leases(session: &mut Session, args: &LeaseLs) -> Result<(), CliErr
     }
     let mut items: Vec<Value> = Vec::new();
     loop {
-        let page: LeasePage = session.send(&request).await?.json()?;
+        let page: Page<Value> = session.send(&request).await?.json()?;
         items.extend(page.items);
         match page.next {
             Some(next) => request = request.with("cursor", next),
@@ -163,7 +148,8 @@ async fn show_lease(session: &mut Session, args: &LeaseGet) -> Result<(), CliErr
             text += &format!("\nmetadata{colon} {}", escape_bytes(metadata.to_string().as_bytes()));
         }
         for key in lease.keys.iter().flatten() {
-            text += &format!("\nkey{colon} {}", escape_bytes(&key.key_bytes()));
+            let key = from_text_or_base64(key.key.as_deref(), key.key_base64.as_deref());
+            text += &format!("\nkey{colon} {}", escape_bytes(&key));
         }
         Summary::new(text, lease.remaining_ms)
     })
@@ -173,7 +159,7 @@ async fn keep_alive(session: &mut Session, args: &LeaseId) -> Result<(), CliErro
     let mode = session.mode.require_one_of(Mode::WITH_VALUE)?;
     let request = Request::new(Method::Post, lease_path(&args.id, "/keepalive")?);
     let Some(answer) = session.send_or_print_curl(&request).await? else { return Ok(()) };
-    print_response(session, mode, &answer, |kept: Kept| {
+    print_response(session, mode, &answer, |kept: Renewed| {
         Summary::new(format!("{} left", format_millis(kept.ttl_ms)), kept.ttl_ms).on_terminal(format!(
             "renewed lease {} for {}",
             args.id,
@@ -198,7 +184,7 @@ async fn revoke(session: &mut Session, args: &LeaseRevoke) -> Result<(), CliErro
     let request = args.fence.add_to_request(Request::new(Method::Delete, lease_path(&args.lease.id, "")?));
     let Some(answer) = session.send_or_print_curl(&request).await? else { return Ok(()) };
     let id = &args.lease.id;
-    print_response(session, mode, &answer, |done: Revoked| {
+    print_response(session, mode, &answer, |done: Deleted| {
         Summary::new(format!("revoked, deleted {}, revision {}", done.deleted, done.revision), done.deleted)
             .on_terminal(match done.deleted {
                 0 => format!("revoked lease {id}"),

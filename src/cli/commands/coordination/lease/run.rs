@@ -9,7 +9,8 @@ use crate::signals::{Signals, signal_exit_code};
 use crate::warden::{NO_DEADLINE, WrappedCommand, map_to_wrapper_failure};
 use serde_json::{Map, Value, json};
 use std::time::Duration;
-use tenure_client::internal::lease::{HoldEvent, HoldPlan, Lease, grant_request, revoke_best_effort};
+use tenure_client::internal::lease::{HoldEvent, HoldPlan, grant_request, revoke_best_effort};
+use tenure_messages::coordination::Lease;
 
 const DEFAULT_TTL: Duration = Duration::from_secs(15);
 const EVERY_MIN: Duration = Duration::from_millis(100);

@@ -7,8 +7,8 @@
 use super::host_name;
 use super::http::{Client, Error, Kind, Method, Patience, Request, encode_component, format_api_duration, random};
 use crate::internal::time::{Instant, add_jitter, sleep_until};
-use serde::Deserialize;
 use std::time::Duration;
+use tenure_messages::coordination::Claim as Status;
 
 /// How long the last request of a wait may be late.
 const WAIT_GRACE: Duration = Duration::from_secs(1);
@@ -104,18 +104,6 @@ impl From<Error> for AcquireError {
     fn from(error: Error) -> Self {
         Self::Failed(error)
     }
-}
-
-/// A member's answer about a claim.
-#[derive(Debug, Deserialize)]
-struct Status {
-    state: String,
-    #[serde(default)]
-    token: i64,
-    lease: String,
-    ttl_ms: u64,
-    #[serde(default)]
-    waited_ms: u64,
 }
 
 #[derive(Debug)]
@@ -320,9 +308,10 @@ impl Claim {
 
     fn record_status(&mut self, status: Status, sent: Instant) {
         (self.has_joined, self.is_held) = (true, status.state == "held");
-        (self.token, self.lease) = (status.token, status.lease);
+        (self.token, self.lease) = (status.token.unwrap_or(0), status.lease);
         // The member's clock may be faster than ours, but it cannot have renewed in our future.
-        let renewed = Instant::now().min(sent + Duration::from_millis(status.waited_ms).min(WAIT_STEP_MAX));
+        let renewed =
+            Instant::now().min(sent + Duration::from_millis(status.waited_ms.unwrap_or(0)).min(WAIT_STEP_MAX));
         let ttl = Duration::from_millis(status.ttl_ms).min(self.plan.ttl);
         (self.safe_until, self.next_renewal) = (renewed + ttl, renewed + ttl / 3);
     }

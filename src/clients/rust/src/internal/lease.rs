@@ -6,13 +6,13 @@
 //! Invariants: only a member's word that the lease has ended stops the renewals. An armed stream is never closed while
 //! the lease is wanted.
 
-use super::http::{Client, Entry, Error, Kind, Lines, Method, Patience, Request, Stream, format_api_duration};
+use super::http::{Client, Error, Kind, Lines, Method, Patience, Request, Stream, format_api_duration};
 use crate::internal::time::{Instant, add_jitter, sleep_until};
-use serde::Deserialize;
 use serde_json::{Value, json};
 use std::net::SocketAddr;
 use std::time::Duration;
 use tenure_dial::internal::Backoff;
+use tenure_messages::coordination::Renewed;
 use tokio::time::{sleep, timeout};
 
 pub const LEASES: &str = "/v1/leases";
@@ -29,23 +29,6 @@ const SILENCE_MAX: Duration = Duration::from_secs(6);
 /// A member that sees an armed stream close expects a renewal between 0.2 and 1.5 seconds later. Jitter stays within
 /// that.
 const RENEWAL_AFTER_CLOSE: Duration = Duration::from_millis(700);
-
-#[derive(Debug, Deserialize)]
-pub struct Lease {
-    pub id: String,
-    pub name: Option<String>,
-    pub metadata: Option<Value>,
-    pub ttl_ms: u64,
-    pub remaining_ms: u64,
-    pub keys: Option<Vec<Entry>>,
-}
-
-/// A member's answer to a renewal.
-#[derive(Debug, Deserialize)]
-pub struct Renewed {
-    pub id: String,
-    pub ttl_ms: u64,
-}
 
 /// What happens while a lease is held.
 #[derive(Debug)]

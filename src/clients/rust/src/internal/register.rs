@@ -12,13 +12,13 @@ use super::process::Process;
 use crate::internal::time::{Instant, add_jitter};
 use parking_lot::Mutex;
 use serde::Deserialize;
-use serde_json::Value;
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tenure_dial::internal::Backoff;
 use tenure_dial::internal::service_names::{CHECK_FAILED_TAG, check_instance_size};
+use tenure_messages::coordination::Lease;
 use tokio::sync::watch;
 
 /// A member that renews a lease notices within this time that the holder's host has vanished.
@@ -121,14 +121,6 @@ impl From<Error> for WriteError {
     fn from(error: Error) -> Self {
         Self::Failed(error)
     }
-}
-
-#[derive(Debug, Deserialize)]
-struct Lease {
-    id: String,
-    ttl_ms: u64,
-    #[serde(default)]
-    metadata: Value,
 }
 
 /// The instance that currently has the name: its lease's TTL, and whether its process is alive, if known.
@@ -235,7 +227,9 @@ impl Registrar {
     async fn check_name_holder(&self, entry: &Entry) -> Result<Option<NameHolder>, Error> {
         let Some(lease) = &entry.lease else { return Ok(None) };
         let lease: Lease = self.read(&Request::new(Method::Get, format!("/v1/leases/{lease}"))).await?.json()?;
-        let lives = serde_json::from_value(lease.metadata).ok().and_then(|process: Process| process.is_alive());
+        let lives = serde_json::from_value(lease.metadata.unwrap_or_default())
+            .ok()
+            .and_then(|process: Process| process.is_alive());
         if lives == Some(false) {
             revoke_best_effort(&self.client, &lease.id).await;
         }
@@ -296,7 +290,7 @@ impl Registrar {
         }
         let request = grant_request(self.plan.ttl, Some(&self.key), None, metadata);
         let sent = Instant::now();
-        let Lease { id: lease, .. } = self.write(request).await?.json()?;
+        let lease = self.write(request).await?.json::<Lease>()?.id;
         if self.own_leases.len() == OWN_LEASES_MAX {
             self.own_leases.remove(0);
         }

@@ -59,9 +59,7 @@ pub(crate) async fn get_or_wait_for_leader(call: &mut Call) -> Outcome {
     let mut answered = if unchanged {
         super::super::kv::not_modified_response(answer.header)
     } else {
-        let mut json = Writer::with_capacity(256);
-        encode::write_queue(&mut json, &answer.body);
-        call.json_response(StatusCode::OK, Some(answer.header), json)?
+        call.respond(StatusCode::OK, Some(answer.header), &encode::describe_queue(&answer.body))?
     };
     if let Some(token) = leader {
         answered.response.headers_mut().insert(ETAG, strong_etag(token));
@@ -97,8 +95,7 @@ async fn proclaim(call: &mut Call) -> Outcome {
     };
     let value = validate_election_value(value)?;
     let answer = call.service.claim().proclaim(&context, &of, lease, value, idempotency).await?;
-    let mut json = Writer::with_capacity(256);
-    encode::write_claim(&mut json, &answer.body);
+    let json = Writer::from_message(&encode::describe_claim(&answer.body));
     idempotency::respond_to_write(call, StatusCode::OK, answer.header, answer.replayed, json)
 }
 

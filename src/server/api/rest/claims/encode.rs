@@ -3,92 +3,56 @@
 use crate::errors::problem::Problem;
 use crate::errors::status::Code;
 use crate::json::Writer;
-use tenure_model::{ClaimKind, Fence, Revision};
+use tenure_messages::coordination::{self, Queue};
+use tenure_messages::data::to_text_or_base64;
+use tenure_model::{ClaimKind, Fence};
 use tenure_service::claims::{Claim, ClaimPutResult, ClaimQueue};
 
-pub(super) fn write_claim(json: &mut Writer, claim: &Claim) {
-    json.begin_object();
-    write_claim_fields(json, claim, Some(claim.token));
-    if let Some(remaining_ms) = claim.remaining_ms {
-        json.write_u64("remaining_ms", remaining_ms);
+pub(super) fn describe_claim(claim: &Claim) -> coordination::Claim {
+    let kind = claim.of.kind;
+    let (value, value_base64) =
+        if kind == ClaimKind::Election { to_text_or_base64(&claim.value) } else { (None, None) };
+    coordination::Claim {
+        name: claim.of.name.clone(),
+        kind: kind.singular().to_owned(),
+        state: if claim.held { "held" } else { "waiting" }.to_owned(),
+        position: claim.position,
+        token: Some(claim.token),
+        lease: format!("{:016x}", claim.lease),
+        owner: claim.label.name.clone(),
+        permits: (kind == ClaimKind::Semaphore).then_some(claim.permits),
+        value,
+        value_base64,
+        metadata: claim.label.metadata.as_ref().and_then(|json| serde_json::from_slice(json).ok()),
+        ttl_ms: claim.ttl_ms,
+        remaining_ms: claim.remaining_ms,
+        ..Default::default()
     }
-    json.end_object();
 }
 
-/// Writes the response to `PUT …/claims/{id}`. A waiting claim shows no token, so that nobody takes it for held.
-pub(super) fn write_claim_status(json: &mut Writer, id: &str, ClaimPutResult { claim, waited_ms }: &ClaimPutResult) {
-    json.begin_object();
-    json.write_string("id", id);
-    write_claim_fields(json, claim, claim.held.then_some(claim.token));
-    if claim.held {
-        json.write_string("fence", &Fence { of: claim.of.clone(), token: claim.token }.to_header_value());
-    }
-    json.write_u64("waited_ms", *waited_ms);
-    json.end_object();
+/// Returns the response to `PUT …/claims/{id}`. A waiting claim shows no token, so that nobody takes it for held.
+pub(super) fn describe_put(id: &str, ClaimPutResult { claim, waited_ms }: &ClaimPutResult) -> coordination::Claim {
+    let token = claim.held.then_some(claim.token);
+    let fence = token.map(|token| Fence { of: claim.of.clone(), token }.to_header_value());
+    let (id, waited_ms) = (Some(id.to_owned()), Some(*waited_ms));
+    coordination::Claim { id, token, remaining_ms: None, fence, waited_ms, ..describe_claim(claim) }
 }
 
-fn write_claim_fields(json: &mut Writer, claim: &Claim, token: Option<Revision>) {
-    json.write_string("name", &claim.of.name);
-    json.write_string("kind", claim.of.kind.singular());
-    json.write_string("state", if claim.held { "held" } else { "waiting" });
-    json.write_u64("position", claim.position);
-    if let Some(token) = token {
-        json.write_i64("token", token);
-    }
-    json.write_string("lease", &format!("{:016x}", claim.lease));
-    if let Some(owner) = &claim.label.name {
-        json.write_string("owner", owner);
-    }
-    match claim.of.kind {
-        ClaimKind::Lock => {}
-        ClaimKind::Semaphore => json.write_u64("permits", claim.permits),
-        ClaimKind::Election => json.write_utf8_or_base64("value", "value_base64", &claim.value),
-    }
-    if let Some(metadata) = &claim.label.metadata {
-        json.write_raw_json("metadata", metadata);
-    }
-    json.write_u64("ttl_ms", claim.ttl_ms);
-}
-
-fn write_claim_list<'a>(json: &mut Writer, name: &str, all: impl Iterator<Item = &'a Claim>) {
-    json.write_field_name(name);
-    json.begin_array();
-    all.for_each(|one| write_claim(json, one));
-    json.end_array();
-}
-
-pub(super) fn write_queue(json: &mut Writer, queue: &ClaimQueue) {
-    json.begin_object();
-    json.write_string("name", &queue.of.name);
+pub(super) fn describe_queue(queue: &ClaimQueue) -> Queue {
+    let (mut holders, waiters) =
+        (queue.holders().map(describe_claim), Some(queue.waiters().map(describe_claim).collect()));
+    let common = Queue { name: queue.of.name.clone(), revision: queue.revision, ..Queue::default() };
     match queue.of.kind {
         ClaimKind::Lock => {
-            let holder = queue.holders().next();
-            json.write_bool("held", holder.is_some());
-            if let Some(holder) = holder {
-                json.write_field_name("holder");
-                write_claim(json, holder);
-            }
-            write_claim_list(json, "waiters", queue.waiters());
+            let holder = holders.next();
+            Queue { held: Some(holder.is_some()), holder, waiters, ..common }
         }
         ClaimKind::Semaphore => {
-            if let Some(limit) = queue.limit {
-                json.write_u64("limit", limit);
-            }
-            json.write_u64("used", queue.holders().map(|holder| holder.permits).sum());
-            write_claim_list(json, "holders", queue.holders());
-            write_claim_list(json, "waiters", queue.waiters());
+            let used = Some(queue.holders().map(|holder| holder.permits).sum());
+            Queue { limit: queue.limit, used, holders: Some(holders.collect()), waiters, ..common }
         }
-        ClaimKind::Election => {
-            json.write_field_name("leader");
-            match queue.holders().next() {
-                Some(leader) => write_claim(json, leader),
-                None => json.write_raw_item(b"null"),
-            }
-            write_claim_list(json, "candidates", queue.waiters());
-        }
+        ClaimKind::Election => Queue { leader: Some(holders.next()), candidates: waiters, ..common },
     }
-    json.write_i64("revision", queue.revision);
-    json.end_object();
 }
 
 /// Builds the error for a claim that could not be acquired. It names the holder and the number of waiters.
@@ -105,10 +69,7 @@ pub(super) fn not_acquired_error(kind: ClaimKind, holder: Option<&Claim>, waitin
     };
     let mut members = Writer::default();
     members.write_field_name("holder");
-    match holder {
-        Some(holder) => write_claim(&mut members, holder),
-        None => members.write_raw_item(b"null"),
-    }
+    members.write_message(&holder.map(describe_claim));
     members.write_u64("waiting", waiting);
     members.write_u64("waited_ms", waited_ms);
     Problem::new(code, detail).with_fields(&members)

@@ -99,7 +99,7 @@ impl ClaimHoldStream {
         let step = self.hold.as_mut()?.next().await;
         let mut json = Writer::with_capacity(256);
         match step {
-            HoldStep::Stands(claim) => encode::write_claim(&mut json, &claim),
+            HoldStep::Stands(claim) => json.write_message(&encode::describe_claim(&claim)),
             HoldStep::Refused { holder, waiting } => {
                 let refused = encode::not_acquired_error(self.kind, holder.as_ref(), waiting, self.wait_ms);
                 self.end_with_problem(&mut json, &refused);

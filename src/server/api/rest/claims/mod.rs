@@ -26,6 +26,7 @@ use request::{
     AcquireRequest, allowed_params_for_kind, claim_name_from_path, name_and_lease_from_path, parse_acquire_request,
 };
 use std::time::Duration;
+use tenure_messages::coordination::Page;
 use tenure_model::ClaimKind;
 use tenure_model::limits::{LIST_PAGE_DEFAULT, LIST_PAGE_MAX, WAIT_MAX_MS};
 use tenure_service::claims::{Acquired, ClaimList, SavedClaim};
@@ -46,21 +47,12 @@ pub(crate) async fn list_queues(call: &mut Call, kind: ClaimKind) -> Outcome {
     let resume = resume.map(|cursor| cursor.resume);
     let list = ClaimList { kind, name_prefix, limit, resume };
     let answer = call.service.claim().list_queues(&context, parse_read_options(&query)?, list).await?;
-    let mut json = Writer::with_capacity(64 + answer.body.items.len() * 256);
-    json.begin_object();
-    json.write_field_name("items");
-    json.begin_array();
-    answer.body.items.iter().for_each(|queue| encode::write_queue(&mut json, queue));
-    json.end_array();
-    json.write_bool("more", answer.body.next.is_some());
     let revision = answer.header.revision;
     let next = answer.body.next.map(|resume| Cursor { revision, filter, resume }.encode());
-    if let Some(next) = &next {
-        json.write_string("next", next);
-    }
-    json.end_object();
-    let mut answered = call.json_response(StatusCode::OK, Some(answer.header), json)?;
-    add_next_page_link(call, next.as_deref(), &mut answered);
+    let items = answer.body.items.iter().map(encode::describe_queue).collect();
+    let page = Page { items, read_only: Vec::new(), more: next.is_some(), next };
+    let mut answered = call.respond(StatusCode::OK, Some(answer.header), &page)?;
+    add_next_page_link(call, page.next.as_deref(), &mut answered);
     Ok(answered)
 }
 
@@ -70,9 +62,7 @@ pub(crate) async fn get_queue(call: &mut Call, kind: ClaimKind) -> Outcome {
     call.require_acceptable_type(&["application/json"])?;
     let context = call.build_context(&query)?;
     let answer = call.service.claim().get_queue(&context, parse_read_options(&query)?, &of).await?;
-    let mut json = Writer::with_capacity(256);
-    encode::write_queue(&mut json, &answer.body);
-    call.json_response(StatusCode::OK, Some(answer.header), json)
+    call.respond(StatusCode::OK, Some(answer.header), &encode::describe_queue(&answer.body))
 }
 
 pub(crate) async fn acquire(call: &mut Call, kind: ClaimKind) -> Outcome {
@@ -102,8 +92,7 @@ pub(crate) async fn acquire(call: &mut Call, kind: ClaimKind) -> Outcome {
             return Err(add_saved_claim(call, refused.with_header(answer.header), saved));
         }
     };
-    let mut json = Writer::with_capacity(256);
-    encode::write_claim(&mut json, &claim);
+    let json = Writer::from_message(&encode::describe_claim(&claim));
     idempotency::respond_to_write(call, status, answer.header, answer.replayed, json)
 }
 
@@ -124,9 +113,7 @@ pub(crate) async fn get_claim(call: &mut Call, kind: ClaimKind) -> Outcome {
     let wait = call.continuation().remaining_wait(wait);
     context.timeout += wait;
     let answer = call.service.claim().get(&context, parse_read_options(&query)?, &of, lease, wait).await?;
-    let mut json = Writer::with_capacity(256);
-    encode::write_claim(&mut json, &answer.body);
-    call.json_response(StatusCode::OK, Some(answer.header), json)
+    call.respond(StatusCode::OK, Some(answer.header), &encode::describe_claim(&answer.body))
 }
 
 pub(crate) async fn release(call: &mut Call, kind: ClaimKind) -> Outcome {
@@ -154,7 +141,7 @@ pub(crate) async fn force_release(call: &mut Call, kind: ClaimKind) -> Outcome {
     json.begin_object();
     json.write_field_name("broken");
     json.begin_array();
-    answer.body.iter().for_each(|claim| encode::write_claim(&mut json, claim));
+    answer.body.iter().for_each(|claim| json.write_message(&encode::describe_claim(claim)));
     json.end_array();
     json.write_i64("revision", answer.header.revision);
     json.end_object();

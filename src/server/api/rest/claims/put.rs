@@ -10,7 +10,6 @@ use super::request::{
 use crate::call::{ALWAYS, Call, NAMESPACE, Outcome};
 use crate::errors::problem::Problem;
 use crate::errors::status::Code;
-use crate::json::Writer;
 use crate::receive;
 use crate::rest::codec::fence::{TENURE_FENCE, is_valid_fencing_token};
 use crate::rest::codec::fields::QueryOrBodyParams;
@@ -85,9 +84,7 @@ pub(crate) async fn put_claim(call: &mut Call, kind: ClaimKind) -> Outcome {
     })?;
     answer.body.waited_ms += continuation.elapsed_ms;
     let status = if answer.body.claim.held { StatusCode::OK } else { StatusCode::ACCEPTED };
-    let mut json = Writer::with_capacity(256);
-    encode::write_claim_status(&mut json, &id, &answer.body);
-    call.json_response(status, Some(answer.header), json)
+    call.respond(status, Some(answer.header), &encode::describe_put(&id, &answer.body))
 }
 
 fn claim_lost_error(name: &ClaimName, token: Option<Revision>) -> Problem {

@@ -3,8 +3,8 @@
 pub(crate) mod hold;
 
 use super::codec::fields::{Fields, QueryOrBodyParams};
+use super::codec::idempotency;
 use super::codec::query::AllowedParams;
-use super::codec::{idempotency, response};
 use super::list::add_next_page_link;
 use super::ttl::{parse_lease_id, validate_and_round_ttl};
 use crate::call::{ALWAYS, Call, NAMESPACE, NAMESPACED_PARAMS, Outcome, READ, WRITE, parse_read_options};
@@ -15,6 +15,9 @@ use crate::receive;
 use bytes::Bytes;
 use hyper::StatusCode;
 use hyper::header::{HeaderValue, LOCATION};
+use serde_json::value::RawValue;
+use tenure_messages::coordination::{AttachedKey, Lease, Page, Renewed};
+use tenure_messages::data::{Deleted, to_text_or_base64};
 use tenure_model::limits::{LEASE_METADATA_BYTES_MAX, LEASE_NAME_BYTES_MAX, LIST_PAGE_DEFAULT, LIST_PAGE_MAX};
 use tenure_model::{LeaseId, LeaseLabel};
 use tenure_service::{LeaseGrant, LeaseList, LeaseState};
@@ -76,10 +79,8 @@ pub(crate) async fn grant(call: &mut Call) -> Outcome {
     scalars.reject_unknown_fields()?;
     let idempotency = idempotency::from_request(call, &query, &body, &context.caller)?;
     let answer = call.service.lease().grant(&context, grant, idempotency).await?;
-    let mut json = Writer::with_capacity(160);
-    write_lease(&mut json, &answer.body);
     let location = call.link_in_namespace(&format!("/v1/leases/{:016x}", answer.body.id));
-    let mut answered = call.json_response(StatusCode::CREATED, Some(answer.header), json)?;
+    let mut answered = call.respond(StatusCode::CREATED, Some(answer.header), &describe_lease(answer.body))?;
     let headers = answered.response.headers_mut();
     if let Ok(location) = HeaderValue::try_from(location) {
         headers.insert(LOCATION, location);
@@ -105,24 +106,15 @@ pub(crate) async fn list(call: &mut Call) -> Outcome {
         limit: usize::try_from(limit).unwrap_or(usize::MAX),
     };
     let answer = call.service.lease().list(&context, parse_read_options(&query)?, list).await?;
-    let mut json = Writer::with_capacity(64 + answer.body.items.len() * 128);
-    json.begin_object();
-    json.write_field_name("items");
-    json.begin_array();
-    answer.body.items.iter().for_each(|lease| write_lease(&mut json, lease));
-    json.end_array();
-    if !answer.body.read_only.is_empty() {
-        let ids: Vec<_> = answer.body.read_only.iter().map(|id| format!("{id:016x}")).collect();
-        json.write_raw_json("read_only", serde_json::Value::from(ids).to_string().as_bytes());
-    }
-    json.write_bool("more", answer.body.next.is_some());
-    let next = answer.body.next.map(|next| format!("{next:016x}"));
-    if let Some(next) = &next {
-        json.write_string("next", next);
-    }
-    json.end_object();
-    let mut answered = call.json_response(StatusCode::OK, Some(answer.header), json)?;
-    add_next_page_link(call, next.as_deref(), &mut answered);
+    let to_hex = |id: LeaseId| format!("{id:016x}");
+    let page = Page {
+        items: answer.body.items.into_iter().map(describe_lease).collect(),
+        read_only: answer.body.read_only.into_iter().map(to_hex).collect(),
+        more: answer.body.next.is_some(),
+        next: answer.body.next.map(to_hex),
+    };
+    let mut answered = call.respond(StatusCode::OK, Some(answer.header), &page)?;
+    add_next_page_link(call, page.next.as_deref(), &mut answered);
     Ok(answered)
 }
 
@@ -134,9 +126,7 @@ pub(crate) async fn get(call: &mut Call) -> Outcome {
     let most = usize::try_from(LIST_PAGE_MAX).unwrap_or(usize::MAX);
     let keys = query.get_flag("keys")?.then_some(most);
     let answer = call.service.lease().describe(&context, parse_read_options(&query)?, id, keys).await?;
-    let mut json = Writer::with_capacity(160);
-    write_lease(&mut json, &answer.body);
-    call.json_response(StatusCode::OK, Some(answer.header), json)
+    call.respond(StatusCode::OK, Some(answer.header), &describe_lease(answer.body))
 }
 
 pub(crate) async fn keep_alive(call: &mut Call) -> Outcome {
@@ -144,12 +134,7 @@ pub(crate) async fn keep_alive(call: &mut Call) -> Outcome {
     let id = lease_id_from_path(call)?;
     let context = call.build_context(&query)?;
     let answer = call.service.lease().keep_alive(&context, id).await?;
-    let mut json = Writer::with_capacity(64);
-    json.begin_object();
-    json.write_string("id", &format!("{id:016x}"));
-    json.write_u64("ttl_ms", answer.body);
-    json.end_object();
-    call.json_response(StatusCode::OK, Some(answer.header), json)
+    call.respond(StatusCode::OK, Some(answer.header), &Renewed { id: format!("{id:016x}"), ttl_ms: answer.body })
 }
 
 pub(crate) async fn revoke(call: &mut Call) -> Outcome {
@@ -158,32 +143,16 @@ pub(crate) async fn revoke(call: &mut Call) -> Outcome {
     let context = call.build_context(&query)?;
     let idempotency = idempotency::from_request(call, &query, b"", &context.caller)?;
     let answer = call.service.lease().revoke(&context, id, idempotency).await?;
-    let mut json = Writer::with_capacity(48);
-    response::write_delete_result(&mut json, answer.body, answer.header.revision, None);
+    let json = Writer::from_message(&Deleted { deleted: answer.body, revision: answer.header.revision });
     idempotency::respond_to_write(call, StatusCode::OK, answer.header, answer.replayed, json)
 }
 
-fn write_lease(json: &mut Writer, lease: &LeaseState) {
-    let LeaseState { id, ttl_ms, remaining_ms, implicit: _, label, keys } = lease;
-    json.begin_object();
-    json.write_string("id", &format!("{id:016x}"));
-    if let Some(name) = &label.name {
-        json.write_string("name", name);
-    }
-    if let Some(metadata) = &label.metadata {
-        json.write_raw_json("metadata", metadata);
-    }
-    json.write_u64("ttl_ms", *ttl_ms);
-    json.write_u64("remaining_ms", *remaining_ms);
-    if let Some(keys) = keys {
-        json.write_field_name("keys");
-        json.begin_array();
-        for key in keys {
-            json.begin_object();
-            json.write_store_key(key);
-            json.end_object();
-        }
-        json.end_array();
-    }
-    json.end_object();
+fn describe_lease(
+    LeaseState { id, ttl_ms, remaining_ms, implicit: _, label, keys }: LeaseState,
+) -> Lease<Box<RawValue>> {
+    let metadata = label.metadata.and_then(|json| serde_json::from_slice(&json).ok());
+    let keys = keys.map(|keys| {
+        keys.iter().map(|key| to_text_or_base64(key)).map(|(key, key_base64)| AttachedKey { key, key_base64 }).collect()
+    });
+    Lease { id: format!("{id:016x}"), name: label.name, metadata, ttl_ms, remaining_ms, keys }
 }

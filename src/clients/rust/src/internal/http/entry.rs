@@ -73,11 +73,7 @@ pub struct TextOrBase64<'a> {
 impl TextOrBase64<'_> {
     #[must_use]
     pub fn to_bytes(&self) -> Vec<u8> {
-        match (self.text, self.base64) {
-            (Some(text), _) => text.as_bytes().to_vec(),
-            (None, Some(base64)) => STANDARD.decode(base64).unwrap_or_default(),
-            (None, None) => Vec::new(),
-        }
+        tenure_messages::data::from_text_or_base64(self.text, self.base64)
     }
 }
 
