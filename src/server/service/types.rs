@@ -9,6 +9,8 @@ use std::time::Duration;
 pub use tenure_model::HistoryPage;
 use tenure_model::log::Command;
 use tenure_model::{Caller, Failure, Fault, Fence, KeyRange, KeyValue, Outcome, Revision, RevisionEvents};
+
+pub use tenure_messages::cluster::{ClusterInfo, ClusterMember, HashReply, MemberRole, MemberStanding};
 pub use tenure_watch::Kinds;
 
 /// The caller, timeout and options that accompany every operation.
@@ -202,15 +204,6 @@ pub struct Change {
     pub previous: Vec<Option<KeyValue>>,
 }
 
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct HashReply {
-    /// 32 lower-case hex digits.
-    pub hash: String,
-    pub revision: Revision,
-    pub compacted_revision: Revision,
-    pub applied_index: u64,
-}
-
 /// The bytes of a snapshot, with its revision and length.
 #[derive(Debug)]
 pub struct SnapshotStream {
@@ -272,38 +265,6 @@ pub struct Status {
     pub certificates: Certificates,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum MemberRole {
-    Voter,
-    Learner,
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum MemberStanding {
-    Leader,
-    Follower,
-    /// The member answers, but there is no leader.
-    Candidate,
-    Unreachable,
-}
-
-/// A member as the cluster sees it. Fields that no member could report are `None`.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ClusterMember {
-    pub id: u64,
-    pub name: String,
-    pub role: MemberRole,
-    pub standing: MemberStanding,
-    pub peer_url: String,
-    pub client_url: String,
-    pub version: Option<String>,
-    pub applied_index: Option<u64>,
-    pub match_index: Option<u64>,
-    pub lag_entries: Option<u64>,
-    pub last_contact_ms: Option<u64>,
-    pub db_bytes: Option<u64>,
-}
-
 /// A member as recorded in the membership.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct KnownMember {
@@ -312,18 +273,6 @@ pub struct KnownMember {
     pub role: MemberRole,
     pub peer_url: String,
     pub client_url: String,
-}
-
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ClusterReply {
-    pub id: u64,
-    pub members: Vec<ClusterMember>,
-    /// The number of voters needed for a write.
-    pub quorum: u64,
-    /// How many more voters may fail before quorum is lost.
-    pub tolerates: u64,
-    /// There is a leader, and every member answers.
-    pub healthy: bool,
 }
 
 /// A member to be added.

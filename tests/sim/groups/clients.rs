@@ -36,9 +36,10 @@ impl LostReplicas {
 
     /// Whether the group is ready, and every lost replica has been replaced.
     fn has_recovered(&self, group: &GroupInfo) -> bool {
-        let (lost, newest) = (self.all.lock(), group.replicas.iter().map(|replica| replica.id).max());
+        let (lost, newest) = (self.all.lock(), group.replicas.iter().map(|replica| replica.id.0).max());
         // A description without a newer replica may be from before the loss.
-        let is_replaced = |id: &ReplicaId| Some(*id) < newest && group.replicas.iter().all(|replica| replica.id != *id);
+        let is_replaced =
+            |id: &ReplicaId| Some(*id) < newest && group.replicas.iter().all(|replica| replica.id.0 != *id);
         group.state == GroupState::Ready && lost.iter().all(is_replaced)
     }
 }
@@ -168,8 +169,8 @@ impl Client {
                 let member = FAULTY_MEMBERS[usize::try_from(self.rng.below(3)).unwrap()];
                 let replica = group.replicas.iter().find(|replica| replica.member == format!("m{member}"));
                 if let Some(replica) = replica.filter(|_| !self.should_stop()) {
-                    lost.all.lock().push(replica.id);
-                    *lost.due.lock() = Some((member, replica.id));
+                    lost.all.lock().push(replica.id.0);
+                    *lost.due.lock() = Some((member, replica.id.0));
                 }
             }
         }

@@ -11,7 +11,6 @@ use crate::args::{Global, Restore, parse_cluster_id};
 use crate::client::replies::BackupStatus;
 use crate::client::{Method, Request};
 use crate::commands::access::tokens::try_get;
-use crate::commands::cluster::status::Facts;
 use crate::commands::keys::write::format_key_count;
 use crate::commands::listing::format_count;
 use crate::commands::masking::SKIPPED_SECRET;
@@ -28,6 +27,7 @@ use tenure_backup::rebuild::summary::RestoreSummary;
 use tenure_backup::survey::describe_location;
 use tenure_backup::timeline::TimelineChoice;
 use tenure_env::{Clock as _, SystemClock, TaskSet, format_timestamp};
+use tenure_messages::cluster::Status;
 use tenure_model::namespace::CLUSTER_NAME;
 use tenure_model::namespace::DEFAULT_NAME;
 use tenure_node::backups::{Place, list_cluster_ids};
@@ -120,7 +120,7 @@ async fn choose_running_cluster(place: &Place, global: &Global) -> Result<Option
 }
 
 async fn fetch_cluster_id(session: &mut Session) -> Result<u64, CliError> {
-    let status: Facts = session.send(&Request::new(Method::Get, "/v1/status")).await?.json()?;
+    let status: Status = session.send(&Request::new(Method::Get, "/v1/status")).await?.json()?;
     parse_cluster_id(&status.cluster_id).map_err(CliError::other)
 }
 

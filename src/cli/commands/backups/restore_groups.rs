@@ -16,23 +16,17 @@ use crate::exit::{CliError, NOT_FOUND, OTHER, OUTCOME_UNKNOWN, UNAVAILABLE};
 use crate::output::Mode;
 use crate::session::{Session, print_note};
 use crate::temp_dir::TempDir;
-use serde::Deserialize;
 use serde_json::json;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use tenure_messages::data::NamespaceList;
+use tenure_messages::cluster::Restored;
 use tenure_node::restore_parts::SnapshotSplitter;
 
 const MOVE_POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// How often a restore begins, if moves keep interrupting it.
 const ATTEMPTS_MAX: u32 = 3;
-
-#[derive(Debug, Deserialize)]
-struct RestoredPart {
-    revision: i64,
-    backup_time: String,
-}
 
 fn get(path: &str) -> Request {
     Request::new(Method::Get, path)
@@ -78,7 +72,7 @@ async fn wait_for_move(session: &Session) -> bool {
     let mut has_waited = false;
     loop {
         let groups = fetch_groups(session).await;
-        let moving = groups.iter().find_map(|group| group.r#move.as_ref()?.namespace.as_ref());
+        let moving = groups.iter().find_map(|group| group.current_move.as_ref()?.namespace.as_ref());
         let Some(name) = moving.filter(|_| groups[0].leader.is_some()) else { return has_waited };
         if !std::mem::replace(&mut has_waited, true) {
             print_note(&format!("waiting for namespace {name} to finish moving"));
@@ -180,7 +174,7 @@ pub(super) async fn restore_lost_group(
         };
         let request = build_restore_request(target.confirm.as_deref(), target, Some(status));
         let request = request.flag("without_auth", target.without_auth).with("lost_namespace", &name);
-        let RestoredPart { revision, backup_time } = upload_backup(session, &request, &part).await?.json()?;
+        let Restored { revision, backup_time, .. } = upload_backup(session, &request, &part).await?.json()?;
         if mode == Mode::Human {
             let time = describe_time(&backup_time);
             session

@@ -6,8 +6,8 @@ use crate::client::{Answer, Method, Request};
 use crate::commands::transfer::export::open_upload;
 use crate::exit::CliError;
 use crate::session::{Session, print_warning};
-use serde::Deserialize;
 use std::path::Path;
+use tenure_messages::cluster::Restored;
 
 /// A request has only the parameters that `status` says its member knows. `None` stands for a member of this release.
 pub(super) fn build_restore_request(
@@ -33,7 +33,7 @@ pub(super) async fn upload_backup(session: &mut Session, request: &Request, file
         let parameter = error.problem().and_then(|problem| Some(problem.more.get("parameter")?.as_str()?.to_owned()));
         status.add_hint(error.into(), &parameter.unwrap_or_default())
     })?;
-    let RestoredAccounts { restored_accounts } = answer.json()?;
+    let Restored { restored_accounts, .. } = answer.json()?;
     if !restored_accounts.is_empty() {
         print_warning(&format!(
             "these namespaces now have the backup's users and passwords, and no tokens: {}. Log in again, and create the \
@@ -42,10 +42,4 @@ pub(super) async fn upload_backup(session: &mut Session, request: &Request, file
         ));
     }
     Ok(answer)
-}
-
-#[derive(Deserialize)]
-struct RestoredAccounts {
-    #[serde(default)]
-    restored_accounts: Vec<String>,
 }

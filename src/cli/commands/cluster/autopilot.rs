@@ -9,55 +9,13 @@ use crate::commands::listing::{format_count, format_optional, join_cells};
 use crate::exit::CliError;
 use crate::output::units::format_size;
 use crate::session::Session;
-use serde::Deserialize;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::time::Duration;
+use tenure_messages::cluster::autopilot::{AutopilotStatus, MemberStatus, Step, Wait};
 
 pub(super) const AUTOPILOT: &str = "/v1/autopilot";
 const STEPS_SHOWN: usize = 10;
-
-#[derive(Debug, Deserialize)]
-pub(super) struct AutopilotStatus {
-    pub(super) state: String,
-    voters: u64,
-    groups: u64,
-    replicas: u64,
-    dead_after_ms: u64,
-    stable_after_ms: u64,
-    bandwidth: u64,
-    pub(super) next: Option<Step>,
-    pub(super) waiting: Vec<Wait>,
-    pub(super) members: Vec<MemberStatus>,
-    pub(super) managed_groups: Vec<u64>,
-    steps: Vec<Step>,
-}
-
-#[derive(Debug, Deserialize)]
-pub(super) struct Step {
-    /// `None` for a step that has not been taken yet.
-    time: Option<String>,
-    pub(super) text: String,
-    reason: String,
-}
-
-#[derive(Debug, Deserialize)]
-pub(super) struct Wait {
-    pub(super) text: String,
-    needs_operator: bool,
-}
-
-#[derive(Debug, Deserialize)]
-pub(super) struct MemberStatus {
-    pub(super) id: String,
-    pub(super) name: String,
-    zone: Option<String>,
-    role: String,
-    health: String,
-    pub(super) drain: Option<String>,
-    groups: Vec<u64>,
-    leads: Vec<u64>,
-}
 
 pub(crate) async fn run_autopilot_command(session: &mut Session, command: &AutopilotCommand) -> Result<(), CliError> {
     let read = Request::new(Method::Get, AUTOPILOT);
@@ -170,7 +128,7 @@ async fn show_status(session: &mut Session, request: &Request) -> Result<(), Cli
     let to_row = |MemberStatus { name, zone, role, health, drain, groups, leads, .. }| {
         // Every member has a replica of group 0, which the status leaves out.
         let held = format_groups(&[vec![0], groups].concat());
-        vec![name, format_optional(zone), role, health, format_optional(drain), format_groups(&leads), held]
+        vec![name, format_optional(zone), role.to_string(), health, format_optional(drain), format_groups(&leads), held]
     };
     let columns = ["NAME", "ZONE", "ROLE", "HEALTH", "DRAIN", "LEADER OF", "REPLICA OF"];
     session.out.print_table(&columns, status.members.into_iter().map(to_row).collect())?;

@@ -7,23 +7,11 @@ use crate::exit::CliError;
 use crate::output::{Mode, Printer};
 use crate::server_flags::ServerFlags;
 use crate::session::{Session, print_warning};
-use serde::Deserialize;
 use serde_json::json;
+use tenure_messages::cluster::{Setting, Settings as RunningSettings};
 use tenure_node::config::Settings;
 
 const HEADER: [&str; 3] = ["SETTING", "VALUE", "SOURCE"];
-
-#[derive(Debug, Deserialize)]
-struct Running {
-    settings: Vec<RunningSetting>,
-}
-
-#[derive(Debug, Deserialize)]
-struct RunningSetting {
-    name: String,
-    value: Option<String>,
-    source: String,
-}
 
 pub(crate) fn check_file(args: &ConfigCheck, out: &mut Printer) -> Result<(), CliError> {
     let checked = Settings::from_config(&ServerFlags::load_config_file(&args.file)?)?;
@@ -56,7 +44,7 @@ pub(crate) fn show_local(flags: ServerFlags, mode: Mode, out: &mut Printer) -> R
 
 pub(crate) async fn show_running(session: &mut Session) -> Result<(), CliError> {
     let request = Request::new(Method::Get, "/v1/config");
-    let Some(running) = session.fetch_or_print_json::<Running>(&request).await? else { return Ok(()) };
-    let row = |setting: RunningSetting| vec![setting.name, setting.value.unwrap_or_default(), setting.source];
+    let Some(running) = session.fetch_or_print_json::<RunningSettings>(&request).await? else { return Ok(()) };
+    let row = |setting: Setting| vec![setting.name, setting.value.unwrap_or_default(), setting.source];
     session.out.print_table(&HEADER, running.settings.into_iter().map(row).collect())
 }

@@ -5,16 +5,15 @@
 //!
 //! This module must not know which files a member has.
 
-use crate::client::replies::Compaction;
 use crate::client::{Answer, Error, Kind, Method, Request};
 use crate::commands::history::approval::require_approval;
 use crate::exit::{CliError, UNHEALTHY};
 use crate::output::Mode;
 use crate::session::{Session, print_note};
-use serde::Deserialize;
 use serde_json::Value;
 use std::time::Duration;
 use tenure_env::host_time;
+use tenure_messages::cluster::{Compaction, EraseState, EraseStatus};
 
 const PATH: &str = "/v1/erase";
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
@@ -23,23 +22,6 @@ const OUTAGE_PATIENCE: Duration = Duration::from_secs(30);
 /// A member that is only busy may miss a poll, so it counts as down after this many.
 const UNANSWERED_POLLS_MAX: u32 = 3;
 const RETRY_HINT: &str = "run this command again once that is resolved; until it succeeds, the data is not erased";
-
-#[derive(Debug, Deserialize)]
-struct Erasure {
-    id: u64,
-    state: String,
-    members: Vec<MemberErasure>,
-    backups: Vec<String>,
-}
-
-#[derive(Debug, PartialEq, Deserialize)]
-struct MemberErasure {
-    name: String,
-    state: String,
-    step: Option<String>,
-    problems: Vec<String>,
-    deleted_replicas: Vec<String>,
-}
 
 pub(super) async fn compact_and_erase(
     session: &mut Session,
@@ -60,17 +42,17 @@ pub(super) async fn compact_and_erase(
     )?;
     let compacted = compact(session, compaction).await?;
     let answer = erase(session, &start).await.map_err(|error| error.with_hint(RETRY_HINT.to_owned()))?;
-    let (status, mut document) = (answer.json::<Erasure>()?, answer.json::<Value>()?);
+    let (status, mut document) = (answer.json::<EraseStatus>()?, answer.json::<Value>()?);
     document["compacted_revision"] = compacted.into();
     let printed = match mode {
         Mode::Human => print_result(session, &status, compacted),
         _ => session.out.print_raw_json(document.to_string().as_bytes()),
     };
     // A closed pipe counts as success, so it must not hide a failure.
-    if status.state == "done" {
+    if status.state == EraseState::Done {
         return printed;
     }
-    let left = status.members.iter().filter(|member| member.state != "done");
+    let left = status.members.iter().filter(|member| member.state != EraseState::Done);
     let names: Vec<_> = left.map(|member| member.name.as_str()).collect();
     let error = CliError::new(UNHEALTHY, format!("{} may still hold the data", names.join(", ")));
     Err(error.with_hint(RETRY_HINT.to_owned()))
@@ -87,9 +69,9 @@ async fn compact(session: &Session, request: &Request) -> Result<i64, Error> {
 /// Starts the erasure and shows the members' steps. Returns the status once none of them is working.
 async fn erase(session: &Session, start: &Request) -> Result<Answer, CliError> {
     let mut answer = session.client.send(start).await?;
-    let (id, mut previous, mut unanswered_polls) = (answer.json::<Erasure>()?.id, Vec::new(), 0);
+    let (id, mut previous, mut unanswered_polls) = (answer.json::<EraseStatus>()?.id, Vec::new(), 0);
     loop {
-        let status: Erasure = answer.json()?;
+        let status: EraseStatus = answer.json()?;
         if status.id < id {
             return Err(CliError::new(UNHEALTHY, "the members that were erasing have stopped or restarted"));
         }
@@ -99,9 +81,9 @@ async fn erase(session: &Session, start: &Request) -> Result<Answer, CliError> {
                 print_note(&format!("{}: {step}", member.name));
             }
         }
-        let have_all_answered = members.iter().all(|member| member.state != "unreachable");
+        let have_all_answered = members.iter().all(|member| member.state != EraseState::Unreachable);
         unanswered_polls = if have_all_answered { 0 } else { unanswered_polls + 1 };
-        if status.state != "running" && (have_all_answered || unanswered_polls >= UNANSWERED_POLLS_MAX) {
+        if status.state != EraseState::Running && (have_all_answered || unanswered_polls >= UNANSWERED_POLLS_MAX) {
             return Ok(answer);
         }
         previous = status.members;
@@ -121,7 +103,7 @@ async fn poll_status(session: &Session) -> Result<Answer, Error> {
     }
 }
 
-fn print_result(session: &mut Session, status: &Erasure, revision: i64) -> Result<(), CliError> {
+fn print_result(session: &mut Session, status: &EraseStatus, revision: i64) -> Result<(), CliError> {
     let namespace = session.client.namespace().unwrap_or("default");
     session.out.print_line(format!(
         "compacted the history of namespace {namespace} up to revision {revision}; other namespaces were not compacted"
@@ -134,7 +116,7 @@ fn print_result(session: &mut Session, status: &Erasure, revision: i64) -> Resul
         for problem in &member.problems {
             session.out.print_line(format!("{name}: not erased: {problem}"))?;
         }
-        if member.state == "done" {
+        if member.state == EraseState::Done {
             session.out.print_line(format!("{name}: erased the discarded data from its files"))?;
         }
     }

@@ -3,9 +3,8 @@
 //! This module must not know how the server changes a group.
 
 use super::MEMBER_CHANGE_TIMEOUT;
-use super::autopilot::{AUTOPILOT, AutopilotStatus};
+use super::autopilot::AUTOPILOT;
 use crate::args::{GroupCommand, GroupPlacement};
-use crate::client::replies::{Group, GroupList, Move, NewLeader, Replica};
 use crate::client::{Method, Request, format_api_duration};
 use crate::commands::access::tokens::{json_request, send_and_print, send_and_report, try_get};
 use crate::commands::listing::{fetch_or_print_items, format_optional, join_cells};
@@ -14,6 +13,10 @@ use crate::output::Mode;
 use crate::output::units::format_size;
 use crate::session::{Session, print_note};
 use serde_json::json;
+use tenure_messages::cluster::autopilot::AutopilotStatus;
+use tenure_messages::cluster::{
+    GroupInfo, GroupList, GroupState, MemberRole, MemberStanding, MoveInfo, NewLeader, ReplicaInfo,
+};
 
 const GROUPS: &str = "/v1/groups";
 
@@ -34,7 +37,7 @@ pub(crate) async fn run_group_command(session: &mut Session, command: &GroupComm
 }
 
 /// Returns an empty list if the request fails for any reason, and with `--curl`.
-pub(in crate::commands) async fn fetch_groups(session: &Session) -> Vec<Group> {
+pub(in crate::commands) async fn fetch_groups(session: &Session) -> Vec<GroupInfo> {
     try_get::<GroupList>(session, GROUPS).await.map(|list| list.groups).unwrap_or_default()
 }
 
@@ -50,13 +53,13 @@ async fn note_if_managed(session: &Session, group: u64) {
 
 async fn list_groups(session: &mut Session) -> Result<(), CliError> {
     let request = Request::new(Method::Get, GROUPS);
-    let Some(groups) = fetch_or_print_items::<Group>(session, &request, "groups").await? else { return Ok(()) };
+    let Some(groups) = fetch_or_print_items::<GroupInfo>(session, &request, "groups").await? else { return Ok(()) };
     let (members, replicas) =
         if session.out.is_terminal() { ("ASSIGNED MEMBERS", "CURRENT REPLICAS") } else { ("MEMBERS", "REPLICAS") };
     let columns = ["GROUP", "STATE", "LEADER", "NAMESPACES", members, replicas];
     session.out.print_table(&columns, groups.iter().map(group_table_row).collect())?;
-    match groups.iter().find_map(|group| group.r#move.as_ref()) {
-        Some(current) => session.out.print_line(format_move(current)),
+    match groups.iter().find_map(|group| group.current_move.as_ref()) {
+        Some(current) => session.out.print_line(describe_move(current)),
         None => Ok(()),
     }
 }
@@ -78,7 +81,7 @@ pub(super) async fn note_other_groups(session: &mut Session) -> Result<(), CliEr
     Ok(())
 }
 
-pub(super) fn format_move(current: &Move) -> String {
+pub(super) fn describe_move(current: &MoveInfo) -> String {
     let what =
         current.namespace.as_deref().map_or_else(|| "a namespace".to_owned(), |name| format!("namespace {name}"));
     let sent = match (current.sent_bytes, current.total_bytes) {
@@ -101,18 +104,22 @@ async fn move_leader(session: &mut Session, group: u64, to: Option<&str>) -> Res
     }
 }
 
-fn group_table_row(group: &Group) -> Vec<String> {
+fn group_table_row(group: &GroupInfo) -> Vec<String> {
     // The API's state is about the voters alone.
-    let state = if group.state == "ready" && group.leader.is_none() { "no-leader" } else { &group.state };
+    let state = if group.state == GroupState::Ready && group.leader.is_none() {
+        "no-leader".to_owned()
+    } else {
+        group.state.to_string()
+    };
     let (leader, members) = (format_optional(group.leader.as_ref()), join_cells(&group.members));
-    vec![group.id.to_string(), state.to_owned(), leader, group.namespaces.to_string(), members, format_replicas(group)]
+    vec![group.id.to_string(), state, leader, group.namespaces.to_string(), members, format_replicas(group)]
 }
 
 /// Lists the members that have a replica, and labels learners and unreachable replicas.
-fn format_replicas(group: &Group) -> String {
-    let format_replica = |replica: &Replica| {
+fn format_replicas(group: &GroupInfo) -> String {
+    let format_replica = |replica: &ReplicaInfo| {
         let member = replica.member.clone();
-        match (replica.role == "learner", replica.state == "unreachable") {
+        match (replica.role == MemberRole::Learner, replica.state == MemberStanding::Unreachable) {
             (false, false) => member,
             (true, false) => format!("{member} (learner)"),
             (false, true) => format!("{member} (unreachable)"),
@@ -132,16 +139,16 @@ async fn place_group(
     let body = json!({ "members": placement.members, "wait": format_api_duration(placement.wait) });
     let is_new = method == Method::Post;
     let request = json_request(method, path, &body).with_wait(placement.wait + MEMBER_CHANGE_TIMEOUT);
-    let describe = |group: &Group| {
+    let describe = |group: &GroupInfo| {
         let (id, members) = (group.id, join_cells(&group.members));
-        match group.state.as_str() {
-            "ready" if is_new => vec![format!("created Raft group {id} with replicas on {members}")],
-            "ready" => vec![format!("Raft group {id} now has replicas on {members}")],
+        match group.state {
+            GroupState::Ready if is_new => vec![format!("created Raft group {id} with replicas on {members}")],
+            GroupState::Ready => vec![format!("Raft group {id} now has replicas on {members}")],
             _ => Vec::new(),
         }
     };
     match send_and_print(session, &request, describe).await {
-        Ok(Some(group)) if group.state != "ready" => Err(unfinished_error(&group)),
+        Ok(Some(group)) if group.state != GroupState::Ready => Err(unfinished_error(&group)),
         Ok(_) => Ok(()),
         // The usual hint names --idempotency-key, which these requests do not take.
         Err(error) if error.exit_code() == OUTCOME_UNKNOWN => {
@@ -153,7 +160,7 @@ async fn place_group(
 
 /// The exit code is not `UNAVAILABLE`, which promises that nothing happened: a script that then repeated `group add`
 /// would add a second group.
-fn unfinished_error(group: &Group) -> CliError {
+fn unfinished_error(group: &GroupInfo) -> CliError {
     let message = format!(
         "group {} is still {}: it should run on {}; its replicas so far: {}",
         group.id,

@@ -1,8 +1,7 @@
 //! `namespace`: managing namespaces and their limits.
 
-use super::groups::format_move;
+use super::groups::describe_move;
 use crate::args::{NamespaceCommand, NamespaceCreate, NamespaceMove, NamespaceName, NamespaceSet};
-use crate::client::replies::Group;
 use crate::client::{Client, Method, Request, format_api_duration};
 use crate::commands::access::tokens::{json_request, resource_path, send_and_report};
 use crate::commands::listing::{fetch_or_print_items, format_optional, join_cells};
@@ -12,6 +11,7 @@ use crate::session::{Session, print_note, print_warning};
 use serde_json::{Value, json};
 use std::convert::Infallible;
 use std::time::Duration;
+use tenure_messages::cluster::GroupInfo;
 use tenure_messages::data::{Namespace, NamespaceList};
 
 const NAMESPACES: &str = "/v1/namespaces";
@@ -190,9 +190,9 @@ async fn print_move_progress(client: Client, group: u64) -> Infallible {
     let (request, mut last_line) = (Request::new(Method::Get, format!("/v1/groups/{group}")), String::new());
     loop {
         tokio::time::sleep(PROGRESS_INTERVAL).await;
-        let found = client.send(&request).await.and_then(|answer| answer.json::<Group>());
-        let current = found.ok().and_then(|group| group.r#move);
-        if let Some(line) = current.as_ref().map(format_move).filter(|line| *line != last_line) {
+        let found = client.send(&request).await.and_then(|answer| answer.json::<GroupInfo>());
+        let current = found.ok().and_then(|group| group.current_move);
+        if let Some(line) = current.as_ref().map(describe_move).filter(|line| *line != last_line) {
             print_note(&line);
             last_line = line;
         }

@@ -1,8 +1,7 @@
 //! `status`, `health`, `hash` and `compact`: commands about members rather than keys.
 
 use super::own_member::{OwnMember, list_failed_checks};
-use crate::args::{Compact, Hash, Status};
-use crate::client::replies::Compaction;
+use crate::args::{self, Compact, Hash};
 use crate::client::{Answer, Endpoint, Error, Method, Request, format_api_duration};
 use crate::commands::access::auth::WHOAMI;
 use crate::commands::access::tokens::try_get;
@@ -10,52 +9,11 @@ use crate::exit::{self, CliError};
 use crate::output::units::{format_duration_ms, format_size};
 use crate::output::{Mode, escape_bytes};
 use crate::session::{Session, print_note};
-use serde::Deserialize;
 use serde_json::{Value, json};
 use std::time::Duration;
 use tenure_messages::access::Caller;
 use tenure_messages::data::NamespaceList;
-
-#[derive(Debug, Deserialize)]
-struct StateHash {
-    hash: String,
-    revision: i64,
-    compacted_revision: i64,
-    applied_index: u64,
-}
-
-#[derive(Debug, Default, Deserialize)]
-#[serde(default)]
-pub(in crate::commands) struct Facts {
-    name: String,
-    pub(in crate::commands) cluster_id: String,
-    pub(super) autopilot: String,
-    version: String,
-    leader: Option<String>,
-    is_leader: bool,
-    learner: bool,
-    term: u64,
-    applied_index: u64,
-    revision: i64,
-    db_bytes: u64,
-    db_bytes_in_use: u64,
-    quota_bytes: u64,
-    keys: u64,
-    uptime_ms: u64,
-    alarms: Vec<String>,
-    missing: Vec<String>,
-    broken_links: Vec<String>,
-    snapshot_failure: Option<String>,
-    certificates: Vec<Certificate>,
-    certificate_failure: Option<String>,
-}
-
-#[derive(Debug, Deserialize)]
-struct Certificate {
-    usage: String,
-    subject: String,
-    not_after: String,
-}
+use tenure_messages::cluster::{Certificate, Compaction, HashReply, Status};
 
 /// One endpoint's response or error.
 struct Reply {
@@ -88,7 +46,7 @@ fn fail_on_first_error(answers: Vec<Reply>) -> Result<(), CliError> {
     Err(CliError::from(error).with_hint(hint.to_owned()))
 }
 
-pub(crate) async fn show_status(session: &mut Session, args: &Status) -> Result<(), CliError> {
+pub(crate) async fn show_status(session: &mut Session, args: &args::Status) -> Result<(), CliError> {
     let mode = session.mode.require_one_of(Mode::BASIC)?;
     let request = Request::new(Method::Get, "/v1/status");
     if session.print_if_curl(&request)? {
@@ -122,7 +80,7 @@ async fn print_scope_notes(session: &mut Session, answers: &[Reply]) -> Result<(
         return Ok(());
     }
     // Looking up the user's namespace needs a leader. Without one, it would wait for seconds and then fail.
-    let knows_leader = |answer: &Answer| answer.json::<Facts>().is_ok_and(|facts| facts.leader.is_some());
+    let knows_leader = |answer: &Answer| answer.json::<Status>().is_ok_and(|facts| facts.leader.is_some());
     if !session.client.credentials().is_anonymous() && answers.iter().flat_map(|reply| &reply.answer).all(knows_leader)
     {
         let caller = try_get::<Caller>(session, WHOAMI).await;
@@ -150,7 +108,7 @@ async fn note_other_namespaces(session: &Session) {
 }
 
 /// Says which view is the newest, if the members do not all follow the same leader.
-fn describe_disagreement(all: &[Facts]) -> Option<String> {
+fn describe_disagreement(all: &[Status]) -> Option<String> {
     if all.iter().any(|facts| facts.cluster_id != all[0].cluster_id) {
         return Some("these endpoints belong to different clusters; run `tenure doctor`".to_owned());
     }
@@ -165,11 +123,11 @@ fn describe_disagreement(all: &[Facts]) -> Option<String> {
 
 fn print_status_table(session: &mut Session, answers: &[Reply], is_watching: bool) -> Result<(), CliError> {
     let (mut rows, mut certificates, mut failures) = (Vec::new(), Vec::new(), Vec::new());
-    let all: Vec<Facts> = answers.iter().flat_map(|reply| &reply.answer).flat_map(Answer::json).collect();
+    let all: Vec<Status> = answers.iter().flat_map(|reply| &reply.answer).flat_map(Answer::json).collect();
     failures.extend(describe_disagreement(&all));
     for Reply { endpoint, answer } in answers {
         let Ok(answer) = answer else { continue };
-        let facts: Facts = answer.json()?;
+        let facts: Status = answer.json()?;
         if !facts.missing.is_empty() {
             failures.push(format!("{} has no quorum: it cannot reach {}", facts.name, facts.missing.join(", ")));
         }
@@ -336,7 +294,7 @@ pub(crate) async fn show_hashes(session: &mut Session, args: &Hash) -> Result<()
         let mut rows = Vec::new();
         for Reply { endpoint, answer } in &answers {
             let Ok(answer) = answer else { continue };
-            let StateHash { hash, revision, compacted_revision, applied_index } = answer.json()?;
+            let HashReply { hash, revision, compacted_revision, applied_index } = answer.json()?;
             let numbers = vec![revision.to_string(), compacted_revision.to_string(), applied_index.to_string()];
             rows.push([vec![endpoint.authority().to_owned(), hash], numbers].concat());
         }
@@ -355,11 +313,11 @@ mod tests {
 
     #[test]
     fn newest_view_is_believed_where_members_disagree() {
-        let facts = |name: &str, leader: Option<&str>, term| Facts {
+        let facts = |name: &str, leader: Option<&str>, term| Status {
             name: name.to_owned(),
             leader: leader.map(str::to_owned),
             term,
-            ..Facts::default()
+            ..Status::default()
         };
         let all =
             [facts("n1", Some("n1"), 3), facts("n2", Some("n3"), 4), facts("n3", Some("n3"), 4), facts("n4", None, 5)];

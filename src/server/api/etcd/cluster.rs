@@ -36,7 +36,7 @@ impl GrpcHandler {
         let answer = retry_while_change_in_progress(|| self.service().membership().add(&context, new.clone())).await;
         let answer = answer.map_err(|failure| self.audit_failure_to_status(&failure))?;
         let members = self.list_members();
-        let member = members.iter().find(|member| member.id == answer.body.id).cloned();
+        let member = members.iter().find(|member| member.id == answer.body.id.0).cloned();
         Ok(pb::MemberAddResponse { header: Some(header_to_proto(&answer.header)), member, members })
     }
 

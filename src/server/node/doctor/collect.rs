@@ -1,17 +1,16 @@
 //! Collects the doctor's facts from inside a member, over the peer channel. It must not judge them.
 
 use super::facts::{
-    ClockOffset, ClusterFacts, GroupFacts, Known, MemberFacts, MemberReport, MoveFacts, ReplicaFacts, SAMPLE_INTERVAL,
-    Settings, Status, View,
+    ClockOffset, ClusterFacts, MemberFacts, MemberReport, SAMPLE_INTERVAL, index_settings, normalize_view,
 };
 use super::metrics_page::Metrics;
 use futures_util::future::{join, join_all};
 use std::collections::BTreeMap;
 use tenure_env::host_time;
+use tenure_messages::cluster::{ClusterInfo, GroupInfo, Status};
 use tenure_model::Need;
-use tenure_service::groups::{GroupInfo, MoveInfo, ReplicaInfo};
 use tenure_service::observe::reports::{Checkup, NoReport};
-use tenure_service::{ClusterMember, Context, RequiredRights, Service};
+use tenure_service::{Context, RequiredRights, Service};
 
 /// Examines all members. The facts include their settings, so the caller must have the right to read those.
 pub(crate) async fn collect_facts(service: &Service, context: &Context) -> ClusterFacts {
@@ -19,7 +18,7 @@ pub(crate) async fn collect_facts(service: &Service, context: &Context) -> Clust
         .membership()
         .list()
         .into_iter()
-        .map(|member| async move { (format_id(member.id), fetch_member_report(service, member.id).await) });
+        .map(|member| async move { (member.id, fetch_member_report(service, member.id).await) });
     let (view, reports) = join(fetch_view(service), join_all(reports)).await;
     let mut reports: BTreeMap<_, _> = reports.into_iter().collect();
     let (later, groups) = join(fetch_view(service), fetch_groups(service)).await;
@@ -27,7 +26,7 @@ pub(crate) async fn collect_facts(service: &Service, context: &Context) -> Clust
     let members = view.members.iter().filter_map(|info| {
         let mut member = MemberFacts { info: info.clone(), ..MemberFacts::default() };
         member.record_later_lag(&later);
-        match reports.remove(&info.id)? {
+        match reports.remove(&info.id.0)? {
             Ok(report) => member.report = Some(report),
             Err(why) => {
                 (member.failure_reason, member.cannot_report) = (why.describe("it"), why == NoReport::Unsupported);
@@ -43,54 +42,14 @@ pub(crate) async fn collect_facts(service: &Service, context: &Context) -> Clust
     ClusterFacts { view, members, groups, has_authentication, operators, examiner, ..ClusterFacts::default() }
 }
 
-fn format_id(id: u64) -> String {
-    format!("{id:016x}")
-}
-
-async fn fetch_view(service: &Service) -> View {
-    let answer = service.membership().describe_cluster().await;
-    let mut view = View {
-        id: format_id(answer.body.id),
-        revision: answer.header.revision,
-        leader: answer.header.leader_name.map(|name| name.to_string()),
-        members: answer.body.members.into_iter().map(to_known).collect(),
-    };
-    view.normalize();
+async fn fetch_view(service: &Service) -> ClusterInfo {
+    let mut view = service.membership().describe_cluster().await.body;
+    normalize_view(&mut view);
     view
 }
 
-async fn fetch_groups(service: &Service) -> Vec<GroupFacts> {
-    if !service.groups().has_others() {
-        return Vec::new();
-    }
-    let to_replica = |replica: ReplicaInfo| ReplicaFacts {
-        member: replica.member,
-        state: replica.standing.name().to_owned(),
-        role: replica.role.name().to_owned(),
-    };
-    let to_facts = |group: GroupInfo| GroupFacts {
-        id: group.id,
-        state: group.state.name().to_owned(),
-        leader: group.leader,
-        namespaces: group.namespaces,
-        members: group.members,
-        replicas: group.replicas.into_iter().map(to_replica).collect(),
-        current_move: group.current_move.map(|MoveInfo { namespace, from, to, .. }| MoveFacts { namespace, from, to }),
-    };
-    service.groups().list().await.body.into_iter().map(to_facts).collect()
-}
-
-fn to_known(member: ClusterMember) -> Known {
-    Known {
-        id: format_id(member.id),
-        name: member.name,
-        role: member.role.name().to_owned(),
-        state: member.standing.name().to_owned(),
-        peer_url: member.peer_url,
-        client_url: member.client_url,
-        version: member.version,
-        lag_entries: member.lag_entries,
-    }
+async fn fetch_groups(service: &Service) -> Vec<GroupInfo> {
+    if service.groups().has_others() { service.groups().list().await.body } else { Vec::new() }
 }
 
 /// One look at a member.
@@ -112,10 +71,10 @@ async fn fetch_member_report(service: &Service, id: u64) -> Result<MemberReport,
     let before = look_at_member(service, id).await?;
     tokio::time::sleep(SAMPLE_INTERVAL).await;
     let Look { checkup, status, clock } = look_at_member(service, id).await?;
-    let settings: Settings = serde_json::from_str(&checkup.settings).map_err(|_| NoReport::Unsupported)?;
+    let settings = serde_json::from_str(&checkup.settings).map_err(|_| NoReport::Unsupported)?;
     Ok(MemberReport {
         status,
-        settings: settings.index_by_name(),
+        settings: index_settings(settings),
         metrics_before: Metrics::parse(&before.checkup.metrics),
         metrics_after: Metrics::parse(&checkup.metrics),
         clock: before.clock.pick_more_exact(clock),

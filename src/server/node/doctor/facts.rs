@@ -1,13 +1,11 @@
 //! The facts that the checks evaluate. It must not know how they are collected.
 
 use super::metrics_page::Metrics;
-use serde::Deserialize;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::path::PathBuf;
 use std::time::Duration;
 use tenure_env::parse_timestamp;
-use tenure_model::backup_policy::BackupTrouble;
+use tenure_messages::cluster::{ClusterInfo, ClusterMember, GroupInfo, MemberRole, Setting, Settings, Status};
 use tenure_model::quote;
 
 /// The pause between the two looks at each member. Some problems only count if they persist.
@@ -16,10 +14,10 @@ pub const SAMPLE_INTERVAL: Duration = Duration::from_secs(1);
 /// All facts collected about the cluster: the input of `checks`.
 #[derive(Debug, Clone, Default)]
 pub struct ClusterFacts {
-    pub view: View,
+    pub view: ClusterInfo,
     pub members: Vec<MemberFacts>,
     /// Empty if the members' release has no groups.
-    pub groups: Vec<GroupFacts>,
+    pub groups: Vec<GroupInfo>,
     /// Endpoints that did not respond and match no known member.
     pub silent_endpoints: Vec<SilentEndpoint>,
     pub foreign_stores: Vec<ForeignStore>,
@@ -32,7 +30,7 @@ pub struct ClusterFacts {
 
 #[derive(Debug, Clone, Default)]
 pub struct MemberFacts {
-    pub info: Known,
+    pub info: ClusterMember,
     /// The member's lag after the pause. `info` has the lag before it.
     pub lag_after_pause: Option<u64>,
     pub report: Option<MemberReport>,
@@ -56,60 +54,6 @@ pub struct MemberReport {
     pub backup_warning: String,
 }
 
-#[derive(Debug, Clone, Default, Deserialize)]
-#[serde(default)]
-pub struct Status {
-    pub id: String,
-    pub cluster_id: String,
-    pub name: String,
-    pub leader: Option<String>,
-    pub is_leader: bool,
-    pub feature_level: u32,
-    /// The highest supported feature level, or 0 if the member's release does not report it.
-    pub feature_level_max: u32,
-    pub db_bytes: u64,
-    pub db_bytes_in_use: u64,
-    pub quota_bytes: u64,
-    pub disk_free_bytes: Option<u64>,
-    pub disk_total_bytes: Option<u64>,
-    pub uptime_ms: u64,
-    pub time: Option<String>,
-    pub alarms: Vec<String>,
-    pub missing: Vec<String>,
-    pub snapshot_failure: Option<String>,
-    pub certificates: Vec<Certificate>,
-    pub certificate_failure: Option<String>,
-    /// `None` while autopilot is off.
-    pub(crate) autopilot: Option<String>,
-    pub(crate) autopilot_blockers: Vec<String>,
-    pub(crate) lost_keys: Vec<LostKey>,
-    pub(crate) broken_links: Vec<String>,
-    pub(crate) backup_trouble: Option<BackupTrouble>,
-    pub(crate) term: u64,
-}
-
-#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
-#[serde(default)]
-pub(crate) struct LostKey {
-    pub(crate) namespace: String,
-    pub(crate) key: Option<String>,
-    pub(crate) key_base64: Option<String>,
-}
-
-#[derive(Debug, Clone, Default, Deserialize)]
-pub struct Certificate {
-    pub usage: String,
-    pub subject: String,
-    pub not_after: String,
-}
-
-#[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
-pub struct Setting {
-    name: String,
-    pub value: Option<String>,
-    pub source: String,
-}
-
 /// The offset of a member's clock from this host's monotonic clock. Only differences between members are meaningful.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct ClockOffset {
@@ -118,22 +62,13 @@ pub struct ClockOffset {
     pub error_ms: i64,
 }
 
-/// The document of `/v1/config`.
-#[derive(Debug, Deserialize)]
-pub struct Settings {
-    settings: Vec<Setting>,
-    directory: PathBuf,
-}
-
-impl Settings {
-    /// The paths of the backups become absolute, so that a suggested command works in any directory.
-    pub fn index_by_name(mut self) -> BTreeMap<String, Setting> {
-        let of_backups = self.settings.iter_mut().filter(|of| ["backup-to", "backup-key-file"].contains(&&*of.name));
-        for path in of_backups.filter_map(|of| of.value.as_mut()).filter(|it| !it.is_empty() && !it.contains("://")) {
-            *path = self.directory.join(&*path).display().to_string();
-        }
-        self.settings.into_iter().map(|setting| (setting.name.clone(), setting)).collect()
+/// Indexes the settings by name. The backups' paths become absolute, so that a suggested command works in any directory.
+pub fn index_settings(Settings { mut settings, directory }: Settings) -> BTreeMap<String, Setting> {
+    let of_backups = settings.iter_mut().filter(|of| ["backup-to", "backup-key-file"].contains(&&*of.name));
+    for path in of_backups.filter_map(|of| of.value.as_mut()).filter(|it| !it.is_empty() && !it.contains("://")) {
+        *path = directory.join(&*path).display().to_string();
     }
+    settings.into_iter().map(|setting| (setting.name.clone(), setting)).collect()
 }
 
 impl ClockOffset {
@@ -159,7 +94,7 @@ impl MemberFacts {
     }
 
     /// Takes the member's lag from the view after the pause.
-    pub fn record_later_lag(&mut self, later: &View) {
+    pub fn record_later_lag(&mut self, later: &ClusterInfo) {
         let known = later.members.iter().find(|known| known.id == self.info.id);
         self.lag_after_pause = known.and_then(|known| known.lag_entries);
     }
@@ -180,7 +115,7 @@ impl MemberReport {
     }
 
     pub fn has_alarm(&self, alarm: &str) -> bool {
-        self.status.alarms.iter().any(|known| known == alarm)
+        self.status.has_alarm(alarm)
     }
 }
 
@@ -210,59 +145,8 @@ impl ClusterFacts {
     }
 
     pub fn voters(&self) -> impl Iterator<Item = &MemberFacts> {
-        self.members.iter().filter(|member| member.info.role == "voter")
+        self.members.iter().filter(|member| member.info.role == MemberRole::Voter)
     }
-}
-
-/// The cluster as one of its members sees it.
-#[derive(Debug, Clone, Default, Deserialize)]
-#[serde(default)]
-pub struct View {
-    pub id: String,
-    pub revision: i64,
-    pub leader: Option<String>,
-    pub members: Vec<Known>,
-}
-
-#[derive(Debug, Clone, Default, Deserialize)]
-#[serde(default)]
-pub struct Known {
-    pub id: String,
-    pub name: String,
-    pub role: String,
-    pub state: String,
-    pub peer_url: String,
-    pub client_url: String,
-    pub version: Option<String>,
-    pub lag_entries: Option<u64>,
-}
-
-/// One entry of `/v1/groups`.
-#[derive(Debug, Clone, Deserialize)]
-pub struct GroupFacts {
-    pub id: u64,
-    pub state: String,
-    pub leader: Option<String>,
-    pub namespaces: usize,
-    pub members: Vec<String>,
-    pub replicas: Vec<ReplicaFacts>,
-    #[serde(rename = "move")]
-    pub current_move: Option<MoveFacts>,
-}
-
-#[derive(Debug, Clone, Deserialize)]
-pub struct ReplicaFacts {
-    pub member: String,
-    pub state: String,
-    #[serde(default)]
-    pub(crate) role: String,
-}
-
-#[derive(Debug, Clone, Deserialize)]
-pub struct MoveFacts {
-    pub(crate) namespace: String,
-    pub from: u64,
-    pub to: u64,
 }
 
 /// A named endpoint that does not answer.
@@ -281,14 +165,12 @@ pub struct ForeignStore {
     pub is_misplaced: bool,
 }
 
-impl View {
-    /// Orders the members by name, and replaces wildcard hosts in their client URLs.
-    pub fn normalize(&mut self) {
-        self.members.sort_by(|a, b| a.name.cmp(&b.name));
-        for member in &mut self.members {
-            if let Some(url) = resolve_wildcard_host(&member.client_url, &member.peer_url) {
-                member.client_url = url;
-            }
+/// Orders the members by name, and replaces wildcard hosts in their client URLs.
+pub fn normalize_view(view: &mut ClusterInfo) {
+    view.members.sort_by(|a, b| a.name.cmp(&b.name));
+    for member in &mut view.members {
+        if let Some(url) = resolve_wildcard_host(&member.client_url, &member.peer_url) {
+            member.client_url = url;
         }
     }
 }

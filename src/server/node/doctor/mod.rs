@@ -17,12 +17,14 @@ pub use metrics_page::Metrics;
 
 use facts::{ClusterFacts, MemberFacts};
 use serde_json::{Value, json};
+use tenure_messages::cluster::MemberStanding;
 
 /// Builds the document of `tenure doctor -o json` and `GET /v1/doctor`.
 pub fn build_json_report(examined: &ClusterFacts, findings: &[Finding]) -> Value {
     let member = |member: &MemberFacts| json!({ "name": member.info.name, "examined": member.report.is_some() });
     let unexamined_leader = || {
-        let leader = examined.members.iter().find(|member| member.cannot_report && member.info.state == "leader");
+        let leader =
+            examined.members.iter().find(|member| member.cannot_report && member.info.state == MemberStanding::Leader);
         leader.map(|member| member.info.name.as_str())
     };
     json!({

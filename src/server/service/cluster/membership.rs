@@ -1,8 +1,7 @@
 //! Cluster membership: adds, changes, promotes and removes members. Members are addressed by name or by id.
 
 use crate::{
-    Answer, ClusterMember, ClusterReply, Context, KnownMember, MemberPatch, MemberRole, MemberStanding, Membership,
-    NewMember,
+    Answer, ClusterInfo, ClusterMember, Context, KnownMember, MemberPatch, MemberStanding, Membership, NewMember,
 };
 use std::time::Duration;
 use tenure_model::group::GROUP_0;
@@ -16,7 +15,7 @@ const ANNOUNCE_TIMEOUT: Duration = Duration::from_secs(3);
 
 impl Membership<'_> {
     /// Describes the cluster and its members. Works even if no other member answers.
-    pub async fn describe_cluster(self) -> Answer<ClusterReply> {
+    pub async fn describe_cluster(self) -> Answer<ClusterInfo> {
         self.service.roster().describe_cluster().await
     }
 
@@ -45,7 +44,7 @@ impl Membership<'_> {
     /// If no member has that name or id.
     pub async fn describe(self, id_or_name: &str) -> Result<Answer<ClusterMember>, Failure> {
         let (id, _) = self.service.roster().find(id_or_name)?;
-        let member = self.service.roster().describe_all().await.into_iter().find(|member| member.id == id);
+        let member = self.service.roster().describe_all().await.into_iter().find(|member| member.id.0 == id);
         let member = member.ok_or_else(|| Rejection::MemberNotFound(id_or_name.to_owned()))?;
         Ok(Answer::new(self.core.header(), member))
     }
@@ -76,8 +75,10 @@ impl Membership<'_> {
             return Ok(());
         }
         let mut members = self.service.roster().describe_all().await;
-        members.retain(|member| member.standing != MemberStanding::Unreachable);
-        let Some(other) = members.iter().find(|member| has_address(member.id, &member.peer_url)) else { return Ok(()) };
+        members.retain(|member| member.state != MemberStanding::Unreachable);
+        let Some(other) = members.iter().find(|member| has_address(member.id.0, &member.peer_url)) else {
+            return Ok(());
+        };
         let problem =
             format!("`peer_url` belongs to {}, which is running: give each member its own host or port", other.name);
         Err(Rejection::invalid("peer_url", problem).into())
@@ -142,9 +143,9 @@ impl Membership<'_> {
         context.audit_member_change(id_or_name)?;
         let before = self.describe(id_or_name).await?.body;
         if !force {
-            self.service.groups().ensure_holds_no_replica(before.id)?;
+            self.service.groups().ensure_holds_no_replica(before.id.0)?;
         }
-        let change = Change::Remove { id: before.id, force };
+        let change = Change::Remove { id: before.id.0, force };
         self.core.cluster().membership().change(change, context.timeout).await?;
         Ok(Answer::new(self.core.header(), before))
     }
@@ -174,7 +175,7 @@ impl Membership<'_> {
         let known = async {
             loop {
                 if let Some(member) =
-                    self.service.roster().describe_all().await.into_iter().find(|member| member.id == id)
+                    self.service.roster().describe_all().await.into_iter().find(|member| member.id.0 == id)
                 {
                     return member;
                 }
@@ -184,26 +185,6 @@ impl Membership<'_> {
         match tokio::time::timeout(CHANGE_TIMEOUT, known).await {
             Ok(member) => Ok(Answer::new(self.core.header(), member)),
             Err(_) => Err(Failure::Unavailable { why: Why::Timeout, outcome: Outcome::Unknown }),
-        }
-    }
-}
-
-impl MemberRole {
-    pub fn name(self) -> &'static str {
-        match self {
-            Self::Voter => "voter",
-            Self::Learner => "learner",
-        }
-    }
-}
-
-impl MemberStanding {
-    pub fn name(self) -> &'static str {
-        match self {
-            Self::Leader => "leader",
-            Self::Follower => "follower",
-            Self::Candidate => "candidate",
-            Self::Unreachable => "unreachable",
         }
     }
 }

@@ -45,7 +45,7 @@ impl Membership<'_> {
             return self.describe(&format!("{id:x}")).await;
         }
         // While it runs, the old member may be part of a group's majority.
-        if has_replicas && self.describe(&format!("{old:x}")).await?.body.standing != MemberStanding::Unreachable {
+        if has_replicas && self.describe(&format!("{old:x}")).await?.body.state != MemberStanding::Unreachable {
             self.service.groups().wait_until_member_left(old, wait).await?;
         }
         let wait = until.saturating_sub(clock.monotonic());
@@ -92,7 +92,7 @@ impl Membership<'_> {
         }
         if namesake.is_some_and(|(id, _)| id == old) {
             if outgoing.peer_url == new.peer_url
-                && self.describe(&old_id).await?.body.standing != MemberStanding::Unreachable
+                && self.describe(&old_id).await?.body.state != MemberStanding::Unreachable
             {
                 let problem = format!(
                     "{} is still running at that address: stop it first, or name another host for the new member",
@@ -103,6 +103,6 @@ impl Membership<'_> {
             let patch = MemberPatch { name: Some(format!("{}{OUTGOING_SUFFIX}", new.name)), ..MemberPatch::default() };
             self.update(context, &old_id, patch).await?;
         }
-        Ok(Replacement { old, new: self.add(context, new).await?.body.id, has_joined: false })
+        Ok(Replacement { old, new: self.add(context, new).await?.body.id.0, has_joined: false })
     }
 }

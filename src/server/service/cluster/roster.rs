@@ -1,8 +1,10 @@
 //! Lists the members, finds one by name or id, and reports their status. It changes nothing, and must not know the groups.
 
-use crate::{Answer, ClusterMember, ClusterReply, KnownMember, MemberRole, MemberStanding, Roster};
+use crate::{Answer, ClusterInfo, ClusterMember, KnownMember, MemberRole, MemberStanding, Roster};
 use std::collections::BTreeMap;
 use std::time::Duration;
+use tenure_messages::cluster::Id;
+use tenure_model::namespace::CLUSTER_NAME;
 use tenure_model::{Failure, Rejection};
 use tenure_raft::{About, Member, MemberState};
 
@@ -11,23 +13,29 @@ pub(crate) const DESCRIBE_TIMEOUT: Duration = Duration::from_millis(500);
 
 impl Roster<'_> {
     /// Describes the cluster and its members. Works even if no other member answers.
-    pub(crate) async fn describe_cluster(self) -> Answer<ClusterReply> {
+    pub(crate) async fn describe_cluster(self) -> Answer<ClusterInfo> {
         let members = self.describe_all().await;
         let voters = members.iter().filter(|member| member.role == MemberRole::Voter);
         let (count, up) = voters.fold((0u64, 0u64), |(count, up), member| {
-            (count + 1, up + u64::from(member.standing != MemberStanding::Unreachable))
+            (count + 1, up + u64::from(member.state != MemberStanding::Unreachable))
         });
         let quorum = count / 2 + 1;
-        let leads = members.iter().any(|member| member.standing == MemberStanding::Leader);
-        let all_up = members.iter().all(|member| member.standing != MemberStanding::Unreachable);
-        let body = ClusterReply {
-            id: self.core.member().cluster_id,
+        let leads = members.iter().any(|member| member.state == MemberStanding::Leader);
+        let all_up = members.iter().all(|member| member.state != MemberStanding::Unreachable);
+        let header = self.core.header();
+        let body = ClusterInfo {
+            id: format!("{:016x}", self.core.member().cluster_id),
+            name: CLUSTER_NAME.to_owned(),
+            revision: header.revision,
+            term: header.term,
+            leader: header.leader_name.as_deref().map(str::to_owned),
             members,
             quorum,
             tolerates: up.saturating_sub(quorum),
             healthy: leads && all_up,
+            version: env!("CARGO_PKG_VERSION").to_owned(),
         };
-        Answer::new(self.core.header(), body)
+        Answer::new(header, body)
     }
 
     /// The members that this one knows, ordered by id. Asks no other member.
@@ -86,10 +94,10 @@ fn build_cluster_member(
     let lag_entries =
         state.filter(|state| is_lag_known(state) || member.incarnation.is_awaiting_join()).map(|at| at.lag);
     ClusterMember {
-        id,
+        id: Id(id),
         name: member.name,
         role: if voter { MemberRole::Voter } else { MemberRole::Learner },
-        standing,
+        state: standing,
         peer_url: member.peer_url,
         client_url: member.client_url,
         version: about.map(|about| about.version.clone()),

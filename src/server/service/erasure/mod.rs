@@ -11,12 +11,12 @@ use super::questions::{EraseOrder, Question};
 use super::{Context, Erasure, Service};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeSet;
 use std::fmt::Debug;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
+use tenure_messages::cluster::{EraseState, EraseStatus, MemberErasure};
 use tenure_model::group::{GroupCommand, GroupId};
 use tenure_model::log::Command;
 use tenure_model::{Failure, Fault};
@@ -77,14 +77,6 @@ pub struct EraseProgress {
     pub deleted_replicas: Vec<String>,
 }
 
-/// The state of one member or of all. That of all is the greatest of theirs.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum EraseState {
-    Done,
-    Incomplete,
-    Running,
-}
-
 impl EraseProgress {
     fn from_problem(problem: String) -> Self {
         Self { problems: vec![problem], ..Self::default() }
@@ -96,28 +88,6 @@ impl EraseProgress {
             None if self.problems.is_empty() => EraseState::Done,
             None => EraseState::Incomplete,
         }
-    }
-}
-
-#[derive(Debug)]
-pub struct MemberErasure {
-    pub name: String,
-    pub has_answered: bool,
-    pub progress: EraseProgress,
-}
-
-#[derive(Debug)]
-pub struct EraseStatus {
-    /// The newest erasure that a member knows of, or 0.
-    pub id: u64,
-    pub members: Vec<MemberErasure>,
-    /// The locations of the continuous backups, which are not erased.
-    pub backups: BTreeSet<String>,
-}
-
-impl EraseStatus {
-    pub fn state(&self) -> EraseState {
-        self.members.iter().map(|member| member.progress.state()).max().unwrap_or(EraseState::Incomplete)
     }
 }
 
@@ -197,7 +167,7 @@ impl Erasure<'_> {
     /// Remembers a success at once. A member that restarts a moment later no longer vouches for it.
     async fn poll_members(self) -> EraseStatus {
         let status = self.ask_members(None).await;
-        if status.state() == EraseState::Done {
+        if status.state == EraseState::Done {
             self.state.done_id.fetch_max(status.id, Ordering::Relaxed);
             self.end_duty_for_all(status.id).await;
         }
@@ -210,16 +180,26 @@ impl Erasure<'_> {
         let id = reports().filter_map(|report| report.order).chain(order).map(|order| order.id).max().unwrap_or(0);
         let recorded = self.service.continuous_backup().recorded_policy().map(|policy| policy.location);
         let backups = reports().filter_map(|report| report.backup_location.clone()).chain(recorded).collect();
-        let describe = |MemberAnswer { name, report }: MemberAnswer<EraseReport>| MemberErasure {
-            has_answered: report.is_ok(),
-            progress: match report {
+        let describe = |MemberAnswer { name, report }: MemberAnswer<EraseReport>| {
+            let has_answered = report.is_ok();
+            let progress = match report {
                 Ok(report) if report.order.is_some_and(|order| order.id == id) => report.progress,
                 Ok(_) => EraseProgress::from_problem("it was not asked to erase, or has restarted since".to_owned()),
                 Err(why) => EraseProgress::from_problem(why.describe("it")),
-            },
-            name,
+            };
+            let state = if has_answered { progress.state() } else { EraseState::Unreachable };
+            let EraseProgress { step, problems, deleted_replicas } = progress;
+            MemberErasure { name, state, step, problems, deleted_replicas }
         };
-        EraseStatus { id, members: answers.into_iter().map(describe).collect(), backups }
+        let members: Vec<_> = answers.into_iter().map(describe).collect();
+        let state = if members.iter().any(|member| member.state == EraseState::Running) {
+            EraseState::Running
+        } else if !members.is_empty() && members.iter().all(|member| member.state == EraseState::Done) {
+            EraseState::Done
+        } else {
+            EraseState::Incomplete
+        };
+        EraseStatus { id, state, members, backups }
     }
 
     /// Takes an order if it is the newest, and reports. An order that arrives during another is carried out afterwards.
@@ -245,7 +225,7 @@ async fn record_outcome(service: Service, id: u64, call_ended: CancellationToken
     call_ended.cancelled().await;
     loop {
         let status = service.erasure().poll_members().await;
-        match status.state() {
+        match status.state {
             EraseState::Running if status.id == id => tokio::time::sleep(OUTCOME_CHECK_INTERVAL).await,
             EraseState::Incomplete if service.erasure().state.done_id.load(Ordering::Relaxed) < id => {
                 service.erasure().state.incomplete_id.fetch_max(id, Ordering::Relaxed);

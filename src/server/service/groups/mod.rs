@@ -20,9 +20,8 @@ mod supervisor;
 
 pub use replica::ReplicaBackups;
 pub use replica::{ReplicaParts, ReplicaStore};
-pub use status::{GroupInfo, GroupState};
-pub use status::{MoveInfo, ReplicaInfo};
 pub use supervisor::Supervisor;
+pub use tenure_messages::cluster::{GroupInfo, GroupState};
 pub use tenure_model::group::moves::MoveStage;
 pub use tenure_raft::CopyProgress;
 

@@ -2,7 +2,7 @@
 //!
 //! Invariant: it works without any leader, and a member that does not answer affects only its own entry.
 //!
-//! This module must not know how the description is shown to a client.
+//! This module must not know what a caller may see.
 
 use crate::cluster::roster::DESCRIBE_TIMEOUT;
 use crate::namespaces::NamespaceReport;
@@ -12,61 +12,10 @@ use futures_util::future::join_all;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
+use tenure_messages::cluster::{GroupInfo, GroupState, Id, MoveInfo, ReplicaInfo};
 use tenure_model::group::moves::{Move, MoveStage};
 use tenure_model::group::{GROUP_0, Group, GroupId, ReplicaId, Stage};
 use tenure_model::{Failure, NamespaceId, codec};
-
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct GroupInfo {
-    pub id: GroupId,
-    pub state: GroupState,
-    pub leader: Option<String>,
-    pub namespaces: usize,
-    /// The names of the members that the group should run on.
-    pub members: Vec<String>,
-    pub replicas: Vec<ReplicaInfo>,
-    /// The move that this group is the source or the target of.
-    pub current_move: Option<MoveInfo>,
-}
-
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct MoveInfo {
-    pub namespace: String,
-    pub from: GroupId,
-    pub to: GroupId,
-    pub stage: MoveStage,
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum GroupState {
-    /// The group has never had all its voters.
-    Forming,
-    /// The group does not vote on exactly the members that it should.
-    Changing,
-    Ready,
-    /// A majority of its voters have lost their files or left the cluster.
-    Lost,
-}
-
-impl GroupState {
-    pub fn name(self) -> &'static str {
-        match self {
-            Self::Forming => "forming",
-            Self::Changing => "changing",
-            Self::Ready => "ready",
-            Self::Lost => "lost",
-        }
-    }
-}
-
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ReplicaInfo {
-    pub id: ReplicaId,
-    pub member: String,
-    pub role: MemberRole,
-    pub standing: MemberStanding,
-    pub applied_index: Option<u64>,
-}
 
 /// What a member reports about its replica.
 #[derive(Debug, Serialize, Deserialize)]
@@ -76,30 +25,6 @@ pub(crate) struct ReplicaReport {
     leader: Option<ReplicaId>,
     applied_index: Option<u64>,
     namespaces: Vec<(NamespaceId, NamespaceReport)>,
-}
-
-impl GroupInfo {
-    fn new(
-        id: GroupId,
-        state: GroupState,
-        namespaces: usize,
-        current_move: Option<MoveInfo>,
-        mut members: Vec<String>,
-        mut replicas: Vec<ReplicaInfo>,
-    ) -> Self {
-        members.sort();
-        replicas.sort_by(|a, b| a.member.cmp(&b.member));
-        let leader = replicas.iter().find(|replica| replica.standing == MemberStanding::Leader);
-        Self {
-            id,
-            state,
-            leader: leader.map(|replica| replica.member.clone()),
-            namespaces,
-            members,
-            replicas,
-            current_move,
-        }
-    }
 }
 
 impl Groups<'_> {
@@ -130,12 +55,12 @@ impl Groups<'_> {
             id: member.id,
             member: member.name,
             role: member.role,
-            standing: member.standing,
+            state: member.state,
             applied_index: member.applied_index,
         });
         let view = self.core.table_view();
         let namespaces = 1 + view.namespaces().len() - view.group_table().placements.len();
-        GroupInfo::new(GROUP_0, GroupState::Ready, namespaces, self.describe_move(GROUP_0), names, replicas.collect())
+        self.build_info(GROUP_0, GroupState::Ready, namespaces, names, replicas.collect())
     }
 
     async fn describe_other(self, id: GroupId, group: &Group) -> GroupInfo {
@@ -144,7 +69,7 @@ impl Groups<'_> {
         let newest_term = reports.values().map(|report| report.term).max();
         let describe = |(member, replica): (&u64, &ReplicaId)| {
             let report = reports.get(replica);
-            let standing = match report {
+            let state = match report {
                 None => MemberStanding::Unreachable,
                 Some(report) if report.leader.is_none() || Some(report.term) != newest_term => {
                     MemberStanding::Candidate
@@ -154,7 +79,7 @@ impl Groups<'_> {
             };
             let role = if group.voters.contains(replica) { MemberRole::Voter } else { MemberRole::Learner };
             let applied_index = report.and_then(|report| report.applied_index);
-            ReplicaInfo { id: *replica, member: self.display_name(*member), role, standing, applied_index }
+            ReplicaInfo { id: Id(*replica), member: self.display_name(*member), role, state, applied_index }
         };
         let state = match group.stage {
             Stage::New | Stage::Founded => GroupState::Forming,
@@ -164,21 +89,34 @@ impl Groups<'_> {
         };
         let namespaces = self.core.group_table().list_namespaces_in(id).count();
         let members = group.members.iter().map(|member| self.display_name(*member)).collect();
-        GroupInfo::new(
-            id,
-            state,
-            namespaces,
-            self.describe_move(id),
-            members,
-            group.replicas.iter().map(describe).collect(),
-        )
+        self.build_info(id, state, namespaces, members, group.replicas.iter().map(describe).collect())
     }
 
+    fn build_info(
+        self,
+        id: GroupId,
+        state: GroupState,
+        namespaces: usize,
+        mut members: Vec<String>,
+        mut replicas: Vec<ReplicaInfo>,
+    ) -> GroupInfo {
+        members.sort();
+        replicas.sort_by(|a, b| a.member.cmp(&b.member));
+        let leader = replicas.iter().find(|replica| replica.state == MemberStanding::Leader);
+        let leader = leader.map(|replica| replica.member.clone());
+        GroupInfo { id, state, leader, namespaces, members, replicas, current_move: self.describe_move(id) }
+    }
+
+    /// Leaves out the progress, which takes another question (`fetch_copy_progress`).
     fn describe_move(self, id: GroupId) -> Option<MoveInfo> {
         let view = self.core.table_view();
         let Move { namespace, from, to, stage, .. } = view.group_table().current_move?;
-        let namespace = view.name_of_namespace(namespace)?.to_string();
-        [from, to].contains(&id).then_some(MoveInfo { namespace, from, to, stage })
+        let namespace = Some(view.name_of_namespace(namespace)?.to_string());
+        let stage = match stage {
+            MoveStage::Preparing => "preparing".to_owned(),
+            MoveStage::Copying => "copying".to_owned(),
+        };
+        [from, to].contains(&id).then_some(MoveInfo { namespace, from, to, stage, ..MoveInfo::default() })
     }
 
     /// Returns the members that answer for a group without relaying, ordered by name.

@@ -2,7 +2,6 @@
 //! persist.
 
 use super::members::{DiscoveredCluster, MemberEndpoint, describe_unless_denied, fetch_cluster_view};
-use crate::client::replies::GroupList;
 use crate::client::{Endpoint, Error, Kind, Method, Request};
 use crate::commands::access::rights::who_can_request;
 use crate::exit::CliError;
@@ -12,9 +11,10 @@ use serde::Deserialize;
 use serde_json::json;
 use tenure_env::host_time;
 use tenure_messages::access::{Grant, LoginMethods};
+use tenure_messages::cluster::{GroupInfo, GroupList, MemberStanding, Status};
 use tenure_node::doctor::Metrics;
 use tenure_node::doctor::facts::{
-    ClockOffset, ClusterFacts, GroupFacts, MemberFacts, MemberReport, SAMPLE_INTERVAL, Settings, Status,
+    ClockOffset, ClusterFacts, MemberFacts, MemberReport, SAMPLE_INTERVAL, index_settings,
 };
 
 #[derive(Debug, Default, Deserialize)]
@@ -66,10 +66,10 @@ pub(super) async fn collect_facts(session: &Session, found: DiscoveredCluster) -
 }
 
 /// Returns nothing if the member does not list them.
-async fn fetch_groups(session: &Session, endpoint: Option<&Endpoint>) -> Vec<GroupFacts> {
+async fn fetch_groups(session: &Session, endpoint: Option<&Endpoint>) -> Vec<GroupInfo> {
     let Some(endpoint) = endpoint else { return Vec::new() };
     let answer = session.client.send_to(endpoint, &Request::new(Method::Get, "/v1/groups")).await;
-    answer.and_then(|answer| answer.json::<GroupList<GroupFacts>>()).map(|list| list.groups).unwrap_or_default()
+    answer.and_then(|answer| answer.json::<GroupList>()).map(|list| list.groups).unwrap_or_default()
 }
 
 /// Returns the users and OIDC claims with the role `operator`, or nothing if the member does not list them.
@@ -98,7 +98,7 @@ async fn examine_member(session: &Session, place: &MemberEndpoint, cluster_id: &
             Ok(own) => return Ok(MemberFacts { report: Some(own), ..member }),
             Err(error) => describe_unless_denied(error)?,
         },
-        Err(error) if error.kind() == Kind::Denied && member.info.state == "unreachable" => {
+        Err(error) if error.kind() == Kind::Denied && member.info.state == MemberStanding::Unreachable => {
             "the server at its address rejected your credentials, and may belong to another cluster".to_owned()
         }
         Err(error) => describe_unless_denied(error)?,
@@ -119,13 +119,13 @@ async fn fetch_member_report(
     let settings = match ask("/v1/config").await {
         // A member that has not caught up shows only its status and metrics.
         Err(error) if error.problem().is_some_and(|problem| problem.code == "not-ready") => Default::default(),
-        answer => answer?.json::<Settings>()?.index_by_name(),
+        answer => index_settings(answer?.json()?),
     };
     let before = page().await?;
     tokio::time::sleep(SAMPLE_INTERVAL).await;
     let (after, again) = join(page(), fetch_status_and_clock(session, endpoint)).await;
     let (status, second) = again?;
-    let backup_trouble = if status.alarms.iter().any(|alarm| alarm == "backup-behind") {
+    let backup_trouble = if status.has_alarm("backup-behind") {
         // A member that is not ready sends the same text in its error response.
         let told = match ask("/readyz?verbose").await {
             Ok(answer) => String::from_utf8_lossy(&answer.body).into_owned(),

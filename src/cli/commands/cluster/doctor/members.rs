@@ -5,55 +5,37 @@ use crate::client::{Answer, Endpoint, Error, Kind, Method, Request};
 use crate::exit::CliError;
 use crate::session::Session;
 use futures_util::future::join_all;
-use serde::Deserialize;
 use std::cmp::Reverse;
+use tenure_messages::cluster::{ClusterInfo, ClusterMember, MemberStanding, Status};
 use tenure_net::tls::ClientFiles;
-use tenure_node::doctor::facts::{ForeignStore, Known, SilentEndpoint, View};
+use tenure_node::doctor::facts::{ForeignStore, SilentEndpoint, normalize_view};
+use tenure_service::WRONG_CLUSTER;
 
 /// A member and its endpoint, or the reason why it cannot be queried.
 #[derive(Debug, Clone)]
 pub(in crate::commands) struct MemberEndpoint {
-    pub(in crate::commands) member: Known,
+    pub(in crate::commands) member: ClusterMember,
     pub(in crate::commands) endpoint: Result<Endpoint, String>,
 }
 
 /// All members of the cluster, and the named endpoints that did not respond or belong to another cluster.
 #[derive(Debug, Default)]
 pub(in crate::commands) struct DiscoveredCluster {
-    pub(in crate::commands) view: View,
+    pub(in crate::commands) view: ClusterInfo,
     pub(in crate::commands) member_endpoints: Vec<MemberEndpoint>,
     pub(in crate::commands) silent_endpoints: Vec<SilentEndpoint>,
     pub(super) foreign_stores: Vec<ForeignStore>,
 }
 
-#[derive(Debug, Deserialize)]
-struct Who {
-    id: String,
-    leader: Option<String>,
-    is_leader: bool,
-    cluster_id: String,
-    name: String,
-    term: u64,
-    applied_index: u64,
-    #[serde(default)]
-    alarms: Vec<String>,
-}
-
 /// A named endpoint that answered.
 struct Responder<'a> {
-    identity: Who,
+    identity: Status,
     endpoint: &'a Endpoint,
 }
 
-impl Who {
-    /// Orders the members of one cluster by how far their view can be trusted. One that is cut off knows no leader.
-    fn rank_view(&self) -> impl Ord + use<> {
-        (self.leader.is_some(), self.term, self.is_leader, self.applied_index)
-    }
-
-    fn has_wrong_cluster_alarm(&self) -> bool {
-        self.alarms.iter().any(|alarm| alarm == "wrong-cluster")
-    }
+/// Orders the members of one cluster by how far their view can be trusted. One that is cut off knows no leader.
+fn rank_view(status: &Status) -> impl Ord + use<> {
+    (status.leader.is_some(), status.term, status.is_leader, status.applied_index)
 }
 
 /// Adds the hint `needs` if the error is a denial.
@@ -77,7 +59,7 @@ pub(in crate::commands) async fn discover_members(session: &Session) -> Result<D
     let (mut here, mut silent): (Vec<Responder<'_>>, _) = (Vec::new(), Vec::new());
     let mut denials = Vec::new();
     for (endpoint, answer) in named.iter().zip(answers) {
-        match answer.and_then(|answer| answer.json::<Who>()) {
+        match answer.and_then(|answer| answer.json::<Status>()) {
             Ok(who)
                 if here.iter().any(|Responder { identity: known, .. }| {
                     known.id == who.id && known.cluster_id == who.cluster_id
@@ -88,32 +70,33 @@ pub(in crate::commands) async fn discover_members(session: &Session) -> Result<D
                 .push(SilentEndpoint { url: endpoint.base_url().to_owned(), reason: describe_unless_denied(error)? }),
         }
     }
-    here.sort_by_key(|responder| Reverse(responder.identity.rank_view()));
+    here.sort_by_key(|responder| Reverse(rank_view(&responder.identity)));
     let mut view = choose_largest_cluster(session, &here).await?;
     if view.members.is_empty() {
         view = build_view_from_statuses(&here);
     }
-    view.normalize();
+    normalize_view(&mut view);
     if let Some(newer) = fetch_newer_view(session, &view, &here, &silent).await {
         view = newer;
-        view.normalize();
+        normalize_view(&mut view);
     }
     // Another cluster at an unreachable member's address has different users. Any other denial comes from our cluster.
-    let is_lost =
-        |url: &str| view.members.iter().any(|member| member.client_url == url && member.state == "unreachable");
+    let is_lost = |url: &str| {
+        view.members.iter().any(|member| member.client_url == url && member.state == MemberStanding::Unreachable)
+    };
     if let Some((_, denial)) = denials.into_iter().find(|(endpoint, _)| !is_lost(endpoint.base_url())) {
         return Err(denial.into());
     }
     let strangers = here
         .extract_if(.., |Responder { identity: who, .. }| who.cluster_id != view.id)
-        .filter(|Responder { identity: who, .. }| who.has_wrong_cluster_alarm() || !view.members.is_empty())
+        .filter(|Responder { identity: who, .. }| who.has_alarm(WRONG_CLUSTER) || !view.members.is_empty())
         .map(|Responder { identity: who, endpoint }| ForeignStore {
             url: endpoint.base_url().to_owned(),
-            is_misplaced: who.has_wrong_cluster_alarm(),
+            is_misplaced: who.has_alarm(WRONG_CLUSTER),
             cluster_id: who.cluster_id,
         })
         .collect();
-    let place = |member: &Known| {
+    let place = |member: &ClusterMember| {
         let named = here.iter().find(|one| one.identity.id == member.id).map(|one| Ok(one.endpoint.clone()));
         MemberEndpoint {
             endpoint: named.unwrap_or_else(|| advertised_endpoint(member, &silent)),
@@ -136,36 +119,36 @@ pub(in crate::commands) async fn discover_members(session: &Session) -> Result<D
 /// one that knows more.
 async fn fetch_newer_view(
     session: &Session,
-    view: &View,
+    view: &ClusterInfo,
     named: &[Responder<'_>],
     silent: &[SilentEndpoint],
-) -> Option<View> {
+) -> Option<ClusterInfo> {
     let best = &named.iter().find(|one| one.identity.cluster_id == view.id)?.identity;
-    if best.leader.is_some() && view.members.iter().any(|member| member.state == "leader") {
+    if best.leader.is_some() && view.members.iter().any(|member| member.state == MemberStanding::Leader) {
         return None;
     }
-    let ask = async |member: &Known| {
+    let ask = async |member: &ClusterMember| {
         let endpoint = advertised_endpoint(member, silent).ok()?;
         let answer = session.client.send_to(&endpoint, &Request::new(Method::Get, "/v1/status")).await.ok()?;
         let who =
-            answer.json::<Who>().ok().filter(|who| who.cluster_id == view.id && who.rank_view() > best.rank_view());
+            answer.json::<Status>().ok().filter(|who| who.cluster_id == view.id && rank_view(who) > rank_view(best));
         Some((who?, endpoint))
     };
     let unnamed = view.members.iter().filter(|member| named.iter().all(|one| one.identity.id != member.id));
-    let (_, newest) = join_all(unnamed.map(ask)).await.into_iter().flatten().max_by_key(|(who, _)| who.rank_view())?;
+    let (_, newest) = join_all(unnamed.map(ask)).await.into_iter().flatten().max_by_key(|(who, _)| rank_view(who))?;
     fetch_cluster_view(session, std::iter::once(&newest)).await.ok()?
 }
 
 /// Returns the view of the largest cluster among those that answered, or an empty view. A member that lost its disk
 /// may have founded a cluster of one, where it leads and sees nothing wrong.
-async fn choose_largest_cluster(session: &Session, answers: &[Responder<'_>]) -> Result<View, CliError> {
-    let mut largest = View::default();
+async fn choose_largest_cluster(session: &Session, answers: &[Responder<'_>]) -> Result<ClusterInfo, CliError> {
+    let mut largest = ClusterInfo::default();
     for Responder { identity: who, endpoint } in answers {
         if who.cluster_id == largest.id {
             continue;
         }
         let Some(view) = fetch_cluster_view(session, std::iter::once(*endpoint)).await? else { continue };
-        let is_stray = who.has_wrong_cluster_alarm() && view.members.len() == 1;
+        let is_stray = who.has_alarm(WRONG_CLUSTER) && view.members.len() == 1;
         if !is_stray && view.members.len() > largest.members.len() {
             largest = view;
         }
@@ -174,24 +157,24 @@ async fn choose_largest_cluster(session: &Session, answers: &[Responder<'_>]) ->
 }
 
 /// Lists only the members that answered, without roles. One that has not caught up shows its status, but not its cluster.
-fn build_view_from_statuses(answers: &[Responder<'_>]) -> View {
-    let mut sound = answers.iter().filter(|responder| !responder.identity.has_wrong_cluster_alarm()).peekable();
-    let Some(id) = sound.peek().map(|first| first.identity.cluster_id.clone()) else { return View::default() };
-    let to_member = |Responder { identity: who, endpoint }: &Responder<'_>| Known {
-        id: who.id.clone(),
+fn build_view_from_statuses(answers: &[Responder<'_>]) -> ClusterInfo {
+    let mut sound = answers.iter().filter(|responder| !responder.identity.has_alarm(WRONG_CLUSTER)).peekable();
+    let Some(id) = sound.peek().map(|first| first.identity.cluster_id.clone()) else { return ClusterInfo::default() };
+    let to_member = |Responder { identity: who, endpoint }: &Responder<'_>| ClusterMember {
+        id: who.id,
         name: who.name.clone(),
         client_url: endpoint.base_url().to_owned(),
-        ..Known::default()
+        ..ClusterMember::default()
     };
     let members = sound.filter(|responder| responder.identity.cluster_id == id).map(to_member).collect();
-    View { id, members, ..View::default() }
+    ClusterInfo { id, members, ..ClusterInfo::default() }
 }
 
 /// Returns the cluster view of the first endpoint that responds.
 pub(in crate::commands) async fn fetch_cluster_view(
     session: &Session,
     endpoints: impl Iterator<Item = &Endpoint>,
-) -> Result<Option<View>, CliError> {
+) -> Result<Option<ClusterInfo>, CliError> {
     for endpoint in endpoints {
         let answer = session.client.send_to(endpoint, &Request::new(Method::Get, "/v1/cluster")).await;
         match answer.and_then(|answer: Answer| answer.json()) {
@@ -225,7 +208,7 @@ pub(in crate::commands) fn describe_unless_denied(error: Error) -> Result<String
     }
 }
 
-fn advertised_endpoint(member: &Known, silent: &[SilentEndpoint]) -> Result<Endpoint, String> {
+fn advertised_endpoint(member: &ClusterMember, silent: &[SilentEndpoint]) -> Result<Endpoint, String> {
     let url = member.client_url.as_str();
     if let Some(SilentEndpoint { reason: why, .. }) = silent.iter().find(|silent| silent.url == url) {
         return Err(why.clone());

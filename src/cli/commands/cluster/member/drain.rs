@@ -5,13 +5,14 @@
 use super::replace::MEMBERS;
 use crate::args::MemberDrain;
 use crate::client::{Answer, Method, Request, quote};
-use crate::commands::cluster::autopilot::{AUTOPILOT, AutopilotStatus, MemberStatus, describe_wait};
+use crate::commands::cluster::autopilot::{AUTOPILOT, describe_wait};
 use crate::exit::{CliError, OUTCOME_UNKNOWN};
 use crate::output::Mode;
 use crate::session::{Session, print_note};
 use serde_json::Value;
 use std::time::Duration;
 use tenure_env::host_time;
+use tenure_messages::cluster::autopilot::{AutopilotStatus, MemberStatus};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
@@ -80,8 +81,7 @@ async fn wait_until_drained(
     loop {
         let status: AutopilotStatus = answer.json()?;
         let is_named = |known: &&MemberStatus| {
-            let id = u64::from_str_radix(&known.id, 16).ok();
-            members.iter().any(|member| known.name == *member || u64::from_str_radix(member, 16).ok() == id)
+            members.iter().any(|member| known.name == *member || u64::from_str_radix(member, 16) == Ok(known.id.0))
         };
         let mut left = status.members.iter().filter(is_named);
         let Some(busy) = left.find(|known| known.drain.as_deref() != Some("drained")) else { return Ok(answer) };

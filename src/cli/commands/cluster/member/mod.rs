@@ -5,9 +5,7 @@ mod remove;
 mod replace;
 
 use super::MEMBER_CHANGE_TIMEOUT;
-use super::status::Facts;
 use crate::args::{LeaderCommand, MemberAdd, MemberCommand};
-use crate::client::replies::{Cluster, Member, NewLeader};
 use crate::client::{Method, Request, format_api_duration, quote};
 use crate::commands::access::tokens::{send_and_report, try_get};
 use crate::commands::listing::{fetch_or_print_items, format_optional};
@@ -16,6 +14,7 @@ use crate::output::Mode;
 use crate::session::{Session, print_note};
 use replace::{MEMBERS, SYSTEMD_HINT};
 use tenure_dial::Address;
+use tenure_messages::cluster::{AddedMember, ClusterInfo, ClusterMember, NewLeader, Status};
 
 const CLIENT_PORT: u16 = 2379;
 const PEER_PORT: u16 = 2380;
@@ -30,12 +29,12 @@ pub(crate) async fn run_member_command(session: &mut Session, command: &MemberCo
                 .with("name", name)
                 .with("peer_url", &peer_url)
                 .with_optional_param("client_url", client_url.as_ref());
-            let Some(added) = session.fetch_or_print_json::<Member>(&request).await? else { return Ok(()) };
+            let Some(added) = session.fetch_or_print_json::<AddedMember>(&request).await? else { return Ok(()) };
             session.out.print_line(format!("added {name} as a learner. On its host, run:"))?;
-            session.out.print_line(format!("  {}", format_optional(added.join)))?;
+            session.out.print_line(format!("  {}", added.join))?;
             session.out.flush()?;
             print_note(SYSTEMD_HINT);
-            if try_get::<Facts>(session, "/v1/status").await.is_none_or(|facts| facts.autopilot != "on") {
+            if try_get::<Status>(session, "/v1/status").await.is_none_or(|own| own.autopilot.as_deref() != Some("on")) {
                 print_note(&format!(
                     "once it has caught up, make it a voter: tenure member promote {}",
                     quote(name.as_bytes())
@@ -81,7 +80,7 @@ pub(crate) async fn show_or_move_leader(
     let mode = session.mode.require_one_of(Mode::BASIC)?;
     let request = Request::new(Method::Get, "/v1/cluster");
     let Some(answer) = session.send_or_print_curl(&request).await? else { return Ok(()) };
-    let cluster: Cluster = answer.json()?;
+    let cluster: ClusterInfo = answer.json()?;
     let leader = cluster.leader.as_deref();
     match (mode, leader) {
         (Mode::Human, Some(leader)) => session.out.print_line(leader),
@@ -91,8 +90,16 @@ pub(crate) async fn show_or_move_leader(
 }
 
 async fn list_members(session: &mut Session) -> Result<(), CliError> {
-    let row = |Member { name, id, role, state, lag_entries, peer_url, client_url, .. }| {
-        vec![name, id, role, state, format_optional(lag_entries), peer_url, client_url]
+    let row = |ClusterMember { name, id, role, state, lag_entries, peer_url, client_url, .. }| {
+        vec![
+            name,
+            id.to_string(),
+            role.to_string(),
+            state.to_string(),
+            format_optional(lag_entries),
+            peer_url,
+            client_url,
+        ]
     };
     let request = Request::new(Method::Get, MEMBERS);
     let Some(members) = fetch_or_print_items(session, &request, "members").await? else { return Ok(()) };

@@ -4,7 +4,6 @@
 
 use super::replace::MEMBERS;
 use crate::args::MemberRemove;
-use crate::client::replies::Group;
 use crate::client::{Method, Request};
 use crate::commands::access::tokens::{send_and_report, try_get};
 use crate::commands::cluster::groups::fetch_groups;
@@ -12,6 +11,7 @@ use crate::commands::history::approval::require_approval;
 use crate::exit::CliError;
 use crate::session::{Session, print_warning};
 use tenure_messages::data::NamespaceList;
+use tenure_messages::cluster::{GroupInfo, GroupState, MemberRole};
 
 pub(super) async fn remove_member(session: &mut Session, args: &MemberRemove) -> Result<(), CliError> {
     let MemberRemove { member, force, yes } = args;
@@ -27,7 +27,7 @@ async fn warn_about_lost_groups(session: &Session, member: &str) -> bool {
     let groups = fetch_groups(session).await;
     let [all, others @ ..] = groups.as_slice() else { return false };
     // The replicas of group 0 are the cluster's members, and have their ids.
-    let staying = all.replicas.iter().filter(|known| known.member != member && known.id != member);
+    let staying = all.replicas.iter().filter(|known| known.member != member && known.id.to_string() != member);
     let staying: Vec<_> = staying.map(|known| &known.member).collect();
     let lost: Vec<_> = others.iter().filter(|group| loses_namespaces(group, &staying)).collect();
     for group in &lost {
@@ -45,12 +45,12 @@ async fn warn_about_lost_groups(session: &Session, member: &str) -> bool {
     !lost.is_empty()
 }
 
-fn loses_namespaces(group: &Group, staying: &[&String]) -> bool {
+fn loses_namespaces(group: &GroupInfo, staying: &[&String]) -> bool {
     let replicas = &group.replicas;
-    let voters = replicas.iter().filter(|replica| replica.role == "voter");
+    let voters = replicas.iter().filter(|replica| replica.role == MemberRole::Voter);
     let left = voters.clone().filter(|voter| staying.contains(&&voter.member)).count();
     // A voter that has lost its files is not listed, but still counts.
     let size = voters.count().max(group.members.len());
     let is_affected = replicas.iter().any(|replica| !staying.contains(&&replica.member));
-    is_affected && left <= size / 2 && group.namespaces != 0 && group.state != "lost"
+    is_affected && left <= size / 2 && group.namespaces != 0 && group.state != GroupState::Lost
 }

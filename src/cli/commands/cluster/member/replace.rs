@@ -4,16 +4,15 @@
 //! replacement. It keeps no state: running the command again continues where it was interrupted.
 
 use crate::args::MemberReplace;
-use crate::client::replies::{GroupList, Member};
 use crate::client::{Answer, Error, Kind, Method, Request, format_api_duration};
 use crate::commands::access::tokens::try_fetch;
 use crate::commands::cluster::MEMBER_CHANGE_TIMEOUT;
 use crate::exit::{CliError, OUTCOME_UNKNOWN};
 use crate::output::Mode;
 use crate::session::{Session, print_note};
-use serde::Deserialize;
 use std::time::Duration;
 use tenure_env::host_time;
+use tenure_messages::cluster::{ClusterMember, GroupList, GroupState, MemberRole, Replacement};
 
 pub(super) const MEMBERS: &str = "/v1/cluster/members";
 pub(super) const SYSTEMD_HINT: &str = "with systemd, put these options in /etc/default/tenure instead (--join as \
@@ -24,17 +23,6 @@ const WAIT_WITH_NAME: Duration = Duration::from_secs(60);
 /// One request waits at most this long, which is below the idle timeouts of proxies.
 const REQUEST_WAIT_MAX: Duration = Duration::from_secs(20);
 const RETRY_DELAY: Duration = Duration::from_millis(300);
-
-/// A new member that has not taken the place of the old one yet.
-#[derive(Debug, Deserialize)]
-struct Replacement {
-    id: String,
-    name: String,
-    peer_url: String,
-    /// The id of the old member.
-    replaces: String,
-    join: Option<String>,
-}
 
 pub(super) async fn replace_member(session: &mut Session, args: &MemberReplace) -> Result<(), CliError> {
     let (mode, is_in_place) = (session.mode.require_one_of(Mode::BASIC)?, args.name.is_none());
@@ -55,12 +43,12 @@ pub(super) async fn replace_member(session: &mut Session, args: &MemberReplace) 
     print_start_command(session, &new, is_in_place && mode == Mode::Human)?;
     print_note(&format!("waiting up to {} for the new member to catch up", humantime::format_duration(wait)));
     let answer = wait_for_swap(session, &new, wait).await.map_err(|error| explain_replace_failure(error, &new))?;
-    let Member { name, role, .. } = answer.json()?;
+    let ClusterMember { name, role, .. } = answer.json()?;
     wait_for_replicas(session, &name, wait).await?;
     if mode != Mode::Human {
         return session.out.print_raw_json(&answer.body);
     }
-    let role = if role == "voter" { "voter" } else { "learner" };
+    let role = if role == MemberRole::Voter { "voter" } else { "learner" };
     let old = &args.old;
     session.out.print_line(if is_in_place {
         format!("replaced member {name}; the new member is a {role}")
@@ -77,8 +65,8 @@ async fn wait_for_replicas(session: &Session, name: &str, wait: Duration) -> Res
             Ok(answer) => {
                 let found: GroupList = answer.json()?;
                 let mut held = found.groups.iter().filter(|group| group.members.iter().any(|member| member == name));
-                let Some(group) = held.find(|group| group.state != "ready") else { return Ok(()) };
-                (format!("group {} is {}", group.id, group.state), group.state == "lost")
+                let Some(group) = held.find(|group| group.state != GroupState::Ready) else { return Ok(()) };
+                (format!("group {} is {}", group.id, group.state), group.state == GroupState::Lost)
             }
             Err(error) => (format!("the state of its groups is unknown: {error}"), false),
         };
@@ -100,7 +88,7 @@ fn with_wait(request: &Request, wait: Duration) -> Request {
 }
 
 fn print_start_command(session: &mut Session, new: &Replacement, is_for_stdout: bool) -> Result<(), CliError> {
-    let name = &new.name;
+    let name = &new.member.name;
     let Some(command) = new.join.as_deref() else {
         print_note(&format!("the new {name} has already joined"));
         return Ok(());
@@ -120,9 +108,10 @@ fn print_start_command(session: &mut Session, new: &Replacement, is_for_stdout: 
 }
 
 async fn wait_for_swap(session: &Session, new: &Replacement, wait: Duration) -> Result<Answer, Error> {
-    let swap = replace_request(&new.replaces).with("name", &new.name).with("peer_url", &new.peer_url);
-    let old = Request::for_named_resource(Method::Get, MEMBERS, &new.replaces, "");
-    let was_voter = try_fetch::<Member>(session, &old).await.is_none_or(|old| old.role != "learner");
+    let (old_id, new_id) = (new.replaces.to_string(), new.member.id.to_string());
+    let swap = replace_request(&old_id).with("name", &new.member.name).with("peer_url", &new.member.peer_url);
+    let old = Request::for_named_resource(Method::Get, MEMBERS, &old_id, "");
+    let was_voter = try_fetch::<ClusterMember>(session, &old).await.is_none_or(|old| old.role != MemberRole::Learner);
     let deadline = host_time() + wait;
     loop {
         let error = match session
@@ -135,8 +124,8 @@ async fn wait_for_swap(session: &Session, new: &Replacement, wait: Duration) -> 
         };
         if error.kind() == Kind::NotFound {
             // The old member is gone: an earlier request may have made the swap and lost its answer.
-            let found = session.client.send(&Request::for_named_resource(Method::Get, MEMBERS, &new.id, "")).await?;
-            let is_swapped = found.json::<Member>()?.role == "voter" || !was_voter;
+            let found = session.client.send(&Request::for_named_resource(Method::Get, MEMBERS, &new_id, "")).await?;
+            let is_swapped = found.json::<ClusterMember>()?.role == MemberRole::Voter || !was_voter;
             return if is_swapped { Ok(found) } else { Err(error) };
         }
         let is_busy =
@@ -149,7 +138,7 @@ async fn wait_for_swap(session: &Session, new: &Replacement, wait: Duration) -> 
 }
 
 fn explain_replace_failure(error: Error, new: &Replacement) -> CliError {
-    let (name, id) = (&new.name, &new.id);
+    let (name, id) = (&new.member.name, new.member.id);
     let is_late = error.has_code("learner-behind");
     let error = if is_late {
         CliError::from(error).with_message(format!("the new {name} has not started, or has not caught up yet"))

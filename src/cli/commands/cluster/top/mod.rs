@@ -5,7 +5,6 @@ mod sum;
 
 use super::doctor::members::{self, DiscoveredCluster, MemberEndpoint, describe_unless_denied};
 use crate::args::Top;
-use crate::client::replies::GroupList;
 use crate::client::{Endpoint, Kind, Method, Request, format_api_duration};
 use crate::commands::access::tokens::try_get;
 use crate::exit::{self, CliError};
@@ -16,7 +15,9 @@ use rustix::termios::tcgetwinsize;
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::time::Duration;
-use sum::{Report, Seen};
+use sum::Report;
+use tenure_messages::cluster::top::Seen;
+use tenure_messages::cluster::{GroupList, MemberStanding};
 
 /// Time allowed for a member's response, in addition to the sampling period.
 const RESPONSE_MARGIN: Duration = Duration::from_secs(1);
@@ -85,10 +86,10 @@ async fn collect_report(session: &Session, args: &Top) -> Result<Report, CliErro
         members::discover_members(session).await?;
     // All members have the same keys, so only one computes the sizes, preferably not the leader.
     let answering = |place: &&MemberEndpoint| place.endpoint.is_ok();
-    let sums = places.iter().filter(answering).min_by_key(|place| place.member.state == "leader");
-    let sums = sums.map(|place| place.member.id.clone());
+    let sums = places.iter().filter(answering).min_by_key(|place| place.member.state == MemberStanding::Leader);
+    let sums = sums.map(|place| place.member.id);
     let asked = places.iter().map(|place| async {
-        let with_sizes = sums.as_ref() == Some(&place.member.id);
+        let with_sizes = sums == Some(place.member.id);
         let endpoint = match &place.endpoint {
             Ok(endpoint) => endpoint,
             Err(why) => return Ok(Err(why.clone())),

@@ -1,8 +1,7 @@
 //! Prints a `top` report for people: one list below the other, with the widest column last.
 
-use super::sum::{Count, Report, Size, Thing, Watch};
-use crate::client::replies::Group;
-use crate::commands::cluster::groups::format_move;
+use super::sum::Report;
+use crate::commands::cluster::groups::describe_move;
 use crate::exit::CliError;
 use crate::output::units::{format_duration_ms, format_size};
 use crate::output::{Printer, escape_bytes};
@@ -10,6 +9,8 @@ use indicatif::HumanCount;
 use serde::Deserialize as _;
 use serde_json::Value;
 use std::collections::BTreeMap;
+use tenure_messages::cluster::GroupInfo;
+use tenure_messages::cluster::top::{Count, Size, Thing, Watch};
 
 /// Number of lines that are not list items: headers, blank lines and the first two lines.
 pub(super) const FRAME_LINES: usize = 15;
@@ -67,14 +68,16 @@ pub(super) fn print_report(out: &mut Printer, report: &Report, rows: usize) -> R
 }
 
 fn print_groups(out: &mut Printer, groups: &[Value]) -> Result<(), CliError> {
-    let groups: Vec<Group> = groups.iter().flat_map(Group::deserialize).collect();
+    let groups: Vec<GroupInfo> = groups.iter().flat_map(GroupInfo::deserialize).collect();
     if groups.is_empty() {
         return Ok(());
     }
-    let describe = |group: &Group| format!("{} (group {})", group.leader.as_deref().unwrap_or("none"), group.id);
+    let describe = |group: &GroupInfo| format!("{} (group {})", group.leader.as_deref().unwrap_or("none"), group.id);
     let leaders = groups.iter().map(describe).collect::<Vec<_>>().join(", ");
-    let moving =
-        groups.iter().find_map(|group| group.r#move.as_ref()).map(|current| format!("; {}", format_move(current)));
+    let moving = groups
+        .iter()
+        .find_map(|group| group.current_move.as_ref())
+        .map(|current| format!("; {}", describe_move(current)));
     out.print_line(format!("leaders: {leaders}{}", moving.unwrap_or_default()))
 }
 

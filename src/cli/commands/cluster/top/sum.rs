@@ -1,86 +1,8 @@
 //! Adds up the statistics that the members report for the same period.
 
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
 use std::collections::BTreeMap;
-
-/// One member's statistics.
-#[derive(Debug, Clone, Default, Deserialize)]
-pub(super) struct Seen {
-    pub(super) member: String,
-    for_ms: u64,
-    requests: u64,
-    operations: Vec<SeenOperation>,
-    keys: Counts,
-    prefixes: Counts,
-    clients: Counts,
-    watches: Vec<Watch>,
-    sizes: Option<Vec<Size>>,
-}
-
-#[derive(Debug, Clone, Default, Deserialize)]
-struct SeenOperation {
-    api: String,
-    operation: String,
-    requests: u64,
-    failed: u64,
-    latency_us: Vec<(u64, u64)>,
-}
-
-#[derive(Debug, Clone, Default, Deserialize)]
-struct Counts {
-    missed_max: u64,
-    items: Vec<Count>,
-}
-
-/// The key, prefix or client that a count refers to, as members report it.
-#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(default)]
-pub(super) struct Thing {
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(super) namespace: Option<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(super) key: Option<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(super) key_base64: Option<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(super) prefix: Option<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(super) prefix_base64: Option<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(super) user: Option<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(super) address: Option<String>,
-}
-
-/// An approximate request count: at most `requests`, and at least `requests - excess`.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Count {
-    #[serde(flatten)]
-    pub(super) thing: Thing,
-    pub(super) requests: u64,
-    pub(super) excess: u64,
-    pub(super) writes: u64,
-}
-
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Watch {
-    /// The member that reported the watch.
-    #[serde(default)]
-    pub(super) member: String,
-    pub(super) behind: u64,
-    pub(super) from_history: bool,
-    #[serde(flatten)]
-    pub(super) reader: Thing,
-    pub(super) on: Vec<BTreeMap<String, String>>,
-}
-
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Size {
-    #[serde(flatten)]
-    pub(super) thing: Thing,
-    pub(super) keys: u64,
-    pub(super) bytes: u64,
-}
+use tenure_messages::cluster::top::{Count, Counts, Seen, SeenOperation, Size, Thing, Watch};
 
 /// The combined statistics of all members.
 #[derive(Debug, Default, Serialize)]
@@ -110,12 +32,6 @@ pub(super) struct Operation {
     pub(super) failed: u64,
     pub(super) median_us: u64,
     pub(super) p99_us: u64,
-}
-
-impl Count {
-    pub(super) fn lower_bound(&self) -> u64 {
-        self.requests - self.excess.min(self.requests)
-    }
 }
 
 pub(super) fn merge_member_stats(seen: Vec<Seen>, missing: BTreeMap<String, String>) -> Report {

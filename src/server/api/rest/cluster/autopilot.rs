@@ -6,17 +6,18 @@ use super::groups::read_group_request;
 use super::members::{BASIC_PARAMS, member_name_from_path};
 use crate::call::{ALWAYS, Call, Outcome};
 use crate::errors::problem::Problem;
-use crate::json::Writer;
 use crate::receive;
-use crate::rest::access::accounts::{parse_body_fields, respond_with_json, write_string_or_null};
+use crate::rest::access::accounts::parse_body_fields;
 use crate::rest::codec::fields::QueryOrBodyParams;
 use crate::rest::codec::idempotency::reject_if_present;
 use crate::rest::codec::query::AllowedParams;
 use hyper::StatusCode;
 use tenure_env::format_timestamp;
+use tenure_messages::cluster::autopilot::{AutopilotStatus, MemberStatus, Step, Wait};
+use tenure_messages::cluster::{Id, MemberRole};
 use tenure_model::group::autopilot::{AutopilotMode, AutopilotPatch, Departure, StepRecord};
 use tenure_model::to_millis;
-use tenure_service::autopilot::{AutopilotStatus, DrainOptions, MemberStatus, StepDescription};
+use tenure_service::autopilot::{self, DrainOptions, StepDescription};
 use tenure_service::{Context, mark_outcome_unknown};
 
 const DRAIN: AllowedParams = AllowedParams { allowed: &[&["remove", "force"], ALWAYS] };
@@ -26,7 +27,7 @@ pub(crate) async fn get(call: &mut Call) -> Outcome {
     let query = call.parse_query(&BASIC_PARAMS)?;
     call.require_acceptable_type(&["application/json"])?;
     let answer = call.service.autopilot().describe(&call.build_context(&query)?).await?;
-    respond_with_json(call, StatusCode::OK, answer.header, |json| write_status(json, &answer.body))
+    call.respond(StatusCode::OK, Some(answer.header), &describe_status(answer.body))
 }
 
 pub(crate) async fn patch(call: &mut Call) -> Outcome {
@@ -57,7 +58,7 @@ pub(crate) async fn cancel_drain(call: &mut Call) -> Outcome {
 
 async fn respond_after_change(call: &mut Call, context: &Context) -> Outcome {
     let answer = call.service.autopilot().describe(context).await.map_err(mark_outcome_unknown)?;
-    respond_with_json(call, StatusCode::OK, answer.header, |json| write_status(json, &answer.body))
+    call.respond(StatusCode::OK, Some(answer.header), &describe_status(answer.body))
 }
 
 fn parse_patch(body: &[u8]) -> Result<AutopilotPatch, Problem> {
@@ -80,71 +81,43 @@ fn parse_patch(body: &[u8]) -> Result<AutopilotPatch, Problem> {
     fields.reject_unknown_fields().map(|()| patch)
 }
 
-fn write_status(json: &mut Writer, status: &AutopilotStatus) {
-    let AutopilotStatus { settings, next, waits, members, managed_groups, recent_steps } = status;
-    json.begin_object();
-    json.write_string("state", settings.mode.name());
-    json.write_u64("voters", settings.voters);
-    json.write_u64("groups", settings.groups);
-    json.write_u64("replicas", settings.replicas);
-    json.write_u64("dead_after_ms", settings.dead_after_ms);
-    json.write_u64("stable_after_ms", settings.stable_after_ms);
-    json.write_u64("bandwidth", settings.bandwidth);
-    if let Some(StepDescription { action, text, reason }) = next {
-        json.write_field_name("next");
-        json.begin_object();
-        write_step(json, action, text, reason);
-        json.end_object();
+/// The service's type travels between members, so it cannot change along with the message.
+fn describe_status(status: autopilot::AutopilotStatus) -> AutopilotStatus {
+    let autopilot::AutopilotStatus { settings, next, waits, members, managed_groups, recent_steps } = status;
+    let describe_step = |step: StepRecord| {
+        let StepRecord { wall_ms, action, text, reason } = step;
+        Step { time: Some(format_timestamp(wall_ms)), action, text, reason }
+    };
+    AutopilotStatus {
+        state: settings.mode.name().to_owned(),
+        voters: settings.voters,
+        groups: settings.groups,
+        replicas: settings.replicas,
+        dead_after_ms: settings.dead_after_ms,
+        stable_after_ms: settings.stable_after_ms,
+        bandwidth: settings.bandwidth,
+        next: next.map(|StepDescription { action, text, reason }| Step { time: None, action, text, reason }),
+        waiting: waits.into_iter().map(|wait| Wait { text: wait.text, needs_operator: wait.needs_operator }).collect(),
+        members: members.into_iter().map(describe_member).collect(),
+        managed_groups,
+        steps: recent_steps.into_iter().map(describe_step).collect(),
     }
-    write_objects(json, "waiting", waits, |json, wait| {
-        json.write_string("text", &wait.text);
-        json.write_bool("needs_operator", wait.needs_operator);
-    });
-    write_objects(json, "members", members, write_member);
-    write_numbers(json, "managed_groups", managed_groups);
-    write_objects(json, "steps", recent_steps, |json, StepRecord { wall_ms, action, text, reason }| {
-        json.write_string("time", &format_timestamp(*wall_ms));
-        write_step(json, action, text, reason);
-    });
-    json.end_object();
 }
 
-fn write_step(json: &mut Writer, action: &str, text: &str, reason: &str) {
-    json.write_string("action", action);
-    json.write_string("text", text);
-    json.write_string("reason", reason);
-}
-
-fn write_member(json: &mut Writer, member: &MemberStatus) {
-    json.write_string("id", &format!("{:016x}", member.id));
-    json.write_string("name", &member.name);
-    write_string_or_null(json, "zone", Some(member.zone.as_str()).filter(|zone| !zone.is_empty()));
-    json.write_string("role", if member.is_voter { "voter" } else { "learner" });
-    json.write_string("health", member.health.name());
-    let drain = member.departure.as_ref().map(|departure| match departure {
+fn describe_member(member: autopilot::MemberStatus) -> MemberStatus {
+    let drain = member.departure.map(|departure| match departure {
         Departure::Replaced { .. } => "replaced",
         _ if member.is_voter || !member.groups.is_empty() => "draining",
         _ => "drained",
     });
-    write_string_or_null(json, "drain", drain);
-    write_numbers(json, "groups", &member.groups);
-    write_numbers(json, "leads", &member.leads);
-}
-
-fn write_objects<T>(json: &mut Writer, name: &str, items: &[T], write_fields: impl Fn(&mut Writer, &T)) {
-    json.write_field_name(name);
-    json.begin_array();
-    for item in items {
-        json.begin_object();
-        write_fields(json, item);
-        json.end_object();
+    MemberStatus {
+        id: Id(member.id),
+        name: member.name,
+        zone: Some(member.zone).filter(|zone| !zone.is_empty()),
+        role: if member.is_voter { MemberRole::Voter } else { MemberRole::Learner },
+        health: member.health.name().to_owned(),
+        drain: drain.map(str::to_owned),
+        groups: member.groups,
+        leads: member.leads,
     }
-    json.end_array();
-}
-
-fn write_numbers(json: &mut Writer, name: &str, numbers: &[u64]) {
-    json.write_field_name(name);
-    json.begin_array();
-    numbers.iter().for_each(|number| json.write_u64_item(*number));
-    json.end_array();
 }

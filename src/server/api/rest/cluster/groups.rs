@@ -6,18 +6,16 @@ use super::members::{self, BASIC_PARAMS, check_wait};
 use crate::call::{Call, Outcome};
 use crate::errors::problem::Problem;
 use crate::errors::status::Code;
-use crate::json::Writer;
 use crate::receive;
 use crate::rest::access::accounts::{
-    missing_field_error, parse_body_fields, respond_deleted, respond_with_json, respond_with_list, take_string_array,
-    with_location_header, write_string_array, write_string_or_null,
+    missing_field_error, parse_body_fields, respond_deleted, take_string_array, with_location_header,
 };
 use bytes::Bytes;
 use hyper::StatusCode;
 use std::time::Duration;
+use tenure_messages::cluster::{GroupInfo, GroupList, NewLeader};
 use tenure_model::Need;
 use tenure_model::group::{GROUP_0, GroupId};
-use tenure_service::groups::{CopyProgress, GroupInfo, MoveInfo, MoveStage, ReplicaInfo};
 use tenure_service::{Answer, Context};
 
 const WAIT_DEFAULT: Duration = Duration::from_secs(30);
@@ -35,31 +33,31 @@ fn group_id_from_path(call: &Call) -> Result<GroupId, Problem> {
 pub(crate) async fn list(call: &mut Call) -> Outcome {
     call.parse_query(&BASIC_PARAMS)?;
     call.require_acceptable_type(&["application/json"])?;
-    let answer = call.service.groups().list().await;
-    let shows_names = may_see_namespaces(call);
-    let copy = call.service.groups().fetch_copy_progress().await;
-    respond_with_list(call, "groups", &answer, |json, group| write_group(json, group, copy, shows_names))
+    let mut answer = call.service.groups().list().await;
+    complete_moves(call, &mut answer.body).await;
+    call.respond(StatusCode::OK, Some(answer.header), &GroupList { groups: answer.body })
 }
 
 pub(crate) async fn get(call: &mut Call) -> Outcome {
     call.parse_query(&BASIC_PARAMS)?;
     call.require_acceptable_type(&["application/json"])?;
     let answer = call.service.groups().describe(group_id_from_path(call)?).await?;
-    respond_with_group(call, StatusCode::OK, &answer).await
+    respond_with_group(call, StatusCode::OK, answer).await
 }
 
 pub(crate) async fn add(call: &mut Call) -> Outcome {
     let MembersRequest { context, members, wait } = read_members_request(call).await?;
     let answer = call.service.groups().add(&context, &members, wait).await?;
-    let reply = respond_with_group(call, StatusCode::CREATED, &answer).await?;
-    Ok(with_location_header(call, reply, "groups", &answer.body.id.to_string()))
+    let id = answer.body.id.to_string();
+    let reply = respond_with_group(call, StatusCode::CREATED, answer).await?;
+    Ok(with_location_header(call, reply, "groups", &id))
 }
 
 pub(crate) async fn patch(call: &mut Call) -> Outcome {
     let id = group_id_from_path(call)?;
     let MembersRequest { context, members, wait } = read_members_request(call).await?;
     let answer = call.service.groups().set_members(&context, id, &members, wait).await?;
-    respond_with_group(call, StatusCode::OK, &answer).await
+    respond_with_group(call, StatusCode::OK, answer).await
 }
 
 pub(crate) async fn delete(call: &mut Call) -> Outcome {
@@ -85,7 +83,7 @@ pub(crate) async fn transfer_leadership(call: &mut Call) -> Outcome {
         }
         problem => problem,
     })?;
-    members::respond_with_leader(call, answer)
+    call.respond(StatusCode::OK, Some(answer.header), &NewLeader { leader: answer.body })
 }
 
 struct MembersRequest {
@@ -112,58 +110,17 @@ async fn read_members_request(call: &mut Call) -> Result<MembersRequest, Problem
     Ok(MembersRequest { context, members: members.ok_or_else(|| missing_field_error("members"))?, wait })
 }
 
-/// Any user may see the groups, but only root learns which namespaces exist.
-fn may_see_namespaces(call: &Call) -> bool {
-    call.service.auth().authorize(&call.caller, &Need::Administer).is_ok()
+async fn respond_with_group(call: &mut Call, status: StatusCode, mut answer: Answer<GroupInfo>) -> Outcome {
+    complete_moves(call, std::slice::from_mut(&mut answer.body)).await;
+    call.respond(status, Some(answer.header), &answer.body)
 }
 
-async fn respond_with_group(call: &mut Call, status: StatusCode, answer: &Answer<GroupInfo>) -> Outcome {
-    let shows_names = may_see_namespaces(call);
+/// Adds the progress of a move. Any user may see the groups, but only root learns which namespaces exist.
+async fn complete_moves(call: &mut Call, groups: &mut [GroupInfo]) {
+    let shows_names = call.service.auth().authorize(&call.caller, &Need::Administer).is_ok();
     let copy = call.service.groups().fetch_copy_progress().await;
-    respond_with_json(call, status, answer.header.clone(), |json| write_group(json, &answer.body, copy, shows_names))
-}
-
-fn write_group(json: &mut Writer, group: &GroupInfo, copy: Option<CopyProgress>, shows_names: bool) {
-    let GroupInfo { id, state, leader, namespaces, members, replicas, current_move } = group;
-    json.begin_object();
-    json.write_u64("id", *id);
-    json.write_string("state", state.name());
-    write_string_or_null(json, "leader", leader.as_deref());
-    json.write_u64("namespaces", *namespaces as u64);
-    write_string_array(json, "members", members);
-    json.write_field_name("replicas");
-    json.begin_array();
-    replicas.iter().for_each(|replica| write_replica(json, replica));
-    json.end_array();
-    if let Some(MoveInfo { namespace, from, to, stage }) = current_move {
-        json.write_field_name("move");
-        json.begin_object();
-        write_string_or_null(json, "namespace", shows_names.then_some(namespace));
-        json.write_u64("from", *from);
-        json.write_u64("to", *to);
-        let stage = match stage {
-            MoveStage::Preparing => "preparing",
-            MoveStage::Copying => "copying",
-        };
-        json.write_string("stage", stage);
-        if let Some(CopyProgress { sent_bytes, total_bytes }) = copy {
-            json.write_u64("sent_bytes", sent_bytes);
-            json.write_u64("total_bytes", total_bytes);
-        }
-        json.end_object();
+    for current in groups.iter_mut().filter_map(|group| group.current_move.as_mut()) {
+        current.namespace.take_if(|_| !shows_names);
+        (current.sent_bytes, current.total_bytes) = copy.map(|copy| (copy.sent_bytes, copy.total_bytes)).unzip();
     }
-    json.end_object();
-}
-
-fn write_replica(json: &mut Writer, ReplicaInfo { id, member, role, standing, applied_index }: &ReplicaInfo) {
-    json.begin_object();
-    json.write_string("id", &format!("{id:016x}"));
-    json.write_string("member", member);
-    json.write_string("role", role.name());
-    json.write_string("state", standing.name());
-    match applied_index {
-        Some(index) => json.write_u64("applied_index", *index),
-        None => json.write_raw_json("applied_index", b"null"),
-    }
-    json.end_object();
 }

@@ -1,12 +1,12 @@
 //! Maintenance endpoints: this member's status, hash, settings, log level and snapshot, plus compaction and restore.
 
+use super::to_text_or_base64;
 use crate::body::Body;
 use crate::call::{ALWAYS, Call, NAMESPACE, NAMESPACED_PARAMS, Outcome, Reply};
 use crate::errors::problem::Problem;
 use crate::errors::status::Code;
 use crate::json::Writer;
 use crate::receive::BodyReader;
-use crate::rest::access::accounts::write_string_array;
 use crate::rest::codec::fields::QueryOrBodyParams;
 use crate::rest::codec::query::{AllowedParams, parse_choice};
 use crate::{ETCD_VERSION, receive};
@@ -16,12 +16,16 @@ use hyper::{Response, StatusCode};
 use std::io;
 use std::time::Duration;
 use tenure_env::format_timestamp as wall_moment;
+use tenure_messages::cluster::{BackupTrouble, Certificate, Compaction, Id, LostKey, Restored, Status};
+use tenure_model::backup_policy;
 use tenure_model::group::autopilot::AutopilotMode;
 use tenure_model::namespace::CLUSTER_NAME;
 use tenure_model::{Caller, to_millis};
 use tenure_net::tls::format_unix_seconds;
 use tenure_service::backup::consent::{Consents, Refusal};
-use tenure_service::{CompactTarget, Header, ReadOptions, RestoreFailure, RestoreOptions, SLOW_DISK, Service};
+use tenure_service::{
+    CertificateEnd, CompactTarget, Header, ReadOptions, RestoreFailure, RestoreOptions, SLOW_DISK, Service,
+};
 
 const BASIC_PARAMS: AllowedParams = AllowedParams { allowed: &[ALWAYS] };
 const COMPACT: AllowedParams = AllowedParams { allowed: &[&["revision", "keep_revisions", "keep"], NAMESPACE, ALWAYS] };
@@ -71,119 +75,75 @@ pub(crate) async fn compact(call: &mut Call) -> Outcome {
         call.service.read_barrier(&context).await?;
     }
     let answer = call.service.past().compact(&context, target).await?;
-    let mut json = Writer::with_capacity(48);
-    json.begin_object();
-    json.write_i64("compacted_revision", answer.body);
-    json.end_object();
-    call.json_response(StatusCode::OK, Some(answer.header), json)
+    call.respond(StatusCode::OK, Some(answer.header), &Compaction { compacted_revision: answer.body })
 }
 
 pub(crate) async fn get_status(call: &mut Call) -> Outcome {
     call.parse_query(&NAMESPACED_PARAMS)?;
     call.require_acceptable_type(&["application/json"])?;
-    let json = render_status(&call.service, Some(&call.caller), call.state.clock.wall_ms());
-    call.json_response(StatusCode::OK, None, json)
+    let status = describe_status(&call.service, Some(&call.caller), call.state.clock.wall_ms());
+    call.respond(StatusCode::OK, None, &status)
 }
 
 /// Without a `caller`, it has only what every user may see.
-pub(super) fn render_status(service: &Service, caller: Option<&Caller>, now_ms: u64) -> Writer {
+pub(super) fn describe_status(service: &Service, caller: Option<&Caller>, now_ms: u64) -> Status {
     let status = service.health().status();
     // Omit disk space while the disk is stalled, because the last measurement may be out of date.
     let space = status.disk_space.filter(|_| !status.alarms.contains(&SLOW_DISK));
-    let mut json = Writer::with_capacity(1024);
-    json.begin_object();
-    json.write_string("name", &status.name);
-    json.write_string("id", &format!("{:016x}", status.id));
-    json.write_string("cluster_id", &format!("{:016x}", status.cluster_id));
-    json.write_string("version", env!("CARGO_PKG_VERSION"));
-    json.write_string("etcd_version", ETCD_VERSION);
-    match &status.leader {
-        Some(leader) => json.write_string("leader", leader),
-        None => json.write_raw_json("leader", b"null"),
-    }
-    json.write_bool("is_leader", status.is_leader);
-    json.write_bool("learner", status.learner);
-    let numbers = [("term", status.term), ("raft_index", status.raft_index), ("applied_index", status.applied_index)];
-    numbers.into_iter().for_each(|(name, value)| json.write_u64(name, value));
-    json.write_i64("revision", status.revision);
-    json.write_i64("compacted_revision", status.compacted_revision);
-    let numbers = [
-        ("feature_level", u64::from(status.feature_level)),
-        ("feature_level_max", u64::from(status.feature_level_max)),
-        ("db_bytes", status.db_bytes),
-        ("db_bytes_in_use", status.db_bytes_in_use),
-        ("quota_bytes", status.quota_bytes),
-        ("keys", status.keys),
-        ("leases", status.leases),
-        ("watchers", status.watchers),
-        ("uptime_ms", status.uptime_ms),
-    ];
-    numbers.into_iter().for_each(|(name, value)| json.write_u64(name, value));
-    if let Some(space) = space {
-        json.write_u64("disk_free_bytes", space.free);
-        json.write_u64("disk_total_bytes", space.total);
-    }
-    json.write_string("time", &wall_moment(now_ms));
-    json.write_field_name("alarms");
-    json.begin_array();
-    status.alarms.iter().for_each(|alarm| json.write_string_item(alarm));
-    json.end_array();
-    let autopilot = service.autopilot();
-    if autopilot.mode() != AutopilotMode::Off {
-        json.write_string("autopilot", autopilot.mode().name());
-        write_string_array(&mut json, "autopilot_blockers", &autopilot.list_blockers());
-    }
-    if !status.missing.is_empty() {
-        write_string_array(&mut json, "missing", &status.missing);
-    }
+    let autopilot = Some(service.autopilot().mode()).filter(|mode| *mode != AutopilotMode::Off);
     let broken_links = service.groups().list_broken_links();
-    if !broken_links.is_empty() {
-        let members = service.membership().list().into_iter().filter(|member| broken_links.contains(&member.id));
-        write_string_array(&mut json, "broken_links", &Vec::from_iter(members.map(|member| member.name)));
+    let cut_off = service.membership().list().into_iter().filter(|member| broken_links.contains(&member.id));
+    let lost_keys = caller.into_iter().flat_map(|caller| service.health().list_lost_keys(caller)).map(|lost| {
+        let [key, key_base64] = to_text_or_base64(&lost.key);
+        LostKey { namespace: lost.namespace.to_string(), key, key_base64, mod_revision: lost.revision }
+    });
+    let describe_certificate = |end: CertificateEnd| Certificate {
+        usage: end.usage.to_owned(),
+        subject: end.subject,
+        not_after: format_unix_seconds(end.ends),
+    };
+    Status {
+        name: status.name.to_string(),
+        id: Id(status.id),
+        cluster_id: format!("{:016x}", status.cluster_id),
+        version: env!("CARGO_PKG_VERSION").to_owned(),
+        etcd_version: ETCD_VERSION.to_owned(),
+        leader: status.leader.map(|name| name.to_string()),
+        is_leader: status.is_leader,
+        learner: status.learner,
+        term: status.term,
+        raft_index: status.raft_index,
+        applied_index: status.applied_index,
+        revision: status.revision,
+        compacted_revision: status.compacted_revision,
+        feature_level: status.feature_level,
+        feature_level_max: status.feature_level_max,
+        db_bytes: status.db_bytes,
+        db_bytes_in_use: status.db_bytes_in_use,
+        quota_bytes: status.quota_bytes,
+        keys: status.keys,
+        leases: status.leases,
+        watchers: status.watchers,
+        uptime_ms: status.uptime_ms,
+        disk_free_bytes: space.map(|space| space.free),
+        disk_total_bytes: space.map(|space| space.total),
+        time: Some(wall_moment(now_ms)),
+        alarms: status.alarms.into_iter().map(str::to_owned).collect(),
+        autopilot: autopilot.map(|mode| mode.name().to_owned()),
+        autopilot_blockers: autopilot.map(|_| service.autopilot().list_blockers()),
+        missing: status.missing,
+        broken_links: cut_off.map(|member| member.name).collect(),
+        lost_keys: lost_keys.collect(),
+        backup_trouble: service.health().backup_alarm().map(|alarm| match alarm.trouble {
+            backup_policy::BackupTrouble::Settings => BackupTrouble::Settings,
+            backup_policy::BackupTrouble::Timeline => BackupTrouble::Timeline,
+            backup_policy::BackupTrouble::Key => BackupTrouble::Key,
+            backup_policy::BackupTrouble::Upload => BackupTrouble::Upload,
+        }),
+        snapshot_failure: status.snapshot_failure,
+        certificates: status.certificates.ends.into_iter().map(describe_certificate).collect(),
+        certificate_failure: status.certificates.failure,
     }
-    if let Some(caller) = caller {
-        write_lost_keys(&mut json, service, caller);
-    }
-    if let Some(alarm) = service.health().backup_alarm() {
-        json.write_raw_json("backup_trouble", serde_json::json!(alarm.trouble).to_string().as_bytes());
-    }
-    if let Some(why) = &status.snapshot_failure {
-        json.write_string("snapshot_failure", why);
-    }
-    if !status.certificates.ends.is_empty() {
-        json.write_field_name("certificates");
-        json.begin_array();
-        for certificate in &status.certificates.ends {
-            json.begin_object();
-            json.write_string("usage", certificate.usage);
-            json.write_string("subject", &certificate.subject);
-            json.write_string("not_after", &format_unix_seconds(certificate.ends));
-            json.end_object();
-        }
-        json.end_array();
-    }
-    if let Some(why) = &status.certificates.failure {
-        json.write_string("certificate_failure", why);
-    }
-    json.end_object();
-    json
-}
-
-fn write_lost_keys(json: &mut Writer, service: &Service, caller: &Caller) {
-    let lost_keys = service.health().list_lost_keys(caller);
-    if lost_keys.is_empty() {
-        return;
-    }
-    json.write_field_name("lost_keys");
-    json.begin_array();
-    for lost in lost_keys {
-        json.begin_object();
-        json.write_string("namespace", &lost.namespace);
-        json.write_store_key(&lost.key);
-        json.write_i64("mod_revision", lost.revision);
-        json.end_object();
-    }
-    json.end_array();
 }
 
 pub(crate) async fn get_state_hash(call: &mut Call) -> Outcome {
@@ -193,14 +153,7 @@ pub(crate) async fn get_state_hash(call: &mut Call) -> Outcome {
     let answer = call.service.kv().hash_state(&context, query.get_revision("revision")?).await?;
     // A hash always describes this member's own state, so staleness does not apply.
     let header = Header { staleness_ms: None, ..answer.header };
-    let mut json = Writer::with_capacity(160);
-    json.begin_object();
-    json.write_string("hash", &answer.body.hash);
-    json.write_i64("revision", answer.body.revision);
-    json.write_i64("compacted_revision", answer.body.compacted_revision);
-    json.write_u64("applied_index", answer.body.applied_index);
-    json.end_object();
-    call.json_response(StatusCode::OK, Some(header), json)
+    call.respond(StatusCode::OK, Some(header), &answer.body)
 }
 
 pub(crate) async fn get_config(call: &mut Call) -> Outcome {
@@ -284,22 +237,14 @@ pub(crate) async fn restore_snapshot(call: &mut Call) -> Outcome {
         upload = upload.write(chunk).await?;
     }
     let answer = service.backup().restore(&context, upload, options).await.map_err(explain_restore_failure)?;
-    let restored = answer.body;
-    let mut json = Writer::with_capacity(160);
-    json.begin_object();
-    json.write_i64("revision", restored.revision);
-    json.write_string("backup_time", &wall_moment(restored.backup_ms));
-    json.write_raw_json("left_out", serde_json::json!(restored.left_out).to_string().as_bytes());
-    json.write_field_name("restored_accounts");
-    json.begin_array();
-    restored.restored_accounts.iter().for_each(|name| json.write_string_item(name));
-    json.end_array();
-    json.write_field_name("missing_members");
-    json.begin_array();
-    restored.missing.iter().for_each(|name| json.write_string_item(name));
-    json.end_array();
-    json.end_object();
-    call.json_response(StatusCode::OK, Some(answer.header), json)
+    let restored = Restored {
+        revision: answer.body.revision,
+        backup_time: wall_moment(answer.body.backup_ms),
+        left_out: serde_json::json!(answer.body.left_out),
+        restored_accounts: answer.body.restored_accounts,
+        missing_members: answer.body.missing,
+    };
+    call.respond(StatusCode::OK, Some(answer.header), &restored)
 }
 
 fn explain_refusal(refusal: &Refusal) -> Problem {

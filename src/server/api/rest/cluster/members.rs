@@ -4,7 +4,6 @@ use crate::address::is_host_and_port;
 use crate::call::{ALWAYS, Call, Outcome};
 use crate::errors::problem::Problem;
 use crate::errors::status::Code;
-use crate::json::Writer;
 use crate::receive;
 use crate::rest::codec::fields::QueryOrBodyParams;
 use crate::rest::codec::query::{AllowedParams, Query};
@@ -12,9 +11,9 @@ use hyper::StatusCode;
 use hyper::header::{HeaderValue, LOCATION};
 use std::net::SocketAddr;
 use std::time::Duration;
-use tenure_model::namespace::CLUSTER_NAME;
+use tenure_messages::cluster::{AddedMember, Id, MemberList, NewLeader, Replacement};
 use tenure_model::quote;
-use tenure_service::{Answer, ClusterMember, ClusterReply, Context, MemberPatch, NewMember};
+use tenure_service::{ClusterMember, Context, MemberPatch, NewMember};
 
 pub(super) const BASIC_PARAMS: AllowedParams = AllowedParams { allowed: &[ALWAYS] };
 const MEMBER: AllowedParams = AllowedParams { allowed: &[&["name", "peer_url", "client_url"], ALWAYS] };
@@ -36,46 +35,21 @@ pub(crate) async fn get(call: &mut Call) -> Outcome {
     call.parse_query(&BASIC_PARAMS)?;
     call.require_acceptable_type(&["application/json"])?;
     let answer = call.service.membership().describe_cluster().await;
-    let ClusterReply { id, members, quorum, tolerates, healthy } = answer.body;
-    let mut json = Writer::with_capacity(256 + 384 * members.len());
-    json.begin_object();
-    json.write_string("id", &format!("{id:016x}"));
-    json.write_string("name", CLUSTER_NAME);
-    json.write_i64("revision", answer.header.revision);
-    json.write_u64("term", answer.header.term);
-    match &answer.header.leader_name {
-        Some(leader) => json.write_string("leader", leader),
-        None => json.write_raw_json("leader", b"null"),
-    }
-    json.write_field_name("members");
-    write_member_list(&mut json, &members);
-    json.write_u64("quorum", quorum);
-    json.write_u64("tolerates", tolerates);
-    json.write_bool("healthy", healthy);
-    json.write_string("version", env!("CARGO_PKG_VERSION"));
-    json.end_object();
-    call.json_response(StatusCode::OK, Some(answer.header), json)
+    call.respond(StatusCode::OK, Some(answer.header), &answer.body)
 }
 
 pub(crate) async fn list_members(call: &mut Call) -> Outcome {
     call.parse_query(&BASIC_PARAMS)?;
     call.require_acceptable_type(&["application/json"])?;
     let answer = call.service.membership().describe_cluster().await;
-    let mut json = Writer::with_capacity(64 + 384 * answer.body.members.len());
-    json.begin_object();
-    json.write_field_name("members");
-    write_member_list(&mut json, &answer.body.members);
-    json.end_object();
-    call.json_response(StatusCode::OK, Some(answer.header), json)
+    call.respond(StatusCode::OK, Some(answer.header), &MemberList { members: answer.body.members })
 }
 
 pub(crate) async fn get_member(call: &mut Call) -> Outcome {
     call.parse_query(&BASIC_PARAMS)?;
     call.require_acceptable_type(&["application/json"])?;
     let answer = call.service.membership().describe(&member_name_from_path(call)?).await?;
-    let mut json = Writer::with_capacity(384);
-    write_member(&mut json, &answer.body, &[]);
-    call.json_response(StatusCode::OK, Some(answer.header), json)
+    call.respond(StatusCode::OK, Some(answer.header), &answer.body)
 }
 
 pub(crate) async fn add_member(call: &mut Call) -> Outcome {
@@ -94,10 +68,9 @@ pub(crate) async fn add_member(call: &mut Call) -> Outcome {
     }
     let answer = call.service.membership().add(&context, new).await?;
     let join = format_join_command(call, &answer.body, false);
-    let location = format!("/v1/cluster/members/{:016x}", answer.body.id);
-    let mut json = Writer::with_capacity(512);
-    write_member(&mut json, &answer.body, &[("join", join)]);
-    let mut reply = call.json_response(StatusCode::CREATED, Some(answer.header), json)?;
+    let location = format!("/v1/cluster/members/{}", answer.body.id);
+    let mut reply =
+        call.respond(StatusCode::CREATED, Some(answer.header), &AddedMember { member: answer.body, join })?;
     if let Ok(location) = HeaderValue::try_from(location) {
         reply.response.headers_mut().insert(LOCATION, location);
     }
@@ -120,7 +93,7 @@ pub(crate) async fn patch_member(call: &mut Call) -> Outcome {
         return Err(Problem::invalid_parameter("name", "give at least one of `name`, `peer_url` and `client_url`"));
     }
     let answer = call.service.membership().update(&context, &name, patch).await?;
-    respond_with_member(call, answer)
+    call.respond(StatusCode::OK, Some(answer.header), &answer.body)
 }
 
 pub(crate) async fn promote_member(call: &mut Call) -> Outcome {
@@ -132,7 +105,7 @@ pub(crate) async fn promote_member(call: &mut Call) -> Outcome {
     let (wait, max_lag) = (parse_wait_param(&mut scalars)?, parse_max_lag_param(&mut scalars)?);
     scalars.reject_unknown_fields()?;
     let answer = call.service.membership().promote(&context, &name, wait, max_lag).await?;
-    respond_with_member(call, answer)
+    call.respond(StatusCode::OK, Some(answer.header), &answer.body)
 }
 
 pub(crate) async fn remove_member(call: &mut Call) -> Outcome {
@@ -140,7 +113,7 @@ pub(crate) async fn remove_member(call: &mut Call) -> Outcome {
     crate::rest::codec::idempotency::reject_if_present(call)?;
     let (context, name) = (call.build_context(&query)?, member_name_from_path(call)?);
     let answer = call.service.membership().remove(&context, &name, query.get_flag("force")?).await?;
-    respond_with_member(call, answer)
+    call.respond(StatusCode::OK, Some(answer.header), &answer.body)
 }
 
 pub(crate) async fn replace_member(call: &mut Call) -> Outcome {
@@ -155,15 +128,13 @@ pub(crate) async fn replace_member(call: &mut Call) -> Outcome {
     scalars.reject_unknown_fields()?;
     if !only_prepares {
         let answer = call.service.membership().replace(&context, &name, new, wait, max_lag).await?;
-        return respond_with_member(call, answer);
+        return call.respond(StatusCode::OK, Some(answer.header), &answer.body);
     }
     let prepared = call.service.membership().prepare_replacement(&context, &name, new).await?;
     let answer = call.service.membership().describe(&format!("{:x}", prepared.new)).await?;
-    let mut more = vec![("replaces", format!("{:016x}", prepared.old))];
-    more.extend((!prepared.has_joined).then(|| ("join", format_join_command(call, &answer.body, true))));
-    let mut json = Writer::with_capacity(768);
-    write_member(&mut json, &answer.body, &more);
-    call.json_response(StatusCode::OK, Some(answer.header), json)
+    let join = (!prepared.has_joined).then(|| format_join_command(call, &answer.body, true));
+    let replacement = Replacement { member: answer.body, replaces: Id(prepared.old), join };
+    call.respond(StatusCode::OK, Some(answer.header), &replacement)
 }
 
 /// Returns the command line that starts a newly added member. Flags override the host's settings file, so it uses as
@@ -194,7 +165,7 @@ fn format_join_command(call: &Call, member: &ClusterMember, keeps_client_url: bo
         .map(|seed| seed.peer_url)
         .filter(|url| !url.is_empty() && *url != member.peer_url);
     flags.push(("join", seeds.collect::<Vec<_>>().join(",")));
-    flags.extend(call.service.membership().invite(member.id).map(|token| ("join-token", token)));
+    flags.extend(call.service.membership().invite(member.id.0).map(|token| ("join-token", token)));
     flags
         .iter()
         .fold("tenure serve".to_owned(), |line, (flag, value)| format!("{line} --{flag} {}", quote(value.as_bytes())))
@@ -203,7 +174,7 @@ fn format_join_command(call: &Call, member: &ClusterMember, keeps_client_url: bo
 pub(crate) async fn transfer_leadership(call: &mut Call) -> Outcome {
     let (context, to) = read_leader_request(call).await?;
     let answer = call.service.membership().transfer_leadership(&context, to.as_deref()).await?;
-    respond_with_leader(call, answer)
+    call.respond(StatusCode::OK, Some(answer.header), &NewLeader { leader: answer.body })
 }
 
 /// Returns the context, and the member that should lead.
@@ -216,20 +187,6 @@ pub(super) async fn read_leader_request(call: &mut Call) -> Result<(Context, Opt
     let to = scalars.take_string("to")?;
     scalars.reject_unknown_fields()?;
     Ok((context, to))
-}
-
-pub(super) fn respond_with_leader(call: &mut Call, answer: Answer<String>) -> Outcome {
-    let mut json = Writer::with_capacity(48);
-    json.begin_object();
-    json.write_string("leader", &answer.body);
-    json.end_object();
-    call.json_response(StatusCode::OK, Some(answer.header), json)
-}
-
-fn respond_with_member(call: &mut Call, answer: Answer<ClusterMember>) -> Outcome {
-    let mut json = Writer::with_capacity(384);
-    write_member(&mut json, &answer.body, &[]);
-    call.json_response(StatusCode::OK, Some(answer.header), json)
 }
 
 /// Reads a new member from the request. A replacement inherits the old voter's name and addresses, unless the request
@@ -280,39 +237,4 @@ pub(super) fn check_wait(wait: Duration) -> Result<Duration, Problem> {
 fn parse_max_lag_param(scalars: &mut QueryOrBodyParams<'_, '_>) -> Result<u64, Problem> {
     let lag = scalars.take_int_or("max_lag", MAX_LAG_DEFAULT.cast_signed())?;
     u64::try_from(lag).map_err(|_| Problem::invalid_parameter("max_lag", "`max_lag` must not be negative"))
-}
-
-fn write_member_list(json: &mut Writer, members: &[ClusterMember]) {
-    json.begin_array();
-    members.iter().for_each(|member| write_member(json, member, &[]));
-    json.end_array();
-}
-
-fn write_member(json: &mut Writer, member: &ClusterMember, more: &[(&str, String)]) {
-    json.begin_object();
-    json.write_string("id", &format!("{:016x}", member.id));
-    json.write_string("name", &member.name);
-    json.write_string("role", member.role.name());
-    json.write_string("state", member.standing.name());
-    json.write_string("peer_url", &member.peer_url);
-    json.write_string("client_url", &member.client_url);
-    match &member.version {
-        Some(version) => json.write_string("version", version),
-        None => json.write_raw_json("version", b"null"),
-    }
-    let numbers = [
-        ("applied_index", member.applied_index),
-        ("match_index", member.match_index),
-        ("lag_entries", member.lag_entries),
-        ("last_contact_ms", member.last_contact_ms),
-        ("db_bytes", member.db_bytes),
-    ];
-    for (name, value) in numbers {
-        match value {
-            Some(value) => json.write_u64(name, value),
-            None => json.write_raw_json(name, b"null"),
-        }
-    }
-    more.iter().for_each(|(name, text)| json.write_string(name, text));
-    json.end_object();
 }

@@ -2,7 +2,7 @@
 //!
 //! Invariant: a member that gives no report has a `problem` in its entry, and never fails the request.
 
-use super::maintenance::render_status;
+use super::maintenance::describe_status;
 use crate::State;
 use crate::call::{ALWAYS, Call, NAMESPACE, Outcome};
 use crate::errors::problem::Problem;
@@ -23,7 +23,7 @@ const AUDIT_LIMIT_DEFAULT: i64 = 200;
 
 /// Renders one of this member's documents, for a report to another member.
 pub fn render_document(state: &State, document: Document) -> Option<String> {
-    let status = |caller| String::from_utf8(render_status(&state.service, caller, state.clock.wall_ms()).into_bytes());
+    let status = |caller| serde_json::to_string(&describe_status(&state.service, caller, state.clock.wall_ms()));
     match document {
         Document::Status => status(None).ok(),
         Document::FullStatus => status(Some(&Caller::System)).ok(),

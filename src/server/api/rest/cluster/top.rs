@@ -1,11 +1,13 @@
 //! `/v1/top`: this member's current activity.
 
+use super::to_text_or_base64;
 use crate::call::{ALWAYS, Call, Outcome};
 use crate::errors::problem::Problem;
-use crate::json::Writer;
 use crate::rest::codec::query::AllowedParams;
 use hyper::StatusCode;
+use std::collections::BTreeMap;
 use std::time::Duration;
+use tenure_messages::cluster::top::{Count, Counts, Seen, SeenOperation, Size, Thing, Watch};
 use tenure_model::{KeyRange, to_millis};
 use tenure_service::audit::{FrequentItems, OperationStats};
 use tenure_service::{PrefixSize, SlowWatch, Top};
@@ -24,138 +26,77 @@ pub(crate) async fn get(call: &mut Call) -> Outcome {
     }
     let Top { took, seen, watches, prefixes } =
         call.service.activity().observe(lasts, query.get_flag("sizes")?).await?;
-    let mut json = Writer::with_capacity(16 << 10);
-    json.begin_object();
-    json.write_string("member", &call.service.header().member_name);
-    json.write_u64("for_ms", to_millis(took));
-    json.write_u64("requests", seen.requests);
-    json.write_field_name("operations");
-    json.begin_array();
-    seen.kinds.iter().for_each(|kind| write_operation_stats(&mut json, kind));
-    json.end_array();
-    write_busiest_items(&mut json, "keys", &seen.keys, |json, namespace, key| {
-        write_namespace(json, namespace);
-        json.write_store_key(key);
+    let describe_size =
+        |size: &PrefixSize| Size { thing: name_prefix(b"", &size.prefix), keys: size.keys, bytes: size.bytes };
+    let seen = Seen {
+        member: call.service.header().member_name.to_string(),
+        for_ms: to_millis(took),
+        requests: seen.requests,
+        operations: seen.kinds.iter().map(describe_operation).collect(),
+        keys: describe_counts(&seen.keys, name_key),
+        prefixes: describe_counts(&seen.prefixes, name_prefix),
+        clients: describe_counts(&seen.clients, name_client),
+        watches: watches.iter().map(|(namespace, slow)| describe_watch(namespace.as_deref(), slow)).collect(),
+        sizes: prefixes.map(|sizes| sizes.iter().map(describe_size).collect()),
+    };
+    call.respond(StatusCode::OK, None, &seen)
+}
+
+fn describe_operation(kind: &OperationStats) -> SeenOperation {
+    let (api, operation) = (kind.api.to_owned(), kind.operation.to_owned());
+    SeenOperation { api, operation, requests: kind.requests, failed: kind.failed, latency_us: kind.latencies.clone() }
+}
+
+fn describe_watch(namespace: Option<&str>, SlowWatch { revisions, in_history, ranges, reader }: &SlowWatch) -> Watch {
+    let reader = Thing {
+        namespace: namespace.map(str::to_owned),
+        user: reader.user.as_deref().map(str::to_owned),
+        address: reader.address.map(|address| address.to_string()),
+        ..Thing::default()
+    };
+    let on = ranges.iter().map(describe_key_range).collect();
+    Watch { member: String::new(), behind: *revisions, from_history: *in_history, reader, on }
+}
+
+/// Describes the busiest keys, prefixes or clients. `name` receives each item's owner (a namespace or a user) and the
+/// item.
+fn describe_counts(busiest: &FrequentItems, name: fn(&[u8], &[u8]) -> Thing) -> Counts {
+    let items = busiest.things.iter().map(|item| {
+        let (owner, thing) = item.owner_and_name();
+        Count { thing: name(owner, thing), requests: item.count, excess: item.excess, writes: item.writes }
     });
-    write_busiest_items(&mut json, "prefixes", &seen.prefixes, |json, namespace, prefix| {
-        write_namespace(json, namespace);
-        json.write_utf8_or_base64("prefix", "prefix_base64", prefix);
-    });
-    write_busiest_items(&mut json, "clients", &seen.clients, |json, user, address| {
-        let texts = [("user", user), ("address", address)];
-        for (name, text) in texts.into_iter().filter(|(_, text)| !text.is_empty()) {
-            json.write_string(name, &String::from_utf8_lossy(text));
-        }
-    });
-    json.write_field_name("watches");
-    json.begin_array();
-    for (namespace, slow) in &watches {
-        write_slow_watch(&mut json, namespace.as_deref(), slow);
-    }
-    json.end_array();
-    match prefixes {
-        None => json.write_raw_json("sizes", b"null"),
-        Some(prefixes) => {
-            json.write_field_name("sizes");
-            json.begin_array();
-            for PrefixSize { prefix, keys, bytes } in prefixes.iter() {
-                json.begin_object();
-                json.write_utf8_or_base64("prefix", "prefix_base64", prefix);
-                json.write_u64("keys", *keys);
-                json.write_u64("bytes", *bytes);
-                json.end_object();
-            }
-            json.end_array();
-        }
-    }
-    json.end_object();
-    call.json_response(StatusCode::OK, None, json)
+    Counts { missed_max: busiest.missed_max, items: items.collect() }
 }
 
-fn write_operation_stats(json: &mut Writer, kind: &OperationStats) {
-    json.begin_object();
-    json.write_string("api", kind.api);
-    json.write_string("operation", kind.operation);
-    json.write_u64("requests", kind.requests);
-    json.write_u64("failed", kind.failed);
-    json.write_field_name("latency_us");
-    json.begin_array();
-    for (longest, count) in &kind.latencies {
-        json.begin_array();
-        json.write_raw_item(longest.to_string().as_bytes());
-        json.write_raw_item(count.to_string().as_bytes());
-        json.end_array();
-    }
-    json.end_array();
-    json.end_object();
+fn name_key(namespace: &[u8], key: &[u8]) -> Thing {
+    let [key, key_base64] = to_text_or_base64(key);
+    Thing { namespace: to_text_unless_empty(namespace), key, key_base64, ..Thing::default() }
 }
 
-fn write_slow_watch(
-    json: &mut Writer,
-    namespace: Option<&str>,
-    SlowWatch { revisions, in_history, ranges, reader }: &SlowWatch,
-) {
-    json.begin_object();
-    json.write_u64("behind", *revisions);
-    json.write_bool("from_history", *in_history);
-    let address = reader.address.map(|address| address.to_string());
-    for (name, text) in [("namespace", namespace), ("user", reader.user.as_deref()), ("address", address.as_deref())] {
-        if let Some(text) = text {
-            json.write_string(name, text);
-        }
-    }
-    json.write_field_name("on");
-    json.begin_array();
-    ranges.iter().for_each(|followed| write_key_range(json, followed));
-    json.end_array();
-    json.end_object();
+fn name_prefix(namespace: &[u8], prefix: &[u8]) -> Thing {
+    let [prefix, prefix_base64] = to_text_or_base64(prefix);
+    Thing { namespace: to_text_unless_empty(namespace), prefix, prefix_base64, ..Thing::default() }
 }
 
-/// Writes a list of the busiest keys, prefixes or clients. `write` receives each item's owner (a namespace or a user)
-/// and the item.
-fn write_busiest_items(
-    json: &mut Writer,
-    name: &str,
-    heavies: &FrequentItems,
-    write: impl Fn(&mut Writer, &[u8], &[u8]),
-) {
-    json.write_field_name(name);
-    json.begin_object();
-    json.write_u64("missed_max", heavies.missed_max);
-    json.write_field_name("items");
-    json.begin_array();
-    for heavy in &heavies.things {
-        let (owner, thing) = heavy.owner_and_name();
-        json.begin_object();
-        write(json, owner, thing);
-        json.write_u64("requests", heavy.count);
-        json.write_u64("excess", heavy.excess);
-        json.write_u64("writes", heavy.writes);
-        json.end_object();
-    }
-    json.end_array();
-    json.end_object();
+fn name_client(user: &[u8], address: &[u8]) -> Thing {
+    Thing { user: to_text_unless_empty(user), address: to_text_unless_empty(address), ..Thing::default() }
 }
 
-/// Writes the namespace, unless it is the default one.
-fn write_namespace(json: &mut Writer, namespace: &[u8]) {
-    if !namespace.is_empty() {
-        json.write_string("namespace", &String::from_utf8_lossy(namespace));
-    }
+fn to_text_unless_empty(bytes: &[u8]) -> Option<String> {
+    (!bytes.is_empty()).then(|| String::from_utf8_lossy(bytes).into_owned())
 }
 
-/// Writes a key range in the audit log's format.
-fn write_key_range(json: &mut Writer, range: &KeyRange) {
-    json.begin_object();
+/// Describes a key range in the audit log's format.
+fn describe_key_range(range: &KeyRange) -> BTreeMap<String, String> {
+    let to_field = |name: &str, bytes: &[u8]| match to_text_or_base64(bytes) {
+        [Some(text), _] => (name.to_owned(), text),
+        [None, base64] => (format!("{name}_base64"), base64.unwrap_or_default()),
+    };
     if let Some(key) = range.single_key() {
-        json.write_store_key(key);
+        [to_field("key", key)].into()
     } else if KeyRange::prefix(range.start.clone()) == *range {
-        json.write_utf8_or_base64("prefix", "prefix_base64", &range.start);
+        [to_field("prefix", &range.start)].into()
     } else {
-        json.write_utf8_or_base64("from", "from_base64", &range.start);
-        if let Some(end) = &range.end {
-            json.write_utf8_or_base64("to", "to_base64", end);
-        }
+        range.end.iter().map(|end| to_field("to", end)).chain([to_field("from", &range.start)]).collect()
     }
-    json.end_object();
 }

@@ -78,7 +78,7 @@ fn cause_fault(all: &mut ClusterFacts, alert: &str, is_critical: bool) -> &'stat
         "AutopilotBlocked" => {
             raise_alarm(all, "autopilot-blocked");
             report_mut(all, 1).status.autopilot = Some("on".to_owned());
-            (report_mut(all, 1).status.autopilot_blockers = vec!["no room".to_owned()], "autopilot-blocked")
+            (report_mut(all, 1).status.autopilot_blockers = Some(vec!["no room".to_owned()]), "autopilot-blocked")
         }
         "SnapshotFailed" => (report_mut(all, 1).status.snapshot_failure = Some("no room".to_owned()), "snapshot"),
         "WatchersBehind" => (set_metrics(all, "tenure_watch_lag_revisions 1001"), "watch-lag"),

@@ -54,7 +54,7 @@ pub(super) fn check_autopilot(examined: &ClusterFacts) -> Vec<Finding> {
             finding.with_advice("resume it when your maintenance is finished:").with_command("tenure autopilot resume"),
         ];
     }
-    let blockers = examined.member_reports().flat_map(|(_, own)| &own.status.autopilot_blockers);
+    let blockers = examined.member_reports().flat_map(|(_, own)| &own.status.autopilot_blockers).flatten();
     let report = |blocker| {
         Finding::new(Level::Soon, "autopilot-blocked", format!("autopilot is blocked: {blocker}"))
             .with_advice("autopilot will continue once this is resolved. To see its next steps, run:")

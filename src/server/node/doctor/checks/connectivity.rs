@@ -9,6 +9,7 @@ use crate::doctor::facts::{ClockOffset, ClusterFacts, MemberFacts, MemberReport}
 use crate::doctor::finding::{Finding, Level, join_with_and};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
+use tenure_messages::cluster::{MemberRole, MemberStanding};
 use tenure_model::{quote, to_millis};
 
 /// Tolerated clock skew. A clock kept by NTP is only a few milliseconds off.
@@ -38,7 +39,7 @@ fn knows_leader(own: &MemberReport) -> bool {
 }
 
 fn count_running_voters(examined: &ClusterFacts) -> usize {
-    examined.voters().filter(|voter| voter.has_answered() || voter.info.state != "unreachable").count()
+    examined.voters().filter(|voter| voter.has_answered() || voter.info.state != MemberStanding::Unreachable).count()
 }
 
 /// A member may still name a leader after the majority is gone.
@@ -98,7 +99,7 @@ fn check_address_taken_over(examined: &ClusterFacts, member: &MemberFacts) -> Op
             "if you created that cluster with `tenure recover` or a restore, stop the former members. Otherwise, stop \
              that server and start enough members to regain a quorum",
         )
-    } else if member.info.state == "unreachable" {
+    } else if member.info.state == MemberStanding::Unreachable {
         let advice =
             "stop that server, empty its data directory (keep a copy if clients wrote to it), and replace the member:";
         finding.with_advice(advice).with_command(format_replace_command(name))
@@ -245,7 +246,7 @@ pub(super) fn check_leader_agreement(examined: &ClusterFacts) -> Vec<Finding> {
 
 fn check_member_reachable(examined: &ClusterFacts, member: &MemberFacts, has_leader: bool) -> Option<Finding> {
     let name = &member.info.name;
-    let is_lost = member.info.state == "unreachable";
+    let is_lost = member.info.state == MemberStanding::Unreachable;
     if let Some(own) = &member.report {
         if !has_leader || knows_leader(own) {
             return None;
@@ -266,7 +267,7 @@ fn check_member_reachable(examined: &ClusterFacts, member: &MemberFacts, has_lea
     if member.other_cluster.is_some() || advice_for_tls_failure(&member.failure_reason).is_some() {
         return None;
     }
-    let is_voter = member.info.role == "voter";
+    let is_voter = member.info.role == MemberRole::Voter;
     if let Some(original) = parse_lost_name(name) {
         let mut problem =
             format!("{original} lost its disk and rejoined as a new member. The old member is still listed as {name}");
@@ -426,7 +427,7 @@ pub(super) fn check_replication_lag(examined: &ClusterFacts) -> Vec<Finding> {
         let (before, later) = (member.info.lag_entries?, member.lag_after_pause?);
         let name = &member.info.name;
         // Unreachable members are reported by another check.
-        if before.min(later) <= LAG_ENTRIES_MAX || member.info.state == "unreachable" {
+        if before.min(later) <= LAG_ENTRIES_MAX || member.info.state == MemberStanding::Unreachable {
             return None;
         }
         let (trend, advice) = if later < before {

@@ -2,12 +2,13 @@
 
 use super::connectivity::format_replace_command;
 use super::maintenance::format_rough_duration;
-use crate::doctor::facts::{ClusterFacts, LostKey, MemberReport};
+use crate::doctor::facts::{ClusterFacts, MemberReport};
 use crate::doctor::finding::{Finding, Level, format_count};
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use tenure_env::parse_timestamp;
+use tenure_messages::cluster::{LostKey, MemberRole};
 use tenure_model::namespace::DEFAULT_NAME;
 use tenure_model::quote;
 
@@ -19,10 +20,11 @@ const SCRUB_OVERDUE_MS: u64 = 2 * 24 * 3_600_000;
 /// Gives each lost key a finding, so that each has its command.
 pub(super) fn check_lost_keys(examined: &ClusterFacts) -> Vec<Finding> {
     let reports = || examined.member_reports().map(|(_, own)| own);
-    let listed: BTreeSet<&LostKey> = reports().flat_map(|own| &own.status.lost_keys).collect();
+    let listed = reports().flat_map(|own| &own.status.lost_keys);
+    let listed: BTreeMap<_, _> = listed.map(|lost| ((&lost.namespace, &lost.key, &lost.key_base64), lost)).collect();
     let backup_options = reports().find_map(MemberReport::format_backup_options);
     let mut findings: Vec<_> =
-        listed.iter().map(|lost| describe_lost_key(lost, backup_options.as_deref(), &examined.view.id)).collect();
+        listed.values().map(|lost| describe_lost_key(lost, backup_options.as_deref(), &examined.view.id)).collect();
     let count = reports().map(|own| own.metrics_after.whole_value("tenure_lost_keys")).max().unwrap_or(0);
     if let Some(unlisted @ 1..) = count.checked_sub(listed.len() as u64) {
         let more = if listed.is_empty() { "key" } else { "more key" };
@@ -65,7 +67,8 @@ fn describe_lost_key(lost: &LostKey, backup_options: Option<&str>, cluster: &str
 }
 
 pub(super) fn check_unrepaired_damage(examined: &ClusterFacts) -> Vec<Finding> {
-    let absent = examined.members.iter().find(|member| member.info.role == "voter" && member.report.is_none());
+    let absent =
+        examined.members.iter().find(|member| member.info.role == MemberRole::Voter && member.report.is_none());
     let report = |(name, own): (&str, &MemberReport)| {
         let count = |metric| own.metrics_after.whole_value(metric);
         let is_blocked = count("tenure_damage_blocked") > 0;

@@ -3,8 +3,9 @@
 use super::LAG_ENTRIES_MAX;
 use super::autopilot::{is_autopilot, join_startable_members};
 use super::latency::advise_on_latency;
-use crate::doctor::facts::{ClusterFacts, GroupFacts, MoveFacts};
+use crate::doctor::facts::ClusterFacts;
 use crate::doctor::finding::{Finding, Level, join_with_and};
+use tenure_messages::cluster::{GroupInfo, GroupState, MemberRole, MemberStanding, MoveInfo};
 
 pub(super) fn check_groups(examined: &ClusterFacts) -> Vec<Finding> {
     if examined.has_unknown_groups() {
@@ -21,16 +22,19 @@ pub(super) fn check_groups(examined: &ClusterFacts) -> Vec<Finding> {
     findings.chain(find_move(examined)).collect()
 }
 
-fn check_group(examined: &ClusterFacts, group: &GroupFacts) -> Option<Finding> {
+fn check_group(examined: &ClusterFacts, group: &GroupInfo) -> Option<Finding> {
     let can_change_members = examined.view.leader.is_some();
-    let GroupFacts { id, state, leader, namespaces, .. } = group;
-    let is_up = |member: &&String| group.replicas.iter().any(|up| up.member == **member && up.state != "unreachable");
+    let GroupInfo { id, state, leader, namespaces, .. } = group;
+    let is_up = |member: &&String| {
+        group.replicas.iter().any(|up| up.member == **member && up.state != MemberStanding::Unreachable)
+    };
     // A replica that is leaving may still vote.
-    let voters = || group.replicas.iter().filter(|replica| replica.role != "learner").map(|replica| &replica.member);
+    let voters =
+        || group.replicas.iter().filter(|replica| replica.role != MemberRole::Learner).map(|replica| &replica.member);
     let leaving = voters().filter(|voter| !group.members.contains(voter));
     let down: Vec<&String> = group.members.iter().chain(leaving).filter(|member| !is_up(member)).collect();
     let level = if *namespaces > 0 { Level::Now } else { Level::Soon };
-    let finding = if state == "lost" {
+    let finding = if *state == GroupState::Lost {
         let problem = format!("Raft group {id} has permanently lost a majority of its voters");
         if *namespaces == 0 {
             return Some(
@@ -41,7 +45,7 @@ fn check_group(examined: &ClusterFacts, group: &GroupFacts) -> Option<Finding> {
         }
         let finding = Finding::new(level, "group-lost", format!("{problem}, so its namespaces are unavailable"));
         advise_on_lost_group(examined, finding, *id)
-    } else if leader.is_none() && state != "forming" {
+    } else if leader.is_none() && *state != GroupState::Forming {
         let advice = match join_startable_members(&down) {
             None if down.is_empty() => "check its members' logs and the network between their peer ports".to_owned(),
             None => "its missing members have lost their disks: follow \"Lost group\" in the manual (docs/on-call.md)"
@@ -66,7 +70,7 @@ fn check_group(examined: &ClusterFacts, group: &GroupFacts) -> Option<Finding> {
         let problem = format!("Raft group {id} has no leader{effect}");
         Finding::new(level, "group-no-leader", problem).with_advice(advice)
     } else if !down.is_empty() {
-        let is_at_risk = state != "forming" && voters().filter(is_up).count() <= group.members.len() / 2 + 1;
+        let is_at_risk = *state != GroupState::Forming && voters().filter(is_up).count() <= group.members.len() / 2 + 1;
         let risk = if is_at_risk { ". If another replica fails, the group will be unavailable" } else { "" };
         let (replicas, are) = if down.len() == 1 { ("replica", "is") } else { ("replicas", "are") };
         let problem = format!("the {replicas} of Raft group {id} on {} {are} down{risk}", join_with_and(&down));
@@ -87,12 +91,8 @@ fn check_group(examined: &ClusterFacts, group: &GroupFacts) -> Option<Finding> {
             (None, false) => "a disk was lost. Move the group to other members with `tenure group set`".to_owned(),
         };
         Finding::new(if is_at_risk { level } else { Level::Soon }, "group-replica-down", problem).with_advice(advice)
-    } else if state != "ready" {
-        let activity = match state.as_str() {
-            "forming" => "being created",
-            "changing" => "changing its members",
-            other => other,
-        };
+    } else if *state != GroupState::Ready {
+        let activity = if *state == GroupState::Forming { "being created" } else { "changing its members" };
         Finding::new(Level::Note, "group-changing", format!("Raft group {id} is {activity}"))
             .with_advice("no action is needed. To follow the progress, run:")
             .with_command("tenure group ls")
@@ -129,7 +129,7 @@ fn advise_on_lost_group(examined: &ClusterFacts, finding: Finding, id: u64) -> F
 }
 
 /// Reports a replica that, even after the pause, is far behind where another was before it.
-fn check_lag(examined: &ClusterFacts, group: &GroupFacts) -> Option<Finding> {
+fn check_lag(examined: &ClusterFacts, group: &GroupInfo) -> Option<Finding> {
     let index = format!("tenure_group_applied_index{{group=\"{}\"}}", group.id);
     let replicas = || examined.member_reports().filter(|(name, _)| group.members.iter().any(|member| member == name));
     let newest = replicas().map(|(_, own)| own.metrics_before.whole_value(&index)).max()?;
@@ -145,7 +145,7 @@ pub(super) fn name_group_0(examined: &ClusterFacts) -> &'static str {
     if examined.groups.len() > 1 || examined.has_unknown_groups() { " in group 0" } else { "" }
 }
 
-fn name_groups(examined: &ClusterFacts, is_wanted: impl Fn(&GroupFacts) -> bool) -> Option<String> {
+fn name_groups(examined: &ClusterFacts, is_wanted: impl Fn(&GroupInfo) -> bool) -> Option<String> {
     let wanted = examined.groups.iter().filter(|group| group.id != 0 && is_wanted(group));
     let ids: Vec<String> = wanted.map(|group| group.id.to_string()).collect();
     (!ids.is_empty()).then(|| format!("{} {}", if ids.len() == 1 { "group" } else { "groups" }, join_with_and(&ids)))
@@ -153,13 +153,15 @@ fn name_groups(examined: &ClusterFacts, is_wanted: impl Fn(&GroupFacts) -> bool)
 
 /// Names the groups that run on a member, as in "groups 1 and 2".
 pub(super) fn name_groups_on(examined: &ClusterFacts, member: &String) -> Option<String> {
-    let has_replica = |group: &GroupFacts| group.replicas.iter().any(|replica| replica.member == *member);
+    let has_replica = |group: &GroupInfo| group.replicas.iter().any(|replica| replica.member == *member);
     name_groups(examined, |group| group.members.contains(member) || has_replica(group))
 }
 
 /// Names the groups of this member that have lost their leader, as in "groups 1 and 2".
 pub(super) fn name_leaderless_groups_on(examined: &ClusterFacts, member: &String) -> Option<String> {
-    name_groups(examined, |group| group.leader.is_none() && group.state != "forming" && group.members.contains(member))
+    name_groups(examined, |group| {
+        group.leader.is_none() && group.state != GroupState::Forming && group.members.contains(member)
+    })
 }
 
 /// Says what it means that group 0 has no leader.
@@ -175,8 +177,9 @@ pub(super) fn describe_outage(examined: &ClusterFacts) -> String {
 }
 
 fn find_move(examined: &ClusterFacts) -> Option<Finding> {
-    let MoveFacts { namespace, from, to } = examined.groups.iter().find_map(|group| group.current_move.as_ref())?;
-    let problem = format!("namespace {namespace} is being moved from Raft group {from} to Raft group {to}");
+    let MoveInfo { namespace, from, to, .. } = examined.groups.iter().find_map(|group| group.current_move.as_ref())?;
+    let what = namespace.as_ref().map_or_else(|| "a namespace".to_owned(), |name| format!("namespace {name}"));
+    let problem = format!("{what} is being moved from Raft group {from} to Raft group {to}");
     let finding = Finding::new(Level::Note, "namespace-moving", problem);
     Some(finding.with_advice("no action is needed. To follow the progress, run:").with_command("tenure group ls"))
 }
@@ -187,8 +190,9 @@ mod tests {
     use super::super::tests::{healthy_cluster, make_unreachable};
     use super::*;
     use crate::doctor::Metrics;
-    use crate::doctor::facts::{Known, MemberFacts, MemberReport};
+    use crate::doctor::facts::{MemberFacts, MemberReport};
     use serde_json::{Value, json};
+    use tenure_messages::cluster::ClusterMember;
 
     fn judge(changes: &Value, down: &[&str]) -> Vec<(Level, &'static str, Vec<String>)> {
         let members = ["n4", "n5", "n6"];
@@ -207,7 +211,11 @@ mod tests {
                 format!("tenure_group_members{{group=\"1\"}} 2\ntenure_group_applied_index{{group=\"1\"}} {index}");
             let (metrics_before, metrics_after) = (Metrics::parse(&page), Metrics::parse(&page));
             let report = Some(MemberReport { metrics_before, metrics_after, ..MemberReport::default() });
-            MemberFacts { info: Known { name: name.into(), ..Known::default() }, report, ..MemberFacts::default() }
+            MemberFacts {
+                info: ClusterMember { name: name.into(), ..ClusterMember::default() },
+                report,
+                ..MemberFacts::default()
+            }
         };
         let facts =
             ClusterFacts { members: [("n4", 5_000), ("n5", 3_999)].map(member).into(), ..ClusterFacts::default() };

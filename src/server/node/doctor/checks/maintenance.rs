@@ -1,14 +1,14 @@
 //! Checks on what an operator must maintain: certificates, backups, settings and access control.
 
 use crate::config::{KEYS, parse};
-use crate::doctor::facts::{Certificate, ClusterFacts, MemberReport};
+use crate::doctor::facts::{ClusterFacts, MemberReport};
 use crate::doctor::finding::{Finding, Level, format_count, join_with_and};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
 use tenure_env::parse_duration;
 use tenure_env::parse_timestamp;
-use tenure_model::backup_policy::BackupTrouble;
+use tenure_messages::cluster::{BackupTrouble, Certificate};
 use tenure_model::{quote, to_millis};
 use tenure_telemetry::build_info::{INSTALL_COMMAND, UNOPTIMISED_LABEL};
 

@@ -3,11 +3,12 @@
 use super::run_checks;
 use crate::config::KEYS;
 use crate::doctor::facts::{
-    Certificate, ClockOffset, ClusterFacts, ForeignStore, Known, LostKey, MemberFacts, MemberReport, Setting,
-    SilentEndpoint, Status, resolve_wildcard_host,
+    ClockOffset, ClusterFacts, ForeignStore, MemberFacts, MemberReport, SilentEndpoint, index_settings,
+    resolve_wildcard_host,
 };
 use crate::doctor::finding::{Finding, Level};
 use crate::doctor::metrics_page::Metrics;
+use tenure_messages::cluster::{Certificate, ClusterMember, Id, LostKey, MemberRole, MemberStanding, Setting, Status};
 
 const DAY_MS: u64 = 24 * 3_600_000;
 
@@ -62,15 +63,16 @@ pub(super) fn set_memory_percent(report: &mut MemberReport, percent: u64) {
 pub(super) fn healthy_cluster(count: usize) -> ClusterFacts {
     let member = |at: usize| {
         let name = format!("n{at}");
-        let known = Known {
-            id: at.to_string(),
+        let known = ClusterMember {
+            id: Id(at as u64),
             name: name.clone(),
-            role: "voter".to_owned(),
-            state: if at == 1 { "leader" } else { "follower" }.to_owned(),
+            role: MemberRole::Voter,
+            state: if at == 1 { MemberStanding::Leader } else { MemberStanding::Follower },
             peer_url: format!("http://10.0.0.{at}:2380"),
             client_url: format!("http://10.0.0.{at}:2379"),
             version: Some("0.2.0".to_owned()),
             lag_entries: Some(3),
+            ..ClusterMember::default()
         };
         MemberFacts {
             info: known,
@@ -95,7 +97,7 @@ pub(super) fn set_setting(own: &mut MemberReport, name: &str, value: &str) {
 pub(super) fn make_unreachable(examined: &mut ClusterFacts, at: usize) {
     let member = &mut examined.members[at - 1];
     member.report = None;
-    member.info.state = "unreachable".to_owned();
+    member.info.state = MemberStanding::Unreachable;
     member.failure_reason = "Connection refused".to_owned();
 }
 
@@ -319,7 +321,12 @@ fn key_that_all_members_have_lost_gets_one_finding_with_its_command() {
     all.view.id = "c1".to_owned();
     for at in 1..=3 {
         let (own, key) = (report_mut(&mut all, at), Some("my key".to_owned()));
-        own.status.lost_keys = vec![LostKey { namespace: "team".to_owned(), key, key_base64: None }];
+        own.status.lost_keys = vec![LostKey {
+            namespace: "team".to_owned(),
+            key,
+            key_base64: None,
+            mod_revision: i64::try_from(at).unwrap(),
+        }];
     }
     let findings = run_checks(&all);
     assert_eq!(levels_and_checks(&findings), [(Level::Now, "values-damaged")]);
@@ -398,10 +405,9 @@ fn certificate_backup_and_config_problems_are_reported() {
         ),
         (
             |all| {
-                let status = r#"{"alarms": ["backup-behind"], "backup_trouble": "timeline"}"#;
-                let Status { alarms, backup_trouble, .. } = serde_json::from_str(status).unwrap();
                 let leader = report_mut(all, 1);
-                (leader.status.alarms, leader.status.backup_trouble) = (alarms, backup_trouble);
+                leader.status.alarms = vec!["backup-behind".to_owned()];
+                leader.status.backup_trouble = serde_json::from_str(r#""timeline""#).unwrap();
                 leader.backup_warning = "the key object".to_owned();
             },
             Level::Now,
@@ -507,7 +513,7 @@ fn commands_name_the_backups_by_absolute_paths() {
     let setting = |name, value| serde_json::json!({ "name": name, "value": value, "source": "flag" });
     let settings = [setting("backup-to", "backups"), setting("backup-key-file", "/etc/key")];
     let document = serde_json::json!({ "settings": settings, "directory": "/srv" });
-    let settings = serde_json::from_value::<crate::doctor::facts::Settings>(document).unwrap().index_by_name();
+    let settings = index_settings(serde_json::from_value(document).unwrap());
     let options = MemberReport { settings, ..MemberReport::default() }.format_backup_options();
     assert_eq!(options.unwrap(), " --from /srv/backups --backup-key-file /etc/key");
 }
@@ -627,7 +633,7 @@ fn a_wildcard_client_url_gets_the_peer_host() {
 fn two_voters_beside_a_healthy_drained_member_are_reported() {
     let mut examined = healthy_cluster(3);
     report_mut(&mut examined, 1).status.autopilot = Some("on".to_owned());
-    examined.members[2].info.role = "learner".to_owned();
+    examined.members[2].info.role = MemberRole::Learner;
     let finding = run_checks(&examined).into_iter().find(|finding| finding.check == "even-voters").unwrap();
     assert_eq!((finding.level, &*finding.command), (Level::Note, "tenure member drain n3 --cancel"));
 }
@@ -638,7 +644,7 @@ fn voters_and_learners_are_counted() {
     assert_eq!(levels_and_checks(&even), [(Level::Soon, "even-voters")]);
     assert!(even[0].problem.contains("1 failure, which is no more than it would with 3 voters"), "{}", even[0].problem);
     let mut learning = healthy_cluster(4);
-    learning.members[3].info.role = "learner".to_owned();
+    learning.members[3].info.role = MemberRole::Learner;
     let ready = run_checks(&learning);
     assert_eq!(
         (levels_and_checks(&ready), ready[0].command.as_str()),

@@ -8,6 +8,7 @@ use crate::doctor::facts::{ClusterFacts, MemberFacts};
 use crate::doctor::finding::{Finding, Level, format_count, join_with_and};
 use std::collections::BTreeMap;
 use std::net::IpAddr;
+use tenure_messages::cluster::MemberRole;
 use tenure_model::quote;
 
 /// Checks the number and placement of voters, and reports learners that are ready for promotion.
@@ -15,7 +16,7 @@ pub(super) fn check_voters_and_learners(examined: &ClusterFacts) -> Vec<Finding>
     let voters: Vec<&MemberFacts> = examined.voters().collect();
     let mut findings = Vec::new();
     let is_caught_up_learner = |member: &&MemberFacts| {
-        member.info.role == "learner"
+        member.info.role == MemberRole::Learner
             && member.report.is_some()
             && member.info.lag_entries.is_some_and(|lag| lag <= LAG_ENTRIES_MAX)
     };

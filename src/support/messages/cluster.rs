@@ -1,1 +1,0 @@
-//! Members, groups, autopilot, backups and maintenance.

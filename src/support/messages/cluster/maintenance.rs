@@ -1,0 +1,164 @@
+//! A member's status, settings and hash, and the results of a compaction, a restore and an erasure.
+
+use super::Id;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
+use std::path::PathBuf;
+
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub struct Status {
+    pub name: String,
+    pub id: Id,
+    pub cluster_id: String,
+    pub version: String,
+    pub etcd_version: String,
+    pub leader: Option<String>,
+    pub is_leader: bool,
+    pub learner: bool,
+    pub term: u64,
+    pub raft_index: u64,
+    pub applied_index: u64,
+    pub revision: i64,
+    pub compacted_revision: i64,
+    pub feature_level: u32,
+    /// The highest supported feature level, or 0 if the member's release does not report it.
+    #[serde(default)]
+    pub feature_level_max: u32,
+    pub db_bytes: u64,
+    pub db_bytes_in_use: u64,
+    pub quota_bytes: u64,
+    pub keys: u64,
+    pub leases: u64,
+    pub watchers: u64,
+    pub uptime_ms: u64,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub disk_free_bytes: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub disk_total_bytes: Option<u64>,
+    /// `None` if the member's release does not report it.
+    pub time: Option<String>,
+    pub alarms: Vec<String>,
+    /// `None` while autopilot is off, and so are its blockers.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub autopilot: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub autopilot_blockers: Option<Vec<String>>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub missing: Vec<String>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub broken_links: Vec<String>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub lost_keys: Vec<LostKey>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub backup_trouble: Option<BackupTrouble>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub snapshot_failure: Option<String>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub certificates: Vec<Certificate>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub certificate_failure: Option<String>,
+}
+
+impl Status {
+    pub fn has_alarm(&self, alarm: &str) -> bool {
+        self.alarms.iter().any(|raised| raised == alarm)
+    }
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct LostKey {
+    pub namespace: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub key: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub key_base64: Option<String>,
+    pub mod_revision: i64,
+}
+
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum BackupTrouble {
+    Settings,
+    Timeline,
+    Key,
+    #[serde(other)]
+    Upload,
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct Certificate {
+    pub usage: String,
+    pub subject: String,
+    pub not_after: String,
+}
+
+/// What readers use of `/v1/config`.
+#[derive(Debug, Deserialize)]
+pub struct Settings {
+    pub settings: Vec<Setting>,
+    #[serde(default)]
+    pub directory: PathBuf,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
+pub struct Setting {
+    pub name: String,
+    pub value: Option<String>,
+    pub source: String,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub struct HashReply {
+    /// 32 lower-case hex digits.
+    pub hash: String,
+    pub revision: i64,
+    pub compacted_revision: i64,
+    pub applied_index: u64,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub struct Compaction {
+    pub compacted_revision: i64,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub struct Restored {
+    pub revision: i64,
+    pub backup_time: String,
+    pub left_out: serde_json::Value,
+    /// Release 0.7.0 does not send this.
+    #[serde(default)]
+    pub restored_accounts: Vec<String>,
+    pub missing_members: Vec<String>,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub struct EraseStatus {
+    /// The newest erasure that a member knows of, or 0.
+    pub id: u64,
+    pub state: EraseState,
+    pub members: Vec<MemberErasure>,
+    /// The locations of the continuous backups, which are not erased.
+    pub backups: BTreeSet<String>,
+}
+
+#[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct MemberErasure {
+    pub name: String,
+    pub state: EraseState,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub step: Option<String>,
+    pub problems: Vec<String>,
+    pub deleted_replicas: Vec<String>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum EraseState {
+    Done,
+    Running,
+    /// Only a member has this state. It makes the erasure incomplete.
+    Unreachable,
+    #[serde(other)]
+    Incomplete,
+}
