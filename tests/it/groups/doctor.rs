@@ -4,7 +4,8 @@ use super::{HOLDER, RELAY, RelayPair};
 use crate::auth::tls::TestCa;
 use crate::support::rest_client::TIMEOUT;
 use crate::support::{binary_path, eventually};
-use std::path::Path;
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 /// Runs a line in a shell whose only knowledge of the cluster is in that line.
@@ -81,4 +82,31 @@ async fn printed_commands_work_as_they_are() {
     send("group remove 1");
     follow_advice(&tenure, "the last erasure is incomplete").await;
     assert!(!run(&format!("{tenure} doctor")).1.contains("erasure"));
+}
+
+/// Returns the Rust code in a folder of the server, without its tests.
+fn read_product_code(folder: &Path) -> String {
+    let read = |path: PathBuf| match path.to_string_lossy() {
+        _ if path.is_dir() => read_product_code(&path),
+        name if name.ends_with("tests.rs") => String::new(),
+        _ => std::fs::read_to_string(&path).unwrap().split("#[cfg(test)]\nmod tests {").next().unwrap().to_owned(),
+    };
+    std::fs::read_dir(folder).unwrap().map(|entry| read(entry.unwrap().path())).collect()
+}
+
+/// Doctor reads a missing metric as 0, so renaming one would silence a check.
+#[tokio::test(flavor = "multi_thread")]
+async fn every_metric_that_doctor_reads_exists() {
+    let pair = RelayPair::start(&[], &[]).await;
+    let page = pair.holder.open("GET /metrics", "").await.text().await.unwrap();
+    let server = Path::new(env!("CARGO_MANIFEST_DIR")).join("src/server");
+    let (doctor, telemetry) =
+        (read_product_code(&server.join("node/doctor")), read_product_code(&server.join("telemetry")));
+    let words = doctor.split('"').filter_map(|text| text.split(|c: char| !c.is_alphanumeric() && c != '_').next());
+    let names: BTreeSet<&str> =
+        words.filter(|word| word.starts_with("tenure_") || word.starts_with("process_")).collect();
+    assert!(names.len() > 30, "the names were not found: {names:?}");
+    // Some metrics appear only during a fault, or only on Linux. Those are declared by their whole names.
+    let exists = |name: &&str| page.contains(&format!("# TYPE {name} ")) || telemetry.contains(&format!("\"{name}\""));
+    assert_eq!(Vec::from_iter(names.into_iter().filter(|name| !exists(name))), [""; 0]);
 }

@@ -10,16 +10,16 @@ use crate::client::{Entry, Method, Request};
 use crate::commands::access::tokens::try_fetch;
 use crate::exit::{CONDITION_FAILED, CliError, OTHER};
 use crate::session::Session;
-use serde::Deserialize;
 use std::collections::BTreeMap;
 use tenure_messages::access::{AuthStatus, UserList};
+use tenure_messages::cluster::Status;
 use tenure_messages::data::NamespaceList;
 use tenure_model::ROOT;
 use tenure_model::namespace::{CLUSTER_NAME, DEFAULT_NAME};
 use tenure_service::backup::consent::{self, Accounts, Approval, BackupFacts, Consents, Refusal, TargetFacts};
 
 /// What `/v1/status` says about the cluster that is restored.
-#[derive(Debug, Clone, Deserialize)]
+#[derive(Debug, Clone)]
 pub(super) struct ClusterStatus {
     cluster_id: String,
     pub(super) feature_level: u32,
@@ -29,7 +29,9 @@ pub(super) struct ClusterStatus {
 
 impl ClusterStatus {
     pub(super) async fn fetch(session: &mut Session) -> Result<Self, CliError> {
-        Ok(session.send(&Request::new(Method::Get, "/v1/status")).await?.json()?)
+        let Status { cluster_id, feature_level, feature_level_max, .. } =
+            session.send(&Request::new(Method::Get, "/v1/status")).await?.json()?;
+        Ok(Self { cluster_id, feature_level, feature_level_max })
     }
 
     pub(super) fn id(&self) -> Result<u64, CliError> {

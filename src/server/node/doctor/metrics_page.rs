@@ -1,4 +1,7 @@
-//! A minimal parser for a member's `/metrics`.
+//! A minimal parser for a member's `/metrics`, which is how members of every release report these facts.
+//!
+//! Invariant: a check spells out a metric's whole name in one string literal. A missing metric reads as 0, so a test in
+//! `tests/it/groups/doctor.rs` finds those literals, and fails if no member would report one of them.
 
 use std::collections::BTreeMap;
 
@@ -12,13 +15,9 @@ impl Metrics {
         Self(samples.filter_map(|(name, value)| Some((name.to_owned(), value.parse().ok()?))).collect())
     }
 
-    pub(super) fn find_value(&self, name: &str) -> Option<f64> {
-        self.0.get(name).copied()
-    }
-
     /// Returns a sample's value, or 0 if the member does not report it.
     pub(super) fn value(&self, name: &str) -> f64 {
-        self.find_value(name).unwrap_or(0.0)
+        self.0.get(name).copied().unwrap_or(0.0)
     }
 
     #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "the cast saturates")]
@@ -39,15 +38,14 @@ impl Metrics {
         of_name.map(|labels| (labels, labels.split('"').skip(1).step_by(2).collect()))
     }
 
-    /// Returns the value of `tenure_NAME` for group 0, and those of `tenure_group_NAME` for the other groups.
-    pub(super) fn values_in_all_groups(&self, name: &str) -> Vec<f64> {
-        let of_groups = format!("tenure_group_{name}");
-        let others = self.list_labels(&of_groups).map(|(labels, _)| self.value(&format!("{of_groups}{labels}")));
-        others.chain([self.value(&format!("tenure_{name}"))]).collect()
+    /// Returns the value of one metric for group 0, and those of another for the other groups.
+    pub(super) fn values_in_all_groups(&self, of_group_0: &str, of_others: &str) -> Vec<f64> {
+        let others = self.list_labels(of_others).map(|(labels, _)| self.value(&format!("{of_others}{labels}")));
+        others.chain([self.value(of_group_0)]).collect()
     }
 
     pub(super) fn value_in_group(&self, name: &str, group: u64) -> f64 {
-        self.value(&format!("tenure_group_{name}{{group=\"{group}\"}}"))
+        self.value(&format!("{name}{{group=\"{group}\"}}"))
     }
 
     /// Returns the number of observations in a histogram, over all its labels.
@@ -68,7 +66,8 @@ mod tests {
     #[test]
     fn other_groups_count_with_group_0() {
         let page = Metrics::parse("tenure_a 1\ntenure_group_a{group=\"2\"} 5\ntenure_group_ab{group=\"2\"} 9\n");
-        assert_eq!((page.values_in_all_groups("a"), page.value_in_group("a", 2)), (vec![5.0, 1.0], 5.0));
+        assert_eq!(page.values_in_all_groups("tenure_a", "tenure_group_a"), [5.0, 1.0]);
+        assert_eq!(page.value_in_group("tenure_group_a", 2), 5.0);
     }
 
     #[test]

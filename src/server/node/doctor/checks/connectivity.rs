@@ -510,7 +510,7 @@ pub(super) fn check_leader_changes(examined: &ClusterFacts) -> Vec<Finding> {
     // The metrics do not tell autopilot's transfers from elections.
     let others =
         examined.group_leaders().filter(|(_, own)| own.status.autopilot.is_none()).filter_map(|(group, own)| {
-            let changes = own.metrics_after.value_in_group("leader_changes_total", group);
+            let changes = own.metrics_after.value_in_group("tenure_group_leader_changes_total", group);
             let members = &examined.groups.iter().find(|known| known.id == group)?.members;
             let cause = advise_on_latency(examined, |name| members.iter().any(|member| member == name));
             check_election_rate(own, changes, &format!("the leader of group {group}"), cause)

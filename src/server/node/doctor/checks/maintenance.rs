@@ -225,8 +225,8 @@ pub(super) fn check_backups(examined: &ClusterFacts) -> Vec<Finding> {
     let mut findings: Vec<Finding> = alarmed.map(|(name, own)| describe_backup_alarm(name, own)).collect();
     for (group, leader) in examined.group_leaders().filter(|(_, leader)| !leader.setting("backup-to").is_empty()) {
         // A group may be much younger than its leader, so a missing first image is left to the alarm.
-        let taken =
-            Some(leader.metrics_after.value_in_group("backup_image_time_seconds", group)).filter(|at| *at > 0.0);
+        let taken = Some(leader.metrics_after.value_in_group("tenure_group_backup_image_time_seconds", group))
+            .filter(|at| *at > 0.0);
         findings.extend(taken.and_then(|taken| check_backup_image_age(leader, taken, &format!(" of group {group}"))));
     }
     let Some((_, leader)) = examined.leader() else { return findings };

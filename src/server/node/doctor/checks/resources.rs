@@ -67,8 +67,9 @@ pub(super) fn check_namespace_limits(examined: &ClusterFacts) -> Vec<Finding> {
     for page in examined.member_reports().map(|(_, own)| &own.metrics_after) {
         for (labels, values) in page.list_labels("tenure_namespace_usage") {
             let [namespace, what] = values[..] else { continue };
-            let [used, limit, is_reached] = ["usage", "limit", "limit_reached"]
-                .map(|name| page.whole_value(&format!("tenure_namespace_{name}{labels}")));
+            let [used, limit, is_reached] =
+                ["tenure_namespace_usage", "tenure_namespace_limit", "tenure_namespace_limit_reached"]
+                    .map(|name| page.whole_value(&format!("{name}{labels}")));
             let finding = describe_namespace_limit(namespace, what, used, limit, is_reached > 0);
             // Only a member that has applied a refused write knows of it, so the most urgent report counts.
             let known = findings.entry(labels).or_insert_with(|| finding.clone());
@@ -139,7 +140,7 @@ fn check_disk_space(name: &str, own: &MemberReport) -> Option<Finding> {
 pub(super) fn check_memory(examined: &ClusterFacts) -> Vec<Finding> {
     let check = |(name, own): (&str, &MemberReport)| {
         let [used, limit] =
-            ["used", "limit"].map(|what| own.metrics_after.whole_value(&format!("tenure_memory_{what}_bytes")));
+            ["tenure_memory_used_bytes", "tenure_memory_limit_bytes"].map(|name| own.metrics_after.whole_value(name));
         if limit == 0 || percent(used, limit) < MEMORY_PERCENT {
             return None;
         }
@@ -217,8 +218,11 @@ pub(super) fn check_snapshot_failures(examined: &ClusterFacts) -> Vec<Finding> {
 /// Reports watches that lag in both samples.
 pub(super) fn check_watch_lag(examined: &ClusterFacts) -> Vec<Finding> {
     let behind = |(name, own): (&str, &MemberReport)| {
-        let [before, after] = [&own.metrics_before, &own.metrics_after]
-            .map(|page| page.values_in_all_groups("watch_lag_revisions").into_iter().fold(0.0, f64::max));
+        let [before, after] = [&own.metrics_before, &own.metrics_after].map(|page| {
+            page.values_in_all_groups("tenure_watch_lag_revisions", "tenure_group_watch_lag_revisions")
+                .into_iter()
+                .fold(0.0, f64::max)
+        });
         if before.min(after) < WATCH_LAG {
             return None;
         }
@@ -270,8 +274,11 @@ pub(super) fn check_open_file_limit(examined: &ClusterFacts) -> Vec<Finding> {
 /// Reports members that shed load between the two samples, or in the minutes before.
 pub(super) fn check_rejected_requests(examined: &ClusterFacts) -> Vec<Finding> {
     let refusing = |(name, own): (&str, &MemberReport)| {
-        let [before, after] = [&own.metrics_before, &own.metrics_after]
-            .map(|page| page.values_in_all_groups("admission_refused_total").iter().sum::<f64>());
+        let [before, after] = [&own.metrics_before, &own.metrics_after].map(|page| {
+            page.values_in_all_groups("tenure_admission_refused_total", "tenure_group_admission_refused_total")
+                .iter()
+                .sum::<f64>()
+        });
         let recent = own.metrics_after.value("tenure_recent_refusals");
         let (level, problem) = if after > before {
             let requests = format_count(after - before, "request");
