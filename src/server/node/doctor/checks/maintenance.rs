@@ -383,7 +383,7 @@ pub(super) fn check_erasure(examined: &ClusterFacts) -> Vec<Finding> {
     vec![
         Finding::new(Level::Soon, "erasure", problem)
             .with_advice(advice)
-            .with_command("tenure compact --keep 3650d --erase"),
+            .with_command("tenure compact --keep 3650d --erase --yes"),
     ]
 }
 
