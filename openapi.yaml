@@ -6238,7 +6238,7 @@ paths:
         Returns the user that you are logged in as. There is no user while authentication is off. With
         `consistency=stale`, a member without a quorum answers too.
       x-curl: |
-        curl localhost:2379/v1/auth/whoami   # → 200 {"user":null,"roles":[],"via":null,"namespace":"default"}
+        curl localhost:2379/v1/auth/whoami   # → 200 {"user":null,"roles":[],"via":null,"namespace":"default",…}
       parameters:
         - name: cookie
           in: query
