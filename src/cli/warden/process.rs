@@ -26,7 +26,6 @@ use std::os::unix::process::{CommandExt as _, ExitStatusExt as _};
 use std::process::{Command, ExitCode, ExitStatus};
 use std::time::Duration;
 use tenure_env::host_time;
-use tenure_telemetry::stderr;
 use tokio::signal::unix::{SignalKind, signal};
 
 /// Timers stop while the machine is suspended, so the warden looks at the clock this often.

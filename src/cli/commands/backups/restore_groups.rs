@@ -20,8 +20,8 @@ use serde_json::json;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
-use tenure_messages::data::NamespaceList;
 use tenure_messages::cluster::Restored;
+use tenure_messages::data::NamespaceList;
 use tenure_node::restore_parts::SnapshotSplitter;
 
 const MOVE_POLL_INTERVAL: Duration = Duration::from_millis(200);

@@ -12,8 +12,8 @@ use crate::session::{Session, print_note};
 use serde_json::{Value, json};
 use std::time::Duration;
 use tenure_messages::access::Caller;
-use tenure_messages::data::NamespaceList;
 use tenure_messages::cluster::{Certificate, Compaction, HashReply, Status};
+use tenure_messages::data::NamespaceList;
 
 /// One endpoint's response or error.
 struct Reply {

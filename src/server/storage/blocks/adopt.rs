@@ -8,7 +8,7 @@
 //! copied. This module must not know the snapshot's format.
 
 use super::read::find_block_from;
-use super::state::{CopiedHistory, CopiedSpan, EncodedBlock, History, HistoryHandle, Offer, SnapshotEngine};
+use super::state::{CopiedHistory, CopiedSpan, History, HistoryHandle, Offer, SnapshotEngine};
 use super::{BlockStore, Shared, engine_key, parse_engine_key};
 use crate::engine::{Engine, EngineBatch};
 use crate::record::Place;

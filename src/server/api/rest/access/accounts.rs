@@ -62,20 +62,6 @@ pub(in crate::rest) fn missing_field_error(name: &str) -> Problem {
     Problem::invalid_body(format!("`{name}` is missing")).with_string_field("parameter", name)
 }
 
-pub(in crate::rest) fn write_string_array(json: &mut Writer, name: &str, texts: &[String]) {
-    json.write_field_name(name);
-    json.begin_array();
-    texts.iter().for_each(|text| json.write_string_item(text));
-    json.end_array();
-}
-
-pub(in crate::rest) fn write_string_or_null(json: &mut Writer, name: &str, text: Option<&str>) {
-    match text {
-        Some(text) => json.write_string(name, text),
-        None => json.write_raw_json(name, b"null"),
-    }
-}
-
 /// Reads an array of strings. Returns `None` if the field is absent.
 pub(in crate::rest) fn take_string_array(
     fields: &mut Fields<'_>,
