@@ -8,8 +8,8 @@ const read = (path) => readFileSync(new URL(path, import.meta.url), "utf8");
 
 test("vendored files are those of their packages", () => {
   for (const [ours, theirs, added = ""] of [
-    ["preact.js", "preact/dist/preact.module.js"],
-    ["hooks.js", "preact/hooks/dist/hooks.module.js"],
+    ["preact.js", "preact/dist/preact.mjs"],
+    ["hooks.js", "preact/hooks/dist/hooks.mjs"],
     ["diff3.js", "node-diff3/dist/js/diff3.mjs"],
     ["htm.js", "htm/dist/htm.module.js"],
     ["uplot.js", "uplot/dist/uPlot.iife.min.js", "export default uPlot;"],

@@ -42,7 +42,8 @@ export function CopyDialog({ prefix, onClose }) {
       preview.reload();
       if (!isConflict(error)) throw error;
       const outcome = written === 0 ? "Nothing was copied" : "The rest was not copied";
-      throw new Error(`${outcome}, because keys in ${target} have changed since the preview. Check the new preview, and try again.`);
+      const reason = `keys in ${target} have changed since the preview`;
+      throw new Error(`${outcome}, because ${reason}. Check the new preview, and try again.`, { cause: error });
     }
     toast(`Copied ${plural(total, "key")} to ${target}`);
   };
