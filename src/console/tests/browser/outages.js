@@ -64,7 +64,7 @@ test("a member that restarts without a quorum is not offline, and opens Overview
     await go(page, "Access");
     await see(page, "This page opens as soon as there is a leader");
     await suite.cluster.restart(others[0]);
-    await page.getByRole("row", { name: /root/ }).waitFor();
+    await page.getByRole("row", { name: "root" }).waitFor();
   } finally {
     // Each restart waits for a quorum.
     for (const member of others) await suite.cluster.restart(member);
