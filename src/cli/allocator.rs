@@ -1,6 +1,7 @@
 //! Adapts the allocator, mimalloc, to a member that runs for a long time and may have a memory limit.
 //!
-//! It must not know what the memory is used for.
+//! It uses only what mimalloc reads from the environment and does by itself, because calling it would take unsafe code.
+//! `.cargo/config.toml` has the settings that are compiled in. This module must not know what the memory is used for.
 
 use crate::exit::CliError;
 use std::os::unix::process::CommandExt;
@@ -18,8 +19,6 @@ const PURGE_INTERVAL: Duration = Duration::from_secs(1);
 pub(crate) fn prepare_for_member() -> Result<(), CliError> {
     fit_into_address_limit()?;
     disable_huge_pages();
-    // Otherwise idle workers keep the memory of clients that have gone: see docs/internals/memory.md.
-    mimalloc::option_set(mimalloc::sys::mi_option_page_max_reclaim, 0);
     let purger = thread::Builder::new().name("memory-purge".to_owned()).spawn(purge_periodically);
     purger.map(drop).map_err(|error| CliError::io("start a thread", &error))
 }
