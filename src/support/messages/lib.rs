@@ -1,8 +1,9 @@
-//! The JSON messages of the REST API, each declared once for the server, doctor, the Rust client and the command line.
-//! Keys, lists of keys, transactions and watches are not here, because the server writes them by hand for speed.
+//! The REST replies that the server, doctor, the Rust client and the command line share. The server writes the others
+//! by hand, such as keys, transactions, watches, backups and replies that may mask a secret.
 //!
-//! Invariants: fields are in the order of the API contract. A reader accepts what the last release sends, and ignores
-//! fields that it does not know, so `-o json` must print the reply itself. This crate must not do I/O.
+//! Invariants: fields are in the order of the API contract. The types accept what the last release sends. They drop
+//! fields that they do not know, so a command must print the member's own JSON for `-o json`, and not one of these
+//! types. This crate must not do I/O, or know how the server computes a reply.
 
 pub mod access;
 pub mod cluster;

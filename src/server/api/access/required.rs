@@ -9,7 +9,7 @@ pub(crate) enum Scope {
     Namespace,
     /// The whole cluster.
     Cluster,
-    /// This process, whichever namespace the request names.
+    /// The member that receives the request. A namespace in the request makes no difference.
     Member,
 }
 

@@ -79,11 +79,11 @@ static UNKNOWN_METHOD: MethodDef = admit(Root);
 ///
 /// After the defaults, `field = value` overrides one of them. The shape says what the handler takes and returns:
 ///
-/// - `unary`: a message, and a message.
-/// - `chunked`: a message, and a `ChunkedResponse`. The handler charges both to the byte budget itself.
-/// - `server_stream`: a message, and a stream that is charged by the policy in parentheses.
-/// - `bidi_stream`: a stream, and a stream.
-/// - `raw_stream`: a stream, and the whole response.
+/// - `unary`: takes a message, and returns a message.
+/// - `chunked`: takes a message, and returns a `ChunkedResponse`. The handler charges both to the byte budget.
+/// - `server_stream`: takes a message, and returns a stream that is charged by the policy in parentheses.
+/// - `bidi_stream`: takes a stream, and returns a stream.
+/// - `raw_stream`: takes a stream, and returns the whole response.
 macro_rules! methods {
     ($(
         $path:literal $gateway_paths:tt: $defaults:expr $(, $field:ident = $value:expr)*

@@ -27,7 +27,7 @@ pub struct Net {
     pub(super) transfers_to_drop: Mutex<usize>,
     /// The directions in which messages are held back until they are released.
     pub(super) held: watch::Sender<BTreeSet<Direction>>,
-    /// The receiver of each stream that a member has tried to open.
+    /// For each attempt to open a stream, the member that it was addressed to.
     pub(super) streams_opened: Mutex<Vec<Peer>>,
     /// The appends that a follower could not safely have applied.
     pub(super) wrong_appends: Mutex<Vec<String>>,
