@@ -225,13 +225,24 @@ impl<'m> OpenTxn<'m> {
         self.superseded_bytes + self.machine.message.as_deref().map_or(0, messages::count_bytes)
     }
 
+    /// Fails if a commit would break the order of the history, which only a bug can cause. A transaction begins one above
+    /// the revision, and `limits::REVISION_MAX` keeps that from overflowing.
+    fn check_revisions(&self) -> Result<(), MachineError> {
+        if self.main <= self.machine.root.numbers.revision {
+            return Err(MachineError::invariant("a write must raise the revision"));
+        }
+        if !self.list_records().iter().zip(0..).all(|(record, sub)| record.main == self.main && record.sub == sub) {
+            return Err(MachineError::invariant("a transaction's writes must share its revision, and be in order"));
+        }
+        Ok(())
+    }
+
     /// Commits the transaction and returns its events, or `None` if it wrote nothing.
     fn commit(self) -> Option<RevisionEvents> {
         if self.superseded.is_empty() {
             return None;
         }
         let (history_bytes, machine) = (self.count_history_bytes(), self.machine);
-        debug_assert!(self.main > machine.root.numbers.revision, "a write must raise the revision");
         machine.root.numbers.revision = self.main;
         if let Some(message) = machine.message.take() {
             machine.root.messages.insert(self.main, message, &mut machine.root.sum);
@@ -241,10 +252,6 @@ impl<'m> OpenTxn<'m> {
         machine.root.timeline.record_revision(self.main, now_ms, history_bytes, by_size);
         machine.dead_versions.extend(self.dead_versions);
         let records = &machine.pending_records[self.first_pending..];
-        debug_assert!(
-            records.iter().zip(0..).all(|(record, sub)| record.main == self.main && record.sub == sub),
-            "the writes of a transaction must share its revision, and have consecutive sub-revisions"
-        );
         let events: Arc<[Event]> =
             records.iter().zip(&self.superseded).map(|(record, former)| build_event(record, former.place)).collect();
         for IndexChange { old, .. } in self.undo {
@@ -257,7 +264,7 @@ impl<'m> OpenTxn<'m> {
         Some(RevisionEvents { revision: self.main, stamp, events })
     }
 
-    fn abort(self) {
+    fn abort(self) -> Result<(), MachineError> {
         let machine = self.machine;
         machine.pending_records.truncate(self.first_pending);
         for IndexChange { new, old } in self.undo.into_iter().rev() {
@@ -275,7 +282,6 @@ impl<'m> OpenTxn<'m> {
         }
         machine.lease_changes.truncate(self.first_change);
         let SavedTables { numbers, sum, leases, lease_bytes, lease_starts, attached, parked, keys } = self.before;
-        debug_assert_eq!(machine.root.index.live_key_count(), keys, "a rollback must restore the index");
         machine.root.numbers = numbers;
         machine.root.sum = sum;
         machine.root.leases = leases;
@@ -283,6 +289,10 @@ impl<'m> OpenTxn<'m> {
         machine.root.lease_starts = lease_starts;
         machine.root.attached = attached;
         machine.root.parked = parked;
+        if machine.root.index.live_key_count() != keys {
+            return Err(MachineError::invariant("a rollback must restore the index"));
+        }
+        Ok(())
     }
 }
 
@@ -294,10 +304,10 @@ impl Machine {
         write: impl FnOnce(&mut OpenTxn<'_>) -> Result<T, MachineError>,
     ) -> Result<T, MachineError> {
         let mut txn = OpenTxn::begin(self);
-        let result = write(&mut txn);
+        let result = write(&mut txn).and_then(|written| txn.check_revisions().map(|()| written));
         match result {
             Ok(_) => events.extend(txn.commit()),
-            Err(_) => txn.abort(),
+            Err(_) => txn.abort()?,
         }
         result
     }
@@ -315,5 +325,41 @@ pub(super) fn set_reply_revision(reply: &mut TxnReply, revision: Revision) {
         if let OpReply::Txn(inner) = result {
             set_reply_revision(inner, revision);
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::Options;
+    use crate::tests::support::new_block_store;
+
+    /// Returns the fault of a transaction that has a bug, and checks that nothing of it was committed.
+    fn run_with_bug(bug: impl FnOnce(&mut OpenTxn<'_>) -> Result<(), MachineError>) -> String {
+        let (mut machine, mut events) = (Machine::new(new_block_store(), &Options::default()), Vec::new());
+        let revision = machine.root.numbers.revision;
+        let result = machine.run_in_txn(&mut events, bug);
+        assert_eq!((machine.root.numbers.revision, events.len(), machine.pending_records.len()), (revision, 0, 0));
+        let Err(MachineError::Fault(fault)) = result else { panic!("{result:?}") };
+        fault.to_string()
+    }
+
+    #[test]
+    fn write_that_does_not_raise_the_revision_is_a_fault() {
+        let fault = run_with_bug(|txn| {
+            txn.main -= 1;
+            txn.superseded.push(SupersededVersion { place: None, bytes: 0 });
+            Ok(())
+        });
+        assert!(fault.contains("must raise the revision"), "{fault}");
+    }
+
+    #[test]
+    fn rollback_that_leaves_another_number_of_keys_is_a_fault() {
+        let fault = run_with_bug(|txn| {
+            txn.before.keys += 1;
+            Err(Rejection::invalid("key", "any rejection").into())
+        });
+        assert!(fault.contains("must restore the index"), "{fault}");
     }
 }

@@ -25,5 +25,5 @@ mod queues;
 mod rates;
 mod released;
 mod schemas;
-mod support;
+pub(crate) mod support;
 mod value_files;

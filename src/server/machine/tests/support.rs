@@ -17,7 +17,7 @@ use tenure_storage::memory::MemoryEngine;
 use tenure_storage::simdisk::SimDisk;
 use tenure_storage::snapshot::{SnapshotBytes, SnapshotMeta, SnapshotReader, SnapshotStore};
 
-pub(super) fn new_block_store() -> Arc<BlockStore> {
+pub(crate) fn new_block_store() -> Arc<BlockStore> {
     let fatal = Arc::new(|fault: &Fault| panic!("the block store failed: {fault}"));
     Arc::new(BlockStore::new(Arc::new(MemoryEngine::new()), BlockOptions::new(fatal)).unwrap())
 }

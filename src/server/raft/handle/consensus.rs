@@ -269,7 +269,12 @@ impl Consensus {
             move |covered| retention::limit_purge(&replica, &wal, covered)
         };
         let keeper = snapshots.clone().run_snapshot_and_purge_loop(link.raft.clone(), limit_purge);
-        tasks.spawn_until_stop("snapshot keeper", keeper);
+        let applier = link.applier.clone();
+        tasks.spawn_until_stop("snapshot keeper", async move {
+            if let Err(fault) = keeper.await {
+                drop(applier.report_fatal(fault));
+            }
+        });
         tasks.spawn_until_stop("unused value files", retention::reclaim_value_files(replica.clone()));
         tasks.spawn_until_stop("disk space", retention::reclaim_scarce_space(replica.clone(), wal.clone()));
         if let Some(disk) = options.disk.clone() {

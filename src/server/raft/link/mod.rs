@@ -38,7 +38,7 @@ use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tenure_model::log::Proposal;
-use tenure_model::{Failure, Outcome, Why, codec};
+use tenure_model::{Failure, Fault, Outcome, Why, codec};
 
 /// The timeout for asking a member for its wall clock, after which all members are asked again. The first batch of a
 /// term waits for these responses.
@@ -245,6 +245,10 @@ impl batcher::Log for Link {
 
     fn applied_log_time_ms(&self) -> u64 {
         self.applier.progress().now_ms
+    }
+
+    fn report_fatal(&self, fault: Fault) {
+        drop(self.applier.report_fatal(fault));
     }
 
     fn is_long_command(&self, proposal: &Proposal) -> bool {

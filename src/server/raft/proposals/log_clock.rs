@@ -37,7 +37,6 @@ impl LogClock {
     pub(crate) fn next_timestamp(&mut self, term: u64, applied_ms: u64, monotonic: Duration, wall_ms: u64) -> u64 {
         let wall_us = i128::from(wall_ms) * 1_000;
         let applied_us = i128::from(applied_ms) * 1_000;
-        let previous_us = self.now_us;
         if self.term == Some(term) {
             // Within a term, only slew towards the wall clock. If it were stepped forward, following it would expire
             // things suddenly.
@@ -55,7 +54,6 @@ impl LogClock {
         self.read_at = self.read_at.max(monotonic);
         // An earlier leader's entry that was applied in the meantime may be ahead of this clock.
         self.now_us = self.now_us.max(applied_us);
-        debug_assert!(self.now_us >= previous_us, "log time must not go back");
         u64::try_from(self.now_us / 1_000).unwrap_or(u64::MAX)
     }
 }

@@ -103,7 +103,9 @@ impl Snapshots {
         let machine = applier.lock_whole_machines().ok().filter(|_| self.health.get().may_snapshot_and_purge());
         let Some(machine) = machine else { return Ok(None) };
         let Some(at) = machine.applied() else { return Ok(None) };
-        debug_assert!(!applier.has_long_command(), "a snapshot must not lack a detached namespace");
+        if applier.has_long_command() {
+            return Err(Fault::Invariant("a snapshot must not lack a detached namespace".into()));
+        }
 
         let meta = Meta { last_log_id: Some(to_log_id(at)), last_membership: decode_membership(&machine)? };
         let membership = machine.membership().map(|(_, bytes)| bytes).unwrap_or_default();

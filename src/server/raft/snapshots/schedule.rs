@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tenure_machine::levels;
-use tenure_model::{Failure, LogPosition, Why};
+use tenure_model::{Failure, Fault, LogPosition, Why};
 use tenure_storage::snapshot::SnapshotId;
 
 /// How long to wait before requesting a snapshot again, in case another one was being built.
@@ -118,8 +118,12 @@ impl Snapshots {
     }
 
     /// Triggers snapshots when they are due and purges the log, until Raft stops. `limit_purge` may lower the index up
-    /// to which the log is purged.
-    pub(crate) async fn run_snapshot_and_purge_loop(self: Arc<Self>, raft: RaftNode, limit_purge: impl Fn(u64) -> u64) {
+    /// to which the log is purged. Raising it is a fault.
+    pub(crate) async fn run_snapshot_and_purge_loop(
+        self: Arc<Self>,
+        raft: RaftNode,
+        limit_purge: impl Fn(u64) -> u64,
+    ) -> Result<(), Fault> {
         let mut newest = self.newest.subscribe();
         loop {
             let is_purge_due = tokio::select! {
@@ -131,13 +135,15 @@ impl Snapshots {
                 raft.trigger().snapshot().await
             } else if let Some(index) = self.find_purge_index().await {
                 let upto = limit_purge(index);
-                debug_assert!(upto <= index, "only entries that two snapshots cover may be purged");
+                if upto > index {
+                    return Err(Fault::Invariant("only entries that two snapshots cover may be purged".into()));
+                }
                 raft.trigger().purge_log(upto).await
             } else {
                 Ok(())
             };
             if asked.is_err() {
-                return;
+                return Ok(());
             }
             if is_purge_due {
                 self.request_next_snapshot_if_due(&raft).await;

@@ -159,6 +159,20 @@ async fn write_snapshot(node: &Node) -> u64 {
 }
 
 #[tokio::test(start_paused = true)]
+async fn purge_of_entries_that_only_one_snapshot_covers_is_a_fault() {
+    let node = Node::bootstrap(&SimDisk::new()).await;
+    put_keys(&node, 0, 10).await;
+    let first = write_snapshot(&node).await;
+    put_keys(&node, 10, 20).await;
+    let (snapshots, raft) = (node.consensus.snapshots().clone(), node.consensus.link().raft.clone());
+    let keeper = snapshots.run_snapshot_and_purge_loop(raft, |covered| covered + 1);
+    let (ended, _) = tokio::join!(biased; keeper, write_snapshot(&node));
+    assert!(ended.unwrap_err().to_string().contains("two snapshots"));
+    assert!(node.consensus.state().purged <= Some(first));
+    node.stop().await;
+}
+
+#[tokio::test(start_paused = true)]
 async fn the_log_is_purged_up_to_the_older_of_two_snapshots() {
     let disk = SimDisk::new();
     let node = Node::bootstrap(&disk).await;

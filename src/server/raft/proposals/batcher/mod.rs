@@ -42,6 +42,8 @@ pub(crate) trait Log: Send + Sync + 'static {
     fn write(&self, batch: LogBatch, answer: Callback<ClientWriteResult<Types>>) -> impl Future<Output = ()> + Send;
     /// The log time of the newest applied entry.
     fn applied_log_time_ms(&self) -> u64;
+    /// Stops the member.
+    fn report_fatal(&self, fault: Fault);
     /// Whether the command takes so long to apply that other namespaces should not wait for it.
     fn is_long_command(&self, proposal: &Proposal) -> bool;
     /// Returns the median of a quorum's wall clocks, given that this member's reads `own_ms`.
@@ -102,6 +104,7 @@ impl Batcher {
             clock: clock.clone(),
             metrics: metrics.clone(),
             log_clock: log_clock.clone(),
+            appended_ms: 0,
             queue: queue.clone(),
             retry_sender: refuse,
             retry_receiver: refused,
@@ -225,6 +228,8 @@ struct Worker<L> {
     clock: Arc<dyn Clock>,
     metrics: Metrics,
     log_clock: Arc<Mutex<LogClock>>,
+    /// The log time of the last batch that this member has appended.
+    appended_ms: u64,
     queue: Arc<Queue>,
     retry_sender: mpsc::Sender<RejectedBatch>,
     retry_receiver: mpsc::Receiver<RejectedBatch>,
@@ -299,6 +304,13 @@ impl<L: Log> Worker<L> {
         }
 
         let at = self.log_clock.lock().next_timestamp(term, applied_ms, now, target_ms);
+        // Only the leader checks this. Apply must accept an earlier time, because a former leader may have been ahead.
+        if at < self.appended_ms.max(applied_ms) {
+            let fault = Fault::Invariant("log time must not go back".into());
+            self.log.report_fatal(fault.clone());
+            return fail_all(live, &Failure::from(fault));
+        }
+        self.appended_ms = at;
         let bytes = match join_proposals(at, wall_ms, live.iter().map(|item| &*item.encoded)) {
             Ok(bytes) => bytes,
             Err(fault) => return fail_all(live, &Failure::from(fault)),
