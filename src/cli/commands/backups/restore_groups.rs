@@ -6,7 +6,7 @@
 
 use super::consent::{self, ClusterStatus};
 use super::outcome::{describe_time, restore_error_to_cli, warn_about_missing_namespaces};
-use super::scope::Scope;
+use super::scope::{Scope, index_groups_by_namespace};
 use super::upload::{build_restore_request, upload_backup};
 use crate::args::RestoreTarget;
 use crate::client::{Answer, Method, Request};
@@ -30,10 +30,6 @@ const ATTEMPTS_MAX: u32 = 3;
 
 fn get(path: &str) -> Request {
     Request::new(Method::Get, path)
-}
-
-pub(super) fn index_groups_by_namespace(listed: &NamespaceList) -> BTreeMap<String, u64> {
-    listed.namespaces.iter().filter_map(|namespace| Some((namespace.name.clone(), namespace.group?))).collect()
 }
 
 /// Restores all groups while no namespace is moving, and begins again if a move gets in the way.

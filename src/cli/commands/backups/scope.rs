@@ -2,13 +2,14 @@
 //!
 //! Invariant: no variable, context, token or address narrows it. This module must not know what a backup holds.
 
-use super::restore_groups::index_groups_by_namespace;
 use crate::args::{Command, Global, RestoreTarget, SnapshotCommand};
 use crate::client::{Method, Request};
 use crate::commands::access::auth::WHOAMI;
 use crate::exit::CliError;
 use crate::session::{Session, context, print_note};
+use std::collections::BTreeMap;
 use tenure_messages::access::Caller;
+use tenure_messages::data::NamespaceList;
 use tenure_model::namespace::DEFAULT_NAME;
 
 #[derive(PartialEq, Eq)]
@@ -98,4 +99,8 @@ impl Scope {
         }
         Ok(groups.into_keys().collect())
     }
+}
+
+pub(super) fn index_groups_by_namespace(listed: &NamespaceList) -> BTreeMap<String, u64> {
+    listed.namespaces.iter().filter_map(|namespace| Some((namespace.name.clone(), namespace.group?))).collect()
 }

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tenure_env::{Clock, TaskSet};
 use tenure_model::limits::DISK_RESERVE_BYTES_DEFAULT;
-use tenure_raft::SpaceNeed;
+use tenure_raft::{Consensus, SpaceNeed};
 use tenure_service::cluster::capacity::Headroom;
 use tenure_service::{DiskSpace, Service};
 use tenure_telemetry::Metrics;
@@ -61,7 +61,7 @@ pub(crate) async fn run(
             (root.clone(), clock.monotonic() >= next_size_check, service.groups().list_local_replicas());
         let began = service.disk().begin_measurement();
         let read = move || {
-            let needs: Vec<_> = replicas.into_iter().map(SpaceNeed::measure).collect();
+            let needs: Vec<_> = replicas.iter().map(Consensus::measure_space_need).collect();
             (needs, read_disk_space(&dir), is_size_due.then(|| measure_dir_bytes(&dir)), memory::read_available_bytes())
         };
         let Some((needs, space, size, available_bytes)) = tasks.run_blocking(read).await else {

@@ -549,6 +549,11 @@ impl Consensus {
         &self.0.replica.link
     }
 
+    /// Lists a directory, so it may block.
+    pub fn measure_space_need(&self) -> retention::SpaceNeed {
+        retention::SpaceNeed::measure(self.0.replica.clone(), self.wal())
+    }
+
     pub(super) fn wal(&self) -> &Wal {
         &self.0.wal
     }

@@ -3,12 +3,12 @@
 //! It must not know any of those components.
 
 use crate::handle::backup_work::BackupWork;
-use crate::handle::retention::SpaceReport;
 use crate::link::{LeaderStatus, Link, time_since_quorum_ack};
 use crate::proposals::batcher::Batcher;
 use crate::protocol::types::{Member, MemberId};
 use crate::settings::{DiskStall, Options};
 use crate::snapshots::Snapshots;
+use crate::snapshots::space::SpaceUse;
 use crate::state::health::SharedHealth;
 use openraft::ServerState;
 use openraft::async_runtime::watch::WatchReceiver;
@@ -21,6 +21,15 @@ use tenure_env::{Clock, TaskSet};
 use tenure_model::{Failure, Outcome, Why, to_millis};
 use tenure_telemetry::metrics::Metrics;
 use tokio::sync::watch;
+
+/// One measurement of the member's disk.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct SpaceReport {
+    pub(super) used: SpaceUse,
+    /// The free space beyond the member's reserve.
+    pub(super) headroom_bytes: u64,
+    pub(super) free_bytes: u64,
+}
 
 /// This member's role and progress in the cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -5,8 +5,7 @@
 //!
 //! Invariant: this only ever delays a purge or asks for a snapshot, so it cannot lose data. It must not know files.
 
-use crate::handle::consensus::Consensus;
-use crate::handle::replica::Replica;
+use crate::handle::replica::{Replica, SpaceReport};
 use crate::snapshots::space::SpaceUse;
 use openraft::async_runtime::watch::WatchReceiver;
 use std::sync::Arc;
@@ -35,34 +34,23 @@ const PURGE_PAUSE: Duration = Duration::from_millis(500);
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(10);
 const CATCH_UP_POLL: Duration = Duration::from_millis(50);
 
-/// One measurement of the member's disk.
-#[derive(Debug, Clone, Copy, Default)]
-pub(super) struct SpaceReport {
-    used: SpaceUse,
-    /// The free space beyond the member's reserve.
-    headroom_bytes: u64,
-    free_bytes: u64,
-}
-
 /// What one replica needs of the member's disk.
 #[derive(Debug)]
 pub struct SpaceNeed {
-    consensus: Consensus,
+    replica: Arc<Replica>,
     used: SpaceUse,
     /// How many more bytes the log may use on disk until snapshots allow it to be purged.
     log_bytes: u64,
 }
 
 impl SpaceNeed {
-    /// Lists a directory, so it may block.
-    pub fn measure(consensus: Consensus) -> Self {
-        let Replica { snapshots, link, .. } = consensus.replica();
+    pub(super) fn measure(replica: Arc<Replica>, wal: &Wal) -> Self {
+        let Replica { snapshots, link, .. } = &*replica;
         let used = snapshots.measure_space_use(&link.applier);
         link.applier.block_store().leave_space_for_snapshot(used.next_snapshot_bytes());
         let tolerated_bytes = used.snapshot_bytes_max() / TOLERATED_LOG_DIVISOR;
-        let wal = consensus.wal();
         let log_bytes = tolerated_bytes.saturating_sub(wal.purgeable_bytes()) + wal.segment_bytes();
-        Self { consensus, used, log_bytes }
+        Self { replica, used, log_bytes }
     }
 
     /// Returns the free space without which the replica could not be emptied.
@@ -73,7 +61,7 @@ impl SpaceNeed {
     /// Tells the replica how much is free beyond the member's reserve, and in all. It frees what it can if that is more
     /// than the headroom.
     pub fn report_headroom(&self, headroom_bytes: u64, free_bytes: u64) {
-        self.consensus.replica().space.send_replace(SpaceReport { used: self.used, headroom_bytes, free_bytes });
+        self.replica.space.send_replace(SpaceReport { used: self.used, headroom_bytes, free_bytes });
     }
 }
 

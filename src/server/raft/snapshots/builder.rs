@@ -3,7 +3,7 @@
 use crate::protocol::message::Meta;
 use crate::protocol::types::{Types, to_log_id};
 use crate::snapshots::stored::SnapshotHandle;
-use crate::snapshots::{BuiltBy, LocalSnapshot, Snapshots};
+use crate::snapshots::{BuiltBy, FAILURE_PAUSE, LocalSnapshot, Snapshots};
 use crate::state::applier::Applier;
 use crate::state::health::Event;
 use crate::state::restored::decode_membership;
@@ -12,16 +12,12 @@ use openraft::{RaftSnapshotBuilder, Snapshot};
 use std::cell::Cell;
 use std::io;
 use std::sync::Arc;
-use std::time::Duration;
 use tenure_env::yield_if_background;
 use tenure_machine::{BlockCopies, Images};
 use tenure_model::{Fault, codec};
 use tenure_storage::blocks::BlockExport;
 use tenure_storage::mutant::PlantedBug;
 use tenure_storage::snapshot::{SnapshotId, SnapshotMeta, SnapshotSummary};
-
-/// The pause after a failed write. Each attempt may fill the disk, and the log needs a chance to take its next segment.
-pub(super) const FAILURE_PAUSE: Duration = Duration::from_secs(1);
 
 /// Writes one snapshot to the store.
 pub(crate) struct Builder {

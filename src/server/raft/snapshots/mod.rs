@@ -48,6 +48,9 @@ const READ_AHEAD_BLOCKS: usize = 16;
 /// How long `request_newer_and_wait` waits for a fresh snapshot.
 const REFRESH_TIMEOUT: Duration = Duration::from_secs(15);
 
+/// The pause after a failed write. Each attempt may fill the disk, and the log needs a chance to take its next segment.
+const FAILURE_PAUSE: Duration = Duration::from_secs(1);
+
 pub(crate) struct Snapshots {
     store: SnapshotStore,
     restorer: MachineFactory,

@@ -2,8 +2,7 @@
 
 use crate::protocol::message::Meta;
 use crate::protocol::types::{MemberId, Types};
-use crate::snapshots::Snapshots;
-use crate::snapshots::builder::FAILURE_PAUSE;
+use crate::snapshots::{FAILURE_PAUSE, Snapshots};
 use crate::state::restored::{Digest, Restored};
 use bytes::Bytes;
 use futures_util::StreamExt;
