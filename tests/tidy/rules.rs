@@ -372,6 +372,12 @@ fn check_client_is_independent_of_commands(sources: &[Source]) -> Vec<String> {
             let line = line_number_at(&source.code, *at);
             complaints.push(format!("{}:{line}: `client` must not import `{module}`", source.path));
         }
+        for name in ["tenure_backup", "tenure_node", "tenure_schema", "tenure_service"] {
+            for at in find_whole_words(&source.code, name) {
+                let line = line_number_at(&source.code, at);
+                complaints.push(format!("{}:{line}: `client` must not use `{name}`", source.path));
+            }
+        }
     }
     complaints
 }
@@ -909,6 +915,7 @@ mod self_tests {
                 ("src/cli/client/curl.rs", "use crate::output::Printer;"),
                 ("src/cli/client/curl.rs", "use crate::{\n    client::{Call, Reply},\n    output::Printer,\n};"),
                 ("src/cli/client/mod.rs", "fn f() { super::output::print() }"),
+                ("src/cli/client/curl.rs", "use tenure_service::Service;"),
             ],
             &[
                 ("src/cli/client/curl.rs", "use crate::client::{Call, output}; use super::Reply;"),
