@@ -34,7 +34,7 @@ clap = { version = "4", default-features = false, features = ["derive", "std"] }
 form_urlencoded = "1"
 libfuzzer-sys = { version = "0.4", default-features = false }
 serde_json = { version = "1", features = ["raw_value"] }
-smallvec = "1"
+smallvec = "2"
 thiserror = "2"
 TOML
     for name in env model; do
