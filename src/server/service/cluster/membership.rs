@@ -67,7 +67,10 @@ impl Membership<'_> {
     /// Fails if another running member has this peer address, because the member `id_or_name` could never be reached there.
     /// The address of a member that is down can be given to its successor.
     pub async fn reject_peer_url_in_use(self, id_or_name: &str, peer_url: &str) -> Result<(), Failure> {
-        let to_address = |url: &str| url.rsplit("://").next().unwrap_or(url).trim_end_matches('/').to_ascii_lowercase();
+        let to_address = |url: &str| {
+            let address = url.rsplit("://").next().unwrap_or(url).trim_end_matches('/').to_ascii_lowercase();
+            address.strip_prefix("localhost:").map_or_else(|| address.clone(), |port| format!("127.0.0.1:{port}"))
+        };
         let own_id = self.service.roster().find(id_or_name).ok().map(|(id, _)| id);
         let has_address = |id: u64, url: &str| Some(id) != own_id && to_address(url) == to_address(peer_url);
         // Asking the members how they are takes time, and is rarely needed.
