@@ -51,7 +51,7 @@ const LIBRARY_LOCATIONS: &[(&str, &[&str])] = &[
     ("signal_hook", &["src/cli/signals.rs"]),
     ("hickory_proto", &["src/cli/commands/services/dns/"]),
     ("minijinja", &["src/cli/commands/templates/jinja/"]),
-    ("postcard", &["src/server/model/codec.rs", "src/server/model/log/encoding.rs"]),
+    ("postcard", &["src/server/model/codec.rs"]),
     ("argon2", &["src/server/service/auth/"]),
     ("object_store", &["src/server/backup/location"]),
     ("age", &["src/server/backup/encryption"]),

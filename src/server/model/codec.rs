@@ -10,7 +10,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use std::cell::Cell;
 use std::ops::RangeInclusive;
 
-pub(super) const FIRST_VERSION: u8 = 1;
+pub const FIRST_VERSION: u8 = 1;
 const LATER_VERSIONS: RangeInclusive<u8> = 5..=9;
 
 thread_local! {
@@ -55,15 +55,10 @@ pub fn encode<T: Serialize>(value: &T) -> Result<Vec<u8>, Fault> {
 pub(super) fn encode_from<T: Serialize>(version: u8, value: &T) -> Result<Vec<u8>, Fault> {
     VERSION.set(version);
     // Measuring first costs less than growing the buffer. It also finds the version that the value needs.
-    let mut bytes = Vec::with_capacity(1 + measure(value)?);
+    let mut bytes = Vec::with_capacity(1 + postcard::serialized_size(value).map_err(to_encode_fault)?);
     bytes.push(VERSION.get());
     postcard::to_extend(value, &mut bytes).map_err(to_encode_fault)?;
     Ok(bytes)
-}
-
-/// Returns the size of a value in the version that is being encoded.
-pub(super) fn measure<T: Serialize>(value: &T) -> Result<usize, Fault> {
-    postcard::serialized_size(value).map_err(to_encode_fault)
 }
 
 fn to_encode_fault(error: impl std::fmt::Display) -> Fault {
@@ -96,10 +91,6 @@ pub(super) fn take<T: DeserializeOwned>(what: &str, rest: &mut &[u8]) -> Result<
 
 pub(super) fn require_end(what: &str, rest: &[u8]) -> Result<(), Fault> {
     if rest.is_empty() { Ok(()) } else { Err(Fault::corrupt(what, "trailing bytes")) }
-}
-
-pub fn is_first_version(bytes: &[u8]) -> bool {
-    bytes.first() == Some(&FIRST_VERSION)
 }
 
 #[cfg(test)]

@@ -166,7 +166,11 @@ impl Machine {
             return self.run_in_txn(events, |open| open.run_txn(txn)).map(Reply::Txn);
         }
         match command.get() {
-            Command::Txn(_) => Err(MachineError::invariant("not a command of its own")),
+            Command::Txn(_) => Err(MachineError::invariant("a transaction is handled above")),
+            Command::FencesTag(never)
+            | Command::NamespaceTag(never)
+            | Command::MessageTag(never)
+            | Command::CheckTag(never) => match *never {},
             Command::Namespace(command) => self.apply_namespace_command(command),
             Command::Group(command) => self.apply_group_command(command.clone()),
             Command::SetLimits(limits) => Ok(self.set_limits(*limits)),

@@ -75,6 +75,10 @@ pub fn validate_within_limit(command: &Command, txn_ops_max: usize) -> Result<()
         | Command::SetQuota { .. }
         | Command::SetTxnLimit { .. }
         | Command::SetValueLimit { .. } => Ok(()),
+        Command::FencesTag(never)
+        | Command::NamespaceTag(never)
+        | Command::MessageTag(never)
+        | Command::CheckTag(never) => match *never {},
     }
 }
 

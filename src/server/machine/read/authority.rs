@@ -391,6 +391,10 @@ impl NeedsRights for Command {
                     need(Need::Write(revert.range.clone()));
                 }
             }
+            Command::FencesTag(never)
+            | Command::NamespaceTag(never)
+            | Command::MessageTag(never)
+            | Command::CheckTag(never) => match *never {},
         }
     }
 }

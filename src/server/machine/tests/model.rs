@@ -319,6 +319,10 @@ impl Model {
             }
             Command::RaiseFeatureLevel { .. } => Ok(Reply::FeatureLevel { level: 1 }),
             Command::Auth(_) => panic!("users and roles have a model of their own"),
+            Command::FencesTag(never)
+            | Command::NamespaceTag(never)
+            | Command::MessageTag(never)
+            | Command::CheckTag(never) => match *never {},
         }
     }
 

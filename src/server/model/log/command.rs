@@ -39,8 +39,6 @@ pub struct Proposal {
 /// An operation on the replicated state. New variants must be appended. An unknown variant in the log is a fault, and
 /// is never skipped.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-// This derives functions instead of traits, because only `encoding` knows the tags that the variants have in the log.
-#[serde(remote = "Self")]
 pub enum Command {
     Txn(Txn),
     /// Discards the versions that were superseded at or before `revision`.
@@ -95,6 +93,7 @@ pub enum Command {
     TtlClear {
         key: Bytes,
     },
+    FencesTag(Reserved),
     /// It is the only command in its log entry.
     Restore(Restore),
     /// A change of users, roles or tokens.
@@ -105,6 +104,7 @@ pub enum Command {
     },
     /// Atomically restores keys to earlier values, unless they have changed in the meantime.
     Revert(Revert),
+    NamespaceTag(Reserved),
     /// Creates or deletes a namespace, or changes its limits.
     Namespace(NamespaceCommand),
     /// Sets the limits of the namespace that it is applied to.
@@ -113,6 +113,8 @@ pub enum Command {
     Group(GroupCommand),
     /// Several reverts of disjoint ranges, in key order, at one revision. Needs feature level 5.
     Reverts(Vec<Revert>),
+    MessageTag(Reserved),
+    CheckTag(Reserved),
     /// Removes the values from these idempotency records, for an erasure. Needs feature level 5.
     ShortenOutcomes {
         sequences: Vec<u64>,
@@ -122,6 +124,10 @@ pub enum Command {
         ops: u64,
     },
 }
+
+/// Has no value, so a variant with it never exists. It keeps its position free as the tag of a wrapper: see `encoding`.
+#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
+pub enum Reserved {}
 
 /// What the proposing member has validated.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -280,6 +286,9 @@ impl Command {
             | Self::TtlClear { .. }
             | Self::SetLimits(_)
             | Self::Auth(_) => true,
+            Self::FencesTag(never) | Self::NamespaceTag(never) | Self::MessageTag(never) | Self::CheckTag(never) => {
+                match *never {}
+            }
         }
     }
 }

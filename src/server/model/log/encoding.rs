@@ -8,23 +8,21 @@
 //! field. It is left out if the field is unset. Releases wrote each wrapper at most once, and in the order namespace,
 //! check, message, fences. Anything else is corrupt.
 
-use super::{Batch, Command, Proposal, level4};
+use super::{Batch, Proposal, level4};
 use crate::namespace::DEFAULT_ID;
 use crate::{Fault, codec, limits};
-use serde::de::value::EnumAccessDeserializer;
-use serde::de::{DeserializeOwned, DeserializeSeed, EnumAccess, IntoDeserializer, VariantAccess};
+use serde::de::DeserializeOwned;
 use serde::{Serialize, Serializer};
 
 /// The version from which every command has a tag of its own.
 const OWN_TAGS: u8 = 5;
 const WHAT: &str = "a proposal";
 
+// The tags of the wrappers. `Command` keeps these positions free, so a wrapper in its place fails to decode.
 const FENCED: u8 = 12;
 const IN: u8 = 17;
 const ANNOTATED: u8 = 22;
 const CHECKED: u8 = 23;
-/// The tags of the wrappers, in ascending order. The variants of `Command` take the other tags in turn.
-const WRAPPER_TAGS: [u8; 4] = [FENCED, IN, ANNOTATED, CHECKED];
 
 struct Wrapper<T>(u8, Option<T>);
 
@@ -37,51 +35,21 @@ impl<T: Serialize> Serialize for Wrapper<T> {
     }
 }
 
-#[derive(Serialize)]
-struct WithCommand<'a, T>(T, #[serde(serialize_with = "Command::serialize")] &'a Command);
-
-/// A variant's position in its enum, and the source of its fields.
-struct Variant<V>(u8, V);
-
-impl<'de, V: VariantAccess<'de>> EnumAccess<'de> for Variant<V> {
-    type Error = V::Error;
-    type Variant = V;
-
-    fn variant_seed<S: DeserializeSeed<'de>>(self, seed: S) -> Result<(S::Value, V), V::Error> {
-        Ok((seed.deserialize(IntoDeserializer::<V::Error>::into_deserializer(self.0))?, self.1))
-    }
-}
-
 fn take_wrapper<T: DeserializeOwned>(tag: u8, rest: &mut &[u8]) -> Result<Option<T>, Fault> {
     (rest.first() == Some(&tag)).then(|| codec::take::<(u8, T)>(WHAT, rest).map(|(_, value)| value)).transpose()
 }
 
-fn take_command(rest: &mut &[u8]) -> Result<Command, Fault> {
-    let tag: u8 = codec::take(WHAT, rest)?;
-    if WRAPPER_TAGS.contains(&tag) {
-        return Err(Fault::corrupt(WHAT, "a wrapper is repeated or out of order"));
-    }
-    let position = tag - WRAPPER_TAGS.iter().map(|wrapper| u8::from(*wrapper < tag)).sum::<u8>();
-    let mut fields = postcard::Deserializer::from_bytes(rest);
-    let command = Command::deserialize(EnumAccessDeserializer::new(Variant(position, &mut fields)));
-    let taken = command.and_then(|command| fields.finalize().map(|after| *rest = after).map(|()| command));
-    taken.map_err(|error| Fault::corrupt(WHAT, error.to_string()))
-}
-
 impl Proposal {
     pub fn encode(&self) -> Result<Vec<u8>, Fault> {
-        let head = (
+        let fields = (
             (&self.caller, &self.idempotency),
             Wrapper(IN, (self.namespace != DEFAULT_ID).then_some(self.namespace)),
             Wrapper(CHECKED, self.check.as_ref()),
             Wrapper(ANNOTATED, self.message.as_ref()),
             Wrapper(FENCED, (!self.fences.is_empty()).then_some(&self.fences)),
+            &self.command,
         );
-        let mut bytes = codec::encode_from(OWN_TAGS, &WithCommand(&head, &self.command))?;
-        // Serde has written the variant's position, which becomes its tag here.
-        let tag = &mut bytes[1 + codec::measure(&head)?];
-        WRAPPER_TAGS.iter().for_each(|wrapper| *tag += u8::from(*wrapper <= *tag));
-        Ok(bytes)
+        codec::encode_from(OWN_TAGS, &fields)
     }
 
     pub fn decode(mut bytes: &[u8]) -> Result<Self, Fault> {
@@ -106,7 +74,7 @@ impl Proposal {
             return Err(Fault::corrupt(WHAT, "a wrapper is empty"));
         }
         let (namespace, fences) = (namespace.unwrap_or(DEFAULT_ID), fences.unwrap_or_default());
-        Ok(Self { caller, idempotency, namespace, check, message, fences, command: take_command(rest)? })
+        Ok(Self { caller, idempotency, namespace, check, message, fences, command: codec::take(WHAT, rest)? })
     }
 }
 
@@ -146,7 +114,7 @@ pub fn join_proposals<'a>(
 mod tests {
     use super::*;
     use crate::group::GroupCommand;
-    use crate::log::{AuthCommand, KeptPresent, LeasePolicy, Restore, RestoreKind, SchemaCheck};
+    use crate::log::{AuthCommand, Command, KeptPresent, LeasePolicy, Restore, RestoreKind, SchemaCheck};
     use crate::{Caller, ClaimKind, ClaimName, Fence, KeyRange};
 
     fn propose(command: Command) -> Proposal {
@@ -226,7 +194,7 @@ mod tests {
     fn batch_may_have_proposals_of_several_versions() {
         let quota = propose(Command::SetQuota { bytes: 9 });
         let encoded = [vec![1, 1, 0, 3, 9], quota.encode().unwrap(), vec![1, 1, 0, 3, 9]];
-        assert!(codec::is_first_version(&encoded[0]));
+        assert_eq!(encoded[0][0], codec::FIRST_VERSION);
         let mut bytes = join_proposals(1, 2, encoded.iter().map(Vec::as_slice)).unwrap();
         assert_eq!(Batch::decode(&bytes).unwrap(), Batch { proposed_at_ms: 1, wall_ms: 2, proposals: vec![quota; 3] });
         assert!((0..bytes.len()).all(|length| Batch::decode(&bytes[..length]).is_err()));

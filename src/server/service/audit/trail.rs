@@ -590,6 +590,10 @@ impl Notes {
             | Command::Group(_)
             | Command::LeaseExpire { .. }
             | Command::LeaseCheckpoint { .. } => {}
+            Command::FencesTag(never)
+            | Command::NamespaceTag(never)
+            | Command::MessageTag(never)
+            | Command::CheckTag(never) => match *never {},
         }
     }
 

@@ -81,7 +81,7 @@ fn entries_outcomes_hashes_and_snapshots_are_those_of_the_releases() {
         for (group, bytes) in read_entries(&std::fs::read(&file).unwrap()) {
             let batch = Batch::decode(&bytes).unwrap();
             replay.apply(group, &batch);
-            assert!(codec::is_first_version(&bytes) || batch.encode().unwrap() == bytes, "{batch:?}");
+            assert!(bytes[0] == codec::FIRST_VERSION || batch.encode().unwrap() == bytes, "{batch:?}");
         }
         let recorded = std::fs::read_to_string(file.with_extension("digests")).unwrap();
         assert_eq!(replay.digests, recorded, "{}", file.display());
