@@ -75,6 +75,11 @@ pub struct User {
     pub holdings: Option<Holdings>,
 }
 
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub struct GuestList {
+    pub guests: Vec<Guest>,
+}
+
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Guest {
     pub name: String,
@@ -108,6 +113,11 @@ pub struct HeldClaim {
     pub name: String,
 }
 
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub struct RoleList {
+    pub roles: Vec<Role>,
+}
+
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Role {
     pub name: String,
@@ -125,7 +135,9 @@ pub struct Rule {
 
 /// A map is sorted by name, but `start` belongs before `end`.
 fn serialize_target<S: Serializer>(target: &Map<String, Value>, serializer: S) -> Result<S::Ok, S::Error> {
-    serializer.collect_map(target.iter().rev())
+    let mut fields = Vec::from_iter(target);
+    fields.sort_by_key(|(name, _)| name.starts_with("end"));
+    serializer.collect_map(fields)
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -154,6 +166,11 @@ pub struct NewToken {
 pub struct PermissionCheck {
     pub allowed: bool,
     pub because: String,
+}
+
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub struct GrantList {
+    pub grants: Vec<Grant>,
 }
 
 /// A role that grants a right, and who has that role.

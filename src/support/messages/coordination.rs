@@ -16,7 +16,7 @@ pub struct Page<T> {
     pub next: Option<String>,
 }
 
-/// The server sends `metadata` as it was given, so its `M` is raw JSON.
+/// The server sends `metadata` as it was given, and does not copy it. So its `M` is `&RawValue`, here and in a claim.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Lease<M = Value> {
     pub id: String,
@@ -47,7 +47,7 @@ pub struct Renewed {
 
 /// Only the reply to `PUT …/claims/{id}` has `id`, `fence` and `waited_ms`, and only it may lack `token`.
 #[derive(Debug, Default, Serialize, Deserialize)]
-pub struct Claim {
+pub struct Claim<M = Box<RawValue>> {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub id: Option<String>,
     pub name: String,
@@ -66,7 +66,7 @@ pub struct Claim {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub value_base64: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub metadata: Option<Box<RawValue>>,
+    pub metadata: Option<M>,
     pub ttl_ms: u64,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub remaining_ms: Option<u64>,
@@ -78,25 +78,25 @@ pub struct Claim {
 
 /// A lock, semaphore or election. Each kind fills in only some of the fields.
 #[derive(Debug, Default, Serialize, Deserialize)]
-pub struct Queue {
+pub struct Queue<M = Box<RawValue>> {
     pub name: String,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub held: Option<bool>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub holder: Option<Claim>,
+    pub holder: Option<Claim<M>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub limit: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub used: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub holders: Option<Vec<Claim>>,
+    pub holders: Option<Vec<Claim<M>>>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub waiters: Option<Vec<Claim>>,
+    pub waiters: Option<Vec<Claim<M>>>,
     /// `Some(None)` is written as `null`, which is read as `None`.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub leader: Option<Option<Claim>>,
+    pub leader: Option<Option<Claim<M>>>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub candidates: Option<Vec<Claim>>,
+    pub candidates: Option<Vec<Claim<M>>>,
     pub revision: i64,
 }
 

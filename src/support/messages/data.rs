@@ -9,11 +9,19 @@ pub fn to_text_or_base64(bytes: &[u8]) -> (Option<String>, Option<String>) {
     str::from_utf8(bytes).map_or_else(|_| (None, Some(BASE64_STANDARD.encode(bytes))), |text| (Some(text.into()), None))
 }
 
+/// Returns the JSON field name and value for `bytes`, such as `("value_base64", "/w==")`.
+pub fn bytes_to_json_field(name: &str, bytes: &[u8]) -> (String, String) {
+    match std::str::from_utf8(bytes) {
+        Ok(text) => (name.to_owned(), text.to_owned()),
+        Err(_) => (format!("{name}_base64"), BASE64_STANDARD.encode(bytes)),
+    }
+}
+
 pub fn from_text_or_base64(text: Option<&str>, base64: Option<&str>) -> Vec<u8> {
     text.map(Vec::from).or_else(|| BASE64_STANDARD.decode(base64?).ok()).unwrap_or_default()
 }
 
-/// The reply to a delete. One of keys may also have their previous entries, so the server writes that by hand.
+/// The reply to a delete. A delete of keys may add `previous`, so the server writes that one by hand.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Deleted {
     pub deleted: u64,

@@ -21,7 +21,6 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use tenure_messages::cluster::Restored;
-use tenure_messages::data::NamespaceList;
 use tenure_node::restore_parts::SnapshotSplitter;
 
 const MOVE_POLL_INTERVAL: Duration = Duration::from_millis(200);

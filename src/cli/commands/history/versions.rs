@@ -1,7 +1,7 @@
 //! `history`: former versions of a key, and what each changed.
 
 use crate::args::History;
-use crate::client::{Method, Request, TextOrBase64};
+use crate::client::{Method, Request, from_text_or_base64};
 use crate::commands::folder_hints::folder_hint;
 use crate::commands::masking::{MASK, print_masked_diff};
 use crate::exit::{CliError, NOT_FOUND};
@@ -58,7 +58,7 @@ struct Item {
 
 impl Item {
     fn value_bytes(&self) -> Vec<u8> {
-        TextOrBase64 { text: self.value.as_deref(), base64: self.value_base64.as_deref() }.to_bytes()
+        from_text_or_base64(self.value.as_deref(), self.value_base64.as_deref())
     }
 
     fn is_put(&self) -> bool {

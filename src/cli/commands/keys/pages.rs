@@ -1,6 +1,6 @@
 //! Reads a listing page by page, all at the revision of the first page.
 
-use crate::client::{Entry, Request, TextOrBase64};
+use crate::client::{Entry, Request, from_text_or_base64};
 use crate::commands::listing::format_count;
 use crate::exit::CliError;
 use crate::session::{Session, print_note};
@@ -49,7 +49,7 @@ impl Page {
 
     /// Returns the common prefixes that the delimiter produced.
     pub(super) fn common_prefixes(&self) -> impl Iterator<Item = Vec<u8>> {
-        let encoded = |text| TextOrBase64 { text: None, base64: Some(text) }.to_bytes();
+        let encoded = |text| from_text_or_base64(None, Some(text));
         let plain = self.prefixes.iter().map(|group| group.as_bytes().to_vec());
         plain.chain(self.prefixes_base64.iter().map(move |group| encoded(group.as_str())))
     }

@@ -2,7 +2,7 @@
 
 use crate::args::{Del, Incr, Patch, Put, RawBytes, Separator};
 use crate::client::replies::Items;
-use crate::client::{self, Answer, Body, Entry, Method, Request, TextOrBase64, format_api_duration};
+use crate::client::{self, Answer, Body, Entry, Method, Request, format_api_duration, from_text_or_base64};
 use crate::commands::access::rights::can_read_key;
 use crate::commands::folder_hints::note_folder_hint;
 use crate::commands::history::approval::{can_prompt, require_approval};
@@ -299,7 +299,7 @@ pub(in crate::commands) fn print_dry_run(session: &mut Session, mode: Mode, answ
     }
     let bytes = |of: &Value, name: &str| {
         let (text, base64) = (of[name].as_str(), of[format!("{name}_base64")].as_str());
-        (text.or(base64).is_some()).then(|| escape_bytes(&TextOrBase64 { text, base64 }.to_bytes()))
+        (text.or(base64).is_some()).then(|| escape_bytes(&from_text_or_base64(text, base64)))
     };
     if tried.succeeded == Some(false) {
         session.out.print_line("the conditions are not met, so the `else` branch would run")?;

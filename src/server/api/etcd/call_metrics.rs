@@ -1,6 +1,6 @@
 //! Metrics for gRPC calls: bytes received and sent, and each call's final status.
 
-use super::methods::{Lasts, METHODS, MethodDef};
+use super::methods::{METHODS, MethodDef};
 use crate::headers::find_header;
 use crate::operation::OperationTotals;
 use axum::body::Body as Plain;
@@ -37,7 +37,7 @@ impl MetricsByMethod {
 /// Returns the totals of each method that counts as traffic. They include calls through the JSON gateway.
 pub(crate) fn read_method_totals(metrics: &GrpcMetrics) -> impl Iterator<Item = OperationTotals> {
     METHODS.iter().filter_map(|method| {
-        let waits = method.grpc_type != "unary" || method.lasts != Lasts::Briefly;
+        let waits = method.grpc_type != "unary" || method.is_long();
         Some(OperationTotals { kind: method.traffic_kind?, waits, totals: metrics.read_totals(to_labels(method))? })
     })
 }

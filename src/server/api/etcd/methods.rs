@@ -42,12 +42,21 @@ pub(super) struct MethodDef {
     /// with a password log in before each stream. Refusing them would end their watches, and make them all open new
     /// connections.
     pub(super) waits_out_election: bool,
-    /// The handler reports a refusal of the caller on its stream, as etcd does for a watch.
+    /// The handler reports a refusal of the caller on its stream, as etcd does for a watch. Other errors get a status
+    /// after which etcd's client resumes the watch.
     pub(super) refuses_on_stream: bool,
+    /// Its errors are worded so that etcd's client logs in again.
     pub(super) is_login: bool,
     /// The method is served without delay, even when the port is over its limits on connections or requests.
     pub(super) is_probe: bool,
     pub(super) serve: for<'a> fn(&'a GrpcHandler, &'a mut Request) -> BoxFuture<'a, Result<Response, Status>>,
+}
+
+impl MethodDef {
+    /// Whether a call may stay open. Such calls have a memory budget, and a relay does not wait for them at shutdown.
+    pub(super) fn is_long(&self) -> bool {
+        self.lasts != Lasts::Briefly
+    }
 }
 
 /// How long a call may stay open.
@@ -84,6 +93,7 @@ static UNKNOWN_METHOD: MethodDef = admit(Root);
 /// - `server_stream`: takes a message, and returns a stream that is charged by the policy in parentheses.
 /// - `bidi_stream`: takes a stream, and returns a stream.
 /// - `raw_stream`: takes a stream, and returns the whole response.
+/// - `reflection`: serves that version of gRPC's reflection.
 macro_rules! methods {
     ($(
         $path:literal $gateway_paths:tt: $defaults:expr $(, $field:ident = $value:expr)*
@@ -107,6 +117,7 @@ macro_rules! methods {
         $grpc.encode_response(&$grpc.$handler(request).await?)
     }};
     (@chunked $grpc:ident $request:ident $handler:ident) => {{
+        // The handler charges a message of any size, so none is charged here. The size limit still applies.
         let request = $grpc.read_request($request, usize::MAX).await?;
         $grpc.$handler(request).await.map(build_response)
     }};

@@ -3,9 +3,6 @@
 //! Invariants: both share one set of conversions and one error table, and `service` decides what a call means. Every
 //! stream ends at shutdown and buffers a bounded amount of output. It must not know REST's names, or anything below
 //! `service`.
-//!
-//! Streams are built outside the gRPC methods. Inside them, the methods' lifetimes would make the compiler repeat the
-//! `Send` check of everything a stream holds.
 
 mod audit;
 mod auth;
@@ -105,7 +102,7 @@ impl Etcd {
         if priority.is_essential() {
             OverCapacity::waive(&mut request);
         }
-        let is_long = method.lasts != Lasts::Briefly;
+        let is_long = method.is_long();
         let admit = || LongRequest::admit(&self.handler.service, priority, request.extensions_mut());
         let long_request = match is_long.then(admit).transpose() {
             Ok(admitted) => admitted,

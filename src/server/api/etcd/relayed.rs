@@ -3,7 +3,7 @@
 //! This module must not know which member is chosen, or how it is reached.
 
 use super::errors::{asks_for_leader, failure_to_status, status_to_trailers, to_resumable_status};
-use super::methods::{Lasts, MethodDef};
+use super::methods::MethodDef;
 use super::status_response;
 use crate::State;
 use crate::access::check::Protocol;
@@ -35,7 +35,7 @@ pub(super) async fn try_relay(
     let Some(destination) = build_route(method.required_access).find_destination(&parts, state).await else {
         return ControlFlow::Continue(Request::from_parts(parts, body));
     };
-    let (may_last_long, needs_leader) = (method.lasts != Lasts::Briefly, asks_for_leader(&parts.headers));
+    let (may_last_long, needs_leader) = (method.is_long(), asks_for_leader(&parts.headers));
     ControlFlow::Break(match relay.pass_on(state, destination, parts, body, may_last_long).await {
         Ok(response) if response.body().is_end_stream() => response,
         Ok(response) => response.map(end_with_status_on_error),

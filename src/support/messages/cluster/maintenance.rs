@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[serde(default)]
 pub struct Status {
     pub name: String,
     pub id: Id,
@@ -21,8 +22,7 @@ pub struct Status {
     pub revision: i64,
     pub compacted_revision: i64,
     pub feature_level: u32,
-    /// The highest supported feature level, or 0 if the member's release does not report it.
-    #[serde(default)]
+    /// The highest supported feature level.
     pub feature_level_max: u32,
     pub db_bytes: u64,
     pub db_bytes_in_use: u64,
@@ -43,17 +43,17 @@ pub struct Status {
     pub autopilot: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub autopilot_blockers: Option<Vec<String>>,
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[serde(skip_serializing_if = "Vec::is_empty")]
     pub missing: Vec<String>,
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[serde(skip_serializing_if = "Vec::is_empty")]
     pub broken_links: Vec<String>,
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[serde(skip_serializing_if = "Vec::is_empty")]
     pub lost_keys: Vec<LostKey>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub backup_trouble: Option<BackupTrouble>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub snapshot_failure: Option<String>,
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[serde(skip_serializing_if = "Vec::is_empty")]
     pub certificates: Vec<Certificate>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub certificate_failure: Option<String>,

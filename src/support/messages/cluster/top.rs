@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 
 /// One member's statistics.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
-pub struct Seen {
+pub struct MemberActivity {
     pub member: String,
     pub for_ms: u64,
     pub requests: u64,
-    pub operations: Vec<SeenOperation>,
+    pub operations: Vec<OperationActivity>,
     pub keys: Counts,
     pub prefixes: Counts,
     pub clients: Counts,
@@ -18,7 +18,7 @@ pub struct Seen {
 }
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
-pub struct SeenOperation {
+pub struct OperationActivity {
     pub api: String,
     pub operation: String,
     pub requests: u64,
@@ -35,7 +35,7 @@ pub struct Counts {
 /// The key, prefix or client that a count refers to, as members report it.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(default)]
-pub struct Thing {
+pub struct Subject {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub namespace: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -56,7 +56,7 @@ pub struct Thing {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Count {
     #[serde(flatten)]
-    pub thing: Thing,
+    pub subject: Subject,
     pub requests: u64,
     pub excess: u64,
     pub writes: u64,
@@ -70,14 +70,14 @@ pub struct Watch {
     pub behind: u64,
     pub from_history: bool,
     #[serde(flatten)]
-    pub reader: Thing,
+    pub reader: Subject,
     pub on: Vec<BTreeMap<String, String>>,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Size {
     #[serde(flatten)]
-    pub thing: Thing,
+    pub subject: Subject,
     pub keys: u64,
     pub bytes: u64,
 }

@@ -7,20 +7,14 @@ use crate::commands::access::rights::who_can_request;
 use crate::exit::CliError;
 use crate::session::Session;
 use futures_util::future::{join, join_all};
-use serde::Deserialize;
 use serde_json::json;
 use tenure_env::host_time;
-use tenure_messages::access::{Grant, LoginMethods};
+use tenure_messages::access::{GrantList, LoginMethods};
 use tenure_messages::cluster::{GroupInfo, GroupList, MemberStanding, Status};
 use tenure_node::doctor::Metrics;
 use tenure_node::doctor::facts::{
     ClockOffset, ClusterFacts, MemberFacts, MemberReport, SAMPLE_INTERVAL, index_settings,
 };
-
-#[derive(Debug, Default, Deserialize)]
-struct GrantList {
-    grants: Vec<Grant>,
-}
 
 /// Examines all members that were found.
 ///

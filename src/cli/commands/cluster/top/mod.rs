@@ -16,7 +16,7 @@ use serde_json::Value;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use sum::Report;
-use tenure_messages::cluster::top::Seen;
+use tenure_messages::cluster::top::MemberActivity;
 use tenure_messages::cluster::{GroupList, MemberStanding};
 
 /// Time allowed for a member's response, in addition to the sampling period.
@@ -132,7 +132,7 @@ async fn fetch_member_stats(
     session: &Session,
     endpoint: &Endpoint,
     request: Request,
-) -> Result<Result<Seen, String>, CliError> {
+) -> Result<Result<MemberActivity, String>, CliError> {
     let answer = session.client.send_to(endpoint, &request).await;
     match answer.and_then(|answer| answer.json()) {
         Ok(seen) => Ok(Ok(seen)),

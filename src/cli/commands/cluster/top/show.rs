@@ -10,7 +10,7 @@ use serde::Deserialize as _;
 use serde_json::Value;
 use std::collections::BTreeMap;
 use tenure_messages::cluster::GroupInfo;
-use tenure_messages::cluster::top::{Count, Size, Thing, Watch};
+use tenure_messages::cluster::top::{Count, Size, Subject, Watch};
 
 /// Number of lines that are not list items: headers, blank lines and the first two lines.
 pub(super) const FRAME_LINES: usize = 15;
@@ -39,9 +39,9 @@ pub(super) fn print_report(out: &mut Printer, report: &Report, rows: usize) -> R
     print_list(out, &[rate_heading, "FAILED", "MEDIAN", "P99", "OPERATION"], operations.collect())?;
     for (name, counts) in [("KEY", &report.keys), ("PREFIX", &report.prefixes), ("CLIENT", &report.clients)] {
         let row = |count: &Count| {
-            let Count { thing, requests, excess, writes } = count;
+            let Count { subject, requests, excess, writes } = count;
             let writes = (writes * 100).checked_div(count.lower_bound()).unwrap_or(0);
-            vec![format_rate(*requests, *excess, report.for_ms), format!("{writes} %"), format_key_or_client(thing)]
+            vec![format_rate(*requests, *excess, report.for_ms), format!("{writes} %"), format_key_or_client(subject)]
         };
         // Skip counts that are at least half uncertain: if many items are equally frequent, none stands out.
         let counts = counts.iter().filter(|count| count.lower_bound() > count.excess);
@@ -60,8 +60,8 @@ pub(super) fn print_report(out: &mut Printer, report: &Report, rows: usize) -> R
     let Some(sizes) = &report.sizes else {
         return out.print_lines("\nprefix sizes are still being calculated");
     };
-    let size = |Size { thing, keys, bytes }: &Size| {
-        vec![format_size(*bytes), HumanCount(*keys).to_string(), format_key_or_client(thing)]
+    let size = |Size { subject, keys, bytes }: &Size| {
+        vec![format_size(*bytes), HumanCount(*keys).to_string(), format_key_or_client(subject)]
     };
     let prefix_heading = if out.is_terminal() { "PREFIX (LARGEST FIRST)" } else { "LARGEST PREFIX" };
     print_list(out, &[size_heading, "KEYS", prefix_heading], sizes.iter().take(rows).map(size).collect())
@@ -114,8 +114,8 @@ fn format_micros(us: u64) -> String {
     }
 }
 
-fn format_key_or_client(thing: &Thing) -> String {
-    let Thing { namespace, key, key_base64, prefix, prefix_base64, user, address } = thing;
+fn format_key_or_client(subject: &Subject) -> String {
+    let Subject { namespace, key, key_base64, prefix, prefix_base64, user, address } = subject;
     let base64 = key_base64.as_ref().or(prefix_base64.as_ref()).map(|text| format!("base64:{text}"));
     let name = key.as_ref().or(prefix.as_ref()).map(|text| escape_bytes(text.as_bytes())).or(base64);
     let client = match (user, address) {
@@ -161,10 +161,10 @@ mod tests {
 
     #[test]
     fn keys_clients_and_ranges_are_formatted_and_escaped() {
-        let thing = |json: &str| format_key_or_client(&serde_json::from_str(json).unwrap());
-        assert_eq!(thing(r#"{"key":"a\u001b[2J","namespace":"team"}"#), "a\\u{1b}[2J (team)");
-        assert_eq!(thing(r#"{"user":"ann","address":"10.0.0.1"}"#), "ann 10.0.0.1");
-        assert_eq!((thing("{}"), thing(r#"{"prefix_base64":"/w=="}"#)), ("-".to_owned(), "base64:/w==".to_owned()));
+        let subject = |json: &str| format_key_or_client(&serde_json::from_str(json).unwrap());
+        assert_eq!(subject(r#"{"key":"a\u001b[2J","namespace":"team"}"#), "a\\u{1b}[2J (team)");
+        assert_eq!(subject(r#"{"user":"ann","address":"10.0.0.1"}"#), "ann 10.0.0.1");
+        assert_eq!((subject("{}"), subject(r#"{"prefix_base64":"/w=="}"#)), ("-".to_owned(), "base64:/w==".to_owned()));
         let on = |json: &str| format_watch_ranges(&serde_json::from_str::<Vec<_>>(json).unwrap());
         assert_eq!(on(r#"[{"prefix":"app/"},{"key":"k"},{"from":"a","to":"b"},{"from":"a"}]"#), "app/*, k, a..b, a..");
     }

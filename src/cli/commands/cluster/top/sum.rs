@@ -2,7 +2,7 @@
 
 use serde::Serialize;
 use std::collections::BTreeMap;
-use tenure_messages::cluster::top::{Count, Counts, Seen, SeenOperation, Size, Thing, Watch};
+use tenure_messages::cluster::top::{Count, Counts, MemberActivity, OperationActivity, Size, Subject, Watch};
 
 /// The combined statistics of all members.
 #[derive(Debug, Default, Serialize)]
@@ -34,7 +34,7 @@ pub(super) struct Operation {
     pub(super) p99_us: u64,
 }
 
-pub(super) fn merge_member_stats(seen: Vec<Seen>, missing: BTreeMap<String, String>) -> Report {
+pub(super) fn merge_member_stats(seen: Vec<MemberActivity>, missing: BTreeMap<String, String>) -> Report {
     let for_ms = seen.iter().map(|seen| seen.for_ms).sum::<u64>().checked_div(u64::try_from(seen.len()).unwrap_or(1));
     let watches = seen.iter().flat_map(|seen| {
         let member = seen.member.clone();
@@ -65,9 +65,10 @@ struct OperationTotals {
     latencies: BTreeMap<u64, u64>,
 }
 
-fn merge_operations(seen: &[Seen]) -> Vec<Operation> {
+fn merge_operations(seen: &[MemberActivity]) -> Vec<Operation> {
     let mut all: BTreeMap<(&str, &str), OperationTotals> = BTreeMap::new();
-    for SeenOperation { api, operation, requests, failed, latency_us } in seen.iter().flat_map(|seen| &seen.operations)
+    for OperationActivity { api, operation, requests, failed, latency_us } in
+        seen.iter().flat_map(|seen| &seen.operations)
     {
         let sum = all.entry((api, operation)).or_default();
         sum.requests += requests;
@@ -102,31 +103,32 @@ fn latency_at_percentile(latencies: &BTreeMap<u64, u64>, percent: u64) -> u64 {
 
 /// Merges the members' counts, highest lower bound first. A member that does not list an item may have missed up to
 /// `missed_max` requests for it.
-fn merge_counts(seen: &[Seen], of: impl Fn(&Seen) -> &Counts) -> Vec<Count> {
+fn merge_counts(seen: &[MemberActivity], of: impl Fn(&MemberActivity) -> &Counts) -> Vec<Count> {
     let missed: u64 = seen.iter().map(|seen| of(seen).missed_max).sum();
-    let mut all: BTreeMap<&Thing, Count> = BTreeMap::new();
+    let mut all: BTreeMap<&Subject, Count> = BTreeMap::new();
     for (missed_here, count) in
         seen.iter().map(&of).flat_map(|counts| counts.items.iter().map(|count| (counts.missed_max, count)))
     {
         let sum =
-            all.entry(&count.thing).or_insert_with(|| Count { requests: missed, excess: missed, ..Count::default() });
+            all.entry(&count.subject).or_insert_with(|| Count { requests: missed, excess: missed, ..Count::default() });
         sum.requests = (sum.requests + count.requests).saturating_sub(missed_here);
         sum.excess = (sum.excess + count.excess).saturating_sub(missed_here);
         sum.writes += count.writes;
     }
-    let mut counts: Vec<Count> = all.into_iter().map(|(thing, sum)| Count { thing: thing.clone(), ..sum }).collect();
+    let mut counts: Vec<Count> =
+        all.into_iter().map(|(subject, sum)| Count { subject: subject.clone(), ..sum }).collect();
     counts.sort_by_key(|count| std::cmp::Reverse((count.lower_bound(), count.requests)));
     counts
 }
 
 /// Drops each prefix whose requests nearly all belong to a longer prefix below it.
 fn drop_redundant_prefixes(counts: Vec<Count>) -> Vec<Count> {
-    let is_below = |count: &Count, other: &Count| match (&count.thing.prefix, &other.thing.prefix) {
+    let is_below = |count: &Count, other: &Count| match (&count.subject.prefix, &other.subject.prefix) {
         (Some(prefix), Some(other)) => other.len() > prefix.len() && other.starts_with(prefix.as_str()),
         _ => false,
     };
     let says_more = |count: &Count, other: &Count| {
-        count.thing.namespace == other.thing.namespace
+        count.subject.namespace == other.subject.namespace
             && is_below(count, other)
             && other.lower_bound() * 10 >= count.requests.saturating_mul(9)
     };
@@ -139,7 +141,7 @@ mod tests {
     use super::*;
     use serde_json::json;
 
-    fn member_stats(member: &str, keys: serde_json::Value) -> Seen {
+    fn member_stats(member: &str, keys: serde_json::Value) -> MemberActivity {
         let none = json!({ "missed_max": 0, "items": [] });
         let document = json!({
             "member": member, "for_ms": 2000, "requests": 10, "keys": keys, "prefixes": none, "clients": none, "sizes": null,
@@ -169,7 +171,7 @@ mod tests {
         let told: Vec<_> = report
             .keys
             .iter()
-            .map(|key| (key.thing.key.as_deref().unwrap(), key.requests, key.excess, key.writes))
+            .map(|key| (key.subject.key.as_deref().unwrap(), key.requests, key.excess, key.writes))
             .collect();
         assert_eq!(told, [("a", 70, 3, 6), ("b", 7, 4, 0), ("c", 9, 9, 0)]);
         assert_eq!(
@@ -188,8 +190,8 @@ mod tests {
     #[test]
     fn prefix_is_dropped_if_a_longer_one_covers_its_requests() {
         let count = |prefix: &str, requests| {
-            let thing = Thing { prefix: Some(prefix.to_owned()), ..Thing::default() };
-            Count { thing, requests, ..Count::default() }
+            let subject = Subject { prefix: Some(prefix.to_owned()), ..Subject::default() };
+            Count { subject, requests, ..Count::default() }
         };
         let told = drop_redundant_prefixes(vec![
             count("a/", 100),
@@ -198,7 +200,7 @@ mod tests {
             count("ab/", 95),
             count("d/", 3),
         ]);
-        let told: Vec<_> = told.iter().map(|count| count.thing.prefix.as_deref().unwrap()).collect();
+        let told: Vec<_> = told.iter().map(|count| count.subject.prefix.as_deref().unwrap()).collect();
         assert_eq!(told, ["a/b/", "a/b/c/", "ab/", "d/"]);
     }
 }

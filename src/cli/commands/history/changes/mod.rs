@@ -6,7 +6,7 @@ use super::approval::require_approval;
 use super::versions::{describe_event_type, print_diff as line_diff, print_message, print_table_with_messages};
 use crate::args::{Below, Diff, Log, Revert, Undelete};
 use crate::client::replies::Items;
-use crate::client::{Answer, Method, Request, TextOrBase64};
+use crate::client::{Answer, Method, Request, from_text_or_base64};
 use crate::commands::configuration::omissions::Omissions;
 use crate::commands::folder_hints::{folder_hint, note_folder_hint};
 use crate::commands::keys::write::{Summary, describe_writes, format_key_count, print_response};
@@ -141,7 +141,7 @@ impl Done {
 }
 
 fn decode_text_or_base64(text: Option<&String>, base64: Option<&String>) -> Vec<u8> {
-    TextOrBase64 { text: text.map(String::as_str), base64: base64.map(String::as_str) }.to_bytes()
+    from_text_or_base64(text.map(String::as_str), base64.map(String::as_str))
 }
 
 impl Item {

@@ -8,7 +8,7 @@ use super::host_name;
 use super::http::{Client, Error, Kind, Method, Patience, Request, encode_component, format_api_duration, random};
 use crate::internal::time::{Instant, add_jitter, sleep_until};
 use std::time::Duration;
-use tenure_messages::coordination::Claim as Status;
+use tenure_messages::coordination;
 
 /// How long the last request of a wait may be late.
 const WAIT_GRACE: Duration = Duration::from_secs(1);
@@ -306,7 +306,7 @@ impl Claim {
         Ok(())
     }
 
-    fn record_status(&mut self, status: Status, sent: Instant) {
+    fn record_status(&mut self, status: coordination::Claim, sent: Instant) {
         (self.has_joined, self.is_held) = (true, status.state == "held");
         (self.token, self.lease) = (status.token.unwrap_or(0), status.lease);
         // The member's clock may be faster than ours, but it cannot have renewed in our future.

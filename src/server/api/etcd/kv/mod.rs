@@ -1,7 +1,7 @@
 //! etcd's `KV`: ranges, writes, transactions and compaction.
 
-mod large_txn;
 mod range_pages;
+mod txn_size;
 
 use super::chunked_response::ChunkedResponse;
 use super::codec::{FromMessage, Undecoded};
@@ -11,13 +11,13 @@ use super::errors::{INVALID_SORT, TOO_LARGE, etcd_error_to_status, failure_to_st
 use super::pb::etcdserverpb as pb;
 use super::{GrpcHandler, ResponseStream};
 use futures_util::{StreamExt, TryStreamExt};
-use large_txn::estimate_txn_bytes;
 use prost::Message;
 use range_pages::{RangePager, to_read_options};
 use tenure_model::log::{Op, OpReply, Reply, Txn, TxnReply};
 use tenure_model::{RangeOp, RangeSort};
 use tenure_service::{Answer, CompactTarget, Context, Priority, ReadOptions, ReplyEncoding};
 use tonic::{Request, Status};
+use txn_size::estimate_txn_bytes;
 
 /// The number of keys in a stream's first chunk. Each later chunk has four times as many, up to a page.
 const CHUNK_KEYS_FIRST: u64 = 10;

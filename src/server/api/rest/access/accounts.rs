@@ -6,7 +6,7 @@ use crate::access::required::Scope;
 use crate::call::{ALWAYS, Call, NAMESPACE, NAMESPACED_PARAMS, Outcome, Reply, WRITE};
 use crate::errors::problem::Problem;
 use crate::errors::status::Code;
-use crate::json::{Value, Writer};
+use crate::json::Value;
 use crate::receive;
 use crate::rest::codec::fields::Fields;
 use crate::rest::codec::idempotency;
@@ -16,7 +16,9 @@ use hyper::StatusCode;
 use hyper::header::{HeaderValue, LOCATION};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use tenure_env::format_timestamp;
-use tenure_messages::access::{HeldClaim, Holdings, NewToken, Removal, Role, Token, TokenList, User, UserList};
+use tenure_messages::access::{
+    HeldClaim, Holdings, NewToken, Removal, Role, RoleList, Token, TokenList, User, UserList,
+};
 use tenure_messages::data::Deleted;
 use tenure_model::auth::rule::list_rules;
 use tenure_model::namespace::DEFAULT_ID;
@@ -77,33 +79,6 @@ pub(in crate::rest) fn take_string_array(
     }
     let text = |item| if let Value::String(text) = item { Some(text.into_owned()) } else { None };
     items.map(|item| text(item.value)).collect::<Option<Vec<_>>>().map(Some).ok_or(wrong)
-}
-
-pub(in crate::rest) fn respond_with_json(
-    call: &mut Call,
-    status: StatusCode,
-    header: Header,
-    write: impl FnOnce(&mut Writer),
-) -> Outcome {
-    let mut json = Writer::with_capacity(256);
-    write(&mut json);
-    call.json_response(status, Some(header), json)
-}
-
-pub(in crate::rest) fn respond_with_list<T>(
-    call: &mut Call,
-    name: &str,
-    answer: &Answer<Vec<T>>,
-    write: impl Fn(&mut Writer, &T),
-) -> Outcome {
-    respond_with_json(call, StatusCode::OK, answer.header.clone(), |json| {
-        json.begin_object();
-        json.write_field_name(name);
-        json.begin_array();
-        answer.body.iter().for_each(|item| write(json, item));
-        json.end_array();
-        json.end_object();
-    })
 }
 
 pub(in crate::rest) fn with_location_header(call: &Call, mut reply: Reply, at: &str, name: &str) -> Reply {
@@ -282,8 +257,8 @@ pub(crate) async fn list_roles(call: &mut Call) -> Outcome {
     let query = call.parse_query(&NAMESPACED_PARAMS)?;
     call.require_acceptable_type(&["application/json"])?;
     let answer = call.service.rbac().list(&call.build_context(&query)?).await?;
-    let service = call.service.clone();
-    respond_with_list(call, "roles", &answer, |json, role| json.write_message(&describe_any_role(&service, role)))
+    let roles = answer.body.iter().map(|role| describe_any_role(&call.service, role)).collect();
+    call.respond(StatusCode::OK, Some(answer.header), &RoleList { roles })
 }
 
 pub(crate) async fn get_role(call: &mut Call) -> Outcome {

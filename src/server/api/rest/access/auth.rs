@@ -5,13 +5,12 @@ use crate::access::credentials::{Credentials, client_ip, find_certified_name};
 use crate::access::session_cookie;
 use crate::call::{ALWAYS, Call, NAMESPACE, NAMESPACED_PARAMS, Outcome, READ, Reply, parse_read_options};
 use crate::errors::problem::Problem;
-use crate::json::Writer;
 use crate::rest::codec::fields::Fields;
 use crate::rest::codec::query::AllowedParams;
 use crate::rest::ttl::format_expiry_time;
 use hyper::StatusCode;
 use std::time::Duration;
-use tenure_messages::access::{self, AuthStatus, LoginMethods, LoginToken, Logout, OidcSettings};
+use tenure_messages::access::{self, AuthStatus, GrantList, LoginMethods, LoginToken, Logout, OidcSettings};
 use tenure_model::auth::ON_CALL;
 use tenure_model::auth::qualified_names::SEPARATOR;
 use tenure_model::auth::rule::{Action, READ_MASKED};
@@ -190,7 +189,7 @@ pub(crate) async fn list_who_has_access(call: &mut Call) -> Outcome {
     let (context, body) = accounts::read_write_request(call).await?;
     let demand = parse_required_permissions(accounts::parse_body_fields(&body)?)?;
     let answer = call.service.auth().list_grants(&context, &demand).await?;
-    accounts::respond_with_list(call, "grants", &answer, Writer::write_message)
+    call.respond(StatusCode::OK, Some(answer.header), &GrantList { grants: answer.body })
 }
 
 fn parse_required_permissions(mut fields: Fields<'_>) -> Result<RequiredRights, Problem> {

@@ -1,8 +1,7 @@
 //! The cluster's users who have roles in a namespace: `/v1/guests`.
 
 use super::accounts::{
-    missing_field_error, parse_body_fields, parse_removal, read_write_request, respond_removed, respond_with_list,
-    take_string_array,
+    missing_field_error, parse_body_fields, parse_removal, read_write_request, respond_removed, take_string_array,
 };
 use super::rules::describe_rules;
 use crate::call::{Call, NAMESPACED_PARAMS, Outcome};
@@ -34,7 +33,8 @@ pub(crate) async fn list_guests(call: &mut Call) -> Outcome {
     let query = call.parse_query(&NAMESPACED_PARAMS)?;
     call.require_acceptable_type(&["application/json"])?;
     let answer = call.service.accounts().list_guests(&call.build_context(&query)?).await?;
-    respond_with_list(call, "guests", &answer, |json, guest| json.write_message(&describe_guest(guest)))
+    let guests = answer.body.iter().map(describe_guest).collect();
+    call.respond(StatusCode::OK, Some(answer.header), &access::GuestList { guests })
 }
 
 pub(crate) async fn get_guest(call: &mut Call) -> Outcome {

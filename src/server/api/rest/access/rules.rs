@@ -6,10 +6,10 @@
 use crate::errors::problem::Problem;
 use crate::json::{Items, Value};
 use crate::rest::codec::fields::Fields;
-use base64::prelude::{BASE64_STANDARD, Engine as _};
 use bytes::Bytes;
 use std::collections::BTreeMap;
 use tenure_messages::access;
+use tenure_messages::data::bytes_to_json_field;
 use tenure_model::auth::ON_CALL;
 use tenure_model::auth::rule::{Action, CLAIM_KINDS, READ_MASKED, Rule, Target};
 use tenure_model::limits::AUTH_ROLE_PERMISSIONS_MAX;
@@ -145,9 +145,9 @@ pub(super) fn describe_rules(rules: impl IntoIterator<Item = Rule>) -> Vec<acces
 }
 
 fn describe_key_range(range: &KeyRange) -> Vec<(String, serde_json::Value)> {
-    let to_field = |name: &str, bytes: &[u8]| match str::from_utf8(bytes) {
-        Ok(text) => (name.to_owned(), text.into()),
-        Err(_) => (format!("{name}_base64"), BASE64_STANDARD.encode(bytes).into()),
+    let to_field = |name: &str, bytes: &[u8]| {
+        let (name, text) = bytes_to_json_field(name, bytes);
+        (name, text.into())
     };
     if range.start[..] <= b"\0"[..] && range.end.is_none() {
         vec![("all".to_owned(), true.into())]
@@ -156,7 +156,7 @@ fn describe_key_range(range: &KeyRange) -> Vec<(String, serde_json::Value)> {
     } else if *range == KeyRange::prefix(range.start.clone()) {
         vec![to_field("prefix", &range.start)]
     } else {
-        range.end.iter().map(|end| to_field("end", end)).chain([to_field("start", &range.start)]).collect()
+        [to_field("start", &range.start)].into_iter().chain(range.end.iter().map(|end| to_field("end", end))).collect()
     }
 }
 

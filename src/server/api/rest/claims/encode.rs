@@ -3,12 +3,13 @@
 use crate::errors::problem::Problem;
 use crate::errors::status::Code;
 use crate::json::Writer;
+use serde_json::value::RawValue;
 use tenure_messages::coordination::{self, Queue};
 use tenure_messages::data::to_text_or_base64;
 use tenure_model::{ClaimKind, Fence};
 use tenure_service::claims::{Claim, ClaimPutResult, ClaimQueue};
 
-pub(super) fn describe_claim(claim: &Claim) -> coordination::Claim {
+pub(super) fn describe_claim(claim: &Claim) -> coordination::Claim<&RawValue> {
     let kind = claim.of.kind;
     let (value, value_base64) =
         if kind == ClaimKind::Election { to_text_or_base64(&claim.value) } else { (None, None) };
@@ -26,22 +27,38 @@ pub(super) fn describe_claim(claim: &Claim) -> coordination::Claim {
         metadata: claim.label.metadata.as_ref().and_then(|json| serde_json::from_slice(json).ok()),
         ttl_ms: claim.ttl_ms,
         remaining_ms: claim.remaining_ms,
-        ..Default::default()
+        id: None,
+        fence: None,
+        waited_ms: None,
     }
 }
 
 /// Returns the response to `PUT …/claims/{id}`. A waiting claim shows no token, so that nobody takes it for held.
-pub(super) fn describe_put(id: &str, ClaimPutResult { claim, waited_ms }: &ClaimPutResult) -> coordination::Claim {
+pub(super) fn describe_put<'a>(
+    id: &str,
+    ClaimPutResult { claim, waited_ms }: &'a ClaimPutResult,
+) -> coordination::Claim<&'a RawValue> {
     let token = claim.held.then_some(claim.token);
     let fence = token.map(|token| Fence { of: claim.of.clone(), token }.to_header_value());
     let (id, waited_ms) = (Some(id.to_owned()), Some(*waited_ms));
     coordination::Claim { id, token, remaining_ms: None, fence, waited_ms, ..describe_claim(claim) }
 }
 
-pub(super) fn describe_queue(queue: &ClaimQueue) -> Queue {
+pub(super) fn describe_queue(queue: &ClaimQueue) -> Queue<&RawValue> {
     let (mut holders, waiters) =
         (queue.holders().map(describe_claim), Some(queue.waiters().map(describe_claim).collect()));
-    let common = Queue { name: queue.of.name.clone(), revision: queue.revision, ..Queue::default() };
+    let common = Queue {
+        name: queue.of.name.clone(),
+        revision: queue.revision,
+        held: None,
+        holder: None,
+        limit: None,
+        used: None,
+        holders: None,
+        waiters: None,
+        leader: None,
+        candidates: None,
+    };
     match queue.of.kind {
         ClaimKind::Lock => {
             let holder = holders.next();

@@ -34,7 +34,7 @@ pub(crate) async fn list(call: &mut Call) -> Outcome {
     call.parse_query(&BASIC_PARAMS)?;
     call.require_acceptable_type(&["application/json"])?;
     let mut answer = call.service.groups().list().await;
-    complete_moves(call, &mut answer.body).await;
+    hide_names_and_add_progress(call, &mut answer.body).await;
     call.respond(StatusCode::OK, Some(answer.header), &GroupList { groups: answer.body })
 }
 
@@ -111,12 +111,12 @@ async fn read_members_request(call: &mut Call) -> Result<MembersRequest, Problem
 }
 
 async fn respond_with_group(call: &mut Call, status: StatusCode, mut answer: Answer<GroupInfo>) -> Outcome {
-    complete_moves(call, std::slice::from_mut(&mut answer.body)).await;
+    hide_names_and_add_progress(call, std::slice::from_mut(&mut answer.body)).await;
     call.respond(status, Some(answer.header), &answer.body)
 }
 
 /// Adds the progress of a move. Any user may see the groups, but only root learns which namespaces exist.
-async fn complete_moves(call: &mut Call, groups: &mut [GroupInfo]) {
+async fn hide_names_and_add_progress(call: &mut Call, groups: &mut [GroupInfo]) {
     let shows_names = call.service.auth().authorize(&call.caller, &Need::Administer).is_ok();
     let copy = call.service.groups().fetch_copy_progress().await;
     for current in groups.iter_mut().filter_map(|group| group.current_move.as_mut()) {

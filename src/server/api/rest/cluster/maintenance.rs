@@ -1,6 +1,5 @@
 //! Maintenance endpoints: this member's status, hash, settings, log level and snapshot, plus compaction and restore.
 
-use super::to_text_or_base64;
 use crate::body::Body;
 use crate::call::{ALWAYS, Call, NAMESPACE, NAMESPACED_PARAMS, Outcome, Reply};
 use crate::errors::problem::Problem;
@@ -17,6 +16,7 @@ use std::io;
 use std::time::Duration;
 use tenure_env::format_timestamp as wall_moment;
 use tenure_messages::cluster::{BackupTrouble, Certificate, Compaction, Id, LostKey, Restored, Status};
+use tenure_messages::data::to_text_or_base64;
 use tenure_model::backup_policy;
 use tenure_model::group::autopilot::AutopilotMode;
 use tenure_model::namespace::CLUSTER_NAME;
@@ -94,7 +94,7 @@ pub(super) fn describe_status(service: &Service, caller: Option<&Caller>, now_ms
     let broken_links = service.groups().list_broken_links();
     let cut_off = service.membership().list().into_iter().filter(|member| broken_links.contains(&member.id));
     let lost_keys = caller.into_iter().flat_map(|caller| service.health().list_lost_keys(caller)).map(|lost| {
-        let [key, key_base64] = to_text_or_base64(&lost.key);
+        let (key, key_base64) = to_text_or_base64(&lost.key);
         LostKey { namespace: lost.namespace.to_string(), key, key_base64, mod_revision: lost.revision }
     });
     let describe_certificate = |end: CertificateEnd| Certificate {

@@ -1,13 +1,13 @@
 //! `/v1/top`: this member's current activity.
 
-use super::to_text_or_base64;
 use crate::call::{ALWAYS, Call, Outcome};
 use crate::errors::problem::Problem;
 use crate::rest::codec::query::AllowedParams;
 use hyper::StatusCode;
 use std::collections::BTreeMap;
 use std::time::Duration;
-use tenure_messages::cluster::top::{Count, Counts, Seen, SeenOperation, Size, Thing, Watch};
+use tenure_messages::cluster::top::{Count, Counts, MemberActivity, OperationActivity, Size, Subject, Watch};
+use tenure_messages::data::{bytes_to_json_field, to_text_or_base64};
 use tenure_model::{KeyRange, to_millis};
 use tenure_service::audit::{FrequentItems, OperationStats};
 use tenure_service::{PrefixSize, SlowWatch, Top};
@@ -27,8 +27,8 @@ pub(crate) async fn get(call: &mut Call) -> Outcome {
     let Top { took, seen, watches, prefixes } =
         call.service.activity().observe(lasts, query.get_flag("sizes")?).await?;
     let describe_size =
-        |size: &PrefixSize| Size { thing: name_prefix(b"", &size.prefix), keys: size.keys, bytes: size.bytes };
-    let seen = Seen {
+        |size: &PrefixSize| Size { subject: name_prefix(b"", &size.prefix), keys: size.keys, bytes: size.bytes };
+    let seen = MemberActivity {
         member: call.service.header().member_name.to_string(),
         for_ms: to_millis(took),
         requests: seen.requests,
@@ -42,17 +42,23 @@ pub(crate) async fn get(call: &mut Call) -> Outcome {
     call.respond(StatusCode::OK, None, &seen)
 }
 
-fn describe_operation(kind: &OperationStats) -> SeenOperation {
+fn describe_operation(kind: &OperationStats) -> OperationActivity {
     let (api, operation) = (kind.api.to_owned(), kind.operation.to_owned());
-    SeenOperation { api, operation, requests: kind.requests, failed: kind.failed, latency_us: kind.latencies.clone() }
+    OperationActivity {
+        api,
+        operation,
+        requests: kind.requests,
+        failed: kind.failed,
+        latency_us: kind.latencies.clone(),
+    }
 }
 
 fn describe_watch(namespace: Option<&str>, SlowWatch { revisions, in_history, ranges, reader }: &SlowWatch) -> Watch {
-    let reader = Thing {
+    let reader = Subject {
         namespace: namespace.map(str::to_owned),
         user: reader.user.as_deref().map(str::to_owned),
         address: reader.address.map(|address| address.to_string()),
-        ..Thing::default()
+        ..Subject::default()
     };
     let on = ranges.iter().map(describe_key_range).collect();
     Watch { member: String::new(), behind: *revisions, from_history: *in_history, reader, on }
@@ -60,26 +66,26 @@ fn describe_watch(namespace: Option<&str>, SlowWatch { revisions, in_history, ra
 
 /// Describes the busiest keys, prefixes or clients. `name` receives each item's owner (a namespace or a user) and the
 /// item.
-fn describe_counts(busiest: &FrequentItems, name: fn(&[u8], &[u8]) -> Thing) -> Counts {
+fn describe_counts(busiest: &FrequentItems, name: fn(&[u8], &[u8]) -> Subject) -> Counts {
     let items = busiest.things.iter().map(|item| {
-        let (owner, thing) = item.owner_and_name();
-        Count { thing: name(owner, thing), requests: item.count, excess: item.excess, writes: item.writes }
+        let (owner, subject) = item.owner_and_name();
+        Count { subject: name(owner, subject), requests: item.count, excess: item.excess, writes: item.writes }
     });
     Counts { missed_max: busiest.missed_max, items: items.collect() }
 }
 
-fn name_key(namespace: &[u8], key: &[u8]) -> Thing {
-    let [key, key_base64] = to_text_or_base64(key);
-    Thing { namespace: to_text_unless_empty(namespace), key, key_base64, ..Thing::default() }
+fn name_key(namespace: &[u8], key: &[u8]) -> Subject {
+    let (key, key_base64) = to_text_or_base64(key);
+    Subject { namespace: to_text_unless_empty(namespace), key, key_base64, ..Subject::default() }
 }
 
-fn name_prefix(namespace: &[u8], prefix: &[u8]) -> Thing {
-    let [prefix, prefix_base64] = to_text_or_base64(prefix);
-    Thing { namespace: to_text_unless_empty(namespace), prefix, prefix_base64, ..Thing::default() }
+fn name_prefix(namespace: &[u8], prefix: &[u8]) -> Subject {
+    let (prefix, prefix_base64) = to_text_or_base64(prefix);
+    Subject { namespace: to_text_unless_empty(namespace), prefix, prefix_base64, ..Subject::default() }
 }
 
-fn name_client(user: &[u8], address: &[u8]) -> Thing {
-    Thing { user: to_text_unless_empty(user), address: to_text_unless_empty(address), ..Thing::default() }
+fn name_client(user: &[u8], address: &[u8]) -> Subject {
+    Subject { user: to_text_unless_empty(user), address: to_text_unless_empty(address), ..Subject::default() }
 }
 
 fn to_text_unless_empty(bytes: &[u8]) -> Option<String> {
@@ -88,15 +94,14 @@ fn to_text_unless_empty(bytes: &[u8]) -> Option<String> {
 
 /// Describes a key range in the audit log's format.
 fn describe_key_range(range: &KeyRange) -> BTreeMap<String, String> {
-    let to_field = |name: &str, bytes: &[u8]| match to_text_or_base64(bytes) {
-        [Some(text), _] => (name.to_owned(), text),
-        [None, base64] => (format!("{name}_base64"), base64.unwrap_or_default()),
-    };
     if let Some(key) = range.single_key() {
-        [to_field("key", key)].into()
+        [bytes_to_json_field("key", key)].into()
     } else if KeyRange::prefix(range.start.clone()) == *range {
-        [to_field("prefix", &range.start)].into()
+        [bytes_to_json_field("prefix", &range.start)].into()
     } else {
-        range.end.iter().map(|end| to_field("to", end)).chain([to_field("from", &range.start)]).collect()
+        [bytes_to_json_field("from", &range.start)]
+            .into_iter()
+            .chain(range.end.iter().map(|end| bytes_to_json_field("to", end)))
+            .collect()
     }
 }

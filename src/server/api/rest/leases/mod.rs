@@ -80,7 +80,7 @@ pub(crate) async fn grant(call: &mut Call) -> Outcome {
     let idempotency = idempotency::from_request(call, &query, &body, &context.caller)?;
     let answer = call.service.lease().grant(&context, grant, idempotency).await?;
     let location = call.link_in_namespace(&format!("/v1/leases/{:016x}", answer.body.id));
-    let mut answered = call.respond(StatusCode::CREATED, Some(answer.header), &describe_lease(answer.body))?;
+    let mut answered = call.respond(StatusCode::CREATED, Some(answer.header), &describe_lease(&answer.body))?;
     let headers = answered.response.headers_mut();
     if let Ok(location) = HeaderValue::try_from(location) {
         headers.insert(LOCATION, location);
@@ -108,7 +108,7 @@ pub(crate) async fn list(call: &mut Call) -> Outcome {
     let answer = call.service.lease().list(&context, parse_read_options(&query)?, list).await?;
     let to_hex = |id: LeaseId| format!("{id:016x}");
     let page = Page {
-        items: answer.body.items.into_iter().map(describe_lease).collect(),
+        items: answer.body.items.iter().map(describe_lease).collect(),
         read_only: answer.body.read_only.into_iter().map(to_hex).collect(),
         more: answer.body.next.is_some(),
         next: answer.body.next.map(to_hex),
@@ -126,7 +126,7 @@ pub(crate) async fn get(call: &mut Call) -> Outcome {
     let most = usize::try_from(LIST_PAGE_MAX).unwrap_or(usize::MAX);
     let keys = query.get_flag("keys")?.then_some(most);
     let answer = call.service.lease().describe(&context, parse_read_options(&query)?, id, keys).await?;
-    call.respond(StatusCode::OK, Some(answer.header), &describe_lease(answer.body))
+    call.respond(StatusCode::OK, Some(answer.header), &describe_lease(&answer.body))
 }
 
 pub(crate) async fn keep_alive(call: &mut Call) -> Outcome {
@@ -147,12 +147,17 @@ pub(crate) async fn revoke(call: &mut Call) -> Outcome {
     idempotency::respond_to_write(call, StatusCode::OK, answer.header, answer.replayed, json)
 }
 
-fn describe_lease(
-    LeaseState { id, ttl_ms, remaining_ms, implicit: _, label, keys }: LeaseState,
-) -> Lease<Box<RawValue>> {
-    let metadata = label.metadata.and_then(|json| serde_json::from_slice(&json).ok());
-    let keys = keys.map(|keys| {
+fn describe_lease(LeaseState { id, ttl_ms, remaining_ms, implicit: _, label, keys }: &LeaseState) -> Lease<&RawValue> {
+    let metadata = label.metadata.as_ref().and_then(|json| serde_json::from_slice(json).ok());
+    let keys = keys.as_ref().map(|keys| {
         keys.iter().map(|key| to_text_or_base64(key)).map(|(key, key_base64)| AttachedKey { key, key_base64 }).collect()
     });
-    Lease { id: format!("{id:016x}"), name: label.name, metadata, ttl_ms, remaining_ms, keys }
+    Lease {
+        id: format!("{id:016x}"),
+        name: label.name.clone(),
+        metadata,
+        ttl_ms: *ttl_ms,
+        remaining_ms: *remaining_ms,
+        keys,
+    }
 }

@@ -91,7 +91,7 @@ fn check_group(examined: &ClusterFacts, group: &GroupInfo) -> Option<Finding> {
             (None, false) => "a disk was lost. Move the group to other members with `tenure group set`".to_owned(),
         };
         Finding::new(if is_at_risk { level } else { Level::Soon }, "group-replica-down", problem).with_advice(advice)
-    } else if *state != GroupState::Ready {
+    } else if matches!(state, GroupState::Forming | GroupState::Changing) {
         let activity = if *state == GroupState::Forming { "being created" } else { "changing its members" };
         Finding::new(Level::Note, "group-changing", format!("Raft group {id} is {activity}"))
             .with_advice("no action is needed. To follow the progress, run:")

@@ -2,9 +2,8 @@
 //! masked entry has no value, which is not the same as an empty one.
 
 use super::Error;
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
 use serde::{Deserialize, Serialize};
+use tenure_messages::data::from_text_or_base64;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
@@ -36,7 +35,7 @@ pub struct Entry {
 impl Entry {
     #[must_use]
     pub fn key_bytes(&self) -> Vec<u8> {
-        TextOrBase64 { text: self.key.as_deref(), base64: self.key_base64.as_deref() }.to_bytes()
+        from_text_or_base64(self.key.as_deref(), self.key_base64.as_deref())
     }
 
     /// Whether the member has left the value out because it is secret.
@@ -53,7 +52,7 @@ impl Entry {
     /// This is empty for a masked entry, so call `require_unmasked` first.
     #[must_use]
     pub fn value_bytes(&self) -> Vec<u8> {
-        TextOrBase64 { text: self.value.as_deref(), base64: self.value_base64.as_deref() }.to_bytes()
+        from_text_or_base64(self.value.as_deref(), self.value_base64.as_deref())
     }
 
     /// Returns the value's size in bytes, even if the value itself was not sent.
@@ -63,32 +62,10 @@ impl Entry {
     }
 }
 
-/// Bytes given either as text or as base64.
-#[derive(Debug, Clone, Copy)]
-pub struct TextOrBase64<'a> {
-    pub text: Option<&'a str>,
-    pub base64: Option<&'a str>,
-}
-
-impl TextOrBase64<'_> {
-    #[must_use]
-    pub fn to_bytes(&self) -> Vec<u8> {
-        tenure_messages::data::from_text_or_base64(self.text, self.base64)
-    }
-}
-
-/// Returns the JSON field name and value for `bytes`, such as `("value_base64", "/w==")`.
-#[must_use]
-pub fn bytes_to_json_field(name: &str, bytes: &[u8]) -> (String, String) {
-    match std::str::from_utf8(bytes) {
-        Ok(text) => (name.to_owned(), text.to_owned()),
-        Err(_) => (format!("{name}_base64"), STANDARD.encode(bytes)),
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use tenure_messages::data::bytes_to_json_field;
 
     #[test]
     fn keys_and_values_convert_as_text_or_base64() {

@@ -18,12 +18,13 @@ mod watch;
 
 pub use credentials::Credentials;
 pub use endpoint::{Endpoint, check_credentials_allowed, is_local_host};
-pub use entry::{Entry, TextOrBase64, bytes_to_json_field};
+pub use entry::Entry;
 pub use error::{Applied, Error, Kind, Problem};
 pub use key::{encode_component, encode_key_path};
 pub use lines::Lines;
 pub use request::{Body, Method, Request};
 pub use tenure_dial::internal::trim_file_password;
+pub use tenure_messages::data::{bytes_to_json_field, from_text_or_base64};
 pub(crate) use transport::Patience;
 pub use transport::{Answer, Attempt, Client, Options, Stream, Upload, format_api_duration};
 pub(crate) use watch::ReconnectingWatch;

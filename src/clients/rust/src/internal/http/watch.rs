@@ -5,7 +5,7 @@
 //! silent gap. A masked value ends the watch with an error, unless the caller has allowed it. This module does not
 //! notice a member that lags: `internal::follow` adds that.
 
-use super::{Client, Entry, Error, Lines, Problem, Request, Stream, TextOrBase64};
+use super::{Client, Entry, Error, Lines, Problem, Request, Stream, from_text_or_base64};
 use crate::internal::time::{Instant, add_jitter};
 use bytes::Bytes;
 use futures_util::future::{BoxFuture, OptionFuture};
@@ -81,8 +81,8 @@ impl Line {
             is_put: self.r#type == "put",
             is_masked: self.r#type == "put" && self.secret && self.value.is_none() && self.value_base64.is_none(),
             revision: self.revision,
-            key: TextOrBase64 { text: self.key.as_deref(), base64: self.key_base64.as_deref() }.to_bytes(),
-            value: TextOrBase64 { text: self.value.as_deref(), base64: self.value_base64.as_deref() }.to_bytes(),
+            key: from_text_or_base64(self.key.as_deref(), self.key_base64.as_deref()),
+            value: from_text_or_base64(self.value.as_deref(), self.value_base64.as_deref()),
             content_type: self.content_type,
             reason: self.reason,
             message: self.message,
