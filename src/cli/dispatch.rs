@@ -98,10 +98,9 @@ fn dispatch(cli: Cli) -> Result<(), CliError> {
         Command::Snapshot(SnapshotCommand::Inspect(inspect)) => {
             commands::backups::snapshot::inspect_snapshot(&inspect, mode, &mut out())
         }
-        Command::Snapshot(SnapshotCommand::Restore(SnapshotRestore {
-            file,
-            target: ref target @ RestoreTarget { data_dir: Some(ref data_dir), .. },
-        })) => commands::backups::snapshot::restore_to_data_dir(&file, data_dir, target, &global, &mut out()),
+        Command::Snapshot(SnapshotCommand::Restore(
+            ref restore @ SnapshotRestore { target: RestoreTarget { data_dir: Some(ref data_dir), .. }, .. },
+        )) => commands::backups::snapshot::restore_to_data_dir(restore, data_dir, &global, &mut out()),
         Command::Backup(BackupCommand::Status(args::OwnBackups { from: Some(from), backup_key_file })) => {
             block_on(commands::backups::status::show_backup_status(&from, backup_key_file.as_deref(), mode, &mut out()))
         }

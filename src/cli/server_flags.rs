@@ -14,7 +14,7 @@ const CONFIG_VARIABLE: &str = "TENURE_CONFIG";
 
 /// The headings of the help, each with the beginnings of its flags' names. The first match counts. The first topic has no
 /// heading of its own.
-const TOPICS: [(Option<&str>, &[&str]); 12] = [
+const TOPICS: [(Option<&str>, &[&str]); 13] = [
     (None, &["name", "data-dir", "listen-client", "advertise-client"]),
     (
         Some("Cluster"),
@@ -31,7 +31,8 @@ const TOPICS: [(Option<&str>, &[&str]); 12] = [
             "election-timeout",
         ],
     ),
-    (Some("Backups"), &["backup"]),
+    (Some("Backups"), &["backup", "allow-unencrypted-backups"]),
+    (Some("Encryption on disk"), &["encryption", "old-encryption"]),
     (Some("History and disk space"), &["quota", "auto-compact", "snapshot", "disk"]),
     (Some("Memory and request limits"), &["memory", "value-cache", "admission", "max"]),
     (Some("TLS for clients"), &["tls"]),

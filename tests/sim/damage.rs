@@ -4,7 +4,7 @@
 //! all of them again, in files that can be read.
 
 use super::client::{Client, new_write_record, put_op, single_op_txn};
-use super::host::BlockStores;
+use super::host::{BlockStores, build_keyring, open_snapshots};
 use super::ledger::{Branch, Write, WriteOutcome};
 use super::nemesis::Nemesis;
 use super::rng::Rng;
@@ -18,9 +18,9 @@ use tenure_machine::Machines;
 use tenure_model::log::Txn;
 use tenure_model::{Caller, Compare, CompareOp, CompareTarget, Failure, KeyRange, LeaseChoice, RangeOp};
 use tenure_raft::MemberId;
-use tenure_storage::disk::Disk;
+use tenure_storage::disk::{Disk, read_fully};
+use tenure_storage::encryption::{EncryptedDisk, OVERHEAD_BYTES};
 use tenure_storage::simdisk::SimDisk;
-use tenure_storage::snapshot::SnapshotStore;
 
 const DIR: &str = "/data/snapshot";
 /// The archive: values that are never overwritten, and that fill a block each.
@@ -141,8 +141,14 @@ impl Damager {
     fn damage_archive_value(&mut self, disk: &SimDisk, number: u64) -> bool {
         let marker = archive_marker(number);
         let mut damage = |path: &PathBuf| {
-            let start = disk.contents(path)?.windows(marker.len()).position(|window| window == marker.as_bytes())?;
-            flip_byte(disk, path, (start + marker.len()) as u64 + self.rng.below(ARCHIVE_VALUE_BYTES as u64))
+            let file = EncryptedDisk::wrap(Arc::new(disk.fork()), &build_keyring(true)).open_read(path).ok()?;
+            let mut content = vec![0; usize::try_from(file.len().ok()?).ok()?];
+            read_fully(&*file, &mut content, 0).ok()?;
+            let start = content.windows(marker.len()).position(|window| window == marker.as_bytes())?;
+            let at = (start + marker.len()) as u64 + self.rng.below(ARCHIVE_VALUE_BYTES as u64);
+            // In an encrypted file, that is a byte of the chunk that has this one.
+            let chunks_before = file.for_salvage().map_or(0, |_| at / file.append_alignment() as u64);
+            flip_byte(disk, path, at + chunks_before * OVERHEAD_BYTES as u64)
         };
         list_files(disk, ".values").iter().filter_map(&mut damage).count() > 0
     }
@@ -181,7 +187,7 @@ impl Damager {
 
 /// Loads a member's newest snapshot with all of its values, and reads every version in it.
 fn check_files(disk: &SimDisk) -> Result<(), Failure> {
-    let snapshots = SnapshotStore::open(Arc::new(disk.fork()), DIR)?;
+    let snapshots = open_snapshots(disk.fork(), true)?;
     let found = snapshots.newest_verified()?;
     let (Some((_, blocks)), None) = (found.snapshot, found.damaged.first()) else {
         return Err(Failure::Fault(format!("{:?}", found.damaged)));

@@ -26,6 +26,7 @@ use tenure_service::groups::Supervisor;
 use tenure_service::{Lessor, Service, Watchers, lessor};
 use tenure_storage::Fatal;
 use tenure_storage::blocks::{BlockOptions, BlockStore};
+use tenure_storage::encryption::{DataKey, EncryptedDisk, Keyring};
 use tenure_storage::memory::MemoryEngine;
 use tenure_storage::simdisk::{SimDisk, Survivors};
 use tenure_storage::snapshot::SnapshotStore;
@@ -204,6 +205,15 @@ pub(crate) fn build_raft_options(id: MemberId, swarm: &RunParameters) -> Options
     Options { cluster_id: CLUSTER_ID, snapshot_log_bytes: swarm.snapshot_log_bytes, ..Options::new(id) }
 }
 
+/// Returns the members' keys. They read unencrypted files too. The session is fixed, so that a seed replays.
+pub(crate) fn build_keyring(is_encrypted: bool) -> Keyring {
+    if is_encrypted { Keyring::new(Some(&DataKey([1; 32])), &[], [2; 12]) } else { Keyring::default() }
+}
+
+pub(crate) fn open_snapshots(disk: SimDisk, is_encrypted: bool) -> Result<SnapshotStore, Fault> {
+    SnapshotStore::open(EncryptedDisk::wrap(Arc::new(disk), &build_keyring(is_encrypted)), "/data/snapshot")
+}
+
 /// Opens the log on a disk, and starts the task that syncs it.
 pub(crate) fn open_log(
     disk: &SimDisk,
@@ -216,11 +226,12 @@ pub(crate) fn open_log(
         // A member that cannot read an entry exits. The runs with damage kill members themselves.
         cache_bytes: if swarm.log_damage { 64 << 20 } else { 32 << 10 },
         threading: Threading::Pumped,
+        keys: build_keyring(swarm.is_encrypted),
         ..WalOptions::new("/data/wal", fatal.clone())
     };
     // In the other runs, a log that needs a repair shows a bug.
     let opened = if swarm.log_damage {
-        let snapshots = SnapshotStore::open(Arc::new(disk.clone()), "/data/snapshot").unwrap();
+        let snapshots = open_snapshots(disk.clone(), swarm.is_encrypted).unwrap();
         tenure_raft::open_log(Arc::new(disk.clone()), options, &snapshots)
     } else {
         Wal::open(Arc::new(disk.clone()), options)
@@ -337,8 +348,8 @@ impl Host {
         let (wal, recovered) = open_log(&self.disk, swarm, (pump, hung.clone()), &fatal)
             .map_err(|error| format!("member {id}: {error}"))?;
         let has_log = has_had_entries(&recovered);
-        let snapshots = SnapshotStore::open(Arc::new(self.disk.clone()), "/data/snapshot")
-            .map_err(|fault| format!("member {id}: {fault}"))?;
+        let snapshots =
+            open_snapshots(self.disk.clone(), swarm.is_encrypted).map_err(|fault| format!("member {id}: {fault}"))?;
         let late: Arc<OnceLock<Consensus>> = Arc::default();
         let hub_options = HubOptions { ring_bytes: swarm.ring_bytes, ..HubOptions::default() };
         let history = Arc::new(LateHistory::default());

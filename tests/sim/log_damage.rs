@@ -31,8 +31,12 @@ struct Damager {
 }
 
 fn is_log_intact(disk: &SimDisk) -> bool {
-    let options =
-        WalOptions { threading: Threading::Pumped, segment_bytes: 0, ..WalOptions::new(DIR, Arc::new(|_| {})) };
+    let options = WalOptions {
+        threading: Threading::Pumped,
+        segment_bytes: 0,
+        keys: super::host::build_keyring(true),
+        ..WalOptions::new(DIR, Arc::new(|_| {}))
+    };
     Wal::open(Arc::new(disk.fork()), options).is_ok_and(|(_, log)| log.torn_bytes == 0)
 }
 

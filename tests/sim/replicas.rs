@@ -13,7 +13,6 @@ use tenure_raft::MemberId;
 use tenure_service::groups::{ReplicaParts, ReplicaStore};
 use tenure_storage::Fatal;
 use tenure_storage::simdisk::{SimDisk, Survivors};
-use tenure_storage::snapshot::SnapshotStore;
 use tenure_telemetry::{Metrics, Registry};
 
 #[derive(Debug, Clone, Default)]
@@ -66,7 +65,7 @@ impl SimReplicaStore {
             options: build_raft_options(replica, swarm),
             wal,
             recovered,
-            snapshots: SnapshotStore::open(Arc::new(disk.clone()), "/data/snapshot")?,
+            snapshots: super::host::open_snapshots(disk.clone(), swarm.is_encrypted)?,
             new_store: self.stores.build_factory(self.fatal.clone()),
             machine: Default::default(),
             transport: Arc::new(self.setting.net.transport_for(self.member)),

@@ -84,6 +84,8 @@ pub(crate) struct RunParameters {
     /// Whether the members run replicas of other groups.
     pub(crate) groups: bool,
     pub(crate) log_damage: bool,
+    /// Whether the members encrypt their files. They do for odd seeds.
+    pub(crate) is_encrypted: bool,
     pub(crate) autopilot: bool,
     pub(crate) backups: Option<Arc<BackupSetup>>,
 }
@@ -128,6 +130,7 @@ impl RunParameters {
             large_values: rng.percent_chance(50),
             groups: false,
             log_damage: false,
+            is_encrypted: false,
             autopilot: false,
             backups: None,
         }

@@ -105,7 +105,7 @@ impl World {
         drop(super::take_panics());
         tenure_env::simulation::seed_this_thread(seed);
         let mut rng = Rng::new(seed);
-        let swarm = adjust(RunParameters::random(&mut rng));
+        let swarm = adjust(RunParameters { is_encrypted: seed % 2 == 1, ..RunParameters::random(&mut rng) });
         let net = Net::new(&swarm, rng.fork());
         let setting = Environment { swarm, net, ledger: Arc::default() };
         let clients = build_paused_runtime(seed, Default::default());

@@ -80,6 +80,10 @@ pub(crate) struct RestoreTarget {
     /// Name of the member that will run on the restored --data-dir
     #[arg(long, default_value = "n1")]
     pub(crate) name: String,
+    /// Encrypt the restored --data-dir with the key in this file, as `tenure serve` does. Running members use their
+    /// own keys
+    #[arg(long, value_name = "FILE", env = "TENURE_ENCRYPTION_KEY_FILE")]
+    pub(crate) encryption_key_file: Option<PathBuf>,
     /// Replace all data in the running cluster, or only in the namespace given with --ns. To confirm, give the
     /// cluster's name, or the name of that namespace unless it is `default`. If the backup is of another cluster and
     /// this one has data, give this one's id
@@ -167,12 +171,19 @@ pub(crate) struct SnapshotSave {
     /// Leave out the data of the namespaces that are not in group 0
     #[arg(long)]
     pub(crate) skip_other_groups: bool,
+    /// Encrypt the file with the key (from age-keygen) or the passphrase in this file
+    // It has no variable, because one that is set for continuous backups must not change what this command writes.
+    #[arg(long, value_name = "FILE")]
+    pub(crate) backup_key_file: Option<PathBuf>,
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct SnapshotRestore {
     /// Snapshot file to restore
     pub(crate) file: PathBuf,
+    /// File with the key or passphrase that the snapshot file is encrypted with
+    #[arg(long, value_name = "FILE", env = "TENURE_BACKUP_KEY_FILE")]
+    pub(crate) backup_key_file: Option<PathBuf>,
     #[command(flatten)]
     pub(crate) target: RestoreTarget,
 }
@@ -193,6 +204,12 @@ pub(crate) struct Recover {
     #[arg(long, value_name = "GROUP", conflicts_with_all = ["name", "force_new_cluster", "keep_leases", "drop_leases"])]
     #[arg(value_parser = clap::value_parser!(u64).range(1..))]
     pub(crate) group: Option<u64>,
+    /// File with the member's key, if its data directory is encrypted. What this command creates gets the same key
+    #[arg(long, value_name = "FILE", env = "TENURE_ENCRYPTION_KEY_FILE")]
+    pub(crate) encryption_key_file: Option<PathBuf>,
+    /// File with the key that the member's data directory has, if the new one is to have another key or none
+    #[arg(long, value_name = "FILE", env = "TENURE_OLD_ENCRYPTION_KEY_FILE")]
+    pub(crate) old_encryption_key_file: Option<PathBuf>,
     /// Name of the new cluster's first member
     #[arg(long, default_value = "n1")]
     pub(crate) name: String,
@@ -211,4 +228,7 @@ pub(crate) struct Recover {
 pub(crate) struct SnapshotInspect {
     /// Snapshot file to inspect
     pub(crate) file: PathBuf,
+    /// File with the key or passphrase that the snapshot file is encrypted with
+    #[arg(long, value_name = "FILE", env = "TENURE_BACKUP_KEY_FILE")]
+    pub(crate) backup_key_file: Option<PathBuf>,
 }

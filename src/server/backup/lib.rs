@@ -16,6 +16,7 @@ mod location;
 mod markers;
 mod names;
 pub mod rebuild;
+pub mod scratch;
 mod segment;
 mod shipper;
 pub mod survey;
@@ -24,7 +25,8 @@ mod verify;
 
 pub use catalog::list_cluster_ids;
 pub use catalog::{Catalog, Image};
-pub use encryption::{check_key_file, find_key_problem, read_key_id};
+pub use encryption::snapshot_file::{decrypt_snapshot, encrypt_snapshot, is_encrypted_snapshot};
+pub use encryption::{EncryptingWriter, check_key_file, find_key_problem, read_key_id};
 pub use error::BackupError;
 pub use location::Place;
 pub use rebuild::{Rebuilt, RestorePoint, rebuild_groups, rebuild_with_summary, uncovered_time_error};

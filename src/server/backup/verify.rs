@@ -6,9 +6,10 @@ use super::error::BackupError;
 use super::location::Place;
 use super::names;
 use super::segment::HistoryDigest;
+use crate::encryption::snapshot_file::copy_to_scratch_file;
+use crate::scratch::{self, ScratchFile};
 use serde::{Deserialize, Serialize};
-use std::fs::File;
-use std::io::{self, BufReader, BufWriter, Write};
+use std::io::{self, BufReader, Write};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use tenure_env::{TaskSet, yield_if_background};
@@ -23,6 +24,7 @@ use tenure_storage::snapshot::{read_file, verify_file};
 
 /// A small cache is enough, because values need not stay in memory.
 const VALUE_CACHE_BYTES: u64 = 16 << 20;
+const READ_BYTES: usize = 64 << 10;
 const READ_AHEAD_BLOCKS: usize = 32;
 
 /// The record that is stored next to an image once it has been verified.
@@ -128,36 +130,38 @@ pub fn remove_scratch_dir(dir: &Path) -> io::Result<()> {
 
 fn decrypt_file(seal: &Seal, name: &str, from: &Path, to: &Path) -> Result<(), BackupError> {
     let local = |error: io::Error| BackupError::store(&to.display().to_string(), error);
-    let mut opened = seal.decrypting_reader(name, true, BufReader::new(File::open(from).map_err(local)?))?;
-    let mut to = BufWriter::with_capacity(1 << 20, File::create(to).map_err(local)?);
-    io::copy(&mut opened, &mut to).map_err(|why| BackupError::damaged(name, why))?;
-    to.flush().map_err(local)
+    let mut opened = seal.decrypting_reader(
+        name,
+        true,
+        BufReader::with_capacity(READ_BYTES, ScratchFile::open(from).map_err(local)?),
+    )?;
+    copy_to_scratch_file(name, &mut opened, to)
 }
 
 /// Verifies a whole image file and loads its state. `engine` stores whatever is added to that state later.
 pub(super) fn load_image(file: &Path, engine: Arc<dyn Engine>) -> Result<Machines, Fault> {
-    verify_file(&RealDisk, file)?;
+    verify_file(&*scratch::disk(), file)?;
     let store = create_block_store(engine)?;
     let options = tenure_machine::Options {
         value_cache_bytes: VALUE_CACHE_BYTES,
         give_way: yield_if_background,
         ..tenure_machine::Options::default()
     };
-    let reader = read_file(&RealDisk, file)?;
+    let reader = read_file(&*scratch::disk(), file)?;
     let bytes = reader.random_access_handle();
     Machines::restore_from_file(bytes, store, &options, reader.read_ahead(READ_AHEAD_BLOCKS)?)
 }
 
 /// Verifies a file as `load_image` does, but keeps no keys in memory. Temporary files go in `dir`.
 pub(super) fn verify_image(file: &Path, dir: &Path) -> Result<Verified, Fault> {
-    verify_file(&RealDisk, file)?;
+    verify_file(&*scratch::disk(), file)?;
     let options = tenure_machine::Options {
         value_cache_bytes: 0,
         give_way: yield_if_background,
         ..tenure_machine::Options::default()
     };
     let store = create_block_store(Arc::new(MemoryEngine::new()))?;
-    Machines::verify(store, &options, read_file(&RealDisk, file)?, &mut SpillFiles(dir))
+    Machines::verify(store, &options, read_file(&*scratch::disk(), file)?, &mut SpillFiles(dir))
 }
 
 fn create_block_store(engine: Arc<dyn Engine>) -> Result<Arc<BlockStore>, Fault> {
@@ -171,13 +175,13 @@ struct SpillFiles<'a>(&'a Path);
 
 impl Spill for SpillFiles<'_> {
     fn append(&mut self, pile: usize, bytes: &[u8]) -> io::Result<()> {
-        File::options().create(true).append(true).open(self.0.join(format!("pile-{pile}")))?.write_all(bytes)
+        ScratchFile::append(&self.0.join(format!("pile-{pile}")))?.write_all(bytes)
     }
 
     fn take(&mut self, pile: usize) -> io::Result<Box<dyn io::Read>> {
         let path = self.0.join(format!("pile-{pile}"));
-        let file = File::open(&path)?;
+        let file = ScratchFile::open(&path)?;
         std::fs::remove_file(path)?;
-        Ok(Box::new(BufReader::new(file)))
+        Ok(Box::new(BufReader::with_capacity(READ_BYTES, file)))
     }
 }

@@ -45,3 +45,11 @@ impl Entropy for SeededEntropy {
         self.rng.lock().next_u64()
     }
 }
+
+/// Returns bytes from a cryptographic generator, for a key. Unlike an `Entropy`, it cannot be seeded.
+#[expect(clippy::disallowed_methods, reason = "the one home of real randomness")]
+pub fn draw_secret<const N: usize>() -> [u8; N] {
+    let mut secret = [0; N];
+    rand::rng().fill_bytes(&mut secret);
+    secret
+}

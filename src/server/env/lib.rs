@@ -16,7 +16,7 @@ pub use background_priority::block_in_place_if;
 pub use background_priority::{sync_then_pause, yield_if_background};
 pub use clock::{Clock, ManualClock, SystemClock, format_timestamp, host_time, parse_timestamp};
 pub use duration::parse_duration;
-pub use entropy::{Entropy, SeededEntropy, SystemEntropy};
+pub use entropy::{Entropy, SeededEntropy, SystemEntropy, draw_secret};
 pub use files::read_small_file;
 pub use files::read_small_text;
 pub use signal::Signal;

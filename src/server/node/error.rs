@@ -13,6 +13,8 @@ pub(super) const RECOVERY_TIMEOUT: Duration = Duration::from_secs(600);
 pub enum NodeError {
     #[error(transparent)]
     Identity(#[from] identity::IdentityError),
+    #[error(transparent)]
+    Key(#[from] super::data_dir::keys::KeyError),
     #[error("{0}")]
     Log(#[from] tenure_storage::wal::WalError),
     #[error(transparent)]

@@ -20,6 +20,7 @@ pub mod start;
 mod tasks;
 
 pub use data_dir::identity;
+pub use data_dir::keys::{KeyError, KeyFiles};
 pub(crate) use error::NodeError;
 pub use recovery::restore_parts;
 pub use recovery::{backups, recover, restore};

@@ -43,6 +43,14 @@ pub trait DiskFile: Debug + Send + Sync + 'static {
     fn len(&self) -> io::Result<u64>;
     /// Asks the system to drop its cached copy of this range, so that the next read comes from the disk.
     fn evict_from_cache(&self, _offset: u64, _len: u64) {}
+    /// A write that begins at a multiple of this leaves the earlier bytes alone, even if a crash interrupts it.
+    fn append_alignment(&self) -> usize {
+        1
+    }
+    /// Returns a handle that also reads damaged parts, if this one does not. Nothing that it reads has been checked.
+    fn for_salvage(&self) -> Option<Arc<dyn DiskFile>> {
+        None
+    }
 }
 
 /// Returns whether the error means that the disk is full or the owner's quota is used up.
@@ -100,3 +108,6 @@ pub fn remove_incrementally(disk: &dyn Disk, path: &Path) -> io::Result<()> {
     drop(file);
     disk.remove(path)
 }
+
+/// The largest unit in which Linux caches a file. It drops only the units that lie wholly within a range.
+pub(super) const CACHE_UNIT_BYTES: u64 = 2 << 20;

@@ -7,6 +7,7 @@
 
 pub mod blocks;
 pub mod disk;
+pub mod encryption;
 pub mod engine;
 #[cfg(test)]
 mod engine_suite;

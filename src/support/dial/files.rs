@@ -128,9 +128,21 @@ pub fn read_key(path: &Path) -> Result<PrivateKeyDer<'static>, TlsError> {
 /// # Errors
 /// A file cannot be read, the key's type is not supported, or the key is not that of the first certificate.
 pub fn read_certified_key(certificate: &Path, key: &Path) -> Result<CertifiedKey, TlsError> {
+    join_certificate_and_key(certificate, key, || read_key(key))
+}
+
+/// Like [`read_certified_key`], if only `read` can get the key from its file.
+///
+/// # Errors
+/// The same.
+pub fn join_certificate_and_key(
+    certificate: &Path,
+    key: &Path,
+    read: impl FnOnce() -> Result<PrivateKeyDer<'static>, TlsError>,
+) -> Result<CertifiedKey, TlsError> {
     let chain = read_certificates(certificate)?;
     let key_type = name_key_type(&chain[0]);
-    let signer = crypto_provider().key_provider.load_private_key(read_key(key)?).map_err(|_| {
+    let signer = crypto_provider().key_provider.load_private_key(read()?).map_err(|_| {
         let why = format!(
             "the key is damaged or its type is not supported. Its certificate is for {key_type}; use {SUPPORTED_KEYS}"
         );

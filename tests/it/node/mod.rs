@@ -2,6 +2,7 @@
 
 mod blocked_log;
 mod deploy;
+mod encryption;
 mod etcd_flags;
 mod large_history;
 mod private_files;

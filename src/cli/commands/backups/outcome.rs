@@ -8,6 +8,7 @@ use crate::output::{Mode, Printer};
 use crate::session::{print_note, print_warning};
 use serde_json::{Value, json};
 use tenure_env::{Clock as _, SystemClock, format_timestamp};
+use tenure_node::KeyError;
 use tenure_node::recovery::restore::NamespaceAuth;
 use tenure_node::restore::{LeftOut, Outcome, RestoreError, Source};
 
@@ -125,6 +126,7 @@ pub(super) fn note_time_and_omissions(time: &str, LeftOut { leases, keys, .. }: 
 
 pub(super) fn restore_error_to_cli(error: RestoreError) -> CliError {
     let hint = match error {
+        RestoreError::Key(KeyError { problem, hint }) => return CliError::other(problem).with_hint(hint),
         RestoreError::NotEmpty { .. } => Some("name a directory that does not exist yet"),
         RestoreError::OpensData(_) => Some("add --without-auth to restore it anyway"),
         RestoreError::PresentUnknown(_) => Some("add --with-accounts to take those of the restored moment"),

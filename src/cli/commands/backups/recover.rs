@@ -2,16 +2,19 @@
 //! it saves the survivor's replica of a lost group instead.
 
 use super::losses::{add_loss_fields, warn_about_lost_values};
-use super::outcome::print_restore_outcome;
+use super::outcome::{print_restore_outcome, restore_error_to_cli};
+use super::snapshot::{commit_snapshot_file, create_snapshot_file};
 use crate::args::Recover;
 use crate::client::quote;
 use crate::commands::keys::write::format_key_count;
-use crate::commands::transfer::export::AtomicFile;
 use crate::exit::{CliError, OTHER};
 use crate::output::{Mode, Printer};
 use crate::session::{print_note, print_warning};
 use crate::temp_dir::TempDir;
 use serde_json::json;
+use std::path::Path;
+use tenure_backup::scratch::ScratchFile;
+use tenure_node::KeyFiles;
 use tenure_node::recover::{recover_group, recover_member};
 use tenure_node::recovery::left_out::LeftOutGroup;
 use tenure_node::restore::{Outcome, Plan, RestoreError, Source};
@@ -25,7 +28,7 @@ pub(crate) fn recover(args: &Recover, mode: Mode, out: &mut Printer) -> Result<(
         return save_group(args, group, mode, out);
     }
     let mut plan = Plan::new(&args.name);
-    plan.drop_leases = args.drop_leases;
+    (plan.drop_leases, plan.key_files) = (args.drop_leases, to_key_files(args));
     let outcome = recover_member(&args.data_dir, &args.into, &plan).map_err(explain_failure)?;
     let (Outcome { source, revision, keys, .. }, into) = (&outcome, args.into.to_string_lossy());
     let text = format!(
@@ -58,11 +61,22 @@ pub(crate) fn recover(args: &Recover, mode: Mode, out: &mut Printer) -> Result<(
         if is_complete { "once the new cluster is running" } else { "only once you have all the data that you need" };
     print_warning(&format!("do not restart the old members with their old data. Delete their data directories {when}"));
     print_note(&format!(
-        "next, run `tenure serve --name {} --data-dir {}` with your other settings, and then add members with --join",
+        "next, run `tenure serve --name {} --data-dir {}{}` with your other settings, and then add members with --join",
         quote(args.name.as_bytes()),
-        quote(args.into.as_os_str().as_encoded_bytes())
+        quote(args.into.as_os_str().as_encoded_bytes()),
+        format_key_flag("encryption-key-file", args.encryption_key_file.as_deref())
     ));
     out.flush()
+}
+
+fn to_key_files(args: &Recover) -> KeyFiles {
+    KeyFiles { current: args.encryption_key_file.clone(), old: args.old_encryption_key_file.clone() }
+}
+
+/// Returns ` --FLAG FILE` if there is a file, for a command that the user runs next.
+fn format_key_flag(flag: &str, file: Option<&Path>) -> String {
+    let file = file.map(|file| quote(file.as_os_str().as_encoded_bytes()));
+    file.map(|file| format!(" --{flag} {file}")).unwrap_or_default()
 }
 
 fn save_group(args: &Recover, group: u64, mode: Mode, out: &mut Printer) -> Result<(), CliError> {
@@ -71,10 +85,14 @@ fn save_group(args: &Recover, group: u64, mode: Mode, out: &mut Printer) -> Resu
         let hint = Some("name a file that does not exist yet".to_owned());
         return Err(CliError::Failed { message: format!("{shown} already exists"), hint, code: OTHER });
     }
-    let (mut target, scratch) = (AtomicFile::create(&args.into)?, TempDir::create("recover")?);
-    let (file, source, names) = recover_group(&args.data_dir, group, scratch.path()).map_err(explain_failure)?;
-    target.copy_from(&file)?;
-    target.commit()?;
+    // The text of the member's key is the file's passphrase.
+    let mut target = create_snapshot_file(&args.into, args.encryption_key_file.as_deref())?;
+    let scratch = TempDir::create("recover")?;
+    let recovered = recover_group(&args.data_dir, &to_key_files(args), group, scratch.path());
+    let (file, source, names) = recovered.map_err(explain_failure)?;
+    let copied = ScratchFile::open(&file).and_then(|mut file| std::io::copy(&mut file, &mut target));
+    copied.map_err(|error| CliError::io(&shown, &error))?;
+    commit_snapshot_file(target, &args.into)?;
     warn_if_stopped_early(&source);
     warn_about_lost_values(&source);
     let (index, term) = (source.last.index, source.last.term);
@@ -90,7 +108,11 @@ fn save_group(args: &Recover, group: u64, mode: Mode, out: &mut Printer) -> Resu
     ))?;
     out.flush()?;
     print_note(COMPARE_SURVIVORS);
-    let file = quote(args.into.as_os_str().as_encoded_bytes());
+    let file = format!(
+        "{}{}",
+        quote(args.into.as_os_str().as_encoded_bytes()),
+        format_key_flag("backup-key-file", args.encryption_key_file.as_deref())
+    );
     print_note(&format!(
         "next, run `tenure snapshot restore {file} --lost-group {group} --confirm tenure`. In a new cluster, run `tenure \
          ns add NAME` and `tenure --ns NAME snapshot restore {file} --confirm NAME` for each namespace instead"
@@ -100,6 +122,7 @@ fn save_group(args: &Recover, group: u64, mode: Mode, out: &mut Printer) -> Resu
 
 fn explain_failure(error: RestoreError) -> CliError {
     let hint = match error {
+        RestoreError::Key(_) => return restore_error_to_cli(error),
         RestoreError::NotEmpty { .. } => "name a directory that does not exist yet",
         RestoreError::BadSnapshot(_) => {
             "if the disk had read errors, try again. Otherwise, run this command on another member's data directory, or \
@@ -120,7 +143,12 @@ fn explain_failure(error: RestoreError) -> CliError {
 }
 
 fn warn_about_left_out_groups(args: &Recover, source: &Source) {
-    let dir = quote(args.data_dir.as_os_str().as_encoded_bytes());
+    let dir = format!(
+        "{}{}{}",
+        quote(args.data_dir.as_os_str().as_encoded_bytes()),
+        format_key_flag("encryption-key-file", args.encryption_key_file.as_deref()),
+        format_key_flag("old-encryption-key-file", args.old_encryption_key_file.as_deref())
+    );
     for LeftOutGroup { group, namespaces, reason } in &source.left_out_groups {
         print_warning(&match &namespaces[..] {
             [] => format!("left out group {group}: {reason}"),

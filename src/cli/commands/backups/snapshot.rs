@@ -19,7 +19,9 @@ use crate::session::{Session, print_note};
 use crate::temp_dir::TempDir;
 use serde_json::{Map, Value, json};
 use sha2::{Digest, Sha256};
-use std::path::Path;
+use std::io::Write;
+use std::path::{Path, PathBuf};
+use tenure_backup::{EncryptingWriter, decrypt_snapshot, encrypt_snapshot, is_encrypted_snapshot};
 use tenure_env::format_timestamp;
 use tenure_model::namespace::DEFAULT_NAME;
 use tenure_node::config::parse;
@@ -33,6 +35,9 @@ pub(crate) async fn save_snapshot(session: &mut Session, args: &SnapshotSave) ->
     let mut request =
         Request::new(Method::Get, "/v1/snapshot").flag("skip_other_groups", args.skip_other_groups).streaming();
     request.save_as = Some(args.file.clone());
+    if args.backup_key_file.is_some() {
+        session.reject_curl("encrypting a snapshot")?;
+    }
     if session.print_if_curl(&request)? {
         return Ok(());
     }
@@ -45,7 +50,9 @@ pub(crate) async fn save_snapshot(session: &mut Session, args: &SnapshotSave) ->
         });
     }
     let namespace = require_typed_namespace(session).await?;
-    let Download { revision, bytes, digest } = download_snapshot(session, &request, &args.file).await?;
+    let mut target = create_snapshot_file(&args.file, args.backup_key_file.as_deref())?;
+    let Download { revision, bytes, digest } = download_snapshot(session, &request, &mut target, &shown).await?;
+    commit_snapshot_file(target, &args.file)?;
     if mode != Mode::Human {
         return session.out.print_json(
             &json!({ "file": shown, "bytes": bytes, "revision": revision, "sha256": digest, "namespace": namespace }),
@@ -63,27 +70,60 @@ pub(super) struct Download {
     digest: String,
 }
 
-/// Saves a snapshot, which appears only once it is complete and verified.
+/// The file appears only with `commit_snapshot_file`.
+pub(super) fn create_snapshot_file(
+    file: &Path,
+    key_file: Option<&Path>,
+) -> Result<EncryptingWriter<AtomicFile>, CliError> {
+    encrypt_snapshot(key_file, AtomicFile::create(file)?).map_err(|error| restore_error_to_cli(error.into()))
+}
+
+pub(super) fn commit_snapshot_file(target: EncryptingWriter<AtomicFile>, file: &Path) -> Result<(), CliError> {
+    target.finish().map_err(|error| CliError::io(&file.display().to_string(), &error))?.commit()
+}
+
+/// A snapshot file that the user has named, or else its decrypted copy, which is a scratch file.
+struct OpenedSnapshot {
+    path: PathBuf,
+    copy_dir: Option<TempDir>,
+}
+
+impl OpenedSnapshot {
+    fn open(file: &Path, key_file: Option<&Path>) -> Result<Self, CliError> {
+        if !is_encrypted_snapshot(file) {
+            return Ok(Self { path: file.to_owned(), copy_dir: None });
+        }
+        let Some(key_file) = key_file else {
+            let hint = "give its key with --backup-key-file. For a continuous backup, use `tenure restore --from`";
+            return Err(CliError::other(format!("{} is encrypted", file.display())).with_hint(hint.to_owned()));
+        };
+        let dir = TempDir::create("snapshot")?;
+        let path = dir.path().join(file.file_name().unwrap_or_default());
+        decrypt_snapshot(file, key_file, &path).map_err(|error| restore_error_to_cli(error.into()))?;
+        Ok(Self { path, copy_dir: Some(dir) })
+    }
+}
+
+/// Writes a snapshot to `target`, and verifies it. `shown` names that file.
 pub(super) async fn download_snapshot(
     session: &mut Session,
     request: &Request,
-    file: &Path,
+    target: &mut (impl Write + Send),
+    shown: &str,
 ) -> Result<Download, CliError> {
     let mut stream = session.open_stream(request).await?;
     let revision: Option<i64> = stream.header("tenure-revision").and_then(|text| text.parse().ok());
-    let mut target = AtomicFile::create(file)?;
     let mut progress = Progress::for_bytes("saving", stream.content_length());
     let mut trailer = DigestVerifier::default();
     while let Some(chunk) = stream.next_chunk().await? {
         trailer.update(&chunk);
-        target.write_bytes(&chunk)?;
+        target.write_all(&chunk).map_err(|error| CliError::io(shown, &error))?;
         progress.advance(chunk.len());
     }
     let digest =
         trailer.verify().map_err(|why| CliError::other(format!("the backup is damaged: {why}; nothing was saved")))?;
     let bytes = progress.amount_done();
     drop(progress);
-    target.commit()?;
     Ok(Download { revision, bytes, digest })
 }
 
@@ -117,7 +157,8 @@ impl DigestVerifier {
 
 pub(crate) fn inspect_snapshot(args: &SnapshotInspect, mode: Mode, out: &mut Printer) -> Result<(), CliError> {
     let mode = mode.require_one_of(Mode::BASIC)?;
-    let (report, namespaces) = inspect_with_namespaces(&args.file).map_err(restore_error_to_cli)?;
+    let opened = OpenedSnapshot::open(&args.file, args.backup_key_file.as_deref())?;
+    let (report, namespaces) = inspect_with_namespaces(&opened.path).map_err(restore_error_to_cli)?;
     let holds = match &report.facts.saved_namespace {
         Some(saved) => format!("only the namespace {}", saved.name),
         None if report.facts.is_single_namespace => "only one namespace".to_owned(),
@@ -209,11 +250,15 @@ struct Replaced {
 
 pub(crate) async fn restore_file_to_cluster(
     session: &mut Session,
-    SnapshotRestore { file, target }: &SnapshotRestore,
+    SnapshotRestore { file, backup_key_file, target }: &SnapshotRestore,
     global: &Global,
 ) -> Result<(), CliError> {
+    let opened = OpenedSnapshot::open(file, backup_key_file.as_deref())?;
+    if opened.copy_dir.is_some() {
+        session.reject_curl("restoring an encrypted snapshot")?;
+    }
     let scope = Scope::fetch(session, target).await?;
-    restore_running_cluster(session, file, &file.to_string_lossy(), &scope, target, global, Map::new()).await
+    restore_running_cluster(session, &opened.path, &file.to_string_lossy(), &scope, target, global, Map::new()).await
 }
 
 /// Replaces the data of a running cluster. `shown` is the backup as the user named it, and `fields` are added to the JSON
@@ -284,16 +329,16 @@ pub(super) async fn restore_running_cluster(
 }
 
 pub(crate) fn restore_to_data_dir(
-    file: &Path,
+    SnapshotRestore { file, backup_key_file, target }: &SnapshotRestore,
     data_dir: &Path,
-    target: &RestoreTarget,
     global: &Global,
     out: &mut Printer,
 ) -> Result<(), CliError> {
     let namespace = global.namespace.as_deref().filter(|name| !name.is_empty());
     let mode = global.output.unwrap_or_default().require_one_of(Mode::BASIC)?;
     let (plan, trial) = (build_restore_plan(target)?, create_dry_run_dir(target)?);
-    let outcome = restore_file(file, namespace, trial.as_ref().map_or(data_dir, TempDir::path), &plan)
+    let opened = OpenedSnapshot::open(file, backup_key_file.as_deref())?;
+    let outcome = restore_file(&opened.path, namespace, trial.as_ref().map_or(data_dir, TempDir::path), &plan)
         .map_err(restore_error_to_cli)?;
     if target.dry_run {
         return print_directory_dry_run(&outcome, mode, out);
@@ -338,6 +383,7 @@ pub(super) fn build_restore_plan(target: &RestoreTarget) -> Result<Plan, CliErro
     }
     plan.initial_cluster_token = flags.initial_cluster_token.clone().unwrap_or_default();
     (plan.drop_leases, plan.without_auth) = (target.drop_leases, target.without_auth);
+    plan.key_files.current.clone_from(&target.encryption_key_file);
     plan.bump_revision = flags.bump_revision.unwrap_or_default();
     Ok(plan)
 }

@@ -2,12 +2,19 @@
 
 use super::consent::ClusterStatus;
 use crate::args::RestoreTarget;
-use crate::client::{Answer, Method, Request};
-use crate::commands::transfer::export::open_upload;
+use crate::client::{Answer, Method, Request, Upload};
+use crate::commands::transfer::export::{ProgressReader, open_with_length};
 use crate::exit::CliError;
 use crate::session::{Session, print_warning};
+use bytes::Bytes;
+use futures_util::stream;
+use std::io::Read as _;
 use std::path::Path;
+use tenure_backup::scratch::ScratchFile;
 use tenure_messages::cluster::Restored;
+use tokio_util::io::StreamReader;
+
+const CHUNK_BYTES: usize = 256 << 10;
 
 /// A request has only the parameters that `status` says its member knows. `None` stands for a member of this release.
 pub(super) fn build_restore_request(
@@ -23,6 +30,22 @@ pub(super) fn build_restore_request(
         .flag("with_accounts", target.with_accounts && has_consents)
         .flag("delete_namespaces", target.delete_namespaces && has_consents)
         .streaming()
+}
+
+/// Opens a pipe, an ordinary file or a scratch file.
+async fn open_upload(path: &Path) -> Result<Upload, CliError> {
+    if !path.is_file() {
+        let (pipe, length) = open_with_length(path).await?;
+        return Ok(Upload::from_reader(ProgressReader::new(pipe, length)));
+    }
+    let failed = |error| CliError::io(&path.display().to_string(), &error);
+    let mut file = ScratchFile::open(path).map_err(failed)?;
+    let length = file.measure_bytes().map_err(failed)?;
+    let chunks = std::iter::from_fn(move || {
+        let mut chunk = vec![0; CHUNK_BYTES];
+        file.read(&mut chunk).map(|read| (read > 0).then(|| Bytes::from(chunk).slice(..read))).transpose()
+    });
+    Ok(Upload::from_reader(ProgressReader::new(StreamReader::new(stream::iter(chunks)), Some(length))))
 }
 
 pub(super) async fn upload_backup(session: &mut Session, request: &Request, file: &Path) -> Result<Answer, CliError> {

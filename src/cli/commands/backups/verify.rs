@@ -19,6 +19,7 @@ use serde_json::{Value, json};
 use std::time::Duration;
 use tenure_backup::rebuild::RestoreRequest;
 use tenure_backup::rebuild::summary::{Ending, RestoreSummary};
+use tenure_backup::scratch::ScratchFile;
 use tenure_backup::survey::fetch_group_ends;
 use tenure_backup::timeline::TimelineChoice;
 use tenure_env::{TaskSet, format_timestamp};
@@ -65,7 +66,9 @@ pub(crate) async fn verify_backup(session: &mut Session, args: &OwnBackups) -> R
     }
     print_note("taking a snapshot of the running cluster");
     let of_cluster = Request::new(Method::Get, "/v1/snapshot").with_namespace(DEFAULT_NAME).streaming();
-    download_snapshot(session, &of_cluster, &snapshot).await?;
+    let shown = snapshot.display().to_string();
+    let mut copy = ScratchFile::create(&snapshot).map_err(|error| CliError::io(&shown, &error))?;
+    download_snapshot(session, &of_cluster, &mut copy, &shown).await?;
     print_note("comparing the backup with the snapshot");
     let compared = restored.compare_with_snapshot(&snapshot, &history_dir).map_err(restore_error_to_cli)?;
     let stalled = find_stalled_groups(&request.place, &restored.summary, &compared).await?;

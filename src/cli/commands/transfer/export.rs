@@ -1,7 +1,7 @@
 //! `export`, which streams entries as NDJSON, and helpers for commands that write or read large files.
 
 use crate::args::Export;
-use crate::client::{Entry, Lines, Method, Request, Upload};
+use crate::client::{Entry, Lines, Method, Request};
 use crate::commands::keys::write::format_key_count;
 use crate::commands::masking::flag_secrets;
 use crate::exit::{CliError, NOT_FOUND};
@@ -11,7 +11,7 @@ use crate::output::{Mode, escape_bytes};
 use crate::session::{Session, print_note, print_warning, with_read_options};
 use std::ffi::OsStr;
 use std::fs::{File, Permissions};
-use std::io::{BufWriter, Write as _};
+use std::io::{BufWriter, Write};
 use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
 use std::pin::Pin;
@@ -99,6 +99,16 @@ pub(in crate::commands) struct AtomicFile {
     writer: BufWriter<File>,
 }
 
+impl Write for AtomicFile {
+    fn write(&mut self, bytes: &[u8]) -> std::io::Result<usize> {
+        self.writer.write(bytes)
+    }
+
+    fn flush(&mut self) -> std::io::Result<()> {
+        self.writer.flush()
+    }
+}
+
 impl AtomicFile {
     pub(in crate::commands) fn create(path: &Path) -> Result<Self, CliError> {
         let name = [path.file_name().unwrap_or_default(), OsStr::new(".part")].join(OsStr::new(""));
@@ -127,11 +137,6 @@ impl AtomicFile {
 
     pub(in crate::commands) fn write_bytes(&mut self, bytes: &[u8]) -> Result<(), CliError> {
         self.writer.write_all(bytes).map_err(|error| CliError::io(&self.path.display().to_string(), &error))
-    }
-
-    pub(in crate::commands) fn copy_from(&mut self, file: &Path) -> Result<(), CliError> {
-        let copied = File::open(file).and_then(|mut file| std::io::copy(&mut file, &mut self.writer));
-        copied.map(drop).map_err(|error| CliError::io(&self.path.display().to_string(), &error))
     }
 
     fn write_line(&mut self, line: &[u8]) -> Result<(), CliError> {
@@ -190,14 +195,8 @@ fn create_private_file(path: &Path) -> std::io::Result<File> {
     Ok(file)
 }
 
-/// Opens a file for an upload that shows progress.
-pub(in crate::commands) async fn open_upload(path: &Path) -> Result<Upload, CliError> {
-    let (file, length) = open_with_length(path).await?;
-    Ok(Upload::from_reader(ProgressReader::new(file, length)))
-}
-
 /// Opens a file for reading and returns its length, if known.
-pub(super) async fn open_with_length(path: &Path) -> Result<(tokio::fs::File, Option<u64>), CliError> {
+pub(in crate::commands) async fn open_with_length(path: &Path) -> Result<(tokio::fs::File, Option<u64>), CliError> {
     let shown = path.display().to_string();
     let file = tokio::fs::File::open(path).await.map_err(|error| CliError::io(&shown, &error))?;
     let metadata = file.metadata().await.ok();
@@ -208,7 +207,7 @@ pub(super) async fn open_with_length(path: &Path) -> Result<(tokio::fs::File, Op
 }
 
 /// A reader that shows progress.
-pub(super) struct ProgressReader<R> {
+pub(in crate::commands) struct ProgressReader<R> {
     inner: R,
     progress: Progress,
 }

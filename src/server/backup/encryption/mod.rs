@@ -5,6 +5,7 @@
 //! object. Each image gets a copy of the key object, because a lifecycle rule deletes the oldest object first.
 
 mod key_file;
+pub(crate) mod snapshot_file;
 
 use self::key_file::Key;
 use super::catalog::{self, Catalog, Image};
@@ -198,9 +199,7 @@ impl Seal {
     /// Wraps `to` in a writer that encrypts, if encryption is on. The caller must call `finish` on it.
     pub(super) fn encrypting_writer<W: Write>(&self, to: W) -> io::Result<EncryptingWriter<W>> {
         let Some(identity) = self.identities.first() else { return Ok(EncryptingWriter::Plain(to)) };
-        let recipient = identity.to_public();
-        let encryptor = age::Encryptor::with_recipients(std::iter::once(&recipient as _)).map_err(io::Error::other)?;
-        Ok(EncryptingWriter::Encrypted(Box::new(encryptor.wrap_output(to)?)))
+        EncryptingWriter::new(&identity.to_public(), to)
     }
 
     /// Returns a reader for an object's contents, which decrypts them if `is_sealed`.
@@ -227,13 +226,18 @@ impl Seal {
     }
 }
 
-pub(super) enum EncryptingWriter<W: Write> {
+pub enum EncryptingWriter<W: Write> {
     Plain(W),
     Encrypted(Box<age::stream::StreamWriter<W>>),
 }
 
 impl<W: Write> EncryptingWriter<W> {
-    pub(super) fn finish(self) -> io::Result<W> {
+    fn new(recipient: &dyn age::Recipient, to: W) -> io::Result<Self> {
+        let encryptor = age::Encryptor::with_recipients(std::iter::once(recipient)).map_err(io::Error::other)?;
+        Ok(Self::Encrypted(Box::new(encryptor.wrap_output(to)?)))
+    }
+
+    pub fn finish(self) -> io::Result<W> {
         match self {
             Self::Plain(to) => Ok(to),
             Self::Encrypted(to) => to.finish(),

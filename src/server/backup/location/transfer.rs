@@ -7,13 +7,15 @@
 use super::Place;
 use super::failure::{is_range_ignored, is_transient, may_be_unsupported};
 use crate::error::BackupError;
+use crate::scratch::ScratchFile;
 use bytes::Bytes;
 use futures_util::{StreamExt, TryStreamExt, stream};
 use object_store::multipart::MultipartStore;
 use object_store::{Error, MultipartId, ObjectStoreExt, PutPayload};
+use std::io::Write as _;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
-use tokio::io::AsyncWriteExt;
+use tenure_env::block_in_place_if;
 use tokio::sync::mpsc;
 
 pub(crate) const MARKER_SUFFIX: &str = ".upload";
@@ -128,7 +130,7 @@ impl Place {
         Ok(())
     }
 
-    /// Fetches an object into a new file.
+    /// Fetches an object into a new scratch file.
     pub(crate) async fn download(&self, name: &str, file: &std::path::Path) -> Result<(), BackupError> {
         let local = |error: std::io::Error| BackupError::store(&file.display().to_string(), error);
         let path = &self.object_path(name).await?;
@@ -146,11 +148,11 @@ impl Place {
         } else {
             parts = stream::iter(first).chain(parts).boxed();
         }
-        let mut file = tokio::fs::File::create(file).await.map_err(local)?;
+        let mut file = block_in_place_if(true, || ScratchFile::create(file)).map_err(local)?;
         while let Some(part) = parts.try_next().await.map_err(|error| self.to_backup_error(name, &error))? {
-            file.write_all(&part).await.map_err(local)?;
+            block_in_place_if(true, || file.write_all(&part)).map_err(local)?;
         }
-        file.flush().await.map_err(local)
+        Ok(())
     }
 }
 

@@ -5,13 +5,12 @@ use super::{Rebuilder, panic_fault, uncovered_time_error};
 use crate::catalog::{Catalog, Image};
 use crate::encryption::Seal;
 use crate::error::BackupError;
+use crate::scratch;
 use crate::{names, verify};
 use std::path::Path;
-use std::sync::Arc;
 use tenure_machine::Machines;
 use tenure_model::Fault;
 use tenure_model::group::GroupId;
-use tenure_storage::sled::SledEngine;
 
 impl Rebuilder<'_> {
     pub(super) async fn load_usable_image(
@@ -39,8 +38,8 @@ impl Rebuilder<'_> {
         let (place, key_file, group) = (&self.request.place, &self.request.key_file, self.timeline.group_folder(id));
         let seal = Seal::load_keys_for_image(Some(image), key_file.as_deref(), place, self.timeline, id, false).await?;
         let file = verify::download_image(place, &seal, &group, image, dir, self.tasks).await?;
-        let engine = SledEngine::wipe_and_open(&dir.join(format!("history-{}", image.index)))?;
-        let loaded = self.tasks.run_blocking(move || verify::load_image(&file, Arc::new(engine))).await;
+        let engine = scratch::open_engine(&dir.join(format!("history-{}", image.index)))?;
+        let loaded = self.tasks.run_blocking(move || verify::load_image(&file, engine)).await;
         match loaded.unwrap_or_else(panic_fault) {
             // The fault names the temporary copy.
             Err(Fault::Corrupt { detail, .. }) => {

@@ -9,6 +9,7 @@ use rustls::client::danger::HandshakeSignatureValid;
 use rustls::client::verify_server_name;
 use rustls::crypto::ring::Ticketer;
 use rustls::pki_types::{CertificateDer, CertificateRevocationListDer, ServerName, UnixTime};
+use rustls::pki_types::{PrivateKeyDer, pem::PemObject as _};
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::server::{NoServerSessionStorage, ParsedCertificate, WebPkiClientVerifier};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
@@ -18,6 +19,7 @@ use std::fmt;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use tenure_dial::files::join_certificate_and_key;
 use tenure_dial::{TrustStore, check_key_size, read_certified_key, read_revocations};
 use tokio::net::TcpStream;
 use tokio::sync::watch;
@@ -93,8 +95,18 @@ impl LoadedTls {
     /// # Errors
     /// A file cannot be read or has the wrong content, or two files do not match.
     pub fn load(files: &ServerFiles) -> Result<Self, TlsError> {
+        Self::from_key(files, read_certified_key(&files.certificate, &files.key))
+    }
+
+    /// Like `load`, for a key whose file is encrypted. `pem` is its content.
+    pub fn load_with_key(files: &ServerFiles, pem: &[u8]) -> Result<Self, TlsError> {
+        let parse = || PrivateKeyDer::from_pem_slice(pem).map_err(|why| TlsError::for_file(&files.key, why));
+        Self::from_key(files, join_certificate_and_key(&files.certificate, &files.key, parse))
+    }
+
+    fn from_key(files: &ServerFiles, key: Result<rustls::sign::CertifiedKey, TlsError>) -> Result<Self, TlsError> {
         let provider = restrict_cipher_suites(crypto_provider(), &files.suites).map_err(TlsError::new)?;
-        let shown = Arc::new(read_certified_key(&files.certificate, &files.key)?);
+        let shown = Arc::new(key?);
         let own = parse_certificate(&shown.cert[0]).map_err(|why| TlsError::for_file(&files.certificate, why))?;
         let (verifier, client_authorities) = match files.client_auth {
             ClientAuth::None => (None, Vec::new()),

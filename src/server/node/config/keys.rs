@@ -44,6 +44,18 @@ pub const KEYS: &[KeyDef] = &[
     key("name", "NAME", "n1", "Name of this member"),
     key("data-dir", "DIR", "./tenure-data", "Directory for this member's log, snapshots and state"),
     key(
+        "encryption-key-file",
+        "FILE",
+        "",
+        "Encrypt the data directory with the key in this file, which `openssl rand -base64 32` creates",
+    ),
+    key(
+        "old-encryption-key-file",
+        "FILE",
+        "",
+        "The key that the data directory has so far, to change it or, without --encryption-key-file, to turn encryption off",
+    ),
+    key(
         "listen-client",
         "HOST:PORT",
         "127.0.0.1:2379",
@@ -364,6 +376,12 @@ pub const KEYS: &[KeyDef] = &[
         "Back up continuously to a directory, s3://bucket/path, gs://… or az://…; use the same value on all members",
     ),
     key("backup-key-file", "FILE", "", "Encrypt backups with the key (from age-keygen) or the passphrase in this file"),
+    key(
+        "allow-unencrypted-backups",
+        "true|false",
+        "false",
+        "Let a member with --encryption-key-file back up without --backup-key-file",
+    ),
     key(
         "backup-keep",
         "DURATION",

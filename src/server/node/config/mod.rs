@@ -427,6 +427,10 @@ impl SettingsParser<'_> {
             etcd_metrics: self.parse_setting("etcd-metrics", parse::boolean, true),
             audit: self.parse_audit(),
             backup: self.parse_backup(),
+            key_files: crate::KeyFiles {
+                current: self.optional_path("encryption-key-file"),
+                old: self.optional_path("old-encryption-key-file"),
+            },
             shown: self.config.list_shown_settings(&advertise_client),
             advertise_client,
             advertise_client_set,
@@ -497,6 +501,13 @@ impl SettingsParser<'_> {
             image_every: self.parse_duration("backup-every", Duration::from_secs(60)),
         };
         let to = self.setting_text("backup-to").to_owned();
+        let may_be_plain = self.parse_setting("allow-unencrypted-backups", parse::boolean, false)
+            || self.setting_text("encryption-key-file").is_empty();
+        if !to.is_empty() && key_file.is_none() && !may_be_plain {
+            let problem = "the data directory is encrypted, but these backups would not be: add --backup-key-file, or \
+                           --allow-unencrypted-backups";
+            self.record_if_invalid("backup-to", Err(problem.to_owned()));
+        }
         (!to.is_empty()).then_some(Backup { to, key_file, retention })
     }
 

@@ -28,6 +28,8 @@ impl Settings {
             named("cluster-secret-file"),
             named("initial-root-password-file"),
             named("backup-key-file"),
+            named("encryption-key-file"),
+            named("old-encryption-key-file"),
             self.auth_token.as_ref().and_then(|token| Some(("auth-token", token.private.clone()?))),
         ];
         files.into_iter().flatten().collect()

@@ -19,6 +19,7 @@ use tenure_service::auth::{OpenAccess, OpenPolicy};
 pub struct Settings {
     pub(crate) name: String,
     pub(crate) data_dir: PathBuf,
+    pub(crate) key_files: crate::KeyFiles,
     pub(crate) listen_client: SocketAddr,
     /// Additional client addresses.
     pub(crate) listen_client_too: Vec<SocketAddr>,

@@ -1,7 +1,8 @@
-//! Writes the identity files and the member's key again if they are damaged while the member runs. It must not know
+//! Writes the identity files and the member's keys again if they are damaged while the member runs. It must not know
 //! when the scrub runs.
 
 use super::identity::{self, DataDir};
+use super::keys::MemberKeys;
 use super::member_key;
 use super::permissions::GROUPS_DIR;
 use std::fmt::Display;
@@ -15,6 +16,7 @@ pub(crate) struct IdentityFiles {
     /// Weak, so that the directory's lock goes with the member.
     pub(crate) data: Weak<DataDir>,
     pub(crate) key: Arc<MemberKey>,
+    pub(crate) keys: Arc<MemberKeys>,
 }
 
 impl MendFiles for IdentityFiles {
@@ -23,7 +25,8 @@ impl MendFiles for IdentityFiles {
         let groups = std::fs::read_dir(data.root.join(GROUPS_DIR)).into_iter().flatten().flatten();
         let replicas = groups.filter(|dir| dir.file_name().to_string_lossy().parse::<GroupId>().is_ok());
         count(data.mend_identity())
-            + count(member_key::store_key(&data.root, &self.key))
+            + count(member_key::store_key(&data.root, &data.keyring, &self.key))
+            + count(self.keys.mend())
             + replicas.map(|dir| count(identity::mend_from_other_copy(&dir.path()))).sum::<u64>()
     }
 }

@@ -2,10 +2,9 @@
 //!
 //! Invariant: the key is generated once and never leaves the directory. It is not in the log, snapshots or backups.
 
-use super::identity::read_uncached;
 use super::permissions::{KEY_COPY_FILE, KEY_FILE, PEERS_FILE};
+use super::private_files;
 use crate::error::{NodeError, setting_error};
-use crate::ports::certificates::write_private_file;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
@@ -19,24 +18,25 @@ use tenure_net::tls::{MemberKey, TlsError};
 use tenure_peer::{Introduction, JoinTimeKeys};
 use tenure_raft::{Change, Consensus, Incarnation, Member, MemberId};
 use tenure_storage::disk::is_host_error;
+use tenure_storage::encryption::Keyring;
 
 /// Timeout for the membership change that registers the key.
 const CHANGE_TIMEOUT: Duration = Duration::from_millis(2_500);
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
 
 /// Loads this member's key from either copy, or generates it if there is none.
-pub(crate) fn load_or_generate_key(data_dir: &Path) -> Result<Arc<MemberKey>, NodeError> {
-    let key = match (read_key(&data_dir.join(KEY_FILE)), read_key(&data_dir.join(KEY_COPY_FILE))) {
+pub(crate) fn load_or_generate_key(data_dir: &Path, keys: &Keyring) -> Result<Arc<MemberKey>, NodeError> {
+    let key = match (read_key(&data_dir.join(KEY_FILE), keys), read_key(&data_dir.join(KEY_COPY_FILE), keys)) {
         (Ok(Some(key)), _) | (_, Ok(Some(key))) => {
             // One copy is enough to start with, as on a full disk.
-            if let Err(error) = store_key(data_dir, &key) {
+            if let Err(error) = store_key(data_dir, keys, &key) {
                 tracing::warn!(%error, "failed to write a second copy of this member's key");
             }
             Ok(key)
         }
         (Err(error), _) | (_, Err(error)) => {
             for path in [KEY_FILE, KEY_COPY_FILE].map(|name| data_dir.join(name)) {
-                if let Some(error) = read_uncached(&path).err().filter(is_host_error) {
+                if let Some(error) = private_files::read(&path, keys).err().filter(is_host_error) {
                     return Err(setting_error(TlsError::for_file(&path, error).to_string()));
                 }
             }
@@ -45,28 +45,31 @@ pub(crate) fn load_or_generate_key(data_dir: &Path) -> Result<Arc<MemberKey>, No
         }
         (Ok(None), Ok(None)) => MemberKey::generate_pem()
             .and_then(|text| MemberKey::from_pem(&text))
-            .and_then(|key| store_key(data_dir, &key).map(|_| key)),
+            .and_then(|key| store_key(data_dir, keys, &key).map(|_| key)),
     };
     key.map(Arc::new).map_err(|error| setting_error(error.to_string()))
 }
 
 /// The file needs no checksum: it also has the public key, and is refused unless the two keys fit.
-fn read_key(path: &Path) -> Result<Option<MemberKey>, TlsError> {
-    let text = read_uncached(path).map_err(|error| TlsError::for_file(path, error))?;
-    text.map(|text| MemberKey::from_pem(&text).map_err(|error| TlsError::for_file(path, error))).transpose()
+fn read_key(path: &Path, keys: &Keyring) -> Result<Option<MemberKey>, TlsError> {
+    let text = private_files::read(path, keys).map_err(|error| TlsError::for_file(path, error))?;
+    text.map(|text| {
+        MemberKey::from_pem(&String::from_utf8_lossy(&text)).map_err(|error| TlsError::for_file(path, error))
+    })
+    .transpose()
 }
 
 /// Writes the copies that are missing or damaged. Returns whether there were any.
-pub(super) fn store_key(data_dir: &Path, key: &MemberKey) -> Result<bool, TlsError> {
+pub(super) fn store_key(data_dir: &Path, keys: &Keyring, key: &MemberKey) -> Result<bool, TlsError> {
     let mut has_written = false;
     for path in [KEY_FILE, KEY_COPY_FILE].map(|name| data_dir.join(name)) {
-        match read_key(&path) {
+        match read_key(&path, keys) {
             // If it is another key, somebody has replaced one file, and this may be the last copy of the right one.
             Ok(Some(_)) => continue,
             Ok(None) => {}
             Err(error) => tracing::error!(%error, "could not read a copy of this member's key, and writes it again"),
         }
-        write_private_file(&path, key.to_pem())?;
+        private_files::write(&path, keys, key.to_pem().as_bytes()).map_err(|error| TlsError::for_file(&path, error))?;
         has_written = true;
     }
     Ok(has_written)
@@ -91,8 +94,9 @@ impl Met {
     }
 
     pub(crate) fn save(&self, data_dir: &Path) -> Result<(), NodeError> {
-        write_private_file(&data_dir.join(PEERS_FILE), codec::encode(self)?)
-            .map_err(|error| setting_error(error.to_string()))
+        let path = data_dir.join(PEERS_FILE);
+        private_files::write(&path, &Keyring::default(), &codec::encode(self)?)
+            .map_err(|error| setting_error(TlsError::for_file(&path, error).to_string()))
     }
 
     pub(crate) fn known_member_keys(&self) -> JoinTimeKeys {
@@ -151,22 +155,22 @@ mod tests {
     #[test]
     fn key_is_generated_once_and_either_copy_will_do() {
         let dir = tempfile::tempdir().unwrap();
-        let first = load_or_generate_key(dir.path()).unwrap().hash();
-        assert_eq!(load_or_generate_key(dir.path()).unwrap().hash(), first);
+        let first = load_or_generate_key(dir.path(), &Keyring::default()).unwrap().hash();
+        assert_eq!(load_or_generate_key(dir.path(), &Keyring::default()).unwrap().hash(), first);
         let paths = [KEY_FILE, KEY_COPY_FILE].map(|name| dir.path().join(name));
         let text = std::fs::read(&paths[0]).unwrap();
         for at in 0..text.len() {
             let mut damaged = text.clone();
             damaged[at] ^= 1;
             std::fs::write(&paths[0], damaged).unwrap();
-            assert_eq!(load_or_generate_key(dir.path()).unwrap().hash(), first, "byte {at}");
+            assert_eq!(load_or_generate_key(dir.path(), &Keyring::default()).unwrap().hash(), first, "byte {at}");
         }
         for path in &paths {
             std::fs::remove_file(path).unwrap();
-            assert_eq!(load_or_generate_key(dir.path()).unwrap().hash(), first);
+            assert_eq!(load_or_generate_key(dir.path(), &Keyring::default()).unwrap().hash(), first);
         }
         paths.iter().for_each(|path| std::fs::write(path, "no key").unwrap());
-        let refused = load_or_generate_key(dir.path()).unwrap_err().to_string();
+        let refused = load_or_generate_key(dir.path(), &Keyring::default()).unwrap_err().to_string();
         assert!(refused.contains("peer.key: this is not a member key"), "{refused}");
     }
 

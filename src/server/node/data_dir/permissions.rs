@@ -10,6 +10,9 @@ use std::path::{Path, PathBuf};
 
 pub(super) const KEY_FILE: &str = "peer.key";
 pub(super) const KEY_COPY_FILE: &str = "peer.key.copy";
+pub(crate) const KEYS_FILE: &str = "KEYS";
+pub(crate) const KEYS_COPY_FILE: &str = "KEYS.copy";
+pub(crate) const TLS_KEY_FILE: &str = "tls/server.key";
 pub(super) const IDENTITY_SUM_FILE: &str = "IDENTITY.crc";
 pub(super) const PEERS_FILE: &str = "peers";
 pub(crate) const RESTORE_MARKER: &str = "RESTORED";
@@ -19,13 +22,15 @@ pub(crate) const GROUPS_DIR: &str = "group";
 
 const GROUP_AND_WORLD_BITS: u32 = 0o077;
 const DIRS: [&str; 5] = ["wal", "snapshot", "state", "tls", GROUPS_DIR];
-const FILES: [&str; 11] = [
+const FILES: [&str; 13] = [
     "IDENTITY",
     "IDENTITY.tmp",
     "LOCK",
     crate::tasks::rescue::SOCKET_FILE,
     KEY_FILE,
     KEY_COPY_FILE,
+    KEYS_FILE,
+    KEYS_COPY_FILE,
     IDENTITY_SUM_FILE,
     PEERS_FILE,
     RESTORE_MARKER,

@@ -23,6 +23,7 @@ use tenure_peer::PeerTransport;
 use tenure_raft::{DiskStall, has_had_entries};
 use tenure_service::groups::{ReplicaParts, ReplicaStore};
 use tenure_storage::disk::{is_host_error, is_host_fault};
+use tenure_storage::encryption::Keyring;
 use tenure_storage::wal::WalError;
 use tenure_telemetry::{Metrics, Registry};
 
@@ -35,6 +36,7 @@ const SEGMENT_BYTES: u64 = 16 << 20;
 pub(crate) struct ReplicaDirs {
     pub(crate) config: Settings,
     pub(crate) member: Identity,
+    pub(crate) keyring: Keyring,
     pub(crate) clock: Arc<dyn Clock>,
     /// Group 0's transport and disk watchdog. Each replica gets its own, with the same settings.
     pub(crate) transport: PeerTransport,
@@ -48,6 +50,12 @@ impl ReplicaDirs {
 
     fn path_of(&self, group: GroupId) -> PathBuf {
         self.parent().join(group.to_string())
+    }
+
+    fn open_dir(&self, path: &Path) -> Result<DataDir, IdentityError> {
+        let mut dir = DataDir::open(path)?;
+        dir.keyring = self.keyring.clone();
+        Ok(dir)
     }
 
     /// The member's id takes the place of the incarnation.
@@ -84,7 +92,7 @@ impl ReplicaDirs {
     }
 
     fn open_existing(&self, path: &Path) -> Result<Option<ReplicaParts>, NodeError> {
-        let dir = DataDir::open(path)?;
+        let dir = self.open_dir(path)?;
         if dir.is_empty()? {
             return discard(path).map(|()| None);
         }
@@ -121,7 +129,7 @@ impl ReplicaDirs {
     }
 
     fn create_empty(&self, path: &Path, replica: ReplicaId) -> Result<ReplicaParts, NodeError> {
-        let dir = DataDir::open(path)?;
+        let dir = self.open_dir(path)?;
         dir.save(&self.build_identity(replica))?;
         sync_dir(&self.parent()).and_then(|()| sync_dir(&self.config.data_dir))?;
         self.open_files(&dir, replica)

@@ -13,6 +13,7 @@ use tenure_model::limits::memory_shares::GroupShares;
 use tenure_raft::{DiskStall, NewStore, open_log};
 use tenure_storage::Fatal;
 use tenure_storage::blocks::{BlockOptions, BlockStore, CommitWrapper, Rotation};
+use tenure_storage::encryption::{EncryptedEngine, Keyring};
 use tenure_storage::engine::{Engine, MissingEngine};
 use tenure_storage::realdisk::RealDisk;
 use tenure_storage::sled::SledFactory;
@@ -57,10 +58,11 @@ pub(crate) fn open(
             stall: stall.clone(),
             started_at: Mutex::new(None),
         }),
+        keys: data.keyring.clone(),
         ..WalOptions::new(data.wal(), Arc::clone(&fatal))
     };
     let snapshots = SnapshotStore::open_with_hooks(
-        disk.clone(),
+        data.snapshot_disk(),
         data.snapshot(),
         YieldHooks { give_way: yield_if_background, take_turns: sync_then_pause },
     )?;
@@ -72,7 +74,8 @@ pub(crate) fn open(
     })?;
     let root = data.root.clone();
     let measure_free_bytes = move || disk_watch::read_disk_space(&root).map_or(u64::MAX, |space| space.free);
-    let mut rotation = Rotation::new(build_engine_factory(engines, stall.clone(), snapshots.clone()));
+    let mut rotation =
+        Rotation::new(build_engine_factory(engines, data.keyring.clone(), stall.clone(), snapshots.clone()));
     rotation.full_bytes_min = disk_watch::scale_to_disk(space, rotation.full_bytes_min, ENGINES_PER_DISK);
     let options = BlockOptions {
         around_commit: build_commit_timer(Arc::clone(clock), metrics),
@@ -88,14 +91,15 @@ pub(crate) fn open(
 pub(crate) fn with_offline_log<T>(data: &DataDir, work: impl FnOnce(&Wal) -> Result<T, Fault>) -> Result<T, Fault> {
     // Every fault is also returned to the caller.
     let told = Arc::new(|fault: &Fault| tracing::debug!(%fault, "storage fault while using the log offline"));
-    let opened = Wal::open(Arc::new(RealDisk), WalOptions::new(data.wal(), told));
+    let opened =
+        Wal::open(Arc::new(RealDisk), WalOptions { keys: data.keyring.clone(), ..WalOptions::new(data.wal(), told) });
     let (wal, _) = opened.map_err(|error| Fault::corrupt("the log", error.to_string()))?;
     let result = work(&wal);
     wal.close();
     result
 }
 
-fn build_engine_factory(engines: SledFactory, stall: DiskStall, snapshots: SnapshotStore) -> NewEngine {
+fn build_engine_factory(engines: SledFactory, keys: Keyring, stall: DiskStall, snapshots: SnapshotStore) -> NewEngine {
     let fatal = fatal::build_fault_handler();
     let on_hang: HangHandler = Arc::new(move |hung_for| stall.report_engine_hang(hung_for));
     Arc::new(move || {
@@ -103,7 +107,8 @@ fn build_engine_factory(engines: SledFactory, stall: DiskStall, snapshots: Snaps
         if snapshots.is_closed() {
             return Err(Fault::Invariant("the replica was removed".into()));
         }
-        Ok(Arc::new(WatchdogEngine::with_hang_handler(engines.create_engine()?, fatal.clone(), on_hang.clone())?))
+        let engine = WatchdogEngine::with_hang_handler(engines.create_engine()?, fatal.clone(), on_hang.clone())?;
+        Ok(EncryptedEngine::wrap(Arc::new(engine), &keys))
     })
 }
 

@@ -5,18 +5,21 @@
 //! expires.
 
 use crate::config::{Settings, Tls, TlsMode};
+use crate::data_dir::identity::DataDir;
+use crate::data_dir::permissions::TLS_KEY_FILE;
+use crate::data_dir::private_files;
 use crate::error::{NodeError, setting_error};
 use std::fs::Metadata;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
-use tenure_dial::internal::{replace_file, sync_dir};
 use tenure_env::{Clock, TaskSet};
 use tenure_net::tls::{
     CertificateInfo, LoadedTls, MemberKey, ServerFiles, ServerTls, TlsError, Validity, format_unix_seconds, self_signed,
 };
 use tenure_service::{CertificateEnd, Certificates, Service};
+use tenure_storage::encryption::Keyring;
 use tokio::sync::{Notify, watch};
 
 /// How often the files are polled, so that a revocation takes effect within a second.
@@ -45,22 +48,31 @@ pub(crate) struct PortTls {
 struct SelfSigned {
     name: String,
     hosts: Vec<String>,
+    /// Its key is in the data directory, and is encrypted like that.
+    keys: Keyring,
 }
 
 impl PortTls {
     /// Loads the TLS configuration of the client port. Returns `None` if TLS is off.
     pub(crate) fn load_for_client_port(
         config: &Settings,
-        data: &Path,
+        data: &DataDir,
         clock: Arc<dyn Clock>,
     ) -> Result<Option<Self>, NodeError> {
         let Some(Tls { mode, files, makes_own }) = config.tls.clone() else { return Ok(None) };
         let (files, own) = match makes_own {
             false => (files, None),
             true => {
-                let dir = data.join("tls");
-                let files = ServerFiles { certificate: dir.join("server.crt"), key: dir.join("server.key"), ..files };
-                (files, Some(SelfSigned { name: config.name.clone(), hosts: list_client_hosts(config) }))
+                let key = data.root.join(TLS_KEY_FILE);
+                let files = ServerFiles { certificate: key.with_extension("crt"), key, ..files };
+                (
+                    files,
+                    Some(SelfSigned {
+                        name: config.name.clone(),
+                        hosts: list_client_hosts(config),
+                        keys: data.keyring.clone(),
+                    }),
+                )
             }
         };
         let failed = |error: TlsError| setting_error(error.to_string());
@@ -68,7 +80,11 @@ impl PortTls {
             own.renew_if_needed(&files, &*clock).map_err(failed)?;
         }
         let plaintext_too = mode != TlsMode::Require;
-        Self::from_files(["server", "client-ca"], files, own, Box::new(LoadedTls::load), clock, plaintext_too).map(Some)
+        let load: TlsLoader = match own.as_ref().map(|own| own.keys.clone()) {
+            Some(keys) => Box::new(move |files| load_self_signed(files, &keys)),
+            None => Box::new(LoadedTls::load),
+        };
+        Self::from_files(["server", "client-ca"], files, own, load, clock, plaintext_too).map(Some)
     }
 
     /// Loads the TLS configuration of the peer port. Returns `None` unless the members use a CA.
@@ -211,15 +227,18 @@ impl SelfSigned {
 
     /// Writes a new self-signed certificate and key, unless the existing ones are still good.
     fn renew_if_needed(&self, files: &ServerFiles, clock: &dyn Clock) -> Result<(), TlsError> {
-        if LoadedTls::load(files)
+        if load_self_signed(files, &self.keys)
             .is_ok_and(|served| !self.needs_renewal(&served.own, clock) && self.are_hosts_covered(&served.own))
         {
             return Ok(());
         }
         let validity = Validity { now_ms: clock.wall_ms(), lasts: SELF_SIGNED_VALIDITY };
         let issued = self_signed(&self.name, &self.hosts, validity)?;
-        write_private_file(&files.key, &issued.key)?;
-        write_private_file(&files.certificate, &issued.certificate)
+        let write = |path: &Path, keys: &Keyring, pem: &str| {
+            private_files::write(path, keys, pem.as_bytes()).map_err(|error| TlsError::for_file(path, error))
+        };
+        write(&files.key, &self.keys, &issued.key)?;
+        write(&files.certificate, &Keyring::default(), &issued.certificate)
     }
 
     fn are_hosts_covered(&self, about: &CertificateInfo) -> bool {
@@ -230,13 +249,9 @@ impl SelfSigned {
     }
 }
 
-/// Writes a file atomically and durably, readable only by its owner.
-pub(crate) fn write_private_file(path: &Path, content: impl AsRef<[u8]>) -> Result<(), TlsError> {
-    let dir = path.parent().unwrap_or(Path::new("."));
-    std::fs::create_dir_all(dir)
-        .and_then(|()| replace_file(path, &path.with_extension("new"), 0o600, content.as_ref()))
-        .and_then(|()| sync_dir(dir))
-        .map_err(|error| TlsError::for_file(path, error))
+fn load_self_signed(files: &ServerFiles, keys: &Keyring) -> Result<LoadedTls, TlsError> {
+    let pem = private_files::read(&files.key, keys).map_err(|error| TlsError::for_file(&files.key, error))?;
+    LoadedTls::load_with_key(files, &pem.unwrap_or_default())
 }
 
 fn log_if_expired_or_not_yet_valid(about: &CertificateInfo, clock: &dyn Clock) {

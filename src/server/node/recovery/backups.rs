@@ -2,13 +2,12 @@
 
 use super::restore::RestoreError;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 use tenure_backup::BackupError;
+use tenure_backup::scratch;
 use tenure_env::{Clock as _, SystemClock};
 use tenure_machine::Machines;
 use tenure_model::{Fault, Revision};
 use tenure_raft::SavedNamespace;
-use tenure_storage::realdisk::RealDisk;
 use tenure_storage::snapshot::{SnapshotId, SnapshotMeta, SnapshotStore};
 
 pub(crate) use tenure_backup::RestorePoint;
@@ -38,14 +37,14 @@ impl From<BackupError> for RestoreError {
     }
 }
 
-/// `saved` describes the state if it is a single namespace.
+/// Writes a scratch file. `saved` describes the state if it is a single namespace.
 pub(super) fn write_snapshot_file(
     machines: &Machines,
     cluster_id: u64,
     saved: Option<&SavedNamespace>,
     dir: &Path,
 ) -> Result<PathBuf, Fault> {
-    let store = SnapshotStore::open(Arc::new(RealDisk), dir)?;
+    let store = SnapshotStore::open(scratch::disk(), dir)?;
     let last = machines.applied().unwrap_or_default();
     let mut writer = store.begin_snapshot(SnapshotMeta {
         cluster_id,

@@ -5,12 +5,12 @@ use super::restore::{RestoreError, SnapshotReport, inspect_and_load, load_snapsh
 use std::path::Path;
 use tenure_backup::rebuild::RestoreRequest;
 use tenure_backup::rebuild::summary::RestoreSummary;
+use tenure_backup::scratch;
 use tenure_env::TaskSet;
 use tenure_machine::{Machines, View};
 use tenure_model::group::GroupId;
 use tenure_model::namespace::{DEFAULT_ID, DEFAULT_NAME};
 use tenure_model::{Caller, NamespaceId, Revision};
-use tenure_storage::realdisk::RealDisk;
 use tenure_storage::snapshot::verify_file;
 
 /// One namespace of a state.
@@ -112,7 +112,7 @@ impl RebuiltState {
     /// # Errors
     /// If the file cannot be read or is damaged.
     pub fn compare_with_snapshot(&self, file: &Path, dir: &Path) -> Result<Vec<(String, Comparison)>, RestoreError> {
-        verify_file(&RealDisk, file).map_err(RestoreError::from_read_fault)?;
+        verify_file(&*scratch::disk(), file).map_err(RestoreError::from_read_fault)?;
         let cluster = load_snapshot_file(file, open_scratch_engine(dir)?)?;
         let (ours, theirs) = (list_ids(&self.machines), list_ids(&cluster));
         let mut all = Vec::new();

@@ -103,7 +103,7 @@ pub async fn write_data_dir(
     present: PresentFrom,
     tasks: &TaskSet,
 ) -> Result<(Outcome, RestoreSummary), RestoreError> {
-    let target = TargetDir::create(dir)?;
+    let target = TargetDir::create(dir, &plan)?;
     let UpdatedState { rebuilt, content, summary, was_protected, namespaces_with_old_accounts } =
         rebuild_with_present(request, present, &target.scratch_dir(), tasks).await?;
     let Rebuilt { mut machines, cluster, moment } = rebuilt;

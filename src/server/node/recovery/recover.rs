@@ -9,7 +9,9 @@ use super::backups::write_snapshot_file;
 use super::left_out::LeftOutGroup;
 use super::restore::{self, Outcome, Plan, RestoreError, Source, TargetDir};
 use crate::config::Settings;
+use crate::data_dir::encryption;
 use crate::data_dir::identity;
+use crate::data_dir::keys::KeyFiles;
 use crate::data_dir::permissions::GROUPS_DIR;
 use std::collections::BTreeSet;
 use std::io::ErrorKind;
@@ -22,6 +24,7 @@ use tenure_model::namespace::DEFAULT_NAME;
 use tenure_model::{Fault, Revision, quote};
 use tenure_raft::{NewStore, OwnFiles, RecoveredState, copy_readable_log};
 use tenure_storage::disk::Disk;
+use tenure_storage::encryption::{EncryptedDisk, Keyring};
 use tenure_storage::realdisk::RealDisk;
 use tenure_storage::snapshot::SnapshotStore;
 use tenure_storage::wal::{Wal, WalError, WalOptions};
@@ -36,19 +39,22 @@ const UNKNOWN_CLUSTER: u64 = 0;
 /// # Errors
 /// If the old directory is in use or holds nothing that can be read, or the new one is not empty.
 pub fn recover_member(from: &Path, into: &Path, plan: &Plan) -> Result<Outcome, RestoreError> {
-    let target = TargetDir::create(into)?;
+    let target = TargetDir::create(into, plan)?;
     let _lock = identity::lock_for_reading(from)?;
+    let keys = &encryption::read_keys(from, &plan.key_files)?.to_keyring();
     // The table of groups is in group 0, which may be behind or cut at damage.
     let groups = list_group_dirs(from)?;
-    let (mut state, mut source) = load_replica(from, GROUP_0, &target.scratch_dir()).map_err(|error| match error {
-        RestoreError::BadSnapshot(cause) if !groups.is_empty() => {
-            let groups = groups.iter().map(GroupId::to_string).collect::<Vec<_>>().join(", ");
-            RestoreError::BadSnapshot(format!("{cause}; save the other groups with --group: {groups}"))
-        }
-        error => error,
-    })?;
+    let (mut state, mut source) =
+        load_replica(from, keys, GROUP_0, &target.scratch_dir()).map_err(|error| match error {
+            RestoreError::BadSnapshot(cause) if !groups.is_empty() => {
+                let groups = groups.iter().map(GroupId::to_string).collect::<Vec<_>>().join(", ");
+                RestoreError::BadSnapshot(format!("{cause}; save the other groups with --group: {groups}"))
+            }
+            error => error,
+        })?;
     for group in groups {
-        let loaded = load_replica(&group_dir(from, group), group, &target.scratch_dir().join(format!("group-{group}")));
+        let loaded =
+            load_replica(&group_dir(from, group), keys, group, &target.scratch_dir().join(format!("group-{group}")));
         let (namespaces, reason) = match loaded {
             Ok((other, found)) if [found.cluster_id, UNKNOWN_CLUSTER].contains(&source.cluster_id) => {
                 source.cut_at_damage.extend(found.cut_at_damage);
@@ -77,13 +83,14 @@ pub fn recover_member(from: &Path, into: &Path, plan: &Plan) -> Result<Outcome, 
     target.write_state(state, source, plan)
 }
 
-/// Writes the namespaces in a stopped member's replica of a group to a snapshot file in the directory `scratch`. Also
+/// Writes the namespaces in a stopped member's replica of a group to a scratch file in the directory `scratch`. Also
 /// returns their names.
 ///
 /// # Errors
 /// If the replica is missing, in use or damaged.
 pub fn recover_group(
     from: &Path,
+    key_files: &KeyFiles,
     group: GroupId,
     scratch: &Path,
 ) -> Result<(PathBuf, Source, Vec<String>), RestoreError> {
@@ -92,7 +99,8 @@ pub fn recover_group(
         return Err(RestoreError::Io(format!("{} has no replica of group {group}", from.display())));
     }
     let _lock = identity::lock_for_reading(&dir)?;
-    let (state, source) = load_replica(&dir, group, &scratch.join("history"))?;
+    let keys = encryption::read_keys(from, key_files)?.to_keyring();
+    let (state, source) = load_replica(&dir, &keys, group, &scratch.join("history"))?;
     let file = write_snapshot_file(&state, source.cluster_id, None, &scratch.join("snapshot"));
     let names = state.reader().view().namespaces().into_iter().map(|(name, _)| name.to_string()).collect();
     Ok((file.map_err(|fault| RestoreError::from_write_fault(&fault))?, source, names))
@@ -114,13 +122,20 @@ fn list_group_dirs(data_dir: &Path) -> Result<BTreeSet<GroupId>, RestoreError> {
 
 /// Adds the command that opens a member's data to the error of a damaged log.
 pub(crate) fn suggest_recover(error: WalError, config: &Settings) -> WalError {
-    if matches!(error, WalError::Io(Fault::Io { .. }) | WalError::ForeignVersion { .. }) {
+    if matches!(
+        error,
+        WalError::Io(Fault::Io { .. }) | WalError::ForeignVersion { .. } | WalError::CannotDecrypt { .. }
+    ) {
         return error;
     }
     let dir = std::path::absolute(&config.data_dir).unwrap_or_else(|_| config.data_dir.clone());
     let dir = dir.components().as_path().as_os_str().as_encoded_bytes();
     let (from, into, name) = (quote(dir), quote(&[dir, b"-recovered"].concat()), quote(config.name.as_bytes()));
-    let command = format!("tenure recover --data-dir {from} --into {into} --name {name} --force-new-cluster");
+    let mut command = format!("tenure recover --data-dir {from} --into {into} --name {name} --force-new-cluster");
+    let KeyFiles { current, old } = &config.key_files;
+    for (flag, file) in [("encryption-key-file", current), ("old-encryption-key-file", old)] {
+        command.extend(file.as_ref().map(|file| format!(" --{flag} {}", quote(file.as_os_str().as_encoded_bytes()))));
+    }
     let hint = format!(
         "if this directory was copied while its member ran, as by rsync, that is the cause: the copy lacks writes that \
          were acknowledged meanwhile. To start a new cluster with the data that can be read, run `{command}`"
@@ -129,7 +144,12 @@ pub(crate) fn suggest_recover(error: WalError, config: &Settings) -> WalError {
 }
 
 /// Loads a data directory, or a replica's directory in it. `scratch` holds the state's history.
-fn load_replica(dir: &Path, group: GroupId, scratch: &Path) -> Result<(Machines, Source), RestoreError> {
+fn load_replica(
+    dir: &Path,
+    keys: &Keyring,
+    group: GroupId,
+    scratch: &Path,
+) -> Result<(Machines, Source), RestoreError> {
     if !identity::exists_in(dir) && !dir.join("wal").is_dir() {
         return Err(RestoreError::Io(format!(
             "{} is not a member's data directory: it has no IDENTITY file",
@@ -137,7 +157,8 @@ fn load_replica(dir: &Path, group: GroupId, scratch: &Path) -> Result<(Machines,
         )));
     }
     let cluster_id = identity::read_cluster_id(dir)?;
-    let (state, source) = rebuild_state(dir, group, cluster_id, scratch).map_err(RestoreError::from_read_fault)?;
+    let (state, source) =
+        rebuild_state(dir, keys, group, cluster_id, scratch).map_err(RestoreError::from_read_fault)?;
     if state.applied().is_none() && !source.cut_at_damage.is_empty() {
         return Err(RestoreError::BadSnapshot("neither a snapshot nor the start of the log can be read".to_owned()));
     }
@@ -150,6 +171,7 @@ fn load_replica(dir: &Path, group: GroupId, scratch: &Path) -> Result<(Machines,
 /// Builds the state at the end of the member's log.
 fn rebuild_state(
     old: &Path,
+    keys: &Keyring,
     group: GroupId,
     cluster_id: Option<u64>,
     scratch: &Path,
@@ -162,18 +184,22 @@ fn rebuild_state(
             .and_then(|exists| if exists { Ok(dir) } else { RealDisk.create_dir_all(&empty).map(|()| empty) });
         found.map_err(|error| Fault::io(format!("open {}", old.join(name).display()), &error))
     };
-    let snapshots = SnapshotStore::open_for_reading(Arc::new(RealDisk), find_dir("snapshot")?)?;
+    let snapshots =
+        SnapshotStore::open_for_reading(EncryptedDisk::wrap(Arc::new(RealDisk), keys), find_dir("snapshot")?)?;
     let in_snapshot = snapshots.newest_loadable()?.snapshot.map(|(summary, _)| summary.meta.cluster_id);
     let cluster_id = in_snapshot.or(cluster_id).unwrap_or(UNKNOWN_CLUSTER);
 
     // Every fault is also returned to the caller.
-    let copy =
-        WalOptions { segment_bytes: COPY_SEGMENT_BYTES, ..WalOptions::new(scratch.join("wal"), Arc::new(|_| {})) };
+    let copy = WalOptions {
+        segment_bytes: COPY_SEGMENT_BYTES,
+        keys: tenure_backup::scratch::KEYS.clone(),
+        ..WalOptions::new(scratch.join("wal"), Arc::new(|_| {}))
+    };
     let to_fault = |error| match error {
         WalError::Io(fault) => fault,
         other => Fault::corrupt("the log", other.to_string()),
     };
-    let is_cut = copy_readable_log(&RealDisk, &find_dir("wal")?, &copy, &snapshots).map_err(to_fault)?;
+    let is_cut = copy_readable_log(&RealDisk, &find_dir("wal")?, keys, &copy, &snapshots).map_err(to_fault)?;
     let (wal, _) = Wal::open(Arc::new(RealDisk), copy).map_err(to_fault)?;
 
     let (scratch, stores) = (scratch.to_owned(), AtomicU64::new(0));

@@ -10,13 +10,16 @@
 use super::left_out::LeftOutGroup;
 use super::restore_marker::{Origin, RestoreMarker};
 use super::revision_jump::RevisionJump;
+use crate::data_dir::encryption;
 use crate::data_dir::identity::{DataDir, Identity, IdentityError};
-use crate::data_dir::permissions::RESTORE_MARKER;
+use crate::data_dir::keys::{KeyError, KeyFiles};
+use crate::data_dir::permissions::{KEYS_COPY_FILE, KEYS_FILE, RESTORE_MARKER};
 use bytes::Bytes;
 use sha2::{Digest, Sha256};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use tenure_backup::RestorePoint;
+use tenure_backup::scratch;
 use tenure_env::{Clock as _, SystemClock, SystemEntropy, format_timestamp};
 use tenure_machine::Machines;
 pub use tenure_machine::recovery::{RecoveryOutcome, UncertainWrite};
@@ -29,8 +32,6 @@ use tenure_service::backup::consent::BackupFacts;
 use tenure_storage::blocks::{BlockOptions, BlockStore};
 use tenure_storage::engine::Engine;
 use tenure_storage::memory::MemoryEngine;
-use tenure_storage::realdisk::RealDisk;
-use tenure_storage::sled::SledEngine;
 use tenure_storage::snapshot::{SnapshotStore, read_file, verify_file};
 use thiserror::Error;
 
@@ -58,6 +59,8 @@ pub struct Plan {
     pub bump_revision: Revision,
     /// Whether authentication may be off in the new cluster, although it was on in the old one.
     pub without_auth: bool,
+    /// The key of the new directory, and of the old one if that is encrypted.
+    pub key_files: KeyFiles,
 }
 
 impl Plan {
@@ -182,6 +185,8 @@ pub enum RestoreError {
     #[error("the newest accounts, guards and secret marks in the backup cannot be read: {0}")]
     PresentUnknown(String),
     #[error(transparent)]
+    Key(#[from] KeyError),
+    #[error(transparent)]
     Identity(#[from] IdentityError),
     #[error("{0}")]
     Io(String),
@@ -211,7 +216,7 @@ pub fn inspect(file: &Path) -> Result<SnapshotReport, RestoreError> {
 }
 
 pub(super) fn inspect_and_load(file: &Path) -> Result<(SnapshotReport, Machines), RestoreError> {
-    let summary = verify_file(&RealDisk, file).map_err(RestoreError::from_read_fault)?;
+    let summary = verify_file(&*scratch::disk(), file).map_err(RestoreError::from_read_fault)?;
     let machine = load_snapshot_file(file, Arc::new(MemoryEngine::new()))?;
     let view = machine.reader().view();
     let report = SnapshotReport {
@@ -238,8 +243,8 @@ pub fn restore_file(
     data_dir: &Path,
     plan: &Plan,
 ) -> Result<Outcome, RestoreError> {
-    let target = TargetDir::create(data_dir)?;
-    let summary = verify_file(&RealDisk, file).map_err(RestoreError::from_read_fault)?;
+    let target = TargetDir::create(data_dir, plan)?;
+    let summary = verify_file(&*scratch::disk(), file).map_err(RestoreError::from_read_fault)?;
     let mut state = load_snapshot_file(file, open_scratch_engine(&target.scratch_dir())?)?;
     let saved = SavedNamespace::from_meta(&summary.meta);
     // Before 0.8.0, a namespace's file did not say whether its cluster had authentication on. It may have had.
@@ -266,12 +271,12 @@ pub fn restore_file(
 }
 
 pub(super) fn load_snapshot_file(file: &Path, engine: Arc<dyn Engine>) -> Result<Machines, RestoreError> {
-    let blocks = read_file(&RealDisk, file).map_err(RestoreError::from_read_fault)?;
+    let blocks = read_file(&*scratch::disk(), file).map_err(RestoreError::from_read_fault)?;
     Machines::restore(open_store(engine)?, &machine_options(), blocks).map_err(RestoreError::from_read_fault)
 }
 
 pub(super) fn open_scratch_engine(dir: &Path) -> Result<Arc<dyn Engine>, RestoreError> {
-    Ok(Arc::new(SledEngine::wipe_and_open(dir).map_err(|fault| RestoreError::from_write_fault(&fault))?))
+    scratch::open_engine(dir).map_err(|fault| RestoreError::from_write_fault(&fault))
 }
 
 pub(super) fn open_store(engine: Arc<dyn Engine>) -> Result<Arc<BlockStore>, RestoreError> {
@@ -294,10 +299,12 @@ pub(super) struct TargetDir {
 }
 
 impl TargetDir {
-    pub(crate) fn create(dir: &Path) -> Result<Self, RestoreError> {
+    pub(crate) fn create(dir: &Path, plan: &Plan) -> Result<Self, RestoreError> {
         require_empty_dir(dir)?;
         let was_there = dir.exists();
-        Ok(Self { data: DataDir::open(dir)?, existed_before: was_there, is_complete: false })
+        let mut target = Self { data: DataDir::open(dir)?, existed_before: was_there, is_complete: false };
+        encryption::apply_keys(&mut target.data, &plan.key_files)?;
+        Ok(target)
     }
 
     /// A place for files that are needed only while the state is loaded.
@@ -349,7 +356,13 @@ impl TargetDir {
             revision_bump: jump.bump,
         };
         let planted = crate::data_dir::stores::with_offline_log(&self.data, |wal| {
-            seed_cluster(policy, seed, &mut state, wal, &SnapshotStore::open(Arc::new(RealDisk), self.data.snapshot())?)
+            seed_cluster(
+                policy,
+                seed,
+                &mut state,
+                wal,
+                &SnapshotStore::open(self.data.snapshot_disk(), self.data.snapshot())?,
+            )
         });
         let revision = planted.map_err(|fault| RestoreError::from_write_fault(&fault))?.meta.revision;
         self.data.save(&identity)?;
@@ -368,7 +381,7 @@ impl Drop for TargetDir {
         for dir in [self.data.wal(), self.data.snapshot(), self.data.state()] {
             drop(std::fs::remove_dir_all(dir));
         }
-        for file in [RESTORE_MARKER, "LOCK"] {
+        for file in [RESTORE_MARKER, KEYS_FILE, KEYS_COPY_FILE, "LOCK"] {
             drop(std::fs::remove_file(self.data.root.join(file)));
         }
         if !self.existed_before {

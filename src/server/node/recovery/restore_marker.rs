@@ -7,13 +7,12 @@
 use crate::data_dir::identity::{DataDir, Identity};
 use crate::data_dir::member_key::Met;
 use crate::data_dir::permissions::RESTORE_MARKER;
+use crate::data_dir::private_files;
 use crate::data_dir::stores;
 use crate::error::{NodeError, io_error, setting_error};
 use crate::join::secret::{Proof, Secret};
-use crate::ports::certificates;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
-use std::io::ErrorKind;
 use tenure_model::codec;
 use tenure_raft::{Member, MemberId, write_initial_voters};
 
@@ -83,10 +82,9 @@ impl RestoreMarker {
     /// Reads the marker, if there is one, and finishes what a crash interrupted. Call it before reading the identity.
     pub(crate) fn load(data: &DataDir) -> Result<Option<Self>, NodeError> {
         let path = data.root.join(RESTORE_MARKER);
-        let bytes = match std::fs::read(&path) {
-            Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
-            read => read.map_err(io_error(format!("read {}", path.display()), ""))?,
-        };
+        let read =
+            private_files::read(&path, &data.keyring).map_err(io_error(format!("read {}", path.display()), ""))?;
+        let Some(bytes) = read else { return Ok(None) };
         let marker = bytes.strip_prefix(&[FORMAT]).and_then(|bytes| codec::decode::<Self>(RESTORE_MARKER, bytes).ok());
         let mut marker = marker.ok_or_else(|| {
             let hint = "delete that file if this member has served since its restore; otherwise restore it again";
@@ -98,8 +96,8 @@ impl RestoreMarker {
 
     pub(crate) fn save(&self, data: &DataDir) -> Result<(), NodeError> {
         let bytes = [vec![FORMAT], codec::encode(self)?].concat();
-        certificates::write_private_file(&data.root.join(RESTORE_MARKER), bytes)
-            .map_err(|error| setting_error(error.to_string()))
+        let path = data.root.join(RESTORE_MARKER);
+        private_files::write(&path, &data.keyring, &bytes).map_err(io_error(format!("write {}", path.display()), ""))
     }
 
     /// Carries out a decision that has been saved.

@@ -5,10 +5,10 @@
 use super::backups::write_snapshot_file;
 use super::restore::{RestoreError, load_snapshot_file, open_scratch_engine};
 use std::path::{Path, PathBuf};
+use tenure_backup::scratch;
 use tenure_machine::Machines;
 use tenure_model::group::GroupId;
 use tenure_service::backup::consent::BackupFacts;
-use tenure_storage::realdisk::RealDisk;
 use tenure_storage::snapshot::verify_file;
 
 /// A loaded snapshot file. Its parts are written to a directory that the caller removes.
@@ -21,7 +21,7 @@ pub struct SnapshotSplitter {
 
 impl SnapshotSplitter {
     pub fn open(file: &Path, dir: &Path) -> Result<Self, RestoreError> {
-        let meta = verify_file(&RealDisk, file).map_err(RestoreError::from_read_fault)?.meta;
+        let meta = verify_file(&*scratch::disk(), file).map_err(RestoreError::from_read_fault)?.meta;
         let machines = load_snapshot_file(file, open_scratch_engine(&dir.join("history"))?)?;
         Ok(Self { facts: BackupFacts::new(&meta, &machines), machines, dir: dir.to_owned() })
     }

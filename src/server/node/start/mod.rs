@@ -10,8 +10,9 @@ pub(super) mod wiring;
 use super::config::{Forming, Settings};
 use super::data_dir::identity::{DataDir, Identity};
 use super::data_dir::identity_scrub::IdentityFiles;
+use super::data_dir::keys::MemberKeys;
 use super::data_dir::stores::{self, Stores};
-use super::data_dir::{autopilot_marker, departure, member_key};
+use super::data_dir::{autopilot_marker, departure, encryption, member_key};
 use super::error::{NodeError, RECOVERY_TIMEOUT, io_error, setting_error};
 use super::fatal;
 use super::join::client::FormingClient;
@@ -82,15 +83,18 @@ pub(super) struct Node {
     pub(super) metrics: Metrics,
     pub(super) tasks: TaskSet,
     pub(super) disk: DiskStall,
+    keys: Arc<MemberKeys>,
     data: Arc<DataDir>,
 }
 
 pub(super) fn open_data_dir(config: Settings, metrics: Metrics) -> Result<Node, NodeError> {
-    let data = Arc::new(DataDir::open(&config.data_dir)?);
+    let mut data = DataDir::open(&config.data_dir)?;
     if data.has_unfinished_restore() {
         let problem = format!("a restore into {} was interrupted", config.data_dir.display());
         return Err(setting_error(format!("{problem}\nhint: delete that directory, and run the restore again")));
     }
+    let keys = Arc::new(encryption::apply_keys(&mut data, &config.key_files)?);
+    let data = Arc::new(data);
     // Without --join, an empty member would create a cluster of its own.
     if matches!(config.forming, Forming::Join(_) | Forming::Expect { .. })
         && departure::clear_if_departed(&data).map_err(io_error(format!("clear {}", config.data_dir.display()), ""))?
@@ -100,7 +104,7 @@ pub(super) fn open_data_dir(config: Settings, metrics: Metrics) -> Result<Node, 
     let clock: Arc<dyn Clock> = Arc::new(SystemClock::new());
     // A disk that stalls a write for longer than two election timeouts is too slow for a leader.
     let disk = DiskStall::new(clock.clone(), config.election_timeout.max * 2, config.disk_stall_abort);
-    Ok(Node { config, clock, entropy: Arc::new(SystemEntropy), metrics, tasks: TaskSet::new(), disk, data })
+    Ok(Node { config, clock, entropy: Arc::new(SystemEntropy), metrics, tasks: TaskSet::new(), disk, keys, data })
 }
 
 /// The opened files and backup location that the settings name.
@@ -112,8 +116,10 @@ pub(super) struct ConfiguredFiles {
     pub(super) backup_place: Option<Place>,
 }
 
-pub(super) async fn open_configured_files(Node { config, clock, .. }: &Node) -> Result<ConfiguredFiles, NodeError> {
-    let tls = PortTls::load_for_client_port(config, &config.data_dir, clock.clone())?;
+pub(super) async fn open_configured_files(
+    Node { config, clock, data, .. }: &Node,
+) -> Result<ConfiguredFiles, NodeError> {
+    let tls = PortTls::load_for_client_port(config, data, clock.clone())?;
     let audit_log =
         config.audit.as_ref().map(|(target, _)| audit_writer::AuditWriter::open(target.clone())).transpose();
     let audit_log = audit_log.map_err(io_error("write the audit log".to_owned(), "--audit-log"))?;
@@ -166,7 +172,7 @@ pub(super) fn open_peer_port(
     marker: Option<RestoreMarker>,
 ) -> Result<PeerNetwork, NodeError> {
     let Node { config, clock, entropy, metrics, tasks, data, .. } = node;
-    let key = member_key::load_or_generate_key(&config.data_dir)?;
+    let key = member_key::load_or_generate_key(&config.data_dir, &data.keyring)?;
     let tls = PortTls::load_for_peer_port(config, key.clone(), clock.clone())?;
     let member_tls = match &tls {
         Some(port) => MemberTls::from_ca_config(key.clone(), port.watch_config()),
@@ -326,7 +332,7 @@ pub(super) async fn start_raft(
     door.start_admitting(me, known_keys, Arc::new(groups.clone()));
     let record_keys = member_key::record_member_keys(consensus.clone(), config.data_dir.clone(), met, tasks.clone());
     tasks.spawn_until_stop("members' keys", record_keys);
-    let files = IdentityFiles { data: Arc::downgrade(data), key: key.clone() };
+    let files = IdentityFiles { data: Arc::downgrade(data), key: key.clone(), keys: node.keys.clone() };
     consensus.repairs().other_files.get_or_init(|| Arc::new(files));
     reception.accept_joins(consensus.clone());
     let advertised = AdvertisedUrls::new(config, reception.own_card());

@@ -4,6 +4,7 @@ use super::backup_tasks::{BackupTarget, start_backup_tasks};
 use super::{ConfiguredFiles, Node, PeerNetwork, RunningRaft};
 use crate::config::secret_files::is_world_readable;
 use crate::data_dir::autopilot_marker;
+use crate::data_dir::encryption;
 use crate::data_dir::loose_files::DataDirFiles;
 use crate::data_dir::replica_dirs::ReplicaDirs;
 use crate::join::secret::Secret;
@@ -160,6 +161,9 @@ pub(crate) fn start_background_tasks(
     };
     let backups = start_backup_tasks(target, &service, consensus, tasks);
     service.erasure().set_files(Arc::new(loose_files));
+    encryption::report_state(&node.keys, &service, None);
+    let watch = encryption::watch_change(node.data.clone(), node.keys.clone(), service.clone(), tasks.clone());
+    tasks.spawn_until_stop("encryption", watch);
     let supervisor = build_group_supervisor(node, raft, service.clone(), auto_compact.subscribe(), backups);
     tasks.spawn_until_stop("groups", supervisor.run());
     start_autopilot(node, &service);
@@ -227,6 +231,7 @@ fn build_group_supervisor(
     let store = ReplicaDirs {
         config: node.config.clone(),
         member: raft.identity.clone(),
+        keyring: node.data.keyring.clone(),
         clock: node.clock.clone(),
         transport: raft.transport.clone(),
         disk: node.disk.clone(),

@@ -40,6 +40,7 @@ use std::path::Path;
 use std::sync::Arc;
 use tenure_model::{Fault, LogPosition, codec};
 use tenure_storage::disk::{Disk, is_host_fault};
+use tenure_storage::encryption::Keyring;
 use tenure_storage::snapshot::SnapshotStore;
 use tenure_storage::wal::{LogEnd, NewLog, Recovered, Remains, Wal, WalError, WalOptions};
 
@@ -56,11 +57,13 @@ pub fn open_log(
     let error = match Wal::open(disk.clone(), options.clone()) {
         Ok(opened) => return recall_lost_entries(keep_newer_vote(opened)?, disk, options, snapshots),
         // Records that contradict each other although their checksums fit are not the disk's fault.
-        Err(error @ (WalError::Gap { .. } | WalError::Inconsistent { .. })) => return Err(error),
+        Err(error @ (WalError::Gap { .. } | WalError::Inconsistent { .. } | WalError::CannotDecrypt { .. })) => {
+            return Err(error);
+        }
         Err(WalError::Io(fault)) if is_host_fault(&fault) => return Err(fault.into()),
         Err(error) => error,
     };
-    let remains = Remains::read(&*disk, &options.dir)?;
+    let remains = Remains::read(&*disk, &options.dir, &options.keys)?;
     let is_damage = remains.has_read_errors || !matches!(error, WalError::Io(Fault::Io { .. }));
     // Without its second copy, the damage may hide a later vote.
     if !is_damage || remains.anchored_vote().is_none() {
@@ -94,7 +97,7 @@ fn recall_lost_entries(
         return Ok((wal, recovered));
     };
     wal.close();
-    let remains = Remains::read(&*disk, &options.dir)?;
+    let remains = Remains::read(&*disk, &options.dir, &options.keys)?;
     let older = remains.read_set_aside(&*disk, &options.dir)?;
     let best = choose_best_log(&remains, &older, Purpose::Start, find_newest_snapshot(snapshots)?)?;
     let last_index = recovered.last_index.or(recovered.purged.map(|(index, _)| index));
@@ -132,10 +135,11 @@ fn keep_newer_vote((wal, mut recovered): (Wal, Recovered)) -> Result<(Wal, Recov
 pub fn copy_readable_log(
     disk: &dyn Disk,
     from: &Path,
+    keys: &Keyring,
     to: &WalOptions,
     snapshots: &SnapshotStore,
 ) -> Result<bool, WalError> {
-    let remains = Remains::read(disk, from)?;
+    let remains = Remains::read(disk, from, keys)?;
     let older = remains.read_set_aside(disk, from)?;
     let best = choose_best_log(&remains, &older, Purpose::Recover, find_newest_snapshot(snapshots)?)?;
     remains.rewrite(best.source, disk, to, best.to_new_log()?)?;

@@ -12,6 +12,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use tenure_model::{LogPosition, codec};
 use tenure_storage::disk::Disk;
+use tenure_storage::encryption::Keyring;
 use tenure_storage::simdisk::{Operation, SimDisk, Survivors};
 use tenure_storage::snapshot::{SnapshotMeta, SnapshotStore};
 use tenure_storage::wal::{Threading, Wal, WalEntry, WalError, WalOptions};
@@ -134,7 +135,13 @@ fn only_member_starts_with_every_entry_or_leaves_its_log_alone() {
     for disk in write_stopped_logs(false) {
         for_each_damage(&disk, |disk, case| {
             let before = read_files(disk);
-            let is_cut = copy_readable_log(disk, Path::new(DIR), &build_options("/copy"), &open_snapshots(disk));
+            let is_cut = copy_readable_log(
+                disk,
+                Path::new(DIR),
+                &Keyring::default(),
+                &build_options("/copy"),
+                &open_snapshots(disk),
+            );
             let (_, copy) = Wal::open(Arc::new(disk.clone()), build_options("/copy")).unwrap();
             assert!(is_cut.unwrap() || copy.last_index == Some(LAST.index), "{case}");
             let Ok(log) = start(disk) else { return assert_eq!(read_files(disk), before, "{case}") };
@@ -209,7 +216,9 @@ fn start_with_read_errors(disk: &SimDisk, paths: &[PathBuf]) -> SimDisk {
 
 fn assert_all_comes_back(disk: &SimDisk, case: &str) {
     disk.make_readable();
-    let is_cut = copy_readable_log(disk, Path::new(DIR), &build_options("/copy"), &open_snapshots(disk)).unwrap();
+    let is_cut =
+        copy_readable_log(disk, Path::new(DIR), &Keyring::default(), &build_options("/copy"), &open_snapshots(disk))
+            .unwrap();
     let (_, copy) = Wal::open(Arc::new(disk.clone()), build_options("/copy")).unwrap();
     assert_eq!((is_cut, copy.last_index), (false, Some(LAST.index)), "{case}: recover");
     let log = start(disk).unwrap();

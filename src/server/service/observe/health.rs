@@ -17,6 +17,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tenure_machine::RequiredRights;
 use tenure_machine::{LimitUsage, View};
+use tenure_messages::cluster::Encryption;
 use tenure_model::backup_policy::{BackupAlarm, BackupTrouble};
 use tenure_model::group::{GROUP_0, GroupId};
 use tenure_model::namespace::DEFAULT_NAME;
@@ -77,6 +78,7 @@ pub(crate) struct HealthState {
     missing_voters: Mutex<Vec<String>>,
     /// The loaded certificates, by port.
     certificates: Mutex<BTreeMap<&'static str, Certificates>>,
+    encryption: Mutex<Option<Encryption>>,
 }
 
 impl HealthState {
@@ -453,6 +455,15 @@ impl<'a> Health<'a> {
         } else if known.remove(&group).is_some() {
             tracing::info!("{}", prefix_with_group(group, "the backup is up to date again"));
         }
+    }
+
+    pub fn set_encryption(self, encryption: Option<Encryption>) {
+        *self.state.encryption.lock() = encryption;
+    }
+
+    /// Returns the state of the data directory's encryption, or `None` if it has none.
+    pub fn encryption(self) -> Option<Encryption> {
+        self.state.encryption.lock().clone()
     }
 
     /// Records the certificates that a port has loaded.

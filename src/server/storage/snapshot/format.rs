@@ -80,6 +80,9 @@ pub(super) fn parse_fixed_header(what: &str, fixed: &[u8]) -> Result<(Format, us
             "it is encrypted: use `tenure restore --from` with --backup-key-file for a backup, or `age -d` for a snapshot",
         ));
     }
+    if crate::encryption::KeyId::from_message(fixed).is_some() {
+        return Err(corrupt("it is a member's own encrypted file: use `tenure recover` with --encryption-key-file"));
+    }
     // etcd's snapshot is a bbolt database, which begins with the header of its meta page 0.
     if *magic == [0; 8] && *format == [4, 0, 0, 0] {
         return Err(corrupt(

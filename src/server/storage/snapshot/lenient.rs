@@ -44,9 +44,11 @@ pub struct Frames<'a> {
 impl SnapshotStore {
     pub fn open_lenient(&self, id: SnapshotId) -> Result<LenientFile, Fault> {
         let (path, give_way) = (self.inner.snapshot_path(id), self.inner.yield_hooks.give_way);
-        let (file, display_name) = (self.inner.open_file(&path)?, path.display().to_string());
+        let file = self.inner.open_file_as(&path, |file| file.for_salvage().unwrap_or(file))?;
+        let display_name = path.display().to_string();
         let file_bytes = file.len().map_err(|error| Fault::io(format!("measure {display_name}"), &error))?;
-        let reader = match self.inner.read(id, ReferencedFiles::new(Arc::clone(&self.inner.value_files))) {
+        let value_files = ReferencedFiles::new(Arc::clone(&self.inner.value_files));
+        let reader = match SnapshotReader::new(&file, display_name.clone(), give_way, Some(value_files)) {
             Err(fault) if is_host_fault(&fault) => return Err(fault),
             opened => opened.ok().filter(|reader| SnapshotId::from_meta(reader.meta()) == id),
         };

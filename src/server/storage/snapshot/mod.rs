@@ -470,8 +470,16 @@ impl Inner {
     }
 
     fn open_file(&self, path: &Path) -> Result<Arc<dyn DiskFile>, Fault> {
+        self.open_file_as(path, |file| file)
+    }
+
+    fn open_file_as(
+        &self,
+        path: &Path,
+        view: fn(Arc<dyn DiskFile>) -> Arc<dyn DiskFile>,
+    ) -> Result<Arc<dyn DiskFile>, Fault> {
         let mut state = self.state.lock();
-        let opened = self.disk.open_read(path);
+        let opened = self.disk.open_read(path).map(view);
         let file = opened.map_err(|error| Fault::io(format!("open {}", path.display()), &error))?;
         state.track_open_file(path, &file);
         Ok(file)

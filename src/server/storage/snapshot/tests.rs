@@ -18,7 +18,8 @@ fn make_meta(index: u64) -> SnapshotMeta {
 }
 
 fn open_store(disk: &SimDisk) -> SnapshotStore {
-    SnapshotStore::open(Arc::new(disk.clone()), DIR).unwrap()
+    let keys = crate::encryption::tests::keys_of_this_test();
+    SnapshotStore::open(crate::encryption::EncryptedDisk::wrap(Arc::new(disk.clone()), &keys), DIR).unwrap()
 }
 
 fn sample_blocks(index: u64) -> Vec<Vec<u8>> {
@@ -553,4 +554,17 @@ fn received_snapshot_can_be_published_again() {
     let import = import.verify().unwrap();
     assert_eq!(import.publish().unwrap(), import.publish().unwrap());
     assert_eq!(newest_index_and_damaged_count(&store), (Some(1), 0));
+}
+
+#[test]
+fn crash_points_pass_with_encryption() {
+    for test in [
+        a_power_cut_after_any_step_leaves_a_good_snapshot,
+        disk_error_at_any_step_is_reported_and_keeps_older_snapshots,
+        partly_freed_snapshot_never_reappears_after_a_crash,
+        a_snapshot_may_be_empty_or_larger_than_every_buffer,
+        reader_keeps_working_after_its_snapshot_is_removed,
+    ] {
+        crate::encryption::tests::run_with_encryption(test);
+    }
 }

@@ -5,7 +5,7 @@
 
 use super::ValueFiles;
 use super::extent::{Extent, LENGTH_BYTES, Slot, StoredBlock, add_to_checksum};
-use crate::disk::{DiskFile, SYNC_STEP_BYTES, read_fully};
+use crate::disk::{CACHE_UNIT_BYTES, DiskFile, SYNC_STEP_BYTES, read_fully};
 use crate::mutant::PlantedBug;
 use crate::record::Block;
 use bytes::Bytes;
@@ -19,9 +19,6 @@ use tenure_model::Fault;
 /// A file is synced whenever it has grown by this much. Otherwise the kernel writes hundreds of megabytes at once, and
 /// the log's syncs have to wait for that.
 const SYNC_INTERVAL_BYTES: u64 = 2 * SYNC_STEP_BYTES;
-/// The largest unit in which Linux caches a file. It drops only the units that lie wholly within a range.
-const CACHE_UNIT_BYTES: u64 = 2 << 20;
-
 pub struct ValueFile {
     files: Arc<ValueFiles>,
     number: u64,
@@ -82,6 +79,8 @@ impl ValueFile {
             buffer.extend_from_slice(&(length - LENGTH_BYTES).to_le_bytes());
             buffer.extend_from_slice(block);
         }
+        // The next append must not write a part of this one again, because a snapshot may refer to it by then.
+        buffer.resize(buffer.len().next_multiple_of(self.file.append_alignment()), 0);
 
         self.file.write_at(&buffer, start).map_err(|error| self.io_fault("write", &error))?;
         // The length grows only after a complete write, so a retry on a full disk overwrites the partial one.
@@ -155,7 +154,9 @@ impl ValueFile {
 
     /// Reads what is left of the block in `extent`, without verifying it.
     pub(crate) fn read_remains(&self, extent: &Extent) -> Result<Bytes, Fault> {
-        self.read_bytes(extent.offset + u64::from(LENGTH_BYTES), extent.length.saturating_sub(LENGTH_BYTES))
+        let file = self.file.for_salvage().unwrap_or_else(|| Arc::clone(&self.file));
+        read_range(&*file, extent.offset + u64::from(LENGTH_BYTES), extent.length.saturating_sub(LENGTH_BYTES))
+            .map_err(|error| self.io_fault("read", &error))
     }
 
     /// Reads and verifies one block.

@@ -7,6 +7,7 @@
 //! older than one that was acknowledged. An intact log opens without it.
 
 use super::index::Position;
+use super::payload::ENTRY_PAYLOAD_BYTES_MIN;
 use super::small_file;
 use crate::disk::{Disk, DiskFile, is_disk_full};
 use bytes::Bytes;
@@ -20,8 +21,6 @@ use tenure_model::Fault;
 /// files with this suffix when it starts, and the releases before it leave `OLD_SPARE_NAME`.
 pub(super) const FILE_NAME: &str = "ANCHOR.spare";
 const OLD_SPARE_NAME: &str = "next.spare";
-/// This much of the last entry is kept, so that the layer above can tell which one it was.
-const HEAD_BYTES: usize = 32;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Anchor {
@@ -37,13 +36,16 @@ pub(super) struct Anchor {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LogEnd {
     pub next_index: u64,
-    /// The first bytes of the last entry, if they are known.
+    /// The head of the last entry, if it is known. By that, the layer above can tell which entry it was.
     pub last_head: Option<Bytes>,
 }
 
 impl LogEnd {
     pub(super) fn new(next_index: u64, last_entry: Option<&[u8]>) -> Self {
-        Self { next_index, last_head: last_entry.map(|bytes| bytes.iter().copied().take(HEAD_BYTES).collect()) }
+        Self {
+            next_index,
+            last_head: last_entry.map(|bytes| bytes.iter().copied().take(ENTRY_PAYLOAD_BYTES_MIN).collect()),
+        }
     }
 }
 

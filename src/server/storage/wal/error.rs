@@ -75,6 +75,12 @@ pub enum WalError {
         file_name(*segment)
     )]
     UnexplainedEnd { segment: u32, offset: u32 },
+    #[error(
+        "the entry at byte {offset} of the log file {} is intact, but cannot be decrypted: the file KEYS is not the one \
+         that it was written with, or somebody has changed the entry. Put back the right KEYS and KEYS.copy",
+        file_name(*segment)
+    )]
+    CannotDecrypt { segment: u32, offset: u32 },
     #[error(transparent)]
     Io(#[from] Fault),
 }

@@ -28,6 +28,7 @@ mod cut;
 mod error;
 mod log_files;
 mod open;
+mod payload;
 mod read;
 mod remains;
 mod rewrite;
@@ -36,14 +37,17 @@ pub use anchor::LogEnd;
 pub use error::Damage;
 pub(crate) use error::Missing;
 pub use error::WalError;
+pub use payload::{ENTRY_PAYLOAD_BYTES_MIN, has_only_entries_with_key};
 pub use recover::fuzz_recover;
-pub use remains::{ENTRY_PAYLOAD_BYTES_MIN, Remains};
+pub use remains::Remains;
 pub use rewrite::NewLog;
 
 use super::disk::Disk;
+use super::encryption::Keyring;
 use super::mutant::PlantedBug;
 use bytes::Bytes;
 use parking_lot::{Condvar, Mutex};
+use payload::PreparedEntry;
 use state::{Lifecycle, State};
 use std::fmt;
 use std::path::PathBuf;
@@ -113,6 +117,7 @@ pub struct WalOptions {
     /// mistaken for a torn write. With `None` it only does so at `close`.
     pub idle_mark: Option<Duration>,
     pub threading: Threading,
+    pub keys: Keyring,
     pub observer: Arc<dyn Observer>,
     pub fatal: Fatal,
     /// A planted bug; `mutant::PlantedBug::find_selected()` unless a test sets it.
@@ -129,6 +134,7 @@ impl WalOptions {
             queue_bytes: limits::WAL_QUEUE_BYTES_MAX,
             idle_mark: Some(Duration::from_millis(limits::WAL_IDLE_MARK_MS)),
             threading: Threading::Own,
+            keys: Keyring::default(),
             observer: Arc::new(NoopObserver),
             fatal,
             mutant: super::mutant::PlantedBug::find_selected(),
@@ -296,7 +302,8 @@ impl Wal {
     /// Queues entries, which must follow the last one without a gap. They are readable when this returns. Blocks while
     /// the queue is full.
     pub fn append(&self, entries: Vec<WalEntry>, done: CompletionCallback) {
-        let crcs: Vec<u32> = entries.iter().map(|entry| record::payload_crc(&entry.bytes)).collect();
+        let prepare = |entry: WalEntry| PreparedEntry::new(&self.inner.options.keys, entry.index, entry.bytes);
+        let entries: Vec<_> = entries.into_iter().map(prepare).collect();
         let mut state = self.inner.shared.state.lock();
         // A pumped writer runs only when the caller runs it, so waiting for it here would never end.
         if self.inner.options.threading == Threading::Own {
@@ -318,9 +325,7 @@ impl Wal {
                 }
                 next = Some(entry.index + 1);
             }
-            for (entry, crc) in entries.into_iter().zip(crcs) {
-                state.append(entry.index, entry.bytes, crc);
-            }
+            entries.into_iter().for_each(|entry| state.append(entry));
             Ok(())
         });
     }
@@ -366,7 +371,7 @@ impl Wal {
     /// # Errors
     /// If the disk fails or returns different bytes than were written.
     pub fn read(&self, from: u64, to: u64, max_bytes: usize) -> Result<Vec<WalEntry>, Fault> {
-        read::read_entries(&self.inner.shared, from, to, max_bytes)
+        read::read_entries(&self.inner.shared, &self.inner.options.keys, from, to, max_bytes)
     }
 
     /// Returns the latest vote passed to `save_vote`.

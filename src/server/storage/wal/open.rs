@@ -102,8 +102,11 @@ fn newest_consecutive_segments(found: &[u32]) -> &[u32] {
 impl ReplayedLog {
     fn replay_segments(disk: &dyn Disk, options: &WalOptions, found: &[u32]) -> Result<Self, WalError> {
         let cut_damage = options.planted_bug() == Some(PlantedBug::DamagedMiddleCut);
-        let mut log =
-            Self { replay: Replay::new(options.cache_bytes, cut_damage), files: BTreeMap::new(), last_segment: None };
+        let mut log = Self {
+            replay: Replay::new(options.cache_bytes, cut_damage, options.keys.clone()),
+            files: BTreeMap::new(),
+            last_segment: None,
+        };
         let run = newest_consecutive_segments(found);
         let Some(oldest) = run.first().copied() else { return Ok(log) };
 

@@ -1,9 +1,11 @@
 //! Reads entries from the cache if possible, and otherwise from the segments, verifying their checksums.
 
 use super::index::EntryLocation;
+use super::payload::decrypt_entry;
 use super::state::OpenSegment;
-use super::{Shared, WalEntry, record, segment};
+use super::{Shared, WalEntry, WalError, record, segment};
 use crate::disk::read_fully;
+use crate::encryption::Keyring;
 use bytes::Bytes;
 use tenure_model::Fault;
 
@@ -22,20 +24,26 @@ fn record_end_offset(slot: &EntryLocation) -> u32 {
     slot.at.offset.saturating_add(u32::try_from(record::size_on_disk(slot.len as usize)).unwrap_or(u32::MAX))
 }
 
-pub(super) fn read_entries(shared: &Shared, from: u64, to: u64, max_bytes: usize) -> Result<Vec<WalEntry>, Fault> {
+pub(super) fn read_entries(
+    shared: &Shared,
+    keys: &Keyring,
+    from: u64,
+    to: u64,
+    max_bytes: usize,
+) -> Result<Vec<WalEntry>, Fault> {
     let (runs, cached) = plan_reads(shared, from, to, max_bytes)?;
     let mut entries = Vec::with_capacity(runs.iter().map(|run| run.slots.len()).sum::<usize>() + cached.len());
     for run in runs {
-        read_batch_from_disk(&run, &mut entries)?;
+        read_batch_from_disk(&run, keys, &mut entries)?;
     }
     entries.extend(cached);
     Ok(entries)
 }
 
-pub(super) fn read_entry(open: &OpenSegment, index: u64, slot: EntryLocation) -> Result<Bytes, Fault> {
+pub(super) fn read_entry(open: &OpenSegment, keys: &Keyring, index: u64, slot: EntryLocation) -> Result<Bytes, Fault> {
     let run = ReadBatch { first_index: index, segment: slot.at.segment, open: open.clone(), slots: vec![slot] };
     let mut entries = Vec::new();
-    read_batch_from_disk(&run, &mut entries)?;
+    read_batch_from_disk(&run, keys, &mut entries)?;
     Ok(entries.swap_remove(0).bytes)
 }
 
@@ -78,7 +86,7 @@ impl ReadBatch {
     }
 }
 
-fn read_batch_from_disk(run: &ReadBatch, entries: &mut Vec<WalEntry>) -> Result<(), Fault> {
+fn read_batch_from_disk(run: &ReadBatch, keys: &Keyring, entries: &mut Vec<WalEntry>) -> Result<(), Fault> {
     let (Some(first), Some(last)) = (run.slots.first(), run.slots.last()) else { return Ok(()) };
     let start = first.at.offset;
     let mut buffer = vec![0; (record_end_offset(last) - start) as usize];
@@ -94,11 +102,17 @@ fn read_batch_from_disk(run: &ReadBatch, entries: &mut Vec<WalEntry>) -> Result<
     for (index, slot) in (run.first_index..).zip(&run.slots) {
         let within = (slot.at.offset - start) as usize;
         let found = record::decode_record(&buffer[within..], run.open.seed, slot.at.offset);
-        let found = found.filter(|(header, _)| header.kind == record::Kind::Entry && header.index == index);
-        let (_, payload) = found.ok_or_else(|| {
+        let found = found.filter(|(header, _)| header.kind.is_entry() && header.index == index);
+        let (header, payload) = found.ok_or_else(|| {
             Fault::corrupt(format!("log file {name}"), format!("entry {index} at byte {}", slot.at.offset))
         })?;
-        entries.push(WalEntry { index, bytes: buffer.slice_ref(payload) });
+        let bytes = match header.kind {
+            record::Kind::EncryptedEntry => decrypt_entry(keys, index, payload).ok_or_else(|| {
+                Fault::Invariant(WalError::CannotDecrypt { segment: run.segment, offset: slot.at.offset }.to_string())
+            })?,
+            _ => buffer.slice_ref(payload),
+        };
+        entries.push(WalEntry { index, bytes });
     }
     Ok(())
 }

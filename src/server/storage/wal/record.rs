@@ -14,6 +14,8 @@ const MAGIC: u16 = 0x5EC7;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Kind {
     Entry,
+    /// An entry whose payload is encrypted after its head: see `payload`.
+    EncryptedEntry,
     Vote,
     Committed,
     /// Entries from `index` on are dropped.
@@ -27,6 +29,10 @@ pub(super) enum Kind {
 }
 
 impl Kind {
+    pub(super) fn is_entry(self) -> bool {
+        matches!(self, Self::Entry | Self::EncryptedEntry)
+    }
+
     fn to_code(self) -> u8 {
         match self {
             Self::Entry => 1,
@@ -36,6 +42,7 @@ impl Kind {
             Self::Purge => 5,
             Self::Checkpoint => 6,
             Self::Mark => 7,
+            Self::EncryptedEntry => 8,
         }
     }
 
@@ -48,6 +55,7 @@ impl Kind {
             5 => Self::Purge,
             6 => Self::Checkpoint,
             7 => Self::Mark,
+            8 => Self::EncryptedEntry,
             _ => return None,
         })
     }

@@ -5,9 +5,11 @@
 //! of its entries. It must not write.
 
 use super::index::{EntryLocation, LogIndex, Position};
+use super::payload::decrypt_entry;
 use super::record::{self, Checkpoint, Kind};
 use super::segment::{self, HeaderError};
 use super::{Damage, Missing, WalError};
+use crate::encryption::Keyring;
 use bytes::Bytes;
 
 /// The result of replaying one segment.
@@ -34,6 +36,7 @@ pub(super) struct Replay {
     has_checkpoint: bool,
     cache_bytes: usize,
     cut_damage: bool,
+    keys: Keyring,
 }
 
 const MAX_POSITION: Position = Position { segment: u32::MAX, offset: u32::MAX };
@@ -69,8 +72,16 @@ pub(super) fn find_later_durable_record(bytes: &[u8], seed: u32, bad: usize, end
 
 impl Replay {
     /// `cut_damage` plants a bug: damage in the middle is cut like a torn tail.
-    pub(super) fn new(cache_bytes: usize, cut_damage: bool) -> Self {
-        Self { index: LogIndex::default(), vote: None, committed: None, has_checkpoint: false, cache_bytes, cut_damage }
+    pub(super) fn new(cache_bytes: usize, cut_damage: bool, keys: Keyring) -> Self {
+        Self {
+            index: LogIndex::default(),
+            vote: None,
+            committed: None,
+            has_checkpoint: false,
+            cache_bytes,
+            cut_damage,
+            keys,
+        }
     }
 
     /// Replays one segment after those before it. `sealed` is the next segment's header, if there is one.
@@ -159,7 +170,7 @@ impl Replay {
             return Err(inconsistent("a checkpoint must be the first record, and only the first"));
         }
         match header.kind {
-            Kind::Entry => self.apply_entry(at, header, payload)?,
+            Kind::Entry | Kind::EncryptedEntry => self.apply_entry(at, header, payload)?,
             Kind::Vote => self.vote = Some(Bytes::copy_from_slice(payload)),
             Kind::Committed => self.committed = Some(Bytes::copy_from_slice(payload)),
             Kind::Truncate => self.index.truncate(header.index),
@@ -181,7 +192,12 @@ impl Replay {
             let found = header.index;
             return Err(WalError::Gap { segment: at.segment, offset: at.offset, expected, found });
         }
-        self.index.push(header.index, EntryLocation { at, len: header.len }, Bytes::copy_from_slice(payload));
+        let bytes = match header.kind {
+            Kind::EncryptedEntry => decrypt_entry(&self.keys, header.index, payload)
+                .ok_or(WalError::CannotDecrypt { segment: at.segment, offset: at.offset })?,
+            _ => Bytes::copy_from_slice(payload),
+        };
+        self.index.push(header.index, EntryLocation { at, len: header.len }, bytes);
         self.index.evict_cached(MAX_POSITION, self.cache_bytes);
         Ok(())
     }
@@ -237,7 +253,7 @@ pub fn fuzz_recover(bytes: &[u8]) {
 }
 
 pub(super) fn replay_concatenated_segments(bytes: &[u8]) -> Result<Replay, WalError> {
-    let mut replay = Replay::new(1 << 16, false);
+    let mut replay = Replay::new(1 << 16, false, Keyring::default());
     let oldest = segment::Header::decode(bytes).map_or(1, |(header, _)| header.segment);
     let (mut number, mut rest) = (oldest, bytes);
     loop {

@@ -9,19 +9,19 @@
 use super::anchor::{self, Anchor, LogEnd};
 use super::index::{EntryLocation, Position};
 use super::log_files::{self, LogFiles};
+use super::payload::ENTRY_PAYLOAD_BYTES_MIN;
 use super::record::{self, Checkpoint, Kind};
 use super::recover::{decode_segment_header, find_later_durable_record, find_nonzero_end, saturating_offset};
 use super::state::OpenSegment;
 use super::{WalError, read, segment};
 use crate::disk::{Disk, DiskFile, is_host_error, is_host_fault, read_fully};
+use crate::encryption::Keyring;
 use bytes::Bytes;
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::path::Path;
 use tenure_model::Fault;
 
-/// No entry may be shorter, which the layer above must ensure.
-pub const ENTRY_PAYLOAD_BYTES_MIN: usize = 25;
 /// A shorter stretch of damage has held no entry.
 const ENTRY_BYTES_MIN: usize = record::HEADER_BYTES + ENTRY_PAYLOAD_BYTES_MIN.next_multiple_of(record::ALIGNMENT);
 /// A read error costs this much.
@@ -55,17 +55,18 @@ pub struct Remains {
     pub(super) last_segment: u32,
     runs: Vec<Run>,
     files: BTreeMap<u32, OpenSegment>,
+    keys: Keyring,
 }
 
 impl Remains {
     /// # Errors
     /// If a file cannot be opened, or is not damaged but belongs to another log or release.
-    pub fn read(disk: &dyn Disk, dir: &Path) -> Result<Self, WalError> {
+    pub fn read(disk: &dyn Disk, dir: &Path, keys: &Keyring) -> Result<Self, WalError> {
         let (names, anchor) = (list_names(disk, dir)?, Anchor::read(disk, dir)?);
         let segments = log_files::list_current_segments(&names, anchor.as_ref());
         let (last_segment, lacks_anchor) =
             (segment::find_last_by_spare(&names), anchor::is_expected(&names) && anchor.is_none());
-        Self::read_files(disk, dir, LogFiles { segments, last_segment, anchor, lacks_anchor })
+        Self::read_files(disk, dir, keys, LogFiles { segments, last_segment, anchor, lacks_anchor })
     }
 
     /// Reads the logs that this one has replaced and that are still set aside, newest first.
@@ -76,7 +77,7 @@ impl Remains {
         let names = list_names(disk, dir)?;
         let mut logs = Vec::new();
         for files in log_files::list_set_aside(disk, dir, &names, self.first_segment())? {
-            match Self::read_files(disk, dir, files) {
+            match Self::read_files(disk, dir, &self.keys, files) {
                 Ok(log) => logs.push(log),
                 Err(WalError::Io(fault)) if is_host_fault(&fault) => return Err(fault),
                 // It has nothing to give, and nobody knows where it ended.
@@ -90,8 +91,8 @@ impl Remains {
         self.files.keys().next().copied().unwrap_or(self.last_segment)
     }
 
-    fn read_files(disk: &dyn Disk, dir: &Path, files: LogFiles<'_>) -> Result<Self, WalError> {
-        let mut remains = Self { anchor: files.anchor, ..Self::default() };
+    fn read_files(disk: &dyn Disk, dir: &Path, keys: &Keyring, files: LogFiles<'_>) -> Result<Self, WalError> {
+        let mut remains = Self { anchor: files.anchor, keys: keys.clone(), ..Self::default() };
         let mut segments = BTreeMap::new();
         for (number, name) in files.segments {
             let file = disk.open_read(&dir.join(name));
@@ -165,7 +166,7 @@ impl Remains {
         let location = self.runs.iter().find_map(locate);
         let found = location.and_then(|location| Some((self.files.get(&location.at.segment)?, location)));
         let (open, location) = found.ok_or_else(|| Fault::Invariant(format!("log: entry {index} is in no run")))?;
-        read::read_entry(open, index, location)
+        read::read_entry(open, &self.keys, index, location)
     }
 
     fn durable_end(&self) -> Position {
@@ -200,7 +201,7 @@ impl Remains {
     fn add_record(&mut self, at: Position, header: &record::Header, payload: Option<&[u8]>) {
         let index = header.index;
         match (header.kind, payload) {
-            (Kind::Entry, _) => {
+            (Kind::Entry | Kind::EncryptedEntry, _) => {
                 self.truncate(index);
                 if payload.is_some() {
                     self.add_entry(index, EntryLocation { at, len: header.len });

@@ -8,9 +8,10 @@
 use super::anchor::Anchor;
 use super::index::LogIndex;
 use super::log_files::{NEW_SUFFIX, OLD_ANCHOR_SUFFIX, SetAside, list_current_segments};
+use super::payload::PreparedEntry;
 use super::remains::Remains;
 use super::state::{SegmentWrite, State, Tail};
-use super::{Wal, WalOptions, record, segment, small_file};
+use super::{Wal, WalOptions, segment, small_file};
 use crate::disk::Disk;
 use bytes::Bytes;
 use std::collections::BTreeMap;
@@ -46,8 +47,7 @@ impl Remains {
             state.take_write_group().iter().try_for_each(|piece| write_piece(disk, options, piece)).map_err(to_fault)
         };
         for index in log.entries {
-            let bytes = source.read_entry(index)?;
-            state.append(index, bytes.clone(), record::payload_crc(&bytes));
+            state.append(PreparedEntry::new(&options.keys, index, source.read_entry(index)?));
             if state.queued_bytes >= options.queue_bytes {
                 write_queued(&mut state)?;
             }

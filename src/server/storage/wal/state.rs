@@ -6,6 +6,7 @@
 //! written only after the previous one is durable, so a piece's start is the `group` of its records.
 
 use super::index::{EntryLocation, LogIndex, Position};
+use super::payload::PreparedEntry;
 use super::record::{self, Checkpoint, Kind};
 use super::{CompletionCallback, WalOptions, segment};
 use crate::disk::DiskFile;
@@ -207,7 +208,7 @@ impl State {
         let group = piece.start.max(segment::FIRST_RECORD_OFFSET);
         let header = record::Header { kind, len: len_to_u32(payload.len()), index, group, payload_crc, crc: 0 };
         let crc = record::encode_record(&mut piece.bytes, seed, offset, &header, payload);
-        piece.entries |= kind == Kind::Entry;
+        piece.entries |= kind.is_entry();
         let footprint = record::size_on_disk(payload.len());
         self.tail.offset += len_to_u32(footprint);
         self.tail.last_crc = crc;
@@ -221,8 +222,11 @@ impl State {
         self.current_segment_write().done.push(done);
     }
 
-    pub(super) fn append(&mut self, index: u64, bytes: Bytes, payload_crc: u32) {
-        let slot = self.queue_record(Kind::Entry, index, &bytes, payload_crc);
+    pub(super) fn append(&mut self, PreparedEntry { index, bytes, encrypted, payload_crc }: PreparedEntry) {
+        let slot = match encrypted {
+            Some(payload) => self.queue_record(Kind::EncryptedEntry, index, &payload, payload_crc),
+            None => self.queue_record(Kind::Entry, index, &bytes, payload_crc),
+        };
         self.index.push(index, slot, bytes);
     }
 

@@ -115,7 +115,9 @@ impl Writer {
         let next = state.index.next_index().unwrap_or(0);
         drop(state);
 
-        let last = read::read_entries(&self.shared, next.saturating_sub(1), next, 0).unwrap_or_default().pop();
+        let last = read::read_entries(&self.shared, &self.options.keys, next.saturating_sub(1), next, 0)
+            .unwrap_or_default()
+            .pop();
         let end = LogEnd::new(next, last.as_ref().map(|last| &last.bytes[..]));
         let mut anchor = self.shared.anchor.lock();
         if anchor.content.closed_at.replace(end).is_none()

@@ -57,6 +57,9 @@ pub struct Status {
     pub certificates: Vec<Certificate>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub certificate_failure: Option<String>,
+    /// `None` if the member encrypts nothing.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub encryption: Option<Encryption>,
 }
 
 impl Status {
@@ -83,6 +86,28 @@ pub enum BackupTrouble {
     Key,
     #[serde(other)]
     Upload,
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct Encryption {
+    pub state: EncryptionState,
+    /// A file in the data directory that is left from before the last change.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub old_file: Option<String>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum EncryptionState {
+    /// Every file has the newest data key.
+    On,
+    TurningOn,
+    /// Every file is encrypted, but some have an older data key.
+    ChangingKey,
+    TurningOff,
+    /// A state of a later release.
+    #[serde(other)]
+    Unknown,
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]

@@ -143,6 +143,7 @@ pub(super) fn describe_status(service: &Service, caller: Option<&Caller>, now_ms
         snapshot_failure: status.snapshot_failure,
         certificates: status.certificates.ends.into_iter().map(describe_certificate).collect(),
         certificate_failure: status.certificates.failure,
+        encryption: service.health().encryption(),
     }
 }
 

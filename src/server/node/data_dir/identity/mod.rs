@@ -6,22 +6,26 @@
 //! a voter that comes back under its old name without its log can elect a leader that lacks acknowledged writes.
 
 use super::permissions::{self, IDENTITY_SUM_FILE};
+use super::{keys, private_files};
 use serde::{Deserialize, Serialize};
 use std::fs::{File, OpenOptions};
 use std::io::{self, Write};
 use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Arc, Mutex, PoisonError};
 use tenure_dial::internal::{create_temp_file, sync_dir};
 use tenure_env::Entropy;
-use tenure_storage::disk::{Disk, read_fully};
+use tenure_storage::disk::Disk;
+use tenure_storage::encryption::{EncryptedDisk, Keyring};
 use tenure_storage::realdisk::RealDisk;
 use thiserror::Error;
 
 const FILE: &str = "IDENTITY";
 const NEW_FILE: &str = "IDENTITY.tmp";
 const FORMAT: u32 = 1;
-const SMALL_FILE_BYTES_MAX: usize = 16 << 10;
+/// The format that the files name while the directory has keys, so that earlier releases refuse it. Nothing else differs,
+/// and an `Identity` in memory always has `FORMAT`.
+const ENCRYPTED_FORMAT: u32 = 2;
 
 /// Held while identity files are written or compared, because the scrub also visits replicas that are being created.
 static WRITING: parking_lot::ReentrantMutex<()> = parking_lot::ReentrantMutex::new(());
@@ -96,6 +100,8 @@ fn io_error(context: String) -> impl FnOnce(io::Error) -> IdentityError {
 #[derive(Debug)]
 pub struct DataDir {
     pub root: PathBuf,
+    /// What its files are encrypted with.
+    pub(crate) keyring: Keyring,
     lock: File,
     /// What was last loaded or saved.
     identity: Mutex<Option<Identity>>,
@@ -118,7 +124,7 @@ impl DataDir {
         match lock.try_lock() {
             Ok(()) => {
                 permissions::restrict_permissions(root);
-                Ok(Self { root: root.to_path_buf(), lock, identity: Mutex::default() })
+                Ok(Self { root: root.to_path_buf(), keyring: Keyring::default(), lock, identity: Mutex::default() })
             }
             Err(std::fs::TryLockError::WouldBlock) => Err(IdentityError::InUse(root.to_path_buf())),
             Err(std::fs::TryLockError::Error(error)) => Err(io_error(format!("lock {}", path.display()))(error)),
@@ -133,6 +139,11 @@ impl DataDir {
     #[must_use]
     pub fn snapshot(&self) -> PathBuf {
         self.root.join("snapshot")
+    }
+
+    /// Returns the disk for the files in `snapshot`.
+    pub(crate) fn snapshot_disk(&self) -> Arc<dyn Disk> {
+        EncryptedDisk::wrap(Arc::new(RealDisk), &self.keyring)
     }
 
     #[must_use]
@@ -171,7 +182,21 @@ impl DataDir {
             tracing::warn!(%error, "failed to write the identity's checksum");
         }
         self.identity.lock().unwrap_or_else(PoisonError::into_inner).clone_from(&identity);
+        self.update_format()?;
         Ok(identity)
+    }
+
+    /// Writes the files again if the directory has got keys or lost them.
+    pub(super) fn update_format(&self) -> Result<(), IdentityError> {
+        let _writing = WRITING.lock();
+        let Some(identity) = self.identity.lock().unwrap_or_else(PoisonError::into_inner).clone() else {
+            return Ok(());
+        };
+        let is_outdated = |dir: &PathBuf| {
+            read_as_stored(&dir.join(FILE))
+                .is_ok_and(|stored| stored.is_some_and(|stored| stored.format != choose_format(&self.root)))
+        };
+        if list_copy_dirs(&self.root).iter().any(is_outdated) { write_copies(&self.root, &identity) } else { Ok(()) }
     }
 
     /// Writes the files again unless they have what was last loaded or saved. Returns whether it has.
@@ -343,9 +368,13 @@ fn mend_copies(root: &Path, identity: &Identity) -> Result<bool, IdentityError> 
     Ok(true)
 }
 
+fn choose_format(root: &Path) -> u32 {
+    if keys::exist_in(root) { ENCRYPTED_FORMAT } else { FORMAT }
+}
+
 fn write_copies(root: &Path, identity: &Identity) -> Result<(), IdentityError> {
-    let dirs = list_copy_dirs(root);
-    dirs.iter().try_for_each(|dir| stage_identity(dir, identity))?;
+    let (dirs, stored) = (list_copy_dirs(root), Identity { format: choose_format(root), ..identity.clone() });
+    dirs.iter().try_for_each(|dir| stage_identity(dir, &stored))?;
     dirs.iter().try_for_each(|dir| publish_identity(dir))?;
     write_checksums(root, identity)
 }
@@ -362,15 +391,8 @@ fn write_checksums(root: &Path, identity: &Identity) -> Result<(), IdentityError
 }
 
 /// Reads a small text file past the page cache. Returns `None` if it does not exist.
-pub(super) fn read_uncached(path: &Path) -> io::Result<Option<String>> {
-    let file = match RealDisk.open_read(path) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
-        file => file?,
-    };
-    let mut bytes = vec![0; SMALL_FILE_BYTES_MAX];
-    file.evict_from_cache(0, bytes.len() as u64);
-    let filled = read_fully(&*file, &mut bytes, 0)?;
-    Ok(Some(String::from_utf8_lossy(&bytes[..filled]).into_owned()))
+fn read_uncached(path: &Path) -> io::Result<Option<String>> {
+    Ok(private_files::read(path, &Keyring::default())?.map(|bytes| String::from_utf8_lossy(&bytes).into_owned()))
 }
 
 /// Creates a directory and its missing parents, so that they survive a power cut.
@@ -389,12 +411,16 @@ fn make_dir(dir: &Path) -> Result<(), IdentityError> {
 }
 
 fn read_identity(path: &Path) -> Result<Option<Identity>, IdentityError> {
+    Ok(read_as_stored(path)?.map(|identity| Identity { format: FORMAT, ..identity }))
+}
+
+fn read_as_stored(path: &Path) -> Result<Option<Identity>, IdentityError> {
     let Some(text) = read_uncached(path).map_err(io_error(format!("read {}", path.display())))? else {
         return Ok(None);
     };
     let identity: Identity =
         serde_json::from_str(&text).map_err(|error| IdentityError::Damaged(path.to_path_buf(), error.to_string()))?;
-    if identity.format != FORMAT {
+    if ![FORMAT, ENCRYPTED_FORMAT].contains(&identity.format) {
         let problem = format!("format {} is unknown to this release", identity.format);
         return Err(IdentityError::Damaged(path.to_path_buf(), problem));
     }

@@ -5,6 +5,7 @@ mod alert_tests;
 mod autopilot;
 mod connectivity;
 mod damage;
+mod encryption;
 mod groups;
 mod latency;
 mod leases;
@@ -50,6 +51,7 @@ const CHECKS: &[Check] = &[
     connectivity::check_log_time,
     maintenance::check_access_control,
     maintenance::check_secret_files,
+    encryption::check_encryption,
     maintenance::check_backups,
     damage::check_lost_keys,
     damage::check_unrepaired_damage,

@@ -374,3 +374,34 @@ fn spare_that_did_not_fit_is_reserved_before_the_segment_is_full() {
     driver.queue_and_write(&[Call::Append(vec![1000])]);
     assert!(driver.wal.preallocated_free_bytes() > 4096);
 }
+
+#[test]
+fn entry_without_its_key_is_not_damage_and_changes_nothing() {
+    use crate::encryption::{DataKey, Keyring};
+    use crate::wal::{WalError, has_only_entries_with_key};
+
+    let disk = SimDisk::new();
+    let open = |keys: Keyring| {
+        Wal::open(
+            Arc::new(disk.clone()),
+            WalOptions { keys, cache_bytes: 0, ..sim_disk_options(2048, None, Arc::new(|_| {})) },
+        )
+    };
+    let keys = |byte| Keyring::new(Some(&DataKey([byte; 32])), &[], tenure_env::draw_secret());
+    let path = Path::new(DIR).join(segment::file_name(1));
+    let entries: Vec<_> = (1..=2).map(|index| WalEntry { index, bytes: make_payload(index, 100) }).collect();
+    for (entry, keys) in entries.iter().zip([Keyring::default(), keys(1)]) {
+        let (wal, _) = open(keys.clone()).unwrap();
+        wal.append(vec![entry.clone()], Box::new(drop));
+        wal.close();
+        assert_eq!(has_only_entries_with_key(&disk.contents(&path).unwrap(), keys.current_key()), entry.index == 1);
+    }
+
+    let before = disk.contents(&path);
+    assert!(!has_only_entries_with_key(before.as_ref().unwrap(), None));
+    for keys in [Keyring::default(), keys(2)] {
+        assert!(matches!(open(keys), Err(WalError::CannotDecrypt { .. })));
+        assert_eq!(disk.contents(&path), before);
+    }
+    assert_eq!(open(keys(1)).unwrap().0.read(1, 3, usize::MAX).unwrap(), entries);
+}

@@ -243,3 +243,17 @@ fn segment_that_is_reported_as_deleted_stays_deleted_after_a_power_cut() {
     disk.crash(Survivors::Nothing);
     assert_eq!(file_names_with_suffix(&disk, ".dropped"), [""; 0]);
 }
+
+#[test]
+fn crash_points_pass_with_encryption() {
+    for test in [
+        log_recovers_from_a_crash_after_every_disk_operation,
+        log_recovers_from_crashes_during_one_large_write_group,
+        truncated_and_overwritten_entries_never_come_back,
+        state_recovered_after_a_process_kill_survives_a_power_cut,
+        log_recovers_from_a_crash_soon_after_a_restart,
+        crash_during_recovery_loses_no_acknowledged_write,
+    ] {
+        crate::encryption::tests::run_with_encryption(test);
+    }
+}

@@ -71,6 +71,7 @@ pub(super) fn sim_disk_options(segment_bytes: u64, mutant: Option<PlantedBug>, f
     options.cache_bytes = 700;
     options.threading = Threading::Pumped;
     options.mutant = mutant;
+    options.keys = crate::encryption::tests::keys_of_this_test();
     options
 }
 
