@@ -27,6 +27,7 @@ extraVolumeMounts: [{ name: audit, mountPath: /var/log/tenure }]
 listenHost: 0.0.0.0
 tls: { secretName: tenure-tls, clientCertificates: true, clientSecretName: tenure-client }
 auth: { rootPasswordSecretName: tenure-root, allowOpenAccess: true }
+encryption: { keySecretName: tenure-key, oldKeySecretName: tenure-old-key }
 backup: { to: s3://backups/tenure, keep: 30d, every: 12h, images: 3, credentialsSecretName: s3, keySecretName: age }
 jobs: { podAnnotations: { team: a }, podLabels: { sidecar.istio.io/inject: "false" } }
 clusterSecretName: tenure-cluster
@@ -63,7 +64,8 @@ helm template prod tenure -f "$made/all.yaml" >"$made/prod.yaml"
 render one --set replicas=1,podDisruptionBudget.enabled=false,networkPolicy.enabled=false >"$made/one.yaml"
 render tls --set tls.secretName=tenure-tls,networkPolicy.metrics=null >"$made/tls.yaml"
 for wrong in replicas=0 replica=3 persistence.size=much backup.to=backups autopilot.drainWait=long listenHost=:: \
-    auth.allowOpenAccess=yes auth.rootPasswordSecretName= clusterSecretName= dns.enabled=true; do
+    auth.allowOpenAccess=yes auth.rootPasswordSecretName= clusterSecretName= dns.enabled=true \
+    encryption.key=key encryption.keySecretName=key,backup.to=/backups; do
     if render tenure --set "$wrong" >/dev/null 2>&1; then
         fail "the chart takes $wrong"
     fi
@@ -90,6 +92,12 @@ expect_lines 0 'TENURE_ALLOW_OPEN_ACCESS' replicas=3
 expect_lines 1 'TENURE_ALLOW_OPEN_ACCESS' auth.rootPasswordSecretName=,auth.allowOpenAccess=true,dns.enabled=true
 expect_lines 0 'password' auth.rootPasswordSecretName=,auth.allowOpenAccess=true
 expect_lines 0 'password' auth.rootPasswordSecretName=,tls.secretName=tls,tls.clientCertificates=true
+expect_lines 0 'encryption' replicas=3
+expect_lines 0 'encryption' encryption=null
+expect_lines 1 'encryption-key-file=' encryption.keySecretName=key
+expect_lines 2 'encryption-key-file=' encryption.keySecretName=key,encryption.oldKeySecretName=old
+expect_lines 1 'old-encryption-key-file=' encryption.oldKeySecretName=old,backup.to=/backups
+expect_lines 1 'UNENCRYPTED_BACKUPS' encryption.keySecretName=key,backup.to=/backups,backup.allowUnencrypted=true
 
 render tenure "${monitoring[@]}" --show-only templates/monitoring.yaml >"$made/monitoring.yaml"
 [ "$(grep -c -e '- alert: ' "$made/monitoring.yaml")" = "$(grep -c -e '- alert: ' ../prometheus/alerts.yaml)" ] ||

@@ -750,6 +750,7 @@ def create_secure_user(cluster: Kubernetes) -> User:
 def check_secure_cluster(cluster: Kubernetes) -> None:
     user = create_secure_user(cluster)
     cluster.add_secret("backup-key", {"key": base64.b64encode(os.urandom(24))})
+    cluster.add_secret("encryption-key", {"key": base64.b64encode(os.urandom(32))})
     cluster.add_secret("bucket", {"AWS_REGION": b"unused"})
     tls = {"secretName": f"{NAME}-tls", "clientCertificates": True}
     install(
@@ -757,6 +758,7 @@ def check_secure_cluster(cluster: Kubernetes) -> None:
         tls=tls,
         auth={"rootPasswordSecretName": "root"},
         networkPolicy={"clients": [{"podSelector": {"matchLabels": {"app": "web"}}}]},
+        encryption={"keySecretName": "encryption-key"},
         backup={
             "to": "/backups",
             "keep": "2d",
@@ -778,6 +780,7 @@ def check_secure_cluster(cluster: Kubernetes) -> None:
     report("verify the backups")
     user.tenure("backup", "verify")
     require(any((cluster.directory / "volumes/backups").rglob("key.age")), "the backups are not encrypted")
+    require(any((cluster.directory / "volumes").rglob("KEYS")), "the volumes are not encrypted")
 
 
 def install_former_release(cluster: Kubernetes, **values: Any) -> Path:

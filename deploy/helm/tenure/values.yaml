@@ -72,6 +72,15 @@ auth:
   # turn authentication off.
   allowOpenAccess: false
 
+# Encrypts the members' volumes. See docs/helm.md.
+encryption:
+  # The name of a Secret that holds the output of `openssl rand -base64 32` under the key `key`. Keep a copy, and never
+  # change it in that Secret. With backup.to, you also need backup.keySecretName or backup.allowUnencrypted.
+  keySecretName: ""
+  # The name of the Secret with the key that the volumes have so far. Set both values to change the key, or only this
+  # one to turn encryption off.
+  oldKeySecretName: ""
+
 backup:
   # Where the members write continuous backups: s3://bucket/path, gs://…, az://…, or a directory in one of the
   # extraVolumes that all members share. Leave it empty for no backups.
@@ -86,6 +95,8 @@ backup:
   credentialsSecretName: ""
   # The name of a Secret that holds an age identity or a passphrase under the key `key`, to encrypt the backups.
   keySecretName: ""
+  # Lets members with encryption.keySecretName write backups that are not encrypted.
+  allowUnencrypted: false
 
 # These objects need the Prometheus Operator. Give them the labels that your Prometheus selects.
 metrics:

@@ -5,6 +5,11 @@
 {{- $isPasswordGenerated := and $password (not (.Values.auth).rootPasswordSecretName) }}
 {{- $host := .Values.listenHost | default "[::]" }}
 {{- $backup := .Values.backup | default dict }}
+{{- $key := (.Values.encryption).keySecretName }}
+{{- $oldKey := (.Values.encryption).oldKeySecretName }}
+{{- if and $key $backup.to (not $backup.keySecretName) (not $backup.allowUnencrypted) }}
+{{- fail "the volumes would be encrypted, but not the backups: set backup.keySecretName, or backup.allowUnencrypted=true" }}
+{{- end }}
 {{- $hasOwnTmp := false }}
 {{- range .Values.extraVolumeMounts }}
 {{- $hasOwnTmp = or $hasOwnTmp (eq (clean .mountPath) "/tmp") }}
@@ -110,6 +115,13 @@ spec:
             # An image that is too old for this setting refuses the flag. It would ignore a variable, and start open.
             - --initial-root-password-file=/etc/tenure/root-user/password
             {{- end }}
+            {{- if $key }}
+            # An image that is too old for encryption refuses the flag. It would ignore a variable, and write plain text.
+            - --encryption-key-file=/etc/tenure/encryption/key
+            {{- end }}
+            {{- if $oldKey }}
+            - --old-encryption-key-file=/etc/tenure/old-encryption/key
+            {{- end }}
             {{- with .Values.extraArgs }}
             {{- toYaml . | nindent 12 }}
             {{- end }}
@@ -201,6 +213,10 @@ spec:
             - name: TENURE_BACKUP_KEY_FILE
               value: /etc/tenure/backup/key
             {{- end }}
+            {{- if $backup.allowUnencrypted }}
+            - name: TENURE_ALLOW_UNENCRYPTED_BACKUPS
+              value: "true"
+            {{- end }}
             {{- with .Values.extraEnv }}
             {{- toYaml . | nindent 12 }}
             {{- end }}
@@ -243,10 +259,16 @@ spec:
             {{- if $backup.keySecretName }}
             - { name: backup-key, mountPath: /etc/tenure/backup, readOnly: true }
             {{- end }}
+            {{- if $key }}
+            - { name: encryption-key, mountPath: /etc/tenure/encryption, readOnly: true }
+            {{- end }}
+            {{- if $oldKey }}
+            - { name: old-encryption-key, mountPath: /etc/tenure/old-encryption, readOnly: true }
+            {{- end }}
             {{- with .Values.extraVolumeMounts }}
             {{- toYaml . | nindent 12 }}
             {{- end }}
-      {{- if or $tls $clusterSecret $password $backup.keySecretName .Values.extraVolumes }}
+      {{- if or $tls $clusterSecret $password $backup.keySecretName $key $oldKey .Values.extraVolumes }}
       volumes:
         {{- with $tls }}
         - name: tls
@@ -262,6 +284,14 @@ spec:
         {{- end }}
         {{- with $backup.keySecretName }}
         - name: backup-key
+          secret: { secretName: {{ . | quote }}, defaultMode: 0440 }
+        {{- end }}
+        {{- with $key }}
+        - name: encryption-key
+          secret: { secretName: {{ . | quote }}, defaultMode: 0440 }
+        {{- end }}
+        {{- with $oldKey }}
+        - name: old-encryption-key
           secret: { secretName: {{ . | quote }}, defaultMode: 0440 }
         {{- end }}
         {{- with .Values.extraVolumes }}
