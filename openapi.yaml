@@ -13652,6 +13652,22 @@ components:
         certificate_failure:
           description: Why updated certificate files could not be loaded. The previous certificates remain in use.
           type: string
+        encryption:
+          description: The encryption of this member's data directory. Absent if nothing there is encrypted.
+          type: object
+          required: [state]
+          properties:
+            state:
+              description: |
+                With `on`, all data is encrypted with the current key. With the others, files may be left from before a
+                change: unencrypted ones (`turning-on`), ones with an earlier key (`changing-key`), or encrypted ones
+                (`turning-off`).
+              type: string
+              enum: ["on", turning-on, changing-key, turning-off]
+            old_file:
+              description: One file that is left from before the change, as a path within the data directory.
+              type: string
+          additionalProperties: false
       additionalProperties: false
     BackupStatus:
       type: object
