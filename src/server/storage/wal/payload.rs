@@ -11,7 +11,7 @@ use crate::encryption::{KeyId, Keyring, OVERHEAD_BYTES};
 use bytes::Bytes;
 
 /// No entry may be shorter, which the layer above must ensure. These bytes are its head, and must not hold users' data.
-pub const ENTRY_PAYLOAD_BYTES_MIN: usize = 25;
+pub const ENTRY_PAYLOAD_BYTES_MIN: usize = 26;
 
 /// An entry with what its record needs, prepared before the log's lock is taken.
 pub(super) struct PreparedEntry {
