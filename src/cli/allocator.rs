@@ -12,29 +12,38 @@ use tenure_telemetry::memory::has_tight_address_limit;
 
 /// These make mimalloc and the C library map only the memory that they use. By default they reserve more than a GiB.
 const SMALL_ADDRESS_SPACE: [(&str, &str); 2] = [("MIMALLOC_ARENA_RESERVE", "0"), ("MALLOC_ARENA_MAX", "1")];
+/// Otherwise idle workers keep the memory of clients that have gone: see `docs/internals/memory.md`.
+const NO_RECLAIM: (&str, &str) = ("MIMALLOC_PAGE_MAX_RECLAIM", "0");
 /// mimalloc keeps freed memory for a second before it may return it.
 const PURGE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Call this before any thread is started.
 pub(crate) fn prepare_for_member() -> Result<(), CliError> {
-    fit_into_address_limit()?;
+    restart_with_settings()?;
     disable_huge_pages();
     let purger = thread::Builder::new().name("memory-purge".to_owned()).spawn(purge_periodically);
     purger.map(drop).map_err(|error| CliError::io("start a thread", &error))
 }
 
-/// Runs this program again with `SMALL_ADDRESS_SPACE`, because the allocators read their settings before `main`.
-/// `ulimit -v` and `ulimit -d` count reserved memory as used.
-fn fit_into_address_limit() -> Result<(), CliError> {
-    let missing: Vec<_> =
-        SMALL_ADDRESS_SPACE.into_iter().filter(|(name, _)| std::env::var_os(name).is_none()).collect();
-    if missing.is_empty() || !has_tight_address_limit() {
+/// Runs this program again if it lacks a setting, because the allocators read theirs before `main`.
+fn restart_with_settings() -> Result<(), CliError> {
+    let mut missing = Vec::new();
+    // `ulimit -v` and `ulimit -d` count reserved memory as used.
+    if has_tight_address_limit() {
+        missing.extend(SMALL_ADDRESS_SPACE);
+    }
+    // `cargo install --git` ignores `.cargo/config.toml`.
+    if !option_env!("TARGET_CFLAGS").is_some_and(|flags| flags.contains("MI_DEFAULT_PAGE_MAX_RECLAIM=0")) {
+        missing.push(NO_RECLAIM);
+    }
+    missing.retain(|(name, _)| std::env::var_os(name).is_none());
+    if missing.is_empty() {
         return Ok(());
     }
     let program = std::env::current_exe().map_err(|error| CliError::io("find this program", &error))?;
     let mut arguments = std::env::args_os();
     let error = Command::new(program).arg0(arguments.next().unwrap_or_default()).args(arguments).envs(missing).exec();
-    Err(CliError::io("start again under the limit of `ulimit`", &error))
+    Err(CliError::io("start again with the allocator's settings", &error))
 }
 
 /// Has freed memory returned to the system. mimalloc does that only after many allocations, which an idle member never
