@@ -98,7 +98,8 @@ const FREE_STEP_BYTES: u64 = 8 * SYNC_STEP_BYTES;
 /// # Errors
 /// Any I/O error. The file may then be partly truncated.
 pub fn remove_incrementally(disk: &dyn Disk, path: &Path) -> io::Result<()> {
-    let file = disk.open(path)?;
+    // With encryption, opening reads a part of the file, which may be damaged.
+    let Ok(file) = disk.open(path) else { return disk.remove(path) };
     let mut length = file.len()?;
     while let Some(rest) = length.checked_sub(FREE_STEP_BYTES) {
         file.set_len(rest)?;

@@ -167,7 +167,7 @@ async fn encryption_is_turned_on_given_a_new_key_and_turned_off() {
     assert!(find_secrets(&data.path()).contains(".wal"));
     run(&node.url(), ERASE);
     wait_for_state(&node, Some("on")).await;
-    assert!(try_run(&node.url(), "doctor").stdout.contains("no unencrypted file is left"));
+    assert!(try_run(&node.url(), "doctor").stdout.contains("has left no unencrypted file"));
     assert_eq!(find_secrets(&data.path()), "");
     assert!(std::fs::read_to_string(data.path().join("IDENTITY")).unwrap().contains(r#""format":2"#));
 
@@ -200,6 +200,10 @@ async fn wrong_missing_or_lost_keys_stop_the_start_and_change_no_byte() {
     assert!(expect_refusal(&dir, "").contains("no key was given"));
     assert!(expect_refusal(&dir, &files.key("b")).contains("another key"));
     assert!(expect_refusal(&dir, &files.key("missing")).contains("No such file"));
+    assert!(expect_refusal(&dir, "--encryption-key-file=").contains("name a file"));
+    std::fs::write(dir.join("secret"), "a secret of the whole cluster").unwrap();
+    let inside = format!("{} --cluster-secret-file={}", files.key("a"), dir.join("secret").display());
+    assert!(expect_refusal(&dir, &inside).contains("inside the data directory"));
     let backups = format!("{} --backup-to={}", files.key("a"), files.path("backups"));
     assert!(expect_refusal(&dir, &backups).contains("--allow-unencrypted-backups"));
 

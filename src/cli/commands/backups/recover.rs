@@ -24,6 +24,10 @@ const COMPARE_SURVIVORS: &str = "if other members survived, run this command on 
 
 pub(crate) fn recover(args: &Recover, mode: Mode, out: &mut Printer) -> Result<(), CliError> {
     let mode = mode.require_one_of(Mode::BASIC)?;
+    if args.encryption_key_file.as_ref().is_some_and(|file| file.exists() && !file.is_file()) {
+        let problem = "--encryption-key-file is read twice, so it cannot be a pipe. Put the key in a file in /dev/shm";
+        return Err(CliError::Usage(problem.to_owned()));
+    }
     if let Some(group) = args.group {
         return save_group(args, group, mode, out);
     }

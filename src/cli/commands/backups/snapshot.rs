@@ -15,7 +15,7 @@ use crate::exit::CliError;
 use crate::output::progress::Progress;
 use crate::output::units::format_size;
 use crate::output::{Mode, Printer};
-use crate::session::{Session, print_note};
+use crate::session::{Session, print_note, print_warning};
 use crate::temp_dir::TempDir;
 use serde_json::{Map, Value, json};
 use sha2::{Digest, Sha256};
@@ -23,12 +23,14 @@ use std::io::Write;
 use std::path::{Path, PathBuf};
 use tenure_backup::{EncryptingWriter, decrypt_snapshot, encrypt_snapshot, is_encrypted_snapshot};
 use tenure_env::format_timestamp;
+use tenure_messages::cluster::Status;
 use tenure_model::namespace::DEFAULT_NAME;
 use tenure_node::config::parse;
 use tenure_node::recovery::contents::{NamespaceContents, StoreContents, inspect_with_namespaces};
 use tenure_node::restore::{LeftOut, Outcome, Plan, restore_file};
 
 const DIGEST_BYTES: usize = 32;
+const CONTENT_FIGURES: &str = "the file is encrypted. The size and sha256 that are shown are those of its content";
 
 pub(crate) async fn save_snapshot(session: &mut Session, args: &SnapshotSave) -> Result<(), CliError> {
     let mode = session.mode.require_one_of(Mode::BASIC)?;
@@ -53,6 +55,13 @@ pub(crate) async fn save_snapshot(session: &mut Session, args: &SnapshotSave) ->
     let mut target = create_snapshot_file(&args.file, args.backup_key_file.as_deref())?;
     let Download { revision, bytes, digest } = download_snapshot(session, &request, &mut target, &shown).await?;
     commit_snapshot_file(target, &args.file)?;
+    if args.backup_key_file.is_some() {
+        print_note(CONTENT_FIGURES);
+    } else if is_member_encrypted(session).await {
+        print_warning(&format!(
+            "the member's disk is encrypted, but {shown} is not. To encrypt it, add --backup-key-file"
+        ));
+    }
     if mode != Mode::Human {
         return session.out.print_json(
             &json!({ "file": shown, "bytes": bytes, "revision": revision, "sha256": digest, "namespace": namespace }),
@@ -62,6 +71,11 @@ pub(crate) async fn save_snapshot(session: &mut Session, args: &SnapshotSave) ->
     let size = if session.out.is_terminal() { format_size(bytes) } else { format!("{bytes} bytes") };
     let part = namespace.map(|name| format!(", only the namespace {name}")).unwrap_or_default();
     session.out.print_line(format!("saved {shown}: {size}{at}, sha256 {digest}{part}"))
+}
+
+async fn is_member_encrypted(session: &mut Session) -> bool {
+    let answer = session.send(&Request::new(Method::Get, "/v1/status")).await;
+    answer.is_ok_and(|answer| answer.json().is_ok_and(|status: Status| status.encryption.is_some()))
 }
 
 pub(super) struct Download {
@@ -159,6 +173,11 @@ pub(crate) fn inspect_snapshot(args: &SnapshotInspect, mode: Mode, out: &mut Pri
     let mode = mode.require_one_of(Mode::BASIC)?;
     let opened = OpenedSnapshot::open(&args.file, args.backup_key_file.as_deref())?;
     let (report, namespaces) = inspect_with_namespaces(&opened.path).map_err(restore_error_to_cli)?;
+    match (&opened.copy_dir, &args.backup_key_file) {
+        (Some(_), _) => print_note(CONTENT_FIGURES),
+        (None, Some(_)) => print_warning("the file is not encrypted, so the key was not needed"),
+        (None, None) => {}
+    }
     let holds = match &report.facts.saved_namespace {
         Some(saved) => format!("only the namespace {}", saved.name),
         None if report.facts.is_single_namespace => "only one namespace".to_owned(),
@@ -344,6 +363,11 @@ pub(crate) fn restore_to_data_dir(
         return print_directory_dry_run(&outcome, mode, out);
     }
     let (Outcome { source, revision, keys, .. }, dir) = (&outcome, data_dir.to_string_lossy());
+    if opened.copy_dir.is_some() && target.encryption_key_file.is_none() {
+        print_warning(&format!(
+            "the snapshot is encrypted, but {dir} is not. To encrypt it, add --encryption-key-file"
+        ));
+    }
     let before = source.moment.revision;
     let text = format!(
         "restored {} from revision {before} of the snapshot to the directory '{dir}', without history",

@@ -27,6 +27,7 @@ pub(crate) use tls::{Tls, TlsMode};
 
 use super::data_dir::identity;
 use super::tasks::audit_writer::Target as AuditTarget;
+use crate::data_dir::keys::reject_key_as_path;
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::fmt::{self, Display};
@@ -247,14 +248,15 @@ fn toml_value_to_text(value: &toml::Value, separator: &str) -> Option<String> {
 }
 
 /// Reads settings from the environment. Unknown variables are not an error, because Kubernetes injects `TENURE_PORT`
-/// and others for a service of that name, but a likely typo gets a warning. An empty variable counts as unset.
+/// and others for a service of that name, but a likely typo gets a warning. An empty variable counts as unset,
+/// unless that would turn encryption off.
 fn read_env_settings(env: &BTreeMap<String, String>, warnings: &mut Vec<String>) -> Vec<(&'static str, String)> {
     let mut values = Vec::new();
     for (variable, text) in env {
         let Some(rest) = variable.strip_prefix(ENV_PREFIX) else { continue };
         let name = rest.to_ascii_lowercase().replace('_', "-");
         match keys::find(&name) {
-            Some(_) if text.is_empty() => {}
+            Some(key) if text.is_empty() && key.name != "encryption-key-file" => {}
             Some(key) => values.push((key.name, strip_quotes(text).to_owned())),
             None => {
                 if let Some(key) = keys::suggest_similar_key(&name).filter(|_| !keys::CLIENT_VARIABLES.contains(&rest))
@@ -412,7 +414,7 @@ impl SettingsParser<'_> {
             disk_stall_abort: self.parse_disk_stall_abort(),
             watch_progress_notify_interval: self
                 .parse_duration("watch-progress-notify-interval", Duration::from_millis(100)),
-            initial_root_password_file: self.parse_root_password_file(),
+            initial_root_password_file: self.parse_secret_file("initial-root-password-file"),
             allows_open_access: self.parse_setting("allow-open-access", parse::boolean, false),
             auth_token_ttl: self.parse_auth_token_ttl(),
             auth_token: self.parse_setting("auth-token", jwt::parse_auth_token, None),
@@ -428,8 +430,8 @@ impl SettingsParser<'_> {
             audit: self.parse_audit(),
             backup: self.parse_backup(),
             key_files: crate::KeyFiles {
-                current: self.optional_path("encryption-key-file"),
-                old: self.optional_path("old-encryption-key-file"),
+                current: self.parse_secret_file("encryption-key-file"),
+                old: self.parse_secret_file("old-encryption-key-file"),
             },
             shown: self.config.list_shown_settings(&advertise_client),
             advertise_client,
@@ -452,12 +454,16 @@ impl SettingsParser<'_> {
         parsed.map_err(|problem| self.record_if_invalid(name, Err(problem))).ok()
     }
 
-    /// An empty value usually comes from an unset variable, and would start the cluster without authentication.
-    fn parse_root_password_file(&mut self) -> Option<PathBuf> {
-        const NAME: &str = "initial-root-password-file";
-        let path = self.optional_path(NAME);
-        if path.is_none() && self.is_set(NAME) {
-            self.record_if_invalid(NAME, Err("name a file, or leave the setting out".to_owned()));
+    /// An empty value usually comes from an unset variable, and would leave the cluster without authentication or
+    /// encryption.
+    fn parse_secret_file(&mut self, name: &'static str) -> Option<PathBuf> {
+        let path = self.optional_path(name);
+        match &path {
+            None if self.is_set(name) => {
+                self.record_if_invalid(name, Err("name a file, or leave the setting out".to_owned()));
+            }
+            Some(path) => self.problems.extend(reject_key_as_path(name, path).err().map(|error| error.problem)),
+            None => {}
         }
         path
     }

@@ -5,9 +5,10 @@
 //! This module must not know how a file is encrypted.
 
 use super::identity::DataDir;
-use super::keys::{KeyError, KeyFiles, MemberKeys, missing_keys_error};
-use super::permissions::{GROUPS_DIR, KEY_COPY_FILE, KEY_FILE, RESTORE_MARKER, TLS_KEY_FILE};
+use super::keys::{KeyError, KeyFiles, MemberKeys, inside_data_dir_error, missing_keys_error};
+use super::permissions::{DEPARTED_MARKER, GROUPS_DIR, KEY_COPY_FILE, KEY_FILE, RESTORE_MARKER, TLS_KEY_FILE};
 use super::private_files;
+use crate::config::Settings;
 use crate::recovery::{backup_reader, backups};
 use std::io;
 use std::path::{Path, PathBuf};
@@ -64,6 +65,25 @@ pub(crate) fn read_keys(root: &Path, files: &KeyFiles) -> Result<MemberKeys, Key
         }
         None => Ok(keys),
     }
+}
+
+/// Like `apply_keys`, for a member that starts.
+pub(crate) fn apply_settings(data: &mut DataDir, config: &Settings) -> Result<MemberKeys, KeyError> {
+    // Such a file would be stolen with the data. The member could also take it for its own, and encrypt it.
+    let is_inside = |file: &Path| {
+        let places = [file.parent().and_then(|dir| dir.canonicalize().ok()), file.canonicalize().ok()];
+        data.root.canonicalize().is_ok_and(|root| places.iter().flatten().any(|place| place.starts_with(&root)))
+    };
+    let mut secrets = config.list_secret_files().into_iter().filter(|_| config.key_files.current.is_some());
+    if let Some((name, file)) = secrets.find(|(_, file)| is_inside(file)) {
+        return Err(inside_data_dir_error(&format!("--{name}"), &file));
+    }
+    apply_keys(data, &config.key_files).map_err(|mut error| {
+        if data.root.join(DEPARTED_MARKER).exists() {
+            error.hint += ". This member has left its cluster, so you can also delete the directory or its volume";
+        }
+        error
+    })
 }
 
 /// Has the directory encrypt as the key files say, from now on. No replica may be open.

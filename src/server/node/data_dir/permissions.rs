@@ -3,6 +3,7 @@
 //! Invariants: only the member's own files are changed. A permission that cannot be changed is logged, and never keeps
 //! the member from starting.
 
+use super::private_files::NEW_EXTENSION;
 use std::fs::Permissions;
 use std::io;
 use std::os::unix::fs::PermissionsExt;
@@ -74,7 +75,9 @@ fn list_regular_files(dir: &Path) -> impl Iterator<Item = PathBuf> + use<> {
 
 /// Returns whether `root` holds only our files. The operator may have chosen a directory that has other uses too.
 fn has_only_member_files(root: &Path) -> bool {
-    let is_ours = |name: &str| DIRS.contains(&name) || FILES.contains(&name) || name == LOST_AND_FOUND;
+    let is_unfinished = |name: &str| FILES.iter().any(|file| Path::new(file).with_extension(NEW_EXTENSION) == *name);
+    let is_ours =
+        |name: &str| DIRS.contains(&name) || FILES.contains(&name) || name == LOST_AND_FOUND || is_unfinished(name);
     let mut entries = std::fs::read_dir(root).into_iter().flatten().flatten();
     entries.all(|entry| entry.file_name().to_str().is_some_and(is_ours))
 }

@@ -165,6 +165,9 @@ impl ReplicaStore for ReplicaDirs {
         }
         self.open_existing(&path).map_err(|error| match error {
             NodeError::Fault(fault) if is_host_fault(&fault) => fault,
+            NodeError::Log(error @ WalError::CannotDecrypt { .. }) => {
+                Fault::Invariant(format!("{}: {error}", path.display()))
+            }
             NodeError::Identity(IdentityError::Io { context, source }) if is_host_error(&source) => {
                 Fault::io(context, &source)
             }

@@ -79,7 +79,7 @@ impl RestoreMarker {
         Self { origin, phase: Phase::Undecided, awaited: Vec::new() }
     }
 
-    /// Reads the marker, if there is one, and finishes what a crash interrupted. Call it before reading the identity.
+    /// Reads the marker, if there is one, and finishes what a crash interrupted. Call it before using the identity.
     pub(crate) fn load(data: &DataDir) -> Result<Option<Self>, NodeError> {
         let path = data.root.join(RESTORE_MARKER);
         let read =

@@ -93,7 +93,7 @@ pub(super) fn open_data_dir(config: Settings, metrics: Metrics) -> Result<Node, 
         let problem = format!("a restore into {} was interrupted", config.data_dir.display());
         return Err(setting_error(format!("{problem}\nhint: delete that directory, and run the restore again")));
     }
-    let keys = Arc::new(encryption::apply_keys(&mut data, &config.key_files)?);
+    let keys = Arc::new(encryption::apply_settings(&mut data, &config)?);
     let data = Arc::new(data);
     // Without --join, an empty member would create a cluster of its own.
     if matches!(config.forming, Forming::Join(_) | Forming::Expect { .. })

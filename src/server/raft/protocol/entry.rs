@@ -17,7 +17,7 @@ pub(crate) type Entry = EntryOf<Types>;
 
 const FORMAT: u8 = 1;
 const HEADER_BYTES: usize = 26;
-const _: () = assert!(HEADER_BYTES == tenure_storage::wal::ENTRY_PAYLOAD_BYTES_MIN);
+const _: () = assert!(HEADER_BYTES == tenure_storage::wal::ENTRY_HEAD_BYTES);
 const BLANK: u8 = 0;
 const BATCH: u8 = 1;
 const MEMBERSHIP: u8 = 2;

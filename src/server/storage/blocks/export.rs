@@ -147,7 +147,7 @@ impl BlockExport {
             self.copies.push(CopiedFile { engine: FileEngine::new(self.settings.files.create()?), blocks: Vec::new() });
         }
         let CopiedFile { engine, blocks } = self.copies.last_mut().expect("one was just added");
-        for slot in engine.file.append(std::iter::once(&stored.bytes()[..]))? {
+        for slot in engine.file.append_unpadded(&stored.bytes()[..])? {
             engine.set_slot(block.id, slot);
         }
         blocks.push(((block.history, block.first), block.id));
@@ -160,6 +160,7 @@ impl BlockExport {
 
     /// Makes every block that was referred to durable. Call it before the snapshot is published.
     pub fn make_durable(&self, go_on: &dyn Fn() -> Result<(), Fault>) -> Result<(), Fault> {
+        self.copies.iter().try_for_each(|copy| copy.engine.file.pad())?;
         self.settings.files.make_durable(self.referenced.values().map(|referenced| &*referenced.file), go_on)
     }
 

@@ -56,8 +56,9 @@ pub fn find_key_of_file(file: &dyn DiskFile, keys: &Keyring) -> io::Result<Optio
     }
     // The first chunk may be damaged. Further on, a user's value could look like a marker, but not of one of our keys.
     let last = file.len()?.saturating_sub(1) / CHUNK_BYTES as u64;
-    let mut others = [1, last / 2, last].into_iter().filter_map(|chunk| read_marker(chunk).ok()?);
-    others.find(|key| keys.has_key(*key)).map_or(first, |key| Ok(Some(key)))
+    let others = [1, last / 2, last].into_iter().filter(|chunk| (1..=last).contains(chunk));
+    let markers: Vec<_> = others.filter_map(|chunk| read_marker(chunk).ok()).collect();
+    if markers.is_empty() { first } else { Ok(markers.into_iter().flatten().find(|key| keys.has_key(*key))) }
 }
 
 impl Disk for EncryptedDisk {

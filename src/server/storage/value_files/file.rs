@@ -19,6 +19,7 @@ use tenure_model::Fault;
 /// A file is synced whenever it has grown by this much. Otherwise the kernel writes hundreds of megabytes at once, and
 /// the log's syncs have to wait for that.
 const SYNC_INTERVAL_BYTES: u64 = 2 * SYNC_STEP_BYTES;
+
 pub struct ValueFile {
     files: Arc<ValueFiles>,
     number: u64,
@@ -66,7 +67,27 @@ impl ValueFile {
     }
 
     /// Appends encoded blocks with one write, and returns their slots. They are not durable yet.
+    ///
+    /// It pads the file, so that the next append writes no part of this one again. A snapshot may refer to it by then.
     pub fn append<'a>(&self, blocks: impl Iterator<Item = &'a [u8]> + Clone) -> Result<Vec<Slot>, Fault> {
+        self.append_and_pad(blocks, self.file.append_alignment() as u64)
+    }
+
+    /// Appends to a file that nothing refers to yet. Call `pad` before anything does.
+    pub(crate) fn append_unpadded(&self, block: &[u8]) -> Result<Vec<Slot>, Fault> {
+        self.append_and_pad(std::iter::once(block), 1)
+    }
+
+    pub(crate) fn pad(&self) -> Result<(), Fault> {
+        let is_padded = self.bytes().is_multiple_of(self.file.append_alignment() as u64);
+        if is_padded { Ok(()) } else { self.append(std::iter::empty()).map(drop) }
+    }
+
+    fn append_and_pad<'a>(
+        &self,
+        blocks: impl Iterator<Item = &'a [u8]> + Clone,
+        alignment: u64,
+    ) -> Result<Vec<Slot>, Fault> {
         let start = self.bytes();
         let mut buffer = Vec::with_capacity(blocks.clone().map(|block| block.len() + LENGTH_BYTES as usize).sum());
         let mut slots = Vec::new();
@@ -79,8 +100,8 @@ impl ValueFile {
             buffer.extend_from_slice(&(length - LENGTH_BYTES).to_le_bytes());
             buffer.extend_from_slice(block);
         }
-        // The next append must not write a part of this one again, because a snapshot may refer to it by then.
-        buffer.resize(buffer.len().next_multiple_of(self.file.append_alignment()), 0);
+        let end = start + buffer.len() as u64;
+        buffer.extend((end..end.next_multiple_of(alignment)).map(|_| 0));
 
         self.file.write_at(&buffer, start).map_err(|error| self.io_fault("write", &error))?;
         // The length grows only after a complete write, so a retry on a full disk overwrites the partial one.

@@ -7,7 +7,7 @@
 //! older than one that was acknowledged. An intact log opens without it.
 
 use super::index::Position;
-use super::payload::ENTRY_PAYLOAD_BYTES_MIN;
+use super::payload::ENTRY_HEAD_BYTES;
 use super::small_file;
 use crate::disk::{Disk, DiskFile, is_disk_full};
 use bytes::Bytes;
@@ -42,10 +42,7 @@ pub struct LogEnd {
 
 impl LogEnd {
     pub(super) fn new(next_index: u64, last_entry: Option<&[u8]>) -> Self {
-        Self {
-            next_index,
-            last_head: last_entry.map(|bytes| bytes.iter().copied().take(ENTRY_PAYLOAD_BYTES_MIN).collect()),
-        }
+        Self { next_index, last_head: last_entry.map(|bytes| bytes.iter().copied().take(ENTRY_HEAD_BYTES).collect()) }
     }
 }
 

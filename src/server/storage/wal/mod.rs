@@ -37,7 +37,7 @@ pub use anchor::LogEnd;
 pub use error::Damage;
 pub(crate) use error::Missing;
 pub use error::WalError;
-pub use payload::{ENTRY_PAYLOAD_BYTES_MIN, has_only_entries_with_key};
+pub use payload::{ENTRY_HEAD_BYTES, has_only_entries_with_key};
 pub use recover::fuzz_recover;
 pub use remains::Remains;
 pub use rewrite::NewLog;

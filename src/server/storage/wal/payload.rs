@@ -10,8 +10,9 @@ use super::segment;
 use crate::encryption::{KeyId, Keyring, OVERHEAD_BYTES};
 use bytes::Bytes;
 
-/// No entry may be shorter, which the layer above must ensure. These bytes are its head, and must not hold users' data.
-pub const ENTRY_PAYLOAD_BYTES_MIN: usize = 26;
+/// An entry begins with a head of this size, which is never encrypted, and which the anchor keeps. The layer above must
+/// ensure that each entry has one, and that it holds no users' data.
+pub const ENTRY_HEAD_BYTES: usize = 26;
 
 /// An entry with what its record needs, prepared before the log's lock is taken.
 pub(super) struct PreparedEntry {
@@ -21,7 +22,7 @@ pub(super) struct PreparedEntry {
     pub payload_crc: u32,
 }
 
-fn build_context(index: u64, head: &[u8]) -> [u8; 8 + ENTRY_PAYLOAD_BYTES_MIN] {
+fn build_context(index: u64, head: &[u8]) -> [u8; 8 + ENTRY_HEAD_BYTES] {
     let mut context = [0; _];
     context[..8].copy_from_slice(&index.to_le_bytes());
     context[8..8 + head.len()].copy_from_slice(head);
@@ -31,7 +32,7 @@ fn build_context(index: u64, head: &[u8]) -> [u8; 8 + ENTRY_PAYLOAD_BYTES_MIN] {
 impl PreparedEntry {
     pub(super) fn new(keys: &Keyring, index: u64, bytes: Bytes) -> Self {
         let encrypted = keys.current_key().map(|_| {
-            let (head, rest) = bytes.split_at(bytes.len().min(ENTRY_PAYLOAD_BYTES_MIN));
+            let (head, rest) = bytes.split_at(bytes.len().min(ENTRY_HEAD_BYTES));
             let mut payload = Vec::with_capacity(bytes.len() + OVERHEAD_BYTES);
             payload.extend_from_slice(head);
             keys.encrypt(&build_context(index, head), rest, &mut payload);
@@ -43,7 +44,7 @@ impl PreparedEntry {
 }
 
 fn split_head(payload: &[u8]) -> (&[u8], &[u8]) {
-    payload.split_at(payload.len().saturating_sub(OVERHEAD_BYTES).min(ENTRY_PAYLOAD_BYTES_MIN))
+    payload.split_at(payload.len().saturating_sub(OVERHEAD_BYTES).min(ENTRY_HEAD_BYTES))
 }
 
 /// Returns the entry in the payload of a `Kind::EncryptedEntry`. `None` if it was changed, or its key is missing.

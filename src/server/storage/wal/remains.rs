@@ -9,7 +9,7 @@
 use super::anchor::{self, Anchor, LogEnd};
 use super::index::{EntryLocation, Position};
 use super::log_files::{self, LogFiles};
-use super::payload::ENTRY_PAYLOAD_BYTES_MIN;
+use super::payload::ENTRY_HEAD_BYTES;
 use super::record::{self, Checkpoint, Kind};
 use super::recover::{decode_segment_header, find_later_durable_record, find_nonzero_end, saturating_offset};
 use super::state::OpenSegment;
@@ -23,7 +23,7 @@ use std::path::Path;
 use tenure_model::Fault;
 
 /// A shorter stretch of damage has held no entry.
-const ENTRY_BYTES_MIN: usize = record::HEADER_BYTES + ENTRY_PAYLOAD_BYTES_MIN.next_multiple_of(record::ALIGNMENT);
+const ENTRY_BYTES_MIN: usize = record::HEADER_BYTES + ENTRY_HEAD_BYTES.next_multiple_of(record::ALIGNMENT);
 /// A read error costs this much.
 const BLOCK_BYTES: usize = 4096;
 

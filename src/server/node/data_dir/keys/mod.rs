@@ -8,7 +8,9 @@
 //! - A wrong or missing key is found before anything is written, and is never taken for damage.
 //! - Both copies have a data key before it is used. The intact copy with the highest generation counts, so a crash
 //!   between the two writes leaves the old state or the new one.
-//! - A data key stays until no file needs it. This module must not know how that is found out.
+//! - An older data key stays while encryption is on, because an operator may put back a replica that was moved away.
+//!
+//! This module must not know which files have which key.
 
 use super::permissions::{KEYS_COPY_FILE, KEYS_FILE};
 use super::private_files;
@@ -27,7 +29,6 @@ use thiserror::Error;
 
 const VERSION: u8 = 1;
 const HEADER_BYTES: usize = 9;
-const CREATE_KEY: &str = "create a key with `openssl rand -base64 32 > FILE`";
 
 /// The files that `--encryption-key-file` and `--old-encryption-key-file` name.
 #[derive(Debug, Clone, Default)]
@@ -53,21 +54,43 @@ impl KeyError {
     }
 }
 
-/// Reads a key of 32 bytes, in base64 or hex. A passphrase is refused, because it could be guessed.
+/// Parses a key of 32 bytes, in base64 or hex. A passphrase is refused, because it could be guessed.
+fn parse_key(text: &str) -> Option<DataKey> {
+    let text = text.trim().as_bytes();
+    let decoded = [data_encoding::HEXLOWER_PERMISSIVE.decode(text).ok(), BASE64_STANDARD.decode(text).ok()];
+    decoded.into_iter().flatten().find_map(|bytes| bytes.try_into().ok()).map(DataKey)
+}
+
+/// Other errors name the file, and would so put the key in a log.
+pub(crate) fn reject_key_as_path(setting: &str, file: &Path) -> Result<(), KeyError> {
+    if file.to_str().and_then(parse_key).is_none() || file.exists() {
+        return Ok(());
+    }
+    Err(KeyError::new(format!("{setting} must name a file, but seems to be the secret itself"), "put it in a file"))
+}
+
+pub(super) fn inside_data_dir_error(flag: &str, file: &Path) -> KeyError {
+    KeyError::new(
+        format!("{flag} {}: it is inside the data directory, where it would be stolen with the data", file.display()),
+        "move it to another disk, or get it from systemd's credentials, a Kubernetes Secret or Vault's agent",
+    )
+}
+
 fn read_key_file(flag: &str, file: &Path, data_dir: &Path) -> Result<DataKey, KeyError> {
+    reject_key_as_path(flag, file)?;
     let refuse = |why: &str, hint: &str| KeyError::new(format!("{flag} {}: {why}", file.display()), hint);
     let bytes = tenure_env::read_small_file(file)
         .map_err(|error| refuse(&error.to_string(), "name a file with the key that this user can read"))?;
     if file.canonicalize().is_ok_and(|file| data_dir.canonicalize().is_ok_and(|dir| file.starts_with(dir))) {
-        let hint =
-            "move it to another disk, or get it from systemd's credentials, a Kubernetes Secret or Vault's agent";
-        return Err(refuse("it is inside the data directory, where it would be stolen with the data", hint));
+        return Err(inside_data_dir_error(flag, file));
     }
-    let text = tenure_dial::files::decode_text(&bytes).unwrap_or_default();
-    let text = text.trim().as_bytes();
-    let decoded = [data_encoding::HEXLOWER_PERMISSIVE.decode(text).ok(), BASE64_STANDARD.decode(text).ok()];
-    let key = decoded.into_iter().flatten().find_map(|bytes| bytes.try_into().ok());
-    key.map(DataKey).ok_or_else(|| refuse("it must have 32 random bytes, in base64 or hex", CREATE_KEY))
+    let hint = if exist_in(data_dir) {
+        "the data directory is encrypted, so do not overwrite a file that may be its only key. Compare it with your copy"
+    } else {
+        "create a key with `openssl rand -base64 32 > FILE`"
+    };
+    let key = parse_key(&tenure_dial::files::decode_text(&bytes).unwrap_or_default());
+    key.ok_or_else(|| refuse("it must have 32 random bytes, in base64 or hex", hint))
 }
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -76,6 +99,8 @@ struct Content {
     data_keys: Vec<DataKey>,
     /// Whether some files may still be unencrypted.
     has_plain_files: bool,
+    /// Whether some files may still have another data key than the newest.
+    has_files_with_old_key: bool,
 }
 
 /// What `KEYS` has, or is about to have.
@@ -126,8 +151,8 @@ pub(super) fn exist_in(root: &Path) -> bool {
     list_copies(root).iter().any(|path| path.exists())
 }
 
-/// Returns the generation and the bytes of the copy that counts. `None` if the directory has no keys.
-fn read_newest_copy(root: &Path) -> Result<Option<(u64, Vec<u8>)>, KeyError> {
+/// Returns the generation and the bytes of each.
+fn read_intact_copies(root: &Path) -> Result<Vec<(u64, Vec<u8>)>, KeyError> {
     let mut copies = Vec::new();
     for path in list_copies(root) {
         match read_copy(&path) {
@@ -140,7 +165,12 @@ fn read_newest_copy(root: &Path) -> Result<Option<(u64, Vec<u8>)>, KeyError> {
         let generation = u64::from_le_bytes(*checked.get(1..)?.first_chunk()?);
         (crc32c::crc32c(checked) == u32::from_le_bytes(*crc)).then_some((generation, bytes))
     };
-    match copies.into_iter().filter_map(parse).max() {
+    Ok(copies.into_iter().filter_map(parse).collect())
+}
+
+/// Returns the copy that counts. `None` if the directory has no keys.
+fn read_newest_copy(root: &Path) -> Result<Option<(u64, Vec<u8>)>, KeyError> {
+    match read_intact_copies(root)?.into_iter().max() {
         None if exist_in(root) => Err(missing_keys_error(root, "neither KEYS nor KEYS.copy can be read")),
         Some((_, bytes)) if bytes[0] != VERSION => {
             Err(KeyError::new(format!("a later release has encrypted {}", root.display()), "start that release"))
@@ -152,8 +182,8 @@ fn read_newest_copy(root: &Path) -> Result<Option<(u64, Vec<u8>)>, KeyError> {
 pub(super) fn missing_keys_error(root: &Path, why: &str) -> KeyError {
     KeyError::new(
         format!("{} is encrypted, but {why}. Nothing was changed", root.display()),
-        "put back this member's files KEYS and KEYS.copy. Without them, move the directory away and run `tenure member \
-         replace`, or restore a backup",
+        "if you have moved the files KEYS and KEYS.copy, put them back. Otherwise move the directory away and run \
+         `tenure member replace`, or restore a backup",
     )
 }
 
@@ -189,20 +219,26 @@ impl MemberKeys {
         let mut stored = self.stored.lock();
         let (mut content, generation) = match &*stored {
             Some(stored) => (stored.content.clone(), stored.generation + 1),
-            None => (Content { data_keys: Vec::new(), has_plain_files: true }, 1),
+            None => (Content { data_keys: Vec::new(), has_plain_files: true, has_files_with_old_key: false }, 1),
         };
         let outer_key = stored.as_ref().map(|stored| stored.outer_key.clone());
         match &self.wanted {
             // Whoever has the old key file and an old `KEYS` must not be able to read what is written from now on.
-            Some(_) if self.wanted != outer_key => content.data_keys.insert(0, DataKey(draw_secret())),
+            Some(_) if self.wanted != outer_key => {
+                content.has_files_with_old_key = !content.data_keys.is_empty();
+                content.data_keys.insert(0, DataKey(draw_secret()));
+            }
             Some(_) => {}
             None => content.has_plain_files = true,
         }
         let Some(outer_key) = self.wanted.clone().or(outer_key) else { return Ok(()) };
         let failed = |error: io::Error| KeyError::io(&self.root.join(KEYS_FILE), &error);
         if let Some(unchanged) = stored.as_ref().filter(|stored| stored.content == content) {
-            // One copy is enough to start with, as on a full disk. The scrub tries again.
+            // One copy is enough to start with, as on a full disk, unless an older one could take its place.
             if let Err(error) = unchanged.write(&self.root) {
+                if read_intact_copies(&self.root)?.iter().any(|(generation, _)| *generation < unchanged.generation) {
+                    return Err(failed(error));
+                }
                 tracing::warn!(%error, "failed to write a second copy of the file KEYS");
             }
             return Ok(());
@@ -226,12 +262,12 @@ impl MemberKeys {
         self.stored.lock().as_ref().map(|Stored { content, .. }| match content {
             _ if self.wanted.is_none() => EncryptionState::TurningOff,
             Content { has_plain_files: true, .. } => EncryptionState::TurningOn,
-            Content { data_keys, .. } if data_keys.len() > 1 => EncryptionState::ChangingKey,
+            Content { has_files_with_old_key: true, .. } => EncryptionState::ChangingKey,
             Content { .. } => EncryptionState::On,
         })
     }
 
-    /// Records that every file has the key that `to_keyring` writes with, and drops the other keys.
+    /// Records that every file has the key that `to_keyring` writes with.
     pub(crate) fn finish_change(&self) -> io::Result<()> {
         let mut stored = self.stored.lock();
         let Some(Stored { generation, content, outer_key, .. }) = stored.clone() else { return Ok(()) };
@@ -241,7 +277,7 @@ impl MemberKeys {
             *stored = None;
             return Ok(());
         }
-        let content = Content { data_keys: content.data_keys.into_iter().take(1).collect(), has_plain_files: false };
+        let content = Content { has_plain_files: false, has_files_with_old_key: false, ..content };
         let finished = Stored::new(generation + 1, content, outer_key)?;
         finished.write(&self.root)?;
         *stored = Some(finished);
@@ -263,7 +299,8 @@ fn wrong_key_error(root: &Path, files: &KeyFiles) -> KeyError {
     if given.is_empty() {
         return KeyError::new(
             format!("{} is encrypted, but no key was given. Nothing was changed", root.display()),
-            "give its key with --encryption-key-file. To turn encryption off, give it with --old-encryption-key-file",
+            "give its key with --encryption-key-file. To turn encryption off, give it with \
+             --old-encryption-key-file until `tenure doctor` no longer asks for that",
         );
     }
     KeyError::new(

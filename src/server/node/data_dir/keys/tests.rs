@@ -58,6 +58,9 @@ fn same_key_is_read_from_base64_and_hex_in_any_encoding() {
     for bytes in [&b""[..], b"correct horse battery staple 123", &[0xAB; 32], &base64.as_bytes()[..40], &[b'a'; 66]] {
         assert!(read(bytes).unwrap_err().hint.contains("openssl rand"));
     }
+    fixture.start("a", "").unwrap();
+    assert!(read(b"").unwrap_err().hint.contains("do not overwrite"));
+    assert!(!read_key_file("--key", Path::new(&base64), &fixture.root()).unwrap_err().to_string().contains(&base64));
 }
 
 #[test]
@@ -128,4 +131,28 @@ fn change_that_is_taken_back_is_not_forgotten() {
     assert_eq!(fixture.start("b", "").unwrap().state(), Some(EncryptionState::TurningOn));
     fixture.start("", "b").unwrap().finish_change().unwrap();
     assert_eq!(fixture.start("", "").unwrap().state(), None);
+}
+
+#[test]
+fn replica_that_was_away_during_a_change_can_be_read() {
+    let fixture = Fixture::new();
+    let message = encrypt(&fixture.start("a", "").unwrap());
+    fixture.start("b", "a").unwrap().finish_change().unwrap();
+    let keys = fixture.start("b", "").unwrap();
+    assert!(keys.state() == Some(EncryptionState::On) && can_decrypt(&keys, &message));
+}
+
+#[test]
+fn new_data_key_is_not_used_while_an_intact_copy_lacks_it() {
+    let fixture = Fixture::new();
+    fixture.start("a", "").unwrap();
+    let [old, _] = fixture.read_copies();
+    fixture.start("b", "a").unwrap();
+    let [new, _] = fixture.read_copies();
+    // Now no copy can be written.
+    fs::create_dir(fixture.root().join("KEYS.new")).unwrap();
+    fixture.write_copies([&new, &old]);
+    assert!(fixture.start("b", "a").is_err());
+    fixture.write_copies([&new, b"damaged"]);
+    fixture.start("b", "a").unwrap();
 }

@@ -29,15 +29,17 @@ pub(super) fn check_encryption(examined: &ClusterFacts) -> Vec<Finding> {
     }
     let is_used =
         !encrypted.is_empty() || [TurningOn, ChangingKey].iter().any(|state| !list_members(Some(*state)).is_empty());
-    if is_used && !plain.is_empty() {
+    if is_used && list_members(Some(TurningOff)).is_empty() && !plain.is_empty() {
         let problem =
             format!("the data is not encrypted on {}, although it is on other members", join_with_and(&plain));
         let finding = Finding::new(Level::Soon, "encryption-missing", problem).with_members(plain);
         findings.push(finding.with_advice("restart each of those members with --encryption-key-file"));
     }
     if !encrypted.is_empty() {
-        let problem =
-            format!("the data is encrypted on {}, and no unencrypted file is left there", join_with_and(&encrypted));
+        let problem = format!(
+            "the data is encrypted on {}, and Tenure has left no unencrypted file there",
+            join_with_and(&encrypted)
+        );
         findings.push(Finding::new(Level::Note, "encrypted", problem).with_members(encrypted));
     }
     findings

@@ -27,6 +27,8 @@ const IMAGE_TIME_ALLOWED: Duration = Duration::from_secs(3_600);
 const PER_MEMBER_SETTINGS: &[&str] = &[
     "name",
     "data-dir",
+    "encryption-key-file",
+    "old-encryption-key-file",
     "listen-client",
     "advertise-client",
     "listen-peer",
