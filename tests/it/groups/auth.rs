@@ -115,6 +115,19 @@ async fn check_etcd_login(pair: &RelayPair, root: &Api) {
     put.metadata_mut().insert("token", token.token.parse().unwrap());
     client.kv().put(put).await.unwrap();
     root.expect_status(200, "GET /v1/kv/by-etcd-token?ns=team", "").await;
+
+    // A token begins with its namespace.
+    let log_in_as = async |name: &str, password: &str| {
+        let login = etcd::AuthenticateRequest { name: name.into(), password: password.into() };
+        let answer = etcd::auth_client::AuthClient::new(client.0.clone()).authenticate(login).await;
+        answer.ok().map(|answer| answer.into_inner().token.contains("team."))
+    };
+    assert_eq!(log_in_as("ann@team", "annpw").await, Some(true));
+    assert_eq!(log_in_as("root@team", "rootpw").await, None, "that token would lead to `default`");
+    assert_eq!(log_in_as("ann@missing", "annpw").await, None);
+    root.expect_status(201, "POST /v1/users", r#"{"name":"ann@team","password":"otherpw"}"#).await;
+    assert_eq!(log_in_as("ann@team", "otherpw").await, Some(false), "a user with that whole name comes first");
+    root.expect_status(200, "DELETE /v1/users/ann@team", "").await;
 }
 
 /// A revocation must be in force in the group as soon as it is answered, so nothing here waits.

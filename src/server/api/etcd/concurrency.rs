@@ -13,9 +13,8 @@ use super::{GrpcHandler, ResponseStream, parse_grpc_timeout};
 use crate::relay::{Continuation, Progress, Reroute};
 use bytes::Bytes;
 use futures_util::{StreamExt, stream};
-use tenure_model::claim::check_etcd_name;
 use tenure_model::log::{Op, Txn};
-use tenure_model::{CompareOp, CompareTarget, Failure, HIDDEN_PREFIX, LeaseChoice, LeaseId, Rejection};
+use tenure_model::{CompareOp, CompareTarget, Failure, HIDDEN_PREFIX, LeaseChoice, LeaseId};
 use tenure_service::{Context, QueueEntry, QueueObserver, QueueRequest};
 use tonic::metadata::MetadataMap;
 use tonic::{Code, Request, Status};
@@ -31,9 +30,10 @@ fn unknown_status(text: impl Into<String>) -> Status {
     Status::new(Code::Unknown, text)
 }
 
-/// Checks the name in a transaction by which etcd's concurrency package joins a queue: it puts a leased key
-/// `<name>/<lease>` if that does not exist.
-pub(super) fn check_lock_names(txn: &Txn) -> Result<(), Rejection> {
+/// Finds the names below `_tenure/` whose queues a transaction joins as etcd's concurrency package does: it puts a leased
+/// key `<name>/<lease>` if that does not exist.
+pub(super) fn find_joined_queues(txn: &Txn) -> Vec<&[u8]> {
+    let mut names = Vec::new();
     for op in &txn.success {
         if let Op::Put(put) = op
             && put.key.starts_with(HIDDEN_PREFIX)
@@ -44,10 +44,10 @@ pub(super) fn check_lock_names(txn: &Txn) -> Result<(), Rejection> {
             })
             && let Some(slash) = put.key.iter().rposition(|byte| *byte == b'/')
         {
-            check_etcd_name(&put.key[..slash])?;
+            names.push(&put.key[..slash]);
         }
     }
-    Ok(())
+    names
 }
 
 impl GrpcHandler {

@@ -17,6 +17,7 @@ pub(super) mod gateway;
 mod health;
 mod kv;
 mod lease;
+mod login_namespace;
 mod maintenance;
 mod methods;
 mod pb;
@@ -118,6 +119,9 @@ impl Etcd {
         let is_refusal_to_retry = !is_relayed && find_retries(method, &request) == Retries::Always;
         if !is_relayed {
             Continuation::remove_from(request.headers_mut());
+        }
+        if method.is_login && !is_relayed {
+            Box::pin(login_namespace::select_by_user_name(&mut request, &self.handler.state)).await;
         }
         // Leave a relayed login's error unchanged. The relay detects a move by its text, and rewords it afterwards.
         let is_login_to_retry = !is_relayed && method.is_login && !errors::asks_for_leader(request.headers());

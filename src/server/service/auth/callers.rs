@@ -16,7 +16,7 @@ use std::net::IpAddr;
 use std::time::Duration;
 use tenure_model::group::{GROUP_0, GroupId};
 use tenure_model::log::{AuthCommand, Command};
-use tenure_model::namespace::DEFAULT_ID;
+use tenure_model::namespace::{DEFAULT_ID, check_name};
 use tenure_model::{AuthRefusal, Caller, Failure, Need, Rejection, TokenHash, Why, to_millis};
 
 /// How many times a login is attempted if the password changes while it is being checked.
@@ -300,6 +300,9 @@ impl Login<'_> {
         password: Password,
         ttl: Option<Duration>,
     ) -> Result<Answer<Token>, Failure> {
+        let own_user = self.find_qualified_user(context, &name).await?;
+        // The token of a user of the cluster would not lead to the namespace that the name asks for.
+        let (name, may_be_cluster_user) = own_user.map_or((name, true), |own| (own, false));
         if let Some(trail) = &context.trail {
             trail.record_auth_method(AuthMethod::Password, Some(&name));
             self.service.namespace().into_iter().for_each(|namespace| trail.record_namespace(namespace));
@@ -307,7 +310,7 @@ impl Login<'_> {
         let attempt = Attempt { namespace: self.core.namespace.id, user: &name, password: password.text(), from };
         let issue = Box::pin(async {
             let wait = self.service.delays().begin_wait();
-            let issued = self.issue_token(context, self.service, attempt, ttl).await;
+            let issued = self.issue_token(context, self.service, attempt, ttl, may_be_cluster_user).await;
             issued.inspect(|(caller, _)| self.end_login_wait(wait, caller))
         });
         let purpose = Purpose::Login(self.service.auth().is_enforced_by_cluster().then_some(DEFAULT_ID));
@@ -323,6 +326,34 @@ impl Login<'_> {
         Ok(answer)
     }
 
+    /// Returns the namespace in a login's `NAME@NAMESPACE`, if it exists. Any text may be a user's name, so a user of the
+    /// cluster with that whole name comes first.
+    pub async fn find_namespace_in_login(self, name: &str) -> Option<&str> {
+        let (_, namespace) = name.rsplit_once('@').filter(|(_, namespace)| check_name(namespace).is_ok())?;
+        if self.service.default_namespace_handle().core.view().credentials(name).is_some() {
+            return None;
+        }
+        // Without a leader, the login fails anyway.
+        let found = self.service.namespace_table().find_id(namespace, &Context::system(AUTHENTICATE_TIMEOUT)).await;
+        found.ok()?.map(|_| namespace)
+    }
+
+    /// Returns `NAME` for `NAME@NAMESPACE` with this namespace, unless some user has that whole name.
+    async fn find_qualified_user(self, context: &Context, name: &str) -> Result<Option<String>, Failure> {
+        let Some(user) = self.parse_certified_name(name).filter(|user| *user != name) else { return Ok(None) };
+        self.core.read_barrier(context).await?;
+        if self.find_namespace_in_login(name).await.is_none() || self.core.view().credentials(name).is_some() {
+            return Ok(None);
+        }
+        // After `NotEnabled`, etcd's clients would go on without a token, and so in `default`.
+        if !self.core.view().auth_status().0 {
+            let problem = "authentication is off, so a login cannot select a namespace: use the namespace's port or host \
+                           name, without a user";
+            return Err(Rejection::invalid("name", problem).into());
+        }
+        Ok(Some(user.to_owned()))
+    }
+
     /// `named` is the namespace that the request is for. It need not have the account.
     async fn issue_token(
         self,
@@ -330,6 +361,7 @@ impl Login<'_> {
         named: &Service,
         attempt: Attempt<'_>,
         ttl: Option<Duration>,
+        may_be_cluster_user: bool,
     ) -> Result<(Caller, Answer<Token>), Failure> {
         let name = attempt.user;
         for _ in 0..ISSUE_ATTEMPTS {
@@ -342,10 +374,10 @@ impl Login<'_> {
             let caller = view.caller(name.to_owned(), revision);
             drop(view);
             let Some(since) = self.service.passwords().verify(credentials.as_ref(), attempt).await? else {
-                if self.service.auth().is_enforced_by_cluster() {
+                if may_be_cluster_user && self.service.auth().is_enforced_by_cluster() {
                     let cluster = self.service.default_namespace_handle();
                     let attempt = Attempt { namespace: cluster.core.namespace.id, ..attempt };
-                    return Box::pin(cluster.login().issue_token(context, named, attempt, ttl)).await;
+                    return Box::pin(cluster.login().issue_token(context, named, attempt, ttl, true)).await;
                 }
                 return reject_auth(AuthRefusal::Failed);
             };

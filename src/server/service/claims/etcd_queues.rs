@@ -142,6 +142,16 @@ impl Queues<'_> {
         Ok(Enqueued { entry, guard, revision: self.core.view().revision() })
     }
 
+    /// Call it before `txn` adds an entry to the queue `name`. It refuses a misspelled name of a claim, and keeps a claim
+    /// from being granted right after a restore.
+    pub async fn prepare_to_join(self, context: &Context, name: &[u8], txn: &Txn) -> Result<(), Failure> {
+        check_etcd_name(name)?;
+        match ClaimKind::ALL.into_iter().find_map(|kind| ClaimName::parse_key(kind, name)) {
+            Some((name, _)) => self.service.claim().block_name_after_restore(context, &name, txn).await,
+            None => Ok(()),
+        }
+    }
+
     async fn enqueue(self, context: &Context, request: QueueRequest) -> Result<Enqueued, Failure> {
         check_etcd_name(&request.name)?;
         let lease = match request.lease {
@@ -158,9 +168,7 @@ impl Queues<'_> {
             success: vec![build_put(&key, value.clone(), LeaseChoice::Attach(lease))],
             failure: vec![Op::Range(RangeOp::at_latest_revision(KeyRange::key(key.clone())))],
         };
-        if let Some((name, _)) = ClaimKind::ALL.into_iter().find_map(|kind| ClaimName::parse_key(kind, &request.name)) {
-            self.service.claim().block_name_after_restore(context, &name, &txn).await?;
-        }
+        self.prepare_to_join(context, &request.name, &txn).await?;
         let Reply::Txn(reply) = self.service.kv().run_txn(context, txn, None).await?.body else {
             return Err(unexpected_reply_error());
         };

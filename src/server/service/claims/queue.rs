@@ -6,7 +6,7 @@ use crate::{Answer, Claims, Context, ReadOptions};
 use bytes::Bytes;
 use std::collections::VecDeque;
 use tenure_machine::{QueueOrder, QueuedKey, View};
-use tenure_model::claim::{count_holders, count_holders_by_permits, parse_permits};
+use tenure_model::claim::{count_holders, count_holders_by_permits, is_valid_name, parse_permits};
 use tenure_model::{
     Caller, ClaimKind, ClaimName, Delimiter, Failure, KeyRange, KeyValue, LeaseId, ListOp, RangeOp, RangeSort,
     Rejection, Revision,
@@ -144,6 +144,11 @@ impl Claims<'_> {
 
     fn make_claim(self, view: &View, of: &ClaimName, kv: &KeyValue, position: usize, holding: usize) -> Claim {
         let lease = view.lease(kv.lease);
+        let mut label = lease.as_ref().and_then(|lease| lease.label.as_deref().cloned()).unwrap_or_default();
+        // etcd's API cannot label a lease, so its clients name the owner of a lock in the key's value.
+        if of.kind == ClaimKind::Lock && label.name.is_none() {
+            label.name = str::from_utf8(&kv.value).ok().filter(|owner| is_valid_name(owner)).map(str::to_owned);
+        }
         Claim {
             of: of.clone(),
             key: kv.key.clone(),
@@ -151,7 +156,7 @@ impl Claims<'_> {
             position: u64::try_from(position).unwrap_or(u64::MAX),
             token: kv.create_revision,
             lease: kv.lease,
-            label: lease.as_ref().and_then(|lease| lease.label.as_deref().cloned()).unwrap_or_default(),
+            label,
             value: kv.value.clone(),
             permits: if of.kind == ClaimKind::Semaphore { parse_permits(&kv.value) } else { 1 },
             ttl_ms: lease.map_or(0, |lease| lease.ttl_ms),

@@ -5,7 +5,7 @@ mod txn_size;
 
 use super::chunked_response::ChunkedResponse;
 use super::codec::{FromMessage, Undecoded};
-use super::concurrency::check_lock_names;
+use super::concurrency::find_joined_queues;
 use super::convert::{self, header_to_proto};
 use super::errors::{INVALID_SORT, TOO_LARGE, etcd_error_to_status, failure_to_status};
 use super::pb::etcdserverpb as pb;
@@ -89,7 +89,10 @@ impl GrpcHandler {
         let request = request.into_inner();
         let admission = self.reserve_byte_budget(self.check_request_size(&request)?)?;
         let txn = convert::parse_txn_request(request, self.service().settings().txn_ops_max())?;
-        check_lock_names(&txn).map_err(|rejection| self.audit_failure_to_status(&rejection.into()))?;
+        for name in find_joined_queues(&txn) {
+            let prepared = Box::pin(self.service().queue().prepare_to_join(&context, name, &txn)).await;
+            prepared.map_err(|failure| self.audit_failure_to_status(&failure))?;
+        }
         let answer = self
             .service()
             .kv()

@@ -9,10 +9,11 @@ use super::{
     SharedStreamState, compacted_cancel_response, events_response, format_cancel_reason, header_at_revision,
     progress_response,
 };
+use crate::etcd::unavailable_status;
 use prost::Message;
 use std::sync::Arc;
 use std::time::Duration;
-use tenure_model::{Failure, Rejection, Revision};
+use tenure_model::{AuthRefusal, Failure, Rejection, Revision};
 use tenure_service::{Change, WatchStep, WatchStream};
 use tokio_util::sync::DropGuard;
 
@@ -122,6 +123,11 @@ impl RunningWatch {
         let answer = match failure {
             Failure::Rejected(Rejection::Compacted { compacted, .. }) => {
                 compacted_cancel_response(&self.shared.handler, self.id, compacted)
+            }
+            // As for a revoked token: the client may have the new password, and reconnects only if its stream ends.
+            Failure::Rejected(Rejection::Auth(AuthRefusal::OldRevision)) => {
+                self.shared.out.send_error(unavailable_status("the password was changed")).await;
+                return false;
             }
             failure if self.shared.end_if_temporary(&failure).await => return false,
             failure => pb::WatchResponse {
