@@ -10,7 +10,7 @@ import os
 import re
 import socket
 import struct
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -19,6 +19,11 @@ from launcher import HOST, Port
 POLL_INTERVAL = 0.02
 PEER_HOLD_MAX = 5.0
 REQUEST_LINE = re.compile(rb"([A-Z]+ /\S*) HTTP/1\.1\r\n")
+HTTP2_PREFACE = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
+HTTP2_FRAME_HEADER = struct.Struct("!BHBxI")
+HTTP2_DATA, HTTP2_HEADERS = 0, 1
+# The status of every answer over gRPC. It matches whichever status a step asks for.
+GRPC_ANSWER = -1
 STATUS_LINE = re.compile(rb"HTTP/1\.1 (\d{3})")
 CONNECTION_FAULTS = ("refuse", "stall", "answer")
 REQUEST_FAULTS = ("delay", "drop-answer", "withhold-answer")
@@ -38,10 +43,31 @@ async def forward(reader: asyncio.StreamReader, writer: asyncio.StreamWriter, in
     with contextlib.suppress(OSError):
         while chunk := await reader.read(1 << 16):
             await inspect(chunk)
-            writer.write(chunk)
-            await writer.drain()
+            # After the caller has gone, the filter must still see the answer to a request that was held back.
+            if not writer.is_closing():
+                writer.write(chunk)
+                with contextlib.suppress(OSError):
+                    await writer.drain()
     with contextlib.suppress(OSError):
         await inspect(b"")
+
+
+class FrameReader:
+    """Finds the frames in one direction of an HTTP/2 connection."""
+
+    def __init__(self) -> None:
+        self.rest = b""
+
+    def read(self, chunk: bytes) -> Iterator[tuple[int, bytes]]:
+        """Yields the stream and the payload of each DATA or HEADERS frame that the chunk completes."""
+        self.rest += chunk.removeprefix(HTTP2_PREFACE)
+        while len(self.rest) >= (start := HTTP2_FRAME_HEADER.size):
+            high, low, kind, stream = HTTP2_FRAME_HEADER.unpack_from(self.rest)
+            if len(self.rest) < (end := start + (high << 16) + low):
+                return
+            payload, self.rest = self.rest[start:end], self.rest[end:]
+            if kind in (HTTP2_DATA, HTTP2_HEADERS):
+                yield stream, payload
 
 
 def format_answer(status: int) -> bytes:
@@ -143,7 +169,11 @@ class Exchange:
 
 
 class ClientNetwork:
-    """One client's proxies. It expects HTTP/1.1 without pipelining, where each request begins a chunk."""
+    """One client's proxies.
+
+    It expects HTTP/1.1 without pipelining, where each request begins a chunk. Over gRPC, a message counts as the request
+    whose line it contains, and a fault holds up its whole connection.
+    """
 
     def __init__(self, members: dict[str, Port]) -> None:
         self.proxies = {name: self.make_proxy(name, port) for name, port in members.items()}
@@ -187,26 +217,45 @@ class ClientNetwork:
                 await fault.wait_until_healed()
 
         def make_filters(_: int) -> tuple[Filter, Filter]:
-            exchange = Exchange(member, "")
+            # The last request on each stream. HTTP/1.1 has only the stream 0.
+            streams = {0: Exchange(member, "")}
+            frames: FrameReader | None = None
+            answer_frames = FrameReader()
+
+            def find_requests(chunk: bytes) -> list[tuple[int, re.Match[bytes] | None]]:
+                nonlocal frames
+                if chunk.startswith(HTTP2_PREFACE):
+                    frames = FrameReader()
+                if not frames:
+                    return [(0, REQUEST_LINE.match(chunk))]
+                return [(stream, REQUEST_LINE.search(payload)) for stream, payload in frames.read(chunk)]
+
+            def find_answers(chunk: bytes) -> list[tuple[int, int]]:
+                if frames:
+                    return [(stream, GRPC_ANSWER) for stream, _ in answer_frames.read(chunk)]
+                return [(0, int(line[1]))] if (line := STATUS_LINE.match(chunk)) else []
 
             async def to_member(chunk: bytes) -> None:
-                nonlocal exchange
-                if line := REQUEST_LINE.match(chunk):
-                    exchange = self.record_request(member, line[1].decode())
+                for stream, line in find_requests(chunk):
+                    if not line:
+                        continue
+                    exchange = streams[stream] = self.record_request(member, line[1].decode())
                     if exchange.fault and exchange.fault.kind == "delay":
                         exchange.fault.hits += 1
                         exchange.was_held_back = True
                         await exchange.fault.wait_until_healed()
-                if chunk and self.active_faults(member, "stall"):
-                    exchange.was_held_back = True
+                if chunk and not frames and self.active_faults(member, "stall"):
+                    streams[0].was_held_back = True
                 await stall()
                 # A member drops a request whose caller has gone. A late request has to take effect to test anything.
-                while not chunk and exchange.was_held_back and not exchange.status:
+                while not chunk and any(one.was_held_back and not one.status for one in streams.values()):
                     await asyncio.sleep(POLL_INTERVAL)
 
             async def to_client(chunk: bytes) -> None:
-                if not exchange.status and (line := STATUS_LINE.match(chunk)):
-                    exchange.status = int(line[1])
+                for stream, status in find_answers(chunk):
+                    if not (exchange := streams.get(stream)) or exchange.status:
+                        continue
+                    exchange.status = status
                     if exchange.fault and exchange.fault.kind != "delay":
                         exchange.fault.hits += 1
                         if exchange.fault.kind == "drop-answer":

@@ -17,7 +17,7 @@ from typing import Any
 from scenario.cluster import MEMBERS, PATIENCE, RETRY_DELAY, Cluster, Json, ScenarioError, poll
 from scenario.moving import MovingCluster
 from scenario.names import ADDRESSES, NAME, NameServer
-from scenario.proxies import CONNECTION_FAULTS, REQUEST_FAULTS, Fault
+from scenario.proxies import CONNECTION_FAULTS, GRPC_ANSWER, REQUEST_FAULTS, Fault
 
 EXAMPLE_LINES_MAX = 25
 # The default timeout of a driver's client, in seconds. It leaves room for a busy machine.
@@ -223,7 +223,7 @@ class Steps:
         exchanges = self.cluster.networks[client].exchanges
         async for _ in poll():
             alike = (one for one in exchanges if one.request.startswith(request) and one.member in members)
-            if any(status in (0, one.status) for one in alike):
+            if any(status in (0, one.status) or one.status == GRPC_ANSWER for one in alike):
                 return
         raise ScenarioError(f"its last requests were {exchanges[-5:]}")
 
