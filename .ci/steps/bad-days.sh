@@ -17,10 +17,9 @@ prepare_fleet() {
     for language in rust python typescript; do tests/system/behaviour/build-client.sh current "$language"; done
     npx --yes esbuild@0.28.2 --log-level=warning src/clients/typescript/tests/driver.ts \
         "--outfile=$TOOLS/programs/driver.mjs"
-    tests/system/programs.py --build go-service
-    # The same flags as in programs.py, so that both share the compiled packages.
-    go build -C tests/interop/programs/go -buildvcs=false -gcflags='all=-N -l -dwarf=false' \
-        -o "$TOOLS/programs/go-watch" ./watch
+    scripts/clients/go.sh --driver
+    # With the race detector, it shares the compiled packages with that driver.
+    go build -C tests/interop/programs/go -buildvcs=false -race -o "$TOOLS/programs/go-watch" ./watch
 }
 
 prepare() {

@@ -14,13 +14,13 @@ prepare() {
     require_program systemd-resolved
     require_program ip iproute2
     require_go
-    go -C tests/interop/programs/go build -buildvcs=false -o "$DNS_DIR/go-resolve" ./resolve
+    go -C tests/interop/programs/go/resolve build -buildvcs=false -o "$DNS_DIR/go-resolve" .
     build_binary
 }
 
 check() {
     gofmt -d tests/interop/programs/go/resolve | diff /dev/null -
-    go -C tests/interop/programs/go vet ./resolve
+    go -C tests/interop/programs/go/resolve vet .
     unshare --net --mount true || skip_step 'the whole step' 'it needs root, to create namespaces'
     local libraries
     libraries=$DNS_DIR/usr/lib/$(uname -m)-linux-gnu

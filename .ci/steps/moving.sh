@@ -1,12 +1,14 @@
 # shellcheck shell=bash
-# Our three clients and etcd's, in a namespace that is relayed and keeps moving. For changes to groups.
+# Our four clients and etcd's, in a namespace that is relayed and keeps moving. For changes to groups.
 
 prepare() {
     require_python
     require_node_in_ci
+    require_go
     build_binary
     allow_skipped_parts scripts/clients/python.sh --build
     allow_skipped_parts scripts/clients/typescript.sh --build
+    scripts/clients/go.sh --driver
     (
         # shellcheck source=/dev/null
         source .ci/steps/etcd-libraries.sh
@@ -18,6 +20,7 @@ check() {
     tests/system/scenarios.py --moving
     allow_skipped_parts scripts/clients/python.sh --moving
     allow_skipped_parts scripts/clients/typescript.sh --moving
+    scripts/clients/go.sh --moving
     if is_installed etcdctl; then
         (try_etcd_clients)
     else

@@ -87,8 +87,7 @@ expect 200 count ask_glibc big.service.tenure
 expect 'SERVING,[127.0.0.2] 8080 200' go-resolve
 expect 127.0.0.9:80 "$tenure" discover go -o value
 
-# The manual's gRPC resolver survives a restart after a compaction, and a restore. Another member is its gRPC server.
-diff <(recipe go) <(sed -n '/^\/\/ serviceResolver/,$p' "${manual%/docs/*}/tests/interop/programs/go/resolve/recipe.go")
+# The Go client's gRPC resolver survives a restart after a compaction, and a restore. Another member is its gRPC server.
 start "$tenure" serve --data-dir target --listen-client 0.0.0.0:2479 --listen-peer 127.0.0.1:2480
 go-resolve follow >followed 2>>log &
 move_to() {

@@ -6,7 +6,8 @@
 
 The code comes from docs/programs.md and docs/etcd-clients.md. Everything is installed below target/ci/programs, and a
 language is built again only when its code or its dependencies have changed. The programs for Tenure's own clients are
-their examples `tour`. Cargo must have built the Rust one beside TENURE_BIN; scripts/clients builds the others.
+their examples `tour`. Cargo must have built the Rust one beside TENURE_BIN; scripts/clients builds the others,
+and runs the service for the Go client.
 
 Exits with 77 if a language is not installed and the others pass.
 """
@@ -147,7 +148,6 @@ LANGUAGES = {
     "etcd3": Language("ts", "tour.ts", "npm", NODE_FILES, build_etcd3, ["node", "tour.js"], ETCD_PAGE),
     "go": Language("go", "tour.go", "go", GO_FILES, build_go, ["./program"], ETCD_PAGE),
     "java": Language("java", "Tour.java", "mvn", [POM], build_java, JAVA_TOUR, ETCD_PAGE),
-    "go-service": Language("go", "service.go", "go", GO_FILES, build_go, []),
     "java-service": Language("java", "Service.java", "mvn", [POM], build_java, []),
 }
 

@@ -21,7 +21,7 @@ from bad_days.dns import keep_asking
 from bad_days.store import FILE_USER, PASSWORD, PASSWORD_FILE, TOOLS, USER, Store, format_endpoints, read_recipe
 
 EVENTS = "events"
-# The TTL in the manual's Go and Java services.
+# The TTL in the manual's Java service.
 SERVICE_TTL = 30
 # How soon the key of a killed process is removed, where its death can be told from a broken connection.
 QUICK_REMOVAL = 3
@@ -79,8 +79,9 @@ class Fleet:
             "rust": [str(libraries / "rust/scenario-driver")],
             "python": python,
             "typescript": ["node", "driver.mjs"],
+            "go": [str(TOOLS / "clients/go/tests"), "driver"],
         }
-        services = {"go": [str(TOOLS / "programs/go-service/program")]}
+        services = {}
         if is_long:
             drivers["python-sync"] = [*python, "--sync"]
             java = TOOLS / "programs/java-service"
@@ -172,7 +173,8 @@ class Fleet:
             live.shows, live.has_status = EVENTS, self.version == "current"
         instance = start_call("register", name=f"web/{driver}", ttl=TTL, address="host:80")
         instance.holds = f"services/web/{driver}"
-        if route == "proxied":
+        # etcd's API cannot tie a lease to a connection.
+        if route == "proxied" or language == "go":
             instance.removed_within += TTL
 
     def start_service(self, name: str, route: str, command: list[str]) -> None:

@@ -1,5 +1,5 @@
 // Finds services for tests/system/dns-clients.sh, with Go's DNS resolver and with etcd's gRPC resolver. With the
-// argument `follow`, it uses the manual's gRPC resolver instead, which is in recipe.go.
+// argument `follow`, it uses the resolver of Tenure's client instead.
 package main
 
 import (
@@ -10,6 +10,7 @@ import (
 	"os"
 	"time"
 
+	"example.com/tenure"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.etcd.io/etcd/client/v3/naming/endpoints"
 	"go.etcd.io/etcd/client/v3/naming/resolver"
@@ -28,7 +29,7 @@ func must[T any](value T, err error) T {
 
 // follow calls the service `moving` forever, and prints the address that has answered.
 func follow() {
-	resolvers := grpc.WithResolvers(serviceResolver{client: must(clientv3.NewFromURL("127.0.0.1:2379"))})
+	resolvers := grpc.WithResolvers(must(tenure.Connect(&tenure.Options{Endpoints: []string{"127.0.0.1"}})).Resolver())
 	plaintext := grpc.WithTransportCredentials(insecure.NewCredentials())
 	connection := must(grpc.NewClient("tenure:///moving", resolvers, plaintext, grpc.WithAuthority("localhost")))
 	for range time.Tick(100 * time.Millisecond) {
