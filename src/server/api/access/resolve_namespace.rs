@@ -62,7 +62,7 @@ pub(crate) fn request_host<'a>(uri: &'a Uri, headers: &'a HeaderMap) -> Option<&
 
 /// Maps a host name to a namespace. A namespace's own host names take precedence, because they may be under the
 /// namespace domain too.
-fn find_namespace_by_host(host: &str, state: &State) -> Option<Arc<str>> {
+pub(crate) fn find_namespace_by_host(host: &str, state: &State) -> Option<Arc<str>> {
     let name = host.rsplit_once(':').map_or(host, |(name, _)| name).trim_end_matches('.').to_ascii_lowercase();
     state
         .service

@@ -5,6 +5,7 @@ use super::GrpcHandler;
 use super::convert::header_to_proto;
 use super::errors::{MEMBER_BAD_URLS, MEMBER_NOT_FOUND, MEMBER_NOT_LEARNER, PEER_URL_EXISTS, etcd_error_to_status};
 use super::pb::etcdserverpb as pb;
+use crate::access::resolve_namespace::find_namespace_by_host;
 use crate::address::is_host_and_port;
 use std::time::Duration;
 use tenure_model::{Failure, Rejection};
@@ -158,15 +159,25 @@ impl GrpcHandler {
         self.service().read_barrier(context).await.map_err(|failure| self.audit_failure_to_status(&failure))
     }
 
-    /// Lists the members. Clients connect to the returned addresses, so a namespace's clients get only the namespace's
-    /// URL.
+    /// Lists the members. Clients connect to the returned addresses, so those whose address has selected a namespace get
+    /// only that URL.
     fn list_members(&self) -> Vec<pb::Member> {
-        let members = self.service().membership().list().into_iter().map(member_to_proto);
+        let mut members: Vec<_> = self.service().membership().list().into_iter().map(member_to_proto).collect();
         if self.service().namespace().is_none() {
-            return members.collect();
+            return members;
         }
-        let urls: Vec<String> = self.url.iter().map(|url| url.to_string()).collect();
-        members.map(|member| pb::Member { client_ur_ls: urls.clone(), peer_ur_ls: Vec::new(), ..member }).collect()
+        let strip_scheme = |url: &str| url.split_once("://").map(|(_, host)| host.to_owned());
+        let has_asked_member = self.url.as_deref().and_then(strip_scheme).is_some_and(|asked| {
+            let mut own = members.iter().flat_map(|member| &member.client_ur_ls).filter_map(|url| strip_scheme(url));
+            own.any(|own| own == asked) && find_namespace_by_host(&asked, &self.state).is_none()
+        });
+        for member in &mut members {
+            member.peer_ur_ls.clear();
+            if !has_asked_member {
+                member.client_ur_ls = self.url.iter().map(|url| url.to_string()).collect();
+            }
+        }
+        members
     }
 
     fn require_member(&self, id: u64) -> Result<KnownMember, Status> {
