@@ -38,7 +38,7 @@ var (
 
 // LockOptions are for [Client.Lock].
 type LockOptions struct {
-	// TTL is how long the lock outlives a holder that has died, in whole seconds. The default is 15 s.
+	// TTL is how long the lock outlives a holder that has died, in whole seconds from 2. The default is 15 s.
 	TTL time.Duration
 	// Wait limits the wait for the lock, but not the work. Zero waits for as long as the context lasts. See [NoWait].
 	Wait time.Duration
@@ -48,7 +48,7 @@ type LockOptions struct {
 
 // CampaignOptions are for [Client.Campaign].
 type CampaignOptions struct {
-	// TTL is how long the leadership outlives a leader that has died, in whole seconds. The default is 15 s.
+	// TTL is how long the leadership outlives a leader that has died, in whole seconds from 2. The default is 15 s.
 	TTL time.Duration
 }
 
@@ -198,7 +198,7 @@ func (c *Client) acquire(ctx context.Context, kind, name, value string, ttl time
 	defer cancel()
 	if err := claim.waitForTurn(ctx, value, waitEnds); err != nil {
 		claim.release()
-		return nil, err
+		return nil, explainDenial(err, "the right to take %s/%s", kind, name)
 	}
 	return claim, nil
 }

@@ -38,7 +38,7 @@ func TestWrongSettingsAreRefused(t *testing.T) {
 		"expected HOST":       {Endpoints: []string{"host:0"}},
 		"for all endpoints":   {Endpoints: []string{"http://a", "https://b"}},
 		"at least one member": {Endpoints: []string{" "}},
-		"only one of":         {Endpoints: []string{"localhost"}, User: "ann", Password: "s3cret", Token: "s3cret"},
+		"exactly one of":      {Endpoints: []string{"localhost"}, User: "ann", Password: "s3cret", Token: "s3cret"},
 		"no such file":        {Endpoints: []string{"localhost"}, TokenFile: "missing"},
 		"no certificate":      {Endpoints: []string{"localhost"}, CAFile: "go.mod"},
 	} {
@@ -102,6 +102,22 @@ func TestLoginThatNamesANamespaceNeverLeadsToAnother(t *testing.T) {
 	defer plain.Close()
 	must(plain.Put(t.Context(), "key", "value"))
 	m.run("--user root:a-long-password --ns team get key")
+}
+
+func TestSyncInANamespaceKeepsTheMembersOwnAddresses(t *testing.T) {
+	m := newMember(t)
+	m.run("ns add team")
+	m.run("member add other http://" + findFreeAddress())
+	members := must(m.connect(t, Options{Namespace: "team"}).MemberList(t.Context())).Members
+	asked := 0
+	for _, member := range members {
+		if slices.Contains(member.ClientURLs, "http://"+m.address) {
+			asked++
+		}
+	}
+	if len(members) != 2 || asked != 1 {
+		t.Error(members)
+	}
 }
 
 func TestEtcdsOwnWatchSurvivesARotatedPassword(t *testing.T) {

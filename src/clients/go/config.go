@@ -7,6 +7,7 @@ import (
 	"context"
 	"encoding/json/v2"
 	"errors"
+	"fmt"
 	"io/fs"
 	"maps"
 	"os"
@@ -15,6 +16,8 @@ import (
 
 	"go.etcd.io/etcd/api/v3/mvccpb"
 )
+
+var errBadValues = fmt.Errorf("%w configuration", ErrInvalid)
 
 // ConfigOptions are for [Client.Config].
 type ConfigOptions[T any] struct {
@@ -60,7 +63,7 @@ func (c *Client) Config[T any](ctx context.Context, prefix string, options *Conf
 	if err != nil {
 		return nil, err
 	}
-	if err = config.waitForFirstValue(ctx); loadErr == nil && isAny(err, ErrUnavailable, ErrInvalid, context.DeadlineExceeded) {
+	if err = config.waitForFirstValue(ctx); loadErr == nil && isAny(err, ErrUnavailable, errBadValues, context.DeadlineExceeded) {
 		c.log.Warn("tenure: starting from the last good configuration", "file", s.File, "error", err)
 		config.change(func() {
 			if config.version == 0 {
@@ -112,7 +115,7 @@ func (s *configSource[T]) apply(u update) (value T, isNew bool, err error) {
 
 func (s *configSource[T]) decode(keys map[string][]byte) (value T, err error) {
 	if len(keys) == 0 && !s.AllowEmpty {
-		return value, invalidf("there are no keys below %q: check the prefix and the namespace, or set AllowEmpty", s.prefix)
+		return value, fmt.Errorf("%w: there are no keys below %q: check the prefix and the namespace, or set AllowEmpty", errBadValues, s.prefix)
 	}
 	if s.Default != nil {
 		value = s.Default()
@@ -121,7 +124,7 @@ func (s *configSource[T]) decode(keys map[string][]byte) (value T, err error) {
 		err = s.Check(value)
 	}
 	if err != nil {
-		return value, invalidf("%w", err)
+		return value, fmt.Errorf("%w: %w", errBadValues, err)
 	}
 	return value, nil
 }

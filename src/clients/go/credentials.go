@@ -37,7 +37,7 @@ func newCredentials(o Options) (*credentials, error) {
 		secrets += min(len(secret), 1)
 	}
 	if secrets > 1 || (o.User == "") != (o.Password+o.PasswordFile == "") || strings.Contains(o.User, ":") {
-		return nil, invalidf("give only one of: a user and a password (TENURE_USER=NAME:PASSWORD); a user and a " +
+		return nil, invalidf("give exactly one of: a user and a password (TENURE_USER=NAME:PASSWORD); a user and a " +
 			"password file (TENURE_USER, TENURE_PASSWORD_FILE); a token (TENURE_TOKEN); a token file (TENURE_TOKEN_FILE)")
 	}
 	if secrets == 0 {

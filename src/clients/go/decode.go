@@ -122,7 +122,13 @@ type valueError struct {
 }
 
 func (e valueError) Error() string {
-	return fmt.Sprintf("the value of %q is not a valid %v", e.key, e.wanted)
+	wanted := e.wanted.String()
+	if e.wanted == reflect.TypeFor[time.Duration]() {
+		wanted = "duration, such as 1h30m or 500ms"
+	} else if e.wanted.Name() == "" && e.wanted.Kind() == reflect.Struct {
+		wanted = "JSON object for this struct"
+	}
+	return fmt.Sprintf("the value of %q is not a valid %s", e.key, wanted)
 }
 
 func (d *keyDecoder) decodeValue(name string, to any) error {

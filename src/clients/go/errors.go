@@ -22,7 +22,8 @@ var (
 	ErrHeld = errors.New("tenure: held by somebody else")
 	// ErrDenied means that the credentials are wrong, or lack a permission.
 	ErrDenied = errors.New("tenure: denied")
-	// ErrInvalid means that an argument, a setting or a stored value cannot be used.
+	// ErrInvalid means that an argument, a setting or a stored value cannot be used, or that the members have refused
+	// the request for another reason, such as a schema, a guard or a limit.
 	ErrInvalid = errors.New("tenure: invalid")
 	// ErrClosed means that Close was called.
 	ErrClosed = errors.New("tenure: closed")
@@ -30,7 +31,7 @@ var (
 
 var (
 	errLoginRefused = fmt.Errorf("%w: the credentials were refused", ErrDenied)
-	errNoNamespace  = errors.New("tenure: no such namespace")
+	errNoNamespace  = fmt.Errorf("%w: no such namespace", ErrInvalid)
 	errMaintenance  = errors.New("tenure: in maintenance")
 	errLeaseGone    = fmt.Errorf("%w: the lease has ended", ErrFenced)
 )
@@ -53,6 +54,14 @@ func (e *HeldError) Unwrap() error { return ErrHeld }
 
 func invalidf(format string, arguments ...any) error {
 	return fmt.Errorf("%w: %w", ErrInvalid, fmt.Errorf(format, arguments...))
+}
+
+// explainDenial says what the user must be allowed, which etcd's API does not.
+func explainDenial(err error, format string, arguments ...any) error {
+	if !errors.Is(err, rpctypes.ErrPermissionDenied) {
+		return err
+	}
+	return fmt.Errorf("%w: the user needs %s", err, fmt.Sprintf(format, arguments...))
 }
 
 func isAny(err error, targets ...error) bool {
@@ -87,7 +96,7 @@ func isMissingNamespace(message string) bool {
 // classify wraps the error of a request in the one of ours that says what to do about it.
 func classify(err error) error {
 	code, message := readStatus(err)
-	known, class := rpctypes.Error(err), errors.New("tenure")
+	known, class := rpctypes.Error(err), ErrInvalid
 	switch {
 	case err == nil || isAny(err, ErrOutcomeUnknown, ErrFenced):
 		return err
@@ -103,8 +112,6 @@ func classify(err error) error {
 		class = errMaintenance
 	case code == codes.PermissionDenied:
 		class = ErrDenied
-	case code == codes.InvalidArgument || !strings.HasPrefix(message, "etcdserver: "):
-		class = ErrInvalid
 	}
 	return fmt.Errorf("%w: %w", class, known)
 }

@@ -15,7 +15,7 @@ func (c *Client) doFenced(ctx context.Context, fence clientv3.Cmp, ops []clientv
 	// An attempt gets the whole time, because it cannot be repeated after a timeout.
 	limited, cancel := context.WithTimeout(clientv3.WithRequireLeader(ctx), c.timeout)
 	defer cancel()
-	return call(ctx, c, c.timeout, func(context.Context) (*clientv3.TxnResponse, error) {
+	answer, err := call(ctx, c, c.timeout, func(context.Context) (*clientv3.TxnResponse, error) {
 		if limited.Err() != nil {
 			return nil, limited.Err()
 		}
@@ -28,4 +28,5 @@ func (c *Client) doFenced(ctx context.Context, fence clientv3.Cmp, ops []clientv
 		}
 		return answer, err
 	})
+	return answer, explainDenial(err, "the rights to the keys in this fenced transaction")
 }

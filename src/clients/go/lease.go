@@ -20,7 +20,7 @@ const (
 	defaultTTL = 15 * time.Second
 	ttlMin     = 2 * time.Second
 	// How long a caller waits for a lease to be revoked. The attempts go on after that.
-	revokeWait = 5 * time.Second
+	revokeWait = 3 * time.Second
 	// Timers stand still while the machine is suspended, so the clock is read at least this often.
 	clockInterval = 250 * time.Millisecond
 )

@@ -148,5 +148,5 @@ func (l *Live[T]) waitForFirstValue(ctx context.Context) error {
 	if l.version > 0 {
 		return nil
 	}
-	return cmp.Or(context.Cause(ctx), l.outage, l.rejection, l.client.timeoutError(l.client.timeout))
+	return cmp.Or(context.Cause(ctx), l.outage, l.rejection, l.client.timeoutError())
 }

@@ -17,6 +17,7 @@ import (
 
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
+	"google.golang.org/grpc/codes"
 )
 
 const (
@@ -30,7 +31,7 @@ const (
 type RegisterOptions struct {
 	// Meta has labels, such as the zone.
 	Meta map[string]string
-	// TTL is how long the instance stays after its process has died, in whole seconds. The default is 15 s.
+	// TTL is how long the instance stays after its process has died, in whole seconds from 2. The default is 15 s.
 	TTL time.Duration
 	// Wait limits the wait for a name that another process has. The default is the TTL and 15 s more, which outlasts
 	// the instance of a process that has crashed. See [NoWait].
@@ -99,7 +100,7 @@ func (r *Registration) Do(ctx context.Context, ops ...clientv3.Op) (*clientv3.Tx
 	return r.client.doFenced(ctx, clientv3.Compare(clientv3.LeaseValue(r.key), "=", r.lease.id), ops)
 }
 
-// Close removes the instance. During an outage it returns after 5 s, and the client keeps trying.
+// Close removes the instance. During an outage it returns after 3 s, and the client keeps trying.
 func (r *Registration) Close() { r.stop() }
 
 func (r *Registration) putOnceFree(ctx context.Context, waitEnds time.Time) error {
@@ -109,7 +110,8 @@ func (r *Registration) putOnceFree(ctx context.Context, waitEnds time.Time) erro
 			return err
 		}
 		if !hasWarned {
-			r.client.log.Warn("tenure: waiting for the instance's name", "error", err)
+			r.client.log.Warn("tenure: waiting for the instance's name, which a crashed process keeps for its TTL",
+				"until", waitEnds, "error", err)
 		}
 		r.client.waitForChange(ctx, waitEnds, takenAt, r.key)
 	}
@@ -130,7 +132,7 @@ func (r *Registration) put(ctx context.Context) (takenAt int64, err error) {
 			return r.client.Txn(ctx).If(clientv3.Compare(clientv3.ModRevision(r.key), "=", replaced)).
 				Then(clientv3.OpPut(r.key, string(value), clientv3.WithLease(r.lease.id))).Else(clientv3.OpGet(r.key)).Commit()
 		})
-		if errors.Is(err, ErrInvalid) && r.stored.Addr != "" {
+		if code, _ := readStatus(err); code == codes.InvalidArgument && r.stored.Addr != "" {
 			// A schema may refuse that field.
 			addr := r.stored.Addr
 			r.stored.Addr = ""
@@ -140,7 +142,7 @@ func (r *Registration) put(ctx context.Context) (takenAt int64, err error) {
 			return takenAt, err
 		}
 		if err != nil {
-			return 0, err
+			return 0, explainDenial(err, "the rights to read and write %q", r.key)
 		}
 		if answer.Succeeded {
 			r.revision.Store(answer.Header.Revision)

@@ -2,6 +2,7 @@ package tenure
 
 import (
 	"context"
+	"fmt"
 
 	"google.golang.org/grpc/resolver"
 )
@@ -36,8 +37,9 @@ func (b resolverBuilder) Build(target resolver.Target, conn resolver.ClientConn,
 					state.Addresses = append(state.Addresses, address)
 				}
 			}
-			// gRPC reports an empty list to its callers.
-			_ = conn.UpdateState(state)
+			if _ = conn.UpdateState(state); len(state.Addresses) == 0 {
+				conn.ReportError(fmt.Errorf("tenure: the service %q has no instance with an address", target.Endpoint()))
+			}
 		}
 	}()
 	return serviceResolver{instances.Close}, nil

@@ -62,13 +62,13 @@ func (c *Client) shouldRetry(err error) bool {
 	return errors.Is(err, ErrUnavailable) || c.isRefusalTemporary(err)
 }
 
-func (c *Client) timeoutError(timeout time.Duration) error {
+func (c *Client) timeoutError() error {
 	c.outcomes.Lock()
 	defer c.outcomes.Unlock()
 	if c.outcomes.lastFailure == nil {
-		return fmt.Errorf("%w: no member has answered within %v", ErrUnavailable, timeout)
+		return fmt.Errorf("%w: no member has answered in time", ErrUnavailable)
 	}
-	return fmt.Errorf("%w: no member has served the call within %v: %v", ErrUnavailable, timeout, c.outcomes.lastFailure)
+	return fmt.Errorf("%w: no member has served the call in time: %v", ErrUnavailable, c.outcomes.lastFailure)
 }
 
 // call repeats a request until it is served or refused, or the timeout has passed. If ctx ends, it returns its cause.
@@ -92,7 +92,7 @@ func call[T any](ctx context.Context, c *Client, timeout time.Duration, request 
 		case ctx.Err() != nil:
 			return answer, context.Cause(ctx)
 		case errors.Is(err, ErrUnavailable):
-			return answer, c.timeoutError(timeout)
+			return answer, c.timeoutError()
 		}
 		return answer, err
 	}

@@ -24,7 +24,7 @@ const (
 	relistDelayMax = 3 * time.Second
 )
 
-var errBehind = fmt.Errorf("%w: the watch has fallen behind", ErrUnavailable)
+var errBehind = fmt.Errorf("%w: the member has stopped sending changes", ErrUnavailable)
 
 // openWatch returns a stream that lasts until ctx ends, and has the changes after a revision.
 func (c *Client) openWatch(ctx context.Context, after int64, targets ...clientv3.Op) (pb.Watch_WatchClient, error) {
@@ -117,7 +117,7 @@ type follower struct {
 func (f *follower) run(ctx context.Context) error {
 	for delay := retryDelay; ; delay = min(2*delay, relistDelayMax) {
 		began := time.Now()
-		err := f.listAndWatch(ctx)
+		err := explainDenial(f.listAndWatch(ctx), "the right to read %q", f.prefix)
 		if time.Since(began) > confirmInterval {
 			delay = retryDelay
 		}
