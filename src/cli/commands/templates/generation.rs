@@ -52,8 +52,11 @@ impl Generation {
 
     /// Unchanged files are written anew too, so that a watch on any file sees that file deleted at the next update.
     pub(super) fn write(&self, files: &FileSet) -> io::Result<()> {
+        let mut last_parent = None;
         for (path, FileData { mode, contents }) in &files.0 {
-            self.create_parent(path)?;
+            if last_parent.replace(path.parent()) != Some(path.parent()) {
+                self.create_parent(path)?;
+            }
             let mut file = File::options().write(true).create_new(true).mode(*mode).open(self.path.join(path))?;
             file.write_all(contents)?;
             file.set_permissions(Permissions::from_mode(*mode))?;
