@@ -8,10 +8,10 @@ pub(crate) mod units;
 use super::exit::CliError;
 use anstream::{AutoStream, ColorChoice};
 use clap::ValueEnum;
-use comfy_table::{Attribute, Cell, ColumnConstraint, ContentArrangement, Row, Table, Width, presets};
 use owo_colors::{OwoColorize as _, Style};
 use serde::{Deserialize, Serialize};
 use std::io::{BufWriter, IsTerminal as _, Stdout, Write as _};
+use unicode_width::{UnicodeWidthChar as _, UnicodeWidthStr as _};
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, ValueEnum, Deserialize, Serialize)]
 #[serde(rename_all = "lowercase")]
@@ -172,7 +172,8 @@ impl Printer {
     /// Prints a table without borders. A pipe gets it in full. If a terminal is too narrow, the last column is
     /// truncated. If that is not enough, each row is printed as a list.
     pub(crate) fn print_table(&mut self, header: &[&str], mut rows: Vec<Vec<String>>) -> Result<(), CliError> {
-        rows.iter_mut().flatten().for_each(|cell| *cell = escape_bytes(cell.as_bytes()));
+        let unusual = rows.iter_mut().flatten().filter(|cell| !is_printable_ascii(cell.as_bytes()));
+        unusual.for_each(|cell| *cell = escape_bytes(cell.as_bytes()));
         let width = if self.is_terminal { terminal_width() } else { None };
         match choose_layout(header, &rows, width) {
             Layout::List => {
@@ -188,10 +189,8 @@ impl Printer {
                 }
                 Ok(())
             }
-            Layout::Columns { last_width } => {
-                let text = format_columns(header, rows, last_width, self.use_colour);
-                self.print_raw_line(text)
-            }
+            Layout::Columns { last_width } => format_columns(header, &rows, last_width, self.use_colour)
+                .try_for_each(|line| self.print_raw_line(line)),
         }
     }
 
@@ -218,64 +217,87 @@ impl Drop for Printer {
 #[derive(Debug, PartialEq, Eq)]
 enum Layout {
     /// One line per row. The last column is truncated to `last_width`, if that is set.
-    Columns { last_width: Option<u16> },
+    Columns { last_width: Option<usize> },
     /// For each row, one `NAME  value` line per column.
     List,
 }
 
 const COLUMN_GAP: usize = 2;
+const CUT_MARK: &str = "...";
 /// The minimum width at which a truncated last column is still useful.
 const LAST_WIDTH_MIN: usize = 16;
 /// A terminal that reports a smaller width is assumed not to know its size.
 const TERMINAL_WIDTH_MIN: u16 = 20;
 
 fn terminal_width() -> Option<u16> {
-    Table::new().width().filter(|width| *width >= TERMINAL_WIDTH_MIN)
+    let size = rustix::termios::tcgetwinsize(std::io::stdout()).ok()?;
+    Some(size.ws_col).filter(|width| *width >= TERMINAL_WIDTH_MIN)
+}
+
+/// It looks at every byte, which lets the compiler check many at once.
+fn is_printable_ascii(bytes: &[u8]) -> bool {
+    bytes.iter().fold(true, |all, byte| all & matches!(byte, b' '..=b'~'))
+}
+
+fn measure_width(text: &str) -> usize {
+    if text.is_ascii() { text.len() } else { text.width() }
+}
+
+fn measure_columns(header: &[&str], rows: &[Vec<String>]) -> Vec<usize> {
+    let mut widths: Vec<_> = header.iter().map(|name| measure_width(name)).collect();
+    for row in rows {
+        widths.resize(widths.len().max(row.len()), 0);
+        widths.iter_mut().zip(row).for_each(|(width, cell)| *width = measure_width(cell).max(*width));
+    }
+    widths
 }
 
 fn choose_layout(header: &[&str], rows: &[Vec<String>], width: Option<u16>) -> Layout {
     let Some(width) = width.map(usize::from) else { return Layout::Columns { last_width: None } };
-    let mut table = Table::new();
-    table.set_header(header.iter().copied());
-    table.add_rows(rows.iter().cloned());
-    let widths: Vec<usize> = table.column_max_content_widths().into_iter().map(usize::from).collect();
+    let widths = measure_columns(header, rows);
     let total: usize = widths.iter().sum::<usize>() + COLUMN_GAP * widths.len().saturating_sub(1);
     let last = widths.last().copied().unwrap_or(0);
     let room = width.saturating_sub(total - last);
     if total <= width {
         Layout::Columns { last_width: None }
     } else if room >= LAST_WIDTH_MIN {
-        Layout::Columns { last_width: u16::try_from(room).ok() }
+        Layout::Columns { last_width: Some(room) }
     } else {
         Layout::List
     }
 }
 
-fn format_columns(header: &[&str], rows: Vec<Vec<String>>, last_width: Option<u16>, colour: bool) -> String {
-    let mut table = Table::new();
-    table.load_style(presets::NOTHING).set_content_arrangement(ContentArrangement::Disabled);
-    table.set_header(header.iter().map(|name| Cell::new(name).add_attribute(Attribute::Bold)));
-    if colour {
-        table.enforce_styling()
-    } else {
-        table.force_no_tty()
+/// Returns the lines of a table.
+fn format_columns(
+    header: &[&str],
+    rows: &[Vec<String>],
+    last_width: Option<usize>,
+    colour: bool,
+) -> impl Iterator<Item = String> {
+    let widths = measure_columns(header, rows);
+    let format_row = move |cells: &[String]| {
+        let mut line = String::with_capacity(cells.iter().map(|cell| cell.len() + COLUMN_GAP).sum());
+        for (column, cell) in cells.iter().enumerate() {
+            if column + 1 < widths.len() {
+                line.push_str(cell);
+                line.extend(std::iter::repeat_n(' ', widths[column] + COLUMN_GAP - measure_width(cell)));
+            } else if let Some(room) = last_width.filter(|room| measure_width(cell) > *room) {
+                let mut used = CUT_MARK.len();
+                line.extend(cell.chars().take_while(|c| {
+                    used += c.width().unwrap_or(0);
+                    used <= room
+                }));
+                line.push_str(CUT_MARK);
+            } else {
+                line.push_str(cell);
+            }
+        }
+        line.truncate(line.trim_end().len());
+        line
     };
-    for cells in rows {
-        let mut row = Row::from(cells);
-        if last_width.is_some() {
-            row.max_height(1);
-        }
-        table.add_row(row);
-    }
-    let last = table.column_count().saturating_sub(1);
-    for (index, column) in table.column_iter_mut().enumerate() {
-        let gap = if index == last { 0 } else { u16::try_from(COLUMN_GAP).unwrap_or(0) };
-        column.set_padding((0, gap));
-        if let Some(width) = last_width.filter(|_| index == last) {
-            column.set_constraint(ColumnConstraint::UpperBoundary(Width::Fixed(width)));
-        }
-    }
-    table.trim_fmt()
+    let title = format_row(&header.iter().map(|name| (*name).to_owned()).collect::<Vec<_>>());
+    let title = if colour { Style::new().bold().style(title).to_string() } else { title };
+    std::iter::once(title).chain(rows.iter().map(move |row| format_row(row)))
 }
 
 /// Indents JSON token by token, so that fields keep their order and numbers keep their digits.
@@ -357,6 +379,11 @@ fn escape_multiline_bytes(bytes: &[u8]) -> String {
 
 /// Converts bytes to text that is safe to display. Control characters and invalid UTF-8 are escaped.
 pub(crate) fn escape_bytes(bytes: &[u8]) -> String {
+    if is_printable_ascii(bytes)
+        && let Ok(text) = str::from_utf8(bytes)
+    {
+        return text.to_owned();
+    }
     let mut text = String::with_capacity(bytes.len());
     for chunk in bytes.utf8_chunks() {
         for c in chunk.valid().chars() {
@@ -386,11 +413,21 @@ mod tests {
         cells.iter().map(|row| row.iter().map(|cell| (*cell).to_owned()).collect()).collect()
     }
 
+    fn format_table(header: &[&str], rows: &[Vec<String>], last_width: Option<usize>, colour: bool) -> String {
+        format_columns(header, rows, last_width, colour).collect::<Vec<_>>().join("\n")
+    }
+
+    #[test]
+    fn wide_characters_take_two_places() {
+        let rows = to_owned_rows(&[&["日本", "日本語です"], &["a", ""]]);
+        assert_eq!(format_table(&["K", "V"], &rows, Some(8), false), "K     V\n日本  日本...\na");
+    }
+
     #[test]
     fn columns_line_up_without_borders() {
-        let text = format_columns(&["KEY", "VALUE"], to_owned_rows(&[&["a", "1"], &["long", "22"]]), None, false);
+        let text = format_table(&["KEY", "VALUE"], &to_owned_rows(&[&["a", "1"], &["long", "22"]]), None, false);
         assert_eq!(text, "KEY   VALUE\na     1\nlong  22");
-        assert!(format_columns(&["KEY"], to_owned_rows(&[&["a"]]), None, true).contains('\x1b'));
+        assert!(format_table(&["KEY"], &to_owned_rows(&[&["a"]]), None, true).contains('\x1b'));
     }
 
     #[test]
@@ -400,7 +437,7 @@ mod tests {
         assert_eq!(choose_layout(&["KEY", "VALUE"], &cells, None), Layout::Columns { last_width: None });
         assert_eq!(choose_layout(&["KEY", "VALUE"], &cells, Some(200)), Layout::Columns { last_width: None });
         assert_eq!(choose_layout(&["KEY", "VALUE"], &cells, Some(40)), Layout::Columns { last_width: Some(34) });
-        let text = format_columns(&["KEY", "VALUE"], cells, Some(34), false);
+        let text = format_table(&["KEY", "VALUE"], &cells, Some(34), false);
         assert!(text.lines().all(|line| line.chars().count() <= 40), "{text}");
         assert_eq!(text.lines().count(), 3, "{text}");
         assert!(text.contains("key2  short"), "{text}");
