@@ -80,7 +80,7 @@ func TestWrongCredentialsOrNamespaceFailAtOnce(t *testing.T) {
 	for class, o := range map[error]Options{
 		ErrDenied:       {User: "root", Password: "wrong"},
 		errLoginRefused: {Token: "wrong"},
-		errNoNamespace:  {User: "root", Password: "a-long-password", Namespace: "missing"},
+		ErrNoNamespace:  {User: "root", Password: "a-long-password", Namespace: "missing"},
 	} {
 		c := m.connect(t, o)
 		expectError(t, c.Campaign(t.Context(), "e", "", nil, doNothing), class, "etcdserver")

@@ -25,13 +25,14 @@ var (
 	// ErrInvalid means that an argument, a setting or a stored value cannot be used, or that the members have refused
 	// the request for another reason, such as a schema, a guard or a limit.
 	ErrInvalid = errors.New("tenure: invalid")
+	// ErrNoNamespace means that the namespace does not exist.
+	ErrNoNamespace = errors.New("tenure: no such namespace")
 	// ErrClosed means that Close was called.
 	ErrClosed = errors.New("tenure: closed")
 )
 
 var (
 	errLoginRefused = fmt.Errorf("%w: the credentials were refused", ErrDenied)
-	errNoNamespace  = fmt.Errorf("%w: no such namespace", ErrInvalid)
 	errMaintenance  = errors.New("tenure: in maintenance")
 	errLeaseGone    = fmt.Errorf("%w: the lease has ended", ErrFenced)
 )
@@ -101,7 +102,7 @@ func classify(err error) error {
 	case err == nil || isAny(err, ErrOutcomeUnknown, ErrFenced):
 		return err
 	case isMissingNamespace(message):
-		class = errNoNamespace
+		class = ErrNoNamespace
 	case !isFromMember(err) || code == codes.Unavailable || code == codes.Internal || errors.Is(known, rpctypes.ErrTooManyRequests):
 		class = ErrUnavailable
 	case code == codes.Unauthenticated || isAny(known, rpctypes.ErrAuthFailed, rpctypes.ErrUserEmpty, rpctypes.ErrAuthOldRevision):

@@ -44,7 +44,7 @@ func (c *Client) recordOutcome(err error) {
 	defer h.Unlock()
 	if err == nil {
 		h.wasServed, h.refusedAt, h.lastFailure = true, time.Time{}, nil
-	} else if isAny(err, errLoginRefused, errNoNamespace) && h.refusedAt.IsZero() {
+	} else if isAny(err, errLoginRefused, ErrNoNamespace) && h.refusedAt.IsZero() {
 		h.refusedAt = time.Now()
 	}
 }
@@ -54,7 +54,7 @@ func (c *Client) isRefusalTemporary(err error) bool {
 	h := &c.outcomes
 	h.Lock()
 	defer h.Unlock()
-	mayChange := errors.Is(err, errNoNamespace) || (errors.Is(err, errLoginRefused) && !c.credentials.isFixedToken)
+	mayChange := errors.Is(err, ErrNoNamespace) || (errors.Is(err, errLoginRefused) && !c.credentials.isFixedToken)
 	return mayChange && h.wasServed && (h.refusedAt.IsZero() || time.Since(h.refusedAt) < refusalPatience)
 }
 
