@@ -542,7 +542,9 @@ fn list_folder_entries(sources: &[Source]) -> BTreeMap<&Path, BTreeSet<&str>> {
 fn check_folder_sizes(sources: &[Source]) -> Vec<String> {
     let has_code = |folder: &Path| folder.starts_with("src") || folder.starts_with("tests/it");
     let folders = list_folder_entries(sources).into_iter();
-    let count_entries = |names: &BTreeSet<&str>| names.iter().filter(|name| **name != "Cargo.toml").count();
+    // Go allows a package's tests only in its own folder.
+    let is_counted = |name: &str| !["Cargo.toml", "go.mod", "go.sum"].contains(&name) && !name.ends_with("_test.go");
+    let count_entries = |names: &BTreeSet<&str>| names.iter().filter(|name| is_counted(name)).count();
     folders
         .filter(|(folder, names)| has_code(folder) && count_entries(names) > FOLDER_ENTRIES_MAX)
         .map(|(folder, names)| format!("{}: has {} entries: group them by topic", folder.display(), names.len()))
