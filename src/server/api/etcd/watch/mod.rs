@@ -29,7 +29,7 @@ use super::pb::etcdserverpb::watch_create_request::FilterType;
 use super::pb::etcdserverpb::watch_request::RequestUnion;
 use super::pb::mvccpb;
 use super::{GrpcHandler, Identity};
-use crate::access::credentials::client_ip;
+use crate::access::credentials::{Credentials, client_ip};
 use crate::long_request::register_watch_client;
 use crate::relay::{Continuation, Progress};
 use axum::response::Response;
@@ -105,6 +105,10 @@ impl GrpcHandler {
             out,
             client,
             needs_leader,
+            has_password: matches!(
+                Credentials::from_grpc(request.metadata().as_ref()),
+                Ok(Credentials::Password { .. })
+            ),
             handled: request.extensions().get().cloned(),
             moved_watches: Mutex::default(),
         });
@@ -189,6 +193,8 @@ struct SharedStreamState {
     out: ResponseSender,
     client: Arc<WatchClient>,
     needs_leader: bool,
+    /// Whether the request carries a password, in place of a token.
+    has_password: bool,
     /// `None` in `default`, which never moves.
     handled: Option<HandledRequests>,
     /// For each watch that a move has stopped, the request that continues it.

@@ -125,7 +125,7 @@ impl RunningWatch {
                 compacted_cancel_response(&self.shared.handler, self.id, compacted)
             }
             // As for a revoked token: the client may have the new password, and reconnects only if its stream ends.
-            Failure::Rejected(Rejection::Auth(AuthRefusal::OldRevision)) => {
+            Failure::Rejected(Rejection::Auth(AuthRefusal::OldRevision)) if self.shared.has_password => {
                 self.shared.out.send_error(unavailable_status("the password was changed")).await;
                 return false;
             }
