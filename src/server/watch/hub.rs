@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicUsize, Ordering};
+use std::time::Duration;
 use tenure_env::TaskSet;
 use tenure_model::{Failure, KeyRange, Rejection, Revision, RevisionEvents, limits};
 use tenure_telemetry::Metrics;
@@ -20,6 +21,8 @@ use tokio::sync::{Notify, Semaphore};
 /// The number of readers that the hub's task wakes before it yields. Each has work to do, and requests should not wait
 /// behind thousands of them.
 const WAKE_MAX: usize = 16;
+/// Events stay in the ring for at least this long if they fit, so that a watcher which reconnects need not read history.
+const SHRINK_INTERVAL: Duration = Duration::from_secs(4);
 
 /// A cheap handle on a member's hub.
 #[derive(Debug, Clone)]
@@ -208,6 +211,28 @@ impl Hub {
     /// Matches published events against the live watchers until the node stops or the hub is ended. Then ends the
     /// watchers.
     pub async fn run(self) {
+        tokio::select! {
+            biased;
+            () = self.match_events() => {}
+            () = self.keep_ring_small(), if self.shared.options.ring_bytes > limits::IDLE_CACHE_BYTES => {}
+        }
+    }
+
+    /// Drops the events that every watcher has taken, so that a burst of writes costs no memory afterwards.
+    async fn keep_ring_small(&self) {
+        loop {
+            let earlier = self.revision();
+            tokio::time::sleep(SHRINK_INTERVAL).await;
+            if self.shared.ring.read().can_shrink() {
+                let matched =
+                    if self.stream_count() == 0 { earlier } else { self.shared.matched.load(Ordering::Acquire) };
+                let taken = self.revision().saturating_sub_unsigned(self.lag().slowest_revisions);
+                self.shared.ring.write().shrink(earlier.min(matched).min(taken));
+            }
+        }
+    }
+
+    async fn match_events(&self) {
         let _over = ShutdownGuard(&self.shared);
         let stopping = self.shared.tasks.stopping().clone();
         let mut told = Vec::new();

@@ -3,6 +3,7 @@
 //! Invariant: it holds every published revision above `floor`, in ascending order, within its byte limit.
 
 use std::collections::VecDeque;
+use tenure_model::limits::IDLE_CACHE_BYTES;
 use tenure_model::{Event, Revision, RevisionEvents};
 
 /// The memory that an event takes in addition to its key and value.
@@ -48,12 +49,26 @@ impl Ring {
         let bytes = events_bytes(&events.events);
         self.bytes += bytes;
         self.entries.push_back((events, bytes));
-        while self.bytes > self.bytes_max
-            && let Some((gone, bytes)) = self.entries.pop_front()
+        self.evict(self.bytes_max, Revision::MAX);
+    }
+
+    fn evict(&mut self, bytes_max: usize, up_to: Revision) {
+        while self.bytes > bytes_max
+            && let Some((gone, bytes)) = self.entries.pop_front_if(|(oldest, _)| oldest.revision <= up_to)
         {
             self.floor = gone.revision;
             self.bytes -= bytes;
         }
+    }
+
+    pub(super) fn can_shrink(&self) -> bool {
+        self.bytes > IDLE_CACHE_BYTES
+    }
+
+    /// Frees the memory of the revisions up to this one, except for the newest few.
+    pub(super) fn shrink(&mut self, up_to: Revision) {
+        self.evict(IDLE_CACHE_BYTES, up_to);
+        self.entries.shrink_to(2 * self.entries.len());
     }
 
     /// Clears the ring, because the store jumped to `revision` without publishing the revisions before it.

@@ -27,6 +27,9 @@ const LINGER: Duration = Duration::from_millis(50);
 const LINGERS_MAX: u32 = 4;
 /// How often the writer checks whether readers have released an emptied engine.
 const RETIRED_POLL: Duration = Duration::from_millis(200);
+/// After this long without a write, the newest engine releases what was written to it, if that is at least so much.
+const IDLE_AFTER: Duration = Duration::from_secs(2);
+const IDLE_RELEASE_BYTES_MIN: usize = 2 << 20;
 /// How often the writer tries again after an I/O error.
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
 
@@ -53,6 +56,8 @@ enum Task {
     Copy,
     /// Only do the housekeeping that follows every task.
     Housekeeping,
+    /// Have this engine release its memory.
+    Release(Arc<dyn Engine>),
     /// Drop these engines.
     DropEngines(Vec<Arc<dyn Engine>>),
 }
@@ -95,7 +100,13 @@ impl Shared {
     }
 
     fn write_until_closed(&self) -> Result<(), Fault> {
-        while let Some(task) = self.wait_for_task() {
+        let mut unreleased_bytes = 0_usize;
+        while let Some(task) = self.wait_for_task(unreleased_bytes >= IDLE_RELEASE_BYTES_MIN) {
+            match &task {
+                Task::Write(blocks) => unreleased_bytes += blocks.iter().map(|block| block.weight).sum::<usize>(),
+                Task::Release(_) => unreleased_bytes = 0,
+                Task::Copy | Task::Housekeeping | Task::DropEngines(_) => {}
+            }
             match self.run_task(task) {
                 Err(fault @ Fault::Io { .. }) => self.pause_after_failure(fault),
                 done => done?,
@@ -119,6 +130,7 @@ impl Shared {
                 self.rotate_engine_if_full()?;
             }
             Task::Housekeeping => return Ok(()),
+            Task::Release(engine) => return ignore_disk_faults(engine.let_go()),
             Task::DropEngines(engines) => {
                 drop(engines);
                 return Ok(());
@@ -146,7 +158,7 @@ impl Shared {
     }
 
     /// Waits for something to do; `None` when the store is closed or has failed.
-    fn wait_for_task(&self) -> Option<Task> {
+    fn wait_for_task(&self, should_release: bool) -> Option<Task> {
         let mut state = self.state.lock();
         let mut lingered = 0;
         loop {
@@ -189,10 +201,12 @@ impl Shared {
             if engines.generations.find_engine_to_evict().is_some() {
                 return Some(Task::Housekeeping);
             }
-            if engines.retired.is_empty() {
-                self.work_available.wait(&mut state);
-            } else {
+            if !engines.retired.is_empty() {
                 self.work_available.wait_for(&mut state, RETIRED_POLL);
+            } else if !should_release {
+                self.work_available.wait(&mut state);
+            } else if self.work_available.wait_for(&mut state, IDLE_AFTER).timed_out() {
+                return Some(Task::Release(Arc::clone(&state.engines.generations.newest().engine)));
             }
         }
     }

@@ -12,6 +12,7 @@ use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
 use tenure_model::Fault;
+use tenure_model::limits::IDLE_CACHE_BYTES;
 
 /// A buffer larger than this is not kept for the next group.
 const RECYCLED_BYTES_MAX: usize = 4 << 20;
@@ -164,6 +165,8 @@ impl Writer {
             state.writer_waits = false;
             // The lock was released during the wait. A mark proves nothing about records that share its write.
             if idle && state.pieces.is_empty() && matches!(state.life, Lifecycle::Open) {
+                let written = state.written;
+                state.index.evict_cached(written, IDLE_CACHE_BYTES);
                 return Some(state.take_group_with_durable_mark());
             }
         }

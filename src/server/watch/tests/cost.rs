@@ -164,3 +164,25 @@ async fn lag_is_that_of_the_slowest_stream_in_any_namespace() {
     }
     assert_eq!((default.hub.lag().slowest_revisions, hubs.lag().slowest_revisions), (1, 3));
 }
+
+#[tokio::test(start_paused = true)]
+async fn ring_keeps_a_burst_only_until_every_watcher_has_taken_it() {
+    const BURST: usize = 20_000;
+    let store = store_with_default_limits();
+    store.hub.clone().spawn();
+    let mut slow = store.watch(&[KeyRange::key("a")], None);
+    for _ in 0..BURST {
+        store.put("a");
+    }
+    tokio::time::sleep(Duration::from_secs(60)).await;
+    for _ in 0..BURST {
+        expect_events(&mut slow).await;
+    }
+    assert!(has_no_item_ready(&mut slow).await);
+    assert_eq!(store.history.reads.load(Ordering::Relaxed), 0, "the slow watcher has needed no history");
+
+    tokio::time::sleep(Duration::from_secs(10)).await;
+    let mut late = store.watch(&[KeyRange::key("a")], Some(1));
+    assert_eq!(expect_events(&mut late).await.revision, 2);
+    assert!(store.history.reads.load(Ordering::Relaxed) > 0, "the ring has dropped the burst");
+}
