@@ -27,7 +27,7 @@ pub fn run() -> ExitCode {
     }
     completion::complete_if_requested(Cli::build_command);
     let arguments = server_flags::normalize_single_dash_flags(std::env::args_os());
-    let mut definition = Cli::build_command();
+    let mut definition = Cli::build_parser();
     if let Err(error) = args::refuse_claim_named_list(&definition, &arguments) {
         // If printing fails, there is nowhere to report that.
         error.print().ok();
@@ -38,7 +38,10 @@ pub fn run() -> ExitCode {
         .and_then(|matches| Ok((Cli::from_arg_matches(&matches)?, matches)));
     let (mut cli, matches) = match parsed {
         Ok(parsed) => parsed,
-        Err(error) => return ExitCode::from(args::print_parse_error(error, &arguments)),
+        Err(error) => {
+            let error = Cli::build_command().try_get_matches_from(&arguments).err().unwrap_or(error);
+            return ExitCode::from(args::print_parse_error(error, &arguments));
+        }
     };
     // `serve` starts the queue itself, because it has to set up the allocator before there is a second thread.
     if cli.command.is_long_running() && !matches!(cli.command, Command::Serve(_)) {
@@ -59,6 +62,8 @@ pub fn run() -> ExitCode {
     if cli.command.uses_context() {
         precedence::override_environment(&mut cli.global, &matches);
     }
+    // These are large, and a member or a wrapper may run for months.
+    drop((definition, matches));
     match dispatch(cli) {
         Ok(()) => ExitCode::from(exit::DONE),
         Err(error) => reporter.print_error(&error),

@@ -438,7 +438,7 @@ mod tests {
 
     #[test]
     fn only_ignored_options_are_found() {
-        let mut definition = Cli::build_command();
+        let mut definition = Cli::build_parser();
         for (line, expected) in [
             ("import f --replace", "--replace has no effect without --from-etcd"),
             ("import --from-etcd a:1 --replace", ""),

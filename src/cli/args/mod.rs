@@ -81,16 +81,21 @@ impl Cli {
         }
     }
 
-    /// Builds the clap command, with the client options hidden in commands that do not use them.
-    pub(crate) fn build_command() -> clap::Command {
-        let mut definition = verbs::add_verb_aliases(Self::command());
-        // Clap propagates global options to subcommands only when the definition is built.
-        definition.build();
+    /// Builds a definition that parses like `build_command`, but whose help and errors are not for users. It is several
+    /// times as quick, because clap completes only the subcommands that were typed.
+    pub(crate) fn build_parser() -> clap::Command {
         // Empty variables count as unset, because Compose files pass missing variables on as empty ones.
         // `refuse_empty_values` has the exceptions.
-        definition = detach_env_vars(definition, |arg| {
+        detach_env_vars(verbs::add_verb_aliases(Self::command()), |arg| {
             arg.get_env().and_then(std::env::var_os).is_some_and(|text| text.is_empty())
-        });
+        })
+    }
+
+    /// Builds the whole definition, with the client options hidden in commands that do not use them.
+    pub(crate) fn build_command() -> clap::Command {
+        let mut definition = Self::build_parser();
+        // Clap propagates global options to subcommands only when the definition is built.
+        definition.build();
         overview::with_overview(definition).mut_subcommands(|command| match command.get_name() {
             name if OFFLINE_COMMANDS.contains(&name) => command
                 .mut_args(|arg| if arg.get_help_heading() == Some(CLIENT_OPTIONS) { arg.hide(true) } else { arg }),

@@ -128,7 +128,7 @@ mod tests {
 
     /// Returns the refused name and the hint, or an empty text. `''` in the line is an empty argument.
     fn check(line: &str, empty_variable: &str) -> String {
-        let mut definition = Cli::build_command();
+        let mut definition = Cli::build_parser();
         let words = ["tenure"].into_iter().chain(line.split(' ').map(|word| word.trim_matches('\'')));
         let matches = definition.try_get_matches_from_mut(words).unwrap_or_else(|error| panic!("{line}: {error}"));
         let typed = TypedCommand::new(&definition, &matches);
