@@ -31,7 +31,7 @@ use response::{error_response, reject_before_routing};
 use rest_request::handle_rest_request;
 use std::ops::ControlFlow;
 use std::panic::AssertUnwindSafe;
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 use tenure_net::relay::{RelayHandler, RelayTransport};
 use tenure_net::{RequestBody, Unprotected};
 use tower::ServiceExt;
@@ -113,13 +113,14 @@ type SharedHandler = Arc<dyn Fn(Request) -> BoxFuture<'static, Response> + Send 
 /// etcd's gRPC services, and the JSON gateway in front of them.
 struct EtcdApi {
     etcd: Arc<Etcd>,
-    gateway: Gateway,
+    /// Its descriptors take 1 MiB, and most members never need them.
+    gateway: LazyLock<Gateway>,
 }
 
 /// Returns a concrete type. Inside generic code, the compiler would inspect all of this state for every trait check.
 fn build_handler(state: Arc<State>, relay: Option<Arc<Relay>>) -> SharedHandler {
-    let api =
-        Arc::new(EtcdApi { etcd: Arc::new(Etcd::new(Arc::clone(&state), relay.clone())), gateway: Gateway::new() });
+    let etcd = Arc::new(Etcd::new(Arc::clone(&state), relay.clone()));
+    let api = Arc::new(EtcdApi { etcd, gateway: LazyLock::new(Gateway::new) });
     let rest = Arc::new(RestApi { state, relay });
     let router = super::routes::build_router(handle_rest_request).with_state(Arc::clone(&rest));
     Arc::new(move |request| dispatch_by_protocol(&rest, &api, &router, request))
