@@ -291,6 +291,27 @@ func TestConfigKeepsItsLastGoodValueAndSaysWhy(t *testing.T) {
 	eventually("it follows", func() bool { return restarted.Value().Workers == 8 && config.Status().Err == nil })
 }
 
+func TestConfigThatIsFarBehindSkipsToTheNewestValue(t *testing.T) {
+	const count = 60
+	c, written, checks := newMember(t).connect(t, Options{}), make(chan struct{}), 0
+	check := func(keys map[string]int) error {
+		if checks++; len(keys) > 1 {
+			<-written
+		}
+		return nil
+	}
+	must(c.Put(t.Context(), "app/0", "0"))
+	config := must(c.Config(t.Context(), "app/", &ConfigOptions[map[string]int]{Check: check}))
+	for number := 1; number < count; number++ {
+		must(c.Put(t.Context(), "app/"+strconv.Itoa(number), "0"))
+	}
+	close(written)
+	eventually("it has all keys", func() bool { return len(config.Value()) == count })
+	if checks > count/2 {
+		t.Errorf("%d values were built for %d changes", checks, count)
+	}
+}
+
 const pythonCandidate = `
 import sys, time
 from tenure import Tenure

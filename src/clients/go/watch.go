@@ -7,6 +7,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -22,6 +23,9 @@ const (
 	listTimeoutMax  = 2 * time.Minute
 	// A member that refuses watches is polled this often.
 	relistDelayMax = 3 * time.Second
+	// A live value is built anew for each update. If more responses than this are waiting, it gets them as one.
+	responsesBeforeMerge = 16
+	responsesWaitingMax  = 64
 )
 
 var errBehind = fmt.Errorf("%w: the member has stopped sending changes", ErrUnavailable)
@@ -178,7 +182,7 @@ func (f *follower) listAndWatch(ctx context.Context) error {
 	if err != nil {
 		return nil
 	}
-	responses := make(chan *pb.WatchResponse)
+	responses := make(chan *pb.WatchResponse, responsesWaitingMax)
 	go func() {
 		defer close(responses)
 		for response, err := stream.Recv(); err == nil; response, err = stream.Recv() {
@@ -196,10 +200,17 @@ func (f *follower) listAndWatch(ctx context.Context) error {
 	for due := time.NewTimer(confirmInterval); ; {
 		select {
 		case response := <-responses:
-			if response == nil || response.Canceled || response.Header.GetClusterId() != f.cluster {
-				return explainWatchEnd(response)
+			batch := []*pb.WatchResponse{response}
+			if waiting := len(responses); waiting > responsesBeforeMerge {
+				for range waiting {
+					batch = append(batch, <-responses)
+				}
 			}
-			f.apply(response)
+			if end := slices.IndexFunc(batch, f.endsWatch); end >= 0 {
+				f.apply(batch[:end])
+				return explainWatchEnd(batch[end])
+			}
+			f.apply(batch)
 		case <-due.C:
 			if wanted != 0 {
 				return errBehind
@@ -221,12 +232,22 @@ func (f *follower) listAndWatch(ctx context.Context) error {
 	}
 }
 
-func (f *follower) apply(response *pb.WatchResponse) {
-	if events := response.Events; len(events) > 0 {
-		f.revision = events[len(events)-1].Kv.ModRevision
+func (f *follower) endsWatch(response *pb.WatchResponse) bool {
+	return response == nil || response.Canceled || response.Header.GetClusterId() != f.cluster
+}
+
+func (f *follower) apply(responses []*pb.WatchResponse) {
+	var events []*mvccpb.Event
+	for _, response := range responses {
+		if len(response.Events) > 0 {
+			events = append(events, response.Events...)
+			f.revision = events[len(events)-1].Kv.ModRevision
+		} else if !response.Created {
+			f.revision = max(f.revision, response.Header.Revision)
+		}
+	}
+	if len(events) > 0 {
 		f.deliver(update{events: events})
-	} else if !response.Created {
-		f.revision = max(f.revision, response.Header.Revision)
 	}
 }
 

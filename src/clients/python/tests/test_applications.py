@@ -5,6 +5,7 @@ import math
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
@@ -88,6 +89,27 @@ def test_configuration_without_keys_keeps_the_last_good_value_and_file(
     t.delete_prefix("emptied/")
     wait_until(lambda: not allowing.value and "no keys" in caplog.text)
     assert keeping.value == t.config("emptied/", dict, file=file).value == {"n": 3}
+
+
+@pytest.mark.parametrize(("count", "skips"), [(5, False), (60, True)])
+def test_configuration_skips_changes_only_if_it_is_far_behind(t: Tenure, count: int, skips: bool) -> None:
+    prefix, written, sizes = f"burst{count}/", threading.Event(), []
+
+    @dataclass
+    class Slow:
+        keys: dict[str, int]
+
+        def __post_init__(self) -> None:
+            sizes.append(len(self.keys))
+            assert len(self.keys) == 1 or written.wait(PATIENCE)
+
+    t.put(prefix + "keys/k0", "0")
+    with t.config(prefix, Slow) as config:
+        for number in range(1, count):
+            t.put(f"{prefix}keys/k{number}", "0")
+        written.set()
+        wait_until(lambda: len(config.value.keys) == count)
+    assert (len(sizes) < count) == skips
 
 
 def test_apply_with_a_message(t: Tenure, member: Member) -> None:

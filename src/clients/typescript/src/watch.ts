@@ -69,6 +69,9 @@ type Line = Partial<JsonEntry> & {
   confirmed_ms?: number;
 };
 
+/** A live value is built anew for each revision. If more changes than this are waiting, it gets them as one. */
+const CHANGES_BEFORE_MERGE = 16;
+
 /**
  * The content types of changes, which only `config` needs.
  * @internal
@@ -115,16 +118,17 @@ export class Watch implements AsyncIterable<Revision>, AsyncDisposable {
   #probeAt = 0;
   /** The part of a revision or snapshot that has arrived. */
   #changes: Change[] = [];
+  #isMerging = false;
   #pause = PAUSE_FIRST_MS;
   #isReading = false;
   /** The cluster's revision at a known time, until the watch has caught up with it. */
   #probe: { revision: number; sent: number } | undefined;
-  readonly #onCurrent: (at: number) => void;
+  readonly #onCurrent: ((at: number) => void) | undefined;
   /** A read that nobody has taken yet. It outlives a `next` whose wait runs out. */
   #read: { result?: { revision?: Revision; error?: unknown } } | undefined;
 
   /**
-   * `onCurrent` gets each time up to which the reader is known to have processed every change.
+   * Only a live value has `onCurrent`. It gets each time up to which the reader is known to have processed every change.
    * @internal
    */
   constructor(
@@ -132,7 +136,7 @@ export class Watch implements AsyncIterable<Revision>, AsyncDisposable {
     parameter: 'key' | 'prefix',
     target: Uint8Array,
     options: WatchOptions,
-    onCurrent: (at: number) => void = ignore,
+    onCurrent?: (at: number) => void,
   ) {
     this.#onCurrent = onCurrent;
     [this.#cluster, this.#parameter, this.#target] = [cluster, parameter, target];
@@ -245,7 +249,7 @@ export class Watch implements AsyncIterable<Revision>, AsyncDisposable {
 
   #replaceConnection(): Task {
     this.#connection?.end();
-    [this.#stream, this.#changes] = [undefined, []];
+    [this.#stream, this.#changes, this.#isMerging] = [undefined, [], false];
     return (this.#connection = new Task([this.#lifetime]));
   }
 
@@ -326,6 +330,8 @@ export class Watch implements AsyncIterable<Revision>, AsyncDisposable {
     if (line.type === 'put' || line.type === 'delete') {
       this.#changes.push(decodeChange(line));
       if (line.initial || line.partial) return undefined;
+      this.#isMerging = this.#shouldMergeWithNext();
+      if (this.#isMerging) return undefined;
     } else if (line.type !== 'synced') {
       if (line.type === 'bookmark' && line.revision > (this.#after ?? 0)) this.#advance(line);
       if (line.type === 'bookmark' && line.confirmed_ms !== undefined) this.#recordBookmark(line.confirmed_ms);
@@ -337,6 +343,13 @@ export class Watch implements AsyncIterable<Revision>, AsyncDisposable {
     return { number: line.revision, isSnapshot: line.type === 'synced', changes: this.#changes.splice(0) };
   }
 
+  #shouldMergeWithNext(): boolean {
+    const isBehind = this.#isMerging || (this.#stream?.countWaitingLines() ?? 0) > CHANGES_BEFORE_MERGE;
+    if (!this.#onCurrent || !isBehind) return false;
+    const type = (this.#stream?.peekLine() as Line | undefined)?.type;
+    return type === 'put' || type === 'delete';
+  }
+
   #recordBookmark(sinceStart: number): void {
     // If the member's clock runs faster than ours, its lead must not add up.
     this.#requestedAt = Math.min(this.#requestedAt, now() - sinceStart);
@@ -345,7 +358,7 @@ export class Watch implements AsyncIterable<Revision>, AsyncDisposable {
     this.#bookmarkReadAt = now();
     if (now() - confirmedAt <= BOOKMARK_AGE_MAX_MS) {
       this.#probeAt = now() + PROBE_INTERVAL_MS;
-      this.#onCurrent(confirmedAt);
+      this.#onCurrent?.(confirmedAt);
     }
     // Bookmarks that come in a burst have only waited for a slow reader.
     const isLate = now() - confirmedAt > BOOKMARK_INTERVAL_MS && gap > BOOKMARK_INTERVAL_MS / 2;
@@ -403,7 +416,7 @@ export class Watch implements AsyncIterable<Revision>, AsyncDisposable {
     // Without a stream, the probe may come from another store.
     if (!this.#stream || this.#isStoreReplaced) return;
     if (!this.#isReading || !this.#probe || (this.#after ?? -1) < this.#probe.revision) return;
-    this.#onCurrent(this.#probe.sent);
+    this.#onCurrent?.(this.#probe.sent);
     this.#probe = undefined;
   }
 }

@@ -172,6 +172,22 @@ test('a configuration without keys keeps its last good value and file', async ()
   assert.deepEqual([keeping.value.n, restarted.value.n], [3, 3]);
 });
 
+test('a configuration skips changes only if it is far behind', async () => {
+  for (const count of [5, 60]) {
+    const written = Promise.withResolvers<void>();
+    const sizes: number[] = [];
+    await t.put(`burst${count}/k0`, '0');
+    await using config = await t.config(`burst${count}/`, async (_, texts) => {
+      if (sizes.push(texts.size) > 1) await written.promise;
+      return texts.size;
+    });
+    for (let number = 1; number < count; number++) await t.put(`burst${count}/k${number}`, '0');
+    written.resolve();
+    await until(() => config.value === count);
+    assert.equal(sizes.length < count, count === 60);
+  }
+});
+
 test('a deposed leader stands again, and close ends candidates without an error', async () => {
   const client = server.client(recordWarnings().settings);
   let terms = 0;

@@ -36,6 +36,8 @@ OPEN_TIMEOUT_FIRST, OPEN_TIMEOUT_MAX = 2.0, 10.0
 PAUSE_FIRST, PAUSE_MAX = 0.1, 2.0
 # How many revisions may wait for the program before the connection is no longer read.
 BACKLOG_MAX = 32
+# A live value is built anew for each revision. If more changes than this are waiting, it gets them as one.
+CHANGES_BEFORE_MERGE = 16
 
 Deliver = Callable[[Revision], Awaitable[None]]
 
@@ -58,6 +60,7 @@ class Follower:
         after: int | None,
         freshness: Freshness | None = None,
     ) -> None:
+        """Only a live value has a `freshness`."""
         self._transport, self._initial, self._freshness = transport, initial, freshness
         # The oldest probe whose revision has not been delivered yet.
         self._unreached: Answer | None = None
@@ -156,6 +159,7 @@ class Follower:
     async def _read(self, stream: Stream, deliver: Deliver) -> None:
         snapshot: list[Change] = []
         changes: list[Change] = []
+        is_merging = False
         while True:
             async with asyncio.timeout(SILENCE_MAX):
                 line = await stream.read_line()
@@ -167,7 +171,9 @@ class Follower:
                 change = Change(decode_field("key", line), value, line.get("content_type"))
                 (snapshot if line.get("initial") else changes).append(change)
                 if not line.get("initial") and not line.get("partial"):
-                    whole, changes = Revision(line["revision"], False, changes, self._store), []
+                    is_merging = self._should_merge_with_next(stream, is_merging)
+                    if not is_merging:
+                        whole, changes = Revision(line["revision"], False, changes, self._store), []
             elif kind == "synced":
                 whole, snapshot = Revision(line["revision"], True, snapshot, self._store), []
             elif kind == "bookmark" and line["revision"] > (self._after or 0):
@@ -187,6 +193,10 @@ class Follower:
                 late = self._late_bookmarks
                 if self._initial and late >= LATE_BOOKMARKS_BEFORE_RECONNECT and is_power_of_two(late):
                     return self._disconnect()
+
+    def _should_merge_with_next(self, stream: Stream, is_merging: bool) -> bool:
+        is_behind = self._freshness is not None and (is_merging or stream.count_waiting_lines() > CHANGES_BEFORE_MERGE)
+        return is_behind and (stream.peek_line() or {}).get("type") in ("put", "delete")
 
     def _record_bookmark(self, since_start: float) -> None:
         # If the member's clock runs faster than ours, its lead must not add up.

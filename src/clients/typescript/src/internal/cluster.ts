@@ -121,6 +121,15 @@ export class Stream {
     throw Failure.fromProblem(decodeProblem(problem.status ?? 500, JSON.stringify(problem)));
   }
 
+  countWaitingLines(): number {
+    return this.#lines.length;
+  }
+
+  /** Returns the next line if it has arrived and is valid. */
+  peekLine(): unknown {
+    return parseJson(this.#lines.at(-1) ?? '');
+  }
+
   async #read(bufferedLength: number): Promise<string | undefined> {
     if (bufferedLength > TEXT_LENGTH_MAX) throw new Failure('other', 'the answer is too long for a Tenure member');
     try {

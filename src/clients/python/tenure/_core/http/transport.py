@@ -149,6 +149,14 @@ class Stream:
             raise Failure.from_problem(line.get("problem", line), True)
         return line
 
+    def count_waiting_lines(self) -> int:
+        return self._buffer.count(b"\n")
+
+    def peek_line(self) -> Json | None:
+        """Returns the next line if it has arrived and is valid."""
+        end = self._buffer.find(b"\n")
+        return parse_object(self._buffer[:end]) if end > 0 else None
+
     def close(self) -> None:
         self._response.close()
 
