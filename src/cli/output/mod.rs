@@ -223,7 +223,7 @@ enum Layout {
 }
 
 const COLUMN_GAP: usize = 2;
-const CUT_MARK: &str = "...";
+const CUT_MARK: &str = "…";
 /// The minimum width at which a truncated last column is still useful.
 const LAST_WIDTH_MIN: usize = 16;
 /// A terminal that reports a smaller width is assumed not to know its size.
@@ -234,7 +234,7 @@ fn terminal_width() -> Option<u16> {
     Some(size.ws_col).filter(|width| *width >= TERMINAL_WIDTH_MIN)
 }
 
-/// It looks at every byte, which lets the compiler check many at once.
+/// Does not stop early, so that the compiler can check many bytes at once.
 fn is_printable_ascii(bytes: &[u8]) -> bool {
     bytes.iter().fold(true, |all, byte| all & matches!(byte, b' '..=b'~'))
 }
@@ -282,7 +282,7 @@ fn format_columns(
                 line.push_str(cell);
                 line.extend(std::iter::repeat_n(' ', widths[column] + COLUMN_GAP - measure_width(cell)));
             } else if let Some(room) = last_width.filter(|room| measure_width(cell) > *room) {
-                let mut used = CUT_MARK.len();
+                let mut used = measure_width(CUT_MARK);
                 line.extend(cell.chars().take_while(|c| {
                     used += c.width().unwrap_or(0);
                     used <= room
@@ -420,7 +420,7 @@ mod tests {
     #[test]
     fn wide_characters_take_two_places() {
         let rows = to_owned_rows(&[&["日本", "日本語です"], &["a", ""]]);
-        assert_eq!(format_table(&["K", "V"], &rows, Some(8), false), "K     V\n日本  日本...\na");
+        assert_eq!(format_table(&["K", "V"], &rows, Some(8), false), "K     V\n日本  日本語…\na");
     }
 
     #[test]
