@@ -21,7 +21,10 @@ pub fn estimate_json_tree_bytes(text: &[u8]) -> usize {
         match text[at] {
             b'\\' => at += 1,
             b'"' => is_in_string = !is_in_string,
-            _ if is_in_string => {}
+            _ if is_in_string => {
+                at += memchr::memchr2(b'"', b'\\', &text[at..]).unwrap_or(text.len() - at);
+                continue;
+            }
             b'[' => (bytes, open) = (bytes + ARRAY_BYTES, open + 1),
             b'{' => (bytes, open) = (bytes + OBJECT_BYTES, open + 1),
             b']' | b'}' => open -= 1,
