@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicUsize, Ordering};
 use std::time::Duration;
-use tenure_env::TaskSet;
+use tenure_env::{TaskSet, start_aligned_interval};
 use tenure_model::{Failure, KeyRange, Rejection, Revision, RevisionEvents, limits};
 use tenure_telemetry::Metrics;
 use tokio::sync::{Notify, Semaphore};
@@ -21,7 +21,9 @@ use tokio::sync::{Notify, Semaphore};
 /// The number of readers that the hub's task wakes before it yields. Each has work to do, and requests should not wait
 /// behind thousands of them.
 const WAKE_MAX: usize = 16;
-/// Events stay in the ring for at least this long if they fit, so that a watcher which reconnects need not read history.
+/// The ring shrinks only if less than this was published in the last interval. What it keeps then lasts for a minute, so a
+/// fleet that reconnects need not read history.
+const QUIET_BYTES_MAX: usize = limits::IDLE_CACHE_BYTES / 16;
 const SHRINK_INTERVAL: Duration = Duration::from_secs(4);
 
 /// A cheap handle on a member's hub.
@@ -220,14 +222,17 @@ impl Hub {
 
     /// Drops the events that every watcher has taken, so that a burst of writes costs no memory afterwards.
     async fn keep_ring_small(&self) {
+        let (mut ticks, mut pushed_bytes) = (start_aligned_interval(SHRINK_INTERVAL), 0);
         loop {
-            let earlier = self.revision();
-            tokio::time::sleep(SHRINK_INTERVAL).await;
-            if self.shared.ring.read().can_shrink() {
+            ticks.tick().await;
+            let earlier = std::mem::replace(&mut pushed_bytes, self.shared.ring.read().pushed_bytes());
+            if pushed_bytes.wrapping_sub(earlier) < QUIET_BYTES_MAX && self.shared.ring.read().can_shrink() {
+                // The hub's task needs the events that it has not matched, and a watcher those that it has not taken.
+                let revision = self.revision();
                 let matched =
-                    if self.stream_count() == 0 { earlier } else { self.shared.matched.load(Ordering::Acquire) };
-                let taken = self.revision().saturating_sub_unsigned(self.lag().slowest_revisions);
-                self.shared.ring.write().shrink(earlier.min(matched).min(taken));
+                    if self.stream_count() == 0 { revision } else { self.shared.matched.load(Ordering::Acquire) };
+                let taken = revision.saturating_sub_unsigned(self.lag().slowest_revisions);
+                self.shared.ring.write().shrink(matched.min(taken));
             }
         }
     }

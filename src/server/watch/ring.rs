@@ -14,6 +14,8 @@ pub(super) struct Ring {
     entries: VecDeque<(RevisionEvents, usize)>,
     bytes: usize,
     bytes_max: usize,
+    /// The sum of all that was ever pushed. It wraps around.
+    pushed_bytes: usize,
     /// Revisions up to this one are not in the ring (any more).
     floor: Revision,
     /// The newest revision published.
@@ -32,7 +34,7 @@ pub(super) enum RingRead {
 
 impl Ring {
     pub(super) fn new(revision: Revision, bytes_max: usize) -> Self {
-        Self { entries: VecDeque::new(), bytes: 0, bytes_max, floor: revision, revision }
+        Self { entries: VecDeque::new(), bytes: 0, bytes_max, pushed_bytes: 0, floor: revision, revision }
     }
 
     pub(super) fn revision(&self) -> Revision {
@@ -48,6 +50,7 @@ impl Ring {
         self.revision = events.revision;
         let bytes = events_bytes(&events.events);
         self.bytes += bytes;
+        self.pushed_bytes = self.pushed_bytes.wrapping_add(bytes);
         self.entries.push_back((events, bytes));
         self.evict(self.bytes_max, Revision::MAX);
     }
@@ -59,6 +62,10 @@ impl Ring {
             self.floor = gone.revision;
             self.bytes -= bytes;
         }
+    }
+
+    pub(super) fn pushed_bytes(&self) -> usize {
+        self.pushed_bytes
     }
 
     pub(super) fn can_shrink(&self) -> bool {

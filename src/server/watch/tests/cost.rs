@@ -186,3 +186,18 @@ async fn ring_keeps_a_burst_only_until_every_watcher_has_taken_it() {
     assert_eq!(expect_events(&mut late).await.revision, 2);
     assert!(store.history.reads.load(Ordering::Relaxed) > 0, "the ring has dropped the burst");
 }
+
+#[tokio::test(start_paused = true)]
+async fn ring_of_a_busy_store_keeps_its_events_for_watchers_that_reconnect() {
+    let store = store_with_default_limits();
+    store.hub.clone().spawn();
+    for _ in 0..20 {
+        for _ in 0..1000 {
+            store.put("a");
+        }
+        tokio::time::sleep(Duration::from_secs(1)).await;
+    }
+    let mut late = store.watch(&[KeyRange::key("a")], Some(1));
+    assert_eq!(expect_events(&mut late).await.revision, 2);
+    assert_eq!(store.history.reads.load(Ordering::Relaxed), 0);
+}
