@@ -105,10 +105,7 @@ impl GrpcHandler {
             out,
             client,
             needs_leader,
-            has_password: matches!(
-                Credentials::from_grpc(request.metadata().as_ref()),
-                Ok(Credentials::Password { .. })
-            ),
+            has_token: matches!(Credentials::from_grpc(request.metadata().as_ref()), Ok(Credentials::Token(_))),
             handled: request.extensions().get().cloned(),
             moved_watches: Mutex::default(),
         });
@@ -193,8 +190,7 @@ struct SharedStreamState {
     out: ResponseSender,
     client: Arc<WatchClient>,
     needs_leader: bool,
-    /// Whether the request carries a password, in place of a token.
-    has_password: bool,
+    has_token: bool,
     /// `None` in `default`, which never moves.
     handled: Option<HandledRequests>,
     /// For each watch that a move has stopped, the request that continues it.

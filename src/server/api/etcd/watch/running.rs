@@ -124,8 +124,8 @@ impl RunningWatch {
             Failure::Rejected(Rejection::Compacted { compacted, .. }) => {
                 compacted_cancel_response(&self.shared.handler, self.id, compacted)
             }
-            // As for a revoked token: the client may have the new password, and reconnects only if its stream ends.
-            Failure::Rejected(Rejection::Auth(AuthRefusal::OldRevision)) if self.shared.has_password => {
+            // The client may have the new password or a certificate, and reconnects only if its stream ends.
+            Failure::Rejected(Rejection::Auth(AuthRefusal::OldRevision)) if !self.shared.has_token => {
                 self.shared.out.send_error(unavailable_status("the password was changed")).await;
                 return false;
             }
