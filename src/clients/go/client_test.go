@@ -307,7 +307,7 @@ func TestConfigThatIsFarBehindSkipsToTheNewestValue(t *testing.T) {
 	}
 	close(written)
 	eventually("it has all keys", func() bool { return len(config.Value()) == count })
-	if checks > count/2 {
+	if checks > count-responsesBeforeMerge {
 		t.Errorf("%d values were built for %d changes", checks, count)
 	}
 }

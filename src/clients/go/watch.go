@@ -25,7 +25,7 @@ const (
 	relistDelayMax = 3 * time.Second
 	// A live value is built anew for each update. If more responses than this are waiting, it gets them as one.
 	responsesBeforeMerge = 16
-	responsesWaitingMax  = 64
+	responsesWaitingMax  = 32
 )
 
 var errBehind = fmt.Errorf("%w: the member has stopped sending changes", ErrUnavailable)

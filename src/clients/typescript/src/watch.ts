@@ -69,8 +69,8 @@ type Line = Partial<JsonEntry> & {
   confirmed_ms?: number;
 };
 
-/** A live value is built anew for each revision. If more changes than this are waiting, it gets them as one. */
-const CHANGES_BEFORE_MERGE = 16;
+/** A live value is built anew for each revision. If more than this many are waiting, it gets them as one. */
+const REVISIONS_BEFORE_MERGE = 16;
 
 /**
  * The content types of changes, which only `config` needs.
@@ -128,7 +128,8 @@ export class Watch implements AsyncIterable<Revision>, AsyncDisposable {
   #read: { result?: { revision?: Revision; error?: unknown } } | undefined;
 
   /**
-   * Only a live value has `onCurrent`. It gets each time up to which the reader is known to have processed every change.
+   * `onCurrent` gets each time up to which the reader is known to have processed every change. It also means that this
+   * feeds a live value, so revisions may be merged.
    * @internal
    */
   constructor(
@@ -330,7 +331,8 @@ export class Watch implements AsyncIterable<Revision>, AsyncDisposable {
     if (line.type === 'put' || line.type === 'delete') {
       this.#changes.push(decodeChange(line));
       if (line.initial || line.partial) return undefined;
-      this.#isMerging = this.#shouldMergeWithNext();
+      const needed = this.#isMerging ? 1 : REVISIONS_BEFORE_MERGE + 1;
+      this.#isMerging = this.#onCurrent !== undefined && this.#hasWaitingRevisions(needed);
       if (this.#isMerging) return undefined;
     } else if (line.type !== 'synced') {
       if (line.type === 'bookmark' && line.revision > (this.#after ?? 0)) this.#advance(line);
@@ -343,11 +345,13 @@ export class Watch implements AsyncIterable<Revision>, AsyncDisposable {
     return { number: line.revision, isSnapshot: line.type === 'synced', changes: this.#changes.splice(0) };
   }
 
-  #shouldMergeWithNext(): boolean {
-    const isBehind = this.#isMerging || (this.#stream?.countWaitingLines() ?? 0) > CHANGES_BEFORE_MERGE;
-    if (!this.#onCurrent || !isBehind) return false;
-    const type = (this.#stream?.peekLine() as Line | undefined)?.type;
-    return type === 'put' || type === 'delete';
+  /** Whether the next lines have arrived, and are at least this many whole revisions. */
+  #hasWaitingRevisions(count: number): boolean {
+    for (const line of (this.#stream?.peekLines() ?? []) as Iterable<Line | undefined>) {
+      if (line?.type !== 'put' && line?.type !== 'delete') break;
+      if (!line.partial && --count === 0) return true;
+    }
+    return false;
   }
 
   #recordBookmark(sinceStart: number): void {

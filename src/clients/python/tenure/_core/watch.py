@@ -5,12 +5,13 @@ stream, this asks the cluster for its revision every few seconds, and leaves a m
 
 Invariants: a watch starts no earlier than the cluster's revision when it was opened. Each revision and each snapshot is
 delivered once and whole, however often the connection breaks. Compaction gives an error or a snapshot, never a gap.
-So does another store at the same address.
+So does another store at the same address. Only a live value may get several revisions as one.
 """
 
 import asyncio
 from collections import deque
 from collections.abc import Awaitable, Callable
+from itertools import islice, takewhile
 
 from .._errors import Invalid
 from .._values import Change, Revision, decode_field, masked_value_error
@@ -36,14 +37,20 @@ OPEN_TIMEOUT_FIRST, OPEN_TIMEOUT_MAX = 2.0, 10.0
 PAUSE_FIRST, PAUSE_MAX = 0.1, 2.0
 # How many revisions may wait for the program before the connection is no longer read.
 BACKLOG_MAX = 32
-# A live value is built anew for each revision. If more changes than this are waiting, it gets them as one.
-CHANGES_BEFORE_MERGE = 16
+# A live value is built anew for each revision. If more than this many are waiting, it gets them as one.
+REVISIONS_BEFORE_MERGE = 16
 
 Deliver = Callable[[Revision], Awaitable[None]]
 
 
 def is_power_of_two(number: int) -> bool:
     return number & (number - 1) == 0
+
+
+def has_waiting_revisions(stream: Stream, count: int) -> bool:
+    """Whether the next lines have arrived, and are at least this many whole revisions."""
+    changes = takewhile(lambda line: line.get("type") in ("put", "delete"), stream.peek_lines())
+    return len(list(islice((line for line in changes if not line.get("partial")), count))) == count
 
 
 class StoreReplaced(Exception):
@@ -60,7 +67,7 @@ class Follower:
         after: int | None,
         freshness: Freshness | None = None,
     ) -> None:
-        """Only a live value has a `freshness`."""
+        """A `freshness` means that this feeds a live value, so revisions may be merged."""
         self._transport, self._initial, self._freshness = transport, initial, freshness
         # The oldest probe whose revision has not been delivered yet.
         self._unreached: Answer | None = None
@@ -171,7 +178,8 @@ class Follower:
                 change = Change(decode_field("key", line), value, line.get("content_type"))
                 (snapshot if line.get("initial") else changes).append(change)
                 if not line.get("initial") and not line.get("partial"):
-                    is_merging = self._should_merge_with_next(stream, is_merging)
+                    needed = 1 if is_merging else REVISIONS_BEFORE_MERGE + 1
+                    is_merging = self._freshness is not None and has_waiting_revisions(stream, needed)
                     if not is_merging:
                         whole, changes = Revision(line["revision"], False, changes, self._store), []
             elif kind == "synced":
@@ -193,10 +201,6 @@ class Follower:
                 late = self._late_bookmarks
                 if self._initial and late >= LATE_BOOKMARKS_BEFORE_RECONNECT and is_power_of_two(late):
                     return self._disconnect()
-
-    def _should_merge_with_next(self, stream: Stream, is_merging: bool) -> bool:
-        is_behind = self._freshness is not None and (is_merging or stream.count_waiting_lines() > CHANGES_BEFORE_MERGE)
-        return is_behind and (stream.peek_line() or {}).get("type") in ("put", "delete")
 
     def _record_bookmark(self, since_start: float) -> None:
         # If the member's clock runs faster than ours, its lead must not add up.

@@ -121,13 +121,9 @@ export class Stream {
     throw Failure.fromProblem(decodeProblem(problem.status ?? 500, JSON.stringify(problem)));
   }
 
-  countWaitingLines(): number {
-    return this.#lines.length;
-  }
-
-  /** Returns the next line if it has arrived and is valid. */
-  peekLine(): unknown {
-    return parseJson(this.#lines.at(-1) ?? '');
+  /** Yields the lines that have arrived and are not read yet. An invalid one is `undefined`. */
+  *peekLines(): Generator<unknown> {
+    for (let at = this.#lines.length - 1; at >= 0; at--) yield parseJson(this.#lines[at] ?? '');
   }
 
   async #read(bufferedLength: number): Promise<string | undefined> {

@@ -149,13 +149,12 @@ class Stream:
             raise Failure.from_problem(line.get("problem", line), True)
         return line
 
-    def count_waiting_lines(self) -> int:
-        return self._buffer.count(b"\n")
-
-    def peek_line(self) -> Json | None:
-        """Returns the next line if it has arrived and is valid."""
-        end = self._buffer.find(b"\n")
-        return parse_object(self._buffer[:end]) if end > 0 else None
+    def peek_lines(self) -> Iterator[Json]:
+        """Yields the lines that have arrived and are not read yet, up to the first invalid one."""
+        start = 0
+        while (end := self._buffer.find(b"\n", start)) > 0 and (line := parse_object(self._buffer[start:end])):
+            yield line
+            start = end + 1
 
     def close(self) -> None:
         self._response.close()
