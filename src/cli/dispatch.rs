@@ -39,6 +39,7 @@ pub fn run() -> ExitCode {
     let (mut cli, matches) = match parsed {
         Ok(parsed) => parsed,
         Err(error) => {
+            // Only the whole definition has help and errors for users.
             let error = Cli::build_command().try_get_matches_from(&arguments).err().unwrap_or(error);
             return ExitCode::from(args::print_parse_error(error, &arguments));
         }

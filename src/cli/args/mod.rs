@@ -81,8 +81,8 @@ impl Cli {
         }
     }
 
-    /// Builds a definition that parses like `build_command`, but whose help and errors are not for users. It is several
-    /// times as quick, because clap completes only the subcommands that were typed.
+    /// Builds a definition that parses like `build_command`, but whose help and errors are not for users. It is much
+    /// quicker, because clap completes only the subcommands that were typed.
     pub(crate) fn build_parser() -> clap::Command {
         // Empty variables count as unset, because Compose files pass missing variables on as empty ones.
         // `refuse_empty_values` has the exceptions.
@@ -356,6 +356,18 @@ mod tests {
 
     fn parse_args(args: &[&str]) -> Result<Cli, clap::Error> {
         Cli::try_parse_from([&["tenure"], args].concat())
+    }
+
+    #[test]
+    fn quick_parser_reads_the_same_as_the_whole_definition() {
+        for line in ["--ns a set k v --ttl 5s", "ns create a -o json", "lease --timeout 1s rm 1a", "lock a -- b --ns c"]
+        {
+            let [quick, whole] = [Cli::build_parser(), Cli::build_command()].map(|definition| {
+                let matches = definition.try_get_matches_from(["tenure"].into_iter().chain(line.split(' '))).unwrap();
+                format!("{:?}", <Cli as clap::FromArgMatches>::from_arg_matches(&matches).unwrap())
+            });
+            assert_eq!(quick, whole);
+        }
     }
 
     #[test]

@@ -90,7 +90,7 @@ pub const PROPOSAL_QUEUE_SHARE_MIN: usize = 256;
 pub const ADMISSION_BYTES_DEFAULT: u64 = 256 << 20;
 /// Bytes of log kept in memory for replication and apply. Older entries are read from disk.
 pub const LOG_CACHE_BYTES: usize = 16 << 20;
-/// What is left of that cache, and of the ring buffer of recent events, once nobody needs more.
+/// What is left of that cache, and of the ring buffer of recent events, after a burst of writes.
 pub const IDLE_CACHE_BYTES: usize = 1 << 20;
 /// The largest size of a write-ahead log segment.
 pub const WAL_SEGMENT_BYTES: u64 = 64 << 20;

@@ -165,6 +165,7 @@ impl Writer {
             state.writer_waits = false;
             // The lock was released during the wait. A mark proves nothing about records that share its write.
             if idle && state.pieces.is_empty() && matches!(state.life, Lifecycle::Open) {
+                // The burst is over. A follower that still lags reads from the segments.
                 let written = state.written;
                 state.index.evict_cached(written, IDLE_CACHE_BYTES);
                 return Some(state.take_group_with_durable_mark());
