@@ -174,7 +174,7 @@ test('a configuration without keys keeps its last good value and file', async ()
 
 test('a configuration skips changes only if it is far behind', async () => {
   for (const count of [5, 60]) {
-    const written = Promise.withResolvers<void>();
+    const written = Promise.withResolvers<undefined>();
     const sizes: number[] = [];
     await t.put(`burst${count}/k0`, '0');
     await using config = await t.config(`burst${count}/`, async (_, texts) => {
@@ -182,7 +182,7 @@ test('a configuration skips changes only if it is far behind', async () => {
       return texts.size;
     });
     for (let number = 1; number < count; number++) await t.put(`burst${count}/k${number}`, '0');
-    written.resolve();
+    written.resolve(undefined);
     await until(() => config.value === count);
     assert.equal(sizes.length < count, count === 60);
   }

@@ -122,7 +122,7 @@ export class Stream {
   }
 
   /** Yields the lines that have arrived and are not read yet. An invalid one is `undefined`. */
-  *peekLines(): Generator<unknown> {
+  *peekLines(): Generator {
     for (let at = this.#lines.length - 1; at >= 0; at--) yield parseJson(this.#lines[at] ?? '');
   }
 
