@@ -54,7 +54,12 @@ function send(agent: http.Agent, isTls: boolean, outgoing: Outgoing): Promise<In
         status: response.statusCode ?? 0,
         header: (name) => response.headers[name]?.toString(),
         localAddress: () => formatLocalAddress(socket),
-        read: async () => (await chunks.next()).value,
+        async read() {
+          const { value } = await chunks.next();
+          // Node returns one piece at a time. With all that has arrived, a live value sees how far behind it is.
+          const rest = value && (response.read(response.readableLength) as Uint8Array | null);
+          return value && rest ? Buffer.concat([value, rest]) : value;
+        },
       });
     });
     request.end(body);
