@@ -165,7 +165,7 @@ recipe jinja 3 >targets.j2
     "$tenure" put services/sick/lost 127.0.0.2:1 --ttl 1s
     "$tenure" put services/sick/secure https://127.0.0.2:2
     "$tenure" put services/sick/out 127.0.0.2:3 --ttl 1h
-    "$tenure" maintenance sick/out
+    "$tenure" maintenance sick/out 'replacing a disk'
 } >>log
 {
     recipe yaml 3
