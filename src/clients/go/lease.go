@@ -7,6 +7,7 @@ import (
 	"context"
 	"errors"
 	"math/rand/v2"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -73,7 +74,9 @@ func (l *lease) renew(ctx context.Context) (any, error) {
 	if answer.TTL <= 0 {
 		return nil, errLeaseGone
 	}
-	l.renewed.Store(&sent)
+	if last := l.renewed.Load(); last == nil || sent.After(*last) {
+		l.renewed.Store(&sent)
+	}
 	// Reading to the end saves resetting the stream.
 	_, _ = stream.Recv()
 	return nil, nil
@@ -98,16 +101,24 @@ func (l *lease) waitForAge(ctx context.Context, age time.Duration) bool {
 	return ctx.Err() == nil
 }
 
-// keepAlive renews the lease until a member says that it is gone, or ctx ends.
+// keepAlive renews the lease until a member says that it is gone, or ctx ends. A slow renewal gets another beside it,
+// because a member that is cut off keeps one waiting, and gRPC may choose that member again.
 func (l *lease) keepAlive(ctx context.Context) error {
+	var renewals sync.WaitGroup
+	defer renewals.Wait()
+	ctx, end := context.WithCancelCause(ctx)
+	defer end(nil)
 	for l.waitForAge(ctx, l.ttl/3) {
-		_, err := call(ctx, l.client, l.ttl/3, l.renew)
-		if errors.Is(err, errLeaseGone) {
-			return err
-		}
-		if err != nil && !errors.Is(err, ErrUnavailable) {
-			pause(ctx, retryDelayMax)
-		}
+		done := make(chan struct{})
+		renewals.Go(func() {
+			defer close(done)
+			if _, err := call(ctx, l.client, l.ttl/3, l.renew); errors.Is(err, errLeaseGone) {
+				end(err)
+			} else if err != nil && !errors.Is(err, ErrUnavailable) {
+				pause(ctx, retryDelayMax)
+			}
+		})
+		waitFor(done, l.ttl/9)
 	}
 	return context.Cause(ctx)
 }
