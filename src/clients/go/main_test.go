@@ -11,6 +11,7 @@ import (
 	"os"
 	"os/exec"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -55,10 +56,19 @@ type member struct {
 	process      *exec.Cmd
 }
 
+// The ports are below those that the system gives to connections, so that none is taken before its member starts.
+const firstPort = 28000
+
+var portsTried atomic.Int32
+
 func findFreeAddress() string {
-	listener := must(net.Listen("tcp", "127.0.0.1:0"))
-	defer listener.Close()
-	return listener.Addr().String()
+	for {
+		address := fmt.Sprint("127.0.0.1:", firstPort+portsTried.Add(1))
+		if listener, err := net.Listen("tcp", address); err == nil {
+			check(listener.Close())
+			return address
+		}
+	}
 }
 
 func findBinary() string {
@@ -84,7 +94,8 @@ func newMember(t *testing.T, flags ...string) *member {
 
 func (m *member) start() {
 	m.process = exec.Command(findBinary(), append([]string{"serve"}, m.flags...)...)
-	m.process.Dir, m.process.Env = m.dir, []string{"HOME=" + m.dir}
+	m.process.Dir, m.process.Env = m.dir, []string{"HOME=" + m.dir, "TENURE_LOG_LEVEL=error"}
+	m.process.Stderr = os.Stderr
 	check(m.process.Start())
 	probe := http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
 	eventually("the member is ready", func() bool {
