@@ -173,7 +173,8 @@ func isValidName(name string) bool {
 	return name != "" && len(name) <= nameBytesMax && utf8.ValidString(name) && !strings.ContainsFunc(name, unicode.IsControl)
 }
 
-// acquire returns a claim that is held, or leaves none behind. It returns ErrFenced if it has lost its place.
+// acquire queues for the name, and returns once it is held. After an error, it leaves the queue. The error is ErrFenced
+// if the claim was deleted or not renewed in time while it waited.
 func (c *Client) acquire(ctx context.Context, kind, name, value string, ttl time.Duration, waitEnds time.Time) (*Claim, error) {
 	if !isValidName(name) {
 		return nil, invalidf("name %q: it must be 1 to %d bytes of text without control characters", name, nameBytesMax)
@@ -261,7 +262,7 @@ func readResult(answer *clientv3.TxnResponse, op int) *mvccpb.KeyValue {
 	return nil
 }
 
-// runAndRelease also returns why the claim was lost, if it was before work returned.
+// runAndRelease runs work, and then releases the claim. loss is nil unless the claim was lost while work ran.
 func (c *Claim) runAndRelease(ctx context.Context, work Work) (workErr, loss error) {
 	defer c.release()
 	c.keepers.Go(func() {

@@ -19,7 +19,7 @@ import (
 	"time"
 )
 
-// Deeper keys keep their remaining slashes.
+// A key is split at its slashes into at most this many names. The last name keeps any further slashes.
 const depthMax = 32
 
 var (

@@ -1,5 +1,7 @@
 package tenure
 
+// This file turns the keys of a service into its list of instances. It must not know how they are watched.
+
 import (
 	"context"
 	"fmt"

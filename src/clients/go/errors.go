@@ -1,5 +1,7 @@
 package tenure
 
+// This file has the package's errors, and maps a member's answers to them. It must not know what is retried.
+
 import (
 	"errors"
 	"fmt"

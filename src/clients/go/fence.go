@@ -1,5 +1,7 @@
 package tenure
 
+// This file sends writes that apply only under a condition. It must not know who holds what.
+
 import (
 	"context"
 	"errors"

@@ -101,7 +101,7 @@ func (l *lease) waitForAge(ctx context.Context, age time.Duration) bool {
 	return ctx.Err() == nil
 }
 
-// keepAlive renews the lease until a member says that it is gone, or ctx ends. A slow renewal gets another beside it,
+// keepAlive renews the lease until a member says that it is gone, or ctx ends. If a renewal is slow, a second one starts,
 // because a member that is cut off keeps one waiting, and gRPC may choose that member again.
 func (l *lease) keepAlive(ctx context.Context) error {
 	var renewals sync.WaitGroup

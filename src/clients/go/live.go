@@ -1,5 +1,7 @@
 package tenure
 
+// This file keeps a value current, with its status. It must not know what the keys mean.
+
 import (
 	"cmp"
 	"context"

@@ -38,7 +38,7 @@ type RegisterOptions struct {
 	Wait time.Duration
 }
 
-// A Registration keeps an instance in the store.
+// A Registration keeps an instance of a service registered. It renews the lease, and writes the key again if it is gone.
 type Registration struct {
 	client    *Client
 	lease     *lease
@@ -50,7 +50,7 @@ type Registration struct {
 }
 
 // Register registers an instance such as "web/1" at an address such as "http://10.0.0.7:8080", until it or the client
-// is closed. ctx limits only this call.
+// is closed. The instance stays registered after ctx has ended.
 //
 // The instance comes back after an outage, a restore, a deletion and maintenance. During maintenance, Register returns
 // without an error, so that the service can start.

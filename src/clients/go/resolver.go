@@ -1,5 +1,7 @@
 package tenure
 
+// This file gives gRPC the addresses of a service. It must not know how they are stored.
+
 import (
 	"context"
 	"fmt"

@@ -1,5 +1,7 @@
 package tenure
 
+// This file reads the TLS files for each connection. It must not know what is sent.
+
 import (
 	"cmp"
 	"context"

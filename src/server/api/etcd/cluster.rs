@@ -159,8 +159,8 @@ impl GrpcHandler {
         self.service().read_barrier(context).await.map_err(|failure| self.audit_failure_to_status(&failure))
     }
 
-    /// Lists the members. Clients connect to the returned addresses, so those whose address has selected a namespace get
-    /// only that URL.
+    /// Lists the members. Clients connect to the returned addresses. So a client that has selected its namespace by a port
+    /// or host name gets only the URL that it used. A member's own address would lead it to `default`.
     fn list_members(&self) -> Vec<pb::Member> {
         let mut members: Vec<_> = self.service().membership().list().into_iter().map(member_to_proto).collect();
         if self.service().namespace().is_none() {

@@ -27,8 +27,9 @@ const LINGER: Duration = Duration::from_millis(50);
 const LINGERS_MAX: u32 = 4;
 /// How often the writer checks whether readers have released an emptied engine.
 const RETIRED_POLL: Duration = Duration::from_millis(200);
-/// After this long without a write, the newest engine releases what was written to it, if that is at least so much.
+/// After this long without a write, the newest engine releases the memory of what was written to it.
 const IDLE_AFTER: Duration = Duration::from_secs(2);
+/// It keeps less than this, because each release makes sled's file grow.
 const IDLE_RELEASE_BYTES_MIN: usize = 2 << 20;
 /// How often the writer tries again after an I/O error.
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
