@@ -8,6 +8,8 @@ import { diffIndices } from "../vendor/diff3.js";
  */
 
 const CONTEXT_LINES = 3;
+/** The most added and removed lines that the library gets at once. Its time grows with their number times the text's length. */
+const DISTANCE_MAX = 1000;
 
 /** @param {string} text */
 const linesOf = (text) => (text === "" ? [] : text.split("\n"));
@@ -19,17 +21,81 @@ const fullLinesOf = (text) => (text.endsWith("\n") ? linesOf(text).slice(0, -1) 
 export const keepsLength = ({ from, to, lines }) => lines.length === to - from;
 
 /**
+ * Whether adding and removing at most `DISTANCE_MAX` lines turns one text into the other. This is Myers's algorithm without the trace.
+ * @param {string[]} before @param {string[]} after
+ */
+function isSimilar(before, after) {
+  if (before.length + after.length <= DISTANCE_MAX) return true;
+  // For each diagonal, how many lines of `before` the furthest path has consumed.
+  const reached = new Int32Array(2 * DISTANCE_MAX + 3);
+  for (let distance = 0; distance <= DISTANCE_MAX; distance++) {
+    for (let shift = -distance; shift <= distance; shift += 2) {
+      const diagonal = DISTANCE_MAX + 1 + shift;
+      let at = Math.max(shift > -distance ? reached[diagonal - 1] + 1 : 0, reached[diagonal + 1]);
+      while (at < before.length && before[at] === after[at - shift]) at++;
+      if (at >= before.length && at - shift >= after.length) return true;
+      reached[diagonal] = at;
+    }
+  }
+  return false;
+}
+
+/** Maps each line to its position, or to -1 if it occurs more than once. @param {string[]} lines */
+function locateLines(lines) {
+  /** @type {Map<string, number>} */
+  const positions = new Map();
+  lines.forEach((line, at) => positions.set(line, positions.has(line) ? -1 : at));
+  return positions;
+}
+
+/**
+ * Cuts both texts at lines that occur once in each and keep their order, as patience diff does, and compares the parts.
+ * @param {string[]} before @param {string[]} after @returns {Hunk[]}
+ */
+function compareInParts(before, after) {
+  const [inBefore, inAfter] = [before, after].map(locateLines);
+  const isUnique = (/** @type {string} */ line) => (inBefore.get(line) ?? -1) >= 0 && (inAfter.get(line) ?? -1) >= 0;
+  const moved = new Set(diffIndices(before.filter(isUnique), after.filter(isUnique)).flatMap((hunk) => hunk.buffer1Content));
+  const anchors = before.filter((line) => isUnique(line) && !moved.has(line));
+  const [oldCuts, newCuts] = [inBefore, inAfter].map((positions) => [-1, ...anchors.map((line) => Number(positions.get(line)))]);
+  return oldCuts.flatMap((cut, at) =>
+    findHunks(before.slice(cut + 1, oldCuts[at + 1]), after.slice(newCuts[at] + 1, newCuts[at + 1]), compareRoughly)
+      .map(({ from, to, lines }) => ({ from: cut + 1 + from, to: cut + 1 + to, lines })));
+}
+
+/** @param {string[]} before @param {string[]} after Of the same length. @returns {Hunk[]} */
+const listEditsInPlace = (before, after) => after.flatMap((line, at) => (line === before[at] ? [] : { from: at, to: at + 1, lines: [line] }));
+
+/** Takes linear time, but may report unchanged lines as replaced. @param {string[]} before @param {string[]} after @returns {Hunk[]} */
+function compareRoughly(before, after) {
+  if (before.length === after.length) return listEditsInPlace(before, after);
+  let from = 0;
+  while (before[from] === after[from]) from++;
+  return [{ from, to: before.length, lines: after.slice(from) }];
+}
+
+/**
+ * @param {string[]} before @param {string[]} after
+ * @param {(before: string[], after: string[]) => Hunk[]} fallback Compares texts that differ too much for the library.
+ * @returns {Hunk[]}
+ */
+function findHunks(before, after, fallback) {
+  let common = 0;
+  while (common < before.length && before.at(-1 - common) === after.at(-1 - common)) common++;
+  const [old, now] = [before, after].map((lines) => lines.slice(0, lines.length - common));
+  if (!isSimilar(old, now)) return fallback(old, now);
+  return diffIndices(old, now).map(({ buffer1: [from, length], buffer2Content: lines }) => ({ from, to: from + length, lines }));
+}
+
+/**
  * Among equal lines, the library may describe an edit as an insertion here and a deletion there, which would shift the
  * lines in between. So the common end is kept from it, and edits in place are preferred if they are no longer.
  * @param {string[]} before @param {string[]} after @returns {Hunk[]}
  */
 export function listHunks(before, after) {
-  let common = 0;
-  while (common < before.length && before.at(-1 - common) === after.at(-1 - common)) common++;
-  const found = diffIndices(before.slice(0, before.length - common), after.slice(0, after.length - common));
-  const hunks = found.map(({ buffer1: [from, length], buffer2Content: lines }) => ({ from, to: from + length, lines }));
+  const hunks = findHunks(before, after, compareInParts);
   if (before.length !== after.length || hunks.every(keepsLength)) return hunks;
-  const inPlace = after.flatMap((line, at) => (line === before[at] ? [] : { from: at, to: at + 1, lines: [line] }));
+  const inPlace = listEditsInPlace(before, after);
   return inPlace.length <= hunks.flatMap(({ lines }) => lines).length ? inPlace : hunks;
 }
 

@@ -81,6 +81,36 @@ test("long values with many equal lines are compared and merged line by line", (
   assert.equal(merge(base, ends, edit(base)), edit(ends));
 });
 
+const listRecords = (/** @type {number[]} */ ids) => ids.map((id) => `{\n"id": ${id},\n"on": ${id % 3 > 0},\n"port": ${id % 7}\n},`).join("\n");
+const sideOf = (lines, otherKind) => lines.filter(({ kind }) => kind !== otherKind).map(({ text }) => text).join("\n");
+
+test("long values that differ throughout are compared in seconds at most", () => {
+  let seed = 1;
+  const random = (below) => (seed = (seed * 48_271) % 2_147_483_647) % below;
+  const ids = Array.from({ length: 15_000 }, (_, at) => at);
+  const listDigits = (length) => Array.from({ length }, () => random(10)).join("\n");
+  const pairs = [
+    [listRecords(ids), listRecords(ids.toReversed())],
+    [listRecords(ids), listRecords(ids.toSorted(() => random(3) - 1))],
+    [listDigits(70_000), listDigits(70_000)],
+    [`same\n${listDigits(70_000)}`, `same\n${listDigits(60_000)}`],
+  ];
+  for (const [before, after] of pairs) {
+    const start = process.cpuUsage();
+    const lines = diff(before, after);
+    assert.ok(process.cpuUsage(start).user < 5_000_000, "the comparison took over 5 s of CPU time");
+    assert.ok(sideOf(lines, "added") === before && sideOf(lines, "removed") === after);
+  }
+});
+
+test("thousands of changes in a long value are still shown and merged line by line", () => {
+  const ids = Array.from({ length: 4000 }, (_, at) => at);
+  const [base, halved] = [listRecords(ids), listRecords(ids.filter((id) => id % 2 === 0))];
+  assert.deepEqual(diff(base, halved).filter(({ kind }) => kind !== "same").map(({ kind }) => kind), Array(10_000).fill("removed"));
+  const edit = (/** @type {string} */ text) => text.replace('"id": 2000,', '"id": -1,');
+  assert.equal(merge(base, halved, edit(base)), edit(halved));
+});
+
 test("a search finds its text anywhere in a key", () => {
   assert.deepEqual(["color", "db*host", "c:\\"].map(containsPattern), ["*color*", "*db*host*", "*c:\\\\*"]);
 });
