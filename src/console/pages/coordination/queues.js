@@ -3,7 +3,7 @@ import { ask, get, isRefusal, jsonBody, rephrase } from "../../core/api.js";
 import { nameAddress } from "../../core/entries.js";
 import { identity } from "../../core/session.js";
 import { baseKey, claimsPrefix } from "./kinds.js";
-import { findSince } from "./since.js";
+import { createSinceFinder } from "./since.js";
 
 /**
  * @typedef {import("./kinds.js").Kind} Kind
@@ -81,8 +81,11 @@ async function addSince(kind, scope, queues, cache, signal) {
   if (unknown.length === 0) return;
   /** Improves what is known about a queue's claims. @param {Queue} queue @param {import("./since.js").LoggedChange[]} log */
   const learn = (queue, log) => {
-    for (const claim of claimsOf(queue).filter((claim) => !cache.has(cacheKey(claim)))) {
-      const since = findSince(claim, queue, log, `${baseKey(kind, queue.name)}/`);
+    const uncached = claimsOf(queue).filter((claim) => !cache.has(cacheKey(claim)));
+    if (uncached.length === 0) return;
+    const findSince = createSinceFinder(queue, log, `${baseKey(kind, queue.name)}/`);
+    for (const claim of uncached) {
+      const since = findSince(claim);
       if (!claim.since || since?.isExact || (since && since.at < claim.since.at)) claim.since = since;
     }
   };

@@ -3,7 +3,9 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { KINDS, visibleScopes } from "../../pages/coordination/kinds.js";
 import { LeaseTimes } from "../../core/lease-times.js";
-import { findSince } from "../../pages/coordination/since.js";
+import { createSinceFinder } from "../../pages/coordination/since.js";
+
+const findSince = (claim, queue, log, prefix) => createSinceFinder(queue, log, prefix)(claim);
 
 /**
  * Plays steps such as "+a", "+b:2" (two permits) and "-a" at the revisions 1, 2 and so on. Returns the queue, and for
@@ -59,6 +61,15 @@ test("the time is exact with the whole history, and never too early with a part 
       }
     }
   }
+});
+
+test("the log and the holders are not searched again for each claim", () => {
+  const { log, claims, queue } = play(Array.from({ length: 1000 }, (_, at) => `+${at}`), 500);
+  let reads = 0;
+  const countReads = (item) => new Proxy(item, { get: (target, name) => (reads++, target[name]) });
+  const find = createSinceFinder({ ...queue, holders: queue.holders.map(countReads) }, log.map(countReads), "q/");
+  assert.deepEqual(claims.map(find), claims.map(({ from }) => ({ at: `t${from}`, isExact: true })));
+  assert.ok(reads < 20 * claims.length, `${reads} reads`);
 });
 
 test("rules give the names to ask for, without overlaps", () => {
