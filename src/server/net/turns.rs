@@ -8,17 +8,20 @@
 //! waited here, the message would leave the processor's cache at every step. So a task uses one poll of its turn, and
 //! passes the rest to the first idle client task that it wakes.
 //!
+//! Tokio runs a woken task next, so a connection would write each response as soon as one of its streams has it. If more
+//! of its streams are due, the connection lets them run first, and sends their responses with one system call.
+//!
 //! Only one batch of low-priority tasks waits in that order, and the rest wait behind them. So a renewal does not wait
 //! for thousands of reads and watches. This module must not know what the tasks do.
 
 use super::Overload;
 use hyper::rt::Executor;
 use hyper_util::rt::TokioExecutor;
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::future::poll_fn;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU8, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicIsize, AtomicU8, AtomicUsize, Ordering};
 use std::task::{Context, Poll, Wake, Waker};
 use std::time::Duration;
 use tenure_env::start_aligned_interval;
@@ -34,6 +37,10 @@ const TURNS_PER_RENEWAL: u32 = 8;
 /// If each turn takes this long, a client soon gives up.
 const BACKLOG_MAX: Duration = Duration::from_millis(500);
 const BACKLOG_CHECK_INTERVAL: Duration = Duration::from_millis(250);
+
+/// How many of the tasks that a connection has started are woken and not yet polled. It is negative for a moment if one is
+/// polled before the thread that woke it has counted it.
+type DueStreams = Arc<AtomicIsize>;
 
 struct Turns {
     free: Semaphore,
@@ -51,6 +58,8 @@ thread_local! {
     /// How many polls of the running task's turn are left for a task that it wakes.
     static SPARE_POLLS: Cell<u8> = const { Cell::new(0) };
     static HAS_LOW_PRIORITY: Cell<bool> = const { Cell::new(false) };
+    /// The count of the running task's connection, for the tasks that it starts.
+    static DUE_STREAMS: RefCell<Option<DueStreams>> = const { RefCell::new(None) };
 }
 
 /// Sets the priority of the running client task, for its later turns. It is normal again when the task's request ends.
@@ -98,6 +107,33 @@ struct TurnWaker {
     /// How many polls the task's turn has left, or zero while the task is idle. Only an idle task takes over a turn.
     /// If two threads write this at once, a turn may be lost. The task is still woken, and waits for a new one.
     polls: AtomicU8,
+    /// The count that a stream's task is part of. `None` for the connection's own task.
+    counted_in: Option<DueStreams>,
+    /// Whether a wake-up would add nothing to the count: the task is counted already, or has ended.
+    is_due: AtomicBool,
+}
+
+impl TurnWaker {
+    fn set_due(&self, is_due: bool) {
+        if let Some(count) = &self.counted_in
+            && self.is_due.swap(is_due, Ordering::Relaxed) != is_due
+        {
+            count.fetch_add(if is_due { 1 } else { -1 }, Ordering::Relaxed);
+        }
+    }
+}
+
+/// Takes a task out of the count for good when it ends, because its waker may still be used.
+struct RunningTask(Arc<TurnWaker>);
+
+impl Drop for RunningTask {
+    fn drop(&mut self) {
+        if let Some(count) = &self.0.counted_in
+            && self.0.is_due.swap(true, Ordering::Relaxed)
+        {
+            count.fetch_sub(1, Ordering::Relaxed);
+        }
+    }
 }
 
 impl Wake for TurnWaker {
@@ -109,21 +145,27 @@ impl Wake for TurnWaker {
         if self.polls.load(Ordering::Relaxed) == 0 {
             self.polls.store(SPARE_POLLS.take(), Ordering::Relaxed);
         }
+        self.set_due(true);
         self.task.wake_by_ref();
     }
 }
 
 /// Runs `task`, which waits for a turn whenever it is woken without one. No wake-up is lost, because a poll follows each
-/// wait. Creating a task counts as waking it.
+/// wait. Creating a task counts as waking it. A task that another client task creates is a stream of the same connection.
 ///
 /// Spawn the result as a task of its own. It always uses the waker of its first poll. And if it got a turn and were not
 /// polled, its batch would never end.
 pub fn run_in_turns(mut task: Pin<Box<dyn Future<Output = ()> + Send>>) -> impl Future<Output = ()> + Send {
     // This must run in the creating task, so the function is not `async`.
     let polls = AtomicU8::new(SPARE_POLLS.take());
+    let counted_in = DUE_STREAMS.with_borrow(Clone::clone);
     async move {
-        let turn = Arc::new(TurnWaker { task: poll_fn(|cx| Poll::Ready(cx.waker().clone())).await, polls });
-        let waker = Waker::from(Arc::clone(&turn));
+        let is_connection = counted_in.is_none();
+        let mut due_streams = Some(counted_in.clone().unwrap_or_default());
+        let task_waker = poll_fn(|cx| Poll::Ready(cx.waker().clone())).await;
+        let turn = Arc::new(TurnWaker { task: task_waker, polls, counted_in, is_due: AtomicBool::new(false) });
+        let running = RunningTask(turn);
+        let (turn, waker) = (&running.0, Waker::from(Arc::clone(&running.0)));
         let mut has_low_priority = false;
         loop {
             let mut polls = turn.polls.load(Ordering::Relaxed);
@@ -132,10 +174,16 @@ pub fn run_in_turns(mut task: Pin<Box<dyn Future<Output = ()> + Send>>) -> impl 
                 turn.polls.store(polls, Ordering::Relaxed);
                 wait_for_turn(has_low_priority).await;
             }
+            if is_connection && due_streams.as_ref().is_some_and(|count| count.load(Ordering::Relaxed) > 0) {
+                let_due_tasks_run(&turn.task).await;
+            }
+            turn.set_due(false);
+            DUE_STREAMS.set(due_streams);
             SPARE_POLLS.set(polls - 1);
             HAS_LOW_PRIORITY.set(has_low_priority);
             let has_ended = task.as_mut().poll(&mut Context::from_waker(&waker)).is_ready();
             SPARE_POLLS.set(0);
+            due_streams = DUE_STREAMS.take();
             has_low_priority = HAS_LOW_PRIORITY.get();
             if has_ended {
                 return;
@@ -144,6 +192,12 @@ pub fn run_in_turns(mut task: Pin<Box<dyn Future<Output = ()> + Send>>) -> impl 
             wait_until_woken().await;
         }
     }
+}
+
+/// Tokio puts a task that wakes itself at the back of the worker's queue. `yield_now` would also make a system call to check the sockets.
+async fn let_due_tasks_run(task: &Waker) {
+    task.wake_by_ref();
+    wait_until_woken().await;
 }
 
 /// The inner task has registered the waker, so a second poll means that it was woken.
@@ -210,6 +264,34 @@ mod tests {
     async fn woken_task_continues_the_turn_until_it_is_used_up() {
         assert!(count_chains_begun_before_one_ends(POLLS_PER_TURN).await < CLIENTS / 10);
         assert_eq!(count_chains_begun_before_one_ends(POLLS_PER_TURN + 1).await, CLIENTS);
+    }
+
+    /// Only the scheduler for several threads runs a woken task next.
+    #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+    async fn connection_gets_the_responses_of_its_due_streams_together() {
+        const STREAMS: usize = 10;
+        let (tasks, (report, reports)) = (TaskSet::new(), tokio::sync::oneshot::channel());
+        let streams = tasks.clone();
+        let connection = async move {
+            let (respond, mut responses) = tokio::sync::mpsc::channel(STREAMS);
+            let commits = tokio::sync::watch::Sender::new(());
+            for _ in 0..STREAMS {
+                let (respond, mut commits) = (respond.clone(), commits.subscribe());
+                let stream = async move {
+                    respond.try_send(()).unwrap();
+                    commits.changed().await.unwrap();
+                    respond.try_send(()).unwrap();
+                };
+                streams.spawn("stream", run_in_turns(Box::pin(stream)));
+            }
+            for _ in 0..STREAMS {
+                responses.recv().await.unwrap();
+            }
+            commits.send_replace(());
+            report.send(responses.recv_many(&mut Vec::new(), STREAMS).await).unwrap();
+        };
+        tasks.spawn("connection", run_in_turns(Box::pin(connection)));
+        assert_eq!(reports.await.unwrap(), STREAMS);
     }
 
     #[tokio::test(start_paused = true)]
