@@ -12,8 +12,9 @@ use tenure_telemetry::memory::has_tight_address_limit;
 
 /// These make mimalloc and the C library map only the memory that they use. By default they reserve more than a GiB.
 const SMALL_ADDRESS_SPACE: [(&str, &str); 2] = [("MIMALLOC_ARENA_RESERVE", "0"), ("MALLOC_ARENA_MAX", "1")];
-/// Otherwise idle workers keep the memory of clients that have gone: see `docs/internals/memory.md`.
-const NO_RECLAIM: (&str, &str) = ("MIMALLOC_PAGE_MAX_RECLAIM", "0");
+/// The same as two settings of `.cargo/config.toml`, which `docs/internals/memory.md` explains.
+const LESS_IDLE_MEMORY: [(&str, &str); 2] =
+    [("MIMALLOC_PAGE_MAX_RECLAIM", "0"), ("MIMALLOC_ARENA_MAX_OBJECT_SIZE", "2000KiB")];
 /// mimalloc keeps freed memory for a second before it may return it.
 const PURGE_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -33,8 +34,10 @@ fn restart_with_settings() -> Result<(), CliError> {
         missing.extend(SMALL_ADDRESS_SPACE);
     }
     // `cargo install --git` ignores `.cargo/config.toml`.
-    if !option_env!("TARGET_CFLAGS").is_some_and(|flags| flags.contains("MI_DEFAULT_PAGE_MAX_RECLAIM=0")) {
-        missing.push(NO_RECLAIM);
+    if !option_env!("TARGET_CFLAGS").is_some_and(|flags| {
+        flags.contains("MI_DEFAULT_PAGE_MAX_RECLAIM=0") && flags.contains("MI_DEFAULT_ARENA_MAX_OBJECT_SIZE")
+    }) {
+        missing.extend(LESS_IDLE_MEMORY);
     }
     missing.retain(|(name, _)| std::env::var_os(name).is_none());
     if missing.is_empty() {
