@@ -20,9 +20,10 @@ const ERROR_BYTES: usize = 256;
 
 pub(super) const TOO_COMPLEX: &str = "takes too long to check: simplify the schema, or let it cover less";
 
-/// Returns why the document must not be validated, if that would take too long.
-pub(super) fn bound_validation(graph: &SchemaGraph, json: &Value) -> Result<(), Finding> {
-    Budget { graph, steps_left: CHECK_STEPS_MAX, error_bytes: None }.visit(0, json, Visit::ROOT)
+/// Returns the steps that validation takes at most, or why the document must not be validated.
+pub(super) fn bound_validation(graph: &SchemaGraph, json: &Value) -> Result<usize, Finding> {
+    let mut budget = Budget { graph, steps_left: CHECK_STEPS_MAX, error_bytes: None };
+    budget.visit(0, json, Visit::ROOT).map(|()| CHECK_STEPS_MAX - budget.steps_left)
 }
 
 /// Estimates the memory of all possible errors, or returns `None` if there are too many to list. Each error in a branch

@@ -25,6 +25,8 @@ pub(super) struct Document<'a> {
     pub(super) graph: &'a SchemaGraph,
     pub(super) scope: &'a Scope,
     root: KeyNode<'a>,
+    /// The work of splitting the keys into names.
+    split_steps: usize,
 }
 
 /// A key, a folder of keys, or both.
@@ -56,6 +58,12 @@ pub(super) struct Reading {
     pub(super) masked: BTreeSet<Path>,
     /// YAML's aliases have used up what they may copy.
     pub(super) is_copy_limit_reached: bool,
+    /// Whether a rule of some folder may look at several of its values together.
+    pub(super) has_joint_rule: bool,
+    /// Whether the first reading has failed, and ambiguous values were read the other way.
+    pub(super) is_reread: bool,
+    /// What it counts towards `last_valid::COST_MAX`.
+    pub(super) cost: usize,
 }
 
 /// Estimates the memory of the document of these sorted entries, without what YAML's aliases copy.
@@ -78,6 +86,12 @@ pub(super) fn estimate_document_bytes(entries: &[KeyValue]) -> usize {
     bytes
 }
 
+/// Whether a key with this value may have keys below it. Consul and ZooKeeper keep an empty key for each folder, and
+/// `apply` stores an empty map as `{}`.
+pub(super) fn is_folder_value(value: &[u8]) -> bool {
+    matches!(value, b"" | b"{}")
+}
+
 impl<'a> Document<'a> {
     pub(super) fn new(graph: &'a SchemaGraph, scope: &'a Scope, entries: &'a [KeyValue]) -> Self {
         let (mut root, mut steps_left) = (KeyNode::default(), CHECK_STEPS_MAX);
@@ -87,7 +101,7 @@ impl<'a> Document<'a> {
             let node = names.fold(&mut root, |node, name| node.children.entry(name.to_owned()).or_default());
             node.is_duplicate |= node.entry.replace(entry).is_some();
         }
-        Self { graph, scope, root }
+        Self { graph, scope, root, split_steps: CHECK_STEPS_MAX - steps_left }
     }
 
     /// Builds the document. The ambiguous values at the paths in `flipped` are read the other way.
@@ -98,7 +112,13 @@ impl<'a> Document<'a> {
         if reader.steps > steps_max {
             reader.report(TOO_COMPLEX);
         }
-        Reading { json, is_copy_limit_reached: reader.copied_bytes_left == 0, ..reader.reading }
+        let cost = self.split_steps + reader.steps + (copied_bytes_max - reader.copied_bytes_left);
+        Reading { json, cost, is_copy_limit_reached: reader.copied_bytes_left == 0, ..reader.reading }
+    }
+
+    pub(super) fn is_folder(&self, path: &[String]) -> bool {
+        let node = path.iter().try_fold(&self.root, |node, name| node.children.get(name));
+        node.is_some_and(|node| !node.children.is_empty())
     }
 
     /// Returns `None` for a folder, and for a key that does not exist.
@@ -143,12 +163,13 @@ impl Reader<'_> {
                 let value = value.inspect_err(|reason| self.report(reason));
                 return value.unwrap_or_else(|_| String::from_utf8_lossy(&entry.value).into());
             }
-            // Consul and ZooKeeper keep an empty key for each folder, and `apply` stores an empty map as `{}`.
-            if !matches!(&entry.value[..], b"" | b"{}") {
+            if !is_folder_value(&entry.value) {
                 self.report("cannot have both a value and keys below it");
             }
         }
-        let (mut members, steps_per_child) = (Map::new(), field.count_steps());
+        self.reading.has_joint_rule |= field.has_joint_rule();
+        // A map is built faster from all its sorted members than from one at a time.
+        let (mut members, steps_per_child) = (Vec::with_capacity(node.children.len()), field.count_steps());
         for (name, child) in &node.children {
             if self.steps > self.steps_max {
                 break;
@@ -159,7 +180,7 @@ impl Reader<'_> {
             let value = self.read_node(child, &field);
             members.extend(self.path.pop().map(|name| (name, value)));
         }
-        members.into()
+        Map::from_iter(members).into()
     }
 
     fn read_value(&mut self, entry: &KeyValue, field: &Field<'_>) -> Result<Value, String> {

@@ -67,9 +67,13 @@ pub(super) fn from_errors(errors: &[ValidationError<'_>], masked: &BTreeSet<Path
     findings
 }
 
-fn from_error(error: &ValidationError<'_>, masked: &BTreeSet<Path>) -> Vec<Finding> {
+pub(super) fn find_path(error: &ValidationError<'_>) -> Path {
     let names = error.instance_path().as_str().split('/').skip(1);
-    let path: Path = names.map(|name| name.replace("~1", "/").replace("~0", "~")).collect();
+    names.map(|name| name.replace("~1", "/").replace("~0", "~")).collect()
+}
+
+fn from_error(error: &ValidationError<'_>, masked: &BTreeSet<Path>) -> Vec<Finding> {
+    let path = find_path(error);
     if masked.contains(&path) {
         return Vec::new();
     }

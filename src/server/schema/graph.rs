@@ -60,6 +60,8 @@ pub(super) struct Node {
     /// Whether one of its keywords reads all of a value, as `pattern` and `uniqueItems` do.
     pub(super) is_scanning: bool,
     pub(super) has_unevaluated: bool,
+    /// Whether a keyword may look at several values of an object together, as `oneOf` does.
+    pub(super) has_joint_rule: bool,
     /// Whether it is `false`, which no value matches.
     pub(super) is_false: bool,
     pub(super) is_write_only: bool,
@@ -154,6 +156,10 @@ impl<'a> Field<'a> {
 
     fn has_secret(&self) -> bool {
         self.nodes().any(|node| node.has_secret)
+    }
+
+    pub(super) fn has_joint_rule(&self) -> bool {
+        self.nodes().any(|node| node.has_joint_rule)
     }
 
     /// Returns the field of a property, or of an item if the name is a number.

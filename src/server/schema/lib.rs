@@ -2,7 +2,7 @@
 //!
 //! The `jsonschema` crate decides what is valid. `graph` tells which subschemas apply where, `document` uses that to
 //! turn keys into JSON (with `names`, `scalars` and `yaml`), `cost` bounds the validator's work, `tree_size` estimates
-//! memory, and `findings` and `violation` word its errors.
+//! memory, and `findings` and `violation` word its errors. `last_valid` saves that work for keys that have not changed.
 //!
 //! Invariants: nothing is fetched. Time, memory and stack depth are bounded by the limits in `model::limits`. A violation
 //! shows a value only if the caller allows it and the schema does not call it secret. A masked entry is assumed to
@@ -13,6 +13,7 @@ mod document;
 mod findings;
 mod formats;
 mod graph;
+mod last_valid;
 mod lint;
 pub mod literals;
 mod names;
@@ -27,6 +28,7 @@ mod violation;
 pub mod yaml;
 
 pub use graph::FieldDescription;
+pub use last_valid::ValidKeys;
 
 use bytes::Bytes;
 use document::{Document, Reading};
@@ -58,6 +60,14 @@ pub struct Schema {
     warnings: BTreeSet<String>,
     /// The memory of its JSON, parts of which the graph and the validator keep.
     tree_bytes: usize,
+}
+
+/// The result of a check.
+#[derive(Debug)]
+pub struct Verdict {
+    pub violations: Violations,
+    /// Makes the next check of the scope faster.
+    pub valid_keys: Option<ValidKeys>,
 }
 
 /// The keys of a prefix as nested data.
@@ -105,23 +115,29 @@ impl Schema {
     /// Checks the keys of a prefix or the one key that `scope` names. `can_show` says which keys' values may be quoted.
     #[must_use]
     pub fn check(&self, scope: &Bytes, entries: &[KeyValue], can_show: &mut dyn FnMut(&Bytes) -> bool) -> Violations {
-        self.check_within(scope, entries, can_show, &|_| true).expect("all memory is granted")
+        self.check_within(scope, entries, None, can_show, &|_| true).expect("all memory is granted").violations
     }
 
-    /// Like `check`, but asks before it uses memory. Returns `None` if it gets too little to decide.
+    /// Like `check`, but asks before it uses memory. Returns `None` if it gets too little to decide. `last_valid` must
+    /// come from this schema's verdict on the same scope.
     pub fn check_within(
         &self,
         scope: &Bytes,
         entries: &[KeyValue],
+        last_valid: Option<&ValidKeys>,
         can_show: &mut dyn FnMut(&Bytes) -> bool,
         can_use: MemoryGate<'_>,
-    ) -> Option<Violations> {
+    ) -> Option<Verdict> {
         let (scope, mut violations) = (Scope(scope.clone()), Violations::default());
         let bytes: usize = entries.iter().map(|entry| entry.key.len() + entry.value.len()).sum();
         if entries.len() > CHECKED_KEYS_MAX || bytes > CHECKED_BYTES_MAX {
             let limits = format!("{CHECKED_KEYS_MAX} keys and {} MiB", CHECKED_BYTES_MAX >> 20);
             violations.add(&scope, &scope.0, format!("is too large to check: one schema can cover {limits}"));
-            return Some(violations);
+            return Some(Verdict { violations, valid_keys: None });
+        }
+        let valid_keys = last_valid.and_then(|valid| self.accept_changed_values(&scope, entries, valid, can_use));
+        if valid_keys.is_some() {
+            return Some(Verdict { violations, valid_keys });
         }
         let document_bytes = bytes + document::estimate_document_bytes(entries);
         let mut copied_bytes = COPIED_BYTES_AT_FIRST;
@@ -137,7 +153,14 @@ impl Schema {
                 for finding in &reading.findings {
                     violations.push(|| violation::describe_finding(&document, finding, can_show));
                 }
-                return Some(violations);
+                // Whether a document can be read again depends on the errors of all its keys together.
+                let can_shorten =
+                    reading.findings.is_empty() && !reading.is_reread && can_use_more(last_valid::COST_MAX);
+                let cost = reading.cost;
+                // The copy reuses the document's memory.
+                drop((reading, document));
+                let valid_keys = can_shorten.then(|| ValidKeys::copy_from(entries, cost)).flatten();
+                return Some(Verdict { violations, valid_keys });
             }
             copied_bytes = COPIED_BYTES_MAX.min(4 * copied_bytes);
         }
@@ -172,7 +195,13 @@ impl Schema {
             if !reading.findings.is_empty() {
                 break;
             }
-            reading.findings = self.validate(&reading, can_use);
+            match cost::bound_validation(&self.graph, &reading.json) {
+                Ok(steps) => {
+                    reading.findings = self.validate(&reading, can_use);
+                    reading.cost += steps;
+                }
+                Err(finding) => reading.findings.push(finding),
+            }
             // A value such as `8080` was read as JSON, but the branch of a union that applies may ask for text.
             let mistyped = reading.findings.iter().filter(|finding| matches!(finding.flaw, Flaw::Expected { .. }));
             let before = flipped.len();
@@ -183,13 +212,10 @@ impl Schema {
                 break;
             }
         }
-        reading
+        Reading { is_reread: !flipped.is_empty(), ..reading }
     }
 
     fn validate(&self, Reading { json, masked, .. }: &Reading, can_use: MemoryGate<'_>) -> Vec<Finding> {
-        if let Err(finding) = cost::bound_validation(&self.graph, json) {
-            return vec![finding];
-        }
         if self.validator.is_valid(json) {
             return Vec::new();
         }

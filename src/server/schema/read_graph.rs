@@ -145,12 +145,41 @@ fn read_node<'a>(schema: &'a Value, add: AddNode<'_, 'a>, patterns: &mut Pattern
             node.error_tree_bytes += text.len() + estimate_json_tree_bytes(text.as_bytes());
         }
         node.has_unevaluated |= keyword.starts_with("unevaluated");
+        node.has_joint_rule |= !keyword.starts_with("x-") && !KEYWORDS_WITHOUT_JOINT_RULE.contains(&keyword.as_str());
         node.is_scanning |= TEXT_KEYWORDS.contains(&keyword.as_str()) || keyword == "uniqueItems";
     }
     node.types = list_types(schema, &node.allowed);
     Ok(node)
 }
 
+/// These look at an object's names, at each of its values alone, or at nothing. Any other keyword counts as a joint rule,
+/// which only makes checks slower. A wrong entry here would admit invalid values.
+const KEYWORDS_WITHOUT_JOINT_RULE: [&str; 24] = [
+    "$anchor",
+    "$comment",
+    "$defs",
+    "$id",
+    "$ref",
+    "$schema",
+    "additionalProperties",
+    "allOf",
+    "default",
+    "definitions",
+    "dependentRequired",
+    "deprecated",
+    "description",
+    "examples",
+    "maxProperties",
+    "minProperties",
+    "patternProperties",
+    "properties",
+    "propertyNames",
+    "readOnly",
+    "required",
+    "title",
+    "type",
+    "writeOnly",
+];
 const TEXT_KEYWORDS: [&str; 6] = ["pattern", "format", "minLength", "maxLength", "contentEncoding", "contentMediaType"];
 
 fn list_types(schema: &Value, allowed: &[Value]) -> JsonTypeSet {

@@ -4,19 +4,19 @@
 use super::*;
 use serde_json::json;
 
-const PYDANTIC: &str = include_str!("generated/pydantic.json");
+pub(super) const PYDANTIC: &str = include_str!("generated/pydantic.json");
 const ZOD: &str = include_str!("generated/zod.json");
 const SCHEMARS: &str = include_str!("generated/schemars.json");
 
 /// Reads `name=value` or `name:content-type=value` as a key below `p/`.
-fn parse_entry(line: &str) -> KeyValue {
+pub(super) fn parse_entry(line: &str) -> KeyValue {
     let (name, value) = line.split_once('=').unwrap();
     let (name, content_type) = name.split_once(':').map_or((name, None), |(name, kind)| (name, Some(kind.to_owned())));
     let (key, value) = (format!("p/{name}").into(), value.to_owned().into());
     KeyValue { key, value, value_size: 0, content_type, create_revision: 1, mod_revision: 1, version: 1, lease: 0 }
 }
 
-fn compile(source: impl ToString) -> Schema {
+pub(super) fn compile(source: impl ToString) -> Schema {
     Schema::compile(source.to_string().as_bytes()).unwrap()
 }
 

@@ -93,6 +93,20 @@ async fn expiry_and_restores_are_exempt_and_etcds_api_is_not() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn earlier_verdict_does_not_outlast_an_expiry_or_its_schema() {
+    let (_node, api) = start_node().await;
+    api.expect_status(201, "PUT /v1/kv/p/a", "1").await;
+    api.expect_status(201, "PUT /v1/kv/p/b", "1").await;
+    api.expect_status(201, SET_SCHEMA, r#"{"required":["a"],"additionalProperties":{"type":"integer"}}"#).await;
+    api.expect_status(200, "PUT /v1/kv/p/b", "2").await;
+    api.expect_status(422, "PUT /v1/kv/p/b", "x").await;
+    api.expect_status(422, SET_SCHEMA, r#"{"additionalProperties":{"maximum":1}}"#).await;
+    api.expect_status(200, "PUT /v1/kv/p/a?ttl=1s", "2").await;
+    api.wait_until_missing("/v1/kv/p/a").await;
+    api.expect_status(422, "PUT /v1/kv/p/b", "3").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn rules_have_their_own_right_and_a_refusal_shows_only_readable_values() {
     let (_node, api) = start_node().await;
     api.expect_status(201, SET_SCHEMA, r#"{"dependentSchemas":{"on":{"properties":{"hidden":{"const":"x"}}}}}"#).await;

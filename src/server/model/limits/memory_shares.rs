@@ -19,6 +19,7 @@ pub const PLAN_BYTES: usize = 2 * limits::REVERT_BYTES_MAX;
 pub const SCHEMA_CHECK_BYTES: usize = 4 * limits::CHECKED_BYTES_MAX;
 
 const RECORDING_BYTES_MAX: u64 = 64 * MIB;
+const VALID_KEYS_BYTES_MAX: u64 = 32 * MIB;
 const SCHEMA_CACHE_BYTES_MAX: u64 = 128 * MIB;
 /// Each worker may be building a page that no budget counts yet. With its JSON, it usually takes a tenth of this.
 const LIMIT_BYTES_PER_WORKER: u64 = 128 * MIB;
@@ -42,6 +43,8 @@ pub struct MemoryShares {
     pub plan_bytes: u64,
     pub schema_check_bytes: u64,
     pub schema_cache_bytes: u64,
+    /// Copies of the keys that last passed a schema's check.
+    pub valid_keys_bytes: u64,
     pub group_0: GroupShares,
     pub other_groups: GroupShares,
 }
@@ -97,6 +100,7 @@ impl MemoryShares {
             plan_bytes: part(16),
             schema_check_bytes: part(16),
             schema_cache_bytes: part(32).min(SCHEMA_CACHE_BYTES_MAX),
+            valid_keys_bytes: part(128).min(VALID_KEYS_BYTES_MAX),
             group_0: build_group(part(32)),
             // A member holds up to eight of them.
             other_groups: GroupShares { value_cache_bytes, ..build_group(part(256)) },

@@ -1,16 +1,20 @@
 //! Compiled schemas, by their source. No entry can be out of date, and namespaces with the same schema share one.
+//! Beside them are the keys that last passed each scope's check, which a check compares by their content.
 //!
-//! This module must not know which keys a schema covers.
+//! This module must not know how keys are checked.
 
 use crate::Pool;
 use bytes::Bytes;
 use parking_lot::Mutex;
 use quick_cache::sync::{Cache, DefaultLifecycle};
 use quick_cache::{DefaultHashBuilder, OptionsBuilder, Weighter};
-use std::sync::Arc;
+use std::hash::Hash;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Weak};
+use tenure_model::NamespaceId;
+use tenure_model::key::rules::Scope;
 use tenure_model::limits::memory_shares::MemoryShares;
-use tenure_schema::Schema;
+use tenure_schema::{Schema, ValidKeys};
 
 const TYPICAL_SCHEMAS: usize = 64;
 
@@ -18,6 +22,7 @@ const TYPICAL_SCHEMAS: usize = 64;
 #[derive(Debug, Clone)]
 pub(crate) struct SchemaCache {
     compiled: Arc<Cache<Bytes, Arc<Schema>, BySize>>,
+    last_valid: Arc<Cache<(NamespaceId, Bytes), LastValid, BySize>>,
     /// The memory for the checks that are running.
     pub(super) checks: Pool,
     /// The most that a check may take if it runs alone.
@@ -27,7 +32,20 @@ pub(crate) struct SchemaCache {
 }
 
 #[derive(Debug, Clone)]
+struct LastValid {
+    /// The schema that accepted the keys. It is compared by its address, which `Weak` keeps from being reused.
+    schema: Weak<Schema>,
+    keys: Arc<ValidKeys>,
+}
+
+#[derive(Debug, Clone)]
 struct BySize;
+
+impl Weighter<(NamespaceId, Bytes), LastValid> for BySize {
+    fn weight(&self, (_, scope): &(NamespaceId, Bytes), valid: &LastValid) -> u64 {
+        (size_of::<Schema>() + scope.len() + valid.keys.memory_bytes()) as u64
+    }
+}
 
 impl Weighter<Bytes, Arc<Schema>> for BySize {
     fn weight(&self, source: &Bytes, schema: &Arc<Schema>) -> u64 {
@@ -35,16 +53,23 @@ impl Weighter<Bytes, Arc<Schema>> for BySize {
     }
 }
 
+fn build_cache<K: Eq + Hash, V: Clone>(bytes: u64) -> Arc<Cache<K, V, BySize>>
+where
+    BySize: Weighter<K, V>,
+{
+    // With several shards, the largest entries would not fit in theirs.
+    let options =
+        OptionsBuilder::new().shards(1).estimated_items_capacity(TYPICAL_SCHEMAS).weight_capacity(bytes).build();
+    let options = options.expect("all required options are set");
+    Arc::new(Cache::with_options(options, BySize, DefaultHashBuilder::default(), DefaultLifecycle::default()))
+}
+
 impl Default for SchemaCache {
     fn default() -> Self {
-        // With several shards, the largest schemas would not fit in theirs.
-        let (mut options, shares) = (OptionsBuilder::new(), MemoryShares::default());
-        let options =
-            options.shards(1).estimated_items_capacity(TYPICAL_SCHEMAS).weight_capacity(shares.schema_cache_bytes);
-        let options = options.build().expect("all required options are set");
-        let compiled = Cache::with_options(options, BySize, DefaultHashBuilder::default(), DefaultLifecycle::default());
+        let shares = MemoryShares::default();
         Self {
-            compiled: Arc::new(compiled),
+            compiled: build_cache(shares.schema_cache_bytes),
+            last_valid: build_cache(shares.valid_keys_bytes),
             checks: Pool::new(shares.schema_check_bytes),
             largest_check_bytes: Arc::new(u64::MAX.into()),
             compile_lock: Arc::default(),
@@ -55,6 +80,7 @@ impl Default for SchemaCache {
 impl SchemaCache {
     pub(crate) fn resize(&self, shares: MemoryShares) {
         self.compiled.set_capacity(shares.schema_cache_bytes);
+        self.last_valid.set_capacity(shares.valid_keys_bytes);
         self.checks.resize(shares.schema_check_bytes);
     }
 
@@ -82,5 +108,20 @@ impl SchemaCache {
         let schema = Arc::new(Schema::compile(source)?);
         self.compiled.insert(Bytes::copy_from_slice(source), Arc::clone(&schema));
         Ok(schema)
+    }
+
+    pub(super) fn find_valid_keys(
+        &self,
+        namespace: NamespaceId,
+        scope: &Scope,
+        schema: &Arc<Schema>,
+    ) -> Option<Arc<ValidKeys>> {
+        let valid = self.last_valid.get(&(namespace, scope.0.clone()))?;
+        (valid.schema.as_ptr() == Arc::as_ptr(schema)).then_some(valid.keys)
+    }
+
+    pub(super) fn keep_valid_keys(&self, namespace: NamespaceId, scope: &Scope, schema: &Arc<Schema>, keys: ValidKeys) {
+        let valid = LastValid { schema: Arc::downgrade(schema), keys: Arc::new(keys) };
+        self.last_valid.insert((namespace, Bytes::copy_from_slice(&scope.0)), valid);
     }
 }

@@ -21,7 +21,9 @@ use tenure_model::key::rules::{SECRET_PREFIX, Scope};
 use tenure_model::limits::memory_shares::SCHEMA_CHECK_BYTES;
 use tenure_model::limits::{SCHEMAS_MAX, SCHEMAS_PER_WRITE_MAX, SECRET_PATTERNS_MAX};
 use tenure_model::log::{Command, Proposal};
-use tenure_model::{Caller, Failure, HIDDEN_PREFIX, KeyPattern, KeyRange, KeyValue, Need, Rejection, Revision, Why};
+use tenure_model::{
+    Caller, Failure, HIDDEN_PREFIX, KeyPattern, KeyRange, KeyValue, NamespaceId, Need, Rejection, Revision, Why,
+};
 use tenure_schema::Schema;
 
 /// A dry run whose result is valid.
@@ -63,6 +65,7 @@ fn invalid(field: &str, problem: String) -> Failure {
 struct Validation {
     /// The state before the write.
     view: View,
+    namespace: NamespaceId,
     cache: SchemaCache,
     caller: Caller,
     /// The memory that is reserved, and the most that the member can spare.
@@ -100,8 +103,15 @@ impl Validation {
             return Err(Rejection::secret_hidden(key));
         }
         let can_use = |bytes: usize| self.can_use(bytes.saturating_add(schema_bytes));
-        let found = schema.check_within(&scope.0, entries, can_show, &can_use);
-        found.map(Some).ok_or_else(|| explain_oversized_tree(self.largest_bytes))
+        // The time of a shortened check could tell a caller whether its guess equals a value that it may not read.
+        let last_valid = self.cache.find_valid_keys(self.namespace, scope, &schema);
+        let last_valid = last_valid.filter(|_| self.view.require_access(&self.caller, &scope.to_range()).is_ok());
+        let verdict = schema.check_within(&scope.0, entries, last_valid.as_deref(), can_show, &can_use);
+        let verdict = verdict.ok_or_else(|| explain_oversized_tree(self.largest_bytes))?;
+        if let Some(keys) = verdict.valid_keys {
+            self.cache.keep_valid_keys(self.namespace, scope, &schema, keys);
+        }
+        Ok(Some(verdict.violations))
     }
 
     fn check(&self, preview: &Preview, purpose: Purpose, missing: &[Bytes]) -> Result<(), Failure> {
@@ -227,8 +237,15 @@ impl Core {
                 let permit = (Arc::clone(&turn), self.schema_cache().checks.take(reserved_bytes).await);
                 let (cache, caller) = (self.schema_cache().clone(), context.caller.clone());
                 let (largest_bytes, wanted_bytes) = (cache.largest_check_bytes(), Cell::new(0));
-                let validation =
-                    Validation { view: self.view(), cache, caller, reserved_bytes, largest_bytes, wanted_bytes };
+                let validation = Validation {
+                    view: self.view(),
+                    namespace: self.namespace.id,
+                    cache,
+                    caller,
+                    reserved_bytes,
+                    largest_bytes,
+                    wanted_bytes,
+                };
                 let work = Arc::clone(&work);
                 let attempt = move || {
                     // The thread outlives a cancelled request.
