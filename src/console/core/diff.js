@@ -8,7 +8,7 @@ import { diffIndices } from "../vendor/diff3.js";
  */
 
 const CONTEXT_LINES = 3;
-/** The most added and removed lines that the library gets at once. Its time grows with their number times the text's length. */
+/** Texts with more added and removed lines are shown in parts. The library's time grows with their number times the text's length. */
 const DISTANCE_MAX = 1000;
 
 /** @param {string} text */
@@ -50,6 +50,7 @@ function locateLines(lines) {
 
 /**
  * Cuts both texts at lines that occur once in each and keep their order, as patience diff does, and compares the parts.
+ * The library is quick with lines that do not repeat.
  * @param {string[]} before @param {string[]} after @returns {Hunk[]}
  */
 function compareInParts(before, after) {
@@ -74,26 +75,31 @@ function compareRoughly(before, after) {
   return [{ from, to: before.length, lines: after.slice(from) }];
 }
 
+/** @param {string[]} before @param {string[]} after @returns {Hunk[]} */
+const compareExactly = (before, after) =>
+  diffIndices(before, after).map(({ buffer1: [from, length], buffer2Content: lines }) => ({ from, to: from + length, lines }));
+
 /**
  * @param {string[]} before @param {string[]} after
- * @param {(before: string[], after: string[]) => Hunk[]} fallback Compares texts that differ too much for the library.
+ * @param {typeof compareExactly} fallback Compares texts that differ in more than `DISTANCE_MAX` lines.
  * @returns {Hunk[]}
  */
 function findHunks(before, after, fallback) {
   let common = 0;
   while (common < before.length && before.at(-1 - common) === after.at(-1 - common)) common++;
   const [old, now] = [before, after].map((lines) => lines.slice(0, lines.length - common));
-  if (!isSimilar(old, now)) return fallback(old, now);
-  return diffIndices(old, now).map(({ buffer1: [from, length], buffer2Content: lines }) => ({ from, to: from + length, lines }));
+  return (isSimilar(old, now) ? compareExactly : fallback)(old, now);
 }
 
 /**
  * Among equal lines, the library may describe an edit as an insertion here and a deletion there, which would shift the
  * lines in between. So the common end is kept from it, and edits in place are preferred if they are no longer.
- * @param {string[]} before @param {string[]} after @returns {Hunk[]}
+ * @param {string[]} before @param {string[]} after
+ * @param {typeof compareExactly} fallback A quicker one is only for display. A merge would put edits on the wrong lines.
+ * @returns {Hunk[]}
  */
-export function listHunks(before, after) {
-  const hunks = findHunks(before, after, compareInParts);
+export function listHunks(before, after, fallback = compareExactly) {
+  const hunks = findHunks(before, after, fallback);
   if (before.length !== after.length || hunks.every(keepsLength)) return hunks;
   const inPlace = listEditsInPlace(before, after);
   return inPlace.length <= hunks.flatMap(({ lines }) => lines).length ? inPlace : hunks;
@@ -112,7 +118,7 @@ export function diff(before, after) {
   const old = linesOf(before);
   const mark = (/** @type {Line["kind"]} */ kind, /** @type {string[]} */ lines) => lines.map((text) => ({ kind, text }));
   const replace = (/** @type {Hunk} */ { from, to, lines }) => mark("removed", old.slice(from, to)).concat(mark("added", lines));
-  return applyHunks(mark("same", old), listHunks(old, linesOf(after)), replace);
+  return applyHunks(mark("same", old), listHunks(old, linesOf(after), compareInParts), replace);
 }
 
 /** Replaces the unchanged lines that are far from any change with gaps. @param {Line[]} lines */

@@ -111,6 +111,14 @@ test("thousands of changes in a long value are still shown and merged line by li
   assert.equal(merge(base, halved, edit(base)), edit(halved));
 });
 
+test("a merge follows a line that has moved far among equal lines", () => {
+  let seed = 1;
+  const base = Array.from({ length: 3000 }, () => String((seed = (seed * 48_271) % 2_147_483_647) % 10));
+  const shift = (/** @type {string[]} */ lines) => lines.slice(600).concat(base.slice(0, 600)).join("\n");
+  const edited = base.with(1200, "edited");
+  assert.equal(merge(base.join("\n"), shift(base), edited.join("\n")), shift(edited));
+});
+
 test("a search finds its text anywhere in a key", () => {
   assert.deepEqual(["color", "db*host", "c:\\"].map(containsPattern), ["*color*", "*db*host*", "*c:\\\\*"]);
 });
