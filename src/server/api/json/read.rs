@@ -178,7 +178,30 @@ impl<'a> Reader<'a> {
                 _ => {}
             }
             self.at += 1;
+            if is_in_string {
+                self.skip_plain_text();
+            }
         }
+    }
+
+    /// Moves to the next quote, backslash or control character. A string is passed once for each level above it, so this
+    /// tests eight bytes at a time.
+    fn skip_plain_text(&mut self) {
+        let repeat = |byte: u8| u64::from_le_bytes([byte; 8]);
+        // Sets the high bit of the first byte that is below `limit`, and of none before it.
+        let mark_below = |word: u64, limit: u8| word.wrapping_sub(repeat(limit)) & !word & repeat(0x80);
+        let mut rest = self.text.as_bytes().get(self.at..).unwrap_or_default();
+        while let Some((word, after)) = rest.split_first_chunk() {
+            let word = u64::from_le_bytes(*word);
+            let marks =
+                mark_below(word ^ repeat(b'"'), 1) | mark_below(word ^ repeat(b'\\'), 1) | mark_below(word, b' ');
+            if marks != 0 {
+                self.at += marks.trailing_zeros() as usize / 8;
+                return;
+            }
+            (self.at, rest) = (self.at + 8, after);
+        }
+        self.at += rest.iter().take_while(|byte| !matches!(byte, b'"' | b'\\' | ..b' ')).count();
     }
 
     /// Moves to the next item or field of a checked text, and returns its first byte.
@@ -308,7 +331,7 @@ impl<'a> Reader<'a> {
                     plain_from = self.at;
                 }
                 Some(0..=0x1f) => return Err(self.error_at_position("a control character in a string must be escaped")),
-                Some(_) => self.at += 1,
+                Some(_) => self.skip_plain_text(),
                 None => return Err(self.error_at_position("unterminated string")),
             }
         }
@@ -394,6 +417,17 @@ mod tests {
         };
         let raw: Vec<_> = items.map(|item| str::from_utf8(item.raw).unwrap()).collect();
         assert_eq!(raw, [r#"["]\\", "\"]"]"#, r#"{"}":[]}"#, "[ ]"]);
+    }
+
+    #[test]
+    fn special_character_is_found_at_every_place_of_a_long_string() {
+        for length in 0..50 {
+            let (before, after) = ("x".repeat(length), "ü]".repeat(20));
+            let text = format!(r#"[["{before}\"{after}"],"{before}\\"]"#);
+            let Value::Array(items) = parse(text.as_bytes()).unwrap().value else { panic!("an array") };
+            assert_eq!(items.last().unwrap().value, Value::String(format!("{before}\\").into()));
+            assert_eq!(parse(format!("\"{before}\n{after}\"").as_bytes()).unwrap_err().at, length + 1);
+        }
     }
 
     #[test]
