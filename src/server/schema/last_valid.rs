@@ -79,7 +79,7 @@ impl Schema {
     ) -> Option<ValidKeys> {
         let changed = valid.find_changed(entries)?;
         let document_bytes = estimate_document_bytes(&changed);
-        // The entries and their new copy take about as much as the old copy each, apart from the changed values.
+        // The keys are in memory twice, as `entries` and as the new copy. Each is at most the old copy plus the changes.
         let used_bytes = 2 * (valid.memory_bytes() + document_bytes) + COPIED_BYTES_AT_FIRST * MEMORY_PER_COPIED_BYTE;
         if valid.cost + document_bytes >= COST_MAX || !can_use(used_bytes) {
             return None;
@@ -96,8 +96,8 @@ impl Schema {
         let cost =
             valid.cost + document_bytes + reading.cost + cost::bound_validation(&self.graph, &reading.json).ok()?;
         cost::estimate_error_bytes(&self.graph, &reading.json).filter(|bytes| can_use(used_bytes + bytes))?;
-        // An error of a folder is about its names. Those have passed, and only this document lacks the unchanged ones. This
-        // relies on the validator going on after such an error.
+        // This document lacks the unchanged keys, so a folder may fail a rule such as `required`. Such errors are ignored,
+        // because the full set of names has passed before. The validator must still report the values' errors after them.
         let is_valid =
             self.validator.iter_errors(&reading.json).all(|error| document.is_folder(&findings::find_path(&error)));
         is_valid.then(|| ValidKeys::copy_from(entries, cost))?

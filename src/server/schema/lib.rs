@@ -153,7 +153,8 @@ impl Schema {
                 for finding in &reading.findings {
                     violations.push(|| violation::describe_finding(&document, finding, can_show));
                 }
-                // Whether a document can be read again depends on the errors of all its keys together.
+                // A second reading is guided by the errors of all keys, so a check of a few could not repeat it. And a
+                // whole check must still fit into memory once shortened ones have let the document grow.
                 let can_shorten =
                     reading.findings.is_empty() && !reading.is_reread && can_use_more(last_valid::COST_MAX);
                 let cost = reading.cost;
