@@ -3,8 +3,8 @@
 //! line.
 //!
 //! Startup: lock and identity, log, snapshots, consensus (which restores the state machine), then the client port is
-//! served. Shutdown: leadership is transferred, the port closes and open requests get time to finish, waits and streams
-//! end, the log closes.
+//! served. Shutdown: leadership is transferred, the port closes, waits and streams end, other open requests get time to
+//! finish, the log closes.
 
 pub mod config;
 mod data_dir;

@@ -25,7 +25,7 @@ pub struct Options {
     pub heartbeat: Duration,
     pub election_min: Duration,
     pub election_max: Duration,
-    /// A snapshot is taken when the log has grown by this much since the last one, or by half of
+    /// A snapshot is taken when the log has grown by this much since the last one, or by a quarter of
     /// the last snapshot's size if that is more.
     pub snapshot_log_bytes: u64,
     /// Detects whether the log's disk hangs. `None` disables the watchdog.

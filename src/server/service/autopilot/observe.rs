@@ -2,6 +2,9 @@
 //!
 //! Invariants: a member counts as dead only after one leader has found it silent for the whole time; only monotonic
 //! clocks are used. It must not judge the facts.
+//!
+//! A member measures its own healthy time, so that a new leader need not start that count from zero. Only the leader
+//! measures a member's silence, so a new leader does start that one from zero.
 
 use super::facts::{ClusterFacts, GroupFacts, MemberFacts, MemberHealth};
 use crate::cluster::capacity::Resource;

@@ -3,6 +3,9 @@
 //! A gRPC message begins with its length, so a streamed range is read twice. The first pass measures it, audits it, and
 //! finds any error while that can still be reported properly. No view is held in between, so a slow client keeps no
 //! history from being compacted.
+//!
+//! If the revision is compacted or the namespace moves during the second pass, the response breaks off, and the caller
+//! has to read again.
 
 use crate::etcd::chunked_response::{ChunkedResponse, estimate_memory_bytes};
 use crate::etcd::convert::{self, header_to_proto};

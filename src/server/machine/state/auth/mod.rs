@@ -81,7 +81,7 @@ pub(crate) struct User {
     pub(crate) roles: Vec<Arc<str>>,
     pub(crate) since: i64,
     /// The auth revision at which the user was added, which tells it from earlier users of its name. It is 0 if that was
-    /// below feature level 5.
+    /// below feature level 5. It is part of the scope of the user's idempotency keys, so a later user finds none.
     pub(crate) created: i64,
 }
 

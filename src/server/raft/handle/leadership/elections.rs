@@ -6,6 +6,13 @@
 //! Invariants: except in a transfer, an election begins with a pre-vote, and each voter judges the leader by its own
 //! evidence, so one member deposes nobody. An early election is safe, because reads, renewals and expiries are confirmed
 //! by a quorum, and never rely on the leader's lease.
+//!
+//! With the default settings:
+//!
+//! - If the leader is silent, a member supports a pre-vote after 600 ms, and asks for one after 900 ms.
+//! - If the leader's connection has closed and its port refuses a new one, it does both at once.
+//! - After its start, it waits up to 600 ms, until its former leader is down or says that it does not lead.
+//! - After a vote, it waits 600 ms for a leader. That doubles with each failed term, up to 2.4 s.
 
 use crate::handle::replica::Replica;
 use crate::handle::roster::Roster;

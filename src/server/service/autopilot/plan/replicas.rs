@@ -4,6 +4,8 @@
 //! Rendezvous hashing chooses among those. A replica then stays until it has to move, so a member that joins causes no
 //! more moves than its share. Invariants: a step replaces at most one member of a group; a group on named members moves
 //! only to the successor of a member that lost its disk. It must not know how much data or load a group has.
+//!
+//! Hashing alone, even with a cap for each member, would also move replicas between old members when a new one joins.
 
 use super::{Action, MEMBERS_MIN, Plan, fit_odd_size, omit_member, replace_member, suggest_more_members};
 use crate::autopilot::facts::{ClusterFacts, GroupFacts, MemberFacts, MemberHealth};
