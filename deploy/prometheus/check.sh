@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Checks the alert rules, the dashboard and docs/metrics.md against a real Prometheus that scrapes a running cluster.
+# Checks the alert rules, the dashboard and the manual against a real Prometheus that scrapes a running cluster.
 #
 # The `$` names in single quotes are dashboard variables, which the shell must not expand.
 # shellcheck disable=SC2016
@@ -11,7 +11,8 @@ usage: deploy/prometheus/check.sh
 
   Runs the tests of the alert rules. Then starts three members with a Raft group, some load and a Prometheus on
   loopback, and queries every metric that the alerts and the dashboard use, and those that etcd's own alerts and
-  dashboards use. Also checks that docs/metrics.md lists exactly the metrics and alerts that exist.
+  dashboards use. Also checks that every metric has a help text, that every metric that docs/*.md names exists, and
+  that docs/metrics.md lists exactly the alerts that exist.
   Needs prometheus, promtool, jq and curl. Cleans up after itself.
 
   TENURE_BIN       the binary to test (default: build target/debug/tenure with `cargo build`)
@@ -181,29 +182,41 @@ for name in \
     there_is "$name"
 done
 
-echo '=== docs/metrics.md'
-# Write one line for each metric, with its name, type and labels.
-for member in "${members[@]}"; do curl -fs "http://$member/metrics"; done | sed -e 's/,optimised="false"//' -e 's/"[^"]*"//g' | awk '
-    $1 == "#" && $2 == "TYPE" { type[$3] = $4 }
+echo '=== help texts'
+for member in "${members[@]}"; do curl -fsS "http://$member/metrics"; done >"$made/metrics"
+curl -fsS "http://${members[0]}/metrics?ns=full" >>"$made/metrics"
+# The library ends a help text with a full stop, even an empty one, so look for a letter.
+awk '
+    $1 == "#" && $2 == "HELP" && /^# HELP [^ ]+ .*[A-Za-z]/ { has_help[$3] = 1 }
     /^[a-z]/ {
-        name = $1; labels = ""
-        if (at = index(name, "{")) { labels = substr(name, at + 1); name = substr(name, 1, at - 1) }
-        if (!(name in type)) sub(/_(bucket|sum|count)$/, "", name)
-        sub(/(^|,)le=/, "", labels); gsub(/[=}]/, "", labels); sub(/^,/, "", labels)
-        if (labels != "" || !(name in seen)) seen[name] = labels
-    }
-    END { for (name in type) print name, type[name], seen[name] }' | sort >"$made/there"
-# Only a damaged namespace has tenure_namespace_stopped. The tests of `tenure doctor` cover it.
-sed -nE 's/^\| `((tenure|etcd|grpc|process)_[a-z_]+)` \| ([a-z]+) \|([^|]*)\|.*/\1 \3\4/p' docs/metrics.md |
-    grep -v '^tenure_namespace_stopped ' |
-    sed -e 's/[`]//g' -e 's/, /,/g' -e 's/ *$//' | sort >"$made/told"
-sed -i 's/ *$//' "$made/there"
-while read -r line; do complain "not in the table: $line"; done < <(comm -13 "$made/told" "$made/there")
-while read -r line; do complain "in the table, but not there: $line"; done < <(comm -23 "$made/told" "$made/there")
+        name = $1; sub(/[{].*/, "", name)
+        family = name; sub(/_(bucket|sum|count)$/, "", family)
+        if (!(name in has_help) && !(family in has_help)) print name
+    }' "$made/metrics" | sort -u >"$made/unexplained"
+while read -r name; do complain "$name has no help text"; done <"$made/unexplained"
 
+echo '=== metrics that the manual names'
+sed -nE 's/^(# TYPE )?([a-z][a-z0-9_]*).*/\2/p' "$made/metrics" | sort -u >"$made/there"
+grep -oHE '\b(tenure|etcd|grpc_server|process)_[a-z0-9_]+' docs/*.md | sort -u >"$made/told"
+while IFS=: read -r page name; do
+    case $name in
+        # These are a crate, a label and a setting of etcd's mixin.
+        tenure_client | tenure_namespace | etcd_selector) continue ;;
+        # Only a damaged namespace has this metric. The tests of `tenure doctor` cover it.
+        tenure_namespace_stopped) continue ;;
+        # A name such as `tenure_group_…` stands for all that begin with it.
+        *_) pattern="$name.*" ;;
+        *) pattern=$name ;;
+    esac
+    grep -qx "$pattern" "$made/there" || complain "$page names $name, which is not a metric"
+done <"$made/told"
+
+echo '=== alerts that docs/metrics.md names'
 grep -oE 'alert: [A-Za-z]+' deploy/prometheus/alerts.yaml | cut -d ' ' -f 2 | sort -u >"$made/there"
 grep -oE '`Tenure[A-Za-z]+`' docs/metrics.md | tr -d '`' | sort -u >"$made/told"
-while read -r name; do complain "in alerts.yaml or in the page, not in both: $name"; done < <(comm -3 "$made/told" "$made/there")
+while read -r name; do
+    complain "in alerts.yaml or in the page, not in both: $name"
+done < <(comm -3 "$made/told" "$made/there")
 
 [ "$failed" = 0 ] || fail 'something above is not as it should be'
 echo 'check: all is there'
