@@ -16,7 +16,7 @@ from scenario.cluster import PATIENCE, poll
 from bad_days.commands import Loss
 from bad_days.fleet import EVENTS, Client, Fleet
 
-# The seconds that docs/guarantees.md states.
+# The seconds that docs/guarantees.md states. README.md in this folder says when they apply.
 NOTICE_WITHIN = 15
 NOTICE_HUNG_GROUP_WITHIN = 20
 FAIL_OVER_WITHIN = 25
