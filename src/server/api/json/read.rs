@@ -97,6 +97,19 @@ pub(crate) fn parse(text: &[u8]) -> Result<Node<'_>, JsonError> {
     }
 }
 
+/// Returns the offset after the closing quote of the checked string that contains `at`. A string is skipped once for
+/// each level above it, so this must be fast.
+fn find_string_end(bytes: &[u8], mut at: usize) -> usize {
+    while let Some(plain) = bytes.get(at..).and_then(|rest| memchr::memchr2(b'"', b'\\', rest)) {
+        at += plain + 1;
+        if bytes[at - 1] == b'"' {
+            return at;
+        }
+        at += 1;
+    }
+    bytes.len()
+}
+
 /// A field's name in eight bytes, because one object can have millions.
 #[derive(Clone, Copy)]
 struct NameRef {
@@ -168,24 +181,21 @@ impl<'a> Reader<'a> {
     }
 
     fn skip_past_closing_bracket(&mut self) {
-        let (bytes, mut open, mut is_in_string) = (self.text.as_bytes(), 1_usize, false);
-        while open > 0 && self.at < bytes.len() {
-            match bytes[self.at] {
-                b'\\' => self.at += 1,
-                b'"' => is_in_string = !is_in_string,
-                b'[' | b'{' if !is_in_string => open += 1,
-                b']' | b'}' if !is_in_string => open -= 1,
+        let (bytes, mut at, mut open) = (self.text.as_bytes(), self.at, 1_usize);
+        while let Some(byte) = bytes.get(at) {
+            at += 1;
+            match byte {
+                b'"' => at = find_string_end(bytes, at),
+                b'[' | b'{' => open += 1,
+                b']' | b'}' if open == 1 => break,
+                b']' | b'}' => open -= 1,
                 _ => {}
             }
-            self.at += 1;
-            if is_in_string {
-                self.skip_plain_text();
-            }
         }
+        self.at = at;
     }
 
-    /// Moves to the next quote, backslash or control character. A string is passed once for each level above it, so this
-    /// tests eight bytes at a time.
+    /// Moves to the next quote, backslash or control character. It tests eight bytes at a time.
     fn skip_plain_text(&mut self) {
         let repeat = |byte: u8| u64::from_le_bytes([byte; 8]);
         // Sets the high bit of the first byte that is below `limit`, and of none before it.
