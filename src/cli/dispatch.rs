@@ -28,7 +28,7 @@ pub fn run() -> ExitCode {
     completion::complete_if_requested(Cli::build_command);
     let arguments = server_flags::normalize_single_dash_flags(std::env::args_os());
     let mut definition = Cli::build_parser();
-    if let Err(error) = args::refuse_claim_named_list(&definition, &arguments) {
+    if let Err(error) = args::refuse_claim_named_like_subcommand(&definition, &arguments) {
         // If printing fails, there is nowhere to report that.
         error.print().ok();
         return ExitCode::from(exit::USAGE);

@@ -1,8 +1,8 @@
 //! Makes the same verbs work for every kind of thing. The help shows `ls`, `add`, `show`, `set` and `remove`, and their
 //! synonyms are hidden aliases.
 //!
-//! Invariant: no alias from here takes a word that could be an argument, such as the name of a lock. `claims::list` has the
-//! one exception.
+//! Invariant: no alias from here takes a word that could be an argument, such as the name of a lock.
+//! `claims::subcommand_names` has the one exception.
 
 use clap::Command;
 

@@ -67,6 +67,9 @@ fn list_lists_claims_and_never_stands_in_for_a_command() {
             let said = run(line).assert_exit_code(2).stderr;
             assert!(said.contains(&format!("`tenure {kind} --ttl 30s list -- COMMAND`")), "{line}: {said}");
         }
+        let said = run("status -- ./job").assert_exit_code(2).stderr;
+        assert!(said.contains(&format!("`tenure {kind} --ttl 30s status -- COMMAND`")), "{said}");
+        run("status -- -dashed").assert_success();
         assert!(!shell.file_path("ran").exists());
         run(&format!("--ns default list {limit} -- echo held")).assert_success().assert_stdout("held\n");
     }

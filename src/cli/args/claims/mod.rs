@@ -1,8 +1,8 @@
 //! The arguments of `lock`, `sem`, `elect` and `guard`.
 
-mod list;
+mod subcommand_names;
 
-pub(crate) use list::*;
+pub(crate) use subcommand_names::*;
 
 use super::{RawBytes, raw_bytes_parser};
 use crate::exit::HELD;
@@ -23,10 +23,14 @@ do not wait for it; 125 if the claim is lost or the cluster is unreachable; 126 
 Without COMMAND, the usual exit codes apply. Without --once, `elect` stands again after a lost or deleted claim, and \
 waits out every outage after it has reached the cluster.
 
-COMMAND cannot be stopped in time if the host is paused, if the process that supervises it is killed too, or if it \
+COMMAND cannot be stopped in time if the host is paused, if its warden process is killed too, or if it \
 runs as another user. In those cases your data is safe only if writes check the fencing token. On Linux without \
 /proc, the child processes of COMMAND are not stopped. On macOS, those whose parent has already exited may be missed. \
-Processes that COMMAND leaves behind when it exits keep running.";
+Processes that COMMAND leaves behind when it exits keep running.
+
+A signal that tenure inherits as ignored, such as SIGHUP under nohup, stays ignored for COMMAND too. On a terminal, \
+COMMAND shares the process group of tenure, so it gets a signal to that group twice. If tenure is blocked for two \
+seconds after SIGTERM or SIGINT, it exits, and COMMAND is stopped.";
 
 #[derive(Debug, Args)]
 #[command(args_conflicts_with_subcommands = true, subcommand_negates_reqs = true, after_help = HOLD_HELP)]

@@ -1,0 +1,75 @@
+//! Tells a subcommand such as `lock list` or `lock status` from a lock of that name. The same goes for `sem` and `elect`.
+//!
+//! Invariant: a command line with a COMMAND or with an option of a holder never runs a subcommand. A script would take
+//! that for success.
+
+use super::{ClaimCommand, ClaimLs, ElectCommand};
+use crate::args::Command;
+use clap::ArgMatches;
+use clap::error::ErrorKind;
+use clap::parser::ValueSource;
+use std::ffi::OsString;
+
+pub(crate) const CLAIM_COMMANDS: &[&str] = &["lock", "sem", "elect"];
+
+/// Refuses `lock list --try`, `lock list -- COMMAND` and `lock status -- COMMAND`. Clap would take COMMAND for the
+/// subcommand's prefix or name.
+pub(crate) fn refuse_claim_named_like_subcommand(
+    definition: &clap::Command,
+    arguments: &[OsString],
+) -> Result<(), clap::Error> {
+    let parse = |words: &[OsString]| definition.clone().try_get_matches_from(words).ok();
+    let is_subcommand = |at: &usize| {
+        let commands = CLAIM_COMMANDS.iter().filter(|name| arguments[..*at].iter().any(|word| word == **name));
+        commands
+            .filter_map(|name| definition.find_subcommand(name))
+            .any(|command| command.find_subcommand(&arguments[*at]).is_some())
+    };
+    for at in (0..arguments.len()).filter(is_subcommand) {
+        let parse_with = |word: &str, rest: &[OsString]| parse(&[&arguments[..at], &[word.into()], rest].concat());
+        let Some(start) = parse_with("ls", &[]) else { continue };
+        let Some((command, inner)) = start.subcommand().filter(|(name, _)| CLAIM_COMMANDS.contains(name)) else {
+            break;
+        };
+        if inner.subcommand_name() != Some("ls") {
+            break;
+        }
+        let (word, rest) = (&arguments[at], &arguments[at + 1..]);
+        let dashes = rest.iter().position(|word| word == "--");
+        let is_subcommand_meant = if word == "ls" || word == "list" {
+            dashes.is_none() && parse(arguments).is_some()
+        } else {
+            // A name or value that begins with a dash can only be given after `--`.
+            dashes.is_none_or(|dashes| rest[dashes + 1..].iter().any(|word| word.as_encoded_bytes().starts_with(b"-")))
+        };
+        if !is_subcommand_meant && parse_with("name", rest).is_some() {
+            let word = word.display();
+            let problem = format!(
+                "`{command} {word}` is a subcommand, which takes no `--` and runs no COMMAND. To use \"{word}\" as a \
+                 name, put the options before it, or at least one, as in `tenure {command} --ttl 30s {word} -- COMMAND`\n"
+            );
+            return Err(clap::Error::raw(ErrorKind::ArgumentConflict, problem).with_cmd(definition));
+        }
+        break;
+    }
+    Ok(())
+}
+
+/// Makes `lock --ns prod ls` a listing. After any option, even one of all commands, clap takes the next word for a name.
+pub(crate) fn list_after_client_options(command: &mut Command, definition: &clap::Command, matches: &ArgMatches) {
+    let Some((name, matches)) = matches.subcommand().filter(|(name, _)| CLAIM_COMMANDS.contains(name)) else { return };
+    let own_arguments = definition.find_subcommand(name).into_iter().flat_map(clap::Command::get_arguments);
+    let mut ids = own_arguments.filter(|arg| !arg.is_global_set()).map(|arg| arg.get_id().as_str());
+    if !matches.get_one::<String>("name").is_some_and(|name| name == "ls" || name == "list")
+        || ids.any(|id| id != "name" && matches.value_source(id) == Some(ValueSource::CommandLine))
+    {
+        return;
+    }
+    let all = ClaimLs { prefix: None };
+    match command {
+        Command::Lock(lock) => lock.command = Some(ClaimCommand::Ls(all)),
+        Command::Sem(sem) => sem.command = Some(ClaimCommand::Ls(all)),
+        Command::Elect(elect) => elect.command = Some(ElectCommand::Ls(all)),
+        _ => {}
+    }
+}
