@@ -79,9 +79,10 @@ pub(super) fn hint_for_refused_mark(problem: &Problem) -> Option<String> {
     let key = problem.more.get("key").filter(|_| problem.status == 403)?.as_str()?;
     let pattern = key.strip_prefix(SECRET_PREFIX)?;
     let folder = pattern.rfind('/').map_or(key, |at| &key[..=SECRET_PREFIX.len() + at]);
+    // A command that begins with `tenure` would get the caller's credentials, with which it cannot work.
     Some(format!(
-        "the value is secret, so its key must be marked too: ask an administrator for --write {}, or to run \
-         `tenure secret add {}`",
+        "the value is secret, so its key must be marked too: ask an administrator for --write {}, or to mark it with \
+         `secret add {}`",
         quote(folder.as_bytes()),
         quote(pattern.as_bytes())
     ))

@@ -96,6 +96,10 @@ pub(crate) async fn apply(session: &mut Session, args: &Apply, global: &Global) 
     if args.check && (has_changes || omissions.has_blocked_keys()) {
         return Err(CliError::SilentExit(CONDITION_FAILED));
     }
+    // A dry run fails here too, so that a pull request's check finds what its merge would.
+    for key in plan.items.iter().map(plan::Change::key).filter(|key| sources.blank_secrets.contains(key)) {
+        reject_emptied_secret(session, &key).await?;
+    }
     if is_preview || (mode == Mode::Human && !has_changes) {
         if mode == Mode::Human && has_changes {
             let (revision, preview) = (plan.unchanged_since, if args.check { "--check" } else { "--dry-run" });
@@ -108,9 +112,6 @@ pub(crate) async fn apply(session: &mut Session, args: &Apply, global: &Global) 
         return Ok(());
     }
     reject_masked_sources(&plan, &sources.keys)?;
-    for key in plan.items.iter().map(plan::Change::key).filter(|key| sources.blank_secrets.contains(key)) {
-        reject_emptied_secret(session, &key).await?;
-    }
     plan.require_approval(approval, &format!("Apply {changes} to {place}?"))?;
     if !is_repeatable(approval) {
         body["unchanged_since"] = plan.unchanged_since.into();
@@ -283,6 +284,9 @@ pub(crate) async fn undo(session: &mut Session, args: &Undo) -> Result<(), CliEr
         reject_undo_of_only_secrets(session, mode, &answer, &omissions)?;
         let plan = show_plan(session, mode, &answer, approval.dry_run)?;
         omissions.print(mode, &mut session.out)?;
+        if mode == Mode::Human && plan.left_alone > 0 {
+            print_note("note: to include keys with a TTL or a lease, use `tenure revert --leased`");
+        }
         let mut name = format!("revision {}", plan.undoes.revision);
         name.extend(
             plan.undoes.message.as_ref().and_then(|text| text.lines().next()).map(|line| format!(" ({line:?})")),

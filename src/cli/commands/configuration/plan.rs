@@ -25,7 +25,7 @@ pub(super) struct Plan {
     pub(super) undoes: Undone,
     unchanged: u64,
     excluded: u64,
-    left_alone: u64,
+    pub(super) left_alone: u64,
     watched: Vec<Watched>,
 }
 

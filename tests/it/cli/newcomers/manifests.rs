@@ -82,6 +82,7 @@ fn key_without_a_value_is_empty_but_never_empties_a_stored_secret() {
         }
         shell.put(&format!("{prefix}password"), "hunter2");
         assert!(write("unset.yaml", 1).contains("password has a value, but its Secret gives none"));
+        assert!(write("--dry-run unset.yaml", 1).contains("password has a value, but its Secret gives none"));
         assert_eq!(read(), "hunter2");
         write("empty.yaml", 0);
         assert_eq!(read(), "");
