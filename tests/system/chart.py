@@ -88,6 +88,8 @@ def build_image(binary: Path, image: Path) -> None:
         shutil.copy(source, copy)
     for folder in ("etc", "proc"):
         (image / folder).mkdir()
+    # The loader needs its cache for a library outside the usual folders, such as that of a newer GCC.
+    shutil.copy("/etc/ld.so.cache", image / "etc")
     (image / "etc/nsswitch.conf").write_text("hosts: files\n")
 
 
