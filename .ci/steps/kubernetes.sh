@@ -2,21 +2,22 @@
 # A real Kubernetes API server on three members. For changes to etcd's API, to watches, to compaction, or to
 # how manifests are read and printed.
 
-KUBERNETES_VERSION=1.34.3
-KUBERNETES_DIR=$TOOLS/kubernetes-$KUBERNETES_VERSION
+KUBERNETES_SOURCES=tests/interop/kubernetes
+KUBERNETES_DIR=$TOOLS/kubernetes
 
 prepare() {
+    local version
     require_python
+    require_go
     require_program openssl openssl
-    if [ ! -x "$KUBERNETES_DIR/bin/kube-apiserver" ] || [ ! -x "$KUBERNETES_DIR/bin/kubectl" ]; then
-        require_program micromamba
-        micromamba create --quiet --yes --prefix "$KUBERNETES_DIR" --channel conda-forge \
-            "kubernetes-server=$KUBERNETES_VERSION" "kubernetes-client=$KUBERNETES_VERSION"
-    fi
+    version=$(go -C "$KUBERNETES_SOURCES" list -m -f '{{.Version}}' k8s.io/kubernetes)
+    # It compiles much sooner without optimisation.
+    go -C "$KUBERNETES_SOURCES" build -buildvcs=false '-gcflags=all=-N -l -dwarf=false' \
+        "-ldflags=-s -X k8s.io/component-base/version.gitVersion=$version" -o "$KUBERNETES_DIR/" tool
     build_binary
 }
 
 check() {
-    tests/system/kubernetes.py "$KUBERNETES_DIR/bin/kube-apiserver"
-    tests/interop/manifests.py "$KUBERNETES_DIR/bin/kube-apiserver" "$KUBERNETES_DIR/bin/kubectl"
+    tests/system/kubernetes.py "$KUBERNETES_DIR/kube-apiserver"
+    tests/interop/manifests.py "$KUBERNETES_DIR/kube-apiserver" "$KUBERNETES_DIR/kubectl"
 }

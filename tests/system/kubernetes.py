@@ -12,6 +12,7 @@ import argparse
 import contextlib
 import http.client
 import json
+import re
 import secrets
 import ssl
 import subprocess
@@ -164,6 +165,14 @@ def check_pages(cluster: Cluster) -> None:
     check(listed == names, f"the pages have other objects: {set(listed) ^ set(names)}")
 
 
+def check_lists_were_streamed(cluster: Cluster) -> None:
+    """An API server falls back to `Range` in silence if `RangeStream` is refused."""
+    metrics = "".join(member.fetch("/metrics") for member in cluster.members.values())
+    calls = re.findall(r'^grpc_server_handled_total\{(.*"RangeStream".*)\} [1-9]', metrics, re.MULTILINE)
+    check(any('"OK"' in labels for labels in calls), "no list was streamed")
+    check(not any('"Unimplemented"' in labels for labels in calls), "a streamed list was refused")
+
+
 def check_watch_through_failover(cluster: Cluster) -> None:
     """Kills the leader twice, while objects are created. A watch must get each object once, and in order."""
     names, seen = [f"watched-{number:02}" for number in range(60)], list[str]()
@@ -215,6 +224,7 @@ def check_large_store(cluster: Cluster, program: Path) -> None:
     cluster.start_api_server(program, compaction_interval="0", watch_cache="true")
     path = f"{CONFIG_MAPS}?labelSelector=kind=bulk&resourceVersion=0"
     wait_until("the cache has all objects", lambda: list_names({"items": []} | cluster.send("GET", path)[1]) == names)
+    check_lists_were_streamed(cluster)
 
 
 def main() -> None:
@@ -227,7 +237,7 @@ def main() -> None:
             for name in MEMBERS:
                 cluster.start_member(name)
             cluster.start_api_server(program, compaction_interval="0")
-            for step in (check_large_objects, check_pages, check_watch_through_failover):
+            for step in (check_large_objects, check_pages, check_lists_were_streamed, check_watch_through_failover):
                 step(cluster)
                 print(f"ok: {step.__name__}", flush=True)
             check_compaction(cluster, program)
