@@ -658,7 +658,7 @@ fn check_markdown_links(sources: &[Source]) -> Vec<String> {
 }
 
 /// Each paragraph of a list of accepted differences must begin with `step: TITLE`. The changelog's newest section must
-/// have an item `- **TITLE**` among its upgrade steps.
+/// have a cell that begins with `**TITLE**` in its table of upgrade steps.
 fn check_differences_have_upgrade_steps(sources: &[Source]) -> Vec<String> {
     let changelog = sources.iter().find(|source| source.path == "CHANGELOG.md").map_or("", |source| &source.text);
     let newest = changelog.split("\n## ").nth(1).unwrap_or_default();
@@ -669,7 +669,7 @@ fn check_differences_have_upgrade_steps(sources: &[Source]) -> Vec<String> {
             let Some(first) = paragraph.lines().find(|line| !line.is_empty() && !line.starts_with('#')) else {
                 continue;
             };
-            if !first.strip_prefix("step: ").is_some_and(|title| steps.contains(&format!("\n- **{title}**"))) {
+            if !first.strip_prefix("step: ").is_some_and(|title| steps.contains(&format!("| **{title}**"))) {
                 complaints.push(format!("{}: `{first}` names none of the newest upgrade steps", list.path));
             }
         }
@@ -1164,7 +1164,7 @@ mod self_tests {
     #[test]
     fn differences_without_an_upgrade_step_are_detected() {
         let changelog =
-            "# Log\n## 2\n### Upgrade steps\n- **A.** Do.\n### New\n- **B.**\n## 1\n### Upgrade steps\n- **C.**";
+            "# Log\n## 2\n### Upgrade steps\n| x | **A.** Do.\n### New\n| **B.**\n## 1\n### Upgrade steps\n| **C.**";
         let count = |list: &str| {
             let sources = [Source::new("CHANGELOG.md", changelog), Source::new("tests/a/accepted.txt", list)];
             check_differences_have_upgrade_steps(&sources).len()
