@@ -3740,7 +3740,9 @@ paths:
         **Liveness.** Every five seconds, a `bookmark` reports the stream's revision. After ten seconds of silence,
         treat the connection as lost. (A stream stays silent while it waits for this member to reach `after`.) A client
         that reads nothing for a minute is disconnected. A member closes its streams when it shuts down, so resume on
-        another member.
+        another member. A stream that gets no buffer for ten seconds ends with `throttled`, and can resume. If one
+        revision replaces more data than fits in the member's memory, a stream with `prev` ends with `memory-full`:
+        raise the memory limit, or resume without `prev`.
 
         A member that is cut off from the cluster sends no bookmarks, and goes on once it is back. Within 12 seconds,
         it answers a long poll with 503, and ends a browser's server-sent events with `problem`.
@@ -4511,7 +4513,7 @@ paths:
       description: |
         Takes `cost` permits if they are available. Permits refill one at a time, at intervals of `per` divided by
         `limit`, up to a maximum of `burst`. Send the policy with every request, as JSON or as query parameters of the
-        same names.
+        same names. If you change the policy, used permits refill at the old or the new rate, whichever is faster.
 
         A denial is not an error: the response has `allowed: false` and says when to retry. With `strict`, a denial
         returns 429 `rate-limited` with the same fields.
@@ -7693,6 +7695,9 @@ paths:
         Runs the checks of `tenure doctor`, and returns the same document as `tenure doctor -o json`. The member that
         you ask checks all members twice, a second apart, over the peer ports. It needs no leader and changes nothing.
         Findings quote settings, so with authentication on this requires the role `on-call`, `operator` or `root`.
+
+        It does not test client addresses. A member that is cut off reports `no-quorum`, so confirm that with
+        `tenure doctor`.
       x-curl: |
         curl localhost:2379/v1/doctor   # → 200 …"check":"single"…
       parameters:
@@ -8178,7 +8183,8 @@ paths:
       description: |
         Rebuilds the state at a point in time from the continuous backups and compares its keys with the current ones.
         It changes nothing, and needs permission to download a backup. It may take two minutes; `timeout` covers only
-        the read of the current state.
+        the read of the current state. A namespace's root may preview that namespace, and so learns the backup's
+        location, its size and the key file's path.
 
         400: the backups do not cover that time, or the namespace did not exist then. 412: this member has no backups,
         or cannot rebuild them because they are too large, damaged or encrypted with another key; `hint` says what to

@@ -325,7 +325,7 @@ groups:
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} cannot write snapshots"
+          summary: "{{ $labels.instance }} cannot write Raft snapshots"
           description: >-
             The member still serves requests, but its Raft log will grow until the disk is full. Run `tenure status`
             to see the error.

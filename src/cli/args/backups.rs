@@ -20,8 +20,14 @@ pub(crate) struct Backups {
 #[derive(Debug, Subcommand)]
 pub(crate) enum BackupCommand {
     /// Show which backups exist and which points in time can be restored
+    #[command(after_help = "\
+With -o json, cluster_periods lists the periods in which you can restore the whole cluster. group_periods lists those \
+of one group, whose namespaces are in group_namespaces.")]
     Status(OwnBackups),
     /// Restore the newest backup into a temporary directory, and compare it with the running cluster
+    #[command(after_help = "\
+Exits with 10 if the backup does not match. With -o json, it prints ok, and for each of the namespaces its name, ok, \
+result, backup_time, revision, keys and differing_keys.")]
     Verify(OwnBackups),
 }
 
@@ -36,7 +42,13 @@ pub(crate) struct OwnBackups {
     pub(crate) backup_key_file: Option<PathBuf>,
 }
 
+const RESTORE_HELP: &str = "\
+With -o json, missing_namespaces and namespace_times name the namespaces that are missing or were restored to an \
+earlier moment. A dry run prints written and deleted for a prefix, and otherwise namespaces, each with its name and \
+action.";
+
 #[derive(Debug, Args)]
+#[command(after_help = RESTORE_HELP)]
 pub(crate) struct Restore {
     #[command(flatten)]
     pub(crate) backups: Backups,

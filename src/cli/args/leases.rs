@@ -121,7 +121,7 @@ pub(crate) struct LeaseHold {
     /// Store this key and attach it to the lease; may be repeated
     #[arg(long, value_name = "KEY=VALUE", value_parser = key_value_parser(), requires = "command")]
     pub(crate) put: Vec<KeyValueArg>,
-    /// If tenure itself dies, such as by `kill -9`, a helper process sends COMMAND SIGTERM, and SIGKILL after this long
+    /// If tenure itself dies, such as by `kill -9`, its warden process sends COMMAND SIGTERM, and SIGKILL after this long
     #[arg(long, value_name = "DURATION", default_value = "10s", value_parser = parse_duration, requires = "command")]
     pub(crate) grace: Duration,
     #[command(flatten)]

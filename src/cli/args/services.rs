@@ -66,7 +66,7 @@ pub(crate) struct Register {
     /// On SIGTERM or SIGINT, deregister immediately but wait this long before passing the signal to COMMAND
     #[arg(long, value_name = "DURATION", default_value = "0s", value_parser = parse_duration, requires = "command")]
     pub(crate) drain: Duration,
-    /// If tenure itself dies, such as by `kill -9`, a helper process sends COMMAND SIGTERM, and SIGKILL after this long
+    /// If tenure itself dies, such as by `kill -9`, its warden process sends COMMAND SIGTERM, and SIGKILL after this long
     #[arg(long, value_name = "DURATION", default_value = "10s", value_parser = parse_duration, requires = "command")]
     pub(crate) grace: Duration,
     #[command(flatten)]
@@ -90,7 +90,10 @@ fn parse_meta(text: &str) -> Result<(String, String), String> {
 
 const MAINTENANCE_HELP: &str = "\
 The instance is removed at once, and cannot register again until you end the maintenance, even if it is restarted. Its \
-program keeps running. `tenure discover --absent` shows the reason.";
+program keeps running. `tenure discover --absent` shows the reason.
+
+When the maintenance ends, the store writes the key of an etcd client again. If a newer schema refuses the old value, \
+delete the key first.";
 
 #[derive(Debug, Args)]
 #[command(after_help = MAINTENANCE_HELP)]
@@ -121,7 +124,8 @@ Templates use Jinja syntax. `services` maps each service name to its instances. 
     {% endfor %}
   }
 
-In all other respects, --template works like `tenure render`.";
+If a label makes the template fail for some instances, they are left out with a warning, and --once exits with 0. \
+Without --to, that is an error. In all other respects, --template works like `tenure render`.";
 
 #[derive(Debug, Args)]
 #[command(after_help = DISCOVER_HELP)]
@@ -143,7 +147,7 @@ pub(crate) struct Discover {
     #[arg(long, value_name = "FILE", requires = "services")]
     pub(crate) template: Option<PathBuf>,
     /// Wait until all instances of rolling.NAME have this revision, or the last change to this prefix. Exits with code 10
-    /// if it fails on one
+    /// if it fails on one. It must have changed a key that every instance reads. After a restore, give the prefix
     #[arg(long = "rollout", value_name = "REVISION|PREFIX", requires = "services", conflicts_with_all = ["watch", "template"])]
     pub(crate) awaited_change: Option<String>,
     /// With --rollout: give up after this long, with exit code 8
@@ -159,6 +163,8 @@ Each service that you may read gets A, AAAA and SRV records:
   dig @127.0.0.1 -p 8600 web.service.tenure
   dig @127.0.0.1 -p 8600 TAG.web.service.tenure
   dig @127.0.0.1 -p 8600 _web._tcp.service.tenure SRV
+
+An instance's label `weight`, from 0 to 65535 and 1 by default, is the weight of its SRV record.
 
 Anybody who can reach the port can query it. Other domains are refused. While the cluster is down, the answers stay as \
 they were.";

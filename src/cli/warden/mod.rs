@@ -83,8 +83,8 @@ impl CommandEnd {
     pub(crate) fn into_exit_status(self) -> Result<ExitStatus, CliError> {
         let message = match self {
             Self::Exited(status) => return Ok(status),
-            Self::Stopped => "the command was stopped by its guard process",
-            Self::WardenKilled => "the command's guard process was killed: the command may still be running",
+            Self::Stopped => "the command was stopped by its warden process",
+            Self::WardenKilled => "the command's warden process was killed: the command may still be running",
         };
         Err(CliError::new(WRAPPER_FAILED, message))
     }

@@ -1,6 +1,6 @@
 //! The HTTP APIs. They only translate requests into calls to `service`.
 //!
-//! Invariants: a handler decodes the request, calls one service method and encodes the result. Every failure goes
+//! Invariants: a handler decodes the request, calls `service` and encodes the result. Every failure goes
 //! through `status`. Unknown parameters and JSON fields are refused, never ignored. A failed write says whether it may
 //! have been applied. Each REST operation is one row in `routes`, and every protocol identifies the caller through
 //! `access::check`. It must not know raft, the state machine or storage.

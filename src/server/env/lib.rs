@@ -1,6 +1,6 @@
 //! Clocks, randomness, small files, tasks and their signals. This is the only crate that reads a real clock or random
 //! generator, and the only one that spawns tasks. Other code is given a `Clock`, an `Entropy` or a `TaskSet`, so that a
-//! simulation can substitute its own. It must not know any other crate of ours.
+//! simulation can substitute its own. It must not know any other crate of the server.
 
 mod background_priority;
 pub mod clock;

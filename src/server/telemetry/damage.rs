@@ -23,14 +23,18 @@ pub fn register(registry: &mut Registry, sample: impl Fn() -> DamageSample + Sen
     register_scrape_callback(registry, move |encoder| {
         let sample = sample();
         for (name, help, count) in [
-            ("tenure_damage_found", "Times that damaged data was found on the disk", sample.incidents),
+            ("tenure_damage_found", "Times that damaged data was found, at most one a minute", sample.incidents),
             ("tenure_damage_repaired", "Damaged versions and files that were repaired", sample.repaired),
         ] {
             ConstCounter::new(count).encode(encoder.encode_descriptor(name, help, None, MetricType::Counter)?)?;
         }
         let gauges = [
             ("tenure_damage_unrepaired", "Damaged versions of which a good copy is being sought", sample.unrepaired),
-            ("tenure_damage_blocked", "Replicas that wait with a write for a damaged value", sample.blocked_replicas),
+            (
+                "tenure_damage_blocked",
+                "Replicas stopped by a write that needs a damaged value",
+                sample.blocked_replicas,
+            ),
             ("tenure_lost_versions", "Versions of which no member has a good copy", sample.lost_versions),
             ("tenure_lost_keys", "Keys whose current value is lost", sample.lost_keys),
             ("tenure_scrub_end_time_seconds", "When the last scrub ended, or 0", sample.scrubbed_at_ms / 1000),

@@ -28,7 +28,11 @@ where
     let label = ("server_id".into(), format!("{server_id:x}").into());
     registry.sub_registry_with_label(label).register("etcd_server_id", "This member's id, as its label", id);
     register_cluster_version(registry);
-    registry.register("etcd_server_has_leader", "1 if a leader is known", metrics.has_leader.clone());
+    registry.register(
+        "etcd_server_has_leader",
+        "1 if this member is in contact with a leader that has a quorum",
+        metrics.has_leader.clone(),
+    );
     registry.register("etcd_server_is_leader", "1 if this member leads", metrics.is_leader.clone());
     registry.register("etcd_server_leader_changes_seen", "Leader changes seen", metrics.leader_changes.clone());
     registry.register("etcd_server_proposals_committed", "Proposals committed", metrics.proposals_committed.clone());
@@ -43,7 +47,7 @@ where
     );
     registry.register(
         "etcd_disk_backend_commit_duration_seconds",
-        "Time of one engine write",
+        "Time to write history, which happens after the response",
         metrics.engine_commit.clone(),
     );
     registry.register("etcd_debugging_mvcc_keys_total", "Live keys", metrics.keys.clone());

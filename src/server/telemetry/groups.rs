@@ -70,7 +70,9 @@ impl ReplicaEncoder<'_, '_> {
 }
 
 fn encode_replicas(each: &mut ReplicaEncoder<'_, '_>) -> fmt::Result {
-    each.encode("has_leader", "Whether this replica knows a leader", |of| of.metrics.has_leader.clone())?;
+    each.encode("has_leader", "1 if this replica is in contact with a leader that has a quorum", |of| {
+        of.metrics.has_leader.clone()
+    })?;
     each.encode("is_leader", "Whether this replica leads", |of| of.metrics.is_leader.clone())?;
     each.encode("leader_changes", "Leader changes that this replica has seen", |of| of.metrics.leader_changes.clone())?;
     each.encode("applied_index", "The last applied entry of the group's log", |of| to_const_gauge(of.applied_index))?;

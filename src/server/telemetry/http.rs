@@ -51,10 +51,10 @@ impl HttpMetrics {
                 duration: durations.get_or_create(&DurationLabels { operation }).clone(),
             })
             .collect();
-        registry.register("requests", "Requests answered, by operation and class of status", requests);
+        registry.register("requests", "Completed requests, by operation and status class", requests);
         registry.register_with_unit(
             "request_duration",
-            "Time from a request's head to its answer's head; blocking reads include their wait",
+            "Time until the response begins, without requests that asked to wait",
             Unit::Seconds,
             durations,
         );

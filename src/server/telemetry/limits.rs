@@ -30,8 +30,9 @@ pub fn register(registry: &mut Registry, sample: impl Fn() -> Vec<LimitSample> +
                 to_const_gauge(value(of)).encode(family.encode_family(&labels)?)
             })
         };
-        encode("tenure_namespace_usage", "What a namespace holds, if that is near its limit", |of| of.used)?;
+        let help = "What a namespace uses, from 80 % of a limit on or while it is refused. The 100 fullest are listed";
+        encode("tenure_namespace_usage", help, |of| of.used)?;
         encode("tenure_namespace_limit", "The limit that a namespace is near", |of| of.limit)?;
-        encode("tenure_namespace_limit_reached", "Whether writes that need more are refused", |of| of.is_reached.into())
+        encode("tenure_namespace_limit_reached", "1 while this limit refuses requests", |of| of.is_reached.into())
     });
 }

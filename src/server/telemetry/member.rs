@@ -42,10 +42,10 @@ where
         encode_labelled_series(encoder, "tenure_alarm", "1 while the alarm is on", "alarm", alarms)?;
         let reachable =
             facts.followed.iter().map(|member| (&member.name, to_const_gauge(u64::from(member.is_reachable))));
-        let help = "1 if this member, leading, has heard from that one lately";
+        let help = "1 if the member responds. Only the leader reports it";
         encode_labelled_series(encoder, "tenure_raft_member_reachable", help, "member", reachable)?;
         let lags = facts.followed.iter().map(|member| (&member.name, to_const_gauge(member.lag_entries)));
-        let help = "Entries of this member's log, leading, that that one has not got";
+        let help = "Log entries that the member lacks, or all until it has responded. Only the leader reports it";
         encode_labelled_series(encoder, "tenure_raft_member_lag_entries", help, "member", lags)?;
         peers.encode_series(encoder, "tenure_peer_round_trip_seconds", "tenure_peer_failures", "peer", &facts.peers)
     });
@@ -98,7 +98,7 @@ pub fn register_stopped_namespaces(
     sample: impl Fn() -> Vec<Arc<str>> + Send + Sync + 'static,
 ) {
     register_scrape_callback(registry, move |encoder| {
-        let help = "Set if this namespace is read-only because its data is damaged";
+        let help = "1 if this namespace is read-only because its data is damaged. At most 100 are listed";
         let series = sample().into_iter().map(|name| (name, to_const_gauge(1)));
         encode_labelled_series(encoder, "tenure_namespace_stopped", help, "tenure_namespace", series)
     });

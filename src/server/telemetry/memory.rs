@@ -124,7 +124,7 @@ pub fn register(registry: &mut Registry, sample: impl Fn() -> Option<MemoryUse> 
     register_gauges(registry, move || {
         let (used, limit) = sample().map_or((0, 0), |memory| (memory.used_bytes, memory.limit_bytes));
         [
-            ("tenure_memory_used_bytes", "Memory that counts towards the member's limit", used),
+            ("tenure_memory_used_bytes", "Memory that counts towards the limit, or 0 without a limit", used),
             ("tenure_memory_limit_bytes", "The member's memory limit, or 0 if it has none", limit),
         ]
     });

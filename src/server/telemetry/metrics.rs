@@ -60,8 +60,9 @@ impl Metrics {
             registry.register(name, help, metric.clone());
             metric
         };
-        let proposals_committed = counter("raft_proposals_committed", "Proposals whose outcome was answered");
-        let proposals_failed = counter("raft_proposals_failed", "Proposals that ended unavailable");
+        let proposals_committed = counter("raft_proposals_committed", "Completed writes");
+        let proposals_failed =
+            counter("raft_proposals_failed", "Writes that failed as unavailable, and may have been applied");
         let leader_changes = counter("raft_leader_changes", "Leader changes seen");
         let state_comparisons =
             counter("state_comparisons", "Comparisons of the members' states by this member, leading");
@@ -70,10 +71,11 @@ impl Metrics {
         let audit_lines = counter("audit_lines", "Lines of the audit log");
         let backup_failures = counter("backup_failures", "Times the backup could not go on and tried again");
         let audit_lost = counter("audit_lost", "Lines of the audit log that could not be written");
-        let admission_refused = counter("admission_refused", "Requests refused by the byte budget");
+        let admission_refused =
+            counter("admission_refused", "Requests refused, and watchers cut off, for lack of memory or connections");
         let wal_stalls =
             counter("wal_stalls", "Times the log's disk hung for two election timeouts, or the state's disk for 10 s");
-        let leases_expired = counter("leases_expired", "Leases that this member, leading, found run out and ended");
+        let leases_expired = counter("leases_expired", "Leases that expired while this member was the leader");
         let claim_handovers = counter("claim_handovers", "Claims that were waited for and came to hold");
         let lease_keepalives = counter("lease_keepalives", "Renewals of leases that were answered");
         let wal_bytes = Counter::default();
@@ -84,32 +86,33 @@ impl Metrics {
             metric
         };
         let proposals_pending = gauge("raft_proposals_pending", "Proposals waiting for their outcome");
-        let revision = gauge("store_revision", "Current revision");
-        let compacted_revision = gauge("store_compacted_revision", "Newest compacted revision");
-        let keys = gauge("store_keys", "Live keys");
-        let has_leader = gauge("raft_has_leader", "1 if a leader is known");
+        let revision = gauge("store_revision", "Current revision of the default namespace");
+        let compacted_revision =
+            gauge("store_compacted_revision", "Newest compacted revision of the default namespace");
+        let keys = gauge("store_keys", "Keys in the default namespace");
+        let has_leader = gauge("raft_has_leader", "1 if this member is in contact with a leader that has a quorum");
         let is_leader = gauge("raft_is_leader", "1 if this member leads");
         let state_agreed_index = gauge("state_agreed_index", "Newest log entry at which the states were found equal");
-        let corrupt = gauge("state_corrupt", "1 if this member's state is, or may be, another than the majority's");
+        let corrupt = gauge("state_corrupt", "1 if this member's state differs, or may differ, from the majority's");
         let claim_waiters = gauge("claim_waiters", "Calls that wait for a lock, semaphore or election");
         let watchers = gauge("watch_streams", "Open watch streams and blocking reads");
         let logical_bytes = Gauge::default();
         registry.register_with_unit(
             "store_logical",
-            "Live and retained data as the quota counts it",
+            "Keys and history of the default namespace, as the quota counts them",
             Unit::Bytes,
             logical_bytes.clone(),
         );
         let backup_lag = Gauge::<f64, AtomicU64>::default();
-        let help = "How old the oldest write is that is not in the backup yet; of the leader";
+        let help = "Age of the oldest write that is not backed up. The leader reports it, or a member without one";
         registry.register_with_unit("backup_lag", help, Unit::Seconds, backup_lag.clone());
         let backup_image_time = Gauge::default();
-        let help = "When the newest whole image was taken that was read back, since 1970; of the leader";
+        let help = "Unix time of the newest verified image in the backup. Only the leader reports it";
         registry.register_with_unit("backup_image_time", help, Unit::Seconds, backup_image_time.clone());
         let (disk_free, disk_reserve) = (Gauge::default(), Gauge::default());
-        let help = "Room left on the disk of the data directory";
+        let help = "Free space on the disk of the data directory";
         registry.register_with_unit("disk_free", help, Unit::Bytes, disk_free.clone());
-        let help = "Free room below which growth is refused";
+        let help = "With less free disk space than this, the member counts as nearly full";
         registry.register_with_unit("disk_reserve", help, Unit::Bytes, disk_reserve.clone());
         let peers = PeerMetrics::default();
         let help = "Bytes of messages to other members";
@@ -127,8 +130,9 @@ impl Metrics {
         };
         let wal_fsync = seconds("wal_fsync_duration", "Time of one flush of the log: its write and fdatasync");
         let apply_duration = seconds("apply_duration", "Time to apply one log entry");
-        let engine_commit = seconds("engine_commit_duration", "Time of one engine write");
-        let snapshot_build = seconds("snapshot_build_duration", "Time to write one snapshot");
+        let engine_commit =
+            seconds("engine_commit_duration", "Time to write history, which happens after the response");
+        let snapshot_build = seconds("snapshot_build_duration", "Time to write one Raft snapshot");
         let claim_wait = seconds("claim_wait", "From queueing a claim to holding it, for calls that waited");
         let lease_lateness = seconds("lease_expiry_lateness", "From a lease's end to the deletion of its keys");
         let batch_proposals = Histogram::new([1.0, 2.0, 4.0, 8.0, 16.0, 32.0, 64.0, 128.0, 256.0]);

@@ -51,7 +51,8 @@ impl PeerMetrics {
     ) -> fmt::Result {
         let calls: Vec<(&String, PeerCalls)> = peers.iter().map(|(id, value)| (value, self.calls_to(*id))).collect();
         let round_trips = calls.iter().map(|(value, calls)| (value, calls.round_trip.clone()));
-        encode_labelled_series(encoder, round_trip, "Time of a heartbeat there and back", label, round_trips)?;
+        let help = "Round-trip time of heartbeats. Only the leader measures it";
+        encode_labelled_series(encoder, round_trip, help, label, round_trips)?;
         let failed = calls.iter().map(|(value, calls)| (value, calls.failures.clone()));
         encode_labelled_series(encoder, failures, "Calls to the member that failed", label, failed)
     }

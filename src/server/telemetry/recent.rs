@@ -42,7 +42,8 @@ where
         encode_gauge(encoder, "tenure_recent_leader_changes", "Leader changes in the last ten minutes", changes)?;
 
         let refusals = now.refusals.saturating_sub(history.back().map_or(0, |oldest| oldest.refusals));
-        encode_gauge(encoder, "tenure_recent_refusals", "Requests shed in the last ten minutes", refusals)?;
+        let help = "Requests refused, and watchers cut off, for lack of memory or connections in the last ten minutes";
+        encode_gauge(encoder, "tenure_recent_refusals", help, refusals)?;
 
         let expired =
             now.mass_expired_leases.saturating_sub(history.back().map_or(0, |oldest| oldest.mass_expired_leases));
@@ -52,7 +53,8 @@ where
         let flushes = now.flushes.iter().map(|(group, sum)| {
             compute_latest_mean(*sum, history.iter().map(|then| then.flushes.get(group).copied().unwrap_or_default()))
         });
-        let (slowest, help) = (ConstGauge::new(flushes.fold(0.0, f64::max)), "Mean time of the latest log flushes");
+        let slowest = ConstGauge::new(flushes.fold(0.0, f64::max));
+        let help = "Mean time of the latest log flushes in the slowest group, or 0 after ten minutes without one";
         slowest.encode(encoder.encode_descriptor(
             "tenure_recent_fsync_seconds",
             help,
@@ -64,7 +66,7 @@ where
             let earlier = history.iter().map(|then| then.round_trips.get(peer).copied().unwrap_or_default());
             (peer, ConstGauge::new(compute_latest_mean(*sum, earlier)))
         });
-        let help = "Mean round-trip time of the latest heartbeats";
+        let help = "Mean round-trip time of the latest heartbeats, or 0 after ten minutes without one";
         encode_labelled_series(encoder, "tenure_recent_round_trip_seconds", help, "peer", round_trips)
     });
     async move {

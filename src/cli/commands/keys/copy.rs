@@ -204,7 +204,7 @@ impl<'a> Plan<'a> {
             compares.push(with_bytes(json!({ "exists": false }), scope, &self.destination));
         }
         if !self.args.drop_leases {
-            // NamedValue a TTL does not change a key's revision.
+            // Setting a TTL does not change a key's revision.
             compares.push(with_bytes(json!({ "lease": "0" }), scope, self.source));
         }
         let keys: Vec<Vec<u8>> = entries.iter().map(Entry::key_bytes).collect();

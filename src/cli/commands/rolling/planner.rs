@@ -1,5 +1,15 @@
-//! Decides what one instance does next, from its program's `Condition` and the `Standing` of each change. The rules have
-//! the numbers that they have in the manual.
+//! Decides what one instance does next, from its program's `Condition` and the `Standing` of each change.
+//!
+//! A turn is cut short if the instance is killed, or is stopped while its check does not pass. The rules are:
+//!
+//! 1. One instance at a time tries a change that is not proven, or as many as `--at-once`. A change is proven while its
+//!    last result is a pass. Other new instances start with the good values, which are the last that reached everybody.
+//! 2. An instance that serves gives up its values only while the others serve, as far as `--at-once` allows. It never
+//!    does so for values whose last turn has failed or was cut short.
+//! 3. An instance that does not serve goes first, also with values whose turn was cut short. If the good values fail
+//!    too, it tries failed ones again. A new instance of `run` does not serve yet. One of `render` counts as serving.
+//! 4. Only a new write, or a pass under rule 3, lets a halted rollout go on. An undo, a restore and a corrected template
+//!    count as writes.
 //!
 //! Invariant: no clock and no count changes a standing. This module must not know the store, a process or a clock.
 

@@ -42,7 +42,7 @@ const fn reloadable_key(
 
 pub const KEYS: &[KeyDef] = &[
     key("name", "NAME", "n1", "Name of this member"),
-    key("data-dir", "DIR", "./tenure-data", "Directory for this member's log, snapshots and state"),
+    key("data-dir", "DIR", "./tenure-data", "Directory for this member's log, Raft snapshots and state"),
     key(
         "encryption-key-file",
         "FILE",
@@ -209,7 +209,7 @@ pub const KEYS: &[KeyDef] = &[
         "snapshot-bytes",
         "BYTES",
         "64MiB",
-        "Take a snapshot when the log has grown by this much, or by a quarter of the last snapshot's size if that is \
+        "Take a Raft snapshot when the log has grown by this much, or by a quarter of the last one's size if that is \
          more. Members add different margins to this, so that they do not all take one at once. They also take one \
          when a restart would need long to apply the log, or the disk is nearly full. At most a sixteenth of the disk \
          applies",

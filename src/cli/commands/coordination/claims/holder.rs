@@ -130,7 +130,7 @@ async fn acquire_and_hold(session: &mut Session, plan: &HoldPlan) -> Result<(), 
             // Do not release the claim, so that no other client starts before its TTL expires.
             Ok(HoldOutcome::WardenKilled) => {
                 let message = format!(
-                    "the command's guard process was killed: the command may still be running, and {} is lost",
+                    "the command's warden process was killed: the command may still be running, and {} is lost",
                     plan.claim
                 );
                 return Err(CliError::new(WRAPPER_FAILED, message));

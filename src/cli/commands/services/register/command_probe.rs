@@ -63,7 +63,7 @@ impl CommandProbe {
             }
             Ok(Ok(CommandEnd::Exited(status))) => describe_exit(status),
             Ok(Ok(CommandEnd::Stopped)) | Err(_) => format!("did not finish within {:?}", self.timeout),
-            Ok(Ok(CommandEnd::WardenKilled)) => "has no result, because its guard process was killed".to_owned(),
+            Ok(Ok(CommandEnd::WardenKilled)) => "has no result, because its warden process was killed".to_owned(),
             Ok(Err(error)) => format!("cannot be started: {error}"),
         };
         Err(self.record_failure(Failure { ending, last_line, at: host_time() }))

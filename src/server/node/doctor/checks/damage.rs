@@ -77,7 +77,7 @@ pub(super) fn check_unrepaired_damage(examined: &ClusterFacts) -> Vec<Finding> {
         } else if own.has_alarm("values-damaged")
             && (count("tenure_damage_unrepaired") > 0 || count("tenure_lost_keys") == 0)
         {
-            format!("{name} has damaged data that it has not been able to repair, so it writes and sends no snapshots")
+            format!("{name} has damaged data that it could not repair, so it writes and sends no Raft snapshots")
         } else {
             return None;
         };

@@ -208,7 +208,7 @@ pub(super) fn check_slow_fsyncs(examined: &ClusterFacts) -> Vec<Finding> {
 pub(super) fn check_snapshot_failures(examined: &ClusterFacts) -> Vec<Finding> {
     let failed = |(name, own): (&str, &MemberReport)| {
         let why = own.status.snapshot_failure.as_deref()?;
-        let problem = format!("{name} cannot write snapshots, so its Raft log keeps growing: {why}");
+        let problem = format!("{name} cannot write Raft snapshots, so its log keeps growing: {why}");
         let advice = "fix this error, for example by freeing up disk space. The member retries automatically";
         Some(Finding::new(Level::Soon, "snapshot", problem).with_members([name]).with_advice(advice))
     };
