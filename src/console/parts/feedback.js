@@ -64,7 +64,12 @@ export function Problem({ error }) {
 /** Scrolls to its content when it appears, and when `cause` changes. @param {{ cause?: unknown, children?: Children }} props */
 export function InView({ cause, children }) {
   const box = useRef(/** @type {HTMLElement | null} */ (null));
-  useLayoutEffect(() => void box.current?.scrollIntoView({ block: "nearest" }), [cause]);
+  // The notice of an outage may appear after the error that it caused, and push that out of sight.
+  const { state } = useStore(connection);
+  useLayoutEffect(() => {
+    const frame = requestAnimationFrame(() => box.current?.scrollIntoView({ block: "nearest" }));
+    return () => cancelAnimationFrame(frame);
+  }, [cause, state]);
   return html`<div class="in-view" ref=${box}>${children}</div>`;
 }
 
