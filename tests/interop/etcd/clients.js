@@ -15,7 +15,9 @@ async function main() {
   // Over TLS with the files that these variables name for etcdctl, too.
   const { ETCDCTL_CACERT: ca, ETCDCTL_CERT: cert, ETCDCTL_KEY: key } = process.env;
   const files = ca && { rootCertificate: fs.readFileSync(ca), certChain: fs.readFileSync(cert), privateKey: fs.readFileSync(key) };
-  const client = new Etcd3(files ? { hosts: `https://${process.argv[2]}`, credentials: files } : { hosts: process.argv[2] });
+  // grpc-js sends the host as the TLS server name, and Node 26 refuses an IP address there.
+  const named = process.argv[2].replace('127.0.0.1', 'localhost');
+  const client = new Etcd3(files ? { hosts: `https://${named}`, credentials: files } : { hosts: process.argv[2] });
   const space = client.namespace(`node/${process.pid}/`);
   await space.put('a').value('1');
   check((await space.get('a').string()) === '1', 'put and get');
