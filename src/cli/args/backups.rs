@@ -43,9 +43,9 @@ pub(crate) struct OwnBackups {
 }
 
 const RESTORE_HELP: &str = "\
-With -o json, missing_namespaces and namespace_times name the namespaces that are missing or were restored to an \
-earlier moment. A dry run prints written and deleted for a prefix, and otherwise namespaces, each with its name and \
-action.";
+With -o json, missing_namespaces names those that the backup lacks. If any is restored to an earlier moment than the \
+others, namespace_times has the moment of each. A dry run prints written and deleted for a prefix, and otherwise \
+namespaces, each with its name and action.";
 
 #[derive(Debug, Args)]
 #[command(after_help = RESTORE_HELP)]

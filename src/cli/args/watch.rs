@@ -35,7 +35,7 @@ pub(crate) struct Watch {
     #[arg(long)]
     pub(crate) prev: bool,
     /// Save the last revision seen in this file, and resume after it on the next run. If COMMAND fails, tenure exits
-    /// with its exit code, and the next run begins with that change
+    /// with its exit code, and the next run repeats all changes of that revision
     ///
     /// FILE.store records which store the revision is from.
     #[arg(long, value_name = "FILE")]

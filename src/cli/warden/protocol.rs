@@ -10,7 +10,7 @@ use std::time::Duration;
 use tokio::io::{AsyncBufReadExt as _, BufReader, Lines};
 
 /// The warden's name in `ps`. It differs from ours, so that after every `tenure` is killed by name the warden can still
-/// stop the command. The manual and the messages call it the guard.
+/// stop the command.
 pub(super) const WARDEN_PROCESS_NAME: &str = "command-guard";
 /// The first argument that starts a warden. It is not a command that users would type.
 pub(super) const WARDEN_ARGUMENT: &str = "__guard";

@@ -1,7 +1,7 @@
 //! Tells a subcommand such as `lock list` or `lock status` from a lock of that name. The same goes for `sem` and `elect`.
 //!
-//! Invariant: a command line with a COMMAND or with an option of a holder never runs a subcommand. A script would take
-//! that for success.
+//! Invariant: a command line with a COMMAND or with an option of a holder never prints a list or a status. A script
+//! would take that for success.
 
 use super::{ClaimCommand, ClaimLs, ElectCommand};
 use crate::args::Command;
@@ -11,6 +11,8 @@ use clap::parser::ValueSource;
 use std::ffi::OsString;
 
 pub(crate) const CLAIM_COMMANDS: &[&str] = &["lock", "sem", "elect"];
+/// The subcommands that succeed for any name. The others fail if a COMMAND is taken for one.
+const REPORTS: &[&str] = &["ls", "list", "status"];
 
 /// Refuses `lock list --try`, `lock list -- COMMAND` and `lock status -- COMMAND`. Clap would take COMMAND for the
 /// subcommand's prefix or name.
@@ -19,13 +21,9 @@ pub(crate) fn refuse_claim_named_like_subcommand(
     arguments: &[OsString],
 ) -> Result<(), clap::Error> {
     let parse = |words: &[OsString]| definition.clone().try_get_matches_from(words).ok();
-    let is_subcommand = |at: &usize| {
-        let commands = CLAIM_COMMANDS.iter().filter(|name| arguments[..*at].iter().any(|word| word == **name));
-        commands
-            .filter_map(|name| definition.find_subcommand(name))
-            .any(|command| command.find_subcommand(&arguments[*at]).is_some())
-    };
-    for at in (0..arguments.len()).filter(is_subcommand) {
+    let follows_claim_command = |at: usize| CLAIM_COMMANDS.iter().any(|name| arguments[..at].contains(&name.into()));
+    let is_report = |at: usize| REPORTS.iter().any(|name| arguments[at] == *name);
+    for at in (0..arguments.len()).filter(|at| is_report(*at) && follows_claim_command(*at)) {
         let parse_with = |word: &str, rest: &[OsString]| parse(&[&arguments[..at], &[word.into()], rest].concat());
         let Some(start) = parse_with("ls", &[]) else { continue };
         let Some((command, inner)) = start.subcommand().filter(|(name, _)| CLAIM_COMMANDS.contains(name)) else {
@@ -36,17 +34,18 @@ pub(crate) fn refuse_claim_named_like_subcommand(
         }
         let (word, rest) = (&arguments[at], &arguments[at + 1..]);
         let dashes = rest.iter().position(|word| word == "--");
-        let is_subcommand_meant = if word == "ls" || word == "list" {
-            dashes.is_none() && parse(arguments).is_some()
+        let is_subcommand_meant = if word == "status" {
+            // A name that begins with a dash can only be given after `--`.
+            dashes.and_then(|dashes| rest.get(dashes + 1)).is_none_or(|name| name.as_encoded_bytes().starts_with(b"-"))
         } else {
-            // A name or value that begins with a dash can only be given after `--`.
-            dashes.is_none_or(|dashes| rest[dashes + 1..].iter().any(|word| word.as_encoded_bytes().starts_with(b"-")))
+            dashes.is_none() && parse(arguments).is_some()
         };
         if !is_subcommand_meant && parse_with("name", rest).is_some() {
             let word = word.display();
             let problem = format!(
-                "`{command} {word}` is a subcommand, which takes no `--` and runs no COMMAND. To use \"{word}\" as a \
-                 name, put the options before it, or at least one, as in `tenure {command} --ttl 30s {word} -- COMMAND`\n"
+                "`{command} {word}` is a subcommand, which runs no COMMAND. If you mean that, leave out any `--`. To use \
+                 \"{word}\" as a name, put the options before it, or at least one, as in \
+                 `tenure {command} --ttl 30s {word} -- COMMAND`\n"
             );
             return Err(clap::Error::raw(ErrorKind::ArgumentConflict, problem).with_cmd(definition));
         }

@@ -99,7 +99,8 @@ pub(crate) struct MemberRemove {
     /// replica of a group
     #[arg(long)]
     pub(crate) force: bool,
-    /// Do not ask for confirmation if a group with namespaces would lose its majority. Required without a terminal
+    /// Do not ask for confirmation if a group with namespaces would lose its majority. Required for that without a
+    /// terminal
     #[arg(long, requires = "force")]
     pub(crate) yes: bool,
 }

@@ -2,7 +2,6 @@
 //! server side. Nothing here is handwritten.
 #![allow(
     unreachable_pub,
-    missing_debug_implementations,
     clippy::all,
     clippy::allow_attributes_without_reason,
     reason = "generated code keeps its own style"

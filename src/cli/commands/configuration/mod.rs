@@ -98,7 +98,13 @@ pub(crate) async fn apply(session: &mut Session, args: &Apply, global: &Global) 
     }
     // A dry run fails here too, so that a pull request's check finds what its merge would.
     for key in plan.items.iter().map(plan::Change::key).filter(|key| sources.blank_secrets.contains(key)) {
-        reject_emptied_secret(session, &key).await?;
+        match reject_emptied_secret(session, &key).await {
+            // A caller who may not read the secret cannot tell whether it is already empty.
+            Err(error) if is_preview && error.exit_code() == DENIED => {
+                print_warning(&format!("applying this plan would be refused if {} has a value", escape_bytes(&key)));
+            }
+            checked => checked?,
+        }
     }
     if is_preview || (mode == Mode::Human && !has_changes) {
         if mode == Mode::Human && has_changes {

@@ -90,6 +90,19 @@ fn key_without_a_value_is_empty_but_never_empties_a_stored_secret() {
 }
 
 #[test]
+fn dry_run_only_warns_about_a_blank_secret_that_it_may_not_read() {
+    let (_node, shell) = start_shop();
+    write_object(&shell, "unset.yaml", "Secret", "stringData:\n  password: ");
+    run(&shell, "apply unset.yaml --prefix a/ --yes", 0);
+    run(&shell, "role add plan --read-masked a/", 0);
+    run(&shell, "auth enable --user root:s3cret", 0);
+    let token =
+        String::from_utf8(shell.run(&["token", "add", "ci", "--role", "plan"]).assert_success().stdout).unwrap();
+    let said = run(&shell, &format!("apply unset.yaml --prefix a/ --dry-run --token {}", token.trim()), 0);
+    assert!(said.contains("would be refused if a/password has a value"), "{said}");
+}
+
+#[test]
 fn size_warning_counts_the_bytes_that_kubectl_writes() {
     let (_node, shell) = start_shop();
     for (text, count, is_too_large) in
