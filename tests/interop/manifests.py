@@ -46,7 +46,7 @@ BASE64 = ["aGk=", "aGk", "aGl=", "aG k=", "a-_=", "|\n    aG\n    k=", ">\n    a
 FLAWS = ["a: b\n    a: c", "a: '{\n      1\n    }'", 'a: "b\nc"', 'a: "b\n\tc"', 'a: "\\\'"', "a: 'b'#c", "a: !b c"]
 FLAWS += ["a: 'b\u2028c'", "a:\tb", "a: |#c\n      b", "<<: {a: b}\n    <<: {a: c}"]
 # Characters that Go's JSON encoder writes with one to six bytes.
-FILLERS = ["a", "é", '"\\\n', "<>&", "\u2028\x01\x7f"]
+FILLERS = ["a", "é", '"\\\n', "<>&", "\u2028\x01", "\x7f"]
 
 Data = dict[str, bytes]
 
@@ -171,7 +171,9 @@ def check_size_warning(stores: Stores) -> None:
         too_large = print_manifest(name, start + b"a" * warned).stdout
         refusal = subprocess.run(command, input=too_large, capture_output=True, check=False).stderr
         check(b"Too long" in refusal, f"{name} gets a warning, but kubectl says {refusal[-200:]!r}")
-        stores.run([*command, "--server-side", "--force-conflicts"], too_large)
+        # kubectl sends DEL unescaped, however the manifest spells it, and a server-side apply cannot parse that.
+        if b"\x7f" not in start:
+            stores.run([*command, "--server-side", "--force-conflicts"], too_large)
 
 
 def main() -> None:
