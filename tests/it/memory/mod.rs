@@ -200,8 +200,10 @@ async fn store_of_four_times_the_limit_can_be_read_in_every_way() {
         }
         assert_eq!(etcd.range(etcd::RangeRequest { limit: 3, ..descending }).await.unwrap().kvs.len(), 3);
         let deleted = member.client().request("DELETE", "/v1/kv?prefix=big/&prev", &[], b"").unwrap();
+        assert_eq!(deleted.error_code(), "memory-full");
+        // A plan does not hold the values that it would delete.
         let reverted = member.client().request("POST", "/v1/revert?prefix=big/&to=1&dry_run", &[], b"").unwrap();
-        assert_eq!([deleted.error_code(), reverted.error_code()], ["memory-full"; 2]);
+        assert_eq!(reverted.json()["deleted"], values);
     };
     member.survive("large replies", 100_000, large_replies).await;
 
