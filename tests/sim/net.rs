@@ -26,6 +26,8 @@ use tokio_util::sync::CancellationToken;
 
 /// The network address of all clients.
 pub(crate) const CLIENTS: MemberId = 0;
+/// A typical timeout of a request.
+const HOLD_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Handles to a running member.
 #[derive(Clone)]
@@ -272,16 +274,19 @@ impl Net {
             let Some(home) = net.member_handles(to) else { return };
             let back = net.clone();
             spawn_in_order(&home.runtime.clone(), async move {
-                // A real member holds its clients back like this.
-                while !home.service.settings().has_baseline_level() {
-                    tokio::time::sleep(Duration::from_millis(20)).await;
-                }
-                let answer = ask(home).await;
+                // A real member holds its clients back like this, and refuses them when their timeout has passed.
+                let hold = async {
+                    while !home.service.settings().has_baseline_level() {
+                        tokio::time::sleep(Duration::from_millis(20)).await;
+                    }
+                };
+                let is_served = tokio::time::timeout(HOLD_TIMEOUT, hold).await.is_ok();
+                let answer = if is_served { CallOutcome::Response(ask(home).await) } else { CallOutcome::NotSent };
                 back.send(to, CLIENTS, 0, move || drop(give.send(answer)));
             });
         });
         match tokio::time::timeout(patience, take).await {
-            Ok(Ok(answer)) => CallOutcome::Response(answer),
+            Ok(Ok(outcome)) => outcome,
             Ok(Err(_)) | Err(_) => CallOutcome::Lost,
         }
     }
@@ -293,6 +298,7 @@ pub(crate) enum CallOutcome<T> {
     Response(T),
     /// It may have reached the member.
     Lost,
+    /// The member was down, or has refused it unread.
     NotSent,
 }
 
