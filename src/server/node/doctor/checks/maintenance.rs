@@ -37,6 +37,7 @@ const PER_MEMBER_SETTINGS: &[&str] = &[
     "listen-namespace",
     "proxy-protocol",
     "initial-cluster",
+    "initial-root-password-file",
     "bootstrap-expect",
     "join",
     "join-token",

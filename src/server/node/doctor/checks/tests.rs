@@ -524,6 +524,7 @@ fn equivalent_settings_and_manual_backups_are_not_reported() {
     set_setting(report_mut(&mut same, 2), "quota-bytes", "2147483648");
     set_setting(report_mut(&mut same, 2), "auth-token-ttl", "300s");
     set_setting(report_mut(&mut same, 2), "log-level", "debug");
+    set_setting(report_mut(&mut same, 2), "initial-root-password-file", "/etc/tenure/root-password");
     assert_eq!(run_checks(&same), []);
     let mut by_hand = healthy_cluster(3);
     (1..=3).for_each(|at| set_setting(report_mut(&mut by_hand, at), "backup-to", ""));
