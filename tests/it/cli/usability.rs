@@ -73,6 +73,8 @@ fn list_lists_claims_and_never_stands_in_for_a_command() {
         assert!(!shell.file_path("ran").exists());
         run(&format!("--ns default list {limit} -- echo held")).assert_success().assert_stdout("held\n");
     }
+    let said = shell.run(&["lock", "release", "--", "./job"]).assert_exit_code(2).stderr;
+    assert!(said.contains("`tenure lock --ttl 30s release -- COMMAND`"), "{said}");
     shell.run(&["put", "lock", "list", "--"]).assert_success();
 }
 

@@ -11,8 +11,8 @@ use clap::parser::ValueSource;
 use std::ffi::OsString;
 
 pub(crate) const CLAIM_COMMANDS: &[&str] = &["lock", "sem", "elect"];
-/// The subcommands that succeed for any name. The others fail if a COMMAND is taken for one.
-const REPORTS: &[&str] = &["ls", "list", "status"];
+/// The subcommands whose names people also give to locks.
+const LIKELY_NAMES: &[&str] = &["ls", "list", "status", "release"];
 
 /// Refuses `lock list --try`, `lock list -- COMMAND` and `lock status -- COMMAND`. Clap would take COMMAND for the
 /// subcommand's prefix or name.
@@ -22,8 +22,8 @@ pub(crate) fn refuse_claim_named_like_subcommand(
 ) -> Result<(), clap::Error> {
     let parse = |words: &[OsString]| definition.clone().try_get_matches_from(words).ok();
     let follows_claim_command = |at: usize| CLAIM_COMMANDS.iter().any(|name| arguments[..at].contains(&name.into()));
-    let is_report = |at: usize| REPORTS.iter().any(|name| arguments[at] == *name);
-    for at in (0..arguments.len()).filter(|at| is_report(*at) && follows_claim_command(*at)) {
+    let is_likely_name = |at: usize| LIKELY_NAMES.iter().any(|name| arguments[at] == *name);
+    for at in (0..arguments.len()).filter(|at| is_likely_name(*at) && follows_claim_command(*at)) {
         let parse_with = |word: &str, rest: &[OsString]| parse(&[&arguments[..at], &[word.into()], rest].concat());
         let Some(start) = parse_with("ls", &[]) else { continue };
         let Some((command, inner)) = start.subcommand().filter(|(name, _)| CLAIM_COMMANDS.contains(name)) else {
@@ -37,6 +37,9 @@ pub(crate) fn refuse_claim_named_like_subcommand(
         let is_subcommand_meant = if word == "status" {
             // A name that begins with a dash can only be given after `--`.
             dashes.and_then(|dashes| rest.get(dashes + 1)).is_none_or(|name| name.as_encoded_bytes().starts_with(b"-"))
+        } else if word == "release" {
+            // It needs a lease, and fails for a name that is not held with that lease.
+            dashes.is_none() || parse(arguments).is_some()
         } else {
             dashes.is_none() && parse(arguments).is_some()
         };
