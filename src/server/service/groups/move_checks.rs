@@ -14,7 +14,7 @@ use tenure_model::group::{GROUP_0, GroupId};
 use tenure_model::{Failure, NamespaceId, Rejection};
 
 const MIB: u64 = 1 << 20;
-/// About ten times the speed of the larger move in `docs/figures.md`, to allow for faster machines.
+/// About ten times the speed of a move on two slow cores, to allow for faster machines.
 const COPY_BYTES_PER_SECOND_MAX: u64 = 250 * MIB;
 /// A key's name and index entry. Values are not counted, because their cache is bounded.
 const MEMORY_BYTES_PER_KEY: u64 = 200;
