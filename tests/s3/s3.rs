@@ -58,7 +58,7 @@ async fn serve_with_fault(
             return Ok(Response::builder().status(StatusCode::NOT_FOUND).body(Body::empty()).unwrap());
         }
         mood if mood == FaultMode::DropsConnections as u8 && is_odd => {
-            return Err(HttpError::new(Box::new(std::io::Error::other("the connection breaks"))));
+            return Err(HttpError::from_std_error(Box::new(std::io::Error::other("the connection breaks"))));
         }
         _ => {}
     }
