@@ -31,8 +31,10 @@ default = ["libfuzzer-sys/link_libfuzzer"]
 
 [dependencies]
 clap = { version = "4", default-features = false, features = ["derive", "std"] }
+crc32c = "0.6"
 form_urlencoded = "1"
 libfuzzer-sys = { version = "0.4", default-features = false }
+memchr = "2"
 serde_json = { version = "1", features = ["raw_value"] }
 smallvec = "2"
 thiserror = "2"

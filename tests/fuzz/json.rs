@@ -19,8 +19,8 @@ fn to_serde(node: &Node<'_>) -> Json {
         Value::Bool(value) => Json::Bool(*value),
         Value::Number(text) => Json::Number(text.parse().expect("a JSON number")),
         Value::String(text) => Json::String(text.to_string()),
-        Value::Array(items) => items.iter().map(to_serde).collect(),
-        Value::Object(fields) => fields.iter().map(|(name, node)| (name.to_string(), to_serde(node))).collect(),
+        Value::Array(items) => items.clone().map(|node| to_serde(&node)).collect(),
+        Value::Object(fields) => fields.clone().map(|(name, node)| (name.to_string(), to_serde(&node))).collect(),
     }
 }
 
