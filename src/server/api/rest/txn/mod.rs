@@ -118,28 +118,14 @@ fn parse_txn_request(body: &[u8], ops_max: usize, new_id: LeaseIdGenerator<'_>) 
     let success = fields.take_array("then")?;
     let failure = fields.take_array("else")?;
     fields.reject_unknown_fields()?;
-    let compares = collect_entries(compares, "if", ops_max)?;
-    let success = collect_entries(success, "then", ops_max)?;
-    let failure = collect_entries(failure, "else", ops_max)?;
-    let compares = parse_each_object(compares, "if", parse_compare)?;
-    let success = parse_each_object(success, "then", |fields| parse_operation(fields, new_id))?;
-    let failure = parse_each_object(failure, "else", |fields| parse_operation(fields, new_id))?;
+    let compares = parse_entries(compares, "if", ops_max, parse_compare)?;
+    let success = parse_entries(success, "then", ops_max, |fields| parse_operation(fields, new_id))?;
+    let failure = parse_entries(failure, "else", ops_max, |fields| parse_operation(fields, new_id))?;
     let (mut success, success_shapes): (Vec<_>, Vec<_>) = success.into_iter().unzip();
     let (mut failure, failure_shapes): (Vec<_>, Vec<_>) = failure.into_iter().unzip();
     divide_page_byte_limit(&mut success, &success_shapes);
     divide_page_byte_limit(&mut failure, &failure_shapes);
     Ok(TxnRequest { txn: Txn { compares, success, failure }, success: success_shapes, failure: failure_shapes })
-}
-
-fn collect_entries<'a>(mut items: Items<'a>, list: &str, ops_max: usize) -> Result<Vec<Node<'a>>, Problem> {
-    let entries: Vec<_> = items.by_ref().take(ops_max).collect();
-    let count = entries.len() + items.count();
-    if count > ops_max {
-        return Err(Problem::invalid_body(format!(
-            "`{list}` has {count} entries, the limit is {ops_max} (`max-txn-ops`)"
-        )));
-    }
-    Ok(entries)
 }
 
 /// Divides one page's byte limit among the listings of a branch.
@@ -153,13 +139,22 @@ fn divide_page_byte_limit(branch: &mut [Op], shapes: &[ResultShape]) {
     }
 }
 
-fn parse_each_object<'a, T>(
-    nodes: Vec<Node<'a>>,
+/// Parses the objects of the list `if`, `then` or `else`, which may have up to `ops_max` of them.
+fn parse_entries<'a, T>(
+    mut items: Items<'a>,
     list: &str,
+    ops_max: usize,
     read: impl Fn(Fields<'a>) -> Result<T, Problem>,
 ) -> Result<Vec<T>, Problem> {
     let read_entry = |(at, node)| read(Fields::from_object(node, format!("{list}[{at}]"))?);
-    nodes.into_iter().enumerate().map(read_entry).collect()
+    let entries = items.by_ref().take(ops_max).enumerate().map(read_entry).collect::<Result<Vec<_>, _>>()?;
+    let count = entries.len() + items.count();
+    if count > ops_max {
+        return Err(Problem::invalid_body(format!(
+            "`{list}` has {count} entries, the limit is {ops_max} (`max-txn-ops`)"
+        )));
+    }
+    Ok(entries)
 }
 
 /// Reads `prefix`, or `start` and `end`. Each can also be given as `…_base64`.
