@@ -1,7 +1,7 @@
 //! Tells a subcommand such as `lock list` or `lock status` from a lock of that name. The same goes for `sem` and `elect`.
 //!
 //! Invariant: a command line with a COMMAND or with an option of a holder never prints a list or a status. A script
-//! would take that for success.
+//! would take that for success. The exception is `status -- -name`, because no COMMAND begins with a dash.
 
 use super::{ClaimCommand, ClaimLs, ElectCommand};
 use crate::args::Command;
@@ -38,7 +38,7 @@ pub(crate) fn refuse_claim_named_like_subcommand(
             // A name that begins with a dash can only be given after `--`.
             dashes.and_then(|dashes| rest.get(dashes + 1)).is_none_or(|name| name.as_encoded_bytes().starts_with(b"-"))
         } else if word == "release" {
-            // It needs a lease, and fails for a name that is not held with that lease.
+            // Refuse only what clap would refuse too, to replace its complaint about a missing `--lease`.
             dashes.is_none() || parse(arguments).is_some()
         } else {
             dashes.is_none() && parse(arguments).is_some()
