@@ -106,6 +106,9 @@ const SAMPLE_DATA_REQUESTS: &[&str] = &[
     "PUT /v1/services/@/1?ttl=300d 10.0.0.7:8080",
     "PUT /v1/services/@/2?ttl=300d 10.0.0.8:8080",
     "PUT /v1/services/@/2/maintenance new disk",
+    r#"PUT /v1/kv/services/@/parked?lease=b# {"Addr":"10.0.0.9:8080"}"#,
+    "PUT /v1/services/@/parked/maintenance new kernel",
+    r#"POST /v1/roles {"name":"@-plans","rules":[{"actions":["read-masked"],"prefix":"@/"}]}"#,
     "POST /v1/compact?keep_revisions=30",
 ];
 
@@ -136,6 +139,7 @@ const FIRST_RELEASES: &[(&[&str], [u8; 3])] = &[
     (&["/v1/groups", "_tenure/guards/"], [0, 3, 0]),
     (&["/v1/guests", "/v1/autopilot", "schemas", "_tenure/secrets/"], [0, 4, 0]),
     (&["/v1/services"], [0, 7, 0]),
+    (&["/parked", "read-masked"], [0, 8, 0]),
 ];
 
 /// The release of the binary that is being recorded.

@@ -14,7 +14,8 @@ use tenure_model::group::autopilot::{
 };
 use tenure_model::group::{GroupCommand, GroupMembership, Placement};
 use tenure_model::log::{
-    AuthCommand, Batch, Command, LeasePolicy, NamespaceCommand, Proposal, Reply, Restore, RestoreKind, SchemaCheck,
+    AuthCommand, Batch, Command, KeptPresent, LeasePolicy, NamespaceCommand, Proposal, Reply, Restore, RestoreKind,
+    SchemaCheck,
 };
 use tenure_model::namespace::{DEFAULT_ID, NamespaceColor};
 use tenure_model::{Access, Caller, KeyRange, NamespaceId, Revert, Reverted, codec};
@@ -97,7 +98,9 @@ impl Recorder {
         let (group, namespace, command) = match dice.below(100) {
             0 if namespace != DEFAULT_ID => return self.move_namespace(namespace, 1 - group),
             1 => {
-                let restore = Restore { leases: LeasePolicy::from_keep_flag(dice.one_in(2)), ..Restore::default() };
+                let present = KeptPresent { keeps_accounts: dice.one_in(2), is_same_cluster: dice.one_in(2) };
+                let leases = LeasePolicy::from_keep_flag(dice.one_in(2));
+                let restore = Restore { leases, present: Some(present), ..Restore::default() };
                 (group, namespace, Command::Restore(restore))
             }
             2..=7 => (0, DEFAULT_ID, Command::Group(random_table_command(dice, &cluster))),
