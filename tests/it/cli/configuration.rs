@@ -208,6 +208,14 @@ fn undo_reverses_one_revision_unless_its_keys_have_changed() {
 }
 
 #[test]
+fn undo_names_the_way_to_a_value_that_had_a_ttl() {
+    let (_node, shell) = start_shop();
+    run(&shell, "put shop/brief old --ttl 1h", 0);
+    let revision = shell.put("shop/brief", "new");
+    assert!(run(&shell, &format!("undo {revision} --dry-run"), 0).contains("revert --leased`"));
+}
+
+#[test]
 fn cp_and_mv_take_trees_beyond_a_transaction() {
     let (_node, shell) = start_shop();
     write_file(&shell, "many.env", &(0..300).map(|at| format!("K{at}={at}\n")).collect::<Vec<_>>().concat());

@@ -214,6 +214,7 @@ fn copy_that_cannot_be_marked_is_refused_with_the_missing_right() {
     ] {
         let refusal = run(&shell, &format!("--user ci:pw {copy}"), 6);
         assert!(refusal.contains(&format!("--write _tenure/secrets/{folder},")), "{copy}: {refusal}");
+        assert!(refusal.contains(&format!("`secret add {folder}")), "{copy}: {refusal}");
     }
     assert_eq!(run(&shell, "--user ci:pw ls --count new/", 0), "0\n");
 }
