@@ -1,7 +1,7 @@
 openapi: 3.1.0
 info:
   title: Tenure REST API
-  version: 0.8.0
+  version: 0.9.0
   summary: A strongly consistent store for the small data that your services must agree on.
   license:
     name: Apache-2.0
