@@ -142,11 +142,19 @@ pub(super) struct Renewed {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use tenure_model::log::KeptPresent;
     use tenure_raft::tests::check_message;
 
     #[test]
     fn questions_keep_their_bytes() {
         let ann = || Caller::User { name: "ann".into(), auth_revision: 3 };
+        let lags = vec![(Some(4), Duration::from_millis(1_500)), (None, Duration::ZERO)];
+        let restore = Restore {
+            digest: [1; 32],
+            leases: LeasePolicy::Keep,
+            kind: RestoreKind::Takeover(2),
+            present: Some(KeptPresent { keeps_accounts: true, is_same_cluster: false }),
+        };
         for (name, question) in [
             ("keep-alive", Question::KeepAlive { caller: ann(), id: 7 }),
             ("left", Question::Left(vec![7])),
@@ -166,6 +174,8 @@ mod tests {
             ("take-leadership", Question::TakeLeadership { group: 1 }),
             ("voters", Question::Voters { group: 1 }),
             ("renewals-delayed", Question::RenewalsDelayed { namespaces: Some(vec![4]) }),
+            ("renewal-lags", Question::RenewalLags(lags)),
+            ("activate", Question::Activate { namespace: 4, restore }),
         ] {
             check_message(&format!("question-{name}"), &question);
         }

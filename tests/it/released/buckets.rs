@@ -6,9 +6,12 @@ use crate::released::data::{
     assert_no_differences, collect_json_differences, diff_against_recorded, send_as_root, wait_for_current_level,
 };
 use crate::support::run::run_tenure;
-use crate::support::{Node, TempDataDir};
+use crate::support::{Node, TempDataDir, binary_path};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
+use tempfile::TempDir;
+use tenure_test_support::member::Member;
+use tenure_test_support::process::{PROCESS_TIMEOUT, read_log};
 
 pub(crate) const FOLDER: &str = "buckets";
 /// The file in `FOLDER` that has a `Restore` for each name.
@@ -27,9 +30,13 @@ pub(crate) struct Restore {
 }
 
 impl Restore {
-    /// With this option, the releases lost the limit of the semaphore.
     fn keeps_leases(&self) -> bool {
         self.options.iter().any(|option| option == "--keep-leases")
+    }
+
+    /// With `--keep-leases`, the releases before 0.8.0 lost the limit of the semaphore.
+    fn has_lost_semaphore_limit(&self, release: &Release) -> bool {
+        self.keeps_leases() && release.version() < [0, 8, 0]
     }
 
     /// Returns the command's output. `target` has the options that say where to restore to.
@@ -41,7 +48,7 @@ impl Restore {
             arguments.extend(["--backup-key-file", key_file.to_str().unwrap()]);
         }
         arguments.extend(self.options.iter().map(String::as_str));
-        // The recording releases restored the backup's accounts and dropped leases by default, so ask for the same.
+        // Releases before 0.8.0 restored the backup's accounts and dropped leases by default, so ask for the same.
         arguments.push("--with-accounts");
         if !self.keeps_leases() {
             arguments.push("--drop-leases");
@@ -58,7 +65,7 @@ impl Restore {
         let recorded = release.read_file(&format!("{FOLDER}/{}", self.contents));
         let recorded: RecordedResponses = serde_json::from_str(&recorded).unwrap();
         assert!(recorded.len() > 10, "too little is compared: {recorded:?}");
-        if self.keeps_leases() {
+        if self.has_lost_semaphore_limit(release) {
             send_as_root(node, "DELETE /v1/kv/_tenure/semaphores/early").await;
         }
         let contents = adopt_restored_revisions(recorded, node).await;
@@ -82,7 +89,8 @@ async fn continuous_backups_of_released_versions_restore_as_they_did_there() {
         for (name, restore) in restores {
             let (data, mut complaints) = (TempDataDir::new(), Vec::new());
             let mut report = restore.run_into_dir(&release, &data);
-            report["keys"] = (report["keys"].as_u64().unwrap() - u64::from(restore.keeps_leases())).into();
+            let lost_keys = u64::from(restore.has_lost_semaphore_limit(&release));
+            report["keys"] = (report["keys"].as_u64().unwrap() - lost_keys).into();
             collect_json_differences(&restore.report, &report, "the report", &mut complaints);
             assert_no_differences(&release, &name, &complaints);
             restore.assert_restored(&release, &Node::start_with(&data, SERVER_FLAGS).await, &name).await;
@@ -99,4 +107,24 @@ async fn continuous_backups_of_released_versions_restore_onto_a_running_node() {
         restore.run(&release, &node.url(), &["--confirm", "tenure"]);
         restore.assert_restored(&release, &node, "on a running node").await;
     }
+}
+
+#[test]
+fn open_store_of_a_release_that_served_every_host_needs_consent_to_start() {
+    // At this moment of the recording, authentication was still off.
+    let options = ["--at", "2027-01-05T06:22:40Z", "--without-auth"].map(str::to_owned).into();
+    let restore = Restore { bucket: "identity".to_owned(), options, report: Value::Null, contents: String::new() };
+    let root = TempDir::new().unwrap();
+    let mut member = Member::new(root.path(), 1);
+    restore.run(&Release::new("0.7.0"), "", &["--data-dir", member.data_dir.to_str().unwrap()]);
+    // A member that expects a load balancer has clients on other hosts, although it listens on loopback.
+    member.arguments.push("--proxy-protocol=127.0.0.2".to_owned());
+    member.spawn(member.build_command(&binary_path()));
+    let status = member.process.take().unwrap().wait_for_exit(PROCESS_TIMEOUT);
+    let log = read_log(&member.log_path());
+    assert!(!status.success() && log.contains("the member stops before they are locked out"), "{status}\n{log}");
+
+    member.arguments.push("--allow-open-access".to_owned());
+    member.spawn(member.build_command(&binary_path()));
+    member.process.as_mut().unwrap().wait_until_ready(PROCESS_TIMEOUT).unwrap();
 }

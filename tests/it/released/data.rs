@@ -111,6 +111,11 @@ impl Release {
         self.0.join(name)
     }
 
+    /// Returns the recording in a folder that has its own `data/` and `contents.json`. It has no `version`.
+    pub(crate) fn open_folder(&self, folder: &str) -> Self {
+        Self(self.file_path(folder))
+    }
+
     pub(crate) fn read_file(&self, name: &str) -> String {
         std::fs::read_to_string(self.file_path(name))
             .unwrap_or_else(|error| panic!("{}/{name}: {error}", self.0.display()))
@@ -158,7 +163,7 @@ impl Release {
         serde_json::from_str::<Value>(&self.read_file("contents.json")).unwrap()[section].take()
     }
 
-    fn load_recorded_responses(&self, section: &str) -> RecordedResponses {
+    pub(crate) fn load_recorded_responses(&self, section: &str) -> RecordedResponses {
         let Value::Object(contents) = self.load_recorded_section(section) else { panic!("no {section}") };
         assert!(contents.len() > 10, "too little is compared: {contents:?}");
         contents
@@ -179,11 +184,11 @@ pub(crate) fn find_files(folder: &Path, suffix: &str) -> Vec<PathBuf> {
     found
 }
 
-/// Restores a backup into a fresh data directory with the command line.
-pub(crate) fn restore_into_new_dir(backup: &Path) -> TempDataDir {
+/// Restores a backup into a fresh data directory with the command line, which also gets these `options`.
+pub(crate) fn restore_into_new_dir(backup: &Path, options: &[&str]) -> TempDataDir {
     let data = TempDataDir::new();
     let restore = ["snapshot", "restore", "--drop-leases", "--name", "d1", "--data-dir"];
-    let output = Command::new(binary_path()).args(restore).arg(data.path()).arg(backup).output().unwrap();
+    let output = Command::new(binary_path()).args(restore).arg(data.path()).arg(backup).args(options).output().unwrap();
     assert!(output.status.success(), "{output:?}");
     data
 }
@@ -323,6 +328,14 @@ pub(crate) async fn assert_idempotency_key_replayed(node: &impl Endpoint) {
     assert_eq!(again.json::<Value>().await.unwrap()["value"], 1, "it was done twice");
 }
 
+/// No response shows a parked instance until its maintenance ends.
+pub(crate) async fn assert_parked_instances_return(node: &impl Endpoint) {
+    for half in ["early", "late"] {
+        send_as_root(node, &format!("DELETE /v1/services/{half}/parked/maintenance")).await;
+        assert_eq!(send_as_root(node, &format!("GET /v1/kv/services/{half}/parked")).await["Addr"], "10.0.0.9:8080");
+    }
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn data_dirs_of_released_versions_open_with_their_recorded_contents() {
     for release in Release::list_all() {
@@ -345,6 +358,9 @@ async fn data_dirs_of_released_versions_open_with_their_recorded_contents() {
         let before = send_as_root(&node, "GET /v1/hash").await["revision"].as_i64().unwrap();
         let written = send_as_root(&node, "POST /v1/counters/hits").await;
         assert_eq!((&written["value"], written["revision"].as_i64()), (&43.into(), Some(before + 1)), "{written}");
+        if release.version() >= [0, 8, 0] {
+            assert_parked_instances_return(&node).await;
+        }
     }
 }
 
@@ -352,7 +368,7 @@ async fn data_dirs_of_released_versions_open_with_their_recorded_contents() {
 #[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn backups_of_released_versions_restore_with_their_recorded_contents() {
     for release in Release::list_all() {
-        let node = Node::start_with(&restore_into_new_dir(&release.backup_path()), SERVER_FLAGS).await;
+        let node = Node::start_with(&restore_into_new_dir(&release.backup_path(), &[]), SERVER_FLAGS).await;
         let contents = adopt_restored_revisions(release.load_recorded_responses("restored"), &node).await;
         assert_no_differences(&release, "in a new directory", &diff_against_recorded(&node, &contents).await);
         assert_auth_still_enforced(&node).await;
@@ -383,8 +399,9 @@ pub(crate) async fn adopt_restored_revisions(mut contents: RecordedResponses, no
     contents
 }
 
-/// Ends the leases that block claims after a restore, which the releases did not have, and removes their history.
-async fn end_holds(node: &Node, namespace: &str) {
+/// Ends the leases that block claims after a restore, and removes their history. Their ids are random, and the releases
+/// before 0.8.0 did not have them.
+pub(crate) async fn end_holds(node: &Node, namespace: &str) {
     let mut holds = std::collections::BTreeSet::new();
     for prefix in ["locks/", "semaphores/", "elections/", "restored"] {
         let keys = send_as_root(node, &format!("GET /v1/kv?prefix=_tenure/{prefix}&ns={namespace}")).await;

@@ -4,6 +4,7 @@ mod api;
 mod buckets;
 mod cluster;
 mod data;
+mod encrypted;
 pub(crate) mod flags;
 mod record;
 

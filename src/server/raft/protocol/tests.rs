@@ -4,6 +4,7 @@ use super::incarnation::Incarnation;
 use super::message::{About, Call, Change, Forwarded, Head, MemberState, Meta, ProposalFate, Purpose, Verdict};
 use super::types::{LogBatch, LogId, Member, Membership, Payload, StoredMembership, Types, Vote, to_log_id};
 use super::wire::{self, Portable, WireHeartbeatResponse, WireVoteRequest};
+use crate::SavedNamespace;
 use crate::tests::check_message;
 use openraft::raft::{
     AppendEntriesRequest, AppendError, AppendResult, SnapshotResponse, TransferLeaderError, TransferLeaderRequest,
@@ -11,7 +12,7 @@ use openraft::raft::{
 };
 use std::collections::BTreeMap;
 use tenure_model::log::{Outcome, Reply};
-use tenure_model::{Failure, LogPosition, Why};
+use tenure_model::{Failure, LogPosition, Need, Rejection, Why};
 use tenure_test_support::recordings::assert_message_is_recorded;
 
 /// Like `check_message`, for a type of openraft.
@@ -120,6 +121,8 @@ fn snapshot_streams_keep_their_bytes() {
     ] {
         check_message(name, &head(purpose, Meta::default()));
     }
+    let saved = SavedNamespace { name: "a".into(), is_cluster_auth_enabled: true };
+    assert_message_is_recorded("saved-namespace", &saved.encode(2).unwrap());
 }
 
 #[test]
@@ -178,6 +181,7 @@ fn responses_keep_their_bytes() {
     use ProposalFate::{Applied, Pending, Stuck, Voided};
     let outcome = Outcome { placement_version: 3, ..Outcome::new(Ok(Reply::Restored { revision: 8 })) };
     check_message("propose-response", &vec![Ok(outcome), Err(Failure::not_proposed(Why::ShuttingDown))]);
+    check_message("secret-denied", &Rejection::PermissionDenied(Need::Secret("key".into())));
     check_message("about-response", &About { version: "1.2.3".into(), leads: true, applied: Some(7), db_bytes: 9 });
     check_message("fates", &[Pending, Applied, Voided, Stuck { may_have_applied: true }]);
     let state = MemberState {

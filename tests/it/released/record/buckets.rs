@@ -3,7 +3,9 @@
 //!
 //! `identity` covers a store's whole life, so its data is replayed from the log. A copy of an earlier disk adds a second
 //! timeline to it. `plain` begins later, so its images hold the data. `passphrase` is of another, nearly empty store.
+//! The members that write it and the second timeline encrypt their data directories, with a key that is not kept.
 
+use super::encrypted::{write_backup_key, write_data_key};
 use super::{
     RELEASE, SMALL_SNAPSHOT_FLAG, SMALL_VALUE_BYTES, add_second_group, assert_has_value_file, assert_not_recorded,
     format_one_per_line, query_restored_contents, set_up, write_large_values, write_sample_data,
@@ -14,11 +16,10 @@ use crate::released::data::{
     wait_for_current_level,
 };
 use crate::support::{Node, TempDataDir, eventually};
-use age::secrecy::ExposeSecret;
 use serde_json::{Map, Value, json};
 use std::path::Path;
 use std::time::Duration;
-use tempfile::TempDir;
+use tempfile::{NamedTempFile, TempDir};
 use tenure_test_support::process::PROCESS_TIMEOUT;
 
 /// Long enough for all groups to upload their logs, and for an idle group to be reported, which takes two rounds of
@@ -32,9 +33,10 @@ fn copy_folder(from: &Path, to: &Path) {
 }
 
 /// Starts the store with backups to `bucket`, and waits for the first image.
-async fn start_with_backups(data: &TempDataDir, bucket: &Path) -> Node {
+async fn start_with_backups(data: &TempDataDir, bucket: &Path, more_flags: &[&str]) -> Node {
     let key_file = bucket.with_extension("key");
-    let mut flags = [SERVER_FLAGS, &[SMALL_SNAPSHOT_FLAG, "--backup-to", bucket.to_str().unwrap()]].concat();
+    let mut flags =
+        [SERVER_FLAGS, &[SMALL_SNAPSHOT_FLAG, "--backup-to", bucket.to_str().unwrap()], more_flags].concat();
     if key_file.exists() {
         flags.extend(["--backup-key-file", key_file.to_str().unwrap()]);
     }
@@ -110,12 +112,14 @@ async fn record_continuous_backups() {
     let has_timelines = RELEASE.version() >= [0, 4, 0];
     let (root, data, older) = (TempDir::new().unwrap(), TempDataDir::new(), TempDataDir::new());
     let [identity, plain, passphrase] = ["identity", "plain", "passphrase"].map(|name| root.path().join(name));
-    #[expect(deprecated, reason = "backups take X25519 keys")]
-    let key = age::x25519::Identity::generate().to_string();
-    std::fs::write(identity.with_extension("key"), format!("{}\n", key.expose_secret())).unwrap();
+    write_backup_key(&identity.with_extension("key"));
     std::fs::write(passphrase.with_extension("key"), "this passphrase protects nothing\n").unwrap();
+    let data_key = NamedTempFile::new().unwrap();
+    write_data_key(data_key.path());
+    let encryption = ["--encryption-key-file", data_key.path().to_str().unwrap()];
+    let encryption: &[&str] = if RELEASE.version() >= [0, 8, 0] { &encryption } else { &[] };
 
-    let node = start_with_backups(&data, &identity).await;
+    let node = start_with_backups(&data, &identity, &[]).await;
     set_up(&node).await;
     write_large_values(&node, "early", SMALL_VALUE_BYTES).await;
     write_sample_data(&node, "early", "1").await;
@@ -127,7 +131,7 @@ async fn record_continuous_backups() {
     assert_has_value_file(&data.path());
     copy_folder(&data.path(), &older.path());
 
-    let node = start_with_backups(&data, &identity).await;
+    let node = start_with_backups(&data, &identity, &[]).await;
     mark_stage_in_both_groups(&node, "late").await;
     tokio::time::sleep(UPLOAD_PAUSE).await;
     let while_idle = mark_stage(&node, "idle").await;
@@ -137,17 +141,17 @@ async fn record_continuous_backups() {
     assert!(RELEASE.version() < [0, 5, 0] || !idle_notices.is_empty(), "no idle notice");
 
     if has_timelines {
-        let node = start_with_backups(&older, &identity).await;
+        let node = start_with_backups(&older, &identity, encryption).await;
         let has_timeline = async || send_as_root(&node, "GET /v1/backups").await["timeline"] == 2;
         eventually("the older disk has a timeline", PROCESS_TIMEOUT, has_timeline).await;
         mark_stage_in_both_groups(&node, "second-timeline").await;
         stop_after_upload(node).await;
     }
-    let node = start_with_backups(&data, &plain).await;
+    let node = start_with_backups(&data, &plain, &[]).await;
     mark_stage_in_both_groups(&node, "plain").await;
     stop_after_upload(node).await;
 
-    let node = start_with_backups(&TempDataDir::new(), &passphrase).await;
+    let node = start_with_backups(&TempDataDir::new(), &passphrase, encryption).await;
     set_up(&node).await;
     // `query_all_contents` asks for the history of these keys.
     send_as_root(&node, "PUT /v1/kv/explained x").await;

@@ -7,9 +7,10 @@
 
 mod buckets;
 mod cluster;
+mod encrypted;
 
 use crate::released::data::{
-    Endpoint, RecordedResponses, Release, SERVER_FLAGS, build_root_request, download_backup, find_files,
+    Endpoint, RecordedResponses, Release, SERVER_FLAGS, build_root_request, download_backup, end_holds, find_files,
     increment_with_idempotency_key, replace_long_strings_with_digests, restore_into_new_dir, send_as_root,
 };
 use crate::released::flags;
@@ -283,6 +284,9 @@ async fn query_all_contents(node: &impl Endpoint, namespaces: &[&str]) -> Record
 }
 
 async fn query_restored_contents(node: &Node, namespaces: &[&str]) -> RecordedResponses {
+    for namespace in namespaces.iter().chain(&["default"]) {
+        end_holds(node, namespace).await;
+    }
     let mut contents = query_all_contents(node, namespaces).await;
     // Tokens are not promised to survive a restore, and neither is the state of autopilot.
     contents.remove("GET /v1/tokens");
@@ -314,7 +318,7 @@ async fn record_single_member_and_interfaces() {
     assert_has_value_file(&data.path());
     release.pack("data", &data.path());
     std::fs::write(release.file_path("backup.snap"), backup).unwrap();
-    let node = Node::start_with(&restore_into_new_dir(&release.backup_path()), SERVER_FLAGS).await;
+    let node = Node::start_with(&restore_into_new_dir(&release.backup_path(), &[]), SERVER_FLAGS).await;
     let from_backup = query_restored_contents(&node, &["early", "placed", "large"]).await;
     let sections = json!({"hash": hash, "data": held, "restored": from_backup});
     std::fs::write(release.file_path("contents.json"), format!("{sections:#}\n")).unwrap();

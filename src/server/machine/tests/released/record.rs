@@ -7,18 +7,19 @@ use crate::View;
 use crate::tests::auth::{add_user, grant_permission, grant_role, txn_command};
 use crate::tests::generate::{TestRng, random_key, random_next_time_ms, random_proposal, random_range};
 use crate::tests::namespaces::{LIMITS, system_proposal};
-use crate::tests::support::{delete_op, put_op};
+use crate::tests::support::{delete_op, put_op, put_op_with_lease};
+use tenure_model::auth::rule::{Action, Target};
 use tenure_model::backup_policy::BackupPolicy;
 use tenure_model::group::autopilot::{
     AutopilotCommand, AutopilotMode, AutopilotPatch, Departure, FormerVoters, GroupChange, StepRecord,
 };
 use tenure_model::group::{GroupCommand, GroupMembership, Placement};
 use tenure_model::log::{
-    AuthCommand, Batch, Command, KeptPresent, LeasePolicy, NamespaceCommand, Proposal, Reply, Restore, RestoreKind,
+    AuthCommand, Batch, Command, KeptPresent, LeasePolicy, NamespaceCommand, Op, Proposal, Reply, Restore, RestoreKind,
     SchemaCheck,
 };
 use tenure_model::namespace::{DEFAULT_ID, NamespaceColor};
-use tenure_model::{Access, Caller, KeyRange, NamespaceId, Revert, Reverted, codec};
+use tenure_model::{Access, Caller, KeyRange, LeaseChoice, LeaseLabel, NamespaceId, Revert, Reverted, codec};
 use tenure_test_support::recordings::find_folder_to_record;
 
 const ENTRIES: usize = 2_000;
@@ -133,6 +134,11 @@ fn random_write(dice: &mut TestRng, namespace: NamespaceId, view: &View) -> Prop
         }
         4 => txn_command(vec![put_op(service_key, "1")]),
         5 => txn_command(vec![delete_op(service_key)]),
+        6 => txn_command(vec![
+            Op::Session { id: 7, ttl_ms: 3_600_000, label: LeaseLabel::default(), unless: None },
+            put_op_with_lease("services/web/1", "1", LeaseChoice::Attach(7)),
+        ]),
+        7 => txn_command(vec![delete_op("services/web/1"), put_op("_tenure/maintenance/web/1", "1")]),
         _ => proposal.command,
     };
     proposal.message = (dice.one_in(5) && proposal.command.can_carry_message()).then(|| "why".into());
@@ -145,6 +151,7 @@ fn random_write(dice: &mut TestRng, namespace: NamespaceId, view: &View) -> Prop
 
 fn random_auth_command(dice: &mut TestRng) -> AuthCommand {
     let (user, role, range) = (dice.pick(&["ann", "bob"]), dice.pick(&["app", "reader"]), random_range(dice));
+    let masked = Action::ReadMasked.to_permissions(&Target::Keys(KeyRange::prefix("d/"))).into_iter().next().unwrap();
     dice.pick(&[
         add_user(user),
         AuthCommand::UserDelete { name: "bob".into() },
@@ -152,6 +159,7 @@ fn random_auth_command(dice: &mut TestRng) -> AuthCommand {
         grant_role(user, role),
         grant_permission("app", Access::ReadWrite, range),
         grant_permission("app", Access::ReadWrite, KeyRange::prefix("services/")),
+        AuthCommand::RoleGrant { role: "app".into(), permission: masked },
         AuthCommand::RecordLogin { user: user.into() },
         AuthCommand::Enable,
         AuthCommand::Disable,

@@ -1,7 +1,7 @@
 openapi: 3.1.0
 info:
   title: Tenure REST API
-  version: 0.7.0
+  version: 0.8.0
   summary: A strongly consistent store for the small data that your services must agree on.
   license:
     name: Apache-2.0
@@ -43,14 +43,15 @@ info:
     ## Conditions
     `If-Match: "<revision>"`, `If-Match: *` (must exist) and `If-None-Match: *` (must not exist) are checked atomically
     with the write. `cas=<revision>` and `cas=0` do the same without a header. A failed condition returns 412 with the
-    current entry.
+    current entry. Only the operations that list these headers check them. Any other refuses them with 400, and none
+    accepts `If-Unmodified-Since`. A GET is answered in full if its `If-None-Match` has only tags that are not revisions,
+    as a cache sends them.
 
     ## Guards
     A guard makes the keys below a prefix accept only writes that carry the fence of one lock, semaphore or election. It
     is the key `_tenure/guards/<prefix>`, with a value such as `deploy`, `sem:builders` or `election:scheduler`. Put
     that key to set the guard, and delete it to remove the guard. Both need permission to write that key and the prefix.
-    Guards belong to a namespace, and work once all members run release 0.3.0 or later. A malformed value, or a prefix
-    below `_tenure/`, gets 400.
+    Guards belong to a namespace. A malformed value, or a prefix below `_tenure/`, gets 400.
 
     A write needs the fence of every guard that covers one of its keys. Send it in `Tenure-Fence`. A transaction may
     instead compare `{"lock":…,"token":…}`, or the create revision of the holder's key, as etcd's clients do. A write
@@ -65,7 +66,13 @@ info:
 
     The key `_tenure/secrets/<pattern>` marks the keys that match as secret, and so does `writeOnly` in a schema. Responses
     have their real values unless you send `Tenure-Secrets: mask`. To change either kind of key, you need permission to
-    write it, and to read and write the keys that it is about. Both need all members on 0.4.0.
+    write it, and to read and write the keys that it is about.
+
+    If your right to a key is only `read-masked`, its secret versions have `"secret":true` and neither a value nor a size,
+    whatever `Tenure-Secrets` says. You get 403 for a read of that one key, and for a comparison with its value. A transaction
+    that can write needs `read` to compare any value, to return previous values, to add, and to get or list in a branch
+    that also writes. A dry run or a plan is checked against its schemas without the secrets' stored values. A revert
+    or an undo that would bring back a secret gets 403.
 
     ## Errors
     Every error under `/v1` is an RFC 9457 problem document. `code` is the stable name for programs to check. `applied`
@@ -88,7 +95,7 @@ info:
     repeat ignore it.
 
     ## Parameters
-    A flag without a value is true. Durations are `500ms`, `30s`, `5m`, `24h`, or a number of seconds. Times in
+    A flag without a value is true. Durations are `500ms`, `30s`, `5m`, `24h`, `1h 30m`, or a number of seconds. Times in
     responses are RFC 3339 in UTC.
 
     The schemas show the usual form of each parameter. The server also accepts what generated clients send:
@@ -97,6 +104,8 @@ info:
     - `null` for an optional body or field is treated as omitted. There are two exceptions: `value_json: null` without
       another form of the value stores `null`, and `null` for a namespace's limit removes the limit.
     - A boolean in a query may be `true` or `false` in any letter case, or `1` or `0`.
+    - An empty boolean in a query is `true`. But `all`, `force`, `leased`, `remove` and a restore's consents return 400
+      if they are empty, like every parameter that selects the target of a write, an identity or a condition.
     - A whole number may be written as `5.0` or `1e+06`, and a number of seconds as `15.0`.
 
     Any parameter that takes a revision also accepts a time, regardless of its declared type: `2026-12-17T09:00Z`, or
@@ -340,7 +349,6 @@ paths:
             X-Request-Id: { $ref: '#/components/headers/X-Request-Id' }
             ETag: { $ref: '#/components/headers/ETag' }
             Tenure-Read-Revision: { $ref: '#/components/headers/Tenure-Read-Revision' }
-            Tenure-Oldest-Revision: { $ref: '#/components/headers/Tenure-Oldest-Revision' }
             Tenure-Create-Revision: { $ref: '#/components/headers/Tenure-Create-Revision' }
             Tenure-Version: { $ref: '#/components/headers/Tenure-Version' }
             Tenure-Lease: { $ref: '#/components/headers/Tenure-Lease' }
@@ -415,7 +423,6 @@ paths:
             X-Request-Id: { $ref: '#/components/headers/X-Request-Id' }
             ETag: { $ref: '#/components/headers/ETag' }
             Tenure-Read-Revision: { $ref: '#/components/headers/Tenure-Read-Revision' }
-            Tenure-Oldest-Revision: { $ref: '#/components/headers/Tenure-Oldest-Revision' }
             Tenure-Create-Revision: { $ref: '#/components/headers/Tenure-Create-Revision' }
             Tenure-Version: { $ref: '#/components/headers/Tenure-Version' }
             Tenure-Lease: { $ref: '#/components/headers/Tenure-Lease' }
@@ -1536,6 +1543,7 @@ paths:
       x-curl: |
         curl -X DELETE localhost:2379/v1/locks/deploy   # → 200 {"broken":[{…"owner":"ci-42"…
       parameters:
+        - $ref: '#/components/parameters/BrokenToken'
         - $ref: '#/components/parameters/TenureFence'
         - $ref: '#/components/parameters/TenureMessage'
       responses:
@@ -2075,6 +2083,7 @@ paths:
       x-curl: |
         curl -X DELETE localhost:2379/v1/semaphores/builders   # → 200 {"broken":[…
       parameters:
+        - $ref: '#/components/parameters/BrokenToken'
         - $ref: '#/components/parameters/TenureFence'
         - $ref: '#/components/parameters/TenureMessage'
       responses:
@@ -2606,6 +2615,45 @@ paths:
         '503': { $ref: '#/components/responses/Unavailable' }
         '504': { $ref: '#/components/responses/OutcomeUnknown' }
         '507': { $ref: '#/components/responses/StorageFull' }
+    delete:
+      operationId: electionBreak
+      tags: [elections]
+      summary: Remove the leader
+      description: |
+        Deletes the leader's claim, regardless of who owns it. The next candidate becomes the leader. Only fences stop
+        the previous leader from continuing to write.
+      x-curl: |
+        curl -X DELETE localhost:2379/v1/elections/unused   # → 404 {…"code":"claim-not-found"…
+      parameters:
+        - $ref: '#/components/parameters/BrokenToken'
+        - $ref: '#/components/parameters/TenureFence'
+        - $ref: '#/components/parameters/TenureMessage'
+      responses:
+        '200':
+          description: The leader's claim was deleted.
+          headers:
+            Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
+            Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
+            Tenure-Leader: { $ref: '#/components/headers/Tenure-Leader' }
+            Tenure-Term: { $ref: '#/components/headers/Tenure-Term' }
+            X-Request-Id: { $ref: '#/components/headers/X-Request-Id' }
+            Cache-Control: { $ref: '#/components/headers/Cache-Control' }
+          content:
+            application/json:
+              schema: { $ref: '#/components/schemas/Broken' }
+              examples:
+                broken: { value: { broken: [{ name: scheduler, kind: election, state: held, position: 0, token: 19, lease: 3f9a5b0c1d2e4f60, value: n1, ttl_ms: 30000, remaining_ms: 30000 }], revision: 24 } }
+        '400': { $ref: '#/components/responses/BadRequest' }
+        '401': { $ref: '#/components/responses/Unauthenticated' }
+        '403': { $ref: '#/components/responses/Forbidden' }
+        '404': { $ref: '#/components/responses/ClaimNotFound' }
+        '405': { $ref: '#/components/responses/MethodNotAllowed' }
+        '412': { $ref: '#/components/responses/Fenced' }
+        '429': { $ref: '#/components/responses/Throttled' }
+        '431': { $ref: '#/components/responses/HeadTooLarge' }
+        '500': { $ref: '#/components/responses/Internal' }
+        '503': { $ref: '#/components/responses/Unavailable' }
+        '504': { $ref: '#/components/responses/OutcomeUnknown' }
   /v1/elections/{name}/hold:
     parameters:
       - $ref: '#/components/parameters/ClaimName'
@@ -2996,7 +3044,7 @@ paths:
         - name: prefix
           in: query
           description: A prefix to add to every key.
-          schema: { type: string, maxLength: 4096 }
+          schema: { type: string, minLength: 1, maxLength: 4096 }
           example: restored/
         - $ref: '#/components/parameters/NamespaceParameter'
         - $ref: '#/components/parameters/Timeout'
@@ -3231,7 +3279,7 @@ paths:
         change in between. A key that was changed and then changed back is not listed.
       x-curl: |
         curl 'localhost:2379/v1/diff?prefix=app/db/&from=1'   # → 200 {"from":{"revision":1},"to":{…},"items":[{"key":"app/db/host","change":"added","after":{"value":…
-        curl 'localhost:2379/v1/diff?prefix=app/&from=2026-12-17T09:00Z&to=1h&keys_only'   # → 200 {"from":…
+        curl 'localhost:2379/v1/diff?prefix=app/&from=2020-12-17T09:00Z&to=1h&keys_only'   # → 410 {…"code":"compacted"…}
       parameters:
         - name: key
           in: query
@@ -3253,9 +3301,7 @@ paths:
         - name: from
           in: query
           required: true
-          description: |
-            The revision or time to compare from. A point before the retained history selects the oldest available
-            revision.
+          description: The revision or time to compare from. One before the history returns 410.
           schema: { $ref: '#/components/schemas/Point' }
           example: 1h
         - name: to
@@ -3327,7 +3373,8 @@ paths:
       description: |
         Reverts up to 10000 keys and 8 MiB, all at one revision. The whole request fails with 412 if a selected key has
         changed since this request read it, or since `unchanged_since`. Keys attached to leases, such as those of locks
-        and services, are skipped unless you pass `leased`.
+        and services, are skipped unless you pass `leased`. So are secrets, unless `key` or `prefix` is exactly their
+        name, or you pass `include_secrets`. A secret value that comes back is marked again if its mark was removed.
 
         Run it with `dry_run` first to see every difference. Then pass the `unchanged_since` from that response, so that
         exactly those changes are applied. You can also pass the parameters in a JSON body. Requires exactly one of
@@ -3335,8 +3382,8 @@ paths:
       x-curl: |
         curl -X PUT localhost:2379/v1/kv/conf/a -d good   # → 201
         curl -X PUT localhost:2379/v1/kv/conf/a -d bad   # → 200
-        curl -X POST 'localhost:2379/v1/revert?prefix=conf/&to=1h&dry_run'   # → 200 {"dry_run":true,"unchanged_since":…
-        curl --json '{"prefix":"conf/","to":"1h"}' localhost:2379/v1/revert   # → 200 {"revision":…
+        curl -X POST 'localhost:2379/v1/revert?prefix=conf/&to=1&dry_run'   # → 200 {"unchanged_since":…"dry_run":true,…
+        curl --json '{"prefix":"conf/","to":1}' localhost:2379/v1/revert   # → 200 {…"revision":…
         curl -X POST 'localhost:2379/v1/revert?to=1h'   # → 400 {…"code":"range-required"…}
       parameters:
         - $ref: '#/components/parameters/TenureFence'
@@ -3362,9 +3409,7 @@ paths:
           schema: { type: boolean, default: false }
         - name: to
           in: query
-          description: |
-            The revision or time to compare from. A point before the retained history selects the oldest available
-            revision.
+          description: The revision or time to revert to. One before the history returns 410.
           schema: { $ref: '#/components/schemas/Point' }
           example: 1h
         - name: unchanged_since
@@ -3375,6 +3420,10 @@ paths:
           in: query
           description: Also revert keys that are attached to leases. Restored keys have no lease.
           schema: { type: boolean, default: false }
+        - name: include_secrets
+          in: query
+          description: Whether to write and delete secret keys. If you omit it and only secrets differ, you get 400.
+          schema: { type: boolean }
         - name: dry_run
           in: query
           description: Show what would change without changing anything.
@@ -3438,8 +3487,9 @@ paths:
       summary: Make a prefix equal to a list of keys
       description: |
         Writes the `items` that differ and deletes the other keys under `prefix`, all at one revision or not at all. If
-        nothing differs, there is no revision and no event. Keys attached to leases are left alone. Up to 10000 keys and
-        8 MiB can change, and the body can have 16 MiB. It needs the rights to read and write the whole prefix.
+        nothing differs, there is no revision and no event. Keys attached to leases are left alone, and so are secrets
+        that are not among the items. Up to 10000 keys and 8 MiB can change, and the body can have 16 MiB. It needs the
+        rights to read and write the whole prefix.
 
         Run it with `dry_run` first to see the plan. Then add the `unchanged_since` from that response, so that the request
         fails with 412 if the prefix has changed meanwhile.
@@ -3514,8 +3564,8 @@ paths:
       summary: Reverse the changes of one revision
       description: |
         Gives the keys that a revision changed their earlier values, at one new revision. It fails with 412 if one of them has
-        changed since. Keys attached to leases are left alone. It needs the rights to read and write only those keys, and all
-        members on 0.4.0. Requires `revision`, `prefix`, or both.
+        changed since. It skips secrets and keys attached to leases as `revert` does, and keeps the secret marks that were
+        written together with values. It needs the rights to read and write only those keys. Requires `revision`, `prefix`, or both.
       x-curl: |
         curl -X PUT localhost:2379/v1/kv/oops/a -d bad   # → 201
         curl -X POST 'localhost:2379/v1/undo?prefix=oops/'   # → 200 {"undoes":{"revision":…"deleted":1,…
@@ -3531,6 +3581,10 @@ paths:
             Alone, it selects the newest revision that changed this prefix or its schema, and all of that revision is
             reversed. With `revision`, only the changes under this prefix are.
           schema: { type: string }
+        - name: include_secrets
+          in: query
+          description: Whether to write and delete secret keys. If you omit it and only secrets differ, you get 400.
+          schema: { type: boolean }
         - name: dry_run
           in: query
           description: Show the plan, and check that it would be accepted, without changing anything.
@@ -3674,7 +3728,8 @@ paths:
         **Another store.** If `Tenure-Store` differs from that of your last stream, your revision means nothing here, so
         start over. The member notices that itself if the cluster has not reached your revision. With `initial` or
         `on_compacted=resync`, it then sends `reset`. Otherwise a stream refuses `Last-Event-ID`, and waits for `after`.
-        A long poll has no `reset`: if its `revision` is below your `after`, replace your state with its events.
+        A long poll returns 410. With `initial` it has no `reset`: if its `revision` is below your `after`, replace your
+        state with its events.
 
         **Initial state.** With `initial`, the stream starts with the current entries as `put` events with
         `initial: true`, in key order and all read at one revision. In a stream, all but the last are `partial`: if it
@@ -3685,7 +3740,9 @@ paths:
         **Liveness.** Every five seconds, a `bookmark` reports the stream's revision. After ten seconds of silence,
         treat the connection as lost. (A stream stays silent while it waits for this member to reach `after`.) A client
         that reads nothing for a minute is disconnected. A member closes its streams when it shuts down, so resume on
-        another member.
+        another member. A stream that gets no buffer for ten seconds ends with `throttled`, and can resume. If one
+        revision replaces more data than fits in the member's memory, a stream with `prev` ends with `memory-full`:
+        raise the memory limit, or resume without `prev`.
 
         A member that is cut off from the cluster sends no bookmarks, and goes on once it is back. Within 12 seconds,
         it answers a long poll with 503, and ends a browser's server-sent events with `problem`.
@@ -3715,8 +3772,8 @@ paths:
         - name: after
           in: query
           description: |
-            Send the events after this revision or time. By default, the watch starts now. A revision below the
-            compacted revision returns 410.
+            Send the events after this revision or time. By default, the watch starts now. If later changes have been
+            compacted, it returns 410.
           schema: { type: integer, format: int64, minimum: 0, maximum: 9007199254740991 }
           example: 42
         - name: Last-Event-ID
@@ -4006,7 +4063,7 @@ paths:
       summary: Register an instance, or renew it
       description: |
         Stores the key `services/NAME/INSTANCE` with a TTL. Repeat the request to stay registered: that makes no
-        revision and wakes no watcher. You need the rights to read and to write the key.
+        revision and wakes no watcher. You need the rights to read and to write the key. An instance may have 64 KiB.
 
         The name is taken if the key has another address, has no TTL, or belongs to a program that holds a lease for it,
         such as `tenure register`.
@@ -4022,6 +4079,8 @@ paths:
           description: How long the instance stays registered without another request, 1s to 8760h.
           schema: { $ref: '#/components/schemas/Duration' }
           example: 15s
+        - $ref: '#/components/parameters/IfMatch'
+        - $ref: '#/components/parameters/IfNoneMatchWrite'
         - $ref: '#/components/parameters/DryRunParameter'
         - $ref: '#/components/parameters/TenureFence'
         - $ref: '#/components/parameters/TenureMessage'
@@ -4039,6 +4098,7 @@ paths:
         '200':
           description: The instance was registered already, and its TTL has started again.
           headers:
+            ETag: { $ref: '#/components/headers/ETag' }
             Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
             Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
             Tenure-Leader: { $ref: '#/components/headers/Tenure-Leader' }
@@ -4055,6 +4115,7 @@ paths:
         '201':
           description: The instance is registered.
           headers:
+            ETag: { $ref: '#/components/headers/ETag' }
             Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
             Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
             Tenure-Leader: { $ref: '#/components/headers/Tenure-Leader' }
@@ -4073,7 +4134,7 @@ paths:
         '405': { $ref: '#/components/responses/MethodNotAllowed' }
         '408': { $ref: '#/components/responses/RequestTimeout' }
         '409': { $ref: '#/components/responses/RegisterConflict' }
-        '412': { $ref: '#/components/responses/Fenced' }
+        '412': { $ref: '#/components/responses/PreconditionFailed' }
         '413': { $ref: '#/components/responses/TooLarge' }
         '415': { $ref: '#/components/responses/UnsupportedMediaType' }
         '422': { $ref: '#/components/responses/IdempotencyKeyReused' }
@@ -4088,10 +4149,16 @@ paths:
       operationId: instanceDeregister
       tags: [services]
       summary: Deregister an instance
-      description: A program that is still running registers again. To keep it out, use `maintenanceStart`.
+      description: |
+        An instance that deregisters itself should send its registration's `ETag` in `If-Match`, because a successor may
+        have taken the name. A program that is still running registers again. To keep it out, use `maintenanceStart`.
+
+        If the instance has lost contact, this records that it must no longer be used as a fallback.
       x-curl: |
         curl -X DELETE localhost:2379/v1/services/api/1   # → 200 {"deleted":…}
       parameters:
+        - $ref: '#/components/parameters/IfMatch'
+        - $ref: '#/components/parameters/IfNoneMatchWrite'
         - $ref: '#/components/parameters/DryRunParameter'
         - $ref: '#/components/parameters/IdempotencyKey'
         - $ref: '#/components/parameters/TenureFence'
@@ -4122,7 +4189,7 @@ paths:
         '403': { $ref: '#/components/responses/Forbidden' }
         '404': { $ref: '#/components/responses/NamespaceNotFound' }
         '405': { $ref: '#/components/responses/MethodNotAllowed' }
-        '412': { $ref: '#/components/responses/Fenced' }
+        '412': { $ref: '#/components/responses/PreconditionFailed' }
         '422': { $ref: '#/components/responses/IdempotencyKeyReused' }
         '428': { $ref: '#/components/responses/FenceRequired' }
         '429': { $ref: '#/components/responses/Throttled' }
@@ -4130,6 +4197,7 @@ paths:
         '500': { $ref: '#/components/responses/Internal' }
         '503': { $ref: '#/components/responses/Unavailable' }
         '504': { $ref: '#/components/responses/OutcomeUnknown' }
+        '507': { $ref: '#/components/responses/StorageFull' }
 
   /v1/services/{name}/{instance}/maintenance:
     parameters:
@@ -4146,12 +4214,15 @@ paths:
       description: |
         Removes the instance, and stores your reason in the key `_tenure/maintenance/NAME/INSTANCE`. While that key
         exists, every write of the instance's key is refused with `in-maintenance`. You need the rights to read and
-        to write the instance's key. All members must run release 0.7.0 or later. An instance without a TTL is refused,
-        because nothing would register it again.
+        to write the instance's key. An instance without a TTL is refused, because nothing would register it again.
+
+        Conditions are about the maintenance. Its revision is the `revision` of this response.
       x-curl: |
         curl -X PUT localhost:2379/v1/services/api/1/maintenance -d 'new disk'   # → 200 {"deleted":0,…}
         curl -X PUT 'localhost:2379/v1/services/api/1?ttl=15s' -d 10.0.0.7:8080   # → 409 {…"code":"in-maintenance"…}
       parameters:
+        - $ref: '#/components/parameters/IfMatch'
+        - $ref: '#/components/parameters/IfNoneMatchWrite'
         - $ref: '#/components/parameters/DryRunParameter'
         - $ref: '#/components/parameters/IdempotencyKey'
         - $ref: '#/components/parameters/TenureFence'
@@ -4191,7 +4262,7 @@ paths:
         '404': { $ref: '#/components/responses/NamespaceNotFound' }
         '405': { $ref: '#/components/responses/MethodNotAllowed' }
         '408': { $ref: '#/components/responses/RequestTimeout' }
-        '412': { $ref: '#/components/responses/Fenced' }
+        '412': { $ref: '#/components/responses/PreconditionFailed' }
         '413': { $ref: '#/components/responses/TooLarge' }
         '415': { $ref: '#/components/responses/UnsupportedMediaType' }
         '422': { $ref: '#/components/responses/IdempotencyKeyReused' }
@@ -4206,9 +4277,13 @@ paths:
       operationId: maintenanceEnd
       tags: [services]
       summary: Let an instance register again
+      description: |
+        If the instance had a lease that is still alive, its key is written again. Conditions are about the maintenance.
       x-curl: |
         curl -X DELETE localhost:2379/v1/services/api/1/maintenance   # → 200 {"deleted":1,…}
       parameters:
+        - $ref: '#/components/parameters/IfMatch'
+        - $ref: '#/components/parameters/IfNoneMatchWrite'
         - $ref: '#/components/parameters/DryRunParameter'
         - $ref: '#/components/parameters/IdempotencyKey'
         - $ref: '#/components/parameters/TenureFence'
@@ -4239,13 +4314,14 @@ paths:
         '403': { $ref: '#/components/responses/Forbidden' }
         '404': { $ref: '#/components/responses/NamespaceNotFound' }
         '405': { $ref: '#/components/responses/MethodNotAllowed' }
-        '412': { $ref: '#/components/responses/Fenced' }
+        '412': { $ref: '#/components/responses/PreconditionFailed' }
         '422': { $ref: '#/components/responses/IdempotencyKeyReused' }
         '429': { $ref: '#/components/responses/Throttled' }
         '431': { $ref: '#/components/responses/HeadTooLarge' }
         '500': { $ref: '#/components/responses/Internal' }
         '503': { $ref: '#/components/responses/Unavailable' }
         '504': { $ref: '#/components/responses/OutcomeUnknown' }
+        '507': { $ref: '#/components/responses/StorageFull' }
 
   /v1/services:
     parameters:
@@ -4302,6 +4378,7 @@ paths:
         '500': { $ref: '#/components/responses/Internal' }
         '503': { $ref: '#/components/responses/Unavailable' }
         '504': { $ref: '#/components/responses/ReadTimeout' }
+        '507': { $ref: '#/components/responses/StorageFull' }
 
   /v1/services/{name}:
     parameters:
@@ -4368,6 +4445,7 @@ paths:
         '500': { $ref: '#/components/responses/Internal' }
         '503': { $ref: '#/components/responses/Unavailable' }
         '504': { $ref: '#/components/responses/ReadTimeout' }
+        '507': { $ref: '#/components/responses/StorageFull' }
 
   /v1/ratelimits/{key}:
     parameters:
@@ -4435,7 +4513,7 @@ paths:
       description: |
         Takes `cost` permits if they are available. Permits refill one at a time, at intervals of `per` divided by
         `limit`, up to a maximum of `burst`. Send the policy with every request, as JSON or as query parameters of the
-        same names.
+        same names. If you change the policy, used permits refill at the old or the new rate, whichever is faster.
 
         A denial is not an error: the response has `allowed: false` and says when to retry. With `strict`, a denial
         returns 429 `rate-limited` with the same fields.
@@ -4734,8 +4812,8 @@ paths:
         that are ready. Backups are not changed.
 
         The members work in the background. The data is gone once `GET /v1/erase` shows the state `done`, with this
-        `id` or a greater one. It is safe to repeat this request. It needs feature level 5 and, with authentication on,
-        the cluster's role `root`.
+        `id` or a greater one. It is safe to repeat this request. With authentication on, it needs the cluster's
+        role `root`.
       x-curl: |
         curl -X POST localhost:2379/v1/erase   # → 202 …"state":"running"…
       parameters:
@@ -4851,8 +4929,8 @@ paths:
       summary: Get the status of every member
       description: |
         Returns each member's `GET /v1/status`. The member that you ask collects this over the peer ports, and needs no
-        leader. A member that is down, takes longer than 2 s or runs 0.2.0 has a `problem` instead. With authentication
-        on, any user of the cluster can call this, but a namespace's own users cannot.
+        leader. A member that is down or takes longer than 2 s has a `problem` instead. With authentication on,
+        any user of the cluster can call this, but a namespace's own users cannot.
       x-curl: |
         curl localhost:2379/v1/cluster/status   # → 200 {"members":[{"name":…"status":{…
       parameters:
@@ -4890,8 +4968,8 @@ paths:
       summary: Get the last hour of every member's metrics
       description: |
         Each member samples itself at wall-clock multiples of 5 s, and keeps the last hour in memory until it restarts.
-        A member that is down, takes longer than 2 s or runs 0.2.0 has a `problem` instead. Like `/metrics`, this needs
-        no login and no leader. The members' responses are cached for a second.
+        A member that is down or takes longer than 2 s has a `problem` instead. Like `/metrics`, this needs no login
+        and no leader. The members' responses are cached for a second.
       x-curl: |
         curl localhost:2379/v1/cluster/metrics   # → 200 {"interval_ms":5000,"members":[…
         curl 'localhost:2379/v1/cluster/metrics?after_ms=-1'   # → 400
@@ -5537,7 +5615,7 @@ paths:
       tags: [cluster]
       summary: Turn autopilot on or off, pause it, or change its settings
       description: |
-        Fields that you leave out keep their values. All members must run 0.4.0 or later.
+        Fields that you leave out keep their values.
       x-curl: |
         curl -X PATCH --json '{"dead_after":"30m"}' localhost:2379/v1/autopilot   # → 200 {"state":"off"…"dead_after_ms":1800000…
       parameters:
@@ -5628,8 +5706,7 @@ paths:
         Once a group has formed, new namespaces go to the groups above 0 unless they name a group. **Backups of the
         whole cluster do not contain those namespaces.** Download each one with `/v1/snapshot?ns=NAME`.
 
-        A cluster has at most 64 groups, and a member is in at most 8 besides group 0. The request is rejected until
-        every member runs release 0.3.0 or later.
+        A cluster has at most 64 groups, and a member is in at most 8 besides group 0.
       x-curl: |
         curl --json '{"members":["n4","n5","n6"]}' localhost:2379/v1/groups   # → 404 {…"code":"member-not-found"…
       parameters:
@@ -6117,8 +6194,8 @@ paths:
       tags: [users]
       summary: Log out
       description: |
-        Revokes the token that was sent with this request. It has no effect if you authenticate with a password or a
-        certificate.
+        Revokes the login token that was sent with this request. A named token, a signed token, a password and a
+        certificate stay valid, and `ended` is then false. To revoke a named token, use `DELETE /v1/tokens/{id}`.
       x-curl: |
         curl -X POST localhost:2379/v1/auth/logout   # → 200 {"ended":false}
       parameters:
@@ -6128,7 +6205,7 @@ paths:
         - $ref: '#/components/parameters/RequestId'
       responses:
         '200':
-          description: Whether there was a token to revoke.
+          description: Whether a token was revoked.
           headers:
             Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
             Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
@@ -6160,14 +6237,18 @@ paths:
       tags: [users]
       summary: Get the current user
       description: |
-        Returns the user that you are logged in as. There is no user while authentication is off.
+        Returns the user that you are logged in as. There is no user while authentication is off. With
+        `consistency=stale`, a member without a quorum answers too.
       x-curl: |
-        curl localhost:2379/v1/auth/whoami   # → 200 {"user":null,"roles":[],"via":null,"namespace":"default"}
+        curl localhost:2379/v1/auth/whoami   # → 200 {"user":null,"roles":[],"via":null,"namespace":"default",…}
       parameters:
         - name: cookie
           in: query
           description: Also store this request's token in a browser cookie that scripts cannot read.
           schema: { type: boolean, default: false }
+        - $ref: '#/components/parameters/Consistency'
+        - $ref: '#/components/parameters/MaxStaleness'
+        - $ref: '#/components/parameters/MinRevision'
         - $ref: '#/components/parameters/NamespaceParameter'
         - $ref: '#/components/parameters/Timeout'
         - $ref: '#/components/parameters/Pretty'
@@ -6346,8 +6427,8 @@ paths:
       description: |
         A user without a password authenticates with a certificate issued to their name, or with a named token. You can
         assign the roles that you created with `/v1/roles` and the built-in roles `root`, `reader`, `backup`, `on-call`
-        and `operator` (which is effectively root). An empty password means no password, and is rejected for root. A
-        name that looks like an existing one is rejected.
+        and `operator` (which is effectively root). An empty password is rejected: for a user without one, leave the
+        field out. A name that looks like an existing one is rejected.
       x-curl: |
         curl --json '{"name":"ann","password":"s3cret","roles":["reader"]}' localhost:2379/v1/users   # → 201 {"name":"ann",…
       parameters:
@@ -6454,7 +6535,7 @@ paths:
       description: |
         Applies both changes atomically. `roles` replaces the user's roles. A new password revokes all of the user's
         tokens. Any user can change their own password, either by passing `current_password` or by authenticating the
-        request with it.
+        request with it. An empty password is rejected. To remove a password, send `no_password`.
       x-curl: |
         curl -X PATCH --json '{"roles":["reader","backup"]}' localhost:2379/v1/users/ann   # → 200
       parameters:
@@ -6697,7 +6778,8 @@ paths:
       summary: Create a role or replace its rules
       description: |
         The new permissions apply to the role's users immediately. Open streams lose access to anything that is no
-        longer permitted.
+        longer permitted. A request without `rules` is rejected if the role has some. To remove them all, send
+        `"rules": []`.
       x-curl: |
         curl -X PUT --json '{"rules":[{"actions":["read"],"prefix":"app/"}]}' localhost:2379/v1/roles/app   # → 200
       parameters:
@@ -6950,7 +7032,6 @@ paths:
       summary: Give a user of the cluster roles in a namespace
       description: |
         Replaces the roles that the user has in the namespace. The change is in effect on every member when it is answered.
-        It needs all members on 0.4.0.
       x-curl: |
         curl -X PUT --json '{"roles":["reader"]}' 'localhost:2379/v1/guests/ann?ns=nowhere'   # → 404 {…"code":"namespace-not-found"…
       parameters:
@@ -7237,8 +7318,7 @@ paths:
       tags: [namespaces]
       summary: Create a namespace
       description: |
-        A new namespace is empty and at revision 1. The request is rejected until every member runs a release that
-        supports namespaces.
+        A new namespace is empty and at revision 1.
 
         The namespace is stored in `group` until you move it. After 504 `outcome-unknown`, the cluster may still
         finish creating it.
@@ -7615,6 +7695,9 @@ paths:
         Runs the checks of `tenure doctor`, and returns the same document as `tenure doctor -o json`. The member that
         you ask checks all members twice, a second apart, over the peer ports. It needs no leader and changes nothing.
         Findings quote settings, so with authentication on this requires the role `on-call`, `operator` or `root`.
+
+        It does not test client addresses. A member that is cut off reports `no-quorum`, so confirm that with
+        `tenure doctor`.
       x-curl: |
         curl localhost:2379/v1/doctor   # → 200 …"check":"single"…
       parameters:
@@ -7919,10 +8002,15 @@ paths:
         Without `ns`, a backup is rejected with 400 if it has the data of a namespace that is now outside group 0:
         `tenure snapshot restore` sends each group its part.
 
+        Accounts, tokens, guards, schemas, secret marks, maintenance and claims stay as they are. A namespace that has
+        never been used gets the backup's accounts, and so does a new cluster without data. Leases and their keys come back.
+
         The new revision is higher than both the store's and the backup's, and all older revisions are treated as
         compacted. Watches and comparisons that use an older revision get 410 (or a `reset`), so no client waits on
-        history that no longer exists. All claims and idempotency keys are dropped. So are leases and their keys, unless
-        you pass `keep_leases`. Members and settings are kept.
+        history that no longer exists. Idempotency keys are dropped. Members and settings are kept.
+
+        A restore that needs a further consent gets 412, and `parameter` names it. The backup of one namespace never
+        replaces a cluster that has data.
 
         After 504 `outcome-unknown`, check `/v1/status`. If the revision has not increased, retry the request.
       x-curl: |
@@ -7934,18 +8022,30 @@ paths:
           in: query
           description: |
             The cluster's name or id from `/v1/cluster`, or the namespace's name. Nothing is restored without it.
+            Another cluster's backup replaces data only if this is the id.
           schema: { type: string }
           example: tenure
+        - name: with_accounts
+          in: query
+          description: |
+            Also bring back the backup's users, roles and passwords, and revoke all tokens. Below feature level 9, every
+            restore does that and takes back all the rest too, so it needs this parameter.
+          schema: { type: boolean, default: false }
+        - name: delete_namespaces
+          in: query
+          description: Let a backup from below feature level 9 delete the namespaces that it lacks.
+          schema: { type: boolean, default: false }
         - name: without_auth
           in: query
           description: |
-            Allow restoring a backup that has authentication off onto a cluster that has it on. Anyone who can reach the
-            cluster then has full access. Without this parameter, such a restore is rejected with 400.
+            Allow a restore that turns authentication off, or puts another cluster's protected data into an open one.
+            Anyone whom the cluster serves then has full access. Without this parameter, such a restore is rejected with
+            400. So is one that would lock out other hosts, because the member lacks `allow-open-access`.
           schema: { type: boolean, default: false }
         - name: keep_leases
           in: query
-          description: Also restore the backup's leases and their keys, each with its full TTL.
-          schema: { type: boolean, default: false }
+          description: Restore the backup's leases and their keys, each with its full TTL.
+          schema: { type: boolean, default: true }
         - name: lost_namespace
           in: query
           description: |
@@ -7993,6 +8093,10 @@ paths:
                       leases: { type: integer, minimum: 0 }
                       keys: { type: integer, minimum: 0, description: Keys with a lease or a TTL. }
                       claims: { type: integer, minimum: 0, description: 'Claims on locks, semaphores and elections.' }
+                  restored_accounts:
+                    description: The namespaces that got the backup's users and roles, and have no tokens.
+                    type: array
+                    items: { type: string }
                   missing_members:
                     description: Voters that did not receive the backup. They fetch it when they reconnect.
                     type: array
@@ -8002,7 +8106,8 @@ paths:
                   value:
                     revision: 90213
                     backup_time: '2026-12-18T09:14:59.000Z'
-                    left_out: { leases: 12, keys: 1187, claims: 1 }
+                    left_out: { leases: 0, keys: 0, claims: 1 }
+                    restored_accounts: []
                     missing_members: []
         '400': { $ref: '#/components/responses/BadRequest' }
         '401': { $ref: '#/components/responses/Unauthenticated' }
@@ -8078,7 +8183,8 @@ paths:
       description: |
         Rebuilds the state at a point in time from the continuous backups and compares its keys with the current ones.
         It changes nothing, and needs permission to download a backup. It may take two minutes; `timeout` covers only
-        the read of the current state.
+        the read of the current state. A namespace's root may preview that namespace, and so learns the backup's
+        location, its size and the key file's path.
 
         400: the backups do not cover that time, or the namespace did not exist then. 412: this member has no backups,
         or cannot rebuild them because they are too large, damaged or encrypted with another key; `hint` says what to
@@ -8096,7 +8202,7 @@ paths:
         - name: prefix
           in: query
           description: Compare only the keys with this prefix.
-          schema: { type: string }
+          schema: { type: string, minLength: 1 }
           example: app/
         - $ref: '#/components/parameters/Timeout'
         - $ref: '#/components/parameters/Pretty'
@@ -8590,7 +8696,9 @@ components:
     ServiceAbsent:
       name: absent
       in: query
-      description: Also list the instances that are absent, with the reason.
+      description: |
+        Also list the instances that are absent, with the reason. With `format=prometheus`, that is the label
+        `__meta_tenure_absent`.
       schema: { type: boolean, default: false }
     ServiceFormat:
       name: format
@@ -8644,9 +8752,8 @@ components:
       name: revision
       in: query
       description: |
-        Read at this revision or time. 0, like omitting it, means the latest revision. A time before the retained
-        history selects the oldest available revision. `Tenure-Read-Revision`, or a list's `revision`, reports the
-        revision used, and `Tenure-Oldest-Revision` warns that it may be later.
+        Read at this revision or time. 0, like omitting it, means the latest revision. A time before the history returns
+        410. `Tenure-Read-Revision`, or a list's `revision`, reports the revision used.
       schema: { type: integer, format: int64, minimum: 0, maximum: 9007199254740991 }
     At:
       name: at
@@ -8659,14 +8766,18 @@ components:
       in: query
       description: Change nothing. Returns 200 with what would change, or the error that the request would get.
       schema: { type: boolean, default: false }
+    BrokenToken:
+      name: token
+      in: query
+      description: Delete only the holder's claim that has this token, and not a later one. A semaphore then keeps its limit.
+      schema: { type: integer, format: int64, minimum: 1 }
     Consistency:
       name: consistency
       in: query
       description: |
         `linearizable` reflects every write that was acknowledged before this request was sent. `stale` (or
-        `serializable`, as etcd calls it) responds immediately from this member's applied state. With authentication on,
-        a member that has not heard from a majority for the longest election timeout returns 503 `too-stale` instead,
-        because its permissions may be out of date.
+        `serializable`, as etcd calls it) responds immediately from this member's applied state. That works
+        without a quorum too. The permissions are those of that state, so they may be as old as the data.
       schema: { type: string, enum: [linearizable, stale, serializable], default: linearizable }
       example: linearizable
     MaxStaleness:
@@ -8772,7 +8883,8 @@ components:
       description: |
         The claim's id, 1 to 256 bytes of UTF-8 without control characters. A lease id (1 to 16 hexadecimal digits that
         form a positive 64-bit integer) names the claim of that lease. Any other text is hashed with the name to a lease
-        id. Two names that are claimed with the same hexadecimal id share a lease, but releasing one does not end the other.
+        id. Claims share a lease only if it was granted with `leaseGrant`. If the lease with this id was made for another
+        claim, a new claim gets a separate one, which `lease` in the response gives. Both ids then name that claim.
       schema: { type: string, minLength: 1, maxLength: 256 }
       example: 3f9a5b0c1d2e4f60
     ClaimPutWait:
@@ -8822,7 +8934,7 @@ components:
       description: |
         Why the write is made, in up to 1024 bytes of UTF-8. Percent-encode line breaks, and anything else that your client
         cannot send in a header. It is stored with the write's revision until that is compacted, and appears in the audit
-        log. It needs all members on 0.4.0.
+        log.
       schema: { type: string, maxLength: 1024, pattern: '^[!-~]([ -~]*[!-~])?$' }
       example: Raise the pool size
     TenureSecrets:
@@ -8830,7 +8942,8 @@ components:
       in: header
       description: |
         `mask` replaces the value and size of each secret key with `"secret":true`. `mark` adds that field and keeps the
-        value. Neither affects a raw value, or one that you ask for with `prev`.
+        value. Neither affects a raw value, or one that you ask for with `prev`. An NDJSON listing is
+        marked by default.
       schema: { type: string, enum: [mask, mark] }
     RequestId:
       name: X-Request-Id
@@ -8918,11 +9031,6 @@ components:
     Tenure-Staleness-Ms:
       description: On stale reads, the time since this member last confirmed that it was up to date.
       schema: { type: integer, format: int64, minimum: 0 }
-    Tenure-Oldest-Revision:
-      description: |
-        The request has a time before the retained history, so this revision was used, which may be later. Any
-        operation that reads at a time can send it, also with an error such as 404.
-      schema: { type: integer, format: int64, minimum: 1 }
     Tenure-Wait-Ms:
       description: On blocking reads, the wait limit that was used.
       schema: { type: integer, format: int64, minimum: 0, maximum: 600000 }
@@ -9075,8 +9183,9 @@ components:
                 request_id: '01KABV7Y3N5T8W2M4P6R9S1D3F'
     Forbidden:
       description: |
-        The user lacks permission, or a browser sent the request from another site.
-        `code` is `forbidden` or `cross-site`.
+        The user lacks permission, or a browser sent the request from another site. Or the client is on another host,
+        and the member requires neither logins nor client certificates, and does not have `allow-open-access`.
+        `code` is `forbidden`, `cross-site` or `loopback-only`.
       headers:
         Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
         Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
@@ -9090,7 +9199,7 @@ components:
           x-tenure-refinements:
             - properties:
                 status: { const: 403 }
-                code: { enum: [forbidden, cross-site] }
+                code: { enum: [forbidden, cross-site, loopback-only] }
           examples:
             forbidden:
               value:
@@ -10331,7 +10440,8 @@ components:
                 semaphore: builders
     Compacted:
       description: |
-        The requested revision has been compacted.
+        The requested revision has been compacted, the requested time is before the history, or a long poll is ahead of
+        the store.
         `code` is `compacted`. The problem always has `compacted_revision`.
       headers:
         Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
@@ -10363,7 +10473,7 @@ components:
                 compacted_revision: 10
     PreconditionFailed:
       description: |
-        A condition or a fence failed. For a condition, `current` is the current entry, and is absent if there is none.
+        A condition or a fence failed. For a condition on a key, `current` is the current entry, if there is one.
         `code` is `precondition-failed` or `fenced`.
       headers:
         Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
@@ -10897,7 +11007,6 @@ components:
         ETag: { $ref: '#/components/headers/ETag' }
         Cache-Control: { $ref: '#/components/headers/Cache-Control' }
         Tenure-Read-Revision: { $ref: '#/components/headers/Tenure-Read-Revision' }
-        Tenure-Oldest-Revision: { $ref: '#/components/headers/Tenure-Oldest-Revision' }
         Tenure-Create-Revision: { $ref: '#/components/headers/Tenure-Create-Revision' }
         Tenure-Version: { $ref: '#/components/headers/Tenure-Version' }
         Tenure-Lease: { $ref: '#/components/headers/Tenure-Lease' }
@@ -11009,6 +11118,7 @@ components:
           maxItems: 256
           items: { type: string, minLength: 1, maxLength: 127 }
         leased: { type: boolean }
+        include_secrets: { type: boolean }
         dry_run: { type: boolean }
       additionalProperties: false
     RevertResult:
@@ -11029,10 +11139,11 @@ components:
           description: Keys that differ but were skipped because they are attached to leases.
           type: integer
           minimum: 0
+        skipped_secrets: { $ref: '#/components/schemas/SkippedSecrets' }
         items:
-          description: All changes. `before` is the state before the revert.
+          description: All changes. `before` is the state before the revert. After 8 MiB of those, it has only a `size`.
           type: array
-          items: { $ref: '#/components/schemas/Difference' }
+          items: { $ref: '#/components/schemas/PlannedChange' }
         keys: { $ref: '#/components/schemas/TriedKeys' }
         watched: { $ref: '#/components/schemas/Watched' }
       additionalProperties: false
@@ -11041,6 +11152,15 @@ components:
       else:
         required: [revision]
         properties: { items: { not: {} }, keys: { not: {} }, watched: { not: {} }, unchanged_since: { not: {} } }
+    SkippedSecrets:
+      description: The first 10000 keys that differ, but were skipped because they are secret. Absent if there are none.
+      type: array
+      items: { type: string }
+    SecretValue:
+      description: |
+        The value is secret. Unless a rule makes the key secret already, the mark `_tenure/secrets/<key>` is written at
+        the same revision. That needs the right to write the mark, and counts as one more operation or change.
+      type: boolean
     RevisionMessage:
       description: The `Tenure-Message` of the write.
       type: string
@@ -11072,8 +11192,11 @@ components:
         leased:
           description: Also write and delete keys that are attached to leases. A key that is written keeps its lease.
           type: boolean
+        include_secrets:
+          description: Also delete the secret keys that are not among the items. `delete_prefix` with `keep_extra` implies it.
+          type: boolean
         delete_prefix:
-          description: Another prefix, whose keys are deleted at the same revision. This moves a tree, and needs all members on 0.4.0.
+          description: Another prefix, whose keys are deleted at the same revision. This moves a tree.
           type: string
           minLength: 1
         delete_prefix_base64: { $ref: '#/components/schemas/Base64' }
@@ -11092,6 +11215,9 @@ components:
         A whole key, including the prefix, and its value. Without `content_type`, a key with this value counts as
         unchanged, unless its stored content type is one with which `tenure apply` marks a single value:
         `text/plain; type=string`, or `application/yaml` for null, a boolean or a number.
+
+        An item with `secret` and no value stands for one that you could read only masked. It can be planned, but not
+        applied.
       type: object
       properties:
         key: { type: string, minLength: 1, maxLength: 4096 }
@@ -11100,6 +11226,10 @@ components:
         value_base64: { $ref: '#/components/schemas/Base64' }
         value_json: { description: A JSON value to store as it is written. }
         content_type: { type: string }
+        secret: { $ref: '#/components/schemas/SecretValue' }
+        expires:
+          description: The key has a TTL or a lease in its source. It needs no value, and the stored key is left alone.
+          type: boolean
       additionalProperties: false
     Undo:
       type: object
@@ -11107,6 +11237,7 @@ components:
         revision: { type: integer, format: int64, minimum: 2, maximum: 9007199254740991 }
         prefix: { type: string }
         prefix_base64: { $ref: '#/components/schemas/Base64' }
+        include_secrets: { type: boolean }
       additionalProperties: false
     ChangeResult:
       type: object
@@ -11125,7 +11256,7 @@ components:
         unchanged: { type: integer, minimum: 0 }
         excluded: { type: integer, minimum: 0 }
         blocked_keys:
-          description: Items that were not written, because the key is attached to a lease and has another value.
+          description: Items that were not written, because the key has a lease on only one side.
           type: array
           items: { type: string }
         unused_exclude:
@@ -11136,6 +11267,7 @@ components:
           description: Keys that differ but were skipped because they are attached to leases.
           type: integer
           minimum: 0
+        skipped_secrets: { $ref: '#/components/schemas/SkippedSecrets' }
         items:
           description: The plan, in a dry run. After 8 MiB of earlier values, `before` has only their `size`.
           type: array
@@ -11159,8 +11291,12 @@ components:
         change: { type: string, enum: [added, removed, changed] }
         before: { $ref: '#/components/schemas/State' }
         after: { $ref: '#/components/schemas/State' }
+        compared:
+          description: One of the two values is masked for you, so the key may already have the new one.
+          type: boolean
+          enum: [false]
         revision:
-          description: The revision that wrote `before`. The fields below describe that write too.
+          description: The revision that last wrote or deleted the key. The fields below describe that write too.
           $ref: '#/components/schemas/Revision'
         at: { type: string, format: date-time }
         by: { type: string }
@@ -11205,7 +11341,9 @@ components:
             - required: [key]
             - required: [key_base64]
     SecretMark:
-      description: Present only with `Tenure-Secrets`, if the key is secret. With `mask`, there is neither a value nor a size.
+      description: |
+        Present if the key is secret, and you sent `Tenure-Secrets` or may read it only masked. A masked entry has neither a
+        value nor a size.
       type: boolean
     Violation:
       type: object
@@ -11296,6 +11434,10 @@ components:
         compacted_before:
           description: History at and below this revision has been compacted.
           $ref: '#/components/schemas/Revision'
+        shortened:
+          description: On the first page, if `since` is before the history, so that earlier changes may be missing.
+          type: boolean
+          enum: [true]
         items:
           type: array
           items: { $ref: '#/components/schemas/LoggedChange' }
@@ -11313,9 +11455,9 @@ components:
       minimum: 0
       maximum: 9007199254740991
     Duration:
-      description: '`500ms`, `30s`, `5m`, `24h`, `7d`, a sequence such as `1h30m`, or a number of seconds, such as `0.5`.'
+      description: '`500ms`, `30s`, `5m`, `24h`, `7d`, longer units such as `90sec` or `2weeks`, a sequence such as `1h30m` or `1h 30m`, or a number of seconds, such as `0.5`.'
       type: string
-      pattern: '^([0-9]{1,9}(\.[0-9]+)?|([0-9]{1,9}(\.[0-9]+)?(ms|s|m|h|d))+)$'
+      pattern: '^([0-9]{1,9}(\.[0-9]+)?|([0-9]{1,9}(\.[0-9]+)? ?(ms|s|secs?|seconds?|m|mins?|minutes?|h|hrs?|hours?|d|days?|w|weeks?) ?)+)$'
     DurationOrSeconds:
       description: The same as `Duration`, except that seconds can also be a JSON number. Members accept a fraction too.
       oneOf:
@@ -11456,6 +11598,12 @@ components:
         port: { type: integer, minimum: 1, maximum: 65535 }
         node: { type: string }
         meta: { type: object }
+        oversized:
+          description: The value was written as a plain key and exceeds 64 KiB, so `node` is left out and `meta` is empty.
+          type: boolean
+        secret:
+          description: The value is masked, so the instance has only its name.
+          type: boolean
       additionalProperties: false
     AbsentInstance:
       type: object
@@ -11470,10 +11618,20 @@ components:
         port: { type: integer, minimum: 1, maximum: 65535 }
         node: { type: string }
         meta: { type: object }
+        oversized:
+          description: The value was written as a plain key and exceeds 64 KiB, so `node` is left out and `meta` is empty.
+          type: boolean
+        secret:
+          description: The value is masked, so the instance has only its name.
+          type: boolean
         reason:
           description: An instance that has lost contact with the store may still be running.
           type: string
           enum: [deregistered, check-failed, maintenance, lost-contact]
+        deleted:
+          description: With `deregistered`, that a request has deleted the instance, and when. Otherwise its lease was revoked.
+          type: string
+          enum: [while-registered, after-lost-contact]
         message:
           description: The check's message, the operator's reason, or the message of the deletion.
           type: string
@@ -11600,7 +11758,8 @@ components:
         Requires exactly one of `key` and `key_base64`, and exactly one of the three forms of the value. An entry is
         attached to its `lease` if a client has granted that lease in this store. Otherwise, `ttl_ms` becomes the key's
         own TTL. An entry with an unknown lease and no `ttl_ms` is rejected with 404 `lease-not-found`. The revisions
-        and version of an exported entry are ignored.
+        and version of an exported entry are ignored. An entry with `secret` and no value was exported masked, and is
+        skipped.
       type: object
       properties:
         key: { type: string, minLength: 1 }
@@ -11615,21 +11774,28 @@ components:
         version: { type: integer, format: int64, minimum: 1 }
         lease: { $ref: '#/components/schemas/LeaseId' }
         ttl_ms: { type: integer, format: int64, minimum: 1000, maximum: 31536000000 }
+        secret: { $ref: '#/components/schemas/SecretValue' }
       additionalProperties: false
       allOf:
         - oneOf:
             - required: [key]
             - required: [key_base64]
-        - oneOf:
-            - required: [value]
-            - required: [value_base64]
-            - required: [value_json]
+        - anyOf:
+            - required: [secret]
+            - oneOf:
+                - required: [value]
+                - required: [value_base64]
+                - required: [value_json]
     ImportResult:
       type: object
       required: [imported, skipped, revision]
       properties:
         imported: { type: integer, minimum: 0 }
         skipped: { type: integer, minimum: 0 }
+        skipped_secrets:
+          description: The first 100 entries that were skipped because their value is masked. Absent if there are none.
+          type: array
+          items: { type: string }
         revision: { $ref: '#/components/schemas/Revision' }
         dry_run:
           description: This was a dry run, so nothing was stored.
@@ -11686,6 +11852,7 @@ components:
         key_base64: { $ref: '#/components/schemas/Base64' }
         value: { type: string }
         value_base64: { $ref: '#/components/schemas/Base64' }
+        secret: { $ref: '#/components/schemas/SecretMark' }
         size: { type: integer, minimum: 0 }
         content_type: { type: string }
         version: { type: integer, format: int64, minimum: 1 }
@@ -11754,10 +11921,12 @@ components:
               - required: [value]
               - required: [value_base64]
               - required: [size]
+              - { required: [secret], not: { anyOf: [{ required: [value] }, { required: [value_base64] }] } }
           else:
             properties:
               value: { not: {} }
               value_base64: { not: {} }
+              secret: { not: {} }
               size: { not: {} }
               content_type: { not: {} }
               version: { not: {} }
@@ -11970,6 +12139,10 @@ components:
         items:
           type: array
           items: { $ref: '#/components/schemas/Lease' }
+        read_only:
+          description: The ids of the listed leases that you may not renew or revoke.
+          type: array
+          items: { $ref: '#/components/schemas/LeaseId' }
         more: { type: boolean }
         next:
           description: The `cursor` of the next page.
@@ -12167,6 +12340,7 @@ components:
         ttl: { $ref: '#/components/schemas/DurationOrSeconds' }
         lease: { $ref: '#/components/schemas/LeaseIdGiven' }
         keep_ttl: { type: boolean }
+        secret: { $ref: '#/components/schemas/SecretValue' }
       additionalProperties: false
       allOf:
         - oneOf:
@@ -12797,6 +12971,12 @@ components:
         namespace_color:
           description: The colour in which the console shows `namespace`.
           type: string
+        secrets_revision:
+          description: |
+            The revision of the namespace's newest secret mark or schema. If it changes, a value that you show may have
+            become secret.
+          type: integer
+          format: int64
         is_guest:
           description: The account belongs to the cluster, and `roles` are those that it was given in `namespace`.
           type: boolean
@@ -12809,7 +12989,7 @@ components:
       type: object
       required: [action]
       properties:
-        action: { enum: [read, write, take, lock, admin, operate, on-call, backup] }
+        action: { enum: [read, read-masked, write, take, lock, admin, operate, on-call, backup] }
         user: { type: string, minLength: 1 }
         key: { type: string, minLength: 1 }
         key_base64: { $ref: '#/components/schemas/Base64' }
@@ -12881,27 +13061,31 @@ components:
       required: [name]
       properties:
         name: { type: string, minLength: 1, maxLength: 256 }
-        password: { type: string }
+        password: { type: string, minLength: 1 }
         roles: { type: array, items: { type: string } }
       additionalProperties: false
     UserPatch:
       type: object
       minProperties: 1
       properties:
-        password: { type: string }
+        password: { type: string, minLength: 1 }
+        no_password:
+          description: Remove the password, which revokes the user's tokens. It needs the role `root`, and is rejected for the user root.
+          type: boolean
         roles: { type: array, items: { type: string } }
         current_password: { type: string }
       additionalProperties: false
     Rule:
       description: |
         An action and its target. The target is one of `key`, `prefix`, `start` with or without `end`, `all`, `locks`,
-        `semaphores` and `elections`. `take` lets users view claims, and create and release their own. On keys, it
+        `semaphores` and `elections`. `read-masked` is `read` without the values of secrets; `read` on a key wins over it.
+        `take` lets users view claims, and create and release their own. On keys, it
         covers the locks and elections of etcd's clients. `lock` also lets them release other users' claims. `admin`,
         `operate`, `on-call` and `backup` belong to built-in roles.
       type: object
       required: [actions]
       properties:
-        actions: { type: array, minItems: 1, items: { enum: [read, write, take, lock, admin, operate, on-call, backup] } }
+        actions: { type: array, minItems: 1, items: { enum: [read, read-masked, write, take, lock, admin, operate, on-call, backup] } }
         key: { type: string, minLength: 1 }
         key_base64: { $ref: '#/components/schemas/Base64' }
         prefix: { type: string }
@@ -13096,7 +13280,7 @@ components:
           minimum: 1
         hosts: { $ref: '#/components/schemas/NamespaceHosts' }
         color:
-          description: The colour in which the console shows the namespace, or null for none. It needs all members on 0.4.0.
+          description: The colour in which the console shows the namespace, or null for none.
           type: [string, 'null']
           enum: [red, orange, yellow, green, blue, purple, null]
       additionalProperties: false
@@ -13130,7 +13314,7 @@ components:
           minimum: 1
         hosts: { $ref: '#/components/schemas/NamespaceHosts' }
         color:
-          description: The colour in which the console shows the namespace, or null for none. It needs all members on 0.4.0.
+          description: The colour in which the console shows the namespace, or null for none.
           type: [string, 'null']
           enum: [red, orange, yellow, green, blue, purple, null]
       additionalProperties: false
@@ -13156,6 +13340,10 @@ components:
         max_requests: { type: [integer, 'null'], minimum: 1 }
         max_watches: { type: [integer, 'null'], minimum: 1 }
         hosts: { $ref: '#/components/schemas/NamespaceHosts' }
+        id:
+          description: Tells this namespace from an earlier one of the same name. `default` has none.
+          type: integer
+          minimum: 1
         color:
           description: The colour in which the console shows the namespace.
           type: string
@@ -13470,6 +13658,22 @@ components:
         certificate_failure:
           description: Why updated certificate files could not be loaded. The previous certificates remain in use.
           type: string
+        encryption:
+          description: The encryption of this member's data directory. Absent if nothing there is encrypted.
+          type: object
+          required: [state]
+          properties:
+            state:
+              description: |
+                With `on`, all data is encrypted with the current key. With the others, files may be left from before a
+                change: unencrypted ones (`turning-on`), ones with an earlier key (`changing-key`), or encrypted ones
+                (`turning-off`).
+              type: string
+              enum: ["on", turning-on, changing-key, turning-off]
+            old_file:
+              description: One file that is left from before the change, as a path within the data directory.
+              type: string
+          additionalProperties: false
       additionalProperties: false
     BackupStatus:
       type: object
@@ -13559,6 +13763,11 @@ components:
         unchanged: { type: integer, format: int64, minimum: 0 }
         left_alone:
           description: Keys that differ, but stay as they are because they have a lease or a TTL.
+          type: integer
+          format: int64
+          minimum: 0
+        skipped_secrets:
+          description: Keys that differ, but stay as they are because they are secret, now or in the backup.
           type: integer
           format: int64
           minimum: 0
@@ -13931,9 +14140,6 @@ components:
           type: integer
           format: int64
           minimum: 0
-        warning:
-          description: Present if the id is hexadecimal and other claims have it too. They then keep each other alive.
-          type: string
       additionalProperties: false
       if: { properties: { state: { const: held } } }
       then: { required: [token, fence] }
@@ -14148,7 +14354,7 @@ components:
           description: The stable name of the problem.
           type: string
           enum: [invalid-parameter, invalid-body, empty-key, key-too-long, range-required, bad-cursor, revision-in-future,
-            duplicate-key, bad-ttl, tls-required, unauthenticated, forbidden, cross-site, key-not-found, lease-not-found, no-such-route, method-not-allowed, not-acceptable, request-timeout, not-json,
+            duplicate-key, bad-ttl, tls-required, unauthenticated, forbidden, cross-site, loopback-only, key-not-found, lease-not-found, no-such-route, method-not-allowed, not-acceptable, request-timeout, not-json,
             not-a-counter, out-of-range, overflow, lease-exists, shared-lease, key-exists, compacted, precondition-failed, txn-not-succeeded, too-large,
             unsupported-media-type, idempotency-key-reused, throttled, internal, no-leader, too-stale, not-ready, shutting-down,
             disk-stalled, timeout, revision-not-reached, outcome-unknown, storage-full, fenced, cost-over-burst, rate-limited, lock-held, leader-exists, not-leader, limit-mismatch, claim-not-found,
@@ -14179,6 +14385,10 @@ components:
           type: string
         key_base64: { $ref: '#/components/schemas/Base64' }
         compacted_revision: { $ref: '#/components/schemas/Revision' }
+        oldest_at:
+          description: The oldest time that can be read (`compacted`, for a time). Absent if the history has no write.
+          type: string
+          format: date-time
         changed_at:
           description: The revision at which another request changed the key (`precondition-failed`).
           $ref: '#/components/schemas/Revision'
@@ -14259,7 +14469,7 @@ components:
           description: The resource whose limit was reached (`limit-reached`).
           enum: [keys, leases, namespaces]
         namespace:
-          description: The namespace that is full or has reached a limit.
+          description: The namespace that is full, has reached a limit, or whose address does not serve this request.
           type: string
         remaining: { type: integer, minimum: 0 }
         retry_after_ms: { type: integer, minimum: 0 }
