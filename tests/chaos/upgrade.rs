@@ -126,34 +126,6 @@ fn rolling_upgrade_from_a_release_does_not_affect_clients() {
 
 #[test]
 #[ignore = "slow: scripts/test-long.sh runs it"]
-fn upgrade_that_would_lock_out_other_hosts_stops_at_its_first_member() {
-    run_with_last_release(|released| {
-        // Members that expect a load balancer have clients on other hosts, although they listen on loopback.
-        let mut fleet = Fleet::start_with_binary(released.clone(), 3, &["--proxy-protocol=192.0.2.1"]);
-        fleet.put(0, "before", "v");
-        assert!(fleet.terminate(0).success());
-        fleet.binary = binary_path();
-        let refusal = fleet.launch_expecting_failure(0);
-        assert!(refusal.contains("auth enable") && refusal.contains("--allow-open-access"), "{refusal}");
-        fleet.put(1, "meanwhile", "v");
-
-        fleet.binary = released;
-        fleet.launch(0);
-        fleet.wait_until_ready(RECOVERY_TIMEOUT).unwrap();
-        fleet.binary = binary_path();
-        fleet.flags.push("--allow-open-access".to_owned());
-        for slot in 0..3 {
-            assert!(fleet.terminate(slot).success());
-            fleet.launch(slot);
-            fleet.wait_until_ready(RECOVERY_TIMEOUT).unwrap();
-        }
-        wait_for_max_feature_level(&fleet);
-        assert_eq!(fleet.get(0, "meanwhile").as_deref(), Some("v"));
-    });
-}
-
-#[test]
-#[ignore = "slow: scripts/test-long.sh runs it"]
 fn faults_break_no_promise_in_a_cluster_of_two_versions() {
     run_with_last_release(campaign::run_with_release);
 }

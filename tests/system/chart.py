@@ -785,8 +785,8 @@ def check_secure_cluster(cluster: Kubernetes) -> None:
     require(any((cluster.directory / "volumes").rglob("KEYS")), "the volumes are not encrypted")
 
 
-def install_former_release(cluster: Kubernetes, **values: Any) -> Path:
-    """Installs the last release's chart and image, which are open by default, and returns that chart."""
+def install_former_release(cluster: Kubernetes, **values: Any) -> None:
+    """Installs the last release's chart and image."""
     version = find_last_release()
     report(f"install {version}")
     binary = os.environ.get("TENURE_RELEASED") or run(ROOT / "scripts/released-binaries.sh").strip()
@@ -795,31 +795,20 @@ def install_former_release(cluster: Kubernetes, **values: Any) -> Path:
     commit = (ROOT / "tests/released" / version / "commit").read_text().strip()
     run("git", "-C", ROOT, "archive", "--output", cluster.directory / "former.tar", commit, "deploy/helm/tenure")
     run("tar", "-xf", cluster.directory / "former.tar", "-C", cluster.directory)
-    chart = cluster.directory / "deploy/helm/tenure"
-    cluster.upgrade(chart, image={"tag": FORMER_TAG}, **values)
-    return chart
+    cluster.upgrade(cluster.directory / "deploy/helm/tenure", image={"tag": FORMER_TAG}, **values)
 
 
 def check_upgrade(cluster: Kubernetes) -> None:
-    """An open release keeps serving its clients through upgrades without the consent, and through one with it."""
-    former = install_former_release(cluster, replicas=5)
-    secret = cluster.read_secret(f"{NAME}-cluster-secret")
+    """A release with the default values keeps its data and its secrets through an upgrade, and then scales."""
+    install_former_release(cluster, replicas=5)
+    secrets = {name: cluster.read_secret(name) for name in (f"{NAME}-cluster-secret", GENERATED_PASSWORD)}
     user = User(cluster)
+    user.log_in(GENERATED_PASSWORD)
     with user.writing():
-        with expect_failure("an upgrade without new values", "auth.allowOpenAccess", "auth.rootPasswordSecretName"):
-            cluster.upgrade(image={})
-        others = {name: pod.process for name, pod in cluster.members.items() if name != f"{NAME}-4"}
-        with expect_failure("an upgrade of only the image", f"{NAME}-4 keeps exiting"):
-            cluster.upgrade(former, image={})
-        require("allow-open-access" in cluster.read_log(f"{NAME}-4"), "the first pod does not say how to go on")
-        require(all(cluster.members[name].process == others[name] for name in others), "another pod was replaced")
-        report("roll back")
-        cluster.upgrade(former, image={"tag": FORMER_TAG})
+        report("upgrade")
+        cluster.upgrade(image={})
         user.check_writes()
-        report("upgrade with the consent")
-        cluster.upgrade(image={}, auth={"allowOpenAccess": True})
-        user.check_writes()
-        require(not user.refused, f"{user.refused} writes were refused because they came from another address")
+        user.expect_anonymous_status(401)
         user.query("autopilot", "off")
         with expect_failure("scaling down without autopilot", "autopilot"):
             cluster.upgrade(replicas=3)
@@ -828,11 +817,12 @@ def check_upgrade(cluster: Kubernetes) -> None:
         user.wait_until_settled()
         user.scale(3)
         user.delete_volume(f"{NAME}-2")
-    require(cluster.read_secret(f"{NAME}-cluster-secret") == secret, "the cluster secret has changed")
+    for name, secret in secrets.items():
+        require(cluster.read_secret(name) == secret, f"the Secret {name} has changed")
 
 
 def check_closing_upgrade(cluster: Kubernetes) -> None:
-    install_former_release(cluster)
+    install_former_release(cluster, auth={"allowOpenAccess": True})
     user = User(cluster)
     with user.writing():
         turn_on_authentication(user, image={})

@@ -327,16 +327,11 @@ class Cluster:
     def set_up(self) -> None:
         self.issue_certificates()
         self.use_tls()
-        if self.binary == self.former:
-            # That release has no setting for root's first password.
-            self.start_all()
-            self.enable_authentication()
-        else:
-            Path("root-password").touch(mode=0o600)
-            Path("root-password").write_text(f"{ROOT_PASSWORD}\n")
-            self.settings["initial-root-password-file"] = "../root-password"
-            self.start_all()
-            self.environment["TENURE_USER"] = f"root:{ROOT_PASSWORD}"
+        Path("root-password").touch(mode=0o600)
+        Path("root-password").write_text(f"{ROOT_PASSWORD}\n")
+        self.settings["initial-root-password-file"] = "../root-password"
+        self.start_all()
+        self.environment["TENURE_USER"] = f"root:{ROOT_PASSWORD}"
         self.create_namespaces()
         self.populate_tenants()
         self.record_tenants()
