@@ -96,4 +96,4 @@ pub const MASKED_READS: u32 = 9;
 /// The lowest level at which a member serves. Code above the state machine may rely on everything up to here.
 pub const BASELINE: u32 = 8;
 /// The highest level that this release supports.
-pub const MAX: u32 = 9;
+pub const MAX: u32 = 10;

@@ -11,7 +11,7 @@ use std::cell::Cell;
 use std::ops::RangeInclusive;
 
 pub const FIRST_VERSION: u8 = 1;
-const LATER_VERSIONS: RangeInclusive<u8> = 5..=9;
+const LATER_VERSIONS: RangeInclusive<u8> = 5..=10;
 
 thread_local! {
     /// The version that is being encoded or decoded, because serde cannot pass it to a field. `Serialize` and

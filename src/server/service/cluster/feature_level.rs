@@ -14,7 +14,7 @@ use tenure_model::log::Command;
 use tenure_model::{Failure, Why};
 
 /// Each level from the baseline on, with the first release that supports it. The newest is first.
-const RELEASES: [(u32, [u64; 3]); 2] = [(9, [0, 8, 0]), (8, [0, 7, 0])];
+const RELEASES: [(u32, [u64; 3]); 3] = [(10, [0, 9, 0]), (9, [0, 8, 0]), (8, [0, 7, 0])];
 const PROPOSE_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a member may take to report its release.
 const DESCRIBE_TIMEOUT: Duration = Duration::from_millis(500);
@@ -139,9 +139,9 @@ mod tests {
 
     #[test]
     fn versions_are_compared_numerically() {
-        let versions = ["", "x", "0.6.9", "0.7.0-rc.1", "0.7.3", "0.10.0", "1.0.0", env!("CARGO_PKG_VERSION")];
+        let versions = ["", "x", "0.6.9", "0.7.0-rc.1", "0.8.3", "0.10.0", "1.0.0", env!("CARGO_PKG_VERSION")];
         let max = Some(levels::MAX);
-        assert_eq!(versions.map(find_supported_level), [None, None, None, Some(8), Some(8), max, max, max]);
+        assert_eq!(versions.map(find_supported_level), [None, None, None, Some(8), Some(9), max, max, max]);
     }
 
     #[test]
