@@ -21,4 +21,19 @@ pub(crate) struct BackupStatus {
     pub(crate) location: Option<String>,
     pub(crate) timeline: Option<u32>,
     pub(crate) warning: Option<String>,
+    #[serde(default)]
+    pub(crate) groups: Vec<GroupBackups>,
+}
+
+/// What the member's own location can restore of one group.
+#[derive(Debug, Deserialize)]
+pub(crate) struct GroupBackups {
+    pub(crate) id: u64,
+    pub(crate) namespaces: Vec<String>,
+    pub(crate) periods: Vec<BackupPeriod>,
+}
+
+#[derive(Debug, Deserialize)]
+pub(crate) struct BackupPeriod {
+    pub(crate) to: String,
 }

@@ -132,6 +132,45 @@ async fn moment_after_the_end_of_a_backup_is_restored_only_if_nothing_was_writte
     assert_eq!(client.read_key("app/late").await, None);
 }
 
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
+async fn newest_state_of_a_copy_that_has_stopped_growing_needs_its_time() {
+    let (location, stale) = (TempDir::new().unwrap(), TempDir::new().unwrap());
+    let [live, copy] = [&location, &stale].map(|dir| dir.path().to_str().unwrap());
+    let node = Node::start_with(&TempDataDir::new(), &["--backup-to", live]).await;
+    let run = |line: &str| run_tenure(&node.url(), &line.split(' ').collect::<Vec<_>>());
+    let refuse = |options: &str, evidence: &str| {
+        let said = run(&format!("restore --from {copy} {options}")).assert_exit_code(1).stderr;
+        assert!(said.contains(evidence), "{options}: {said}");
+        said
+    };
+    for line in ["ns add team", "--ns team put day monday", "put day monday"] {
+        run(line).assert_exit_code(0);
+    }
+    write_keys(&node, "app", 1).await;
+    copy_contents(location.path(), stale.path());
+    run(&format!("restore --from {copy} --confirm tenure --dry-run")).assert_exit_code(0);
+
+    run("ns add late").assert_exit_code(0);
+    refuse("--confirm tenure", "the namespace late was added after that");
+    run("--ns team put day friday").assert_exit_code(0);
+    refuse("--ns team --confirm team", "the namespace team was written after that");
+    run(&format!("restore --from {copy} --confirm tenure --all-keys")).assert_exit_code(0);
+    run("put day friday").assert_exit_code(0);
+    // A write from just before the command is waited for.
+    run(&format!("restore --from {live} --confirm tenure --prefix day")).assert_exit_code(0);
+    refuse("--confirm tenure --prefix day --dry-run", "the namespace default was written after that");
+    let said = refuse("--confirm tenure", "the namespace default was written after that");
+    assert_eq!(run("get day").stdout.trim(), "friday");
+
+    let end = said.split_once("add --at ").unwrap().1.split_once(". ").unwrap().0;
+    let fresh = TempDataDir::new();
+    let noted = run(&format!("restore --from {copy} --data-dir {}", fresh.path().display())).assert_exit_code(0).stderr;
+    assert!(noted.contains(&format!("this backup ends at {end}. If its cluster was written")), "{noted}");
+    run(&format!("restore --from {copy} --confirm tenure --at {end}")).assert_exit_code(0);
+    assert_eq!(run("get day").stdout.trim(), "monday");
+}
+
 fn list_images(location: &TempDir) -> Vec<PathBuf> {
     let folder = std::fs::read_dir(location.path()).unwrap().next().unwrap().unwrap().path().join("0/image");
     let files = std::fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path());

@@ -235,6 +235,31 @@ async fn lost_group_comes_back_from_a_survivor_or_the_backup_while_the_others_se
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "heavy: `.ci/run test-heavy` runs it"]
+async fn copy_that_lacks_the_end_of_a_group_is_not_its_newest_state() {
+    let mut fixture = Fixture::start().await;
+    let api = fixture.pair.relay.clone();
+    let moment = fixture.mark_moment().await;
+    fixture.paint_all("blue").await;
+    fixture.wait_for_backups(&moment).await;
+    let [live, copy] = ["backups", "copy"].map(|name| fixture.dir.path().join(name));
+    assert!(std::process::Command::new("cp").arg("-a").args([live, copy]).status().unwrap().success());
+    let moment = fixture.mark_moment().await;
+    send_with_retries(&api, "PUT /v1/kv/color?ns=team", "red").await;
+    fixture.wait_for_backups(&moment).await;
+    fixture.expect(1, "restore --from DIR/copy --confirm tenure", "was written after that");
+
+    fixture.pair.cluster.kill(HOLDER);
+    fixture.expect(0, "member remove n2 --force --yes", "");
+    for scope in ["--lost-group 1", "--lost-namespace team"] {
+        let restore = format!("restore --from DIR/copy {scope} --confirm tenure");
+        fixture.expect(1, &restore, "the cluster's backups of group 1 reach");
+    }
+    fixture.expect(0, "restore --from DIR/backups --lost-group 1 --confirm tenure", "restored namespace team");
+    assert_eq!(read_colors(&api).await, ["blue", "blue", "red"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn restore_waits_for_a_move() {
     let mut fixture = Fixture::start().await;
     let api = fixture.pair.relay.clone();

@@ -4,6 +4,7 @@ mod consent;
 mod effects;
 mod losses;
 mod moments;
+mod newest;
 mod outcome;
 pub(crate) mod recover;
 pub(crate) mod restore;

@@ -79,7 +79,7 @@ pub(super) async fn require_moment(
 ) -> Result<(), CliError> {
     let (at_ms, time) = (at_ms.min(SystemClock::new().wall_ms()), format_timestamp(at_ms));
     let refuse = |why: String| {
-        let hint = "choose a time that `tenure backup status` lists, or omit --at to restore the newest state";
+        let hint = "choose a time that `tenure backup status` lists";
         Err(CliError::other(format!("cannot restore to {time}, so nothing was changed: {why}"))
             .with_hint(hint.to_owned()))
     };
@@ -103,10 +103,19 @@ pub(super) async fn require_moment(
 }
 
 /// Returns whether the backup has every write that the running cluster had at that time, or `None` if that cannot say.
-async fn has_all_writes(session: &mut Session, of: &RestoredNamespace, at_ms: u64, prefix: &[u8]) -> Option<bool> {
+pub(super) async fn has_all_writes(
+    session: &mut Session,
+    of: &RestoredNamespace,
+    at_ms: u64,
+    prefix: &[u8],
+) -> Option<bool> {
     #[derive(serde::Deserialize)]
     struct Page {
         revision: i64,
+    }
+    // With `--ns default`, the whole backup is read, but the session reaches no other namespace.
+    if session.client.namespace().is_some_and(|selected| selected != of.name) {
+        return None;
     }
     let mut request =
         Request::new(Method::Get, "/v1/kv").with("prefix", prefix).with("limit", "1").flag("keys_only", true);

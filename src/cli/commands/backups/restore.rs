@@ -2,6 +2,7 @@
 
 use super::consent::{self, ClusterStatus};
 use super::moments::{report_moments, require_moment, warn_if_after_end};
+use super::newest::{NewestCheck, note_end_of_backup};
 use super::outcome::{describe_time, print_directory_dry_run, print_restore_outcome, restore_error_to_cli};
 use super::restore_keys::{self, RestoreCounts};
 use super::scope::{Scope, fetch_target_namespace};
@@ -42,12 +43,20 @@ const PROGRESS_INTERVAL: Duration = Duration::from_millis(200);
 pub(super) struct RunningCluster {
     pub(super) id: u64,
     pub(super) timeline: u32,
+    /// The member's clock when it was asked.
+    pub(super) now_ms: u64,
 }
 
 impl RunningCluster {
     /// `backups` is empty if the user may not read it.
     pub(super) async fn from_status(session: &mut Session, backups: &BackupStatus) -> Result<Self, CliError> {
-        Ok(Self { id: fetch_cluster_id(session).await?, timeline: backups.timeline.unwrap_or(1) })
+        let status = fetch_status(session).await?;
+        let now_ms = status.time.as_deref().and_then(tenure_env::parse_timestamp);
+        Ok(Self {
+            id: parse_cluster_id(&status.cluster_id).map_err(CliError::other)?,
+            timeline: backups.timeline.unwrap_or(1),
+            now_ms: now_ms.unwrap_or_else(|| SystemClock::new().wall_ms()),
+        })
     }
 }
 
@@ -119,9 +128,12 @@ async fn choose_running_cluster(place: &Place, global: &Global) -> Result<Option
     Ok(chosen)
 }
 
+async fn fetch_status(session: &mut Session) -> Result<Status, CliError> {
+    Ok(session.send(&Request::new(Method::Get, "/v1/status")).await?.json()?)
+}
+
 async fn fetch_cluster_id(session: &mut Session) -> Result<u64, CliError> {
-    let status: Status = session.send(&Request::new(Method::Get, "/v1/status")).await?.json()?;
-    parse_cluster_id(&status.cluster_id).map_err(CliError::other)
+    parse_cluster_id(&fetch_status(session).await?.cluster_id).map_err(CliError::other)
 }
 
 /// The member checks `--confirm` only for a whole restore. It gets the keys of a prefix as ordinary writes.
@@ -181,7 +193,10 @@ pub(crate) async fn restore_to_data_dir(args: &Restore, global: &Global, out: &m
     )
     .await;
     let (outcome, summary) = restored.map_err(restore_error_to_cli)?;
-    wanted.at_ms.inspect(|at_ms| warn_if_after_end(&summary, *at_ms));
+    match wanted.at_ms {
+        Some(at_ms) => warn_if_after_end(&summary, at_ms),
+        None => note_end_of_backup(&summary),
+    }
     if args.target.dry_run {
         report_moments(&summary);
         return print_directory_dry_run(&outcome, mode, out);
@@ -223,6 +238,8 @@ pub(crate) async fn restore_to_cluster(session: &mut Session, args: &Restore, gl
     if let Some(running) = running.filter(|_| args.timeline.is_none() && backups.timeline.is_some()) {
         wanted.timeline = TimelineChoice::Prefer { cluster: running.id, timeline: running.timeline };
     }
+    let newest = NewestCheck { args, scope: &scope, running, backups: &backups };
+    newest.wait_for_uploads().await;
     // A lost group has no writes after the end of its backup that could still be had.
     let is_lost = scope.is_lost();
     let check = async |session: &mut Session, summary: &RestoreSummary, prefix: &[u8]| {
@@ -232,6 +249,7 @@ pub(crate) async fn restore_to_cluster(session: &mut Session, args: &Restore, gl
             });
             require_moment(session, summary, at_ms, is_own, prefix).await?;
         }
+        Box::pin(newest.require_newest(session, summary)).await?;
         Ok::<_, CliError>(report_moments(summary))
     };
     if let Some(prefix) = &args.prefix {

@@ -1,5 +1,6 @@
 //! `backup status`: the images in a backup location, and the periods that can be restored from it.
 
+use super::newest::warn_about_alarm;
 use super::outcome::{describe_time, restore_error_to_cli};
 use crate::args::OwnBackups;
 use crate::client::replies::BackupStatus;
@@ -45,19 +46,28 @@ pub(crate) async fn show_own_backup_status(session: &mut Session, args: &OwnBack
     let answer = session.send(&Request::new(Method::Get, "/v1/backups")).await.map_err(suggest_naming_location)?;
     let status: BackupStatus = answer.json()?;
     let from = choose_location(args, &status)?;
-    let shown = show_backup_status(from, args.backup_key_file.as_deref(), session.mode, &mut session.out).await;
-    if let Some(warning) = &status.warning {
-        print_warning(&format!("the newest writes may not be in the backup: {warning}. See `tenure doctor`"));
-    }
+    let shown = print_backups(from, args.backup_key_file.as_deref(), session.mode, &mut session.out).await;
+    warn_about_alarm(&status);
     shown
 }
 
+/// Lists a location without asking a member.
 pub(crate) async fn show_backup_status(
     from: &str,
     key_file: Option<&Path>,
     mode: Mode,
     out: &mut Printer,
 ) -> Result<(), CliError> {
+    print_backups(from, key_file, mode, out).await?;
+    if mode == Mode::Human {
+        print_note(
+            "no member was asked. `tenure backup verify` checks whether a location has a cluster's newest writes",
+        );
+    }
+    Ok(())
+}
+
+async fn print_backups(from: &str, key_file: Option<&Path>, mode: Mode, out: &mut Printer) -> Result<(), CliError> {
     let mode = mode.require_one_of(Mode::BASIC)?;
     let found = describe_location(&open_location(from)?, key_file).await;
     let timelines = found.map_err(|error| restore_error_to_cli(error.into()))?;

@@ -3,6 +3,7 @@
 //! The cluster's side is a snapshot, whose history reaches back to the backup's revisions. So the role `backup` is enough.
 //! Invariant: nothing in the cluster or in the backup changes.
 
+use super::newest::warn_about_alarm;
 use super::outcome::{describe_time, restore_error_to_cli};
 use super::restore::{RunningCluster, show_progress};
 use super::snapshot::download_snapshot;
@@ -93,6 +94,7 @@ pub(crate) async fn verify_backup(session: &mut Session, args: &OwnBackups) -> R
         session.out.print_json(&json!({ "ok": failed == 0, "timeline": running.timeline, "namespaces": results }))?;
     }
     session.out.flush()?;
+    warn_about_alarm(&status);
     if failed > 0 {
         let total = format_count(results.len() as u64, "namespace", "namespaces");
         let message = format!("the backup does not match the cluster in {failed} of {total}");

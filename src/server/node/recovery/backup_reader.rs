@@ -173,6 +173,13 @@ impl BackupReader for LocationReader {
         let (target_ms, rebuilt) = outcome.ok_or(Failure::not_proposed(Why::ShuttingDown))??;
         let machines = select_namespace(rebuilt.machines, job)?;
         let backup = machines.reader().view();
+        let settled = job.current.revision_at(job.now_ms.saturating_sub(END_TOLERANCE_MS));
+        if job.at_ms.is_none() && settled.is_ok_and(|revision| revision > backup.revision()) {
+            return Err(RestoreDryRunError::NotCovered(format!(
+                "this member's backups end at {}, but the namespace was written after that",
+                format_timestamp(rebuilt.moment.at_ms)
+            )));
+        }
         let changes = compare_keys(&job.current, &backup, &job.range, &job.cancelled)?;
         Ok(RestoreDryRun { target_ms, at_ms: rebuilt.moment.at_ms, revision: backup.revision(), ..changes })
     }
