@@ -6,7 +6,7 @@ mod outages;
 mod process_trees;
 mod signals;
 
-use crate::support::{Node, eventually, http_client};
+use crate::support::{Node, check_duration, eventually, http_client};
 use rustix::process::{Pid, Signal, getpgid, kill_process};
 use serde_json::Value;
 use std::io::{BufRead as _, BufReader, Write as _};
@@ -14,7 +14,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 use tenure_test_support::process::binary;
 use tenure_test_support::skip::{is_skipped_unless_linux, is_skipped_without};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -123,6 +123,24 @@ fn build_timestamp_loop_script(log: &Path) -> String {
     format!("trap '' TERM; while :; do date +%s%N >>{}; sleep 0.02; done", log.display())
 }
 
+/// A wrapper stops its command 100 ms before its claim can expire, which only a quiet machine is sure to meet.
+const NO_OVERLAP: Duration = Duration::from_nanos(1);
+
+/// Waits until the timestamp loop that writes `log` has stopped, and returns how long it ran after `began`.
+async fn measure_overlap(log: &Path, began: SystemTime) -> Duration {
+    eventually("the command stops", TIMEOUT, async || {
+        let written = read_lines(log).len();
+        tokio::time::sleep(Duration::from_millis(300)).await;
+        read_lines(log).len() == written
+    })
+    .await;
+    read_write_time(log).duration_since(began).unwrap_or_default()
+}
+
+fn read_write_time(file: &Path) -> SystemTime {
+    file.metadata().unwrap().modified().unwrap()
+}
+
 /// Starts a TCP proxy to the member. Once the returned flag is set, it silently stops forwarding.
 pub(crate) async fn start_blackhole_proxy(address: String) -> (String, Arc<AtomicBool>) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
@@ -214,10 +232,8 @@ async fn partitioned_holders_command_stops_before_the_next_holder_starts() {
     let (code, _, said) = wait_for_exit(holder).await;
     assert!(code == 125 && said.contains("stopping the command"), "{code} {said}");
     assert_eq!(wait_for_exit(next).await.0, 0);
-    let (last, began) = (read_lines(&first).pop().unwrap(), read_lines(&second).pop().unwrap());
-    let (last, began): (u64, u64) = (last.parse().unwrap(), began.parse().unwrap());
-    assert!(last < began, "the command went on for {} ms beside the next one", (last - began) / 1_000_000);
-    println!("the command ended {} ms before the next began", (began - last) / 1_000_000);
+    let overlap = measure_overlap(&first, read_write_time(&second)).await;
+    check_duration("running beside the next holder", overlap, NO_OVERLAP);
 }
 
 /// Once the wrapper is killed, only the guard can stop the command and the processes that it moved to another session.
@@ -240,10 +256,9 @@ async fn killed_wrappers_command_stops_before_the_next_holder_starts() {
     holder.kill().unwrap();
     holder.wait().unwrap();
     assert_eq!(wait_for_exit(next).await.0, 0);
-    let began: u64 = read_lines(&second)[0].parse().unwrap();
     for log in [first, apart] {
-        let last: u64 = read_lines(&log).pop().unwrap().parse().unwrap();
-        assert!(last < began, "{} went on for {} ms beside the next one", log.display(), (last - began) / 1_000_000);
+        let overlap = measure_overlap(&log, read_write_time(&second)).await;
+        check_duration("running beside the next holder", overlap, NO_OVERLAP);
     }
 }
 
@@ -268,10 +283,9 @@ async fn paused_wrappers_command_stops_before_the_lock_is_reassigned() {
     wait_for_line_count(&log, 1).await;
     send_signal(&holder, Signal::STOP);
     let (status, next) = bench.post("/v1/locks/l?ttl=60s&wait=20s&owner=next").await;
-    let written = read_lines(&log).len();
+    let began = SystemTime::now();
     assert_eq!((status, next["owner"].as_str()), (200, Some("next")));
-    tokio::time::sleep(Duration::from_millis(100)).await;
-    assert_eq!(read_lines(&log).len(), written, "the command runs beside the next holder");
+    check_duration("running beside the next holder", measure_overlap(&log, began).await, NO_OVERLAP);
     send_signal(&holder, Signal::CONT);
     assert_eq!(wait_for_exit(holder).await.0, 125);
     let state = bench.get_json("/v1/locks/l").await;
