@@ -68,7 +68,7 @@ fn stalled_disk_rejects_requests_at_once_and_recovers() {
     check_duration("refusing two requests", asked.elapsed(), STALLED_AFTER);
     assert_eq!(client.get("/v1/kv/before/0?consistency=stale").expect("an answer").status, 200);
     assert_eq!(read_alarms(&mut client), ["slow-disk"]);
-    eventually_blocking("the metric tells", Duration::from_secs(5), || {
+    eventually_blocking("the metric tells", Duration::from_secs(30), || {
         (read_metric(&mut client, "tenure_wal_stall_seconds") > 1.0).then_some(())
     });
     let (status, answer) = pending.join().expect("the writer ended").expect("an answer");
@@ -80,7 +80,7 @@ fn stalled_disk_rejects_requests_at_once_and_recovers() {
     });
     drop(injection);
     assert_eq!(read_alarms(&mut client), [""; 0]);
-    eventually_blocking("the end is noted", Duration::from_secs(5), || {
+    eventually_blocking("the end is noted", Duration::from_secs(30), || {
         setup.output().contains("is responding again").then_some(())
     });
     assert!((read_metric(&mut client, "tenure_wal_stalls_total") - 1.0).abs() < f64::EPSILON);

@@ -663,6 +663,7 @@ mod tests {
         let mut answer = String::new();
         client.read_to_string(&mut answer).await.unwrap();
         assert!(answer.ends_with("answered"), "{answer}");
+        tokio::time::pause();
         served.stop.cancel();
         assert!(served.tasks.stop(Duration::from_secs(3)).await, "draining does not delay the shutdown");
     }

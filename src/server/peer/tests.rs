@@ -286,6 +286,8 @@ async fn timed_out_calls_do_not_block_other_calls() {
     let call = |what: &'static str, within| {
         transport.call(there.as_peer(), Lane::Control, Bytes::from_static(what.as_bytes()), within)
     };
+    // A call that times out before the connection is open would fail as unreachable.
+    call("hello", LONG).await.unwrap();
     let hanging: Vec<_> = (0..2 * limits::PEER_CALLS_MAX).map(|_| call("hang", Duration::from_millis(300))).collect();
     let (hanging, answer) = tokio::join!(futures_util::future::join_all(hanging), call("hello", LONG));
     assert!(hanging.iter().all(|late| matches!(late, Err(TransportError::Failed(_)))));

@@ -344,7 +344,7 @@ async fn named_token_expires_on_time_on_an_idle_cluster() {
     let token = issue().await;
     let watch = door.send_request(&token, "GET", "/v1/watch?prefix=a", "").await;
     assert_eq!(watch.status(), 200);
-    assert!(tokio::time::timeout(Duration::from_secs(10), watch.bytes()).await.is_ok(), "its watch ends");
+    assert!(tokio::time::timeout(super::TIMEOUT, watch.bytes()).await.is_ok(), "its watch ends");
     tokio::time::sleep(Duration::from_millis(100)).await;
     assert_eq!(door.send_for_status(&token, "GET", "/v1/status", "").await, 401);
     // A restart does not extend the token's lifetime.

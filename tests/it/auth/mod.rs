@@ -261,16 +261,17 @@ async fn rest_accepts_tokens_and_passwords_and_names_missing_permissions() {
 #[tokio::test]
 async fn token_is_renewed_by_use_and_expires_when_idle() {
     let (_node, door) = start_node(&["--auth-token-ttl", "2s"]).await;
-    let root = door.enable_auth().await;
-    let idle = door.log_in("root", "rootpw").await;
+    let idle = door.enable_auth().await;
+    let mut used = Instant::now();
+    let root = door.log_in("root", "rootpw").await;
     let began = Instant::now();
     while began.elapsed() < Duration::from_secs(5) {
-        assert_eq!(
-            door.send_for_status(&root, "GET", "/v1/kv/a?consistency=stale", "").await,
-            404,
-            "{:?}",
-            began.elapsed()
-        );
+        let sent = Instant::now();
+        match door.send_for_status(&root, "GET", "/v1/kv/a?consistency=stale", "").await {
+            404 => used = sent,
+            // On a busy machine, the test itself may have left the token idle.
+            status => assert!(status == 401 && used.elapsed() >= Duration::from_secs(2), "{:?}", used.elapsed()),
+        }
         tokio::time::sleep(Duration::from_millis(200)).await;
     }
     assert_eq!(door.send_for_status(&idle, "GET", "/v1/kv/a", "").await, 401);

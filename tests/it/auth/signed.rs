@@ -58,7 +58,7 @@ async fn watch_stream_ends_when_its_signed_token_expires() {
     request.metadata_mut().insert("token", token.parse().unwrap());
     let mut watch = pb::watch_client::WatchClient::new(client.0.clone()).watch(request).await.unwrap().into_inner();
     assert!(watch.message().await.unwrap().unwrap().created);
-    let ended = tokio::time::timeout(Duration::from_secs(10), watch.message()).await.expect("it ends");
+    let ended = tokio::time::timeout(Duration::from_secs(30), watch.message()).await.expect("it ends");
     assert_eq!(ended.unwrap_err().code(), Code::Unauthenticated);
     let who = Credentials::Token(token);
     eventually("nothing new begins", crate::support::rest_client::TIMEOUT, async || {

@@ -49,7 +49,7 @@ impl DevCluster {
         let port = self.base_port + 100 * u16::try_from(member).unwrap();
         let url = format!("http://127.0.0.1:{port}{target}");
         let method = reqwest::Method::from_bytes(method.as_bytes()).unwrap();
-        self.http.request(method, url).timeout(Duration::from_secs(5)).send().await.ok()
+        self.http.request(method, url).timeout(TIMEOUT / 2).send().await.ok()
     }
 
     async fn find_leader(&self, through: usize) -> Option<usize> {

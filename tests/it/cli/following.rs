@@ -180,7 +180,7 @@ async fn watch_with_a_password_survives_a_restore() {
 async fn streams_pass_a_hung_member() {
     let (node, hung) = (Node::start().await, TcpListener::bind("127.0.0.1:0").await.unwrap());
     let endpoints = format!("{},{}", hung.local_addr().unwrap(), node.address());
-    let start = |line| Running::start(&endpoints, &format!("--timeout 2s {line}"));
+    let start = |line| Running::start(&endpoints, &format!("--timeout 10s {line}"));
     let observer = start("elect e --observe");
     for mut command in ["discover web", "export", "snapshot save saved"].map(start) {
         assert_eq!(command.wait_for_exit().await, Some(0));

@@ -449,7 +449,7 @@ fn lease_hold_exits_on_revoke_and_its_lease_is_revoked_on_kill() {
     let server = support::start_server();
     let shell = Shell::new(&server.url());
     for id in ["a1", "a2"] {
-        shell.run(&["lease", "grant", "2s", "--id", id]).assert_success();
+        shell.run(&["lease", "grant", "10m", "--id", id]).assert_success();
         shell.run(&["put", id, "x", "--lease", id]).assert_success();
     }
     let hold = |id: &str| {

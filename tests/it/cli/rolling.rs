@@ -29,7 +29,7 @@ fn bad_variables_stop_at_the_first_instance_and_stay_out_of_the_cache() {
     write_file(&shell, "app", "echo $DB_POOL >>started; [ $DB_POOL -gt 0 ] 2>/dev/null && exec sleep 1000");
     let script = r#"
         start() {
-            $TENURE run --prefix shop/ --restart --rolling shop --settle 1s --debounce 1ms --cache cache -- sh app >log$1 2>&1 &
+            $TENURE run --prefix shop/ --restart --rolling shop --settle 3s --debounce 1ms --cache cache -- sh app >log$1 2>&1 &
             pids="$pids $!"
         }
         start 1; start 2

@@ -203,8 +203,11 @@ async fn lock_release_requires_the_lease_of_its_claim() {
 #[tokio::test(flavor = "multi_thread")]
 async fn an_expired_lease_cannot_be_kept_alive() {
     let api = Fixture::start().await;
-    assert_eq!(api.send("POST", "/v1/leases?ttl=1s&id=e1").await.0, 201);
-    assert_eq!(api.send_with_body("PUT", "/v1/kv/mine?lease=e1", "x").await.0, 201);
+    eventually("a key is put before its lease expires", TIMEOUT, async || {
+        assert_eq!(api.send("POST", "/v1/leases?ttl=1s&id=e1").await.0, 201);
+        api.send_with_body("PUT", "/v1/kv/mine?lease=e1", "x").await.0 == 201
+    })
+    .await;
     eventually("it has expired", TIMEOUT, async || api.send("GET", "/v1/leases/e1").await.0 == 404).await;
     assert_eq!(
         api.send_for_error_code("POST", "/v1/leases/e1/keepalive").await,
@@ -219,6 +222,7 @@ async fn an_expired_lease_cannot_be_kept_alive() {
 #[tokio::test(flavor = "multi_thread")]
 async fn lease_expiry_never_leaves_a_transaction_half_applied() {
     let api = Fixture::start().await;
+    assert_eq!(api.send_with_body("PUT", "/v1/kv/count", "0").await.0, 201);
     let (mut done, began) = (0, Instant::now());
     assert_eq!(api.send("POST", "/v1/leases?ttl=1s&id=e2").await.0, 201);
     loop {

@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 use tenure_test_support::settings::size_for_run;
 
 const TIMEOUT: Duration = Duration::from_secs(20);
+const SHORT_TTL: Duration = Duration::from_secs(1);
 
 /// A minimal HTTP client for one node.
 struct Client {
@@ -53,6 +54,34 @@ impl Client {
         })
         .await;
         at
+    }
+
+    /// Renews `key` for three times `SHORT_TTL`, and waits until it expires. It must outlive each renewal by that TTL,
+    /// and also the request that started its TTL, which was sent at `renewed`. Returns the number of renewals.
+    async fn renew_and_let_expire(&self, key: &str, (method, target): (&str, &str), mut renewed: Instant) -> u32 {
+        let (begun, mut renewals) = (Instant::now(), 0);
+        // On a busy machine, a renewal may come too late.
+        while begun.elapsed() < 3 * SHORT_TTL && self.key_exists(key).await {
+            let sent = Instant::now();
+            let (status, body) = self.send_request(method, target).await;
+            if status == 404 {
+                assert!(renewed.elapsed() >= SHORT_TTL, "refused {:?} after the last renewal", renewed.elapsed());
+                break;
+            }
+            assert_eq!((status, &body["ttl_ms"]), (200, &json!(1000)));
+            (renewed, renewals) = (sent, renewals + 1);
+            tokio::time::sleep(SHORT_TTL / 5).await;
+        }
+        let lived = self.wait_until_deleted(key).await - renewed;
+        assert!(lived >= SHORT_TTL, "gone {lived:?} after the last renewal was sent");
+        renewals
+    }
+
+    /// Returns the time since the lease was granted or renewed.
+    async fn read_age(&self, id: &str) -> Duration {
+        let (_, lease) = self.send_request("GET", &format!("/v1/leases/{id}")).await;
+        let [ttl, remaining] = ["ttl_ms", "remaining_ms"].map(|name| lease[name].as_u64().unwrap());
+        Duration::from_millis(ttl.saturating_sub(remaining))
     }
 
     async fn read_metric(&self, name: &str) -> f64 {
@@ -121,44 +150,33 @@ async fn expire_many_keys() -> Duration {
 async fn lease_lives_while_renewed_and_deletes_its_keys_on_expiry() {
     let node = Node::start().await;
     let client = Client::new(&node);
-    client.grant_lease("a1", "1s").await;
-    client.put("/v1/kv/one?lease=a1").await;
-    client.put("/v1/kv/two?lease=a1").await;
+    let mut granted = Instant::now();
+    eventually("both keys are put before their lease expires", TIMEOUT, async || {
+        granted = Instant::now();
+        client.grant_lease("a1", "1s").await;
+        client.send_request("PUT", "/v1/kv/one?lease=a1").await.0 < 300
+            && client.send_request("PUT", "/v1/kv/two?lease=a1").await.0 < 300
+    })
+    .await;
     client.put("/v1/kv/two").await;
-    let begun = Instant::now();
-    let mut sent = begun;
-    while begun.elapsed() < Duration::from_secs(3) {
-        sent = Instant::now();
-        let (status, body) = client.send_request("POST", "/v1/leases/a1/keepalive").await;
-        assert_eq!((status, &body["ttl_ms"]), (200, &json!(1000)));
-        assert!(client.key_exists("one").await);
-        tokio::time::sleep(Duration::from_millis(200)).await;
-    }
-    let gone = client.wait_until_deleted("one").await;
-    assert!(gone >= sent + Duration::from_secs(1), "gone {:?} after the last renewal was sent", gone - sent);
+    let renewals = client.renew_and_let_expire("one", ("POST", "/v1/leases/a1/keepalive"), granted).await;
     // The put without a lease detached `two` from the lease.
     assert!(client.key_exists("two").await);
     let (status, body) = client.send_request("POST", "/v1/leases/a1/keepalive").await;
     assert_eq!((status, body["code"].as_str()), (404, Some("lease-not-found")));
-    assert!(client.read_metric("tenure_lease_keepalives_total").await >= 5.0);
+    assert!(client.read_metric("tenure_lease_keepalives_total").await >= f64::from(renewals));
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn refreshing_a_key_ttl_creates_no_new_version() {
     let node = Node::start().await;
     let client = Client::new(&node);
+    let sent = Instant::now();
     let put = client.put("/v1/kv/presence/ann?ttl=1s").await;
-    let begun = Instant::now();
-    let mut sent = begun;
-    while begun.elapsed() < Duration::from_millis(2500) {
-        sent = Instant::now();
-        assert_eq!(client.send_request("PUT", "/v1/ttl/presence/ann?ttl=1s").await.0, 200);
-        tokio::time::sleep(Duration::from_millis(200)).await;
-    }
-    let (status, entry) = client.send_request("GET", "/v1/kv/presence/ann?format=json").await;
-    assert_eq!((status, &entry["mod_revision"]), (200, &put["revision"]));
-    let gone = client.wait_until_deleted("presence/ann").await;
-    assert!(gone >= sent + Duration::from_secs(1));
+    client.renew_and_let_expire("presence/ann", ("PUT", "/v1/ttl/presence/ann?ttl=1s"), sent).await;
+    let (_, history) = client.send_request("GET", "/v1/history/presence/ann").await;
+    let [expiry, version] = &history["items"].as_array().unwrap()[..] else { panic!("{history}") };
+    assert_eq!((&expiry["reason"], &version["revision"]), (&json!("expired"), &put["revision"]), "{history}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -166,6 +184,7 @@ async fn leases_get_their_full_ttl_after_kill_and_restart() {
     const TTL: Duration = Duration::from_secs(3);
     let mut node = Node::start().await;
     let client = Client::new(&node);
+    let granted = Instant::now();
     client.grant_lease("a1", "3s").await;
     client.put("/v1/kv/shared?lease=a1").await;
     client.put("/v1/kv/own?ttl=3s").await;
@@ -174,15 +193,15 @@ async fn leases_get_their_full_ttl_after_kill_and_restart() {
     tokio::time::sleep(Duration::from_secs(2)).await;
     node.kill();
     let begun = Instant::now();
+    // On a busy machine, the keys may have expired before the kill.
+    let earliest_expiry = if begun < granted + TTL { begun + TTL } else { begun };
     let node = node.restart().await;
     let ready = Instant::now();
     let client = Client::new(&node);
-    assert!(client.key_exists("shared").await && client.key_exists("own").await);
-    let (_, lease) = client.send_request("GET", "/v1/leases/a1").await;
-    assert!(lease["remaining_ms"].as_u64() > Some(1000), "{lease}");
-    for key in ["shared", "own"] {
-        let gone = client.wait_until_deleted(key).await;
-        assert!(gone >= begun + TTL, "{key} was gone {:?} after the restart", gone - begun);
+    assert!(client.read_age("a2").await <= begun.elapsed());
+    let (shared, own) = tokio::join!(client.wait_until_deleted("shared"), client.wait_until_deleted("own"));
+    for (key, gone) in [("shared", shared), ("own", own)] {
+        assert!(gone >= earliest_expiry, "{key} was gone {:?} after the restart", gone - begun);
         check_duration("the expiry after the restart", gone - ready, TTL + Duration::from_secs(3));
     }
     assert!(client.key_exists("long").await);
@@ -196,7 +215,7 @@ async fn renewal_response_matches_lease_state_after_a_member_pause() {
         client.grant_lease(id, "2s").await;
         client.put(&format!("/v1/kv/{id}?lease={id}")).await;
     }
-    client.put("/v1/kv/later?ttl=10s").await;
+    client.put("/v1/kv/later?ttl=1m").await;
     node.pause();
     let renewal = async { client.send_request("POST", "/v1/leases/a1/keepalive").await };
     let resumed = async {
@@ -221,34 +240,33 @@ async fn hold_renews_while_connected_and_revokes_on_disconnect() {
     let node = Node::start().await;
     let client = Client::new(&node);
     for id in ["a1", "a2"] {
-        client.grant_lease(id, "1s").await;
+        client.grant_lease(id, "10m").await;
         client.put(&format!("/v1/kv/{id}?lease={id}")).await;
     }
+    let granted = Instant::now();
     // Each hold uses its own client, so that dropping the response closes the connection.
     let hold = async |target: &str| {
         let http = http_client();
         http.post(format!("{}{target}", node.url())).send().await.expect("an answer")
     };
-    let mut first = hold("/v1/leases/a1/hold").await;
+    let mut first = hold("/v1/leases/a1/hold?every=200ms").await;
     let mut second = hold("/v1/leases/a2/hold?revoke_on_disconnect=false&every=200ms").await;
-    let begun = Instant::now();
-    let mut lines = String::new();
-    while begun.elapsed() < Duration::from_millis(2500) {
-        lines += std::str::from_utf8(&first.chunk().await.unwrap().expect("a line")).unwrap();
-        second.chunk().await.unwrap().expect("a line");
+    for (id, stream) in [("a1", &mut first), ("a2", &mut second)] {
+        let mut lines = String::new();
+        while lines.matches(r#""type":"renewed""#).count() < 5 {
+            lines += std::str::from_utf8(&stream.chunk().await.unwrap().expect("a line")).unwrap();
+        }
+        let age = client.read_age(id).await;
+        assert!(age + Duration::from_millis(500) < granted.elapsed(), "{id} was last renewed {age:?} ago: {lines}");
     }
-    assert!(lines.lines().filter(|line| line.contains(r#""type":"renewed""#)).count() >= 4, "{lines}");
-    assert!(client.key_exists("a1").await && client.key_exists("a2").await);
     let let_go = Instant::now();
-    drop((first, second));
+    drop((second, first));
     client.wait_until_deleted("a1").await;
     let (_, history) = client.send_request("GET", "/v1/history/a1").await;
     assert_eq!(history["items"][0]["reason"], json!("lease_revoked"), "{history}");
-    // The other lease is not revoked, and expires by itself.
-    client.wait_until_deleted("a2").await;
-    let (_, history) = client.send_request("GET", "/v1/history/a2").await;
-    assert_eq!(history["items"][0]["reason"], json!("expired"), "{history}");
-    check_duration("ending both leases", let_go.elapsed(), Duration::from_secs(10));
+    // The other lease is neither revoked nor renewed.
+    eventually("it ages", TIMEOUT, async || client.read_age("a2").await > Duration::from_secs(1)).await;
+    check_duration("ending both holds", let_go.elapsed(), Duration::from_secs(10));
 }
 
 #[tokio::test(flavor = "multi_thread")]

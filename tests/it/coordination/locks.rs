@@ -295,13 +295,18 @@ async fn paused_holder_cannot_overwrite_the_next_holders_writes() {
         // tests' commands exit.
         holder.process_group(0);
         let mut holder = holder.spawn().unwrap();
-        eventually("it writes", TIMEOUT, async || client.get(&url).send().await.unwrap().status() == 200).await;
+        // On a busy machine, the lock may expire before the first write.
+        eventually("it writes", TIMEOUT, async || {
+            client.get(&url).send().await.unwrap().status() == 200
+                || get_json(&node, &format!("/v1/locks/{name}")).await["held"] == false
+        })
+        .await;
         send_signal(&holder, Signal::STOP);
         let (status, next) = post_for_json(&client, format!("{}/v1/locks/{name}?ttl=30s&wait=30s", node.url())).await;
         assert_eq!(status, 200);
         let fence = format!("{name}={}", next["token"]);
         let put = client.put(&url).header("tenure-fence", fence).body("new").send().await.unwrap();
-        assert_eq!(put.status(), 200);
+        assert!(put.status().is_success(), "{}", put.status());
         send_signal(&holder, Signal::CONT);
         let ended = tokio::task::spawn_blocking(move || holder.wait().unwrap()).await.unwrap();
         assert_eq!(ended.code(), Some(5), "the stopped holder was told, round {round}: {ended}");

@@ -30,7 +30,7 @@ impl Member {
 
     async fn send_request(&self, method: Method, path: &str) -> Option<(StatusCode, String)> {
         let request = http_client().request(method, format!("{}{path}", self.url));
-        let answer = request.timeout(Duration::from_secs(5)).send().await.ok()?;
+        let answer = request.timeout(TIMEOUT / 2).send().await.ok()?;
         Some((answer.status(), answer.text().await.ok()?))
     }
 }

@@ -94,9 +94,9 @@ async fn check_lease_listing(run: &mut ContractChecker) {
 
 async fn check_lease_hold(run: &mut ContractChecker) {
     run.call_and_check("leaseHold", "/v1/leases/a1/hold", NO_HEADERS, "", 404).await;
-    run.call_and_check("leaseGrant", "/v1/leases?ttl=2s&id=b1", NO_HEADERS, "", 201).await;
-    run.call_and_check("leaseHold", "/v1/leases/b1/hold?every=2s", NO_HEADERS, "", 400).await;
-    run.call_and_check("leaseHold", "/v1/leases/b1/hold", JSON, r#"{"every":"2s"}"#, 400).await;
+    run.call_and_check("leaseGrant", "/v1/leases?ttl=1m&id=b1", NO_HEADERS, "", 201).await;
+    run.call_and_check("leaseHold", "/v1/leases/b1/hold?every=1m", NO_HEADERS, "", 400).await;
+    run.call_and_check("leaseHold", "/v1/leases/b1/hold", JSON, r#"{"every":"1m"}"#, 400).await;
     run.call_and_check("leaseHold", "/v1/leases/b1/hold", JSON, r#"{"evry":"1s"}"#, 400).await;
     run.call_and_check("leaseHold", "/v1/leases/b1/hold?every=1s", JSON, r#"{"every":"500ms"}"#, 400).await;
     run.call_and_check("leaseHold", "/v1/leases/b1/hold", &[("content-type", "text/plain")], "every=1s", 415).await;
@@ -107,7 +107,7 @@ async fn check_lease_hold(run: &mut ContractChecker) {
     let answer = ContractChecker::read_response(stream).await;
     run.check_response(CONTRACT.operation_by_id("leaseHold"), "a held lease", &answer, 200);
     let text = String::from_utf8_lossy(&answer.body).into_owned();
-    assert!(text.starts_with(r#"{"type":"renewed","id":"00000000000000b1","ttl_ms":2000}"#), "{text}");
+    assert!(text.starts_with(r#"{"type":"renewed","id":"00000000000000b1","ttl_ms":60000}"#), "{text}");
     assert!(text.ends_with("{\"type\":\"ended\",\"code\":\"lease-not-found\"}\n"), "{text}");
 }
 

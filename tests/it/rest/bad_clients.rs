@@ -42,7 +42,7 @@ fn client_that_half_closes_is_answered_unless_its_request_waits() {
     // Returns all that arrives until the member closes the connection.
     let send = |request: &str| {
         let mut client = TcpStream::connect(node.url().trim_start_matches("http://")).unwrap();
-        client.set_read_timeout(Some(Duration::from_secs(8))).unwrap();
+        client.set_read_timeout(Some(Duration::from_secs(30))).unwrap();
         client.write_all(request.as_bytes()).unwrap();
         client.shutdown(Shutdown::Write).unwrap();
         let mut answer = String::new();

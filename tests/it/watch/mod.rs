@@ -3,7 +3,7 @@
 mod guarantees;
 mod outages;
 
-use crate::support::{Node, eventually, http_client};
+use crate::support::{Node, check_duration, eventually, http_client};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -183,9 +183,10 @@ async fn ndjson_stream_delivers_every_change_of_the_watched_keys() {
     assert_eq!((&previous["mod_revision"], &previous["size"]), (&json!(before), &json!(3)));
     let deleted = past.expect_line().await;
     assert_eq!((&deleted["reason"], &deleted["previous"]["mod_revision"]), (&json!("deleted"), &json!(second)));
-    let mut deletes = rig.open_watch(&format!("after={}&types=delete&prev&timeout=300ms", before - 1)).await;
+    let mut deletes = rig.open_watch(&format!("after={}&types=delete&prev", before - 1)).await;
     assert_eq!(deletes.expect_line().await["previous"]["value"], json!("db2"));
-    assert_eq!(deletes.next_line().await, None, "the stream ends cleanly when its time is over");
+    let mut brief = rig.open_watch("timeout=300ms").await;
+    assert_eq!(brief.next_line().await, None, "the stream ends cleanly when its time is over");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -387,7 +388,7 @@ async fn bookmarks_advance_and_hidden_keys_need_an_explicit_prefix() {
             break;
         }
     }
-    let mut state = rig.open_watch("initial&timeout=100ms").await;
+    let mut state = rig.open_watch("initial").await;
     assert_eq!(state.expect_line().await["key"], json!("other"));
     assert_eq!(state.expect_line().await["type"], json!("synced"));
 }
@@ -473,14 +474,12 @@ async fn shutdown_ends_streams_cleanly_and_promptly() {
     let unread = rig.open_watch("after=1&bookmarks=off").await;
     assert_eq!(ndjson.expect_line().await["key"], json!("z"));
     assert_eq!(ndjson.expect_line().await["type"], json!("synced"));
-    let poll = rig.http.get(rig.url("/v1/watch?wait=60s")).send();
-    let stop = async {
-        tokio::time::sleep(Duration::from_millis(300)).await;
-        tokio::time::timeout(Duration::from_secs(10), rig.node.stop()).await
-    };
-    let (poll, stopped) = tokio::join!(poll, stop);
-    assert!(stopped.expect("it stops in time").success());
-    assert_eq!(poll.unwrap().status(), 503);
+    let poll = tokio::spawn(rig.http.get(rig.url("/v1/watch?wait=60s")).send());
+    eventually("the poll waits", TIMEOUT, async || rig.get_json("/v1/status").await.1["watchers"] == 4).await;
+    let began = std::time::Instant::now();
+    assert!(rig.node.stop().await.success());
+    check_duration("the stop", began.elapsed(), Duration::from_secs(10));
+    assert_eq!(poll.await.unwrap().unwrap().status(), 503);
     assert_eq!(ndjson.next_line().await, None);
     let mut sent = Vec::new();
     while let Some(block) = sse.read_until(b"\n\n").await {

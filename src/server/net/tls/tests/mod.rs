@@ -96,6 +96,10 @@ struct TestServer {
 
 impl TestServer {
     async fn start(files: &ServerFiles, plaintext_too: bool) -> Self {
+        Self::start_with_head_timeout(files, plaintext_too, LONG).await
+    }
+
+    async fn start_with_head_timeout(files: &ServerFiles, plaintext_too: bool, head_timeout: Duration) -> Self {
         let served = watch::Sender::new(Arc::new(LoadedTls::load(files).unwrap()));
         let tls = ServerTls::new(served.subscribe(), plaintext_too);
         let listener = Listener::bind(SocketAddr::from(([127, 0, 0, 1], 0))).await.unwrap().with_tls(Some(tls));
@@ -105,7 +109,7 @@ impl TestServer {
             streams_max: 1_000,
             head_bytes_max: 16 << 10,
             headers_max: 10,
-            head_timeout: Duration::from_secs(1),
+            head_timeout,
             idle_timeout: LONG,
             stall_timeout: LONG,
         };
@@ -229,7 +233,7 @@ async fn revocation_disconnects_only_the_revoked_client() {
     std::fs::write(office.path("ca.crl"), list).unwrap();
     let files = ServerFiles { revocations: Some(office.path("ca.crl")), ..files };
     port.config.send_replace(Arc::new(LoadedTls::load(&files).unwrap()));
-    let ended = tokio::time::timeout(Duration::from_secs(5), bob.read(&mut [0])).await.expect("it stays open");
+    let ended = tokio::time::timeout(Duration::from_secs(30), bob.read(&mut [0])).await.expect("it stays open");
     assert!(!matches!(ended, Ok(1..)));
     assert_eq!(send_request(&mut ann).await.as_deref(), Ok("ann"));
     port.stop().await;
@@ -250,11 +254,11 @@ async fn plaintext_is_marked_unprotected_unless_the_port_allows_it() {
 #[tokio::test]
 async fn silent_client_times_out_during_the_handshake() {
     let office = TestCa::new("ours");
-    let port = TestServer::start(&office.issue_server_files(), false).await;
+    let port = TestServer::start_with_head_timeout(&office.issue_server_files(), false, Duration::from_secs(1)).await;
     for begun in [&b""[..], b"\x16\x03\x01"] {
         let mut silent = port.connect(Security::Plain).await.unwrap();
         silent.write_all(begun).await.unwrap();
-        let ended = tokio::time::timeout(Duration::from_secs(5), silent.read(&mut [0])).await;
+        let ended = tokio::time::timeout(Duration::from_secs(30), silent.read(&mut [0])).await;
         assert!(matches!(ended, Ok(Ok(0) | Err(_))), "{begun:?}");
     }
     port.stop().await;

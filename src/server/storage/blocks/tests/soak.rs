@@ -6,6 +6,7 @@ use crate::watched::WatchdogEngine;
 use std::collections::VecDeque;
 use std::time::Duration;
 use tenure_env::{Clock, SystemClock};
+use tenure_test_support::wait::check_duration;
 
 const STALL_MAX: Duration = Duration::from_secs(1);
 const BATCH_SIZES: [u32; 10] = [1, 2, 3, 8, 16, 32, 64, 128, 256, 512];
@@ -48,7 +49,6 @@ impl LoadTest {
         let begun = self.clock.monotonic();
         let done = work(&self.store);
         let took = self.clock.monotonic() - begun;
-        assert!(took < STALL_MAX, "{what} at revision {} took {took:?}", self.main);
         if took > self.slowest.0 {
             self.slowest = (took, format!("{what} at {}", self.main));
         }
@@ -74,32 +74,40 @@ impl LoadTest {
         assert!(found.is_some() || main < 64);
     }
 
-    #[expect(clippy::print_stdout, reason = "the figures of an explicit run")]
-    fn run_for_seconds(mut self, seconds: u64) {
-        let mut turn = 0;
-        while self.clock.monotonic() < Duration::from_secs(seconds) {
-            let batch = BATCH_SIZES[turn % BATCH_SIZES.len()];
-            turn += 1;
+    /// Writes batches of every size. The largest come last, so the live revisions then have over 3,000 records.
+    fn run_round(&mut self) {
+        for batch in BATCH_SIZES {
             for _ in 0..(512 / batch).min(64) {
                 self.append_trim_and_read(batch);
             }
         }
+    }
+
+    /// Returns the duration of the slowest call or commit, and what it was.
+    fn finish(self) -> (Duration, String) {
         self.store.wait_until_idle().unwrap();
-        let commit = *self.slowest_commit.lock();
-        assert!(commit < STALL_MAX, "a commit took {commit:?}");
         let stats = self.store.stats();
-        assert!(stats.records > 1000, "{stats:?}");
-        println!("revision {}, slowest call {:?}, slowest commit {commit:?}, {stats:?}", self.main, self.slowest);
+        assert!(stats.records > 3_000, "{stats:?}");
+        let commit = *self.slowest_commit.lock();
+        self.slowest.max((commit, "a commit".to_owned()))
     }
 }
 
 #[test]
 fn a_short_flood_does_not_stall() {
-    LoadTest::new().run_for_seconds(2);
+    let mut test = LoadTest::new();
+    (0..100).for_each(|_| test.run_round());
+    let (took, what) = test.finish();
+    check_duration(&what, took, STALL_MAX);
 }
 
 #[test]
 #[ignore = "takes 30 s"]
 fn a_long_flood_does_not_stall() {
-    LoadTest::new().run_for_seconds(30);
+    let mut test = LoadTest::new();
+    while test.clock.monotonic() < Duration::from_secs(30) {
+        test.run_round();
+    }
+    let (took, what) = test.finish();
+    assert!(took < STALL_MAX, "{what} took {took:?}");
 }

@@ -16,7 +16,7 @@ fn build_grant(id: i64, ttl: Duration) -> LeaseGrant {
     LeaseGrant { id: Some(id), ttl_ms: ttl.as_millis().try_into().unwrap(), ..LeaseGrant::default() }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn new_leader_restarts_ttls_and_old_leader_cannot_expire_or_renew() {
     let members = ServiceCluster::start().await;
     let first = &members.services[&1];
