@@ -19,9 +19,9 @@
 //! Invariant: other people's files stay. This module must not know keys.
 
 use super::file_set::{FileModes, FileSet};
-use super::generation::{Generation, list_files, list_names, with_umask_allowing};
+use super::generation::{Generation, list_names, with_umask_allowing};
 use crate::exit::CliError;
-use rustix::fs::{CWD, FlockOperation, Mode, RenameFlags, flock, renameat_with};
+use rustix::fs::{FlockOperation, Mode, flock};
 use std::cell::{Cell, OnceCell};
 use std::collections::BTreeSet;
 use std::fs::{self, File};
@@ -121,17 +121,8 @@ impl<'a> Directory<'a> {
     fn check_place(&self, name: &Path) -> Result<(), CliError> {
         let place = self.root.join(name);
         let Ok(found) = place.symlink_metadata() else { return Ok(()) };
-        if !found.is_dir() {
-            return if self.is_own_link(name) { Ok(()) } else { Err(self.foreign_file_error(name)) };
-        }
-        // Release 0.7.0 made real folders, with a link for each file. A folder that has nothing else can be replaced.
-        let is_shown = |inner: &PathBuf| {
-            fs::read_link(place.join(inner)).is_ok_and(|target| target.ends_with(to_link_target(&name.join(inner))))
-        };
-        let inside = list_files(&place).map_err(|error| self.to_error(&error))?;
-        let Some(foreign) = inside.iter().find(|inner| !is_shown(inner)) else { return Ok(()) };
-        let hint = format!("move it away until {} has become a link; then you can put it back", place.display());
-        Err(self.foreign_file_error(&name.join(foreign)).with_hint(hint))
+        let is_empty_folder = found.is_dir() && list_names(&place).is_ok_and(|names| names.is_empty());
+        if is_empty_folder || self.is_own_link(name) { Ok(()) } else { Err(self.foreign_file_error(name)) }
     }
 
     /// Makes the links match the current generation, and removes all other generations. A step that fails does not
@@ -175,18 +166,10 @@ impl<'a> Directory<'a> {
     /// `check_place` must have accepted the name.
     fn create_link(&self, name: &Path) -> io::Result<()> {
         let link = self.root.join(name);
-        if !link.is_dir() {
-            return symlink(to_link_target(name), link);
+        if link.is_dir() {
+            fs::remove_dir(&link)?;
         }
-        // Under a generation's name, `tidy` removes whatever a kill leaves.
-        let aside = Generation::create(self.root)?;
-        fs::remove_dir(&aside.path)?;
-        symlink(to_link_target(name), &aside.path)?;
-        match renameat_with(CWD, &aside.path, CWD, &link, RenameFlags::EXCHANGE) {
-            Ok(()) => aside.remove(),
-            // NFS cannot exchange names, so the folder's files are missing for a moment.
-            Err(_) => fs::remove_dir_all(&link).and_then(|()| fs::rename(&aside.path, &link)),
-        }
+        symlink(to_link_target(name), link)
     }
 }
 

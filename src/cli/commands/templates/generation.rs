@@ -202,7 +202,7 @@ pub(super) fn list_names(folder: &Path) -> io::Result<Vec<PathBuf>> {
 }
 
 /// Returns the relative paths of everything but folders. It follows no links.
-pub(super) fn list_files(root: &Path) -> io::Result<BTreeSet<PathBuf>> {
+fn list_files(root: &Path) -> io::Result<BTreeSet<PathBuf>> {
     let (mut files, mut folders) = (BTreeSet::new(), vec![PathBuf::new()]);
     while let Some(folder) = folders.pop() {
         for found in fs::read_dir(root.join(&folder))? {

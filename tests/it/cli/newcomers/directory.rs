@@ -179,20 +179,13 @@ fn full_volume_recovers_by_itself() {
 }
 
 #[test]
-fn folder_of_links_becomes_one_link() {
+fn folder_gives_way_to_a_link_only_if_it_is_empty() {
     let (_node, shell) = start_shop();
-    // Release 0.7.0 leaves this layout.
-    let script = "mkdir -p out/db out/..tenure.1 out/..tenure.2/db; cd out; ln -s ..tenure.2 ..data; echo 1 >db/mine
-        for f in db/host db/pool; do echo old >..data/$f; ln -s ../..data/$f $f; done";
-    run_script(&shell, script);
-    assert!(render(&shell, "", 1).contains("db/mine is in the way"));
-    assert_eq!(list_files(&shell), "db/host=old db/mine=1 db/pool=old");
+    run_script(&shell, "mkdir -p out/db; echo 1 >out/db/mine");
+    assert!(render(&shell, "", 1).contains("out/db is in the way"));
     run_script(&shell, "mv out/db/mine .");
-    render(&shell, "--check 'test ! -d {}'", 1);
-    run_script(&shell, "test -L out/db; mv mine out/db/");
     render(&shell, "", 0);
     assert_eq!(describe_layout(&shell), SHOP_LAYOUT);
-    assert_eq!(list_files(&shell), "db/host=db1 db/mine=1 db/pool=20 legacy=old ports=[80,443]");
 }
 
 #[test]
