@@ -53,18 +53,9 @@ fn was_flag_typed(flag: &str, typed: &[impl AsRef<OsStr>]) -> bool {
         .any(|rest| rest.is_empty() || rest.starts_with('='))
 }
 
-/// The command line sends these fields only where the API has them, so a member refuses one only if it does not know it.
-fn is_about_secrets_field(problem: &Problem) -> bool {
-    let name = problem.more.get("parameter").and_then(|name| name.as_str());
-    name.is_some_and(|name| ["include_secrets", "secret", "expires"].contains(&name))
-}
-
 /// Returns the command-line hint for a problem, falling back to the server's hint.
 pub(crate) fn hint_for_problem(problem: &Problem) -> Option<String> {
     let hint = match problem.code.as_str() {
-        "invalid-parameter" if is_about_secrets_field(problem) => {
-            "the member is older than this program, and would not protect secrets: upgrade the members first"
-        }
         // The message already says what was wrong.
         "revision-in-future" | "precondition-failed" | "invalid-parameter" => return None,
         "empty-key" => "a key cannot be empty; `tenure ls` lists the existing keys",
