@@ -2,7 +2,7 @@
 //! stalled. The same holds after another group's backup has begun anew, because the two would otherwise have no moment in
 //! common.
 //!
-//! Group 0's leader collects a notice for each idle group. Below level 6, each group advances its own log time instead.
+//! Group 0's leader collects a notice for each idle group.
 //!
 //! Invariant: this does not count as a write, so an idle cluster proposes nothing. It must not know how backups are
 //! written.

@@ -194,7 +194,7 @@ impl Search<'_> {
     fn add_recorded(&mut self, prefix: &str, reason: AbsenceReason) -> Result<(), Failure> {
         let op = ListOp::at_latest_revision(KeyRange::prefix(format!("{prefix}{}", self.scope)), ABSENCES_MAX as u64);
         let page = match self.masked.list(&ListOp { revision: self.revision, keys_only: true, ..op }) {
-            // Below feature level 8, the right to read `services/` does not include the keys below `prefix`.
+            // The right to take claims below `services/` lets a user list the instances, but not these keys.
             Err(failure) if failure.is_access_denied() => return Ok(()),
             page => page?,
         };
