@@ -7588,6 +7588,10 @@ paths:
       x-curl: |
         curl 'localhost:2379/v1/status?pretty'   # → 200
       parameters:
+        - name: vitals
+          in: query
+          description: Also return `vitals`. This has no effect in a namespace other than `default`.
+          schema: { type: boolean, default: false }
         - $ref: '#/components/parameters/UserNamespace'
         - $ref: '#/components/parameters/NamespaceParameter'
         - $ref: '#/components/parameters/Timeout'
@@ -13674,6 +13678,10 @@ components:
               description: One file that is left from before the change, as a path within the data directory.
               type: string
           additionalProperties: false
+        vitals:
+          description: What the member measures about itself for `tenure doctor`. Its fields may change with any release,
+            so monitor `/metrics` instead.
+          type: object
       additionalProperties: false
     BackupStatus:
       type: object

@@ -18,6 +18,7 @@ pub mod recovery;
 mod reporter;
 pub mod start;
 mod tasks;
+mod vitals;
 
 pub use data_dir::identity;
 pub use data_dir::keys::{KeyError, KeyFiles};
@@ -123,8 +124,6 @@ async fn serve(config: Settings, reread: ReadSettings, logs: LogControl) -> Resu
     let background = start::wiring::start_background_tasks(&node, files, &mut peers, &raft, services, logs);
     let state =
         start::wiring::build_api_state(&node, &raft.consensus, &background.reload, registry, listener.address());
-    let state = Arc::new(state);
-    reporter::install(&state);
     tasks.spawn_until_stop("sampler", tasks::sampler::run(state.clone(), node.metrics.clone()));
     tasks.spawn_until_stop("reload", tasks::reload::reload_on_sighup(hangup, reread, background.reload));
     print_banner(

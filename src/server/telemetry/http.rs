@@ -91,6 +91,10 @@ impl HttpMetrics {
     pub fn count_panic(&self) {
         self.panics.inc();
     }
+
+    pub fn total_panics(&self) -> u64 {
+        self.panics.get()
+    }
 }
 
 #[cfg(test)]

@@ -40,9 +40,7 @@ impl Collector for ProcessCollector {
         if let Some(open) = count_open_files() {
             encode_gauge(&mut encoder, "process_open_fds", "Open file descriptors", open)?;
         }
-        if let Some(max) =
-            fs::read_to_string("/proc/self/limits").ok().and_then(|limits| parse_open_files_limit(&limits))
-        {
+        if let Some(max) = read_open_files_limit() {
             encode_gauge(&mut encoder, "process_max_fds", "File descriptors allowed", max)?;
         }
         Ok(())
@@ -64,9 +62,13 @@ pub fn cpu_time() -> Option<Duration> {
     Duration::try_from_secs_f64(read_usage()?.cpu_seconds).ok()
 }
 
-fn count_open_files() -> Option<u64> {
+pub fn count_open_files() -> Option<u64> {
     // Do not count the descriptor that is open to read the directory.
     Some((fs::read_dir("/proc/self/fd").ok()?.count() as u64).saturating_sub(1))
+}
+
+pub fn read_open_files_limit() -> Option<u64> {
+    parse_open_files_limit(&fs::read_to_string("/proc/self/limits").ok()?)
 }
 
 fn parse_open_files_limit(limits: &str) -> Option<u64> {

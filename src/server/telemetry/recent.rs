@@ -29,31 +29,71 @@ pub struct Reading {
     pub round_trips: BTreeMap<String, DurationSum>,
 }
 
-/// Registers the gauges, and returns the task that keeps their history.
-pub fn register<F>(registry: &mut Registry, read: F) -> impl Future<Output = ()> + use<F>
-where
-    F: Fn() -> Reading + Clone + Send + Sync + 'static,
-{
-    let newest_first = Arc::new(Mutex::new(VecDeque::from([Reading::default()])));
-    let (history, read_now) = (newest_first.clone(), read.clone());
-    register_scrape_callback(registry, move |encoder| {
-        let (now, history) = (read_now(), history.lock());
-        let changes = now.leader_changes.saturating_sub(history.back().map_or(0, |oldest| oldest.leader_changes));
-        encode_gauge(encoder, "tenure_recent_leader_changes", "Leader changes in the last ten minutes", changes)?;
+/// What has happened in the last ten minutes.
+#[derive(Debug)]
+pub struct RecentSample {
+    pub leader_changes: u64,
+    pub refusals: u64,
+    pub mass_expired_leases: u64,
+    /// The mean time of the latest flushes in the slowest group.
+    pub flush_seconds: f64,
+    /// The mean time of the latest heartbeats, by the peer's name.
+    pub round_trip_seconds: BTreeMap<String, f64>,
+}
 
-        let refusals = now.refusals.saturating_sub(history.back().map_or(0, |oldest| oldest.refusals));
-        let help = "Requests refused, and watchers cut off, for lack of memory or connections in the last ten minutes";
-        encode_gauge(encoder, "tenure_recent_refusals", help, refusals)?;
+/// The readings of the last ten minutes, newest first. Clones share them.
+#[derive(Debug, Clone)]
+pub struct History(Arc<Mutex<VecDeque<Reading>>>);
 
-        let expired =
-            now.mass_expired_leases.saturating_sub(history.back().map_or(0, |oldest| oldest.mass_expired_leases));
-        let help = "Leases that expired together with many others in the last ten minutes";
-        encode_gauge(encoder, "tenure_recent_mass_expired_leases", help, expired)?;
+impl Default for History {
+    fn default() -> Self {
+        Self(Arc::new(Mutex::new(VecDeque::from([Reading::default()]))))
+    }
+}
 
+impl History {
+    /// Runs until stopped.
+    pub async fn record_readings(self, read: impl Fn() -> Reading) {
+        loop {
+            tokio::time::sleep(READ_INTERVAL).await;
+            let (reading, mut history) = (read(), self.0.lock());
+            history.push_front(reading);
+            history.truncate(READINGS_MAX);
+        }
+    }
+
+    pub fn compare_with(&self, now: &Reading) -> RecentSample {
+        let history = self.0.lock();
+        let count_added = |total: fn(&Reading) -> u64| total(now).saturating_sub(history.back().map_or(0, total));
         let flushes = now.flushes.iter().map(|(group, sum)| {
             compute_latest_mean(*sum, history.iter().map(|then| then.flushes.get(group).copied().unwrap_or_default()))
         });
-        let slowest = ConstGauge::new(flushes.fold(0.0, f64::max));
+        let round_trips = now.round_trips.iter().map(|(peer, sum)| {
+            let earlier = history.iter().map(|then| then.round_trips.get(peer).copied().unwrap_or_default());
+            (peer.clone(), compute_latest_mean(*sum, earlier))
+        });
+        RecentSample {
+            leader_changes: count_added(|reading| reading.leader_changes),
+            refusals: count_added(|reading| reading.refusals),
+            mass_expired_leases: count_added(|reading| reading.mass_expired_leases),
+            flush_seconds: flushes.fold(0.0, f64::max),
+            round_trip_seconds: round_trips.collect(),
+        }
+    }
+}
+
+/// Registers the gauges. Call it once per registry. `sample` is called at each scrape.
+pub fn register(registry: &mut Registry, sample: impl Fn() -> RecentSample + Send + Sync + 'static) {
+    register_scrape_callback(registry, move |encoder| {
+        let recent = sample();
+        let help = "Leader changes in the last ten minutes";
+        encode_gauge(encoder, "tenure_recent_leader_changes", help, recent.leader_changes)?;
+        let help = "Requests refused, and watchers cut off, for lack of memory or connections in the last ten minutes";
+        encode_gauge(encoder, "tenure_recent_refusals", help, recent.refusals)?;
+        let help = "Leases that expired together with many others in the last ten minutes";
+        encode_gauge(encoder, "tenure_recent_mass_expired_leases", help, recent.mass_expired_leases)?;
+
+        let slowest = ConstGauge::new(recent.flush_seconds);
         let help = "Mean time of the latest log flushes in the slowest group, or 0 after ten minutes without one";
         slowest.encode(encoder.encode_descriptor(
             "tenure_recent_fsync_seconds",
@@ -62,21 +102,10 @@ where
             slowest.metric_type(),
         )?)?;
 
-        let round_trips = now.round_trips.iter().map(|(peer, sum)| {
-            let earlier = history.iter().map(|then| then.round_trips.get(peer).copied().unwrap_or_default());
-            (peer, ConstGauge::new(compute_latest_mean(*sum, earlier)))
-        });
+        let round_trips = recent.round_trip_seconds.iter().map(|(peer, seconds)| (peer, ConstGauge::new(*seconds)));
         let help = "Mean round-trip time of the latest heartbeats, or 0 after ten minutes without one";
         encode_labelled_series(encoder, "tenure_recent_round_trip_seconds", help, "peer", round_trips)
     });
-    async move {
-        loop {
-            tokio::time::sleep(READ_INTERVAL).await;
-            let (reading, mut history) = (read(), newest_first.lock());
-            history.push_front(reading);
-            history.truncate(READINGS_MAX);
-        }
-    }
 }
 
 /// Returns 0 if nothing was added since the oldest reading.

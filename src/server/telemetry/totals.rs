@@ -75,7 +75,13 @@ impl Durations {
         Self(buckets)
     }
 
-    fn add(&mut self, other: Self) {
+    /// Counts the durations above `bound`, which must be 0 or a bound of the histogram's buckets.
+    pub fn count_above(&self, bound: Duration) -> u64 {
+        let above = self.0.iter().filter(|(bucket, _)| Duration::from_micros(bucket.from_us) >= bound);
+        above.map(|(_, count)| count).sum()
+    }
+
+    pub fn add(&mut self, other: Self) {
         other.0.into_iter().for_each(|(bucket, count)| *self.0.entry(bucket).or_default() += count);
     }
 
@@ -117,6 +123,14 @@ mod tests {
         assert_eq!(Durations::from_histogram(&histogram).estimate_p99_us_since(&earlier), Some(1_990));
         (0..100).for_each(|_| histogram.observe(7.0));
         assert_eq!(Durations::from_histogram(&histogram).estimate_p99_us_since(&earlier), Some(1_000_001));
+    }
+
+    #[test]
+    fn a_duration_at_a_bound_is_not_above_it() {
+        let histogram = Histogram::new(crate::SECONDS);
+        [0.00001, 0.1, 0.2, 1.0, 2.0, 60.0].into_iter().for_each(|seconds| histogram.observe(seconds));
+        let durations = Durations::from_histogram(&histogram);
+        assert_eq!([0, 100, 1_000].map(|ms| durations.count_above(Duration::from_millis(ms))), [6, 4, 2]);
     }
 
     #[test]

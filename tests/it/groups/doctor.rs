@@ -4,9 +4,10 @@ use super::{HOLDER, RELAY, RelayPair};
 use crate::auth::tls::TestCa;
 use crate::support::rest_client::TIMEOUT;
 use crate::support::{binary_path, eventually};
-use std::collections::BTreeSet;
-use std::path::{Path, PathBuf};
+use serde_json::{Value, json};
+use std::path::Path;
 use std::process::Command;
+use tenure_node::doctor::metrics_page::parse_vitals;
 
 /// Runs a line in a shell whose only knowledge of the cluster is in that line.
 fn run(line: &str) -> (bool, String) {
@@ -84,29 +85,32 @@ async fn printed_commands_work_as_they_are() {
     assert!(!run(&format!("{tenure} doctor")).1.contains("erasure"));
 }
 
-/// Returns the Rust code in a folder of the server, without its tests.
-fn read_product_code(folder: &Path) -> String {
-    let read = |path: PathBuf| match path.to_string_lossy() {
-        _ if path.is_dir() => read_product_code(&path),
-        name if name.ends_with("tests.rs") => String::new(),
-        _ => std::fs::read_to_string(&path).unwrap().split("#[cfg(test)]\nmod tests {").next().unwrap().to_owned(),
-    };
-    std::fs::read_dir(folder).unwrap().map(|entry| read(entry.unwrap().path())).collect()
-}
-
-/// Doctor reads a missing metric as 0, so renaming one would silence a check.
+/// Members of both releases are compared with each other, so each fact must mean the same in both forms.
 #[tokio::test(flavor = "multi_thread")]
-async fn every_metric_that_doctor_reads_exists() {
+async fn vitals_agree_with_the_metrics_page() {
     let pair = RelayPair::start(&[], &[]).await;
-    let page = pair.holder.open("GET /metrics", "").await.text().await.unwrap();
-    let server = Path::new(env!("CARGO_MANIFEST_DIR")).join("src/server");
-    let (doctor, telemetry) =
-        (read_product_code(&server.join("node/doctor")), read_product_code(&server.join("telemetry")));
-    let words = doctor.split('"').filter_map(|text| text.split(|c: char| !c.is_alphanumeric() && c != '_').next());
-    let names: BTreeSet<&str> =
-        words.filter(|word| word.starts_with("tenure_") || word.starts_with("process_")).collect();
-    assert!(names.len() > 30, "the names were not found: {names:?}");
-    // Some metrics appear only during a fault, or only on Linux. Those are declared by their whole names.
-    let exists = |name: &&str| page.contains(&format!("# TYPE {name} ")) || telemetry.contains(&format!("\"{name}\""));
-    assert_eq!(Vec::from_iter(names.into_iter().filter(|name| !exists(name))), [""; 0]);
+    super::create_namespace(&pair.relay, "small", Some(0)).await;
+    let url = &pair.client_urls()[RELAY];
+    expect_success(&format!("tenure --endpoints {url} ns set small --max-keys 1"));
+    expect_success(&format!("tenure --endpoints {url} --ns small put a 1"));
+    let keep_steady = |mut vitals: Value| {
+        for pointer in ["/memory_used_bytes", "/open_files", "/recent/flush_seconds", "/recent/round_trip_seconds"] {
+            vitals.pointer_mut(pointer).unwrap().take();
+        }
+        vitals
+    };
+    for (member, pointer) in [(&pair.relay, "/near_limits/0/used"), (&pair.holder, "/replicas/1/applied_index")] {
+        eventually(pointer, TIMEOUT, async || {
+            let page = member.open("GET /metrics", "").await.text().await.unwrap();
+            let sent = member.get("/v1/status?vitals").await["vitals"].take();
+            assert!(sent["open_files"].as_u64() > Some(0) && sent["flushes"]["all"].as_u64() > Some(0), "{sent}");
+            let (sent, parsed) = (keep_steady(sent), keep_steady(json!(parse_vitals(&page, None))));
+            println!("sent   {sent}\nparsed {parsed}");
+            sent == parsed && sent.pointer(pointer).and_then(Value::as_u64) > Some(0)
+        })
+        .await;
+    }
+    for target in ["/v1/status", "/v1/status?vitals&ns=small"] {
+        assert_eq!(pair.relay.get(target).await.get("vitals"), None, "{target}");
+    }
 }

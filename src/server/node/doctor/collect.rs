@@ -1,15 +1,15 @@
 //! Collects the doctor's facts from inside a member, over the peer channel. It must not judge them.
 
 use super::facts::{
-    ClockOffset, ClusterFacts, MemberFacts, MemberReport, SAMPLE_INTERVAL, index_settings, normalize_view,
+    ClockOffset, ClusterFacts, Look, MemberFacts, MemberReport, SAMPLE_INTERVAL, index_settings, normalize_view,
 };
-use super::metrics_page::Metrics;
+use super::metrics_page::parse_vitals;
 use futures_util::future::{join, join_all};
 use std::collections::BTreeMap;
 use tenure_env::host_time;
 use tenure_messages::cluster::{ClusterInfo, GroupInfo, Status};
 use tenure_model::Need;
-use tenure_service::observe::reports::{Checkup, NoReport};
+use tenure_service::observe::reports::NoReport;
 use tenure_service::{Context, RequiredRights, Service};
 
 /// Examines all members. The facts include their settings, so the caller must have the right to read those.
@@ -52,34 +52,22 @@ async fn fetch_groups(service: &Service) -> Vec<GroupInfo> {
     if service.groups().has_others() { service.groups().list().await.body } else { Vec::new() }
 }
 
-/// One look at a member.
-struct Look {
-    checkup: Checkup,
-    status: Status,
-    clock: ClockOffset,
-}
-
-async fn look_at_member(service: &Service, id: u64) -> Result<Look, NoReport> {
+/// Also returns the member's settings, as JSON.
+async fn look_at_member(service: &Service, id: u64) -> Result<(Look, String), NoReport> {
     let asked = host_time();
     let checkup = service.reports().fetch_checkup(id).await?;
     let answered = host_time();
-    let status = serde_json::from_str(&checkup.status).map_err(|_| NoReport::Unsupported)?;
-    Ok(Look { clock: ClockOffset::measure(&status, asked, answered), status, checkup })
+    let mut status: Status = serde_json::from_str(&checkup.status).map_err(|_| NoReport::Unsupported)?;
+    status.vitals.get_or_insert_with(|| Box::new(parse_vitals(&checkup.metrics, checkup.backup_warning)));
+    Ok((Look { clock: ClockOffset::measure(&status, asked, answered), status }, checkup.settings))
 }
 
 async fn fetch_member_report(service: &Service, id: u64) -> Result<MemberReport, NoReport> {
-    let before = look_at_member(service, id).await?;
+    let (before, _) = look_at_member(service, id).await?;
     tokio::time::sleep(SAMPLE_INTERVAL).await;
-    let Look { checkup, status, clock } = look_at_member(service, id).await?;
-    let settings = serde_json::from_str(&checkup.settings).map_err(|_| NoReport::Unsupported)?;
-    Ok(MemberReport {
-        status,
-        settings: index_settings(settings),
-        metrics_before: Metrics::parse(&before.checkup.metrics),
-        metrics_after: Metrics::parse(&checkup.metrics),
-        clock: before.clock.pick_more_exact(clock),
-        backup_warning: checkup.backup_warning.unwrap_or_default(),
-    })
+    let (after, settings) = look_at_member(service, id).await?;
+    let settings = serde_json::from_str(&settings).map_err(|_| NoReport::Unsupported)?;
+    Ok(MemberReport::from_looks(before, after, index_settings(settings)))
 }
 
 /// Returns the users and OIDC claims with the role `operator`, or nothing if the leader is lost in the meantime.

@@ -1,10 +1,10 @@
 //! The facts that the checks evaluate. It must not know how they are collected.
 
-use super::metrics_page::Metrics;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
 use tenure_env::parse_timestamp;
+use tenure_messages::cluster::vitals::Vitals;
 use tenure_messages::cluster::{ClusterInfo, ClusterMember, GroupInfo, MemberRole, Setting, Settings, Status};
 use tenure_model::quote;
 
@@ -16,7 +16,7 @@ pub const SAMPLE_INTERVAL: Duration = Duration::from_secs(1);
 pub struct ClusterFacts {
     pub view: ClusterInfo,
     pub members: Vec<MemberFacts>,
-    /// Empty if the members' release has no groups.
+    /// Empty if they could not be listed, and possibly if there is only group 0.
     pub groups: Vec<GroupInfo>,
     /// Endpoints that did not respond and match no known member.
     pub silent_endpoints: Vec<SilentEndpoint>,
@@ -42,16 +42,22 @@ pub struct MemberFacts {
     pub cannot_report: bool,
 }
 
-/// The status, settings and metrics that a member reports about itself.
+/// One look at a member.
+#[derive(Debug)]
+pub struct Look {
+    /// The status, with the vitals.
+    pub status: Status,
+    pub clock: ClockOffset,
+}
+
+/// The status, settings and vitals that a member reports about itself.
 #[derive(Debug, Clone, Default)]
 pub struct MemberReport {
     pub status: Status,
     pub settings: BTreeMap<String, Setting>,
-    pub metrics_before: Metrics,
-    pub metrics_after: Metrics,
+    pub vitals_before_pause: Box<Vitals>,
+    pub vitals: Box<Vitals>,
     pub clock: ClockOffset,
-    /// The backup warning from `/readyz`, if any.
-    pub backup_warning: String,
 }
 
 /// The offset of a member's clock from this host's monotonic clock. Only differences between members are meaningful.
@@ -76,14 +82,14 @@ impl ClockOffset {
     pub fn measure(status: &Status, asked: Duration, answered: Duration) -> Self {
         let millis = |time: Duration| i64::try_from(time.as_millis()).unwrap_or(i64::MAX);
         let at = status.time.as_deref().and_then(parse_timestamp).and_then(|at| i64::try_from(at).ok());
-        // A member whose release does not report its time is left out of the comparison.
+        // A time that cannot be read is left out of the comparison.
         at.map_or(Self { ahead_ms: 0, error_ms: i64::MAX }, |at| Self {
             ahead_ms: at - millis((asked + answered) / 2),
             error_ms: millis((answered.saturating_sub(asked)) / 2) + 1,
         })
     }
 
-    pub fn pick_more_exact(self, later: Self) -> Self {
+    fn pick_more_exact(self, later: Self) -> Self {
         if later.error_ms <= self.error_ms { later } else { self }
     }
 }
@@ -101,6 +107,16 @@ impl MemberFacts {
 }
 
 impl MemberReport {
+    pub fn from_looks(before: Look, mut after: Look, settings: BTreeMap<String, Setting>) -> Self {
+        Self {
+            vitals_before_pause: before.status.vitals.unwrap_or_default(),
+            vitals: after.status.vitals.take().unwrap_or_default(),
+            clock: before.clock.pick_more_exact(after.clock),
+            status: after.status,
+            settings,
+        }
+    }
+
     pub fn setting(&self, name: &str) -> &str {
         self.settings.get(name).and_then(|setting| setting.value.as_deref()).unwrap_or_default()
     }
@@ -130,10 +146,9 @@ impl ClusterFacts {
         self.member_reports().filter(|(_, own)| own.status.is_leader).max_by_key(|(_, own)| own.status.term)
     }
 
-    /// Whether the members' metrics show groups that could not be listed.
+    /// Whether the members' vitals show groups that could not be listed.
     pub(super) fn has_unknown_groups(&self) -> bool {
-        self.groups.is_empty()
-            && self.member_reports().any(|(_, own)| own.metrics_after.sum("tenure_group_members", &[]) > 0.0)
+        self.groups.is_empty() && self.member_reports().any(|(_, own)| own.vitals.has_other_groups)
     }
 
     /// Returns the leaders of the groups other than 0 that responded.

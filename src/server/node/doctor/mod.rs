@@ -8,12 +8,11 @@ mod checks;
 mod collect;
 pub mod facts;
 mod finding;
-mod metrics_page;
+pub mod metrics_page;
 
 pub use checks::run_checks;
 pub(super) use collect::collect_facts;
 pub use finding::{Finding, Level};
-pub use metrics_page::Metrics;
 
 use facts::{ClusterFacts, MemberFacts};
 use serde_json::{Value, json};

@@ -2,18 +2,17 @@
 
 use super::backup_tasks::{BackupTarget, start_backup_tasks};
 use super::{ConfiguredFiles, Node, PeerNetwork, RunningRaft};
-use crate::config::secret_files::is_world_readable;
 use crate::data_dir::autopilot_marker;
 use crate::data_dir::encryption;
 use crate::data_dir::loose_files::DataDirFiles;
 use crate::data_dir::replica_dirs::ReplicaDirs;
-use crate::join::secret::Secret;
 use crate::join::{second_cluster, wrong_cluster};
 use crate::recovery::backup_reader::list_retention_flags;
 use crate::recovery::restore_forming;
 use crate::tasks::jwt_keys::OidcKeyFetcher;
 use crate::tasks::{audit_writer, cluster_log, disk_watch, memory_watch, reload};
-use crate::{fatal, metrics_scrape};
+use crate::vitals::VitalsReader;
+use crate::{fatal, metrics_scrape, reporter};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use tenure_env::TaskSet;
@@ -264,11 +263,12 @@ pub(crate) fn build_api_state(
     reload: &reload::Targets,
     mut registry: Registry,
     listen: SocketAddr,
-) -> tenure_api::State {
+) -> Arc<tenure_api::State> {
     let config = &node.config;
     let http = HttpMetrics::new(&mut registry, &tenure_api::operation_ids());
     let grpc = if config.etcd_metrics { GrpcMetrics::new(&mut registry) } else { GrpcMetrics::default() };
-    register_metric_collectors(node, &mut registry, &reload.service, consensus);
+    let vitals = Arc::new(VitalsReader::new(config, node.metrics.clone(), consensus.clone()));
+    register_metric_collectors(node, &mut registry, &reload.service, consensus, &vitals);
     let options = tenure_api::Options {
         listen,
         cors_origins: config.cors_origin.clone(),
@@ -283,22 +283,27 @@ pub(crate) fn build_api_state(
     };
     let (service, logs) = (reload.service.clone(), reload.logs.clone());
     let (clock, entropy, tasks) = (node.clock.clone(), node.entropy.clone(), node.tasks.clone());
-    tenure_api::State { service, registry, http, grpc, logs, clock, entropy, tasks, options }
+    let state = Arc::new(tenure_api::State { service, registry, http, grpc, logs, clock, entropy, tasks, options });
+    reporter::install(&state, vitals);
+    state
 }
 
-fn register_metric_collectors(node: &Node, registry: &mut Registry, service: &Service, consensus: &Consensus) {
+fn register_metric_collectors(
+    node: &Node,
+    registry: &mut Registry,
+    service: &Service,
+    consensus: &Consensus,
+    vitals: &Arc<VitalsReader>,
+) {
     let Node { config, metrics, .. } = node;
     tenure_telemetry::process::register(registry);
     let measured = service.clone();
     tenure_telemetry::memory::register(registry, move || measured.memory().latest_use());
     let timed = service.clone();
     tenure_telemetry::member::register_log_time_ahead(registry, move || timed.health().log_time_ahead().as_secs());
-    let secrets = config.list_secret_files();
-    tenure_telemetry::member::register_exposed_secrets(registry, move || {
-        secrets.iter().filter(|(_, file)| is_world_readable(file)).map(|(setting, _)| *setting).collect()
-    });
-    let secret = config.cluster_secret_file.as_deref().and_then(|file| Secret::read(file).ok());
-    let (kept, secret_checksum) = (service.clone(), secret.map_or(0, |secret| secret.checksum()));
+    let reader = vitals.clone();
+    tenure_telemetry::member::register_exposed_secrets(registry, move || reader.list_exposed_secret_files());
+    let (kept, secret_checksum) = (service.clone(), vitals.secret_checksum);
     tenure_telemetry::member::register_upkeep(registry, move || tenure_telemetry::member::UpkeepSample {
         secret_checksum,
         is_erasure_incomplete: kept.erasure().is_incomplete(),
@@ -325,7 +330,9 @@ fn register_metric_collectors(node: &Node, registry: &mut Registry, service: &Se
     tenure_telemetry::groups::register(registry, move || grouped.groups().sample_metrics());
     let (totals, replicas, cluster) = (metrics.clone(), service.clone(), consensus.clone());
     let read = move || metrics_scrape::read_totals(&totals, &replicas, &cluster);
-    node.tasks.spawn_until_stop("recent metrics", tenure_telemetry::recent::register(registry, read));
+    node.tasks.spawn_until_stop("recent metrics", vitals.history.clone().record_readings(read));
+    let (reader, sampled) = (vitals.clone(), service.clone());
+    tenure_telemetry::recent::register(registry, move || reader.sample_recent(&sampled));
     let (known, others) = (service.clone(), consensus.clone());
     let facts = move || metrics_scrape::collect_for_metrics(&known, &others);
     tenure_telemetry::member::register(registry, metrics.peers.clone(), facts.clone());

@@ -15,6 +15,7 @@ use serde::{Deserialize, Serialize};
 use std::fmt::Debug;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
+use tenure_messages::cluster::vitals::Vitals;
 use tenure_model::backup_policy::BackupPolicy;
 use tenure_model::{Failure, Fault, Why, codec};
 use tenure_raft::REDIAL_PAUSE_MAX;
@@ -29,7 +30,7 @@ const SAMPLES_TTL: Duration = Duration::from_secs(1);
 #[derive(Debug, Clone, Copy)]
 pub enum Document {
     Status,
-    /// The status with what only operators may see.
+    /// The status with the vitals, and with what only operators may see.
     FullStatus,
     Settings,
     Metrics,
@@ -39,6 +40,9 @@ pub enum Document {
 pub trait Reporter: Debug + Send + Sync {
     /// Returns `None` once the API has shut down.
     fn render(&self, document: Document) -> Option<String>;
+
+    /// Returns `None` once the API has shut down.
+    fn read_vitals(&self) -> Option<Vitals>;
 
     /// Runs the doctor's checks on the cluster, and returns their report.
     fn examine_cluster<'a>(&self, service: &'a Service, context: &'a Context) -> BoxFuture<'a, String>;
@@ -102,6 +106,10 @@ impl Reports<'_> {
     /// Only the first call counts.
     pub fn set_reporter(self, reporter: Box<dyn Reporter>) {
         self.state.reporter.get_or_init(|| reporter);
+    }
+
+    pub fn read_vitals(self) -> Option<Vitals> {
+        self.state.reporter.get()?.read_vitals()
     }
 
     pub fn record_sample(self, sample: Sample) {

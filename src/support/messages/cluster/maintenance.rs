@@ -1,6 +1,7 @@
 //! A member's status, settings and hash, and the results of a compaction, a restore and an erasure.
 
 use super::Id;
+use super::vitals::Vitals;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -35,7 +36,6 @@ pub struct Status {
     pub disk_free_bytes: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub disk_total_bytes: Option<u64>,
-    /// `None` if the member's release does not report it.
     pub time: Option<String>,
     pub alarms: Vec<String>,
     /// `None` while autopilot is off, and so are its blockers.
@@ -60,6 +60,9 @@ pub struct Status {
     /// `None` if the member encrypts nothing.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub encryption: Option<Encryption>,
+    /// They are sent only on request.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub vitals: Option<Box<Vitals>>,
 }
 
 impl Status {
@@ -151,8 +154,6 @@ pub struct Restored {
     pub revision: i64,
     pub backup_time: String,
     pub left_out: serde_json::Value,
-    /// Release 0.7.0 does not send this.
-    #[serde(default)]
     pub restored_accounts: Vec<String>,
     pub missing_members: Vec<String>,
 }

@@ -5,6 +5,7 @@ mod groups;
 mod maintenance;
 mod members;
 pub mod top;
+pub mod vitals;
 
 pub use groups::*;
 pub use maintenance::*;

@@ -1,7 +1,8 @@
-//! Collects each member's status and metrics twice, with a pause in between, because some problems only count if they
+//! Collects each member's status and vitals twice, with a pause in between, because some problems only count if they
 //! persist.
 
 use super::members::{DiscoveredCluster, MemberEndpoint, describe_unless_denied, fetch_cluster_view};
+use super::metrics_page;
 use crate::client::{Endpoint, Error, Kind, Method, Request};
 use crate::commands::access::rights::who_can_request;
 use crate::exit::CliError;
@@ -11,9 +12,8 @@ use serde_json::json;
 use tenure_env::host_time;
 use tenure_messages::access::{GrantList, LoginMethods};
 use tenure_messages::cluster::{GroupInfo, GroupList, MemberStanding, Status};
-use tenure_node::doctor::Metrics;
 use tenure_node::doctor::facts::{
-    ClockOffset, ClusterFacts, MemberFacts, MemberReport, SAMPLE_INTERVAL, index_settings,
+    ClockOffset, ClusterFacts, Look, MemberFacts, MemberReport, SAMPLE_INTERVAL, index_settings,
 };
 
 /// Examines all members that were found.
@@ -81,14 +81,14 @@ async fn examine_member(session: &Session, place: &MemberEndpoint, cluster_id: &
         Ok(endpoint) => endpoint,
         Err(why) => return Ok(MemberFacts { failure_reason: why.clone(), ..member }),
     };
-    let silence = match fetch_status_and_clock(session, endpoint).await {
-        Ok((status, _)) if status.cluster_id != cluster_id => {
+    let silence = match look_at_member(session, endpoint).await {
+        Ok(Look { status, .. }) if status.cluster_id != cluster_id => {
             return Ok(MemberFacts { other_cluster: Some(status.cluster_id), ..member });
         }
-        Ok((status, _)) if status.id != member.info.id => {
+        Ok(Look { status, .. }) if status.id != member.info.id => {
             format!("another member, {}, is running at its address", status.name)
         }
-        Ok((_, clock)) => match fetch_member_report(session, endpoint, clock).await {
+        Ok(before) => match fetch_member_report(session, endpoint, before).await {
             Ok(own) => return Ok(MemberFacts { report: Some(own), ..member }),
             Err(error) => describe_unless_denied(error)?,
         },
@@ -100,52 +100,31 @@ async fn examine_member(session: &Session, place: &MemberEndpoint, cluster_id: &
     Ok(MemberFacts { failure_reason: silence, ..member })
 }
 
-async fn fetch_member_report(
-    session: &Session,
-    endpoint: &Endpoint,
-    first: ClockOffset,
-) -> Result<MemberReport, Error> {
-    let ask = |path: &str| {
-        let request = Request::new(Method::Get, path);
-        async move { session.client.send_to(endpoint, &request).await }
-    };
-    let page = async || ask("/metrics").await.map(|answer| Metrics::parse(&String::from_utf8_lossy(&answer.body)));
-    let settings = match ask("/v1/config").await {
-        // A member that has not caught up shows only its status and metrics.
-        Err(error) if error.problem().is_some_and(|problem| problem.code == "not-ready") => Default::default(),
+async fn fetch_member_report(session: &Session, endpoint: &Endpoint, before: Look) -> Result<MemberReport, Error> {
+    let settings = match session.client.send_to(endpoint, &Request::new(Method::Get, "/v1/config")).await {
+        // A member that has not caught up shows only its status.
+        Err(error) if error.has_code("not-ready") => Default::default(),
         answer => index_settings(answer?.json()?),
     };
-    let before = page().await?;
     tokio::time::sleep(SAMPLE_INTERVAL).await;
-    let (after, again) = join(page(), fetch_status_and_clock(session, endpoint)).await;
-    let (status, second) = again?;
-    let backup_trouble = if status.has_alarm("backup-behind") {
-        // A member that is not ready sends the same text in its error response.
-        let told = match ask("/readyz?verbose").await {
-            Ok(answer) => String::from_utf8_lossy(&answer.body).into_owned(),
-            Err(error) => error.problem().map(|problem| problem.document.clone()).unwrap_or_default(),
-        };
-        told.lines().find_map(|line| line.strip_prefix("[!]backup warning: ")).unwrap_or_default().to_owned()
-    } else {
-        String::new()
-    };
-    Ok(MemberReport {
-        status,
-        settings,
-        metrics_before: before,
-        metrics_after: after?,
-        clock: first.pick_more_exact(second),
-        backup_warning: backup_trouble,
-    })
+    Ok(MemberReport::from_looks(before, look_at_member(session, endpoint).await?, settings))
 }
 
-async fn fetch_status_and_clock(session: &Session, endpoint: &Endpoint) -> Result<(Status, ClockOffset), Error> {
+async fn look_at_member(session: &Session, endpoint: &Endpoint) -> Result<Look, Error> {
+    match fetch_status(session, endpoint, &Request::new(Method::Get, "/v1/status").flag("vitals", true)).await {
+        Err(error) if error.has_code("invalid-parameter") => {
+            Box::pin(metrics_page::look_at_member(session, endpoint)).await
+        }
+        look => look,
+    }
+}
+
+pub(super) async fn fetch_status(session: &Session, endpoint: &Endpoint, request: &Request) -> Result<Look, Error> {
     let asked = host_time();
-    let answer = session.client.send_to(endpoint, &Request::new(Method::Get, "/v1/status")).await?;
+    let answer = session.client.send_to(endpoint, request).await?;
     let answered = host_time();
     let status: Status = answer.json()?;
-    let clock = ClockOffset::measure(&status, asked, answered);
-    Ok((status, clock))
+    Ok(Look { clock: ClockOffset::measure(&status, asked, answered), status })
 }
 
 async fn has_authentication(session: &Session, endpoints: impl Iterator<Item = &Endpoint>) -> bool {

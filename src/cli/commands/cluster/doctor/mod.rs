@@ -5,6 +5,7 @@
 
 mod collect;
 pub(super) mod members;
+mod metrics_page;
 
 use crate::args::Doctor;
 use crate::commands::configuration::stored_schemas::report_rule_problems;

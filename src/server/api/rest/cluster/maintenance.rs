@@ -1,7 +1,7 @@
 //! Maintenance endpoints: this member's status, hash, settings, log level and snapshot, plus compaction and restore.
 
 use crate::body::Body;
-use crate::call::{ALWAYS, Call, NAMESPACE, NAMESPACED_PARAMS, Outcome, Reply};
+use crate::call::{ALWAYS, Call, NAMESPACE, Outcome, Reply};
 use crate::errors::problem::Problem;
 use crate::errors::status::Code;
 use crate::json::Writer;
@@ -37,6 +37,7 @@ const RESTORE: AllowedParams = AllowedParams {
     ],
 };
 const SNAPSHOT: AllowedParams = AllowedParams { allowed: &[NAMESPACE, &["skip_other_groups"], ALWAYS] };
+const STATUS: AllowedParams = AllowedParams { allowed: &[&["vitals"], NAMESPACE, ALWAYS] };
 const HASH: AllowedParams = AllowedParams { allowed: &[&["revision"], NAMESPACE, ALWAYS] };
 const LOG_LEVEL: AllowedParams = AllowedParams { allowed: &[&["level", "for"], ALWAYS] };
 const LEVELS: [(&str, &str); 5] =
@@ -79,9 +80,13 @@ pub(crate) async fn compact(call: &mut Call) -> Outcome {
 }
 
 pub(crate) async fn get_status(call: &mut Call) -> Outcome {
-    call.parse_query(&NAMESPACED_PARAMS)?;
+    let query = call.parse_query(&STATUS)?;
     call.require_acceptable_type(&["application/json"])?;
-    let status = describe_status(&call.service, Some(&call.caller), call.state.clock.wall_ms());
+    let mut status = describe_status(&call.service, Some(&call.caller), call.state.clock.wall_ms());
+    // The vitals name other namespaces. Outside a namespace, `/metrics` and `/readyz` show the same to anybody.
+    if query.get_flag("vitals")? && call.service.namespace().is_none() {
+        status.vitals = call.service.reports().read_vitals().map(Box::new);
+    }
     call.respond(StatusCode::OK, None, &status)
 }
 
@@ -144,6 +149,7 @@ pub(super) fn describe_status(service: &Service, caller: Option<&Caller>, now_ms
         certificates: status.certificates.ends.into_iter().map(describe_certificate).collect(),
         certificate_failure: status.certificates.failure,
         encryption: service.health().encryption(),
+        vitals: None,
     }
 }
 

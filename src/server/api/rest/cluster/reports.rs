@@ -11,6 +11,7 @@ use crate::ops::metrics::write_member_metrics;
 use crate::rest::codec::query::AllowedParams;
 use bytes::Bytes;
 use hyper::StatusCode;
+use tenure_messages::cluster::Status;
 use tenure_model::{Caller, Need};
 use tenure_service::audit::{RECENT_LINES_MAX, read_line_time};
 use tenure_service::observe::reports::{Document, MemberAnswer};
@@ -23,10 +24,13 @@ const AUDIT_LIMIT_DEFAULT: i64 = 200;
 
 /// Renders one of this member's documents, for a report to another member.
 pub fn render_document(state: &State, document: Document) -> Option<String> {
-    let status = |caller| serde_json::to_string(&describe_status(&state.service, caller, state.clock.wall_ms()));
+    let status = |caller| describe_status(&state.service, caller, state.clock.wall_ms());
     match document {
-        Document::Status => status(None).ok(),
-        Document::FullStatus => status(Some(&Caller::System)).ok(),
+        Document::Status => serde_json::to_string(&status(None)).ok(),
+        Document::FullStatus => {
+            let vitals = state.service.reports().read_vitals().map(Box::new);
+            serde_json::to_string(&Status { vitals, ..status(Some(&Caller::System)) }).ok()
+        }
         Document::Settings => Some(state.options.config.borrow().to_string()),
         Document::Metrics => {
             let mut page = String::new();

@@ -1,11 +1,13 @@
 //! Holds `doctor` and the alert rules together: each rule's fault must get the rule's severity from `doctor` too.
 
 use super::run_checks;
-use super::tests::{certificates_expiring_at, healthy_cluster, make_unreachable, report_mut, set_memory_percent};
+use super::tests::{
+    certificates_expiring_at, healthy_cluster, leading_replica_mut, make_unreachable, report_mut, set_memory_percent,
+};
 use crate::doctor::facts::ClusterFacts;
 use crate::doctor::finding::Level;
-use crate::doctor::metrics_page::Metrics;
 use serde_json::json;
+use tenure_messages::cluster::vitals::{FlushCounts, NearLimit};
 
 /// These rules are about Prometheus itself, or need more than one look at the cluster.
 const WITHOUT_CHECK: &str = "NotScraped MemberNotScraped GroupStuck RequestsSlow GrpcSlow PeerSlow ProposalsFailed \
@@ -13,11 +15,6 @@ const WITHOUT_CHECK: &str = "NotScraped MemberNotScraped GroupStuck RequestsSlow
 
 fn raise_alarm(all: &mut ClusterFacts, alarm: &str) {
     report_mut(all, 1).status.alarms = vec![alarm.to_owned()];
-}
-
-fn set_metrics(all: &mut ClusterFacts, page: &str) {
-    let leader = report_mut(all, 1);
-    (leader.metrics_before, leader.metrics_after) = (Metrics::parse(page), Metrics::parse(page));
 }
 
 fn add_group(all: &mut ClusterFacts, leader: Option<&str>, state_of_n3: &str) {
@@ -48,19 +45,17 @@ fn cause_fault(all: &mut ClusterFacts, alert: &str, is_critical: bool) -> &'stat
             make_unreachable(all, 3);
             (add_group(all, Some("n1"), "unreachable"), "group-replica-down")
         }
-        "LeaderChanges" => (set_metrics(all, "tenure_raft_leader_changes_total 4000"), "elections"),
+        "LeaderChanges" => (leading_replica_mut(all).leader_changes = 4_000, "elections"),
         "FsyncSlow" => {
-            let (name, below_1_s) = ("tenure_wal_fsync_duration_seconds", if is_critical { 980 } else { 1_000 });
-            let buckets = format!("{name}_bucket{{le=\"0.1\"}} 980\n{name}_bucket{{le=\"1.0\"}} {below_1_s}");
-            (set_metrics(all, &format!("{name}_count 1000\n{buckets}")), "flush")
+            let flushes = FlushCounts { all: 1_000, above_100_ms: 20, above_1_s: if is_critical { 20 } else { 0 } };
+            (report_mut(all, 1).vitals.flushes = flushes, "flush")
         }
         "DiskStalled" => (raise_alarm(all, "slow-disk"), "disk-stall"),
         "QuotaLow" => (report_mut(all, 1).status.db_bytes_in_use = (2 << 30) / 100 * 96, "quota"),
         "NamespaceNearLimit" | "NamespaceFull" => {
-            let labels = r#"{tenure_namespace="a",limit="keys"}"#;
-            let samples = [("usage", 9), ("limit", 10), ("limit_reached", u8::from(alert == "NamespaceFull"))];
-            let page = samples.map(|(name, value)| format!("tenure_namespace_{name}{labels} {value}\n")).concat();
-            (set_metrics(all, &page), "namespace-limit")
+            let (namespace, name) = ("a".to_owned(), "keys".to_owned());
+            let near = NearLimit { namespace, name, used: 9, limit: 10, is_reached: alert == "NamespaceFull" };
+            (report_mut(all, 1).vitals.near_limits.push(near), "namespace-limit")
         }
         "DiskLow" => (report_mut(all, 1).status.disk_free_bytes = Some(400 << 20), "disk"),
         "MemberDiskFull" => (report_mut(all, 1).status.disk_free_bytes = Some(200 << 20), "disk"),
@@ -81,7 +76,10 @@ fn cause_fault(all: &mut ClusterFacts, alert: &str, is_critical: bool) -> &'stat
             (report_mut(all, 1).status.autopilot_blockers = Some(vec!["no room".to_owned()]), "autopilot-blocked")
         }
         "SnapshotFailed" => (report_mut(all, 1).status.snapshot_failure = Some("no room".to_owned()), "snapshot"),
-        "WatchersBehind" => (set_metrics(all, "tenure_watch_lag_revisions 1001"), "watch-lag"),
+        "WatchersBehind" => {
+            report_mut(all, 1).vitals_before_pause.watch_lag_revisions = 1_001;
+            (report_mut(all, 1).vitals.watch_lag_revisions = 1_001, "watch-lag")
+        }
         "Corrupt" => (raise_alarm(all, "corrupt"), "corrupt"),
         "WrongCluster" => (all.members[1].other_cluster = Some("c2".to_owned()), "wrong-cluster"),
         "SecondCluster" => (raise_alarm(all, "second-cluster"), "second-cluster"),
@@ -90,13 +88,13 @@ fn cause_fault(all: &mut ClusterFacts, alert: &str, is_critical: bool) -> &'stat
         "NamespaceStopped" => (raise_alarm(all, "namespace-stopped"), "namespace-stopped"),
         "BackupBehind" => (raise_alarm(all, "backup-behind"), "backup-behind"),
         "BackupTooOld" | "GroupBackupTooOld" => {
-            (set_metrics(all, "tenure_backup_image_time_seconds 1"), "backup-image")
+            (leading_replica_mut(all).backup_image_time_seconds = 1, "backup-image")
         }
         "CertificateExpiring" => {
             let end = if is_critical { "2026-12-21T12:00:00Z" } else { "2026-12-30T12:00:00Z" };
             (report_mut(all, 1).status.certificates = certificates_expiring_at(end), "certificate")
         }
-        "AuditLost" => (set_metrics(all, "tenure_audit_lost_total 1"), "audit"),
+        "AuditLost" => (report_mut(all, 1).vitals.lost_audit_lines = 1, "audit"),
         _ => panic!("give Tenure{alert} a fault here, or list it in WITHOUT_CHECK"),
     };
     check

@@ -18,8 +18,8 @@ const CLOCK_SKEW_MS_MAX: i64 = 500;
 const LOG_TIME_LEAD_MAX: Duration = Duration::from_secs(60);
 /// An upgrade does not explain leader changes that come more often than this and exceed `ELECTIONS_AT_START`.
 const MINUTES_PER_ELECTION_MIN: u64 = 10;
-const ELECTIONS_AT_START: f64 = 5.0;
-const RECENT_ELECTIONS_MAX: f64 = 5.0;
+const ELECTIONS_AT_START: u64 = 5;
+const RECENT_ELECTIONS_MAX: u64 = 5;
 const RESTART_ADVICE: &str = "start it again. If it is running, check its log and its network";
 
 fn quorum_size(examined: &ClusterFacts) -> usize {
@@ -407,10 +407,9 @@ pub(super) fn check_stopped_namespaces(examined: &ClusterFacts) -> Vec<Finding> 
             .with_advice(advice)
             .with_command(format!("tenure --ns {name} snapshot restore FILE --confirm {name}"))
     };
-    let samples =
-        examined.member_reports().flat_map(|(_, own)| own.metrics_after.list_labels("tenure_namespace_stopped"));
-    let names: BTreeSet<&str> = samples.flat_map(|(_, values)| values).collect();
-    // The alarm may have been raised after the metrics were read.
+    let names = examined.member_reports().flat_map(|(_, own)| &own.vitals.stopped_namespaces);
+    let names: BTreeSet<&str> = names.map(String::as_str).collect();
+    // The alarm and the vitals are not read at the same moment.
     if names.is_empty() && examined.member_reports().any(|(_, own)| own.has_alarm("namespace-stopped")) {
         let problem = "the data in one of the namespaces is damaged, so that namespace is now read-only".to_owned();
         return vec![finding(problem, "run `tenure ns ls` to see which one, and restore it from a backup", "NAME")];
@@ -475,9 +474,8 @@ pub(super) fn check_clock_skew(examined: &ClusterFacts) -> Vec<Finding> {
 
 /// Reports log time that is ahead of the clocks. It never goes back, so it stays ahead after a clock was corrected.
 pub(super) fn check_log_time(examined: &ClusterFacts) -> Vec<Finding> {
-    let lead =
-        |own: &MemberReport| Duration::try_from_secs_f64(own.metrics_after.value("tenure_log_time_ahead_seconds"));
-    let leads = examined.member_reports().filter_map(|(name, own)| Some((lead(own).ok()?, name)));
+    let leads =
+        examined.member_reports().map(|(name, own)| (Duration::from_secs(own.vitals.log_time_ahead_seconds), name));
     // To a member whose own clock is behind, the right time seems to be ahead.
     let skews = check_clock_skew(examined);
     let is_skewed = |name: &str| skews.iter().any(|skew| skew.members == [name]);
@@ -503,14 +501,14 @@ pub(super) fn check_log_time(examined: &ClusterFacts) -> Vec<Finding> {
 /// Reports frequent leader changes.
 pub(super) fn check_leader_changes(examined: &ClusterFacts) -> Vec<Finding> {
     let first = examined.leader().and_then(|(_, own)| {
-        let changes = own.metrics_after.value("tenure_raft_leader_changes_total");
+        let changes = own.vitals.replica(0).leader_changes;
         check_election_rate(own, changes, "the leader", advise_on_slow_voters(examined))
             .or_else(|| check_recent_elections(examined, own))
     });
-    // The metrics do not tell autopilot's transfers from elections.
+    // The vitals do not tell autopilot's transfers from elections.
     let others =
         examined.group_leaders().filter(|(_, own)| own.status.autopilot.is_none()).filter_map(|(group, own)| {
-            let changes = own.metrics_after.value_in_group("tenure_group_leader_changes_total", group);
+            let changes = own.vitals.replica(group).leader_changes;
             let members = &examined.groups.iter().find(|known| known.id == group)?.members;
             let cause = advise_on_latency(examined, |name| members.iter().any(|member| member == name));
             check_election_rate(own, changes, &format!("the leader of group {group}"), cause)
@@ -520,17 +518,16 @@ pub(super) fn check_leader_changes(examined: &ClusterFacts) -> Vec<Finding> {
 
 /// Reports a burst of elections that a long uptime would hide. It is only a note, because it may be planned maintenance.
 fn check_recent_elections(examined: &ClusterFacts, leader: &MemberReport) -> Option<Finding> {
-    let changes = leader.metrics_after.value("tenure_recent_leader_changes");
+    let changes = leader.vitals.recent.leader_changes;
     let advice = advise_on_slow_voters(examined).filter(|_| changes > RECENT_ELECTIONS_MAX)?;
     let problem =
         format!("the leader has changed {changes} times in the last ten minutes. Each election briefly pauses writes");
     Some(Finding::new(Level::Note, "elections", problem).with_advice(advice))
 }
 
-fn check_election_rate(own: &MemberReport, changes: f64, leader: &str, cause: Option<String>) -> Option<Finding> {
+fn check_election_rate(own: &MemberReport, changes: u64, leader: &str, cause: Option<String>) -> Option<Finding> {
     let (name, minutes) = (&own.status.name, own.status.uptime_ms / 60_000);
-    let expected = f64::from(u32::try_from(minutes / MINUTES_PER_ELECTION_MIN).unwrap_or(u32::MAX));
-    if changes <= expected.max(ELECTIONS_AT_START) {
+    if changes <= (minutes / MINUTES_PER_ELECTION_MIN).max(ELECTIONS_AT_START) {
         return None;
     }
     let uptime = format_rough_duration(own.status.uptime_ms);

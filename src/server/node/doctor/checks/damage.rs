@@ -25,7 +25,7 @@ pub(super) fn check_lost_keys(examined: &ClusterFacts) -> Vec<Finding> {
     let backup_options = reports().find_map(MemberReport::format_backup_options);
     let mut findings: Vec<_> =
         listed.values().map(|lost| describe_lost_key(lost, backup_options.as_deref(), &examined.view.id)).collect();
-    let count = reports().map(|own| own.metrics_after.whole_value("tenure_lost_keys")).max().unwrap_or(0);
+    let count = reports().map(|own| own.vitals.damage.lost_keys).max().unwrap_or(0);
     if let Some(unlisted @ 1..) = count.checked_sub(listed.len() as u64) {
         let more = if listed.is_empty() { "key" } else { "more key" };
         let problem = format!("disk damage has destroyed every copy of the value of {}", format_count(unlisted, more));
@@ -70,13 +70,11 @@ pub(super) fn check_unrepaired_damage(examined: &ClusterFacts) -> Vec<Finding> {
     let absent =
         examined.members.iter().find(|member| member.info.role == MemberRole::Voter && member.report.is_none());
     let report = |(name, own): (&str, &MemberReport)| {
-        let count = |metric| own.metrics_after.whole_value(metric);
-        let is_blocked = count("tenure_damage_blocked") > 0;
+        let damage = own.vitals.damage;
+        let is_blocked = damage.blocked_replicas > 0;
         let problem = if is_blocked {
             format!("{name} serves no requests, because a write needs a value that is damaged on its disk")
-        } else if own.has_alarm("values-damaged")
-            && (count("tenure_damage_unrepaired") > 0 || count("tenure_lost_keys") == 0)
-        {
+        } else if own.has_alarm("values-damaged") && (damage.unrepaired > 0 || damage.lost_keys == 0) {
             format!("{name} has damaged data that it could not repair, so it writes and sends no Raft snapshots")
         } else {
             return None;
@@ -107,15 +105,15 @@ pub(super) fn check_damaged_logs(examined: &ClusterFacts) -> Vec<Finding> {
 
 /// Returns how long ago a member's last scrub ended.
 fn find_scrub_age_ms(own: &MemberReport) -> Option<u64> {
-    let ended = Some(own.metrics_after.whole_value("tenure_scrub_end_time_seconds")).filter(|ended| *ended > 0)?;
+    let ended = Some(own.vitals.damage.scrub_end_time_seconds).filter(|ended| *ended > 0)?;
     Some(own.status.time.as_deref().and_then(parse_timestamp)?.saturating_sub(ended.saturating_mul(1000)))
 }
 
 /// Reports the damage that each member has found, and what became of it.
 pub(super) fn check_disk_wear(examined: &ClusterFacts) -> Vec<Finding> {
     let report = |(name, own): (&str, &MemberReport)| {
-        let count = |metric| own.metrics_after.whole_value(metric);
-        let incidents = Some(count("tenure_damage_found_total")).filter(|incidents| *incidents > 0)?;
+        let damage = own.vitals.damage;
+        let incidents = Some(damage.incidents).filter(|incidents| *incidents > 0)?;
         let scrub = match find_scrub_age_ms(own) {
             Some(age_ms) => format!("Its last scrub ended {} ago", format_rough_duration(age_ms)),
             None => "Its first scrub has not ended yet".to_owned(),
@@ -124,8 +122,8 @@ pub(super) fn check_disk_wear(examined: &ClusterFacts) -> Vec<Finding> {
             "{name} has found damaged data on its disk {} since it started. Versions and files repaired: {}. Versions \
              lost: {}. {scrub}",
             format_count(incidents, "time"),
-            count("tenure_damage_repaired_total"),
-            count("tenure_lost_versions"),
+            damage.repaired,
+            damage.lost_versions,
         );
         let finding = match incidents {
             ..FAILING_DISK_INCIDENTS => Finding::new(Level::Note, "disk-damage", problem)

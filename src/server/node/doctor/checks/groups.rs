@@ -130,10 +130,9 @@ fn advise_on_lost_group(examined: &ClusterFacts, finding: Finding, id: u64) -> F
 
 /// Reports a replica that, even after the pause, is far behind where another was before it.
 fn check_lag(examined: &ClusterFacts, group: &GroupInfo) -> Option<Finding> {
-    let index = format!("tenure_group_applied_index{{group=\"{}\"}}", group.id);
     let replicas = || examined.member_reports().filter(|(name, _)| group.members.iter().any(|member| member == name));
-    let newest = replicas().map(|(_, own)| own.metrics_before.whole_value(&index)).max()?;
-    let (oldest, name) = replicas().map(|(name, own)| (own.metrics_after.whole_value(&index), name)).min()?;
+    let newest = replicas().map(|(_, own)| own.vitals_before_pause.replica(group.id).applied_index).max()?;
+    let (oldest, name) = replicas().map(|(name, own)| (own.vitals.replica(group.id).applied_index, name)).min()?;
     let lag = newest.checked_sub(oldest).filter(|lag| *lag > LAG_ENTRIES_MAX)?;
     let finding =
         Finding::new(Level::Soon, "lag", format!("{name} is {lag} log entries behind in Raft group {}", group.id));
@@ -189,10 +188,10 @@ mod tests {
     use super::super::run_checks;
     use super::super::tests::{healthy_cluster, make_unreachable};
     use super::*;
-    use crate::doctor::Metrics;
     use crate::doctor::facts::{MemberFacts, MemberReport};
     use serde_json::{Value, json};
     use tenure_messages::cluster::ClusterMember;
+    use tenure_messages::cluster::vitals::{ReplicaVitals, Vitals};
 
     fn judge(changes: &Value, down: &[&str]) -> Vec<(Level, &'static str, Vec<String>)> {
         let members = ["n4", "n5", "n6"];
@@ -205,12 +204,11 @@ mod tests {
     }
 
     #[test]
-    fn metrics_show_a_lagging_replica_and_groups_that_were_not_listed() {
-        let member = |(name, index): (&str, u64)| {
-            let page =
-                format!("tenure_group_members{{group=\"1\"}} 2\ntenure_group_applied_index{{group=\"1\"}} {index}");
-            let (metrics_before, metrics_after) = (Metrics::parse(&page), Metrics::parse(&page));
-            let report = Some(MemberReport { metrics_before, metrics_after, ..MemberReport::default() });
+    fn vitals_show_a_lagging_replica_and_groups_that_were_not_listed() {
+        let member = |(name, applied_index): (&str, u64)| {
+            let replicas = [(1, ReplicaVitals { applied_index, ..ReplicaVitals::default() })].into();
+            let vitals = Box::new(Vitals { has_other_groups: true, replicas, ..Vitals::default() });
+            let report = Some(MemberReport { vitals_before_pause: vitals.clone(), vitals, ..MemberReport::default() });
             MemberFacts {
                 info: ClusterMember { name: name.into(), ..ClusterMember::default() },
                 report,

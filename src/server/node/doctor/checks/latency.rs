@@ -1,24 +1,23 @@
 //! Names the slow disks and links behind failed or frequent elections. They are not findings by themselves, because a
 //! cluster that spans regions can be healthy.
 
-use crate::doctor::facts::{ClusterFacts, MemberReport};
+use crate::doctor::facts::ClusterFacts;
 use crate::doctor::finding::join_with_and;
 use std::collections::BTreeMap;
 
 /// A flush or a round trip that takes longer than this is slow.
 const SLOW_SECONDS: f64 = 0.1;
-const ROUND_TRIP: &str = "tenure_recent_round_trip_seconds";
 
 /// Returns advice if any of the members that `is_involved` selects have slow disks, or slow links between them.
 pub(super) fn advise_on_latency(examined: &ClusterFacts, is_involved: impl Fn(&str) -> bool) -> Option<String> {
     let (mut disks, mut links) = (Vec::new(), BTreeMap::new());
     for (name, own) in examined.member_reports().filter(|(name, _)| is_involved(name)) {
-        disks.extend(format_if_slow(estimate_flush_seconds(own)).map(|time| format!("{time} on {name}")));
-        for (labels, values) in own.metrics_after.list_labels(ROUND_TRIP) {
-            if let [peer] = values[..]
-                && is_involved(peer)
-                && let Some(time) = format_if_slow(own.metrics_after.value(&format!("{ROUND_TRIP}{labels}")))
+        disks.extend(format_if_slow(own.vitals.recent.flush_seconds).map(|time| format!("{time} on {name}")));
+        for (peer, seconds) in &own.vitals.recent.round_trip_seconds {
+            if is_involved(peer)
+                && let Some(time) = format_if_slow(*seconds)
             {
+                let peer = peer.as_str();
                 // Both ends may have measured the link.
                 links.insert((name.min(peer), name.max(peer)), format!("{time} between {name} and {peer}"));
             }
@@ -46,8 +45,4 @@ pub(super) fn advise_on_latency(examined: &ClusterFacts, is_involved: impl Fn(&s
 
 pub(super) fn format_if_slow(seconds: f64) -> Option<String> {
     (seconds > SLOW_SECONDS).then(|| format!("{:.0} ms", seconds * 1_000.0))
-}
-
-fn estimate_flush_seconds(own: &MemberReport) -> f64 {
-    own.metrics_after.value("tenure_recent_fsync_seconds")
 }

@@ -19,15 +19,13 @@ pub(super) fn check_delayed_renewals(examined: &ClusterFacts) -> Vec<Finding> {
 }
 
 pub(super) fn check_mass_expiry(examined: &ClusterFacts) -> Vec<Finding> {
-    let counts = examined
-        .member_reports()
-        .map(|(name, own)| (name, own.metrics_after.value("tenure_recent_mass_expired_leases")));
-    let report = |(name, count): (&str, f64)| {
+    let counts = examined.member_reports().map(|(name, own)| (name, own.vitals.recent.mass_expired_leases));
+    let report = |(name, count): (&str, u64)| {
         let leases = format_count(count, "lease");
         let problem = format!("{leases} expired at once in the last ten minutes, while {name} was the leader");
         let advice = "unless you stopped their holders, check whether those can reach the cluster and log in. The \
                       member's log has the time and the namespace";
         Finding::new(Level::Note, "mass-expiry", problem).with_members([name]).with_advice(advice)
     };
-    counts.filter(|(_, count)| *count > 0.0).map(report).collect()
+    counts.filter(|(_, count)| *count > 0).map(report).collect()
 }

@@ -10,7 +10,7 @@ use tenure_env::parse_duration;
 use tenure_env::parse_timestamp;
 use tenure_messages::cluster::{BackupTrouble, Certificate};
 use tenure_model::{quote, to_millis};
-use tenure_telemetry::build_info::{INSTALL_COMMAND, UNOPTIMISED_LABEL};
+use tenure_telemetry::build_info::INSTALL_COMMAND;
 
 const DAY: Duration = Duration::from_secs(24 * 3_600);
 /// Warning periods before a certificate expires: the last days, time to renew it by hand, and time to verify that
@@ -142,7 +142,6 @@ pub(super) fn check_access_control(examined: &ClusterFacts) -> Vec<Finding> {
         let requires_tls = speaks_tls && matches!(own.setting("tls-mode"), "" | "require");
         let is_let_in = requires_tls && !own.setting("tls-client-ca").is_empty() && matches!(shows, "" | "required");
         if !examined.has_authentication && !is_let_in {
-            // A member of an earlier release lacks the setting, and serves everybody.
             let is_protected = own.setting("allow-open-access") == "false";
             if is_protected { &mut loopback_only } else { &mut open }.push(name);
         }
@@ -199,7 +198,7 @@ pub(super) fn check_access_control(examined: &ClusterFacts) -> Vec<Finding> {
 pub(super) fn check_secret_files(examined: &ClusterFacts) -> Vec<Finding> {
     let mut findings = Vec::new();
     for (name, own) in examined.member_reports() {
-        for setting in own.metrics_after.list_labels("tenure_secret_file_exposed").flat_map(|(_, values)| values) {
+        for setting in &own.vitals.exposed_secret_files {
             let options = own.setting(setting);
             let file = options.split(',').find_map(|option| option.strip_prefix("priv-key=")).unwrap_or(options);
             let problem =
@@ -228,13 +227,12 @@ pub(super) fn check_backups(examined: &ClusterFacts) -> Vec<Finding> {
     let mut findings: Vec<Finding> = alarmed.map(|(name, own)| describe_backup_alarm(name, own)).collect();
     for (group, leader) in examined.group_leaders().filter(|(_, leader)| !leader.setting("backup-to").is_empty()) {
         // A group may be much younger than its leader, so a missing first image is left to the alarm.
-        let taken = Some(leader.metrics_after.value_in_group("tenure_group_backup_image_time_seconds", group))
-            .filter(|at| *at > 0.0);
+        let taken = Some(leader.vitals.replica(group).backup_image_time_seconds).filter(|at| *at > 0);
         findings.extend(taken.and_then(|taken| check_backup_image_age(leader, taken, &format!(" of group {group}"))));
     }
     let Some((_, leader)) = examined.leader() else { return findings };
     if !leader.setting("backup-to").is_empty() {
-        let taken = leader.metrics_after.value("tenure_backup_image_time_seconds");
+        let taken = leader.vitals.replica(0).backup_image_time_seconds;
         findings.extend(check_backup_image_age(leader, taken, ""));
     } else if findings.is_empty() {
         findings.extend(check_missing_backups(examined));
@@ -243,7 +241,7 @@ pub(super) fn check_backups(examined: &ClusterFacts) -> Vec<Finding> {
 }
 
 fn describe_backup_alarm(name: &str, own: &MemberReport) -> Finding {
-    let why = if own.backup_warning.is_empty() { "see the member's log for the cause" } else { &own.backup_warning };
+    let why = own.vitals.backup_warning.as_deref().unwrap_or("see the member's log for the cause");
     let (problem, advice) = match own.status.backup_trouble.unwrap_or(BackupTrouble::Upload) {
         BackupTrouble::Settings => (
             format!("the latest writes are not being backed up by {name}: {why}"),
@@ -270,17 +268,16 @@ fn describe_backup_alarm(name: &str, own: &MemberReport) -> Finding {
 }
 
 /// Reports an overdue full image. A restore needs the newest image and the log since then.
-fn check_backup_image_age(leader: &MemberReport, taken: f64, of_group: &str) -> Option<Finding> {
+fn check_backup_image_age(leader: &MemberReport, taken: u64, of_group: &str) -> Option<Finding> {
     let every = parse_duration(leader.setting("backup-every")).ok()?;
     let (now, uptime) = (leader.status.time.as_deref().and_then(parse_timestamp)?, leader.status.uptime_ms);
-    let problem = if taken == 0.0 {
+    let problem = if taken == 0 {
         if uptime < to_millis(IMAGE_TIME_ALLOWED) {
             return None;
         }
         "the backup has no full image yet, so it cannot be restored".to_owned()
     } else {
-        let taken = Duration::try_from_secs_f64(taken).ok()?;
-        let age = now.saturating_sub(to_millis(taken));
+        let age = now.saturating_sub(taken.saturating_mul(1000));
         if age < to_millis(every * 2 + IMAGE_TIME_ALLOWED) {
             return None;
         }
@@ -297,7 +294,7 @@ fn check_backup_image_age(leader: &MemberReport, taken: f64, of_group: &str) -> 
 
 /// Reports missing backups when `backup-to` is not set. Snapshots of the whole cluster count as manual backups.
 fn check_missing_backups(examined: &ClusterFacts) -> Option<Finding> {
-    if examined.member_reports().any(|(_, own)| own.metrics_after.value("tenure_cluster_snapshots_sent") > 0.0) {
+    if examined.member_reports().any(|(_, own)| own.vitals.snapshots_sent > 0) {
         return None;
     }
     let oldest = examined.member_reports().map(|(_, own)| own.status.uptime_ms).max().unwrap_or(0);
@@ -363,7 +360,7 @@ pub(super) fn check_settings_match(examined: &ClusterFacts) -> Vec<Finding> {
 pub(super) fn check_secrets_match(examined: &ClusterFacts) -> Vec<Finding> {
     let mut holders: BTreeMap<u64, Vec<&str>> = BTreeMap::new();
     for (name, own) in examined.member_reports() {
-        holders.entry(own.metrics_after.whole_value("tenure_cluster_secret_checksum")).or_default().push(name);
+        holders.entry(own.vitals.cluster_secret_checksum).or_default().push(name);
     }
     let mut holders: Vec<_> = holders.split_off(&1).into_values().collect();
     holders.sort_by_key(Vec::len);
@@ -378,7 +375,7 @@ pub(super) fn check_secrets_match(examined: &ClusterFacts) -> Vec<Finding> {
 }
 
 pub(super) fn check_erasure(examined: &ClusterFacts) -> Vec<Finding> {
-    if examined.member_reports().all(|(_, own)| own.metrics_after.value("tenure_erasure_incomplete") == 0.0) {
+    if examined.member_reports().all(|(_, own)| !own.vitals.is_erasure_incomplete) {
         return Vec::new();
     }
     let problem = "the last erasure is incomplete, so the files of some members may still hold the erased values";
@@ -400,16 +397,16 @@ fn are_values_equivalent(a: &str, b: &str) -> bool {
 pub(super) fn check_panics_and_audit_loss(examined: &ClusterFacts) -> Vec<Finding> {
     let mut findings = Vec::new();
     for (name, own) in examined.member_reports() {
-        let panics = own.metrics_after.value("tenure_http_panics_total");
-        if panics > 0.0 {
+        let panics = own.vitals.panics;
+        if panics > 0 {
             let requests = format_count(panics, "request");
             let problem = format!("{requests} failed with an internal error on {name} since it started");
             let advice =
                 "this is a bug in Tenure. Please report it, and include the log lines around `a handler panicked`";
             findings.push(Finding::new(Level::Soon, "panics", problem).with_members([name]).with_advice(advice));
         }
-        let lost = own.metrics_after.value("tenure_audit_lost_total");
-        if lost > 0.0 {
+        let lost = own.vitals.lost_audit_lines;
+        if lost > 0 {
             let lines = format_count(lost, "line");
             let problem = format!("{name} has failed to write {lines} to its audit log since it started");
             let advice =
@@ -422,9 +419,8 @@ pub(super) fn check_panics_and_audit_loss(examined: &ClusterFacts) -> Vec<Findin
 
 /// Reports the members that were built with the `dev` profile.
 pub(super) fn check_unoptimised_builds(examined: &ClusterFacts) -> Vec<Finding> {
-    let is_unoptimised = |own: &MemberReport| own.metrics_after.sum("tenure_build_info", &[UNOPTIMISED_LABEL]) > 0.0;
     let names: Vec<&str> =
-        examined.member_reports().filter(|(_, own)| is_unoptimised(own)).map(|(name, _)| name).collect();
+        examined.member_reports().filter(|(_, own)| own.vitals.is_unoptimised).map(|(name, _)| name).collect();
     if names.is_empty() {
         return Vec::new();
     }

@@ -5,6 +5,7 @@ use crate::config::parse;
 use crate::doctor::facts::{ClusterFacts, MemberReport};
 use crate::doctor::finding::{Finding, Level, format_count};
 use std::collections::BTreeMap;
+use tenure_messages::cluster::vitals::{FlushCounts, NearLimit};
 
 /// Quota usage that triggers a finding, and an urgent one.
 const QUOTA_PERCENT: u64 = 80;
@@ -15,16 +16,14 @@ const MEMORY_URGENT_PERCENT: u64 = 92;
 /// The default of `disk-reserve-bytes` is the smaller of these two.
 const RESERVE_BYTES: u64 = 256 << 20;
 const RESERVE_PERCENT: u64 = 5;
-/// The latency above which an fsync counts as slow. Every write waits for one, and so does every vote.
-const SLOW_FSYNC_THRESHOLD: (&str, &str) = ("0.1", "100 ms");
-const URGENT_FSYNC_BOUND: &str = "1.0";
-const FSYNC_SAMPLES_MIN: f64 = 100.0;
-const SLOW_FSYNC_SHARE: f64 = 0.01;
+const FSYNC_SAMPLES_MIN: u64 = 100;
+/// The share of slow fsyncs that triggers a finding. Every write waits for an fsync, and so does every vote.
+const SLOW_FSYNC_PERCENT: u64 = 1;
 /// Watch lag, in revisions, that triggers a finding. Even a fast reader may have fewer in flight.
-const WATCH_LAG: f64 = 1_000.0;
-const OPEN_FILES_SHARE: f64 = 0.8;
+const WATCH_LAG: u64 = 1_000;
+const OPEN_FILES_PERCENT: u64 = 80;
 /// An open-file limit that is enough for all but large fleets.
-const OPEN_FILES_NEEDED: f64 = 16_384.0;
+const OPEN_FILES_NEEDED: u64 = 16_384;
 
 /// Reports a quota or a disk that is full or nearly full.
 pub(super) fn check_storage_space(examined: &ClusterFacts) -> Vec<Finding> {
@@ -64,18 +63,13 @@ fn check_quota(own: &MemberReport, has_full_disk: bool) -> Option<Finding> {
 /// Reports namespaces that have reached a limit, or are near one. Only the members that hold a namespace know that.
 pub(super) fn check_namespace_limits(examined: &ClusterFacts) -> Vec<Finding> {
     let mut findings = BTreeMap::new();
-    for page in examined.member_reports().map(|(_, own)| &own.metrics_after) {
-        for (labels, values) in page.list_labels("tenure_namespace_usage") {
-            let [namespace, what] = values[..] else { continue };
-            let [used, limit, is_reached] =
-                ["tenure_namespace_usage", "tenure_namespace_limit", "tenure_namespace_limit_reached"]
-                    .map(|name| page.whole_value(&format!("{name}{labels}")));
-            let finding = describe_namespace_limit(namespace, what, used, limit, is_reached > 0);
-            // Only a member that has applied a refused write knows of it, so the most urgent report counts.
-            let known = findings.entry(labels).or_insert_with(|| finding.clone());
-            if finding.level < known.level {
-                *known = finding;
-            }
+    for near in examined.member_reports().flat_map(|(_, own)| &own.vitals.near_limits) {
+        let NearLimit { namespace, name, used, limit, is_reached } = near;
+        let finding = describe_namespace_limit(namespace, name, *used, *limit, *is_reached);
+        // Only a member that has applied a refused write knows of it, so the most urgent report counts.
+        let known = findings.entry((namespace, name)).or_insert_with(|| finding.clone());
+        if finding.level < known.level {
+            *known = finding;
         }
     }
     findings.into_values().collect()
@@ -116,7 +110,7 @@ fn check_disk_space(name: &str, own: &MemberReport) -> Option<Finding> {
     };
     let margin = margin?;
     // The member adds what its store needs to be emptied.
-    let reserve = own.metrics_after.whole_value("tenure_disk_reserve_bytes").max(margin);
+    let reserve = own.vitals.disk_reserve_bytes.max(margin);
     // The next snapshot is written while the last two are still on disk.
     let needed =
         margin.saturating_mul(4).max(margin.saturating_add(own.status.db_bytes)).max(reserve.saturating_mul(2));
@@ -139,8 +133,7 @@ fn check_disk_space(name: &str, own: &MemberReport) -> Option<Finding> {
 /// Reports members that are near their memory limit.
 pub(super) fn check_memory(examined: &ClusterFacts) -> Vec<Finding> {
     let check = |(name, own): (&str, &MemberReport)| {
-        let [used, limit] =
-            ["tenure_memory_used_bytes", "tenure_memory_limit_bytes"].map(|name| own.metrics_after.whole_value(name));
+        let (used, limit) = (own.vitals.memory_used_bytes, own.vitals.memory_limit_bytes);
         if limit == 0 || percent(used, limit) < MEMORY_PERCENT {
             return None;
         }
@@ -179,27 +172,23 @@ pub(super) fn check_disk_stalls(examined: &ClusterFacts) -> Vec<Finding> {
 
 /// Reports members with too many slow WAL fsyncs since they started, or whose latest ones were slow.
 pub(super) fn check_slow_fsyncs(examined: &ClusterFacts) -> Vec<Finding> {
-    const LOGS: [&str; 2] = ["tenure_wal_fsync_duration_seconds", "tenure_group_wal_fsync_duration_seconds"];
-    let (bound, told) = SLOW_FSYNC_THRESHOLD;
     let slow = |(name, own): (&str, &MemberReport)| {
-        let all: f64 = LOGS.iter().map(|log| own.metrics_after.histogram_count(log)).sum();
-        let above: f64 = LOGS.iter().map(|log| own.metrics_after.count_above(log, bound)).sum();
+        let FlushCounts { all, above_100_ms, above_1_s } = own.vitals.flushes;
         let advice = "slow fsyncs can delay every write. Check what else uses the disk (`iostat -x 1`), or move the \
                       data directory to a dedicated local SSD";
-        if all < FSYNC_SAMPLES_MIN || above < all * SLOW_FSYNC_SHARE {
+        if all < FSYNC_SAMPLES_MIN || percent(above_100_ms, all) < SLOW_FSYNC_PERCENT {
             // A few slow flushes may pass, so they are only a note.
-            let time = super::latency::format_if_slow(own.metrics_after.value("tenure_recent_fsync_seconds"))?;
+            let time = super::latency::format_if_slow(own.vitals.recent.flush_seconds)?;
             let problem = format!("the disk on {name} is slow: its latest fsyncs took {time} each");
             return Some(Finding::new(Level::Note, "flush", problem).with_members([name]).with_advice(advice));
         }
         let uptime = format_rough_duration(own.status.uptime_ms);
         let problem = format!(
-            "the disk on {name} is slow: {:.0}% of {all} fsyncs took longer than {told} since the member started \
+            "the disk on {name} is slow: {:.0}% of {all} fsyncs took longer than 100 ms since the member started \
              {uptime} ago",
-            above / all * 100.0
+            above_100_ms as f64 / all as f64 * 100.0
         );
-        let far_above: f64 = LOGS.iter().map(|log| own.metrics_after.count_above(log, URGENT_FSYNC_BOUND)).sum();
-        let level = if far_above < all * SLOW_FSYNC_SHARE { Level::Soon } else { Level::Now };
+        let level = if percent(above_1_s, all) < SLOW_FSYNC_PERCENT { Level::Soon } else { Level::Now };
         Some(Finding::new(level, "flush", problem).with_members([name]).with_advice(advice))
     };
     examined.member_reports().filter_map(slow).collect()
@@ -218,11 +207,7 @@ pub(super) fn check_snapshot_failures(examined: &ClusterFacts) -> Vec<Finding> {
 /// Reports watches that lag in both samples.
 pub(super) fn check_watch_lag(examined: &ClusterFacts) -> Vec<Finding> {
     let behind = |(name, own): (&str, &MemberReport)| {
-        let [before, after] = [&own.metrics_before, &own.metrics_after].map(|page| {
-            page.values_in_all_groups("tenure_watch_lag_revisions", "tenure_group_watch_lag_revisions")
-                .into_iter()
-                .fold(0.0, f64::max)
-        });
+        let (before, after) = (own.vitals_before_pause.watch_lag_revisions, own.vitals.watch_lag_revisions);
         if before.min(after) < WATCH_LAG {
             return None;
         }
@@ -241,13 +226,13 @@ pub(super) fn check_watch_lag(examined: &ClusterFacts) -> Vec<Finding> {
 
 pub(super) fn check_open_file_limit(examined: &ClusterFacts) -> Vec<Finding> {
     let short = |(name, own): (&str, &MemberReport)| {
-        let (open, most) = (own.metrics_after.value("process_open_fds"), own.metrics_after.value("process_max_fds"));
+        let (open, most) = (own.vitals.open_files, own.vitals.open_files_max);
         let advice = "raise the hard limit on open files (`ulimit -Hn`, or LimitNOFILE in its systemd unit), and \
                       restart the member";
-        let (level, problem) = if most == 0.0 {
+        let (level, problem) = if most == 0 {
             // The member does not report its limit.
             return None;
-        } else if open >= most * OPEN_FILES_SHARE {
+        } else if percent(open, most) >= OPEN_FILES_PERCENT {
             (
                 Level::Soon,
                 format!(
@@ -274,16 +259,12 @@ pub(super) fn check_open_file_limit(examined: &ClusterFacts) -> Vec<Finding> {
 /// Reports members that shed load between the two samples, or in the minutes before.
 pub(super) fn check_rejected_requests(examined: &ClusterFacts) -> Vec<Finding> {
     let refusing = |(name, own): (&str, &MemberReport)| {
-        let [before, after] = [&own.metrics_before, &own.metrics_after].map(|page| {
-            page.values_in_all_groups("tenure_admission_refused_total", "tenure_group_admission_refused_total")
-                .iter()
-                .sum::<f64>()
-        });
-        let recent = own.metrics_after.value("tenure_recent_refusals");
+        let (before, after) = (own.vitals_before_pause.refusals, own.vitals.refusals);
+        let recent = own.vitals.recent.refusals;
         let (level, problem) = if after > before {
             let requests = format_count(after - before, "request");
             (Level::Soon, format!("{name} is shedding load: it refused {requests} in the last second"))
-        } else if recent > 0.0 {
+        } else if recent > 0 {
             let requests = format_count(recent, "request");
             (Level::Note, format!("{name} has shed load: it refused {requests} in the last ten minutes"))
         } else {

@@ -7,7 +7,7 @@ use crate::doctor::facts::{
     resolve_wildcard_host,
 };
 use crate::doctor::finding::{Finding, Level};
-use crate::doctor::metrics_page::Metrics;
+use tenure_messages::cluster::vitals::{DamageVitals, FlushCounts, ReplicaVitals, Vitals};
 use tenure_messages::cluster::{Certificate, ClusterMember, Id, LostKey, MemberRole, MemberStanding, Setting, Status};
 
 const DAY_MS: u64 = 24 * 3_600_000;
@@ -40,24 +40,24 @@ fn healthy_member_report(name: &str, is_leader: bool) -> MemberReport {
     let mut settings: std::collections::BTreeMap<_, _> =
         KEYS.iter().map(|key| setting(key.name, key.default)).collect();
     settings.extend([setting("name", name), setting("backup-to", "s3://backups/a")]);
-    let after = Metrics::parse(
-        "tenure_backup_image_time_seconds 1797764400\nprocess_open_fds 20\nprocess_max_fds 65536\n\
-         tenure_wal_fsync_duration_seconds_count 1000\ntenure_wal_fsync_duration_seconds_bucket{le=\"0.1\"} 999\n",
-    );
+    let vitals = Box::new(Vitals {
+        open_files: 20,
+        open_files_max: 65_536,
+        replicas: [(0, ReplicaVitals { backup_image_time_seconds: 1_797_764_400, ..ReplicaVitals::default() })].into(),
+        flushes: FlushCounts { all: 1_000, above_100_ms: 1, above_1_s: 0 },
+        ..Vitals::default()
+    });
     let clock = ClockOffset { ahead_ms: 1_000_000, error_ms: 2 };
-    MemberReport {
-        status,
-        settings,
-        metrics_before: after.clone(),
-        metrics_after: after,
-        clock,
-        backup_warning: String::new(),
-    }
+    MemberReport { status, settings, vitals_before_pause: vitals.clone(), vitals, clock }
 }
 
 pub(super) fn set_memory_percent(report: &mut MemberReport, percent: u64) {
-    let page = format!("tenure_memory_used_bytes {}\ntenure_memory_limit_bytes {}\n", percent << 20, 100 << 20);
-    report.metrics_after = Metrics::parse(&page);
+    (report.vitals.memory_used_bytes, report.vitals.memory_limit_bytes) = (percent << 20, 100 << 20);
+}
+
+/// Returns the vitals of the leader's replica of group 0.
+pub(super) fn leading_replica_mut(examined: &mut ClusterFacts) -> &mut ReplicaVitals {
+    report_mut(examined, 1).vitals.replicas.get_mut(&0).unwrap()
 }
 
 pub(super) fn healthy_cluster(count: usize) -> ClusterFacts {
@@ -244,12 +244,7 @@ fn scarce_resources_are_reported() {
         ),
         (|all| report_mut(all, 2).status.alarms = vec!["slow-disk".to_owned()], Level::Now, "disk-stall", "n2"),
         (
-            |all| {
-                report_mut(all, 3).metrics_after = Metrics::parse(
-                    "tenure_wal_fsync_duration_seconds_count 400\ntenure_wal_fsync_duration_seconds_bucket{le=\"0.1\"} 300\n\
-                     tenure_wal_fsync_duration_seconds_bucket{le=\"1.0\"} 400\n",
-                )
-            },
+            |all| report_mut(all, 3).vitals.flushes = FlushCounts { all: 400, above_100_ms: 100, above_1_s: 0 },
             Level::Soon,
             "flush",
             "25% of 400 fsyncs took longer than 100 ms since the member started 10 days ago",
@@ -263,54 +258,37 @@ fn scarce_resources_are_reported() {
         (
             |all| {
                 let own = report_mut(all, 3);
-                own.metrics_before = Metrics::parse("tenure_watch_lag_revisions 4000");
-                own.metrics_after = Metrics::parse("tenure_watch_lag_revisions 5000");
+                (own.vitals_before_pause.watch_lag_revisions, own.vitals.watch_lag_revisions) = (4_000, 5_000);
             },
             Level::Soon,
             "watch-lag",
             "5000 revisions behind",
         ),
-        (
-            |all| report_mut(all, 2).metrics_after = Metrics::parse("process_open_fds 900\nprocess_max_fds 1024"),
-            Level::Soon,
-            "open-files",
-            "900",
-        ),
-        (
-            |all| report_mut(all, 2).metrics_after = Metrics::parse("process_open_fds 20\nprocess_max_fds 1024"),
-            Level::Note,
-            "open-files",
-            "1024",
-        ),
-        (
-            |all| report_mut(all, 2).metrics_after = Metrics::parse("tenure_admission_refused_total 7"),
-            Level::Soon,
-            "refused",
-            "refused 7 requests",
-        ),
+        (|all| report_mut(all, 2).vitals.open_files = 60_000, Level::Soon, "open-files", "60000"),
+        (|all| report_mut(all, 2).vitals.open_files_max = 1_024, Level::Note, "open-files", "1024"),
+        (|all| report_mut(all, 2).vitals.refusals = 7, Level::Soon, "refused", "refused 7 requests"),
     ]);
 }
 
 #[test]
 fn damage_is_reported_by_how_much_it_has_cost() {
-    fn set_metrics(all: &mut ClusterFacts, page: &str) {
-        report_mut(all, 2).metrics_after = Metrics::parse(page);
+    fn damage(all: &mut ClusterFacts) -> &mut DamageVitals {
+        &mut report_mut(all, 2).vitals.damage
     }
-    let found_once =
-        "tenure_damage_found_total 1\ntenure_damage_repaired_total 4\ntenure_scrub_end_time_seconds 1797764400";
     let mut all = healthy_cluster(3);
-    set_metrics(&mut all, found_once);
+    *damage(&mut all) =
+        DamageVitals { incidents: 1, repaired: 4, scrub_end_time_seconds: 1_797_764_400, ..DamageVitals::default() };
     assert!(
         run_checks(&all)[0].problem.ends_with("repaired: 4. Versions lost: 0. Its last scrub ended 60 minutes ago")
     );
     assert_single_findings(&[
-        (|all| set_metrics(all, "tenure_damage_found_total 2"), Level::Note, "disk-damage", "2 times"),
-        (|all| set_metrics(all, "tenure_damage_found_total 3"), Level::Soon, "failing-disk", "3 times"),
-        (|all| set_metrics(all, "tenure_scrub_end_time_seconds 1797500000"), Level::Soon, "scrub", "3 days ago"),
-        (|all| set_metrics(all, "tenure_lost_keys 2"), Level::Now, "values-damaged", "of 2 keys"),
-        (|all| set_metrics(all, "tenure_damage_blocked 1"), Level::Now, "values-damaged", "n2 serves no requests"),
+        (|all| damage(all).incidents = 2, Level::Note, "disk-damage", "2 times"),
+        (|all| damage(all).incidents = 3, Level::Soon, "failing-disk", "3 times"),
+        (|all| damage(all).scrub_end_time_seconds = 1_797_500_000, Level::Soon, "scrub", "3 days ago"),
+        (|all| damage(all).lost_keys = 2, Level::Now, "values-damaged", "of 2 keys"),
+        (|all| damage(all).blocked_replicas = 1, Level::Now, "values-damaged", "n2 serves no requests"),
     ]);
-    set_metrics(&mut all, "tenure_damage_blocked 1");
+    damage(&mut all).blocked_replicas = 1;
     make_unreachable(&mut all, 3);
     assert!(run_checks(&all).iter().any(|finding| finding.command == "tenure member remove n3"));
 }
@@ -397,7 +375,8 @@ fn certificate_backup_and_config_problems_are_reported() {
         (
             |all| {
                 let leader = report_mut(all, 1);
-                (leader.status.alarms, leader.backup_warning) = (vec!["backup-behind".to_owned()], "403".to_owned());
+                leader.status.alarms = vec!["backup-behind".to_owned()];
+                leader.vitals.backup_warning = Some("403".to_owned());
             },
             Level::Now,
             "backup-behind",
@@ -408,7 +387,7 @@ fn certificate_backup_and_config_problems_are_reported() {
                 let leader = report_mut(all, 1);
                 leader.status.alarms = vec!["backup-behind".to_owned()];
                 leader.status.backup_trouble = serde_json::from_str(r#""timeline""#).unwrap();
-                leader.backup_warning = "the key object".to_owned();
+                leader.vitals.backup_warning = Some("the key object".to_owned());
             },
             Level::Now,
             "backup-behind",
@@ -425,7 +404,7 @@ fn certificate_backup_and_config_problems_are_reported() {
             "not being backed up by",
         ),
         (
-            |all| report_mut(all, 1).metrics_after = Metrics::parse("tenure_backup_image_time_seconds 1797439680"),
+            |all| leading_replica_mut(all).backup_image_time_seconds = 1_797_439_680,
             Level::Soon,
             "backup-image",
             "3 days old",
@@ -450,54 +429,24 @@ fn certificate_backup_and_config_problems_are_reported() {
             "settings",
             "audit-log differs between members: not set on n1 and n2, set on n3",
         ),
-        (
-            |all| report_mut(all, 2).metrics_after = Metrics::parse("tenure_http_panics_total 1"),
-            Level::Soon,
-            "panics",
-            "1 request failed",
-        ),
-        (
-            |all| report_mut(all, 2).metrics_after = Metrics::parse("tenure_audit_lost_total 4"),
-            Level::Soon,
-            "audit",
-            "4 lines",
-        ),
-        (
-            |all| {
-                report_mut(all, 1).metrics_after =
-                    Metrics::parse("tenure_backup_image_time_seconds 1797764400\ntenure_raft_leader_changes_total 2000")
-            },
-            Level::Soon,
-            "elections",
-            "2000 times",
-        ),
+        (|all| report_mut(all, 2).vitals.panics = 1, Level::Soon, "panics", "1 request failed"),
+        (|all| report_mut(all, 2).vitals.lost_audit_lines = 4, Level::Soon, "audit", "4 lines"),
+        (|all| leading_replica_mut(all).leader_changes = 2_000, Level::Soon, "elections", "2000 times"),
     ]);
 }
 
 #[test]
 fn differing_secrets_and_unfinished_work_are_reported() {
-    fn set_checksums(all: &mut ClusterFacts, checksums: [u32; 3]) {
+    fn set_checksums(all: &mut ClusterFacts, checksums: [u64; 3]) {
         for (at, checksum) in (1..).zip(checksums) {
-            let page =
-                format!("tenure_backup_image_time_seconds 1797764400\ntenure_cluster_secret_checksum {checksum}");
-            report_mut(all, at).metrics_after = Metrics::parse(&page);
+            report_mut(all, at).vitals.cluster_secret_checksum = checksum;
         }
     }
     assert_single_findings(&[
         (|all| set_checksums(all, [7, 9, 7]), Level::Soon, "cluster-secret", "on n2 differs from that on n1 and n3"),
+        (|all| report_mut(all, 2).vitals.is_erasure_incomplete = true, Level::Soon, "erasure", "incomplete"),
         (
-            |all| report_mut(all, 2).metrics_after = Metrics::parse("tenure_erasure_incomplete 1"),
-            Level::Soon,
-            "erasure",
-            "incomplete",
-        ),
-        (
-            |all| {
-                (1..=3).for_each(|at| set_setting(report_mut(all, at), "backup-to", ""));
-                let of_namespace = "tenure_http_requests_total{operation=\"snapshotGet\",status=\"2xx\"} 1\n\
-                                    tenure_cluster_snapshots_sent 0";
-                report_mut(all, 3).metrics_after = Metrics::parse(of_namespace);
-            },
+            |all| (1..=3).for_each(|at| set_setting(report_mut(all, at), "backup-to", "")),
             Level::Soon,
             "backup-none",
             "no snapshot has been saved",
@@ -528,8 +477,7 @@ fn equivalent_settings_and_manual_backups_are_not_reported() {
     assert_eq!(run_checks(&same), []);
     let mut by_hand = healthy_cluster(3);
     (1..=3).for_each(|at| set_setting(report_mut(&mut by_hand, at), "backup-to", ""));
-    let taken = "tenure_cluster_snapshots_sent 1";
-    report_mut(&mut by_hand, 3).metrics_after = Metrics::parse(taken);
+    report_mut(&mut by_hand, 3).vitals.snapshots_sent = 1;
     assert_eq!(run_checks(&by_hand), []);
     let mut certified = healthy_cluster(3);
     certified.has_authentication = false;
@@ -590,10 +538,7 @@ fn full_disks_are_not_blamed_on_the_quota() {
 #[test]
 fn unoptimised_members_are_named_in_one_note() {
     let mut all = healthy_cluster(3);
-    let page = |labels: &str| Metrics::parse(&format!("tenure_build_info{{version=\"0.5.0\"{labels}}} 1\n"));
-    for (member, labels) in [(1, ",optimised=\"false\""), (2, ""), (3, ",optimised=\"false\"")] {
-        report_mut(&mut all, member).metrics_after = page(labels);
-    }
+    [1, 3].into_iter().for_each(|at| report_mut(&mut all, at).vitals.is_unoptimised = true);
     let findings = super::maintenance::check_unoptimised_builds(&all);
     assert_eq!(levels_and_checks(&findings), [(Level::Note, "unoptimised")]);
     assert_eq!(findings[0].members, ["n1", "n3"]);
@@ -687,8 +632,7 @@ fn a_member_that_cannot_report_counts_as_running() {
 fn log_time_far_ahead_of_the_clocks_is_reported() {
     let examine = |seconds: u64| {
         let mut cluster = healthy_cluster(3);
-        let page = format!("tenure_log_time_ahead_seconds {seconds}\n");
-        cluster.members[1].report.as_mut().unwrap().metrics_after = Metrics::parse(&page);
+        report_mut(&mut cluster, 2).vitals.log_time_ahead_seconds = seconds;
         format!("{:?}", super::connectivity::check_log_time(&cluster))
     };
     assert_eq!(examine(60), "[]");
@@ -697,28 +641,30 @@ fn log_time_far_ahead_of_the_clocks_is_reported() {
 
     let mut cluster = healthy_cluster(3);
     let behind = report_mut(&mut cluster, 2);
-    behind.metrics_after = Metrics::parse("tenure_log_time_ahead_seconds 86400\n");
+    behind.vitals.log_time_ahead_seconds = 86_400;
     behind.clock.ahead_ms -= 86_400_000;
     assert_eq!(super::connectivity::check_log_time(&cluster), []);
 }
 
 #[test]
 fn slow_disks_and_links_are_named_only_when_elections_suffer() {
-    for (page, cause) in [
-        ("tenure_recent_fsync_seconds 0.25", "an fsync takes 250 ms on n2"),
-        ("tenure_recent_round_trip_seconds{peer=\"n3\"} 0.4", "a round trip takes 400 ms between n2 and n3"),
-    ] {
+    for (flush_seconds, round_trip_seconds, cause) in
+        [(0.25, 0.0, "an fsync takes 250 ms on n2"), (0.0, 0.4, "a round trip takes 400 ms between n2 and n3")]
+    {
         let assert_named = |examined: &ClusterFacts, check| {
             let findings = run_checks(examined);
             let advice = &findings.iter().find(|finding| finding.check == check).expect(check).advice;
             assert!(advice.contains(cause) && !advice.contains("logs"), "{advice}");
         };
         let mut examined = healthy_cluster(3);
-        report_mut(&mut examined, 2).metrics_after = Metrics::parse(page);
+        let recent = &mut report_mut(&mut examined, 2).vitals.recent;
+        recent.flush_seconds = flush_seconds;
+        recent.round_trip_seconds.insert("n3".to_owned(), round_trip_seconds);
         let found = Vec::from_iter(run_checks(&examined).into_iter().map(|finding| (finding.level, finding.check)));
-        assert_eq!(found, Vec::from_iter(page.contains("recent_fsync").then_some((Level::Note, "flush"))));
-        for changes in ["tenure_raft_leader_changes_total 4000", "tenure_recent_leader_changes 6"] {
-            report_mut(&mut examined, 1).metrics_after = Metrics::parse(changes);
+        assert_eq!(found, Vec::from_iter((flush_seconds > 0.0).then_some((Level::Note, "flush"))));
+        for (since_start, recently) in [(4_000, 0), (0, 6)] {
+            leading_replica_mut(&mut examined).leader_changes = since_start;
+            report_mut(&mut examined, 1).vitals.recent.leader_changes = recently;
             assert_named(&examined, "elections");
         }
         make_unreachable(&mut examined, 1);
