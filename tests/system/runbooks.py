@@ -684,9 +684,7 @@ def way_back(cluster: Cluster) -> None:
     assert cluster.former, "this runbook needs --former"
     cluster.binary = cluster.former
     cluster.set_up()
-    cluster.tenure("--ns default snapshot save before.snap")
-    run("age --encrypt -i backups.key -o before.snap.age before.snap")
-    Path("before.snap").unlink()
+    cluster.tenure("snapshot save before.snap --backup-key-file backups.key")
     cluster.binary = cluster.current
     cluster.restart_in_turn()
     for tenant in cluster.tenants.values():
@@ -701,8 +699,6 @@ def way_back(cluster: Cluster) -> None:
     cluster.writer.stop()
     for namespace in namespaces:
         cluster.tenure(f"--ns {namespace} export --file {namespace}.keys.ndjson")
-        keys = Path(f"{namespace}.keys.ndjson")
-        keys.write_text(keys.read_text().replace(',"secret":true', ""))
         for kind in ("guards", "schemas", "secrets"):
             cluster.tenure(f"--ns {namespace} export _tenure/{kind}/ --file {namespace}.{kind}.ndjson")
     highest = max(list_revisions(cluster))
@@ -712,8 +708,8 @@ def way_back(cluster: Cluster) -> None:
     cluster.binary = cluster.former
     del cluster.settings["initial-cluster"]
     cluster.settings["advertise-peer"] = "http://HOST:2380"
-    run("age --decrypt -i backups.key -o before.snap before.snap.age")
-    cluster.tenure(f"snapshot restore before.snap --name n1 --data-dir n1/data --bump-revision {highest}")
+    restore = "snapshot restore before.snap --backup-key-file backups.key --name n1 --data-dir n1/data"
+    cluster.tenure(f"{restore} --bump-revision {highest}")
     cluster.start("n1")
     cluster.await_ready("n1")
     cluster.tenure("ns add later")
