@@ -3,7 +3,8 @@
 
 use crate::released::data::{
     RecordedResponses, Release, SERVER_FLAGS, adopt_restored_revisions, assert_auth_still_enforced,
-    assert_no_differences, collect_json_differences, diff_against_recorded, send_as_root, wait_for_current_level,
+    assert_no_differences, collect_json_differences, diff_against_recorded, drop_namespace_ids, send_as_root,
+    wait_for_current_level,
 };
 use crate::support::run::run_tenure;
 use crate::support::{Node, TempDataDir, binary_path};
@@ -60,10 +61,12 @@ impl Restore {
         self.run(release, "", &["--name", "d1", "--data-dir", data.path().to_str().unwrap()])
     }
 
+    fn load_contents(&self, release: &Release) -> RecordedResponses {
+        serde_json::from_str(&release.read_file(&format!("{FOLDER}/{}", self.contents))).unwrap()
+    }
+
     /// Checks that `node` holds what the release restored, and that it then takes writes at the current level.
-    async fn assert_restored(&self, release: &Release, node: &Node, when: &str) {
-        let recorded = release.read_file(&format!("{FOLDER}/{}", self.contents));
-        let recorded: RecordedResponses = serde_json::from_str(&recorded).unwrap();
+    async fn assert_restored(&self, release: &Release, node: &Node, recorded: RecordedResponses, when: &str) {
         assert!(recorded.len() > 10, "too little is compared: {recorded:?}");
         if self.has_lost_semaphore_limit(release) {
             send_as_root(node, "DELETE /v1/kv/_tenure/semaphores/early").await;
@@ -93,7 +96,8 @@ async fn continuous_backups_of_released_versions_restore_as_they_did_there() {
             report["keys"] = (report["keys"].as_u64().unwrap() - lost_keys).into();
             collect_json_differences(&restore.report, &report, "the report", &mut complaints);
             assert_no_differences(&release, &name, &complaints);
-            restore.assert_restored(&release, &Node::start_with(&data, SERVER_FLAGS).await, &name).await;
+            let node = Node::start_with(&data, SERVER_FLAGS).await;
+            restore.assert_restored(&release, &node, restore.load_contents(&release), &name).await;
         }
     }
 }
@@ -105,7 +109,8 @@ async fn continuous_backups_of_released_versions_restore_onto_a_running_node() {
         let restore = &load_restores(&release)["idle-group"];
         let node = Node::start_with(&TempDataDir::new(), SERVER_FLAGS).await;
         restore.run(&release, &node.url(), &["--confirm", "tenure"]);
-        restore.assert_restored(&release, &node, "on a running node").await;
+        let recorded = drop_namespace_ids(restore.load_contents(&release));
+        restore.assert_restored(&release, &node, recorded, "on a running node").await;
     }
 }
 

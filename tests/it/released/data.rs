@@ -380,10 +380,19 @@ async fn backups_of_released_versions_restore_with_their_recorded_contents() {
             .await
             .unwrap();
         assert_eq!(answer.status(), StatusCode::OK, "{}", answer.text().await.unwrap());
-        let contents = adopt_restored_revisions(release.load_recorded_responses("restored"), &node).await;
+        let recorded = drop_namespace_ids(release.load_recorded_responses("restored"));
+        let contents = adopt_restored_revisions(recorded, &node).await;
         assert_no_differences(&release, "on a running node", &diff_against_recorded(&node, &contents).await);
         assert_auth_still_enforced(&node).await;
     }
+}
+
+/// A running cluster gives its own ids to the namespaces that a restore creates.
+pub(crate) fn drop_namespace_ids(mut contents: RecordedResponses) -> RecordedResponses {
+    for (_, namespace) in contents.iter_mut().filter(|(request, _)| request.contains("/v1/namespaces/")) {
+        namespace.as_object_mut().unwrap().remove("id");
+    }
+    contents
 }
 
 /// A restore continues at a revision that depends on the clock or on the running store, so the recorded ones are
