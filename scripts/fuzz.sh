@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# Fuzzes the hand-written parsers, one after the other. Needs `cargo install --locked cargo-fuzz`.
+# Fuzzes the parsers, one after the other. Needs `cargo install --locked cargo-fuzz`.
 #
-#   scripts/fuzz.sh [SECONDS [TARGET...]]    600 seconds each by default; targets: json, query, env, properties
+#   scripts/fuzz.sh [SECONDS [TARGET...]]    600 seconds each by default; targets: json, query, env, properties, schema
 #   scripts/fuzz.sh --check                  only checks that the targets compile, which needs no cargo-fuzz
 #
 # The corpus and any failing input are kept in target/fuzz. The manifest is written there too, because
@@ -9,7 +9,7 @@
 set -euo pipefail
 
 root=$(cd "$(dirname "$0")/.." && pwd)
-all=(json query env properties)
+all=(json query env properties schema)
 seconds=${1:-600}
 targets=("${@:2}")
 ((${#targets[@]})) || targets=("${all[@]}")
@@ -39,7 +39,7 @@ serde_json = { version = "1", features = ["raw_value"] }
 smallvec = "2"
 thiserror = "2"
 TOML
-    for name in env model; do
+    for name in env model schema; do
         printf 'tenure-%s.path = "%s"\n' "$name" "$root/src/server/$name"
     done
     for target in "${all[@]}"; do

@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# The fuzz targets compile. For changes to the parsers of JSON, queries, .env files and properties.
+# The fuzz targets compile. For changes to the parsers of JSON, queries, .env files and properties, and to `schema`.
 
 prepare() {
     install_c_compiler

@@ -2,16 +2,12 @@
 
 use super::line_numbers::LineIndex;
 use tenure_schema::literals::to_json_literal;
+use tenure_schema::toml_document::parse_toml;
 use tenure_schema::tree::{Member, Tree};
 use toml::de::{DeTable, DeValue};
 
 pub(super) fn parse_tree(text: &str) -> Result<Tree, String> {
-    let source = LineIndex::new(text);
-    let table = DeTable::parse(text).map_err(|error| {
-        let line = error.span().map_or(1, |span| source.line_at_offset(span.start.min(text.len())));
-        format!("line {line}: {}", error.message().trim_end())
-    })?;
-    Ok(table_to_tree(&source, table.get_ref()))
+    Ok(table_to_tree(&LineIndex::new(text), parse_toml(text)?.get_ref()))
 }
 
 fn table_to_tree(source: &LineIndex<'_>, table: &DeTable<'_>) -> Tree {
@@ -62,5 +58,12 @@ mod tests {
         ];
         assert_eq!(found, expected);
         assert!(parse_tree("a = \nb = 1").unwrap_err().contains("line 1"));
+    }
+
+    #[test]
+    fn dotted_keys_count_towards_the_depth() {
+        let level = format!("{{{}b=", "b.".repeat(70));
+        let error = parse_tree(&format!("\na={}1{}", level.repeat(70), "}".repeat(70))).unwrap_err();
+        assert_eq!(error, "line 2: the nesting exceeds the limit of 128 levels; flatten it");
     }
 }

@@ -59,6 +59,15 @@ impl View {
         Ok(Preview::new(machine))
     }
 
+    /// Reads what a `Preview` is compared with.
+    pub fn read_scope_without_lost_values(
+        &self,
+        scope: &Scope,
+        mask: Option<&dyn Mask>,
+    ) -> Result<Vec<KeyValue>, Fault> {
+        ReadSource { mask, ..self.read_source() }.read_scope(scope, true)
+    }
+
     fn copy_machine(&self, wall_ms: u64) -> Machine {
         let mut root = (*self.root).clone();
         root.numbers.now_ms = root.numbers.now_ms.max(wall_ms);

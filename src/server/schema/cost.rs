@@ -3,7 +3,7 @@
 //! A recursive schema can take time that is exponential in the depth of a small document. This module visits every pair
 //! of subschema and value that the validator may visit, and stops when the budget is used up.
 
-use super::findings::Finding;
+use super::findings::{Finding, Part};
 use super::graph::{Link, NodeId, SchemaGraph};
 use super::pattern::Pattern;
 use super::tree_size::OBJECT_BYTES;
@@ -23,7 +23,8 @@ pub(super) const TOO_COMPLEX: &str = "takes too long to check: simplify the sche
 /// Returns the steps that validation takes at most, or why the document must not be validated.
 pub(super) fn bound_validation(graph: &SchemaGraph, json: &Value) -> Result<usize, Finding> {
     let mut budget = Budget { graph, steps_left: CHECK_STEPS_MAX, error_bytes: None };
-    budget.visit(0, json, Visit::ROOT).map(|()| CHECK_STEPS_MAX - budget.steps_left)
+    budget.visit(0, json, Visit::ROOT).map_err(|finding| finding.with_part(Part::Unknown))?;
+    Ok(CHECK_STEPS_MAX - budget.steps_left)
 }
 
 /// Estimates the memory of all possible errors, or returns `None` if there are too many to list. Each error in a branch

@@ -7,7 +7,7 @@
 //! This module must not know how keys are stored.
 
 use super::cost::TOO_COMPLEX;
-use super::findings::{Finding, Path};
+use super::findings::{Finding, Part, Path};
 use super::formats::{Format, YamlOptions};
 use super::graph::{Field, SchemaGraph};
 use super::names::{DEPTH_MAX, split_key};
@@ -33,8 +33,8 @@ pub(super) struct Document<'a> {
 #[derive(Default)]
 struct KeyNode<'a> {
     entry: Option<&'a KeyValue>,
-    /// Two keys differ only in their slashes, as `a/b` and `a//b` do.
-    is_duplicate: bool,
+    /// Other keys that differ from it only in their slashes, as `a/b` and `a//b` do.
+    duplicates: Vec<&'a KeyValue>,
     children: BTreeMap<String, KeyNode<'a>>,
 }
 
@@ -68,19 +68,26 @@ pub(super) struct Reading {
 
 /// Estimates the memory of the document of these sorted entries, without what YAML's aliases copy.
 pub(super) fn estimate_document_bytes(entries: &[KeyValue]) -> usize {
+    let estimate_tree_bytes = |KeyValue { key, value, content_type, .. }: &KeyValue| {
+        // Without a declared format, the schema decides whether the file name counts.
+        let declared = content_type.as_deref().and_then(Format::from_content_type);
+        let formats = [declared.unwrap_or(Format::Json)].into_iter().chain(declared.or(Format::from_file_name(key)));
+        formats.map(|format| format.estimate_tree_bytes(value)).max().unwrap_or(0)
+    };
+    estimate_unparsed_bytes(entries) + entries.iter().map(estimate_tree_bytes).sum::<usize>()
+}
+
+/// Like `estimate_document_bytes`, without the trees inside the values.
+pub(super) fn estimate_unparsed_bytes(entries: &[KeyValue]) -> usize {
     const KEY_BYTES: usize = 384;
     const NAME_BYTES: usize = 64;
     let count_folders = |key: &[u8]| key.iter().filter(|byte| **byte == b'/').take(DEPTH_MAX).count();
     let (mut bytes, mut previous) = (0, &[][..]);
-    for KeyValue { key, value, content_type, .. } in entries {
+    for KeyValue { key, value, .. } in entries {
         let shared = key.iter().zip(previous).take_while(|(a, b)| a == b).count();
         // A new folder is a map of keys, and a map of JSON.
         bytes += count_folders(&key[shared..]) * (2 * OBJECT_BYTES + KEY_BYTES);
         bytes += KEY_BYTES + count_folders(key) * NAME_BYTES + 4 * key.len() + value.len();
-        // Without a declared format, the schema decides whether the file name counts.
-        let declared = content_type.as_deref().and_then(Format::from_content_type);
-        let formats = [declared.unwrap_or(Format::Json)].into_iter().chain(declared.or(Format::from_file_name(key)));
-        bytes += formats.map(|format| format.estimate_tree_bytes(value)).max().unwrap_or(0);
         previous = key;
     }
     bytes
@@ -99,7 +106,7 @@ impl<'a> Document<'a> {
             let key = String::from_utf8_lossy(scope.strip_from(&entry.key).unwrap_or_default());
             let names = split_key(graph, &key, &mut steps_left).into_iter().filter(|name| !name.is_empty());
             let node = names.fold(&mut root, |node, name| node.children.entry(name.to_owned()).or_default());
-            node.is_duplicate |= node.entry.replace(entry).is_some();
+            node.duplicates.extend(node.entry.replace(entry));
         }
         Self { graph, scope, root, split_steps: CHECK_STEPS_MAX - steps_left }
     }
@@ -110,15 +117,23 @@ impl<'a> Document<'a> {
         let mut reader = Reader { flipped, path, steps: 0, steps_max, copied_bytes_left, reading };
         let json = reader.read_node(&self.root, &self.graph.root_field());
         if reader.steps > steps_max {
-            reader.report(TOO_COMPLEX);
+            reader.reading.findings.push(Finding::new(Vec::new(), TOO_COMPLEX).with_part(Part::Unknown));
         }
         let cost = self.split_steps + reader.steps + (copied_bytes_max - reader.copied_bytes_left);
         Reading { json, cost, is_copy_limit_reached: reader.copied_bytes_left == 0, ..reader.reading }
     }
 
+    fn find_node(&self, path: &[String]) -> Option<&KeyNode<'a>> {
+        path.iter().try_fold(&self.root, |node, name| node.children.get(name))
+    }
+
     pub(super) fn is_folder(&self, path: &[String]) -> bool {
-        let node = path.iter().try_fold(&self.root, |node, name| node.children.get(name));
-        node.is_some_and(|node| !node.children.is_empty())
+        self.find_node(path).is_some_and(|node| !node.children.is_empty())
+    }
+
+    /// Returns the keys that have exactly this path.
+    pub(super) fn iter_entries_at(&self, path: &[String]) -> impl Iterator<Item = &'a KeyValue> {
+        self.find_node(path).into_iter().flat_map(|node| node.duplicates.iter().copied().chain(node.entry))
     }
 
     /// Returns `None` for a folder, and for a key that does not exist.
@@ -143,11 +158,11 @@ struct Reader<'a> {
 
 impl Reader<'_> {
     fn report(&mut self, reason: &str) {
-        self.reading.findings.push(Finding::new(self.path.clone(), reason));
+        self.reading.findings.push(Finding::new(self.path.clone(), reason).with_part(Part::Stored));
     }
 
     fn read_node(&mut self, node: &KeyNode<'_>, field: &Field<'_>) -> Value {
-        if node.is_duplicate {
+        if !node.duplicates.is_empty() {
             self.report("is set by two keys that differ only in their slashes");
         }
         if node.entry.is_some_and(KeyValue::is_masked) && node.children.is_empty() {

@@ -22,9 +22,27 @@ pub(super) struct Finding {
     pub(super) flaw: Flaw,
     /// The value as JSON, if it is a scalar.
     pub(super) value: Option<String>,
+    pub(super) part: Part,
 }
 
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+/// What must stay the same for a finding to be the one that was there before a write. Each includes the ones before it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Part {
+    /// The names of the map at its place.
+    Names,
+    /// The value at its place, or that of a map or list above it.
+    Value { levels_up: usize },
+    /// What is stored in the key at its place, which the document does not show.
+    Stored,
+    /// The check has stopped, so anything may be wrong.
+    Unknown,
+}
+
+impl Part {
+    const OWN_VALUE: Self = Self::Value { levels_up: 0 };
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(super) enum Flaw {
     /// The value is none of these types or literals.
     Expected {
@@ -38,7 +56,17 @@ pub(super) enum Flaw {
 
 impl Finding {
     pub(super) fn new(path: Path, reason: &str) -> Self {
-        Self { path, flaw: Flaw::Other(reason.to_owned()), value: None }
+        Self { path, flaw: Flaw::Other(reason.to_owned()), value: None, part: Part::OWN_VALUE }
+    }
+
+    /// Estimates its memory, with that of its fingerprint.
+    pub(super) fn memory_bytes(&self) -> usize {
+        const FIXED_BYTES: usize = 512;
+        FIXED_BYTES + self.path.iter().map(|name| size_of::<String>() + name.len()).sum::<usize>()
+    }
+
+    pub(super) fn with_part(self, part: Part) -> Self {
+        Self { part, ..self }
     }
 
     pub(super) fn move_below(mut self, name: String) -> Self {
@@ -63,7 +91,13 @@ pub(super) fn join_options(options: &[String]) -> String {
 pub(super) fn from_errors(errors: &[ValidationError<'_>], masked: &BTreeSet<Path>) -> Vec<Finding> {
     let mut findings: Vec<_> = errors.iter().flat_map(|error| from_error(error, masked)).collect();
     findings.sort();
-    findings.dedup_by(|later, first| later.path == first.path);
+    findings.dedup_by(|later, first| {
+        let is_same_place = later.path == first.path;
+        if is_same_place {
+            first.part = first.part.max(later.part);
+        }
+        is_same_place
+    });
     findings
 }
 
@@ -77,7 +111,12 @@ fn from_error(error: &ValidationError<'_>, masked: &BTreeSet<Path>) -> Vec<Findi
     if masked.contains(&path) {
         return Vec::new();
     }
-    let below = |name: &str, flaw| Finding { path: [&path[..], &[name.to_owned()]].concat(), flaw, value: None };
+    let below = |name: &str, flaw| Finding {
+        path: [&path[..], &[name.to_owned()]].concat(),
+        flaw,
+        value: None,
+        part: Part::OWN_VALUE,
+    };
     let literals = |values: &[Value]| Flaw::Expected {
         is_type: false,
         options: values.iter().take(OPTIONS_MAX + 1).map(|value| shorten(&value.to_string())).collect(),
@@ -124,7 +163,8 @@ fn from_error(error: &ValidationError<'_>, masked: &BTreeSet<Path>) -> Vec<Findi
         Value::String(text) => Some(Value::from(shorten(text)).to_string()),
         scalar => Some(scalar.to_string()),
     };
-    vec![Finding { path, flaw, value }]
+    let is_count = matches!(error.kind(), Kind::MinProperties { .. } | Kind::MaxProperties { .. });
+    vec![Finding { path, flaw, value, part: if is_count { Part::Names } else { Part::OWN_VALUE } }]
 }
 
 fn name_type(kind: JsonType) -> String {
@@ -165,10 +205,17 @@ fn describe_rule(kind: &Kind) -> String {
 }
 
 /// Rules out the branches of another type, and then those whose tag has another literal. Of the rest, it picks the one
-/// with the fewest findings.
+/// with the fewest findings. Unless only one is left, the findings depend on the union's whole value.
 fn choose_branch(path: Path, mut branches: Vec<Vec<Finding>>) -> Vec<Finding> {
     branches.retain(|findings| !findings.is_empty());
+    let depend_on_union = |finding: Finding| {
+        let part = finding.part.max(Part::Value { levels_up: finding.path.len().saturating_sub(path.len()) });
+        finding.with_part(part)
+    };
     for is_tag in [false, true] {
+        if branches.len() == 1 {
+            break;
+        }
         let is_mismatch = |finding: &&Finding| {
             finding.path.len() == path.len() + usize::from(is_tag)
                 && matches!(finding.flaw, Flaw::Expected { is_type, .. } if !(is_tag && is_type))
@@ -177,10 +224,14 @@ fn choose_branch(path: Path, mut branches: Vec<Vec<Finding>>) -> Vec<Finding> {
         if mismatches.len() < branches.len() {
             branches.retain(|findings| !findings.iter().any(|finding| is_mismatch(&finding)));
         } else if let Some(merged) = merge_expectations(&mismatches) {
-            return vec![merged];
+            return vec![depend_on_union(merged)];
         }
     }
+    if branches.len() == 1 {
+        return branches.remove(0);
+    }
     let closest = branches.into_iter().min_by_key(Vec::len);
+    let closest = closest.map(|findings| findings.into_iter().map(depend_on_union).collect());
     closest.unwrap_or_else(|| vec![Finding::new(path, "matches none of the schema's alternatives")])
 }
 

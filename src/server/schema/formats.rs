@@ -1,15 +1,17 @@
 //! Parses values that are stored as JSON, YAML or TOML.
 //!
 //! Invariants: an error gives a line and never any text, because the value may be secret. YAML's aliases can copy only a
-//! bounded amount for all values together.
+//! bounded amount for all values together. No result is deeper than `tree::check_depth` allows.
 //!
 //! This module must not know what a schema says.
 
 use super::findings::Path;
 use super::literals::{read_ambiguous_number, to_json_literal};
-use super::tree::{Member, ReadError, Tree};
+use super::toml_document::{describe_error, parse_toml};
+use super::tree::{Member, ReadError, Tree, check_depth, explain_depth_limit};
 use super::tree_size::{estimate_json_tree_bytes, estimate_toml_tree_bytes, estimate_yaml_tree_bytes};
 use super::yaml::YamlReader;
+use serde::Deserialize as _;
 use serde_json::Value;
 
 pub(super) const COPIED_BYTES_MAX: usize = 8 << 20;
@@ -59,19 +61,37 @@ impl Format {
     /// The error continues the key's name.
     pub(super) fn parse(self, text: &str, options: YamlOptions<'_>) -> Result<Value, String> {
         let (name, parsed) = match self {
-            Self::Json => ("JSON", serde_json::from_str(text).map_err(|error| Some(error.line() as u64))),
-            Self::Yaml => match parse_yaml(text, options) {
-                Err(ReadError { line, problem, is_limit: true }) => {
-                    return Err(format!("cannot be checked: at line {line}, {problem}"));
-                }
-                parsed => ("YAML", parsed.map_err(|error| Some(error.line as u64))),
-            },
-            Self::Toml => ("TOML", parse_toml(text)),
+            Self::Json => ("JSON", parse_json(text)),
+            Self::Yaml => ("YAML", parse_yaml(text, options)),
+            Self::Toml => ("TOML", read_toml_as_json(text)),
         };
-        parsed.map_err(|line| match line {
-            Some(line) => format!("is not valid {name} at line {line}"),
-            None => format!("is not valid {name}"),
+        parsed.map_err(|ReadError { line, problem, is_limit }| match is_limit {
+            true => format!("cannot be checked: at line {line}, {problem}"),
+            false => format!("is not valid {name} at line {line}"),
         })
+    }
+}
+
+pub(super) fn parse_json(text: &str) -> Result<Value, ReadError> {
+    let json = serde_json::from_str(text).map_err(|error| {
+        // `serde_json` has the same limit, and no code for this error.
+        let is_limit = error.to_string().starts_with("recursion limit");
+        ReadError {
+            line: error.line(),
+            problem: if is_limit { explain_depth_limit() } else { String::new() },
+            is_limit,
+        }
+    })?;
+    // Under one reserved name, `serde_json` parses a string as JSON, and counts its levels anew.
+    check_depth(1, measure_depth(&json)).map(|()| json)
+}
+
+/// Counts the levels of maps and lists.
+pub(super) fn measure_depth(json: &Value) -> usize {
+    match json {
+        Value::Array(items) => 1 + items.iter().map(measure_depth).max().unwrap_or(0),
+        Value::Object(members) => 1 + members.values().map(measure_depth).max().unwrap_or(0),
+        _ => 0,
     }
 }
 
@@ -108,11 +128,10 @@ fn yaml_to_json(tree: Tree, path: &mut Path, wants_number: &mut dyn FnMut(&[Stri
     }
 }
 
-/// The error is the line, if it is known.
-fn parse_toml(text: &str) -> Result<Value, Option<u64>> {
-    let find_line = |offset| 1 + text.bytes().take(offset).filter(|byte| *byte == b'\n').count() as u64;
-    let table = text.parse::<toml::Table>().map_err(|error| error.span().map(|span| find_line(span.start)))?;
-    Ok(toml_to_json(toml::Value::Table(table)))
+fn read_toml_as_json(text: &str) -> Result<Value, ReadError> {
+    // This fails for a number that is out of range.
+    let table = toml::Table::deserialize(toml::de::Deserializer::from(parse_toml(text)?));
+    Ok(toml_to_json(toml::Value::Table(table.map_err(|error| describe_error(text, &error))?)))
 }
 
 fn toml_to_json(value: toml::Value) -> Value {

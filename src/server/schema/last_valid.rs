@@ -107,6 +107,7 @@ impl Schema {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::Earlier;
     use crate::tests::{PYDANTIC, compile, parse_entry};
     use proptest::prelude::*;
     use proptest::sample::{select, subsequence};
@@ -133,7 +134,7 @@ mod tests {
     }
 
     fn find_valid_keys(schema: &Schema, entries: &[KeyValue]) -> Option<ValidKeys> {
-        schema.check_within(&SCOPE.0, entries, None, &mut |_| true, &|_| true)?.valid_keys
+        schema.check_within(&SCOPE.0, entries, Earlier::NOTHING, &mut |_| true, &|_| true)?.valid_keys
     }
 
     fn is_accepted(schema: &Schema, old: &str, new: &str) -> bool {
@@ -231,13 +232,14 @@ mod tests {
     #[test]
     fn small_changes_cannot_outgrow_the_memory_of_a_whole_check() {
         let (schema, can_use) = (compile("{}"), |bytes| bytes < 4 << 20);
-        let check =
-            |entries: &[KeyValue], valid| schema.check_within(&SCOPE.0, entries, valid, &mut |_| true, &can_use);
+        let check = |entries: &[KeyValue], last_valid: Option<&ValidKeys>| {
+            schema.check_within(&SCOPE.0, entries, Earlier { last_valid, ..Earlier::NOTHING }, &mut |_| true, &can_use)
+        };
         let mut entries: Vec<_> = (10..50).map(|name| parse_entry(&format!("{name}=[]"))).collect();
         let mut valid = check(&entries, None).unwrap().valid_keys;
         for at in 0..entries.len() {
             entries[at].value = format!("[{}]", [r#"{"":0}"#; 300].join(",")).into();
-            let verdict = schema.check_within(&SCOPE.0, &entries, valid.as_ref(), &mut |_| true, &can_use);
+            let verdict = check(&entries, valid.as_ref());
             assert_eq!(verdict.is_some(), check(&entries, None).is_some(), "after {at} changes");
             valid = verdict.and_then(|verdict| verdict.valid_keys).or(valid);
         }

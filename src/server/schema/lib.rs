@@ -3,12 +3,15 @@
 //! The `jsonschema` crate decides what is valid. `graph` tells which subschemas apply where, `document` uses that to
 //! turn keys into JSON (with `names`, `scalars` and `yaml`), `cost` bounds the validator's work, `tree_size` estimates
 //! memory, and `findings` and `violation` word its errors. `last_valid` saves that work for keys that have not changed.
+//! `ratchet` tells which violations a write adds.
 //!
 //! Invariants: nothing is fetched. Time, memory and stack depth are bounded by the limits in `model::limits`. A violation
 //! shows a value only if the caller allows it and the schema does not call it secret. A masked entry is assumed to
 //! have a valid value. This module must not know the store, and apply never calls it.
 
 mod cost;
+#[cfg(test)]
+mod depth_tests;
 mod document;
 mod findings;
 mod formats;
@@ -18,10 +21,12 @@ mod lint;
 pub mod literals;
 mod names;
 mod pattern;
+mod ratchet;
 mod read_graph;
 pub mod scalars;
 #[cfg(test)]
 mod tests;
+pub mod toml_document;
 pub mod tree;
 pub mod tree_size;
 mod violation;
@@ -29,10 +34,11 @@ pub mod yaml;
 
 pub use graph::FieldDescription;
 pub use last_valid::ValidKeys;
+pub use ratchet::PreviousKeys;
 
 use bytes::Bytes;
 use document::{Document, Reading};
-use findings::{Finding, Flaw};
+use findings::{Finding, Flaw, Part};
 use formats::COPIED_BYTES_MAX;
 use graph::SchemaGraph;
 use jsonschema::{ValidationError, Validator};
@@ -45,6 +51,8 @@ use tenure_model::limits::{CHECK_STEPS_MAX, CHECKED_BYTES_MAX, CHECKED_KEYS_MAX,
 
 /// How often a document is read again with more ambiguous values flipped. Each round settles one level of unions.
 const REREADS_MAX: usize = 3;
+/// How many values may be past the validator's limits before a check gives up. Each costs another pass.
+const SET_ASIDE_MAX: usize = 4;
 /// What YAML's aliases may copy before a check asks for more memory, and the memory of each byte that they count.
 const COPIED_BYTES_AT_FIRST: usize = 64 << 10;
 const MEMORY_PER_COPIED_BYTE: usize = 16;
@@ -60,6 +68,32 @@ pub struct Schema {
     warnings: BTreeSet<String>,
     /// The memory of its JSON, parts of which the graph and the validator keep.
     tree_bytes: usize,
+}
+
+/// What a check knows of the scope's earlier keys.
+#[derive(Clone, Copy)]
+pub struct Earlier<'a> {
+    /// It must come from this schema's verdict on the same scope.
+    pub last_valid: Option<&'a ValidKeys>,
+    /// It is called only if the keys are invalid. With `None`, every violation counts.
+    pub read_previous: &'a dyn Fn() -> Option<PreviousKeys>,
+}
+
+impl Earlier<'_> {
+    const NOTHING: Self = Self { last_valid: None, read_previous: &|| None };
+}
+
+impl std::fmt::Debug for Earlier<'_> {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Earlier").field("last_valid", &self.last_valid).finish_non_exhaustive()
+    }
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Purpose {
+    /// Only the document is wanted.
+    Read,
+    Check,
 }
 
 /// The result of a check.
@@ -115,53 +149,78 @@ impl Schema {
     /// Checks the keys of a prefix or the one key that `scope` names. `can_show` says which keys' values may be quoted.
     #[must_use]
     pub fn check(&self, scope: &Bytes, entries: &[KeyValue], can_show: &mut dyn FnMut(&Bytes) -> bool) -> Violations {
-        self.check_within(scope, entries, None, can_show, &|_| true).expect("all memory is granted").violations
+        let verdict = self.check_within(scope, entries, Earlier::NOTHING, can_show, &|_| true);
+        verdict.expect("all memory is granted").violations
     }
 
-    /// Like `check`, but asks before it uses memory. Returns `None` if it gets too little to decide. `last_valid` must
-    /// come from this schema's verdict on the same scope.
+    /// Like `check`, but asks before it uses memory, and leaves out the violations that were there before a write. Returns
+    /// `None` if it gets too little memory to decide.
     pub fn check_within(
         &self,
         scope: &Bytes,
         entries: &[KeyValue],
-        last_valid: Option<&ValidKeys>,
+        earlier: Earlier<'_>,
         can_show: &mut dyn FnMut(&Bytes) -> bool,
         can_use: MemoryGate<'_>,
     ) -> Option<Verdict> {
         let (scope, mut violations) = (Scope(scope.clone()), Violations::default());
-        let bytes: usize = entries.iter().map(|entry| entry.key.len() + entry.value.len()).sum();
-        if entries.len() > CHECKED_KEYS_MAX || bytes > CHECKED_BYTES_MAX {
+        if is_too_large(entries) {
             let limits = format!("{CHECKED_KEYS_MAX} keys and {} MiB", CHECKED_BYTES_MAX >> 20);
             violations.add(&scope, &scope.0, format!("is too large to check: one schema can cover {limits}"));
             return Some(Verdict { violations, valid_keys: None });
         }
-        let valid_keys = last_valid.and_then(|valid| self.accept_changed_values(&scope, entries, valid, can_use));
+        let valid_keys =
+            earlier.last_valid.and_then(|valid| self.accept_changed_values(&scope, entries, valid, can_use));
         if valid_keys.is_some() {
             return Some(Verdict { violations, valid_keys });
         }
-        let document_bytes = bytes + document::estimate_document_bytes(entries);
+        let (document, reading, used_bytes) = self.examine(&scope, entries, can_use)?;
+        if reading.findings.is_empty() {
+            // A second reading is guided by the errors of all keys, so a check of a few could not repeat it. And a
+            // whole check must still fit into memory once shortened ones have let the document grow.
+            let can_shorten = !reading.is_reread && can_use(used_bytes + last_valid::COST_MAX);
+            let cost = reading.cost;
+            // The copy reuses the document's memory.
+            drop((reading, document));
+            let valid_keys = can_shorten.then(|| ValidKeys::copy_from(entries, cost)).flatten();
+            return Some(Verdict { violations, valid_keys });
+        }
+
+        let fingerprints = ratchet::list_fingerprints(&document, &reading);
+        let Reading { findings, json, .. } = reading;
+        drop(json);
+        let kept_bytes =
+            document::estimate_unparsed_bytes(entries) + findings.iter().map(Finding::memory_bytes).sum::<usize>();
+        let can_use_more = |bytes: usize| can_use(bytes.saturating_add(kept_bytes));
+        let excused = (earlier.read_previous)().map(|previous| self.list_excused(&scope, &previous, &can_use_more));
+        let excused = excused.unwrap_or_default();
+        for (finding, fingerprint) in findings.iter().zip(fingerprints) {
+            if fingerprint.is_none_or(|fingerprint| !excused.contains(&fingerprint)) {
+                violations.push(|| violation::describe_finding(&document, finding, can_show));
+            }
+        }
+        Some(Verdict { violations, valid_keys: None })
+    }
+
+    /// Reads and validates all keys. Also returns the memory that the document takes.
+    fn examine<'a>(
+        &'a self,
+        scope: &'a Scope,
+        entries: &'a [KeyValue],
+        can_use: MemoryGate<'_>,
+    ) -> Option<(Document<'a>, Reading, usize)> {
+        let document_bytes = measure_entries(entries) + document::estimate_document_bytes(entries);
         let mut copied_bytes = COPIED_BYTES_AT_FIRST;
         loop {
             let used_bytes = document_bytes + copied_bytes * MEMORY_PER_COPIED_BYTE;
             if !can_use(used_bytes) {
                 return None;
             }
-            let document = Document::new(&self.graph, &scope, entries);
+            let document = Document::new(&self.graph, scope, entries);
             let can_use_more = |bytes: usize| can_use(bytes.saturating_add(used_bytes));
-            let reading = self.read_and_validate(&document, CHECK_STEPS_MAX, copied_bytes, &can_use_more);
+            let reading = self.read_and_validate(&document, Purpose::Check, copied_bytes, &can_use_more);
             if !reading.is_copy_limit_reached || copied_bytes == COPIED_BYTES_MAX {
-                for finding in &reading.findings {
-                    violations.push(|| violation::describe_finding(&document, finding, can_show));
-                }
-                // A second reading is guided by the errors of all keys, so a check of a few could not repeat it. And a
-                // whole check must still fit into memory once shortened ones have let the document grow.
-                let can_shorten =
-                    reading.findings.is_empty() && !reading.is_reread && can_use_more(last_valid::COST_MAX);
-                let cost = reading.cost;
-                // The copy reuses the document's memory.
-                drop((reading, document));
-                let valid_keys = can_shorten.then(|| ValidKeys::copy_from(entries, cost)).flatten();
-                return Some(Verdict { violations, valid_keys });
+                return Some((document, reading, used_bytes));
             }
             copied_bytes = COPIED_BYTES_MAX.min(4 * copied_bytes);
         }
@@ -172,7 +231,7 @@ impl Schema {
     pub fn read_document(&self, scope: &Bytes, entries: &[KeyValue]) -> PrefixDocument {
         let scope = Scope(scope.clone());
         let document = Document::new(&self.graph, &scope, entries);
-        let reading = self.read_and_validate(&document, usize::MAX, COPIED_BYTES_MAX, &|_| true);
+        let reading = self.read_and_validate(&document, Purpose::Read, COPIED_BYTES_MAX, &|_| true);
         PrefixDocument { json: reading.json, typed_keys: reading.typed_keys }
     }
 
@@ -185,20 +244,31 @@ impl Schema {
     fn read_and_validate(
         &self,
         document: &Document<'_>,
-        steps_max: usize,
+        purpose: Purpose,
         copied_bytes_max: usize,
         can_use: MemoryGate<'_>,
     ) -> Reading {
+        let steps_max = if purpose == Purpose::Check { CHECK_STEPS_MAX } else { usize::MAX };
         let (mut flipped, mut reading) = (BTreeSet::new(), Reading::default());
         for _ in 0..=REREADS_MAX {
             drop(reading);
             reading = document.read(&flipped, steps_max, copied_bytes_max);
-            if !reading.findings.is_empty() {
+            // A check goes on after a value that cannot be read. That value may be excused, and must then hide nothing.
+            let is_read_again = reading.is_copy_limit_reached && copied_bytes_max < COPIED_BYTES_MAX;
+            let is_final = |finding: &Finding| finding.part == Part::Unknown || purpose == Purpose::Read;
+            if is_read_again || reading.findings.iter().any(is_final) {
                 break;
             }
-            match cost::bound_validation(&self.graph, &reading.json) {
+            match self.bound_validation(document, &mut reading, purpose) {
                 Ok(steps) => {
-                    reading.findings = self.validate(&reading, can_use);
+                    let mut found = self.validate(&reading, can_use);
+                    let unread: BTreeSet<_> = reading.findings.iter().map(|finding| &finding.path).collect();
+                    found.retain(|finding| {
+                        finding.part == Part::Unknown
+                            || !unread.contains(&finding.path)
+                            || document.is_folder(&finding.path)
+                    });
+                    reading.findings.append(&mut found);
                     reading.cost += steps;
                 }
                 Err(finding) => reading.findings.push(finding),
@@ -216,6 +286,33 @@ impl Schema {
         Reading { is_reread: !flipped.is_empty(), ..reading }
     }
 
+    /// Returns the steps that validation takes. A check first reports and masks a few values that the validator must not
+    /// see, so that it can still judge the others.
+    fn bound_validation(
+        &self,
+        document: &Document<'_>,
+        reading: &mut Reading,
+        purpose: Purpose,
+    ) -> Result<usize, Finding> {
+        for _ in 0..if purpose == Purpose::Check { SET_ASIDE_MAX } else { 0 } {
+            let mut finding = match cost::bound_validation(&self.graph, &reading.json) {
+                Err(finding) if !matches!(&finding.flaw, Flaw::Other(reason) if reason == cost::TOO_COMPLEX) => finding,
+                bounded => return bounded,
+            };
+            let Some(holder) = document.find_holder(&finding.path) else { return Err(finding) };
+            finding.path.truncate(holder.depth);
+            let value = finding.path.iter().try_fold(&mut reading.json, |folder, name| folder.get_mut(name));
+            // If it is null already, the cause is the key's name.
+            if value.is_none_or(|value| value.take().is_null()) {
+                reading.findings.retain(|earlier| earlier.path != finding.path);
+                return Err(finding);
+            }
+            reading.masked.insert(finding.path.clone());
+            reading.findings.push(finding.with_part(Part::Stored));
+        }
+        cost::bound_validation(&self.graph, &reading.json)
+    }
+
     fn validate(&self, Reading { json, masked, .. }: &Reading, can_use: MemoryGate<'_>) -> Vec<Finding> {
         if self.validator.is_valid(json) {
             return Vec::new();
@@ -226,7 +323,10 @@ impl Schema {
                 return findings;
             }
         }
-        vec![Finding::new(Vec::new(), "does not match its schema, and is too large to say where")]
+        vec![
+            Finding::new(Vec::new(), "does not match its schema, and is too large to say where")
+                .with_part(Part::Unknown),
+        ]
     }
 
     /// Finds a masked key on whose value the rules for other keys depend. Without that value, there is no verdict.
@@ -259,6 +359,14 @@ impl Schema {
     pub fn estimate_bytes(&self) -> usize {
         (self.graph.nodes.len() * 1024).max(self.tree_bytes) + self.graph.pattern_bytes
     }
+}
+
+fn measure_entries(entries: &[KeyValue]) -> usize {
+    entries.iter().map(|entry| entry.key.len() + entry.value.len()).sum()
+}
+
+fn is_too_large(entries: &[KeyValue]) -> bool {
+    entries.len() > CHECKED_KEYS_MAX || measure_entries(entries) > CHECKED_BYTES_MAX
 }
 
 fn measure_without_white_space(json: &[u8]) -> usize {

@@ -5,6 +5,7 @@
 //! This module must not know any stored value.
 
 use super::findings::shorten;
+use super::formats::measure_depth;
 use super::graph::{Link, Node, NodeId, SchemaGraph};
 use super::pattern::Pattern;
 use super::tree_size::estimate_json_tree_bytes;
@@ -73,14 +74,6 @@ fn explain_reference(error: ReferencingError) -> String {
             format!("it refers to {}, and a $ref is never fetched: copy that schema into $defs", shorten(&uri))
         }
         other => format!("a $ref cannot be resolved: {}", shorten(&other.to_string())),
-    }
-}
-
-fn measure_depth(json: &Value) -> usize {
-    match json {
-        Value::Array(items) => 1 + items.iter().map(measure_depth).max().unwrap_or(0),
-        Value::Object(members) => 1 + members.values().map(measure_depth).max().unwrap_or(0),
-        _ => 0,
     }
 }
 

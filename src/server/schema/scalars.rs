@@ -3,7 +3,7 @@
 //! A value is stored as it was written. Where that text alone would be misread, its content type is a hint. This module
 //! must not know what a schema says.
 
-use super::formats::Format;
+use super::formats::{Format, parse_json};
 use super::literals::{read_ambiguous_number, to_json_literal};
 use super::tree::Tree;
 use serde::de::IgnoredAny;
@@ -25,7 +25,7 @@ pub(super) struct Scalar {
 impl Scalar {
     /// Returns `None` for a whole file in the format that its content type names.
     pub(super) fn read(text: &str, content_type: Option<&str>) -> Option<Self> {
-        let parse = |text: &str| serde_json::from_str(text).ok().filter(|json: &Value| !json.is_string());
+        let parse = |text: &str| parse_json(text).ok().filter(|json| !json.is_string());
         match content_type.and_then(Format::from_content_type) {
             None => Some(Self { json: parse(text), prefers_text: content_type == Some(STRING_HINT) }),
             Some(Format::Yaml) => match spell_as_json(text) {

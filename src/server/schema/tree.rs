@@ -1,7 +1,6 @@
 //! A file's names and values as they were written, whatever its format. This module must not know keys.
 
-/// Maximum nesting depth.
-const DEPTH_MAX: usize = 128;
+use tenure_model::limits::JSON_DEPTH_MAX;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Tree {
@@ -43,12 +42,18 @@ impl From<ReadError> for String {
     }
 }
 
+/// Says what is wrong with a tree that is too deep, and the fix.
+pub(super) fn explain_depth_limit() -> String {
+    format!("the nesting exceeds the limit of {JSON_DEPTH_MAX} levels; flatten it")
+}
+
+/// The limit for all formats. `depth` is the number of maps and lists around a value, however they were written.
+///
 /// # Errors
 /// If a value at this depth is nested too deeply.
 pub fn check_depth(line: usize, depth: usize) -> Result<(), ReadError> {
-    if depth > DEPTH_MAX {
-        let problem = format!("the nesting exceeds the limit of {DEPTH_MAX} levels; flatten it");
-        return Err(ReadError { line, problem, is_limit: true });
+    if depth > JSON_DEPTH_MAX {
+        return Err(ReadError { line, problem: explain_depth_limit(), is_limit: true });
     }
     Ok(())
 }

@@ -19,7 +19,7 @@ fn to_text(key: &[u8]) -> String {
 
 pub(crate) fn describe_finding(
     document: &Document<'_>,
-    Finding { path, flaw, value }: &Finding,
+    Finding { path, flaw, value, .. }: &Finding,
     can_show: &mut dyn FnMut(&Bytes) -> bool,
 ) -> Violation {
     let (graph, scope) = (document.graph, to_text(&document.scope.0));

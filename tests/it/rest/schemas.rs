@@ -103,7 +103,76 @@ async fn earlier_verdict_does_not_outlast_an_expiry_or_its_schema() {
     api.expect_status(422, SET_SCHEMA, r#"{"additionalProperties":{"maximum":1}}"#).await;
     api.expect_status(200, "PUT /v1/kv/p/a?ttl=1s", "2").await;
     api.wait_until_missing("/v1/kv/p/a").await;
-    api.expect_status(422, "PUT /v1/kv/p/b", "3").await;
+    assert_eq!(api.get("/v1/schemas?check").await["items"][0]["valid"], false);
+    api.expect_status(200, "PUT /v1/kv/p/b", "3").await;
+    assert_eq!(api.get("/v1/schemas?check").await["items"][0]["valid"], false);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn every_way_to_write_may_leave_old_violations_but_not_add_one() {
+    let (node, api) = start_node().await;
+    api.expect_status(201, "PUT /v1/kv/p/old", "x").await;
+    api.expect_status(201, "PUT /v1/kv/p/repaired", "x").await;
+    api.expect_status(201, "PUT /v1/kv/p/n", "1").await;
+    let backup = api.get_bytes("/v1/snapshot").await;
+    let schema = r#"{"required":["size","n"],"additionalProperties":{"type":"integer"}}"#;
+    api.expect_status(200, "DELETE /v1/kv/p/old", "").await;
+    api.expect_status(200, "DELETE /v1/kv/p/repaired", "").await;
+    api.expect_status(201, "PUT /v1/kv/p/size", "1").await;
+    api.expect_status(201, SET_SCHEMA, schema).await;
+    // The restore keeps the schema. It brings back two invalid values, and removes `size`.
+    assert_eq!(api.post_bytes("/v1/restore?confirm=tenure", backup).await.status(), 200);
+    let bad = api.expect_status(200, "PUT /v1/kv/p/n", "0").await["revision"].clone();
+    let good = api.expect_status(200, "DELETE /v1/kv/p/repaired", "").await["revision"].clone();
+
+    let txn = |value| json!({"then": [{"put": {"key": "p/n", "value": value}}]}).to_string();
+    let import = |value| json!({"key": format!("imported-{value}"), "value": value}).to_string();
+    let apply = |value| {
+        json!({"prefix": "p/", "items": [{"key": "p/old", "value": "x"}, {"key": "p/n", "value": value}]}).to_string()
+    };
+    let revert = |to| (format!("POST /v1/revert?prefix=p/&to={to}"), String::new());
+    let with = |request: &str, body: &str| (request.to_owned(), body.to_owned());
+    let patching = api.with_header("content-type", "application/merge-patch+json");
+    for (place, adds_one, adds_none) in [
+        ("p/n", with("PUT /v1/kv/p/n?pretty", "y"), with("PUT /v1/kv/p/n?pretty", "2")),
+        ("p/old", with("PUT /v1/kv/p/old?pretty", "y"), with("PUT /v1/kv/p/old?pretty", "x")),
+        ("p/n", with("POST /v1/txn?pretty", &txn("y")), with("POST /v1/txn?pretty", &txn("3"))),
+        ("p/n", with("POST /v1/apply?pretty", &apply("y")), with("POST /v1/apply?pretty", &apply("4"))),
+        ("p/n", with("PATCH /v1/kv/p/n?pretty", "true"), with("PATCH /v1/kv/p/n?pretty", "5")),
+        ("p/repaired", revert(&bad), revert(&good)),
+        (
+            "p/imported-y",
+            with("POST /v1/import?prefix=p/", &import("y")),
+            with("POST /v1/import?prefix=p/", &import("6")),
+        ),
+        ("p/n", with("DELETE /v1/kv/p/n?pretty", ""), with("DELETE /v1/kv/p/imported-6?pretty", "")),
+    ] {
+        let api = if adds_one.0.starts_with("PATCH") { &patching } else { &api };
+        for mode in ["&dry_run", ""] {
+            let refusal = api.expect_status(422, &format!("{}{mode}", adds_one.0), &adds_one.1).await;
+            let keys: Vec<_> = refusal["violations"].as_array().unwrap().iter().map(|found| &found["key"]).collect();
+            assert_eq!(keys, [place], "{}{mode}", adds_one.0);
+            api.expect_status(200, &format!("{}{mode}", adds_none.0), &adds_none.1).await;
+        }
+    }
+    let etcd = EtcdClient::connect(node.address()).await;
+    let put = |value| etcd.txn(TxnRequest { success: vec![put_op("p/n", value, 0)], ..TxnRequest::default() });
+    assert_eq!(error_code_and_message(put("y").await).0, tonic::Code::InvalidArgument);
+    put("7").await.unwrap();
+
+    let refusal = api.expect_status(422, SET_SCHEMA, schema).await;
+    assert_eq!(refusal["violations"].as_array().unwrap().len(), 2, "setting a schema checks everything");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn deeply_nested_toml_is_refused() {
+    let (_node, api) = start_node().await;
+    api.expect_status(201, SET_SCHEMA, r#"{"additionalProperties":{"type":"object"}}"#).await;
+    let level = format!("{{{}b=", "b.".repeat(70));
+    let refusal =
+        api.expect_status(422, "PUT /v1/kv/p/a.toml", &format!("a={}1{}", level.repeat(70), "}".repeat(70))).await;
+    assert!(refusal["detail"].as_str().unwrap().contains("exceeds the limit of 128 levels"), "{refusal}");
+    api.expect_status(201, "PUT /v1/kv/p/a.toml", "a.b = 1").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

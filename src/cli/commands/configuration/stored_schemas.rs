@@ -114,7 +114,7 @@ async fn find_invalid_trees(session: &Session, namespace: &str) -> Vec<Finding> 
             check: "schema-violation",
             members: Vec::new(),
             problem: format!(
-                "{} in the namespace {namespace} no longer matches its schema, so only a write that repairs it is accepted",
+                "{} in the namespace {namespace} no longer matches its schema, so programs may read invalid settings",
                 escape_bytes(&scope)
             ),
             advice: "a key may have expired, or a backup was restored. To see the latest changes, run:".to_owned(),

@@ -216,7 +216,9 @@ fn override_settings(
 
 fn parse_file_settings(file: &ConfigFile) -> Result<Vec<(&'static str, String)>, ConfigError> {
     let shown = file.path.display();
-    let table: toml::Table = toml::from_str(&file.text)
+    let parsed = tenure_schema::toml_document::parse_toml(&file.text)
+        .map_err(|error| ConfigError::from_problem(format!("{shown}: {}", String::from(error))))?;
+    let table: toml::Table = serde::Deserialize::deserialize(toml::de::Deserializer::from(parsed))
         .map_err(|error| ConfigError::from_problem(format!("{shown}: {}", error.to_string().trim())))?;
     let mut values = Vec::new();
     let mut problems = Vec::new();

@@ -1,4 +1,5 @@
 //! Judges the state that a write would leave: the rules that it sets, and the keys under each schema that it touches.
+//! Only the violations that it adds count, unless it sets that schema.
 //!
 //! Invariants: validation runs off the async workers, and each namespace runs one at a time. A violation quotes a value
 //! only if the caller may read it, and it is secret neither before nor after the write. A dry run and a plan are judged
@@ -22,11 +23,11 @@ use tenure_model::limits::memory_shares::SCHEMA_CHECK_BYTES;
 use tenure_model::limits::{SCHEMAS_MAX, SCHEMAS_PER_WRITE_MAX, SECRET_PATTERNS_MAX};
 use tenure_model::log::{Command, Proposal};
 use tenure_model::{
-    Caller, Failure, HIDDEN_PREFIX, KeyPattern, KeyRange, KeyValue, NamespaceId, Need, Rejection, Revision, Why,
+    Caller, Failure, Fault, HIDDEN_PREFIX, KeyPattern, KeyRange, KeyValue, NamespaceId, Need, Rejection, Revision, Why,
 };
-use tenure_schema::Schema;
+use tenure_schema::{Earlier, PreviousKeys, Schema};
 
-/// A dry run whose result is valid.
+/// A dry run that adds no violation.
 pub(crate) struct ValidTrial {
     pub(crate) result: DryRunOutcome,
     pub(crate) seen: Revision,
@@ -94,6 +95,7 @@ impl Validation {
         scope: &Scope,
         entries: &[KeyValue],
         kept_bytes: usize,
+        read_previous: &dyn Fn() -> Option<PreviousKeys>,
         can_show: &mut dyn FnMut(&Bytes) -> bool,
     ) -> Result<Option<Violations>, Rejection> {
         let schema_bytes = kept_bytes + self.cache.estimate_compile_bytes(source);
@@ -106,7 +108,8 @@ impl Validation {
         // The time of a shortened check could tell a caller whether its guess equals a value that it may not read.
         let last_valid = self.cache.find_valid_keys(self.namespace, scope, &schema);
         let last_valid = last_valid.filter(|_| self.view.require_access(&self.caller, &scope.to_range()).is_ok());
-        let verdict = schema.check_within(&scope.0, entries, last_valid.as_deref(), can_show, &can_use);
+        let earlier = Earlier { last_valid: last_valid.as_deref(), read_previous };
+        let verdict = schema.check_within(&scope.0, entries, earlier, can_show, &can_use);
         let verdict = verdict.ok_or_else(|| explain_oversized_tree(self.largest_bytes))?;
         if let Some(keys) = verdict.valid_keys {
             self.cache.keep_valid_keys(self.namespace, scope, &schema, keys);
@@ -140,10 +143,7 @@ impl Validation {
             self.check_rule(preview, key, value)?;
             secrets.plan_rule(key, Some(value));
         }
-        let mut can_show = |key: &Bytes| {
-            self.view.require_access(&self.caller, &Need::ReadMasked(KeyRange::key(key.clone()))).is_ok()
-                && !secrets.contains(key)
-        };
+        let mut can_show = |key: &Bytes| self.can_read(key) && !secrets.contains(key);
         let (mut violations, mut checked, mut masked_key) = (Violations::default(), 0, None);
         for scope in preview.list_scopes() {
             let Some(stored) = preview.read_schema(scope)? else { continue };
@@ -168,13 +168,38 @@ impl Validation {
             if checked > SCHEMAS_PER_WRITE_MAX {
                 return Err(invalid("keys", format!("one write can touch {SCHEMAS_PER_WRITE_MAX} schemas: split it")));
             }
+            let fault = Cell::new(None);
+            let read_previous = || self.read_previous(preview, scope, mask).map_err(|it| fault.set(Some(it))).ok()?;
+            let found =
+                self.check_entries(&stored.value, scope, &entries, kept_bytes, &read_previous, &mut can_show)?;
+            fault.take().map_or(Ok(()), Err)?;
             // Before release 0.4.0, anything could be stored under a schema's key. `doctor` names such keys.
-            if let Some(mut found) = self.check_entries(&stored.value, scope, &entries, kept_bytes, &mut can_show)? {
+            if let Some(mut found) = found {
                 repaired.iter().for_each(|keys| found.retain_keys(keys));
                 violations.append(found);
             }
         }
         if violations.is_empty() { Ok(masked_key) } else { Err(Rejection::SchemaViolation(violations).into()) }
+    }
+
+    /// Returns the keys whose violations may stay, or `None` if the write sets the schema, which all keys must match.
+    fn read_previous(
+        &self,
+        preview: &Preview,
+        scope: &Scope,
+        mask: Option<&dyn Mask>,
+    ) -> Result<Option<PreviousKeys>, Fault> {
+        let written = preview.list_written_keys(scope);
+        if written.contains(&&scope.to_schema_key()) {
+            return Ok(None);
+        }
+        let unreadable_writes = written.into_iter().filter(|key| !self.can_read(key)).cloned().collect();
+        Ok(Some(PreviousKeys { entries: self.view.read_scope_without_lost_values(scope, mask)?, unreadable_writes }))
+    }
+
+    /// Whether the caller may read the key, at least masked.
+    fn can_read(&self, key: &Bytes) -> bool {
+        self.view.require_access(&self.caller, &Need::ReadMasked(KeyRange::key(key.clone()))).is_ok()
     }
 
     fn check_rule(&self, preview: &Preview, key: &[u8], value: &[u8]) -> Result<(), Failure> {
@@ -273,7 +298,7 @@ impl Rules<'_> {
             let (Some(stored), entries) = (view.read_schema(&scope)?, view.read_scope(&scope)?) else {
                 return Ok(true);
             };
-            let found = validation.check_entries(&stored.value, &scope, &entries, 0, &mut |_| false)?;
+            let found = validation.check_entries(&stored.value, &scope, &entries, 0, &|| None, &mut |_| false)?;
             Ok(found.is_some_and(|found| entries.is_empty() && !scope.is_prefix() || found.is_empty()))
         };
         self.core.run_validation(context, work).await
