@@ -79,7 +79,7 @@ fn random_txn(rng: &mut StdRng) -> Txn {
         op: CompareOp::Less,
         target: CompareTarget::Value(random_bytes(rng, 9).into()),
     };
-    Txn { compares: vec![compare], success: Vec::new(), failure: Vec::new() }
+    Txn { compares: vec![compare], success: Vec::new(), failure: Vec::new(), reply_limit: None }
 }
 
 fn random_batch(rng: &mut StdRng) -> Batch {

@@ -83,6 +83,7 @@ impl Client {
             compares: vec![compare_mod_revision(&keys[0], expected)],
             success: vec![a, Op::Txn(Box::new(inner))],
             failure: vec![c],
+            reply_limit: None,
         };
         let write = Write {
             failure: Branch { puts: vec![wrote_c], deletes: Vec::new() },
@@ -106,6 +107,7 @@ impl Client {
             compares: vec![compare_mod_revision(&key, expected)],
             success: vec![put_op(&key, &value, LeaseChoice::Detach)],
             failure: Vec::new(),
+            reply_limit: None,
         };
         let branch = Branch { puts: vec![(key.clone(), value)], deletes: Vec::new() };
         self.write(Write { expected: vec![(key, expected)], ..new_write_record(who, branch) }, txn).await;

@@ -22,6 +22,7 @@ use std::time::Duration;
 use sync_wrapper::SyncWrapper;
 use tenure_model::limits::KEY_BYTES_MAX;
 use tenure_model::limits::{TIMEOUT_DEFAULT_MS, TIMEOUT_MAX_MS};
+use tenure_model::log::{ReplyEncoding, TxnReply};
 use tenure_model::{Caller, Failure};
 use tenure_service::audit::Trail;
 use tenure_service::{Admission, Consistency, Context, DryRun, Header, Priority, ReadOptions, Service};
@@ -189,6 +190,20 @@ impl Call {
             }
             None => self.service.admission().charge(bytes),
         }
+    }
+
+    /// Charges the response to a transaction before it is written, and returns its buffer. If nothing was written to the
+    /// store, it may be refused for lack of budget, like a read's.
+    pub(crate) fn begin_txn_response(&mut self, reply: &TxnReply, has_only_read: bool) -> Result<Writer, Problem> {
+        let bytes = usize::try_from(ReplyEncoding::Text.measure_reply(reply)).unwrap_or(usize::MAX);
+        self.admission = Some(if has_only_read {
+            self.admission = None;
+            self.reserve_response_budget(bytes)?
+        } else {
+            self.force_charge_response(bytes)
+        });
+        // The margin is for long numbers and leases, so that the buffer does not double.
+        Ok(Writer::with_capacity(256 + bytes + bytes / 8))
     }
 
     /// Charges a problem that contains stored values to the byte budget, like any other response.

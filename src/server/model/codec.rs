@@ -51,6 +51,14 @@ pub fn encode<T: Serialize>(value: &T) -> Result<Vec<u8>, Fault> {
     encode_from(FIRST_VERSION, value)
 }
 
+/// Like `encode`, but returns `None` instead of building more than `bytes_max` bytes.
+pub fn encode_within<T: Serialize>(value: &T, bytes_max: usize) -> Result<Option<Vec<u8>>, Fault> {
+    // This size can be too low, because it leaves out the unset fields before the one that raises the version.
+    VERSION.set(FIRST_VERSION);
+    let fits = postcard::serialized_size(value).map_err(to_encode_fault)? < bytes_max;
+    Ok(fits.then(|| encode(value)).transpose()?.filter(|bytes| bytes.len() <= bytes_max))
+}
+
 /// Like `encode`, with at least this version.
 pub(super) fn encode_from<T: Serialize>(version: u8, value: &T) -> Result<Vec<u8>, Fault> {
     VERSION.set(version);

@@ -17,7 +17,7 @@ use std::time::Duration;
 use tenure_env::{Clock, Entropy, TaskSet};
 use tenure_machine::{Reader, View};
 use tenure_model::group::{GROUP_0, GroupId, GroupTable, ReplicaId};
-use tenure_model::log::{Command, Proposal, Reply};
+use tenure_model::log::{Command, Outcome, Proposal, Reply};
 use tenure_model::namespace::DEFAULT_ID;
 use tenure_model::{Caller, Failure, Idempotency, NamespaceId, Rejection, Revision, Why, to_millis};
 use tenure_net::tls::MemberKey;
@@ -416,6 +416,10 @@ impl Core {
         }
         context.ensure_command_auditable(&proposal.command)?;
         let outcome = self.propose_if_valid(context, &proposal).await;
+        // This attempt has left no trace, and another one follows.
+        if let Ok(Outcome { result: Err(over @ Rejection::ReplyOverLimit(_)), .. }) = &outcome {
+            return Err(over.clone().into());
+        }
         let revision = |reply: &Reply| reply_revision(reply).unwrap_or_else(|| self.view().revision());
         let is_rejected = outcome.as_ref().is_ok_and(|outcome| outcome.result.is_err());
         if let Some(trail) = context.trail.as_ref().filter(|trail| !(is_rejected && trail.has_ended())) {
@@ -448,6 +452,9 @@ impl Core {
         } else {
             (view.simulate(proposal, self.parts().clock.wall_ms())?, view.revision())
         };
+        if let Err(over @ Rejection::ReplyOverLimit(_)) = &trial.outcome.result {
+            return Err(over.clone().into());
+        }
         dry_run.record_effects(&trial);
         dry_run.check_total_growth(&trial, &view)?;
         let reply = trial.outcome.result?;

@@ -5,6 +5,7 @@
 mod bystanders;
 mod clients;
 mod parsing;
+mod replies;
 mod served;
 
 use crate::support::grpc::{EtcdClient, etcd, prefix_range_request, prefix_watch_request, put_op, to_request_op};

@@ -457,7 +457,7 @@ fn classify_rejection(rejection: &Rejection, members: &mut Writer) -> Code {
         Rejection::FenceRequired(_) => Code::FenceRequired,
         Rejection::GroupNotFound(_) => Code::GroupNotFound,
         Rejection::MemberHoldsReplica(_) => Code::MemberHoldsReplica,
-        Rejection::MemoryFull(_) | Rejection::TooLargeForMemory(_) => Code::MemoryFull,
+        Rejection::MemoryFull(_) | Rejection::TooLargeForMemory(_) | Rejection::ReplyOverLimit(_) => Code::MemoryFull,
         Rejection::MoveUndone(_) => Code::MoveUndone,
         Rejection::CannotDrain(_) => Code::CannotDrain,
         Rejection::NamespaceClosed(_) | Rejection::SchemaUnchecked(_) => Code::ChangeInProgress,

@@ -127,6 +127,7 @@ pub(super) fn parse_txn_request(request: pb::TxnRequest, left: usize) -> Result<
         compares: request.compare.into_iter().map(parse_compare).collect::<Result<_, _>>()?,
         success: ops(request.success)?,
         failure: ops(request.failure)?,
+        reply_limit: None,
     })
 }
 

@@ -187,7 +187,9 @@ fn rejection_to_status(rejection: &Rejection) -> Status {
         Rejection::IdempotencyTableFull => TOO_MANY_REQUESTS,
         Rejection::TooManyRequests(_) => TOO_MANY_REQUESTS,
         Rejection::MemoryFull(_) => NO_SPACE,
-        Rejection::TooLargeForMemory(problem) => return Status::resource_exhausted(to_message(problem)),
+        Rejection::TooLargeForMemory(problem) | Rejection::ReplyOverLimit(problem) => {
+            return Status::resource_exhausted(to_message(problem));
+        }
         Rejection::ValueLost(problem) => return Status::data_loss(to_message(problem)),
         Rejection::InMaintenance { .. } => return Status::failed_precondition(to_message(&rejection.to_string())),
         Rejection::FenceRequired(problem) => {

@@ -283,7 +283,12 @@ fn skip_mark_with_its_key(mark: &mut Op, secret_keys: &[Bytes]) {
 }
 
 fn write_if_absent(key: &Bytes, put: PutOp) -> Op {
-    Op::Txn(Box::new(Txn { compares: vec![key_absent_compare(key)], success: vec![Op::Put(put)], failure: Vec::new() }))
+    Op::Txn(Box::new(Txn {
+        compares: vec![key_absent_compare(key)],
+        success: vec![Op::Put(put)],
+        failure: Vec::new(),
+        reply_limit: None,
+    }))
 }
 
 fn was_skipped(result: &OpReply) -> bool {
@@ -306,6 +311,7 @@ fn build_batch_txn(on_conflict: OnConflict, puts: Vec<PutOp>) -> Txn {
             compares: puts.iter().map(|put| key_absent_compare(&put.key)).collect(),
             success: puts.into_iter().map(Op::Put).collect(),
             failure: Vec::new(),
+            reply_limit: None,
         },
         OnConflict::Skip => {
             let one = |put: PutOp| write_if_absent(&put.key.clone(), put);

@@ -312,7 +312,7 @@ impl ConditionalWrite {
             true => Vec::new(),
             false => vec![Op::Range(RangeOp::at_latest_revision(KeyRange::key(self.key.clone())))],
         };
-        let txn = Txn { compares, success: vec![op], failure };
+        let txn = Txn { compares, success: vec![op], failure, reply_limit: None };
         let policy = SecretPolicy::from_request(call)?;
         if !self.prev_kv {
             policy.take_over_audit();

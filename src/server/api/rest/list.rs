@@ -421,7 +421,10 @@ pub(crate) async fn delete(call: &mut Call) -> Outcome {
     let idempotency = idempotency::from_request(call, &query, b"", &context.caller)?;
     let op = Op::Delete { range, prev_kv };
     let answer = call.service.kv().run_single_op(&context, op, idempotency).await?;
-    let mut json = Writer::with_capacity(64);
+    let mut json = match &answer.body {
+        Reply::Txn(reply) => call.begin_txn_response(reply, false)?,
+        _ => Writer::default(),
+    };
     match answer.body {
         Reply::Txn(TxnReply { revision, results, .. }) => match results.first() {
             Some(OpReply::Delete { deleted, prev }) => {

@@ -6,13 +6,14 @@ use super::write::KeyWrite;
 use crate::error::MachineError;
 use crate::levels;
 use crate::read::authority::Authorized;
-use crate::state::index::KeyRecord;
+use crate::read::iter_live_keys;
+use crate::state::index::{Direction, KeyRecord};
 use bytes::Bytes;
 use std::sync::Arc;
 use tenure_model::key::REVISION_KEY;
 use tenure_model::limits::REVISION_JUMP_MAX;
-use tenure_model::log::{Op, OpReply};
-use tenure_model::{DeleteReason, KeyValue, LeaseChoice, PutOp, Rejection};
+use tenure_model::log::{Op, OpReply, ReplyEncoding};
+use tenure_model::{DeleteReason, KeyRange, KeyValue, LeaseChoice, PutOp, Rejection};
 
 const JSON: &str = "application/json";
 
@@ -20,10 +21,7 @@ impl OpenTxn<'_> {
     pub(super) fn apply_write_op(&mut self, op: Authorized<&Op>, operation: u32) -> Result<OpReply, MachineError> {
         match op.get() {
             Op::Put(put) => self.apply_put(put),
-            Op::Delete { range, prev_kv } => {
-                let prev = self.delete_range(range, DeleteReason::Deleted, *prev_kv)?;
-                Ok(OpReply::Delete { deleted: prev.deleted, prev: prev.kvs })
-            }
+            Op::Delete { range, prev_kv } => self.apply_delete(range, *prev_kv),
             Op::MergePatch { key, patch, prev_kv, lease } => self.apply_merge_patch(key, patch, *prev_kv, *lease),
             Op::Add { key, by, initial, min, max, clamp, lease } => {
                 let bounds = CounterBounds { min: *min, max: *max, clamp: *clamp };
@@ -40,9 +38,23 @@ impl OpenTxn<'_> {
         self.machine.root.index.get(key).cloned()
     }
 
-    fn read_prev_kv(&self, old: Option<&KeyRecord>, wanted: bool) -> Result<Option<KeyValue>, MachineError> {
-        let old = old.filter(|_| wanted);
-        old.map(|old| self.read_source().read_key_value(old, old.head.place(), false)).transpose()
+    fn read_prev_kv(&mut self, old: Option<&KeyRecord>, wanted: bool) -> Result<Option<KeyValue>, MachineError> {
+        let Some(old) = old.filter(|_| wanted) else { return Ok(None) };
+        let kv = self.read_source().read_key_value(old, old.head.place(), false)?;
+        Ok(Some(self.reply_budget.count_entry(kv)?))
+    }
+
+    fn apply_delete(&mut self, range: &KeyRange, prev_kv: bool) -> Result<OpReply, MachineError> {
+        if prev_kv {
+            // The index has the sizes, so values that cannot fit are neither read nor deleted.
+            let mut budget = self.reply_budget;
+            for live in iter_live_keys(&self.machine.root, range, Direction::Forward, self.main, 0) {
+                budget.count_bytes(ReplyEncoding::ENTRY_BYTES + u64::from(live.key.head.value_size))?;
+            }
+        }
+        let removed = self.delete_range(range, DeleteReason::Deleted, prev_kv)?;
+        let prev = removed.kvs.into_iter().map(|kv| self.reply_budget.count_entry(kv)).collect::<Result<_, _>>()?;
+        Ok(OpReply::Delete { deleted: removed.deleted, prev })
     }
 
     /// Moves this transaction ahead to the revision that `value` names, unless it has written something already.

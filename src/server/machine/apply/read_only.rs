@@ -8,7 +8,7 @@ use super::txn_in_progress::set_reply_revision;
 use crate::error::MachineError;
 use crate::read::authority::{Authorized, AuthorizedOp};
 use crate::read::{Mask, MaskedView, ReadSource, View};
-use tenure_model::log::{Op, OpReply, Txn, TxnReply};
+use tenure_model::log::{Op, OpReply, ReplyBudget, Txn, TxnReply};
 use tenure_model::{Caller, Failure};
 
 impl View {
@@ -53,8 +53,9 @@ impl ReadSource<'_> {
         if plan.has_writes(txn) {
             return Ok(None);
         }
+        let mut budget = ReplyBudget::new(txn.get().reply_limit);
         let mut reply = plan.run_txn(txn, None, &mut |op, _| match op {
-            AuthorizedOp::Range(range) => Ok(OpReply::Range(self.read_range(range)?)),
+            AuthorizedOp::Range(range) => Ok(OpReply::Range(self.read_range(range, &mut budget)?)),
             AuthorizedOp::Write(_) | AuthorizedOp::Txn(_) => Err(MachineError::invariant("not a read")),
         })?;
         set_reply_revision(&mut reply, self.newest);

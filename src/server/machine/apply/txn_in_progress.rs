@@ -20,7 +20,7 @@ use bytes::Bytes;
 use smallvec::SmallVec;
 use std::sync::Arc;
 use tenure_model::failure::TooMany;
-use tenure_model::log::{OpReply, Txn, TxnReply};
+use tenure_model::log::{OpReply, ReplyBudget, Txn, TxnReply};
 use tenure_model::{Event, LeaseChoice, Rejection, Revision, RevisionEvents, Stamp, limits};
 use tenure_storage::record::Record;
 
@@ -43,6 +43,7 @@ pub(super) struct OpenTxn<'m> {
     pub(super) has_grown: bool,
     /// The parked instances that this transaction's deletes have removed.
     pub(super) deleted_while_parked: Vec<ParkedInstance>,
+    pub(super) reply_budget: ReplyBudget,
 }
 
 /// One change to the index. It keeps the new record instead of a clone of its key, because a key whose buffer has been
@@ -92,6 +93,7 @@ impl<'m> OpenTxn<'m> {
             dead_versions: Vec::new(),
             has_grown: false,
             deleted_while_parked: Vec::new(),
+            reply_budget: ReplyBudget::new(None),
             machine,
         }
     }
@@ -175,8 +177,14 @@ impl<'m> OpenTxn<'m> {
     pub(super) fn run_txn(&mut self, txn: Authorized<&Txn>) -> Result<TxnReply, MachineError> {
         let plan = self.read_source().plan_branches(txn)?;
         self.precheck(txn, &plan)?;
+        self.reply_budget = ReplyBudget::new(txn.get().reply_limit);
         let mut reply = plan.run_txn(txn, None, &mut |op, operation| match op {
-            AuthorizedOp::Range(range) => Ok(OpReply::Range(self.read_source().read_range(range)?)),
+            AuthorizedOp::Range(range) => {
+                let mut budget = self.reply_budget;
+                let found = self.read_source().read_range(range, &mut budget)?;
+                self.reply_budget = budget;
+                Ok(OpReply::Range(found))
+            }
             AuthorizedOp::Write(op) => self.apply_write_op(op, operation),
             AuthorizedOp::Txn(_) => Err(MachineError::invariant("not an operation of its own")),
         })?;

@@ -534,11 +534,13 @@ mod tests {
             compares: vec![compare("inner-if")],
             success: vec![put_op("inner-then", true, LeaseChoice::Attach(7))],
             failure: vec![Op::Range(RangeOp::at_latest_revision(KeyRange::prefix("inner-else")))],
+            reply_limit: None,
         };
         let outer = Txn {
             compares: vec![compare("if")],
             success: vec![Op::Delete { range: KeyRange::prefix("then"), prev_kv: true }],
             failure: vec![Op::Txn(Box::new(inner))],
+            reply_limit: None,
         };
         let mut needs = Vec::new();
         Command::Txn(outer).needs(&mut |need| needs.push(need));

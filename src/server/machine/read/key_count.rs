@@ -23,7 +23,7 @@ impl Root {
         }
     }
 
-    fn estimate_txn_keys(&self, Txn { compares, success, failure }: &Txn) -> u64 {
+    fn estimate_txn_keys(&self, Txn { compares, success, failure, .. }: &Txn) -> u64 {
         let compared: u64 = compares.iter().map(|compare| self.estimate_range_keys(&compare.range)).sum();
         let done = |ops: &[Op]| -> u64 { ops.iter().map(|op| self.estimate_op_keys(op)).sum() };
         compared + done(success).max(done(failure))

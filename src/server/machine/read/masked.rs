@@ -10,7 +10,7 @@ use super::{ReadSource, View, iter_live_keys};
 use crate::state::index::Direction;
 use bytes::Bytes;
 use std::fmt::Debug;
-use tenure_model::log::{Op, Txn};
+use tenure_model::log::{Op, ReplyBudget, ReplyLimit, Txn};
 use tenure_model::{
     Caller, ChangesOp, ChangesPage, CompareTarget, DiffOp, DiffPage, Failure, HistoryOp, HistoryPage, KeyPattern,
     KeyRange, KeyValue, ListOp, ListPage, RangeOp, RangeReply, Rejection, Revision,
@@ -51,8 +51,12 @@ impl<'a, M: Mask> MaskedView<'a, M> {
     }
 
     pub fn range(&self, op: &RangeOp) -> Result<RangeReply, Failure> {
+        self.range_within(op, None)
+    }
+
+    pub fn range_within(&self, op: &RangeOp, limit: Option<ReplyLimit>) -> Result<RangeReply, Failure> {
         let (source, op) = self.authorize(op)?;
-        Ok(source.read_range(op)?)
+        Ok(source.read_range(op, &mut ReplyBudget::new(limit))?)
     }
 
     /// Reads one key at `revision`, or at the newest revision if that is 0.

@@ -38,6 +38,7 @@ use crate::state::root::Root;
 use crate::state::scalars::Numbers;
 use bytes::Bytes;
 use std::sync::Arc;
+use tenure_model::limits::BLOCK_BYTES_TARGET;
 use tenure_model::{Fault, KeyValue, Rejection, Revision};
 use tenure_storage::record::Record;
 
@@ -75,7 +76,7 @@ impl ReadSource<'_> {
             return Ok(value);
         }
         let find_rescued = || self.root.values.store.find_missing((key.head.main, key.head.sub))?.value;
-        let value = self.fetch_record(key.head.place()).map(|record| record.value.clone());
+        let value = self.fetch_record(key.head.place()).map(|record| detach_from_block(&record.value));
         let value = value.or_else(|fault| find_rescued().ok_or(fault))?;
         self.root.values.cache_value(key, &value, &self.root.index);
         Ok(value)
@@ -116,7 +117,8 @@ impl ReadSource<'_> {
         let kv = if key.head.place() == place {
             current_key_value(key, if keys_only || is_hidden { Bytes::new() } else { self.read_current_value(key)? })
         } else {
-            record_to_key_value(&*self.fetch_record(place)?, keys_only)
+            let stored = record_to_key_value(&*self.fetch_record(place)?, keys_only);
+            KeyValue { key: key.key.clone(), value: detach_from_block(&stored.value), ..stored }
         };
         Ok(if is_hidden { kv.into_masked() } else { kv })
     }
@@ -126,6 +128,11 @@ impl Root {
     pub(crate) fn read_source(&self) -> ReadSource<'_> {
         ReadSource { root: self, pending: &[], newest: self.numbers.revision, mask: None }
     }
+}
+
+/// Copies a small value, which would otherwise keep its whole block of history in memory.
+fn detach_from_block(value: &Bytes) -> Bytes {
+    if value.len() < BLOCK_BYTES_TARGET { Bytes::copy_from_slice(value) } else { value.clone() }
 }
 
 /// Returns a key's newest state, with its current lease.

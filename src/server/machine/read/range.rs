@@ -1,7 +1,7 @@
 //! Range reads with etcd's semantics: limit, filters, sorting and counts, at any readable revision.
 
-use super::ReadSource;
 use super::authority::Authorized;
+use super::{ReadSource, detach_from_block};
 use crate::error::MachineError;
 use crate::state::index::{Direction, KeyRecord, VersionRef};
 use crate::state::root::Root;
@@ -9,6 +9,7 @@ use crate::state::scalars::Numbers;
 use bytes::Bytes;
 use std::cmp::Ordering;
 use std::sync::Arc;
+use tenure_model::log::{ReplyBudget, ReplyEncoding};
 use tenure_model::{KeyRange, KeyValue, RangeOp, RangeReply, RangeSort, Rejection, Revision, SortOrder};
 
 /// The bytes that an entry counts in addition to its key and value.
@@ -49,7 +50,7 @@ pub(crate) fn count_live_keys(root: &Root, range: &KeyRange, revision: Revision)
 }
 
 /// Estimates the memory that the reply to a range takes, from the index alone. An older version counts with the size of
-/// the key's newest.
+/// the key's newest. It is only the first reservation: `ReplyBudget` counts what the reply really holds.
 pub(super) fn estimate_reply_bytes(source: &ReadSource<'_>, op: &RangeOp) -> u64 {
     let root = source.root;
     let Numbers { revision: newest, compacted, .. } = root.numbers;
@@ -59,8 +60,8 @@ pub(super) fn estimate_reply_bytes(source: &ReadSource<'_>, op: &RangeOp) -> u64
         let candidate = Candidate { live, create: live.key.head.create, rank: 0, value: Bytes::new() };
         let has_value = reads_values && !source.hides(&live.key.key, live.place.main);
         let value_bytes = if has_value { u64::from(live.key.head.value_size) } else { 0 };
-        matches_revision_filters(op, &candidate)
-            .then_some((size_of::<KeyValue>() + live.key.key.len()) as u64 + value_bytes)
+        let name_bytes = live.key.key.len() + live.key.head.content_type.as_deref().map_or(0, str::len);
+        matches_revision_filters(op, &candidate).then_some(ReplyEncoding::ENTRY_BYTES + name_bytes as u64 + value_bytes)
     };
     if let Some(key) = op.range.single_key() {
         return root.index.get(key).and_then(|key| find_live_version(key, revision)).and_then(measure).unwrap_or(0);
@@ -82,18 +83,23 @@ fn choose_direction(op: &RangeOp) -> Direction {
 }
 
 impl ReadSource<'_> {
-    pub(crate) fn read_range(&self, op: Authorized<&RangeOp>) -> Result<RangeReply, MachineError> {
+    pub(crate) fn read_range(
+        &self,
+        op: Authorized<&RangeOp>,
+        budget: &mut ReplyBudget,
+    ) -> Result<RangeReply, MachineError> {
         let op = op.get();
         let revision = self.resolve_read_revision(op.revision)?;
         if let Some(key) = op.range.single_key() {
-            return self.read_single_key(key, op, revision);
+            return self.read_single_key(key, op, revision, budget);
         }
         let count = count_live_keys(self.root, &op.range, revision);
         if op.count_only {
             return Ok(RangeReply { kvs: Vec::new(), count, more: false });
         }
         let limit = if op.limit == 0 { usize::MAX } else { usize::try_from(op.limit).unwrap_or(usize::MAX) };
-        let mut found = Vec::new();
+        // A sort by value holds all values until the reply is built.
+        let (mut found, mut sort_budget) = (Vec::new(), *budget);
         for live in iter_live_keys(self.root, &op.range, choose_direction(op), revision, 0) {
             let candidate = self.build_sort_candidate(live, op.sort, has_create_revision_filter(op))?;
             if !matches_revision_filters(op, &candidate) {
@@ -101,26 +107,33 @@ impl ReadSource<'_> {
             }
             // A match beyond the limit means that there are more.
             if op.sort == RangeSort::Key && found.len() == limit {
-                let (kvs, _) = self.read_candidate_values(&found, op)?;
+                let (kvs, _) = self.read_candidate_values(&found, op, budget)?;
                 return Ok(RangeReply { kvs, count, more: true });
             }
+            sort_budget.count_bytes(candidate.value.len() as u64)?;
             found.push(candidate);
         }
         sort_candidates(&mut found, op.sort, op.order);
         let more = found.len() > limit;
         found.truncate(limit);
-        let (kvs, cut) = self.read_candidate_values(&found, op)?;
+        let (kvs, cut) = self.read_candidate_values(&found, op, budget)?;
         Ok(RangeReply { kvs, count, more: more || cut })
     }
 
     /// The fast path for a single key, which most reads are. It takes one index lookup.
-    fn read_single_key(&self, key: &[u8], op: &RangeOp, revision: Revision) -> Result<RangeReply, MachineError> {
+    fn read_single_key(
+        &self,
+        key: &[u8],
+        op: &RangeOp,
+        revision: Revision,
+        budget: &mut ReplyBudget,
+    ) -> Result<RangeReply, MachineError> {
         let live = self.root.index.get(key).and_then(|key| find_live_version(key, revision));
         let mut reply = RangeReply { kvs: Vec::new(), count: u64::from(live.is_some()), more: false };
         let Some(live) = live.filter(|_| !op.count_only) else { return Ok(reply) };
         let candidate = self.build_sort_candidate(live, RangeSort::Key, has_create_revision_filter(op))?;
         if matches_revision_filters(op, &candidate) {
-            reply.kvs.push(self.read_key_value(live.key, live.place, op.keys_only)?);
+            reply.kvs.push(budget.count_entry(self.read_key_value(live.key, live.place, op.keys_only)?)?);
         }
         Ok(reply)
     }
@@ -130,6 +143,7 @@ impl ReadSource<'_> {
         &self,
         found: &[Candidate<'_>],
         op: &RangeOp,
+        budget: &mut ReplyBudget,
     ) -> Result<(Vec<KeyValue>, bool), MachineError> {
         let bytes_max =
             if op.bytes_max == 0 { usize::MAX } else { usize::try_from(op.bytes_max).unwrap_or(usize::MAX) };
@@ -140,7 +154,7 @@ impl ReadSource<'_> {
             }
             let kv = self.read_key_value(candidate.live.key, candidate.live.place, op.keys_only)?;
             bytes = bytes.saturating_add(ENTRY_OVERHEAD_BYTES + kv.key.len() + kv.value.len());
-            kvs.push(kv);
+            kvs.push(budget.count_entry(kv)?);
         }
         Ok((kvs, false))
     }
@@ -168,7 +182,7 @@ impl ReadSource<'_> {
             candidate.create = record.create_revision;
             version = record.version;
             if sort == RangeSort::Value {
-                candidate.value = record.value.clone();
+                candidate.value = detach_from_block(&record.value);
             }
         }
         candidate.rank = match sort {

@@ -19,7 +19,7 @@ use tenure_model::backup_periods::Layout;
 use tenure_model::event::PrevRef;
 use tenure_model::group::GroupTable;
 use tenure_model::group::moves::MoveStage;
-use tenure_model::log::NamespaceLimits;
+use tenure_model::log::{NamespaceLimits, ReplyBudget};
 use tenure_model::namespace::DEFAULT_ID;
 use tenure_model::namespace::NamespaceColor;
 use tenure_model::{
@@ -340,7 +340,7 @@ impl View {
     /// # Errors
     /// Compacted or future revisions and missing rights are rejected; a broken store is a fault.
     pub fn range(&self, caller: &Caller, op: &RangeOp) -> Result<RangeReply, Failure> {
-        Ok(self.read_source().read_range(self.authorize(caller, op)?)?)
+        Ok(self.read_source().read_range(self.authorize(caller, op)?, &mut ReplyBudget::new(None))?)
     }
 
     /// # Errors

@@ -185,8 +185,9 @@ impl Table {
         }
     }
 
-    /// Stores the outcome of a request, in a shorter form if it is large. Skips quota and disk-full errors, because a
-    /// retry may succeed. Also skips a rejection that is too large to store, since it had no effect.
+    /// Stores the outcome of a request, in a shorter form if it is large. Skips errors of the quota, the disk and the
+    /// reply's limit, because a retry may succeed. Also skips a rejection that is too large to store, since it had no
+    /// effect.
     pub(crate) fn store_outcome(
         &mut self,
         ScopedRequest { scope, fingerprint }: ScopedRequest,
@@ -195,15 +196,17 @@ impl Table {
         now_ms: u64,
         sum: &mut HashSum,
     ) -> Result<(), Fault> {
-        if let Err(Rejection::QuotaExceeded { .. } | Rejection::DiskFull) = outcome {
+        if let Err(Rejection::QuotaExceeded { .. } | Rejection::DiskFull | Rejection::ReplyOverLimit(_)) = outcome {
             return Ok(());
         }
-        let mut bytes = codec::encode(outcome)?;
-        if bytes.len() > limits::IDEMPOTENCY_REPLY_BYTES_MAX {
-            let Ok(reply) = outcome else { return Ok(()) };
-            let succeeded = !matches!(reply, Reply::Txn(txn) if !txn.succeeded);
-            bytes = codec::encode(&Ok::<Reply, Rejection>(Reply::Outcome { succeeded, revision }))?;
-        }
+        let bytes = match (codec::encode_within(outcome, limits::IDEMPOTENCY_REPLY_BYTES_MAX)?, outcome) {
+            (Some(bytes), _) => bytes,
+            (None, Ok(reply)) => {
+                let succeeded = !matches!(reply, Reply::Txn(txn) if !txn.succeeded);
+                codec::encode(&Ok::<Reply, Rejection>(Reply::Outcome { succeeded, revision }))?
+            }
+            (None, Err(_)) => return Ok(()),
+        };
         self.remove(&scope, sum);
         let kept = Kept {
             sequence: self.next_sequence,

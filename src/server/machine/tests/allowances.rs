@@ -1,5 +1,5 @@
 //! Tests what may exceed the quota and by how much, and what feature level 5 adds to accounts: the identity of a user,
-//! and guests.
+//! and guests. `replies` tests what a transaction may return.
 
 use super::groups::Log;
 use super::namespaces::put_in_namespace;
@@ -126,4 +126,77 @@ fn guests_need_level_5_and_are_limited() {
     log.apply(Command::RaiseFeatureLevel { level: 5 }).unwrap();
     assert!(log.apply(set(1_000)).is_ok());
     assert!(matches!(log.apply(set(1_001)), Err(Rejection::Auth(AuthRefusal::TooMany { .. }))));
+}
+
+/// A transaction whose reply would exceed its limit is rolled back, whatever makes the reply large.
+mod replies {
+    use crate::tests::support::{Rig, build_txn, get_op, idempotent_proposal, put_op};
+    use tenure_model::log::{Command, Op, Proposal, ReplyEncoding, ReplyLimit, Txn};
+    use tenure_model::{KeyRange, LeaseChoice, PutOp, RangeOp, RangeSort, Rejection};
+
+    /// The revision at which `old` was still large.
+    const PAST: i64 = 2;
+
+    fn new_rig() -> Rig {
+        let mut rig = Rig::new();
+        assert_eq!(rig.put("old", &"x".repeat(5_000)), PAST);
+        rig.put("old", "x");
+        rig.put("k/json", &format!("{:?}", "x".repeat(5_000)));
+        rig.put("k/control", &"\u{1}".repeat(5_000));
+        rig
+    }
+
+    fn build_limited_txn(ops: &[Op], bytes: u64, encoding: ReplyEncoding) -> Txn {
+        let success = [&[put_op("written", "1")], ops].concat();
+        Txn { success, reply_limit: Some(ReplyLimit { bytes, encoding }), ..Txn::default() }
+    }
+
+    #[test]
+    fn limit_counts_every_entry_of_the_reply() {
+        let Op::Put(put) = put_op("k/json", "1") else { unreachable!() };
+        let patch = Op::MergePatch { key: "k/json".into(), patch: "1".into(), prev_kv: true, lease: LeaseChoice::Keep };
+        let read = |range| RangeOp::at_latest_revision(range);
+        for ops in [
+            vec![put_op("new", &"x".repeat(5_000)), get_op("new"), get_op("new")],
+            vec![Op::Put(PutOp { prev_kv: true, ..put })],
+            vec![patch],
+            vec![Op::Delete { range: KeyRange::prefix("k/"), prev_kv: true }],
+            vec![Op::Range(read(KeyRange::prefix("k/")))],
+            vec![Op::Range(RangeOp { revision: PAST, ..read(KeyRange::key("old")) })],
+            vec![get_op("k/json"), Op::Txn(Box::new(build_txn(vec![], vec![get_op("k/control")], vec![])))],
+        ] {
+            for encoding in [ReplyEncoding::Text, ReplyEncoding::Streamed] {
+                let whole = new_rig().apply_txn(build_limited_txn(&ops, u64::MAX, encoding)).unwrap();
+                let (bytes, mut rig) = (encoding.measure_reply(&whole), new_rig());
+                assert!(bytes > 5_000, "{ops:?}");
+                let before = rig.machine.reader().view().revision();
+                let refused = rig.apply_txn(build_limited_txn(&ops, bytes - 1, encoding));
+                assert!(matches!(refused, Err(Rejection::ReplyOverLimit(_))), "{ops:?}");
+                assert_eq!(rig.machine.reader().view().revision(), before);
+                assert_eq!(rig.apply_txn(build_limited_txn(&ops, bytes, encoding)).unwrap(), whole);
+            }
+        }
+    }
+
+    #[test]
+    fn escapes_and_values_that_are_only_sorted_count_too() {
+        let is_refused = |op, encoding| new_rig().apply_txn(build_limited_txn(&[op], 6_000, encoding)).is_err();
+        assert!(is_refused(get_op("k/control"), ReplyEncoding::Text));
+        assert!(!is_refused(get_op("k/control"), ReplyEncoding::Streamed));
+        let first = RangeOp { limit: 1, ..RangeOp::at_latest_revision(KeyRange::prefix("k/")) };
+        assert!(is_refused(Op::Range(RangeOp { sort: RangeSort::Value, ..first.clone() }), ReplyEncoding::Streamed));
+        assert!(!is_refused(Op::Range(first), ReplyEncoding::Streamed));
+    }
+
+    #[test]
+    fn idempotency_key_outlasts_a_rollback_and_a_replay_ignores_the_limit() {
+        let mut rig = new_rig();
+        let mut propose = |bytes| {
+            let txn = build_limited_txn(&[get_op("k/json")], bytes, ReplyEncoding::Text);
+            let logged = idempotent_proposal("id", 1, Command::Txn(txn)).encode().unwrap();
+            let outcome = rig.apply(vec![Proposal::decode(&logged).unwrap()]).outcomes.remove(0);
+            (outcome.result.is_ok(), outcome.replayed)
+        };
+        assert_eq!([10, 10_000, 10].map(&mut propose), [(false, false), (true, false), (true, true)]);
+    }
 }

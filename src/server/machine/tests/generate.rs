@@ -212,7 +212,7 @@ fn random_txn(dice: &mut TestRng, current: Revision, depth: u32) -> Txn {
         let count = dice.below(most + 1);
         (0..count).map(|_| random_op(dice, current, depth)).collect()
     };
-    Txn { compares, success: branch(4), failure: branch(2) }
+    Txn { compares, success: branch(4), failure: branch(2), reply_limit: None }
 }
 
 fn random_lease_command(dice: &mut TestRng) -> Command {

@@ -244,5 +244,5 @@ pub(super) fn build_compare(key: &str, op: CompareOp, target: CompareTarget) -> 
 }
 
 pub(super) fn build_txn(compares: Vec<Compare>, success: Vec<Op>, failure: Vec<Op>) -> Txn {
-    Txn { compares, success, failure }
+    Txn { compares, success, failure, reply_limit: None }
 }

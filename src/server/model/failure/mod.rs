@@ -205,6 +205,10 @@ pub enum Rejection {
     #[serde(skip)]
     #[error("{0}")]
     TooLargeForMemory(String),
+    /// A reply would hold more than its `ReplyLimit`, so nothing was written. The member reserves more and tries again.
+    #[serde(skip)]
+    #[error("{0}")]
+    ReplyOverLimit(String),
     #[serde(skip)]
     #[error("{0}")]
     CannotDrain(String),

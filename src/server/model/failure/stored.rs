@@ -45,6 +45,7 @@ reserved_fields! {
     SchemaUnchecked = "not checked",
     MemoryFull = "not enough memory",
     TooLargeForMemory = "too large for the memory",
+    ReplyOverLimit = "the reply is over its limit",
     CannotDrain = "the drain is refused",
     ValueLost = "a value is lost",
 }
@@ -82,6 +83,7 @@ mod tests {
             (Rejection::SchemaUnchecked(text()), "not checked", "why"),
             (Rejection::MemoryFull(text()), "not enough memory", "why"),
             (Rejection::TooLargeForMemory(text()), "too large for the memory", "why"),
+            (Rejection::ReplyOverLimit(text()), "the reply is over its limit", "why"),
             (Rejection::CannotDrain(text()), "the drain is refused", "why"),
             (Rejection::ValueLost(text()), "a value is lost", "why"),
             (Rejection::SchemaViolation(violations), "schema violation", &json),

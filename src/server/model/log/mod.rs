@@ -10,6 +10,7 @@ mod encoding;
 mod level4;
 mod namespace;
 mod reply;
+mod reply_limit;
 mod txn;
 
 pub use auth::AuthCommand;
@@ -19,5 +20,6 @@ pub use encoding::join_proposals;
 pub use namespace::{NamespaceCommand, NamespaceLimits};
 pub use reply::TxnReply;
 pub use reply::{OpReply, Outcome, Reply};
+pub use reply_limit::{ReplyBudget, ReplyEncoding, ReplyLimit};
 pub use txn::ReleasedAfter;
 pub use txn::{Op, Txn};

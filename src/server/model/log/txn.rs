@@ -1,5 +1,6 @@
 //! Transactions and their operations.
 
+use super::ReplyLimit;
 use crate::codec::Since;
 use crate::{Compare, KeyRange, LeaseChoice, LeaseId, LeaseLabel, PutOp, RangeOp, Rate, Revision};
 use bytes::Bytes;
@@ -12,6 +13,9 @@ pub struct Txn {
     pub compares: Vec<Compare>,
     pub success: Vec<Op>,
     pub failure: Vec<Op>,
+    /// The transaction is rolled back if its reply would hold more. The service sets it, on the outermost one.
+    #[serde(with = "Since::<10>")]
+    pub reply_limit: Option<ReplyLimit>,
 }
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]

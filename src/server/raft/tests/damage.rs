@@ -37,7 +37,7 @@ fn to_ascii(bytes: Vec<u8>) -> Vec<u8> {
 }
 
 fn build_txn(compares: Vec<Compare>, op: Op) -> Command {
-    Command::Txn(Txn { compares, success: vec![op], failure: Vec::new() })
+    Command::Txn(Txn { compares, success: vec![op], failure: Vec::new(), reply_limit: None })
 }
 
 /// Deletes a key. Apply needs its value only for the reply.

@@ -167,6 +167,7 @@ impl Queues<'_> {
             compares: vec![compare_create_revision(&key, 0)],
             success: vec![build_put(&key, value.clone(), LeaseChoice::Attach(lease))],
             failure: vec![Op::Range(RangeOp::at_latest_revision(KeyRange::key(key.clone())))],
+            reply_limit: None,
         };
         self.prepare_to_join(context, &request.name, &txn).await?;
         let Reply::Txn(reply) = self.service.kv().run_txn(context, txn, None).await?.body else {
@@ -275,7 +276,12 @@ impl Queues<'_> {
         let success = vec![build_put(&entry.key, value, lease)];
         self.run_txn(
             context,
-            Txn { compares: vec![compare_create_revision(&entry.key, entry.token)], success, failure: Vec::new() },
+            Txn {
+                compares: vec![compare_create_revision(&entry.key, entry.token)],
+                success,
+                failure: Vec::new(),
+                reply_limit: None,
+            },
         )
         .await
     }

@@ -62,7 +62,12 @@ pub(super) fn block_name(name: &ClaimName, hold: LeaseId) -> Txn {
         build_compare(&hold_key, CompareOp::Equal, CompareTarget::Lease(hold)),
         build_compare(&key, CompareOp::Equal, CompareTarget::CreateRevision(0)),
     ];
-    Txn { compares, success: vec![build_put(&key, value, LeaseChoice::Attach(hold))], failure: Vec::new() }
+    Txn {
+        compares,
+        success: vec![build_put(&key, value, LeaseChoice::Attach(hold))],
+        failure: Vec::new(),
+        reply_limit: None,
+    }
 }
 
 /// Queues a claim if the lease has none. An existing candidate updates its value, as with etcd's `Campaign`.
@@ -103,12 +108,14 @@ fn build_enqueue(
         compares: vec![build_compare(&key, CompareOp::NotEqual, CompareTarget::Value(encode_claim_value(request)))],
         success: vec![put.clone()],
         failure: Vec::new(),
+        reply_limit: None,
     });
     let is_missing = |key| build_compare(key, CompareOp::Equal, CompareTarget::CreateRevision(0));
     let txn = Txn {
         compares: std::iter::once(&key).chain(other_key).map(is_missing).collect(),
         success: prepend_grant(request, lease, put, unless),
         failure: update.into_iter().map(|update| Op::Txn(Box::new(update))).collect(),
+        reply_limit: None,
     };
     if request.of.kind == ClaimKind::Semaphore { wrap_with_limit_check(request, txn) } else { txn }
 }
@@ -118,18 +125,25 @@ fn wrap_with_limit_check(request: &ClaimRequest, queue: Txn) -> Txn {
     let base = request.of.base_key();
     let Some(limit) = request.limit else {
         let exists = build_compare(&base, CompareOp::Greater, CompareTarget::Version(0));
-        return Txn { compares: vec![exists], success: vec![Op::Txn(Box::new(queue))], failure: Vec::new() };
+        return Txn {
+            compares: vec![exists],
+            success: vec![Op::Txn(Box::new(queue))],
+            failure: Vec::new(),
+            reply_limit: None,
+        };
     };
     let limit = Bytes::from(limit.to_string());
     let first = Txn {
         compares: vec![build_compare(&base, CompareOp::Equal, CompareTarget::Version(0))],
         success: vec![build_put(&base, limit.clone(), LeaseChoice::Detach), Op::Txn(Box::new(queue.clone()))],
         failure: vec![Op::Range(RangeOp::at_latest_revision(KeyRange::key(base.clone())))],
+        reply_limit: None,
     };
     Txn {
         compares: vec![build_compare(&base, CompareOp::Equal, CompareTarget::Value(limit))],
         success: vec![Op::Txn(Box::new(queue))],
         failure: vec![Op::Txn(Box::new(first))],
+        reply_limit: None,
     }
 }
 
@@ -138,7 +152,7 @@ pub(super) fn claim_if_free(request: &ClaimRequest, lease: LeaseId) -> Txn {
     let nobody =
         Compare { range: request.of.claims_range(), op: CompareOp::Equal, target: CompareTarget::CreateRevision(0) };
     let success = prepend_grant(request, lease, build_claim_put(request, lease, None), None);
-    Txn { compares: vec![nobody], success, failure: Vec::new() }
+    Txn { compares: vec![nobody], success, failure: Vec::new(), reply_limit: None }
 }
 
 /// Deletes the claims if they all still have these tokens.
@@ -146,20 +160,20 @@ pub(crate) fn delete_claims(keys: &[(Bytes, Revision)]) -> Txn {
     let compares =
         keys.iter().map(|(key, token)| build_compare(key, CompareOp::Equal, CompareTarget::CreateRevision(*token)));
     let deletes = keys.iter().map(|(key, _)| Op::Delete { range: KeyRange::key(key.clone()), prev_kv: false });
-    Txn { compares: compares.collect(), success: deletes.collect(), failure: Vec::new() }
+    Txn { compares: compares.collect(), success: deletes.collect(), failure: Vec::new(), reply_limit: None }
 }
 
 /// Deletes the claim at `key` unless it is held. The transaction succeeds if it is held.
 pub(super) fn delete_unless_held(key: &Bytes, fence: Fence) -> Txn {
     let delete = Op::Txn(Box::new(delete_claims(&[(key.clone(), fence.token)])));
-    Txn { compares: vec![Compare::from_fence(fence)], success: Vec::new(), failure: vec![delete] }
+    Txn { compares: vec![Compare::from_fence(fence)], success: Vec::new(), failure: vec![delete], reply_limit: None }
 }
 
 /// Deletes a semaphore's limit if it has no claims.
 pub(super) fn delete_unused_limit(of: &ClaimName) -> Txn {
     let nobody = Compare { range: of.claims_range(), op: CompareOp::Equal, target: CompareTarget::CreateRevision(0) };
     let delete = Op::Delete { range: KeyRange::key(of.base_key()), prev_kv: false };
-    Txn { compares: vec![nobody], success: vec![delete], failure: Vec::new() }
+    Txn { compares: vec![nobody], success: vec![delete], failure: Vec::new(), reply_limit: None }
 }
 
 /// Updates the leader's value, if it still leads.
@@ -172,7 +186,7 @@ pub(super) fn proclaim(
 ) -> Txn {
     let fence = Fence { of: of.clone(), token };
     let put = build_typed_put(of.claim_key(lease), value, LeaseChoice::Keep, content_type);
-    Txn { compares: vec![Compare::from_fence(fence)], success: vec![put], failure: Vec::new() }
+    Txn { compares: vec![Compare::from_fence(fence)], success: vec![put], failure: Vec::new(), reply_limit: None }
 }
 
 /// Whether this transaction created the claim. A lease that asks again must not lose its existing claim by giving up.

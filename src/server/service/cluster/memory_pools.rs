@@ -1,4 +1,4 @@
-//! Takes memory for long requests, plans and large replies from the member's shares, before it is used.
+//! Takes memory for long requests, plans and parsed trees from the member's shares, before it is used.
 //!
 //! Invariant: a request that is larger than its whole share runs alone, and only if the member has the memory
 //! left for it. This module must not measure memory, and apply never depends on it.
@@ -8,28 +8,18 @@ use crate::rules::cache::SchemaCache;
 use crate::watch::buffers::WatchBuffers;
 use crate::{Admission, Context, Memory, Pool, Priority};
 use parking_lot::Mutex;
-use std::borrow::Cow;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
+use tenure_model::limits::SMALL_TREE_BYTES_MAX;
 use tenure_model::limits::memory_shares::{LONG_REQUEST_BYTES, MemoryShares, PLAN_BYTES};
-use tenure_model::limits::{SMALL_MESSAGE_BYTES_MAX, SMALL_TREE_BYTES_MAX};
-use tenure_model::log::{Op, Txn};
-use tenure_model::{Failure, KeyRange, PutOp, RangeOp, Rejection};
+pub use tenure_model::log::ReplyEncoding;
+use tenure_model::{Failure, Rejection};
 use tenure_telemetry::memory::MemoryUse;
 
 /// With their loan, long requests may take this many eighths of the limit. 1 GiB then admits 5,000 instances over REST.
 const LONG_REQUEST_EIGHTHS_MAX: u64 = 5;
 const OVERDRAWN_POLL_INTERVAL: Duration = Duration::from_millis(50);
-
-/// How a translator sends a transaction's reply.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum ReplyEncoding {
-    /// The reply is built as JSON in memory, where base64 makes values a third larger.
-    Json,
-    /// The values are sent from the store's own buffers.
-    Streamed,
-}
 
 #[derive(Debug)]
 pub(super) struct Pools {
@@ -165,12 +155,16 @@ impl Memory<'_> {
         if bytes <= largest_bytes {
             return Ok(());
         }
+        Err(self.reject_too_large(largest_bytes))
+    }
+
+    pub(crate) fn reject_too_large(self, largest_bytes: u64) -> Rejection {
         self.core.parts().metrics.admission_refused.inc();
-        Err(Rejection::TooLargeForMemory(format!(
+        Rejection::TooLargeForMemory(format!(
             "this request needs more than the {} MiB of memory that this member can spare for one. Ask for fewer keys \
              or no previous values, or raise the member's memory limit",
             largest_bytes >> 20
-        )))
+        ))
     }
 
     /// Takes the memory for the parsed form of a request. Hold it until that is dropped.
@@ -182,44 +176,6 @@ impl Memory<'_> {
         self.ensure_fits(bytes as u64, largest_bytes).map_err(|_| explain_oversized_tree(largest_bytes))?;
         self.service.admission().admit_request(bytes).map(Some)
     }
-
-    fn estimate_reply_bytes(self, context: &Context, op: &RangeOp) -> u64 {
-        self.core.mask_view(&self.core.view(), &context.caller).estimate_reply_bytes(op)
-    }
-
-    /// Takes the memory for a reply that is read in one go. Hold it until the reply is built.
-    pub(crate) fn admit_range_reply(self, context: &Context, op: &RangeOp) -> Result<Admission, Failure> {
-        let bytes = self.estimate_reply_bytes(context, op);
-        self.ensure_fits(bytes, self.find_largest_bytes())?;
-        self.service.admission().admit(usize::try_from(bytes).unwrap_or(usize::MAX))
-    }
-
-    /// Like `admit_range_reply`, for the larger branch of a transaction. Most read too little to need anything.
-    pub(crate) fn admit_txn_reply(
-        self,
-        context: &Context,
-        txn: &Txn,
-        encoding: ReplyEncoding,
-    ) -> Result<Option<Admission>, Failure> {
-        let bytes = sum_over_reads(txn, &|op| self.estimate_reply_bytes(context, op));
-        if bytes <= SMALL_MESSAGE_BYTES_MAX as u64 {
-            return Ok(None);
-        }
-        let (sent_bytes, copies) = match encoding {
-            ReplyEncoding::Json => (bytes.saturating_add(bytes / 3), 2),
-            ReplyEncoding::Streamed => (bytes, 1),
-        };
-        self.ensure_fits(sent_bytes.saturating_mul(copies), self.find_largest_bytes())?;
-        let reads_a_range = sum_over_reads(txn, &|op| u64::from(op.range.single_key().is_none())) > 0;
-        let priority = if can_write(txn) {
-            Priority::Write
-        } else if reads_a_range {
-            Priority::Bulk
-        } else {
-            Priority::Ordinary
-        };
-        self.service.admission().admit_as(priority, usize::try_from(sent_bytes).unwrap_or(usize::MAX)).map(Some)
-    }
 }
 
 pub(crate) fn explain_oversized_tree(largest_bytes: u64) -> Rejection {
@@ -228,28 +184,4 @@ pub(crate) fn explain_oversized_tree(largest_bytes: u64) -> Rejection {
          fewer items and fields, or raise the member's memory limit",
         largest_bytes >> 20
     ))
-}
-
-fn can_write(txn: &Txn) -> bool {
-    txn.success.iter().chain(&txn.failure).any(|op| match op {
-        Op::Txn(inner) => can_write(inner),
-        op => !matches!(op, Op::Range(_)),
-    })
-}
-
-/// Measures what each operation returns of the stored data, and returns the larger sum of the two branches.
-fn sum_over_reads(txn: &Txn, measure: &dyn Fn(&RangeOp) -> u64) -> u64 {
-    let measure_op = |op: &Op| {
-        let read = match op {
-            Op::Txn(inner) => return sum_over_reads(inner, measure),
-            Op::Range(read) => Cow::Borrowed(read),
-            Op::Delete { range, prev_kv: true } => Cow::Owned(RangeOp::at_latest_revision(range.clone())),
-            Op::Put(PutOp { key, prev_kv: true, .. }) | Op::MergePatch { key, .. } => {
-                Cow::Owned(RangeOp::at_latest_revision(KeyRange::key(key.clone())))
-            }
-            _ => return 0,
-        };
-        measure(&read)
-    };
-    txn.success.iter().map(measure_op).sum::<u64>().max(txn.failure.iter().map(measure_op).sum())
 }

@@ -7,18 +7,12 @@
 //!
 //! This module must not know which API a transaction came from.
 
+use super::reply_memory::can_write;
 use crate::rules::masking::HiddenSecrets;
 use crate::{Answer, Context, Kv, OnSecret, ReadOptions};
 use tenure_machine::{Mask as _, View};
 use tenure_model::log::{Command, Op, OpReply, Reply, Txn, TxnReply};
 use tenure_model::{Caller, Failure, Idempotency, Need, PutOp, RangeOp, Rejection, Revision};
-
-fn never_writes(txn: &Txn) -> bool {
-    txn.success.iter().chain(&txn.failure).all(|op| match op {
-        Op::Txn(inner) => never_writes(inner),
-        op => matches!(op, Op::Range(_)),
-    })
-}
 
 /// Takes the operations out of a branch if all of them are reads that the caller may make.
 fn take_reads(branch: &mut Vec<Op>, view: &View, caller: &Caller) -> Option<Vec<RangeOp>> {
@@ -85,7 +79,7 @@ impl Kv<'_> {
         let (caller, command) = (&context.caller, Command::Txn(txn.clone()));
         self.core.validate_command(&command)?;
         // Only apply can handle fences and dry runs. Without writes, an idempotency key has nothing to protect.
-        if never_writes(&txn) && context.fences.is_empty() && context.dry_run.is_none() {
+        if !can_write(&txn) && context.fences.is_empty() && context.dry_run.is_none() {
             let run = |view: &View| self.core.mask_view(view, caller).run_read_only_txn(&txn);
             let Answer { header, body, .. } = self.core.read(context, ReadOptions::default(), run).await?;
             check_results(&txn, &body, on_secret)?;
@@ -99,6 +93,7 @@ impl Kv<'_> {
 
         let [on_success, on_failure] =
             [&mut txn.success, &mut txn.failure].map(|branch| take_reads(branch, &self.core.view(), caller));
+        let reply_limit = txn.reply_limit;
         let mut answer = self.run_txn_unmasked(context, txn, idempotency).await?;
         let Reply::Txn(reply) = &mut answer.body else { return Ok(answer) };
         let Some(reads) = (if reply.succeeded { on_success } else { on_failure }) else { return Ok(answer) };
@@ -108,18 +103,14 @@ impl Kv<'_> {
             return Ok(answer);
         }
         reads.iter().for_each(|op| context.audit_read(&op.range));
-        let applied_at = reply.revision;
-        let read_all = |view: &View| -> Result<Vec<OpReply>, Failure> {
-            let view = self.core.mask_view(view, caller);
-            let read = |op: &RangeOp| {
-                let revision = if op.revision > 0 { op.revision } else { applied_at };
-                let found = view.range(&RangeOp { revision, ..op.clone() })?;
-                on_secret.check(found.kvs.iter().filter(|_| !op.keys_only))?;
-                Ok(OpReply::Range(found))
-            };
-            reads.iter().map(read).collect()
-        };
-        reply.results = self.core.read(context, ReadOptions::default(), read_all).await?.body;
+        let at_applied =
+            |op: RangeOp| RangeOp { revision: if op.revision > 0 { op.revision } else { reply.revision }, ..op };
+        let reads =
+            Txn { success: reads.into_iter().map(at_applied).map(Op::Range).collect(), reply_limit, ..Txn::default() };
+        let read_all = |view: &View| self.core.mask_view(view, caller).run_read_only_txn(&reads);
+        let found = self.core.read(context, ReadOptions::default(), read_all).await?.body;
+        check_results(&reads, &found, on_secret)?;
+        reply.results = found.results;
         Ok(answer)
     }
 }

@@ -9,15 +9,17 @@ mod masked_txn;
 pub mod planner;
 pub(super) mod plans;
 pub(super) mod ratelimits;
+mod reply_memory;
 
 use super::rules::Purpose;
-use super::{Answer, Consistency, Context, HashReply, Kv, OnSecret, ReadOptions, ReplyEncoding, WaitOp};
+use super::{Answer, Consistency, Context, HashReply, Kv, OnSecret, ReadOptions, WaitOp};
 use bytes::Bytes;
+use reply_memory::is_over_limit;
 use tenure_machine::View;
 use tenure_model::claim::is_valid_name;
 use tenure_model::guard::GUARD_PREFIX;
 use tenure_model::key::services::is_maintenance_entry;
-use tenure_model::log::{Command, Op, Proposal, Reply, Txn};
+use tenure_model::log::{Command, Op, Proposal, Reply, ReplyEncoding, ReplyLimit, Txn};
 use tenure_model::{
     Caller, Failure, Guard, HIDDEN_PREFIX, HistoryOp, HistoryPage, Idempotency, KeyPattern, KeyRange, ListOp, ListPage,
     PutOp, RangeOp, RangeReply, Rejection, Revision, Why,
@@ -34,7 +36,7 @@ impl Kv<'_> {
         txn: Txn,
         idempotency: Option<Idempotency>,
     ) -> impl Future<Output = Result<Answer<Reply>, Failure>> {
-        self.run_txn_for(ReplyEncoding::Json, context, txn, idempotency)
+        self.run_txn_for(ReplyEncoding::Text, context, txn, idempotency)
     }
 
     /// Like `run_txn`. `encoding` decides how much memory the reply needs, and whether it can have masked entries.
@@ -42,8 +44,8 @@ impl Kv<'_> {
         self,
         encoding: ReplyEncoding,
         context: &Context,
-        txn: Txn,
-        idempotency: Option<Idempotency>,
+        mut txn: Txn,
+        mut idempotency: Option<Idempotency>,
     ) -> Result<Answer<Reply>, Failure> {
         let _growth = match estimate_growth_bytes(&txn) {
             0 => None,
@@ -55,16 +57,27 @@ impl Kv<'_> {
         if let Some(keys) = self.service.memory().count_large_delete(&txn) {
             Box::pin(self.service.memory().wait_until_delete_fits(keys, context.timeout)).await?;
         }
-        let _reply_memory = self.service.memory().admit_txn_reply(context, &txn, encoding)?;
+        let mut memory = self.reserve_txn_reply(context, &txn, encoding)?;
         self.validate_new_guards(&txn)?;
-        let answer = if self.check_masked_right(&context.caller, &txn)? {
-            let on_secret = match encoding {
-                ReplyEncoding::Json => OnSecret::Mask,
-                ReplyEncoding::Streamed => OnSecret::Refuse,
+        let answer = loop {
+            txn.reply_limit = memory.as_ref().map(|memory| memory.limit());
+            let retry = memory.as_mut().map(|memory| (memory, txn.clone(), idempotency.clone()));
+            let attempt = if self.check_masked_right(&context.caller, &txn)? {
+                let on_secret = match encoding {
+                    ReplyEncoding::Text => OnSecret::Mask,
+                    ReplyEncoding::Streamed => OnSecret::Refuse,
+                };
+                Box::pin(self.run_masked_txn(context, txn, idempotency, on_secret)).await
+            } else {
+                self.run_txn_unmasked(context, txn, idempotency).await
             };
-            Box::pin(self.run_masked_txn(context, txn, idempotency, on_secret)).await?
-        } else {
-            self.run_txn_unmasked(context, txn, idempotency).await?
+            match (attempt, retry) {
+                (Err(failure), Some((memory, same_txn, same_idempotency))) if is_over_limit(&failure) => {
+                    memory.grow()?;
+                    (txn, idempotency) = (same_txn, same_idempotency);
+                }
+                (attempt, _) => break attempt?,
+            }
         };
         if let Reply::Txn(reply) = &answer.body {
             self.service.rules().audit_txn_reply(context, reply);
@@ -81,9 +94,15 @@ impl Kv<'_> {
         // Only apply can handle idempotency keys, fences and dry runs.
         let may_be_read = idempotency.is_none() && context.fences.is_empty() && context.dry_run.is_none();
         let (on_success, on_failure) = (txn.success.len(), txn.failure.len());
-        let command = Command::Txn(txn);
+        let mut command = Command::Txn(txn);
         if may_be_read && let Some(answer) = self.try_txn_as_read(context, &command).await? {
             return Ok(answer);
+        }
+        if let Command::Txn(Txn { reply_limit: limit @ Some(_), .. }) = &mut command
+            && context.dry_run.is_none()
+            && !self.can_log_reply_limit()
+        {
+            *limit = None;
         }
         let proposed = self.core.propose(context, command, idempotency).await;
         let mut answer = proposed.inspect_err(|failure| self.service.rules().audit_failure(context, failure))?;
@@ -141,10 +160,32 @@ impl Kv<'_> {
         range: RangeOp,
     ) -> Result<Answer<RangeReply>, Failure> {
         context.audit_read(&range.range);
-        let is_unbounded = range.bytes_max == 0 && range.range.single_key().is_none();
-        let _reply_memory =
-            is_unbounded.then(|| self.service.memory().admit_range_reply(context, &range)).transpose()?;
+        if range.bytes_max == 0 && range.range.single_key().is_none() {
+            return Box::pin(self.read_unbounded_range(context, read, &range)).await;
+        }
         self.core.read(context, read, |view| self.read_for_caller(view, context, &range)).await
+    }
+
+    async fn read_unbounded_range(
+        self,
+        context: &Context,
+        read: ReadOptions,
+        range: &RangeOp,
+    ) -> Result<Answer<RangeReply>, Failure> {
+        let mut memory = self.reserve_range_reply(context, range)?;
+        loop {
+            let limit = Some(memory.limit());
+            match self
+                .core
+                .read(context, read, |view| self.read_without_audit(view, &context.caller, range, limit))
+                .await
+            {
+                Err(failure) if is_over_limit(&failure) => memory.grow()?,
+                answer => {
+                    return answer.inspect(|answer| self.service.rules().audit_entries(context, &answer.body.kvs));
+                }
+            }
+        }
     }
 
     /// Reads entries whose values go to the caller as they are, and audits the secret ones. A value that is hidden
@@ -155,13 +196,19 @@ impl Kv<'_> {
         context: &Context,
         range: &RangeOp,
     ) -> Result<RangeReply, Failure> {
-        let reply = self.read_without_audit(view, &context.caller, range)?;
+        let reply = self.read_without_audit(view, &context.caller, range, None)?;
         self.service.rules().audit_entries(context, &reply.kvs);
         Ok(reply)
     }
 
-    fn read_without_audit(self, view: &View, caller: &Caller, range: &RangeOp) -> Result<RangeReply, Failure> {
-        let reply = self.core.mask_view(view, caller).range(range)?;
+    fn read_without_audit(
+        self,
+        view: &View,
+        caller: &Caller,
+        range: &RangeOp,
+        limit: Option<ReplyLimit>,
+    ) -> Result<RangeReply, Failure> {
+        let reply = self.core.mask_view(view, caller).range_within(range, limit)?;
         if !range.keys_only {
             OnSecret::Refuse.check(&reply.kvs)?;
         }
@@ -214,7 +261,7 @@ impl Kv<'_> {
         let over = tokio::time::sleep(wait.wait);
         tokio::pin!(over);
         loop {
-            let read_key = || self.read_without_audit(&view, &context.caller, &range);
+            let read_key = || self.read_without_audit(&view, &context.caller, &range, None);
             let body = self.core.read_despite_damage(context, read_key).await?;
             let unchanged = body.kvs.first().map(|kv| kv.mod_revision) == wait.known;
             if !unchanged || over.is_elapsed() {
@@ -401,7 +448,7 @@ mod tests {
         let is_new = Compare { range: key.clone(), op: CompareOp::Equal, target: CompareTarget::Version(0) };
         let (late, look) =
             (Op::Delete { range: key.clone(), prev_kv: false }, Op::Range(RangeOp::at_latest_revision(key)));
-        let txn = Txn { compares: vec![is_new], success: vec![late], failure: vec![look] };
+        let txn = Txn { compares: vec![is_new], success: vec![late], failure: vec![look], reply_limit: None };
         let before = log();
         for id in 1..=3 {
             let answer = members.services[&id].kv().run_txn(&anonymous_context(LONG), txn.clone(), None).await.unwrap();

@@ -185,7 +185,7 @@ async fn put_if_unchanged(
 ) -> Result<Option<Stored>, Problem> {
     let range = KeyRange::key(put.key.clone());
     let compare = Compare { range, op: CompareOp::Equal, target: CompareTarget::ModRevision(seen) };
-    let txn = Txn { compares: vec![compare], success: vec![Op::Put(put)], failure: Vec::new() };
+    let txn = Txn { compares: vec![compare], success: vec![Op::Put(put)], failure: Vec::new(), reply_limit: None };
     let Answer { header, body, .. } = call.service.kv().run_txn(context, txn, None).await?;
     let Reply::Txn(TxnReply { succeeded, revision, .. }) = body else {
         return Err(unexpected_reply_error("another command's reply"));
@@ -310,6 +310,7 @@ async fn delete_and_put(call: &mut Call, query: &Query, subject: Subject, key: S
         compares: conditions.compares.clone(),
         success: [delete].into_iter().chain(put.map(Op::Put)).collect(),
         failure: if conditions.compares.is_empty() { Vec::new() } else { vec![Op::Range(read)] },
+        reply_limit: None,
     };
     let Answer { header, body, replayed } = call.service.kv().run_txn(&context, txn, idempotency).await?;
     let mut json = Writer::with_capacity(64);

@@ -50,8 +50,8 @@ pub(crate) async fn post(call: &mut Call) -> Outcome {
         _ => return Err(unexpected_reply_error("another command's reply")),
     };
     let shapes = if reply.succeeded { &request.success } else { &request.failure };
-    let mut members = Writer::with_capacity(256);
     let refused = strict && !reply.succeeded;
+    let mut members = call.begin_txn_response(&reply, !refused && shapes.iter().all(ResultShape::is_read))?;
     members.write_bool("succeeded", reply.succeeded);
     let times = LeaseTimeLookup {
         ttl_ms: &|lease| call.service.lease().ttl_ms(lease),
@@ -68,11 +68,6 @@ pub(crate) async fn post(call: &mut Call) -> Outcome {
         let detail = format!("these comparisons failed: {}", failed.join(", "));
         let problem = Problem::new(Code::TxnNotSucceeded, detail).with_fields(&members);
         return Err(call.charge_problem_to_budget(problem).with_header(answer.header));
-    }
-    if shapes.iter().all(ResultShape::is_read) {
-        // Nothing was written, so the response may be refused for lack of budget, like a read's.
-        call.admission = None;
-        call.admission = Some(call.reserve_response_budget(members.len())?);
     }
     // The reply may be large, and only two copies of it were allowed for.
     drop(reply);
@@ -125,7 +120,11 @@ fn parse_txn_request(body: &[u8], ops_max: usize, new_id: LeaseIdGenerator<'_>) 
     let (mut failure, failure_shapes): (Vec<_>, Vec<_>) = failure.into_iter().unzip();
     divide_page_byte_limit(&mut success, &success_shapes);
     divide_page_byte_limit(&mut failure, &failure_shapes);
-    Ok(TxnRequest { txn: Txn { compares, success, failure }, success: success_shapes, failure: failure_shapes })
+    Ok(TxnRequest {
+        txn: Txn { compares, success, failure, reply_limit: None },
+        success: success_shapes,
+        failure: failure_shapes,
+    })
 }
 
 /// Divides one page's byte limit among the listings of a branch.
