@@ -61,7 +61,7 @@ info:
 
     ## Schemas and secrets
     The key `_tenure/schemas/<scope>` holds a JSON Schema for a prefix that ends in `/`, or for one key. A write or dry run
-    whose result does not match gets 422 `schema-violation`, and so does setting a schema that the keys do not match. A
+    that adds a violation gets 422 `schema-violation`, and so does setting a schema that the keys do not match. A
     schema that cannot be used gets 400. The end of a lease and a restore are not checked.
 
     The key `_tenure/secrets/<pattern>` marks the keys that match as secret, and so does `writeOnly` in a schema. Responses
@@ -10708,7 +10708,7 @@ components:
                 request_id: '01KABV7Y3N5T8W2M4P6R9S1D3F'
     IdempotencyKeyReused:
       description: |
-        The result would not match a schema, or the `Idempotency-Key` was already used for a different request.
+        The write would add a violation of a schema, or the `Idempotency-Key` was already used for a different request.
         `code` is `schema-violation`, which always has `violations`, or `idempotency-key-reused`.
       headers:
         Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
