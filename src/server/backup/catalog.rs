@@ -213,6 +213,12 @@ impl Catalog {
         Ok(catalog)
     }
 
+    /// Returns whether any object ends at or after this log index. That usually takes one request if so.
+    pub(super) async fn reaches_index(place: &Place, group: &str, index: u64) -> Result<bool, BackupError> {
+        Ok(find_last_segment(place, group, index).await?.is_some_and(|segment| segment.last >= index)
+            || Self::fetch_images(place, group).await?.newest_index() >= Some(index))
+    }
+
     /// Like `fetch`, but lists the log only from the newest verified image on. The older segments are taken from
     /// `self`.
     pub(super) async fn fetch_newest(&self, place: &Place, group: &str) -> Result<Self, BackupError> {

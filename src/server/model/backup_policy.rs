@@ -3,6 +3,7 @@
 
 use super::codec::Since;
 use serde::{Deserialize, Serialize};
+use std::time::Duration;
 
 /// The timeline that a cluster writes to until it finds another history there.
 pub const FIRST_TIMELINE: u32 = 1;
@@ -24,6 +25,16 @@ impl BackupPolicy {
     }
 }
 
+/// How far group 0's backup went when its leader last listed its own location.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ListedEnd {
+    pub timeline: u32,
+    /// The newest log entry in any object.
+    pub index: u64,
+    /// How long ago the listing began.
+    pub age: Duration,
+}
+
 /// What a backup alarm is about. It decides the doctor's advice.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
@@ -33,6 +44,8 @@ pub enum BackupTrouble {
     /// A copy of the cluster writes to the same location.
     Timeline,
     Key,
+    /// This member's location is not the one that the leader writes to.
+    Location,
     /// Anything else that keeps data from reaching the location.
     #[serde(other)]
     Upload,

@@ -11,3 +11,4 @@ mod restore_cluster;
 mod scope;
 mod settings;
 mod timelines;
+mod unshared;

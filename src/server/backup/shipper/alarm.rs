@@ -57,6 +57,8 @@ pub(super) struct AlarmState {
     pub(super) has_foreign_segment: bool,
     /// Says that a restore may prefer the timeline of another store.
     pub(super) later_timeline: Option<String>,
+    /// Says that this member's location is not the leader's. It is the only alarm of a follower.
+    pub(super) separate_location: Option<String>,
     /// Whether the backup needs an image that is being written.
     pub(super) is_adding_image: bool,
     pub(super) log: FailureStreak,

@@ -9,6 +9,7 @@ use crate::error::BackupError;
 use crate::timeline::Timeline;
 use std::sync::Arc;
 use std::time::Duration;
+use tenure_model::backup_policy::{BackupTrouble, ListedEnd};
 use tenure_model::group::GROUP_0;
 
 /// With the delay of a listing, this must stay below the 30 s in which a busy group notices a lost object.
@@ -47,14 +48,20 @@ impl GroupShipper {
     async fn list_newest_objects(&self) -> Result<(), BackupError> {
         let (timeline, previous) = (self.read_timeline(), self.audit.listings.borrow().clone());
         let (previous, empty) = (previous.filter(|previous| previous.timeline == timeline), Catalog::default());
-        self.audit.lag.lock().begin_listing(self.clock.monotonic());
+        let begun = self.clock.monotonic();
+        self.audit.lag.lock().begin_listing(begun);
         let known = previous.as_ref().map_or(&empty, |previous| &previous.catalog);
         let mut catalog = known.refresh(&self.place, &timeline.group_folder(self.group)).await?;
         let image_index = catalog.newest_verified_image().map_or(0, |image| image.index);
         catalog.segments.retain(|segment| segment.last >= image_index);
         self.audit.lag.lock().finish_listing(catalog.newest_restorable_index());
+        let (end, age) = (catalog.newest_index(), self.clock.monotonic().saturating_sub(begun));
         self.audit.listings.send_replace(Some(Arc::new(Listing { timeline, catalog })));
-        if self.group == GROUP_0 { self.report_later_timeline(timeline).await } else { Ok(()) }
+        if self.group != GROUP_0 {
+            return Ok(());
+        }
+        (self.on_listing)(end.map(|index| ListedEnd { timeline: timeline.number, index, age }));
+        self.report_later_timeline(timeline).await
     }
 
     /// A restore takes the timeline that began last. If that is a clone's, nothing in this store's own timeline shows
@@ -107,7 +114,9 @@ impl GroupShipper {
 
             let alarm = self.audit.alarms.lock().most_urgent_alarm(now, behind, is_leader, &timeout);
             self.metrics.backup_lag.set(behind.as_secs_f64());
-            (self.on_alarm)(alarm.filter(|_| is_responsible));
+            let separate = self.audit.alarms.lock().separate_location.clone().filter(|_| !is_leader);
+            let separate = separate.map(|text| BackupTrouble::Location.with_text(text));
+            (self.on_alarm)(alarm.filter(|_| is_responsible).or(separate));
         }
     }
 }

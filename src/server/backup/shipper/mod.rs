@@ -15,6 +15,7 @@ mod images;
 mod keys;
 mod lag;
 mod layout;
+mod sharing;
 
 use self::alarm::{AlarmState, FailureStreak};
 use self::audit::Listing;
@@ -29,6 +30,7 @@ use super::names;
 use super::rebuild;
 use super::segment::{HistoryDigest, SegmentContent};
 use super::timeline::Timeline;
+use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -38,7 +40,7 @@ use std::time::Duration;
 use tenure_dial::internal::Backoff;
 use tenure_env::{Clock, TaskSet, block_in_place_if};
 use tenure_model::backup_periods::IdleNotices;
-use tenure_model::backup_policy::BackupAlarm;
+use tenure_model::backup_policy::{BackupAlarm, ListedEnd};
 use tenure_model::group::GroupId;
 use tenure_raft::{Consensus, Progress, is_restore, log_time};
 use tenure_storage::mutant::PlantedBug;
@@ -93,6 +95,10 @@ pub struct GroupShipper {
     pub on_alarm: Box<dyn Fn(Option<BackupAlarm>) + Send + Sync>,
     /// Gets the log time since which the group's backup has no gap.
     pub on_chain_start: Box<dyn Fn(u64) + Send + Sync>,
+    /// Gets the result of each of group 0's audits.
+    pub on_listing: Box<dyn Fn(Option<ListedEnd>) + Send + Sync>,
+    /// Returns what `on_listing` last got on group 0's leader, if that member answers.
+    pub fetch_listed_end: Box<dyn Fn() -> BoxFuture<'static, Option<ListedEnd>> + Send + Sync>,
     /// The idle notices of the groups that have uploaded their whole log. Only group 0 uploads them.
     pub idle_notices: watch::Receiver<IdleNotices>,
     pub audit: AuditState,
@@ -179,6 +185,7 @@ impl GroupShipper {
         tokio::select! {
             () = Box::pin(self.ship_while_leading()) => {}
             () = Box::pin(self.audit_location()) => {}
+            () = Box::pin(self.check_location_is_shared()) => {}
             () = self.report_lag_and_alarm() => {}
         }
     }

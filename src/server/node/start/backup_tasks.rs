@@ -54,6 +54,7 @@ pub fn start_backup_tasks(
 impl ReplicaBackups for GroupBackups {
     fn run(&self, group: GroupId, service: &Service, parts: &tenure_service::Parts) -> BoxFuture<'static, ()> {
         let (target, service, for_others) = (&self.target, service.clone(), service.clone());
+        let (for_listings, for_asking) = (service.clone(), service.clone());
         let dir = match group {
             GROUP_0 => target.data_dir.clone(),
             group => target.data_dir.join(GROUPS_DIR).join(group.to_string()),
@@ -74,6 +75,11 @@ impl ReplicaBackups for GroupBackups {
             on_alarm: Box::new(move |alarm| service.health().set_backup_alarm(alarm)),
             idle_notices: for_others.continuous_backup().watch_idle_notices(),
             on_chain_start: Box::new(move |at_ms| for_others.continuous_backup().record_chain_start(at_ms)),
+            on_listing: Box::new(move |end| for_listings.continuous_backup().record_listed_end(end)),
+            fetch_listed_end: Box::new(move || {
+                let service = for_asking.clone();
+                Box::pin(async move { tenure_service::backup::idle_groups::fetch_listed_end(&service).await })
+            }),
             audit: AuditState::default(),
         };
         Box::pin(shipper.run())

@@ -1,7 +1,7 @@
 //! Shows the continuous backups, and tries a restore from them as a dry run.
 //!
-//! Every member reads the backup location itself, through the `BackupReader` that `node` provides. Only the alarm comes
-//! from the leader. Invariants: a dry run changes nothing, and a member runs at most one. It must not know how backups
+//! Every member reads the backup location itself, through the `BackupReader` that `node` provides. Only the alarms come
+//! from other members. Invariants: a dry run changes nothing, and a member runs at most one. It must not know how backups
 //! are stored.
 
 use super::idle_groups::GroupProgress;
@@ -15,6 +15,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tenure_machine::View;
 use tenure_model::backup_periods::{IdleNotices, Restorable, TimelineCoverage};
+use tenure_model::backup_policy::ListedEnd;
 use tenure_model::group::{GROUP_0, GroupId};
 use tenure_model::{Failure, KeyRange, NamespaceId, Rejection, Revision, Why, to_millis};
 use tokio::sync::{Mutex, Semaphore, oneshot, watch};
@@ -79,7 +80,7 @@ pub struct BackupListing {
 pub struct BackupStatus {
     pub images: Vec<BackupImage>,
     pub restorable: Restorable,
-    /// The leader's alarm, or else why the location could not be listed.
+    /// The leader's alarm, or another member's, or else why the location could not be listed.
     pub warning: Option<String>,
 }
 
@@ -170,6 +171,8 @@ pub(crate) struct ContinuousBackupState {
     /// The latest log time at which the backup of a group that this member has led began anew.
     pub(super) chain_start_ms: AtomicU64,
     pub(super) idle_notices: watch::Sender<IdleNotices>,
+    /// What this member last found in its location, and the monotonic time at which that was recorded.
+    pub(super) listed_end: parking_lot::Mutex<Option<(ListedEnd, Duration)>>,
 }
 
 impl Default for ContinuousBackupState {
@@ -180,6 +183,7 @@ impl Default for ContinuousBackupState {
             dry_run_permit: Arc::new(Semaphore::new(1)),
             chain_start_ms: AtomicU64::new(0),
             idle_notices: watch::Sender::default(),
+            listed_end: parking_lot::Mutex::default(),
         }
     }
 }
@@ -199,8 +203,8 @@ impl<'a> ContinuousBackup<'a> {
         self.state.reader.get()?.key_id()
     }
 
-    /// Returns `None` if this member has no backup location. `others` is what the leaders of the other groups report: an
-    /// alarm, and their progress.
+    /// Returns `None` if this member has no backup location. `others` is what the other members report: an alarm, and the
+    /// progress of the groups that they lead.
     pub(super) async fn read_status(
         self,
         others: impl Future<Output = (Option<String>, Vec<GroupProgress>)>,

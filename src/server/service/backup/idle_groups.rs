@@ -13,8 +13,9 @@ use serde::{Deserialize, Serialize};
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tenure_model::backup_periods::{IdleNotice, IdleNotices};
+use tenure_model::backup_policy::ListedEnd;
 use tenure_model::codec::Since;
-use tenure_model::group::{GroupCommand, GroupId};
+use tenure_model::group::{GROUP_0, GroupCommand, GroupId};
 use tenure_model::log::Command;
 use tenure_model::namespace::DEFAULT_ID;
 use tokio::sync::watch;
@@ -23,6 +24,8 @@ use tokio::sync::watch;
 const INTERVAL: Duration = Duration::from_secs(3);
 /// How far the log time of a group with a notice may fall behind. Its images become due and expire by that time.
 const LOG_TIME_LAG_MAX_MS: u64 = 3_600_000;
+/// The feature level from which all members can read `GroupProgress::listed_end`.
+const LISTED_END_LEVEL: u32 = 10;
 
 /// How far a group is, as its leader reports it.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
@@ -34,6 +37,9 @@ pub(crate) struct GroupProgress {
     /// Whether the log up to `applied` has been uploaded.
     #[serde(with = "Since::<6>")]
     is_shipped: bool,
+    /// Only group 0 has it.
+    #[serde(with = "Since::<10>")]
+    listed_end: Option<ListedEnd>,
 }
 
 fn build_idle_notices(groups: &[GroupProgress], until_ms: u64) -> IdleNotices {
@@ -70,9 +76,28 @@ pub async fn run(service: Service) {
     }
 }
 
+/// Returns what `record_listed_end` last got on group 0's leader, if that member answers.
+pub async fn fetch_listed_end(service: &Service) -> Option<ListedEnd> {
+    if service.core.view().feature_level() < LISTED_END_LEVEL {
+        return None;
+    }
+    // A leader that has been replaced may answer too.
+    let ends = service.reports().collect_group_progress().await.into_iter().filter_map(|of| of.listed_end);
+    ends.min_by_key(|end| end.age)
+}
+
 impl ContinuousBackup<'_> {
     pub fn record_chain_start(self, at_ms: u64) {
         self.state.chain_start_ms.fetch_max(at_ms, Ordering::Relaxed);
+    }
+
+    pub fn record_listed_end(self, end: Option<ListedEnd>) {
+        *self.state.listed_end.lock() = end.map(|end| (end, self.core.parts().clock.monotonic()));
+    }
+
+    fn read_listed_end(self) -> Option<ListedEnd> {
+        let (end, recorded_at) = (*self.state.listed_end.lock())?;
+        Some(ListedEnd { age: end.age + self.core.parts().clock.monotonic().saturating_sub(recorded_at), ..end })
     }
 
     pub fn watch_idle_notices(self) -> watch::Receiver<IdleNotices> {
@@ -97,8 +122,10 @@ fn measure_progress(replica: &Service) -> GroupProgress {
     let in_root_ms = root.find_revision_time(root.revision()).ok().flatten().unwrap_or(0);
     let chain_start_ms = replica.continuous_backup().state.chain_start_ms.load(Ordering::Relaxed);
     let applied = root.applied().map_or(0, |at| at.index);
+    let has_listed_end = replica.core.group_id() == GROUP_0 && root.feature_level() >= LISTED_END_LEVEL;
     GroupProgress {
         group: replica.core.group_id(),
+        listed_end: replica.continuous_backup().read_listed_end().filter(|_| has_listed_end),
         applied,
         is_shipped: replica.core.parts().consensus.storage().backup_work().has_shipped(applied),
         needed_ms: others.map(|reader| reader.view().now_ms()).fold(in_root_ms.max(chain_start_ms), u64::max),

@@ -87,6 +87,7 @@ pub enum BackupTrouble {
     Settings,
     Timeline,
     Key,
+    Location,
     #[serde(other)]
     Upload,
 }

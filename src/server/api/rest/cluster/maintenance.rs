@@ -143,6 +143,7 @@ pub(super) fn describe_status(service: &Service, caller: Option<&Caller>, now_ms
             backup_policy::BackupTrouble::Settings => BackupTrouble::Settings,
             backup_policy::BackupTrouble::Timeline => BackupTrouble::Timeline,
             backup_policy::BackupTrouble::Key => BackupTrouble::Key,
+            backup_policy::BackupTrouble::Location => BackupTrouble::Location,
             backup_policy::BackupTrouble::Upload => BackupTrouble::Upload,
         }),
         snapshot_failure: status.snapshot_failure,

@@ -222,7 +222,7 @@ fn is_externally_reachable(address: &str) -> bool {
 }
 
 pub(super) fn check_backups(examined: &ClusterFacts) -> Vec<Finding> {
-    // Each group's leader writes that group's backups.
+    // Each group's leader writes that group's backups, and any member may find that its location is another.
     let alarmed = examined.member_reports().filter(|(_, own)| own.has_alarm("backup-behind"));
     let mut findings: Vec<Finding> = alarmed.map(|(name, own)| describe_backup_alarm(name, own)).collect();
     for (group, leader) in examined.group_leaders().filter(|(_, leader)| !leader.setting("backup-to").is_empty()) {
@@ -253,6 +253,11 @@ fn describe_backup_alarm(name: &str, own: &MemberReport) -> Finding {
         BackupTrouble::Key => (
             format!("there is a problem with the backup encryption key: {why}"),
             "see \"Encrypt\" in docs/backups.md".to_owned(),
+        ),
+        BackupTrouble::Location => (
+            format!("the members do not share their backup location. On {name}: {why}"),
+            "until they do, only the leader's copy is up to date. See \"Continuous backup\" in docs/backups.md"
+                .to_owned(),
         ),
         BackupTrouble::Upload => {
             let location = own.setting("backup-to");
