@@ -8200,7 +8200,8 @@ paths:
         - name: at
           in: query
           description: |
-            An RFC 3339 time, or a duration such as `2h` for two hours ago. The default is the latest state.
+            An RFC 3339 time, or a duration such as `2h` for two hours ago. The default is the latest state, which is
+            refused if this member's backups lack a write that is over ten seconds old.
           schema: { type: string, minLength: 2 }
           example: '2026-12-18T09:14:59Z'
         - name: prefix
@@ -13619,7 +13620,8 @@ components:
         backup_trouble:
           description: |
             What the alarm `backup-behind` is about: `settings` (this member's differ from the cluster's), `key`,
-            `timeline` (a copy of the cluster writes to the same location) or `upload`. More values may be added.
+            `timeline` (a copy of the cluster writes to the same location), `location` (this member's is not the one that
+            the leader writes to) or `upload`. More values may be added.
           type: string
         broken_links:
           description: |
