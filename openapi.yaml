@@ -8006,8 +8006,11 @@ paths:
         Without `ns`, a backup is rejected with 400 if it has the data of a namespace that is now outside group 0:
         `tenure snapshot restore` sends each group its part.
 
-        Accounts, tokens, guards, schemas, secret marks, maintenance and claims stay as they are. A namespace that has
-        never been used gets the backup's accounts, and so does a new cluster without data. Leases and their keys come back.
+        Accounts, tokens, guards, schemas, secret marks, maintenance, claims, keys on leases and instances with a TTL stay
+        as they are. A plain key with a TTL of its own is data, and comes back. A namespace that has never been used gets
+        the backup's accounts and leases, and so does a new cluster without data.
+
+        Restores through different members may overlap. A member that is running one answers another with 429.
 
         The new revision is higher than both the store's and the backup's, and all older revisions are treated as
         compacted. Watches and comparisons that use an older revision get 410 (or a `reset`), so no client waits on
@@ -8032,8 +8035,7 @@ paths:
         - name: with_accounts
           in: query
           description: |
-            Also bring back the backup's users, roles and passwords, and revoke all tokens. Below feature level 9, every
-            restore does that and takes back all the rest too, so it needs this parameter.
+            Also bring back the backup's users, roles and passwords, and revoke all tokens.
           schema: { type: boolean, default: false }
         - name: delete_namespaces
           in: query
@@ -8048,8 +8050,11 @@ paths:
           schema: { type: boolean, default: false }
         - name: keep_leases
           in: query
-          description: Restore the backup's leases and their keys, each with its full TTL.
-          schema: { type: boolean, default: true }
+          description: |
+            With `true`, the backup's keys on leases and its instances come back too, each with its full TTL, unless a
+            running program has that name. With `false`, none of the backup's keys with a lease or a TTL comes back.
+            Below feature level 10, a restore replaces the running ones, so it needs this parameter if there are any.
+          schema: { type: boolean }
         - name: lost_namespace
           in: query
           description: |
@@ -8101,6 +8106,21 @@ paths:
                     description: The namespaces that got the backup's users and roles, and have no tokens.
                     type: array
                     items: { type: string }
+                  kept_rules:
+                    description: The guards and schemas that stay as they are, and differ from the backup's.
+                    type: array
+                    items:
+                      type: object
+                      required: [namespace, kind, prefix, change]
+                      additionalProperties: false
+                      properties:
+                        namespace: { type: string }
+                        kind: { type: string, enum: [guard, schema] }
+                        prefix: { type: string }
+                        change:
+                          description: What has happened to the rule since the backup.
+                          type: string
+                          enum: [added, changed, removed]
                   missing_members:
                     description: Voters that did not receive the backup. They fetch it when they reconnect.
                     type: array
@@ -8112,6 +8132,7 @@ paths:
                     backup_time: '2026-12-18T09:14:59.000Z'
                     left_out: { leases: 0, keys: 0, claims: 1 }
                     restored_accounts: []
+                    kept_rules: [{ namespace: default, kind: guard, prefix: app/, change: added }]
                     missing_members: []
         '400': { $ref: '#/components/responses/BadRequest' }
         '401': { $ref: '#/components/responses/Unauthenticated' }
@@ -13604,7 +13625,7 @@ components:
           format: date-time
         alarms:
           type: array
-          items: { type: string, enum: [storage-full, corrupt, clock-skew, slow-disk, snapshot-failed, certificate, namespace-stopped, backup-behind, split-restore, disk-low, wrong-cluster, memory-low, memory-full, values-damaged, autopilot-blocked, log-damaged, second-cluster, renewals-delayed] }
+          items: { type: string, enum: [storage-full, corrupt, clock-skew, slow-disk, snapshot-failed, certificate, namespace-stopped, backup-behind, split-restore, disk-low, wrong-cluster, memory-low, memory-full, values-damaged, autopilot-blocked, log-damaged, second-cluster, renewals-delayed, apply-stalled] }
         autopilot:
           description: Autopilot's state. It is left out while autopilot is off.
           type: string
@@ -13642,6 +13663,9 @@ components:
               key: { type: string }
               key_base64: { description: Replaces `key` if the key is not UTF-8., type: string }
               mod_revision: { description: The revision that wrote the lost value., type: integer, format: int64 }
+        apply_stall:
+          description: The committed log entry that this member has not got past for ten seconds, and what it waits for.
+          type: string
         snapshot_failure:
           description: Why this member could not write its last snapshot. Its log grows until a snapshot succeeds.
           type: string

@@ -312,6 +312,14 @@ groups:
           description: >-
             It serves no requests until a leader sends them. Start all other members, and run `tenure doctor`.
 
+      - alert: TenureApplyStalled
+        expr: tenure_alarm{alarm="apply-stalled"} == 1
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} cannot get past a log entry, and applies no writes"
+          description: Run `tenure doctor`, which names the entry and what it waits for.
+
       - alert: TenureAutopilotBlocked
         expr: tenure_alarm{alarm="autopilot-blocked"} == 1
         for: 5m

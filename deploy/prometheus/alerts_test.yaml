@@ -244,6 +244,7 @@ tests:
       - { series: 'tenure_alarm{instance="n1", alarm="snapshot-failed"}', values: 1x60 }
       - { series: 'tenure_alarm{instance="n3", alarm="values-damaged"}', values: 0x10 1x50 }
       - { series: 'tenure_alarm{instance="n3", alarm="log-damaged"}', values: 0x10 1x50 }
+      - { series: 'tenure_alarm{instance="n3", alarm="apply-stalled"}', values: 0x10 1x50 }
       - { series: 'tenure_alarm{instance="n2", alarm="autopilot-blocked"}', values: 1x60 }
       # The alarm on n2 clears, because its next snapshot succeeds.
       - { series: 'tenure_alarm{instance="n2", alarm="snapshot-failed"}', values: 0x13 1x8 0x40 }
@@ -259,6 +260,7 @@ tests:
           - { labels: '{alertname="TenureSnapshotFailed", severity="warning", instance="n1"}', value: 1 }
           - { labels: '{alertname="TenureValuesDamaged", severity="critical", instance="n3"}', value: 1 }
           - { labels: '{alertname="TenureLogDamaged", severity="critical", instance="n3"}', value: 1 }
+          - { labels: '{alertname="TenureApplyStalled", severity="critical", instance="n3"}', value: 1 }
           - { labels: '{alertname="TenureAutopilotBlocked", severity="warning", instance="n2"}', value: 1 }
 
   - name: Memory runs out

@@ -114,10 +114,11 @@ pub(crate) struct RestoreTarget {
     /// Read the backup and show what the restore would do, but change nothing
     #[arg(long)]
     pub(crate) dry_run: bool,
-    /// Restore leases and their keys, each with its full TTL. This is the default
+    /// Also bring back the backup's instances and its keys on leases, each with its full TTL, unless a running program
+    /// has that name now. This is the default with --data-dir, for a lost group, and where there has never been a key
     #[arg(long)]
     pub(crate) keep_leases: bool,
-    /// Leave out the backup's leases, and its keys with a lease or a TTL
+    /// Leave out all of the backup's leases, and its keys with a lease or a TTL
     #[arg(long, conflicts_with = "keep_leases")]
     pub(crate) drop_leases: bool,
     /// Restore only the namespaces of this group, which has lost its majority for good. They go to group 0

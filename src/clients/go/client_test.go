@@ -16,6 +16,7 @@ import (
 	"unicode/utf16"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
+	"go.etcd.io/etcd/client/v3/concurrency"
 	"go.uber.org/zap"
 )
 
@@ -224,6 +225,30 @@ func TestNobodyGetsALockRightAfterARestore(t *testing.T) {
 	m.run("snapshot restore saved --data-dir tenure-data")
 	m.start()
 	expectError(t, m.connect(t, Options{}).Lock(t.Context(), "l", &LockOptions{Wait: NoWait}, doNothing), ErrHeld, "")
+}
+
+func TestEtcdsMutexKeepsItsPlaceThroughARestore(t *testing.T) {
+	m := newMember(t)
+	m.run("put color blue")
+	m.run("snapshot save saved")
+	c := m.connect(t, Options{})
+	newMutex := func() *concurrency.Mutex {
+		return concurrency.NewMutex(must(concurrency.NewSession(c.Client)), "/locks/job")
+	}
+	holder, waiter := newMutex(), newMutex()
+	check(holder.Lock(t.Context()))
+	locked := make(chan error, 1)
+	go func() { locked <- waiter.Lock(t.Context()) }()
+	isWatching := func() bool { return strings.Contains(m.run("status -o json"), `"watchers":1`) }
+	eventually("the waiter watches", isWatching)
+
+	m.run("snapshot restore saved --confirm tenure")
+	// After the restart, the client resumes its watch at a revision from before the restore.
+	m.kill()
+	m.start()
+	eventually("it watches again", isWatching)
+	check(holder.Unlock(t.Context()))
+	check(<-locked)
 }
 
 func TestCloseEndsAndRemovesEverything(t *testing.T) {

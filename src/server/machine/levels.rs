@@ -93,6 +93,12 @@ pub(super) const UNLIMITED_PLAIN_MARKS: u32 = 9;
 /// A role can have the right `read-masked`.
 pub const MASKED_READS: u32 = 9;
 
+/// A restore is announced in the log before its file is sent, and its entry is refused unless it is still open.
+pub const ANNOUNCED_RESTORES: u32 = 10;
+
+/// A restore leaves the running leases with their keys, and the instances, as they are.
+pub const RESTORES_KEEP_PRESENCE: u32 = 10;
+
 /// The lowest level at which a member serves. Code above the state machine may rely on everything up to here.
 pub const BASELINE: u32 = 8;
 /// The highest level that this release supports.

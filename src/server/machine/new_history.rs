@@ -5,13 +5,14 @@
 //! dropped, and a backup confers no claim and no login. Leases restart with their full TTL, or are dropped with their
 //! keys. Every remaining key keeps its value, revisions and version. `apply::present` has what stays as it is now.
 
-use crate::apply::{AppliedBatch, Present};
+use crate::apply::{AppliedBatch, Present, current_version_bytes};
 use crate::levels;
 use crate::read::View;
 use crate::state::root::Root;
-use crate::state::scalars::logical_bytes;
 use crate::writer::{LeaseChange, Machine};
 use bytes::Bytes;
+use std::collections::BTreeSet;
+use tenure_model::claim::is_own_claim_key;
 use tenure_model::failure::TooMany;
 use tenure_model::log::{Batch, Command, KeptPresent, LeasePolicy, Op, Outcome, Proposal, Reply, Txn};
 use tenure_model::{
@@ -29,37 +30,54 @@ pub struct LeftOut {
     pub claims: u64,
 }
 
-impl Machine {
-    pub(super) fn count_dropped_by_restore(&self, policy: LeasePolicy, total: &mut LeftOut) {
-        let (claim_prefixes, dropped) =
-            (ClaimKind::ALL.map(ClaimKind::key_prefix), u64::from(policy == LeasePolicy::Drop));
-        for id in self.root.leases.ids() {
-            total.leases += dropped;
+impl View {
+    /// Adds what a restore of this store leaves out to `total`. `target` is the store that it replaces, if there is one.
+    pub fn count_left_out(&self, target: Option<&Self>, policy: LeasePolicy, total: &mut LeftOut) {
+        let target = target.map(|target| &*target.root);
+        let policy = Root::resolve_policy(target, policy);
+        let target = target.filter(|target| target.keeps_presence());
+        for (id, lease) in self.root.leases.iter() {
+            let is_dropped = !self.root.is_restored(id, &lease, policy);
+            total.leases += u64::from(is_dropped && !target.is_some_and(|target| target.is_presence_lease(id)));
             for key in self.root.attached.keys(id) {
                 if !key.starts_with(HIDDEN_PREFIX) {
-                    total.keys += dropped;
-                } else if claim_prefixes.iter().any(|prefix| key.starts_with(prefix)) {
+                    total.keys += u64::from(is_dropped && !target.is_some_and(|target| target.is_presence_key(key)));
+                } else if is_own_claim_key(key) {
                     total.claims += 1;
                 }
             }
         }
     }
+}
 
+impl Machine {
     /// Checks that a restore of this store keeps the namespace `target` within its limits. As with a write, what is over
     /// its limit already may stay, but not grow.
     pub(super) fn require_within_limits_of(&self, target: &View, policy: LeasePolicy) -> Result<(), Rejection> {
-        let Root { index, leases, attached, numbers, lease_bytes, auth, .. } = &self.root;
-        let is_kept = policy == LeasePolicy::Keep;
-        let claim_prefixes = ClaimKind::ALL.map(ClaimKind::key_prefix);
-        let is_dropped = |key: &&Bytes| !is_kept || claim_prefixes.iter().any(|prefix| key.starts_with(prefix));
-        let (mut keys, mut bytes) =
-            (index.live_key_count(), numbers.live_bytes + if is_kept { *lease_bytes } else { 0 });
-        for key in leases.ids().flat_map(|id| attached.keys(id)).filter(is_dropped).filter_map(|key| index.get(key)) {
-            let value_bytes = usize::try_from(key.head.value_size).unwrap_or(usize::MAX);
-            keys = keys.saturating_sub(1);
-            bytes = bytes.saturating_sub(logical_bytes(key.key.len(), value_bytes, key.head.content_type.as_deref()));
+        let Root { index, attached, numbers, auth, .. } = &self.root;
+        let (policy, stays) = (Root::resolve_policy(Some(&target.root), policy), target.root.keeps_presence());
+        let (mut keys, mut leases, mut bytes) = (index.live_key_count(), 0, numbers.live_bytes);
+        // The keys of the backup that do not come back, or whose name is taken.
+        let mut absent = BTreeSet::new();
+        for (id, lease) in self.root.leases.iter() {
+            let is_restored = self.root.is_restored(id, &lease, policy);
+            absent.extend(attached.keys(id).filter(|key| !is_restored || is_own_claim_key(key)));
+            if is_restored && !(stays && target.root.is_presence_lease(id)) {
+                (leases, bytes) = (leases + 1, bytes + lease.quota_bytes());
+            }
         }
-        let leases = if is_kept { u64::try_from(leases.len()).unwrap_or(u64::MAX) } else { 0 };
+        if stays {
+            for (_, lease) in target.root.iter_presence_leases() {
+                (leases, bytes) = (leases + 1, bytes + lease.quota_bytes());
+            }
+            for key in target.root.iter_presence() {
+                absent.insert(&key.key);
+                (keys, bytes) = (keys + 1, bytes + current_version_bytes(key));
+            }
+        }
+        for key in absent.into_iter().filter_map(|key| index.get(key)).filter(|key| key.head.is_live()) {
+            (keys, bytes) = (keys.saturating_sub(1), bytes.saturating_sub(current_version_bytes(key)));
+        }
         let (now, limits) = (target.stats(), target.root.limits);
         for (what, limit, before, after) in
             [(TooMany::Keys, limits.keys, now.keys, keys), (TooMany::Leases, limits.leases, now.leases, leases)]
@@ -90,7 +108,7 @@ impl Machine {
         // This comes first, so that the blocked claims get tokens which the lost history cannot have had.
         self.raise_revision(bump)?;
         self.filter_leases(policy)?;
-        self.block_claims()?;
+        self.block_claims(|_| false)?;
         self.restart_leases();
         self.raise_revision(1)?;
         self.root.auth.revoke_all_login_tokens(&mut self.root.sum);
@@ -122,7 +140,7 @@ impl Machine {
     /// log time, the feature level and the membership. `batch` says what else stays.
     ///
     /// # Errors
-    /// As `start_new_history` and `Present::read`.
+    /// As `start_new_history` and `Present::read_running`.
     pub(crate) fn continue_from_backup(
         &mut self,
         mut backup: Self,
@@ -131,13 +149,14 @@ impl Machine {
     ) -> Result<AppliedBatch, Fault> {
         let former = &self.root;
         match batch.kept_present() {
-            Some(kept) => backup.keep_present(&Present::read(former)?, kept, batch.lease_policy())?,
+            Some(kept) => backup.keep_present(&Present::read_running(former)?, kept, batch.lease_policy())?,
             None => backup.replace_present(former, batch.lease_policy())?,
         }
         let revision = backup.forget_history(at);
         let root = &mut backup.root;
         let ended = former.leases.ids().filter(|id| !root.leases.contains(*id)).map(|id| LeaseChange::Ended { id });
-        let started = root.leases.iter().map(|(id, lease)| LeaseChange::Started { id, ttl_ms: lease.ttl_ms });
+        let started = root.leases.iter().filter(|(id, lease)| former.leases.get(*id).as_ref() != Some(lease));
+        let started = started.map(|(id, lease)| LeaseChange::Started { id, ttl_ms: lease.ttl_ms });
         let leases = ended.chain(started).collect();
         root.membership.clone_from(&former.membership);
         root.numbers.now_ms = root.numbers.now_ms.max(former.numbers.now_ms).max(batch.proposed_at_ms);
@@ -159,9 +178,13 @@ impl Machine {
         }
         // A namespace that is blank now, but was not in the backup, has been deleted and added again.
         let is_same_store = kept.is_same_cluster && (!present.is_blank() || self.root.is_blank());
-        self.filter_leases(policy)?;
-        self.keep_decisions(present, is_same_store)?;
-        self.restart_leases();
+        if present.has_presence {
+            self.keep_decisions_and_presence(present, is_same_store, policy)?;
+        } else {
+            self.filter_leases(policy)?;
+            self.keep_decisions(present, is_same_store)?;
+            self.restart_leases();
+        }
         // A watch that is up to date waits for the next revision, and a watch may start at the compacted revision. So
         // one is skipped, or that watch would go on as if nothing had changed.
         self.raise_revision(2)
@@ -190,7 +213,7 @@ impl Machine {
             self.apply_without_log(ids.iter().map(|&id| match policy {
                 LeasePolicy::Drop => Command::LeaseRevoke { id, reason: DeleteReason::LeaseRevoked },
                 // This also drops the lease's checkpoint.
-                LeasePolicy::Keep => Command::LeaseRenew { id },
+                LeasePolicy::Keep | LeasePolicy::KeepData => Command::LeaseRenew { id },
             }))?;
         }
         Ok(())

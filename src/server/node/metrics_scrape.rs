@@ -2,8 +2,9 @@
 
 use tenure_raft::Consensus;
 use tenure_service::{
-    AUTOPILOT_BLOCKED, BACKUP, CERTIFICATE, DISK_LOW, LOG_DAMAGED, MEMORY_FULL, MEMORY_LOW, NAMESPACE_STOPPED,
-    RENEWALS_DELAYED, SECOND_CLUSTER, SNAPSHOT_FAILED, SPLIT_RESTORE, Service, VALUES_DAMAGED, WRONG_CLUSTER,
+    APPLY_STALLED, AUTOPILOT_BLOCKED, BACKUP, CERTIFICATE, DISK_LOW, LOG_DAMAGED, MEMORY_FULL, MEMORY_LOW,
+    NAMESPACE_STOPPED, RENEWALS_DELAYED, SECOND_CLUSTER, SNAPSHOT_FAILED, SPLIT_RESTORE, Service, VALUES_DAMAGED,
+    WRONG_CLUSTER,
 };
 use tenure_telemetry::Metrics;
 use tenure_telemetry::member::{MemberSample, ReplicationStatus};
@@ -11,7 +12,7 @@ use tenure_telemetry::recent::Reading;
 use tenure_telemetry::totals::DurationSum;
 
 /// Every alarm that `Status::alarms` can contain.
-const ALARMS: [&str; 17] = [
+const ALARMS: [&str; 18] = [
     "storage-full",
     "corrupt",
     "slow-disk",
@@ -29,6 +30,7 @@ const ALARMS: [&str; 17] = [
     VALUES_DAMAGED,
     AUTOPILOT_BLOCKED,
     RENEWALS_DELAYED,
+    APPLY_STALLED,
 ];
 
 pub(super) fn collect_for_metrics(service: &Service, consensus: &Consensus) -> MemberSample {

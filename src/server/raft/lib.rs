@@ -37,7 +37,7 @@ pub use handle::questions::LeaderHandler;
 pub use handle::reads::Reads;
 pub use handle::repair::{DamageReport, LISTED_KEYS_MAX, MendFiles};
 pub use handle::replica::State;
-pub use handle::restore::Restores;
+pub use handle::restore::{Restores, Staged, TrialLoad};
 pub use handle::retention::SpaceNeed;
 pub use link::Outages;
 pub use log::salvage::copy_readable_log;

@@ -9,7 +9,6 @@ use super::questions::Question;
 use super::{Context, Service};
 use bytes::Bytes;
 use std::sync::Arc;
-use tenure_model::log::{LeasePolicy, Restore, RestoreKind};
 use tenure_model::{Failure, Fault, Why, codec};
 use tenure_raft::LeaderHandler;
 
@@ -41,17 +40,8 @@ pub(super) fn register_handlers(service: &Service) {
                 Question::Activate { namespace, restore } => {
                     service.backup().activate_as_leader(namespace, restore).await
                 }
-                Question::Restore(digest) | Question::RestoreWithLeases(digest) => {
-                    let leases = LeasePolicy::from_keep_flag(matches!(question, Question::RestoreWithLeases(_)));
-                    let restore = Restore { digest, leases, ..Restore::default() };
-                    service.backup().activate_as_leader(service.core.namespace.id, restore).await
-                }
-                Question::TakeOver { namespace, from, digest, keep_leases } => {
-                    let (leases, kind) = (LeasePolicy::from_keep_flag(keep_leases), RestoreKind::Takeover(from));
-                    service
-                        .backup()
-                        .activate_as_leader(namespace, Restore { digest, leases, kind, present: None })
-                        .await
+                Question::Restore(never) | Question::RestoreWithLeases(never) | Question::TakeOver(never) => {
+                    match never {}
                 }
                 Question::Watched(_)
                 | Question::Room { .. }

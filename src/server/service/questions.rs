@@ -7,7 +7,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 use tenure_model::group::GroupId;
-use tenure_model::log::{LeasePolicy, Restore, RestoreKind};
+use tenure_model::log::Restore;
 use tenure_model::namespace::DEFAULT_ID;
 use tenure_model::{Caller, Failure, LeaseId, NamespaceId, Revision, codec};
 
@@ -20,24 +20,35 @@ pub(super) enum Room {
     TooFewVoters,
 }
 
+/// Has no value. A variant with it only keeps the tag of a question that no member asks any more.
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) enum Retired {}
+
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) enum Question {
     /// Renews a lease. The answer is the TTL and the revision at which it was read.
-    KeepAlive { caller: Caller, id: LeaseId },
+    KeepAlive {
+        caller: Caller,
+        id: LeaseId,
+    },
     /// The answer is the remaining time of each lease, as a `Vec<Option<u64>>`.
     Left(Vec<LeaseId>),
-    /// Replaces the state with this staged backup. The answer is the new revision.
-    Restore([u8; 32]),
+    Restore(Retired),
     /// Renews a batch of leases. The answer is a `Renewed`.
     KeepAlives(Vec<(Caller, LeaseId)>),
     /// Asks any member for its watchers of these keys. The answer is a `Vec<Watched>`.
     Watched(Vec<Bytes>),
     /// A question about a namespace other than `default`.
-    In { namespace: NamespaceId, question: Box<Question> },
-    /// Like `Restore`, but the backup's leases are kept.
-    RestoreWithLeases([u8; 32]),
+    In {
+        namespace: NamespaceId,
+        question: Box<Question>,
+    },
+    RestoreWithLeases(Retired),
     /// A disk space report to all members, from a member whose disk is or was low.
-    Room { member: u64, room: Room },
+    Room {
+        member: u64,
+        room: Room,
+    },
     /// Asks any member for its id and its ports for namespaces.
     NamespacePorts,
     /// Asks any member for a report about itself.
@@ -46,26 +57,39 @@ pub(super) enum Question {
     BackupAlarm,
     /// Asks any member about its replica of a group, and these namespaces in it. The answer is an
     /// `Option<ReplicaReport>`.
-    Replica { group: GroupId, namespaces: Vec<NamespaceId> },
-    /// Restores a namespace of a lost group into group 0, from this staged backup. The answer is its new revision.
-    TakeOver { namespace: NamespaceId, from: GroupId, digest: [u8; 32], keep_leases: bool },
+    Replica {
+        group: GroupId,
+        namespaces: Vec<NamespaceId>,
+    },
+    TakeOver(Retired),
     /// Asks any member how far its erasure is, after giving it this order. The answer is an `EraseReport`.
     Erase(Option<EraseOrder>),
     /// Like `Room`, from a member that is or was low on memory.
-    MemoryRoom { member: u64, room: Room },
+    MemoryRoom {
+        member: u64,
+        room: Room,
+    },
     /// Asks the leader of group 0 for an `AutopilotStatus`.
     AutopilotStatus,
     /// Asks any member to take over the leadership of a group. The answer is empty, and does not wait for that.
-    TakeLeadership { group: GroupId },
+    TakeLeadership {
+        group: GroupId,
+    },
     /// Asks any member for the newest voters in its log of a group. The answer is an `Option<Vec<VoterSet>>`.
-    Voters { group: GroupId },
+    Voters {
+        group: GroupId,
+    },
     /// Like `RenewalLags` below its feature level, without the lags. `None` stands for all namespaces.
-    RenewalsDelayed { namespaces: Option<Vec<NamespaceId>> },
+    RenewalsDelayed {
+        namespaces: Option<Vec<NamespaceId>>,
+    },
     /// Tells all members how far this one is behind with the renewals in a namespace, or else in all.
     RenewalLags(Vec<(Option<NamespaceId>, Duration)>),
-    /// Restores a staged backup into a namespace, or into all. It replaces `Restore`, `RestoreWithLeases` and `TakeOver`
-    /// from the feature level on at which restores keep the present. The answer is the new revision.
-    Activate { namespace: NamespaceId, restore: Restore },
+    /// Restores a staged backup into a namespace, or into all. The answer is the new revision.
+    Activate {
+        namespace: NamespaceId,
+        restore: Restore,
+    },
 }
 
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
@@ -102,18 +126,6 @@ pub(super) struct EraseOrder {
 }
 
 impl Question {
-    /// Returns the question that activates a staged backup, in a form that every member at this feature level knows.
-    pub(super) fn for_restore(namespace: NamespaceId, restore: Restore) -> Self {
-        let Restore { digest, leases, kind, present } = restore;
-        let keep_leases = leases == LeasePolicy::Keep;
-        match kind {
-            _ if present.is_some() => Self::Activate { namespace, restore },
-            RestoreKind::Takeover(from) => Self::TakeOver { namespace, from, digest, keep_leases },
-            _ if keep_leases => Self::RestoreWithLeases(digest),
-            _ => Self::Restore(digest),
-        }
-    }
-
     pub(super) fn scope_to_namespace(self, namespace: NamespaceId) -> Self {
         if namespace == DEFAULT_ID { self } else { Self::In { namespace, question: Box::new(self) } }
     }
@@ -142,7 +154,7 @@ pub(super) struct Renewed {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use tenure_model::log::KeptPresent;
+    use tenure_model::log::{KeptPresent, LeasePolicy, RestoreKind};
     use tenure_raft::tests::check_message;
 
     #[test]
@@ -153,21 +165,19 @@ mod tests {
             digest: [1; 32],
             leases: LeasePolicy::Keep,
             kind: RestoreKind::Takeover(2),
+            id: None,
             present: Some(KeptPresent { keeps_accounts: true, is_same_cluster: false }),
         };
         for (name, question) in [
             ("keep-alive", Question::KeepAlive { caller: ann(), id: 7 }),
             ("left", Question::Left(vec![7])),
-            ("restore", Question::Restore([1; 32])),
             ("keep-alives", Question::KeepAlives(vec![(ann(), 7)])),
             ("watched", Question::Watched(vec!["key".into()])),
             ("in", Question::Left(vec![7]).scope_to_namespace(4)),
-            ("restore-with-leases", Question::RestoreWithLeases([1; 32])),
             ("room", Question::Room { member: 2, room: Room::LowHere }),
             ("namespace-ports", Question::NamespacePorts),
             ("backup-alarm", Question::BackupAlarm),
             ("replica", Question::Replica { group: 1, namespaces: vec![4] }),
-            ("take-over", Question::TakeOver { namespace: 4, from: 2, digest: [1; 32], keep_leases: true }),
             ("erase", Question::Erase(Some(EraseOrder { id: 7, table_version: 8, replicas_issued: 9 }))),
             ("memory-room", Question::MemoryRoom { member: 2, room: Room::TooFewVoters }),
             ("autopilot-status", Question::AutopilotStatus),

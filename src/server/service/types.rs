@@ -262,6 +262,8 @@ pub struct Status {
     pub missing: Vec<String>,
     /// Why the last snapshot could not be written.
     pub snapshot_failure: Option<String>,
+    /// The committed log entry that this member cannot get past, with the reason.
+    pub apply_stall: Option<String>,
     pub certificates: Certificates,
 }
 

@@ -235,11 +235,16 @@ impl Watcher {
     pub async fn wait_for_change(&mut self) -> Result<(), Failure> {
         match self.next().await {
             WatchItem::Events(_) | WatchItem::Progress(_) | WatchItem::Nudged => {}
-            WatchItem::Compacted { current, .. } => (self.next, self.closed) = (current + 1, None),
+            WatchItem::Compacted { current, .. } => self.resume_after(current),
             WatchItem::Closed(Closed::Fault(fault)) => return Err(fault.into()),
             WatchItem::Closed(_) => return Err(Failure::not_proposed(Why::ShuttingDown)),
         }
         Ok(())
+    }
+
+    /// Goes on after `Compacted`, for a caller that needs no event up to `revision`.
+    pub fn resume_after(&mut self, revision: Revision) {
+        (self.next, self.closed) = (revision + 1, None);
     }
 
     /// Whether the hub has ended: the member is shutting down, or the namespace was deleted.

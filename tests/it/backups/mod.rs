@@ -5,6 +5,7 @@ mod buckets;
 mod continuous;
 mod lost_values;
 mod operations;
+mod overlapping;
 mod present;
 mod restore_and_recover;
 mod restore_cluster;

@@ -2,6 +2,7 @@
 
 use crate::support::eventually;
 use crate::support::members::Cluster;
+use crate::support::rest_client::pick;
 use crate::support::run::{CommandOutput, run_tenure};
 use serde_json::{Value, json};
 use std::time::Duration;
@@ -165,6 +166,65 @@ async fn holder_and_waiter_go_on_through_a_restore() {
     let ((status, next), ()) = tokio::join!(waiter, restore_and_release);
     assert!(status < 300 && next["token"].as_i64() > held["token"].as_i64(), "{next}");
     cluster.assert_same_state_hash(&[0, 1, 2]).await;
+}
+
+#[tokio::test]
+async fn keys_on_leases_and_instances_stay_as_they_are() {
+    let cluster = Cluster::start(1, &[]).await;
+    let (api, file) = (cluster.client(0), path(&cluster, "backup"));
+    let start = async |name: &str| {
+        let lease =
+            run(&cluster, "lease grant 1h -o json").assert_exit_code(0).json()["id"].as_str().unwrap().to_owned();
+        run(&cluster, &format!("put leader {name} --lease {lease}")).assert_exit_code(0);
+        api.expect_status(201, &format!("PUT /v1/services/web/{name}?ttl=1h"), "127.0.0.1:80").await;
+        lease
+    };
+    let old = start("old").await;
+    for line in [&format!("snapshot save {file}"), &format!("lease revoke {old}"), "del services/web/old"] {
+        run(&cluster, line).assert_exit_code(0);
+    }
+    start("new").await;
+    let list = async || {
+        let listed = api.get("/v1/kv?prefix=").await;
+        let describe = |entry| pick(entry, &["key", "value", "lease", "create_revision", "mod_revision", "version"]);
+        listed["items"].as_array().unwrap().iter().map(describe).collect::<Vec<_>>()
+    };
+    let (running, restore) = (list().await, format!("snapshot restore {file} --confirm tenure"));
+
+    assert_eq!(run(&cluster, &format!("{restore} --dry-run -o json")).json()["namespaces"][0]["leases"], 0);
+    let said = run(&cluster, &restore).assert_exit_code(0).stderr;
+    assert!(said.contains("skipped 1 key") && said.contains("--keep-leases"), "{said}");
+    assert_eq!(list().await, running);
+
+    run(&cluster, &format!("{restore} --keep-leases")).assert_exit_code(0);
+    let with_former = list().await;
+    assert_eq!((&with_former[..2], &with_former[2][0]), (&running[..], &json!("services/web/old")));
+}
+
+#[tokio::test]
+async fn restore_names_the_guards_and_schemas_that_differ_from_the_backups() {
+    let cluster = Cluster::start(1, &[]).await;
+    let (file, schema) = (path(&cluster, "backup"), "put _tenure/schemas/shop/");
+    for line in [
+        "guard old/ --lock deploy",
+        "guard same/ --lock deploy",
+        &format!("{schema} {{}}"),
+        &format!("snapshot save {file}"),
+        "guard old/ --remove",
+        "guard new/ --lock deploy",
+        &format!(r#"{schema} {{"maxProperties":9}}"#),
+    ] {
+        run(&cluster, line).assert_exit_code(0);
+    }
+    let rule = |kind, prefix, change| json!({"namespace": "default", "kind": kind, "prefix": prefix, "change": change});
+    let expected =
+        json!([rule("guard", "new/", "added"), rule("guard", "old/", "removed"), rule("schema", "shop/", "changed")]);
+    for flags in ["--dry-run", ""] {
+        let restore = format!("snapshot restore {file} --confirm tenure {flags}");
+        assert_eq!(run(&cluster, &format!("{restore} -o json")).assert_exit_code(0).json()["kept_rules"], expected);
+        let said = run(&cluster, &restore).assert_exit_code(0).stderr;
+        assert!(["guard of new/", "guard of old/", "schema of shop/"].iter().all(|it| said.contains(it)), "{said}");
+    }
 }
 
 #[tokio::test]

@@ -6,8 +6,9 @@ use super::{MEMBERS, NAMESPACES, Run, Shortfall, TIMEOUT, enter, system_context}
 use crate::groups::find_replica;
 use crate::host::DiskCopy;
 use crate::net::MemberHandles;
+use std::time::Duration;
 use tenure_model::Failure;
-use tenure_raft::MemberId;
+use tenure_raft::{Eraser, MemberId};
 use tenure_service::{RestoreFailure, RestoreOptions};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -19,19 +20,22 @@ enum Fault {
     LoseObject,
     Move,
     Restore,
+    /// Several restores, moves and erasures begin within a moment, through different members.
+    Overlap,
     OtherSettings,
     /// The first copies all disks, and the next starts all members on those copies.
     RollBack,
     WrongClock,
 }
 
-const FAULTS: [Fault; 9] = [
+const FAULTS: [Fault; 10] = [
     Fault::KillLeader,
     Fault::PauseLeader,
     Fault::Outage,
     Fault::LoseObject,
     Fault::Move,
     Fault::Restore,
+    Fault::Overlap,
     Fault::OtherSettings,
     Fault::RollBack,
     Fault::WrongClock,
@@ -52,12 +56,45 @@ async fn restore_in_place(home: MemberHandles, name: &str) -> Result<(), Failure
     }
 }
 
+/// Takes the steps of an erasure that remove files, on one replica.
+async fn erase_files(home: MemberHandles, group: u64) {
+    if let Some(replica) = find_replica(&home, group) {
+        drop(Eraser(&replica).replace_log_and_snapshots(0).await);
+    }
+}
+
+#[derive(Debug, Clone, Copy)]
+enum Operation {
+    Restore,
+    Move,
+    Erase,
+}
+
 impl Run {
+    /// Has a member begin an operation after `delay_ms`. Its result does not matter.
+    fn start_operation(&mut self, operation: Operation, member: MemberId, group: u64, delay_ms: u64) {
+        let (name, client) = (*self.rng.pick(&NAMESPACES[1..]).unwrap(), self.world.new_client("operator"));
+        self.world.trace().record(format!("    {operation:?} of {name} through {member}"));
+        let operate = move |home: MemberHandles| async move {
+            tokio::time::sleep(Duration::from_millis(delay_ms)).await;
+            match operation {
+                Operation::Restore => drop(restore_in_place(home, name).await),
+                Operation::Move => {
+                    drop(home.service.namespace_table().relocate(&system_context(), name, group, TIMEOUT).await);
+                }
+                Operation::Erase => erase_files(home, group).await,
+            }
+        };
+        self.world.spawn_client(Box::pin(async move {
+            drop(client.net.call_member(member, TIMEOUT, move |home| Box::pin(operate(home))).await);
+        }));
+    }
+
     /// Runs the fault phase. Returns how many faults there were.
     pub(super) fn inject_faults(&mut self) -> u64 {
         let mut kinds: Vec<Fault> = FAULTS.into_iter().filter(|_| self.rng.percent_chance(55)).collect();
         // Each group has its own log time. Once those differ, a moment near a move has no single meaning.
-        if kinds.contains(&Fault::Move) {
+        if kinds.contains(&Fault::Move) || kinds.contains(&Fault::Overlap) {
             kinds.retain(|kind| *kind != Fault::WrongClock);
         }
         let (mut count, mut next_us, mut copy, mut strike_us) = (0, 0, None, None);
@@ -73,7 +110,7 @@ impl Run {
                 self.world.trace().record(format!("{} ms: {kind:?}, group {group}", now_us / 1000));
                 self.inject(kind, group, &mut copy);
                 // The leader may then change at any step of the operation, or of its backup.
-                if matches!(kind, Fault::Move | Fault::Restore) && self.rng.percent_chance(50) {
+                if matches!(kind, Fault::Move | Fault::Restore | Fault::Overlap) && self.rng.percent_chance(50) {
                     strike_us = Some((now_us + self.rng.between(50, 1_200) * 1000, group));
                 }
             }
@@ -102,17 +139,19 @@ impl Run {
                 names.retain(|name| name.contains("/log/") || name.contains(".snap"));
                 self.rng.pick(&names).into_iter().for_each(|name| self.setup.bucket.lose(name));
             }
-            Fault::Move | Fault::Restore => {
-                let (name, client) = (*self.rng.pick(&NAMESPACES[1..]).unwrap(), self.world.new_client("operator"));
-                let operate = move |home: MemberHandles| async move {
-                    if kind == Fault::Restore {
-                        return restore_in_place(home, name).await;
+            Fault::Move => self.start_operation(Operation::Move, member, group, 0),
+            Fault::Restore => self.start_operation(Operation::Restore, member, group, 0),
+            Fault::Overlap => {
+                for member in MEMBERS {
+                    let delay_ms = self.rng.below(100);
+                    self.start_operation(Operation::Restore, member, group, delay_ms);
+                }
+                for operation in [Operation::Move, Operation::Erase] {
+                    if self.rng.percent_chance(50) {
+                        let (member, delay_ms) = (self.rng.between(1, 3), self.rng.below(300));
+                        self.start_operation(operation, member, group, delay_ms);
                     }
-                    home.service.namespace_table().relocate(&system_context(), name, group, TIMEOUT).await.map(drop)
-                };
-                self.world.spawn_client(Box::pin(async move {
-                    drop(client.net.call_member(member, TIMEOUT, move |home| Box::pin(operate(home))).await);
-                }));
+                }
             }
             Fault::OtherSettings => {
                 let lacks_key = self.setup.key_file.is_some() && self.rng.percent_chance(70);

@@ -108,6 +108,7 @@ pub(crate) fn run_seed(seed: u64) -> Report {
     run.world.heal();
     run.world.is_stopping.store(true, Ordering::Relaxed);
     run.wait_for("healing: the clients end", HEALING_TIMEOUT_US, |run| run.world.have_clients_ended());
+    run.wait_for("healing: all is applied, and no restore is open", HEALING_TIMEOUT_US, |run| run.has_settled());
     run.wait_for("alarm: the newest write is neither restorable nor reported", ALARM_TIMEOUT_US, |run| {
         run.is_newest_write_restorable() || run.is_alarm_on()
     });
@@ -190,6 +191,15 @@ impl Run {
         let members = self.list_members();
         let replicas = members.iter().flat_map(|member| [0, 1].map(|group| crate::groups::find_replica(member, group)));
         replicas.flatten().map(|replica| replica.reader().view().now_ms()).max().unwrap_or(0)
+    }
+
+    fn has_settled(&self) -> bool {
+        let members = self.list_members();
+        let replicas = members.iter().flat_map(|member| [0, 1].map(|group| crate::groups::find_replica(member, group)));
+        replicas.flatten().all(|replica| {
+            let state = replica.state();
+            state.applied == state.last_log && replica.reader().view().group_table().restores.open.is_empty()
+        })
     }
 
     fn is_alarm_on(&self) -> bool {

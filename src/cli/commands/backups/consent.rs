@@ -38,18 +38,13 @@ impl ClusterStatus {
         parse_cluster_id(&self.cluster_id).map_err(CliError::other)
     }
 
-    /// A member of the last release restores whatever it gets, so the command has to check in its place.
-    pub(super) fn asks_for_consents(&self) -> bool {
-        consent::is_asked_at(self.feature_level_max)
-    }
-
     pub(super) fn is_confirmed_by_id(&self, target: &RestoreTarget) -> bool {
         target.confirm.as_ref() == Some(&self.cluster_id)
     }
 
-    /// Returns the `confirm` for the upload of one namespace. A member of the last release takes only its name.
+    /// Returns the `confirm` for the upload of one namespace.
     pub(super) fn confirm_namespace<'a>(&'a self, name: &'a str, target: &RestoreTarget) -> &'a str {
-        if self.is_confirmed_by_id(target) && self.asks_for_consents() { &self.cluster_id } else { name }
+        if self.is_confirmed_by_id(target) { &self.cluster_id } else { name }
     }
 
     pub(super) fn explain(&self, refusal: &Refusal) -> CliError {
@@ -66,6 +61,7 @@ impl ClusterStatus {
             }
             "delete_namespaces" => "add --delete-namespaces, or restore each namespace with --ns NAME".to_owned(),
             "with_accounts" => "to restore anyway, with all of the backup's accounts, add --with-accounts".to_owned(),
+            "keep_leases" => "to restore anyway, add --keep-leases".to_owned(),
             "without_auth" => "to keep authentication on, restore into a new --data-dir, or use --with-accounts only if the backup had it on. To \
                  restore without it, add --without-auth".to_owned(),
             _ => return error,
@@ -114,12 +110,12 @@ pub(super) async fn has_keys(session: &Session, namespace: &str) -> bool {
 }
 
 async fn fetch_target_facts(session: &Session, scope: &Scope, status: &ClusterStatus) -> Result<TargetFacts, CliError> {
-    let (cluster_id, feature_level) = (status.id()?, status.feature_level);
+    let cluster_id = status.id()?;
     let of_cluster = Request::new(Method::Get, "/v1/auth").with_namespace(DEFAULT_NAME);
     let is_cluster_open = try_fetch::<AuthStatus>(session, &of_cluster).await.is_some_and(|auth| !auth.enabled);
     let namespace = match scope {
         Scope::LostGroup(_) | Scope::LostNamespace(_) => {
-            return Ok(TargetFacts::for_lost_namespace(cluster_id, feature_level, "", !is_cluster_open));
+            return Ok(TargetFacts::for_lost_namespace(cluster_id, "", !is_cluster_open));
         }
         Scope::Namespace(name) => Some(name.clone()),
         Scope::Cluster => None,
@@ -128,13 +124,12 @@ async fn fetch_target_facts(session: &Session, scope: &Scope, status: &ClusterSt
     let mut namespaces = BTreeMap::new();
     if namespace.is_none() {
         let listed: NamespaceList = session.client.send(&Request::new(Method::Get, "/v1/namespaces")).await?.json()?;
-        namespaces.extend(listed.namespaces.into_iter().map(|found| (found.name, found.id)));
+        namespaces.extend(listed.namespaces.into_iter().filter_map(|found| Some((found.name, found.id?))));
         namespaces.remove(DEFAULT_NAME);
     }
     let auth: AuthStatus = session.client.send(&Request::new(Method::Get, "/v1/auth")).await?.json()?;
     Ok(TargetFacts {
         cluster_id,
-        feature_level,
         has_keys: has_keys(session, name).await,
         accounts: fetch_accounts(session, name).await?,
         is_auth_enabled: auth.enabled,

@@ -4,11 +4,12 @@
 //! being restored, and it does not load the backup.
 
 use super::consent::{self, ClusterStatus};
-use super::outcome::{restore_error_to_cli, warn_about_missing_namespaces};
+use super::outcome::{describe_kept_rule, restore_error_to_cli, warn_about_missing_namespaces};
 use super::scope::Scope;
 use crate::args::RestoreTarget;
 use crate::client::{Method, Request};
 use crate::commands::access::tokens::try_fetch;
+use crate::commands::keys::pages::Pager;
 use crate::commands::listing::format_count;
 use crate::exit::{CONDITION_FAILED, CliError, NOT_FOUND};
 use crate::output::Mode;
@@ -18,9 +19,13 @@ use serde_json::{Map, Value, json};
 use std::path::Path;
 use std::time::Duration;
 use tenure_messages::access::TokenList;
+use tenure_messages::cluster::{KeptRule, RuleChange, RuleKind};
+use tenure_model::guard::GUARD_PREFIX;
+use tenure_model::key::rules::SCHEMA_PREFIX;
 use tenure_model::namespace::DEFAULT_NAME;
 use tenure_node::recovery::contents::{NamespaceContents, StoreContents, inspect_with_namespaces};
-use tenure_service::backup::consent::{Accounts, Approval, BackupFacts};
+use tenure_service::backup::consent::{self as decision, Accounts, Approval, BackupFacts};
+use tenure_service::backup::kept_rules::{self, Rules};
 use tokio::time::timeout;
 
 /// How long listing the namespaces may delay a restore.
@@ -81,10 +86,14 @@ impl InspectedBackup {
         Ok(Self { facts: report.facts, namespaces })
     }
 
-    /// Returns the store that a namespace would get. A backup's only store can be restored under any name.
-    fn find_store(&self, name: &str, scope: &Scope) -> Option<StoreContents> {
+    /// Returns what a namespace would get. A backup's only store can be restored under any name.
+    fn find_namespace(&self, name: &str, scope: &Scope) -> Option<&NamespaceContents> {
         let is_any = self.namespaces.len() == 1 && matches!(scope, Scope::Namespace(_) | Scope::LostNamespace(_));
-        self.namespaces.iter().find(|saved| saved.name == name || (is_any && saved.name == DEFAULT_NAME))?.store
+        self.namespaces.iter().find(|saved| saved.name == name || (is_any && saved.name == DEFAULT_NAME))
+    }
+
+    fn find_store(&self, name: &str, scope: &Scope) -> Option<StoreContents> {
+        self.find_namespace(name, scope)?.store
     }
 }
 
@@ -139,13 +148,18 @@ pub(super) async fn print_dry_run(
         ));
     }
     let approval = consent::decide(session, scope, &status, &backup.facts, target).await?;
-    let mut effects = Vec::new();
+    let keeps_presence = decision::keeps_presence_at(status.feature_level) && !scope.is_lost();
+    let (mut effects, mut kept_rules) = (Vec::new(), Vec::new());
     for (name, action) in plan_actions(names, &backup, scope)? {
         let store = backup.find_store(&name, scope);
         let has_been_used = action == Action::Replace
             && !scope.is_lost()
             && consent::fetch_accounts(session, &name).await? != Accounts::Unused;
         let keeps_accounts = action == Action::Replace && approval.keeps_accounts(has_been_used);
+        let has_keys = has_been_used && consent::has_keys(session, &name).await;
+        if let Some(saved) = backup.find_namespace(&name, scope).filter(|_| has_keys) {
+            kept_rules.extend(find_kept_rules(session, &name, &saved.rules, approval).await);
+        }
         effects.push(Effect {
             restores_accounts: !keeps_accounts && store.is_some_and(|store| store.has_had_accounts),
             revoked_tokens: match action {
@@ -154,16 +168,20 @@ pub(super) async fn print_dry_run(
                 Action::Replace | Action::Delete if !keeps_accounts => fetch_token_names(session, &name).await,
                 _ => Some(Vec::new()),
             },
-            leases: store.filter(|_| !target.drop_leases).map_or(0, |store| store.leases),
+            leases: match store.filter(|_| !target.drop_leases) {
+                Some(store) if keeps_presence && has_keys && !target.keep_leases => store.data_leases,
+                Some(store) => store.leases,
+                None => 0,
+            },
             name,
             action,
         });
     }
-    let keeps_present = approval.present.is_some() && !scope.is_lost();
     if session.mode != Mode::Human {
         fields.extend([
             ("dry_run".to_owned(), true.into()),
-            ("keeps_present".to_owned(), keeps_present.into()),
+            ("keeps_present".to_owned(), (!scope.is_lost()).into()),
+            ("kept_rules".to_owned(), json!(kept_rules)),
             ("namespaces".to_owned(), json!(effects)),
         ]);
         return session.out.print_json(&Value::Object(fields));
@@ -172,13 +190,17 @@ pub(super) async fn print_dry_run(
     if target.drop_leases {
         session.out.print_line("would leave out the backup's leases, and its keys with a lease or TTL")?;
     }
+    if keeps_presence {
+        session.out.print_line("would keep the keys on leases and the registered instances as they are now")?;
+    }
+    kept_rules.iter().for_each(|rule| print_note(&describe_kept_rule(rule)));
     session.out.print_line(describe_present(approval, scope, effects.iter().any(|effect| effect.restores_accounts)))
 }
 
 fn describe_present(approval: Approval, scope: &Scope, restores_accounts: bool) -> String {
     const RULES: &str = "guards, schemas, secret marks and maintenance";
     const HOLD: &str = "grant no lock until its former holder has had to stop";
-    let Some(kept) = approval.present else { return format!("would take back {RULES}, and release all locks") };
+    let kept = approval.present;
     let accounts = match (kept.keeps_accounts, restores_accounts) {
         (false, _) => "",
         (true, false) => "accounts, tokens, ",
@@ -189,6 +211,23 @@ fn describe_present(approval: Approval, scope: &Scope, restores_accounts: bool) 
         (false, true) => format!("would keep {accounts}locks, {RULES} as they are now"),
         (false, false) => format!("would keep {accounts}locks, {RULES}, add the backup's rules to them, and {HOLD}"),
     }
+}
+
+/// Returns the guards and schemas that would differ from the backup's. It leaves out those that may come back: a removed
+/// schema does if it covers a restored value, and so does every rule of another cluster.
+async fn find_kept_rules(session: &mut Session, namespace: &str, saved: &Rules, approval: Approval) -> Vec<KeptRule> {
+    let mut running = Rules::new();
+    for prefix in [GUARD_PREFIX, SCHEMA_PREFIX] {
+        let request = Request::new(Method::Get, "/v1/kv").with("prefix", prefix).with_namespace(namespace);
+        // A group without a leader must not keep the dry run from showing the rest.
+        let Ok(page) = Pager::new(request).read_all(session).await else { return Vec::new() };
+        running.extend(page.items.iter().map(|entry| (entry.key_bytes().into(), entry.value_bytes().into())));
+    }
+    let mut kept = kept_rules::compare(namespace, saved, &running);
+    kept.retain(|rule| {
+        rule.change != RuleChange::Removed || (rule.kind == RuleKind::Guard && approval.present.is_same_cluster)
+    });
+    kept
 }
 
 async fn fetch_token_names(session: &Session, namespace: &str) -> Option<Vec<String>> {

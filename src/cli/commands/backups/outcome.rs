@@ -1,6 +1,7 @@
 //! Tells the user what a restore gave, or why it failed. It must not know where the backup came from.
 
 use super::losses::{add_loss_fields, warn_about_lost_values};
+use crate::client::quote;
 use crate::commands::keys::write::format_key_count;
 use crate::commands::listing::format_count;
 use crate::exit::CliError;
@@ -8,6 +9,7 @@ use crate::output::{Mode, Printer};
 use crate::session::{print_note, print_warning};
 use serde_json::{Value, json};
 use tenure_env::{Clock as _, SystemClock, format_timestamp};
+use tenure_messages::cluster::{KeptRule, RuleChange, RuleKind};
 use tenure_node::KeyError;
 use tenure_node::recovery::restore::NamespaceAuth;
 use tenure_node::restore::{LeftOut, Outcome, RestoreError, Source};
@@ -53,7 +55,7 @@ pub(super) fn print_restore_outcome(
     out.print_line(text)?;
     out.flush()?;
     print_note(&format!("namespaces in the new cluster: {}", outcome.source.namespaces.join(", ")));
-    note_time_and_omissions(&time, outcome.left_out);
+    note_time_and_omissions(&time, outcome.left_out, true);
     print_note(CLAIMS_ARE_BLOCKED);
     if !outcome.source.namespaces_with_tokens.is_empty() {
         print_note(&format!(
@@ -116,11 +118,34 @@ pub(super) fn describe_time(time: &str) -> &str {
     if time == format_timestamp(0) { "the store's creation" } else { time }
 }
 
-pub(super) fn note_time_and_omissions(time: &str, LeftOut { leases, keys, .. }: LeftOut) {
+/// `is_dropped_on_request` says that the user has asked to leave out the leases.
+pub(super) fn note_time_and_omissions(time: &str, LeftOut { leases, keys, .. }: LeftOut, is_dropped_on_request: bool) {
     print_note(&format!("the restored data includes writes up to {}, but not their history", describe_time(time)));
-    if leases > 0 {
+    if is_dropped_on_request && leases > 0 {
         let (leases, keys) = (format_count(leases, "lease", "leases"), format_key_count(keys));
         print_note(&format!("skipped {leases}, and {keys} with a lease or TTL"));
+    } else if keys > 0 {
+        print_note(&format!(
+            "skipped {} that had a lease or were instances, and have gone since. --keep-leases brings those back",
+            format_key_count(keys)
+        ));
+    }
+}
+
+pub(super) fn describe_kept_rule(KeptRule { namespace, kind, prefix, change }: &KeptRule) -> String {
+    let rule = match kind {
+        RuleKind::Guard => "guard",
+        RuleKind::Schema => "schema",
+    };
+    let place = format!("{} in the namespace {namespace}", quote(prefix.as_bytes()));
+    let text = match change {
+        RuleChange::Added => format!("the {rule} of {place} stays, although the backup has none"),
+        RuleChange::Changed => format!("the {rule} of {place} stays as it is now, and differs from the backup's"),
+        RuleChange::Removed => return format!("the {rule} of {place} stays removed, although the backup has it"),
+    };
+    match kind {
+        RuleKind::Guard => text,
+        RuleKind::Schema => text + ". `tenure schema ls` shows whether the keys match it",
     }
 }
 

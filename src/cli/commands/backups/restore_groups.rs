@@ -132,7 +132,7 @@ async fn restore_other_groups(
         let Some(part) = backup.write_namespace(name, *group).map_err(restore_error_to_cli)? else { continue };
         let confirm = Some(status.confirm_namespace(name, target));
         // A restore of the whole cluster does not ask about each namespace's authentication either.
-        let request = build_restore_request(confirm, target, Some(&status)).flag("without_auth", true).with("ns", name);
+        let request = build_restore_request(confirm, target).flag("without_auth", true).with("ns", name);
         upload_backup(session, &request, &part).await.inspect_err(|_| {
             print_note(&format!("the restore stopped at namespace {name}: run this command again to finish it"));
         })?;
@@ -148,7 +148,6 @@ pub(super) async fn restore_lost_group(
     file: &Path,
     group: u64,
     target: &RestoreTarget,
-    status: &ClusterStatus,
 ) -> Result<(), CliError> {
     let mode = session.mode.require_one_of(Mode::BASIC)?;
     let mut lost = index_groups_by_namespace(&session.send(&get("/v1/namespaces")).await?.json()?);
@@ -167,7 +166,7 @@ pub(super) async fn restore_lost_group(
             missing.push(name);
             continue;
         };
-        let request = build_restore_request(target.confirm.as_deref(), target, Some(status));
+        let request = build_restore_request(target.confirm.as_deref(), target);
         let request = request.flag("without_auth", target.without_auth).with("lost_namespace", &name);
         let Restored { revision, backup_time, .. } = upload_backup(session, &request, &part).await?.json()?;
         if mode == Mode::Human {

@@ -1,7 +1,7 @@
 //! `snapshot`: downloads and verifies a backup, inspects the file offline, and restores it.
 
-use super::consent::{self, ClusterStatus};
-use super::effects::{InspectedBackup, announce_restore, print_dry_run, require_only_default};
+use super::consent::ClusterStatus;
+use super::effects::{announce_restore, print_dry_run, require_only_default};
 use super::outcome::{note_time_and_omissions, print_directory_dry_run, print_restore_outcome, restore_error_to_cli};
 use super::restore_groups::{restore_between_moves, restore_lost_group};
 use super::scope::{Scope, require_typed_namespace};
@@ -298,31 +298,21 @@ pub(super) async fn restore_running_cluster(
     if target.dry_run {
         return Box::pin(print_dry_run(session, file, scope, target, fields)).await;
     }
-    let build_request = |status: Option<&ClusterStatus>| {
-        let confirm = match (scope, status) {
-            (Scope::Namespace(name), Some(status)) => Some(status.confirm_namespace(name, target)),
-            _ => target.confirm.as_deref(),
-        };
-        build_restore_request(confirm, target, status)
-            .flag("without_auth", target.without_auth)
-            .with_optional_param("lost_namespace", target.lost_namespace.as_ref())
-    };
+    let request = build_restore_request(target.confirm.as_deref(), target)
+        .flag("without_auth", target.without_auth)
+        .with_optional_param("lost_namespace", target.lost_namespace.as_ref());
     if target.lost_group.is_some() {
         session.reject_curl("restoring a lost group")?;
     }
-    if session.print_if_curl(&build_request(None).body(Body::File(file.to_owned())))? {
+    if session.print_if_curl(&request.clone().body(Body::File(file.to_owned())))? {
         return Ok(());
     }
-    let status = ClusterStatus::fetch(session).await?;
-    status.require_confirmation(scope, target)?;
-    if !status.asks_for_consents() {
-        Box::pin(consent::decide(session, scope, &status, &InspectedBackup::read(file)?.facts, target)).await?;
-    }
+    ClusterStatus::fetch(session).await?.require_confirmation(scope, target)?;
     Box::pin(announce_restore(session, scope)).await;
     if let Some(group) = target.lost_group {
-        return restore_lost_group(session, file, group, target, &status).await;
+        return restore_lost_group(session, file, group, target).await;
     }
-    let answer = restore_between_moves(session, &build_request(Some(&status)), file, scope, target).await?;
+    let answer = restore_between_moves(session, &request, file, scope, target).await?;
     if mode != Mode::Human {
         if fields.is_empty() {
             return session.out.print_raw_json(&answer.body);
@@ -336,7 +326,7 @@ pub(super) async fn restore_running_cluster(
     session.out.print_line(format!("restored {shown}: {label} {revision}"))?;
     session.out.flush()?;
     if let Some(time) = backup_time {
-        note_time_and_omissions(&time, left_out);
+        note_time_and_omissions(&time, left_out, target.drop_leases);
     }
     if !missing_members.is_empty() {
         print_note(&format!(

@@ -1,11 +1,12 @@
 //! Sends a snapshot file to a running cluster, which restores it. It must not know the format of the file.
 
 use super::consent::ClusterStatus;
+use super::outcome::describe_kept_rule;
 use crate::args::RestoreTarget;
 use crate::client::{Answer, Method, Request, Upload};
 use crate::commands::transfer::export::{ProgressReader, open_with_length};
 use crate::exit::CliError;
-use crate::session::{Session, print_warning};
+use crate::session::{Session, print_note, print_warning};
 use bytes::Bytes;
 use futures_util::stream;
 use std::io::Read as _;
@@ -16,19 +17,14 @@ use tokio_util::io::StreamReader;
 
 const CHUNK_BYTES: usize = 256 << 10;
 
-/// A request has only the parameters that `status` says its member knows. `None` stands for a member of this release.
-pub(super) fn build_restore_request(
-    confirm: Option<&str>,
-    target: &RestoreTarget,
-    status: Option<&ClusterStatus>,
-) -> Request {
-    let has_consents = status.is_none_or(ClusterStatus::asks_for_consents);
+pub(super) fn build_restore_request(confirm: Option<&str>, target: &RestoreTarget) -> Request {
+    let keep_leases = (target.keep_leases || target.drop_leases).then(|| target.keep_leases.to_string());
     Request::new(Method::Post, "/v1/restore")
         .header("Content-Type", "application/octet-stream")
         .with_optional_param("confirm", confirm)
-        .with("keep_leases", (!target.drop_leases).to_string())
-        .flag("with_accounts", target.with_accounts && has_consents)
-        .flag("delete_namespaces", target.delete_namespaces && has_consents)
+        .with_optional_param("keep_leases", keep_leases)
+        .flag("with_accounts", target.with_accounts)
+        .flag("delete_namespaces", target.delete_namespaces)
         .streaming()
 }
 
@@ -56,7 +52,8 @@ pub(super) async fn upload_backup(session: &mut Session, request: &Request, file
         let parameter = error.problem().and_then(|problem| Some(problem.more.get("parameter")?.as_str()?.to_owned()));
         status.add_hint(error.into(), &parameter.unwrap_or_default())
     })?;
-    let Restored { restored_accounts, .. } = answer.json()?;
+    let Restored { restored_accounts, kept_rules, .. } = answer.json()?;
+    kept_rules.iter().for_each(|rule| print_note(&describe_kept_rule(rule)));
     if !restored_accounts.is_empty() {
         print_warning(&format!(
             "these namespaces now have the backup's users and passwords, and no tokens: {}. Log in again, and create the \

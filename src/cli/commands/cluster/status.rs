@@ -134,6 +134,7 @@ fn print_status_table(session: &mut Session, answers: &[Reply], is_watching: boo
         if !facts.broken_links.is_empty() {
             failures.push(format!("{} has a broken link to {}", facts.name, facts.broken_links.join(", ")));
         }
+        failures.extend(facts.apply_stall.map(|why| format!("{} applies no writes: {why}", facts.name)));
         let snapshot = "cannot write a snapshot, so its log keeps growing";
         failures.extend(facts.snapshot_failure.map(|why| format!("{} {snapshot}: {why}", facts.name)));
         let certificate = "could not reload its certificates and still uses the old ones";

@@ -31,6 +31,7 @@ const ALARMS = {
   "split-restore": "One restore has created two clusters, and both accept writes. Keep only one.",
   "wrong-cluster": "This server runs at the address of another cluster's member, without that cluster's data.",
   "log-damaged": "The log was damaged. The member waits for a leader to send the lost entries.",
+  "apply-stalled": "The member cannot get past a log entry, so it applies no writes. Run tenure doctor.",
   "namespace-stopped": "A namespace is damaged. It is read-only until you restore a backup there.",
   "renewals-delayed": "The member was behind with renewals, so leases end later. Check its load and its links.",
   "backup-behind": "The backup is behind, or its key needs attention.",

@@ -9,7 +9,7 @@ use crate::rest::codec::query::{AllowedParams, Query};
 use hyper::StatusCode;
 use std::time::Duration;
 use tenure_service::{
-    AUTOPILOT_BLOCKED, BACKUP, CERTIFICATE, Check, DISK_LOW, MEMORY_FULL, MEMORY_LOW, NAMESPACE_STOPPED,
+    APPLY_STALLED, AUTOPILOT_BLOCKED, BACKUP, CERTIFICATE, Check, DISK_LOW, MEMORY_FULL, MEMORY_LOW, NAMESPACE_STOPPED,
     RENEWALS_DELAYED, SECOND_CLUSTER, SNAPSHOT_FAILED, SPLIT_RESTORE, VALUES_DAMAGED, WRONG_CLUSTER,
 };
 
@@ -140,6 +140,7 @@ pub(crate) async fn health(call: &mut Call) -> Outcome {
             WRONG_CLUSTER,
             AUTOPILOT_BLOCKED,
             RENEWALS_DELAYED,
+            APPLY_STALLED,
         ]
         .contains(*alarm)
             && !is_elsewhere(alarm)

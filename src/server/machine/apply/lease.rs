@@ -92,6 +92,16 @@ impl Machine {
         self.lease_changes.push(LeaseChange::Started { id, ttl_ms });
     }
 
+    /// Puts a lease of another state in place as it is, so that its time runs on.
+    pub(super) fn install_lease(&mut self, id: LeaseId, lease: Lease, owner: Option<&Arc<str>>) {
+        self.remove_lease(id);
+        if let Some(user) = owner {
+            self.root.sum.add(leases::owner_hash(id, user));
+            self.root.leases.set_owner(id, Arc::clone(user));
+        }
+        self.put_lease(id, lease);
+    }
+
     fn put_lease(&mut self, id: LeaseId, lease: Lease) {
         let root = &mut self.root;
         root.sum.add(leases::lease_hash(id, &lease));

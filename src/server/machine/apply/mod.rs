@@ -16,6 +16,7 @@ mod namespaces;
 mod ops;
 mod patch;
 mod precheck;
+mod presence;
 mod present;
 mod rate;
 mod read_only;
@@ -28,6 +29,7 @@ mod write;
 pub(super) use present::Present;
 pub(super) use schema::CoveredWrites;
 pub use validate::{validate_command, validate_envelope, validate_within_limit};
+pub(super) use write::current_version_bytes;
 
 use crate::error::MachineError;
 use crate::levels;

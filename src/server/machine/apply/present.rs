@@ -1,5 +1,5 @@
 //! Carries the decisions about the present over a restore, which takes back only data. These are the accounts, guards,
-//! schemas, secret marks, maintenance and claims.
+//! schemas, secret marks, maintenance and claims. `presence` adds the other keys on leases to them.
 //!
 //! Invariants: a claim that stays keeps its token and its lease. A claim from a backup cannot be renewed, but
 //! it blocks its name for one TTL, because the real holder may still run. A value that was secret in the backup stays
@@ -28,25 +28,45 @@ use tenure_model::{
     ClaimKind, DeleteReason, Fault, KeyPattern, KeyRange, KeyValue, LeaseChoice, LeaseId, LeaseLabel, limits,
 };
 
-const RULE_PREFIXES: [&str; 4] = [GUARD_PREFIX, MAINTENANCE_PREFIX, SCHEMA_PREFIX, SECRET_PREFIX];
+pub(super) const RULE_PREFIXES: [&str; 4] = [GUARD_PREFIX, MAINTENANCE_PREFIX, SCHEMA_PREFIX, SECRET_PREFIX];
 /// The name under which people see the leases that block claims after a restore.
 const HOLD_NAME: &str = "restore";
 
 /// A store's newest state, with the values of its decisions. Reading them first lets a restore wait for a damaged one
 /// before it has changed anything.
 pub(crate) struct Present {
-    root: Root,
-    decisions: BTreeMap<Bytes, KeyValue>,
+    pub(super) root: Root,
+    pub(super) decisions: BTreeMap<Bytes, KeyValue>,
+    /// Whether the store's presence is among its decisions.
+    pub(crate) has_presence: bool,
 }
 
 impl Present {
+    /// Reads the store that a restore replaces.
+    ///
     /// # Errors
     /// If the value of a decision is damaged or cannot be read.
-    pub(crate) fn read(root: &Root) -> Result<Self, Fault> {
+    pub(crate) fn read_running(root: &Root) -> Result<Self, Fault> {
+        Self::read(root, root.keeps_presence())
+    }
+
+    /// Reads the newest state in a backup. Nobody knows who has come and gone since.
+    ///
+    /// # Errors
+    /// As `read_running`.
+    pub(crate) fn read_backed_up(root: &Root) -> Result<Self, Fault> {
+        Self::read(root, false)
+    }
+
+    fn read(root: &Root, has_presence: bool) -> Result<Self, Fault> {
+        let mut keys = root.list_decisions();
+        if has_presence {
+            keys.extend(root.iter_presence().map(|key| (key.key.clone(), Arc::clone(key))));
+        }
         let source = root.read_source();
         let read = |key: &KeyRecord| Ok((key.key.clone(), current_key_value(key, source.read_current_value(key)?)));
-        let decisions = root.list_decisions().values().map(|key| read(key)).collect::<Result<_, Fault>>()?;
-        Ok(Self { root: root.clone(), decisions })
+        let decisions = keys.values().map(|key| read(key)).collect::<Result<_, Fault>>()?;
+        Ok(Self { root: root.clone(), decisions, has_presence })
     }
 
     pub(crate) fn accounts(&self) -> &AuthState {
@@ -78,7 +98,7 @@ impl Root {
         self.attached.keys(lease).any(|key| is_claim_key(key, lease))
     }
 
-    fn iter_live(&self, range: &KeyRange) -> impl Iterator<Item = &Arc<KeyRecord>> + use<'_> {
+    pub(crate) fn iter_live(&self, range: &KeyRange) -> impl Iterator<Item = &Arc<KeyRecord>> + use<'_> {
         self.index.iter(range, Direction::Forward, 0).filter(|key| key.head.is_live())
     }
 
@@ -159,7 +179,7 @@ impl Machine {
         // Leases restart with new generations, so an expiry that is still in the log cannot match them.
         self.root.lease_starts = self.root.lease_starts.max(present.root.lease_starts);
         if !is_same_store {
-            self.block_claims()?;
+            self.block_claims(|id| present.has_presence && present.root.leases.contains(id))?;
         }
         let mut outdated = if is_same_store { self.root.list_decisions() } else { BTreeMap::new() };
         outdated
@@ -180,7 +200,10 @@ impl Machine {
                 txn.put_key(&key.into(), schema, LeaseChoice::Detach)?;
             }
             outdated.values().try_for_each(|key| txn.delete_key(key, DeleteReason::Deleted))?;
-            present.decisions.values().try_for_each(|decision| txn.copy_key(decision, &present.root))?;
+            // A hold that has just begun must not give way to an earlier one, whose time runs on.
+            let keeps_new_hold = present.has_presence && !is_same_store;
+            let mut copied = present.decisions.values().filter(|it| !keeps_new_hold || it.key != RESTORE_HOLD_KEY);
+            copied.try_for_each(|decision| txn.copy_key(decision, present))?;
             txn.park_or_reregister_instances()
         })?;
         // In another store, a lease of the same id is the same only if it was just copied with its claim.
@@ -195,9 +218,10 @@ impl Machine {
 
     /// Takes this backup's claims away from their owners, and lets nobody else have them for one TTL. Claims that the
     /// backup does not know may exist too, so `service::claims` blocks every name while `RESTORE_HOLD_KEY` exists.
-    pub(crate) fn block_claims(&mut self) -> Result<(), Fault> {
+    /// The claims on a lease that `is_live` are those of the running store, and stay.
+    pub(crate) fn block_claims(&mut self, is_live: impl Fn(LeaseId) -> bool) -> Result<(), Fault> {
         let before = self.root.clone();
-        let claiming: Vec<_> = before.leases.iter().filter(|(id, _)| before.has_claim(*id)).collect();
+        let claiming: Vec<_> = before.leases.iter().filter(|(id, _)| before.has_claim(*id) && !is_live(*id)).collect();
         self.write_without_log(|txn| {
             // All claims are deleted before any is written, because a new one may get the key of an old one.
             let removed = claiming.iter().map(|(id, _)| txn.remove_claims(*id)).collect::<Result<Vec<_>, _>>()?;
@@ -212,7 +236,7 @@ impl Machine {
     /// With `Drop`, deletes the leases and their keys, except those of decisions. Call it before `block_claims`, after which
     /// the claim of an etcd client is no longer named after its lease.
     pub(crate) fn filter_leases(&mut self, policy: LeasePolicy) -> Result<(), Fault> {
-        if policy == LeasePolicy::Keep {
+        if policy != LeasePolicy::Drop {
             return Ok(());
         }
         let (before, decisions) = (self.root.clone(), self.root.list_decisions());
@@ -229,7 +253,7 @@ impl Machine {
         })
     }
 
-    fn write_without_log(
+    pub(super) fn write_without_log(
         &mut self,
         write: impl FnOnce(&mut OpenTxn<'_>) -> Result<(), MachineError>,
     ) -> Result<(), Fault> {
@@ -245,8 +269,8 @@ impl Machine {
 
 impl OpenTxn<'_> {
     /// Copies a key of another state with its create revision, which is a claim's token, and with its lease.
-    fn copy_key(&mut self, entry: &KeyValue, from: &Root) -> Result<(), MachineError> {
-        let KeyValue { key, value, lease, .. } = entry;
+    pub(super) fn copy_key(&mut self, entry: &KeyValue, present: &Present) -> Result<(), MachineError> {
+        let (KeyValue { key, value, lease, .. }, from) = (entry, &present.root);
         if let Some(kept) = from.leases.get(*lease) {
             self.machine.remove_lease(*lease);
             self.machine.author = from.leases.owner(*lease).cloned();
@@ -256,6 +280,11 @@ impl OpenTxn<'_> {
         let old = self.find_index_entry(key);
         if old.as_ref().is_some_and(|old| from.has_same_version(old)) {
             return Ok(());
+        }
+        if let Some(old) = old.as_ref().filter(|_| present.has_presence)
+            && self.is_same_write(old, entry)?
+        {
+            return self.attach_lease(key, LeaseChoice::Attach(*lease));
         }
         let content_type = entry.content_type.as_deref().map(Arc::from);
         let write = KeyWrite {

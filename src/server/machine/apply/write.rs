@@ -217,7 +217,7 @@ impl OpenTxn<'_> {
     }
 }
 
-fn current_version_bytes(key: &KeyRecord) -> u64 {
+pub(crate) fn current_version_bytes(key: &KeyRecord) -> u64 {
     let value = usize::try_from(key.head.value_size).unwrap_or(usize::MAX);
     logical_bytes(key.key.len(), value, key.head.content_type.as_deref())
 }

@@ -5,16 +5,20 @@ use super::{Changes, EntryResult, Machines, default_detached_error};
 use crate::apply::Present;
 use crate::image::Image;
 use crate::image::restore::{Indexing, RestoredMachines};
+use crate::levels;
 use crate::new_history::LeftOut;
 use crate::read::{Reader, View};
 use crate::state::root::{Limits, Root};
 use crate::writer::{Machine, Options};
 use bytes::Bytes;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use tenure_model::group::moves::MoveId;
-use tenure_model::log::{Batch, LeasePolicy, Outcome, Reply, RestoreKind};
+use tenure_model::guard::GUARD_PREFIX;
+use tenure_model::key::rules::SCHEMA_PREFIX;
+use tenure_model::log::{Batch, LeasePolicy, Outcome, Reply, Restore, RestoreKind};
 use tenure_model::namespace::{DEFAULT_ID, DEFAULT_NAME};
-use tenure_model::{AuthRefusal, Fault, LogPosition, NamespaceId, ROOT, Rejection, limits};
+use tenure_model::{AuthRefusal, Fault, KeyRange, LogPosition, NamespaceId, ROOT, Rejection, limits};
 
 fn missing_namespace_error(name: &str) -> Rejection {
     Rejection::BadSnapshot(format!("it is of a whole cluster, and has no namespace {name}"))
@@ -30,7 +34,19 @@ fn clear_cluster_state(machine: &mut Machine) {
 impl View {
     /// Checks that the values which a restore keeps can be read.
     pub fn require_kept_values(&self) -> Result<(), Fault> {
-        Present::read(&self.root).map(drop)
+        Present::read_running(&self.root).map(drop)
+    }
+
+    /// Returns the keys and values of the guards and schemas. A value that cannot be read is empty.
+    pub fn list_guards_and_schemas(&self) -> BTreeMap<Bytes, Bytes> {
+        let (ranges, source) = ([GUARD_PREFIX, SCHEMA_PREFIX].map(KeyRange::prefix), self.root.read_source());
+        let keys = ranges.iter().flat_map(|range| self.root.iter_live(range));
+        keys.map(|key| (key.key.clone(), source.read_current_value(key).unwrap_or_default())).collect()
+    }
+
+    /// Whether this store has never had a key.
+    pub fn is_blank(&self) -> bool {
+        self.root.is_blank()
     }
 
     /// Whether this store has ever had a user or a role.
@@ -86,6 +102,14 @@ impl Machines {
     fn precheck_restore(&self, only: Option<NamespaceId>, batch: &Batch) -> Option<Outcome> {
         let table = self.cluster.namespaces.groups();
         let busy = || rejected_outcome(Rejection::ChangeInProgress);
+        // The members may have removed the file of a restore that is not open.
+        if let Some((_, Restore { id, kind: RestoreKind::Backup | RestoreKind::Takeover(_), .. })) =
+            batch.find_restore()
+            && self.cluster.feature_level >= levels::ANNOUNCED_RESTORES
+            && id.is_none_or(|id| !table.restores.open.contains_key(&id))
+        {
+            return Some(busy());
+        }
         let Some(namespace) = only else { return table.current_move.is_some().then(busy) };
         if let RestoreKind::Takeover(from) = batch.restore_kind() {
             let is_moving = table.current_move.is_some_and(|current| current.namespace == namespace);
@@ -184,7 +208,7 @@ impl Machines {
     /// wait for a repair.
     pub fn read_kept_values(&self, only: Option<NamespaceId>) -> Result<(), Fault> {
         let mut stores = self.stores.iter().filter(|(id, _)| only.is_none_or(|only| only == **id));
-        stores.try_for_each(|(_, store)| Present::read(&store.machine.root).map(drop))
+        stores.try_for_each(|(_, store)| Present::read_running(&store.machine.root).map(drop))
     }
 
     /// Gives this backup the decisions of a later state of its cluster. `extracted` is the former id of its only store, if
@@ -208,7 +232,7 @@ impl Machines {
                 lacking.extend(has_accounts.then(|| name.to_owned()));
                 continue;
             };
-            let present = Present::read(&later.root)?;
+            let present = Present::read_backed_up(&later.root)?;
             let keep = |store: &mut Machine| {
                 if keeps_accounts {
                     store.keep_accounts(present.accounts());
@@ -291,20 +315,17 @@ impl Machines {
         Ok(Changes { leases: applied.leases, replaced_at: Some(applied.revision), ..Changes::empty(namespace) })
     }
 
-    /// Counts what a restore of this backup leaves out: in all namespaces, or in the one that is restored.
-    pub fn count_dropped_by_restore(&self, policy: LeasePolicy, namespace: Option<&str>) -> LeftOut {
-        let only = namespace.and_then(|name| self.cluster.namespaces.find_id(name));
+    /// Counts what a restore of this backup into a fresh directory leaves out.
+    pub fn count_dropped_by_restore(&self, policy: LeasePolicy) -> LeftOut {
         let mut total = LeftOut::default();
-        for (_, store) in self.stores.iter().filter(|(id, _)| only.is_none_or(|only| only == **id)) {
-            store.machine.count_dropped_by_restore(policy, &mut total);
-        }
+        self.stores.values().for_each(|store| store.machine.reader().view().count_left_out(None, policy, &mut total));
         total
     }
 
     /// Counts the keys of a state that has just started a new history, without those that only block claims.
     pub fn count_restored_keys(&self) -> u64 {
         let holds = u64::try_from(self.stores.len()).unwrap_or(u64::MAX);
-        self.count_keys().saturating_sub(holds + self.count_dropped_by_restore(LeasePolicy::Keep, None).claims)
+        self.count_keys().saturating_sub(holds + self.count_dropped_by_restore(LeasePolicy::Keep).claims)
     }
 
     /// Checks that restoring this backup into the namespace `name`, whose state is `target`, respects its limits.
@@ -352,15 +373,14 @@ impl Machines {
         enabled.unwrap_or(Ok(()))
     }
 
-    /// Returns the namespaces that a restore takes from this backup and that have accounts, with the names that they get.
-    pub fn list_namespaces_with_accounts(&self, only: Option<&str>) -> Vec<String> {
+    /// Returns the stores that a restore takes from this backup, with the names that they get.
+    pub fn list_restored_stores(&self, only: Option<&str>) -> Vec<(String, View)> {
         let all = self.cluster.namespaces.iter().map(|(name, id)| (&**name, id));
         let restored: Vec<_> = match only {
             Some(name) => self.find_store(name).into_iter().map(|id| (name, id)).collect(),
             None => std::iter::once((DEFAULT_NAME, DEFAULT_ID)).chain(all).collect(),
         };
-        let has_accounts = |id| self.get(id).is_some_and(|store| !store.root.auth.is_unchanged());
-        restored.into_iter().filter(|(_, id)| has_accounts(*id)).map(|(name, _)| name.to_owned()).collect()
+        restored.into_iter().filter_map(|(name, id)| Some((name.to_owned(), self.get(id)?.reader().view()))).collect()
     }
 
     /// Whether a namespace has turned authentication on for itself.

@@ -11,7 +11,7 @@ use crate::state::values::ValueCache;
 use bytes::Bytes;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Weak};
-use tenure_model::claim::{RESTORE_HOLD_KEY, parse_permits};
+use tenure_model::claim::{RESTORE_HOLD_KEY, is_claim_key, parse_permits};
 use tenure_model::{Failure, KeyRange, LeaseId, Revision};
 
 /// One entry of a queue. Entries sort by token, then by key.
@@ -100,6 +100,13 @@ impl View {
     /// Returns the lease that blocks all claims after a restore, until it has expired.
     pub fn find_restore_hold(&self) -> Option<LeaseId> {
         self.root.index.get(RESTORE_HOLD_KEY.as_bytes()).map(|key| key.head.lease).filter(|lease| *lease != 0)
+    }
+
+    /// Whether this key is a claim that was last written before `revision`. A restore never brings back a claim as it
+    /// was, so such a key has had no event since then.
+    pub fn is_claim_unchanged_since(&self, key: &Bytes, revision: Revision) -> bool {
+        let head = self.root.index.get(key).map(|found| &found.head);
+        head.is_some_and(|head| head.lease != 0 && head.main < revision && is_claim_key(key, head.lease))
     }
 
     /// Counts the entries of a queue without visiting them.

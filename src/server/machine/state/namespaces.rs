@@ -378,6 +378,7 @@ impl Namespaces {
         }
         self.raise_revision_floor(update.revision_floor, sum);
         let GroupUpdate { group: own_group, to_version: copied_version, current_move, .. } = *update;
-        self.set_groups(GroupTable { copied_version, own_group, current_move, ..GroupTable::default() }, sum);
+        let restores = self.groups.restores.clone();
+        self.set_groups(GroupTable { copied_version, own_group, current_move, restores, ..GroupTable::default() }, sum);
     }
 }

@@ -21,6 +21,7 @@ mod namespaces;
 mod new_history;
 mod owners;
 mod past;
+mod presence;
 mod queues;
 mod rates;
 mod released;

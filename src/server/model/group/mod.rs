@@ -5,6 +5,7 @@
 
 pub mod autopilot;
 pub mod moves;
+pub mod restores;
 
 use super::auth::guest::Guest;
 use super::backup_policy::{BackupPolicy, FIRST_TIMELINE};
@@ -13,6 +14,7 @@ use super::log::NamespaceLimits;
 use super::{NamespaceId, Rejection, Revision};
 use autopilot::{AutopilotCommand, AutopilotMode, AutopilotTable, FormerVoters};
 use moves::{Move, MoveId};
+use restores::{OpenRestore, RestoreId, RestoreTable};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -54,6 +56,9 @@ pub struct GroupTable {
     /// `None` until somebody configures autopilot. Only group 0 has it.
     #[serde(with = "Since::<5>")]
     pub autopilot: Option<AutopilotTable>,
+    /// Each group has its own.
+    #[serde(with = "Since::<10>")]
+    pub restores: RestoreTable,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -236,7 +241,8 @@ pub struct GroupMembership {
     pub learners: BTreeSet<ReplicaId>,
 }
 
-/// New variants must be appended. `Follow` goes into the log of the group, and all others into that of group 0.
+/// New variants must be appended. `Follow` goes into the log of the group, and the others into that of group 0,
+/// unless they say otherwise.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum GroupCommand {
     /// Replies with the new group's id.
@@ -309,6 +315,12 @@ pub enum GroupCommand {
     AdvanceTime,
     /// Needs feature level 5.
     Autopilot(AutopilotCommand),
+    /// Announces a restore in the log of the group that it changes, and replies with its id. Needs feature level 10.
+    BeginRestore(OpenRestore),
+    /// Ends a restore in the same log, whether or not it was activated. Needs feature level 10.
+    EndRestore {
+        id: RestoreId,
+    },
 }
 
 /// Brings a group from one version of the table to a later one. It is refused unless the group is at `from_version`.

@@ -3,6 +3,7 @@
 use super::{AuthCommand, NamespaceCommand, NamespaceLimits, Op, Txn};
 use crate::codec::Since;
 use crate::group::moves::MoveId;
+use crate::group::restores::RestoreId;
 use crate::group::{GroupCommand, GroupId};
 use crate::namespace::DEFAULT_ID;
 use crate::{
@@ -152,6 +153,9 @@ pub struct Restore {
     /// `None` below feature level 9, where a restore replaces everything with the backup and drops all claims.
     #[serde(with = "Since::<9>")]
     pub present: Option<KeptPresent>,
+    /// The id that `GroupCommand::BeginRestore` has given it. `None` below feature level 10, and for an adoption.
+    #[serde(with = "Since::<10>")]
+    pub id: Option<RestoreId>,
 }
 
 /// How a restore keeps the decisions about the present.
@@ -169,6 +173,9 @@ pub enum LeasePolicy {
     #[default]
     Drop,
     Keep,
+    /// Keeps the plain keys that have a TTL of their own. The other leases stand for programs that ran then, so they come
+    /// back only into a store that has never had a key. Needs feature level 10.
+    KeepData,
 }
 
 impl LeasePolicy {

@@ -126,7 +126,7 @@ mod tests {
             digest: [7; 32],
             leases: LeasePolicy::Keep,
             kind: RestoreKind::Takeover(3),
-            present: None,
+            ..Restore::default()
         })
     }
 

@@ -11,6 +11,7 @@ use tenure_machine::{Machines, View};
 use tenure_model::group::GroupId;
 use tenure_model::namespace::{DEFAULT_ID, DEFAULT_NAME};
 use tenure_model::{Caller, NamespaceId, Revision};
+use tenure_service::backup::kept_rules::Rules;
 use tenure_storage::snapshot::verify_file;
 
 /// One namespace of a state.
@@ -20,6 +21,7 @@ pub struct NamespaceContents {
     pub group: GroupId,
     /// `None` if the state lists the namespace without its data.
     pub store: Option<StoreContents>,
+    pub rules: Rules,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -29,6 +31,8 @@ pub struct StoreContents {
     pub at_ms: u64,
     pub keys: u64,
     pub leases: u64,
+    /// Those of the leases that are only the TTL of a plain key.
+    pub data_leases: u64,
     pub users: usize,
     pub roles: usize,
     pub is_auth_enabled: bool,
@@ -56,6 +60,7 @@ fn list_contents(machines: &Machines) -> Vec<NamespaceContents> {
         at_ms: view.now_ms(),
         keys: view.stats().keys,
         leases: view.stats().leases,
+        data_leases: view.count_data_leases(),
         users: view.users(&Caller::System).map_or(0, |users| users.len()),
         roles: view.roles(&Caller::System).map_or(0, |roles| roles.len()),
         is_auth_enabled: view.auth_status().0,
@@ -65,6 +70,7 @@ fn list_contents(machines: &Machines) -> Vec<NamespaceContents> {
         name,
         group: table.placements.get(&id).map_or(table.own_group, |placement| placement.group),
         store: view_store(machines, id).map(describe),
+        rules: view_store(machines, id).map(|view| view.list_guards_and_schemas()).unwrap_or_default(),
     });
     each.collect()
 }

@@ -344,7 +344,7 @@ impl TargetDir {
     ) -> Result<Outcome, RestoreError> {
         let identity = Identity { bootstrapped: true, ..Identity::fresh(&SystemEntropy).into_founder(&SystemEntropy) };
         let policy = LeasePolicy::from_keep_flag(!plan.drop_leases);
-        let left_out = state.count_dropped_by_restore(policy, None);
+        let left_out = state.count_dropped_by_restore(policy);
         let now_ms = SystemClock::new().wall_ms();
         let jump = RevisionJump::choose(state.find_highest_revision(), source.moment.at_ms, now_ms, plan.bump_revision);
         state.skip_to_revision(jump.floor);

@@ -112,7 +112,7 @@ pub struct Consensus(Arc<Inner>);
 
 struct Inner {
     replica: Arc<Replica>,
-    reads: Reads,
+    reads: Arc<Reads>,
     roster: Arc<Roster>,
     leadership: Arc<Leadership>,
     elections: Arc<Elections>,
@@ -245,6 +245,7 @@ impl Consensus {
             backup_work: BackupWork::default(),
             unwanted_index: AtomicU64::new(0),
             space: watch::Sender::default(),
+            stalled_entry: Mutex::default(),
             last_term_length: Mutex::default(),
             leaderless_since: watch::Sender::default(),
             recovered,
@@ -261,7 +262,7 @@ impl Consensus {
     /// Builds the components (reads, membership and so on) around a running Raft and starts their tasks.
     fn start_tasks(replica: Arc<Replica>, wal: Wal, recovered: watch::Sender<bool>, fatal: Fatal) -> Self {
         let Replica { link, tasks, snapshots, metrics, options, .. } = &*replica;
-        let reads = Reads::start(replica.clone());
+        let reads = Arc::new(Reads::start(replica.clone()));
         tasks.spawn_until_stop("recovery", report_recovery(link.clone(), recovered));
         tasks.spawn_until_stop("trimmer", trimmer::run(link.applier.clone(), replica.clock().clone(), tasks.clone()));
         let limit_purge = {
@@ -297,13 +298,13 @@ impl Consensus {
         tasks.spawn_until_stop("reachability", reachability.clone().run());
         let membership = Arc::new(Membership::new(replica.clone(), roster.clone(), leadership.clone()));
         let integrity = Integrity { replica: replica.clone(), roster: roster.clone(), leadership: leadership.clone() };
-        let restores = Restores { replica: replica.clone(), roster: roster.clone(), leadership: leadership.clone() };
+        let restores = Restores::new(replica.clone(), roster.clone(), leadership.clone(), reads.clone());
         let (integrity, restores) = (Arc::new(integrity), Arc::new(restores));
         tasks.spawn_until_stop("membership", membership.clone().run_reconcile_loop());
         tasks.spawn_until_stop("comparison", integrity.clone().run_comparison_loop());
         tasks.spawn_until_stop("staged backups", restores.clone().fetch_missing_backups());
-        tasks.spawn_until_stop("past restores", restores.clone().run_cleanup_loop());
-        tasks.spawn_until_stop("past moves", restores.clone().remove_images_of_past_moves());
+        tasks.spawn_until_stop("past restores and moves", restores.clone().run_cleanup_loop());
+        tasks.spawn_until_stop("apply watch", super::apply_stall::run(replica.clone()));
         tasks.spawn_until_stop("repair", integrity.clone().run_repair_loop());
         let repairs = Arc::new(Repairs::new(replica.clone(), roster.clone(), leadership.clone(), wal.clone()));
         tasks.spawn_until_stop("damage repair", repairs.clone().run_repair_loop());

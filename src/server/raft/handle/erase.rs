@@ -5,7 +5,6 @@
 
 use crate::handle::consensus::Consensus;
 use crate::handle::replica::Replica;
-use crate::snapshots::temp_export::read_move_id;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -18,6 +17,8 @@ use tenure_storage::blocks::EraseStep;
 use thiserror::Error;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// Each attempt to remove staged files may read the whole log.
+const STAGED_POLL_INTERVAL: Duration = Duration::from_millis(250);
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a group may be without a quorum.
 const QUORUM_PATIENCE: Duration = Duration::from_secs(20);
@@ -155,31 +156,12 @@ impl<'a> Eraser<'a> {
 
     /// Removes the files of past and abandoned restores. The log must have been purged.
     async fn unstage_files(self) -> Result<(), EraseError> {
-        let (restores, store) = (self.0.restores(), self.replica().snapshots.store().clone());
-        let list =
-            move || Ok(store.list_staged()?.into_iter().map(|file| (file, read_move_id(&store, &file))).collect());
-        let staged: Vec<_> = self.run_blocking(list).await?;
-
-        // A member that has logged a restore or a move cannot get past that entry without the file.
         let deadline = self.now() + QUORUM_PATIENCE;
-        while !staged.is_empty() && !restores.have_all_applied(self.0.state().purged).await {
+        while let Err(kept) = self.0.restores().remove_unneeded_files().await {
             if self.now() >= deadline {
-                return Err(EraseError("the file of a restore or a move is kept for a member that is down".to_owned()));
+                return Err(EraseError(kept.to_string()));
             }
-            tokio::time::sleep(POLL_INTERVAL).await;
-        }
-
-        // The image of a move is removed by the task that knows whether the move is over.
-        for (digest, _) in staged.into_iter().filter(|(_, move_id)| move_id.is_none()) {
-            // The log does not refer to the file of a restore that is not yet activated, so `unstage` would remove it.
-            let awaited = *self.replica().snapshots.staging().awaited.lock();
-            if let Some((_, until)) = awaited.filter(|(awaited, until)| *awaited == digest && self.now() < *until) {
-                let minutes = until.saturating_sub(self.now()).as_secs().div_ceil(60);
-                return Err(EraseError(format!(
-                    "a restore is under way, or keeps its file for {minutes} more minutes"
-                )));
-            }
-            restores.unstage(digest).await;
+            tokio::time::sleep(STAGED_POLL_INTERVAL).await;
         }
         Ok(())
     }

@@ -3,6 +3,7 @@
 //! them.
 
 pub(super) mod adoption;
+mod apply_stall;
 mod backup_work;
 pub(super) mod consensus;
 pub(super) mod disk_scrub;
@@ -20,6 +21,7 @@ pub(super) mod replica;
 pub(super) mod restore;
 pub(super) mod retention;
 pub(super) mod roster;
+mod staged_files;
 pub(super) mod storage;
 mod unblock;
 mod uncommitted;

@@ -271,11 +271,8 @@ impl Responder<'_> {
             Purpose::Repair => {
                 encode_response(&self.0.integrity().install_repair_snapshot(import).await.map_err(to_transport_error)?)
             }
-            Purpose::Stage { namespace, is_move: true } => {
-                encode_response(&self.0.restores().stage_and_load(*import, namespace).await)
-            }
-            Purpose::Stage { namespace, is_move: false } => {
-                encode_response(&self.0.restores().stage_locally(*import, namespace).await)
+            Purpose::Stage { namespace, .. } => {
+                encode_response(&self.0.restores().receive_file(*import, namespace).await)
             }
             Purpose::Export(_) | Purpose::Fetch { .. } => Err(to_transport_error("an export sends no snapshot")),
         }

@@ -74,6 +74,8 @@ pub(super) struct Replica {
     pub(super) unwanted_index: AtomicU64,
     /// The member's free disk space beyond its reserve, and how this replica uses the disk.
     pub(super) space: watch::Sender<SpaceReport>,
+    /// The committed entry that apply has been waiting at for too long, if any.
+    pub(super) stalled_entry: Mutex<Option<u64>>,
     /// See `Leadership::last_term_length`.
     pub(super) last_term_length: Mutex<Option<Duration>>,
     /// When this member lost contact with its leader. `None` if it had contact at the last heartbeat interval.

@@ -1,30 +1,31 @@
 //! Replaces the state of a running cluster with a backup.
 //!
-//! The file is staged under its digest on the members that answer, and each loads it as a trial. Then one log entry
-//! that names the digest activates it: a member continues with the backup's state when it applies that entry. A member
-//! that lacks the file at that point asks the others for it and waits.
+//! The restore is announced in the log. Its file is then staged under its digest on the members that answer, and each
+//! loads it as a trial. Then one log entry that names the digest activates it: a member continues with the backup's
+//! state when it applies that entry. A member that lacks the file at that point asks the others for it and waits.
 //!
-//! Invariants: a backup is activated only if a majority of the voters has loaded it and none has rejected it; a staged
-//! file stays until its entry is purged here and applied by every member.
+//! Invariant: a backup is activated only if a majority of the voters has loaded it and none has rejected it.
+//! `staged_files` decides how long its file stays.
 
 use crate::handle::leadership::Leadership;
+use crate::handle::reads::Reads;
 use crate::handle::replica::Replica;
 use crate::handle::roster::Roster;
 use crate::link::send_snapshot;
 use crate::protocol::message::{Call, Meta, Purpose};
 use crate::protocol::transport::{Lane, Peer};
 use crate::protocol::types::{LogBatch, MemberId};
-use crate::snapshots::seed::find_restore_digests;
 use crate::snapshots::staging::FETCH_RETRY_PAUSE;
 use crate::snapshots::stored::SnapshotHandle;
-use crate::snapshots::temp_export::read_move_id;
-use crate::state::restored::{Digest, RestoreTarget};
+use crate::state::restored::{Digest, RestoreTarget, Restored};
 use futures_util::future::join_all;
 use openraft::Snapshot;
 use openraft::errors::RaftError;
 use std::sync::Arc;
 use std::time::Duration;
-use tenure_machine::Machines;
+use tenure_machine::{Machines, levels};
+use tenure_model::group::GroupCommand;
+use tenure_model::group::restores::{OpenRestore, RestoreId};
 use tenure_model::log::{Batch, Command, Proposal, Reply, Restore, Txn};
 use tenure_model::namespace::DEFAULT_ID;
 use tenure_model::{Caller, Failure, Fault, NamespaceId, Outcome, Rejection, Revision, Why};
@@ -39,15 +40,37 @@ const PREPARED_STATE_TTL: Duration = Duration::from_secs(120);
 
 /// A member that does not answer in this time is not sent the backup.
 const REACHABILITY_TIMEOUT: Duration = Duration::from_secs(5);
-pub(super) const SWEEP_EVERY: Duration = Duration::from_secs(1);
+/// How long the entry that ends a restore may take. It is proposed again if it fails.
+const END_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// A backup that is staged on this member.
-#[derive(Debug, Clone, Copy)]
+/// A backup that is loaded next to the current state, and not staged yet. Dropping it leaves nothing behind.
+pub struct TrialLoad {
+    import: VerifiedImport,
+    loaded: Restored,
+    namespace: NamespaceId,
+}
+
+impl TrialLoad {
+    pub fn meta(&self) -> &SnapshotMeta {
+        &self.import.summary().meta
+    }
+
+    pub fn machines(&self) -> &Machines {
+        &self.loaded.machine
+    }
+}
+
+/// A restore that this member runs, and whose file it has staged. If it is dropped before `Restores::end`, the restore
+/// ends within a second.
+#[derive(Debug)]
 pub struct Staged {
+    /// `None` below the feature level at which restores are announced.
+    pub id: Option<RestoreId>,
     pub digest: [u8; 32],
-    pub file_bytes: u64,
+    file_bytes: u64,
     /// The namespace that it replaces. A backup for the default namespace replaces all of them.
-    pub namespace: NamespaceId,
+    namespace: NamespaceId,
+    _running: Arc<()>,
 }
 
 fn map_load_fault(fault: Fault) -> Failure {
@@ -63,33 +86,87 @@ fn map_load_fault(fault: Fault) -> Failure {
 pub struct Restores {
     pub(super) replica: Arc<Replica>,
     pub(super) roster: Arc<Roster>,
-    pub(super) leadership: Arc<Leadership>,
+    leadership: Arc<Leadership>,
+    pub(super) reads: Arc<Reads>,
+    /// Each restore that this member runs has a clone.
+    running: Arc<()>,
 }
 
 impl Restores {
-    /// Stages a backup on this member, loads it as a trial, and lets `inspect` look at it.
+    pub(super) fn new(
+        replica: Arc<Replica>,
+        roster: Arc<Roster>,
+        leadership: Arc<Leadership>,
+        reads: Arc<Reads>,
+    ) -> Self {
+        Self { replica, roster, leadership, reads, running: Arc::default() }
+    }
+
+    /// Loads a backup that is to replace `namespace`.
     ///
     /// # Errors
-    /// If it does not load.
-    pub async fn stage<T>(
-        &self,
-        import: VerifiedImport,
-        namespace: NamespaceId,
-        inspect: impl FnOnce(&SnapshotMeta, &Machines) -> T,
-    ) -> Result<(Staged, T), Failure> {
-        let (digest, file_bytes) = (import.summary().digest, import.summary().file_bytes);
-        let meta = import.summary().meta.clone();
-        let is_own = meta.cluster_id == self.replica.options.cluster_id;
-        self.stage_locally(import, namespace).await?;
-        let prepared = self.replica.link.applier.prepared.lock();
-        let loaded = prepared.as_ref().filter(|(prepared, _)| *prepared == RestoreTarget { namespace, digest });
-        // Another member may just have staged a different backup, which took its place.
-        let (_, restored) = loaded.ok_or(Failure::not_proposed(Why::Overloaded))?;
-        let machines = &restored.machine;
+    /// If it does not load, or lacks that namespace.
+    pub async fn load_trial(&self, import: VerifiedImport, namespace: NamespaceId) -> Result<TrialLoad, Failure> {
+        let trial = self.load_import(import, namespace).await?;
         if let Some(name) = self.replica.link.applier.default_reader().view().name_of_namespace(namespace) {
+            let (machines, is_own) = (trial.machines(), trial.meta().cluster_id == self.replica.options.cluster_id);
             if is_own { machines.require_own_namespace(&name) } else { machines.require_namespace(&name) }?;
         }
-        Ok((Staged { digest, file_bytes, namespace }, inspect(&meta, machines)))
+        Ok(trial)
+    }
+
+    /// Announces a restore in the log, and stages its file on this member.
+    ///
+    /// # Errors
+    /// If either fails. No data has changed then.
+    pub async fn begin(&self, trial: TrialLoad, timeout: Duration) -> Result<Staged, Failure> {
+        let (digest, file_bytes) = (trial.import.summary().digest, trial.import.summary().file_bytes);
+        let running = Arc::clone(&self.running);
+        let mut id = None;
+        if self.replica.link.applier.feature_level() >= levels::ANNOUNCED_RESTORES {
+            let restore = OpenRestore { owner: self.replica.link.id, digest };
+            id = Some(self.propose_table_change(GroupCommand::BeginRestore(restore), timeout).await?);
+        }
+        let staged = Staged { id, digest, file_bytes, namespace: trial.namespace, _running: running };
+        self.stage_trial(trial).await?;
+        Ok(staged)
+    }
+
+    /// Ends a restore, whether or not it was activated. An activation that is still on its way is then refused.
+    pub async fn end(&self, staged: Staged) {
+        self.replica.link.applier.discard_prepared_backup(&staged.digest);
+        if let Some(id) = staged.id {
+            // `end_abandoned_restores` makes up for a failure.
+            drop(self.propose_table_change(GroupCommand::EndRestore { id }, END_TIMEOUT).await);
+        }
+    }
+
+    /// Ends the restores that nobody runs: this member's after a failure or a restart, and those of removed members.
+    pub(super) async fn end_abandoned_restores(&self) {
+        let table = Arc::clone(self.replica.link.applier.default_reader().view().group_table());
+        for (&id, &OpenRestore { owner, .. }) in &table.restores.open {
+            let is_abandoned = if owner == self.replica.link.id {
+                Arc::strong_count(&self.running) == 1
+            } else {
+                self.replica.link.is_leader() && self.roster.get(owner).is_none()
+            };
+            if is_abandoned {
+                drop(self.propose_table_change(GroupCommand::EndRestore { id }, END_TIMEOUT).await);
+            }
+        }
+    }
+
+    async fn propose_table_change(&self, command: GroupCommand, timeout: Duration) -> Result<RestoreId, Failure> {
+        self.replica.ensure_writable()?;
+        let proposal = Proposal::new(Caller::System, Command::Group(command));
+        match self.replica.batcher.propose(&proposal, timeout).await.map(|outcome| outcome.result) {
+            Ok(Ok(Reply::TableChanged { id })) => Ok(id),
+            Ok(Ok(other)) => Err(Failure::Fault(format!("a change of open restores was answered with {other:?}"))),
+            Ok(Err(rejection)) => Err(rejection.into()),
+            // Even if the entry commits, it changes no data.
+            Err(Failure::Unavailable { why, .. }) => Err(Failure::not_proposed(why)),
+            Err(failure) => Err(failure),
+        }
     }
 
     /// Stages the backup on the other members. Returns the names of the voters on which that failed.
@@ -127,45 +204,26 @@ impl Restores {
         if missing_voters.len() > spare { Err(Failure::not_proposed(Why::NotStaged)) } else { Ok(()) }
     }
 
-    /// Discards a backup that was staged here and will not be activated.
-    pub async fn unstage(&self, digest: [u8; 32]) {
-        self.replica.link.applier.discard_prepared_backup(&digest);
-        self.unstage_unless_logged(move |staged| *staged == digest).await;
+    /// Loads and stages a file that another member has sent, for a restore or a move.
+    pub(super) async fn receive_file(&self, import: VerifiedImport, namespace: NamespaceId) -> Result<(), Failure> {
+        self.stage_trial(self.load_import(import, namespace).await?).await
     }
 
-    /// Removes staged files, except those that the log refers to. A restart, or a member that was offline, needs those.
-    pub(super) async fn unstage_unless_logged(&self, unwanted: impl Fn(&Digest) -> bool + Send + 'static) {
-        let log = self.replica.link.log.clone();
-        // Reading fails if the log is purged meanwhile. The files then stay until the next restore.
-        if let Ok(logged) = self.replica.snapshots.run_blocking(move || find_restore_digests(&log)).await {
-            self.replica.snapshots.unstage_where(move |staged| unwanted(staged) && !logged.contains(staged)).await;
-        }
-    }
-
-    /// Removes the files of earlier restores, then stages this one and loads it as a trial.
-    pub(super) async fn stage_locally(&self, import: VerifiedImport, namespace: NamespaceId) -> Result<(), Failure> {
-        let (store, digest) = (self.replica.snapshots.store().clone(), import.summary().digest);
-        // A member that is behind may still need the file of an entry that is purged here. The image of a move is left
-        // to `remove_images_of_past_moves`, because the entry that adopts it may still arrive.
-        if self.have_all_applied(self.replica.state().purged).await {
-            self.unstage_unless_logged(move |staged| *staged != digest && read_move_id(&store, staged).is_none()).await;
-        }
-
-        // Staging on the other members may take this long, and so may the activation.
-        let until = self.replica.clock().monotonic() + 2 * STAGE_TIMEOUT;
-        *self.replica.snapshots.staging().awaited.lock() = Some((digest, until));
-        self.stage_and_load(import, namespace).await
-    }
-
-    pub(super) async fn stage_and_load(&self, import: VerifiedImport, namespace: NamespaceId) -> Result<(), Failure> {
+    async fn load_import(&self, import: VerifiedImport, namespace: NamespaceId) -> Result<TrialLoad, Failure> {
         let (snapshots, applier) = (self.replica.snapshots.clone(), self.replica.link.applier.clone());
-        let digest = import.summary().digest;
-        snapshots.run_blocking(move || import.stage()).await?;
-        if let Err(fault) = snapshots.load_staged_backup(&applier, RestoreTarget { namespace, digest }).await {
-            // An earlier restore of the same backup may still need the file.
-            self.unstage_unless_logged(move |staged| *staged == digest).await;
-            return Err(map_load_fault(fault));
-        }
+        let load = move || {
+            let loaded = snapshots.load_backup(import.read()?, namespace, &applier)?;
+            Ok(TrialLoad { import, loaded, namespace })
+        };
+        self.replica.snapshots.run_blocking(load).await.map_err(map_load_fault)
+    }
+
+    /// Keeps the file, and has the loaded state ready for its entry. Apply loads the file again if another state has taken
+    /// that place meanwhile.
+    async fn stage_trial(&self, TrialLoad { import, loaded, namespace }: TrialLoad) -> Result<(), Failure> {
+        let (digest, applier) = (import.summary().digest, self.replica.link.applier.clone());
+        self.replica.snapshots.stage_file(import).await?;
+        applier.set_prepared_backup(RestoreTarget { namespace, digest }, loaded);
         self.replica.tasks.spawn_until_stop("staged backup", async move {
             tokio::time::sleep(PREPARED_STATE_TTL).await;
             applier.discard_prepared_backup(&digest);
@@ -203,29 +261,6 @@ impl Restores {
         let raw = self.replica.snapshots.run_blocking(move || store.read_staged_raw(&digest)).await?;
         let (Some(raw), Some(member)) = (raw, self.roster.get(to)) else { return Ok(false) };
         self.send_staged_file(Peer { id: to, member }, digest, raw.length(), DEFAULT_ID).await.map(|()| true)
-    }
-
-    pub(super) async fn have_all_applied(&self, index: Option<u64>) -> bool {
-        if index.is_none() {
-            return true;
-        }
-        let about = self.roster.describe_all(SWEEP_EVERY).await;
-        self.roster.list().keys().all(|id| about.get(id).is_some_and(|about| about.applied >= index))
-    }
-
-    /// Removes the files of past restores. A member that has logged a restore but lacks its file cannot be helped by a
-    /// snapshot, so the file stays until every member has applied the entry.
-    pub(super) async fn run_cleanup_loop(self: Arc<Self>) {
-        loop {
-            tokio::time::sleep(SWEEP_EVERY).await;
-            let oldest = self.replica.snapshots.staging().activated.lock().values().min().copied();
-            if let Some(index) = oldest
-                && oldest <= self.replica.state().purged
-                && self.have_all_applied(oldest).await
-            {
-                self.replica.snapshots.unstage_activated_up_to(index).await;
-            }
-        }
     }
 
     /// Fetches staged files from other members when a log entry refers to one that this member lacks.

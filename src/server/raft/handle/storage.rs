@@ -152,6 +152,12 @@ impl Storage {
         })
     }
 
+    /// Names the committed entry that this member has not got past for ten seconds, and the reason.
+    #[must_use]
+    pub fn describe_apply_stall(&self) -> Option<String> {
+        super::apply_stall::describe(&self.replica)
+    }
+
     /// How long the log's disk has not responded, if that exceeds the limit.
     #[must_use]
     pub fn stalled_for(&self) -> Option<Duration> {

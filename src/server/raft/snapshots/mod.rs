@@ -22,9 +22,9 @@ pub(super) mod temp_export;
 use crate::protocol::message::{Head, Meta};
 use crate::protocol::types::{MemberId, to_log_id, to_position};
 use crate::settings::Options;
-use crate::state::applier::Applier;
+use crate::snapshots::staging::Staging;
 use crate::state::health::SharedHealth;
-use crate::state::restored::{Digest, MachineFactory, Restored, decode_membership};
+use crate::state::restored::{MachineFactory, Restored, decode_membership};
 use crate::state::tail::LogTail;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
@@ -100,23 +100,6 @@ pub(crate) struct PartialSnapshot {
     digest: [u8; 32],
     bytes: u64,
     import: SnapshotImport,
-}
-
-/// Tracks the backups that are staged on this member.
-#[derive(Debug)]
-pub(crate) struct Staging {
-    /// A file that a log entry refers to and that this member lacks.
-    pub missing: watch::Sender<Option<Digest>>,
-    /// The index of the log entry that activated each file.
-    pub(crate) activated: Mutex<BTreeMap<Digest, u64>>,
-    /// The backup that was staged last and is not activated yet, and the time until which it still may be.
-    pub awaited: Mutex<Option<(Digest, Duration)>>,
-}
-
-impl Default for Staging {
-    fn default() -> Self {
-        Self { missing: watch::Sender::new(None), activated: Mutex::default(), awaited: Mutex::default() }
-    }
 }
 
 /// The member that built a snapshot, stored in its file. A snapshot that this member did not build came from a leader.
@@ -248,13 +231,6 @@ impl Snapshots {
         let meta =
             Meta { last_log_id: Some(to_log_id(stored.meta.last)), last_membership: decode_membership(&machine)? };
         Ok((Restored { machine, store }, LocalSnapshot { meta, summary: stored }))
-    }
-
-    /// Loads state machines from a snapshot file into the store of those that are serving.
-    fn load_into_serving_store(&self, reader: SnapshotReader, applier: &Applier) -> Result<Restored, Fault> {
-        let blocks = reader.read_ahead(READ_AHEAD_BLOCKS)?;
-        let machine = Machines::restore_with_shared_storage(&applier.default_reader(), &self.restorer.machine, blocks)?;
-        Ok(Restored { machine, store: applier.block_store() })
     }
 
     pub(crate) fn staging(&self) -> &Staging {

@@ -56,13 +56,13 @@ impl StateMachine {
                 self.applier.health.wait_until(|health| health.may_apply(entry.log_id.index)).await;
                 let step = self.apply_entry(&entry.log_id, &entry.payload);
                 let step = step.map_err(|fault| self.applier.report_fatal(fault))?;
-                if let Step::Restored(digest, _) = step {
+                if let Step::Restored(_) = step {
                     // Until a snapshot covers this entry, a restart has to load the backup and apply the entry again.
-                    self.snapshots.record_activation(digest, entry.log_id.index);
+                    self.snapshots.record_activation(entry.log_id.index);
                     self.snapshots.request_snapshot();
                 }
                 match step {
-                    Step::Done(outcomes) | Step::Restored(_, outcomes) => break respond(responder, outcomes),
+                    Step::Done(outcomes) | Step::Restored(outcomes) => break respond(responder, outcomes),
                     Step::Unanswered => break,
                     Step::LongCommand(away) => break self.spawn_long_command(away, responder),
                     Step::WaitForRepair => {

@@ -73,8 +73,8 @@ pub(crate) enum Step {
     LongCommand(Box<DetachedEntry>),
     /// This backup must be loaded first.
     LoadBackup(RestoreTarget),
-    /// The entry has restored this backup.
-    Restored(Digest, Outcomes),
+    /// The entry has restored a backup.
+    Restored(Outcomes),
 }
 
 /// Owns the state machine and the data that is shared with its users.
@@ -93,7 +93,7 @@ pub(crate) struct Applier {
     pub health: SharedHealth,
     pub(crate) blockage: Blockage,
     /// A loaded backup, ready for a log entry to activate it.
-    pub(crate) prepared: Mutex<PreparedBackup>,
+    prepared: Mutex<PreparedBackup>,
     pub(crate) flush_tracker: Arc<FlushTracker>,
     #[cfg_attr(
         not(any(test, feature = "planted-bugs")),
@@ -417,7 +417,7 @@ impl Applier {
         if let Some(applied) = current.try_apply_restore_without_file(only, at, batch)? {
             self.record_state_hash(at, &current);
             self.update_progress(&current);
-            return Ok(Step::Restored(wanted.digest, Outcomes(applied.outcomes)));
+            return Ok(Step::Restored(Outcomes(applied.outcomes)));
         }
 
         match batch.kept_present().map_or(Ok(()), |_| current.read_kept_values(only)) {
@@ -430,6 +430,9 @@ impl Applier {
         self.blockage.unmark(|stuck| stuck == at.index);
 
         let prepared = self.prepared.lock().take_if(|(prepared, _)| *prepared == wanted);
+        // A single namespace is loaded into the current block store, which a snapshot or another restore may have
+        // replaced since.
+        let prepared = prepared.filter(|(_, loaded)| only.is_none() || Arc::ptr_eq(&loaded.store, &self.block_store()));
         let Some((_, Restored { machine, store })) = prepared else { return Ok(Step::LoadBackup(wanted)) };
         let mut applied = current.restore_backup(only, machine, at, batch)?;
         self.record_state_hash(at, &current);
@@ -449,7 +452,7 @@ impl Applier {
             tracing::info!(revision = self.default_reader().view().revision(), "restored the state from a backup");
         }
         self.publish_changes(current, &mut applied);
-        Ok(Step::Restored(wanted.digest, Outcomes(applied.outcomes)))
+        Ok(Step::Restored(Outcomes(applied.outcomes)))
     }
 
     pub(crate) fn apply_batch(&self, at: LogPosition, bytes: &[u8]) -> Result<Step, Fault> {

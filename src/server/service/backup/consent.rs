@@ -52,11 +52,10 @@ impl BackupFacts {
 #[derive(Debug, Clone)]
 pub struct TargetFacts {
     pub cluster_id: u64,
-    pub feature_level: u32,
     /// `None` for the whole cluster.
     pub namespace: Option<String>,
-    /// The namespaces besides `default`, if the whole cluster is replaced. A member of 0.7.0 does not say their ids.
-    pub namespaces: BTreeMap<String, Option<NamespaceId>>,
+    /// The namespaces besides `default`, if the whole cluster is replaced.
+    pub namespaces: BTreeMap<String, NamespaceId>,
     pub has_keys: bool,
     pub accounts: Accounts,
     pub is_auth_enabled: bool,
@@ -67,10 +66,9 @@ pub struct TargetFacts {
 impl TargetFacts {
     /// Nobody knows any more what a namespace of a lost group had, or whether it had authentication on.
     #[must_use]
-    pub fn for_lost_namespace(cluster_id: u64, feature_level: u32, name: &str, is_protected_by_cluster: bool) -> Self {
+    pub fn for_lost_namespace(cluster_id: u64, name: &str, is_protected_by_cluster: bool) -> Self {
         Self {
             cluster_id,
-            feature_level,
             namespace: Some(name.to_owned()),
             namespaces: BTreeMap::new(),
             has_keys: true,
@@ -117,10 +115,16 @@ pub struct Consents {
 /// Why a restore needs more than the user has agreed to.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Refusal {
-    SingleNamespace { name: Option<String> },
-    OtherCluster { backup_id: u64, target_id: u64 },
+    SingleNamespace {
+        name: Option<String>,
+    },
+    OtherCluster {
+        backup_id: u64,
+        target_id: u64,
+    },
     DeletesNamespaces(Vec<String>),
     ReusedName(String),
+    /// Only the member finds this one, because it depends on the keys of both sides.
     UpgradeInProgress,
     OpensData,
 }
@@ -133,7 +137,8 @@ impl Refusal {
             Self::SingleNamespace { .. } => "ns",
             Self::OtherCluster { .. } => "confirm",
             Self::DeletesNamespaces(_) => "delete_namespaces",
-            Self::ReusedName(_) | Self::UpgradeInProgress => "with_accounts",
+            Self::ReusedName(_) => "with_accounts",
+            Self::UpgradeInProgress => "keep_leases",
             Self::OpensData => "without_auth",
         }
     }
@@ -164,8 +169,8 @@ impl fmt::Display for Refusal {
             ),
             Self::UpgradeInProgress => write!(
                 f,
-                "until all members run 0.8.0, a restore also takes back accounts, guards, secret marks and maintenance, \
-                 and releases all locks. Finish the upgrade first"
+                "until all members run 0.9.0, a restore also takes back the keys on leases and the registered instances, \
+                 which can give a leader's key to its former holder. Finish the upgrade first"
             ),
             Self::OpensData => write!(
                 f,
@@ -178,8 +183,7 @@ impl fmt::Display for Refusal {
 /// A restore that may go ahead.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Approval {
-    /// `None` below the feature level at which a restore keeps the present.
-    pub present: Option<KeptPresent>,
+    pub present: KeptPresent,
     pub turns_auth_off: bool,
 }
 
@@ -187,14 +191,14 @@ impl Approval {
     /// Whether a namespace keeps its accounts. One that has never been used gets the backup's.
     #[must_use]
     pub fn keeps_accounts(self, has_been_used: bool) -> bool {
-        self.present.is_some_and(|kept| kept.keeps_accounts && has_been_used)
+        self.present.keeps_accounts && has_been_used
     }
 }
 
-/// Whether a member that supports this feature level asks for these consents itself.
+/// Whether a restore at this feature level leaves the running keys on leases, and the instances, as they are.
 #[must_use]
-pub fn is_asked_at(feature_level_max: u32) -> bool {
-    feature_level_max >= levels::RESTORES_KEEP_PRESENT
+pub fn keeps_presence_at(feature_level: u32) -> bool {
+    feature_level >= levels::RESTORES_KEEP_PRESENCE
 }
 
 /// # Errors
@@ -214,9 +218,7 @@ pub fn decide(backup: &BackupFacts, target: &TargetFacts, consents: Consents) ->
         return Err(Refusal::DeletesNamespaces(deleted));
     }
 
-    let is_reused = |name: &String, id: Option<NamespaceId>| {
-        backup.namespaces.get(name).zip(id).is_some_and(|(old, id)| *old != id)
-    };
+    let is_reused = |name: &String, id: NamespaceId| backup.namespaces.get(name).is_some_and(|old| *old != id);
     if let Some((name, _)) = target.namespaces.iter().find(|(name, id)| is_reused(name, **id))
         && is_own
         && target.is_auth_enabled
@@ -230,12 +232,8 @@ pub fn decide(backup: &BackupFacts, target: &TargetFacts, consents: Consents) ->
     let takes_accounts = consents.with_accounts
         || target.accounts == Accounts::Lost
         || (is_new && (backup.is_auth_enabled || !target.is_auth_enabled));
-    let can_keep = target.feature_level >= levels::RESTORES_KEEP_PRESENT;
-    if !can_keep && !takes_accounts && (has_data || target.accounts != Accounts::Unused) {
-        return Err(Refusal::UpgradeInProgress);
-    }
     let is_same_cluster = is_own && target.accounts != Accounts::Lost;
-    let present = can_keep.then_some(KeptPresent { keeps_accounts: !takes_accounts, is_same_cluster });
+    let present = KeptPresent { keeps_accounts: !takes_accounts, is_same_cluster };
     let approval = Approval { present, turns_auth_off: false };
 
     let keeps_accounts = approval.keeps_accounts(target.accounts != Accounts::Unused);
@@ -278,9 +276,8 @@ mod tests {
     fn production() -> TargetFacts {
         TargetFacts {
             cluster_id: 1,
-            feature_level: levels::MAX,
             namespace: None,
-            namespaces: [("billing".to_owned(), Some(1))].into(),
+            namespaces: [("billing".to_owned(), 1)].into(),
             has_keys: true,
             accounts: Accounts::InUse,
             is_auth_enabled: true,
@@ -315,14 +312,10 @@ mod tests {
     }
 
     #[test]
-    fn earlier_release_needs_consent_to_delete_namespaces_or_to_take_back_the_present() {
-        let old = BackupFacts { feature_level: levels::BASELINE, ..backup(1) };
+    fn backup_of_an_earlier_release_needs_consent_to_delete_namespaces() {
+        let old = BackupFacts { feature_level: levels::RESTORES_KEEP_PRESENT - 1, ..backup(1) };
         assert_eq!(decide(&old, &production(), NONE), Err(Refusal::DeletesNamespaces(vec!["billing".to_owned()])));
         assert!(decide(&old, &production(), Consents { delete_namespaces: true, ..NONE }).is_ok());
-
-        let mixed = TargetFacts { feature_level: levels::BASELINE, ..production() };
-        assert_eq!(decide(&backup(1), &mixed, NONE), Err(Refusal::UpgradeInProgress));
-        assert_eq!(decide(&backup(1), &mixed, Consents { with_accounts: true, ..NONE }).unwrap().present, None);
     }
 
     #[test]

@@ -7,9 +7,11 @@
 pub mod consent;
 pub mod continuous;
 pub mod idle_groups;
+pub mod kept_rules;
 pub mod policy;
 
 use self::consent::{Accounts, Approval, BackupFacts, Consents, Refusal, TargetFacts};
+use self::kept_rules::Rules;
 use super::questions::Question;
 use super::{Answer, Backups, Context, Service, SnapshotStream, fault_to_failure, mark_outcome_unknown};
 use bytes::Bytes;
@@ -17,14 +19,15 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 use tenure_env::TaskSet;
-use tenure_machine::{LeftOut, Machines, Stats};
+use tenure_machine::{LeftOut, Stats, View};
+use tenure_messages::cluster::KeptRule;
 use tenure_model::group::GroupId;
 use tenure_model::log::{LeasePolicy, Restore, RestoreKind};
 use tenure_model::namespace::DEFAULT_NAME;
 use tenure_model::{Failure, Fault, NamespaceId, Need, Rejection, Revision, Why, codec};
-use tenure_raft::SavedNamespace;
+use tenure_raft::{SavedNamespace, TrialLoad};
 use tenure_storage::disk::is_disk_full_fault;
-use tenure_storage::snapshot::{RawSnapshot, SnapshotId, SnapshotImport, SnapshotMeta};
+use tenure_storage::snapshot::{RawSnapshot, SnapshotId, SnapshotImport};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 /// How long the members may take to switch to the backup once it is staged on all of them.
@@ -63,7 +66,8 @@ pub struct Upload {
 #[derive(Debug, Clone, Default)]
 pub struct RestoreOptions {
     pub consents: Consents,
-    pub drop_leases: bool,
+    /// Whether the backup's leases come back. `None` leaves that to the safe default, `LeasePolicy::KeepData`.
+    pub keep_leases: Option<bool>,
     /// Restore only this namespace of a lost group, into group 0.
     pub lost_namespace: Option<String>,
 }
@@ -76,6 +80,8 @@ pub struct Restored {
     pub left_out: LeftOut,
     /// The namespaces that got the backup's users and roles.
     pub restored_accounts: Vec<String>,
+    /// The guards and schemas that stay, and differ from the backup's.
+    pub kept_rules: Vec<KeptRule>,
     /// Voters that did not get the backup. They fetch it when they are back.
     pub missing: Vec<String>,
 }
@@ -101,8 +107,16 @@ struct Inspection {
     facts: BackupFacts,
     backup_ms: u64,
     left_out: LeftOut,
-    namespaces_with_accounts: Vec<String>,
+    namespaces: Vec<InspectedNamespace>,
+    /// Whether a namespace that is in use, or its backup, has keys on leases other than claims.
+    has_presence: bool,
     fits: Result<(), Rejection>,
+}
+
+struct InspectedNamespace {
+    name: String,
+    has_accounts: bool,
+    rules: Rules,
 }
 
 /// Returns the state of the continuous backups of all groups, or `None` if this member has no backup location.
@@ -242,7 +256,7 @@ impl<'a> Backups<'a> {
         self,
         context: &Context,
         upload: Upload,
-        RestoreOptions { consents, drop_leases, lost_namespace }: RestoreOptions,
+        RestoreOptions { consents, keep_leases, lost_namespace }: RestoreOptions,
     ) -> Result<Answer<Restored>, RestoreFailure> {
         let lost = self.find_lost_namespace(context, lost_namespace.as_deref()).await?;
         let Upload { import, tasks, _alone } = upload;
@@ -252,31 +266,25 @@ impl<'a> Backups<'a> {
             Err(problem) => return Err(fault_to_failure(&problem).into()),
         };
         let consensus = &self.core.parts().consensus;
-        let (policy, target) = (
-            LeasePolicy::from_keep_flag(!drop_leases),
-            lost.map_or(self.core.namespace.id, |(namespace, _)| namespace),
-        );
+        let target = lost.map_or(self.core.namespace.id, |(namespace, _)| namespace);
         let namespace = lost_namespace.as_deref().or(self.service.namespace().map(|name| &**name));
-        let inspect = |meta: &SnapshotMeta, backup: &Machines| {
-            let fits = match namespace {
-                None => backup.check_replaces_cluster(&self.core.view()),
-                // Nobody knows what a lost namespace held, and its limits cannot be raised.
-                Some(_) if lost.is_some() => Ok(()),
-                Some(name) => backup.check_fits_namespace(name, &self.core.view(), policy),
-            };
-            Inspection {
-                facts: BackupFacts::new(meta, backup),
-                backup_ms: backup.reader().view().now_ms(),
-                left_out: backup.count_dropped_by_restore(policy, namespace),
-                namespaces_with_accounts: backup.list_namespaces_with_accounts(namespace),
-                fits,
-            }
+        let trial = consensus.restores().load_trial(verified, target).await?;
+        self.core.read_barrier(context).await?;
+        let keeps_presence = consent::keeps_presence_at(self.core.cluster_view().feature_level());
+        let policy = match keep_leases {
+            None if keeps_presence => LeasePolicy::KeepData,
+            chosen => LeasePolicy::from_keep_flag(chosen.unwrap_or(true)),
         };
-        let (staged, inspection) = consensus.restores().stage(verified, target, inspect).await?;
-        let Inspection { facts, backup_ms, left_out, namespaces_with_accounts, fits } = inspection;
-        let stage_on_others = async {
-            self.decide_restore(context, &facts, consents, lost_namespace.as_deref()).await?;
-            fits?;
+        let Inspection { facts, backup_ms, left_out, namespaces, has_presence, fits } =
+            self.inspect(&trial, namespace, lost.is_some(), policy);
+        self.decide_restore(context, &facts, consents, lost_namespace.as_deref()).await?;
+        if has_presence && !keeps_presence && keep_leases.is_none() {
+            return Err(RestoreFailure::Refused(Refusal::UpgradeInProgress));
+        }
+        fits?;
+
+        let staged = consensus.restores().begin(trial, context.timeout).await?;
+        let stage_and_activate = async {
             let missing = consensus.restores().stage_on_others(&staged).await?;
             if let Err(failure) = consensus.restores().ensure_enough_staged(&missing) {
                 return Err(RestoreFailure::Failed { failure, missing });
@@ -286,27 +294,30 @@ impl<'a> Backups<'a> {
             let approval = self.decide_restore(context, &facts, consents, lost_namespace.as_deref()).await?;
             // The log entry does not name the caller, so apply cannot check the right.
             self.service.auth().require(context, &Need::Administer)?;
-            Ok((approval, missing))
+            let restored_accounts: Vec<_> = (namespaces.iter())
+                .filter(|saved| saved.has_accounts && !approval.keeps_accounts(self.has_been_used(&saved.name)))
+                .map(|saved| saved.name.clone())
+                .collect();
+            let kind = lost.map_or(RestoreKind::Backup, |(_, from)| RestoreKind::Takeover(from));
+            let present = Some(approval.present);
+            let restore = Restore { digest: staged.digest, leases: policy, kind, present, id: staged.id };
+            let activate = Question::Activate { namespace: target, restore };
+            let revision = activate.ask_leader(self.core, context.timeout.max(ACTIVATE_TIMEOUT)).await?;
+            Ok(Restored { revision, backup_ms, left_out, restored_accounts, kept_rules: Vec::new(), missing })
         };
-        let (approval, missing) = match stage_on_others.await {
-            Ok(staged) => staged,
-            Err(failure) => {
-                consensus.restores().unstage(staged.digest).await;
-                return Err(failure);
-            }
-        };
-        let mut restored_accounts = namespaces_with_accounts;
-        restored_accounts.retain(|name| !approval.keeps_accounts(self.has_been_used(name)));
-        let kind = lost.map_or(RestoreKind::Backup, |(_, from)| RestoreKind::Takeover(from));
-        let restore = Restore { digest: staged.digest, leases: policy, kind, present: approval.present };
-        let activate = Question::for_restore(target, restore);
-        let revision = activate.ask_leader(self.core, context.timeout.max(ACTIVATE_TIMEOUT)).await?;
-        let restored = Restored { revision, backup_ms, left_out, restored_accounts, missing };
+        let activated = stage_and_activate.await;
+        consensus.restores().end(staged).await;
+        let mut restored = activated?;
+        let revision = restored.revision;
         if lost.is_some() {
             consensus.read_barrier(ACTIVATE_TIMEOUT).await.map_err(mark_outcome_unknown)?;
             return Ok(Answer::new(self.core.header(), restored));
         }
         self.core.wait_for_revision(revision, ACTIVATE_TIMEOUT).await.map_err(mark_outcome_unknown)?;
+        for InspectedNamespace { name, rules, .. } in &namespaces {
+            let kept = self.view_namespace(name).map(|view| view.list_guards_and_schemas());
+            restored.kept_rules.extend(kept.iter().flat_map(|kept| kept_rules::compare(name, rules, kept)));
+        }
         if namespace.is_none() {
             self.service.groups().wait_until_rights_applied(context).await?;
         }
@@ -323,14 +334,41 @@ impl<'a> Backups<'a> {
         Ok(Some(self.service.groups().find_in_lost_group(name)?))
     }
 
-    /// Whether a namespace is in this group, and has ever had a key or an account.
-    fn has_been_used(self, name: &str) -> bool {
+    /// Compares a backup with the stores that it would replace. `namespace` is the only one of those, if any.
+    fn inspect(self, trial: &TrialLoad, namespace: Option<&str>, is_lost: bool, policy: LeasePolicy) -> Inspection {
+        let backup = trial.machines();
+        let fits = match namespace {
+            None => backup.check_replaces_cluster(&self.core.view()),
+            // Nobody knows what a lost namespace held, and its limits cannot be raised.
+            Some(_) if is_lost => Ok(()),
+            Some(name) => backup.check_fits_namespace(name, &self.core.view(), policy),
+        };
+        let (mut left_out, mut namespaces, mut has_presence) = (LeftOut::default(), Vec::new(), false);
+        for (name, saved) in backup.list_restored_stores(namespace) {
+            let running = self.view_namespace(&name);
+            saved.count_left_out(running.as_ref(), policy, &mut left_out);
+            has_presence |= running.is_some_and(|running| {
+                !running.is_blank() && (running.has_presence_besides_claims() || saved.has_presence_besides_claims())
+            });
+            let (has_accounts, rules) = (saved.has_had_accounts(), saved.list_guards_and_schemas());
+            namespaces.push(InspectedNamespace { name, has_accounts, rules });
+        }
+        let (facts, backup_ms) = (BackupFacts::new(trial.meta(), backup), backup.reader().view().now_ms());
+        Inspection { facts, backup_ms, left_out, namespaces, has_presence, fits }
+    }
+
+    /// Returns a namespace's state, if it is in this group.
+    fn view_namespace(self, name: &str) -> Option<View> {
         let cluster = self.core.cluster_view();
         if name == DEFAULT_NAME {
-            return !cluster.is_unused();
+            return Some(cluster);
         }
-        let reader = cluster.find_namespace_id(name).and_then(|id| self.core.parts().consensus.readers().get(id));
-        reader.is_some_and(|reader| !reader.view().is_unused())
+        Some(self.core.parts().consensus.readers().get(cluster.find_namespace_id(name)?)?.view())
+    }
+
+    /// Whether a namespace is in this group, and has ever had a key or an account.
+    fn has_been_used(self, name: &str) -> bool {
+        self.view_namespace(name).is_some_and(|view| !view.is_unused())
     }
 
     /// Decides about a restore by the newest state, after a read barrier.
@@ -344,12 +382,11 @@ impl<'a> Backups<'a> {
         self.core.read_barrier(context).await?;
         let (view, cluster_id) = (self.core.view(), self.core.header().cluster_id);
         let target = match lost_namespace {
-            Some(name) => TargetFacts::for_lost_namespace(cluster_id, view.feature_level(), name, view.auth_status().0),
+            Some(name) => TargetFacts::for_lost_namespace(cluster_id, name, view.auth_status().0),
             None => TargetFacts {
                 cluster_id,
-                feature_level: view.feature_level(),
                 namespace: self.service.namespace().map(ToString::to_string),
-                namespaces: view.namespaces().into_iter().map(|(name, id)| (name.to_string(), Some(id))).collect(),
+                namespaces: view.namespaces().into_iter().map(|(name, id)| (name.to_string(), id)).collect(),
                 has_keys: view.stats().keys > 0,
                 accounts: Accounts::new(!view.is_unused(), view.has_users_besides_root()),
                 is_auth_enabled: view.auth_status().0,
@@ -361,13 +398,11 @@ impl<'a> Backups<'a> {
             self.service.auth().ensure_may_turn_off("without_auth")?;
         }
         // Apply would wait for a value that is damaged.
-        match (approval.present, &target.namespace) {
-            (Some(_), None) => {
-                let readers = self.core.parts().consensus.readers().all();
-                readers.values().try_for_each(|reader| reader.view().require_kept_values())?;
-            }
-            (Some(_), Some(_)) if lost_namespace.is_none() => view.require_kept_values()?,
-            _ => {}
+        if target.namespace.is_none() {
+            let readers = self.core.parts().consensus.readers().all();
+            readers.values().try_for_each(|reader| reader.view().require_kept_values())?;
+        } else if lost_namespace.is_none() {
+            view.require_kept_values()?;
         }
         Ok(approval)
     }

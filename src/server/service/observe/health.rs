@@ -53,6 +53,8 @@ pub const AUTOPILOT_BLOCKED: &str = "autopilot-blocked";
 pub const WRONG_CLUSTER: &str = "wrong-cluster";
 /// This member has lately been behind with renewals, so leases end later.
 pub const RENEWALS_DELAYED: &str = "renewals-delayed";
+/// This member has not got past a committed log entry for ten seconds.
+pub const APPLY_STALLED: &str = "apply-stalled";
 const NEAR_LIMIT_PERCENT: u64 = 80;
 /// Bounds the series in the metrics.
 const NAMESPACE_SERIES_MAX: usize = 100;
@@ -132,6 +134,7 @@ impl<'a> Health<'a> {
             uptime_ms: to_millis(parts.clock.monotonic().saturating_sub(self.state.started)),
             alarms: self.list_alarms(),
             snapshot_failure: self.find_snapshot_failure(),
+            apply_stall: self.find_apply_stall(),
             missing: self.missing_voters(),
             certificates: self.certificates(),
         }
@@ -321,6 +324,13 @@ impl<'a> Health<'a> {
         })
     }
 
+    fn find_apply_stall(self) -> Option<String> {
+        self.list_replicas().iter().find_map(|replica| {
+            let stall = replica.core.parts().consensus.storage().describe_apply_stall()?;
+            Some(prefix_with_group(replica.core.group_id(), &stall))
+        })
+    }
+
     /// Updates the metrics about the store's contents. Call this before each scrape.
     pub fn update_size_metrics(self) {
         let (view, metrics) = (self.core.view(), &self.core.parts().metrics);
@@ -367,6 +377,9 @@ impl<'a> Health<'a> {
         }
         if logs.any(|consensus| consensus.storage().stalled_for().is_some()) {
             alarms.push(SLOW_DISK);
+        }
+        if self.find_apply_stall().is_some() {
+            alarms.push(APPLY_STALLED);
         }
         if self.find_snapshot_failure().is_some() {
             alarms.push(SNAPSHOT_FAILED);

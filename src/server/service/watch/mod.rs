@@ -237,7 +237,9 @@ impl Watches<'_> {
         let includes = matches!(request.start, WatchStart::At(_)) || PlantedBug::WatchResumesTwice.is_active();
         let after = if includes { asked.saturating_sub(1) } else { asked };
         let (compacted, current) = (view.compacted_revision(), view.revision());
-        let started = if asked < compacted {
+        let started = if asked < compacted && has_missed_nothing(view, request, after + 1) {
+            self.register_watcher(request, Some(current))
+        } else if asked < compacted {
             Err(Rejection::Compacted { requested: asked, compacted, current }.into())
         } else {
             self.register_watcher(request, Some(after))
@@ -266,6 +268,14 @@ impl Watches<'_> {
     fn register_watcher(self, request: &WatchRequest, after: Option<Revision>) -> Result<Watcher, Failure> {
         self.core.watch_hub()?.watch(WatchSpec { targets: request.targets.clone(), after, kinds: request.kinds })
     }
+}
+
+/// Whether a watch can go on although the history from `first_missed` on is gone, because it is of one claim that has not
+/// changed. etcd's clients wait for a lock with such a watch, and leave the queue if it fails.
+fn has_missed_nothing(view: &View, request: &WatchRequest, first_missed: Revision) -> bool {
+    let [target] = &request.targets[..] else { return false };
+    request.on_compacted == OnCompacted::Fail
+        && target.single_key().is_some_and(|key| view.is_claim_unchanged_since(key, first_missed))
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -496,7 +506,12 @@ impl WatchStream {
                     WatchItem::Nudged => None,
                     WatchItem::Progress(revision) => Some(WatchStep::Progress(revision)),
                     WatchItem::Compacted { requested, compacted, current } => {
-                        return Err(Rejection::Compacted { requested, compacted, current }.into());
+                        let view = self.service.core.view();
+                        if !has_missed_nothing(&view, &self.request, requested) {
+                            return Err(Rejection::Compacted { requested, compacted, current }.into());
+                        }
+                        self.watcher.resume_after(view.revision());
+                        None
                     }
                     WatchItem::Closed(Closed::Fault(fault)) => return Err(fault.into()),
                     WatchItem::Closed(Closed::Stopping | Closed::Compacted) => return Ok(None),

@@ -53,6 +53,8 @@ pub struct Status {
     pub backup_trouble: Option<BackupTrouble>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub snapshot_failure: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub apply_stall: Option<String>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub certificates: Vec<Certificate>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -156,7 +158,35 @@ pub struct Restored {
     pub backup_time: String,
     pub left_out: serde_json::Value,
     pub restored_accounts: Vec<String>,
+    /// Release 0.8.0 does not send this.
+    #[serde(default)]
+    pub kept_rules: Vec<KeptRule>,
     pub missing_members: Vec<String>,
+}
+
+/// A guard or a schema that a restore leaves as it is, and that differs from the backup's.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct KeptRule {
+    pub namespace: String,
+    pub kind: RuleKind,
+    pub prefix: String,
+    /// What has happened to the rule since the backup.
+    pub change: RuleChange,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum RuleKind {
+    Guard,
+    Schema,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum RuleChange {
+    Added,
+    Changed,
+    Removed,
 }
 
 #[derive(Debug, Serialize, Deserialize)]

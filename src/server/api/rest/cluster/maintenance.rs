@@ -147,6 +147,7 @@ pub(super) fn describe_status(service: &Service, caller: Option<&Caller>, now_ms
             backup_policy::BackupTrouble::Upload => BackupTrouble::Upload,
         }),
         snapshot_failure: status.snapshot_failure,
+        apply_stall: status.apply_stall,
         certificates: status.certificates.ends.into_iter().map(describe_certificate).collect(),
         certificate_failure: status.certificates.failure,
         encryption: service.health().encryption(),
@@ -218,7 +219,7 @@ pub(crate) async fn restore_snapshot(call: &mut Call) -> Outcome {
     };
     let options = RestoreOptions {
         consents,
-        drop_leases: query.get_optional_flag("keep_leases")? == Some(false),
+        keep_leases: query.get_optional_flag("keep_leases")?,
         lost_namespace: query.get_string("lost_namespace")?.map(str::to_owned),
     };
     if options.lost_namespace.is_some() && call.service.namespace().is_some() {
@@ -250,6 +251,7 @@ pub(crate) async fn restore_snapshot(call: &mut Call) -> Outcome {
         backup_time: wall_moment(answer.body.backup_ms),
         left_out: serde_json::json!(answer.body.left_out),
         restored_accounts: answer.body.restored_accounts,
+        kept_rules: answer.body.kept_rules,
         missing_members: answer.body.missing,
     };
     call.respond(StatusCode::OK, Some(answer.header), &restored)
@@ -262,9 +264,8 @@ fn explain_refusal(refusal: &Refusal) -> Problem {
         }
         Refusal::OtherCluster { target_id, .. } => format!("if you mean to replace it, use confirm={target_id:016x}"),
         Refusal::DeletesNamespaces(_) => "to delete them, add delete_namespaces".to_owned(),
-        Refusal::ReusedName(_) | Refusal::UpgradeInProgress => {
-            "to restore anyway, with all of the backup's accounts, add with_accounts".to_owned()
-        }
+        Refusal::ReusedName(_) => "to restore anyway, with all of the backup's accounts, add with_accounts".to_owned(),
+        Refusal::UpgradeInProgress => "to restore anyway, add keep_leases".to_owned(),
         Refusal::OpensData => "to accept that, add without_auth".to_owned(),
     };
     let code = if *refusal == Refusal::OpensData { Code::InvalidParameter } else { Code::PreconditionFailed };

@@ -90,6 +90,16 @@ impl Machine {
             GroupCommand::Autopilot(command) => namespaces.change_groups(sum, |table| {
                 apply_autopilot_command(table, command, numbers.feature_level).map(|()| GROUP_0)
             })?,
+            GroupCommand::BeginRestore(_) if numbers.feature_level < levels::ANNOUNCED_RESTORES => {
+                return Err(Rejection::upgrade_needed().into());
+            }
+            GroupCommand::BeginRestore(restore) => {
+                namespaces.change_groups(sum, |table| Ok(table.restores.begin(restore)))?
+            }
+            GroupCommand::EndRestore { id } => namespaces.change_groups(sum, |table| {
+                table.restores.open.remove(&id);
+                Ok(id)
+            })?,
             GroupCommand::AdvanceTime => namespaces.groups().own_group,
             GroupCommand::FinishMove { id } => namespaces.change_groups(sum, |table| finish_move(table, id))?,
             GroupCommand::UndoMove { id } => namespaces.change_groups(sum, |table| {

@@ -13,6 +13,7 @@ use tenure_model::backup_policy::BackupPolicy;
 use tenure_model::group::autopilot::{
     AutopilotCommand, AutopilotMode, AutopilotPatch, Departure, FormerVoters, GroupChange, StepRecord,
 };
+use tenure_model::group::restores::OpenRestore;
 use tenure_model::group::{GroupCommand, GroupMembership, Placement};
 use tenure_model::log::{
     AuthCommand, Batch, Command, KeptPresent, LeasePolicy, NamespaceCommand, Op, Proposal, Reply, Restore, RestoreKind,
@@ -88,6 +89,18 @@ impl Recorder {
         self.change_table(end);
     }
 
+    /// The restore's entry sometimes comes too late.
+    fn restore(&mut self, group: usize, namespace: NamespaceId, restore: Restore) {
+        let begin = GroupCommand::BeginRestore(OpenRestore { owner: 1, digest: restore.digest });
+        let Some(Reply::TableChanged { id }) = self.apply(group, Command::Group(begin)) else { return };
+        let activate = system_proposal(Command::Restore(Restore { id: Some(id), ..restore })).in_namespace(namespace);
+        let mut steps = [activate, system_proposal(Command::Group(GroupCommand::EndRestore { id }))];
+        if self.dice.one_in(5) {
+            steps.reverse();
+        }
+        steps.into_iter().for_each(|proposal| drop(self.append_entry(group, vec![proposal])));
+    }
+
     fn take_random_step(&mut self) {
         self.update_second_group();
         let cluster = self.cluster_view();
@@ -100,9 +113,12 @@ impl Recorder {
             0 if namespace != DEFAULT_ID => return self.move_namespace(namespace, 1 - group),
             1 => {
                 let present = KeptPresent { keeps_accounts: dice.one_in(2), is_same_cluster: dice.one_in(2) };
-                let leases = LeasePolicy::from_keep_flag(dice.one_in(2));
-                let restore = Restore { leases, present: Some(present), ..Restore::default() };
-                (group, namespace, Command::Restore(restore))
+                let leases = dice.pick(&[LeasePolicy::Drop, LeasePolicy::Keep, LeasePolicy::KeepData]);
+                return self.restore(
+                    group,
+                    namespace,
+                    Restore { leases, present: Some(present), ..Restore::default() },
+                );
             }
             2..=7 => (0, DEFAULT_ID, Command::Group(random_table_command(dice, &cluster))),
             8..=13 => (0, DEFAULT_ID, random_cluster_command(dice, namespace)),

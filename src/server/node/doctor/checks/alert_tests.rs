@@ -69,6 +69,7 @@ fn cause_fault(all: &mut ClusterFacts, alert: &str, is_critical: bool) -> &'stat
             (raise_alarm(all, "storage-full"), "quota")
         }
         "ValuesDamaged" => (raise_alarm(all, "values-damaged"), "values-damaged"),
+        "ApplyStalled" => (report_mut(all, 1).status.apply_stall = Some("log entry 7".to_owned()), "apply-stalled"),
         "LogDamaged" => (raise_alarm(all, "log-damaged"), "log-damaged"),
         "AutopilotBlocked" => {
             raise_alarm(all, "autopilot-blocked");

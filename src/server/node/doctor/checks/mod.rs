@@ -2,6 +2,7 @@
 
 #[cfg(test)]
 mod alert_tests;
+mod apply;
 mod autopilot;
 mod connectivity;
 mod damage;
@@ -36,6 +37,7 @@ const CHECKS: &[Check] = &[
     resources::check_memory,
     resources::check_namespace_limits,
     damage::check_damaged_logs,
+    apply::check_stalls,
     connectivity::check_links,
     connectivity::check_quorum,
     groups::check_groups,
@@ -81,6 +83,7 @@ const CHECKS_WITHOUT_VOTERS: &[Check] = &[
     resources::check_disk_stalls,
     resources::check_storage_space,
     damage::check_damaged_logs,
+    apply::check_stalls,
     connectivity::report_unknown_cluster,
     connectivity::check_silent_endpoints,
 ];
