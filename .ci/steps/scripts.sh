@@ -6,7 +6,7 @@
 TYPED_PYTHON=(scripts/{package,bench-scaling,bench-dns,bench-fleet,count-costs}.py scripts/bench/*.py
     .ci/inline-reexports.py tests/system/{bad_days,behaviour,contenders,scenario}/*.py
     tests/system/{bad-days,bench_server,chart,compare-behaviour,contenders,kubernetes,launcher,programs}.py
-    tests/system/{runbooks,runbook_tenants,scenarios}.py tests/interop/{etcd/txn_lines,manifests,spring/compare}.py)
+    tests/system/{patroni-restore,runbooks,runbook_tenants,scenarios}.py tests/interop/{etcd/txn_lines,manifests,spring/compare}.py)
 SHELL_SCRIPTS=(.ci/run .ci/*.sh .ci/steps/*.sh scripts/clients/*.sh scripts/packages/*.sh
     scripts/{check,fuzz,released-binaries,test-long,try-packages}.sh
     tests/system/{dns-clients,etcd-member,etcd-tenants,file-watchers,generators,oidc,proxies}.sh
