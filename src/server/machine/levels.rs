@@ -71,12 +71,6 @@ pub(super) const SPARE_TOKENS: u32 = 7;
 /// An instance in maintenance cannot register, and a right to an instance covers the keys about its absence.
 pub(super) const MAINTENANCE: u32 = 8;
 
-/// Members report how far they are behind with renewals, and not only that they are. Apply does not depend on it.
-pub const LAG_REPORTS: u32 = 9;
-
-/// A claim shares only a lease that was granted explicitly, and `ReleasedAfter` covers both keys that it can have.
-pub const SEPARATE_CLAIM_LEASES: u32 = 9;
-
 /// A restore may keep accounts, rules, maintenance and claims. Its entry says whether it does.
 pub const RESTORES_KEEP_PRESENT: u32 = 9;
 
@@ -91,7 +85,7 @@ pub(super) const PARKED_INSTANCES: u32 = 9;
 pub(super) const UNLIMITED_PLAIN_MARKS: u32 = 9;
 
 /// A role can have the right `read-masked`.
-pub const MASKED_READS: u32 = 9;
+pub(super) const MASKED_READS: u32 = 9;
 
 /// A restore is announced in the log before its file is sent, and its entry is refused unless it is still open.
 pub const ANNOUNCED_RESTORES: u32 = 10;
@@ -100,6 +94,6 @@ pub const ANNOUNCED_RESTORES: u32 = 10;
 pub const RESTORES_KEEP_PRESENCE: u32 = 10;
 
 /// The lowest level at which a member serves. Code above the state machine may rely on everything up to here.
-pub const BASELINE: u32 = 8;
+pub const BASELINE: u32 = 9;
 /// The highest level that this release supports.
 pub const MAX: u32 = 10;

@@ -15,7 +15,6 @@ use std::convert::Infallible;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Duration;
-use tenure_machine::levels;
 use tenure_model::{NamespaceId, codec, to_millis};
 use tenure_net::Overload;
 use tokio::sync::Notify;
@@ -38,7 +37,6 @@ pub(crate) struct DelayState {
     waits: Mutex<ByScope>,
     has_waits: Notify,
     reported_at: Mutex<ByScope>,
-    reports_without_lag: Mutex<Stretch>,
 }
 
 /// Events that follow each other so closely that a holder may never have got through between them.
@@ -122,12 +120,7 @@ impl<'a> Delays<'a> {
 
     /// This member may relay for groups whose leaders it does not know, so it tells everybody.
     async fn tell_others(self, lags: Vec<(Option<NamespaceId>, Duration)>) {
-        let report = if self.core.cluster_view().feature_level() >= levels::LAG_REPORTS {
-            Question::RenewalLags(lags)
-        } else {
-            Question::RenewalsDelayed { namespaces: lags.into_iter().map(|(scope, _)| scope).collect() }
-        };
-        if let Ok(report) = codec::encode(&report) {
+        if let Ok(report) = codec::encode(&Question::RenewalLags(lags)) {
             self.core.cluster().questions().ask_others(report.into(), REPORT_TIMEOUT).await;
         }
     }
@@ -168,15 +161,6 @@ impl<'a> Delays<'a> {
     fn find_serving_term(self) -> Option<u64> {
         let (term, leader) = self.core.parts().consensus.leader().term_and_leader();
         (leader.is_some() && self.core.is_open()).then_some(term)
-    }
-
-    /// Handles a report from below `levels::LAG_REPORTS`, which does not say how far its member is behind. The lag is
-    /// then the time for which such reports have kept arriving.
-    pub(crate) fn apply_report_without_lag(self, namespaces: Option<Vec<NamespaceId>>) {
-        let lag = self.state.reports_without_lag.lock().extend(self.core.parts().clock.monotonic());
-        self.apply_report(
-            &namespaces.map_or(vec![(None, lag)], |ids| ids.into_iter().map(|id| (Some(id), lag)).collect()),
-        );
     }
 
     /// Passes a report to the lessors of all groups on this member. Followers keep it too, in case they are elected.

@@ -40,9 +40,10 @@ pub(super) fn register_handlers(service: &Service) {
                 Question::Activate { namespace, restore } => {
                     service.backup().activate_as_leader(namespace, restore).await
                 }
-                Question::Restore(never) | Question::RestoreWithLeases(never) | Question::TakeOver(never) => {
-                    match never {}
-                }
+                Question::Restore(never)
+                | Question::RestoreWithLeases(never)
+                | Question::TakeOver(never)
+                | Question::RenewalsDelayed(never) => match never {},
                 Question::Watched(_)
                 | Question::Room { .. }
                 | Question::MemoryRoom { .. }
@@ -51,7 +52,6 @@ pub(super) fn register_handlers(service: &Service) {
                 | Question::Erase(_)
                 | Question::TakeLeadership { .. }
                 | Question::Voters { .. }
-                | Question::RenewalsDelayed { .. }
                 | Question::RenewalLags(_)
                 | Question::Replica { .. } => Err(Fault::Invariant("that is asked of every member".to_owned()).into()),
                 Question::AutopilotStatus => {
@@ -85,10 +85,6 @@ pub(super) fn register_handlers(service: &Service) {
             }
             Question::MemoryRoom { member, room } => {
                 service.inspect(|service| service.disk().record_member_report(Resource::Memory, member, room));
-                Ok(Bytes::new())
-            }
-            Question::RenewalsDelayed { namespaces } => {
-                service.inspect(|service| service.delays().apply_report_without_lag(namespaces));
                 Ok(Bytes::new())
             }
             Question::RenewalLags(lags) => {

@@ -79,10 +79,7 @@ pub(super) enum Question {
     Voters {
         group: GroupId,
     },
-    /// Like `RenewalLags` below its feature level, without the lags. `None` stands for all namespaces.
-    RenewalsDelayed {
-        namespaces: Option<Vec<NamespaceId>>,
-    },
+    RenewalsDelayed(Retired),
     /// Tells all members how far this one is behind with the renewals in a namespace, or else in all.
     RenewalLags(Vec<(Option<NamespaceId>, Duration)>),
     /// Restores a staged backup into a namespace, or into all. The answer is the new revision.
@@ -96,8 +93,8 @@ pub(super) enum Question {
 pub(super) enum ReportRequest {
     /// The answer is a `StatusReport`.
     Status,
-    /// The answer is a `Checkup`.
-    Checkup,
+    /// The answer is a `PageCheckup`. Only members of 0.8.0 ask this, or are asked it.
+    PageCheckup,
     /// The answer is a `Vec<Sample>`, oldest first.
     Samples,
     /// The answer is an `Option<Vec<Bytes>>`: the lines, newest first, or `None` if the member has no audit log.
@@ -114,6 +111,8 @@ pub(super) enum ReportRequest {
     CopyProgress,
     /// The answer is autopilot's `MemberReport`.
     Autopilot,
+    /// The answer is a `Checkup`.
+    Checkup,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -183,7 +182,6 @@ mod tests {
             ("autopilot-status", Question::AutopilotStatus),
             ("take-leadership", Question::TakeLeadership { group: 1 }),
             ("voters", Question::Voters { group: 1 }),
-            ("renewals-delayed", Question::RenewalsDelayed { namespaces: Some(vec![4]) }),
             ("renewal-lags", Question::RenewalLags(lags)),
             ("activate", Question::Activate { namespace: 4, restore }),
         ] {
@@ -191,7 +189,7 @@ mod tests {
         }
         let reports = [
             ReportRequest::Status,
-            ReportRequest::Checkup,
+            ReportRequest::PageCheckup,
             ReportRequest::Samples,
             ReportRequest::AuditLines { namespace: Some(4), limit: 9 },
             ReportRequest::BackupPolicy,

@@ -3,7 +3,7 @@
 use super::facts::{
     ClockOffset, ClusterFacts, Look, MemberFacts, MemberReport, SAMPLE_INTERVAL, index_settings, normalize_view,
 };
-use super::metrics_page::parse_vitals;
+use super::metrics_page;
 use futures_util::future::{join, join_all};
 use std::collections::BTreeMap;
 use tenure_env::host_time;
@@ -55,10 +55,12 @@ async fn fetch_groups(service: &Service) -> Vec<GroupInfo> {
 /// Also returns the member's settings, as JSON.
 async fn look_at_member(service: &Service, id: u64) -> Result<(Look, String), NoReport> {
     let asked = host_time();
-    let checkup = service.reports().fetch_checkup(id).await?;
+    let checkup = match service.reports().fetch_checkup(id).await {
+        Err(NoReport::Unsupported) => return metrics_page::look_at_member(service, id).await,
+        checkup => checkup?,
+    };
     let answered = host_time();
-    let mut status: Status = serde_json::from_str(&checkup.status).map_err(|_| NoReport::Unsupported)?;
-    status.vitals.get_or_insert_with(|| Box::new(parse_vitals(&checkup.metrics, checkup.backup_warning)));
+    let status: Status = serde_json::from_str(&checkup.status).map_err(|_| NoReport::Unsupported)?;
     Ok((Look { clock: ClockOffset::measure(&status, asked, answered), status }, checkup.settings))
 }
 

@@ -1,8 +1,25 @@
-//! Reads the vitals of a member of 0.8.0, which does not send them, from its `/metrics`. Nothing else needs this module.
+//! Reads the vitals of a member of 0.8.0, which does not send them, from its `/metrics`.
+//!
+//! Nothing else needs this module, its namesake in the command line, or `PageCheckup`.
 
+use super::facts::{ClockOffset, Look};
 use std::collections::BTreeMap;
+use tenure_env::host_time;
+use tenure_messages::cluster::Status;
 use tenure_messages::cluster::vitals::{DamageVitals, FlushCounts, NearLimit, RecentVitals, ReplicaVitals, Vitals};
+use tenure_service::Service;
+use tenure_service::observe::reports::NoReport;
 use tenure_telemetry::build_info::UNOPTIMISED_LABEL;
+
+/// Asks over the peer channel. Also returns the member's settings, as JSON.
+pub(super) async fn look_at_member(service: &Service, id: u64) -> Result<(Look, String), NoReport> {
+    let asked = host_time();
+    let checkup = service.reports().fetch_page_checkup(id).await?;
+    let answered = host_time();
+    let mut status: Status = serde_json::from_str(&checkup.status).map_err(|_| NoReport::Unsupported)?;
+    status.vitals = Some(Box::new(parse_vitals(&checkup.metrics, checkup.backup_warning)));
+    Ok((Look { clock: ClockOffset::measure(&status, asked, answered), status }, checkup.settings))
+}
 
 /// `backup_warning` is the one fact that the page lacks.
 pub fn parse_vitals(page: &str, backup_warning: Option<String>) -> Vitals {

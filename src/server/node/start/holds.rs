@@ -17,7 +17,7 @@ const RETRY_PAUSE: Duration = Duration::from_millis(200);
 
 const UPGRADE_REFUSAL: &str = "this cluster requires neither logins nor client certificates, and its data is from a \
      release that served every host. This release would refuse clients on other hosts, so the member stops before they \
-     are locked out\nhint: to require logins, run `tenure auth enable` with the previous release. After a restore, start \
+     are locked out\nhint: to require logins, run `tenure auth enable` with the release that wrote the data. After a restore, start \
      the members with --listen-client 127.0.0.1 for that. To keep letting every host read and change all data, start \
      them with --allow-open-access, or TENURE_ALLOW_OPEN_ACCESS=true";
 
@@ -52,8 +52,8 @@ async fn refuse_outdated_members(service: &Service) -> Result<(), NodeError> {
     while !service.settings().has_baseline_level() {
         if let Some(OutdatedMember { name, version }) = service.settings().find_outdated_member().await {
             return Err(setting_error(format!(
-                "member {name} runs release {version}, and this release runs only beside 0.7.0 or later\nhint: upgrade \
-                 every member to 0.7.0 first, this one included. Or stop all members, and then start them all with this \
+                "member {name} runs release {version}, and this release runs only beside 0.8.0 or later\nhint: upgrade \
+                 every member to 0.8.0 first, this one included. Or stop all members, and then start them all with this \
                  release"
             )));
         }

@@ -72,8 +72,7 @@ impl Responder<'_> {
                 Ok(()) => replica.batcher.propose_while_leading(batch, consensus.leader().watch_term()).await,
                 Err(failure) => vec![Err(failure); batch.len()],
             }),
-            Call::ReadIndex { remaining_ms } => self
-                .release_and_encode_index(&consensus.reads().get_read_index(Duration::from_millis(remaining_ms)).await),
+            Call::RetiredReadIndex => Err(to_transport_error("this release no longer answers that call")),
             Call::ReadIndexFor { id, term, remaining_ms } => {
                 let (asker, timeout) = (Requester { id, term }, Duration::from_millis(remaining_ms));
                 self.release_and_encode_index(&consensus.reads().get_read_index_for_follower(asker, timeout).await)

@@ -98,7 +98,7 @@ impl Reads {
     }
 
     /// The leader's part of a read barrier.
-    pub(super) async fn get_read_index(&self, timeout: Duration) -> Result<u64, Failure> {
+    async fn get_read_index(&self, timeout: Duration) -> Result<u64, Failure> {
         self.replica.ensure_ready()?;
         if !self.replica.link.is_leader() {
             return Err(Failure::not_proposed(Why::NoLeader));

@@ -26,12 +26,8 @@ pub(crate) enum Call {
     Heartbeat(#[serde(with = "wire")] AppendEntriesRequest<Types>),
     /// Forwards proposals to the leader. Response: `Vec<ProposalResult>`.
     Propose(Vec<Forwarded>),
-    /// Asks the leader for the index to apply before a read. Response: `Result<u64, Failure>`.
-    ///
-    /// Only the last release sends it, after a failed call. The next need not answer it, but must keep its position.
-    ReadIndex {
-        remaining_ms: u64,
-    },
+    /// No member sends this. It keeps the tags of the variants after it.
+    RetiredReadIndex,
     /// A higher layer's question to the leader. Response: `Result<Bytes, Failure>`.
     Ask {
         question: Bytes,
@@ -74,7 +70,8 @@ pub(crate) enum Call {
     },
     /// A higher layer's question to any member. Response: `Option<Bytes>`, `None` if it has no answer.
     AskAny(Bytes),
-    /// Like `ReadIndex`, from a member that had seen no term later than `term` when it asked.
+    /// Asks the leader for the index to apply before a read. The sender had seen no term later than `term` when it asked.
+    /// Response: `Result<u64, Failure>`.
     ReadIndexFor {
         id: MemberId,
         term: u64,

@@ -152,7 +152,6 @@ fn membership_changes_keep_their_bytes() {
 #[test]
 fn other_calls_keep_their_bytes() {
     for (name, call) in [
-        ("read-index-without-term", Call::ReadIndex { remaining_ms: 500 }),
         ("ask", Call::Ask { question: "question".into(), remaining_ms: 500 }),
         ("wall-clock", Call::WallClock),
         ("members", Call::Members),

@@ -346,7 +346,6 @@ impl Accounts<'_> {
         let ((was_enabled, old_revision), mut guests) = (view.auth_status(), GuestChanges::default());
         if view.require_access(&context.caller, &Need::Administer).is_ok() {
             names::check_new_names(&view, &change)?;
-            super::roles::check_grants(&change, self.core.cluster_view().feature_level())?;
             guests = self.plan_guest_changes(&view, &change);
         }
         let preview = self.core.parts().audit.is_on().then(|| view.preview_auth_change(&change)).flatten();

@@ -1,14 +1,14 @@
 //! Roles as a whole: listing, replacing, editing and renaming them.
 //!
-//! Invariant: a change is one proposal, planned against one revision of users and roles. From feature level 4 on it
-//! applies only to that revision, so concurrent changes cannot undo each other. It must not know JSON.
+//! Invariant: a change is one proposal, planned against one revision of users and roles. It applies only to
+//! that revision, so concurrent changes cannot undo each other. It must not know JSON.
 
 use super::reject_auth;
 use crate::{Answer, Context, ReadOptions, Roles};
 use std::collections::BTreeMap;
-use tenure_machine::{View, levels};
+use tenure_machine::View;
 use tenure_model::auth::ON_CALL;
-use tenure_model::auth::rule::{READ_MASKED, Rule, list_rules};
+use tenure_model::auth::rule::{Rule, list_rules};
 use tenure_model::log::AuthCommand;
 use tenure_model::{
     Access, AuthRefusal, BuiltinRole, Caller, Failure, KeyRange, Need, Permission, ROOT, Rejection, Why,
@@ -215,20 +215,6 @@ impl RoleEdit {
     }
 }
 
-/// Refuses to grant `read-masked` while a member may not know it. Apply cannot: earlier releases store any range.
-pub(super) fn check_grants(change: &AuthCommand, feature_level: u32) -> Result<(), Rejection> {
-    let is_masked = |change: &AuthCommand| match change {
-        AuthCommand::RoleGrant { permission, .. } => permission.to_masked_range().is_some(),
-        _ => false,
-    };
-    if feature_level < levels::MASKED_READS && change.list_changes().iter().any(is_masked) {
-        let problem =
-            format!("`{READ_MASKED}` needs level {}: upgrade all members to this release first", levels::MASKED_READS);
-        return Err(Rejection::invalid("feature_level", problem));
-    }
-    Ok(())
-}
-
 /// Returns the commands that give a role the `new` permissions. They create the role if `old` is `None`.
 fn plan_permission_changes(role: &str, old: Option<&[Permission]>, new: &[Permission]) -> Vec<AuthCommand> {
     let add = old.is_none().then(|| AuthCommand::RoleAdd { name: role.to_owned() });
@@ -246,18 +232,4 @@ fn read_role_info(view: &View, caller: &Caller, name: String) -> Result<RoleInfo
         return Ok(RoleInfo { name, permissions: None, ready: None });
     }
     Ok(RoleInfo { permissions: view.role_permissions(caller, &name)?, ready: view.builtin_role(&name), name })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use tenure_model::auth::rule::{Action, Target};
-
-    #[test]
-    fn masked_right_is_granted_only_from_its_level_on() {
-        let permissions = Action::ReadMasked.to_permissions(&Target::Keys(KeyRange::prefix("shop/")));
-        let change = AuthCommand::All { changes: plan_permission_changes("ci", None, &permissions) };
-        assert!(check_grants(&change, 8).unwrap_err().to_string().contains("upgrade all members"));
-        assert_eq!(check_grants(&change, 9), Ok(()));
-    }
 }

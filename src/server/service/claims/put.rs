@@ -14,7 +14,7 @@ use super::{Claim, ClaimRequest, Session, txns};
 use crate::{Answer, Claims, Context, mark_outcome_unknown};
 use bytes::Bytes;
 use std::time::Duration;
-use tenure_machine::{View, levels};
+use tenure_machine::View;
 use tenure_model::log::ReleasedAfter;
 use tenure_model::{Failure, LeaseId, Rejection, Revision, to_millis};
 
@@ -186,11 +186,8 @@ impl ClaimPut {
         if self.is_once && view.was_deleted(&of.claim_key(latest)) {
             return None;
         }
-        // Members below this level would not find a claim on a separate lease.
-        let can_separate = view.feature_level() >= levels::SEPARATE_CLAIM_LEASES;
-        let may_not_share = |lease| {
-            can_separate && self.is_lease_id && lease == id && view.lease(id).is_some_and(|lease| lease.implicit)
-        };
+        let may_not_share =
+            |lease| self.is_lease_id && lease == id && view.lease(id).is_some_and(|lease| lease.implicit);
         let separate = of.derive_separate_lease_id(id);
         let lease = match find_token(view, of, latest) {
             Some(_) => latest,
@@ -199,11 +196,7 @@ impl ClaimPut {
         };
         let ttl_ms = view.lease(lease).map(|lease| lease.ttl_ms);
         let other_key = self.is_lease_id.then(|| of.claim_key(if lease == id { separate } else { id }));
-        let unless = ReleasedAfter {
-            key: of.claim_key(lease),
-            after: view.revision(),
-            other_key: other_key.clone().filter(|_| can_separate),
-        };
+        let unless = ReleasedAfter { key: of.claim_key(lease), after: view.revision(), other_key: other_key.clone() };
         // If an existing claim ends before the transaction runs, another one may have taken its lease's id.
         let has_lease = ttl_ms.is_some() && !may_not_share(lease);
         Some(Attempt { lease, has_lease, ttl_ms, other_key, unless: Some(unless) })

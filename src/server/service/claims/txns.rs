@@ -10,7 +10,7 @@ use tenure_model::{
 };
 
 /// The content type of the key of a claim that has an id of its own. Such a claim outlives the release of another claim
-/// on the same lease, which claims with the same hexadecimal id got below `SEPARATE_CLAIM_LEASES`.
+/// on the same lease, which claims with the same hexadecimal id got below feature level 9.
 pub(super) const CLAIM_WITH_ID: &str = "application/vnd.tenure.claim";
 
 /// The largest integer that JSON carries exactly.

@@ -14,7 +14,7 @@ use tenure_model::log::Command;
 use tenure_model::{Failure, Why};
 
 /// Each level from the baseline on, with the first release that supports it. The newest is first.
-const RELEASES: [(u32, [u64; 3]); 3] = [(10, [0, 9, 0]), (9, [0, 8, 0]), (8, [0, 7, 0])];
+const RELEASES: [(u32, [u64; 3]); 2] = [(10, [0, 9, 0]), (9, [0, 8, 0])];
 const PROPOSE_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a member may take to report its release.
 const DESCRIBE_TIMEOUT: Duration = Duration::from_millis(500);
@@ -139,9 +139,9 @@ mod tests {
 
     #[test]
     fn versions_are_compared_numerically() {
-        let versions = ["", "x", "0.6.9", "0.7.0-rc.1", "0.8.3", "0.10.0", "1.0.0", env!("CARGO_PKG_VERSION")];
+        let versions = ["", "x", "0.7.9", "0.8.0-rc.1", "0.8.3", "0.10.0", "1.0.0", env!("CARGO_PKG_VERSION")];
         let max = Some(levels::MAX);
-        assert_eq!(versions.map(find_supported_level), [None, None, None, Some(8), Some(9), max, max, max]);
+        assert_eq!(versions.map(find_supported_level), [None, None, None, Some(9), Some(9), max, max, max]);
     }
 
     #[test]
@@ -149,11 +149,11 @@ mod tests {
         let choose = |lowest, has_silent_members, has_majority, is_new| {
             Support { lowest, has_silent_members, has_majority }.choose_first_level(is_new)
         };
-        assert_eq!(choose(9, false, true, false), Some(9));
-        assert_eq!(choose(9, true, true, false), Some(8));
-        assert_eq!(choose(9, true, true, true), Some(9));
-        assert_eq!(choose(8, false, true, true), Some(8));
-        assert_eq!(choose(9, true, false, true), None);
+        assert_eq!(choose(10, false, true, false), Some(10));
+        assert_eq!(choose(10, true, true, false), Some(9));
+        assert_eq!(choose(10, true, true, true), Some(10));
+        assert_eq!(choose(9, false, true, true), Some(9));
+        assert_eq!(choose(10, true, false, true), None);
         assert_eq!(choose(0, false, true, false), None);
     }
 }

@@ -33,6 +33,7 @@ pub enum Document {
     /// The status with the vitals, and with what only operators may see.
     FullStatus,
     Settings,
+    /// Only a `PageCheckup` needs this.
     Metrics,
 }
 
@@ -68,9 +69,16 @@ pub struct StatusReport {
     pub memory_bytes: Option<u64>,
 }
 
-/// What the doctor needs to know about a member.
+/// What the doctor needs to know about a member, as JSON.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Checkup {
+    pub status: String,
+    pub settings: String,
+}
+
+/// What a member of 0.8.0 sends and expects instead of a `Checkup`.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct PageCheckup {
     pub status: String,
     pub settings: String,
     pub metrics: String,
@@ -159,6 +167,10 @@ impl Reports<'_> {
         self.ask(member, &Question::Report(ReportRequest::Checkup)).await
     }
 
+    pub async fn fetch_page_checkup(self, member: u64) -> Result<PageCheckup, NoReport> {
+        self.ask(member, &Question::Report(ReportRequest::PageCheckup)).await
+    }
+
     /// Returns the doctor's report.
     pub async fn examine_cluster(self, context: &Context) -> Result<String, Failure> {
         let reporter = self.state.reporter.get().ok_or(Failure::not_proposed(Why::NotReady))?;
@@ -205,7 +217,10 @@ impl Reports<'_> {
             ReportRequest::Status => {
                 codec::encode(&StatusReport { status: render(Document::Status)?, memory_bytes: resident_bytes() })
             }
-            ReportRequest::Checkup => codec::encode(&Checkup {
+            ReportRequest::Checkup => {
+                codec::encode(&Checkup { status: render(Document::FullStatus)?, settings: render(Document::Settings)? })
+            }
+            ReportRequest::PageCheckup => codec::encode(&PageCheckup {
                 status: render(Document::FullStatus)?,
                 settings: render(Document::Settings)?,
                 metrics: render(Document::Metrics)?,
