@@ -422,8 +422,8 @@ groups:
           summary: The continuous backup of {{ $labels.job }} is failing
           description: >-
             The latest writes are not backed up, a full image cannot be created, the encryption key is weak, wrong or
-            missing, or a copy of the cluster uses the same location. Run `tenure doctor`, or request `/readyz?verbose`
-            from the leader, to see the cause.
+            missing, the members do not share the location, or a copy of the cluster uses it. Run `tenure doctor` to
+            see the cause.
 
       - alert: TenureBackupTooOld
         expr: time() - max without (instance, pod) (tenure_backup_image_time_seconds > 0) > 2 * 86400

@@ -93,6 +93,12 @@ pub const ANNOUNCED_RESTORES: u32 = 10;
 /// A restore leaves the running leases with their keys, and the instances, as they are.
 pub const RESTORES_KEEP_PRESENCE: u32 = 10;
 
+/// A transaction may carry a limit on its reply, and is rolled back if the reply exceeds that.
+pub const REPLY_LIMITS: u32 = 10;
+
+/// Group 0's leader tells the others how far its backup location goes. Apply does not depend on it.
+pub const LISTED_BACKUP_ENDS: u32 = 10;
+
 /// The lowest level at which a member serves. Code above the state machine may rely on everything up to here.
 pub const BASELINE: u32 = 9;
 /// The highest level that this release supports.

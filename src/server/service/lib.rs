@@ -40,7 +40,6 @@ pub use backup::{RestoreFailure, RestoreOptions, Upload};
 pub use claims::etcd_queues::{QueueEntry, QueueObserver, QueueRequest};
 pub use cluster::feature_level::OutdatedMember;
 pub use cluster::join_tokens::Invitation;
-pub use cluster::memory_pools::ReplyEncoding;
 pub use cluster::replicated;
 pub use kv::absences::{Absence, AbsenceReason, Absences};
 pub use kv::compactor;

@@ -43,6 +43,10 @@ async fn member_with_a_directory_of_its_own_raises_the_alarm_before_it_leads() {
     let run = |arguments: &[&str]| run_tenure(&cluster.client_address(0), arguments);
     let report = run(&["doctor"]).assert_exit_code(10).stdout;
     assert!(report.contains("the members do not share their backup location"), "{report}");
+    for command in ["status", "verify"] {
+        let said = run(&["backup", command]).stderr;
+        assert!(said.contains("n3: ") && said.contains("Give all members one shared directory"), "{said}");
+    }
     // A dry run opens the location anew.
     mount(&local);
     let preview: Value = cluster.client(separate).send("POST /v1/backups/dry-run", "").await.1;

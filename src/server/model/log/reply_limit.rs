@@ -23,11 +23,6 @@ pub struct ReplyLimit {
     pub encoding: ReplyEncoding,
 }
 
-impl ReplyLimit {
-    /// The feature level from which the log may have one.
-    pub const LEVEL: u32 = 10;
-}
-
 impl ReplyEncoding {
     /// What an entry takes besides its key, value and content type, before it is encoded.
     pub const ENTRY_BYTES: u64 = 128;

@@ -12,6 +12,7 @@ use futures_util::future::join_all;
 use serde::{Deserialize, Serialize};
 use std::sync::atomic::Ordering;
 use std::time::Duration;
+use tenure_machine::levels;
 use tenure_model::backup_periods::{IdleNotice, IdleNotices};
 use tenure_model::backup_policy::ListedEnd;
 use tenure_model::codec::Since;
@@ -24,8 +25,6 @@ use tokio::sync::watch;
 const INTERVAL: Duration = Duration::from_secs(3);
 /// How far the log time of a group with a notice may fall behind. Its images become due and expire by that time.
 const LOG_TIME_LAG_MAX_MS: u64 = 3_600_000;
-/// The feature level from which all members can read `GroupProgress::listed_end`.
-const LISTED_END_LEVEL: u32 = 10;
 
 /// How far a group is, as its leader reports it.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
@@ -78,7 +77,7 @@ pub async fn run(service: Service) {
 
 /// Returns what `record_listed_end` last got on group 0's leader, if that member answers.
 pub async fn fetch_listed_end(service: &Service) -> Option<ListedEnd> {
-    if service.core.view().feature_level() < LISTED_END_LEVEL {
+    if service.core.view().feature_level() < levels::LISTED_BACKUP_ENDS {
         return None;
     }
     // A leader that has been replaced may answer too.
@@ -122,7 +121,7 @@ fn measure_progress(replica: &Service) -> GroupProgress {
     let in_root_ms = root.find_revision_time(root.revision()).ok().flatten().unwrap_or(0);
     let chain_start_ms = replica.continuous_backup().state.chain_start_ms.load(Ordering::Relaxed);
     let applied = root.applied().map_or(0, |at| at.index);
-    let has_listed_end = replica.core.group_id() == GROUP_0 && root.feature_level() >= LISTED_END_LEVEL;
+    let has_listed_end = replica.core.group_id() == GROUP_0 && root.feature_level() >= levels::LISTED_BACKUP_ENDS;
     GroupProgress {
         group: replica.core.group_id(),
         listed_end: replica.continuous_backup().read_listed_end().filter(|_| has_listed_end),

@@ -122,13 +122,9 @@ struct InspectedNamespace {
 /// Returns the state of the continuous backups of all groups, or `None` if this member has no backup location.
 pub async fn read_status(service: &Service) -> Option<continuous::BackupStatus> {
     let (reports, has_groups) = (service.reports(), service.groups().has_others());
-    let others = async {
-        if has_groups {
-            tokio::join!(reports.find_backup_alarm(), reports.collect_group_progress())
-        } else {
-            (None, Vec::new())
-        }
-    };
+    let progress = async { if has_groups { reports.collect_group_progress().await } else { Vec::new() } };
+    // A follower has an alarm too, if its location is not the leader's.
+    let others = async { tokio::join!(reports.find_backup_alarm(), progress) };
     service.continuous_backup().read_status(others).await
 }
 

@@ -13,7 +13,6 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 use tenure_model::limits::SMALL_TREE_BYTES_MAX;
 use tenure_model::limits::memory_shares::{LONG_REQUEST_BYTES, MemoryShares, PLAN_BYTES};
-pub use tenure_model::log::ReplyEncoding;
 use tenure_model::{Failure, Rejection};
 use tenure_telemetry::memory::MemoryUse;
 

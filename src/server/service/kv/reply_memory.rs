@@ -9,6 +9,7 @@
 
 use crate::{Admission, Context, Kv, Priority};
 use std::borrow::Cow;
+use tenure_machine::levels;
 use tenure_model::limits::SMALL_MESSAGE_BYTES_MAX;
 use tenure_model::log::{Op, ReplyEncoding, ReplyLimit, Txn};
 use tenure_model::{Failure, KeyRange, PutOp, RangeOp, Rejection};
@@ -95,7 +96,7 @@ impl<'a> ReplyMemory<'a> {
 impl<'a> Kv<'a> {
     /// Below this level, only the estimate bounds the reply of a transaction that goes through the log.
     pub(super) fn can_log_reply_limit(self) -> bool {
-        self.core.cluster_view().feature_level() >= ReplyLimit::LEVEL
+        self.core.cluster_view().feature_level() >= levels::REPLY_LIMITS
     }
 
     fn estimate_reply_bytes(self, context: &Context, op: &RangeOp) -> u64 {

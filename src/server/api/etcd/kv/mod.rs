@@ -13,9 +13,9 @@ use super::{GrpcHandler, ResponseStream};
 use futures_util::{StreamExt, TryStreamExt};
 use prost::Message;
 use range_pages::{RangePager, to_read_options};
-use tenure_model::log::{Op, OpReply, Reply, Txn, TxnReply};
+use tenure_model::log::{Op, OpReply, Reply, ReplyEncoding, Txn, TxnReply};
 use tenure_model::{RangeOp, RangeSort};
-use tenure_service::{Answer, CompactTarget, Context, Priority, ReadOptions, ReplyEncoding};
+use tenure_service::{Answer, CompactTarget, Context, Priority, ReadOptions};
 use tonic::{Request, Status};
 use txn_size::estimate_txn_bytes;
 
