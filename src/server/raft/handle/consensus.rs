@@ -168,6 +168,7 @@ impl Consensus {
             metrics.clone(),
         );
         let restored = restore_or_fetch(&snapshots, &log, fetch_transport).await?;
+        log.clone().finish_snapshot_install(restored.machine.applied()).await?;
 
         let applier = Arc::new(Applier::new(
             restored,

@@ -262,10 +262,10 @@ impl Responder<'_> {
                 };
                 let response = tokio::select! {
                     biased;
-                    response = link.raft.install_full_snapshot(vote, snapshot) => response,
+                    response = link.install_snapshot(vote, snapshot) => response,
                     never = skip_stuck_entries => never,
                 };
-                encode_response(&response.map_err(to_transport_error)?.to_wire())
+                encode_response(&response?.to_wire())
             }
             Purpose::Repair => {
                 encode_response(&self.0.integrity().install_repair_snapshot(import).await.map_err(to_transport_error)?)

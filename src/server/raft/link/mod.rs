@@ -3,6 +3,7 @@
 pub(super) mod agreement;
 pub(super) mod barrier;
 pub(super) mod commit_notices;
+mod install;
 pub(super) mod leader_contact;
 pub(super) mod network;
 pub(super) mod read_index;

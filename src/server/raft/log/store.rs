@@ -146,14 +146,43 @@ impl LogStore {
             self.save_vote(&vote).await?;
         }
 
-        // A different entry at the snapshot's index was never committed, nor was any after it. Otherwise the log stays,
-        // because this member may have acknowledged its later entries.
-        let own = self.read_entries(at.index.saturating_sub(1), at.index + 1, READ_BYTES)?;
-        let is_contradicted = own.last().is_some_and(|own| own.log_id.index == at.index && own.log_id != at);
-        if is_contradicted {
-            let before = own.first().map(|first| first.log_id).filter(|first| first.index < at.index);
+        if let Some(index) = self.find_contradicted_tail(at)? {
+            let before = self.read_entries(index.saturating_sub(1), index, 1)?.pop().map(|entry| entry.log_id);
             let purged = self.state.lock().purged;
             self.truncate_after(before.or(purged)).await?;
+        }
+        Ok(())
+    }
+
+    /// Returns the index from which the committed entry `at` proves that this log was never committed: that of the first
+    /// entry from a later leader up to `at`, or else of a different entry in its place.
+    ///
+    /// The entries before it must stay, because this member may have acknowledged them to the current leader.
+    pub(crate) fn find_contradicted_tail(&self, at: LogId) -> io::Result<Option<u64>> {
+        let (mut low, end) = {
+            let state = self.state.lock();
+            (next_index(state.purged), next_index(state.last).min(at.index.saturating_add(1)))
+        };
+        // Leaders never go down along a log, so the contradicted entries are at the end of this range.
+        let mut high = end;
+        while low < high {
+            let middle = low + (high - low) / 2;
+            // An entry that has just been purged was committed.
+            let own = self.read_entries(middle, middle + 1, 1)?.pop().map(|entry| entry.log_id);
+            if own.is_some_and(|own| own.leader_id > at.leader_id || (own.index == at.index && own != at)) {
+                high = middle;
+            } else {
+                low = middle + 1;
+            }
+        }
+        Ok((low < end).then_some(low))
+    }
+
+    /// Purges a log that ends before a peer's snapshot, as a crash after its installation leaves it. Call it before Raft
+    /// starts. openraft does the same only if the last entry is not from a later leader than the snapshot's.
+    pub(crate) async fn finish_snapshot_install(&mut self, snapshot: Option<LogPosition>) -> Result<(), Fault> {
+        if let Some(at) = snapshot.filter(|at| self.last_position().is_none_or(|last| last.index < at.index)) {
+            self.purge(to_log_id(at)).await.map_err(|error| Fault::io("update the log", &error))?;
         }
         Ok(())
     }
