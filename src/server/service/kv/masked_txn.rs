@@ -7,7 +7,7 @@
 //!
 //! This module must not know which API a transaction came from.
 
-use super::reply_memory::can_write;
+use super::reply_memory::{ReplyMemory, can_write, is_over_limit};
 use crate::rules::masking::HiddenSecrets;
 use crate::{Answer, Context, Kv, OnSecret, ReadOptions};
 use tenure_machine::{Mask as _, View};
@@ -75,6 +75,7 @@ impl Kv<'_> {
         mut txn: Txn,
         idempotency: Option<Idempotency>,
         on_secret: OnSecret,
+        mut memory: Option<&mut ReplyMemory<'_>>,
     ) -> Result<Answer<Reply>, Failure> {
         let (caller, command) = (&context.caller, Command::Txn(txn.clone()));
         self.core.validate_command(&command)?;
@@ -93,7 +94,6 @@ impl Kv<'_> {
 
         let [on_success, on_failure] =
             [&mut txn.success, &mut txn.failure].map(|branch| take_reads(branch, &self.core.view(), caller));
-        let reply_limit = txn.reply_limit;
         let mut answer = self.run_txn_unmasked(context, txn, idempotency).await?;
         let Reply::Txn(reply) = &mut answer.body else { return Ok(answer) };
         let Some(reads) = (if reply.succeeded { on_success } else { on_failure }) else { return Ok(answer) };
@@ -105,10 +105,16 @@ impl Kv<'_> {
         reads.iter().for_each(|op| context.audit_read(&op.range));
         let at_applied =
             |op: RangeOp| RangeOp { revision: if op.revision > 0 { op.revision } else { reply.revision }, ..op };
-        let reads =
-            Txn { success: reads.into_iter().map(at_applied).map(Op::Range).collect(), reply_limit, ..Txn::default() };
-        let read_all = |view: &View| self.core.mask_view(view, caller).run_read_only_txn(&reads);
-        let found = self.core.read(context, ReadOptions::default(), read_all).await?.body;
+        let mut reads = Txn { success: reads.into_iter().map(at_applied).map(Op::Range).collect(), ..Txn::default() };
+        // Only the reads are repeated with more memory, because a second proposal would be answered as a replay.
+        let found = loop {
+            reads.reply_limit = memory.as_ref().map(|memory| memory.limit());
+            let read_all = |view: &View| self.core.mask_view(view, caller).run_read_only_txn(&reads);
+            match (self.core.read(context, ReadOptions::default(), read_all).await, &mut memory) {
+                (Err(failure), Some(memory)) if is_over_limit(&failure) => memory.grow()?,
+                (found, _) => break found?.body,
+            }
+        };
         check_results(&reads, &found, on_secret)?;
         reply.results = found.results;
         Ok(answer)

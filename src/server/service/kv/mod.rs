@@ -61,18 +61,18 @@ impl Kv<'_> {
         self.validate_new_guards(&txn)?;
         let answer = loop {
             txn.reply_limit = memory.as_ref().map(|memory| memory.limit());
-            let retry = memory.as_mut().map(|memory| (memory, txn.clone(), idempotency.clone()));
+            let retry = memory.is_some().then(|| (txn.clone(), idempotency.clone()));
             let attempt = if self.check_masked_right(&context.caller, &txn)? {
                 let on_secret = match encoding {
                     ReplyEncoding::Text => OnSecret::Mask,
                     ReplyEncoding::Streamed => OnSecret::Refuse,
                 };
-                Box::pin(self.run_masked_txn(context, txn, idempotency, on_secret)).await
+                Box::pin(self.run_masked_txn(context, txn, idempotency, on_secret, memory.as_mut())).await
             } else {
                 self.run_txn_unmasked(context, txn, idempotency).await
             };
-            match (attempt, retry) {
-                (Err(failure), Some((memory, same_txn, same_idempotency))) if is_over_limit(&failure) => {
+            match (attempt, memory.as_mut().zip(retry)) {
+                (Err(failure), Some((memory, (same_txn, same_idempotency)))) if is_over_limit(&failure) => {
                     memory.grow()?;
                     (txn, idempotency) = (same_txn, same_idempotency);
                 }
