@@ -308,7 +308,9 @@ impl Schema {
                 return Err(finding);
             }
             reading.masked.insert(finding.path.clone());
-            reading.findings.push(finding.with_part(Part::Stored));
+            // If the rules for other keys depend on this value, they cannot be checked without it.
+            let is_tested = self.graph.is_tested_from_above(finding.path.iter().map(String::as_str));
+            reading.findings.push(finding.with_part(if is_tested { Part::Unknown } else { Part::Stored }));
         }
         cost::bound_validation(&self.graph, &reading.json)
     }

@@ -207,6 +207,13 @@ mod tests {
     }
 
     #[test]
+    fn value_that_cannot_be_checked_is_not_excused_if_other_rules_depend_on_it() {
+        let schema = json!({"if": {"properties": {"s": {"type": "string", "pattern": "(?!a)b"}}},
+            "then": {"properties": {"n": {"maximum": 5}}}});
+        assert_added(schema, &format!("n=1;s={}", "b".repeat(2_000)), &[("n=9", "p/s")]);
+    }
+
+    #[test]
     fn union_is_one_part_unless_its_branch_is_certain() {
         let rest = "db/host=a;db/pool=5;level=info;hosts=[]";
         let table = [("cache/other=2", ""), ("cache/size=big", "p/cache/size")];

@@ -193,7 +193,10 @@ impl Validation {
         if written.contains(&&scope.to_schema_key()) {
             return Ok(None);
         }
-        let unreadable_writes = written.into_iter().filter(|key| !self.can_read(key)).cloned().collect();
+        let hidden = HiddenSecrets::new(&self.view, &self.caller, &self.cache);
+        let is_hidden = |key: &Bytes| self.view.find_last_change(key).is_some_and(|at| hidden.hides(key, at));
+        let is_unreadable = |key: &&Bytes| !self.can_read(key) || is_hidden(key);
+        let unreadable_writes = written.into_iter().filter(is_unreadable).cloned().collect();
         Ok(Some(PreviousKeys { entries: self.view.read_scope_without_lost_values(scope, mask)?, unreadable_writes }))
     }
 
