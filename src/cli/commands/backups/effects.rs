@@ -19,12 +19,12 @@ use serde_json::{Map, Value, json};
 use std::path::Path;
 use std::time::Duration;
 use tenure_messages::access::TokenList;
-use tenure_messages::cluster::{KeptRule, RuleChange, RuleKind};
+use tenure_messages::cluster::{KeptRule, RuleChange, RuleKind, Status};
 use tenure_model::guard::GUARD_PREFIX;
 use tenure_model::key::rules::SCHEMA_PREFIX;
 use tenure_model::namespace::DEFAULT_NAME;
 use tenure_node::recovery::contents::{NamespaceContents, StoreContents, inspect_with_namespaces};
-use tenure_service::backup::consent::{self as decision, Accounts, Approval, BackupFacts};
+use tenure_service::backup::consent::{self as decision, Accounts, Approval, BackupFacts, Refusal};
 use tenure_service::backup::kept_rules::{self, Rules};
 use tokio::time::timeout;
 
@@ -110,6 +110,37 @@ pub(super) async fn require_only_default(session: &Session, file: &Path) -> Resu
     Err(CliError::new(CONDITION_FAILED, message.to_owned()).with_hint(hint.to_owned()))
 }
 
+/// Refuses a restore that would take back keys on leases because some members still run the last release. Such a member
+/// does not check that, and the others would refuse only after some groups have been restored.
+pub(super) async fn require_presence_to_stay(
+    session: &Session,
+    file: &Path,
+    scope: &Scope,
+    target: &RestoreTarget,
+    status: &ClusterStatus,
+) -> Result<(), CliError> {
+    if decision::keeps_presence_at(status.feature_level) || scope.is_lost() || target.keep_leases || target.drop_leases
+    {
+        return Ok(());
+    }
+    // A pipe can be read only once.
+    let backup = file.is_file().then(|| InspectedBackup::read(file)).transpose()?;
+    for name in scope.fetch_namespaces(session).await? {
+        let Some(running) = fetch_status_if_written(session, &name).await else { continue };
+        let saved = backup.as_ref().and_then(|backup| backup.find_store(&name, scope));
+        if running.leases > 0 || saved.is_some_and(|saved| saved.has_presence) {
+            return Err(status.explain(&Refusal::UpgradeInProgress));
+        }
+    }
+    Ok(())
+}
+
+/// Returns a namespace's status, unless it is still at its first revision.
+async fn fetch_status_if_written(session: &Session, namespace: &str) -> Option<Status> {
+    let request = Request::new(Method::Get, "/v1/status").with_namespace(namespace);
+    try_fetch::<Status>(session, &request).await.filter(|status| status.revision > 1)
+}
+
 pub(super) async fn announce_restore(session: &Session, scope: &Scope) {
     if session.mode != Mode::Human {
         return;
@@ -148,6 +179,7 @@ pub(super) async fn print_dry_run(
         ));
     }
     let approval = consent::decide(session, scope, &status, &backup.facts, target).await?;
+    Box::pin(require_presence_to_stay(session, file, scope, target, &status)).await?;
     let keeps_presence = decision::keeps_presence_at(status.feature_level) && !scope.is_lost();
     let (mut effects, mut kept_rules) = (Vec::new(), Vec::new());
     for (name, action) in plan_actions(names, &backup, scope)? {
@@ -156,8 +188,9 @@ pub(super) async fn print_dry_run(
             && !scope.is_lost()
             && consent::fetch_accounts(session, &name).await? != Accounts::Unused;
         let keeps_accounts = action == Action::Replace && approval.keeps_accounts(has_been_used);
-        let has_keys = has_been_used && consent::has_keys(session, &name).await;
-        if let Some(saved) = backup.find_namespace(&name, scope).filter(|_| has_keys) {
+        let has_had_keys =
+            action == Action::Replace && !scope.is_lost() && fetch_status_if_written(session, &name).await.is_some();
+        if let Some(saved) = backup.find_namespace(&name, scope).filter(|_| has_had_keys) {
             kept_rules.extend(find_kept_rules(session, &name, &saved.rules, approval).await);
         }
         effects.push(Effect {
@@ -169,7 +202,7 @@ pub(super) async fn print_dry_run(
                 _ => Some(Vec::new()),
             },
             leases: match store.filter(|_| !target.drop_leases) {
-                Some(store) if keeps_presence && has_keys && !target.keep_leases => store.data_leases,
+                Some(store) if keeps_presence && has_had_keys && !target.keep_leases => store.data_leases,
                 Some(store) => store.leases,
                 None => 0,
             },

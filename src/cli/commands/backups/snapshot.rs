@@ -1,7 +1,7 @@
 //! `snapshot`: downloads and verifies a backup, inspects the file offline, and restores it.
 
 use super::consent::ClusterStatus;
-use super::effects::{announce_restore, print_dry_run, require_only_default};
+use super::effects::{announce_restore, print_dry_run, require_only_default, require_presence_to_stay};
 use super::outcome::{note_time_and_omissions, print_directory_dry_run, print_restore_outcome, restore_error_to_cli};
 use super::restore_groups::{restore_between_moves, restore_lost_group};
 use super::scope::{Scope, require_typed_namespace};
@@ -307,7 +307,9 @@ pub(super) async fn restore_running_cluster(
     if session.print_if_curl(&request.clone().body(Body::File(file.to_owned())))? {
         return Ok(());
     }
-    ClusterStatus::fetch(session).await?.require_confirmation(scope, target)?;
+    let status = ClusterStatus::fetch(session).await?;
+    status.require_confirmation(scope, target)?;
+    Box::pin(require_presence_to_stay(session, file, scope, target, &status)).await?;
     Box::pin(announce_restore(session, scope)).await;
     if let Some(group) = target.lost_group {
         return restore_lost_group(session, file, group, target).await;

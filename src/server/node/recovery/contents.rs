@@ -33,6 +33,8 @@ pub struct StoreContents {
     pub leases: u64,
     /// Those of the leases that are only the TTL of a plain key.
     pub data_leases: u64,
+    /// Whether it has an instance or a key on a lease that is not a claim.
+    pub has_presence: bool,
     pub users: usize,
     pub roles: usize,
     pub is_auth_enabled: bool,
@@ -61,6 +63,7 @@ fn list_contents(machines: &Machines) -> Vec<NamespaceContents> {
         keys: view.stats().keys,
         leases: view.stats().leases,
         data_leases: view.count_data_leases(),
+        has_presence: view.has_presence_besides_claims(),
         users: view.users(&Caller::System).map_or(0, |users| users.len()),
         roles: view.roles(&Caller::System).map_or(0, |roles| roles.len()),
         is_auth_enabled: view.auth_status().0,

@@ -124,7 +124,7 @@ pub enum Refusal {
     },
     DeletesNamespaces(Vec<String>),
     ReusedName(String),
-    /// Only the member finds this one, because it depends on the keys of both sides.
+    /// `decide` does not find this one, because it depends on the keys of both sides.
     UpgradeInProgress,
     OpensData,
 }
