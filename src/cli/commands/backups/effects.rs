@@ -119,8 +119,14 @@ pub(super) async fn require_presence_to_stay(
     target: &RestoreTarget,
     status: &ClusterStatus,
 ) -> Result<(), CliError> {
-    if decision::keeps_presence_at(status.feature_level) || scope.is_lost() || target.keep_leases || target.drop_leases
-    {
+    if decision::keeps_presence_at(status.feature_level) || scope.is_lost() {
+        return Ok(());
+    }
+    if target.keep_leases || target.drop_leases {
+        print_warning(
+            "until all members run 0.9.0, this restore also deletes or replaces the keys on leases and the instances of \
+             running programs",
+        );
         return Ok(());
     }
     // A pipe can be read only once.
@@ -135,10 +141,12 @@ pub(super) async fn require_presence_to_stay(
     Ok(())
 }
 
-/// Returns a namespace's status, unless it is still at its first revision.
+/// Returns a namespace's status, unless it has never had a key. One that was added again starts at a later revision.
 async fn fetch_status_if_written(session: &Session, namespace: &str) -> Option<Status> {
     let request = Request::new(Method::Get, "/v1/status").with_namespace(namespace);
-    try_fetch::<Status>(session, &request).await.filter(|status| status.revision > 1)
+    try_fetch::<Status>(session, &request)
+        .await
+        .filter(|status| status.revision > 1 && (status.db_bytes_in_use > 0 || status.compacted_revision > 0))
 }
 
 pub(super) async fn announce_restore(session: &Session, scope: &Scope) {

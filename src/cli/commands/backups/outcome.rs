@@ -126,7 +126,7 @@ pub(super) fn note_time_and_omissions(time: &str, LeftOut { leases, keys, .. }: 
         print_note(&format!("skipped {leases}, and {keys} with a lease or TTL"));
     } else if keys > 0 {
         print_note(&format!(
-            "skipped {} that had a lease or were instances, and have gone since. --keep-leases brings those back",
+            "skipped {} whose lease or instance has gone since. --keep-leases brings such keys back",
             format_key_count(keys)
         ));
     }
