@@ -89,8 +89,8 @@ def check_restore(directory: Path, member: Member, databases: list[Database]) ->
     wait_until("the second instance replicates", new.is_streaming)
     run_tenure("snapshot", "save", directory / "before.snap")
 
-    switchover = [PATRONI_DIR / "patronictl", "-c", old.settings, "switchover", "--candidate", "new", "--force"]
-    subprocess.run(switchover, check=True)
+    switchover = ["switchover", "--candidate", "new", "--force"]
+    subprocess.run([PATRONI_DIR / "patronictl", "-c", old.settings, *switchover], check=True)
     wait_until("the roles have changed", lambda: new.is_primary() and old.is_streaming())
     timeline, logged = new.describe()["timeline"], len(new.log.read_text())
 

@@ -86,7 +86,7 @@ impl Run {
             }
         };
         self.world.spawn_client(Box::pin(async move {
-            drop(client.net.call_member(member, TIMEOUT, move |home| Box::pin(operate(home))).await);
+            client.net.call_member(member, TIMEOUT, move |home| Box::pin(operate(home))).await;
         }));
     }
 
