@@ -21,7 +21,6 @@ mod namespaces;
 mod new_history;
 mod owners;
 mod past;
-mod presence;
 mod queues;
 mod rates;
 mod released;

@@ -2,7 +2,6 @@
 //! is a separate type on top of it. `consensus` starts them all, and `peers` dispatches other members' requests to
 //! them.
 
-pub(super) mod adoption;
 mod apply_stall;
 mod backup_work;
 pub(super) mod consensus;
@@ -21,7 +20,6 @@ pub(super) mod replica;
 pub(super) mod restore;
 pub(super) mod retention;
 pub(super) mod roster;
-mod staged_files;
 pub(super) mod storage;
 mod unblock;
 mod uncommitted;

@@ -1,5 +1,7 @@
 //! Tests what a restored state keeps and drops when it starts a new history, or replaces a running store.
 
+mod presence;
+
 use super::support::*;
 use crate::LeaseChange;
 use bytes::Bytes;

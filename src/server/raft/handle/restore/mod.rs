@@ -7,6 +7,9 @@
 //! Invariant: a backup is activated only if a majority of the voters has loaded it and none has rejected it.
 //! `staged_files` decides how long its file stays.
 
+mod adoption;
+mod staged_files;
+
 use crate::handle::leadership::Leadership;
 use crate::handle::reads::Reads;
 use crate::handle::replica::Replica;
@@ -84,10 +87,10 @@ fn map_load_fault(fault: Fault) -> Failure {
 /// Stages backups on the members and activates them.
 #[derive(Debug)]
 pub struct Restores {
-    pub(super) replica: Arc<Replica>,
-    pub(super) roster: Arc<Roster>,
+    replica: Arc<Replica>,
+    roster: Arc<Roster>,
     leadership: Arc<Leadership>,
-    pub(super) reads: Arc<Reads>,
+    reads: Arc<Reads>,
     /// Each restore that this member runs has a clone.
     running: Arc<()>,
 }
@@ -142,7 +145,7 @@ impl Restores {
     }
 
     /// Ends the restores that nobody runs: this member's after a failure or a restart, and those of removed members.
-    pub(super) async fn end_abandoned_restores(&self) {
+    async fn end_abandoned_restores(&self) {
         let table = Arc::clone(self.replica.link.applier.default_reader().view().group_table());
         for (&id, &OpenRestore { owner, .. }) in &table.restores.open {
             let is_abandoned = if owner == self.replica.link.id {

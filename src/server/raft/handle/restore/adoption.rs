@@ -11,7 +11,7 @@ use tenure_model::{Failure, Why};
 impl Restores {
     /// # Errors
     /// `NoLeader` on a follower, `NotStaged` if this member lacks the image, or a rejection if the move is over.
-    pub(super) async fn adopt_as_leader(&self, id: MoveId, image: RestoreTarget) -> Result<(), Failure> {
+    pub(in crate::handle) async fn adopt_as_leader(&self, id: MoveId, image: RestoreTarget) -> Result<(), Failure> {
         if !self.replica.link.is_leader() {
             return Err(Failure::not_proposed(Why::NoLeader));
         }

@@ -20,7 +20,7 @@ const CALL_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Why a staged file is still there.
 #[derive(Debug, Error)]
-pub(super) enum FileKept {
+pub(in crate::handle) enum FileKept {
     #[error("a restore or a move is under way")]
     UnderWay,
     #[error("the file of a restore is kept until all members are upgraded")]
@@ -47,7 +47,7 @@ fn find_future_use(view: &View, digest: &Digest, move_id: Option<MoveId>) -> Opt
 
 impl Restores {
     /// Runs until stopped. It looks at the files whenever one has arrived, the log was purged, or the table has changed.
-    pub(super) async fn run_cleanup_loop(self: Arc<Self>) {
+    pub(in crate::handle) async fn run_cleanup_loop(self: Arc<Self>) {
         let mut swept_at = None;
         loop {
             tokio::time::sleep(SWEEP_INTERVAL).await;
@@ -68,7 +68,7 @@ impl Restores {
 
     /// # Errors
     /// If any file is left.
-    pub(super) async fn remove_unneeded_files(&self) -> Result<(), FileKept> {
+    pub(in crate::handle) async fn remove_unneeded_files(&self) -> Result<(), FileKept> {
         let (snapshots, link) = (&self.replica.snapshots, &self.replica.link);
         let arrivals = *snapshots.staging().arrivals.lock().await;
         let store = snapshots.store().clone();

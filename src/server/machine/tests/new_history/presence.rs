@@ -1,7 +1,7 @@
 //! Tests that a restore of a running store leaves its presence as it is, and takes back only data.
 
-use super::new_history::restore_onto;
-use super::support::*;
+use super::restore_onto;
+use crate::tests::support::*;
 use crate::{LeaseChange, LeftOut, levels};
 use proptest::prelude::*;
 use tenure_model::claim::RESTORE_HOLD_KEY;
