@@ -1,5 +1,6 @@
 //! Carries presence over a restore of a running store. Presence says who runs now: it is every lease with its keys, except
 //! the TTL of a single plain key, which is data. So it includes claims, instances, and the leader keys of etcd's clients.
+//! The other exception is the registration of a rollout's instance, which says what data it runs.
 //!
 //! Invariants: a lease that stays is not restarted. Its keys keep their values, create revisions and versions. They also
 //! keep their mod revisions, unless the backup is of another history that has got further. This runs in apply, so what it
@@ -19,6 +20,9 @@ use tenure_dial::internal::service_names::{FAILING_PREFIX, SERVICES_PREFIX};
 use tenure_model::claim::is_claim_key;
 use tenure_model::log::LeasePolicy;
 use tenure_model::{DeleteReason, Fault, KeyValue, LeaseId};
+
+/// The services in which the instances of `--rolling` report their state.
+const ROLLOUT_PREFIX: &[u8] = b"services/rolling.";
 
 fn has_any_prefix(key: &[u8], prefixes: &[&str]) -> bool {
     prefixes.iter().any(|prefix| key.starts_with(prefix.as_bytes()))
@@ -54,8 +58,19 @@ impl Root {
             && !has_any_prefix(key, &[SERVICES_PREFIX, FAILING_PREFIX])
     }
 
+    /// A rollout's report would go on saying that its instance is current, and whoever waits for the restored values would
+    /// believe that. Once its lease has ended, the instance reads the keys again, and then registers.
+    fn is_rollout_report(&self, id: LeaseId) -> bool {
+        let mut keys = self.attached.keys(id).peekable();
+        keys.peek().is_some() && keys.all(|key| key.starts_with(ROLLOUT_PREFIX))
+    }
+
+    fn is_presence(&self, id: LeaseId, lease: &Lease) -> bool {
+        !self.is_ttl_of_plain_key(id, lease) && !self.is_rollout_report(id)
+    }
+
     pub(crate) fn is_presence_lease(&self, id: LeaseId) -> bool {
-        self.leases.get(id).is_some_and(|lease| !self.is_ttl_of_plain_key(id, &lease))
+        self.leases.get(id).is_some_and(|lease| self.is_presence(id, &lease))
     }
 
     pub(crate) fn is_presence_key(&self, key: &Bytes) -> bool {
@@ -63,7 +78,7 @@ impl Root {
     }
 
     pub(crate) fn iter_presence_leases(&self) -> impl Iterator<Item = (LeaseId, Lease)> {
-        self.leases.iter().filter(|(id, lease)| !self.is_ttl_of_plain_key(*id, lease))
+        self.leases.iter().filter(|(id, lease)| self.is_presence(*id, lease))
     }
 
     pub(crate) fn iter_presence(&self) -> impl Iterator<Item = &Arc<KeyRecord>> {
@@ -80,7 +95,7 @@ impl View {
 
     /// Counts the plain keys that have a TTL of their own.
     pub fn count_data_leases(&self) -> u64 {
-        (self.root.leases.len() - self.root.iter_presence_leases().count()) as u64
+        self.root.leases.iter().filter(|(id, lease)| self.root.is_ttl_of_plain_key(*id, lease)).count() as u64
     }
 }
 
