@@ -31,11 +31,12 @@ pub(super) fn warn_about_lost_values(source: &Source) {
         let (verb, reason) = match outcome {
             RecoveryOutcome::LeftOut => ("left out", "the outcome depends on a lost value"),
             RecoveryOutcome::NotApplied => {
-                ("did not apply", "a condition failed, possibly because an earlier write was left out")
+                ("did not apply", "a condition failed, possibly because an earlier write needs a lost value")
             }
-            RecoveryOutcome::Applied => {
-                ("applied but cannot confirm", "the outcome may differ because an earlier write was left out")
-            }
+            RecoveryOutcome::Applied => (
+                "applied but cannot confirm",
+                "the outcome may differ because this or an earlier write needs a lost value",
+            ),
         };
         let entries = match indexes[..] {
             [first, .., last] if first != last => format!("entries {first} to {last}"),

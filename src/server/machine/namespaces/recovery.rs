@@ -1,8 +1,9 @@
 //! Applies a stopped member's log although values are lost, and names each write that may come out differently.
 //!
 //! The log has requests, but not their outcomes. So once a write is left out, its keys and all later revision numbers of
-//! its namespace are uncertain. Invariant: a later write that depends on either is named, and its keys become uncertain
-//! too. This module must not know where the log or copies of values are.
+//! its namespace are uncertain. The same goes for a write that is applied without its reads, if their size could have
+//! rolled it back. Invariant: a later write that depends on either is named, and its keys become uncertain too. This
+//! module must not know where the log or copies of values are.
 
 use super::Machines;
 use bytes::Bytes;
@@ -33,6 +34,13 @@ pub enum RecoveryOutcome {
     Applied,
 }
 
+/// A proposal that had to be amended in a way that may change what it writes.
+#[derive(Clone, Copy)]
+struct Amendment {
+    revision_before: Revision,
+    is_left_out: bool,
+}
+
 #[derive(Default)]
 pub struct Recovery {
     doubts: BTreeMap<NamespaceId, Doubts>,
@@ -50,8 +58,8 @@ impl Recovery {
         repair: impl Fn(&Machines) -> Result<(), Fault>,
     ) -> Result<(), Fault> {
         let (mut amended, mut without_reads) = (batch.clone(), None);
-        // The revision before each proposal that is left out, by its position.
-        let mut left_out = BTreeMap::new();
+        // By the proposal's position.
+        let mut amendments = BTreeMap::new();
         let outcomes = loop {
             let (fault, position) = match (machines.apply_batch(at, &amended), machines.interrupted_at()) {
                 (Err(fault), Some(position)) => (fault, position),
@@ -64,11 +72,19 @@ impl Recovery {
             let proposal = &mut amended.proposals[position];
             if !fault.is_value_lost() {
                 repair(machines)?;
-            } else if without_reads.replace(position) == Some(position) {
-                machines.update_store(proposal.namespace, |machine| {
-                    left_out.insert(position, machine.root.numbers.revision);
+                continue;
+            }
+            let is_left_out = without_reads.replace(position) == Some(position);
+            machines.update_store(proposal.namespace, |machine| {
+                if is_left_out || proposal.has_reply_limit() {
+                    let revision_before = machine.root.numbers.revision;
+                    amendments.insert(position, Amendment { revision_before, is_left_out });
+                }
+                if is_left_out {
                     machine.skip_revision_of(&proposal.command);
-                });
+                }
+            });
+            if is_left_out {
                 proposal.void();
             } else {
                 proposal.drop_reads();
@@ -76,10 +92,10 @@ impl Recovery {
         };
 
         for (position, (proposal, outcome)) in batch.proposals.iter().zip(&outcomes).enumerate() {
-            let (id, left_out_after) = (proposal.namespace, left_out.get(&position).copied());
+            let (id, amendment) = (proposal.namespace, amendments.get(&position).copied());
             let mut footprint = Footprint::default();
             footprint.add_proposal(proposal);
-            if let Some(outcome) = self.judge_write(id, &footprint, outcome, left_out_after) {
+            if let Some(outcome) = self.judge_write(id, &footprint, outcome, amendment) {
                 let (namespace, keys) = (machines.readers.find_name(id), footprint.writes);
                 self.uncertain_writes.push(UncertainWrite { namespace, log_index: at.index, keys, outcome });
             }
@@ -93,17 +109,21 @@ impl Recovery {
         namespace: NamespaceId,
         footprint: &Footprint,
         outcome: &Outcome,
-        left_out_after: Option<Revision>,
+        amendment: Option<Amendment>,
     ) -> Option<RecoveryOutcome> {
         if footprint.writes.is_empty() || outcome.replayed {
             return None;
         }
-        if let Some(certain_upto) = left_out_after {
+        // If it has written nothing, it does not matter whether its limit had rolled it back.
+        let is_written = matches!(&outcome.result, Ok(Reply::Txn(reply)) if has_written(reply));
+        let amendment = amendment.filter(|amendment| amendment.is_left_out || is_written);
+        if let Some(Amendment { revision_before: certain_upto, .. }) = amendment {
             self.doubts.entry(namespace).or_insert_with(|| Doubts { certain_upto, ..Doubts::default() });
         }
         let doubts = self.doubts.get_mut(&namespace)?;
         let judged = match &outcome.result {
-            _ if left_out_after.is_some() => RecoveryOutcome::LeftOut,
+            _ if amendment.is_some_and(|amendment| amendment.is_left_out) => RecoveryOutcome::LeftOut,
+            _ if amendment.is_some() => RecoveryOutcome::Applied,
             // A rejection can also come from a lease or a limit, which a footprint does not cover.
             Err(_) => RecoveryOutcome::NotApplied,
             Ok(_) if !doubts.can_affect(footprint) => return None,

@@ -11,6 +11,11 @@ impl Proposal {
         *self = Self::new(Caller::System, Command::Txn(Txn::default())).in_namespace(self.namespace);
     }
 
+    /// Whether the size of the values in its reply can roll this back. After `drop_reads` it no longer can.
+    pub fn has_reply_limit(&self) -> bool {
+        matches!(&self.command, Command::Txn(txn) if txn.reply_limit.is_some())
+    }
+
     /// Keeps what this writes, but no longer asks for any value in the reply.
     pub fn drop_reads(&mut self) {
         // A retry of the request must not get that reply.

@@ -143,6 +143,12 @@ async fn take_next_step(repairs: &Repairs, integrity: &Integrity) -> Result<(), 
             blockage.add_amendment(proposal, Amendment::Void(fault));
         }
         Way::DropReads if blockage.find_amendment(proposal).is_none() => {
+            tracing::warn!(
+                entry = index,
+                %fault,
+                "applying a write without the lost value that its reply needs. If that reply was too large, the write \
+                 had been refused or repeated, so check its keys"
+            );
             blockage.add_amendment(proposal, Amendment::DropReads);
         }
         // It has failed even without the reads for its reply, so its writes depend on the lost value.

@@ -8,10 +8,10 @@ use crate::protocol::types::LogBatch;
 use std::path::Path;
 use tenure_machine::recovery::RecoveryOutcome::{Applied, LeftOut, NotApplied};
 use tenure_machine::{Changes, Copies, LeaseChange, Readers};
-use tenure_model::log::{Batch, NamespaceCommand};
+use tenure_model::log::{Batch, NamespaceCommand, ReplyEncoding, ReplyLimit};
 use tenure_model::namespace::DEFAULT_ID;
 use tenure_model::{
-    Compare, CompareOp, CompareTarget, DeleteReason, HistoryOp, KeyRange, NamespaceId, Revision, Why, limits,
+    Compare, CompareOp, CompareTarget, DeleteReason, HistoryOp, KeyRange, NamespaceId, RangeOp, Revision, Why, limits,
 };
 use tenure_storage::disk::Disk;
 use tenure_storage::record::Record;
@@ -352,6 +352,27 @@ async fn recovery_keeps_later_conditional_writes_and_names_all_that_may_differ()
         ("dependent", NotApplied),
     ];
     assert_eq!(named, expected.map(|(key, outcome)| (vec![KeyRange::key(key)], outcome)));
+}
+
+#[tokio::test(start_paused = true)]
+async fn recovery_names_a_write_that_the_size_of_a_lost_value_had_rolled_back() {
+    let disk = prepare_disk(async |node| {
+        node.run(Command::RaiseFeatureLevel { level: tenure_machine::levels::REPLY_LIMITS }).await.unwrap();
+        let read = || vec![Op::Range(RangeOp::at_latest_revision(KeyRange::key(key_of(7))))];
+        let reply_limit = Some(ReplyLimit { bytes: 1, encoding: ReplyEncoding::Text });
+        // The first takes the branch that only reads, so its outcome is certain.
+        for (version, key) in [(1, "never"), (0, "refused")] {
+            let compares = vec![compare_equal("absent", CompareTarget::Version(version))];
+            let success = [vec![put_op(key, "v")], read()].concat();
+            drop(node.run(Command::Txn(Txn { compares, success, failure: read(), reply_limit })).await);
+            assert_eq!(node.get(key), None);
+        }
+    })
+    .await;
+    assert_eq!(recover(disk.fork()).uncertain_writes, []);
+    damage_value(&disk, 7);
+    let named: Vec<_> = recover(disk).uncertain_writes.into_iter().map(|write| (write.keys, write.outcome)).collect();
+    assert_eq!(named, [([KeyRange::key("refused")].into(), Applied)]);
 }
 
 /// It uses the real clock, because the paused one stands still while the block writer waits for disk space.
