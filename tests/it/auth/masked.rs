@@ -527,3 +527,35 @@ async fn writer_cannot_carry_a_secret_past_the_end_of_its_mark() {
     assert_refused(&shop.send_with(Method::PATCH, &format!("/v1/kv/{KEY}"), &headers, "{}".to_owned()).await);
     assert_masked(&shop.get("/v1/kv?prefix=shop/").await.1["items"][0]);
 }
+
+#[tokio::test]
+async fn writer_cannot_tell_a_right_guess_by_the_violation_that_may_stay() {
+    let shop = Shop::start(&[]).await;
+    shop.allow_writes().await;
+    let long_password = json!({"properties": {"db": {"properties": {"password": {"minLength": 99}}}}});
+    shop.put("shop/relaxed", "1").await;
+    shop.put("_tenure/schemas/shop/", &json!({"if": {"required": ["relaxed"]}, "else": long_password}).to_string())
+        .await;
+    shop.put("shop/relaxed?ttl=1s", "1").await;
+    eventually("the key expires", TIMEOUT, async || shop.get("/v1/kv/shop/relaxed").await.0 == 404).await;
+
+    let write = |guess: &str| json!({"then": [{"put": {"key": KEY, "value": guess}}]});
+    for target in ["/v1/txn?dry_run", "/v1/txn"] {
+        assert_eq!(shop.guess(target, write).await.0, 422, "{target}");
+    }
+    // Whoever may read the value may write it again.
+    shop.put(KEY, SECRET).await;
+}
+
+#[tokio::test]
+async fn masked_reads_that_outgrow_their_estimate_still_return_their_values() {
+    let shop = Shop::start(&[]).await;
+    shop.allow_writes().await;
+    let escaped = "\u{1}".repeat(20_000);
+    shop.put("shop/logo", &escaped).await;
+    let reads = json!([{"get": {"key": "shop/logo"}}, {"get": {"key": KEY}}]);
+    let swap = json!({"if": [{"key": KEY, "revision": 1}], "then": [{"delete": {"key": KEY}}], "else": reads});
+    let (_, reply) = shop.send_with(Method::POST, "/v1/txn", &[("idempotency-key", "once")], swap.to_string()).await;
+    assert_eq!(reply["results"][0]["get"]["value"], escaped);
+    assert_masked(&reply["results"][1]["get"]);
+}
