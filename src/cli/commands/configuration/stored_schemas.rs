@@ -117,7 +117,9 @@ async fn find_invalid_trees(session: &Session, namespace: &str) -> Vec<Finding> 
                 "{} in the namespace {namespace} no longer matches its schema, so programs may read invalid settings",
                 escape_bytes(&scope)
             ),
-            advice: "a key may have expired, or a backup was restored. To see the latest changes, run:".to_owned(),
+            advice: "a key may have expired, or a backup was restored. `tenure schema set` with --dry-run names the \
+                     keys that do not match. To see the latest changes, run:"
+                .to_owned(),
             command: format!("tenure --ns {namespace} log --prefix={}", quote(&scope)),
         }
     };
