@@ -39,6 +39,7 @@ pub(super) struct SimBucket {
     outage: Arc<Mutex<Option<Outage>>>,
     rng: Arc<Mutex<Rng>>,
     counts: Arc<Mutex<RequestCounts>>,
+    lost_names: Arc<Mutex<Vec<String>>>,
 }
 
 #[derive(Debug, Default)]
@@ -56,7 +57,13 @@ impl fmt::Display for SimBucket {
 
 impl SimBucket {
     pub(super) fn new(rng: Rng) -> Self {
-        Self { objects: Arc::default(), outage: Arc::default(), rng: Arc::new(Mutex::new(rng)), counts: Arc::default() }
+        Self {
+            objects: Arc::default(),
+            outage: Arc::default(),
+            rng: Arc::new(Mutex::new(rng)),
+            counts: Arc::default(),
+            lost_names: Arc::default(),
+        }
     }
 
     /// Returns the requests since the last call.
@@ -99,6 +106,15 @@ impl SimBucket {
     /// Deletes an object, as a lifecycle rule might.
     pub(super) fn lose(&self, name: &str) {
         self.objects.delete(&name.into()).now_or_never().unwrap().unwrap();
+        self.lost_names.lock().push(name.to_owned());
+    }
+
+    /// Whether the requests for the folder of a lost object stall.
+    pub(super) fn may_hide_a_loss(&self) -> bool {
+        let stalled = self.outage.lock().filter(|outage| matches!(outage.trouble, Trouble::Stalls));
+        let mut folders =
+            self.lost_names.lock().clone().into_iter().filter_map(|name| Some(name[..=name.rfind('/')?].to_owned()));
+        stalled.is_some_and(|outage| folders.any(|folder| folder.contains(outage.path_part)))
     }
 
     async fn serve<T>(&self, path: Option<&Path>, request: impl Future<Output = Result<T>>) -> Result<T> {

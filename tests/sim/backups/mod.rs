@@ -109,7 +109,9 @@ pub(crate) fn run_seed(seed: u64) -> Report {
     run.world.is_stopping.store(true, Ordering::Relaxed);
     run.wait_for("healing: the clients end", HEALING_TIMEOUT_US, |run| run.world.have_clients_ended());
     run.wait_for("healing: all is applied, and no restore is open", HEALING_TIMEOUT_US, |run| run.has_settled());
-    run.wait_for("alarm: the newest write is neither restorable nor reported", ALARM_TIMEOUT_US, |run| {
+    // A member finds a lost object only by listing the bucket, and cannot while those requests stall.
+    let alarm_timeout_us = if run.setup.bucket.may_hide_a_loss() { HEALING_TIMEOUT_US } else { ALARM_TIMEOUT_US };
+    run.wait_for("alarm: the newest write is neither restorable nor reported", alarm_timeout_us, |run| {
         run.is_newest_write_restorable() || run.is_alarm_on()
     });
     run.record_status();
