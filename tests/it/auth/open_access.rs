@@ -232,3 +232,37 @@ async fn member_without_a_quorum_serves_stale_reads_by_the_rights_that_it_knows(
     let guess = Credentials::Basic("root", "wrong");
     assert_eq!(client.send_for_status(&guess, "GET", "/v1/kv/k?ns=team&consistency=stale", "").await, 503);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn proxy_on_the_members_host_does_not_open_it() {
+    let node = Node::start().await;
+    let local = MemberClient::new(node.url());
+    let send = async |path: &str, header: &str, client: &str, password: Option<&str>| {
+        let request = local.http.post(format!("{}{path}", local.url)).header(header, client);
+        let request = request.header("content-type", "application/json");
+        let request = if password.is_some() { request.basic_auth("root", password) } else { request };
+        let body = if path == "/v1/txn" { r#"{"then":[{"get":{"key":"k"}}]}"# } else { r#"{"key":"aw=="}"# };
+        let response = request.body(body).send().await.unwrap();
+        (response.status().as_u16(), response.text().await.unwrap())
+    };
+    let paths = ["/v1/txn", "/v3/kv/range"];
+    for path in paths {
+        for (header, client) in
+            [("x-forwarded-for", "127.0.0.1, 192.0.2.7"), ("forwarded", "for=192.0.2.7"), ("x-real-ip", "192.0.2.7")]
+        {
+            let (_, text) = send(path, header, client, None).await;
+            assert!(text.contains("serves only its own host"), "{path} {header}: {text}");
+        }
+        assert_eq!(send(path, "x-forwarded-for", "127.0.0.1", None).await.0, 200, "{path}");
+    }
+    let mut call = tonic::Request::new(crate::support::grpc::prefix_range_request("k"));
+    call.metadata_mut().insert("x-forwarded-for", "192.0.2.7".parse().unwrap());
+    let channel = crate::support::grpc::EtcdClient::connect(node.address()).await.0;
+    let refusal = crate::support::grpc::etcd::kv_client::KvClient::new(channel).range(call).await.unwrap_err();
+    assert!(refusal.message().contains("serves only its own host"), "{refusal}");
+
+    local.enable_auth().await;
+    for path in paths {
+        assert_eq!(send(path, "x-forwarded-for", "192.0.2.7", Some("rootpw")).await.0, 200, "{path}");
+    }
+}

@@ -4,6 +4,7 @@
 pub(super) mod browser;
 pub(super) mod check;
 pub(super) mod credentials;
+pub(crate) mod forwarded;
 pub(super) mod other_hosts;
 pub(super) mod recheck;
 pub(super) mod required;

@@ -4,6 +4,7 @@
 //! marks those that need a login, because the holder may not have heard yet that authentication is on. This module must not know how a protocol formats a refusal.
 
 use super::credentials::{Relayed, client_ip};
+use super::forwarded::is_forwarded_from_other_host;
 use crate::State;
 use hyper::header::{HeaderMap, HeaderName, HeaderValue};
 use hyper::http::Extensions;
@@ -24,7 +25,8 @@ pub(crate) fn needs_authentication(headers: &HeaderMap, extensions: &Extensions,
     if extensions.get::<Relayed>().is_some() {
         return headers.contains_key(NEEDS_LOGIN);
     }
-    client_ip(extensions).is_some_and(|address| state.service.auth().needs_credentials_from(address))
+    let known_address = |address| (!is_forwarded_from_other_host(headers)).then_some(address);
+    client_ip(extensions).is_some_and(|address| state.service.auth().needs_credentials_from(known_address(address)))
         && extensions.get::<Certificate>().is_none()
 }
 

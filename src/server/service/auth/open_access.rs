@@ -100,9 +100,10 @@ impl Auth<'_> {
         self.state.open.policy.get().copied()
     }
 
-    /// Whether this member serves a client at this address only with a login or a certificate.
-    pub fn needs_credentials_from(self, address: IpAddr) -> bool {
-        self.open_policy().is_some_and(|policy| !policy.access.admits(Some(address)))
+    /// Whether this member serves a client at this address only with a login or a certificate. `None` is an unknown
+    /// address on another host.
+    pub fn needs_credentials_from(self, address: Option<IpAddr>) -> bool {
+        self.open_policy().is_some_and(|policy| !policy.access.admits(address))
     }
 
     /// Whether this member now relies on its clients being on its own host.

@@ -12,6 +12,7 @@ use super::chunked_response::{FRAME_HEADER_BYTES, PIECE_BYTES};
 use super::errors::{failure_to_status, oversized_message_status};
 use super::methods::METHODS;
 use super::{Etcd, pb, post_required_response};
+use crate::access::forwarded::is_forwarding_header;
 use crate::access::resolve_namespace::{self, ResolvedNamespace};
 use crate::request_id::X_REQUEST_ID;
 use axum::body::Body;
@@ -143,6 +144,9 @@ fn build_grpc_request(method: &MethodDescriptor, given: &Parts, body: Body) -> R
             None => continue,
         };
         headers.insert(name, value.clone());
+    }
+    for (name, value) in given.headers.iter().filter(|(name, _)| is_forwarding_header(name)) {
+        headers.append(name, value.clone());
     }
     Ok(call)
 }
