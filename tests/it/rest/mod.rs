@@ -505,3 +505,10 @@ async fn etags_and_conditional_headers_follow_http_semantics() {
         api.build_request("POST", "/v1/txn").header("content-type", "text/plain").body("{}").send().await.unwrap();
     assert_eq!(txn.headers()["accept"], "application/json");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn page_of_another_origin_cannot_load_a_value_as_a_script() {
+    let (_node, api) = crate::support::rest_client::start_node().await;
+    api.with_header("content-type", "text/javascript").expect_status(201, "PUT /v1/kv/app.js", "key = 1").await;
+    assert_eq!(api.open("GET /v1/kv/app.js", "").await.headers()["cross-origin-resource-policy"], "same-origin");
+}

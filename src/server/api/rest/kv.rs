@@ -170,7 +170,7 @@ async fn wait_for_change(
 }
 
 /// Responds with the raw value, moved out of `kv`, and its stored content type. The sandbox policy keeps a stored web
-/// page from running with this origin.
+/// page from running with this origin. The resource policy keeps another origin from loading a stored script or style.
 fn raw_value_response(call: &Call, header: Header, kv: &mut KeyValue) -> Outcome {
     let admission = call.reserve_response_budget(kv.value.len())?;
     let declared = kv.content_type.as_deref().and_then(|declared| HeaderValue::try_from(declared).ok());
@@ -178,6 +178,7 @@ fn raw_value_response(call: &Call, header: Header, kv: &mut KeyValue) -> Outcome
         Ok(_) => HeaderValue::from_static("text/plain; charset=utf-8"),
         Err(_) => HeaderValue::from_static("application/octet-stream"),
     };
+    let has_own_type = declared.is_some();
     let (content_type, is_empty) = (declared.unwrap_or_else(undeclared), kv.value.is_empty());
     let mut response = Response::new(Body::from_bytes(mem::take(&mut kv.value)).with_admission(Some(admission)));
     let headers = response.headers_mut();
@@ -188,6 +189,9 @@ fn raw_value_response(call: &Call, header: Header, kv: &mut KeyValue) -> Outcome
         headers.insert(CONTENT_LENGTH, HeaderValue::from_static("0"));
     }
     headers.insert(X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
+    if has_own_type {
+        headers.insert("cross-origin-resource-policy", HeaderValue::from_static("same-origin"));
+    }
     headers.insert(CONTENT_SECURITY_POLICY, HeaderValue::from_static("sandbox; default-src 'none'"));
     headers.insert(CACHE_CONTROL, HeaderValue::from_static("no-cache"));
     Ok(Answered { header: Some(header), response })
