@@ -17,6 +17,7 @@ use tokio::sync::Mutex;
 const PROGRAM_TIMEOUT: Duration = Duration::from_secs(15);
 /// The lifetime assumed for credentials without an expiry time, so that a changed file is noticed.
 const DEFAULT_LIFETIME_MS: u64 = 600_000;
+const RENEWAL_RETRY_MS: u64 = 30_000;
 
 pub(super) fn read_file(path: &str) -> Result<String, String> {
     let text = tenure_env::read_small_text(path).map_err(|error| format!("{path}: {error}"))?;
@@ -102,15 +103,43 @@ pub(super) trait CredentialSource: Send + Sync + 'static {
     fn fetch(&self, now_ms: u64) -> impl Future<Output = Result<Expiring<Self::Credential>, String>> + Send;
 }
 
-/// Keeps credentials for half of their lifetime.
+struct Cached<C> {
+    credential: Arc<C>,
+    renew_ms: u64,
+    /// 0 if it is unknown. Such a credential is not used after a failed renewal, because it may have been withdrawn.
+    expiry_ms: u64,
+}
+
+/// Renews credentials after half of their lifetime. If that fails, they stay in use until shortly before they expire.
 pub(super) struct CachedCredentials<S: CredentialSource> {
     source: S,
-    current: Mutex<Option<(Arc<S::Credential>, u64)>>,
+    current: Mutex<Option<Cached<S::Credential>>>,
 }
 
 impl<S: CredentialSource> CachedCredentials<S> {
     pub(super) fn new(source: S) -> Arc<Self> {
         Arc::new(Self { source, current: Mutex::new(None) })
+    }
+
+    async fn find_or_renew(&self, clock: impl Fn() -> u64) -> Result<Arc<S::Credential>, String> {
+        let mut current = self.current.lock().await;
+        let now_ms = clock();
+        if let Some(cached) = current.as_ref().filter(|cached| now_ms < cached.renew_ms) {
+            return Ok(cached.credential.clone());
+        }
+        match (self.source.fetch(now_ms).await, current.as_mut()) {
+            (Ok(Expiring { credential, expiry_ms }), _) => {
+                let renew_ms = now_ms.midpoint(expiry_ms.unwrap_or(now_ms + DEFAULT_LIFETIME_MS));
+                let cached = Cached { credential: Arc::new(credential), renew_ms, expiry_ms: expiry_ms.unwrap_or(0) };
+                Ok(current.insert(cached).credential.clone())
+            }
+            (Err(why), Some(cached)) if clock() + RENEWAL_RETRY_MS < cached.expiry_ms => {
+                tracing::warn!("cannot renew the credentials for backups, so the former ones stay in use: {why}");
+                cached.renew_ms = clock() + RENEWAL_RETRY_MS;
+                Ok(cached.credential.clone())
+            }
+            (Err(why), _) => Err(why),
+        }
     }
 }
 
@@ -125,15 +154,36 @@ impl<S: CredentialSource> CredentialProvider for CachedCredentials<S> {
     type Credential = S::Credential;
 
     async fn get_credential(&self) -> Result<Arc<S::Credential>, Error> {
-        let mut current = self.current.lock().await;
-        let now_ms = SystemClock::new().wall_ms();
-        if let Some((credential, _)) = current.as_ref().filter(|(_, renew_ms)| now_ms < *renew_ms) {
-            return Ok(credential.clone());
+        let credential = self.find_or_renew(|| SystemClock::new().wall_ms()).await;
+        credential.map_err(|why| Error::Generic { store: "credentials", source: why.into() })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const HOUR_MS: u64 = 3_600_000;
+
+    /// Issues its time as a credential for an hour, but only on the hour.
+    struct HourlySource;
+
+    impl CredentialSource for HourlySource {
+        type Credential = u64;
+
+        async fn fetch(&self, now_ms: u64) -> Result<Expiring<u64>, String> {
+            let issued = Expiring { credential: now_ms, expiry_ms: Some(now_ms + HOUR_MS) };
+            now_ms.is_multiple_of(HOUR_MS).then_some(issued).ok_or_else(|| "down".to_owned())
         }
-        let fetched = self.source.fetch(now_ms).await;
-        let Expiring { credential, expiry_ms } =
-            fetched.map_err(|why| Error::Generic { store: "credentials", source: why.into() })?;
-        let renew_ms = now_ms.midpoint(expiry_ms.unwrap_or(now_ms + DEFAULT_LIFETIME_MS));
-        Ok(current.insert((Arc::new(credential), renew_ms)).0.clone())
+    }
+
+    #[tokio::test]
+    async fn failed_renewal_keeps_the_credentials_until_they_expire() {
+        let cached = CachedCredentials::new(HourlySource);
+        for (now_ms, expected) in
+            [(0, Some(0)), (HOUR_MS / 2 + 1, Some(0)), (HOUR_MS - 1, None), (HOUR_MS, Some(HOUR_MS))]
+        {
+            assert_eq!(cached.find_or_renew(|| now_ms).await.ok().as_deref(), expected.as_ref(), "{now_ms}");
+        }
     }
 }
