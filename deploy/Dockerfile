@@ -14,7 +14,7 @@ RUN --mount=type=cache,target=/usr/local/cargo/registry --mount=type=cache,targe
     && cp "target/$target/dist/tenure" /tenure \
     && mkdir /data
 
-FROM gcr.io/distroless/static-debian12:nonroot
+FROM gcr.io/distroless/static-debian13:nonroot
 LABEL org.opencontainers.image.title="tenure" \
     org.opencontainers.image.description="A strongly consistent store for the small data a fleet must agree on" \
     org.opencontainers.image.licenses="Apache-2.0"
