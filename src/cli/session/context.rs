@@ -1,11 +1,15 @@
 //! The client's configuration file, `~/.config/tenure/config.toml`, which holds contexts: named sets of defaults.
 
+use super::destination::make_absolute;
+use crate::args::Global;
+use crate::client::Endpoint;
 use crate::exit::CliError;
 use crate::output::Mode;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use tenure_model::quote;
+use tenure_net::tls::ClientFiles;
 
 /// The environment variable that overrides the file's path.
 pub(crate) const FILE_VARIABLE: &str = "TENURE_CLIENT_CONFIG";
@@ -36,6 +40,38 @@ pub(crate) struct Context {
     pub(crate) ca: Option<PathBuf>,
     pub(crate) cert: Option<PathBuf>,
     pub(crate) key: Option<PathBuf>,
+    /// Whether the user and the password file were left out, because the command goes to other endpoints.
+    #[serde(skip)]
+    pub(crate) is_login_withheld: bool,
+}
+
+impl Context {
+    /// The options take precedence.
+    pub(crate) fn choose_tls_files(&self, global: &Global) -> ClientFiles {
+        ClientFiles {
+            authorities: global.ca.as_deref().or(self.ca.as_deref()).map(make_absolute),
+            certificate: global.client_cert.as_deref().or(self.cert.as_deref()).map(make_absolute),
+            key: global.client_key.as_deref().or(self.key.as_deref()).map(make_absolute),
+        }
+    }
+
+    /// Whether the options name an endpoint, or a scheme, that this context lacks. One without endpoints fits any.
+    fn is_bypassed_by(&self, global: &Global) -> bool {
+        let (Some(own), Some(named)) = (&self.endpoints, &global.endpoints) else { return false };
+        let files = self.choose_tls_files(global);
+        let parse = |endpoints: &[String]| Endpoint::parse_all(endpoints.iter().map(|url| url.trim()), &files);
+        let (Ok(own), Ok(named)) = (parse(own), parse(named)) else { return true };
+        !named.iter().all(|named| own.iter().any(|own| own.base_url() == named.base_url()))
+    }
+}
+
+/// Loads the context of a command. Its login applies only to its own endpoints, unless the options give the password.
+pub(crate) fn load_for(global: &Global) -> Result<Context, CliError> {
+    let context = load(global.context.as_deref())?;
+    if context.user.is_none() || global.password_file.is_some() || !context.is_bypassed_by(global) {
+        return Ok(context);
+    }
+    Ok(Context { user: None, password_file: None, is_login_withheld: true, ..context })
 }
 
 /// Loads the named context, falling back to the current one and then to an empty one.

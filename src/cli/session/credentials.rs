@@ -74,7 +74,7 @@ pub(crate) fn resolve_credentials(
 pub(crate) fn find_configured_user(global: &Global) -> Result<Option<String>, CliError> {
     match &global.user {
         Some(user) => Ok(Some(user_name_part(&user.0).to_owned())),
-        None => Ok(super::context::load(global.context.as_deref())?.user),
+        None => Ok(super::context::load_for(global)?.user),
     }
 }
 

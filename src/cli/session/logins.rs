@@ -3,7 +3,8 @@
 //!
 //! Invariants: only its owner can read the file, and it is always complete. A token is never sent to another endpoint,
 //! and a namespace's token never to the default namespace. An identity provider's token is renewed before it expires,
-//! by one process at a time, because a refresh token may be valid only once.
+//! by one process at a time, because a refresh token may be valid only once. A token that a new login replaces is kept for
+//! `logout`. It is not ended earlier, because running commands would lose their locks or go on as another user.
 
 use super::context::config_dir;
 use crate::client::{Credentials, Endpoint, oidc};
@@ -37,6 +38,14 @@ impl LoginScope<'_> {
             None => endpoint.base_url().to_owned(),
         })
     }
+}
+
+/// How many replaced tokens are kept for an endpoint and namespace. Older ones are left to expire.
+const FORMER_TOKENS_MAX: usize = 32;
+
+/// Returns the keys of the tokens that the login with this key has replaced, newest first.
+fn list_former_keys(key: &str) -> impl DoubleEndedIterator<Item = String> {
+    (1..=FORMER_TOKENS_MAX).map(move |age| format!("former-{age}:{key}"))
 }
 
 /// A token is renewed when it has fewer seconds left than this.
@@ -157,13 +166,17 @@ pub(crate) struct SavedLogin {
     pub(crate) namespace: Option<String>,
 }
 
-/// Returns every login that any of these endpoints has. A namespace without a login falls back to the cluster's.
+/// Returns every login that any of these endpoints has, after those that it has replaced. A namespace without a login falls back to the cluster's.
 pub(crate) fn list_saved(wanted: LoginScope<'_>) -> Result<Vec<SavedLogin>, CliError> {
     let logins = logins_file_path().map_or_else(|| Ok(Logins::new()), |path| load(&path))?;
     let has_own = wanted.file_keys().any(|key| logins.contains_key(&key));
     let scope = if has_own { wanted } else { LoginScope { namespace: None, ..wanted } };
     let mut found: Vec<SavedLogin> = Vec::new();
-    for (endpoint, key) in scope.endpoints.iter().zip(scope.file_keys()) {
+    let with_former = |(endpoint, key): (_, String)| {
+        let keys: Vec<_> = list_former_keys(&key).rev().chain([key.clone()]).collect();
+        keys.into_iter().map(move |key| (endpoint, key))
+    };
+    for (endpoint, key) in scope.endpoints.iter().zip(scope.file_keys()).flat_map(with_former) {
         let Some(login) = logins.get(&key) else { continue };
         match found.iter_mut().find(|saved| saved.login == *login) {
             Some(saved) => saved.endpoints.push(endpoint.clone()),
@@ -177,8 +190,18 @@ pub(crate) fn list_saved(wanted: LoginScope<'_>) -> Result<Vec<SavedLogin>, CliE
     Ok(found)
 }
 
-/// Stores a login for these endpoints.
-pub(crate) fn store(of: LoginScope<'_>, login: &Login) -> Result<(), CliError> {
+/// Stores a new login for these endpoints. An identity provider's token is not kept, because no member can end it.
+pub(crate) fn replace(of: LoginScope<'_>, login: &Login) -> Result<(), CliError> {
+    edit_file(|logins| {
+        for key in of.file_keys() {
+            let replaced = logins.insert(key.clone(), login.clone()).filter(|former| matches!(former, Login::Token(_)));
+            replaced.and_then(|newest| list_former_keys(&key).try_fold(newest, |newer, key| logins.insert(key, newer)));
+        }
+    })
+}
+
+/// Stores a renewed login.
+fn store(of: LoginScope<'_>, login: &Login) -> Result<(), CliError> {
     edit_file(|logins| logins.extend(of.file_keys().map(|key| (key, login.clone()))))
 }
 

@@ -13,7 +13,7 @@ use super::output::{Mode, Printer, escape_multiline};
 use crate::client::{
     Answer, Client, Credentials, Endpoint, Options, Request, Stream, check_credentials_allowed, curl_line,
 };
-use destination::{Destination, make_absolute, qualify_commands};
+use destination::{Destination, qualify_commands};
 use serde::de::DeserializeOwned;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -38,6 +38,8 @@ pub(crate) struct Session {
     tls_files: ClientFiles,
     /// The file that the password or token came from.
     credentials_file: Option<PathBuf>,
+    /// The context whose login was not sent, because it is for other endpoints.
+    bypassed_context: Option<String>,
 }
 
 impl Session {
@@ -53,7 +55,7 @@ impl Session {
     }
 
     fn build(global: &Global, credentials: Option<Credentials>) -> Result<Self, CliError> {
-        let context = context::load(global.context.as_deref())?;
+        let context = context::load_for(global)?;
         let timeout = match (global.timeout, &context.timeout) {
             (Some(timeout), _) => Some(timeout),
             (None, Some(text)) => {
@@ -63,11 +65,7 @@ impl Session {
         };
         let named = global.endpoints.clone().or(context.endpoints.clone()).filter(|named| !named.is_empty());
         let named = named.unwrap_or_else(|| vec![DEFAULT_ENDPOINT.to_owned()]);
-        let files = ClientFiles {
-            authorities: global.ca.as_deref().or(context.ca.as_deref()).map(make_absolute),
-            certificate: global.client_cert.as_deref().or(context.cert.as_deref()).map(make_absolute),
-            key: global.client_key.as_deref().or(context.key.as_deref()).map(make_absolute),
-        };
+        let files = context.choose_tls_files(global);
         let endpoints = Endpoint::parse_all(named.iter().map(|endpoint| endpoint.trim()), &files)?;
         let namespace = global.namespace.clone().or(context.namespace.clone()).filter(|name| !name.is_empty());
         Destination::new(global, &context, &endpoints, &files, namespace.as_deref()).install();
@@ -105,6 +103,7 @@ impl Session {
             verbose: global.verbose,
             tls_files: files,
             credentials_file,
+            bypassed_context: context.name.filter(|_| context.is_login_withheld),
         })
     }
 
@@ -196,14 +195,20 @@ impl Session {
             (CliError::Client(cause), Some(file)) if cause.has_code("unauthenticated") => {
                 error.with_hint(format!("check the credentials in {}", file.display()))
             }
-            _ => self.add_namespace_hint(error),
+            _ => self.add_login_hint(error),
         })
     }
 
-    /// Adds a hint to a denial if the user is logged in to a namespace, since that login applies only with `--ns`.
-    fn add_namespace_hint(&self, error: CliError) -> CliError {
+    /// Adds a hint to a denial if the user has a login that does not apply to these endpoints or this namespace.
+    fn add_login_hint(&self, error: CliError) -> CliError {
         if error.exit_code() != DENIED || !self.client.credentials().is_anonymous() {
             return error;
+        }
+        if let Some(name) = &self.bypassed_context {
+            return error.with_hint(format!(
+                "the context {name} logs in only at its own endpoints: add these to it, or give --user and \
+                 --password-file"
+            ));
         }
         match logins::list_namespaces(self.client.endpoints()).first() {
             Some(name) => error.with_hint(format!(

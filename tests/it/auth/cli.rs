@@ -357,3 +357,35 @@ async fn reset_root_sets_a_new_password_through_the_local_socket() {
     let mode = |path: &std::path::Path| std::fs::metadata(path).unwrap().permissions().mode() & 0o777;
     assert_eq!((mode(&data.path()), mode(&data.path().join("root.sock")) & 0o077), (0o700, 0));
 }
+
+#[tokio::test]
+async fn context_logs_in_only_at_its_own_endpoints() {
+    let ((own, _, _), (other, _, _)) = (start_node_with_auth(&[]).await, start_node_with_auth(&[]).await);
+    let (own, other, shell) = (own.url(), other.url(), Shell::new(&other.url()));
+    let set = format!("context set prod --endpoints {own},http://127.0.0.1:1 --user root --password-file password");
+    let withheld = "the context prod logs in only at its own endpoints";
+    shell
+        .assert_commands(&[
+            (&set, 0, ""),
+            ("--context prod ls", 0, ""),
+            (&format!("--context prod --endpoints {} ls", own.trim_start_matches("http://")), 0, ""),
+            (&format!("--context prod --endpoints {other} ls"), EXIT_DENIED, withheld),
+            (&format!("--context prod --endpoints {own},{other} ls"), EXIT_DENIED, withheld),
+            (&format!("--context prod --endpoints {other} --password-file password ls"), 0, ""),
+        ])
+        .await;
+    // This shell's TENURE_ENDPOINTS names the other cluster.
+    let (code, said) = shell.run(&[("TENURE_CONTEXT", "prod")], &["ls"]).await;
+    assert!(code == EXIT_DENIED && said.contains(withheld), "{said}");
+}
+
+#[tokio::test]
+async fn logout_also_ends_the_logins_that_later_ones_have_replaced() {
+    let (_node, _, shell) = start_node_with_auth(&[]).await;
+    let saved = std::fs::read_to_string(shell.file_path(".config/tenure/logins.json")).unwrap();
+    let saved: std::collections::BTreeMap<String, String> = serde_json::from_str(&saved).unwrap();
+    let with_first = format!("--token {} ls", saved.into_values().next().unwrap());
+    let login = ("login root:rootpw", 0, "logged in");
+    let steps = [login, login, (&*with_first, 0, ""), ("logout", 0, "logged out"), (&with_first, EXIT_DENIED, "")];
+    shell.assert_commands(&steps).await;
+}

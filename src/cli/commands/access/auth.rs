@@ -167,7 +167,7 @@ async fn log_in_with_oidc(session: &mut Session, global: &Global) -> Result<(), 
     let mut known = Session::open_with_credentials(global, Credentials::from_token(&token)?)?;
     let found: Caller = known.send(&Request::new(Method::Get, WHOAMI)).await?.json()?;
     let login = logins::Login::Issued { token, refresh_token, issuer, client_id };
-    logins::store(session.login_scope(), &login)?;
+    logins::replace(session.login_scope(), &login)?;
     match found.user.as_deref() {
         Some(user) => print_note(&format!("logged in as {user}, with {}", describe_roles(&found.roles))),
         None => print_note("logged in; authentication is off, so every request is allowed"),
@@ -183,7 +183,7 @@ async fn log_in_with_password(
 ) -> Result<(), CliError> {
     let body = json!({"user": name, "password": password, "ttl": format_api_duration(lasts)});
     let LoginToken { token, expires_at } = session.send(&json_request(Method::Post, LOGIN, &body)).await?.json()?;
-    logins::store(session.login_scope(), &logins::Login::Token(token))?;
+    logins::replace(session.login_scope(), &logins::Login::Token(token))?;
     print_note(&format!("logged in as {name} until {expires_at}; to log out, run `tenure logout`"));
     Ok(())
 }
