@@ -320,6 +320,14 @@ groups:
           summary: "{{ $labels.instance }} cannot get past a log entry, and applies no writes"
           description: Run `tenure doctor`, which names the entry and what it waits for.
 
+      - alert: TenureStartBlocked
+        expr: tenure_start_blocked == 1
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} could not start again, so do not restart it"
+          description: Run `tenure doctor`, which names the file that is gone or was replaced.
+
       - alert: TenureAutopilotBlocked
         expr: tenure_alarm{alarm="autopilot-blocked"} == 1
         for: 5m

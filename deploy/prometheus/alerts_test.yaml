@@ -245,6 +245,7 @@ tests:
       - { series: 'tenure_alarm{instance="n3", alarm="values-damaged"}', values: 0x10 1x50 }
       - { series: 'tenure_alarm{instance="n3", alarm="log-damaged"}', values: 0x10 1x50 }
       - { series: 'tenure_alarm{instance="n3", alarm="apply-stalled"}', values: 0x10 1x50 }
+      - { series: 'tenure_start_blocked{instance="n2"}', values: 0x10 1x50 }
       - { series: 'tenure_alarm{instance="n2", alarm="autopilot-blocked"}', values: 1x60 }
       # The alarm on n2 clears, because its next snapshot succeeds.
       - { series: 'tenure_alarm{instance="n2", alarm="snapshot-failed"}', values: 0x13 1x8 0x40 }
@@ -261,6 +262,7 @@ tests:
           - { labels: '{alertname="TenureValuesDamaged", severity="critical", instance="n3"}', value: 1 }
           - { labels: '{alertname="TenureLogDamaged", severity="critical", instance="n3"}', value: 1 }
           - { labels: '{alertname="TenureApplyStalled", severity="critical", instance="n3"}', value: 1 }
+          - { labels: '{alertname="TenureStartBlocked", severity="critical", instance="n2"}', value: 1 }
           - { labels: '{alertname="TenureAutopilotBlocked", severity="warning", instance="n2"}', value: 1 }
 
   - name: Memory runs out

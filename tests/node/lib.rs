@@ -54,7 +54,7 @@ pub fn start() -> Node {
 }
 
 fn serve() -> Outcome<()> {
-    Ok(tenure_node::run(load_config()?, Box::new(load_config))?)
+    Ok(tenure_node::run(load_config()?, std::sync::Arc::new(load_config))?)
 }
 
 fn load_config() -> Result<Settings, ConfigError> {

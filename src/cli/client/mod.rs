@@ -16,7 +16,7 @@ pub(crate) mod replies;
 pub(crate) use curl::curl_line;
 pub(crate) use tenure_client::internal::http::{
     Answer, Applied, Kind, Lines, Problem, Stream, Upload, WatchEvent, WatchUpdate, bytes_to_json_field,
-    check_credentials_allowed, encode_component, format_api_duration, from_text_or_base64, is_local_host,
+    check_credentials_allowed, encode_component, format_api_duration, from_text_or_base64,
 };
 pub use tenure_client::internal::http::{Body, Client, Credentials, Endpoint, Entry, Error, Method, Options, Request};
 pub(crate) use tenure_model::quote;

@@ -3,7 +3,7 @@
 //!
 //! Invariant: tokens and device codes never appear in messages, and never leave this host unencrypted.
 
-use super::{Error, encode_component, is_local_host};
+use super::{Error, encode_component};
 use base64::Engine as _;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
 use reqwest::StatusCode;
@@ -12,8 +12,8 @@ use serde_json::Value;
 use std::fmt;
 use std::time::Duration;
 use tenure_dial::internal::Backoff;
-use tenure_net::root_cause;
 use tenure_net::tls::{ClientFiles, ClientTls};
+use tenure_net::{check_listed_url, root_cause};
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// The scopes to request if the provider supports them. `groups` often determines the roles, and `offline_access`
@@ -49,6 +49,8 @@ struct Description {
 pub(crate) struct Device {
     device_code: String,
     pub user_code: String,
+    /// Google has the name from a draft of the standard.
+    #[serde(alias = "verification_url")]
     pub(crate) verification_uri: String,
     pub(crate) verification_uri_complete: Option<String>,
     expires_in: u64,
@@ -169,7 +171,11 @@ impl Provider {
         let device = answer.and_then(|(status, answer)| {
             Device::deserialize(&answer).map_err(|_| RequestError::from_response(status, &answer))
         });
-        device.map_err(|error| provider_error(&self.issuer, error.text()))
+        let device = device.map_err(|error| provider_error(&self.issuer, error.text()))?;
+        for page in [&device.verification_uri].into_iter().chain(&device.verification_uri_complete) {
+            check_listed_url(&self.issuer, page).map_err(|problem| provider_error(&self.issuer, &problem))?;
+        }
+        Ok(device)
     }
 
     /// Polls until the user has confirmed the code. While the provider is unavailable, it polls less and less often.
@@ -207,10 +213,7 @@ impl Provider {
 
     /// Returns the response's status and body. A body that is not JSON, such as a proxy's error page, becomes null.
     async fn post_form(&self, url: &str, form: &[(&str, &str)]) -> Result<(StatusCode, Value), RequestError> {
-        if !is_safe_for_tokens(&self.issuer, url) {
-            let text = format!("refusing to exchange tokens with {url} unencrypted: the provider must use https://");
-            return Err(RequestError::Refused { code: String::new(), text });
-        }
+        check_listed_url(&self.issuer, url).map_err(|text| RequestError::Refused { code: String::new(), text })?;
         let pair = |(name, value): &(&str, &str)| format!("{name}={}", encode_component(value.as_bytes()));
         let body = form.iter().map(pair).collect::<Vec<_>>().join("&");
         let request = self.http.post(url).header("content-type", "application/x-www-form-urlencoded").body(body);
@@ -220,13 +223,6 @@ impl Provider {
         let body = answer.bytes().await.map_err(failed)?;
         Ok((status, serde_json::from_slice(&body).unwrap_or_default()))
     }
-}
-
-/// Whether tokens may be exchanged at a URL from the discovery document. A provider with TLS must use it everywhere.
-fn is_safe_for_tokens(issuer: &str, url: &str) -> bool {
-    reqwest::Url::parse(url).is_ok_and(|url| {
-        url.scheme() == "https" || (issuer.starts_with("http://") && url.host_str().is_some_and(is_local_host))
-    })
 }
 
 /// Calls `poll` at the pace that RFC 8628 asks for, until it gets tokens or a refusal, or the code expires.
@@ -277,20 +273,12 @@ pub(crate) fn parse_token_expiry(token: &str) -> Option<u64> {
 mod tests {
     use super::*;
 
-    #[test]
-    fn tokens_are_exchanged_only_over_tls_or_on_this_host() {
-        assert!(is_safe_for_tokens("https://id.example", "https://id.example/token"));
-        assert!(is_safe_for_tokens("http://localhost:1", "http://[::1]:1/token"));
-        assert!(!is_safe_for_tokens("https://id.example", "http://id.example/token"));
-        assert!(!is_safe_for_tokens("https://id.example", "http://localhost/token"));
-        assert!(!is_safe_for_tokens("http://localhost:1", "http://id.example/token"));
-    }
     use serde_json::json;
 
     /// Answers each poll with the next status and error code, and with tokens once they run out. Returns the outcome
     /// and the second of each poll.
     async fn run_polls(responses: &[(u16, &str)]) -> (Result<Tokens, String>, Vec<u64>) {
-        let device = json!({"device_code": "d", "user_code": "u", "verification_uri": "v", "expires_in": 300});
+        let device = json!({"device_code": "d", "user_code": "u", "verification_url": "v", "expires_in": 300});
         let device = Device::deserialize(&device).unwrap();
         let (start, mut seconds) = (tokio::time::Instant::now(), Vec::new());
         let mut responses = responses.iter();

@@ -4,6 +4,7 @@ use crate::allocator;
 use crate::exit::CliError;
 use crate::server_flags::ServerFlags;
 use rustix::process::getppid;
+use std::sync::Arc;
 use tenure_node::config::Settings;
 use tenure_telemetry::stderr;
 
@@ -14,7 +15,7 @@ pub(crate) fn run(flags: ServerFlags) -> Result<(), CliError> {
     allocator::prepare_for_member()?;
     stderr::start_queue();
     let read_settings = move || Settings::from_config(&flags.clone().into_config()?);
-    tenure_node::run(read_settings()?, Box::new(read_settings)).map_err(|error| CliError::other(error.to_string()))
+    tenure_node::run(read_settings()?, Arc::new(read_settings)).map_err(|error| CliError::other(error.to_string()))
 }
 
 /// Asks the kernel to kill this process when its parent exits, even if the parent is killed.

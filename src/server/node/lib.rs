@@ -121,9 +121,10 @@ async fn serve(config: Settings, reread: ReadSettings, logs: LogControl) -> Resu
     let raft = start::start_raft(&node, &peers, joined).await?;
 
     let services = start::wiring::start_service(&node, &files, &peers, &raft, records.out_of_service);
-    let background = start::wiring::start_background_tasks(&node, files, &mut peers, &raft, services, logs);
-    let state =
-        start::wiring::build_api_state(&node, &raft.consensus, &background.reload, registry, listener.address());
+    let mut background = start::wiring::start_background_tasks(&node, files, &mut peers, &raft, services, logs);
+    let obstacles = start::wiring::start_checking_files(&node, reread.clone(), &mut background.reload);
+    let (consensus, address) = (&raft.consensus, listener.address());
+    let state = start::wiring::build_api_state(&node, consensus, &background.reload, obstacles, registry, address);
     tasks.spawn_until_stop("sampler", tasks::sampler::run(state.clone(), node.metrics.clone()));
     tasks.spawn_until_stop("reload", tasks::reload::reload_on_sighup(hangup, reread, background.reload));
     print_banner(

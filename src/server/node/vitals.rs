@@ -4,6 +4,7 @@ use crate::config::Settings;
 use crate::config::secret_files::is_world_readable;
 use crate::join::secret::Secret;
 use crate::metrics_scrape::read_totals;
+use crate::tasks::start_check::StartObstacles;
 use std::path::PathBuf;
 use std::time::Duration;
 use tenure_messages::cluster::vitals::{DamageVitals, FlushCounts, NearLimit, RecentVitals, ReplicaVitals, Vitals};
@@ -25,17 +26,24 @@ pub(crate) struct VitalsReader {
     /// The files with secrets, by the names of their settings.
     secret_files: Vec<(&'static str, PathBuf)>,
     pub(crate) secret_checksum: u64,
+    pub(crate) start_obstacles: StartObstacles,
     pub(crate) history: History,
 }
 
 impl VitalsReader {
-    pub(crate) fn new(config: &Settings, metrics: Metrics, consensus: Consensus) -> Self {
+    pub(crate) fn new(
+        config: &Settings,
+        metrics: Metrics,
+        consensus: Consensus,
+        start_obstacles: StartObstacles,
+    ) -> Self {
         let secret = config.cluster_secret_file.as_deref().and_then(|file| Secret::read(file).ok());
         Self {
             metrics,
             consensus,
             secret_files: config.list_secret_files(),
             secret_checksum: secret.map_or(0, |secret| secret.checksum()),
+            start_obstacles,
             history: History::default(),
         }
     }
@@ -74,6 +82,7 @@ impl VitalsReader {
             has_other_groups: !groups.is_empty(),
             backup_warning: health.backup_alarm().map(|alarm| alarm.text),
             exposed_secret_files: self.list_exposed_secret_files().into_iter().map(str::to_owned).collect(),
+            start_obstacles: self.start_obstacles.list(),
             stopped_namespaces: health.list_stopped_namespaces().iter().map(ToString::to_string).collect(),
             near_limits: health.list_near_limits().iter().map(describe_limit).collect(),
             replicas: others.chain([(0, describe_replica(&self.metrics, 0))]).collect(),
@@ -89,6 +98,7 @@ fn describe_replica(metrics: &Metrics, applied_index: u64) -> ReplicaVitals {
         applied_index,
         leader_changes: metrics.leader_changes.get(),
         backup_image_time_seconds: u64::try_from(metrics.backup_image_time.get()).unwrap_or(0),
+        unencrypted_backup_objects: u64::try_from(metrics.backup_unencrypted_objects.get()).unwrap_or(0),
     }
 }
 

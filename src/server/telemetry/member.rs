@@ -60,15 +60,17 @@ pub fn register_log_time_ahead(registry: &mut Registry, sample: impl Fn() -> u64
 /// What only `doctor` needs to know about a member.
 pub struct UpkeepSample {
     pub secret_checksum: u64,
+    pub is_start_blocked: bool,
     pub is_erasure_incomplete: bool,
     pub whole_snapshots: u64,
 }
 
 pub fn register_upkeep(registry: &mut Registry, sample: impl Fn() -> UpkeepSample + Send + Sync + 'static) {
     register_gauges(registry, move || {
-        let UpkeepSample { secret_checksum, is_erasure_incomplete, whole_snapshots } = sample();
+        let UpkeepSample { secret_checksum, is_start_blocked, is_erasure_incomplete, whole_snapshots } = sample();
         [
             ("tenure_cluster_secret_checksum", "Equal on members with the same cluster secret", secret_checksum),
+            ("tenure_start_blocked", "1 if a file that a start needs is gone or unusable", is_start_blocked.into()),
             ("tenure_erasure_incomplete", "1 if the newest erasure has left data behind", is_erasure_incomplete.into()),
             ("tenure_cluster_snapshots_sent", "Snapshots of the whole cluster that were requested", whole_snapshots),
         ]

@@ -36,6 +36,8 @@ pub struct Metrics {
     pub admission_refused: Counter,
     pub backup_lag: Gauge<f64, AtomicU64>,
     pub backup_image_time: Gauge,
+    /// Only `doctor` reads it.
+    pub backup_unencrypted_objects: Gauge,
     pub backup_failures: Counter,
     pub audit_lines: Counter,
     pub audit_lost: Counter,
@@ -165,6 +167,7 @@ impl Metrics {
             admission_refused,
             backup_lag,
             backup_image_time,
+            backup_unencrypted_objects: Gauge::default(),
             backup_failures,
             audit_lines,
             audit_lost,

@@ -371,10 +371,12 @@ async fn config_check_warns_about_bad_oidc_roles_and_missing_files() {
             ("config show --config t.toml", 0, "root; sub"),
         ])
         .await;
-    write("oidc-roles = 'groups=a:root, sub=*:reader'\ntls-cert = 'missing.crt'");
+    write("oidc-roles = 'groups=a:root, sub=*:reader'");
+    shell.assert_commands(&[("config check t.toml", 1, "semicolons")]).await;
+    write("oidc-roles = 'sub=*:reader'\ntls-cert = 'missing.crt'");
     shell
         .assert_commands(&[
-            ("config check t.toml", 0, "semicolons"),
+            ("config check t.toml", 0, "missing.crt"),
             ("config check --strict t.toml", 1, "missing.crt"),
         ])
         .await;

@@ -268,3 +268,55 @@ async fn self_signed_certificate_keeps_its_key_when_that_is_encrypted() {
         &format!("--ca {} health", data.path().join("tls/server.crt").display()),
     );
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn running_member_names_each_file_that_its_next_start_would_lack() {
+    let (files, data) = (Files::new(), TempDataDir::new());
+    for name in ["secret", "token-key"] {
+        std::fs::write(files.path(name), "a secret that is long enough").unwrap();
+    }
+    std::fs::create_dir(files.path("audit")).unwrap();
+    let arguments = [
+        files.key("a"),
+        files.old_key("deleted"),
+        format!("--cluster-secret-file={}", files.path("secret")),
+        format!("--auth-token=jwt,sign-method=HS256,priv-key={}", files.path("token-key")),
+        format!("--audit-log={}", files.path("audit/log")),
+    ];
+    let node = Node::start_with(&data, &arguments.each_ref().map(String::as_str)).await;
+    let wait_for_findings = async |count: usize| {
+        node.signal_hangup();
+        let has_count =
+            async || try_run(&node.url(), "doctor").stdout.matches("n1 could not start again").count() == count;
+        eventually("doctor has the findings", PATIENCE, has_count).await;
+        let metrics = reqwest::get(format!("{}/metrics", node.url())).await.unwrap().text().await.unwrap();
+        assert!(metrics.contains(&format!("tenure_start_blocked {}", count.min(1))), "{metrics}");
+    };
+    let move_all = |from: &str, to: &str| {
+        for name in ["a", "secret", "token-key", "audit"] {
+            std::fs::rename(files.path(&format!("{name}{from}")), files.path(&format!("{name}{to}"))).unwrap();
+        }
+    };
+    move_all("", ".old");
+    std::fs::copy(files.path("b"), files.path("a")).unwrap();
+    wait_for_findings(4).await;
+    move_all(".old", "");
+    wait_for_findings(0).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
+async fn doctor_names_backups_from_before_the_backup_key() {
+    let (files, data) = (Files::new(), TempDataDir::new());
+    let (to, key) =
+        (format!("--backup-to={}", files.path("backups")), format!("--backup-key-file={}", files.path("backup-key")));
+    let node = Node::start_with(&data, &[&to]).await;
+    run(&node.url(), "put a 1");
+    let has_image =
+        async || read_tree(files.0.path()).keys().any(|path| path.extension().is_some_and(|end| end == "proof"));
+    eventually("there is an image", PATIENCE, has_image).await;
+    let node = restart_with(node, &data, &[&to, &key]).await;
+    run(&node.url(), "put a 2");
+    let is_named = async || try_run(&node.url(), "doctor").stdout.contains("unencrypted backups from before");
+    eventually("doctor names them", PATIENCE, is_named).await;
+}

@@ -292,7 +292,8 @@ spec:
         {{- end }}
         {{- with $oldKey }}
         - name: old-encryption-key
-          secret: { secretName: {{ . | quote }}, defaultMode: 0440 }
+          # A member reads it only while it needs it, so the Secret may be deleted after the change.
+          secret: { secretName: {{ . | quote }}, defaultMode: 0440, optional: true }
         {{- end }}
         {{- with .Values.extraVolumes }}
         {{- toYaml . | nindent 8 }}

@@ -168,6 +168,6 @@ test("a sign-in can be cancelled or denied, and only web addresses become links"
   context.after(() => (provider.link = link));
   provider.link = "javascript:void 0";
   await button(page, "Sign in with 127.0.0.1").click();
-  await alert(page, "not a web address");
+  await alert(page, "must list https:// addresses");
   assert.equal(await page.getByRole("link").count(), 0);
 });

@@ -317,7 +317,9 @@ fn classify_unavailable(why: Why, outcome: Outcome) -> (Code, Applied) {
                 Why::Timeout => Code::Timeout,
                 Why::Overloaded | Why::TooManyStreams => Code::Throttled,
                 Why::ShuttingDown => Code::ShuttingDown,
-                Why::NotReady | Why::Diverged | Why::NotStaged | Why::Unaudited => Code::NotReady,
+                Why::NotReady | Why::Diverged | Why::NotStaged | Why::Unaudited | Why::ProviderUnreachable => {
+                    Code::NotReady
+                }
                 Why::TooStale => Code::TooStale,
                 Why::RevisionNotReached => Code::RevisionNotReached,
                 Why::DiskStalled => Code::DiskStalled,

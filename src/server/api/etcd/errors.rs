@@ -150,9 +150,16 @@ fn unavailable_to_etcd_error(why: Why, outcome: Outcome) -> EtcdError {
         (Why::Timeout, _) => TIMEOUT,
         (Why::Overloaded | Why::TooManyStreams, _) => TOO_MANY_REQUESTS,
         (Why::ShuttingDown, _) => STOPPED,
-        (Why::NotReady | Why::TooStale | Why::DiskStalled | Why::NotStaged | Why::Diverged | Why::Unaudited, _) => {
-            UNHEALTHY
-        }
+        (
+            Why::NotReady
+            | Why::TooStale
+            | Why::DiskStalled
+            | Why::NotStaged
+            | Why::Diverged
+            | Why::Unaudited
+            | Why::ProviderUnreachable,
+            _,
+        ) => UNHEALTHY,
         (Why::RevisionNotReached, _) => TIMEOUT_APPLY,
     }
 }

@@ -90,6 +90,10 @@ impl GroupShipper {
         if let Some(newest) = catalog.newest_verified_image() {
             self.metrics.backup_image_time.set(i64::try_from(newest.at_ms / 1000).unwrap_or(i64::MAX));
         }
+        let objects =
+            catalog.images.iter().map(|it| it.is_sealed).chain(catalog.segments.iter().map(|it| it.is_sealed));
+        let unencrypted = objects.filter(|is_sealed| seal.is_encryption_enabled() && !is_sealed).count();
+        self.metrics.backup_unencrypted_objects.set(i64::try_from(unencrypted).unwrap_or(i64::MAX));
         if let Some(coverage) = catalog.find_coverage() {
             (self.on_chain_start)(coverage.unbroken_since_ms);
         }

@@ -86,6 +86,8 @@ pub enum Why {
     TooManyStreams,
     #[error("the audit log cannot be written, and changes are refused unless they can be logged")]
     Unaudited,
+    #[error("the token is signed by a key that this member does not know, and the identity provider cannot be reached")]
+    ProviderUnreachable,
 }
 
 /// A deterministic rejection, made either during apply or by validation before the request is proposed.

@@ -92,7 +92,8 @@ pub(super) fn parse_scopes(text: &str) -> Result<Vec<String>, String> {
 
 impl SettingsParser<'_> {
     pub(super) fn parse_oidc(&mut self) -> Option<Oidc> {
-        const DEPENDENT_SETTINGS: [&str; 5] = ["oidc-client-id", "oidc-roles", "oidc-scopes", "oidc-keys", "oidc-ca"];
+        const DEPENDENT_SETTINGS: [&str; 6] =
+            ["oidc-client-id", "oidc-authorized-parties", "oidc-roles", "oidc-scopes", "oidc-keys", "oidc-ca"];
         if self.setting_text("oidc-issuer").is_empty() {
             for name in DEPENDENT_SETTINGS {
                 if self.is_set(name) {
@@ -102,21 +103,31 @@ impl SettingsParser<'_> {
             return None;
         }
         let issuer = self.parse_setting("oidc-issuer", parse_issuer_url, String::new());
-        let ids = self.setting_text("oidc-client-id").split(',').map(str::trim).filter(|id| !id.is_empty());
-        let client_ids: Vec<String> = ids.map(str::to_owned).collect();
+        let [client_ids, authorized_parties]: [Vec<String>; 2] =
+            ["oidc-client-id", "oidc-authorized-parties"].map(|name| {
+                self.setting_text(name)
+                    .split(',')
+                    .map(str::trim)
+                    .filter(|id| !id.is_empty())
+                    .map(str::to_owned)
+                    .collect()
+            });
         if client_ids.is_empty() {
             let problem = "required with oidc-issuer, so that tokens issued for other applications are rejected";
             self.record_if_invalid("oidc-client-id", Err(problem.to_owned()));
         }
         let rules = |text: &str| text.parse::<Rules>().map_err(|error| error.to_string());
         let rules = self.parse_setting("oidc-roles", rules, Rules::default());
+        if !issuer.is_empty() {
+            self.record_if_invalid("oidc-roles", rules.check_issuer(&issuer).map_err(|error| error.to_string()));
+        }
         if self.setting_text("oidc-roles").is_empty() {
             let problem = "required with oidc-issuer, to assign roles. For example: groups=platform:root; sub=*:reader";
             self.record_if_invalid("oidc-roles", Err(problem.to_owned()));
         }
         let (user_claim, user_prefix) =
             (self.setting_text("oidc-user-claim").to_owned(), self.setting_text("oidc-user-prefix").to_owned());
-        let settings = ProviderSettings { issuer, client_ids, user_claim, user_prefix, rules };
+        let settings = ProviderSettings { issuer, client_ids, authorized_parties, user_claim, user_prefix, rules };
         Some(Oidc { settings, keys: self.optional_path("oidc-keys"), authorities: self.optional_path("oidc-ca") })
     }
 }

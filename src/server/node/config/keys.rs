@@ -317,6 +317,12 @@ pub const KEYS: &[KeyDef] = &[
         "Client ids that an OIDC token may be issued for; `tenure login --oidc` uses the first",
     ),
     key(
+        "oidc-authorized-parties",
+        "ID,…",
+        "",
+        "Other clients that may get a token for --oidc-client-id and use it here, as its `azp` claim names them",
+    ),
+    key(
         "oidc-roles",
         "RULES",
         "",
@@ -398,6 +404,34 @@ pub const KEYS: &[KeyDef] = &[
     key("cors-origin", "ORIGIN,…", "", "Origins of web pages that may call this member from a browser (CORS)"),
     key("etcd-metrics", "true|false", "true", "Also expose metrics under etcd's names, for existing etcd dashboards"),
 ];
+
+/// The settings without which a member still runs, but leaves data or access unprotected.
+pub(super) const PROTECTIONS: &[&str] = &[
+    "encryption-key-file",
+    "backup-key-file",
+    "initial-root-password-file",
+    "cluster-secret-file",
+    "tls-cert",
+    "tls-client-ca",
+    "tls-client-crl",
+    "tls-client-hosts",
+    "peer-tls-cert",
+    "peer-tls-crl",
+    "peer-tls-hosts",
+    "peer-tls-names",
+    "audit-log",
+];
+
+/// Whether `name` is one of `PROTECTIONS`, is empty, and would protect something under the other settings.
+pub(super) fn is_missing_protection<'a>(name: &str, setting: impl Fn(&str) -> &'a str) -> bool {
+    let is_needless = match name {
+        "backup-key-file" => setting("backup-to").is_empty(),
+        "cluster-secret-file" => !setting("peer-tls-ca").is_empty(),
+        "tls-cert" => setting("tls-auto") == "true",
+        _ => false,
+    };
+    PROTECTIONS.contains(&name) && setting(name).is_empty() && !is_needless
+}
 
 /// Variables that the client reads. They are never reported as misspelled server settings.
 pub(super) const CLIENT_VARIABLES: &[&str] = &[

@@ -6,6 +6,7 @@
 //! a terminal itself.
 
 mod address;
+mod environment;
 mod etcd;
 mod jwt;
 mod keys;
@@ -18,6 +19,7 @@ mod tests;
 mod tls;
 mod warnings;
 
+pub use environment::env_name;
 pub use etcd::etcd_flags;
 pub(crate) use jwt::{Oidc, OwnTokenFiles};
 pub use keys::KEYS;
@@ -45,7 +47,6 @@ use thiserror::Error;
 
 /// Read when it exists and no other file is named.
 pub(crate) const DEFAULT_FILE: &str = "/etc/tenure/tenure.toml";
-const ENV_PREFIX: &str = "TENURE_";
 const PASSWORD_DELAY_MAX: Duration = Duration::from_secs(60);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -87,7 +88,7 @@ pub struct ConfigFile {
 pub struct Layers {
     /// Command-line flags as typed, by key name.
     pub flags: BTreeMap<String, String>,
-    /// The process's environment. Variables that do not start with `TENURE_` or `ETCD_` are ignored.
+    /// The process's environment. Only the variables of Tenure, etcd and etcd's images are read.
     pub env: BTreeMap<String, String>,
     pub file: Option<ConfigFile>,
 }
@@ -133,6 +134,8 @@ struct Setting {
 pub struct Config {
     settings: BTreeMap<&'static str, Setting>,
     file: Option<PathBuf>,
+    /// From `ETCD_ROOT_PASSWORD`. It is no setting, so that nothing shows it.
+    root_password: Option<RootPassword>,
     /// Likely mistakes that are not errors, such as a misspelled environment variable.
     pub warnings: Vec<String>,
 }
@@ -147,11 +150,14 @@ impl Config {
                 Err(error) => problems.extend(error.problems),
             }
         }
+        // An image reads these itself, so etcd's configuration file does not replace them.
+        let image = etcd::ImageVariables::read(&layers.env);
+        override_settings(&mut settings, image.list_settings(), Source::Env);
         let mut warnings = etcd::expand_config_file(&mut layers).map_err(ConfigError::from_problem)?;
-        let from_env = read_env_settings(&layers.env, &mut warnings);
+        let variables = environment::read_variables(&layers.env);
         let etcd = etcd::translate(&layers.flags, &layers.env);
         override_settings(&mut settings, etcd.env.clone(), Source::Env);
-        override_settings(&mut settings, from_env, Source::Env);
+        override_settings(&mut settings, variables.values, Source::Env);
         override_settings(&mut settings, etcd.flags.clone(), Source::Flag);
         for (name, text) in layers.flags {
             match keys::find(&name) {
@@ -172,9 +178,25 @@ impl Config {
             let others = etcd::list_other_peer_urls(text("initial-cluster"), text("name"));
             override_settings(&mut settings, vec![("join", others), ("initial-cluster", String::new())], Source::Flag);
         }
-        // Consent that an etcd flag implies gives way to a setting of the operator's own.
-        let is_undecided = settings.get("allow-open-access").is_some_and(|setting| setting.source == Source::Default);
-        if let Some(source) = etcd.find_consent_to_open_access().filter(|_| is_undecided) {
+        let is_set = |name: &str| settings.get(name).is_some_and(|setting| setting.source != Source::Default);
+        let text = |name: &str| settings.get(name).map_or("", |setting| setting.text.as_str());
+        for slip in variables.slips {
+            if keys::is_missing_protection(slip.meant, text) {
+                problems.push(slip.to_error());
+            } else {
+                warnings.extend(slip.to_warning());
+            }
+        }
+        let typed = settings.iter().filter(|(_, setting)| setting.source == Source::Flag).map(|(name, _)| name);
+        problems.extend(typed.filter(|name| keys::is_missing_protection(name, text)).map(|name| {
+            let is_file = keys::find(name).is_some_and(|key| key.value_name == "FILE");
+            let fix = if is_file { "name a file" } else { "give it a value" };
+            format!("--{name} is empty, perhaps because a variable is not set: {fix}, or leave the setting out")
+        }));
+        // Consent that an etcd flag implies gives way to a setting of the operator's own, and to any sign against it.
+        if let Some(source) = etcd.find_consent_to_open_access().filter(|_| !is_set("allow-open-access"))
+            && !image.wants_logins(text)
+        {
             override_settings(&mut settings, vec![("allow-open-access", "true".to_owned())], source);
         }
         warnings.extend(etcd.warnings);
@@ -182,7 +204,7 @@ impl Config {
         if !problems.is_empty() {
             return Err(ConfigError { problems });
         }
-        Ok(Self { settings, file: layers.file.map(|file| file.path), warnings })
+        Ok(Self { settings, file: layers.file.map(|file| file.path), root_password: image.root_password, warnings })
     }
 
     fn list_shown_settings(&self, advertise_client: &str) -> Vec<ShownSetting> {
@@ -249,43 +271,6 @@ fn toml_value_to_text(value: &toml::Value, separator: &str) -> Option<String> {
     }
 }
 
-/// Reads settings from the environment. Unknown variables are not an error, because Kubernetes injects `TENURE_PORT`
-/// and others for a service of that name, but a likely typo gets a warning. An empty variable counts as unset,
-/// unless that would turn encryption off.
-fn read_env_settings(env: &BTreeMap<String, String>, warnings: &mut Vec<String>) -> Vec<(&'static str, String)> {
-    let mut values = Vec::new();
-    for (variable, text) in env {
-        let Some(rest) = variable.strip_prefix(ENV_PREFIX) else { continue };
-        let name = rest.to_ascii_lowercase().replace('_', "-");
-        match keys::find(&name) {
-            Some(key) if text.is_empty() && key.name != "encryption-key-file" => {}
-            Some(key) => values.push((key.name, strip_quotes(text).to_owned())),
-            None => {
-                if let Some(key) = keys::suggest_similar_key(&name).filter(|_| !keys::CLIENT_VARIABLES.contains(&rest))
-                {
-                    warnings
-                        .push(format!("{variable} is not a setting and is ignored; did you mean {}?", env_name(key)));
-                }
-            }
-        }
-    }
-    values
-}
-
-/// Strips surrounding quotes and a trailing carriage return. Tools that pass on an env file verbatim, such as Docker,
-/// leave those in the value.
-fn strip_quotes(text: &str) -> &str {
-    let text = text.trim_end_matches('\r');
-    let within = |quote: char| text.strip_prefix(quote)?.strip_suffix(quote);
-    within('"').or_else(|| within('\'')).unwrap_or(text)
-}
-
-/// Returns the name of the environment variable for a key.
-#[must_use]
-pub fn env_name(key: &str) -> String {
-    format!("{ENV_PREFIX}{}", key.to_ascii_uppercase().replace('-', "_"))
-}
-
 fn format_unknown_key(name: &str, dashes: &str) -> String {
     match keys::suggest_similar_key(name) {
         Some(near) => format!("unknown key {dashes}{name}; did you mean {dashes}{near}?"),
@@ -315,6 +300,19 @@ pub(crate) enum Forming {
     Expect { expect: usize, join: Vec<String> },
     /// It joins an existing cluster as a learner.
     Join(Vec<String>),
+}
+
+/// The password that root gets in a new cluster.
+#[derive(Clone)]
+pub(crate) enum RootPassword {
+    File(PathBuf),
+    FromEtcdVariable(String),
+}
+
+impl fmt::Debug for RootPassword {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("RootPassword")
+    }
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -416,7 +414,8 @@ impl SettingsParser<'_> {
             disk_stall_abort: self.parse_disk_stall_abort(),
             watch_progress_notify_interval: self
                 .parse_duration("watch-progress-notify-interval", Duration::from_millis(100)),
-            initial_root_password_file: self.parse_secret_file("initial-root-password-file"),
+            initial_root_password: (self.parse_secret_file("initial-root-password-file").map(RootPassword::File))
+                .or_else(|| self.config.root_password.clone()),
             allows_open_access: self.parse_setting("allow-open-access", parse::boolean, false),
             auth_token_ttl: self.parse_auth_token_ttl(),
             auth_token: self.parse_setting("auth-token", jwt::parse_auth_token, None),
@@ -435,6 +434,7 @@ impl SettingsParser<'_> {
                 current: self.parse_secret_file("encryption-key-file"),
                 old: self.parse_secret_file("old-encryption-key-file"),
             },
+            file: self.config.file.clone(),
             shown: self.config.list_shown_settings(&advertise_client),
             advertise_client,
             advertise_client_set,

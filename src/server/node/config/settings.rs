@@ -2,7 +2,7 @@
 
 use super::{
     AuditTarget, AutoCompact, Backup, Config, ConfigError, ElectionTimeout, Forming, LogFormat, MetricsAddress, Oidc,
-    OwnTokenFiles, SettingsParser, ShownSetting, Tls, TlsMode,
+    OwnTokenFiles, RootPassword, SettingsParser, ShownSetting, Tls, TlsMode,
 };
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -69,7 +69,7 @@ pub struct Settings {
     /// How long a disk write may stall before the process exits. `None` means no limit.
     pub(crate) disk_stall_abort: Option<Duration>,
     pub(crate) watch_progress_notify_interval: Duration,
-    pub(crate) initial_root_password_file: Option<PathBuf>,
+    pub(crate) initial_root_password: Option<RootPassword>,
     pub(crate) allows_open_access: bool,
     pub(crate) auth_token_ttl: Duration,
     pub(crate) auth_token: Option<OwnTokenFiles>,
@@ -86,6 +86,8 @@ pub struct Settings {
     /// Where the audit log goes, and what it records.
     pub(crate) audit: Option<(AuditTarget, AuditOptions)>,
     pub(crate) backup: Option<Backup>,
+    /// The settings file that was read.
+    pub(crate) file: Option<PathBuf>,
     /// Every key with its effective value and source.
     pub shown: Vec<ShownSetting>,
     pub warnings: Vec<String>,
@@ -116,7 +118,7 @@ impl Settings {
                 || !self.proxies.is_empty(),
             loopback_port: loopback.map(SocketAddr::port),
             requires_tls: required_tls.is_some(),
-            has_initial_root_password: self.initial_root_password_file.is_some(),
+            has_initial_root_password: self.initial_root_password.is_some(),
         }
     }
 

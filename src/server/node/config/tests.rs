@@ -238,3 +238,25 @@ fn secrets_are_masked() {
     assert_eq!(secret.mask_if_secret(""), "");
     assert_eq!(KeyDef { secret: false, ..secret }.mask_if_secret("open"), "open");
 }
+
+#[test]
+fn variable_for_a_protection_takes_effect_or_is_an_error() {
+    for name in keys::PROTECTIONS {
+        let right = env_name(keys::find(name).unwrap().name);
+        let other_form = right.strip_suffix("_FILE").map_or_else(|| format!("{right}_FILE"), str::to_owned);
+        for (variable, value) in
+            [(right.clone(), ""), (right.clone(), "\"\""), (other_form, "canary"), (format!("{right}X"), "canary")]
+        {
+            let layers = |flags| {
+                Config::from_layers(build_layers(flags, &[(&variable, value), ("TENURE_BACKUP_TO", "b")], None))
+            };
+            let error = layers(&[]).unwrap_err().to_string();
+            assert!(error.contains(&right) && !error.contains("canary"), "{variable}: {error}");
+            assert!(layers(&[(name, "given")]).is_ok(), "{variable} loses nothing beside --{name}");
+        }
+        assert!(collect_problems(&[(name, ""), ("backup-to", "b")], &[], None)[0].contains("is empty"), "--{name}");
+    }
+    assert!(
+        check_config(&[("tls-auto", "true")], &[("TENURE_TLS_CERT", ""), ("TENURE_BACKUP_KEY", "a")], None).is_ok()
+    );
+}

@@ -19,9 +19,6 @@ impl Settings {
     #[must_use]
     pub fn find_likely_mistakes(&self) -> Vec<String> {
         let mut doubts = Vec::new();
-        if self.oidc.as_ref().is_some_and(|oidc| oidc.settings.rules.has_stray_comma()) {
-            doubts.push("oidc-roles: a comma does not separate rules or roles; write one rule for each role, with semicolons between them".to_owned());
-        }
         for key in KEYS.iter().filter(|key| key.value_name.ends_with(",…") && self.setting_text(key.name).contains(';'))
         {
             doubts.push(format!("{}: a semicolon does not separate its entries; use commas", key.name));

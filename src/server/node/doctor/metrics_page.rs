@@ -49,6 +49,7 @@ pub fn parse_vitals(page: &str, backup_warning: Option<String>) -> Vitals {
         has_other_groups: in_groups("tenure_group_members").next().is_some(),
         backup_warning,
         exposed_secret_files: list_names("tenure_secret_file_exposed"),
+        start_obstacles: Vec::new(),
         stopped_namespaces: list_names("tenure_namespace_stopped"),
         near_limits: page.list_near_limits(),
         replicas: page.list_replicas(),
@@ -134,6 +135,7 @@ impl<'a> Page<'a> {
             applied_index: 0,
             leader_changes: self.count("tenure_raft_leader_changes_total"),
             backup_image_time_seconds: self.count("tenure_backup_image_time_seconds"),
+            unencrypted_backup_objects: 0,
         };
         let describe = |index: Sample<'_>| {
             let labels = index.labels;
@@ -141,6 +143,7 @@ impl<'a> Page<'a> {
                 applied_index: to_count(index.value),
                 leader_changes: self.count(&format!("tenure_group_leader_changes_total{labels}")),
                 backup_image_time_seconds: self.count(&format!("tenure_group_backup_image_time_seconds{labels}")),
+                unencrypted_backup_objects: 0,
             };
             Some((index.label_values().next()?.parse().ok()?, replica))
         };
@@ -191,7 +194,7 @@ tenure_recent_round_trip_seconds{peer="n3"} 0.4
         assert_eq!((vitals.damage.lost_keys, vitals.watch_lag_revisions, vitals.refusals), (2, 5, 7));
         assert_eq!(
             vitals.replica(2),
-            ReplicaVitals { applied_index: 40, leader_changes: 7, backup_image_time_seconds: 0 }
+            ReplicaVitals { applied_index: 40, leader_changes: 7, ..ReplicaVitals::default() }
         );
         assert_eq!(vitals.flushes, FlushCounts { all: 10, above_100_ms: 3, above_1_s: 1 });
         let (namespace, name) = ("a".to_owned(), "keys".to_owned());

@@ -6,6 +6,7 @@
 
 mod checks;
 mod collect;
+mod exposure;
 pub mod facts;
 mod finding;
 pub mod metrics_page;

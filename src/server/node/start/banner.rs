@@ -39,6 +39,7 @@ pub(crate) fn print_banner(
         },
         (AuthMode::Unknown, _) => "auth not known yet",
     };
+    let encryption = if config.key_files.current.is_some() { "encryption on" } else { "no encryption" };
     let place = if is_local { " (loopback)" } else { "" };
     let (scheme, url, option) = match config.advertise_client.starts_with("https://") {
         true => ("https", format!("https://{address}"), " --cacert CA"),
@@ -63,6 +64,7 @@ pub(crate) fn print_banner(
             "console": console,
             "tls": tls,
             "auth": auth_status,
+            "encryption": encryption,
             "target": tenure_telemetry::logs::to_log_target(module_path!()),
         })
         .to_string()
@@ -78,7 +80,7 @@ pub(crate) fn print_banner(
             false => format!("\n  note   this build is not optimised. For a fast one, run `{INSTALL_COMMAND}`"),
         };
         format!(
-            "tenure {}  member {}  {state}   data {}   {tls}, {auth_status}{place}\n  \
+            "tenure {}  member {}  {state}   data {}   {encryption}, {tls}, {auth_status}{place}\n  \
              REST   {rest}       API  {scheme}://{address}/openapi.yaml\n  \
              try    curl{option} -X PUT {url}/v1/kv/hello -d world\n  \
              open   {console} in a browser for the console{note}",

@@ -2,7 +2,7 @@
 //! in a new cluster, and stops an upgrade that would lock clients out or skips a release. Then it warns about what is left
 //! exposed. It must not know how requests are checked.
 
-use crate::config::Settings;
+use crate::config::{RootPassword, Settings};
 use crate::error::{NodeError, setting_error};
 use std::time::Duration;
 use tenure_dial::internal::trim_file_password;
@@ -24,9 +24,15 @@ const UPGRADE_REFUSAL: &str = "this cluster requires neither logins nor client c
 /// Reads `initial-root-password-file` as clients read a password file, so that the same file logs root in.
 /// Only a new cluster needs the file, so no other start may fail because of it.
 fn read_root_password(config: &Settings) -> Result<Password, NodeError> {
-    let path = config.initial_root_password_file.clone().unwrap_or_default();
-    let wrong = |why: String| setting_error(format!("initial-root-password-file: {}: {why}", path.display()));
-    let text = tenure_env::read_small_text(&path).map_err(|error| wrong(error.to_string()))?;
+    let (origin, text) = match &config.initial_root_password {
+        Some(RootPassword::File(path)) => {
+            (format!("initial-root-password-file: {}", path.display()), tenure_env::read_small_text(path))
+        }
+        Some(RootPassword::FromEtcdVariable(text)) => ("ETCD_ROOT_PASSWORD".to_owned(), Ok(text.clone())),
+        None => return Err(setting_error("initial-root-password-file is not set".to_owned())),
+    };
+    let wrong = |why: String| setting_error(format!("{origin}: {why}"));
+    let text = text.map_err(|error| wrong(error.to_string()))?;
     let password = trim_file_password(&text);
     let min_length = config.password_min_length.max(1);
     if password.chars().count() < min_length
@@ -98,7 +104,7 @@ fn warn_about_exposure(config: &Settings, has_authentication: bool) {
     if policy.has_initial_root_password && !has_authentication {
         tracing::warn!(
             "authentication is off, and initial-root-password-file has no effect on a cluster that has been used: run \
-             `tenure auth enable`"
+             `tenure auth enable`. The same goes for ETCD_ROOT_PASSWORD"
         );
     }
     if !policy.is_exposed {

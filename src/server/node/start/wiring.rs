@@ -10,6 +10,7 @@ use crate::join::{second_cluster, wrong_cluster};
 use crate::recovery::backup_reader::list_retention_flags;
 use crate::recovery::restore_forming;
 use crate::tasks::jwt_keys::OidcKeyFetcher;
+use crate::tasks::start_check::StartObstacles;
 use crate::tasks::{audit_writer, cluster_log, disk_watch, memory_watch, reload};
 use crate::vitals::VitalsReader;
 use crate::{fatal, metrics_scrape, reporter};
@@ -257,17 +258,29 @@ pub(crate) fn start_relay(Node { config, tasks, .. }: &Node, raft: &RunningRaft)
     relay
 }
 
+pub(crate) fn start_checking_files(
+    Node { config, tasks, .. }: &Node,
+    reread: reload::ReadSettings,
+    reload: &mut reload::Targets,
+) -> StartObstacles {
+    let (obstacles, now) = (StartObstacles::default(), Arc::new(Notify::new()));
+    reload.reopen_signals.push(now.clone());
+    tasks.spawn_until_stop("start check", obstacles.clone().keep_checking(config.clone(), reread, now, tasks.clone()));
+    obstacles
+}
+
 pub(crate) fn build_api_state(
     node: &Node,
     consensus: &Consensus,
     reload: &reload::Targets,
+    obstacles: StartObstacles,
     mut registry: Registry,
     listen: SocketAddr,
 ) -> Arc<tenure_api::State> {
     let config = &node.config;
     let http = HttpMetrics::new(&mut registry, &tenure_api::operation_ids());
     let grpc = if config.etcd_metrics { GrpcMetrics::new(&mut registry) } else { GrpcMetrics::default() };
-    let vitals = Arc::new(VitalsReader::new(config, node.metrics.clone(), consensus.clone()));
+    let vitals = Arc::new(VitalsReader::new(config, node.metrics.clone(), consensus.clone(), obstacles));
     register_metric_collectors(node, &mut registry, &reload.service, consensus, &vitals);
     let options = tenure_api::Options {
         listen,
@@ -303,9 +316,10 @@ fn register_metric_collectors(
     tenure_telemetry::member::register_log_time_ahead(registry, move || timed.health().log_time_ahead().as_secs());
     let reader = vitals.clone();
     tenure_telemetry::member::register_exposed_secrets(registry, move || reader.list_exposed_secret_files());
-    let (kept, secret_checksum) = (service.clone(), vitals.secret_checksum);
+    let (kept, secret_checksum, obstacles) = (service.clone(), vitals.secret_checksum, vitals.start_obstacles.clone());
     tenure_telemetry::member::register_upkeep(registry, move || tenure_telemetry::member::UpkeepSample {
         secret_checksum,
+        is_start_blocked: !obstacles.list().is_empty() || kept.health().certificates().failure.is_some(),
         is_erasure_incomplete: kept.erasure().is_incomplete(),
         whole_snapshots: kept.backup().count_whole_snapshots(),
     });

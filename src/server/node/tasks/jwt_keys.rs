@@ -15,8 +15,8 @@ use std::sync::Arc;
 use std::time::Duration;
 use tenure_dial::internal::replace_file;
 use tenure_env::{Clock, TaskSet};
-use tenure_net::root_cause;
 use tenure_net::tls::{ClientFiles, ClientTls, TlsError};
+use tenure_net::{check_listed_url, root_cause};
 use tenure_service::auth::jwt::device::ProviderClient;
 use tenure_service::auth::jwt::{OwnTokens, Provider, ProviderKeys};
 use tokio::sync::Semaphore;
@@ -81,6 +81,8 @@ impl OidcKeyFetcher {
         let http = reqwest::Client::builder()
             .user_agent(concat!("tenure/", env!("CARGO_PKG_VERSION")))
             .timeout(HTTP_TIMEOUT)
+            // This covers redirects.
+            .https_only(settings.issuer.starts_with("https://"))
             .tls_backend_preconfigured(tls.to_http1().config())
             .build()
             .map_err(|error| setting_error(format!("cannot query the identity provider: {}", root_cause(&error))))?;
@@ -95,10 +97,7 @@ impl OidcKeyFetcher {
         provider.set_http_client(Box::new(relay));
         let lookup = Self { provider, file, cache_path: data_dir.join(KEY_CACHE_FILE), http, clock };
         if let Some(path) = &lookup.file {
-            let keys = lookup
-                .read_key_file(path)
-                .map_err(|problem| setting_error(format!("oidc-keys {}: {problem}", path.display())))?;
-            lookup.provider.store_fetched_keys(Some(keys));
+            lookup.provider.store_fetched_keys(Some(read_key_file(path).map_err(setting_error)?));
         } else if let Some(keys) = lookup.load_cached_keys() {
             lookup.provider.store_fetched_keys(Some(keys));
         }
@@ -107,10 +106,6 @@ impl OidcKeyFetcher {
 
     pub(crate) fn provider(&self) -> Arc<Provider> {
         Arc::clone(&self.provider)
-    }
-
-    fn read_key_file(&self, path: &Path) -> Result<ProviderKeys, String> {
-        tenure_env::read_small_text(path).map_err(|error| error.to_string())?.parse()
     }
 
     fn load_cached_keys(&self) -> Option<ProviderKeys> {
@@ -133,8 +128,9 @@ impl OidcKeyFetcher {
                 looked_at = Some(now);
             }
             match found {
+                Ok(None) => self.provider.skip_fetch(),
                 Ok(found) => {
-                    if found.is_some() && std::mem::take(&mut is_away) {
+                    if std::mem::take(&mut is_away) {
                         tracing::info!("the identity provider's keys are available again");
                     }
                     self.provider.store_fetched_keys(found);
@@ -157,7 +153,7 @@ impl OidcKeyFetcher {
 
     async fn fetch_keys(&self, tasks: &TaskSet) -> Result<ProviderKeys, String> {
         if let Some(path) = &self.file {
-            return self.read_key_file(path);
+            return read_key_file(path);
         }
         let issuer = self.provider.settings().issuer.clone();
         let description = build_discovery_url(&issuer);
@@ -166,6 +162,7 @@ impl OidcKeyFetcher {
         if described.issuer != issuer {
             return Err(format!("it reports its issuer as {:?}: set oidc-issuer to that", described.issuer));
         }
+        check_listed_url(&issuer, &described.jwks_uri)?;
         let text = self.fetch_text(&described.jwks_uri).await?;
         let keys = text.parse().map_err(|problem| format!("{}: {problem}", described.jwks_uri))?;
         let (path, kept) = (self.cache_path.clone(), Kept { issuer, keys: text });
@@ -180,6 +177,11 @@ impl OidcKeyFetcher {
     async fn fetch_text(&self, url: &str) -> Result<String, String> {
         read_response_text(url, self.http.get(url).send().await.and_then(reqwest::Response::error_for_status)).await
     }
+}
+
+pub(super) fn read_key_file(path: &Path) -> Result<ProviderKeys, String> {
+    let keys = tenure_env::read_small_text(path).map_err(|error| error.to_string()).and_then(|text| text.parse());
+    keys.map_err(|problem| format!("oidc-keys {}: {problem}", path.display()))
 }
 
 fn build_discovery_url(issuer: &str) -> String {

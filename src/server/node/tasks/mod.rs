@@ -10,4 +10,5 @@ pub(super) mod memory_watch;
 pub mod reload;
 pub mod rescue;
 pub(super) mod sampler;
+pub(crate) mod start_check;
 pub(super) mod systemd;

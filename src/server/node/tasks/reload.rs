@@ -14,7 +14,7 @@ use tokio::signal::unix::Signal;
 use tokio::sync::{Notify, watch};
 
 /// Reads the settings again from the same sources as at startup.
-pub(crate) type ReadSettings = Box<dyn Fn() -> Result<Settings, ConfigError> + Send + Sync>;
+pub(crate) type ReadSettings = Arc<dyn Fn() -> Result<Settings, ConfigError> + Send + Sync>;
 
 /// The components that a reload updates.
 pub(crate) struct Targets {
@@ -26,7 +26,7 @@ pub(crate) struct Targets {
     pub(crate) disk: DiskStall,
     /// Wakes the task that proposes the replicated settings while this member leads.
     pub(crate) settings_changed: Arc<Notify>,
-    /// Wakes the tasks that reopen their own files: certificates and the audit log.
+    /// Wakes the tasks that reopen their own files, such as certificates and the audit log.
     pub(crate) reopen_signals: Vec<Arc<Notify>>,
 }
 

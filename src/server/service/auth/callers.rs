@@ -259,7 +259,7 @@ impl Login<'_> {
             return Ok(bearer);
         }
         let Some(provider) = provider else { return reject_auth(AuthRefusal::InvalidToken) };
-        Ok(provider.verify_token(token, now_ms).await?)
+        provider.verify_token(token, now_ms).await
     }
 
     /// Returns the user of this namespace that a certificate names: `NAME@NAMESPACE`, or `NAME` in `default`. A

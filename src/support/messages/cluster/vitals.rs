@@ -33,6 +33,8 @@ pub struct Vitals {
     pub backup_warning: Option<String>,
     /// The settings whose secret files every user of the host can read.
     pub exposed_secret_files: Vec<String>,
+    /// Why the member could not start again, besides its certificates.
+    pub start_obstacles: Vec<String>,
     pub stopped_namespaces: Vec<String>,
     pub near_limits: Vec<NearLimit>,
     /// The member's replicas by their groups, including group 0.
@@ -57,6 +59,8 @@ pub struct ReplicaVitals {
     pub leader_changes: u64,
     /// The Unix time of the newest verified image in the backup. Only the group's leader knows it.
     pub backup_image_time_seconds: u64,
+    /// The objects in the backup from before it had a key. Only the group's leader knows them.
+    pub unencrypted_backup_objects: u64,
 }
 
 /// A limit that a namespace has reached, or is near.

@@ -260,3 +260,19 @@ async fn real_etcd_import_logs_in_again_and_copies_permissions_at_cutover() {
     let Some((_etcd, _data, address)) = start_real_etcd().await else { return };
     check_relogin_and_permission_sync(&address).await;
 }
+
+#[tokio::test]
+async fn protected_data_is_not_imported_into_a_cluster_that_is_open_to_other_hosts() {
+    let source = Node::start().await;
+    let root = enable_auth(source.address(), "pw").await;
+    root.write_in_txn(vec![Write::Put { key: "password".into(), value: "1".into(), lease: 0 }]).await.unwrap();
+    let target = Node::start_with(&TempDataDir::new(), &["--allow-open-access"]).await;
+    let options = ["--until-synced", "--etcd-user", "root:pw", "--user", "root:other"];
+    let (code, _, said) = run_import(source.address(), &target.url(), &options[..3]).await;
+    assert!(code == 4 && said.contains("auth enable"), "{code} {said}");
+
+    let here = enable_auth(target.address(), "other").await;
+    assert_eq!(count_keys(&here).await, 0);
+    let (code, _, said) = run_import(source.address(), &target.url(), &options).await;
+    assert_eq!((code, count_keys(&here).await), (0, 1), "{said}");
+}

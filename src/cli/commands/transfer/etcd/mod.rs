@@ -14,6 +14,7 @@ mod source;
 
 use crate::args::Import;
 use crate::client::etcd::Login;
+use crate::client::{Method, Request};
 use crate::commands::keys::write::format_key_count;
 use crate::commands::listing::format_count;
 use crate::exit::{self, CliError};
@@ -27,6 +28,8 @@ use follow::FinalRevisions;
 use leases::LeaseMirror;
 use serde_json::json;
 use tenure_env::SystemClock;
+use tenure_messages::access::LoginMethods;
+use tenure_node::doctor::facts::{MemberReport, index_settings};
 
 const SOURCE_HINT: &str = "set --from-etcd to a client URL of etcd, such as http://10.0.0.1:2379";
 const TARGET_HINT: &str = "set --endpoints to the cluster to import into, or start one with `tenure serve`";
@@ -44,6 +47,9 @@ pub(crate) async fn import(session: &mut Session, urls: &[String], args: &Import
         return Err(CliError::Usage(
             "--from-etcd points to the destination cluster; set it to the etcd that you want to copy".to_owned(),
         ));
+    }
+    if source.etcd.is_logged_in() || args.etcd_cert.is_some() {
+        reject_open_target(session).await?;
     }
     // Copied users get passwords. Refuse now, and not after the keys have been copied.
     if !args.without_users && source.etcd.users().await.is_ok_and(|users| !users.is_empty()) {
@@ -89,6 +95,24 @@ pub(crate) async fn import(session: &mut Session, urls: &[String], args: &Import
         "source_revision": ended.source_revision, "revision": ended.revision,
         "users": run.accounts.report.users, "roles": run.accounts.report.roles});
     session.out.print_json_line(&told)
+}
+
+/// Clients with passwords would go on working in an open cluster, so nobody would notice that the data is exposed.
+async fn reject_open_target(session: &Session) -> Result<(), CliError> {
+    let client = &session.client;
+    if client.send(&Request::new(Method::Get, "/v1/auth/login")).await?.json::<LoginMethods>()?.password {
+        return Ok(());
+    }
+    let settings = index_settings(client.send(&Request::new(Method::Get, "/v1/config")).await?.json()?);
+    if !(MemberReport { settings, ..MemberReport::default() }).is_open_without_authentication() {
+        return Ok(());
+    }
+    Err(CliError::Failed {
+        message: "that etcd requires credentials, but this cluster lets anybody read its data, so nothing was imported"
+            .to_owned(),
+        hint: Some("run `tenure auth enable`, and then import again".to_owned()),
+        code: exit::CONDITION_FAILED,
+    })
 }
 
 impl EtcdImport {

@@ -4,9 +4,11 @@
 //! encryption. Every other flag that has no effect here gets a warning.
 
 mod file;
+mod image;
 mod tls;
 
 pub(super) use file::expand_config_file;
+pub(super) use image::ImageVariables;
 
 use super::Source;
 use super::address::{CLIENT_PORT, PEER_PORT, listen_client};
@@ -197,8 +199,8 @@ const EXPERIMENTAL: &[&str] = &[
     "experimental-warning-unary-request-duration",
 ];
 /// `ETCD_` variables that are ignored silently: those that Kubernetes injects for a service called `etcd`, and others
-/// that are not settings.
-const IGNORED_VARIABLES: &[&str] = &["SERVICE_", "PORT", "UNSUPPORTED_ARCH", "VERSION", "VER"];
+/// that are not etcd's own settings.
+const IGNORED_VARIABLES: &[&str] = &["SERVICE_", "PORT", "UNSUPPORTED_ARCH", "VERSION", "VER", "ROOT_PASSWORD"];
 
 /// Settings that have the same name in etcd. Their `ETCD_` variables are read too.
 const SHARED_SETTINGS: &[&str] = &[
@@ -518,6 +520,23 @@ mod tests {
         assert!(!allows(&[], &[image, ("ETCD_LISTEN_CLIENT_URLS", "http://localhost:2379")]));
         assert!(!allows(&[exposed], &[("TENURE_ALLOW_OPEN_ACCESS", "false")]));
         assert!(!allows(&[], &[image]));
+
+        let jwt = ("ETCD_AUTH_TOKEN", "jwt,sign-method=RS256,priv-key=k");
+        for sign in [
+            &[jwt][..],
+            &[("ETCD_ROOT_PASSWORD", "pw")],
+            &[("ETCD_ROOT_PASSWORD", "")],
+            &[("ETCD_ROOT_PASSWORD_FILE", "pw")],
+            &[("ETCD_ROOT_PASSWORD", "pw"), ("ALLOW_NONE_AUTHENTICATION", "yes")],
+            &[("ALLOW_NONE_AUTHENTICATION", "no")],
+            &[("TENURE_INITIAL_ROOT_PASSWORD_FILE", "pw")],
+            &[("TENURE_OIDC_ISSUER", "https://a"), ("TENURE_OIDC_CLIENT_ID", "a"), ("TENURE_OIDC_ROLES", "sub=*:a")],
+            &[("TENURE_TLS_CERT", "c"), ("TENURE_TLS_MODE", "allow"), ("TENURE_TLS_CLIENT_CA", "ca")],
+        ] {
+            assert!(!allows(&[exposed], sign), "{sign:?}");
+            assert!(allows(&[exposed, ("allow-open-access", "true")], sign), "{sign:?}");
+        }
+        assert!(allows(&[exposed], &[jwt, ("ALLOW_NONE_AUTHENTICATION", "yes")]));
     }
 
     #[test]

@@ -70,6 +70,7 @@ fn cause_fault(all: &mut ClusterFacts, alert: &str, is_critical: bool) -> &'stat
         }
         "ValuesDamaged" => (raise_alarm(all, "values-damaged"), "values-damaged"),
         "ApplyStalled" => (report_mut(all, 1).status.apply_stall = Some("log entry 7".to_owned()), "apply-stalled"),
+        "StartBlocked" => (report_mut(all, 1).vitals.start_obstacles.push("no key".to_owned()), "start-blocked"),
         "LogDamaged" => (raise_alarm(all, "log-damaged"), "log-damaged"),
         "AutopilotBlocked" => {
             raise_alarm(all, "autopilot-blocked");

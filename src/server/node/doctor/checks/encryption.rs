@@ -1,4 +1,4 @@
-//! Says which members encrypt their data directories, and whether files from before a change are left.
+//! Says which members encrypt their data directories, and whether files or backups from before a change are left.
 
 use crate::doctor::facts::ClusterFacts;
 use crate::doctor::finding::{Finding, Level, join_with_and};
@@ -43,4 +43,17 @@ pub(super) fn check_encryption(examined: &ClusterFacts) -> Vec<Finding> {
         findings.push(Finding::new(Level::Note, "encrypted", problem).with_members(encrypted));
     }
     findings
+}
+
+pub(super) fn check_earlier_backups(examined: &ClusterFacts) -> Vec<Finding> {
+    let mut leaders = examined.group_leaders().chain(examined.leader().map(|(_, leader)| (0, leader)));
+    let found = leaders.find(|(group, leader)| leader.vitals.replica(*group).unencrypted_backup_objects > 0);
+    let describe = |location: &str| {
+        let problem = format!("{location} still has unencrypted backups from before there was a backup key");
+        Finding::new(Level::Soon, "backup-unencrypted", problem).with_advice(
+            "anyone who can read them can read the data. They go once --backup-keep has passed. To be rid of them now, \
+             see \"Encrypt\" in docs/backups.md",
+        )
+    };
+    found.map(|(_, leader)| describe(leader.setting("backup-to"))).into_iter().collect()
 }

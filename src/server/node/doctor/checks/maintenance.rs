@@ -4,7 +4,6 @@ use crate::config::{KEYS, parse};
 use crate::doctor::facts::{ClusterFacts, MemberReport};
 use crate::doctor::finding::{Finding, Level, format_count, join_with_and};
 use std::collections::BTreeMap;
-use std::net::SocketAddr;
 use std::time::Duration;
 use tenure_env::parse_duration;
 use tenure_env::parse_timestamp;
@@ -133,19 +132,13 @@ fn check_certificate_expiry(
 pub(super) fn check_access_control(examined: &ClusterFacts) -> Vec<Finding> {
     let (mut open, mut loopback_only, mut plain) = (Vec::new(), Vec::new(), Vec::new());
     for (name, own) in examined.member_reports() {
-        let listens = [own.setting("listen-client"), own.setting("listen-namespace")].join(",");
-        if !listens.split(',').any(is_externally_reachable) && own.setting("proxy-protocol").is_empty() {
+        if !own.is_exposed() {
             continue;
         }
-        let speaks_tls = !own.setting("tls-cert").is_empty() || own.setting("tls-auto") == "true";
-        let shows = own.setting("tls-client-auth");
-        let requires_tls = speaks_tls && matches!(own.setting("tls-mode"), "" | "require");
-        let is_let_in = requires_tls && !own.setting("tls-client-ca").is_empty() && matches!(shows, "" | "required");
-        if !examined.has_authentication && !is_let_in {
-            let is_protected = own.setting("allow-open-access") == "false";
-            if is_protected { &mut loopback_only } else { &mut open }.push(name);
+        if !examined.has_authentication && !own.requires_certificates() {
+            if own.is_open_without_authentication() { &mut open } else { &mut loopback_only }.push(name);
         }
-        if !speaks_tls && examined.has_authentication {
+        if !own.has_tls() && examined.has_authentication {
             plain.push(name);
         }
     }
@@ -194,6 +187,17 @@ pub(super) fn check_access_control(examined: &ClusterFacts) -> Vec<Finding> {
     findings
 }
 
+pub(super) fn check_start_obstacles(examined: &ClusterFacts) -> Vec<Finding> {
+    let advice = "do not stop or restart it. Put back the file that it was started with, or correct its settings. See \
+                  \"A member could not start again\" in docs/on-call.md";
+    let describe = |name: &str, obstacle: &String| {
+        let problem = format!("{name} could not start again: {obstacle}");
+        Finding::new(Level::Now, "start-blocked", problem).with_members([name]).with_advice(advice)
+    };
+    let reports = examined.member_reports();
+    reports.flat_map(|(name, own)| own.vitals.start_obstacles.iter().map(move |it| describe(name, it))).collect()
+}
+
 /// Reports files with keys or secrets that every user of a member's host can read.
 pub(super) fn check_secret_files(examined: &ClusterFacts) -> Vec<Finding> {
     let mut findings = Vec::new();
@@ -210,15 +214,6 @@ pub(super) fn check_secret_files(examined: &ClusterFacts) -> Vec<Finding> {
         }
     }
     findings
-}
-
-/// Checks whether other hosts may reach an address such as `10.0.0.1:2379` or `team=0.0.0.0:2381`.
-fn is_externally_reachable(address: &str) -> bool {
-    let address = address.rsplit('=').next().unwrap_or(address).trim();
-    match address.parse::<SocketAddr>() {
-        Ok(address) => !address.ip().is_loopback(),
-        Err(_) => !address.is_empty() && !address.starts_with("localhost:"),
-    }
 }
 
 pub(super) fn check_backups(examined: &ClusterFacts) -> Vec<Finding> {

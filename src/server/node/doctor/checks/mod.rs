@@ -31,6 +31,7 @@ const CHECKS: &[Check] = &[
     connectivity::check_split_restore,
     connectivity::check_second_cluster,
     maintenance::check_certificates,
+    maintenance::check_start_obstacles,
     maintenance::check_tls_handshakes,
     resources::check_disk_stalls,
     resources::check_storage_space,
@@ -54,6 +55,7 @@ const CHECKS: &[Check] = &[
     maintenance::check_access_control,
     maintenance::check_secret_files,
     encryption::check_encryption,
+    encryption::check_earlier_backups,
     maintenance::check_backups,
     damage::check_lost_keys,
     damage::check_unrepaired_damage,
@@ -79,6 +81,7 @@ const CHECKS: &[Check] = &[
 const CHECKS_WITHOUT_VOTERS: &[Check] = &[
     connectivity::check_wrong_cluster,
     maintenance::check_certificates,
+    maintenance::check_start_obstacles,
     maintenance::check_tls_handshakes,
     resources::check_disk_stalls,
     resources::check_storage_space,

@@ -13,6 +13,7 @@ use serde::Deserialize;
 use serde_json::Value;
 use sha2::{Digest as _, Sha256};
 use tenure_env::Entropy;
+use tenure_net::check_listed_url;
 
 const SCOPES: [&str; 4] = ["openid", "profile", "email", "groups"];
 const GRANT_TYPE: &str = "urn:ietf:params:oauth:grant-type:device_code";
@@ -84,6 +85,9 @@ impl Provider {
         let fields: Vec<_> = proof.iter().flat_map(ProofKey::to_form_fields).chain([("scope", &*scopes)]).collect();
         let answer = self.post_with_client_id(&description["device_authorization_endpoint"], &fields).await?;
         let mut challenge = Challenge::deserialize(&answer).map_err(|_| describe_error(&answer))?;
+        for page in [&challenge.verification_uri].into_iter().chain(&challenge.verification_uri_complete) {
+            check_listed_url(&self.settings().issuer, page)?;
+        }
         if let Some(ProofKey { verifier, .. }) = proof {
             challenge.device_code = format!("{PKCE_PREFIX}{verifier}.{}", challenge.device_code);
         }
@@ -112,6 +116,7 @@ impl Provider {
 
     async fn post_with_client_id(&self, endpoint: &Value, fields: &[(&str, &str)]) -> Result<Value, String> {
         let url = endpoint.as_str().ok_or("it does not support the device flow")?;
+        check_listed_url(&self.settings().issuer, url)?;
         let client_id = self.settings().client_ids.first().map_or("", String::as_str);
         self.require_http_client()?.post_form(url, &[&[("client_id", client_id)], fields].concat()).await
     }

@@ -33,6 +33,17 @@ pub enum RulesError {
     Stars(String),
     #[error("the role in {0:?} contains a `*`, so the value must contain one too")]
     NothingToStandFor(String),
+    #[error(
+        "a comma does not separate rules or roles in {0:?}: write one rule for each role, with semicolons between them. \
+         If the comma is part of the value, write a `*` for it"
+    )]
+    Comma(String),
+    #[error("{0:?} can never match, because a rule matches one scope: write one rule for each")]
+    SeveralScopes(String),
+    #[error("{0:?} can never match, because a token's `iss` must be the same as oidc-issuer")]
+    OtherIssuer(String),
+    #[error("the role in {0:?} can never exist: write ROLE or ROLE@NAMESPACE, in at most {max} bytes", max = limits::AUTH_NAME_BYTES_MAX)]
+    ImpossibleRole(String),
 }
 
 impl Pattern {
@@ -67,6 +78,21 @@ impl Pattern {
     }
 }
 
+fn check_can_match(rule: &str, claim: &str, value: &str, role: &str) -> Result<(), RulesError> {
+    // A value may have commas, as an LDAP name does. But `a:x,sub=b` is the end of one rule and the start of another.
+    let after_comma = value.split_once(':').and_then(|(_, rest)| rest.split_once(','));
+    let error = if role.contains(',') || after_comma.is_some_and(|(_, next)| next.contains('=')) {
+        RulesError::Comma
+    } else if is_scope_claim(claim) && value.contains(' ') {
+        RulesError::SeveralScopes
+    } else if role.len() > limits::AUTH_NAME_BYTES_MAX || role.starts_with('@') || role.ends_with('@') {
+        RulesError::ImpossibleRole
+    } else {
+        return Ok(());
+    };
+    Err(error(rule.to_owned()))
+}
+
 impl FromStr for Rules {
     type Err = RulesError;
 
@@ -80,6 +106,7 @@ impl FromStr for Rules {
             }) else {
                 return Err(RulesError::Form(rule.to_owned()));
             };
+            check_can_match(rule, claim.trim(), value.trim(), role.trim())?;
             let in_namespace = role.trim().rsplit_once('@').map(|(role, namespace)| qualify_name(role, namespace));
             let (value, role) = (Pattern::parse(value.trim())?, Pattern::parse(role.trim())?);
             if role.suffix.is_some() && value.suffix.is_none() {
@@ -98,9 +125,7 @@ impl Rules {
     pub(super) fn map_to_roles(&self, claims: &Map<String, Value>) -> Vec<String> {
         let mut roles = Vec::new();
         for rule in self.0.iter().filter(|rule| !is_marked_unverified(claims, &rule.claim)) {
-            for matched in
-                read_claim_values(claims, &rule.claim).into_iter().filter_map(|text| rule.value.capture_wildcard(text))
-            {
+            for matched in read_claim_values(claims, rule).iter().filter_map(|text| rule.value.capture_wildcard(text)) {
                 roles.extend(rule.roles.iter().filter_map(|role| role.build_role_name(matched)));
             }
         }
@@ -121,46 +146,54 @@ impl Rules {
         self.0.iter().filter_map(describe).collect()
     }
 
-    /// Whether rules or roles seem to be separated by commas. A value may contain commas, so this is not an error.
-    pub fn has_stray_comma(&self) -> bool {
-        self.0.iter().any(|Rule { value, roles, .. }| {
-            let value = value.fill_wildcard("*");
-            let next_rule = value.split_once(':').and_then(|(_, rest)| rest.split_once(','));
-            next_rule.is_some_and(|(_, rule)| rule.contains('='))
-                || roles.iter().any(|role| role.fill_wildcard("").contains(','))
-        })
+    /// # Errors
+    /// If a rule asks for another issuer than the only one whose tokens are accepted.
+    pub fn check_issuer(&self, issuer: &str) -> Result<(), RulesError> {
+        match self.0.iter().find(|rule| rule.claim == "iss" && rule.value.capture_wildcard(issuer).is_none()) {
+            Some(rule) => Err(RulesError::OtherIssuer(format!("iss={}", rule.value.fill_wildcard("*")))),
+            None => Ok(()),
+        }
     }
 }
 
-/// Whether the token says that nobody has checked a claim, as `email_verified` and `phone_number_verified` do. Some
-/// providers send that as a string. Others never send it, so its absence does not count.
+/// Whether the token says that nobody has checked a claim, as `email_verified` and `phone_number_verified` do. Entra ID
+/// says that of an email address with `xms_edov`. Some providers send a string. Others send nothing, so the absence of
+/// such a claim does not count.
 pub(super) fn is_marked_unverified(claims: &Map<String, Value>, name: &str) -> bool {
-    match find_claim(claims, &format!("{name}_verified")) {
+    let is_false = |mark: &str| match find_claim(claims, mark) {
         Some(Value::Bool(is_verified)) => !is_verified,
-        Some(Value::String(text)) => text.eq_ignore_ascii_case("false"),
+        Some(Value::String(text)) => text.eq_ignore_ascii_case("false") || text == "0",
         _ => false,
-    }
-}
-
-/// Finds a claim. If no claim has that name, it is read as a path, such as `realm_access.roles`.
-fn find_claim<'a>(claims: &'a Map<String, Value>, name: &str) -> Option<&'a Value> {
-    let by_way = || {
-        let mut parts = name.split('.');
-        let first = claims.get(parts.next()?)?;
-        parts.try_fold(first, |found, part| found.get(part))
     };
-    claims.get(name).or_else(by_way)
+    is_false(&format!("{name}_verified")) || (name == "email" && is_false("xms_edov"))
 }
 
-/// Returns the string values of a claim.
-fn read_claim_values<'a>(claims: &'a Map<String, Value>, name: &str) -> Vec<&'a str> {
+/// Finds a claim. If no claim has that name, it is read as a path, such as `realm_access.roles`. The names in a path may
+/// have dots themselves, as in `kubernetes.io.namespace`.
+fn find_claim<'a>(claims: &'a Map<String, Value>, name: &str) -> Option<&'a Value> {
+    let find_below = |(dot, _)| find_claim(claims.get(&name[..dot])?.as_object()?, &name[dot + 1..]);
+    claims.get(name).or_else(|| name.rmatch_indices('.').find_map(find_below))
+}
+
+/// The standard defines scopes as a space-separated list.
+fn is_scope_claim(name: &str) -> bool {
+    matches!(name, "scope" | "scp")
+}
+
+/// Returns the values of a claim as text. Numbers and `false` count only for a rule that spells them out, because `*`
+/// would also match a `0` or `false` that means "no".
+fn read_claim_values(claims: &Map<String, Value>, rule: &Rule) -> Vec<String> {
+    let (name, is_literal) = (rule.claim.as_str(), rule.value.suffix.is_none());
+    let to_text = |value: &Value| match value {
+        Value::String(text) => Some(text.clone()),
+        Value::Bool(true) => Some(value.to_string()),
+        Value::Number(_) | Value::Bool(false) if is_literal => Some(value.to_string()),
+        _ => None,
+    };
     match find_claim(claims, name) {
-        // The standard defines scopes as a space-separated list.
-        Some(Value::String(text)) if matches!(name, "scope" | "scp") => text.split(' ').collect(),
-        Some(Value::String(text)) => vec![text],
-        Some(Value::Array(texts)) => texts.iter().filter_map(Value::as_str).collect(),
-        Some(Value::Bool(true)) => vec!["true"],
-        _ => Vec::new(),
+        Some(Value::String(text)) if is_scope_claim(name) => text.split(' ').map(str::to_owned).collect(),
+        Some(Value::Array(values)) => values.iter().filter_map(to_text).collect(),
+        value => value.and_then(to_text).into_iter().collect(),
     }
 }
 
@@ -217,6 +250,26 @@ mod tests {
         }
         let claims = json!({"email": "ann@example.com", "phone_number": "+1555", "phone_number_verified": false});
         assert_eq!(apply_rules(rules, &claims), ["a"], "a missing mark is not a false one");
+    }
+
+    #[test]
+    fn claims_may_have_dots_in_their_names_and_be_numbers() {
+        let claims = json!({"kubernetes.io": {"namespace": "prod", "pod": {"name": "a"}}, "team": 7, "guest": false});
+        let rules = "kubernetes.io.namespace=prod:a; kubernetes.io.pod.name=*:b; team=7:c; guest=false:d; guest=*:e";
+        assert_eq!(apply_rules(rules, &claims), ["a", "b", "c", "d"]);
+        assert!(apply_rules("email=*:a", &json!({"email": "ann@example.com", "xms_edov": false})).is_empty());
+    }
+
+    #[test]
+    fn rules_that_can_never_match_are_rejected() {
+        for wrong in ["groups=a:x,y", "groups=a:x, sub=*:y", "scope=read write:x", "sub=*:dev@", "sub=*:@team"] {
+            assert!(wrong.parse::<Rules>().is_err(), "{wrong}");
+        }
+        let check = |rules: &str| rules.parse::<Rules>().unwrap().check_issuer("https://id.example").is_ok();
+        assert_eq!(
+            ["iss=https://id.example:a", "iss=*:a", "iss=https://id.example/:a"].map(check),
+            [true, true, false]
+        );
     }
 
     #[test]

@@ -10,7 +10,7 @@ use ring::signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair, Ed25519KeyP
 use serde_json::{Value, json};
 use std::sync::Arc;
 use std::time::Duration;
-use tenure_model::{AuthRefusal, Caller};
+use tenure_model::{Caller, Failure, Why};
 
 const NOW_MS: u64 = 1_000_000;
 const ISSUER: &str = "https://id.example";
@@ -51,6 +51,7 @@ fn build_provider() -> Provider {
     Provider::new(Settings {
         issuer: ISSUER.into(),
         client_ids: vec!["tenure".into(), "ci".into()],
+        authorized_parties: vec!["pipeline".into()],
         user_claim: "email".into(),
         user_prefix: "oidc:".into(),
         rules: "groups=ops:operator; aud=*:reader".parse().unwrap(),
@@ -75,9 +76,23 @@ fn expected_bearer() -> Bearer {
     Bearer { caller, ends_ms: Some(1_100_000) }
 }
 
+/// Verifies a token while a fetch would find nothing new.
+async fn verify_without_news(provider: &Provider, token: &str) -> Result<Bearer, Failure> {
+    let skip_fetches = async {
+        loop {
+            provider.wait_for_refresh_request().await;
+            provider.skip_fetch();
+        }
+    };
+    tokio::select! {
+        verified = provider.verify_token(token, NOW_MS) => verified,
+        never = skip_fetches => never,
+    }
+}
+
 async fn assert_rejected(provider: &Provider, token: &str, why: &str) {
-    match provider.verify_token(token, NOW_MS).await {
-        Err(AuthRefusal::Unacceptable(said)) => assert!(said.contains(why), "{said}, not {why}"),
+    match verify_without_news(provider, token).await {
+        Err(Failure::Rejected(said)) => assert!(said.to_string().contains(why), "{said}, not {why}"),
         other => panic!("{why}: {other:?}"),
     }
 }
@@ -93,12 +108,16 @@ async fn provider_token_needs_valid_issuer_audience_times_and_user() {
     let (provider, one, two) = (build_provider(), generate_p256_key(), generate_ed25519_key());
     provider.store_fetched_keys(Some(build_key_set(&[build_jwk("one", &one), build_jwk("two", &two)])));
     for (kid, pair) in [(Some("one"), &one), (Some("two"), &two), (None, &one), (None, &two)] {
-        assert_eq!(provider.verify_token(&sign_token(kid, pair, &valid_claims()), NOW_MS).await, Ok(expected_bearer()));
+        assert_eq!(
+            provider.verify_token(&sign_token(kid, pair, &valid_claims()), NOW_MS).await.unwrap(),
+            expected_bearer()
+        );
     }
     for (claims, why) in [
         (claims_with_override("iss", json!("https://other.example")), "another provider"),
         (claims_with_override("iss", Value::Null), "iss"),
         (claims_with_override("aud", json!("others")), "another client"),
+        (claims_with_override("aud", json!("pipeline")), "another client"),
         (claims_with_override("aud", json!([])), "another client"),
         (claims_with_override("exp", json!(1000)), "has expired"),
         (claims_with_override("exp", json!("1100")), "not a time"),
@@ -108,8 +127,21 @@ async fn provider_token_needs_valid_issuer_audience_times_and_user() {
         (claims_with_override("email", json!("x".repeat(300))), "too long"),
         (claims_with_override("email_verified", json!(false)), "verified"),
         (claims_with_override("email_verified", json!("false")), "verified"),
+        (claims_with_override("xms_edov", json!(false)), "verified"),
+        (claims_with_override("azp", json!("other")), "add \"other\""),
+        (claims_with_override("events", json!({"http://schemas.openid.net/event/backchannel-logout": {}})), "logout"),
     ] {
         assert_rejected(&provider, &sign_token(Some("one"), &one, &claims), why).await;
+    }
+    let with_type = |kind: &str| {
+        let header = Header { typ: Some(kind.to_owned()), ..Header::new(Algorithm::ES256) };
+        encode(&header, &claims_with_override("azp", json!("pipeline")), &EncodingKey::from_ec_der(&one.der)).unwrap()
+    };
+    for kind in ["JWT", "at+jwt", "application/AT+JWT"] {
+        assert_eq!(provider.verify_token(&with_type(kind), NOW_MS).await.unwrap(), expected_bearer(), "{kind}");
+    }
+    for kind in ["logout+jwt", "application/secevent+JWT"] {
+        assert_rejected(&provider, &with_type(kind), "`typ`").await;
     }
 }
 
@@ -167,11 +199,16 @@ async fn unknown_key_triggers_a_fetch_and_failed_fetch_keeps_the_keys() {
     };
     let token = sign_token(Some("new"), &new, &valid_claims());
     let (found, ()) = tokio::join!(provider.verify_token(&token, NOW_MS), looks);
-    assert_eq!(found, Ok(expected_bearer()));
+    assert_eq!(found.unwrap(), expected_bearer());
+    let dropped = sign_token(Some("old"), &old, &valid_claims());
+    assert_rejected(&provider, &dropped, "not signed by any").await;
+
+    // While the provider hangs or is down, it may have a key that this member lacks.
+    let is_unknown = |verified| matches!(verified, Err(Failure::Unavailable { why: Why::ProviderUnreachable, .. }));
+    assert!(is_unknown(provider.verify_token(&dropped, NOW_MS).await));
     provider.store_fetched_keys(None);
-    assert_eq!(provider.verify_token(&token, NOW_MS).await, Ok(expected_bearer()));
-    // A key that the provider has dropped is no longer accepted, and the request waits only for a bounded time.
-    assert_rejected(&provider, &sign_token(Some("old"), &old, &valid_claims()), "not signed by any").await;
+    assert!(is_unknown(verify_without_news(&provider, &dropped).await));
+    assert_eq!(provider.verify_token(&token, NOW_MS).await.unwrap(), expected_bearer());
 }
 
 #[test]

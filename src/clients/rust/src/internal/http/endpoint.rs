@@ -98,7 +98,7 @@ impl Endpoint {
 
 /// Whether connections to this host of a URL stay on this machine. Other names may resolve differently at any time.
 #[must_use]
-pub fn is_local_host(host: &str) -> bool {
+fn is_local_host(host: &str) -> bool {
     let address = host.trim_matches(['[', ']']).parse::<IpAddr>().map(|address| address.to_canonical());
     host == "localhost" || address.is_ok_and(|address| address.is_loopback() || address.is_unspecified())
 }

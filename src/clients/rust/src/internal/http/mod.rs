@@ -17,7 +17,7 @@ mod transport;
 mod watch;
 
 pub use credentials::Credentials;
-pub use endpoint::{Endpoint, check_credentials_allowed, is_local_host};
+pub use endpoint::{Endpoint, check_credentials_allowed};
 pub use entry::Entry;
 pub use error::{Applied, Error, Kind, Problem};
 pub use key::{encode_component, encode_key_path};
