@@ -3373,8 +3373,8 @@ paths:
       description: |
         Reverts up to 10000 keys and 8 MiB, all at one revision. The whole request fails with 412 if a selected key has
         changed since this request read it, or since `unchanged_since`. Keys attached to leases, such as those of locks
-        and services, are skipped unless you pass `leased`. So are secrets, unless `key` or `prefix` is exactly their
-        name, or you pass `include_secrets`. A secret value that comes back is marked again if its mark was removed.
+        and services, are skipped unless you pass `leased`. If a secret differs, you must set `include_secrets`, unless
+        `key` or `prefix` is exactly its name. A secret value that comes back is marked again if its mark was removed.
 
         Run it with `dry_run` first to see every difference. Then pass the `unchanged_since` from that response, so that
         exactly those changes are applied. You can also pass the parameters in a JSON body. Requires exactly one of
@@ -3422,7 +3422,9 @@ paths:
           schema: { type: boolean, default: false }
         - name: include_secrets
           in: query
-          description: Whether to write and delete secret keys. If you omit it and only secrets differ, you get 400.
+          description: |
+            Whether to write and delete secret keys. If you omit it and a secret differs, you get 400. A dry run gets that only
+            if nothing else differs.
           schema: { type: boolean }
         - name: dry_run
           in: query
@@ -3564,7 +3566,7 @@ paths:
       summary: Reverse the changes of one revision
       description: |
         Gives the keys that a revision changed their earlier values, at one new revision. It fails with 412 if one of them has
-        changed since. It skips secrets and keys attached to leases as `revert` does, and keeps the secret marks that were
+        changed since. It includes secrets, skips keys attached to leases as `revert` does, and keeps the secret marks that were
         written together with values. It needs the rights to read and write only those keys. Requires `revision`, `prefix`, or both.
       x-curl: |
         curl -X PUT localhost:2379/v1/kv/oops/a -d bad   # → 201
@@ -3583,8 +3585,8 @@ paths:
           schema: { type: string }
         - name: include_secrets
           in: query
-          description: Whether to write and delete secret keys. If you omit it and only secrets differ, you get 400.
-          schema: { type: boolean }
+          description: Set it to false to leave secret keys as they are, and so undo only a part of the revision.
+          schema: { type: boolean, default: true }
         - name: dry_run
           in: query
           description: Show the plan, and check that it would be accepted, without changing anything.
@@ -11219,7 +11221,9 @@ components:
           description: Also write and delete keys that are attached to leases. A key that is written keeps its lease.
           type: boolean
         include_secrets:
-          description: Also delete the secret keys that are not among the items. `delete_prefix` with `keep_extra` implies it.
+          description: |
+            Also delete the secret keys that are not among the items, and write those whose item is `promoted`.
+            `delete_prefix` with `keep_extra` implies it.
           type: boolean
         delete_prefix:
           description: Another prefix, whose keys are deleted at the same revision. This moves a tree.
@@ -11256,6 +11260,11 @@ components:
         expires:
           description: The key has a TTL or a lease in its source. It needs no value, and the stored key is left alone.
           type: boolean
+        promoted:
+          description: |
+            The value comes from another environment. If the key is secret there or here, it is skipped, unless `prefix` is
+            exactly its name, or you pass `include_secrets`.
+          type: boolean
       additionalProperties: false
     Undo:
       type: object
@@ -11283,6 +11292,10 @@ components:
         excluded: { type: integer, minimum: 0 }
         blocked_keys:
           description: Items that were not written, because the key has a lease on only one side.
+          type: array
+          items: { type: string }
+        missing_secrets:
+          description: Those of `skipped_secrets` that have a `promoted` item, and do not exist here.
           type: array
           items: { type: string }
         unused_exclude:

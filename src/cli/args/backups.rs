@@ -75,9 +75,12 @@ pub(crate) struct Restore {
     /// With --prefix or --all-keys, restore only the values that are lost to disk damage, and change no other key
     #[arg(long, requires = "keys")]
     pub(crate) lost_values: bool,
-    /// With --prefix or --all-keys, also restore secret keys. Without this, they are skipped unless --prefix names one
+    /// With --prefix or --all-keys, give secret keys their former values too, although those may have leaked
     #[arg(long, requires = "keys", conflicts_with = "lost_values")]
     pub(crate) include_secrets: bool,
+    /// With --prefix or --all-keys, leave secret keys as they are now
+    #[arg(long, requires = "keys", conflicts_with_all = ["lost_values", "include_secrets"])]
+    pub(crate) skip_secrets: bool,
 }
 
 const WHOLE_RESTORE_OPTIONS: [&str; 6] =

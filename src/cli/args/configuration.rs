@@ -1,6 +1,6 @@
 //! The arguments of `apply`, `undo`, `schema` and `secret`.
 
-use super::shared::{Exclusions, IncludeSecrets, RawBytes, Retry, Reveal, raw_bytes_parser};
+use super::shared::{Exclusions, IncludeSecrets, RawBytes, Retry, Reveal, SecretsChoice, raw_bytes_parser};
 use crate::completion::key_completer;
 use crate::formats::{Documents, Form, parse_encoding};
 use crate::session::fence::Fence;
@@ -156,7 +156,7 @@ pub(crate) struct Undo {
     #[arg(long, value_parser = raw_bytes_parser(), add = key_completer(), value_name = "PREFIX")]
     pub(crate) prefix: Option<RawBytes>,
     #[command(flatten)]
-    pub(crate) inclusion: IncludeSecrets,
+    pub(crate) inclusion: SecretsChoice,
     #[command(flatten)]
     pub(crate) approval: Approval,
 }

@@ -1,6 +1,6 @@
 //! The arguments of the commands that show and undo changes.
 
-use super::shared::{Exclusions, IncludeSecrets, RawBytes, Retry, Reveal, raw_bytes_parser};
+use super::shared::{Exclusions, RawBytes, Retry, Reveal, SecretsChoice, raw_bytes_parser};
 use crate::completion::key_completer;
 use crate::parse_time::RevisionOrTime;
 use crate::session::fence::Fence;
@@ -91,7 +91,7 @@ pub(crate) struct Revert {
     #[arg(long)]
     pub(crate) leased: bool,
     #[command(flatten)]
-    pub(crate) inclusion: IncludeSecrets,
+    pub(crate) inclusion: SecretsChoice,
     /// Only show what would change
     #[arg(long)]
     pub(crate) dry_run: bool,

@@ -91,3 +91,21 @@ pub(crate) struct IncludeSecrets {
     #[arg(long)]
     pub(crate) include_secrets: bool,
 }
+
+/// What a return to the past does about a secret that differs.
+#[derive(Debug, Clone, Copy, Args)]
+pub(crate) struct SecretsChoice {
+    /// Give secret keys their former values too, although those may have leaked. `undo` does this by default
+    #[arg(long)]
+    include_secrets: bool,
+    /// Leave secret keys as they are now, although they may not fit the former values of the other keys
+    #[arg(long, conflicts_with = "include_secrets")]
+    skip_secrets: bool,
+}
+
+impl SecretsChoice {
+    /// Returns `None` if the user has not chosen.
+    pub(crate) fn includes_secrets(self) -> Option<bool> {
+        (self.include_secrets || self.skip_secrets).then_some(self.include_secrets)
+    }
+}

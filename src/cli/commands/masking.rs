@@ -4,7 +4,7 @@
 //!
 //! This module must not know the patterns of secrets.
 
-use crate::args::Reveal;
+use crate::args::{RawBytes, Reveal};
 use crate::client::{Entry, Error, Method, Problem, Request, quote};
 use crate::exit::CliError;
 use crate::output::{Printer, escape_bytes};
@@ -17,6 +17,7 @@ use tenure_model::key::rules::SECRET_PREFIX;
 pub(super) const MASK: &str = "(secret)";
 /// Follows the name of a key.
 pub(super) const SKIPPED_SECRET: &str = "is skipped because it is secret; --include-secrets includes it";
+pub(super) const CHOICE_NEEDED: &str = "note: without --dry-run, you need --include-secrets or --skip-secrets";
 const TENURE_SECRETS: &str = "Tenure-Secrets";
 const HIDDEN_VALUE_BYTES_MIN: usize = 4;
 const REQUESTS_AT_ONCE: usize = 16;
@@ -31,9 +32,33 @@ pub(super) fn flag_secrets(request: Request) -> Request {
     request.header(TENURE_SECRETS, "mark")
 }
 
-/// Says `false` too, so that a member which would not skip secrets refuses the request.
+/// Always says which, because a member of 0.8.0 has other defaults.
 pub(super) fn choose_secrets(request: Request, includes_secrets: bool) -> Request {
     request.with("include_secrets", includes_secrets.to_string())
+}
+
+/// Refuses a revert or a restore in which this secret differs, for a user who has not said what to do about that.
+pub(super) fn missing_choice_error(key: &[u8]) -> CliError {
+    let key = escape_bytes(key);
+    let problem =
+        format!("a secret differs, such as {key}, so nothing was changed: add --include-secrets or --skip-secrets");
+    let hint = "the first gives secrets their former values too, and the second keeps today's. Keep a secret that was \
+                rotated because it had leaked";
+    CliError::other(problem).with_hint(hint.to_owned())
+}
+
+/// To name a secret is to ask for it, which contradicts `--skip-secrets`.
+pub(super) async fn reject_skip_of_named_secret(session: &Session, name: Option<&RawBytes>) -> Result<(), CliError> {
+    let Some(RawBytes(name)) = name.filter(|name| !name.0.ends_with(b"/") && !session.is_curl_mode()) else {
+        return Ok(());
+    };
+    if !matches!(fetch_secrecy(session, name).await, Ok(Some(true))) {
+        return Ok(());
+    }
+    let name = escape_bytes(name);
+    Err(CliError::Usage(format!(
+        "{name} is secret, so --skip-secrets contradicts it: leave that out, or name a folder"
+    )))
 }
 
 impl Reveal {

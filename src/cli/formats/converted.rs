@@ -68,6 +68,10 @@ impl Pair {
         ))
     }
 
+    pub(crate) fn check_is_decrypted(&self) -> Result<(), String> {
+        super::reject_ciphertext(&self.value).map_err(|why| format!("line {}: {why}", self.line))
+    }
+
     /// Returns the NDJSON line to send to the import API.
     pub(crate) fn to_ndjson(&self) -> String {
         let mut members = self.fields.clone();

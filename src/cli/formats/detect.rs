@@ -2,8 +2,8 @@
 //!
 //! Invariant: a text that two formats would read differently is refused, not guessed. It must not convert anything.
 
+use super::json::comments::blank_comments;
 use super::json::parse_whole;
-use super::json_comments::blank_comments;
 use super::line_numbers::{LineIndex, first_content_line};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;

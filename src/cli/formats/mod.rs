@@ -3,6 +3,7 @@
 //! The output of `export` is streamed unchanged. Every other format is read whole and converted here, so that nothing
 //! is sent from a file with an error in it.
 
+mod ciphertext;
 mod converted;
 mod detect;
 mod documents;
@@ -12,7 +13,6 @@ pub(crate) mod export_marks;
 pub(crate) mod indexed;
 mod ini;
 mod json;
-mod json_comments;
 mod line_numbers;
 pub(crate) mod manifest;
 pub(crate) mod nested;
@@ -25,6 +25,7 @@ mod toml;
 mod tree;
 mod yaml;
 
+pub(crate) use ciphertext::{reject_ciphertext, reject_file_with_ciphertext};
 pub(crate) use converted::{Converted, FILE_BYTES_MAX, Pair};
 pub(crate) use detect::{Form, detect_by_content, detect_by_file_name, is_ndjson};
 pub(crate) use documents::{Documents, Layout, strip_list_index};
@@ -62,12 +63,16 @@ fn reject_conflict_markers(text: &str) -> Result<(), String> {
 
 fn convert_any(text: &str, form: Form, layout: Layout<'_>) -> Result<Converted, String> {
     let (separator, first_line) = (layout.separator, line_numbers::first_content_line(text));
+    // Ansible Vault encrypts a file as a whole.
+    if text.starts_with('$') {
+        reject_ciphertext(text.as_bytes()).map_err(|why| format!("line 1: {why}"))?;
+    }
     if matches!(form, Form::Env | Form::Ini | Form::Properties) {
         reject_conflict_markers(text)?;
     }
     let converted = match form {
         Form::Ndjson => return Err("NDJSON needs no conversion".to_owned()),
-        Form::Json => match json_comments::blank_comments(text) {
+        Form::Json => match json::comments::blank_comments(text) {
             json if json.trim().is_empty() => Converted::from_blank_file(),
             json => tree::flatten(json::parse_tree(&json)?, first_line, separator)?,
         },
@@ -82,9 +87,10 @@ fn convert_any(text: &str, form: Form, layout: Layout<'_>) -> Result<Converted, 
     };
     let mut seen = BTreeMap::new();
     for pair in &converted.pairs {
-        // etcd's API takes longer keys, so an export may have them.
+        // An export has what a store had, which may be a longer key from etcd's API, or ciphertext.
         if !form.is_export() {
             tree::check_key_length(pair.line, &pair.key)?;
+            pair.check_is_decrypted()?;
         }
         pair.check_is_new(seen.insert(&pair.key, pair.line))?;
     }
@@ -258,6 +264,26 @@ mod tests {
         let refusal = convert("{\"a/b\": 1, \"a\": {\"b\": 2}}", Form::Json, SLASHES).unwrap_err();
         assert_eq!(refusal, "line 1: a/b is given twice, also in line 1");
         assert!(convert("{\"a/b\": 1, \"a\": {\"b\": 2}}", Form::Json, Layout { separator: ".", ..SLASHES }).is_ok());
+    }
+
+    #[test]
+    fn ciphertext_is_rejected_in_every_form_except_an_export() {
+        for (form, text) in [
+            (Form::Json, "{\n\"a\": \"X\"}"),
+            (Form::Yaml, "a: 1\nb: ['X']"),
+            (Form::Toml, "a = 1\nb = 'X'"),
+            (Form::Env, "A=1\nB='X'"),
+            (Form::Ini, "[a]\nb = X"),
+            (Form::Properties, "a=1\nb=X"),
+        ] {
+            for value in ["ENC[AES256_GCM,data:AA,iv:AA,tag:AA,type:str]", "ENC[PKCS7,AA]", "$ANSIBLE_VAULT;1.1;AES256"]
+            {
+                let refusal = convert(&text.replace('X', value), form, SLASHES).unwrap_err();
+                assert!(refusal.starts_with("line 2: ") && refusal.contains("decrypt it first"), "{text}: {refusal}");
+            }
+            assert!(convert(&text.replace('X', "ENC(AA) or ENC[GPG,AA]"), form, SLASHES).is_ok(), "{text}");
+        }
+        assert!(convert(r#"[{"key":"a","value":"ENC[PKCS7,AA]"}]"#, Form::Entries, SLASHES).is_ok());
     }
 
     #[test]

@@ -496,10 +496,10 @@ async fn writer_cannot_compare_a_stored_guess_with_the_former_value() {
     let before = shop.put(KEY, SECRET).await;
     let guessed = shop.write(&format!("/v1/kv/{KEY}"), SECRET).await.1["revision"].clone();
     assert_eq!(shop.get(&format!("/v1/diff?prefix=shop/&from={before}")).await.1["items"][0]["change"], "changed");
-    for (target, body) in [("revert", json!({"prefix": "shop/", "to": before})), ("undo", json!({"revision": guessed}))]
-    {
+    let (revert, undo) = (json!({"prefix": "shop/", "to": before}), json!({"revision": guessed}));
+    for (target, body, expected) in [("revert", revert, 400), ("undo", undo, 403)] {
         let (status, refusal) = shop.post(&format!("/v1/{target}?dry_run"), body.clone()).await;
-        assert!(status == 400 && refusal.to_string().contains(KEY), "only that secret differs: {refusal}");
+        assert!(status == expected && refusal.to_string().contains(KEY), "only that secret differs: {refusal}");
         let plan = shop.post(&format!("/v1/{target}?dry_run&include_secrets=false"), body).await.1;
         assert_eq!(plan["skipped_secrets"], json!([KEY]));
     }

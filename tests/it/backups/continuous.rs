@@ -235,7 +235,8 @@ async fn prefix_is_restored_without_its_secrets_unless_they_are_asked_for() {
     wait_until_backed_up(&from, &client.mark_log_time().await).await;
 
     let restore = format!("restore --from {from} --at {before} --confirm tenure -o json --prefix app/");
-    let done: Value = serde_json::from_str(&run(&restore).stdout).unwrap();
+    run_tenure(&node.url(), &restore.split(' ').collect::<Vec<_>>()).assert_exit_code(1);
+    let done: Value = serde_json::from_str(&run(&format!("{restore} --skip-secrets")).stdout).unwrap();
     assert_eq!(done["skipped_secrets"], serde_json::json!(["app/late", "app/rotated", "app/unmarked"]));
     assert_eq!(done["written"], 200);
     for (key, value) in [("rotated", Some("new")), ("late", None), ("unmarked", None), ("twin", Some("permanent"))] {

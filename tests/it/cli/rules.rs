@@ -62,7 +62,7 @@ fn commands_that_only_display_a_secret_mask_it() {
         "revert shop/ --to 3 --dry-run --include-secrets",
         "undo 4 --dry-run --include-secrets",
         "apply new.yaml --prefix shop/ --dry-run",
-        "apply --from-ns default --ns prod --prefix shop/ --dry-run",
+        "apply --from-ns default --ns prod --prefix shop/ --dry-run --include-secrets",
     ] {
         for mode in ["human", "json"].into_iter().filter(|mode| *mode == "human" || !line.ends_with("--diff")) {
             let masked = run(&shell, &format!("{line} -o {mode}"), 0);
@@ -71,7 +71,7 @@ fn commands_that_only_display_a_secret_mask_it() {
         }
     }
     assert!(!run(&shell, "put shop/db/password x --create -o json", 4).contains("canary"));
-    run(&shell, "apply --from-ns default --ns prod --prefix shop/ --yes", 0);
+    run(&shell, "apply --from-ns default --ns prod --prefix shop/ --yes --include-secrets", 0);
     for line in ["get shop/db/password --ns prod", "export", "run --prefix shop/ -- printenv DB_PASSWORD"] {
         assert!(run(&shell, line, 0).contains("canary2"), "{line}");
     }
@@ -165,8 +165,8 @@ fn copy_of_a_secret_is_secret() {
     add_password(&shell, "canary");
     write_file(&shell, "prod.yaml", "db: {password: canary2}\n");
     let copies = [
-        "$TENURE $TO apply --from-ns default --prefix shop/ --yes",
-        "$TENURE $TO apply --from-ns default --prefix shop/ --yes --reveal >/dev/null",
+        "$TENURE $TO apply --from-ns default --prefix shop/ --include-secrets --yes",
+        "$TENURE $TO apply --from-ns default --prefix shop/ --include-secrets --yes --reveal >/dev/null",
         "$TENURE $TO apply --from-ns default prod.yaml --prefix shop/ --yes",
         "$TENURE export shop/ | $TENURE $TO import",
         "$TENURE export shop/ | $TENURE $TO apply - prod.yaml --prefix shop/ --yes",
@@ -226,12 +226,13 @@ fn commands_for_settings_skip_a_secret_and_name_it() {
     write_file(&shell, "new.yaml", "db: {password: rotated, pool: 99}\n");
     run(&shell, "apply base.yaml new.yaml --prefix shop/ --yes", 0);
     let skipped = "shop/db/password is skipped because it is secret";
-    let (undo, revert) = (format!("undo {}", leaked + 1), format!("revert shop/ --to {leaked}"));
+    let (undo, revert) =
+        (format!("undo {} --skip-secrets", leaked + 1), format!("revert shop/ --to {leaked} --skip-secrets"));
     for command in ["apply base.yaml --prefix shop/", &undo, &revert] {
         let plan = shell.run_script(&format!("$TENURE {command} --dry-run -o json")).assert_success();
         assert_eq!(plan.stdout_json()["skipped"], json!([{"key": "shop/db/password", "reason": "secret"}]));
         assert!(plan.stderr.contains(skipped), "{command}: {}", plan.stderr);
-        let plan = run(&shell, &format!("{command} --dry-run --include-secrets"), 0);
+        let plan = run(&shell, &format!("{} --dry-run --include-secrets", command.replace("--skip-secrets", "")), 0);
         assert!(plan.contains("shop/db/password") && !plan.contains(skipped), "{plan}");
     }
     for command in [&format!("{undo} --idempotency-key 1"), &revert, "apply base.yaml --prefix shop/"] {
@@ -253,18 +254,80 @@ fn commands_for_settings_skip_a_secret_and_name_it() {
 }
 
 #[test]
-fn undo_of_only_a_secret_needs_the_flag_or_the_key() {
+fn undo_takes_back_its_secrets_and_revert_asks_about_them() {
     let (_node, shell) = start_shop();
-    add_password(&shell, "first");
-    let rotated = shell.put("shop/db/password", "second");
-    for options in ["--dry-run", "--yes", "--yes --idempotency-key 1"] {
-        assert!(run(&shell, &format!("undo {rotated} {options}"), 1).contains("add --include-secrets"), "{options}");
+    let first = add_password(&shell, "first");
+    write_file(&shell, "new.yaml", "db: {password: second, pool: 99}\n");
+    run(&shell, "apply base.yaml new.yaml --prefix shop/ --yes", 0);
+    let read = || run(&shell, "get --prefix shop/db/p -o value", 0);
+    let revert = format!("revert shop/ --to {first}");
+    assert!(run(&shell, &format!("{revert} --dry-run"), 0).contains("you need --include-secrets or --skip-secrets"));
+    assert!(run(&shell, &format!("{revert} --yes"), 1).contains("or --skip-secrets"));
+    for named in [format!("revert shop/db/password --to {first}"), "undo --prefix shop/db/password".to_owned()] {
+        run(&shell, &format!("{named} --skip-secrets --yes"), 2);
     }
-    assert!(run(&shell, &format!("revert shop/ --to {} --yes", rotated - 1), 1).contains("add --include-secrets"));
-    run(&shell, &format!("undo {rotated} --yes --include-secrets"), 0);
-    assert_eq!(run(&shell, "get shop/db/password", 0), "first");
-    run(&shell, "undo --prefix shop/db/password --yes", 0);
-    assert_eq!(run(&shell, "get shop/db/password", 0), "second");
+    assert_eq!(read(), "second\n99\n");
+
+    let plan = run(&shell, "undo --prefix shop/ --yes", 0);
+    assert!(plan.contains("shop/db/password") && !plan.contains("second"), "{plan}");
+    assert_eq!(read(), "first\n20\n");
+    run(&shell, "undo --prefix shop/ --yes --idempotency-key 1", 0);
+    assert_eq!(read(), "second\n99\n");
+    run(&shell, &format!("{revert} --yes --include-secrets"), 0);
+    assert_eq!(read(), "first\n20\n");
+}
+
+#[test]
+fn promotion_leaves_alone_what_is_secret_on_either_side() {
+    let (_node, shell) = start_shop();
+    add_password(&shell, "staging");
+    ["shop/pin", "shop/token"].into_iter().for_each(|key| _ = shell.put(key, "staging"));
+    let in_prod = |line: &str| run(&shell, &format!("--ns prod {line}"), 0);
+    run(&shell, "ns add prod", 0);
+    for line in ["put shop/db/password prod", "put shop/pin prod", "put shop/own prod"] {
+        in_prod(line);
+    }
+    ["pin", "own", "token"].into_iter().for_each(|name| _ = in_prod(&format!("secret add shop/{name}")));
+    // A Secret among the files asks only for its own keys.
+    write_file(&shell, "s.yaml", "apiVersion: v1\nkind: Secret\nmetadata: {name: s}\nstringData: {extra: file}\n");
+    let promote = "apply --from-ns default --prefix shop/ --yes";
+    let said = in_prod(&format!("{promote} s.yaml"));
+    for skipped in ["db/password", "pin", "own"] {
+        assert!(said.contains(&format!("shop/{skipped} is skipped because it is secret;")), "{said}");
+        assert_eq!(in_prod(&format!("get shop/{skipped}")), "prod");
+    }
+    assert!(said.contains("shop/token is skipped because it is secret, and does not exist here"), "{said}");
+    assert_eq!([in_prod("get shop/db/pool"), in_prod("get shop/extra")], ["20", "file"]);
+
+    write_file(&shell, "pin.yaml", "pin: named\n");
+    in_prod(&format!("{promote} pin.yaml"));
+    in_prod("apply --from-ns default --prefix shop/token --keep-extra --yes");
+    assert_eq!([in_prod("get shop/pin"), in_prod("get shop/token")], ["named", "staging"]);
+    in_prod(&format!("{promote} --include-secrets"));
+    assert_eq!(in_prod("get shop/db/password"), "staging");
+}
+
+#[test]
+fn ciphertext_is_refused_in_every_kind_of_source() {
+    let (_node, shell) = start_shop();
+    let sealed = "ENC[AES256_GCM,data:AA,iv:AA,tag:AA,type:str]";
+    run(&shell, "version && mkdir folder", 0);
+    write_file(&shell, "folder/s.yaml", &format!("password: {sealed}\n"));
+    let manifest = format!("apiVersion: v1\nkind: Secret\nmetadata: {{name: s}}\nstringData:\n  password: {sealed}\n");
+    write_file(&shell, "secret.yaml", &manifest);
+    for line in [
+        "apply folder/s.yaml -y",
+        "apply folder -y",
+        "apply secret.yaml -y",
+        "import folder/s.yaml",
+        "import secret.yaml",
+    ] {
+        assert!(run(&shell, &format!("{line} --prefix new/"), 1).contains("SOPS has encrypted this file"), "{line}");
+    }
+    write_file(&shell, "folder/s.yaml", &format!("apiVersion: {sealed}\nkind: {sealed}\nmetadata: {{name: s}}\n"));
+    write_file(&shell, "folder/c.yaml", "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: c}\ndata: {a: b}\n");
+    assert!(run(&shell, "apply -f folder -y --prefix new/", 1).contains("SOPS has encrypted this file"));
+    assert_eq!(run(&shell, "ls --count new/", 0), "0\n");
 }
 
 #[test]

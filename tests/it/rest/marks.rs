@@ -90,6 +90,11 @@ async fn plans_skip_a_secret_unless_it_is_asked_for() {
     }
 
     write("rotated").await;
+    assert_eq!(post(&api, 400, "revert", json!({"prefix": "p/", "to": leaked})).await["parameter"], "include_secrets");
+    post(&api, 200, "undo", json!({"prefix": "p/"})).await;
+    assert_eq!(api.read_key("p/pw").await.as_deref(), Some("leaked"));
+
+    write("rotated").await;
     api.expect_status(200, "DELETE /v1/kv/_tenure/secrets/p/pw", "").await;
     post(&api, 200, "revert", json!({"key": "p/pw", "to": leaked})).await;
     assert_eq!(api.read_key("p/pw").await.as_deref(), Some("leaked"));
@@ -103,7 +108,7 @@ async fn undo_leaves_no_secret_without_a_mark() {
     let apply = json!({"prefix": "p/", "schema": schema, "items": [secret("p/pw", "1")]});
     let applied = post(&api, 200, "apply", apply).await;
     api.put("p/hidden", "later").await;
-    let done = post(&api, 200, "undo", json!({"revision": applied["revision"]})).await;
+    let done = post(&api, 200, "undo", json!({"revision": applied["revision"], "include_secrets": false})).await;
     assert_eq!(done["skipped_secrets"], json!(["p/pw"]));
     assert_eq!(api.read_key("_tenure/schemas/p/").await, None);
     assert!(is_marked(&api, "p/pw").await && is_marked(&api, "p/hidden").await);

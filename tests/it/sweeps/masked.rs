@@ -127,7 +127,7 @@ impl Root<'_> {
         let mut places = Vec::new();
         self.save_output("export s/", "export.ndjson").await;
         for (namespace, line) in [
-            ("promoted", "apply --from-ns default --prefix s/ --yes"),
+            ("promoted", "apply --from-ns default --prefix s/ --include-secrets --yes"),
             ("imported", "import export.ndjson"),
             ("applied", "apply export.ndjson --prefix s/ --yes"),
         ] {

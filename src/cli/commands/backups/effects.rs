@@ -105,7 +105,7 @@ pub(super) async fn require_only_default(session: &Session, file: &Path) -> Resu
     }
     let message = "nothing was restored: the namespace default holds the cluster's users and its list of namespaces, so \
                    it cannot be replaced on its own";
-    let hint = "to restore only its keys, use `restore --all-keys`, with --include-secrets for all of them. \
+    let hint = "to restore only its keys, use `restore --all-keys`, with --include-secrets or --skip-secrets. \
                 To restore every namespace, leave out --ns";
     Err(CliError::new(CONDITION_FAILED, message.to_owned()).with_hint(hint.to_owned()))
 }

@@ -14,7 +14,7 @@ use crate::client::{Method, Request};
 use crate::commands::access::tokens::try_get;
 use crate::commands::keys::write::format_key_count;
 use crate::commands::listing::format_count;
-use crate::commands::masking::SKIPPED_SECRET;
+use crate::commands::masking::{CHOICE_NEEDED, SKIPPED_SECRET};
 use crate::exit::{CONDITION_FAILED, CliError};
 use crate::output::progress::Progress;
 use crate::output::{Mode, Printer, escape_bytes};
@@ -274,6 +274,9 @@ pub(crate) async fn restore_to_cluster(session: &mut Session, args: &Restore, gl
             print_note(&format!("! {} {SKIPPED_SECRET}", escape_bytes(key)));
         }
         if !skipped_secrets.is_empty() {
+            if !args.skip_secrets {
+                print_note(CHOICE_NEEDED);
+            }
             let names: Vec<_> = skipped_secrets.iter().map(|key| String::from_utf8_lossy(key)).collect();
             moments.insert("skipped_secrets".to_owned(), json!(names));
         }

@@ -7,7 +7,7 @@ use crate::args::Restore;
 use crate::client::{Answer, Entry, Error, Lines, Method, Request, bytes_to_json_field};
 use crate::commands::keys::copy::{build_item, with_bytes};
 use crate::commands::keys::pages::{DecodedEntry, Page};
-use crate::commands::masking::flag_secrets;
+use crate::commands::masking::{flag_secrets, missing_choice_error};
 use crate::exit::{CONDITION_FAILED, CliError};
 use crate::output::escape_bytes;
 use crate::session::fence::Fence;
@@ -137,7 +137,11 @@ pub(super) async fn restore_prefix(
         add_current_marks(session, &now, &mut then).await?;
     }
     let then: BTreeMap<Vec<u8>, BackupEntry> = then.into_iter().map(|then| (then.entry.key.to_vec(), then)).collect();
-    let planner = Planner { includes_secrets, named_key: Some(prefix.to_vec().into()), ..Planner::default() };
+    let planner = Planner {
+        includes_secrets,
+        named_key: (!args.skip_secrets).then(|| prefix.to_vec().into()),
+        ..Planner::default()
+    };
     let mut done = RestoreCounts::default();
     let (mut changes, mut items) = (Vec::new(), Vec::new());
     let mut can_apply = true;
@@ -177,6 +181,9 @@ pub(super) async fn restore_prefix(
     }
     if is_dry_run {
         return Ok(done);
+    }
+    if let Some(key) = done.skipped_secrets.first().filter(|_| !args.skip_secrets) {
+        return Err(missing_choice_error(key));
     }
     let batches = split_into_batches(&changes).len();
     if batches > 1 {

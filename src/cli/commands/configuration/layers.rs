@@ -26,11 +26,20 @@ pub(super) struct Setting {
     pub(super) is_implicit_null: bool,
     /// As `Pair::item_keys`, without the prefix.
     pub(super) item_keys: Vec<Vec<u8>>,
+    /// Whether it comes from another namespace or cluster.
+    pub(super) is_promoted: bool,
 }
 
 impl From<Entry> for Setting {
     fn from(entry: Entry) -> Self {
-        Self { entry, folders: None, may_be_item: false, is_implicit_null: false, item_keys: Vec::new() }
+        Self {
+            entry,
+            folders: None,
+            may_be_item: false,
+            is_implicit_null: false,
+            item_keys: Vec::new(),
+            is_promoted: false,
+        }
     }
 }
 

@@ -13,7 +13,7 @@ use crate::client::{Answer, Entry, Method, Request, quote};
 use crate::commands::history::changes::Done;
 use crate::commands::keys::copy::{build_item, with_bytes};
 use crate::commands::keys::write::{Summary, print_response};
-use crate::commands::masking::{choose_secrets, explain_refused_mark};
+use crate::commands::masking::{choose_secrets, explain_refused_mark, reject_skip_of_named_secret};
 use crate::commands::transfer::manifests::reject_emptied_secret;
 use crate::exit::{COMPACTED, CONDITION_FAILED, CliError, DENIED, OUTCOME_UNKNOWN};
 use crate::formats::prefix_schema::PrefixSchema;
@@ -204,7 +204,14 @@ fn needs_fence(error: &CliError) -> bool {
 /// The keys that expire in their source are named too, so that the member does not delete their twins.
 fn build_items(keys: &sources::Keys, sources: &sources::Sources) -> Vec<Value> {
     let expiring = sources.leased_keys.iter().map(|key| with_bytes(json!({ "expires": true }), "key", key));
-    keys.iter().map(|(key, entry)| build_item(key, entry)).chain(expiring).collect()
+    let to_item = |(key, entry): (&Vec<u8>, &Entry)| {
+        let mut item = build_item(key, entry);
+        if sources.promoted_keys.contains(key) {
+            item["promoted"] = true.into();
+        }
+        item
+    };
+    keys.iter().map(to_item).chain(expiring).collect()
 }
 
 fn build_apply(args: &Apply, prefix: &[u8], sources: &sources::Sources) -> Value {
@@ -215,8 +222,8 @@ fn build_apply(args: &Apply, prefix: &[u8], sources: &sources::Sources) -> Value
         "allow_empty": args.allow_empty,
         "unchanged_since": args.unchanged_since,
         "all": args.all,
-        // As in Kubernetes, a key that a Secret no longer has is deleted. See `choose_secrets` for why `false` is sent.
-        "include_secrets": args.inclusion.include_secrets || sources.has_secret_object,
+        // As in Kubernetes, a key that a Secret no longer has is deleted. But that must not ask for promoted secrets.
+        "include_secrets": args.inclusion.include_secrets || (sources.has_secret_object && sources.revision.is_none()),
     });
     if args.all { body } else { with_bytes(body, "prefix", prefix) }
 }
@@ -257,6 +264,11 @@ fn explain_failed_apply(error: CliError) -> CliError {
         ));
         return error.with_hint(format!("`tenure log {look}` shows that change; then make a new plan"));
     }
+    if error.message().contains("promoted is not known") {
+        let hint =
+            "the member is older than this program, and would promote secrets: upgrade it, or add --include-secrets";
+        return error.with_hint(hint.to_owned());
+    }
     match error.exit_code() {
         COMPACTED => error.with_hint("the plan is too old to be checked; make a new one with --dry-run".to_owned()),
         OUTCOME_UNKNOWN => error.with_hint("either all changes were applied or none: --check shows which".to_owned()),
@@ -266,7 +278,9 @@ fn explain_failed_apply(error: CliError) -> CliError {
 
 pub(crate) async fn undo(session: &mut Session, args: &Undo) -> Result<(), CliError> {
     let (mode, approval) = (session.mode.require_one_of(Mode::WITH_VALUE)?, &args.approval);
-    let bare = choose_secrets(Request::new(Method::Post, "/v1/undo"), args.inclusion.include_secrets);
+    let includes_secrets = args.inclusion.includes_secrets().unwrap_or(true);
+    reject_skip_of_named_secret(session, args.prefix.as_ref().filter(|_| !includes_secrets)).await?;
+    let bare = choose_secrets(Request::new(Method::Post, "/v1/undo"), includes_secrets);
     let bare = approval.fence.add_to_request(bare);
     let mut request = approval.secrets.mask_unless_set(bare.clone()).with_optional_param("revision", args.revision);
     if let Some(prefix) = &args.prefix {
@@ -283,11 +297,15 @@ pub(crate) async fn undo(session: &mut Session, args: &Undo) -> Result<(), CliEr
         let trial = request.clone().flag("dry_run", true);
         let mut answer = session.send(&trial).await.map_err(explain_failed_undo)?;
         if args.revision.is_none() {
-            request = pin_undo(args, bare, &answer)?;
+            // A newer revision may follow the one that the plan has found.
+            request = bare.with("revision", answer.json::<Plan>()?.undoes.revision.to_string());
+            if !includes_secrets {
+                // Without the prefix, the request no longer names a secret, so its plan may differ.
+                answer = session.send(&approval.secrets.mask_unless_set(request.clone()).flag("dry_run", true)).await?;
+            }
         }
         let omissions = Omissions::from_answer(&answer)?;
         omissions.add_to_answer(&mut answer)?;
-        reject_undo_of_only_secrets(session, mode, &answer, &omissions)?;
         let plan = show_plan(session, mode, &answer, approval.dry_run)?;
         omissions.print(mode, &mut session.out)?;
         if mode == Mode::Human && plan.left_alone > 0 {
@@ -310,46 +328,10 @@ pub(crate) async fn undo(session: &mut Session, args: &Undo) -> Result<(), CliEr
     let mut answer = session.send(&request).await.map_err(explain_failed_undo)?;
     let omissions = Omissions::from_answer(&answer)?;
     omissions.add_to_answer(&mut answer)?;
-    reject_undo_of_only_secrets(session, mode, &answer, &omissions)?;
     if !has_plan {
         omissions.print(mode, &mut session.out)?;
     }
     print_result(session, mode, &answer)
-}
-
-/// Returns a request for the revision that `plan` has found, because a newer one may follow. That request has no prefix,
-/// so it cannot name one secret and skip another.
-fn pin_undo(args: &Undo, bare: Request, plan: &Answer) -> Result<Request, CliError> {
-    let Plan { items, undoes, .. } = plan.json()?;
-    let request = bare.with("revision", undoes.revision.to_string());
-    let is_named_secret =
-        |key: &&[u8]| items.iter().any(|change| change.key() == *key && change.may_be_secret(args.approval.secrets));
-    let Some(key) = args.prefix.as_ref().map(|prefix| &prefix.0[..]).filter(is_named_secret) else {
-        return Ok(request);
-    };
-    if !Omissions::from_answer(plan)?.has_skipped_secrets() {
-        return Ok(choose_secrets(request, true));
-    }
-    let (revision, key) = (undoes.revision, quote(key));
-    let error = CliError::other(format!("revision {revision} has changed other secrets too, so nothing was undone"));
-    Err(error
-        .with_hint(format!("add --include-secrets, or undo only this key: `tenure undo {revision} --prefix {key}`")))
-}
-
-/// Such an undo would report success, although all that the revision did is still in effect.
-fn reject_undo_of_only_secrets(
-    session: &mut Session,
-    mode: Mode,
-    answer: &Answer,
-    omissions: &Omissions,
-) -> Result<(), CliError> {
-    if !omissions.has_skipped_secrets() || answer.json::<Done>()?.has_changes() {
-        return Ok(());
-    }
-    omissions.print(mode, &mut session.out)?;
-    let revision = answer.json::<Plan>()?.undoes.revision;
-    let error = CliError::other(format!("revision {revision} has changed only secrets, so nothing was undone"));
-    Err(error.with_hint(format!("add --include-secrets, or name one of them: `tenure undo {revision} --prefix KEY`")))
 }
 
 fn explain_failed_undo(error: CliError) -> CliError {

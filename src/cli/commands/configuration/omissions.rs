@@ -20,6 +20,8 @@ enum Reason {
     LeasedInStore,
     LeasedInSource,
     Secret,
+    /// A promotion skips the secret, and the destination has no such key.
+    MissingSecret,
 }
 
 /// The member's lists, in a plan or a result.
@@ -28,6 +30,7 @@ enum Reason {
 struct Lists {
     blocked_keys: Vec<String>,
     skipped_secrets: Vec<String>,
+    missing_secrets: Vec<String>,
     unused_exclude: Vec<String>,
 }
 
@@ -46,7 +49,8 @@ impl Omissions {
     fn from_lists(lists: &Lists) -> Self {
         let leased = lists.blocked_keys.iter().map(|key| (key.as_bytes().to_vec(), Reason::LeasedInStore));
         let secret = lists.skipped_secrets.iter().map(|key| (key.as_bytes().to_vec(), Reason::Secret));
-        Self { skipped: leased.chain(secret).collect(), unmatched_exclusions: Vec::new() }
+        let missing = lists.missing_secrets.iter().map(|key| (key.as_bytes().to_vec(), Reason::MissingSecret));
+        Self { skipped: leased.chain(secret).chain(missing).collect(), unmatched_exclusions: Vec::new() }
     }
 
     pub(super) fn from_apply(
@@ -66,8 +70,8 @@ impl Omissions {
         Ok(Self { skipped, unmatched_exclusions: unmatched.into_iter().map(str::to_owned).collect() })
     }
 
-    pub(in crate::commands) fn has_skipped_secrets(&self) -> bool {
-        self.skipped.values().any(|reason| *reason == Reason::Secret)
+    pub(in crate::commands) fn find_skipped_secret(&self) -> Option<&[u8]> {
+        self.skipped.iter().find(|(_, reason)| **reason == Reason::Secret).map(|(key, _)| &key[..])
     }
 
     /// Whether a key keeps another value than the sources give it.
@@ -82,6 +86,9 @@ impl Omissions {
                 Reason::LeasedInStore => "differs from the sources, but is skipped because it has a TTL or a lease",
                 Reason::LeasedInSource => "is skipped because it has a TTL or a lease in its source",
                 Reason::Secret => SKIPPED_SECRET,
+                Reason::MissingSecret => {
+                    "is skipped because it is secret, and does not exist here: `put` its value, or add --include-secrets"
+                }
             };
             format!("{} {reason}", escape_bytes(key))
         });
@@ -105,6 +112,7 @@ impl Omissions {
                 Reason::LeasedInStore => "leased",
                 Reason::LeasedInSource => "leased-in-source",
                 Reason::Secret => "secret",
+                Reason::MissingSecret => "missing-secret",
             };
             json!({field: key, "reason": reason})
         };

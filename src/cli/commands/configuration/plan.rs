@@ -1,6 +1,6 @@
 //! Shows the plan of an apply or an undo, and asks whether to carry it out.
 
-use crate::args::{Approval, Reveal};
+use crate::args::Approval;
 use crate::client::Entry;
 use crate::commands::history::approval::require_approval;
 use crate::commands::history::versions::print_diff;
@@ -76,11 +76,6 @@ fn format_inline(entry: &Entry, is_terminal: bool) -> Option<String> {
 }
 
 impl Change {
-    /// With `--reveal`, the plan has no `secret` flags, so every key counts as possibly secret.
-    pub(super) fn may_be_secret(&self, secrets: Reveal) -> bool {
-        secrets.reveal || self.before.iter().chain(&self.after).any(|entry| entry.is_secret)
-    }
-
     pub(super) fn key(&self) -> Vec<u8> {
         self.name.key_bytes()
     }

@@ -41,6 +41,8 @@ pub(super) struct Sources {
     pub(super) keys: Keys,
     /// The revision at which another namespace or cluster was read.
     pub(super) revision: Option<i64>,
+    /// The keys whose values come from there, and that no file overrides. Empty if the user has asked for secrets.
+    pub(super) promoted_keys: BTreeSet<Vec<u8>>,
     /// Whether a Kubernetes Secret is among them, even an empty one.
     pub(super) has_secret_object: bool,
     /// The keys that are empty because a Secret names them without a value.
@@ -79,7 +81,8 @@ pub(super) async fn read_sources(
             error.with_message(message)
         })?;
         revision = args.from_revision.or(Some(page.revision));
-        let promoted = page.items.into_iter().map(|entry| (entry.key_bytes(), entry.into())).collect();
+        let promote = |entry: Entry| (entry.key_bytes(), Setting { is_promoted: true, ..entry.into() });
+        let promoted = page.items.into_iter().map(promote).collect();
         merged.add_layer(&shown, promoted, &args.format.separator)?;
     }
     let target = Target { prefix, outside: args.outside_prefix };
@@ -89,6 +92,7 @@ pub(super) async fn read_sources(
             entry.is_secret |= has_secret_item(session, prefix, item_keys).await?;
         }
     }
+    sources.promoted_keys.retain(|_| !args.inclusion.include_secrets);
     Ok(Sources { revision, ..sources })
 }
 
@@ -173,6 +177,7 @@ pub(super) fn merge_files(
         blank_secrets.filter(|key| all.get(key).is_some_and(|last| last.entry.value_bytes().is_empty())).collect();
     let lists = all.iter().filter(|(_, setting)| !setting.item_keys.is_empty());
     let joined_lists = lists.map(|(key, setting)| (key.clone(), setting.item_keys.clone())).collect();
+    let promoted_keys = all.iter().filter(|(_, setting)| setting.is_promoted).map(|(key, _)| key.clone()).collect();
     let keep_mark = |(key, setting): (Vec<u8>, Setting)| {
         let is_secret = secret_keys.contains(&key);
         (key, Entry { is_secret, ..setting.entry })
@@ -181,6 +186,7 @@ pub(super) fn merge_files(
     Ok(Sources {
         keys,
         revision: None,
+        promoted_keys,
         has_secret_object: manifest_keys.has_secret,
         blank_secrets,
         joined_lists,
@@ -314,8 +320,11 @@ fn read_directory(directory: &Path, prefix: &[u8]) -> Result<Layer, CliError> {
     files.into_iter().map(read).collect()
 }
 
-/// Refuses a file that would show passwords if it became one key.
+/// Refuses a file that would show passwords if it became one key, or would replace them with ciphertext.
 fn check_whole_file(path: &Path, text: &str) -> Result<(), CliError> {
+    let hint = "a file that stays encrypted must be outside the directory, and its key in --exclude";
+    formats::reject_file_with_ciphertext(text)
+        .map_err(|why| CliError::other(format!("{}: {why}", path.display())).with_hint(hint.to_owned()))?;
     let is_named_as_manifest = has_manifest_extension(path);
     if has_secret(text, is_named_as_manifest) {
         let problem = format!("{} has a Kubernetes Secret, which would become one unmasked key", path.display());
@@ -418,6 +427,7 @@ fn convert_file(
                 may_be_item: !form.is_export(),
                 is_implicit_null: pair.is_implicit_null,
                 item_keys: pair.item_keys,
+                is_promoted: false,
             })
         };
         converted.pairs.into_iter().map(to_setting).collect::<Result<_, CliError>>()?

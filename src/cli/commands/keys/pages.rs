@@ -34,7 +34,7 @@ impl<'a> DecodedEntry<'a> {
     pub(in crate::commands) fn to_state(&self) -> KeyState<'_> {
         let Entry { content_type, lease, is_secret, .. } = self.entry;
         let (value, content_type) = (self.value.as_deref(), content_type.as_deref());
-        KeyState { value, content_type, has_lease: lease.is_some(), is_secret: *is_secret }
+        KeyState { value, content_type, has_lease: lease.is_some(), is_secret: *is_secret, is_promoted: false }
     }
 }
 

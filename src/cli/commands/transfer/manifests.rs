@@ -7,7 +7,7 @@ use super::refusals::empty_source_error;
 use crate::client::{Entry, Method, Request, quote};
 use crate::exit::{CliError, DENIED, NOT_FOUND};
 use crate::formats::manifest::{Manifest, ManifestError, read_manifest};
-use crate::formats::{Form, Pair};
+use crate::formats::{Form, Pair, reject_ciphertext};
 use crate::output::escape_bytes;
 use crate::session::{Session, print_note, print_warning};
 use std::collections::BTreeMap;
@@ -51,10 +51,19 @@ pub(in crate::commands) fn parse_if_manifest(
     if !matches!(named_form, None | Some(Form::Yaml | Form::Json)) {
         return Ok(None);
     }
-    read_manifest(text).map_err(|error| match error {
+    let manifest = read_manifest(text).and_then(|manifest| {
+        manifest.iter().try_for_each(check_is_decrypted).map_err(ManifestError::Invalid).map(|()| manifest)
+    });
+    manifest.map_err(|error| match error {
         ManifestError::Kustomization => kustomization_error(file),
         ManifestError::Invalid(why) => CliError::other(format!("{}: {why}", show_path(file))),
     })
+}
+
+/// By default SOPS encrypts the kind too. Skipping such an object would delete its keys.
+fn check_is_decrypted(manifest: &Manifest) -> Result<(), String> {
+    manifest.skipped.iter().try_for_each(|kind| reject_ciphertext(kind.as_bytes()))?;
+    manifest.objects.iter().flat_map(|object| &object.pairs).try_for_each(Pair::check_is_decrypted)
 }
 
 /// Fails if a key that a Secret names without a value has one in the store. That is what `envsubst` and Helm leave of an

@@ -4,7 +4,7 @@
 //! us. This module must not know how an object holds its data.
 
 use crate::formats::json;
-use crate::formats::json_comments::blank_comments;
+use crate::formats::json::comments::blank_comments;
 use crate::formats::line_numbers::{count_newlines, normalize_line_endings};
 use crate::formats::yaml::COPIED_BYTES_MAX;
 use serde_json::value::RawValue;

@@ -93,6 +93,6 @@ function Result({ outcome: { at, written, deleted, unchanged, left_alone, skippe
       <p>To perform the restore, run this on a host that can read the backup:</p>
       <${Command} text=${completeCommand(command)} />
     `}
-    ${skipped_secrets > 0 && html`<p class="dim">To restore a secret, enter its whole key above. To restore all of them, add <code>--include-secrets</code> to the command.</p>`}
+    ${skipped_secrets > 0 && html`<p class="dim">Add <code>--include-secrets</code> to the command to restore secrets too, or <code>--skip-secrets</code> to keep today's. To restore one secret, enter its whole key above.</p>`}
   </section>`;
 }

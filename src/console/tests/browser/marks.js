@@ -94,56 +94,74 @@ test("a schema that refuses a copy or a promotion does not show the secret", asy
   for (const key of ["vault/strict/password", "strict/password?ns=staging"]) await put(key, "hunter1");
   const copy = await openCopy("vault/strict/", "strict/");
   await button(copy.dialog, "Copy 1 key").click();
-  for (const { page } of [copy, await openPromotion("strict/")]) {
+  const promotion = await openPromotion("strict/");
+  await field(promotion.panel, "Include secrets").check();
+  for (const { page } of [copy, promotion]) {
     await see(page.getByRole("list", { name: "Violations" }), "strict/password");
     assert.doesNotMatch(await page.content(), /hunter/);
   }
 });
 
-test("a promotion marks secrets, keeps the twin of a leased key, and deletes a secret only if asked", async () => {
+test("a promotion keeps the twin of a leased key, and writes or deletes a secret only if asked", async () => {
   for (const key of ["up/password?ns=staging", "up/same-password?ns=staging", "up/same-password", "up/own"]) await put(key, "hunter1");
   await put("_tenure/secrets/up/own", "");
   await put("up/twin?ns=staging&ttl=1h", "leased");
   await put("up/twin", "permanent");
   const { page, panel, dialog } = await openPromotion("up/");
-  await see(panel.getByRole("status").filter({ hasText: "2 keys will be marked as secret" }), "up/same-password");
-  await see(panel.getByRole("status").filter({ hasText: "1 secret is skipped" }), "up/own");
-  for (const text of ["1 to create", "1 left alone"]) await see(panel, text);
-  assert.doesNotMatch(await panel.innerText(), /_tenure|to delete|Showing the first/);
+  await see(panel.getByRole("status").filter({ hasText: "1 key will be marked as secret" }), "up/same-password");
+  await see(panel.getByRole("status").filter({ hasText: "2 secrets are skipped" }), "up/own");
+  await see(panel.getByRole("status").filter({ hasText: "default lacks 1 secret" }), "up/password");
+  await see(panel, "1 left alone");
+  assert.doesNotMatch(await panel.innerText(), /_tenure|to create|to delete|Showing the first/);
   await checkAccessibility(page);
   await button(panel, "Promote to default…").click();
-  await confirm(dialog, "Apply 3 changes");
-  const promoted = { password: ["hunter1"], "same-password": ["hunter1"], twin: "permanent" };
-  assert.deepEqual(await values("up/"), { ...promoted, own: ["hunter1"] });
+  await confirm(dialog, "Apply 1 change");
+  const kept = { "same-password": ["hunter1"], twin: "permanent" };
+  assert.deepEqual(await values("up/"), { ...kept, own: ["hunter1"] });
 
   await field(panel, "Include secrets").check();
   await see(panel, "1 to delete");
   await button(panel, "Promote to default…").click();
-  await confirm(dialog, "Apply 1 change");
-  assert.deepEqual(await values("up/"), promoted);
+  await confirm(dialog, "Apply 3 changes");
+  assert.deepEqual(await values("up/"), { ...kept, password: ["hunter1"] });
 });
 
-for (const [action, offset, submit] of [["Restore to", -1, "Restore 1 key"], ["Undo", 0, "Undo 1 change"]]) {
-  test(`"${action} revision" skips a secret unless it is included`, async () => {
-    const prefix = `back${offset}/`;
-    await put(`_tenure/secrets/${prefix}pin`, "");
-    const write = (pin, pool) => suite.api("POST", "/v1/apply", { prefix, items: [{ key: `${prefix}pin`, value: pin }, { key: `${prefix}pool`, value: pool }] });
-    await write("hunter1", "1");
-    const { revision } = await write("hunter2", "2");
-    const { page, panel, dialog } = await open(prefix);
-    await chooseTab(panel, "History");
-    await button(panel, `${action} revision ${revision + offset}`).click();
-    await see(dialog.getByRole("status").filter({ hasText: "1 secret is skipped" }), `${prefix}pin`);
-    await checkAccessibility(page);
-    await field(dialog, "Include secrets").check();
-    await see(dialog, "2 to revert");
-    await field(dialog, "Include secrets").uncheck();
-    await see(dialog, "1 to revert");
-    assert.equal(await field(dialog, "Include secrets").and(page.locator(":focus")).count(), 1);
-    await confirm(dialog, submit);
-    assert.deepEqual(await values(prefix), { pin: ["hunter2"], pool: "1" });
-  });
+/** Changes a secret and a plain key in one revision, and opens the folder's history. */
+async function rotateWithPool(prefix) {
+  await put(`_tenure/secrets/${prefix}pin`, "");
+  const write = (pin, pool) => suite.api("POST", "/v1/apply", { prefix, items: [{ key: `${prefix}pin`, value: pin }, { key: `${prefix}pool`, value: pool }] });
+  await write("hunter1", "1");
+  const { revision } = await write("hunter2", "2");
+  const opened = await open(prefix);
+  await chooseTab(opened.panel, "History");
+  return { ...opened, revision };
 }
+
+test("a restore waits for a choice about a secret that differs", async () => {
+  const { page, panel, dialog, revision } = await rotateWithPool("back/");
+  await button(panel, `Restore to revision ${revision - 1}`).click();
+  await see(dialog.getByRole("status").filter({ hasText: "1 secret is skipped" }), "back/pin");
+  assert.ok(await button(dialog, "Restore 1 key").isDisabled());
+  await checkAccessibility(page);
+  await field(dialog, "Include secrets").check();
+  await see(dialog, "2 to revert");
+  await field(dialog, "Keep today's secrets").check();
+  await see(dialog, "1 to revert");
+  assert.equal(await field(dialog, "Keep today's secrets").and(page.locator(":focus")).count(), 1);
+  await confirm(dialog, "Restore 1 key");
+  assert.deepEqual(await values("back/"), { pin: ["hunter2"], pool: "1" });
+});
+
+test("an undo takes back the secrets of its revision too", async () => {
+  const { panel, dialog, revision } = await rotateWithPool("whole/");
+  await button(panel, `Undo revision ${revision}`).click();
+  await see(dialog, "whole/pin");
+  await field(dialog, "Keep today's secrets").check();
+  await see(dialog, "1 secret is skipped");
+  await field(dialog, "Keep today's secrets").uncheck();
+  await confirm(dialog, "Undo 2 changes");
+  assert.deepEqual(await values("whole/"), { pin: ["hunter1"], pool: "1" });
+});
 
 for (const [action, offset, submit] of [["Restore to", -1, "Restore 1 key"], ["Undo", 0, "Undo 2 changes"]]) {
   test(`"${action} revision" marks a secret whose mark is gone`, async () => {
@@ -152,7 +170,7 @@ for (const [action, offset, submit] of [["Restore to", -1, "Restore 1 key"], ["U
     const { panel, dialog } = await open(prefix);
     await chooseTab(panel, "History");
     await button(panel, `${action} revision ${revision + offset * 2}`).click();
-    await field(dialog, "Include secrets").check();
+    if (action !== "Undo") await field(dialog, "Include secrets").check();
     await see(dialog, "1 key will be marked as secret");
     await confirm(dialog, submit);
     assert.deepEqual(await values(prefix), { pin: ["hunter1"] });

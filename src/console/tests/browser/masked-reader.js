@@ -141,6 +141,7 @@ test("a download says that secret values are missing", async () => {
 test("a reader sees the plan of a promotion, in which a secret is possibly unchanged", async () => {
   const { page, panel } = await open("shop/a/");
   await compareWithStaging(panel);
+  await field(panel, "Include secrets").check();
   for (const text of ["1 to overwrite", "1 possibly unchanged", "you need permission to write shop/a/"]) await see(panel, text);
   await see(panel.locator("summary", { hasText: "shop/a/password" }), "Possibly unchanged");
   await assertWithheld(panel);
@@ -151,6 +152,7 @@ test("a reader sees the plan of a promotion, in which a secret is possibly uncha
 test("a writer can promote only after excluding the masked secrets", async () => {
   const { panel, dialog } = await open("shop/a/", "will");
   await compareWithStaging(panel);
+  await field(panel, "Include secrets").check();
   await see(panel.getByRole("status").filter({ hasText: "You may read 1 secret in staging only masked" }), "shop/a/password");
   assert.ok(await button(panel, "Promote to default…").isDisabled());
   await field(panel, "Exclude keys").fill("password");

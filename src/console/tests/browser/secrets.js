@@ -140,7 +140,6 @@ test("a folder's history and previews reveal the right versions", async () => {
     await button(dialog, "Cancel").click();
   }
   await button(panel, `Undo revision ${revision}`).click();
-  await field(dialog, "Include secrets").check();
   await assertReveals(dialog, ["- hunter2", "+ hunter1"]);
   await checkAccessibility(page);
   await button(dialog, "Undo 1 change").click();
@@ -176,6 +175,7 @@ test("a promotion masks what is secret on either side, and writes the real value
   await chooseTab(panel, "Compare");
   await field(panel, "Compare with").selectOption("namespace");
   await field(panel, "Source namespace").selectOption("staging");
+  await field(panel, "Include secrets").check();
   await assertReveals(panel, ["- hunter1", "+ hunter2"]);
   await put("up/token?ns=staging", "hunter3");
   await button(panel, "Compare again").click();
@@ -264,10 +264,13 @@ for (const state of ["present", "deleted"]) {
 test("a promotion masks a value that becomes secret in the source", async () => {
   await suite.api("POST", "/v1/namespaces", { name: "source" });
   await put("lifted/pin?ns=source", "hunter1");
+  // It makes the plan offer to include secrets.
+  await put("lifted/password", "kept by nobody");
   const { panel, dialog } = await open("lifted/");
   await chooseTab(panel, "Compare");
   await field(panel, "Compare with").selectOption("namespace");
   await field(panel, "Source namespace").selectOption("source");
+  await field(panel, "Include secrets").check();
   await button(panel, "Promote to default…").click();
   await assertMaskedOnceMarked(dialog, "lifted/pin?ns=source");
   await see(dialog, "1 key will be marked as secret");

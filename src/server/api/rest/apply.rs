@@ -44,7 +44,8 @@ pub(crate) async fn apply(call: &mut Call) -> Outcome {
     json.begin_object();
     json.write_u64("unchanged", unchanged);
     json.write_u64("excluded", excluded);
-    let ChangePlan { blocked_keys, unused_patterns, .. } = &planned.body;
+    let ChangePlan { blocked_keys, missing_secrets, unused_patterns, .. } = &planned.body;
+    write_list_if_any(&mut json, "missing_secrets", missing_secrets.iter().map(|key| &key[..]));
     write_list_if_any(&mut json, "blocked_keys", blocked_keys.iter().map(|key| &key[..]));
     write_list_if_any(&mut json, "unused_exclude", unused_patterns.iter().map(KeyPattern::as_bytes));
     if is_plan_only || context.dry_run.is_some() {
@@ -77,8 +78,8 @@ pub(crate) async fn undo(call: &mut Call) -> Outcome {
     let idempotency = idempotency::from_request(call, &query, &body, &context.caller)?;
     let mut scalars = QueryOrBodyParams::new(&query, &body)?;
     let (revision, prefix) = (scalars.take_int("revision")?, scalars.take_bytes("prefix", "prefix_base64")?);
-    let secrets_choice = scalars.take_optional_flag("include_secrets")?;
-    let includes_secrets = secrets_choice == Some(true);
+    // Half of a revision, such as the old host with the new password, is a state that never existed.
+    let includes_secrets = scalars.take_optional_flag("include_secrets")?.unwrap_or(true);
     let planner = Planner { includes_secrets, named_key: prefix.clone(), ..Planner::default() };
     scalars.reject_unknown_fields()?;
     let (revision, prefix) = match (revision, prefix) {
@@ -89,7 +90,6 @@ pub(crate) async fn undo(call: &mut Call) -> Outcome {
     };
     let _memory = call.service.memory().admit_plan(&context, 0).await?;
     let planned = call.service.past().plan_undo(&context, revision, prefix, &planner).await?;
-    reject_plan_of_only_secrets(&planned.body, secrets_choice)?;
     if !call.parts.headers.contains_key(TENURE_MESSAGE) {
         call.service = call.service.with_message(&format!("Undo revision {revision}"));
     }
@@ -107,18 +107,6 @@ pub(crate) async fn undo(call: &mut Call) -> Outcome {
         json.write_i64("revision", planned.header.revision);
     }
     try_or_carry_out(call, &context, planned, idempotency, json).await
-}
-
-/// A caller who has not thought of secrets would take the empty plan for proof that nothing differs.
-pub(super) fn reject_plan_of_only_secrets(plan: &ChangePlan, secrets_choice: Option<bool>) -> Result<(), Problem> {
-    let (Some(key), [], None) = (plan.skipped_secrets.first(), &plan.changes[..], secrets_choice) else {
-        return Ok(());
-    };
-    let detail = format!(
-        "only secrets differ, such as {}, and they are skipped: name that key, or set `include_secrets`",
-        String::from_utf8_lossy(key)
-    );
-    Err(Problem::invalid_parameter("include_secrets", detail))
 }
 
 /// Completes the object that `json` has begun.
@@ -269,7 +257,8 @@ fn parse_apply(body: &[u8]) -> Result<ApplyOp, Problem> {
     let source = Source::Items { kept_prefix: keeps_extra.then(|| prefix.clone()) };
     // Such a request deletes only the tree that it moves. Skipping secrets would leave them in both places.
     let includes_secrets = includes_secrets || (keeps_extra && delete_prefix.is_some());
-    let planner = Planner { source, exclude, includes_leased, includes_secrets, named_key: None };
+    let named_key = items.get(&prefix).is_some_and(|item| item.is_promoted).then(|| prefix.clone());
+    let planner = Planner { source, exclude, includes_leased, includes_secrets, named_key };
     Ok(ApplyOp { prefix, items, planner, delete_prefix, schema, seen })
 }
 
@@ -293,14 +282,14 @@ fn take_items(fields: &mut Fields<'_>, prefix: &Bytes) -> Result<BTreeMap<Bytes,
             return Err(item.invalid_field_error("key", "under the prefix, and outside _tenure/"));
         }
         let mut take_flag = |name| item.take_bool(name).map(Option::unwrap_or_default);
-        let (is_secret, has_lease) = (take_flag("secret")?, take_flag("expires")?);
+        let (is_secret, has_lease, is_promoted) = (take_flag("secret")?, take_flag("expires")?, take_flag("promoted")?);
         let value = item.take_value()?;
         if value.is_none() && !is_secret && !has_lease {
             return Err(item.invalid_field_error("value", "given"));
         }
         let content_type = parse_content_type(&mut item, value.as_ref().is_some_and(|value| value.is_json))?;
         let value = value.map(|value| value.value);
-        if items.insert(key, ApplyItem { value, content_type, has_lease, is_secret }).is_some() {
+        if items.insert(key, ApplyItem { value, content_type, has_lease, is_secret, is_promoted }).is_some() {
             return Err(item.invalid_field_error("key", "unique: an earlier item has the same key"));
         }
         item.reject_unknown_fields()?;

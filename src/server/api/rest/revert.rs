@@ -1,6 +1,6 @@
 //! `POST /v1/revert`: restores keys to an earlier revision.
 
-use super::apply::{reject_plan_of_only_secrets, try_or_carry_out};
+use super::apply::try_or_carry_out;
 use super::codec::fields::QueryOrBodyParams;
 use super::codec::idempotency;
 use super::codec::query::AllowedParams;
@@ -12,7 +12,7 @@ use crate::receive;
 use std::sync::Arc;
 use tenure_model::KeyRange;
 use tenure_service::planner::{Planner, Source};
-use tenure_service::{ReadOptions, RevertOp};
+use tenure_service::{ChangePlan, ReadOptions, RevertOp};
 
 const POST: AllowedParams = AllowedParams {
     allowed: &[
@@ -44,7 +44,9 @@ pub(crate) async fn post(call: &mut Call) -> Outcome {
     let planner = Planner { source: Source::Past, exclude, includes_leased, includes_secrets, named_key };
     let _memory = call.service.memory().admit_plan(&context, 0).await?;
     let planned = call.service.past().plan_revert(&context, RevertOp { range, to, seen, planner }).await?;
-    reject_plan_of_only_secrets(&planned.body, secrets_choice)?;
+    if secrets_choice.is_none() {
+        reject_differing_secrets(&planned.body, dry_run)?;
+    }
     let mut json = Writer::with_capacity(256);
     json.begin_object();
     if dry_run {
@@ -52,6 +54,19 @@ pub(crate) async fn post(call: &mut Call) -> Outcome {
     }
     call.write_revision_with_time(&mut json, "to", to);
     try_or_carry_out(call, &context, planned, idempotency, json).await
+}
+
+/// A revert spans many changes. A secret may belong to the others, or may have been rotated because it had leaked, and
+/// only the caller knows which. A dry run shows the rest, unless its empty plan would pass for "nothing differs".
+fn reject_differing_secrets(plan: &ChangePlan, is_dry_run: bool) -> Result<(), Problem> {
+    let Some(key) = plan.skipped_secrets.first().filter(|_| !is_dry_run || plan.changes.is_empty()) else {
+        return Ok(());
+    };
+    let detail = format!(
+        "secrets differ, such as {}: set `include_secrets` to true to revert them, or to false to keep them",
+        String::from_utf8_lossy(key)
+    );
+    Err(Problem::invalid_parameter("include_secrets", detail))
 }
 
 /// Reads the range to revert. It must be given in exactly one way, and omitting it never means all keys.

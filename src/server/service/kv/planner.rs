@@ -2,7 +2,8 @@
 //! it, and so do their previews.
 //!
 //! Invariants: a key that has a lease on either side is left alone, because its owner decides about it. A secret is
-//! left alone unless the user has asked for it, because its old value may have been revoked. A value that is not known
+//! left alone unless the user has asked for it, because its old value may have been revoked, and another environment
+//! has its own. A value that is not known
 //! equals no other.
 //!
 //! This module must not know where keys come from, or how a plan is written.
@@ -21,6 +22,8 @@ pub struct KeyState<'a> {
     pub content_type: Option<&'a str>,
     pub has_lease: bool,
     pub is_secret: bool,
+    /// Whether it is an item that comes from another environment.
+    pub is_promoted: bool,
 }
 
 impl<'a> KeyState<'a> {
@@ -28,7 +31,13 @@ impl<'a> KeyState<'a> {
     #[must_use]
     pub fn from_entry(entry: &'a KeyValue, is_secret: bool) -> Self {
         let value = (entry.value.len() as u64 == entry.value_size).then_some(&entry.value[..]);
-        Self { value, content_type: entry.content_type.as_deref(), has_lease: entry.lease != 0, is_secret }
+        Self {
+            value,
+            content_type: entry.content_type.as_deref(),
+            has_lease: entry.lease != 0,
+            is_secret,
+            is_promoted: false,
+        }
     }
 
     #[must_use]
@@ -61,7 +70,8 @@ pub enum Source {
     /// The history or a backup.
     #[default]
     Past,
-    /// The items of an apply. To give an item is to ask for its key, even if that is secret.
+    /// The items of an apply. To give an item is to ask for its key, even if that is secret. A promoted item is
+    /// the exception, because nobody has picked it.
     Items {
         /// The keys under this prefix stay, even if they are not among the items.
         kept_prefix: Option<Bytes>,
@@ -103,7 +113,7 @@ impl Planner {
         };
         let is_requested = self.includes_secrets
             || self.named_key.as_deref() == Some(key)
-            || (wanted.is_some() && matches!(self.source, Source::Items { .. }));
+            || (wanted.is_some_and(|wanted| !wanted.is_promoted) && matches!(self.source, Source::Items { .. }));
         let sides = || current.iter().chain(&wanted);
         if self.exclude.iter().any(|pattern| pattern.matches(key)) {
             Action::Exclude
@@ -159,6 +169,7 @@ mod tests {
             content_type: text.contains("typed").then_some("text/html"),
             has_lease: text.contains("leased"),
             is_secret: text.contains("secret"),
+            is_promoted: text.contains("promoted"),
         })
     }
 
@@ -186,6 +197,10 @@ mod tests {
             ("1 secret", "-", SkipSecret, SkipSecret),
             ("1 secret", "2", SkipSecret, Write),
             ("-", "2 secret", SkipSecret, Write),
+            ("1", "2 promoted", Write, Write),
+            ("1 secret", "2 promoted", SkipSecret, SkipSecret),
+            ("1", "2 promoted secret", SkipSecret, SkipSecret),
+            ("-", "2 promoted secret", SkipSecret, SkipSecret),
         ] {
             let actions = [&Planner::default(), &items].map(|planner| choose(planner, current, wanted));
             assert_eq!(actions, [from_past, from_items], "{current} to {wanted}");

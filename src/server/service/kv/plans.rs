@@ -30,6 +30,7 @@ pub struct ApplyItem {
     pub content_type: Option<String>,
     pub has_lease: bool,
     pub is_secret: bool,
+    pub is_promoted: bool,
 }
 
 /// A request to make the keys under a prefix equal to `items`.
@@ -110,6 +111,8 @@ pub struct ChangePlan {
     pub blocked_keys: Vec<Bytes>,
     /// At most `REVERT_KEYS_MAX` of them.
     pub skipped_secrets: Vec<Bytes>,
+    /// Those of them that an apply has an item for, but that are not stored.
+    pub missing_secrets: Vec<Bytes>,
     /// The items to write that have no value, in key order. Such a plan has empty values for them, and can only be shown.
     pub missing_values: Vec<Bytes>,
     /// The patterns of `exclude` that have matched no key.
@@ -203,12 +206,17 @@ impl ChangePlan {
             value: item.value.as_deref(),
             content_type: item.content_type.as_deref(),
             has_lease: item.has_lease,
-            is_secret: item.is_secret,
+            // A key that is not stored yet may be secret here too.
+            is_secret: item.is_secret || (item.is_promoted && stored.is_none() && secrets.contains(&key)),
+            is_promoted: item.is_promoted,
         });
         let action = planner.choose_action(&key, current, wanted);
         let is_missing = action == Action::Write && wanted.is_some_and(|wanted| wanted.value.is_none());
         match (action, current, wanted) {
             (Action::Write | Action::Keep, _, Some(wanted)) if wanted.is_secret => self.secret_keys.push(key.clone()),
+            (Action::SkipSecret, None, _) if self.missing_secrets.len() < limits::REVERT_KEYS_MAX => {
+                self.missing_secrets.push(key.clone());
+            }
             (Action::SkipLeased, None, _) => return,
             (Action::SkipLeased, Some(current), Some(wanted)) if current.has_lease != wanted.has_lease => {
                 self.blocked_keys.push(key.clone());

@@ -10,7 +10,10 @@ use crate::client::{Answer, Method, Request, from_text_or_base64};
 use crate::commands::configuration::omissions::Omissions;
 use crate::commands::folder_hints::{folder_hint, note_folder_hint};
 use crate::commands::keys::write::{Summary, describe_writes, format_key_count, print_response};
-use crate::commands::masking::{MASK, choose_secrets, describe_mark, explain_refused_mark, print_masked_diff};
+use crate::commands::masking::{
+    CHOICE_NEEDED, MASK, choose_secrets, describe_mark, explain_refused_mark, missing_choice_error, print_masked_diff,
+    reject_skip_of_named_secret,
+};
 use crate::exit::{self, CliError};
 use crate::output::units::format_duration_ms;
 use crate::output::{Mode, escape_bytes};
@@ -121,10 +124,6 @@ impl Done {
     pub(in crate::commands) fn print(session: &mut Session, mode: Mode, answer: &Answer) -> Result<(), CliError> {
         let place = session.client.namespace().map(|name| format!(" in {name}")).unwrap_or_default();
         print_response(session, mode, answer, |done: Self| done.summarize(&place))
-    }
-
-    pub(in crate::commands) fn has_changes(&self) -> bool {
-        self.written + self.deleted > 0
     }
 
     fn summarize(self, place: &str) -> Summary {
@@ -328,8 +327,13 @@ pub(crate) async fn revert(session: &mut Session, args: &Revert) -> Result<(), C
     }
     let request = with_key_or_prefix(Request::new(Method::Post, "/v1/revert"), &args.below).flag("all", args.all);
     let mut request = request.with("to", args.to.to_string()).flag("leased", args.leased);
-    request = choose_secrets(request, args.inclusion.include_secrets);
+    let choice = args.inclusion.includes_secrets();
+    // Without a choice, the plan only shows whether one is needed. A curl line leaves that to the member.
+    if choice.is_some() || !session.is_curl_mode() {
+        request = choose_secrets(request, choice == Some(true));
+    }
     let prefix = args.below.prefix.as_ref().or(args.below.path.as_ref());
+    reject_skip_of_named_secret(session, prefix.filter(|_| choice == Some(false))).await?;
     let exclude = args.exclusions.to_patterns(prefix.map_or(&[], |prefix| &prefix.0));
     if !exclude.is_empty() {
         request = request.with_json_body(&json!({ "exclude": exclude }));
@@ -350,9 +354,11 @@ pub(crate) async fn revert(session: &mut Session, args: &Revert) -> Result<(), C
     let omissions = Omissions::from_answer(&answer)?;
     omissions.add_to_answer(&mut answer)?;
     omissions.print(mode, &mut session.out)?;
-    if planned.items.is_empty() && omissions.has_skipped_secrets() {
-        let problem = format!("only secrets differ from {}, so nothing was reverted", planned.to.describe_with_time());
-        return Err(CliError::other(problem).with_hint("add --include-secrets, or name one of them".to_owned()));
+    if let Some(key) = omissions.find_skipped_secret().filter(|_| choice.is_none()) {
+        if !args.dry_run || planned.items.is_empty() {
+            return Err(missing_choice_error(key));
+        }
+        print_note(CHOICE_NEEDED);
     }
     if args.dry_run && mode != Mode::Human {
         return session.out.print_raw_json(&answer.body);
@@ -365,7 +371,8 @@ pub(crate) async fn revert(session: &mut Session, args: &Revert) -> Result<(), C
         ));
     }
     let Some(changes) = describe_writes(("write", writes), ("delete", deleted)) else {
-        print_note(&format!("nothing to revert: no differences from {}", to.describe_with_time()));
+        let other = if omissions.find_skipped_secret().is_some() { " other" } else { "" };
+        print_note(&format!("nothing to revert: no{other} differences from {}", to.describe_with_time()));
         return Ok(());
     };
     if args.dry_run && session.out.is_terminal() {

@@ -19,7 +19,7 @@ import { expandExclusion, findUnusedExclusions, summarizePlan, toChange } from "
 /**
  * @typedef {{ unchanged_since: number, written: number, deleted: number, left_alone: number, unchanged: number, excluded: number,
  *   items: import("./values.js").Difference[], watched?: { watchers: number }[], unused_exclude?: string[],
- *   skipped_secrets?: string[] }} DryRun
+ *   skipped_secrets?: string[], missing_secrets?: string[] }} DryRun
  * @typedef {Omit<DryRun, "items"> & Omit<ReturnType<typeof summarizePlan>, "keys"> & { request: object, skipped: number, withheld: string[],
  *   unused: string[], changes: import("../../../parts/change-list.js").Change[] }} Plan `skipped` counts the source's keys that have a lease.
  *   `withheld` names the keys to write that the user may read only masked in the source. `unused` lists the exclusions that match no key.
@@ -33,7 +33,7 @@ const SOURCE_EVERY_MS = 2000;
 
 /** A key with a lease is named without its value, so that its twin in the target is left alone. @param {import("../../../core/entries.js").Entry} entry */
 const toItem = ({ key, key_base64, lease, value, value_base64, content_type, secret }) =>
-  (lease ? { key, key_base64, expires: true } : { key, key_base64, value, value_base64, content_type, secret });
+  (lease ? { key, key_base64, expires: true } : { key, key_base64, value, value_base64, content_type, secret, promoted: true });
 
 /**
  * Returns `null` if the source has no lasting keys, because promoting it would empty the folder.
@@ -147,6 +147,7 @@ const PlanView = ({ prefix, source, preview }) => html`<${Loaded} state=${previe
 /** @param {{ source: string, plan: Plan }} props */
 function PlanPreview({ source, plan }) {
   const { created, changed, uncertain, deleted, unchanged, excluded, left_alone, skipped, marked, withheld, unused, changes, watched = [] } = plan;
+  const missing = plan.missing_secrets ?? [];
   const watchers = watched.reduce((sum, { watchers }) => sum + watchers, 0);
   const counts = [
     { number: created, text: "to create", tone: "good" },
@@ -170,6 +171,10 @@ function PlanPreview({ source, plan }) {
       </p>`}
     <${Preview} counts=${counts} total=${countChanges(plan) - marked.length} changes=${changes} labels=${LABELS} />
     <${SecretNotices} marked=${marked} skipped=${plan.skipped_secrets} />
+    ${missing.length > 0 && html`<${Notice} tone="warn" title=${`${shownNamespace()} lacks ${plural(missing.length, "secret")}`}>
+      <${KeyNames} names=${missing} />
+      <p>Give each its own value, or include secrets.</p>
+    <//>`}
     ${withheld.length > 0 && html`<${Notice} tone="warn" title=${`You may read ${plural(withheld.length, "secret")} in ${source} only masked`}>
       <${KeyNames} names=${withheld} />
       <p>A secret cannot be promoted without its value. Exclude it, or ask for permission to read it.</p>

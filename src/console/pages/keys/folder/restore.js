@@ -5,11 +5,11 @@ import { ApiError, ask, jsonBody, problemOf } from "../../../core/api.js";
 import { count, plural } from "../../../core/format.js";
 import { useDebounced } from "../../../core/hooks.js";
 import { html } from "../../../core/html.js";
-import { FormDialog } from "../../../parts/controls.js";
+import { Checkbox, FormDialog } from "../../../parts/controls.js";
 import { Loaded, Notice } from "../../../parts/feedback.js";
 import { MessageField, withMessage } from "../message.js";
 import { AN_HOUR_AGO, MomentFields, describeRevision, toPoint } from "./moment.js";
-import { IncludeSecrets, OutdatedNotice, Preview, SecretNotices, renewOnConflict, usePreview } from "./preview.js";
+import { OutdatedNotice, Preview, SecretNotices, renewOnConflict, usePreview } from "./preview.js";
 import { LISTED_MAX } from "./trees.js";
 import { summarizePlan, toChange } from "./values.js";
 
@@ -61,6 +61,7 @@ export function RestoreDialog({ prefix, moment: first = AN_HOUR_AGO, onClose }) 
   const preview = usePreview(load, [prefix, point, isSettled, includesSecrets]);
   const plan = preview.data;
   const { written = 0, deleted = 0 } = plan ?? {};
+  const hasSecrets = Boolean(plan?.skipped_secrets) || includesSecrets !== undefined;
   const restore = async () => {
     // An age such as "1h" would mean a later revision by now.
     const to = plan?.to.revision;
@@ -68,16 +69,28 @@ export function RestoreDialog({ prefix, moment: first = AN_HOUR_AGO, onClose }) 
     toast(`Restored ${prefix || "all keys"} to revision ${to}: ${plural(written, "key")} written, ${count(deleted)} deleted.`);
   };
   return html`<${FormDialog} wide title=${`Restore ${prefix || "all keys"}`} kind="danger" submit=${describeAction(written, deleted)}
-    disabled=${written + deleted === 0} onSubmit=${restore} onClose=${onClose}>
+    disabled=${written + deleted === 0 || (hasSecrets && includesSecrets === undefined)} onSubmit=${restore} onClose=${onClose}>
     <div class="row folder-fields"><${MomentFields} label="Restore to" value=${moment} onChange=${setMoment} /></div>
     ${point !== undefined && html`<${Loaded} state=${preview}>${(/** @type {RestorePlan} */ plan) => html`
       <${OutdatedNotice} prefix=${prefix} revision=${plan.unchanged_since} onRenew=${preview.reload} />
       <${RestorePreview} plan=${plan} />
     `}<//>`}
-    <${IncludeSecrets} skipped=${plan?.skipped_secrets} choice=${includesSecrets} onChange=${setIncludesSecrets} />
+    ${hasSecrets && html`<${SecretsChoice} choice=${includesSecrets} onChange=${setIncludesSecrets} />`}
     <${MessageField} value=${message} onChange=${setMessage} />
   <//>`;
 }
+
+/**
+ * Has no default, because only the user knows whether a secret belongs to the other changes, or was rotated after a leak.
+ * @param {{ choice: boolean | undefined, onChange: (choice: boolean) => void }} props
+ */
+const SecretsChoice = ({ choice, onChange }) => html`<div role="radiogroup" aria-label="Secrets that differ">
+  <p>Choose what happens to the secrets. Keep one that was rotated because it had leaked.</p>
+  <div class="row">
+    <${Checkbox} type="radio" name="secrets" checked=${choice === true} onChange=${() => onChange(true)}>Include secrets<//>
+    <${Checkbox} type="radio" name="secrets" checked=${choice === false} onChange=${() => onChange(false)}>Keep today's secrets<//>
+  </div>
+</div>`;
 
 /** @param {{ plan: RestorePlan }} props */
 function RestorePreview({ plan: { to, written, created, changed, uncertain, deleted, marked, skipped_secrets, left_alone, changes } }) {

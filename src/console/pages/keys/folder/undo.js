@@ -5,10 +5,10 @@ import { ask, hasCode, jsonBody, problemOf } from "../../../core/api.js";
 import { nameOf } from "../../../core/entries.js";
 import { plural } from "../../../core/format.js";
 import { html } from "../../../core/html.js";
-import { FormDialog } from "../../../parts/controls.js";
+import { Checkbox, FormDialog } from "../../../parts/controls.js";
 import { Loaded, Notice } from "../../../parts/feedback.js";
 import { MessageField, withMessage } from "../message.js";
-import { IncludeSecrets, Preview, SecretNotices, askDryRun, usePreview } from "./preview.js";
+import { Preview, SecretNotices, askDryRun, usePreview } from "./preview.js";
 import { LISTED_MAX } from "./trees.js";
 import { summarizePlan, toChange } from "./values.js";
 
@@ -34,11 +34,13 @@ const planUndo = (request, signal) =>
 /** @param {{ prefix: string, revision: number, onClose: () => void }} props */
 export function UndoDialog({ prefix, revision, onClose }) {
   const [message, setMessage] = useState("");
-  const [includesSecrets, setIncludesSecrets] = useState(/** @type {boolean | undefined} */ (undefined));
-  const request = jsonBody({ revision, prefix: prefix || undefined, include_secrets: includesSecrets ?? false });
+  const [keepsSecrets, setKeepsSecrets] = useState(/** @type {boolean | undefined} */ (undefined));
+  const request = jsonBody({ revision, prefix: prefix || undefined, include_secrets: !keepsSecrets });
   const preview = usePreview((signal) => planUndo(request, signal), [request.body]);
   const plan = preview.data?.plan;
   const total = plan ? plan.written + plan.deleted : 0;
+  // A user who may read secrets only masked cannot bring one back.
+  const hasSecrets = hasCode(preview.error, "forbidden") || plan?.items.some(({ before, after }) => before?.secret || after?.secret);
   const undo = async () => {
     await ask("POST", "/v1/undo", withMessage(request, message)).catch((error) => {
       const conflict = describeConflict(error);
@@ -54,7 +56,7 @@ export function UndoDialog({ prefix, revision, onClose }) {
       : html`<${Notice} tone="warn" title="This revision cannot be undone">
         <p>${conflict} Edit the keys, or restore the folder to just before this revision.</p>
       <//>`}<//>
-    <${IncludeSecrets} skipped=${plan?.skipped_secrets} choice=${includesSecrets} onChange=${setIncludesSecrets} />
+    ${(hasSecrets || keepsSecrets !== undefined) && html`<${Checkbox} checked=${keepsSecrets === true} onChange=${setKeepsSecrets}>Keep today's secrets<//>`}
     <${MessageField} value=${message} onChange=${setMessage} />
   <//>`;
 }

@@ -3,7 +3,7 @@
 //! Invariant: they are replaced by blanks, so errors keep their line and column. This module must not know what the
 //! JSON describes, and leaves all errors to the parser.
 
-pub(super) fn blank_comments(text: &str) -> String {
+pub(in crate::formats) fn blank_comments(text: &str) -> String {
     let (mut plain, mut rest) = (Vec::with_capacity(text.len()), text.as_bytes());
     // The start of the last token, and the place of a comma that would be trailing if a bracket came next.
     let (mut previous, mut comma) = (b',', None);

@@ -1,5 +1,7 @@
 //! Reads JSON: arbitrary trees, and the key listings that Tenure, Consul and etcd write.
 
+pub(super) mod comments;
+
 use super::converted::{Converted, Pair};
 use super::line_numbers::{LineIndex, first_content_line};
 use base64::Engine as _;
