@@ -358,6 +358,7 @@ paths:
             Cache-Control: { $ref: '#/components/headers/Cache-Control' }
             X-Content-Type-Options: { $ref: '#/components/headers/X-Content-Type-Options' }
             Content-Security-Policy: { $ref: '#/components/headers/Content-Security-Policy' }
+            Cross-Origin-Resource-Policy: { $ref: '#/components/headers/Cross-Origin-Resource-Policy' }
           content:
             application/octet-stream:
               schema: { type: string, format: binary }
@@ -431,6 +432,7 @@ paths:
             Cache-Control: { $ref: '#/components/headers/Cache-Control' }
             X-Content-Type-Options: { $ref: '#/components/headers/X-Content-Type-Options' }
             Content-Security-Policy: { $ref: '#/components/headers/Content-Security-Policy' }
+            Cross-Origin-Resource-Policy: { $ref: '#/components/headers/Cross-Origin-Resource-Policy' }
           content:
             application/octet-stream:
               schema: { type: string, format: binary }
@@ -9071,6 +9073,9 @@ components:
     X-Content-Type-Options:
       description: Sent with raw values. Stops browsers from guessing the content type.
       schema: { type: string, const: nosniff }
+    Cross-Origin-Resource-Policy:
+      description: Sent with a value that has a content type, so that a page of another origin cannot load it without CORS.
+      schema: { type: string, enum: [same-origin] }
     Content-Security-Policy:
       description: Sent with raw values. Stops a stored page from running scripts or loading resources.
       schema: { type: string, const: "sandbox; default-src 'none'" }
