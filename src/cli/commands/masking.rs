@@ -52,8 +52,13 @@ pub(super) async fn reject_skip_of_named_secret(session: &Session, name: Option<
     let Some(RawBytes(name)) = name.filter(|name| !name.0.ends_with(b"/") && !session.is_curl_mode()) else {
         return Ok(());
     };
-    if !matches!(fetch_secrecy(session, name).await, Ok(Some(true))) {
-        return Ok(());
+    match fetch_secrecy(session, name).await {
+        Ok(Some(true)) => {}
+        // The name is no key, or the caller may not read it. The command's own request says so.
+        Err(error) if !error.problem().is_some_and(|problem| (400..429).contains(&problem.status)) => {
+            return Err(error.into());
+        }
+        _ => return Ok(()),
     }
     let name = escape_bytes(name);
     Err(CliError::Usage(format!(

@@ -16,9 +16,17 @@ pub(crate) fn reject_ciphertext(value: &[u8]) -> Result<(), String> {
     reject_marks(|mark| text.starts_with(mark) || (text.starts_with('[') && text.contains(&format!("\"{mark}"))))
 }
 
-/// Checks a file that is stored whole, and so is not parsed.
+/// Checks a file that is stored whole, and so is not parsed. A text that only mentions a mark has no encoded bytes after it.
 pub(crate) fn reject_file_with_ciphertext(text: &str) -> Result<(), String> {
-    reject_marks(|mark| text.contains(mark))
+    const SEARCHED_BYTES: usize = 128;
+    const ENCODED_BYTES_MIN: usize = 32;
+    let has_payload = |(at, _)| {
+        let searched = &text.as_bytes()[at..text.len().min(at + SEARCHED_BYTES)];
+        searched
+            .split(|byte| !byte.is_ascii_alphanumeric() && !b"+/".contains(byte))
+            .any(|run| run.len() >= ENCODED_BYTES_MIN)
+    };
+    reject_marks(|mark| text.match_indices(mark).any(has_payload))
 }
 
 fn reject_marks(is_found: impl Fn(&str) -> bool) -> Result<(), String> {

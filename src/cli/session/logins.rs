@@ -169,7 +169,8 @@ pub(crate) struct SavedLogin {
 /// Returns every login that any of these endpoints has, after those that it has replaced. A namespace without a login falls back to the cluster's.
 pub(crate) fn list_saved(wanted: LoginScope<'_>) -> Result<Vec<SavedLogin>, CliError> {
     let logins = logins_file_path().map_or_else(|| Ok(Logins::new()), |path| load(&path))?;
-    let has_own = wanted.file_keys().any(|key| logins.contains_key(&key));
+    let is_saved = |key: String| logins.contains_key(&key);
+    let has_own = wanted.file_keys().any(|key| list_former_keys(&key).any(is_saved) || is_saved(key));
     let scope = if has_own { wanted } else { LoginScope { namespace: None, ..wanted } };
     let mut found: Vec<SavedLogin> = Vec::new();
     let with_former = |(endpoint, key): (_, String)| {

@@ -310,8 +310,10 @@ fn promotion_leaves_alone_what_is_secret_on_either_side() {
 #[test]
 fn ciphertext_is_refused_in_every_kind_of_source() {
     let (_node, shell) = start_shop();
-    let sealed = "ENC[AES256_GCM,data:AA,iv:AA,tag:AA,type:str]";
+    let sealed = format!("ENC[AES256_GCM,data:AA,iv:{}=,tag:AA,type:str]", "A".repeat(43));
     run(&shell, "version && mkdir folder", 0);
+    write_file(&shell, "folder/README", "Values look like ENC[AES256_GCM,data:…].\n");
+    run(&shell, "apply folder -y --prefix docs/", 0);
     write_file(&shell, "folder/s.yaml", &format!("password: {sealed}\n"));
     let manifest = format!("apiVersion: v1\nkind: Secret\nmetadata: {{name: s}}\nstringData:\n  password: {sealed}\n");
     write_file(&shell, "secret.yaml", &manifest);

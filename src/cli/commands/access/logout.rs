@@ -39,10 +39,9 @@ fn end_logins(session: &mut Session, global: &Global) -> Result<(), CliError> {
     if saved.is_empty() && !has_token {
         end_token(Session::open_with_credentials(global, Credentials::default())?)?;
     }
-    let mut is_revoked = true;
-    for login in &saved {
-        is_revoked &= end_saved_login(global, login)?;
-    }
+    // One login may be for an endpoint that is gone, which must not keep the others valid.
+    let results: Vec<_> = saved.iter().map(|login| end_saved_login(global, login)).collect();
+    let is_revoked = !results.into_iter().collect::<Result<Vec<_>, _>>()?.contains(&false);
     let user = find_configured_user(global)?.filter(|_| !has_token);
     let is_cluster_login_left = !logins::list_saved(session.login_scope())?.is_empty();
     let report = if saved.is_empty() && !has_token {

@@ -66,6 +66,7 @@ fn guess_setting(name: &str) -> Option<&'static str> {
         "root-password" | "root-password-file" => return Some("initial-root-password-file"),
         "encryption" => return Some("encryption-key-file"),
         "tls-ca" => return Some("tls-client-ca"),
+        _ if name.ends_with("-port") => return None,
         _ => {}
     }
     let other_form = name.strip_suffix("-file").map_or_else(|| format!("{name}-file"), str::to_owned);

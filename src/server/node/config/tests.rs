@@ -257,6 +257,11 @@ fn variable_for_a_protection_takes_effect_or_is_an_error() {
         assert!(collect_problems(&[(name, ""), ("backup-to", "b")], &[], None)[0].contains("is empty"), "--{name}");
     }
     assert!(
-        check_config(&[("tls-auto", "true")], &[("TENURE_TLS_CERT", ""), ("TENURE_BACKUP_KEY", "a")], None).is_ok()
+        check_config(
+            &[("tls-auto", "true")],
+            &[("TENURE_TLS_CERT", ""), ("TENURE_BACKUP_KEY", "a"), ("TENURE_AUDIT_PORT", "tcp://a")],
+            None
+        )
+        .is_ok()
     );
 }

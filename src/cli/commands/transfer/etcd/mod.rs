@@ -107,10 +107,11 @@ async fn reject_open_target(session: &Session) -> Result<(), CliError> {
     if !(MemberReport { settings, ..MemberReport::default() }).is_open_without_authentication() {
         return Ok(());
     }
+    let in_cluster = if client.namespace().is_some() { "--ns default " } else { "" };
     Err(CliError::Failed {
         message: "that etcd requires credentials, but this cluster lets anybody read its data, so nothing was imported"
             .to_owned(),
-        hint: Some("run `tenure auth enable`, and then import again".to_owned()),
+        hint: Some(format!("run `tenure {in_cluster}auth enable`, and then import again")),
         code: exit::CONDITION_FAILED,
     })
 }

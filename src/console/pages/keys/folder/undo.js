@@ -39,8 +39,9 @@ export function UndoDialog({ prefix, revision, onClose }) {
   const preview = usePreview((signal) => planUndo(request, signal), [request.body]);
   const plan = preview.data?.plan;
   const total = plan ? plan.written + plan.deleted : 0;
-  // A user who may read secrets only masked cannot bring one back.
-  const hasSecrets = hasCode(preview.error, "forbidden") || plan?.items.some(({ before, after }) => before?.secret || after?.secret);
+  // A secret may also be why there is no plan: it has changed again, or the user may read it only masked.
+  const hasSecrets = preview.data?.conflict || hasCode(preview.error, "forbidden")
+    || plan?.items.some(({ before, after }) => before?.secret || after?.secret);
   const undo = async () => {
     await ask("POST", "/v1/undo", withMessage(request, message)).catch((error) => {
       const conflict = describeConflict(error);

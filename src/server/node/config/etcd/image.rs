@@ -2,7 +2,6 @@
 //!
 //! etcd keeps that switch in its data, so its flags alone never say that a member is meant to be open.
 
-use super::is_off;
 use crate::config::RootPassword;
 use crate::config::environment::strip_quotes;
 use std::collections::BTreeMap;
@@ -20,7 +19,7 @@ pub(in crate::config) struct ImageVariables {
 impl ImageVariables {
     pub(in crate::config) fn read(env: &BTreeMap<String, String>) -> Self {
         let find = |name: &str| env.get(name).filter(|text| !text.is_empty());
-        let is_yes = |text: &String| !is_off(strip_quotes(text)) && !strip_quotes(text).eq_ignore_ascii_case("no");
+        let is_yes = |text: &String| matches!(&*strip_quotes(text).to_ascii_lowercase(), "yes" | "true" | "1");
         Self {
             root_password: find("ETCD_ROOT_PASSWORD").cloned().map(RootPassword::FromEtcdVariable),
             root_password_file: find("ETCD_ROOT_PASSWORD_FILE").map(|path| strip_quotes(path).to_owned()),

@@ -529,6 +529,7 @@ mod tests {
             &[("ETCD_ROOT_PASSWORD_FILE", "pw")],
             &[("ETCD_ROOT_PASSWORD", "pw"), ("ALLOW_NONE_AUTHENTICATION", "yes")],
             &[("ALLOW_NONE_AUTHENTICATION", "no")],
+            &[("ALLOW_NONE_AUTHENTICATION", "off")],
             &[("TENURE_INITIAL_ROOT_PASSWORD_FILE", "pw")],
             &[("TENURE_OIDC_ISSUER", "https://a"), ("TENURE_OIDC_CLIENT_ID", "a"), ("TENURE_OIDC_ROLES", "sub=*:a")],
             &[("TENURE_TLS_CERT", "c"), ("TENURE_TLS_MODE", "allow"), ("TENURE_TLS_CLIENT_CA", "ca")],
