@@ -218,7 +218,7 @@ func (c *Claim) untilLost(parent context.Context) (context.Context, func()) {
 func (c *Claim) waitForTurn(ctx context.Context, value string, waitEnds time.Time) error {
 	commit := func(condition clientv3.Cmp, then, otherwise []clientv3.Op) (*clientv3.TxnResponse, error) {
 		return call(ctx, c.client, c.client.timeout, func(ctx context.Context) (*clientv3.TxnResponse, error) {
-			return c.client.Txn(ctx).If(condition).Then(then...).Else(otherwise...).Commit()
+			return c.client.Txn(withoutInheritedFences(ctx)).If(condition).Then(then...).Else(otherwise...).Commit()
 		})
 	}
 	getFirst := clientv3.OpGet(c.prefix, clientv3.WithFirstCreate()...)

@@ -32,6 +32,7 @@ const (
 // If Endpoints is empty, the variables of the tenure command fill in what is missing: TENURE_ENDPOINTS,
 // TENURE_NAMESPACE, TENURE_CA, TENURE_CERT, TENURE_KEY_FILE, TENURE_USER, TENURE_PASSWORD_FILE, TENURE_TOKEN and
 // TENURE_TOKEN_FILE. Otherwise none of them is read, so that their credentials cannot go to another cluster.
+// The same goes for TENURE_FENCE, whose fences are sent with writes to keys.
 type Options struct {
 	// Endpoints are the members, each as HOST, HOST:PORT, or such a URL. The default is 127.0.0.1:2379.
 	Endpoints []string
@@ -49,6 +50,8 @@ type Options struct {
 	Logger *slog.Logger
 	// Etcd can change the configuration of etcd's client before that is created.
 	Etcd func(*clientv3.Config)
+
+	inheritedFences string
 }
 
 // A Client is a connection to one namespace of a cluster.
@@ -108,7 +111,7 @@ func Connect(options *Options) (*Client, error) {
 		DialOptions: []grpc.DialOption{
 			grpc.WithContextDialer(c.dialer.dial),
 			grpc.WithPerRPCCredentials(credentials),
-			grpc.WithChainUnaryInterceptor(c.interceptCall),
+			grpc.WithChainUnaryInterceptor(fenceWrites(o.inheritedFences), c.interceptCall),
 			grpc.WithChainStreamInterceptor(c.interceptStream),
 			// By default gRPC waits up to two minutes between attempts, and 20 s for a member that hangs.
 			grpc.WithConnectParams(grpc.ConnectParams{

@@ -62,6 +62,44 @@ func TestEnvironmentCountsOnlyWithoutEndpoints(t *testing.T) {
 	expectError(t, err, ErrInvalid, "TENURE_NAMESPACE is set but empty")
 }
 
+func TestInheritedFencesGoWithWritesToKeys(t *testing.T) {
+	ctx, endpoints := t.Context(), os.Getenv("TENURE_ENDPOINTS")
+	connect := func(o *Options) *Client {
+		c := must(Connect(o))
+		t.Cleanup(func() { _ = c.Close() })
+		return c
+	}
+	var child *Client
+	check(connect(nil).Lock(ctx, "outer", nil, func(ctx context.Context, outer *Claim) error {
+		fence := "outer=" + strconv.FormatInt(outer.Token(), 10)
+		t.Setenv("TENURE_FENCE", "a=1,b=1")
+		t.Setenv("TENURE_FENCE_SCOPES", fence+"@default@"+endpoints+" a=1@team@"+endpoints+" b=1@default@other")
+		if got := selectFences("hand=1, a=1,,hand=1,"+fence, "default@"+endpoints); got != "hand=1,"+fence {
+			t.Error(got)
+		}
+		child = connect(nil)
+		_, err := child.Put(ctx, "inherited", "held")
+		return err
+	}))
+	get, put := clientv3.OpGet("inherited"), clientv3.OpPut("inherited", "lost")
+	nest := func(op clientv3.Op) clientv3.Op { return clientv3.OpTxn(nil, nil, []clientv3.Op{op}) }
+	for _, op := range []clientv3.Op{put, clientv3.OpDelete("inherited"), nest(nest(put))} {
+		_, err := child.Do(ctx, op)
+		expectError(t, err, ErrFenced, "outer")
+	}
+	must(child.Do(ctx, nest(get)))
+	must(child.Register(ctx, "heir/1", "h:1", nil)).Close()
+	check(child.Lock(ctx, "own", nil, func(ctx context.Context, own *Claim) error {
+		if err := own.Put(ctx, "inherited", "lost"); !errors.Is(err, ErrFenced) || errors.Is(err, ErrOutcomeUnknown) {
+			t.Error(err)
+		}
+		return nil
+	}))
+	must(connect(&Options{Endpoints: []string{endpoints}}).Do(ctx, put))
+	check(os.Unsetenv("TENURE_FENCE"))
+	must(connect(nil).Do(ctx, put))
+}
+
 func TestPasswordFileReadsTheSameHoweverItWasSaved(t *testing.T) {
 	var wide []byte
 	for _, unit := range utf16.Encode([]rune("\ufeffpäss word \r\n")) {

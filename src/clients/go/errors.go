@@ -12,7 +12,7 @@ import (
 	"google.golang.org/grpc/status"
 )
 
-// Test for these errors with [errors.Is]. etcd's own methods return etcd's errors.
+// Test for these errors with [errors.Is]. etcd's own methods return etcd's errors, or ErrFenced.
 var (
 	// ErrUnavailable means that no member has served the call in time. A fenced write was then not applied.
 	ErrUnavailable = errors.New("tenure: unavailable")

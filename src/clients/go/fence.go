@@ -25,6 +25,9 @@ func (c *Client) doFenced(ctx context.Context, fence clientv3.Cmp, ops []clientv
 		if err == nil && !answer.Succeeded {
 			return nil, ErrFenced
 		}
+		if errors.Is(err, ErrFenced) {
+			return nil, err
+		}
 		if code, _ := readStatus(err); err != nil && (!isFromMember(err) || code == codes.Internal || errors.Is(err, rpctypes.ErrTimeout)) {
 			return nil, fmt.Errorf("%w: %w", ErrOutcomeUnknown, err)
 		}

@@ -5,12 +5,52 @@ package tenure
 import (
 	"context"
 	"errors"
+	"fmt"
+	"slices"
+	"strings"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 )
+
+type unfencedKey struct{}
+
+// withoutInheritedFences marks a write of a claim or a registration, which must work after an enclosing lock is lost.
+func withoutInheritedFences(ctx context.Context) context.Context {
+	return context.WithValue(ctx, unfencedKey{}, true)
+}
+
+// fenceWrites adds the fences to writes to keys, and reports a refusal as ErrFenced.
+func fenceWrites(fences string) grpc.UnaryClientInterceptor {
+	return func(
+		ctx context.Context, method string, request, reply any,
+		conn *grpc.ClientConn, invoke grpc.UnaryInvoker, options ...grpc.CallOption,
+	) error {
+		if fences != "" && ctx.Value(unfencedKey{}) == nil && canWrite(request) {
+			ctx = metadata.AppendToOutgoingContext(ctx, "tenure-fence", fences)
+		}
+		err := invoke(ctx, method, request, reply, conn, options...)
+		if _, message := readStatus(err); strings.HasPrefix(message, "etcdserver: fenced: ") {
+			return fmt.Errorf("%w: %w", ErrFenced, err)
+		}
+		return err
+	}
+}
+
+func canWrite(request any) bool {
+	switch request := request.(type) {
+	case *pb.PutRequest, *pb.DeleteRangeRequest:
+		return true
+	case *pb.TxnRequest:
+		return slices.ContainsFunc(slices.Concat(request.GetSuccess(), request.GetFailure()), func(op *pb.RequestOp) bool {
+			return op.GetRequestPut() != nil || op.GetRequestDeleteRange() != nil || canWrite(op.GetRequestTxn())
+		})
+	}
+	return false
+}
 
 func (c *Client) interceptCall(
 	ctx context.Context, method string, request, reply any,

@@ -129,7 +129,7 @@ func (r *Registration) put(ctx context.Context) (takenAt int64, err error) {
 	}
 	for replaced := int64(0); ; {
 		answer, err := call(ctx, r.client, r.client.timeout, func(ctx context.Context) (*clientv3.TxnResponse, error) {
-			return r.client.Txn(ctx).If(clientv3.Compare(clientv3.ModRevision(r.key), "=", replaced)).
+			return r.client.Txn(withoutInheritedFences(ctx)).If(clientv3.Compare(clientv3.ModRevision(r.key), "=", replaced)).
 				Then(clientv3.OpPut(r.key, string(value), clientv3.WithLease(r.lease.id))).Else(clientv3.OpGet(r.key)).Commit()
 		})
 		if code, _ := readStatus(err); code == codes.InvalidArgument && r.stored.Addr != "" {

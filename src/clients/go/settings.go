@@ -8,6 +8,7 @@ import (
 	"net/netip"
 	"os"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -29,8 +30,12 @@ func (o *Options) complete() (err error) {
 		}
 		return value
 	}
-	o.Endpoints = strings.Split(cmp.Or(read("TENURE_ENDPOINTS"), "127.0.0.1"), ",")
+	endpoints := cmp.Or(read("TENURE_ENDPOINTS"), "127.0.0.1:2379")
+	o.Endpoints = strings.Split(endpoints, ",")
 	o.Namespace, o.CAFile = cmp.Or(o.Namespace, read("TENURE_NAMESPACE")), cmp.Or(o.CAFile, read("TENURE_CA"))
+	if fences := read("TENURE_FENCE"); fences != "" {
+		o.inheritedFences = selectFences(fences, cmp.Or(o.Namespace, "default")+"@"+endpoints)
+	}
 	if o.CertFile+o.KeyFile == "" {
 		o.CertFile, o.KeyFile = read("TENURE_CERT"), read("TENURE_KEY_FILE")
 	}
@@ -42,6 +47,24 @@ func (o *Options) complete() (err error) {
 		}
 	}
 	return err
+}
+
+// selectFences returns the fences of the enclosing locks in scope (NAMESPACE@ENDPOINTS), and those that were set by hand.
+func selectFences(fences, scope string) string {
+	var byHand, inScope []string
+	for fence := range strings.SplitSeq(fences, ",") {
+		if fence = strings.TrimSpace(fence); fence != "" {
+			byHand = append(byHand, fence)
+		}
+	}
+	for entry := range strings.SplitSeq(os.Getenv("TENURE_FENCE_SCOPES"), " ") {
+		fence, takenIn, hasScope := strings.Cut(entry, "@")
+		byHand = slices.DeleteFunc(byHand, func(other string) bool { return hasScope && other == fence })
+		if takenIn == scope {
+			inScope = append(inScope, fence)
+		}
+	}
+	return strings.Join(slices.Compact(slices.Sorted(slices.Values(append(byHand, inScope...)))), ",")
 }
 
 // parseEndpoints returns each endpoint as HOST:PORT.

@@ -41,7 +41,7 @@ class Root(Handle):
         timeout: float = 10,
     ) -> None:
         self._engine = Engine(load_settings(endpoints, user, password, token, namespace, ca, cert, key, tls, timeout))
-        self._context = WriteContext()
+        self._context = WriteContext(inherited_fences=self._engine.settings.inherited_fences)
 
     def __repr__(self) -> str:
         return f"Tenure({','.join(self._engine.settings.endpoints)!r})"

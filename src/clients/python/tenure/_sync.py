@@ -311,6 +311,7 @@ class Tenure(Root, Client):
     `TENURE_ENDPOINTS` (default `127.0.0.1:2379`), `TENURE_NAMESPACE`, `TENURE_TOKEN`, `TENURE_USER`,
     `TENURE_PASSWORD_FILE`, `TENURE_TOKEN_FILE`, `TENURE_CA`, `TENURE_CERT` and `TENURE_KEY_FILE`. The file of a
     password or token is read again whenever a member refuses it. An empty setting or variable raises `Invalid`.
+    Under `tenure lock`, `sem` or `elect`, writes to keys also carry the fences in `TENURE_FENCE`.
     """
 
     def close(self) -> None:

@@ -74,12 +74,39 @@ def test_bad_input_is_named(t: Tenure, message: str, call: Callable[[Any], objec
 
 
 @pytest.mark.parametrize(
-    "name", ["ENDPOINTS", "NAMESPACE", "TOKEN", "TOKEN_FILE", "USER", "PASSWORD_FILE", "CA", "CERT", "KEY_FILE"]
+    "name",
+    ["ENDPOINTS", "NAMESPACE", "TOKEN", "TOKEN_FILE", "USER", "PASSWORD_FILE", "CA", "CERT", "KEY_FILE", "FENCE"],
 )
 def test_empty_variable_is_refused(monkeypatch: pytest.MonkeyPatch, name: str) -> None:
     monkeypatch.setenv(f"TENURE_{name}", "")
     with pytest.raises(Invalid, match=f"TENURE_{name} is set but empty"):
         Tenure()
+
+
+def test_inherited_fences_go_with_writes_to_keys(t: Tenure, member: Member, monkeypatch: pytest.MonkeyPatch) -> None:
+    def connect(fences: str, scopes: str) -> Tenure:
+        for name, value in {"ENDPOINTS": member.address, "FENCE": fences, "FENCE_SCOPES": scopes}.items():
+            monkeypatch.setenv(f"TENURE_{name}", value)
+        return Tenure()
+
+    here = f"default@{member.address}"
+    with t.lock("outer") as outer:
+        fence = f"outer={outer.token}"
+        with connect(f"{fence}, a=1,,b=1", f"{fence}@{here} a=1@team@{member.address} b=1@default@other") as child:
+            child.put("inherited", "held")
+    for fences, scopes in [(fence, ""), ("a=1", f"{fence}@{here} a=1@default@other")]:
+        with connect(fences, scopes) as child, child.lease(), child.register("heir/1", "h:1"), child.elect("own") as me:
+            for client in (child, me):
+                with pytest.raises(Fenced):
+                    client.put("inherited", "lost")
+            me.publish("still leading")
+            assert child.rate_limit("inherited-rate", limit=9, per=1).allowed and child.txn().succeeded
+            child.apply("inherited/", {"a": "1"}, dry_run=True)
+    with Tenure(member.address) as named:
+        named.put("inherited", "named")
+    monkeypatch.delenv("TENURE_FENCE")
+    with Tenure() as opted_out:
+        opted_out.put("inherited", "opted out")
 
 
 def test_slow_reader_misses_nothing(t: Tenure) -> None:

@@ -12,7 +12,7 @@ import { problemOf } from './internal/failure.js';
 import { formatSchema } from './internal/json-schema.js';
 import { Registrar } from './internal/registrar.js';
 import { asWrite, keyRequest, namedRequest, type Request, withJsonBody } from './internal/request.js';
-import { addEnvironment, readVariable } from './internal/settings.js';
+import { addEnvironment, readInheritedFences, readVariable } from './internal/settings.js';
 import {
   addJitter,
   type Deadline,
@@ -229,6 +229,7 @@ export abstract class Client {
     const { succeeded, revision } = (await this.#writeJson(
       withJsonBody({ method: 'POST', path: '/v1/txn' }, body),
       options,
+      then.length + otherwise.length > 0,
     )) as TxnResult;
     return { succeeded, revision };
   }
@@ -239,7 +240,7 @@ export abstract class Client {
     const { limit, cost, burst } = options;
     const per = formatDuration(parseDuration('per', options.per));
     const request = keyRequest('POST', '/v1/ratelimits/', name, { limit, per, cost, burst });
-    const json = (await this.#writeJson(request, options)) as {
+    const json = (await this.#writeJson(request, options, false)) as {
       allowed: boolean;
       remaining: number;
       retry_after_ms: number;
@@ -279,7 +280,7 @@ export abstract class Client {
       query: { dry_run: options.dryRun },
       isRead: options.dryRun === true,
     };
-    const json = await this.#writeJson(withJsonBody(request, body), options);
+    const json = await this.#writeJson(withJsonBody(request, body), options, !options.dryRun);
     const { written, deleted, revision } = json as ApplyResult;
     const { blocked_keys = [], skipped_secrets = [] } = json as { blocked_keys?: string[]; skipped_secrets?: string[] };
     return { written, deleted, blocked: blocked_keys.length, skippedSecrets: skipped_secrets.length, revision };
@@ -445,22 +446,28 @@ export abstract class Client {
    * Sends a write with this client's fences, so that it is applied at most once.
    * @internal
    */
-  protected async write<T>(request: Request, options: CallOptions, decode: (answer: Answer) => T): Promise<T> {
+  protected async write<T>(
+    request: Request,
+    options: CallOptions,
+    decode: (answer: Answer) => T,
+    writesKeys = true,
+  ): Promise<T> {
+    const inherited = writesKeys ? this.#cluster.inheritedFences : [];
     try {
-      const fenced = asWrite(request, this.#fenceHeader(), this.#message);
+      const fenced = asWrite(request, this.#fenceHeader(inherited), this.#message);
       return await this.#cluster.call(options.signal, (signal) =>
         this.#cluster.sendRepeatedly(fenced, signal).then(decode),
       );
     } catch (error) {
       // With several fences, the next renewal finds out which one is lost.
-      if (error instanceof Fenced && this.#fences.length === 1) this.#fences[0]?.deadline.end();
+      if (error instanceof Fenced && this.#fences.length + inherited.length === 1) this.#fences[0]?.deadline.end();
       if (error instanceof TenureError && error.code === 'lease-not-found') throw new Fenced({ cause: error });
       throw error;
     }
   }
 
-  #writeJson(request: Request, options: CallOptions): Promise<unknown> {
-    return this.write(request, options, parseAnswer);
+  #writeJson(request: Request, options: CallOptions, writesKeys = true): Promise<unknown> {
+    return this.write(request, options, parseAnswer, writesKeys);
   }
 
   /** Returns `undefined` if the key does not exist. */
@@ -494,9 +501,9 @@ export abstract class Client {
     return { key, name: toText(key), value, text: toText(value), revision, createRevision, version };
   }
 
-  #fenceHeader(): string {
+  #fenceHeader(inherited: readonly string[] = []): string {
     if (this.#fences.some(({ deadline }) => deadline.hasPassed)) throw new Fenced();
-    return this.#fences.map(({ claim }) => claim.fence).join();
+    return [...inherited, ...this.#fences.map(({ claim }) => claim.fence)].join();
   }
 
   async #acquire<Scope extends Client>(
@@ -546,10 +553,13 @@ export class Tenure extends Client implements AsyncDisposable {
    * `TENURE_NAMESPACE`, `TENURE_TOKEN`, `TENURE_USER` (`NAME:PASSWORD`, or `NAME` with `TENURE_PASSWORD_FILE`),
    * `TENURE_TOKEN_FILE` if none of these is set, `TENURE_CA`, `TENURE_CERT` and `TENURE_KEY_FILE`. `settings` take
    * precedence. The file of a password or token is read again whenever a member refuses it. A variable that is set but
-   * empty throws `Invalid`.
+   * empty throws `Invalid`. Under `tenure lock`, `sem` or `elect`, writes to keys carry the fences in `TENURE_FENCE`.
    */
   static fromEnv(settings: Settings = {}): Tenure {
-    return new Tenure(readVariable('ENDPOINTS') ?? '127.0.0.1', addEnvironment(settings));
+    const endpoints = readVariable('ENDPOINTS') ?? '127.0.0.1:2379';
+    const client = new Tenure(endpoints, addEnvironment(settings));
+    client.#cluster.inheritedFences = readInheritedFences(`${client.#cluster.namespace ?? 'default'}@${endpoints}`);
+    return client;
   }
 
   /**
@@ -633,7 +643,7 @@ export class Leadership extends Lock {
   /** Changes the value that others see. */
   async publish(value: string, options: CallOptions = {}): Promise<void> {
     this.#cluster.checkOptions('publish', options);
-    await this.write({ ...this.own.claim.request('PUT'), body: toBytes('value', value) }, options, parseAnswer);
+    await this.write({ ...this.own.claim.request('PUT'), body: toBytes('value', value) }, options, parseAnswer, false);
   }
 
   /** Lets the next candidate lead. */

@@ -142,7 +142,7 @@ test('a condition, a target or an identity without a value is refused before any
 test('a variable that is set but empty is refused', (context) => {
   const { env } = process;
   context.after(() => (process.env = env));
-  for (const name of 'ENDPOINTS NAMESPACE TOKEN TOKEN_FILE USER PASSWORD_FILE CA CERT KEY_FILE'.split(' ')) {
+  for (const name of 'ENDPOINTS NAMESPACE TOKEN TOKEN_FILE USER PASSWORD_FILE CA CERT KEY_FILE FENCE'.split(' ')) {
     process.env = { [`TENURE_${name}`]: '' };
     assert.throws(() => Tenure.fromEnv(), { name: 'Invalid', message: new RegExp(`^TENURE_${name} is set but empty`) });
   }

@@ -459,6 +459,38 @@ test('no key reaches a prototype', async () => {
   assert.ok(!('admin' in config.value) && !('admin' in {}));
 });
 
+test('inherited fences go with writes to keys', async (context) => {
+  const { env } = process;
+  context.after(() => (process.env = env));
+  const connect = (fences: string | undefined, scopes: string) => {
+    process.env = { TENURE_ENDPOINTS: member.endpoint, TENURE_FENCE: fences, TENURE_FENCE_SCOPES: scopes };
+    const client = Tenure.fromEnv();
+    context.after(() => client.close());
+    return client;
+  };
+  const outer = await t.lock('outer');
+  const fence = `outer=${outer.token}`;
+  const entry = `${fence}@default@${member.endpoint}`;
+  await connect(`${fence}, a=1,,b=1`, `${entry} a=1@team@${member.endpoint} b=1@default@other`).put(
+    'inherited',
+    'held',
+  );
+  await outer.release();
+  await connect(undefined, entry).put('inherited', 'opted out');
+  for (const child of [connect(fence, ''), connect('a=1', `${entry} a=1@default@other`)]) {
+    await using me = await child.elect('own');
+    for (const client of [child, me]) await assert.rejects(client.put('inherited', 'lost'), Fenced);
+    await me.publish('still leading');
+    await child.lease('5s');
+    await (await child.register('heir/1', 'h:1')).deregister();
+    await child.rateLimit('inherited-rate', { limit: 9, per: '1s' });
+    await child.txn({});
+    await child.apply('inherited/', { a: '1' }, { dryRun: true });
+  }
+  await using named = new Tenure(member.endpoint);
+  await named.put('inherited', 'named');
+});
+
 test('after close, nothing is held and the process exits by itself', async () => {
   const program = `
     const { Tenure } = require(${JSON.stringify(fileURLToPath(new URL('dist/cjs/node.js', PACKAGE)))});

@@ -47,6 +47,8 @@ class WriteContext:
     fences: tuple[Fence, ...] = ()
     # The value of `Tenure-Message`.
     message: str = ""
+    # Only writes to keys carry these, so that cleanup still works after an enclosing lock is lost.
+    inherited_fences: tuple[str, ...] = ()
 
     def with_fence(self, fence: Fence) -> WriteContext:
         return replace(self, fences=(*self.fences, fence))
@@ -59,15 +61,18 @@ class WriteContext:
         if any(fence.deadline.has_passed() for fence in self.fences):
             raise Fenced
 
-    def prepare(self, request: Request) -> Request:
+    def prepare(self, request: Request, inherited: tuple[str, ...] = ()) -> Request:
         if self.message:
             request = replace(request, headers={**request.headers, "Tenure-Message": self.message})
-        return request.as_write(",".join(fence.header for fence in self.fences))
+        return request.as_write(",".join([*inherited, *(fence.header for fence in self.fences)]))
 
 
-def write[T](context: WriteContext, request: Request, decode: Callable[[Json], T]) -> Body[T]:
+def write[T](
+    context: WriteContext, request: Request, decode: Callable[[Json], T], *, writes_keys: bool = True
+) -> Body[T]:
     context.check_fences()
-    request = context.prepare(request)
+    inherited = context.inherited_fences if writes_keys else ()
+    request = context.prepare(request, inherited)
 
     async def body(transport: Transport, job: Job[T]) -> None:
         try:
@@ -77,7 +82,7 @@ def write[T](context: WriteContext, request: Request, decode: Callable[[Json], T
             raise OutcomeUnknown("the client was closed during the write; the write may have happened") from None
         except Failure as failure:
             # With several fences, the next renewal finds out which one is lost.
-            if len(context.fences) == 1 and isinstance(failure.to_public(), Fenced):
+            if len(context.fences) == 1 and not inherited and isinstance(failure.to_public(), Fenced):
                 context.fences[0].deadline.end()
             if failure.code == "lease-not-found":
                 raise Fenced("the lease has ended") from None
@@ -180,8 +185,9 @@ def txn(context: WriteContext, when: Iterable[Compare], then: Iterable[Op], othe
         return [item._fields for item in items]
 
     body = {"if": encode("when", when, Compare), "then": encode("then", then, Op)}
-    request = Request("POST", "/v1/txn").with_json({**body, "else": encode("otherwise", otherwise, Op)})
-    return write(context, request, lambda answer: TxnResult(answer["succeeded"], answer["revision"]))
+    body["else"] = encode("otherwise", otherwise, Op)
+    request, has_ops = Request("POST", "/v1/txn").with_json(body), bool(body["then"] or body["else"])
+    return write(context, request, lambda json: TxnResult(json["succeeded"], json["revision"]), writes_keys=has_ops)
 
 
 def rate_limit(
@@ -197,7 +203,7 @@ def rate_limit(
     def decode(answer: Json) -> RateLimit:
         return RateLimit(answer["allowed"], answer["remaining"], answer["retry_after_ms"] / 1000)
 
-    return write(context, request, decode)
+    return write(context, request, decode, writes_keys=False)
 
 
 def apply(
@@ -227,7 +233,7 @@ def apply(
         blocked, skipped = len(answer.get("blocked_keys", ())), len(answer.get("skipped_secrets", ()))
         return ApplyResult(answer["written"], answer["deleted"], answer["revision"], blocked, skipped)
 
-    return write(context, request.with_json(fields), decode)
+    return write(context, request.with_json(fields), decode, writes_keys=not dry_run)
 
 
 def set_schema(context: WriteContext, prefix: str, schema: Mapping[str, Any] | type) -> Body[int]:

@@ -110,7 +110,8 @@ class Claim:
         return Fence(f"{FENCE_PREFIXES[self.plan.kind]}{quote(self.plan.name, safe='')}={self.token}", self.deadline)
 
     def publish(self, context: WriteContext, value: str) -> Body[None]:
-        return write(context, replace(self._request("PUT"), body=to_bytes("value", value)), lambda _: None)
+        request = replace(self._request("PUT"), body=to_bytes("value", value))
+        return write(context, request, lambda _: None, writes_keys=False)
 
     async def keep(self, job: Job[Claim]) -> None:
         try:

@@ -166,6 +166,8 @@ export class Cluster {
   #authorization: Authorization;
   readonly #readCredentialsFile: (() => Settings | undefined) | undefined;
   readonly namespace: string | undefined;
+  /** Only writes to keys carry these, so that cleanup still works after an enclosing lock is lost. */
+  inheritedFences: readonly string[] = [];
   readonly #onWarning: (message: string) => void;
   readonly #transport: Transport;
   readonly #closing = new AbortController();

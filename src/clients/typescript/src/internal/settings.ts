@@ -110,6 +110,21 @@ export function readVariable(name: string): string | undefined {
   return value;
 }
 
+/** Returns the fences of the enclosing locks in `scope` (NAMESPACE@ENDPOINTS), and those that were set by hand. */
+export function readInheritedFences(scope: string): string[] {
+  const fences = readVariable('FENCE');
+  if (!fences) return [];
+  const entries = platform.variable('TENURE_FENCE_SCOPES')?.split(' ') ?? [];
+  const byHand = fences
+    .split(',')
+    .map((fence) => fence.trim())
+    .filter((fence) => fence && !entries.some((entry) => entry.startsWith(`${fence}@`)));
+  const inScope = entries
+    .map((entry) => entry.replace(/@.*/, ''))
+    .filter((fence) => entries.includes(`${fence}@${scope}`));
+  return [...new Set([...byHand, ...inScope])];
+}
+
 /** Reads the credentials of these settings again. It is no setting, because only the environment names such files. */
 export const credentialFiles = new WeakMap<Settings, () => Settings | undefined>();
 

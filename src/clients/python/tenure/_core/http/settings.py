@@ -40,6 +40,7 @@ class Settings:
     authorization: Token | None = field(repr=False)
     # Reads the `authorization` from its file again.
     read_again: Callable[[], Token | None] | None = field(repr=False)
+    inherited_fences: tuple[str, ...] = ()
 
 
 def load_settings(
@@ -63,10 +64,12 @@ def load_settings(
         if value == "":
             raise Invalid(f"`{name}` is empty: give it a value, or leave it out")
     read_again = None
+    fences: tuple[str, ...] = ()
     # The environment describes one cluster. Its credentials must not go to another one that the program names.
     if endpoints is None:
-        endpoints = read_variable("TENURE_ENDPOINTS") or "127.0.0.1"
+        endpoints = read_variable("TENURE_ENDPOINTS") or "127.0.0.1:2379"
         namespace = read_variable("TENURE_NAMESPACE") if namespace is None else namespace
+        fences = read_inherited_fences(f"{namespace or 'default'}@{endpoints}")
         ca = ca or read_variable("TENURE_CA")
         if cert is None and key is None:
             cert, key = read_variable("TENURE_CERT"), read_variable("TENURE_KEY_FILE")
@@ -91,13 +94,22 @@ def load_settings(
     if tls is None and any(url.startswith("https:") for url in urls):
         # The program may change its directory before the files are renewed.
         files = TlsFiles(*(str(Path(os.fsdecode(file)).absolute()) if file else None for file in (ca, cert, key)))
-    return Settings(urls, timeout, namespace, tls or files, authorization, read_again)
+    return Settings(urls, timeout, namespace, tls or files, authorization, read_again, fences)
 
 
 def read_variable(name: str) -> str | None:
     if (value := os.environ.get(name)) == "":
         raise Invalid(f"{name} is set but empty: give it a value, or unset it")
     return value
+
+
+def read_inherited_fences(scope: str) -> tuple[str, ...]:
+    """Returns the fences of the enclosing locks in `scope` (NAMESPACE@ENDPOINTS), and those that were set by hand."""
+    if not (fences := read_variable("TENURE_FENCE")):
+        return ()
+    entries = [entry.split("@", 1) for entry in os.environ.get("TENURE_FENCE_SCOPES", "").split(" ") if "@" in entry]
+    by_hand = [fence for fence in map(str.strip, fences.split(",")) if fence and fence not in dict(entries)]
+    return tuple(dict.fromkeys(by_hand + [fence for fence, taken_in in entries if taken_in == scope]))
 
 
 @dataclass(frozen=True)
