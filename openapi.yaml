@@ -458,7 +458,7 @@ paths:
       summary: Merge into a JSON value
       description: |
         Atomically applies an RFC 7396 merge patch to a JSON value. Fields in the patch replace those in the value, and
-        `null` removes a field. The key must exist.
+        `null` removes a field. The key must exist. It keeps its TTL or lease, unless you give another or `keep_ttl=false`.
       x-curl: |
         curl -X PATCH -H 'Content-Type: application/merge-patch+json' localhost:2379/v1/kv/app/db/opts -d '{"tls":true}'   # → 200 {"key":"app/db/opts",…"version":2,"created":false}
         curl localhost:2379/v1/kv/app/db/opts   # → 200 {"pool":5,"tls":true}
@@ -3303,7 +3303,7 @@ paths:
         - name: from
           in: query
           required: true
-          description: The revision or time to compare from. One before the history returns 410.
+          description: The revision or time to compare from. One that has been compacted returns 410.
           schema: { $ref: '#/components/schemas/Point' }
           example: 1h
         - name: to
@@ -8782,8 +8782,9 @@ components:
       name: revision
       in: query
       description: |
-        Read at this revision or time. 0, like omitting it, means the latest revision. A time before the history returns
-        410. `Tenure-Read-Revision`, or a list's `revision`, reports the revision used.
+        Read at this revision or time. 0, like omitting it, means the latest revision. A time that has been compacted
+        returns 410, and before the first write the store is empty. `Tenure-Read-Revision`, or a list's `revision`, reports
+        the revision used.
       schema: { type: integer, format: int64, minimum: 0, maximum: 9007199254740991 }
     At:
       name: at
@@ -8860,8 +8861,8 @@ components:
     KeepTtl:
       name: keep_ttl
       in: query
-      description: Keep the key's existing TTL or lease.
-      schema: { type: boolean, default: false }
+      description: Keep the key's existing TTL or lease. By default, a patch keeps it and a put does not.
+      schema: { type: boolean }
     Cas:
       name: cas
       in: query
@@ -12162,7 +12163,7 @@ components:
         ttl_ms: { type: integer, format: int64, minimum: 1 }
         remaining_ms: { type: integer, format: int64, minimum: 0 }
         keys:
-          description: With `keys`, the attached keys.
+          description: With `keys`, the first 10,000 attached keys.
           type: array
           items: { $ref: '#/components/schemas/KeyName' }
       additionalProperties: false

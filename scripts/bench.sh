@@ -82,7 +82,7 @@ member() {
 row() {
     local name=$1 report
     shift
-    report=$("$TENURE_BIN" --endpoints "$TENURE_URL" -o json bench "$@" --duration "${seconds}s" --seed 1)
+    report=$("$TENURE_BIN" --endpoints "$TENURE_URL" -o json bench --in-place "$@" --duration "${seconds}s" --seed 1)
     awk -v name="$name" -v ops="$(member "$report" ops_per_s)" -v p50="$(member "$report" p50)" \
         -v p99="$(member "$report" p99)" -v p999="$(member "$report" p999)" -v errors="$(member "$report" error_count)" \
         -v cpu="$(member "${report#*\"server\"}" cpu_us_per_op)" -v rss="$(member "${report#*\"server\"}" rss_bytes)" \
@@ -113,7 +113,7 @@ row 'mixed 90:10, 64 connections' mixed --connections 64
 coordinate() {
     local name=$1 report gone
     shift
-    report=$("$TENURE_BIN" --endpoints "$TENURE_URL" -o json bench "$@")
+    report=$("$TENURE_BIN" --endpoints "$TENURE_URL" -o json bench --in-place "$@")
     gone=$(member "$report" gone_after_s)
     awk -v name="$name" -v ops="$(member "$report" ops_per_s)" -v p50="$(member "$report" p50)" \
         -v p99="$(member "$report" p99)" -v cpu="$(member "$report" server_cpu_us_per_op)" -v gone="$gone" 'BEGIN {
@@ -122,7 +122,7 @@ coordinate() {
         }'
 }
 
-watched=$("$TENURE_BIN" --endpoints "$TENURE_URL" -o json bench watch --streams 1000 --rate 100 --duration "${seconds}s")
+watched=$("$TENURE_BIN" --endpoints "$TENURE_URL" -o json bench --in-place watch --streams 1000 --rate 100 --duration "${seconds}s")
 echo
 echo '| scenario | ops/s | p50 | p99 | server CPU/op | gone after |'
 echo '|---|---:|---:|---:|---:|---:|'

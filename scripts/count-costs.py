@@ -163,7 +163,7 @@ class Cluster:
 
     def run(self, workload: Workload, length: str) -> int:
         """Runs a workload, and returns the number of operations or events."""
-        command = [str(self.client), "--endpoints", self.leader, "--output", "json", "bench"]
+        command = [str(self.client), "--endpoints", self.leader, "--output", "json", "bench", "--in-place"]
         done = subprocess.run(
             [*command, *workload.arguments.split(), *length.split()], capture_output=True, check=False
         )

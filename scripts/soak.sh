@@ -110,7 +110,7 @@ stolen_ms() {
 # Runs the load generator; its report is in $report. What it says of itself is kept for a failure.
 load() {
     local code=0
-    report=$(timeout "$HANG_S" "$TENURE_BIN" --endpoints "$TENURE_URL" -o json bench put --warm-up 0s "$@" 2>"$work/said") ||
+    report=$(timeout "$HANG_S" "$TENURE_BIN" --endpoints "$TENURE_URL" -o json bench --in-place put --warm-up 0s "$@" 2>"$work/said") ||
         code=$?
     if [ "$code" -ne 0 ]; then
         [ "$code" -ne 124 ] || echo "it did not end within $HANG_S s: a request hangs" >>"$work/said"

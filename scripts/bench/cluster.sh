@@ -144,7 +144,7 @@ run() {
     local endpoints report server
     endpoints=$(order_endpoints "$1" "${first_endpoint:-leader}")
     shift
-    report=$("$TENURE_BIN" --endpoints "$endpoints" -o json bench "$@")
+    report=$("$TENURE_BIN" --endpoints "$endpoints" -o json bench --in-place "$@")
     server=${report#*\"server\"}
     ops=$(either "$report" ops_per_s delivered_per_s)
     p50=$(either "$report" p50)

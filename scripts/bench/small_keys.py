@@ -30,7 +30,7 @@ SAMPLE_SECONDS = 0.2
 
 
 def put_keys(tenure: str, server: Server, arguments: str) -> None:
-    load = f"-ojson bench put --grpc --txn=100 -c16 --key-space={KEYS} {arguments}"
+    load = f"-ojson bench put --in-place --grpc --txn=100 -c16 --key-space={KEYS} {arguments}"
     bench = subprocess.run([tenure, f"--endpoints={server.client}", *load.split()], capture_output=True, check=False)
     if bench.returncode or json.loads(bench.stdout)["error_count"]:
         sys.exit(f"bench: requests to {server.name} failed: {bench.stderr.decode()}")

@@ -51,7 +51,7 @@ def sum_cpu_us(members: list[Server]) -> float:
 def measure_load(tenure: str, members: list[Server], load: str) -> float:
     """Returns the CPU time for each operation, in microseconds."""
     endpoints = ",".join(str(member.client) for member in members)
-    command = [tenure, f"--endpoints={endpoints}", "-ojson", "bench", *load.split(), "--grpc", "--seed=1"]
+    command = [tenure, f"--endpoints={endpoints}", "-ojson", "bench", "--in-place", *load.split(), "--grpc", "--seed=1"]
     report = json.loads(subprocess.run(command, capture_output=True, check=True).stdout)
     if report["error_count"]:
         sys.exit(f"bench: requests failed: {report['errors']}")

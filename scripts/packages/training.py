@@ -78,11 +78,11 @@ def run(root: Path, program: Path, profiles: Path) -> None:
         try:
             cluster("up", str(MEMBERS))
             for load in [*LOADS, *(f"{load} --grpc" for load in LOADS), *OTHER_LOADS]:
-                tenure("bench", *load.split())
+                tenure("bench", "--in-place", *load.split())
             cluster("restart", str(MEMBERS))
             tenure("auth", "enable", "--user", ROOT)
             for api in ([], ["--grpc"]):
-                tenure("bench", "mixed", "--no-fill", "--warm-up", "0s", "-d", "1s", "--user", ROOT, *api)
+                tenure("bench", "--in-place", "mixed", "--no-fill", "--warm-up", "0s", "-d", "1s", "--user", ROOT, *api)
         except subprocess.CalledProcessError:
             cluster("logs")
             raise

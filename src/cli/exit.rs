@@ -103,6 +103,7 @@ impl CliError {
 
     pub(crate) fn exit_code(&self) -> u8 {
         match self {
+            Self::Client(error) if matches!(error.tls_problem(), Some(TlsProblem::OwnRevoked)) => DENIED,
             Self::Client(error) => match error.kind() {
                 Kind::NotFound => NOT_FOUND,
                 Kind::ConditionFailed => CONDITION_FAILED,
@@ -136,6 +137,7 @@ impl CliError {
                 (_, Some(TlsProblem::OwnExpired)) => {
                     Some("renew your certificate with `tenure cert issue --client USER` or at your CA".to_owned())
                 }
+                (_, Some(TlsProblem::OwnRevoked)) => Some("your certificate is revoked; ask for a new one".to_owned()),
                 (client::Error::Insecure { .. }, _) => Some(
                     "set the CA certificate with --ca (TENURE_CA), and your client certificate with --cert \
                      (TENURE_CERT) and --key (TENURE_KEY_FILE)"

@@ -474,8 +474,8 @@ fn cli_manages_and_selects_namespaces() {
     assert_eq!(run(&[("TENURE_NAMESPACE", "team-a")], "get color"), (0, "blue".to_owned()));
     does("get color --ns team-a --curl", "?ns=team-a");
     // Commands that use gRPC or build their own requests also honour the namespace.
-    does("--ns team-a bench put -n 50 -c 1 --warm-up 0s --key-space 1 --key-prefix color", "");
-    does("--ns team-a bench put --grpc -n 50 -c 1 --warm-up 0s --key-space 1 --key-prefix color", "");
+    does("--ns team-a bench put --in-place -n 50 -c 1 --warm-up 0s --key-space 1 --key-prefix color", "");
+    does("--ns team-a bench put --in-place --grpc -n 50 -c 1 --warm-up 0s --key-space 1 --key-prefix color", "");
     does("ns show default", "keys       1");
     does("ns ls", "of 2");
     does("ns set team-a --max-keys none --max-leases 5", "0 of 5");

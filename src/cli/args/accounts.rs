@@ -4,7 +4,7 @@ use super::shared::Secret;
 use clap::{Args, Subcommand, ValueEnum};
 use std::path::PathBuf;
 use std::time::Duration;
-use tenure_env::parse_duration;
+use tenure_env::{parse_duration, parse_lifetime};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum AuthCommand {
@@ -36,8 +36,11 @@ pub(crate) struct Login {
     #[arg(long, conflicts_with_all = ["login", "lasts"])]
     pub(crate) oidc: bool,
     /// How long the login token stays valid after its last use
-    #[arg(long, visible_alias = "ttl", value_name = "DURATION", default_value = "12h", value_parser = parse_duration)]
+    #[arg(long, value_name = "DURATION", default_value = "12h", value_parser = parse_lifetime)]
     pub(crate) lasts: Duration,
+    /// Like --lasts, and a number without a unit means seconds
+    #[arg(long, value_name = "DURATION", value_parser = parse_duration, conflicts_with_all = ["lasts", "oidc"])]
+    pub(crate) ttl: Option<Duration>,
 }
 
 #[derive(Debug, Args)]
@@ -283,8 +286,11 @@ pub(crate) struct TokenAdd {
     #[arg(long = "role", value_name = "NAME")]
     pub(crate) roles: Vec<String>,
     /// How long until the token expires [default: never]
-    #[arg(long, visible_alias = "ttl", value_name = "DURATION", value_parser = parse_duration)]
+    #[arg(long, value_name = "DURATION", value_parser = parse_lifetime)]
     pub(crate) lasts: Option<Duration>,
+    /// Like --lasts, and a number without a unit means seconds
+    #[arg(long, value_name = "DURATION", value_parser = parse_duration, conflicts_with = "lasts")]
+    pub(crate) ttl: Option<Duration>,
 }
 
 #[derive(Debug, Args)]

@@ -4,6 +4,16 @@ use clap::{Args, Subcommand, ValueEnum};
 use std::time::Duration;
 use tenure_env::parse_duration;
 
+#[derive(Debug, Args)]
+pub(crate) struct Bench {
+    /// Write into the selected namespace, or into etcd, and leave the keys there. Without this, the benchmark gets a
+    /// temporary namespace of its own
+    #[arg(long, global = true)]
+    pub(crate) in_place: bool,
+    #[command(subcommand)]
+    pub(crate) command: BenchCommand,
+}
+
 #[derive(Debug, Subcommand)]
 pub(crate) enum BenchCommand {
     #[command(flatten)]
@@ -204,7 +214,7 @@ pub(crate) struct BenchRead {
     /// Read each member's local data, which may be out of date
     #[arg(long)]
     pub(crate) stale: bool,
-    /// Do not create the benchmark's keys before reading them; use this if they exist from an earlier run
+    /// Do not create the benchmark's keys before reading them, because an earlier run with --in-place has left them
     #[arg(long)]
     pub(crate) no_fill: bool,
 }

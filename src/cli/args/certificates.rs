@@ -3,7 +3,7 @@
 use clap::{Args, Subcommand};
 use std::path::PathBuf;
 use std::time::Duration;
-use tenure_env::parse_duration;
+use tenure_env::parse_lifetime;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum CertCommand {
@@ -32,7 +32,7 @@ pub(crate) struct CertInit {
     #[arg(long, value_name = "NAME")]
     pub(crate) name: Option<String>,
     /// How long the CA certificate is valid [default: 10y]
-    #[arg(long, value_name = "DURATION", default_value = "10y", hide_default_value = true, value_parser = parse_duration)]
+    #[arg(long, value_name = "DURATION", default_value = "10y", hide_default_value = true, value_parser = parse_lifetime)]
     pub(crate) lasts: Duration,
 }
 
@@ -54,19 +54,20 @@ pub(crate) struct CertIssue {
     /// Issue a client certificate for this user
     #[arg(long, value_name = "USER")]
     pub(crate) client: Option<String>,
-    /// Host names and IP addresses that clients use to reach the member, separated by commas
+    /// Host names and IP addresses that clients use to reach the member, separated by commas [default: those of the
+    /// certificate that is renewed]
     #[arg(long, value_name = "HOST,…", value_delimiter = ',', conflicts_with = "client")]
     pub(crate) san: Vec<String>,
-    /// How long the certificate is valid
-    #[arg(long, value_name = "DURATION", default_value = "1y", value_parser = parse_duration)]
-    pub(crate) lasts: Duration,
+    /// How long the certificate is valid [default: as long as the one that is renewed, or 1y]
+    #[arg(long, value_name = "DURATION", value_parser = parse_lifetime)]
+    pub(crate) lasts: Option<Duration>,
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct CertRevoke {
     #[command(flatten)]
     pub(crate) authority: Authority,
-    /// Certificate files to revoke
+    /// Certificate files to revoke. The certificates that `cert issue` has replaced with one are revoked too
     #[arg(value_name = "CERTIFICATE", required = true)]
     pub(crate) files: Vec<PathBuf>,
 }

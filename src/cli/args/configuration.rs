@@ -15,7 +15,8 @@ Keys that differ from the sources are written, and keys that the sources lack ar
 at all. Unchanged keys are not written, and excluded keys and keys on leases are left alone. So are secret keys that the \
 sources lack, unless a Kubernetes Secret is among the sources. One apply can change up to 10,000 keys or 8 MiB.
 
-Exit codes: 4 if somebody has changed the prefix since the plan was made, or if --check finds a difference.";
+Exit codes: 4 if somebody has changed the prefix since the plan was made, if a key of the sources has a TTL or a lease \
+in the store, or if --check finds a difference.";
 
 #[derive(Debug, Args)]
 #[command(after_help = APPLY_HELP)]
@@ -186,7 +187,7 @@ pub(crate) enum SchemaCommand {
 
 #[derive(Debug, Args)]
 pub(crate) struct SchemaName {
-    /// A prefix with its trailing slash, such as shop/, or one key
+    /// A prefix with its trailing slash, such as shop/ or 'shop/*', or one key
     #[arg(value_parser = raw_bytes_parser(), add = key_completer(), value_name = "PREFIX/|KEY")]
     pub(crate) scope: RawBytes,
 }

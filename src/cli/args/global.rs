@@ -102,6 +102,9 @@ pub(crate) struct Global {
     /// Also print each attempt and its request id
     #[arg(short, long, global = true)]
     pub(crate) verbose: bool,
+    /// Every command accepts this, for the sake of wrappers. Those that ask a question explain it in their own help.
+    #[arg(short, long, global = true, hide = true, help_heading = None::<&str>)]
+    pub(crate) yes: bool,
     /// The names of the fields that were set on the command line, and not by a variable.
     #[arg(skip)]
     pub(crate) typed_fields: Vec<String>,
@@ -109,7 +112,8 @@ pub(crate) struct Global {
 
 impl Global {
     pub(super) fn record_typed_options(&mut self, matches: &ArgMatches) {
-        let ids = matches.ids().map(clap::Id::as_str);
+        // A subcommand's global options show up here too, but cannot be looked up.
+        let ids = matches.ids().map(clap::Id::as_str).filter(|id| matches.try_contains_id(id).is_ok());
         let typed = ids.filter(|id| matches.value_source(id) == Some(ValueSource::CommandLine));
         self.typed_fields = typed.map(str::to_owned).collect();
     }

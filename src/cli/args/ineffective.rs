@@ -1,7 +1,8 @@
 //! Finds the options that the user typed although the chosen mode ignores them.
 //!
-//! They are usage errors. Clap's `requires` does not cover them: it is not enforced when the required option conflicts
-//! with another one that is present.
+//! Such an option is an error only if it would have narrowed or protected something. The options that an alias or a
+//! wrapper gives to every command pass in silence, and the others get a warning. Clap's `requires` does not cover this:
+//! it is not enforced when the required option conflicts with another one that is present.
 //!
 //! Invariant: the environment never causes such an error, because it is set for many commands at once. An option that
 //! comes from there passes, and a typed one that a variable has made useless gets a warning.
@@ -23,6 +24,14 @@ struct Rule {
     options: &'static [&'static str],
     /// The options have no effect if all of these hold.
     conditions: &'static [Condition],
+    verdict: Verdict,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Verdict {
+    Accept,
+    Warn,
+    Refuse,
 }
 
 enum Condition {
@@ -33,13 +42,15 @@ enum Condition {
 }
 
 use Condition::{Values, With, Without};
+use Verdict::{Accept, Refuse, Warn};
 
 const fn rule(
+    verdict: Verdict,
     commands: &'static [&'static str],
     options: &'static [&'static str],
     conditions: &'static [Condition],
 ) -> Rule {
-    Rule { commands, options, conditions }
+    Rule { commands, options, conditions, verdict }
 }
 
 /// Matches every command.
@@ -62,62 +73,22 @@ const LOCAL_COMMANDS: &[&str] = &[
     "snapshot inspect",
     "recover",
 ];
-/// The commands that change nothing, so that there is nothing to keep a message with.
-const READING_COMMANDS: &[&str] = &[
-    "get",
-    "ls",
-    "watch",
-    "history",
-    "log",
-    "diff",
-    "run",
-    "render",
-    "export",
-    "discover",
-    "dns",
-    "status",
-    "health",
-    "doctor",
-    "top",
-    "hash",
-    "whoami",
-    "can",
-    "schema show",
-    "schema ls",
-    "schema history",
-    "secret ls",
-    "lock ls",
-    "lock status",
-    "elect ls",
-    "elect status",
-    "sem ls",
-    "sem status",
-    "lease ls",
-    "lease show",
-    "member ls",
-    "leader",
-    "leader show",
-    "namespace ls",
-    "namespace show",
-    "group ls",
-    "autopilot status",
-    "autopilot plan",
-    "config show",
-    "auth status",
-    "auth can-i",
-    "user ls",
-    "user show",
-    "role ls",
-    "role show",
-    "guest ls",
-    "guest show",
-    "token ls",
-    "backup status",
-    "backup verify",
-    "snapshot save",
+/// The local commands that write files, although `--curl` asks to only print.
+const LOCAL_WRITING_COMMANDS: &[&str] = &[
+    "serve",
+    "dev",
+    "cert init",
+    "cert issue",
+    "cert revoke",
+    "context set",
+    "context use",
+    "context remove",
+    "recover",
+    "auth reset-root",
 ];
+const TLS_OPTIONS: &[&str] = &["--ca", "--cert", "--key"];
 const CANDIDATE_OPTIONS: &[&str] =
-    &["--try", "--wait", "--ttl", "--grace", "--owner", "--conflict-exit-code", "--once", "COMMAND"];
+    &["--try", "--wait", "--ttl", "--grace", "--owner", "--conflict-exit-code", "--once"];
 const ETCD_OPTIONS: &[&str] = &[
     "--replace",
     "--until-synced",
@@ -140,124 +111,82 @@ const RENDER_OPTIONS: &[&str] = &[
     "--pid-file",
     "--command-timeout",
     "--rolling",
-    "COMMAND",
 ];
-/// These exist only so that a command line of `etcdutl` works as it is, so they get a warning.
-const ETCDUTL_OPTIONS: &[&str] = &["--skip-hash-check", "--initial-memory-map-size"];
 const READ_BENCHES: &[&str] = &["bench get", "bench range", "bench count"];
 const INLINE_PASSWORD: Condition = Values("NAME[:PASSWORD]", |login| login.contains(':'), "with NAME:PASSWORD");
 const MACHINE_OUTPUT: Condition = Values("--output", |mode| mode != "human", "with this --output");
 
-/// If several rules match an option, the first one gives the reason.
+const ON_DATA_DIR: &[Condition] = &[With("--data-dir")];
+
+/// If several rules match an option, the strictest counts.
 const RULES: &[Rule] = &[
-    rule(LOCAL_COMMANDS, &[ALL_CLIENT_OPTIONS], &[]),
-    rule(&["backup status"], &[ALL_CLIENT_OPTIONS], &[With("--from")]),
-    rule(READING_COMMANDS, &["--message"], &[]),
+    rule(Accept, LOCAL_COMMANDS, &[ALL_CLIENT_OPTIONS], &[]),
+    rule(Accept, &["auth reset-root"], &["--endpoints", "--context", "--user", "--token", "--token-file"], &[]),
+    rule(Accept, &["auth reset-root"], TLS_OPTIONS, &[]),
+    rule(Accept, &["backup status"], &[ALL_CLIENT_OPTIONS], &[With("--from")]),
+    rule(Accept, &["snapshot restore"], &["--endpoints", "--context", "--user", "--password-file"], ON_DATA_DIR),
+    rule(Accept, &["snapshot restore"], &["--token", "--token-file", "--ca", "--cert", "--key"], ON_DATA_DIR),
+    rule(Accept, &["config show"], &[ALL_CLIENT_OPTIONS], &[Without("--running"), Without("--endpoints")]),
+    rule(Accept, &["login", "auth enable"], &["--token", "--token-file"], &[]),
+    // The user expects TLS, and would get plain text.
+    rule(Refuse, &["serve"], TLS_OPTIONS, &[]),
     rule(
-        &[
-            "lease keepalive",
-            "bench put",
-            "bench mixed",
-            "bench watch",
-            "bench cas",
-            "bench lock",
-            "bench lease",
-            "bench replay",
-        ],
-        &["--message"],
-        &[],
-    ),
-    rule(READ_BENCHES, &["--message"], &[]),
-    rule(&["guard"], &["--message"], &[Without("PREFIX")]),
-    rule(
-        &["context ls", "context show"],
-        &[
-            "--endpoints",
-            "--ns",
-            "--user",
-            "--password-file",
-            "--token",
-            "--token-file",
-            "--ca",
-            "--cert",
-            "--key",
-            "--message",
-            "--curl",
-            "--verbose",
-        ],
-        &[],
-    ),
-    rule(&["import"], &["--message"], &[With("--from-etcd")]),
-    rule(&["context set"], &["--context", "--message", "--curl", "--verbose"], &[]),
-    rule(
-        &["snapshot restore"],
-        &[
-            "--endpoints",
-            "--context",
-            "--user",
-            "--password-file",
-            "--token",
-            "--token-file",
-            "--ca",
-            "--cert",
-            "--key",
-            "--message",
-            "--curl",
-            "--verbose",
-            "--lost-namespace",
-        ],
-        &[With("--data-dir")],
-    ),
-    rule(&["config show"], &[ALL_CLIENT_OPTIONS], &[Without("--running"), Without("--endpoints")]),
-    rule(&["config show"], &[ALL_OWN_OPTIONS], &[With("--running")]),
-    rule(&["config show"], &[ALL_OWN_OPTIONS], &[With("--endpoints")]),
-    rule(
-        &["auth reset-root"],
-        &["--endpoints", "--context", "--ns", "--user", "--token", "--token-file", "--ca", "--cert", "--key", "--curl"],
-        &[],
-    ),
-    rule(
+        Refuse,
         ANY_COMMAND,
-        &["--ca", "--cert", "--key"],
+        TLS_OPTIONS,
         &[Values("--endpoints", |url| url.trim().starts_with("http://"), "with http:// endpoints")],
     ),
-    rule(&["login", "auth enable", "auth reset-root"], &["--token", "--token-file", "--verbose"], &[]),
-    rule(&["login"], &["--user", "--password-file"], &[With("--oidc")]),
-    rule(&["login"], &["--user"], &[With("NAME[:PASSWORD]")]),
-    rule(&["login"], &["--password-file"], &[INLINE_PASSWORD]),
-    rule(&["user add", "user passwd"], &["--new-password-file"], &[INLINE_PASSWORD]),
-    rule(&["import"], ETCD_OPTIONS, &[Without("--from-etcd")]),
     rule(
+        Refuse,
+        &["register"],
+        &["--check-ca"],
+        &[Values("--check", is_without_tls, "without an https or grpcs --check")],
+    ),
+    // The command would change more than the user has asked for.
+    rule(Refuse, LOCAL_WRITING_COMMANDS, &["--curl"], &[]),
+    rule(Refuse, &["auth reset-root"], &["--ns"], &[]),
+    rule(Refuse, &["restore", "snapshot restore"], &["--curl", "--lost-group"], ON_DATA_DIR),
+    rule(Refuse, &["restore"], &["--prefix", "--all-keys"], ON_DATA_DIR),
+    rule(Refuse, &["snapshot restore"], &["--lost-namespace"], ON_DATA_DIR),
+    rule(Refuse, &["lease hold"], &["--fence"], &[Without("COMMAND")]),
+    rule(Refuse, &["user add", "user passwd"], &["--new-password-file"], &[INLINE_PASSWORD]),
+    // A script would take the exit code for that of its COMMAND.
+    rule(Refuse, &["elect"], &["COMMAND"], &[With("--observe")]),
+    rule(Refuse, &["elect"], &["COMMAND"], &[With("--leader")]),
+    rule(Refuse, &["discover"], &["COMMAND"], &[Without("--template")]),
+    rule(Warn, &["serve"], &["--endpoints", "--user", "--password-file", "--token", "--token-file"], &[]),
+    rule(Warn, &["config show"], &[ALL_OWN_OPTIONS], &[With("--running")]),
+    rule(Warn, &["config show"], &[ALL_OWN_OPTIONS], &[With("--endpoints")]),
+    rule(Warn, &["login"], &["--password-file"], &[INLINE_PASSWORD]),
+    rule(Warn, &["import"], ETCD_OPTIONS, &[Without("--from-etcd")]),
+    rule(Warn, &["import"], &["--message"], &[With("--from-etcd")]),
+    rule(
+        Warn,
         &["get"],
         &["--meta"],
         &[Values("--output", |mode| matches!(mode, "env" | "yaml" | "properties"), "with this --output")],
     ),
-    rule(&["ls"], &["--long"], &[Values("--output", |mode| mode.ends_with("json"), "with JSON output")]),
-    rule(&["history"], &["--diff"], &[MACHINE_OUTPUT]),
-    rule(&["top"], &["--rows"], &[MACHINE_OUTPUT]),
-    rule(&["ttl"], &["--dry-run", "--fence"], &[Without("--set"), Without("--clear")]),
-    rule(&["ratelimit"], &["--fence", "--idempotency-key"], &[With("--peek")]),
-    rule(&["watch"], &["--debounce"], &[Values("--mode", |mode| mode == "each", "with --mode each")]),
-    rule(&["lease hold"], &["--fence"], &[Without("COMMAND")]),
-    rule(&["elect"], CANDIDATE_OPTIONS, &[With("--observe")]),
-    rule(&["elect"], CANDIDATE_OPTIONS, &[With("--leader")]),
-    rule(CLAIM_COMMANDS, &["--grace"], &[Without("COMMAND")]),
-    rule(CLAIM_COMMANDS, &["--conflict-exit-code"], &[Without("--try"), Without("--wait")]),
-    rule(&["register"], &["--check-ca"], &[Values("--check", is_without_tls, "without an https or grpcs --check")]),
-    rule(&["discover"], RENDER_OPTIONS, &[Without("--template")]),
-    rule(&["discover", "render"], &["--debounce"], &[With("--once")]),
-    rule(&["discover"], &["--pid-file"], &[Without("--signal")]),
-    rule(&["restore", "snapshot restore"], &["--lost-group"], &[With("--data-dir")]),
-    rule(&["restore", "snapshot restore"], ETCDUTL_OPTIONS, &[]),
-    rule(&["restore"], &["--prefix", "--all-keys", "--curl", "--verbose"], &[With("--data-dir")]),
-    rule(&["snapshot restore"], &["--with-accounts"], &[With("--data-dir")]),
-    rule(&["restore"], &["--without-auth"], &[With("--prefix")]),
-    rule(&["restore"], &["--without-auth"], &[With("--all-keys")]),
-    rule(&["bench put", "bench mixed"], &["--clients"], &[Without("--grpc")]),
-    rule(READ_BENCHES, &["--clients"], &[Without("--grpc")]),
-    rule(READ_BENCHES, &["--value-size", "--random-values"], &[With("--no-fill")]),
-    rule(&["bench lease"], &["--bystanders"], &[Without("--expire")]),
-    rule(&["bench lease"], &["--duration"], &[With("--expire")]),
+    rule(Warn, &["ls"], &["--long"], &[Values("--output", |mode| mode.ends_with("json"), "with JSON output")]),
+    rule(Warn, &["history"], &["--diff"], &[MACHINE_OUTPUT]),
+    rule(Warn, &["top"], &["--rows"], &[MACHINE_OUTPUT]),
+    rule(Accept, &["ttl"], &["--dry-run", "--fence"], &[Without("--set"), Without("--clear")]),
+    rule(Accept, &["ratelimit"], &["--fence", "--idempotency-key"], &[With("--peek")]),
+    rule(Warn, &["watch"], &["--debounce"], &[Values("--mode", |mode| mode == "each", "with --mode each")]),
+    rule(Warn, &["elect"], CANDIDATE_OPTIONS, &[With("--observe")]),
+    rule(Warn, &["elect"], CANDIDATE_OPTIONS, &[With("--leader")]),
+    rule(Warn, CLAIM_COMMANDS, &["--grace"], &[Without("COMMAND")]),
+    rule(Warn, CLAIM_COMMANDS, &["--conflict-exit-code"], &[Without("--try"), Without("--wait")]),
+    rule(Warn, &["discover"], RENDER_OPTIONS, &[Without("--template")]),
+    rule(Warn, &["discover", "render"], &["--debounce"], &[With("--once")]),
+    rule(Warn, &["restore", "snapshot restore"], &["--skip-hash-check", "--initial-memory-map-size"], &[]),
+    rule(Warn, &["snapshot restore"], &["--with-accounts"], ON_DATA_DIR),
+    rule(Warn, &["restore"], &["--without-auth"], &[With("--prefix")]),
+    rule(Warn, &["restore"], &["--without-auth"], &[With("--all-keys")]),
+    rule(Warn, &["bench put", "bench mixed"], &["--clients"], &[Without("--grpc")]),
+    rule(Warn, READ_BENCHES, &["--clients"], &[Without("--grpc")]),
+    rule(Warn, READ_BENCHES, &["--value-size", "--random-values"], &[With("--no-fill")]),
+    rule(Warn, &["bench lease"], &["--bystanders"], &[Without("--expire")]),
+    rule(Warn, &["bench lease"], &["--duration"], &[With("--expire")]),
 ];
 
 fn is_without_tls(url: &str) -> bool {
@@ -267,21 +196,23 @@ fn is_without_tls(url: &str) -> bool {
 /// A typed option that has no effect.
 pub(super) struct IneffectiveOption {
     problem: String,
-    /// What the user can do about it. Without this, it is only a warning.
-    fix: Option<String>,
+    /// What the user can do about it.
+    fix: String,
+    verdict: Verdict,
 }
 
-/// Fails if the user has typed an option that has no effect.
+/// Warns about the typed options that have no effect, or fails if one of them matters.
 pub(crate) fn refuse_ineffective_options(
     definition: &Command,
     matches: &ArgMatches,
     warn: impl Fn(&str),
 ) -> Result<(), CliError> {
     let mut refusals = Vec::new();
-    for IneffectiveOption { problem, fix } in find_ineffective_options(definition, matches) {
-        match fix {
-            Some(fix) => refusals.push(format!("{problem}: {fix}")),
-            None => warn(&problem),
+    for IneffectiveOption { problem, fix, verdict } in find_ineffective_options(definition, matches) {
+        match verdict {
+            Refuse => refusals.push(format!("{problem}: {fix}")),
+            Warn => warn(&problem),
+            Accept => {}
         }
     }
     if refusals.is_empty() { Ok(()) } else { Err(CliError::Usage(refusals.join("\n"))) }
@@ -291,12 +222,12 @@ pub(super) fn find_ineffective_options(definition: &Command, matches: &ArgMatche
     let typed = TypedCommand::new(definition, matches);
     let rules = typed.list_rules();
     let describe = |arg: &Arg| {
-        let covering = rules.iter().filter(|rule| rule.covers(arg));
-        let rule = covering.min_by_key(|rule| typed.depends_on_environment(rule))?;
+        let judge =
+            |rule: &Rule| if typed.depends_on_environment(rule) { rule.verdict.min(Warn) } else { rule.verdict };
+        let rule = rules.iter().filter(|rule| rule.covers(arg)).max_by_key(|rule| judge(rule))?;
         let name = display_name(arg);
-        let is_error = !typed.depends_on_environment(rule) && !ETCDUTL_OPTIONS.contains(&name.as_str());
         let problem = format!("{name} has no effect {}", rule.describe_mode(&typed.path));
-        Some(IneffectiveOption { problem, fix: is_error.then(|| rule.describe_fix(arg)) })
+        Some(IneffectiveOption { problem, fix: rule.describe_fix(), verdict: judge(rule) })
     };
     typed.definition.get_arguments().filter(|arg| typed.has(arg)).filter_map(describe).collect()
 }
@@ -310,24 +241,20 @@ impl Rule {
     fn covers(&self, arg: &Arg) -> bool {
         let (name, is_client_option) = (display_name(arg), arg.get_help_heading() == Some(CLIENT_OPTIONS));
         self.options.iter().any(|option| match *option {
-            // `--timeout` is an upper limit, which a command that asks no member always keeps.
-            ALL_CLIENT_OPTIONS => is_client_option && !matches!(name.as_str(), "--output" | "--color" | "--timeout"),
-            ALL_OWN_OPTIONS => !is_client_option && name != "--running",
+            ALL_CLIENT_OPTIONS => is_client_option && !matches!(name.as_str(), "--output" | "--color"),
+            ALL_OWN_OPTIONS => !arg.is_global_set() && name != "--running",
             option => option == name,
         })
     }
 
-    fn describe_fix(&self, arg: &Arg) -> String {
+    fn describe_fix(&self) -> String {
         let missing = self.conditions.iter().filter_map(|condition| match condition {
             Without(name) => Some(*name),
             With(_) | Values(..) => None,
         });
-        match (missing.collect::<Vec<_>>().join(" or "), arg.get_env()) {
-            (missing, _) if !missing.is_empty() => format!("leave it out, or add {missing}"),
-            (_, Some(variable)) if arg.is_global_set() => {
-                format!("leave it out, or set {} if it is meant for several commands", variable.display())
-            }
-            _ => "leave it out".to_owned(),
+        match missing.collect::<Vec<_>>().join(" or ") {
+            missing if missing.is_empty() => "leave it out".to_owned(),
+            missing => format!("leave it out, or add {missing}"),
         }
     }
 
@@ -449,7 +376,9 @@ mod tests {
             ("restore --from b --confirm c --prefix a/", ""),
             ("config show --running --name n1", "--name has no effect with --running"),
             ("config show --endpoints a:1", ""),
-            ("config show --context c", "--context has no effect without --running or --endpoints"),
+            ("config show --context c", ""),
+            ("--endpoints a:1 --user ann --ca f -m why --yes version", ""),
+            ("serve --cert f", "--cert has no effect on `serve`"),
             ("get k --endpoints http://a --ca f", "--ca has no effect with http:// endpoints"),
             ("get k --endpoints http://a,b --ca f", ""),
             ("watch k --debounce 1s -- true", "--debounce has no effect with --mode each"),
@@ -464,7 +393,10 @@ mod tests {
         ] {
             let matches = definition.try_get_matches_from_mut(["tenure"].into_iter().chain(line.split(' ')));
             let matches = matches.unwrap_or_else(|error| panic!("{line}: {error}"));
-            let found = find_ineffective_options(&definition, &matches).into_iter().map(|option| option.problem);
+            let found = find_ineffective_options(&definition, &matches)
+                .into_iter()
+                .filter(|option| option.verdict != Accept)
+                .map(|option| option.problem);
             assert_eq!(found.collect::<Vec<_>>().join("\n"), expected, "{line}");
         }
     }

@@ -238,8 +238,7 @@ pub(crate) enum Command {
     /// Import keys from a file (YAML, JSON, .env and more) or from etcd
     Import(Import),
     /// Benchmark a running member or cluster
-    #[command(subcommand)]
-    Bench(BenchCommand),
+    Bench(Bench),
     /// Check or show the server's settings
     #[command(subcommand)]
     Config(ConfigCommand),
@@ -373,6 +372,45 @@ mod tests {
     #[test]
     fn the_definition_is_consistent() {
         verbs::add_verb_aliases(Cli::command()).debug_assert();
+    }
+
+    /// Returns each command that has no subcommands, with its path.
+    fn list_commands(command: &clap::Command, path: &str) -> Vec<(String, clap::Command)> {
+        let inner = command.get_subcommands().filter(|inner| inner.get_name() != "help");
+        let inner = inner.flat_map(|inner| list_commands(inner, format!("{path} {}", inner.get_name()).trim()));
+        inner.chain((!command.is_subcommand_required_set()).then(|| (path.to_owned(), command.clone()))).collect()
+    }
+
+    #[test]
+    fn every_command_accepts_the_options_of_a_wrapper() {
+        let mut root = Cli::build_command().ignore_errors(true);
+        for (path, command) in list_commands(&root, "") {
+            let line = format!("tenure --endpoints a:1 --context c --user ann --timeout 1s -m why -v --yes {path}");
+            let matches = root.try_get_matches_from_mut(line.split(' ')).unwrap();
+            assert!(refuse_ineffective_options(&root, &matches, |_| {}).is_ok(), "{path}");
+            let yes = command.get_arguments().find(|arg| arg.get_long() == Some("yes"));
+            assert_eq!(yes.and_then(clap::Arg::get_short), Some('y'), "{path}");
+        }
+    }
+
+    #[test]
+    fn only_ttls_and_timeouts_take_a_number_without_a_unit() {
+        const SECONDS: &str = "check-every check-timeout command-timeout dead-after debounce drain duration every expire \
+                               for grace healthy-within max-pause per set settle stable-after timeout ttl wait warm-up";
+        let mut wrong = Vec::new();
+        for (path, command) in list_commands(&Cli::build_command(), "") {
+            for arg in command.get_arguments().filter(|arg| arg.get_value_names() == Some(&["DURATION".into()])) {
+                let (long, probe) =
+                    (arg.get_long().unwrap(), clap::Arg::new("a").value_parser(arg.get_value_parser().clone()));
+                // A member checks its own settings.
+                let is_setting = tenure_node::config::KEYS.iter().any(|key| key.name == long);
+                let takes_number = clap::Command::new("t").arg(probe).try_get_matches_from(["t", "30"]).is_ok();
+                if !is_setting && takes_number != SECONDS.split(' ').any(|name| name == long) {
+                    wrong.push(format!("{path} --{long}"));
+                }
+            }
+        }
+        assert_eq!(wrong, [""; 0]);
     }
 
     #[test]

@@ -29,6 +29,13 @@ pub(crate) fn raw_bytes_parser() -> ValueParser {
     OsStringValueParser::new().map(|text| RawBytes(text.into_encoded_bytes())).into()
 }
 
+impl RawBytes {
+    /// Returns the prefix that a pattern such as `shop/*` stands for. Other text stays as it is.
+    pub(crate) fn strip_wildcard(&self) -> &[u8] {
+        self.0.strip_suffix(b"*").unwrap_or(&self.0)
+    }
+}
+
 #[derive(Debug, Args)]
 pub(crate) struct ReadFrom {
     /// Read the data as of a revision, or a time such as 2h (ago) or 'yesterday 9:00'

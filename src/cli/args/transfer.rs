@@ -27,7 +27,7 @@ pub(crate) struct Import {
     pub(crate) file: PathBuf,
     #[command(flatten)]
     pub(crate) format: SourceFormat,
-    /// Accept an export without keys
+    /// Do not warn about a source without keys
     #[arg(long)]
     pub(crate) allow_empty: bool,
     /// Only show which keys would be created or changed

@@ -51,6 +51,9 @@ pub(crate) struct Watch {
     /// When tenure stops COMMAND: how long it has to exit after SIGTERM before it gets SIGKILL
     #[arg(long, value_name = "DURATION", default_value = "5s", value_parser = parse_duration, requires = "command")]
     pub(crate) grace: Duration,
+    /// Give COMMAND the values only on standard input, so that they may be large or binary
+    #[arg(long, requires = "command")]
+    pub(crate) stdin_only: bool,
     /// Command to run on changes, without a shell
     #[arg(last = true, value_name = "COMMAND")]
     pub(crate) command: Vec<OsString>,
@@ -58,7 +61,8 @@ pub(crate) struct Watch {
 
 const WATCH_HELP: &str = "\
 COMMAND gets TENURE_EVENT (put or delete), TENURE_KEY, TENURE_REVISION, TENURE_VALUE and TENURE_PREV_VALUE \
-as environment variables if they fit (no NUL, at most 100 kB), and the event as JSON on standard input.
+as environment variables, and the event as JSON on standard input. If a value has a NUL or more than 100 kB, the watch \
+fails, unless you give --stdin-only.
 Modes:
   each         run COMMAND once for each change, one at a time (the default)
   latest       run COMMAND for the newest change; changes during a run cause one more run

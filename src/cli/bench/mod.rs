@@ -15,12 +15,13 @@ mod keys;
 mod load;
 mod report;
 mod request;
+mod scratch;
 mod tally;
 mod transport;
 mod watch;
 
-use super::args::{BenchCommand, BenchLoop};
-use super::exit::CliError;
+use super::args::{Bench, BenchCommand, BenchLoop};
+use super::exit::{CliError, DENIED};
 use super::output::Mode;
 use super::session::Session;
 use crate::client::{Client, Error, Method, Request};
@@ -34,9 +35,21 @@ use transport::ConnectionPlan;
 
 const WARM_UP_DEFAULT: Duration = Duration::from_secs(1);
 
-pub(crate) fn run(command: &BenchCommand, mut session: Session) -> Result<(), CliError> {
+fn has_no_fill(command: &BenchLoop) -> bool {
+    match command {
+        BenchLoop::Put(_) => false,
+        BenchLoop::Get(get) | BenchLoop::Count(get) => get.read.no_fill,
+        BenchLoop::Mixed(mixed) => mixed.read.no_fill,
+        BenchLoop::Range(range) => range.read.no_fill,
+    }
+}
+
+pub(crate) fn run(Bench { in_place, command }: &Bench, mut session: Session) -> Result<(), CliError> {
     session.reject_curl("bench")?;
     session.mode.require_one_of(Mode::BASIC)?;
+    if !*in_place && matches!(command, BenchCommand::Loop(command) if has_no_fill(command)) {
+        return Err(CliError::Usage("--no-fill reads the keys of an earlier run, so add --in-place".to_owned()));
+    }
     let threads = match command {
         BenchCommand::Loop(command) => command.load_args().threads,
         BenchCommand::Watch(args) => args.threads,
@@ -50,15 +63,28 @@ pub(crate) fn run(command: &BenchCommand, mut session: Session) -> Result<(), Cl
     let runtime = runtime.map_err(|error| CliError::io("async runtime", &error))?;
     runtime.block_on(Box::pin(reject_redirects(&session.client)))?;
     runtime.block_on(Box::pin(cost::warn_if_unoptimised(&session.client)));
-    let outcome = match command {
-        BenchCommand::Loop(command) => runtime.block_on(Box::pin(measure_closed_loop(command, &mut session))),
-        BenchCommand::Watch(args) => runtime.block_on(Box::pin(watch::measure_delivery(args, &mut session))),
-        BenchCommand::Cas(args) => runtime.block_on(Box::pin(cas::measure_swaps(args, &mut session))),
-        BenchCommand::Lock(args) => runtime.block_on(Box::pin(coordination::measure_lock_handover(args, &mut session))),
-        BenchCommand::Lease(args) => runtime.block_on(Box::pin(coordination::run_lease_bench(args, &mut session))),
-        BenchCommand::Replay(args) => runtime.block_on(Box::pin(coordination::measure_replay(args, &mut session))),
-    };
+    let outcome = runtime.block_on(Box::pin(async {
+        if !*in_place {
+            return scratch::run_in_new_namespace(&mut session, async |session| measure(command, session).await).await;
+        }
+        // The load generator would only count the refusals.
+        match session.send(&Request::new(Method::Get, "/v1/auth/whoami")).await {
+            Err(error) if error.exit_code() == DENIED => Err(error),
+            _ => measure(command, &mut session).await,
+        }
+    }));
     session.close(outcome)
+}
+
+async fn measure(command: &BenchCommand, session: &mut Session) -> Result<(), CliError> {
+    match command {
+        BenchCommand::Loop(command) => Box::pin(measure_closed_loop(command, session)).await,
+        BenchCommand::Watch(args) => Box::pin(watch::measure_delivery(args, session)).await,
+        BenchCommand::Cas(args) => Box::pin(cas::measure_swaps(args, session)).await,
+        BenchCommand::Lock(args) => Box::pin(coordination::measure_lock_handover(args, session)).await,
+        BenchCommand::Lease(args) => Box::pin(coordination::run_lease_bench(args, session)).await,
+        BenchCommand::Replay(args) => Box::pin(coordination::measure_replay(args, session)).await,
+    }
 }
 
 /// Fails if an endpoint redirects. The load generator would only count the statuses, and not say where they point.
@@ -79,12 +105,7 @@ async fn measure_closed_loop(command: &BenchLoop, session: &mut Session) -> Resu
         return Err(CliError::Usage(problem));
     }
     let plan = Plan::new(load, &session.client, load.seed.unwrap_or_else(|| SystemEntropy.next_u64()))?;
-    let needs_keys = match command {
-        BenchLoop::Put(_) => false,
-        BenchLoop::Get(get) | BenchLoop::Count(get) => !get.read.no_fill,
-        BenchLoop::Mixed(mixed) => !mixed.read.no_fill,
-        BenchLoop::Range(range) => !range.read.no_fill,
-    };
+    let needs_keys = !matches!(command, BenchLoop::Put(_)) && !has_no_fill(command);
     if needs_keys {
         plan.run_phase(&Phase::for_prefill(load.key_space, FILL_TXN_KEYS), "filling")
             .await?

@@ -2,10 +2,10 @@
 //!
 //! This module must not know what a command does with the other keys.
 
+use super::keys::write::format_key_count;
 use crate::args::Exclusions;
 use crate::client::Entry;
 use crate::exit::CliError;
-use crate::session::print_warning;
 use tenure_model::KeyPattern;
 
 /// It is safer to exclude too much, so a name counts as a key and as a folder, both as it is and below the prefix.
@@ -28,7 +28,8 @@ impl Exclusions {
         self.exclude.iter().map(String::as_str).filter(is_unused).collect()
     }
 
-    pub(super) fn remove_entries(&self, prefix: &[u8], entries: &mut Vec<Entry>) -> Result<(), CliError> {
+    /// Returns the exclusions, as typed, that match no entry.
+    pub(super) fn remove_entries(&self, prefix: &[u8], entries: &mut Vec<Entry>) -> Result<Vec<&str>, CliError> {
         let (mut unused, keys) = (Vec::new(), entries.iter().map(Entry::key_bytes).collect::<Vec<_>>());
         for text in self.to_patterns(prefix) {
             let pattern =
@@ -36,9 +37,15 @@ impl Exclusions {
             entries.retain(|entry| !pattern.matches(&entry.key_bytes()));
             unused.extend((!keys.iter().any(|key| pattern.matches(key))).then_some(text));
         }
-        for typed in self.find_unmatched(prefix, &unused) {
-            print_warning(&format!("--exclude {typed} matches no key"));
-        }
-        Ok(())
+        Ok(self.find_unmatched(prefix, &unused))
     }
+}
+
+/// Refuses a plan that may delete the keys that a mistyped exclusion was meant for.
+pub(super) fn reject_unmatched(unmatched: &[impl AsRef<str>], deleted: u64) -> Result<(), CliError> {
+    let Some(typed) = unmatched.first().filter(|_| deleted > 0) else { return Ok(()) };
+    let (typed, keys) = (typed.as_ref(), format_key_count(deleted));
+    let problem = format!("--exclude {typed} matches no key, and the plan deletes {keys}: nothing was changed");
+    Err(CliError::Usage(problem)
+        .with_hint("correct it. If its keys do not exist yet, leave it out of this run".to_owned()))
 }

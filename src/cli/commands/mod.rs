@@ -9,7 +9,7 @@ pub(super) mod contexts;
 pub(crate) mod coordination;
 pub(super) mod dev;
 mod exclusions;
-mod folder_hints;
+mod folders;
 mod health_probe;
 pub(crate) mod history;
 pub(crate) mod keys;

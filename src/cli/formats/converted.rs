@@ -89,8 +89,6 @@ pub(crate) struct Converted {
     pub(crate) pairs: Vec<Pair>,
     /// What the store cannot represent or other tools read differently, with the lines where it occurs.
     pub(super) notes: BTreeMap<&'static str, Vec<usize>>,
-    /// Whether the file has nothing but comments.
-    pub(super) is_blank: bool,
     /// Whether the file is a listing that says that it has left out keys.
     pub(crate) is_partial: bool,
     /// An error for each chosen profile that the file does not mention. `None` if it has no documents to choose from.
@@ -98,10 +96,6 @@ pub(crate) struct Converted {
 }
 
 impl Converted {
-    pub(super) fn from_blank_file() -> Self {
-        Self { is_blank: true, ..Self::default() }
-    }
-
     pub(super) fn add_note(&mut self, line: usize, text: &'static str) {
         let lines = self.notes.entry(text).or_default();
         if lines.last() != Some(&line) {

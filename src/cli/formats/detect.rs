@@ -1,4 +1,5 @@
-//! The formats of files, and how to tell them apart: by the file's name, or for JSON by its whole shape.
+//! The formats of files, and how to tell them apart: by the file's name, by their first line, or for JSON by its
+//! whole shape. Any other text is YAML.
 //!
 //! Invariant: a text that two formats would read differently is refused, not guessed. It must not convert anything.
 
@@ -76,23 +77,34 @@ const ENTRY_FIELDS: [&str; 12] = [
     "version",
 ];
 
-/// Whether a file that starts like this is sent as NDJSON without looking at the rest. Text that is not JSON at all
-/// counts too, because the member refuses it at its first line.
+/// Whether a file that starts like this is sent as NDJSON without looking at the rest.
 pub(crate) fn is_ndjson(head: &str) -> bool {
-    if is_ini(head) {
-        return false;
-    }
     let head = blank_comments(head);
     let head = head.trim_start();
     let (first_line, rest) = head.split_once('\n').unwrap_or((head, ""));
-    !head.starts_with(['{', '[']) || !rest.trim().is_empty() && parse_object(first_line).is_some()
+    head.is_empty() || !rest.trim().is_empty() && parse_object(first_line).is_some()
+}
+
+/// Whether the text begins as a JSON array or object does. YAML's `{name: value}` does not.
+fn starts_as_json(text: &str) -> bool {
+    let text = text.trim_start();
+    let is_bare_name = |rest: &str| rest.trim_start().starts_with(char::is_alphabetic);
+    text.starts_with('[') || text.strip_prefix('{').is_some_and(|rest| !is_bare_name(rest))
+}
+
+/// Whether the first thing after any comments sets a variable, as `LOG_LEVEL=debug` does. No YAML tree begins like that.
+fn is_env(head: &str) -> bool {
+    let name = find_first_statement(head).and_then(|line| line.trim_start_matches("export ").split_once('='));
+    name.is_some_and(|(name, _)| name.bytes().all(|byte| matches!(byte, b'A'..=b'Z' | b'0'..=b'9' | b'_')))
+}
+
+fn find_first_statement(head: &str) -> Option<&str> {
+    head.split(['\r', '\n']).map(str::trim).find(|line| !line.is_empty() && !line.starts_with([';', '#']))
 }
 
 /// Whether the first thing after any comments is a `[section]`.
 fn is_ini(head: &str) -> bool {
-    let mut lines = head.split(['\r', '\n']).map(str::trim);
-    let first = lines.find(|line| !line.is_empty() && !line.starts_with([';', '#']));
-    let name = first.and_then(|line| line.strip_prefix('[')?.strip_suffix(']'));
+    let name = find_first_statement(head).and_then(|line| line.strip_prefix('[')?.strip_suffix(']'));
     name.is_some_and(|name| {
         name.starts_with(char::is_alphabetic) && !name.contains(',') && !matches!(name, "true" | "false" | "null")
     })
@@ -105,7 +117,13 @@ pub(crate) fn detect_by_content(text: &str) -> Result<Form, String> {
     if is_ndjson(text) {
         return Ok(Form::Ndjson);
     }
+    if is_env(text) {
+        return Ok(Form::Env);
+    }
     let text = &blank_comments(text);
+    if !starts_as_json(text) {
+        return Ok(Form::Yaml);
+    }
     let whole: &RawValue = parse_whole(text)
         .map_err(|error| format!("{error}; this is not valid JSON. If it has another format, name that with --from"))?;
     match parse_object(whole.get()) {
@@ -204,7 +222,9 @@ mod tests {
         for (text, form) in [
             ("{\"key\":\"a\",\"value\":\"1\"}\n{\"key\"", Form::Ndjson),
             (r#"{"value":"","key_base64":"/w=="}"#, Form::Ndjson),
-            ("hello", Form::Ndjson),
+            ("# so\nurl: http://a/b=c", Form::Yaml),
+            ("{size: 1}", Form::Yaml),
+            ("# so\nexport A_1=b: c", Form::Env),
             ("", Form::Ndjson),
             ("; so\n[db]\nhost = a", Form::Ini),
             (r#"{"count":1,"header":{"cluster_id":1},"kvs":[{"key":"YQ=="}]}"#, Form::Etcdctl),

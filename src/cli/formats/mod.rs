@@ -36,16 +36,13 @@ use std::collections::BTreeMap;
 /// Converts a whole text in any format except NDJSON, and rejects duplicate or overlong keys.
 pub(crate) fn convert(text: &str, form: Form, layout: Layout<'_>) -> Result<Converted, String> {
     let mut converted = convert_any(text, form, layout)?;
-    if converted.is_blank {
-        return Err("line 1: the file contains no data".to_owned());
-    }
     match converted.unknown_profiles.take().and_then(|unknown| unknown.into_values().next()) {
         Some(problem) => Err(problem),
         None => Ok(converted),
     }
 }
 
-/// Like `convert`, for one of an apply's files. It may be empty or lack a profile, and its nulls are kept.
+/// Like `convert`, for one of an apply's files. It may lack a profile, and its nulls are kept.
 pub(crate) fn convert_layer(text: &str, form: Form, layout: Layout<'_>) -> Result<Converted, String> {
     let mut converted = convert_any(text, form, layout)?;
     converted.notes.remove(converted::NULL_NOTE);
@@ -73,7 +70,7 @@ fn convert_any(text: &str, form: Form, layout: Layout<'_>) -> Result<Converted, 
     let converted = match form {
         Form::Ndjson => return Err("NDJSON needs no conversion".to_owned()),
         Form::Json => match json::comments::blank_comments(text) {
-            json if json.trim().is_empty() => Converted::from_blank_file(),
+            json if json.trim().is_empty() => Converted::default(),
             json => tree::flatten(json::parse_tree(&json)?, first_line, separator)?,
         },
         Form::Yaml => yaml::convert(text, layout)?,

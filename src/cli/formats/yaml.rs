@@ -23,7 +23,7 @@ pub(super) fn convert(text: &str, layout: Layout<'_>) -> Result<Converted, Strin
         check_total_key_bytes(start_line, key_bytes)?;
         documents.push(Document::new(start_line, converted, layout));
     }
-    if documents.is_empty() { Ok(Converted::from_blank_file()) } else { combine(documents, layout) }
+    if documents.is_empty() { Ok(Converted::default()) } else { combine(documents, layout) }
 }
 
 /// Returns the numbers of the lines that end with a colon, apart from a comment.
@@ -85,6 +85,6 @@ mod tests {
             let refusal = flatten_yaml(text).unwrap_err();
             assert!(refusal.contains(line), "{text}: {refusal}");
         }
-        assert!(flatten_yaml("- a\n").is_err() && flatten_yaml("").is_err() && flatten_yaml("just a text").is_err());
+        assert!(flatten_yaml("- a\n").is_err() && flatten_yaml("just a text").is_err());
     }
 }

@@ -122,8 +122,8 @@ impl Printer {
     }
 
     /// Like `print_value`, followed by a newline.
-    pub(crate) fn print_value_line(&mut self, text: impl AsRef<str>) -> Result<(), CliError> {
-        self.print_value(text.as_ref().as_bytes())?;
+    pub(crate) fn print_value_line(&mut self, text: impl AsRef<[u8]>) -> Result<(), CliError> {
+        self.print_value(text.as_ref())?;
         self.write_raw(b"\n")
     }
 

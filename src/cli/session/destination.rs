@@ -11,6 +11,7 @@ use clap::Subcommand as _;
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
+use tenure_client::internal::fences::format_scope;
 use tenure_model::namespace::DEFAULT_NAME;
 use tenure_model::quote;
 use tenure_net::tls::ClientFiles;
@@ -49,6 +50,8 @@ pub(crate) struct Destination {
     /// Whether an option, a variable or the context selects a namespace.
     has_namespace: bool,
     variables: ChildVariables,
+    /// Says where the claims of this process are taken.
+    fence_scope: String,
 }
 
 /// The values of `VARIABLES` for a child. `Debug` does not show them.
@@ -122,6 +125,7 @@ impl Destination {
         ];
         let cluster_options = options.into_iter().filter_map(|(name, value)| Some((name, value?))).collect();
 
+        let fence_scope = format_scope(namespace, urls.as_deref().unwrap_or(super::DEFAULT_ENDPOINT));
         let mut variables = ChildVariables::default();
         // Without this, a child would fill the unset variables from the `current` context.
         if context.name.is_some() {
@@ -140,7 +144,7 @@ impl Destination {
             // This command has ignored the selected namespace, so what it suggests must do so too.
             None => has_namespace.then_some(DEFAULT_NAME),
         };
-        Self { cluster_options, namespace: namespace.map(str::to_owned), has_namespace, variables }
+        Self { cluster_options, namespace: namespace.map(str::to_owned), has_namespace, variables, fence_scope }
     }
 
     /// Makes this the destination of the process, unless it already has one.
@@ -210,6 +214,10 @@ pub(crate) fn qualify_cluster_commands(text: &str) -> String {
     DESTINATION
         .get()
         .map_or_else(|| text.to_owned(), |to| to.qualify_commands(text, to.has_namespace.then_some(DEFAULT_NAME)))
+}
+
+pub(crate) fn fence_scope() -> &'static str {
+    DESTINATION.get().map_or("", |to| &to.fence_scope)
 }
 
 /// Gives a child this cluster, namespace and credentials, in place of any that it would inherit.

@@ -1,8 +1,14 @@
 //! The claims that a write requires, from `--fence` or `TENURE_FENCE`. `lock`, `sem` and `elect` set that variable for
 //! their command.
+//!
+//! Invariant: no fence replaces another. They add up.
 
-use crate::client::Request;
+use super::destination::fence_scope;
+use crate::client::{Client, Method, Request};
+use crate::exit::{CONDITION_FAILED, CliError, DENIED};
 use clap::Args;
+use serde_json::json;
+use tenure_client::internal::fences::InheritedFences;
 
 #[derive(Debug, Clone, Args)]
 pub(crate) struct Fence {
@@ -14,17 +20,45 @@ pub(crate) struct Fence {
 }
 
 impl Fence {
-    /// Reads `TENURE_FENCE`, for a command without `--fence`.
-    pub(crate) fn from_environment() -> Self {
-        Self { fence: std::env::var("TENURE_FENCE").ok() }
+    /// Returns the fences for a command without `--fence`: those of the enclosing claims in its cluster and namespace.
+    pub(crate) fn inherited() -> Self {
+        Self { fence: None }
     }
 
-    /// Returns the claims as typed.
-    pub(crate) fn header_value(&self) -> Option<&str> {
-        self.fence.as_deref()
+    pub(crate) fn is_set(&self) -> bool {
+        self.fence.is_some()
+    }
+
+    /// Returns the value of `Tenure-Fence`. It has the enclosing claims too, even if the user has typed `--fence`.
+    pub(crate) fn header_value(&self) -> Option<String> {
+        let own = self.fence.iter().flat_map(|all| all.split(',').map(str::trim).map(str::to_owned));
+        let mut fences: Vec<String> = own.collect();
+        for fence in read_inherited().select(fence_scope()) {
+            fences.extend((!fences.contains(&fence)).then_some(fence));
+        }
+        (!fences.is_empty()).then(|| fences.join(","))
     }
 
     pub(crate) fn add_to_request(&self, request: Request) -> Request {
-        request.with_fence(self.header_value())
+        request.with_fence(self.header_value().as_deref())
     }
+}
+
+fn read_inherited() -> InheritedFences {
+    InheritedFences::from_variables(|name| std::env::var(name).ok())
+}
+
+/// Returns the enclosing claims for a nested one. Other endpoints may lead to the same cluster, so this asks it whether
+/// it knows the claims that were taken through them.
+pub(crate) async fn find_enclosing_claims(client: &Client) -> Result<InheritedFences, CliError> {
+    let mut inherited = read_inherited();
+    for fence in inherited.list_through_other_endpoints(fence_scope()) {
+        let probe = Request::new(Method::Post, "/v1/txn").with_json_body(&json!({})).with_fence(Some(&fence));
+        match client.send(&probe).await.map_err(CliError::from) {
+            Ok(_) => inherited.add_to_scope(&fence, fence_scope()),
+            Err(error) if matches!(error.exit_code(), CONDITION_FAILED | DENIED) => {}
+            Err(error) => return Err(error),
+        }
+    }
+    Ok(inherited)
 }

@@ -31,6 +31,8 @@ pub(crate) struct Session {
     pub(crate) client: Client,
     pub(crate) out: Printer,
     pub(crate) mode: Mode,
+    /// Whether the user has given `--yes`.
+    pub(crate) has_consent: bool,
     timeout: Duration,
     curl: bool,
     verbose: bool,
@@ -99,6 +101,7 @@ impl Session {
             out: Printer::new(global.color),
             mode: global.output.or(context.output).unwrap_or_default(),
             timeout: timeout.unwrap_or(DEFAULT_TIMEOUT),
+            has_consent: global.yes,
             curl: global.curl,
             verbose: global.verbose,
             tls_files: files,

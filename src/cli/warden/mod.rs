@@ -110,14 +110,34 @@ impl WrappedCommand {
         Self::prepare(words, environment, grace).inspect(|command| command.set_deadline(gone_by))
     }
 
+    /// Like `start`, for a job that ends by itself. Without a terminal, SIGTERM reaches its children too.
+    pub(crate) fn start_job(
+        words: &[OsString],
+        environment: &[(&str, String)],
+        grace: Duration,
+        gone_by: Duration,
+    ) -> std::io::Result<Self> {
+        Self::prepare_in(Group::OwnForJob, words, environment, grace).inspect(|command| command.set_deadline(gone_by))
+    }
+
     /// Like `start`, but starts only the warden. The first `set_deadline` starts the command.
     pub(crate) fn prepare(
         words: &[OsString],
         environment: &[(&str, String)],
         grace: Duration,
     ) -> std::io::Result<Self> {
+        Self::prepare_in(Group::Own, words, environment, grace)
+    }
+
+    /// `group` counts only without a terminal.
+    fn prepare_in(
+        group: Group,
+        words: &[OsString],
+        environment: &[(&str, String)],
+        grace: Duration,
+    ) -> std::io::Result<Self> {
         let signals = Some(Signals::listen().map_err(std::io::Error::other)?);
-        let group = if has_terminal() { Group::Shared } else { Group::Own };
+        let group = if has_terminal() { Group::Shared } else { group };
         let mut warden = build_warden_command(words, group, grace)?;
         warden.envs(environment.iter().map(|(name, value)| (*name, value)));
         let prepared = Self::spawn(warden, std::io::stdin().as_fd())?;

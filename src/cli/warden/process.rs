@@ -30,6 +30,8 @@ use tokio::signal::unix::{SignalKind, signal};
 
 /// Timers stop while the machine is suspended, so the warden looks at the clock this often.
 const WAKE_INTERVAL: Duration = Duration::from_millis(250);
+/// `timeout` signals its child and then its own process group. Within this time, the two count as one signal.
+const ECHO_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Returns the warden's arguments if this process was started as a warden.
 pub(crate) fn arguments_if_warden() -> Option<Vec<OsString>> {
@@ -73,7 +75,16 @@ async fn run_warden(arguments: &[OsString]) -> std::io::Result<()> {
                     wrapper.channel.send(&Report::Started);
                     let own_group = (group != Group::Shared).then_some(command);
                     let tracker = cfg!(not(target_os = "linux")).then(|| Tracker::new(own_group));
-                    let warden = Warden { command, group, grace, signals, child_signals, status: None, tracker };
+                    let warden = Warden {
+                        command,
+                        group,
+                        grace,
+                        signals,
+                        child_signals,
+                        last_stop_signal: None,
+                        status: None,
+                        tracker,
+                    };
                     warden.supervise(&mut wrapper, gone_by).await
                 }
                 Err(error) => {
@@ -162,6 +173,8 @@ struct Warden {
     grace: Duration,
     signals: Signals,
     child_signals: tokio::signal::unix::Signal,
+    /// With the `host_time` at which it was forwarded.
+    last_stop_signal: Option<(Signal, Duration)>,
     /// Set once the command has been reaped.
     status: Option<ExitStatus>,
     /// `None` on Linux, where this process adopts the orphans of the command.
@@ -242,7 +255,14 @@ impl Warden {
         tree::stop_descendants(|signal| self.signal_command(signal), first, kill_at).await;
     }
 
-    fn forward_signal(&self, signal: Signal) {
+    fn forward_signal(&mut self, signal: Signal) {
+        if self.group == Group::OwnForJob && matches!(signal, Signal::INT | Signal::TERM) {
+            let now = host_time();
+            if self.last_stop_signal.is_some_and(|(last, at)| last == signal && now < at + ECHO_INTERVAL) {
+                return;
+            }
+            self.last_stop_signal = Some((signal, now));
+        }
         // If the signal kills the command, nothing links its children to this process any more.
         if let Some(tracker) = &self.tracker {
             tracker.refresh();
@@ -253,8 +273,13 @@ impl Warden {
     fn signal_command(&self, signal: Signal) {
         // Once the command is reaped, its id may belong to another process.
         if self.status.is_none() {
-            // Bash ignores a SIGINT that its foreground child has not got too, and goes on with its script.
-            let is_for_group = self.group == Group::OwnSignalAll || (self.group == Group::Own && signal == Signal::INT);
+            let is_for_group = match self.group {
+                Group::Shared => false,
+                // Bash ignores a SIGINT that its foreground child has not got too, and goes on with its script.
+                Group::Own => signal == Signal::INT,
+                Group::OwnForJob => matches!(signal, Signal::INT | Signal::TERM),
+                Group::OwnSignalAll => true,
+            };
             let kill = if is_for_group { kill_process_group } else { kill_process };
             kill(self.command, signal).ok();
         }

@@ -22,6 +22,8 @@ pub(super) enum Group {
     Shared,
     /// One of its own. Except for SIGINT, only the command gets forwarded signals, because it may pass them on.
     Own,
+    /// Like `Own`, and SIGTERM reaches the whole group too. A job's `trap` waits for its foreground child.
+    OwnForJob,
     /// One of its own, which gets forwarded signals as a whole.
     OwnSignalAll,
 }

@@ -33,6 +33,18 @@ pub fn parse_duration(text: &str) -> Result<Duration, String> {
     }
 }
 
+/// Parses how long something is kept or valid. It needs a unit, because whoever writes 30 rarely means seconds.
+///
+/// # Errors
+/// A message that says how to write it.
+pub fn parse_lifetime(text: &str) -> Result<Duration, String> {
+    let (duration, text) = (parse_duration(text)?, text.trim());
+    if duration.is_zero() || text.contains(|c: char| c.is_alphabetic() && c != 'e') {
+        return Ok(duration);
+    }
+    Err(format!("{text} has no unit; write {text}d for days, {text}h for hours or {text}s for seconds"))
+}
+
 /// Humantime refuses a fraction that is finer than its unit allows, as in the `0.30000000000000004s` that programs print.
 fn parse_term(number: &str, unit: &str) -> Option<Duration> {
     let parse = |count: &str| humantime::parse_duration(&format!("{count}{unit}")).ok().filter(|_| !unit.is_empty());
@@ -57,5 +69,11 @@ mod tests {
         for text in ["", "s", "1h30", "-1s", "1h-1s", "1x"] {
             assert!(parse_duration(text).is_err(), "{text}");
         }
+    }
+
+    #[test]
+    fn lifetime_needs_a_unit_unless_it_is_zero() {
+        assert!(["30d", "1h 30m", "0"].iter().all(|text| parse_lifetime(text) == parse_duration(text)));
+        assert!(["30", " 0.5", "1.0e3"].iter().all(|text| parse_lifetime(text).unwrap_err().contains("has no unit")));
     }
 }

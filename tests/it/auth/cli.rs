@@ -45,13 +45,13 @@ const COMMANDS: &[(&str, i32)] = &[
     ("snapshot save backup.snap --force", EXIT_DENIED),
     ("compact --keep-revisions 1000", EXIT_DENIED),
     ("del n", EXIT_DENIED),
-    ("bench put -n 50 -c 2 --key-space 10", 7),
-    ("bench get -n 50 -c 2 --key-space 10", 7),
-    ("bench mixed --etcd -n 50 -c 2 --key-space 10", 7),
-    ("bench watch -s 2 -d 300ms --rate 20", 7),
-    ("bench lock -c 2 -d 300ms", 7),
-    ("bench lease -l 4 -c 2 -d 300ms", 7),
-    ("bench replay -r 100 -c 2", 7),
+    ("bench put -n 50 -c 2 --key-space 10", EXIT_DENIED),
+    ("bench get -n 50 -c 2 --key-space 10", EXIT_DENIED),
+    ("bench mixed --etcd -n 50 -c 2 --key-space 10", EXIT_DENIED),
+    ("bench watch -s 2 -d 300ms --rate 20", EXIT_DENIED),
+    ("bench lock -c 2 -d 300ms", EXIT_DENIED),
+    ("bench lease -l 4 -c 2 -d 300ms", EXIT_DENIED),
+    ("bench replay -r 100 -c 2", EXIT_DENIED),
 ];
 
 pub(super) type Env<'a> = &'a [(&'a str, &'a str)];

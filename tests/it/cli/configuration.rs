@@ -5,7 +5,7 @@ use crate::support::{Node, start_server};
 use serde_json::json;
 
 /// Starts a member whose `shop/` has been applied from `base.yaml`.
-pub(super) fn start_shop() -> (Node, Shell) {
+pub(crate) fn start_shop() -> (Node, Shell) {
     let node = start_server();
     let shell = Shell::new(&node.url());
     write_file(&shell, "base.yaml", "db:\n  host: db1\n  pool: 20\nlegacy: old\nports: [80, 443]\n");
@@ -13,13 +13,13 @@ pub(super) fn start_shop() -> (Node, Shell) {
     (node, shell)
 }
 
-pub(super) fn write_file(shell: &Shell, name: &str, text: &str) {
+pub(crate) fn write_file(shell: &Shell, name: &str, text: &str) {
     std::fs::write(shell.file_path(name), text).unwrap();
 }
 
 /// Returns standard output, followed by standard error.
 #[track_caller]
-pub(super) fn run(shell: &Shell, line: &str, code: i32) -> String {
+pub(crate) fn run(shell: &Shell, line: &str, code: i32) -> String {
     let output = shell.run_script(&format!("$TENURE {line}")).assert_exit_code(code);
     format!("{}{}", output.stdout_text(), output.stderr)
 }
@@ -51,7 +51,7 @@ fn apply_shows_a_plan_and_carries_out_exactly_that() {
 
     assert!(apply("--dry-run --exclude db --exclude db/hots", 0).starts_with("! --exclude db/hots matches no key\nNo"));
     run(&shell, "put shop/db/pool 99 --ttl 1h", 0);
-    assert!(apply("--check --exclude db/host", 4).contains("shop/db/pool differs from the sources"));
+    assert!(apply("--check --exclude db/host", 4).contains("shop/db/pool cannot be applied"));
     run(&shell, "apply base.yaml --prefix shop --yes", 2);
     run(&shell, "compact 5", 0);
     assert!(apply("--yes --exclude db/pool --unchanged-since 3", 9).contains("make a new one with --dry-run"));
@@ -65,23 +65,19 @@ fn apply_shows_a_plan_and_carries_out_exactly_that() {
 #[test]
 fn plan_and_json_name_skipped_keys_and_exclusions_that_match_nothing() {
     let (_node, shell) = start_shop();
-    run(&shell, "ns add prod && $TENURE --ns prod put shop/db/pool 1 --ttl 1h", 0);
+    run(&shell, "ns add prod", 0);
     run(&shell, "put shop/instance up --ttl 1h && $TENURE export shop/ --file shop.ndjson", 0);
     for source in ["--from-ns default", "shop.ndjson"] {
         let apply = |options: &str| {
             let line = format!("$TENURE --ns prod apply {source} --prefix shop/ --exclude legacy --exclude prots");
             shell.run_script(&format!("{line} {options}")).assert_success()
         };
-        let lines = "! shop/db/pool differs from the sources, but is skipped because it has a TTL or a lease\n\
-                     ! shop/instance is skipped because it has a TTL or a lease in its source\n\
+        let lines = "! shop/instance is skipped because it has a TTL or a lease in its source\n\
                      ! --exclude prots matches no key\n";
         assert!(apply("--dry-run").stdout_text().contains(lines), "{source}");
         for options in ["--dry-run -o json", "--yes -o json"] {
             let answer = apply(options).stdout_json();
-            assert_eq!(
-                answer["skipped"],
-                json!([{"key": "shop/db/pool", "reason": "leased"}, {"key": "shop/instance", "reason": "leased-in-source"}])
-            );
+            assert_eq!(answer["skipped"], json!([{"key": "shop/instance", "reason": "leased-in-source"}]));
             assert_eq!(answer["unmatched_exclude"], json!(["prots"]));
         }
     }
@@ -118,7 +114,7 @@ fn folder_without_its_slash_is_refused() {
     for line in ["import base.yaml --prefix shop", "apply base.yaml --prefix shop --keep-extra --yes"] {
         assert!(run(&shell, line, 2).contains("such as shopdb/host: use --prefix shop/"), "{line}");
     }
-    assert!(run(&shell, "schema set shop any.json -o json", 2).contains("schema set shop/ FILE"));
+    assert!(run(&shell, "schema set shop any.json -o json", 2).contains("write shop/"));
     run(&shell, "schema show shop", 3);
     run(&shell, "put shop 1 && $TENURE schema set shop any.json", 0);
 }

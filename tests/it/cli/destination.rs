@@ -268,18 +268,14 @@ fn redirect_is_a_failure_that_names_the_address() {
 }
 
 #[test]
-fn option_without_effect_is_refused_unless_the_environment_is_the_cause() {
+fn option_without_effect_is_refused_only_if_it_would_have_protected() {
     let node = start_server();
     let shell = Shell::new(&node.url());
-    let refused = shell.run_with_stdin(b"A=1\n", &["import", "-", "--from", "env", "--replace"]).assert_exit_code(2);
-    assert_eq!(
-        refused.stderr,
-        "error: --replace has no effect without --from-etcd: leave it out, or add --from-etcd\n"
-    );
-    shell.run(&["get", "A"]).assert_exit_code(3);
-    assert!(shell.run(&["version", "--ns", "a"]).assert_exit_code(2).stderr.contains("set TENURE_NAMESPACE"));
-    assert_eq!(shell.run_script("TENURE_NAMESPACE=a $TENURE version").assert_success().stderr, "");
-    shell.run(&["ls", "--long", "-o", "json"]).assert_exit_code(2);
+    let imported = shell.run_with_stdin(b"A=1\n", &["import", "-", "--from", "env", "--replace"]).assert_success();
+    assert_eq!(imported.stderr, "warning: --replace has no effect without --from-etcd\n");
+    assert_eq!(shell.run(&["version", "--ns", "a", "-y"]).assert_success().stderr, "");
+    let refused = shell.run(&["put", "k", "v", "--endpoints", &node.url(), "--ca", "ca.crt"]).assert_exit_code(2);
+    assert_eq!(refused.stderr, "error: --ca has no effect with http:// endpoints: leave it out\n");
     let warned = shell.run_script("TENURE_OUTPUT=json $TENURE ls --long").assert_success();
     assert_eq!(warned.stderr, "warning: --long has no effect with JSON output\n");
     // Only the file's format decides this one.

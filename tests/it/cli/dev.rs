@@ -119,6 +119,21 @@ async fn prompt_kills_restarts_partitions_and_heals_members() {
     assert!(!std::path::Path::new(&dir).exists(), "{dir} is left");
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn cluster_outlasts_its_input_and_ignores_a_real_backup_location() {
+    let (base_port, dir) = (reserve_base_port(), tempfile::tempdir().unwrap());
+    let mut command = Command::new(binary());
+    command.args(["dev", "-n", "1", "--client-port", &base_port.to_string()]);
+    command.args(["--peer-port", &(base_port + 1).to_string()]).env("TENURE_BACKUP_TO", dir.path().join("backups"));
+    let child = command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap();
+    let mut dev = DevCluster { child, base_port, http: http_client() };
+    let mut said = BufReader::new(dev.child.stdout.take().unwrap()).lines();
+    said.find(|line| line.as_ref().unwrap().contains("quit (or")).unwrap().unwrap();
+    let settings = dev.send_request(0, "GET", "/v1/config").await.unwrap().text().await.unwrap();
+    assert!(settings.contains("backup-to") && !settings.contains("/backups"), "{settings}");
+    assert!(dev.child.try_wait().unwrap().is_none());
+}
+
 #[test]
 fn port_in_use_is_reported_and_no_data_dir_is_left() {
     let base = reserve_base_port();

@@ -21,26 +21,29 @@ fn import_and_apply_take_an_encoding_and_report_a_guess() {
 }
 
 #[test]
-fn export_that_was_cut_short_changes_nothing() {
+fn export_that_was_cut_short_deletes_nothing() {
     let (_node, shell) = start_shop();
     // It is longer than what an import reads at once, and than one of its batches.
     shell.run_script("seq 1000 | sed 's/$/=v/' | $TENURE import --from env --prefix shop/n/").assert_success();
-    run(&shell, "export shop/ --file all && $TENURE ns add copy", 0);
+    run(&shell, "export shop/ --file all && $TENURE ns add copy && $TENURE ns add partial", 0);
     for (cut, problem, hint) in [
         ("head -n 2", "it has 2 of 1004 keys", "--allow-partial"),
         ("head -n 1003", "it has 1003 of 1004 keys", "--allow-partial"),
         ("head -c 150", "breaks off in line 2", "export the keys again"),
         ("head -c 0", "has no keys", "--allow-empty"),
     ] {
-        for command in ["import", "import --dry-run", "apply --prefix shop/ --yes"] {
+        for (command, needs_all) in [
+            ("import --dry-run", false),
+            ("--ns partial import", false),
+            ("--ns partial apply --prefix shop/ --yes --keep-extra", false),
+            ("--ns copy apply --prefix shop/ --yes", true),
+            ("--ns copy apply --prefix shop/ --yes --keep-extra base.yaml", true),
+        ] {
             for script in ["$CUT all >cut; $RUN cut", "$CUT all | $RUN -"] {
-                let script = format!("CUT='{cut}'; RUN=\"$TENURE --ns copy {command}\"; {script}");
-                let refusal = shell.run_script(&script).assert_exit_code(1);
-                assert!(
-                    refusal.stderr.contains(problem) && refusal.stderr.contains(hint),
-                    "{script}: {}",
-                    refusal.stderr
-                );
+                let script = format!("CUT='{cut}'; RUN=\"$TENURE {command}\"; {script}");
+                let is_refused = needs_all || problem.starts_with("breaks off");
+                let said = shell.run_script(&script).assert_exit_code(is_refused.into()).stderr;
+                assert!(said.contains(problem) && said.contains(hint) == is_refused, "{script}: {said}");
             }
         }
     }
@@ -58,14 +61,13 @@ fn export_that_was_cut_short_changes_nothing() {
 }
 
 #[test]
-fn listing_that_has_left_out_keys_is_refused() {
+fn listing_that_has_left_out_keys_deletes_nothing() {
     let (_node, shell) = start_shop();
     let listing = json!({"revision": 2, "items": [{"key": "shop/legacy", "value": "old"}], "more": true});
     std::fs::write(shell.file_path("page.json"), listing.to_string()).unwrap();
-    for line in ["import page.json", "apply page.json --prefix shop/ --keep-extra --yes"] {
-        assert!(run(&shell, line, 1).contains("--allow-partial"), "{line}");
-        run(&shell, &format!("{line} --allow-partial"), 0);
-    }
+    assert!(run(&shell, "import page.json", 0).contains("has left out keys"));
+    assert!(run(&shell, "apply page.json --prefix shop/ --yes", 1).contains("--allow-partial"));
+    run(&shell, "apply page.json --prefix shop/ --yes --allow-partial", 0);
 }
 
 #[test]

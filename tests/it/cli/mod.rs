@@ -1,7 +1,7 @@
 //! Runs the real binary against a real member, and covers every command, exit code and output mode. No test in this
 //! file uses a terminal; `usability.rs` has those that do.
 
-mod configuration;
+pub(crate) mod configuration;
 mod contexts;
 mod delivery;
 mod destination;
@@ -74,7 +74,7 @@ impl CommandOutput {
 }
 
 /// Runs the binary in an empty environment and its own directory.
-struct Shell {
+pub(crate) struct Shell {
     url: String,
     dir: tempfile::TempDir,
 }
@@ -118,7 +118,7 @@ impl Shell {
     }
 
     /// Writes a key and returns the revision of the write.
-    fn put(&self, key: &str, value: &str) -> i64 {
+    pub(crate) fn put(&self, key: &str, value: &str) -> i64 {
         self.run(&["put", key, value, "-o", "json"]).assert_success().stdout_json()["revision"].as_i64().unwrap()
     }
 }
@@ -1006,7 +1006,9 @@ fn version_openapi_completion_man_and_help_commands_work() {
 fn bench_runs_over_rest_etcd_json_and_grpc() {
     let server = support::start_server();
     let shell = Shell::new(&server.url());
-    let bench = |args: &[&str]| shell.run(&[&["bench"], args, &["-o", "json"]].concat()).assert_success().stdout_json();
+    let bench = |args: &[&str]| {
+        shell.run(&[&["bench", "--in-place"], args, &["-o", "json"]].concat()).assert_success().stdout_json()
+    };
     let common = ["--key-space", "200", "--count", "200", "--warm-up", "0s"];
     for (door, name) in [(&[][..], "rest"), (&["--etcd"], "etcd-json"), (&["--grpc"], "etcd-grpc")] {
         let prefix = format!("{name}/");
@@ -1028,7 +1030,7 @@ fn bench_runs_over_rest_etcd_json_and_grpc() {
     let shared = bench(&["put", "--count", "100", "--grpc", "--connections", "3", "--clients", "20"]);
     assert_eq!((&shared["connections"], &shared["clients"]), (&json!(3), &json!(20)));
     let missing = ["--key-prefix", "none/", "--no-fill", "--count", "10", "--warm-up", "0s", "--grpc"];
-    shell.run(&[&["bench", "get"], &missing[..]].concat()).assert_exit_code(7);
+    shell.run(&[&["bench", "get", "--in-place"], &missing[..]].concat()).assert_exit_code(7);
     shell.run(&["bench", "range", "--limit", "300", "--key-space", "300"]).assert_exit_code(2);
     for (key, door) in [("swapped/rest", &[][..]), ("swapped/grpc", &["--grpc"])] {
         let swaps = bench(&[&["cas", "-d", "200ms", "--clients", "3", "--name", key], door].concat());
@@ -1051,7 +1053,7 @@ fn bench_reports_rates_latency_and_cost() {
     let shell = Shell::new(&server.url());
     let bench = |args: &[&str]| {
         let common = ["--connections", "4", "--warm-up", "0s", "--key-space", "300", "--seed", "7", "-o", "json"];
-        shell.run(&[&["bench"], args, &common[..]].concat()).assert_success().stdout_json()
+        shell.run(&[&["bench", "--in-place"], args, &common[..]].concat()).assert_success().stdout_json()
     };
     let loaded = bench(&["put", "--txn", "64", "--count", "300", "--keys", "sequential"]);
     assert_eq!(
@@ -1104,7 +1106,8 @@ fn bench_reports_rates_latency_and_cost() {
     for door in [&[][..], &["--grpc"]] {
         let args = [&["replay", "-r", "100", "-c", "2"], door].concat();
         assert_eq!(
-            shell.run(&[&["bench"], &args[..], &["-o", "json"]].concat()).assert_success().stdout_json()["operations"],
+            shell.run(&[&["bench", "--in-place"], &args[..], &["-o", "json"]].concat()).assert_success().stdout_json()
+                ["operations"],
             100
         );
     }

@@ -18,7 +18,7 @@ fn schema_changes_with_its_data_and_undo_reverses_both() {
     assert_eq!(run(&shell, "schema check old.json base.yaml", 0), "4 keys match the schema\n");
     assert_eq!(run(&shell, "schema check old.json new.yaml", 1), "error: legacy is required\n");
     assert!(run(&shell, "schema set shop/ new.json", 1).contains("shop/token is required"));
-    assert!(run(&shell, "schema set shop old.json --dry-run", 2).contains("schema set shop/"));
+    assert!(run(&shell, "schema set shop old.json --dry-run", 2).contains("write shop/"));
     run(&shell, "schema show shop/", 3);
     run(&shell, "schema set shop/ old.json", 0);
     assert!(run(&shell, "apply new.yaml --prefix shop/ --dry-run", 1).contains("shop/legacy is required"));

@@ -11,7 +11,7 @@ use tenure_test_support::wait::eventually;
 const MARKER: &str = "leaked-51c0ffee";
 const PATIENCE: Duration = Duration::from_secs(300);
 /// About 32 MiB, in values that are too small for value files.
-const LOAD: &str = "bench put --grpc --random-values --txn=100 --clients=2 --value-size=800 --keys=sequential \
+const LOAD: &str = "bench put --in-place --grpc --random-values --txn=100 --clients=2 --value-size=800 --keys=sequential \
                     --key-space=40000 --count=40000";
 
 fn run(node: &Node, command: &str) -> String {

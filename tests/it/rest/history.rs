@@ -238,17 +238,14 @@ async fn time_before_the_history_is_refused_like_a_compacted_revision() {
     let run = |line: &str| run_tenure(&node.url(), &line.split(' ').collect::<Vec<_>>());
     let changes_since = ["GET /v1/watch?wait=1ms&after=1h", "GET /v1/kv?modified_after=1h"];
 
-    // The store is younger than the time. All its changes are known.
-    api.expect_problem((410, "compacted"), "GET /v1/kv?at=1h", "").await;
+    // The store is younger than the time. It was empty then, and all its changes are known.
     api.expect_status(201, "PUT /v1/kv/k", "good").await;
-    assert_eq!(expect_before_history(&api, "1h").await, 1);
+    assert_eq!(api.get("/v1/kv?at=1h").await["items"], json!([]));
     for request in changes_since {
         assert!(api.expect_status(200, request, "").await.to_string().contains("good"), "{request}");
     }
     assert_eq!(api.get("/v1/log?since=1h").await["shortened"], Value::Null);
-    for line in ["get k --at 1h", "ls --at 1h", "export --at 1h", "diff k --from 1h", "revert k --to 1h --yes"] {
-        assert!(run(line).assert_exit_code(9).stderr.contains("the oldest readable time is"), "{line}");
-    }
+    assert!(run("revert k --to 1h --yes").assert_exit_code(9).stderr.contains("the oldest readable time is"));
     assert_eq!(api.read_key("k").await.as_deref(), Some("good"));
 
     // So is a new namespace.
@@ -257,7 +254,8 @@ async fn time_before_the_history_is_refused_like_a_compacted_revision() {
     api.expect_status(201, "POST /v1/namespaces", r#"{"name":"team"}"#).await;
     let team = api.with_header("tenure-namespace", "team");
     team.expect_status(201, "PUT /v1/kv/k", "v").await;
-    expect_before_history(&team, &while_good).await;
+    team.expect_status(404, &format!("GET /v1/kv/k?at={while_good}"), "").await;
+    team.expect_problem((410, "compacted"), &format!("POST /v1/revert?all&to={while_good}"), "").await;
 
     // A compaction discards the time.
     api.expect_status(200, "PUT /v1/kv/k", "bad").await;

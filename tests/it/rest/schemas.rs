@@ -244,7 +244,7 @@ async fn measure_schemas() {
     let members = [node, start_node().await.0];
     let load = |url: String, pid| {
         let before = read_cpu_ticks(pid);
-        run_tenure(&url, &["bench", "put", "--count", "100000"]).assert_exit_code(0);
+        run_tenure(&url, &["bench", "put", "--in-place", "--count", "100000"]).assert_exit_code(0);
         read_cpu_ticks(pid) - before
     };
     let run_round = |_| {

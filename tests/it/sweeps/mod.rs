@@ -75,6 +75,10 @@ impl Vault {
         api.expect_status(200, "POST /v1/apply", &apply.to_string()).await;
     }
 
+    async fn read_revision(&self) -> i64 {
+        self.api.send("GET /v1/status", "").await.1["revision"].as_i64().unwrap()
+    }
+
     /// Returns the audit log, with the lines of all earlier requests.
     async fn read_audit_log(&self) -> String {
         let read = || std::fs::read_to_string(self.path("audit.log")).unwrap();

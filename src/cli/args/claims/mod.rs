@@ -178,7 +178,7 @@ Other writes fail with exit code 4. Keys still expire with their lease.";
 #[derive(Debug, Args)]
 #[command(after_help = GUARD_HELP)]
 pub(crate) struct GuardArgs {
-    /// Prefix of the keys to guard, matched exactly as typed
+    /// Prefix of the keys to guard, such as shop/ or 'shop/*'
     #[arg(value_parser = raw_bytes_parser(), value_name = "PREFIX")]
     pub(crate) prefix: Option<RawBytes>,
     /// Allow writes under PREFIX only from the holder of this lock, who must send its fencing token (--fence)

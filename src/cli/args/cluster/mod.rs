@@ -15,7 +15,7 @@ use clap::builder::{TypedValueParser, ValueParser};
 use clap::{Args, Subcommand};
 use std::path::PathBuf;
 use std::time::Duration;
-use tenure_env::parse_duration;
+use tenure_env::{parse_duration, parse_lifetime};
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
@@ -101,7 +101,7 @@ pub(crate) struct MemberRemove {
     pub(crate) force: bool,
     /// Do not ask for confirmation if a group with namespaces would lose its majority. Required for that without a
     /// terminal
-    #[arg(long, requires = "force")]
+    #[arg(short, long)]
     pub(crate) yes: bool,
 }
 
@@ -152,7 +152,7 @@ pub(crate) struct Compact {
     #[arg(long)]
     pub(crate) erase: bool,
     /// Do not ask for confirmation of --erase. Without a terminal, nothing is erased unless you give this
-    #[arg(short, long, requires = "erase")]
+    #[arg(short, long)]
     pub(crate) yes: bool,
     #[command(flatten)]
     pub(crate) fence: Fence,
@@ -168,7 +168,7 @@ pub(crate) struct CompactUpTo {
     #[arg(long, value_name = "COUNT")]
     pub(crate) keep_revisions: Option<u64>,
     /// Keep the history of this most recent period, such as 24h
-    #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
+    #[arg(long, value_name = "DURATION", value_parser = parse_lifetime)]
     pub(crate) keep: Option<Duration>,
 }
 

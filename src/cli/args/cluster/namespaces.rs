@@ -2,7 +2,7 @@
 
 use clap::{Args, Subcommand};
 use std::time::Duration;
-use tenure_env::parse_duration;
+use tenure_env::{parse_duration, parse_lifetime};
 use tenure_node::config::parse;
 
 const MOVE_HELP: &str = "\
@@ -68,7 +68,7 @@ pub(crate) struct NamespaceSet {
     #[arg(long, value_name = "COUNT", value_parser = limit_parser(parse_count))]
     pub(crate) max_leases: Option<Limit<u64>>,
     /// How long to keep previous versions of keys, or `none` to use the members' --auto-compact setting
-    #[arg(long, value_name = "DURATION", value_parser = limit_parser(parse_duration))]
+    #[arg(long, value_name = "DURATION", value_parser = limit_parser(parse_lifetime))]
     pub(crate) max_history: Option<Limit<Duration>>,
     /// Maximum requests per second on each member, or `none`; renewals, claims and logins are counted apart
     #[arg(long, value_name = "COUNT", value_parser = limit_parser(parse_count))]

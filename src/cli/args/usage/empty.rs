@@ -11,6 +11,8 @@ use std::ffi::OsStr;
 
 /// The ids of the arguments that are data. They select no target, identity or condition.
 const MAY_BE_EMPTY: [&str; 7] = ["value", "owner", "message", "reason", "separator", "command", "command_line"];
+/// These only list, so an empty prefix cannot make them change or deliver too much.
+const LISTING_COMMANDS: [&str; 7] = ["ls", "log", "diff", "lease ls", "lock ls", "sem ls", "elect ls"];
 /// The member checks its own settings, because they can also come from a file.
 const COMMANDS_WITH_SERVER_FLAGS: [&str; 2] = ["serve", "config show"];
 
@@ -71,7 +73,8 @@ fn find_swallowed(typed: &TypedCommand<'_>, arg: &Arg) -> Option<String> {
 }
 
 fn is_wrongly_empty(typed: &TypedCommand<'_>, arg: &Arg) -> bool {
-    if MAY_BE_EMPTY.contains(&arg.get_id().as_str()) {
+    let is_listed_prefix = arg.get_id() == "prefix" && LISTING_COMMANDS.contains(&typed.path.as_str());
+    if is_listed_prefix || MAY_BE_EMPTY.contains(&arg.get_id().as_str()) {
         return false;
     }
     typed.matches.get_raw_occurrences(arg.get_id().as_str()).into_iter().flatten().any(|values| {
@@ -167,6 +170,7 @@ mod tests {
             "put k '' -m ''",
             "lock l --owner '' -- echo ''",
             "elect e --value ''",
+            "ls ''",
             "watch a/ --prefix",
             "get a/ --prefix --endpoints a,",
             "get --all --tree",

@@ -19,7 +19,6 @@ pub(super) const HABITS: &[(&str, &str)] = &[
     // etcdctl
     ("get … --prefix, --keys-only", "ls --recursive …"),
     ("get … --prefix, --count-only", "ls --count …"),
-    ("ls … ''", "ls …"),
     ("get … --print-value-only", "get … -o value"),
     ("get … --consistency s", "get … --stale"),
     ("put … --ignore-lease", "put … --keep-ttl"),

@@ -131,6 +131,9 @@ fn with_useful_suggestions(mut error: clap::Error, arguments: &[OsString]) -> cl
             error.insert(ContextKind::SuggestedSubcommand, ContextValue::Strings(names));
         }
     }
+    if !typed.starts_with('-') && command.get_positionals().any(clap::Arg::is_last_set) {
+        tips.push(format!("to run a command, put -- before it: -- {typed} …"));
+    }
     // A command that also takes a name, such as `lock`, may have read an unknown verb as that name.
     if command.has_subcommands() && !typed.starts_with('-') && error.get(ContextKind::SuggestedSubcommand).is_none() {
         tips.push(format!("`{line} --help` lists the subcommands"));

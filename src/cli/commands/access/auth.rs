@@ -132,7 +132,7 @@ pub(crate) fn run_login(args: &Login, global: &Global) -> Result<(), CliError> {
     let Some(user) = user else { return Err(CliError::Usage("specify the user: tenure login NAME".to_owned())) };
     let credentials::Login { name, password } =
         read_login(&user.0, global.password_file.as_deref(), PASSWORD_OPTIONS_HINT)?;
-    block_on(log_in_with_password(&mut session, &name, &password, args.lasts))?;
+    block_on(log_in_with_password(&mut session, &name, &password, args.ttl.unwrap_or(args.lasts)))?;
     note_overriding_credentials(global, Some(&name))
 }
 

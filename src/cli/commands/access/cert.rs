@@ -1,25 +1,29 @@
 //! `cert`: a simple CA in a directory of its own, for users who have none.
 //!
-//! Invariants: an existing CA is never replaced. A certificate and its key may be replaced, one after the other and
-//! each atomically. Private keys are readable only by their owner.
+//! Invariants: an existing CA is never replaced. A certificate and its key are replaced only for the same holder, one
+//! after the other and each atomically. The replaced certificate is kept, so that it can be revoked. New private keys are
+//! readable only by their owner.
 
 use crate::args::{CA_VALIDITY, CertCommand, CertIssue, CertRevoke, CertShow};
 use crate::client::quote;
+use crate::commands::transfer::export::follow_links;
 use crate::exit::{CONDITION_FAILED, CliError};
 use crate::output::{Mode, Printer};
 use crate::session::print_note;
 use serde_json::{Value, json};
-use std::path::Path;
+use std::os::unix::fs::MetadataExt as _;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 use tenure_dial::internal::replace_file;
 use tenure_env::{Clock as _, Entropy as _, SystemClock, SystemEntropy};
 use tenure_net::tls::{
-    Authority, CertificateInfo, Holder, Issued, TlsError, Validity, format_unix_seconds, parse_certificate,
-    read_certificates,
+    Authority, CLOCK_SKEW_ALLOWANCE, CertificateInfo, Holder, Issued, TlsError, Validity, format_unix_seconds,
+    parse_certificate, read_certificates,
 };
 
 const WORLD_READABLE: u32 = 0o644;
 const OWNER_ONLY: u32 = 0o600;
+const DEFAULT_VALIDITY: Duration = Duration::from_secs(31_557_600);
 /// Validity of the CRL. It is regenerated on each revocation, and servers also accept an outdated one.
 const CRL_VALIDITY: Duration = Duration::from_secs(10 * 365 * 24 * 3_600);
 
@@ -79,30 +83,64 @@ fn load_ca(dir: &Path) -> Result<Authority, CliError> {
     loaded.map_err(|error| CliError::from(error).with_hint("create a CA with `tenure cert init`".to_owned()))
 }
 
+fn read_facts(certificate: &Path) -> Option<CertificateInfo> {
+    parse_certificate(read_certificates(certificate).ok()?.first()?).ok()
+}
+
+/// Returns the directory with the certificates that this one has replaced.
+fn find_predecessors_dir(certificate: &Path) -> PathBuf {
+    certificate.with_file_name("replaced").join(certificate.file_stem().unwrap_or_default())
+}
+
+fn list_hosts(name: &str, named: Vec<String>) -> Vec<String> {
+    let mut hosts: Vec<String> = named.iter().map(|host| host.trim().to_owned()).collect();
+    hosts.extend(["localhost", "127.0.0.1", "::1"].map(str::to_owned));
+    hosts.extend(is_valid_host_name(name).then(|| name.to_owned()));
+    hosts.sort();
+    hosts.dedup();
+    hosts
+}
+
 fn issue_certificate(args: &CertIssue) -> Result<(), CliError> {
-    let (dir, validity) = (&args.authority.dir, validity_from_now(args.lasts));
+    let (dir, name) = (&args.authority.dir, args.server.as_ref().or(args.client.as_ref()).map_or("", String::as_str));
+    let file = sanitize_file_name(name);
+    if file.eq_ignore_ascii_case("ca") {
+        return Err(CliError::Usage("the name ca is reserved for the CA's own files; choose another name".to_owned()));
+    }
     if args.init && !dir.join("ca.crt").exists() {
         create_ca(dir, None, CA_VALIDITY)?;
     }
     let authority = load_ca(dir)?;
-    let (name, issued) = match (&args.server, &args.client) {
-        (Some(name), _) => {
-            let mut hosts: Vec<String> = args.san.iter().map(|host| host.trim().to_owned()).collect();
-            hosts.extend(["localhost", "127.0.0.1", "::1"].map(str::to_owned));
-            hosts.extend(Some(name.clone()).filter(|name| is_valid_host_name(name)));
-            hosts.sort();
-            hosts.dedup();
-            (name, authority.issue(Holder::Server { name, hosts: &hosts }, validity)?)
-        }
-        (None, Some(user)) => (user, authority.issue(Holder::Client { user }, validity)?),
-        (None, None) => return Err(CliError::Usage("specify --server NAME or --client USER".to_owned())),
-    };
-    let file = sanitize_file_name(name);
-    if file == "ca" {
-        return Err(CliError::Usage("the name ca is reserved for the CA's own files; choose another name".to_owned()));
-    }
     let (certificate, key) = (dir.join(format!("{file}.crt")), dir.join(format!("{file}.key")));
+    let former = read_facts(&certificate);
+    let former_hosts = former.as_ref().map(subject_alt_names).unwrap_or_default();
+    if let Some(former) = &former
+        && (former.common_name.as_deref() != Some(name) || former_hosts.is_empty() != args.server.is_none())
+    {
+        let kind = if former_hosts.is_empty() { "client" } else { "server" };
+        let problem =
+            format!("{} is the certificate of another holder, the {kind} {}", certificate.display(), former.subject);
+        return Err(CliError::new(CONDITION_FAILED, problem).with_hint("move it and its key away first".to_owned()));
+    }
+    let measure = |former: &CertificateInfo| Duration::from_secs(former.ends.abs_diff(former.begins));
+    let former_lasts = former.as_ref().and_then(|former| measure(former).checked_sub(CLOCK_SKEW_ALLOWANCE));
+    let validity = validity_from_now(args.lasts.or(former_lasts).unwrap_or(DEFAULT_VALIDITY));
+    let hosts = list_hosts(name, if args.san.is_empty() { former_hosts.clone() } else { args.san.clone() });
+    let holder =
+        if args.server.is_some() { Holder::Server { name, hosts: &hosts } } else { Holder::Client { user: name } };
+    let issued = authority.issue(holder, validity)?;
+    if let Some(former) = &former {
+        let copy = find_predecessors_dir(&certificate).join(format!("{}.crt", sanitize_file_name(&former.serial)));
+        std::fs::create_dir_all(find_predecessors_dir(&certificate))
+            .and_then(|()| std::fs::copy(&certificate, &copy))
+            .map_err(|error| CliError::io(&copy.display().to_string(), &error))?;
+        let until = format_unix_seconds(former.ends);
+        print_note(&format!("the former certificate is valid until {until}, and is now {}", shell_quote_path(&copy)));
+    }
     save_certificate_and_key(&issued, &certificate, &key)?;
+    for host in former_hosts.iter().filter(|host| !hosts.contains(host)) {
+        print_note(&format!("the new certificate is no longer valid for {host}"));
+    }
     let (certificate, key, ca) =
         (shell_quote_path(&certificate), shell_quote_path(&key), shell_quote_path(&dir.join("ca.crt")));
     let use_it = match args.server {
@@ -118,7 +156,17 @@ fn revoke_certificates(args: &CertRevoke) -> Result<(), CliError> {
     let dir = &args.authority.dir;
     let list = dir.join("ca.crl");
     let former = Some(list.as_path()).filter(|list| list.exists());
-    let text = load_ca(dir)?.revoke(&args.files, former, validity_from_now(CRL_VALIDITY))?;
+    let mut files = args.files.clone();
+    for file in &args.files {
+        let issuer = read_facts(file).map(|facts| facts.issuer);
+        for earlier in std::fs::read_dir(find_predecessors_dir(file)).into_iter().flatten().flatten() {
+            if read_facts(&earlier.path()).is_some_and(|facts| Some(facts.issuer) == issuer) {
+                print_note(&format!("also revoking {}, which it has replaced", earlier.path().display()));
+                files.push(earlier.path());
+            }
+        }
+    }
+    let text = load_ca(dir)?.revoke(&files, former, validity_from_now(CRL_VALIDITY))?;
     write_atomically(&list, &text, WORLD_READABLE)?;
     print_note(&format!(
         "updated the revocation list {}. Members that use it as --tls-client-crl will reject \
@@ -199,10 +247,18 @@ fn save_certificate_and_key(issued: &Issued, certificate: &Path, key: &Path) -> 
     write_atomically(certificate, &issued.certificate, WORLD_READABLE)
 }
 
-/// Writes the file atomically, because a member may read it at any time.
+/// Writes the file atomically, because a member may read it at any time. A file that exists keeps its owner and
+/// permissions, if we may set them.
 fn write_atomically(path: &Path, text: &str, mode: u32) -> Result<(), CliError> {
+    let path = &follow_links(path);
+    let former = std::fs::metadata(path).ok();
+    let keep_access = |former: std::fs::Metadata| {
+        std::os::unix::fs::chown(path, Some(former.uid()), Some(former.gid()))
+            .map_or(Ok(()), |()| std::fs::set_permissions(path, former.permissions()))
+    };
     std::fs::create_dir_all(path.parent().unwrap_or(Path::new(".")))
         .and_then(|()| replace_file(path, &path.with_added_extension("new"), mode, text.as_bytes()))
+        .and_then(|()| former.map_or(Ok(()), keep_access))
         .map_err(|error| CliError::io(&path.display().to_string(), &error))
 }
 

@@ -91,7 +91,7 @@ async fn add_token(session: &mut Session, add: &TokenAdd) -> Result<(), CliError
         }
         None => token["roles"] = json!(add.roles),
     }
-    if let Some(lasts) = add.lasts {
+    if let Some(lasts) = add.lasts.or(add.ttl) {
         token["ttl"] = json!(format_api_duration(lasts));
     }
     let request = json_request(Method::Post, TOKENS, &token);

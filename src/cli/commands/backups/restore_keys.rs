@@ -5,6 +5,7 @@
 
 use crate::args::Restore;
 use crate::client::{Answer, Entry, Error, Lines, Method, Request, bytes_to_json_field};
+use crate::commands::folders::reject_neighbours;
 use crate::commands::keys::copy::{build_item, with_bytes};
 use crate::commands::keys::pages::{DecodedEntry, Page};
 use crate::commands::masking::{flag_secrets, missing_choice_error};
@@ -142,6 +143,7 @@ pub(super) async fn restore_prefix(
         named_key: (!args.skip_secrets).then(|| prefix.to_vec().into()),
         ..Planner::default()
     };
+    reject_neighbours(session, prefix, now.keys().chain(then.keys()))?;
     let mut done = RestoreCounts::default();
     let (mut changes, mut items) = (Vec::new(), Vec::new());
     let mut can_apply = true;
@@ -269,13 +271,9 @@ pub(super) async fn restore_lost_values(
     })
 }
 
-/// Sends `TENURE_FENCE` only if a guard asks for it, because it may name a lock of another namespace or cluster.
 async fn send_write(session: &Session, request: Request) -> Result<Answer, CliError> {
     let needs_fence = |error: &Error| error.has_code("fence-required");
-    let mut answer = session.client.send(&request).await;
-    if answer.as_ref().is_err_and(needs_fence) {
-        answer = session.client.send(&Fence::from_environment().add_to_request(request)).await;
-    }
+    let answer = session.client.send(&Fence::inherited().add_to_request(request)).await;
     let hint = "hold it while you restore, as in `tenure lock NAME -- tenure restore …`, or set TENURE_FENCE to its \
                 holder's NAME=TOKEN. Use `sem:NAME` for a semaphore and `election:NAME` for an election";
     match answer {

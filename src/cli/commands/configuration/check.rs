@@ -6,6 +6,7 @@ use super::layers::warn_about_slashes;
 use super::sources::{Merged, Target, merge_files, read_schema};
 use crate::args::SchemaCheck;
 use crate::commands::listing::format_count;
+use crate::commands::transfer::refusals::Gaps;
 use crate::exit::{CliError, OTHER};
 use crate::formats::prefix_schema::{PrefixSchema, to_key_value};
 use crate::output::{Mode, Printer, escape_bytes};
@@ -21,9 +22,9 @@ pub(crate) fn check_files(args: &SchemaCheck, mode: Mode, out: &mut Printer) -> 
         return Err(CliError::Usage("--prefix must end in a slash, as in shop/".to_owned()));
     }
     let schema = read_schema(&args.schema)?.schema;
-    let allows_empty = true;
+    let merged = Merged::new(Gaps::Accept, Gaps::Warn.accept_if(args.format.allow_partial));
     let target = Target { prefix: &prefix, outside: args.outside_prefix };
-    let sources = merge_files(Merged::new(allows_empty), &args.paths, &args.format, target)?;
+    let sources = merge_files(merged, &args.paths, &args.format, target)?;
     if let Some((key, _)) = sources.keys.iter().find(|(_, entry)| entry.is_masked()) {
         let problem = format!("{} is a secret without its value, so it cannot be checked", escape_bytes(key));
         return Err(CliError::other(problem).with_hint("give it a value in a later file".to_owned()));

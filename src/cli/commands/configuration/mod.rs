@@ -10,6 +10,7 @@ pub(crate) mod stored_schemas;
 
 use crate::args::{Apply, Approval, Global, Undo};
 use crate::client::{Answer, Entry, Method, Request, quote};
+use crate::commands::exclusions::reject_unmatched;
 use crate::commands::history::changes::Done;
 use crate::commands::keys::copy::{build_item, with_bytes};
 use crate::commands::keys::write::{Summary, print_response};
@@ -93,10 +94,16 @@ pub(crate) async fn apply(session: &mut Session, args: &Apply, global: &Global) 
         session.out.print_line(format!("{changes} to {place}, as of revision {revision}.{rest}"))?;
         session.out.flush()?;
     }
-    if args.check && (has_changes || omissions.has_blocked_keys()) {
+    if args.check && has_changes {
         return Err(CliError::SilentExit(CONDITION_FAILED));
     }
     // A dry run fails here too, so that a pull request's check finds what its merge would.
+    omissions.reject_expiring_setting()?;
+    reject_unmatched(&omissions.unmatched_exclusions, plan.deleted)?;
+    if sources.has_guessed_yaml && plan.replaces_all_keys() {
+        let problem = "the input has none of the stored keys, so it may be an error message: nothing was applied";
+        return Err(CliError::other(problem).with_hint("if these are your new settings, add --from yaml".to_owned()));
+    }
     for key in plan.items.iter().map(plan::Change::key).filter(|key| sources.blank_secrets.contains(key)) {
         match reject_emptied_secret(session, &key).await {
             // A caller who may not read the secret cannot tell whether it is already empty.
@@ -219,7 +226,7 @@ fn build_apply(args: &Apply, prefix: &[u8], sources: &sources::Sources) -> Value
         "items": build_items(&sources.keys, sources),
         "exclude": args.exclusions.to_patterns(prefix),
         "keep_extra": args.keep_extra,
-        "allow_empty": args.allow_empty,
+        "allow_empty": args.allow_empty || args.keep_extra,
         "unchanged_since": args.unchanged_since,
         "all": args.all,
         // As in Kubernetes, a key that a Secret no longer has is deleted. But that must not ask for promoted secrets.

@@ -4,9 +4,9 @@
 //! not know how a plan is made.
 
 use crate::args::Exclusions;
-use crate::client::{Answer, bytes_to_json_field};
+use crate::client::{Answer, bytes_to_json_field, quote};
 use crate::commands::masking::SKIPPED_SECRET;
-use crate::exit::CliError;
+use crate::exit::{CONDITION_FAILED, CliError};
 use crate::output::{Mode, Printer, escape_bytes};
 use crate::session::print_warning;
 use owo_colors::Style;
@@ -38,7 +38,7 @@ struct Lists {
 pub(in crate::commands) struct Omissions {
     skipped: BTreeMap<Vec<u8>, Reason>,
     /// As they were typed.
-    unmatched_exclusions: Vec<String>,
+    pub(super) unmatched_exclusions: Vec<String>,
 }
 
 impl Omissions {
@@ -74,16 +74,21 @@ impl Omissions {
         self.skipped.iter().find(|(_, reason)| **reason == Reason::Secret).map(|(key, _)| &key[..])
     }
 
-    /// Whether a key keeps another value than the sources give it.
-    pub(super) fn has_blocked_keys(&self) -> bool {
-        self.skipped.values().any(|reason| *reason == Reason::LeasedInStore)
+    /// Refuses an apply that would leave one of its settings to expire.
+    pub(super) fn reject_expiring_setting(&self) -> Result<(), CliError> {
+        let Some((key, _)) = self.skipped.iter().find(|(_, reason)| **reason == Reason::LeasedInStore) else {
+            return Ok(());
+        };
+        let problem = format!("{} has a TTL or a lease, so it would expire: nothing was applied", escape_bytes(key));
+        let hint = format!("run `tenure ttl {0} --clear` first, or add --exclude {0}", quote(key));
+        Err(CliError::new(CONDITION_FAILED, problem).with_hint(hint))
     }
 
     /// Prints them as lines of the plan, or as warnings if the output is for a program.
     pub(in crate::commands) fn print(&self, mode: Mode, out: &mut Printer) -> Result<(), CliError> {
         let skipped = self.skipped.iter().map(|(key, reason)| {
             let reason = match reason {
-                Reason::LeasedInStore => "differs from the sources, but is skipped because it has a TTL or a lease",
+                Reason::LeasedInStore => "cannot be applied because it has a TTL or a lease",
                 Reason::LeasedInSource => "is skipped because it has a TTL or a lease in its source",
                 Reason::Secret => SKIPPED_SECRET,
                 Reason::MissingSecret => {

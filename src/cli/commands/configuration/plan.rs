@@ -23,6 +23,7 @@ pub(super) struct Plan {
     pub(super) items: Vec<Change>,
     pub(super) unchanged_since: i64,
     pub(super) undoes: Undone,
+    pub(super) deleted: u64,
     unchanged: u64,
     excluded: u64,
     pub(super) left_alone: u64,
@@ -133,6 +134,12 @@ impl Change {
 }
 
 impl Plan {
+    /// Whether it deletes keys, and the source has none of the stored ones.
+    pub(super) fn replaces_all_keys(&self) -> bool {
+        let is_update = |change: &Change| change.before.is_some() && change.after.is_some();
+        self.deleted > 0 && self.unchanged == 0 && !self.items.iter().any(is_update)
+    }
+
     pub(super) fn print_changes(&self, out: &mut Printer) -> Result<(), CliError> {
         let values = self.items.iter().filter(|change| change.describe_mark().is_none());
         let widths = values.map(|change| escape_bytes(&change.key()).chars().count());

@@ -6,11 +6,13 @@ use super::sources::read_schema;
 use crate::args::{History, RawBytes, Reveal, SchemaCommand, SchemaSet, SecretCommand};
 use crate::client::replies::WriteResult;
 use crate::client::{Body, Method, Request, bytes_to_json_field, quote};
+use crate::commands::folders::find_first_key;
 use crate::commands::history::versions::show_history;
 use crate::commands::keys::pages::Pager;
 use crate::commands::keys::write::{Summary, print_response};
 use crate::exit::{CliError, NOT_FOUND};
 use crate::output::{Mode, escape_bytes};
+use crate::session::fence::Fence;
 use crate::session::{Session, print_note};
 use serde_json::{Value, json};
 use tenure_messages::data::{SchemaInfo, SchemaList};
@@ -23,9 +25,15 @@ fn to_key(prefix: &str, name: &[u8]) -> Vec<u8> {
     [prefix.as_bytes(), name].concat()
 }
 
+/// Returns the name of a stored guard or schema. `shop/*` means `shop/`, unless a rule has exactly that name.
+pub(in crate::commands) async fn find_rule_name<'a>(session: &Session, root: &str, typed: &'a RawBytes) -> &'a [u8] {
+    let is_stored = async || session.client.send(&Request::for_key(Method::Get, KV, &to_key(root, &typed.0))).await;
+    if typed.0.ends_with(b"*") && is_stored().await.is_err() { typed.strip_wildcard() } else { &typed.0 }
+}
+
 pub(crate) async fn run_schema_command(session: &mut Session, command: &SchemaCommand) -> Result<(), CliError> {
-    let missing = |scope: &RawBytes| {
-        format!("{} has no schema of its own; `tenure schema ls` lists the schemas", escape_bytes(&scope.0))
+    let missing = |scope: &[u8]| {
+        format!("{} has no schema of its own; `tenure schema ls` lists the schemas", escape_bytes(scope))
     };
     let explain = |error: CliError, scope| match &error {
         CliError::Client(refusal) if refusal.has_code("key-not-found") => error.with_message(missing(scope)),
@@ -34,29 +42,35 @@ pub(crate) async fn run_schema_command(session: &mut Session, command: &SchemaCo
     match command {
         SchemaCommand::Set(args) => set_schema(session, args).await,
         SchemaCommand::Show(name) => {
-            show_schema(session, &name.scope.0).await.map_err(|error| explain(error, &name.scope))
+            let scope = find_rule_name(session, SCHEMA_PREFIX, &name.scope).await;
+            show_schema(session, scope).await.map_err(|error| explain(error, scope))
         }
         SchemaCommand::Ls => list_schemas(session).await,
         SchemaCommand::History { name, limit } => {
-            let key = RawBytes(to_key(SCHEMA_PREFIX, &name.scope.0));
+            let scope = find_rule_name(session, SCHEMA_PREFIX, &name.scope).await;
+            let key = RawBytes(to_key(SCHEMA_PREFIX, scope));
             let history = History { key, diff: true, limit: *limit, secrets: Reveal { reveal: true } };
             show_history(session, &history).await.map_err(|error| match error {
                 // That hint is about folders of ordinary keys.
-                CliError::WithHint { error, .. } => explain(*error, &name.scope),
-                error => explain(error, &name.scope),
+                CliError::WithHint { error, .. } => explain(*error, scope),
+                error => explain(error, scope),
             })
         }
         SchemaCommand::Rm(name) => {
-            let done = format!("removed the schema of {}", escape_bytes(&name.scope.0));
-            remove_rule(session, &to_key(SCHEMA_PREFIX, &name.scope.0), &done, missing(&name.scope)).await
+            let scope = find_rule_name(session, SCHEMA_PREFIX, &name.scope).await;
+            let done = format!("removed the schema of {}", escape_bytes(scope));
+            remove_rule(session, &to_key(SCHEMA_PREFIX, scope), &done, missing(scope)).await
         }
         SchemaCommand::Check(args) => super::check::check_files(args, session.mode, &mut session.out),
     }
 }
 
 async fn set_schema(session: &mut Session, args: &SchemaSet) -> Result<(), CliError> {
-    let (scope, shown) = (&args.name.scope.0, escape_bytes(&args.name.scope.0));
-    reject_folder_without_slash(session, scope).await?;
+    let typed = &args.name.scope;
+    // A schema describes a folder or a key. The member refuses any other pattern.
+    let scope = if typed.0.ends_with(b"/*") { typed.strip_wildcard() } else { &typed.0 };
+    let shown = escape_bytes(scope);
+    reject_folder_without_slash(session, scope, "schema").await?;
     let request = Request::for_key(Method::Put, KV, &to_key(SCHEMA_PREFIX, scope)).flag("dry_run", args.dry_run);
     let request =
         request.header("Content-Type", "application/json").body(Body::Inline(read_schema(&args.file)?.text.into()));
@@ -65,7 +79,7 @@ async fn set_schema(session: &mut Session, args: &SchemaSet) -> Result<(), CliEr
     } else {
         format!("set the schema of {shown}")
     };
-    put_rule(session, &request, &done).await.map_err(|error| match &error {
+    put_rule(session, request, &done).await.map_err(|error| match &error {
         CliError::Client(refusal) if refusal.has_code("schema-violation") => error.with_hint(
             "the schema was not set: fix these keys first, or change both together with `tenure apply --schema`"
                 .to_owned(),
@@ -74,8 +88,8 @@ async fn set_schema(session: &mut Session, args: &SchemaSet) -> Result<(), CliEr
     })
 }
 
-/// A schema for `shop` checks none of the keys under `shop/`.
-async fn reject_folder_without_slash(session: &mut Session, scope: &[u8]) -> Result<(), CliError> {
+/// A schema or a secret pattern for `shop` covers none of the keys under `shop/`.
+async fn reject_folder_without_slash(session: &mut Session, scope: &[u8], rule: &str) -> Result<(), CliError> {
     let folder = [scope, b"/"].concat();
     let listing = Request::new(Method::Get, "/v1/kv").with("prefix", &folder);
     if scope.ends_with(b"/") || has_any_key(session, listing).await != Some(true) {
@@ -83,7 +97,7 @@ async fn reject_folder_without_slash(session: &mut Session, scope: &[u8]) -> Res
     }
     match session.client.send(&Request::for_key(Method::Get, KV, scope)).await {
         Err(error) if error.has_code("key-not-found") => Err(CliError::Usage(format!(
-            "{} is a folder and not a key, so this schema would check nothing: use `tenure schema set {} FILE`",
+            "{} is a folder and not a key, so this {rule} would protect nothing: write {}",
             escape_bytes(scope),
             quote(&folder)
         ))),
@@ -96,13 +110,7 @@ async fn has_any_key(session: &mut Session, listing: Request) -> Option<bool> {
     if session.is_curl_mode() {
         return None;
     }
-    let mut pager = Pager::new(listing.flag("keys_only", true).with("limit", "1"));
-    while let Some(page) = pager.next_page(session).await.ok()? {
-        if !page.items.is_empty() {
-            return Some(true);
-        }
-    }
-    Some(false)
+    Some(find_first_key(session, listing).await.ok()?.is_some())
 }
 
 async fn show_schema(session: &mut Session, scope: &[u8]) -> Result<(), CliError> {
@@ -146,8 +154,9 @@ pub(crate) async fn run_secret_command(session: &mut Session, command: &SecretCo
 
 async fn add_secret(session: &mut Session, pattern: &KeyPattern) -> Result<(), CliError> {
     let pattern = pattern.as_bytes();
+    reject_folder_without_slash(session, pattern, "pattern").await?;
     let request = Request::for_key(Method::Put, KV, &to_key(SECRET_PREFIX, pattern)).body(Body::Inline("".into()));
-    put_rule(session, &request, &format!("keys matching {} are now treated as secret", escape_bytes(pattern))).await?;
+    put_rule(session, request, &format!("keys matching {} are now treated as secret", escape_bytes(pattern))).await?;
     let search =
         Request::new(Method::Get, "/v1/kv").with("prefix", find_pattern_range(pattern).start).with("match", pattern);
     if session.mode == Mode::Human && has_any_key(session, search).await == Some(false) {
@@ -181,15 +190,17 @@ async fn list_secrets(session: &mut Session) -> Result<(), CliError> {
     }
 }
 
-async fn put_rule(session: &mut Session, request: &Request, done: &str) -> Result<(), CliError> {
+async fn put_rule(session: &mut Session, request: Request, done: &str) -> Result<(), CliError> {
     let mode = session.mode.require_one_of(Mode::WITH_VALUE)?;
-    let Some(answer) = session.send_or_print_curl(request).await? else { return Ok(()) };
+    let request = Fence::inherited().add_to_request(request);
+    let Some(answer) = session.send_or_print_curl(&request).await? else { return Ok(()) };
     print_response(session, mode, &answer, |result| summarize(done, &result))
 }
 
 async fn remove_rule(session: &mut Session, key: &[u8], done: &str, missing: String) -> Result<(), CliError> {
     let mode = session.mode.require_one_of(Mode::WITH_VALUE)?;
-    let Some(answer) = session.send_or_print_curl(&Request::for_key(Method::Delete, KV, key)).await? else {
+    let request = Fence::inherited().add_to_request(Request::for_key(Method::Delete, KV, key));
+    let Some(answer) = session.send_or_print_curl(&request).await? else {
         return Ok(());
     };
     if answer.json::<WriteResult>()?.deleted == Some(0) {

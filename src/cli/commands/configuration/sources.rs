@@ -1,6 +1,6 @@
 //! Reads the sources of an apply: files, directories, manifests, and the same prefix in another namespace or cluster.
 //!
-//! Invariants: a source is read completely, or the apply fails, because a key that is missed would be deleted. A key that
+//! Invariants: an apply that would delete what its sources lack reads them completely, or fails. A key that
 //! is secret in one source stays secret, whichever source gives its value.
 
 use super::layers::{self, Layer, Setting};
@@ -11,9 +11,7 @@ use crate::commands::masking::{flag_secrets, has_secret_item};
 use crate::commands::transfer::manifests::{
     ManifestKeys, has_manifest_extension, kustomization_error, parse_if_manifest, reject_kustomization_name, show_path,
 };
-use crate::commands::transfer::refusals::{
-    empty_source_error, reject_cut_export, reject_glued_prefix, reject_partial_listing,
-};
+use crate::commands::transfer::refusals::{Gaps, reject_glued_prefix};
 use crate::exit::CliError;
 use crate::formats::export_marks::Ending;
 use crate::formats::manifest::{Manifest, ManifestError, has_secret, read_manifest};
@@ -53,6 +51,8 @@ pub(super) struct Sources {
     pub(super) paths_with_slashes: Vec<Vec<String>>,
     /// The keys that are left out because they have a TTL or a lease in their source.
     pub(super) leased_keys: BTreeSet<Vec<u8>>,
+    /// Whether a file was read as YAML only because it has no other format. An error message can pass for YAML.
+    pub(super) has_guessed_yaml: bool,
 }
 
 /// Where the keys of the files go.
@@ -73,8 +73,12 @@ pub(super) async fn read_sources(
     global: &Global,
     prefix: &[u8],
 ) -> Result<Sources, CliError> {
-    let (mut merged, mut revision) = (Merged::new(args.allow_empty), None);
-    if let Some(name) = args.from_context.as_ref().or(args.from_ns.as_ref()) {
+    let other_store = args.from_context.as_ref().or(args.from_ns.as_ref());
+    let is_single = args.paths.ordered.len() + usize::from(other_store.is_some()) == 1;
+    let gaps = if args.keep_extra && is_single { Gaps::Warn } else { Gaps::Refuse };
+    let mut merged = Merged::new(gaps.accept_if(args.allow_empty), gaps.accept_if(args.format.allow_partial));
+    let mut revision = None;
+    if let Some(name) = other_store {
         let shown = format!("{} in {name}", escape_bytes(prefix));
         let page = read_other_store(session, args, global, prefix).await.map_err(|error| {
             let message = format!("cannot read {shown}: {}", error.message());
@@ -102,12 +106,13 @@ pub(super) struct Merged {
     all: Layer,
     secret_keys: BTreeSet<Vec<u8>>,
     leased_keys: BTreeSet<Vec<u8>>,
-    allows_empty: bool,
+    if_empty: Gaps,
+    if_partial: Gaps,
 }
 
 impl Merged {
-    pub(super) fn new(allows_empty: bool) -> Self {
-        Self { allows_empty, ..Self::default() }
+    pub(super) fn new(if_empty: Gaps, if_partial: Gaps) -> Self {
+        Self { if_empty, if_partial, ..Self::default() }
     }
 
     fn add_layer(&mut self, shown: &str, mut layer: Layer, separator: &str) -> Result<(), CliError> {
@@ -115,8 +120,8 @@ impl Merged {
         self.secret_keys.extend(secrets.map(|(key, _)| key.clone()));
         let leased = layer.extract_if(.., |_, Setting { entry, .. }| entry.lease.is_some() || entry.ttl_ms.is_some());
         self.leased_keys.extend(leased.map(|(key, _)| key));
-        if layer.is_empty() && !self.allows_empty {
-            return Err(empty_source_error(shown));
+        if layer.is_empty() {
+            self.if_empty.report_empty(shown)?;
         }
         if let Some(key) = layer.keys().find(|key| key.is_empty() || key.len() > KEY_BYTES_MAX) {
             let problem = format!("{shown}: the key {:?} must have 1 to {KEY_BYTES_MAX} bytes", escape_bytes(key));
@@ -138,15 +143,25 @@ pub(super) fn merge_files(
 ) -> Result<Sources, CliError> {
     let prefix = target.prefix;
     let (mut unknown_profiles, mut manifest_keys, mut empty_manifest) = (None, ManifestKeys::default(), None);
+    let mut has_guessed_yaml = false;
     for path in &paths.ordered {
         let shown = show_path(path);
         let layer = match read_contents(path, paths.has_file_option(), format)? {
-            Contents::Directory => read_directory(path, prefix)?,
-            Contents::File(file) => convert_file(&file, &shown, format, target, &mut unknown_profiles)?,
+            Contents::Directory => {
+                if paths.has_file_option() && paths.ordered.len() == 1 {
+                    reject_directory_of_settings(path)?;
+                }
+                read_directory(path, prefix)?
+            }
+            Contents::File(file) => {
+                has_guessed_yaml |=
+                    file.named_form.is_none() && formats::detect_by_content(&file.text) == Ok(Form::Yaml);
+                convert_file(&file, &shown, format, target, merged.if_partial, &mut unknown_profiles)?
+            }
             Contents::Manifests(manifests) => {
                 // Without -f, such a file may be meant as settings, whose keys would then be deleted.
                 if !paths.has_file_option() && manifests.iter().all(|(_, manifest)| manifest.objects.is_empty()) {
-                    return Err(ManifestKeys::default().empty_error(&shown));
+                    ManifestKeys::default().report_empty(&shown, Gaps::Refuse)?;
                 }
                 let layer = convert_manifests(manifests, &mut manifest_keys, prefix)?;
                 // A manifest with only other kinds may stand beside those with data.
@@ -159,9 +174,9 @@ pub(super) fn merge_files(
         };
         merged.add_layer(&shown, layer, &format.separator)?;
     }
-    let Merged { all, secret_keys, mut leased_keys, allows_empty } = merged;
-    if let Some(shown) = empty_manifest.filter(|_| all.is_empty() && !allows_empty) {
-        return Err(manifest_keys.empty_error(&shown));
+    let Merged { all, secret_keys, mut leased_keys, if_empty, .. } = merged;
+    if let Some(shown) = empty_manifest.filter(|_| all.is_empty()) {
+        manifest_keys.report_empty(&shown, if_empty)?;
     }
     if let Some(problem) = unknown_profiles.and_then(|unknown| unknown.into_values().next()) {
         return Err(CliError::other(problem));
@@ -192,6 +207,7 @@ pub(super) fn merge_files(
         joined_lists,
         paths_with_slashes,
         leased_keys,
+        has_guessed_yaml,
     })
 }
 
@@ -232,6 +248,20 @@ fn read_contents(path: &Path, has_file_option: bool, format: &SourceFormat) -> R
     let file = read_text(path, format)?;
     let manifest = parse_if_manifest(path, file.named_form, &file.text)?;
     Ok(manifest.map_or(Contents::File(file), |manifest| Contents::Manifests(vec![(show_path(path), manifest)])))
+}
+
+/// Whoever knows `kubectl apply -f DIR` expects the files to be read. Storing them whole would delete their settings.
+fn reject_directory_of_settings(directory: &Path) -> Result<(), CliError> {
+    let files = list_files(directory, 0)?;
+    let Some(first) = files.first().filter(|_| files.iter().all(|file| has_manifest_extension(file))) else {
+        return Ok(());
+    };
+    let problem = format!("{} has no manifests, so each of its files would become one key", directory.display());
+    let hint = format!(
+        "to read their settings, name the files, as in -f {}. To store them whole, leave out -f",
+        first.display()
+    );
+    Err(CliError::Usage(problem).with_hint(hint))
 }
 
 /// A directory without any manifest is an ordinary one.
@@ -394,6 +424,7 @@ fn convert_file(
     shown: &str,
     args: &SourceFormat,
     target: Target<'_>,
+    if_partial: Gaps,
     unknown_profiles: &mut Option<BTreeMap<String, String>>,
 ) -> Result<Layer, CliError> {
     let refused = |why: String| CliError::other(format!("{shown}: {why}"));
@@ -403,17 +434,19 @@ fn convert_file(
     let form = named.map_or_else(|| formats::detect_by_content(text), Ok).map_err(refused)?;
     let misread = |why: String| match named {
         Some(_) => refused(why),
-        None => refused(why).with_hint("the format was guessed; set it with --from, as in --from yaml".to_owned()),
+        None => refused(why).with_hint("the format was guessed; set it with --from, as in --from toml".to_owned()),
     };
     let parse = |line: &str, number: usize| parse_entry(line).map_err(|why| misread(format!("line {number}: {why}")));
     let settings: Vec<Setting> = if form == Form::Ndjson {
-        reject_cut_export(shown, &Ending::from_bytes(text.as_bytes()), args)?;
+        if_partial.report_ending(shown, &Ending::from_bytes(text.as_bytes()))?;
         let lines = text.lines().zip(1..).filter(|(line, _)| !line.trim().is_empty());
         lines.map(|(line, number)| parse(line, number).map(Setting::from)).collect::<Result<_, _>>()?
     } else {
         let layout = Layout { separator: &args.separator, profiles: &args.profile, documents: args.documents };
         let converted = formats::convert_layer(text, form, layout).map_err(misread)?;
-        reject_partial_listing(shown, &converted, args)?;
+        if converted.is_partial {
+            if_partial.report_partial_listing(shown)?;
+        }
         converted.format_notes().for_each(|note| print_note(&format!("{shown}, {note}")));
         if let Some(unknown) = converted.unknown_profiles {
             let name_file = |(name, why): (&String, _)| (name.clone(), format!("{shown}: {why}"));

@@ -3,45 +3,63 @@
 use crate::args::GuardArgs;
 use crate::client::replies::WriteResult;
 use crate::client::{Body, Method, Request, bytes_to_json_field};
+use crate::commands::configuration::rules::find_rule_name;
+use crate::commands::folders::look_for_neighbours;
 use crate::commands::keys::pages::Pager;
 use crate::commands::keys::write::{Summary, print_response};
 use crate::exit::{self, CliError};
 use crate::output::{Mode, escape_bytes};
 use crate::session::Session;
+use crate::session::fence::Fence;
 use serde_json::json;
 use tenure_model::guard::GUARD_PREFIX;
 use tenure_model::{ClaimKind, ClaimName, Guard};
 
 pub(crate) async fn run_guard_command(session: &mut Session, args: &GuardArgs) -> Result<(), CliError> {
-    let prefix = args.prefix.as_ref().map_or(&[][..], |prefix| &prefix.0);
+    let Some(typed) = &args.prefix else { return list_guards(session, b"").await };
+    let prefix = typed.strip_wildcard();
     let names =
         [(ClaimKind::Lock, &args.lock), (ClaimKind::Semaphore, &args.sem), (ClaimKind::Election, &args.election)];
     match names.into_iter().find_map(|(kind, name)| Some(ClaimName::new(kind, name.as_ref()?))) {
-        Some(claim) => set_guard(session, prefix, &claim).await,
-        None if args.remove => remove_guard(session, prefix).await,
+        Some(claim) => {
+            if prefix == typed.0 {
+                look_for_neighbours(session, prefix).await?;
+            }
+            set_guard(session, prefix, &claim).await
+        }
+        None if args.remove => remove_guard(session, find_rule_name(session, GUARD_PREFIX, typed).await).await,
         None => list_guards(session, prefix).await,
     }
+}
+
+fn describe_prefix(prefix: &[u8]) -> String {
+    if prefix.is_empty() { "all keys".to_owned() } else { escape_bytes(prefix) }
 }
 
 async fn set_guard(session: &mut Session, prefix: &[u8], claim: &ClaimName) -> Result<(), CliError> {
     let mode = session.mode.require_one_of(Mode::WITH_VALUE)?;
     let request =
         Request::for_key(Method::Put, "/v1/kv/", &Guard::key(prefix)).body(Body::Inline(claim.to_tagged().into()));
-    let Some(answer) = session.send_or_print_curl(&request).await? else { return Ok(()) };
+    let Some(answer) = session.send_or_print_curl(&Fence::inherited().add_to_request(request)).await? else {
+        return Ok(());
+    };
+    let shown = describe_prefix(prefix);
     print_response(session, mode, &answer, |WriteResult { revision, .. }| {
-        Summary::new(format!("writes to {} now require {claim}, revision {revision}", escape_bytes(prefix)), revision)
+        Summary::new(format!("writes to {shown} now require {claim}, revision {revision}"), revision)
     })
 }
 
 async fn remove_guard(session: &mut Session, prefix: &[u8]) -> Result<(), CliError> {
     let mode = session.mode.require_one_of(Mode::WITH_VALUE)?;
     let request = Request::for_key(Method::Delete, "/v1/kv/", &Guard::key(prefix));
-    let Some(answer) = session.send_or_print_curl(&request).await? else { return Ok(()) };
+    let Some(answer) = session.send_or_print_curl(&Fence::inherited().add_to_request(request)).await? else {
+        return Ok(());
+    };
     if answer.json::<WriteResult>()?.deleted == Some(0) {
         let message = format!("{} has no guard of its own; `tenure guard` lists the guards", escape_bytes(prefix));
         return Err(CliError::new(exit::NOT_FOUND, message));
     }
-    let prefix = escape_bytes(prefix);
+    let prefix = describe_prefix(prefix);
     print_response(session, mode, &answer, |WriteResult { revision, .. }| {
         Summary::new(format!("removed the guard that restricted writes to {prefix}, revision {revision}"), revision)
     })

@@ -5,9 +5,10 @@ use crate::args::Dev;
 use crate::commands::listing::format_count;
 use crate::exit::CliError;
 use crate::server_flags::END_WITH_FLAG;
-use crate::session::destination;
+use crate::session::{destination, print_note};
 use crate::temp_dir::TempDir;
 use rustix::process::{Pid, Signal, kill_process};
+use std::ffi::OsStr;
 use std::fs::File;
 use std::net::SocketAddr;
 use std::os::unix::process::CommandExt;
@@ -20,6 +21,28 @@ use tenure_env::TaskSet;
 const START_POLLS_MAX: u32 = 300;
 const STOP_POLLS_MAX: u32 = 200;
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+/// The beginnings of the variables that lead to a real cluster, its addresses or its files.
+const IGNORED_VARIABLES: [&str; 8] = [
+    "ETCD_",
+    "TENURE_ADVERTISE_",
+    "TENURE_AUDIT_LOG",
+    "TENURE_BACKUP_",
+    "TENURE_BOOTSTRAP_",
+    "TENURE_CONFIG",
+    "TENURE_JOIN",
+    "TENURE_LISTEN_",
+];
+
+fn is_ignored(variable: &OsStr) -> bool {
+    IGNORED_VARIABLES.iter().any(|start| variable.as_encoded_bytes().starts_with(start.as_bytes()))
+}
+
+pub(super) fn note_ignored_variables() {
+    for (name, _) in std::env::vars_os().filter(|(name, _)| is_ignored(name)) {
+        print_note(&format!("note: this temporary cluster ignores {}", name.display()));
+    }
+}
 
 #[derive(Debug)]
 pub(super) struct Members {
@@ -117,6 +140,8 @@ impl Members {
             .arg("--data-dir")
             .arg(dir.join("data"))
             .args([&format!("--{END_WITH_FLAG}"), &std::process::id().to_string()])
+            .env_clear()
+            .envs(std::env::vars_os().filter(|(name, _)| !is_ignored(name)))
             .stdin(Stdio::null())
             .stdout(Stdio::null())
             .stderr(log)

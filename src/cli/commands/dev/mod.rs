@@ -15,12 +15,17 @@ use crate::session::print_note;
 use links::PeerProxy;
 use members::Members;
 use parking_lot::Mutex;
+use rustix::process::getpgrp;
+use rustix::termios::tcgetpgrp;
 use std::io::{BufRead, IsTerminal};
 use std::sync::Arc;
+use std::time::Duration;
 use tenure_env::TaskSet;
 use tenure_telemetry::build_info::{INSTALL_COMMAND, IS_OPTIMISED};
 use tenure_telemetry::stderr;
 use tokio::signal::unix::{SignalKind, signal};
+
+const FOREGROUND_POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 const HELP: &str = "\
 kill N       kill member N (SIGKILL)               restart N    start it again
@@ -111,6 +116,7 @@ fn start_cluster_and_prompt(
     members: &Mutex<Members>,
     links: &PeerProxy,
 ) -> Result<(), CliError> {
+    members::note_ignored_variables();
     members.lock().start_all()?;
     members.lock().wait_until_ready()?;
     out.print_lines(members.lock().startup_banner())?;
@@ -122,11 +128,15 @@ fn start_cluster_and_prompt(
     let asks = std::io::stdin().is_terminal();
     let mut lines = std::io::stdin().lock().lines();
     loop {
+        // Reading the terminal from the background would stop this process, and with it the members' links.
+        while tcgetpgrp(std::io::stdin()).is_ok_and(|group| group != getpgrp()) {
+            std::thread::sleep(FOREGROUND_POLL_INTERVAL);
+        }
         if asks {
             out.write_raw(b"> ")?;
             out.flush()?;
         }
-        let Some(line) = lines.next() else { return Ok(()) };
+        let Some(line) = lines.next() else { break };
         let line = line.map_err(|error| CliError::io("standard input", &error))?;
         match parse_prompt_command(&line, args.members) {
             Ok(PromptCommand::Quit) => return Ok(()),
@@ -139,6 +149,13 @@ fn start_cluster_and_prompt(
         }
         out.flush()?;
     }
+    // In the background of a script, the input is empty from the start. Only a signal ends the cluster then.
+    if !asks {
+        loop {
+            std::thread::park();
+        }
+    }
+    Ok(())
 }
 
 /// Executes a prompt command and returns the text to print.

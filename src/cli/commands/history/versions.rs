@@ -2,7 +2,7 @@
 
 use crate::args::History;
 use crate::client::{Method, Request, from_text_or_base64};
-use crate::commands::folder_hints::folder_hint;
+use crate::commands::folders::folder_hint;
 use crate::commands::masking::{MASK, print_masked_diff};
 use crate::exit::{CliError, NOT_FOUND};
 use crate::output::units::format_size;
@@ -121,6 +121,9 @@ pub(crate) async fn show_history(session: &mut Session, args: &History) -> Resul
         };
         items.append(&mut page.items);
     }
+    if len_as_u64(&items) > args.limit || (page.more && len_as_u64(&items) == args.limit) {
+        note_limit("versions", args.limit);
+    }
     if mode == Mode::Human {
         note_cluster_user_writes(&items);
         let parse = |item| {
@@ -143,6 +146,10 @@ pub(crate) async fn show_history(session: &mut Session, args: &History) -> Resul
             more: page.more,
         }),
     }
+}
+
+pub(super) fn note_limit(items: &str, limit: u64) {
+    print_note(&format!("older {items} are not shown because the limit is {limit}; raise -n to see more"));
 }
 
 /// Notes which revisions were written by a user of the cluster, if the list also has a user of this namespace with the

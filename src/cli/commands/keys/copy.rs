@@ -9,6 +9,7 @@ use super::write::{format_key_count, print_dry_run};
 use crate::args::CopyArgs;
 use crate::client::replies::WriteResult;
 use crate::client::{Entry, Error, Method, Request, bytes_to_json_field, quote};
+use crate::commands::folders::reject_neighbours;
 use crate::commands::masking::{explain_refused_mark, flag_secrets, require_values};
 use crate::exit::{CONDITION_FAILED, CliError, NOT_FOUND, OTHER, OUTCOME_UNKNOWN};
 use crate::output::{Mode, escape_bytes};
@@ -44,6 +45,7 @@ pub(crate) async fn copy_or_move(session: &mut Session, args: &CopyArgs, action:
         true => read_tree(session, &plan).await?,
         false => read_key(session, &plan).await?,
     };
+    reject_neighbours(session, plan.source, entries.iter().map(Entry::key_bytes))?;
     plan.check_leases(&entries)?;
     let prepare = |request: Request| args.fence.add_to_request(request.flag("dry_run", args.trial.dry_run));
     let mut sent = None;

@@ -6,7 +6,7 @@ use super::watch::format_event;
 use crate::args::{Get, Ls, RawBytes, ReadFrom};
 use crate::client::{Answer, Client, Entry, Error, Kind, Method, Request, WatchUpdate, format_api_duration, quote};
 use crate::commands::configuration::stored_schemas::fetch_prefix_schema;
-use crate::commands::folder_hints::folder_hint;
+use crate::commands::folders::{folder_hint, reject_neighbours};
 use crate::commands::masking::{MASK, SKIPPED_SECRET, flag_secrets, require_values};
 use crate::commands::{KeyOrPrefix, select_key_or_prefix};
 use crate::exit::{CliError, NOT_FOUND};
@@ -47,11 +47,6 @@ pub(crate) async fn get(session: &mut Session, args: &Get) -> Result<(), CliErro
     let is_export = args.tree || args.manifest.is_some();
     if !is_export && !args.exclusions.exclude.is_empty() {
         return Err(CliError::Usage("--exclude needs --tree or --manifest".to_owned()));
-    }
-    if !args.tree && args.inclusion.include_secrets {
-        return Err(CliError::Usage(
-            "--include-secrets needs --tree: other forms of get always include them".to_owned(),
-        ));
     }
     if args.indexed_lists && !matches!(session.mode, Mode::Properties | Mode::Env) {
         return Err(CliError::Usage("--indexed-lists needs -o properties or -o env".to_owned()));
@@ -202,6 +197,7 @@ async fn get_prefix(session: &mut Session, args: &Get, prefix: &[u8]) -> Result<
         }
         Mode::Env | Mode::Yaml | Mode::Properties => {
             require_values(&gathered)?;
+            reject_neighbours(session, prefix, gathered.iter().map(Entry::key_bytes))?;
             require_settings(args, &gathered, prefix)?;
             gathered.retain(|entry| session.mode != Mode::Env || !is_folder_marker(entry));
             print_in_config_format(session, args, &gathered, prefix)
@@ -233,7 +229,9 @@ async fn export_configuration(session: &mut Session, args: &Get, prefix: &[u8]) 
     }
     let mut page = Pager::new(flag_secrets(request)).read_all(session).await?;
     note_resolved_revision(read, page.revision);
-    exclusions.remove_entries(prefix, &mut page.items)?;
+    for typed in exclusions.remove_entries(prefix, &mut page.items)? {
+        print_warning(&format!("--exclude {typed} matches no key"));
+    }
     page.drop_leased_items();
     if manifest.is_none() && !args.inclusion.include_secrets {
         skip_secrets(args, &mut page.items, prefix)?;

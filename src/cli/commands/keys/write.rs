@@ -4,7 +4,7 @@ use crate::args::{Del, Incr, Patch, Put, RawBytes, Separator};
 use crate::client::replies::Items;
 use crate::client::{self, Answer, Body, Entry, Method, Request, format_api_duration, from_text_or_base64};
 use crate::commands::access::rights::can_read_key;
-use crate::commands::folder_hints::note_folder_hint;
+use crate::commands::folders::{look_for_neighbours, note_folder_hint};
 use crate::commands::history::approval::{can_prompt, require_approval};
 use crate::commands::listing::format_count;
 use crate::commands::masking::{hide_secret_counter, mask_secrets};
@@ -203,6 +203,7 @@ pub(crate) async fn del(session: &mut Session, args: &Del) -> Result<(), CliErro
         }
         KeyOrPrefix::Prefix(_) if args.target.all => (range.flag("all", true), Some("all keys".to_owned())),
         KeyOrPrefix::Prefix(prefix) => {
+            look_for_neighbours(session, prefix).await?;
             (range.with("prefix", prefix), Some(format!("all keys that begin with {}", escape_bytes(prefix))))
         }
     };
@@ -221,7 +222,13 @@ pub(crate) async fn del(session: &mut Session, args: &Del) -> Result<(), CliErro
     let key = args.target.key.as_ref().map_or(&b""[..], |key| &key.0);
     let answer =
         session.send(&final_request).await.map_err(|error| explain_failed_precondition(error, key, args.cas))?;
-    if args.target.prefix.is_none() {
+    if let Ok(KeyOrPrefix::Prefix([folder @ .., b'*']) | KeyOrPrefix::Key([folder @ .., b'*'])) =
+        select_key_or_prefix(&args.target)
+        && !folder.is_empty()
+    {
+        let folder = client::quote(folder);
+        print_note(&format!("hint: * is no wildcard here; `tenure del --prefix {folder}` deletes all keys below it"));
+    } else if args.target.prefix.is_none() {
         let command = if args.dry_run { "del --dry-run --prefix" } else { "del --prefix" };
         note_folder_hint(key, command, if args.dry_run { "previews deleting" } else { "deletes" });
     }
@@ -323,6 +330,10 @@ pub(in crate::commands) fn print_dry_run(session: &mut Session, mode: Mode, answ
             change => change,
         };
         session.out.print_line(format!("  {change:<8} {}", escape_bytes(&key.name.key_bytes())))?;
+    }
+    let unlisted = (tried.written + tried.deleted).saturating_sub(tried.keys.len() as u64);
+    if unlisted > 0 {
+        print_note(&format!("the list leaves out {}", format_key_count(unlisted)));
     }
     for watched in &tried.watched {
         let what = match (bytes(&watched.range, "key"), bytes(&watched.range, "prefix")) {

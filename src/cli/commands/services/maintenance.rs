@@ -22,7 +22,7 @@ pub(crate) async fn change_maintenance(session: &mut Session, args: &Maintenance
         Some(reason) => Request::new(Method::Put, path).body(Body::Inline(reason.clone().into())),
         None => Request::new(Method::Delete, path),
     };
-    let request = request.with_fence(args.fence.header_value());
+    let request = args.fence.add_to_request(request);
     let Some(Deleted { deleted, .. }) = session.fetch_or_print_json(&request).await? else { return Ok(()) };
     session.out.print_line(qualify_commands(&match (args.end, deleted) {
         (false, _) => format!("{name} is in maintenance until you run `tenure maintenance {name} --end`"),

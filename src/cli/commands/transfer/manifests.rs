@@ -3,7 +3,7 @@
 //! Invariants: no two objects give the same key. Each key of a Secret says that it is secret. This module must not know
 //! YAML.
 
-use super::refusals::empty_source_error;
+use super::refusals::Gaps;
 use crate::client::{Entry, Method, Request, quote};
 use crate::exit::{CliError, DENIED, NOT_FOUND};
 use crate::formats::manifest::{Manifest, ManifestError, read_manifest};
@@ -123,10 +123,10 @@ impl ManifestKeys {
     }
 
     /// Returns the error for sources that have given no key.
-    pub(in crate::commands) fn empty_error(&self, shown: &str) -> CliError {
+    pub(in crate::commands) fn report_empty(&self, shown: &str, gaps: Gaps) -> Result<(), CliError> {
         let hint = "only the ConfigMaps and Secrets of a manifest give keys. To store a whole file, use \
                     `tenure put KEY @FILE`";
-        let error = empty_source_error(shown);
-        if self.has_objects { error } else { error.with_hint(hint.to_owned()) }
+        gaps.report_empty(shown)
+            .map_err(|error| if self.has_objects { error } else { error.with_hint(hint.to_owned()) })
     }
 }

@@ -109,7 +109,7 @@ impl IntoFuture for ApplyBuilder {
             if self.body["items"][0].is_null() && self.body["keep_extra"].is_null() {
                 return Err(Error::invalid("`values` is empty: to delete all keys, use `delete_prefix`"));
             }
-            Ok(self.tenure.write(request).await?.json()?)
+            Ok(self.tenure.write_keys(request).await?.json()?)
         })
     }
 }

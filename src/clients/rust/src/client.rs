@@ -1,11 +1,13 @@
 //! The client object and its settings. The other modules add its calls, and send them through `read` and `write`.
 
+use crate::internal::fences::{InheritedFences, format_scope};
 use crate::internal::http::{self, Answer, Credentials, Endpoint, Options, Patience, Request};
 use crate::scope::Deadline;
 use crate::{Error, Result};
 use futures_util::TryFutureExt as _;
 use std::panic::AssertUnwindSafe;
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 use tenure_dial::{ClientFiles, ClientTls};
 
@@ -21,6 +23,8 @@ pub struct Tenure {
     pub(crate) timeout: Duration,
     /// The claims that writes depend on.
     fences: Vec<Fence>,
+    /// The fences of the `tenure lock` commands that this program runs under. Only writes to keys carry them.
+    inherited_fences: Arc<[String]>,
 }
 
 #[derive(Debug, Clone)]
@@ -56,6 +60,7 @@ impl Tenure {
             files: ClientFiles::default(),
             tls: None,
             timeout: DEFAULT_TIMEOUT,
+            inherited: InheritedFences::default(),
         }
     }
 
@@ -87,10 +92,20 @@ impl Tenure {
 
     /// Sends a write with this client's fences, so that it is applied at most once.
     pub(crate) async fn write(&self, request: Request) -> Result<Answer> {
-        let request = request.with_fence(self.fence_header()?.as_deref()).with_new_idempotency_key()?;
+        self.write_with_fences(request, &[]).await
+    }
+
+    /// Like `write`, with the inherited fences too.
+    pub(crate) async fn write_keys(&self, request: Request) -> Result<Answer> {
+        self.write_with_fences(request, &self.inherited_fences).await
+    }
+
+    async fn write_with_fences(&self, request: Request, inherited: &[String]) -> Result<Answer> {
+        let fences = inherited.iter().cloned().chain(self.fence_header()?).reduce(|all, next| format!("{all},{next}"));
+        let request = request.with_fence(fences.as_deref()).with_new_idempotency_key()?;
         let written = self.read(&request).await.map_err(Error::from);
         // With several fences, the next renewal finds out which one is lost.
-        if let (Err(Error::Fenced), [only]) = (&written, self.fences.as_slice()) {
+        if let (Err(Error::Fenced), [only], []) = (&written, self.fences.as_slice(), inherited) {
             only.deadline.end();
         }
         match written {
@@ -124,6 +139,7 @@ pub struct Builder {
     /// The wrapper keeps the builder `UnwindSafe`.
     tls: Option<AssertUnwindSafe<ClientTls>>,
     timeout: Duration,
+    inherited: InheritedFences,
 }
 
 /// It leaves out the endpoints, because they are not checked yet and may contain a password.
@@ -137,7 +153,8 @@ impl Builder {
     /// Reads the variables that the `tenure` command reads: `TENURE_ENDPOINTS` (default `127.0.0.1:2379`),
     /// `TENURE_NAMESPACE`, `TENURE_TOKEN`, `TENURE_USER` (`NAME:PASSWORD`, or `NAME` with `TENURE_PASSWORD_FILE`),
     /// `TENURE_TOKEN_FILE` if none of these is set, `TENURE_CA`, `TENURE_CERT` and `TENURE_KEY_FILE`. The file of a
-    /// password or token is read again whenever a member refuses it.
+    /// password or token is read again whenever a member refuses it. Under `tenure lock`, writes to keys in the lock's
+    /// cluster and namespace carry `TENURE_FENCE`.
     ///
     /// # Errors
     /// [`Error::Invalid`] if a variable is set but empty, the variables contradict each other, or the password file
@@ -154,7 +171,9 @@ impl Builder {
             value => Ok(value),
         };
         let path = |name: &str| variable(name).map(|value| value.map(PathBuf::from));
+        variable("TENURE_FENCE")?;
         let builder = Self {
+            inherited: InheritedFences::from_variables(&lookup),
             namespace: variable("TENURE_NAMESPACE")?,
             files: ClientFiles {
                 authorities: path("TENURE_CA")?,
@@ -260,6 +279,7 @@ impl Builder {
         if !credentials.is_anonymous() {
             http::check_credentials_allowed(&endpoints, "`Builder::ca` (TENURE_CA)")?;
         }
+        let inherited_fences = self.inherited.select(&format_scope(self.namespace.as_deref(), &self.endpoints)).into();
         let http = http::Client::new(Options {
             endpoints,
             timeout: self.timeout,
@@ -267,7 +287,7 @@ impl Builder {
             credentials,
             namespace: self.namespace,
         })?;
-        Ok(Tenure { http: http.follow_tls_files(&files), timeout: self.timeout, fences: Vec::new() })
+        Ok(Tenure { http: http.follow_tls_files(&files), timeout: self.timeout, fences: Vec::new(), inherited_fences })
     }
 }
 

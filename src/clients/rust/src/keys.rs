@@ -151,7 +151,11 @@ impl Tenure {
         if prefix.as_ref().is_empty() {
             return Err(empty_prefix_error());
         }
-        Ok(self.write(Request::new(Method::Delete, "/v1/kv").with("prefix", prefix)).await?.json::<Deleted>()?.deleted)
+        Ok(self
+            .write_keys(Request::new(Method::Delete, "/v1/kv").with("prefix", prefix))
+            .await?
+            .json::<Deleted>()?
+            .deleted)
     }
 
     /// Adds to a counter, which starts at 0, and returns its new value.
@@ -174,7 +178,7 @@ impl Tenure {
     async fn add_to_counter(&self, key: &[u8], amount: i64, ttl: Option<Duration>) -> Result<i64> {
         let request = Request::for_key(Method::Post, "/v1/counters/", key).with("add", amount.to_string());
         let request = request.with_optional_param("ttl", ttl.map(format_api_duration));
-        Ok(self.write(request).await?.json::<Counter>()?.value)
+        Ok(self.write_keys(request).await?.json::<Counter>()?.value)
     }
 }
 
@@ -227,7 +231,7 @@ impl IntoFuture for PutBuilder {
     type IntoFuture = BoxFuture<'static, Self::Output>;
 
     fn into_future(self) -> Self::IntoFuture {
-        Box::pin(async move { Ok(self.tenure.write(self.request).await?.json::<Written>()?.revision) })
+        Box::pin(async move { Ok(self.tenure.write_keys(self.request).await?.json::<Written>()?.revision) })
     }
 }
 
@@ -251,6 +255,6 @@ impl IntoFuture for DeleteBuilder {
     type IntoFuture = BoxFuture<'static, Self::Output>;
 
     fn into_future(self) -> Self::IntoFuture {
-        Box::pin(async move { Ok(self.tenure.write(self.request).await?.json::<Deleted>()?.deleted > 0) })
+        Box::pin(async move { Ok(self.tenure.write_keys(self.request).await?.json::<Deleted>()?.deleted > 0) })
     }
 }

@@ -26,7 +26,10 @@ impl Tenure {
 
     /// Makes a key expire `ttl` from now, without a new revision. Returns whether the key exists.
     pub async fn set_ttl(&self, key: impl AsRef<[u8]>, ttl: Duration) -> Result<bool> {
-        match self.write(Request::for_key(Method::Put, TTL, key.as_ref()).with("ttl", format_api_duration(ttl))).await {
+        match self
+            .write_keys(Request::for_key(Method::Put, TTL, key.as_ref()).with("ttl", format_api_duration(ttl)))
+            .await
+        {
             Err(Error::Other(cause)) if cause.code() == Some("key-not-found") => Ok(false),
             answer => answer.map(|_| true),
         }

@@ -180,7 +180,7 @@ impl IntoFuture for TxnBuilder {
             if self.then.iter().chain(&self.otherwise).any(|op| op["delete"]["prefix"] == "") {
                 return Err(empty_prefix_error());
             }
-            Ok(self.tenure.write(request).await?.json()?)
+            Ok(self.tenure.write_keys(request).await?.json()?)
         })
     }
 }

@@ -199,6 +199,7 @@ fn rejection_to_status(rejection: &Rejection) -> Status {
         }
         Rejection::ValueLost(problem) => return Status::data_loss(to_message(problem)),
         Rejection::InMaintenance { .. } => return Status::failed_precondition(to_message(&rejection.to_string())),
+        Rejection::Fenced { .. } => return Status::failed_precondition(format!("etcdserver: fenced: {rejection}")),
         Rejection::FenceRequired(problem) => {
             let advice = "write in a transaction that compares the create revision of the holder's key";
             return Status::failed_precondition(format!("etcdserver: {problem}: {advice}"));
@@ -218,7 +219,6 @@ fn rejection_to_status(rejection: &Rejection) -> Status {
         | Rejection::NotJson { .. }
         | Rejection::IdempotencyKeyReused
         | Rejection::SharedLease { .. }
-        | Rejection::Fenced { .. }
         | Rejection::ClaimNotFound { .. }
         | Rejection::NotLeader { .. }
         | Rejection::BadSnapshot(_)

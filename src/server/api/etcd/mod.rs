@@ -454,6 +454,13 @@ impl GrpcHandler {
         Ok(Context { timeout, ..self.stream_context(request)? })
     }
 
+    /// Builds the context of a call that writes keys. It carries the fences in the metadata `tenure-fence`.
+    fn key_write_context<T>(&self, request: &tonic::Request<T>) -> Result<Context, Status> {
+        let fences = crate::rest::codec::fence::from_headers(request.metadata().as_ref())
+            .map_err(|_| Status::invalid_argument("etcdserver: `tenure-fence` must have the form `name=token`"))?;
+        Ok(Context { fences, ..self.unary_context(request)? })
+    }
+
     /// Builds the context of a stream. The timeout applies to each step separately.
     fn stream_context<T>(&self, request: &tonic::Request<T>) -> Result<Context, Status> {
         if errors::asks_for_leader(request.metadata().as_ref()) && !self.has_leader() {

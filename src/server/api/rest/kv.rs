@@ -233,7 +233,7 @@ pub(crate) async fn put(call: &mut Call) -> Outcome {
     let write = ConditionalWrite::prepare(call, &query, key.clone())?;
     let value = receive::read_whole_body(call).await?;
     let idempotency = idempotency::from_request(call, &query, &value, &write.context.caller)?;
-    let lease = lease_choice_from_query(call, &query)?;
+    let lease = lease_choice_from_query(call, &query, LeaseChoice::Detach)?;
     let put = PutOp { key, value, content_type, lease, prev_kv: write.prev_kv, ignore_value: false };
     if query.get_flag("renew")? {
         if let Some(renewed) = Box::pin(write.renew_if_unchanged(call, &put)).await? {
@@ -261,7 +261,8 @@ pub(crate) async fn patch(call: &mut Call) -> Outcome {
     let patch = patch.slice_ref(strip_byte_order_mark(&patch));
     parse(&patch).map_err(|error| Problem::invalid_body(format!("cannot parse the patch as JSON: {error}")))?;
     let idempotency = idempotency::from_request(call, &query, &patch, &write.context.caller)?;
-    let op = Op::MergePatch { key, patch, prev_kv: write.prev_kv, lease: lease_choice_from_query(call, &query)? };
+    let lease = lease_choice_from_query(call, &query, LeaseChoice::Keep)?;
+    let op = Op::MergePatch { key, patch, prev_kv: write.prev_kv, lease };
     write.run(call, op, idempotency).await
 }
 

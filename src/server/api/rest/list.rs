@@ -129,7 +129,7 @@ impl ListRequest {
             self.op.revision = call.resolve_revision(context, read, query.get_read_revision_or_time()?).await?;
         }
         if let (None, Some(point)) = (self.op.modified_after, query.get_revision_or_time("modified_after")?) {
-            self.op.modified_after = Some(call.resolve_start_of_changes(context, read, point).await?);
+            self.op.modified_after = Some(call.resolve_revision(context, read, Some(point)).await?);
         }
         Ok(())
     }

@@ -12,7 +12,7 @@ use crate::receive;
 use std::sync::Arc;
 use tenure_model::KeyRange;
 use tenure_service::planner::{Planner, Source};
-use tenure_service::{ChangePlan, ReadOptions, RevertOp};
+use tenure_service::{ChangePlan, RevertOp};
 
 const POST: AllowedParams = AllowedParams {
     allowed: &[
@@ -35,7 +35,7 @@ pub(crate) async fn post(call: &mut Call) -> Outcome {
     let includes_secrets = secrets_choice == Some(true);
     scalars.reject_unknown_fields()?;
     let to = to.ok_or_else(|| Problem::invalid_parameter("to", "`to` is missing: give a revision or a time"))?;
-    let to = call.resolve_revision(&context, ReadOptions::default(), Some(to)).await?;
+    let to = call.resolve_revision_to_restore(&context, to).await?;
     // The flag may be in the body, which `build_context` does not see.
     context.dry_run = dry_run.then(Arc::default);
     call.dry_run.clone_from(&context.dry_run);

@@ -68,13 +68,13 @@ impl LeaseParams {
     }
 }
 
-pub(crate) fn lease_choice_from_query(call: &Call, query: &Query) -> Result<LeaseChoice, Problem> {
+pub(crate) fn lease_choice_from_query(call: &Call, query: &Query, unsaid: LeaseChoice) -> Result<LeaseChoice, Problem> {
     let said = LeaseParams {
         ttl: query.get_duration("ttl")?.map(|ttl| validate_and_round_ttl("ttl", ttl)).transpose()?,
         lease: query.get_string("lease")?.map(|text| parse_lease_id("lease", text)).transpose()?,
         keep: query.get_optional_flag("keep_ttl")?,
     };
-    said.into_lease_choice(&|| call.service.lease().new_id(), LeaseChoice::Detach)
+    said.into_lease_choice(&|| call.service.lease().new_id(), unsaid)
 }
 
 pub(crate) fn lease_choice_from_fields(

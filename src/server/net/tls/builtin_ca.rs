@@ -13,7 +13,7 @@ use tenure_env::clock::TIMESTAMP_MAX_MS;
 use x509_parser::prelude::{CertificateRevocationList, FromDer, X509Certificate};
 
 /// Certificates are backdated by this much, so that they are valid at once despite clock skew.
-const CLOCK_SKEW_ALLOWANCE: Duration = Duration::from_secs(3_600);
+pub const CLOCK_SKEW_ALLOWANCE: Duration = Duration::from_secs(3_600);
 
 /// A certificate's validity period.
 #[derive(Debug, Clone, Copy)]

@@ -11,7 +11,7 @@ mod members;
 mod server;
 mod suites;
 
-pub use builtin_ca::{Authority, Holder, Issued, Validity, self_signed};
+pub use builtin_ca::{Authority, CLOCK_SKEW_ALLOWANCE, Holder, Issued, Validity, self_signed};
 pub use keys::MemberKey;
 pub use keys::{PublicKey, Signature, verify_endorsement};
 pub use members::{MemberTls, OutgoingTls};

@@ -37,7 +37,7 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use tenure_backup::Retention;
-use tenure_env::parse_duration;
+use tenure_env::{parse_duration, parse_lifetime};
 use tenure_model::limits;
 use tenure_model::limits::memory_shares::MemoryShares;
 use tenure_net::Proxies;
@@ -391,7 +391,7 @@ impl SettingsParser<'_> {
             tls,
             quota_bytes: self.parse_size("quota-bytes", 4096, u64::MAX),
             auto_compact: self.parse_setting("auto-compact", parse::auto_compact, AutoCompact::Off),
-            auto_compact_min_age: self.parse_duration("auto-compact-min-age", Duration::ZERO),
+            auto_compact_min_age: self.parse_setting("auto-compact-min-age", parse_lifetime, Duration::ZERO),
             // Tenure's own commands rely on the default, so a lower limit is raised to it.
             txn_ops_max: self.parse_setting("max-txn-ops", parse::count, 0).max(limits::TXN_OPS_MAX),
             snapshot_bytes: self.parse_size("snapshot-bytes", 4096, u64::MAX),
@@ -504,7 +504,7 @@ impl SettingsParser<'_> {
     fn parse_backup(&mut self) -> Option<Backup> {
         let key_file = self.optional_path("backup-key-file");
         let retention = Retention {
-            age: self.parse_duration("backup-keep", Duration::ZERO),
+            age: self.parse_setting("backup-keep", parse_lifetime, Duration::ZERO),
             images: self.parse_setting("backup-images", parse::count, 1),
             image_every: self.parse_duration("backup-every", Duration::from_secs(60)),
         };

@@ -106,7 +106,10 @@ impl Planner {
         let is_unchanged = match (&self.source, current, wanted) {
             (_, None, wanted) => wanted.is_none(),
             (Source::Past, Some(current), wanted) => wanted.is_some_and(|wanted| current.has_same_content(&wanted)),
-            (Source::Items { .. }, Some(current), Some(item)) => current.satisfies_item(&item),
+            (Source::Items { .. }, Some(current), Some(item)) => {
+                let would_expire = current.has_lease && !item.has_lease && !self.includes_leased;
+                current.satisfies_item(&item) && !would_expire
+            }
             (Source::Items { kept_prefix }, Some(_), None) => {
                 kept_prefix.as_ref().is_some_and(|it| key.starts_with(it))
             }
@@ -188,7 +191,7 @@ mod tests {
             ("?", "?", Write, Write),
             ("1", "1 typed", Write, Write),
             ("1 typed", "1", Write, Keep),
-            ("1 leased", "1", Keep, Keep),
+            ("1 leased", "1", Keep, SkipLeased),
             ("1 leased", "2", SkipLeased, SkipLeased),
             ("1 leased", "-", SkipLeased, SkipLeased),
             ("1", "2 leased", SkipLeased, SkipLeased),

@@ -214,6 +214,11 @@ impl Validation {
                     "a schema needs a key or a prefix outside _tenure/, such as shop/".to_owned(),
                 ));
             }
+            if scope.0.contains(&b'*') {
+                let problem =
+                    "a schema takes a key or a folder such as shop/, and no pattern: with *, it would check nothing";
+                return Err(invalid("key", problem.to_owned()));
+            }
             if preview.count_schemas() > SCHEMAS_MAX.max(self.view.list_scopes().len()) {
                 return too_many(SCHEMAS_MAX, "schemas", "remove one first");
             }

@@ -13,6 +13,8 @@ pub enum TlsProblem {
     Expired,
     /// The other end says that this side's certificate has expired.
     OwnExpired,
+    /// The other end says that this side's certificate is revoked.
+    OwnRevoked,
 }
 
 impl TlsProblem {
@@ -25,6 +27,7 @@ impl TlsProblem {
             Error::InvalidCertificate(why) if crate::explain::is_ca_used_as_end_entity(why) => Some(Self::Untrusted),
             Error::InvalidCertificate(CertificateError::ExpiredContext { .. }) => Some(Self::Expired),
             Error::AlertReceived(AlertDescription::CertificateExpired) => Some(Self::OwnExpired),
+            Error::AlertReceived(AlertDescription::CertificateRevoked) => Some(Self::OwnRevoked),
             _ => None,
         }
     }

@@ -1,7 +1,9 @@
 //! A wrong guess is told the right command or request, and that one works.
 
+use crate::cli::Shell;
 use crate::cli::configuration::{run, start_shop, write_file};
 use crate::support::rest_client::start_node;
+use crate::support::start_server;
 
 const PREPARATION: [&str; 6] = [
     "put k v",
@@ -54,5 +56,19 @@ async fn every_suggested_request_works() {
         assert_eq!(refusal["hint"], format!("in Tenure, that is {}", row[1]), "{}", row[0]);
         let (request, body) = row[1].split_once(" with the body ").unwrap_or((row[1], ""));
         assert!(api.open(request, body).await.status().is_success(), "{request}");
+    }
+}
+
+#[test]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
+fn everyday_one_liners_work_unless_they_would_lose_data() {
+    const SETUP: &str = r#"mkdir bin; ln -s "$TENURE" bin/tenure; PATH=$PWD/bin:$PATH
+        { tenure put app/color blue; tenure put app/db/host db1; tenure put app/db/port 5432
+          tenure put app-staging/color green; } >/dev/null"#;
+    let lines: Vec<&str> = include_str!("one_liners.txt").lines().collect();
+    for pair in lines.windows(2).filter(|pair| !pair[1].is_empty() && !pair[1].starts_with('#')) {
+        let node = start_server();
+        let output = Shell::new(&node.url()).run_script(&format!("{SETUP}\n{}", pair[1]));
+        assert_eq!(output.code != 0, pair[0].starts_with("# Refused:"), "{}: {}", pair[1], output.stderr);
     }
 }

@@ -4,4 +4,5 @@ mod directory;
 mod guesses;
 mod lists;
 mod manifests;
+mod slips;
 mod text_files;

@@ -5,10 +5,12 @@
 //! process cannot. Writes that arrive after the whole host was paused must be rejected by fencing.
 
 use crate::args::HoldArgs;
-use crate::client::Client;
-use crate::exit::{CliError, NOT_FOUND, WRAPPER_FAILED, status_to_exit_code};
+use crate::client::{Client, Kind};
+use crate::exit::{CliError, DENIED, NOT_FOUND, WRAPPER_FAILED, status_to_exit_code};
 use crate::output::units::format_duration_ms;
 use crate::output::{Mode, Printer};
+use crate::session::destination::fence_scope;
+use crate::session::fence::find_enclosing_claims;
 use crate::session::{Session, print_note, print_warning};
 use crate::signals::{Signals, signal_exit_code};
 use crate::warden::{CommandEnd, WrappedCommand, map_to_wrapper_failure};
@@ -17,6 +19,7 @@ use std::ffi::OsString;
 use std::io::IsTerminal as _;
 use std::time::Duration;
 use tenure_client::internal::claim::{AcquireError, Claim, ClaimKind, ClaimPlan};
+use tenure_client::internal::fences::InheritedFences;
 use tenure_client::internal::time::add_jitter;
 use tenure_dial::internal::Backoff;
 use tenure_env::host_time;
@@ -111,6 +114,7 @@ pub(super) async fn hold_claim(session: &mut Session, asking: ClaimOptions, args
 }
 
 async fn acquire_and_hold(session: &mut Session, plan: &HoldPlan) -> Result<(), CliError> {
+    let enclosing = find_enclosing_claims(&session.client).await?;
     let mut signals = Signals::listen_for_holder(!plan.command_line.is_empty())?;
     let mut lost = None;
     loop {
@@ -119,14 +123,18 @@ async fn acquire_and_hold(session: &mut Session, plan: &HoldPlan) -> Result<(), 
             print_acquired(&mut session.out, session.mode, plan, &held)?;
             hold_without_command(&mut held, &mut signals).await
         } else {
-            run_command_while_held(plan, &mut held, &mut signals).await
+            run_command_while_held(plan, &enclosing, &mut held, &mut signals).await
         };
         match ended {
             Ok(HoldOutcome::Lost) if plan.should_reacquire => {
                 print_note(&format!("{}; waiting to acquire it again", describe_loss(&held)));
                 lost = Some(held);
             }
-            Ok(HoldOutcome::Lost) => return Err(CliError::new(WRAPPER_FAILED, describe_loss(&held))),
+            Ok(HoldOutcome::Lost) => {
+                let is_denied = held.renewal_error().is_some_and(|error| error.kind() == Kind::Denied);
+                let code = if is_denied && plan.command_line.is_empty() { DENIED } else { WRAPPER_FAILED };
+                return Err(CliError::new(code, describe_loss(&held)));
+            }
             // Do not release the claim, so that no other client starts before its TTL expires.
             Ok(HoldOutcome::WardenKilled) => {
                 let message = format!(
@@ -281,6 +289,7 @@ fn command_deadline(held: &Claim) -> Duration {
 /// Runs the command, and stops it before another client can hold the claim.
 async fn run_command_while_held(
     plan: &HoldPlan,
+    enclosing: &InheritedFences,
     held: &mut Claim,
     signals: &mut Signals,
 ) -> Result<HoldOutcome, CliError> {
@@ -289,13 +298,17 @@ async fn run_command_while_held(
         ClaimKind::Semaphore => "TENURE_SEMAPHORE_NAME",
         ClaimKind::Election => "TENURE_ELECTION_NAME",
     };
+    let [fences, fence_scopes] = enclosing.to_variables_with(&held.fence(), fence_scope());
     let environment = [
         (variable, plan.claim.name.clone()),
         ("TENURE_FENCING_TOKEN", held.token().to_string()),
         ("TENURE_LEASE", held.lease().to_owned()),
-        ("TENURE_FENCE", held.fence()),
+        fences,
+        fence_scopes,
     ];
-    let command = WrappedCommand::start(&plan.command_line, &environment, plan.grace, command_deadline(held));
+    // A leader is a server, which stops its own workers.
+    let start = if plan.claim.kind == ClaimKind::Election { WrappedCommand::start } else { WrappedCommand::start_job };
+    let command = start(&plan.command_line, &environment, plan.grace, command_deadline(held));
     let mut command = command.map_err(|error| CliError::io("start the command", &error))?;
     loop {
         // The deadline advances with each renewal.

@@ -4,6 +4,7 @@ mod holder;
 mod observe;
 
 use crate::args::{ClaimCommand, ClaimLeased, ClaimLs, Elect, ElectCommand, Lock, Sem};
+use crate::client::from_text_or_base64;
 use crate::client::replies::Items;
 use crate::client::{Body, Method, Request};
 use crate::commands::keys::write::{Summary, print_response};
@@ -96,7 +97,8 @@ async fn send_and_print_status(session: &mut Session, request: Request, done: &s
 }
 
 fn claim_table_row(state: &str, claim: &Claim, left: String) -> Vec<String> {
-    let what = claim.value.clone().or_else(|| claim.permits.map(|permits| permits.to_string())).unwrap_or_default();
+    let value = || escape_bytes(&from_text_or_base64(None, claim.value_base64.as_deref()));
+    let what = claim.value.clone().or_else(|| claim.permits.map(|permits| permits.to_string())).unwrap_or_else(value);
     let owner = claim.owner.clone().unwrap_or_default();
     vec![state.to_owned(), owner, format_optional(claim.token), left, claim.lease.clone(), what]
 }
@@ -205,6 +207,6 @@ async fn print_election_leader(session: &mut Session, name: &str) -> Result<(), 
     };
     match mode {
         Mode::Json | Mode::Ndjson => session.out.print_raw_json(&answer.body),
-        _ => session.out.print_value_line(leader.value.unwrap_or_default()),
+        _ => session.out.print_value_line(from_text_or_base64(leader.value.as_deref(), leader.value_base64.as_deref())),
     }
 }

@@ -1,6 +1,7 @@
 //! `elect --observe`: prints each change of an election's leader. Once started, it outlasts every outage.
 //! It must not hold a claim.
 
+use crate::client::from_text_or_base64;
 use crate::client::{Method, WatchUpdate};
 use crate::commands::keys::follow::Feed;
 use crate::exit::CliError;
@@ -49,7 +50,8 @@ fn print_election_change(
     state: &ElectionState,
     said: &Value,
 ) -> Result<(), CliError> {
-    let (is_vacant, value) = (state.r#type == "vacant", state.value.as_deref().unwrap_or_default());
+    let is_vacant = state.r#type == "vacant";
+    let value = from_text_or_base64(state.value.as_deref(), state.value_base64.as_deref());
     match mode {
         Mode::Json | Mode::Ndjson => session.out.print_json_line(said)?,
         Mode::Value => session.out.print_value_line(value)?,
@@ -57,7 +59,7 @@ fn print_election_change(
             session.out.print_line(format!("election '{name}' has no leader"))?
         }
         _ if is_vacant => session.out.print_line("vacant")?,
-        _ => session.out.print_line(format!("leader {value} (token {})", state.token))?,
+        _ => session.out.print_line(format!("leader {} (token {})", String::from_utf8_lossy(&value), state.token))?,
     }
     session.out.flush()
 }

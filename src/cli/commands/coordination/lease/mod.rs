@@ -17,6 +17,7 @@ use std::time::Duration;
 use tenure_client::internal::lease::{HoldEvent, HoldPlan, LEASES, grant_request, revoke_best_effort};
 use tenure_messages::coordination::{Lease, Page, Renewed};
 use tenure_messages::data::{Deleted, from_text_or_base64};
+use tenure_model::limits::LIST_PAGE_MAX;
 use tokio::io::{AsyncWriteExt as _, Stdout};
 use tokio::sync::mpsc;
 
@@ -147,6 +148,9 @@ async fn show_lease(session: &mut Session, args: &LeaseGet) -> Result<(), CliErr
         if let Some(metadata) = &lease.metadata {
             text += &format!("\nmetadata{colon} {}", escape_bytes(metadata.to_string().as_bytes()));
         }
+        if lease.keys.as_ref().is_some_and(|keys| keys.len() as u64 == LIST_PAGE_MAX) {
+            print_note(&format!("only the first {LIST_PAGE_MAX} keys are shown"));
+        }
         for key in lease.keys.iter().flatten() {
             let key = from_text_or_base64(key.key.as_deref(), key.key_base64.as_deref());
             text += &format!("\nkey{colon} {}", escape_bytes(&key));
@@ -224,7 +228,7 @@ async fn hold_lease(session: &mut Session, args: &LeaseHold) -> Result<(), CliEr
             }
             outage.report(&event);
         }
-        Ok::<_, CliError>(("forbidden", "forbidden", exit::OTHER))
+        Ok::<_, CliError>(("forbidden", "forbidden", exit::DENIED))
     };
     let end = tokio::select! {
         biased;

@@ -3,12 +3,16 @@
 mod namespaces;
 
 use super::approval::require_approval;
-use super::versions::{describe_event_type, print_diff as line_diff, print_message, print_table_with_messages};
+use super::versions::{
+    describe_event_type, note_limit, print_diff as line_diff, print_message, print_table_with_messages,
+};
 use crate::args::{Below, Diff, Log, Revert, Undelete};
 use crate::client::replies::Items;
 use crate::client::{Answer, Method, Request, from_text_or_base64};
 use crate::commands::configuration::omissions::Omissions;
-use crate::commands::folder_hints::{folder_hint, note_folder_hint};
+use crate::commands::exclusions::reject_unmatched;
+use crate::commands::folders::{folder_hint, note_folder_hint};
+use crate::commands::keys::pages::Pager;
 use crate::commands::keys::write::{Summary, describe_writes, format_key_count, print_response};
 use crate::commands::masking::{
     CHOICE_NEEDED, MASK, choose_secrets, describe_mark, explain_refused_mark, missing_choice_error, print_masked_diff,
@@ -198,7 +202,7 @@ pub(crate) async fn show_change_log(session: &mut Session, args: &Log) -> Result
     if session.print_if_curl(&request)? {
         return Ok(());
     }
-    let mut items: Vec<Value> = Vec::new();
+    let (mut items, mut has_more): (Vec<Value>, _) = (Vec::new(), false);
     loop {
         let page: Page = session.send(&request).await?.json()?;
         items.extend(page.items);
@@ -207,17 +211,15 @@ pub(crate) async fn show_change_log(session: &mut Session, args: &Log) -> Result
             print_note(&format!("changes up to revision {} have been compacted", page.compacted_before));
         }
         let left = args.limit.saturating_sub(u64::try_from(items.len()).unwrap_or(u64::MAX));
-        if left == 0 && page.next.is_some() && args.since.is_some() {
-            print_note(&format!(
-                "older changes are not shown because the limit is {}; raise -n to see more",
-                args.limit
-            ));
+        if left == 0 && page.next.is_some() {
+            has_more = true;
+            note_limit("changes", args.limit);
         }
         let Some(next) = page.next.filter(|_| left > 0) else { break };
         request = request.with("cursor", next).with("limit", left.min(PAGE_MAX).to_string());
     }
     match mode {
-        Mode::Json => session.out.print_json(&json!({ "items": items })),
+        Mode::Json => session.out.print_json(&json!({ "items": items, "more": has_more })),
         Mode::Ndjson => items.iter().try_for_each(|item| session.out.print_json_line(item)),
         _ => {
             let row = |item: &Value| {
@@ -334,7 +336,8 @@ pub(crate) async fn revert(session: &mut Session, args: &Revert) -> Result<(), C
     }
     let prefix = args.below.prefix.as_ref().or(args.below.path.as_ref());
     reject_skip_of_named_secret(session, prefix.filter(|_| choice == Some(false))).await?;
-    let exclude = args.exclusions.to_patterns(prefix.map_or(&[], |prefix| &prefix.0));
+    let prefix = prefix.map_or(&[][..], |prefix| &prefix.0);
+    let exclude = args.exclusions.to_patterns(prefix);
     if !exclude.is_empty() {
         request = request.with_json_body(&json!({ "exclude": exclude }));
     }
@@ -354,6 +357,14 @@ pub(crate) async fn revert(session: &mut Session, args: &Revert) -> Result<(), C
     let omissions = Omissions::from_answer(&answer)?;
     omissions.add_to_answer(&mut answer)?;
     omissions.print(mode, &mut session.out)?;
+    if planned.deleted > 0 && !exclude.is_empty() {
+        let mut entries = Vec::new();
+        for revision in [planned.to.revision, planned.unchanged_since] {
+            let listing = Request::new(Method::Get, "/v1/kv").with("prefix", prefix).flag("keys_only", true);
+            entries.extend(Pager::new(listing.with("revision", revision.to_string())).read_all(session).await?.items);
+        }
+        reject_unmatched(&args.exclusions.remove_entries(prefix, &mut entries)?, planned.deleted)?;
+    }
     if let Some(key) = omissions.find_skipped_secret().filter(|_| choice.is_none()) {
         if !args.dry_run || planned.items.is_empty() {
             return Err(missing_choice_error(key));
@@ -371,7 +382,7 @@ pub(crate) async fn revert(session: &mut Session, args: &Revert) -> Result<(), C
         ));
     }
     let Some(changes) = describe_writes(("write", writes), ("delete", deleted)) else {
-        let other = if omissions.find_skipped_secret().is_some() { " other" } else { "" };
+        let other = if left_alone > 0 || omissions.find_skipped_secret().is_some() { " other" } else { "" };
         print_note(&format!("nothing to revert: no{other} differences from {}", to.describe_with_time()));
         return Ok(());
     };
@@ -429,9 +440,8 @@ async fn undelete_key(session: &mut Session, args: &Undelete) -> Result<(), CliE
         }
         [deleted, before] if before.r#type == "put" => deleted.revision,
         _ => {
-            return Err(CliError::other(format!(
-                "the value that {key} had before it was deleted is no longer in the history"
-            )));
+            let problem = format!("the value that {key} had before it was deleted is no longer in the history");
+            return Err(CliError::new(exit::COMPACTED, problem));
         }
     };
     let request = Request::new(Method::Post, "/v1/revert").with("key", &args.key.0).flag("leased", true);

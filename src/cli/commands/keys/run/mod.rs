@@ -12,6 +12,7 @@ use super::follow::{Followed, LastChange, find_last_change, wait_for_changes_to_
 use super::pages::Pager;
 use crate::args::{RawBytes, RunArgs};
 use crate::client::{Method, Request};
+use crate::commands::folders::reject_neighbours;
 use crate::commands::masking::require_values;
 use crate::commands::rolling::{
     Beginning, Change, Fleet, KeyRevisions, Origin, Program as _, Source, Version, hash_source,
@@ -86,7 +87,9 @@ fn is_empty_prefix(error: &CliError) -> bool {
 /// Returns the message, with the hint if it is one of our own.
 fn describe_problem(error: &CliError) -> String {
     match error {
-        CliError::Failed { message, hint: Some(hint), .. } => format!("{message} ({hint})"),
+        CliError::Failed { hint: Some(hint), .. } | CliError::WithHint { hint, .. } => {
+            format!("{} ({hint})", error.message())
+        }
         error => error.message(),
     }
 }
@@ -181,6 +184,12 @@ impl<'a> Keys<'a> {
             in_history = find_last_change(&self.session.client, &self.list_targets(), revision).await?;
         }
         self.revision = revision;
+        for RawBytes(prefix) in &self.args.prefixes {
+            // A neighbour that another, longer prefix names is wanted.
+            let is_named = |key: &[u8], other: &[u8]| other.len() > prefix.len() && key.starts_with(other);
+            let unnamed = keys.keys().filter(|key| !self.args.prefixes.iter().any(|other| is_named(key, &other.0)));
+            reject_neighbours(self.session, prefix, unnamed)?;
+        }
         empty_prefixes.into_iter().try_for_each(|prefix| check_empty_prefix(self.args, prefix))?;
         if let Some(warning) = environment.finish().filter(|warning| self.warning.as_ref() != Some(warning)) {
             print_warning(self.warning.insert(warning));

@@ -1,8 +1,9 @@
 //! The command that a watch runs. It has its own process group and is given one event.
 
 use crate::args::{RunMode, Watch};
-use crate::client::WatchEvent;
+use crate::client::{Entry, WatchEvent};
 use crate::exit::CliError;
+use crate::output::escape_bytes;
 use crate::signals::enable_for_children;
 use crate::warden::WrappedCommand;
 use futures_util::future::OptionFuture;
@@ -39,7 +40,7 @@ impl Running {
             enable_for_children(signal)?;
         }
         let (writer, stdin) = open_stdin(event.is_some()).map_err(|error| CliError::io("start the command", &error))?;
-        let environment = event.into_iter().flat_map(event_env_vars);
+        let environment = event.map(|event| list_variables(event, args.stdin_only)).transpose()?.into_iter().flatten();
         let child = WrappedCommand::start_in_new_group(&args.command, environment, stdin, args.grace).await?;
         let feed = writer.zip(event).map(|(mut stdin, event)| {
             let line = event.line.clone();
@@ -89,16 +90,24 @@ fn open_stdin(has_event: bool) -> std::io::Result<(Option<pipe::Sender>, OwnedFd
     Ok((Some(writer), reader.into_blocking_fd()?))
 }
 
-fn event_env_vars(event: &WatchEvent) -> [(&'static str, Option<OsString>); 5] {
-    let bytes = |bytes: &[u8]| {
-        let fits = bytes.len() <= VARIABLE_BYTES_MAX && !bytes.contains(&0);
-        fits.then(|| OsStr::from_bytes(bytes).to_owned())
+/// Fails if a key or a value does not fit into a variable, because the command would take it for empty.
+fn list_variables(event: &WatchEvent, is_stdin_only: bool) -> Result<[(&'static str, Option<OsString>); 5], CliError> {
+    let convert = |bytes: &[u8]| match bytes.len() <= VARIABLE_BYTES_MAX && !bytes.contains(&0) {
+        true => Ok(Some(OsStr::from_bytes(bytes).to_owned())),
+        false if is_stdin_only => Ok(None),
+        false => Err(CliError::other(format!(
+            "the change of {} at revision {} does not fit into variables: it has a NUL or more than 100 kB",
+            escape_bytes(&event.key),
+            event.revision
+        ))
+        .with_hint("add --stdin-only, and let the command read values from the JSON on its standard input".to_owned())),
     };
-    [
+    let convert_value = |value: Option<&[u8]>| value.filter(|_| !is_stdin_only).map_or(Ok(None), convert);
+    Ok([
         ("TENURE_EVENT", Some(if event.is_put { "put" } else { "delete" }.into())),
-        ("TENURE_KEY", bytes(&event.key)),
+        ("TENURE_KEY", convert(&event.key)?),
         ("TENURE_REVISION", Some(event.revision.to_string().into())),
-        ("TENURE_VALUE", if event.is_put { bytes(&event.value) } else { None }),
-        ("TENURE_PREV_VALUE", event.previous.as_ref().and_then(|previous| bytes(&previous.value_bytes()))),
-    ]
+        ("TENURE_VALUE", convert_value(event.is_put.then_some(&event.value[..]))?),
+        ("TENURE_PREV_VALUE", convert_value(event.previous.as_ref().map(Entry::value_bytes).as_deref())?),
+    ])
 }

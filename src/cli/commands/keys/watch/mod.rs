@@ -8,7 +8,7 @@ mod show;
 use super::follow::Feed;
 use crate::args::{BARE_PREFIX, RawBytes, RunMode, Watch};
 use crate::client::{Method, Request};
-use crate::commands::folder_hints::note_folder_hint;
+use crate::commands::folders::{look_for_neighbours, note_folder_hint};
 use crate::exit::{COMPACTED, CliError};
 use crate::output::Mode;
 use crate::parse_time::RevisionOrTime;
@@ -36,6 +36,14 @@ pub(crate) async fn watch(session: &mut Session, args: &Watch) -> Result<(), Cli
     if !has_bare_prefix(args) {
         for key in &args.keys {
             note_folder_hint(&key.0, "watch --prefix", "follows");
+        }
+    }
+    let bare_prefixes = args.keys.iter().filter(|_| has_bare_prefix(args));
+    for prefix in bare_prefixes.chain(&args.prefixes).filter(|_| !args.command.is_empty()) {
+        match look_for_neighbours(session, &prefix.0).await {
+            // The watch itself waits out an outage, or reports the error.
+            Err(CliError::Client(_)) => break,
+            checked => checked?,
         }
     }
     let target = args.keys.iter().chain(&args.prefixes).next().map_or(&[][..], |target| &target.0);

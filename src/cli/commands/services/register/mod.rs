@@ -31,7 +31,7 @@ pub(crate) async fn register(session: &mut Session, args: &Register) -> Result<(
         meta: args.meta.clone(),
         ttl: args.ttl,
         has_check: check.is_some(),
-        fence: args.fence.header_value().map(str::to_owned),
+        fence: args.fence.header_value(),
         wait: args.wait.or(args.only_try.then_some(Duration::ZERO)),
     };
     let signals = Signals::listen_for_holder(!args.command.is_empty())?;

@@ -7,10 +7,11 @@ use super::Pass;
 use super::compare::{Relation, arrange_by_keys, count_equal, split_keywords};
 use super::mask::Mask;
 use super::missing::{Optional, find_attribute, list_members, require_defined, require_itself_defined};
+use super::nesting::choose_stand_in;
 use super::quote::Syntax;
 use super::stored::View::{self, Declared, Kept, Number, NumberItems, Printed, PrintedItems, Text, Typed};
 use super::stored::{Stored, choose_exact_form, choose_index, is_list, prepare_output, prepare_python_syntax};
-use super::stored::{replace_scalars, write_json};
+use super::stored::{replace_scalars, require_clear_truth, write_json};
 use minijinja::value::{Kwargs, Rest, Serde, Value, ValueKind, ValueOrKwargs};
 use minijinja::{AutoEscape, Environment, Error, ErrorKind, State, UndefinedBehavior, filters, functions, tests};
 use minijinja_contrib::pycompat::unknown_method_callback;
@@ -193,6 +194,12 @@ fn apply_filter(state: &mut State<'_, '_>, filter: &Filter, mut given: Vec<Value
         ("e" | "escape", [value]) => arguments[0] = prepare_output(state, value)?,
         ("pprint", [value]) => arguments[0] = prepare_python_syntax(value),
         ("attr", [container, index]) => arguments[1] = choose_index(container, index),
+        ("d" | "default", [value, _, is_lax]) if is_lax.is_true() => require_clear_truth(value)?,
+        ("select" | "reject", [items]) => list_members(items).iter().try_for_each(require_clear_truth)?,
+        ("selectattr" | "rejectattr", [items, path]) => {
+            let check = |item: &Value| require_clear_truth(&find_attribute(item, &path.to_string()));
+            list_members(items).iter().try_for_each(check)?;
+        }
         // Digits in another base are text.
         ("int", [value, rest @ ..]) if rest.len() > 1 || keywords.contains_key("base") => {
             arguments[0] = Declared.apply(value);
@@ -225,6 +232,9 @@ fn call_filter(state: &mut State<'_, '_>, filter: &Filter, arguments: &[Value]) 
     let &Filter { name, syntax, .. } = filter;
     match name {
         "bool" => Value::from_function(convert_to_bool).call(state, arguments),
+        "quote" if filter.pass == Pass::Check => {
+            Ok(Value::from_safe_string(choose_stand_in(&arguments.first().map(Value::to_string).unwrap_or_default())))
+        }
         "quote" => {
             let quote = move |text: String, named: Option<String>| syntax.quote(&text, named.as_deref());
             Value::from_function(quote).call(state, arguments)

@@ -6,13 +6,14 @@
 //! minijinja cannot track where a string came from. So if the template prints a special character that stored text has
 //! too, it is rendered again with those characters masked in stored text. Filters such as `quote` take the mask off.
 //! The string is allowed only if the masked rendering prints it too, because then the template wrote it or asked for
-//! it. `Pass::Check` looks for missing keys.
+//! it. `Pass::Check` looks for missing keys, and for `quote` inside the file's own quotes.
 
 mod compare;
 mod data;
 mod filters;
 mod mask;
 mod missing;
+mod nesting;
 mod odd;
 mod operators;
 mod quote;
@@ -57,7 +58,7 @@ struct Attempt {
 enum Pass {
     /// To get its text. Only minijinja refuses undefined values, and comparisons take them.
     Write,
-    /// To find a missing key wherever it is used.
+    /// To find a missing key wherever it is used, and where the results of `quote` end up.
     Check,
 }
 
@@ -96,7 +97,16 @@ fn attempt(input: &Input<'_>) -> Attempt {
     let checker = Reader::new(data, services, Pass::Check, None);
     // An undefined value without a name, as from `[] | first`, counts only if a key is missing.
     let is_missing_key = |error: &Error| error.detail().is_some() || checker.find_missing_key(error).is_some();
-    let missing = input.check(&checker).err().filter(is_missing_key);
+    let checked = input.check(&checker);
+    if let Some(line) = checked.as_ref().ok().and_then(|output| nesting::find_nested_quote(output, input.syntax)) {
+        let problem = format!(
+            "{}: line {line} of the output has `| quote` inside the file's own quotes, a comment or a here-document, \
+             where it does not protect the value: remove your quotes, or quote the whole text, as in `(\"a=\" ~ value) | quote`",
+            input.name
+        );
+        return Attempt { rendering: Rendering::Failed(CliError::other(problem)), is_template_at_fault: true };
+    }
+    let missing = checked.err().filter(is_missing_key);
     let is_template_at_fault =
         missing.as_ref().is_some_and(is_wrong_name) || rendered.as_ref().is_err_and(is_wrong_call);
     let rendering = match (rendered, missing) {
@@ -217,6 +227,28 @@ mod tests {
             Rendering::Failed(error) => Err(error.message()),
             Rendering::Needs(needed) => panic!("{needed:?}"),
         }
+    }
+
+    #[test]
+    fn truth_of_off_or_no_is_refused() {
+        let data = KeyData::from([(Lookup::Config("a/".to_owned()), Some(json!({"x": "Off", "y": "no", "z": "on"})))]);
+        let evaluate = |body: &str| render_with(&format!("{{% set a = config('a/') %}}{body}"), data.clone(), &[]);
+        for body in [
+            "{% if a.x %}{% endif %}",
+            "{{ not a.y }}",
+            "{{ a.x or 1 }}",
+            "{{ a.y and 1 }}",
+            "{{ a.x | default(1, true) }}",
+            "{{ [a.z, a.x] | select | join }}",
+            "{{ [a] | rejectattr('y') | list | length }}",
+        ] {
+            assert!(
+                evaluate(body).is_err_and(|error| error.starts_with("t:1: ") && error.contains("`| bool`")),
+                "{body}"
+            );
+        }
+        let allowed = "{{ a.x | bool }} {{ a.y == 'no' }} {{ a.z and a.x }} {{ a.y | default(1) }}";
+        assert_eq!(evaluate(allowed).as_deref(), Ok("false true Off no"));
     }
 
     #[test]

@@ -9,7 +9,7 @@ use super::compare::{Relation, refuse};
 use super::filters::find_relation;
 use super::mask::Mask;
 use super::missing::{require_defined, require_itself_defined};
-use super::stored::{Stored, View, choose_exact_form, choose_index, prepare_output};
+use super::stored::{Stored, View, choose_exact_form, choose_index, prepare_output, require_clear_truth};
 use minijinja::machinery::{CodeGenerator, Instruction, Instructions, eval, make_string_output, parse};
 use minijinja::value::{Rest, Value, ValueKind};
 use minijinja::{AutoEscape, Environment, Error, ErrorKind, State};
@@ -30,12 +30,14 @@ enum Operator {
     BuildMap,
     /// A test such as `is gt`, which refuses a missing key as `>` does.
     OrderTest,
+    /// A condition, `not`, `and` or `or`.
+    Truth,
     /// Its filter also computes the result, and returns it after the right operand, which a chain uses again.
     Compare(Relation),
 }
 
 /// The name of each operator's filter. No template can write these after a `|`.
-const OPERATORS: [(&str, Operator); 16] = [
+const OPERATORS: [(&str, Operator); 17] = [
     // These eight are in the order of minijinja's `CompareOp`, which it does not export.
     ("==", Operator::Compare(Relation::Equal)),
     ("!=", Operator::Compare(Relation::NotEqual)),
@@ -53,6 +55,7 @@ const OPERATORS: [(&str, Operator); 16] = [
     ("[]", Operator::Index),
     ("{}", Operator::BuildMap),
     ("?is", Operator::OrderTest),
+    ("?if", Operator::Truth),
 ];
 
 pub(super) fn add_operand_filters(environment: &mut Environment<'_>, pass: Pass, mask: Option<&Mask>) {
@@ -111,6 +114,7 @@ fn prepare_operands(
             prepared
         }
         (Operator::OrderTest, _) => operands.to_vec(),
+        (Operator::Truth, [value]) => require_clear_truth(value).map(|()| operands.to_vec())?,
         _ => return Err(ErrorKind::UnknownFilter.into()),
     })
 }
@@ -150,9 +154,9 @@ fn classify(instruction: &Instruction<'_>) -> Option<(Operator, u16)> {
         I::PerformTest(name, Some(2), _) if find_relation(name).is_some_and(Relation::is_order) => {
             (Operator::OrderTest, 2)
         }
+        I::Not | I::JumpIfFalse(_) | I::JumpIfFalseOrPop(_) | I::JumpIfTrueOrPop(_) => (Operator::Truth, 1),
         // `Stored` answers these itself.
-        I::Not | I::JumpIfFalse(_) | I::JumpIfFalseOrPop(_) | I::JumpIfTrueOrPop(_) | I::GetAttr(_) | I::PushLoop(_)
-        | I::FastRecurse | I::UnpackList(_) | I::UnpackLists(_)
+        I::GetAttr(_) | I::PushLoop(_) | I::FastRecurse | I::UnpackList(_) | I::UnpackLists(_)
         // These call the formatter, a macro, or a function that takes its own views.
         | I::Emit | I::ApplyFilter(..) | I::PerformTest(..) | I::CallFunction(..) | I::CallMethod(..) | I::CallObject(_)
         // These only move values, or have none.

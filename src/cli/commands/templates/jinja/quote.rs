@@ -17,6 +17,8 @@ pub(super) enum Syntax {
     Env,
     /// JSON, YAML and TOML share these escapes.
     Json,
+    /// Double quotes in which only `"` and `\` are special, as in Redis, and in systemd's `Environment=`.
+    Double,
     /// Probably that of nginx, HAProxy and many others, but a shell may read the file too.
     Unknown,
 }
@@ -43,19 +45,24 @@ impl Syntax {
 
     /// `named` is the filter's argument, which replaces the file's syntax.
     pub(super) fn quote(self, text: &str, named: Option<&str>) -> Result<Value, Error> {
-        let unknown_name = || refuse("the argument of `quote` must be \"sh\", \"env\", \"json\", \"yaml\" or \"toml\"");
-        let quoted = match named.map_or(Some(self), Self::from_name).ok_or_else(unknown_name)? {
+        let unknown_name =
+            || refuse("the argument of `quote` must be \"double\", \"sh\", \"env\", \"json\", \"yaml\" or \"toml\"");
+        let from_argument = |name| if name == "double" { Some(Self::Double) } else { Self::from_name(name) };
+        let has_control = text.contains(|c: char| c.is_control() && !"\n\r\t".contains(c));
+        let quoted = match named.map_or(Some(self), from_argument).ok_or_else(unknown_name)? {
             Self::Shell | Self::Env if text.contains('\0') => Err("a shell or .env file cannot hold a NUL character"),
             Self::Shell if text.contains(['$', '`', '"', '\\', '!']) => {
                 Ok(format!("'{}'", text.replace('\'', r"'\''")))
             }
             Self::Shell => Ok(format!("\"{text}\"")),
             Self::Env => quote_for_env(text),
-            Self::Unknown if would_expand(text) || text.contains(|c: char| c.is_control() && !"\n\r\t".contains(c)) => {
+            Self::Unknown if would_expand(text) || has_control => {
                 Err("a value has `$`, a backtick or a control character, and the file's name does not tell how to \
-                     quote it; write `| quote(\"sh\")`, or \"env\", \"json\", \"yaml\" or \"toml\"")
+                     quote it; write `| quote(\"double\")` for plain double quotes that no shell reads, or \"sh\", \
+                     \"env\", \"json\", \"yaml\" or \"toml\"")
             }
-            Self::Unknown => Ok(quote_with_backslashes(text, "")),
+            Self::Double if has_control => Err("plain double quotes cannot hold this value's control character"),
+            Self::Double | Self::Unknown => Ok(quote_with_backslashes(text, "")),
             Self::Json => Ok(quote_with_backslashes(text, UNSAFE_IN_YAML)),
         };
         quoted.map(Value::from_safe_string).map_err(refuse)

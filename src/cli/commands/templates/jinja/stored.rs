@@ -55,6 +55,17 @@ impl Stored {
     }
 }
 
+/// Refuses to test the truth of a stored `off` or `no`. As text it is true, but its author may mean false.
+pub(super) fn require_clear_truth(value: &Value) -> Result<(), Error> {
+    let text = Stored::from_value(value).and_then(|stored| stored.text.as_str()).unwrap_or_default();
+    if !["off", "no"].iter().any(|word| word.eq_ignore_ascii_case(text.trim())) {
+        return Ok(());
+    }
+    let problem = "a value is a word for false, but as text it would count as true: add `| bool` to test what it \
+                   says, or `| string` to test whether it is set";
+    Err(Error::new(ErrorKind::InvalidOperation, problem))
+}
+
 /// Reads a decimal number or a boolean. A whole number of more than 128 bits is none, because it would be rounded.
 pub(super) fn parse_number(text: &str) -> Option<Value> {
     match text.trim() {

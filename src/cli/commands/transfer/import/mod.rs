@@ -5,7 +5,7 @@ mod read_ahead;
 
 use super::export::{NDJSON, ProgressReader, open_with_length};
 use super::manifests::{ManifestKeys, parse_if_manifest, reject_emptied_secret, reject_kustomization_name, show_path};
-use super::refusals::{empty_source_error, reject_cut_export, reject_glued_prefix, reject_partial_listing};
+use super::refusals::{Gaps, reject_glued_prefix};
 use crate::args::{Import, OnConflict};
 use crate::client::{Body, Error, Method, Request, Upload};
 use crate::commands::keys::write::format_key_count;
@@ -88,7 +88,7 @@ impl PreparedUpload {
 
 pub(crate) async fn import(session: &mut Session, args: &Import) -> Result<(), CliError> {
     if let Some(urls) = &args.from_etcd {
-        if args.fence.header_value().is_some() {
+        if args.fence.is_set() {
             let problem = "an import from etcd cannot be fenced, so it would go on after the claim is lost; leave out \
                            --fence, and unset TENURE_FENCE";
             return Err(CliError::Usage(problem.to_owned()));
@@ -109,13 +109,6 @@ pub(crate) async fn import(session: &mut Session, args: &Import) -> Result<(), C
     let shown = show_path(&args.file);
     reject_kustomization_name(&args.file)?;
     let named = args.format.from.or_else(|| formats::detect_by_file_name(&args.file));
-    if (args.format.documents.is_some() || !args.format.profile.is_empty())
-        && !matches!(named, Some(Form::Yaml | Form::Properties))
-    {
-        let problem =
-            "--profile and --documents apply only to YAML and properties; add --from yaml or --from properties";
-        return Err(CliError::Usage(problem.to_owned()));
-    }
     let read_input = async || {
         if from_stdin {
             return prepare_upload(args, named, &shown, Box::new(tokio::io::stdin()), None).await;
@@ -136,6 +129,13 @@ pub(crate) async fn import(session: &mut Session, args: &Import) -> Result<(), C
     let prefix = args.prefix.as_ref().map_or(&b""[..], |prefix| &prefix.0);
     let prepared = read_input().await?.mark_secret_lists(session, prefix).await?;
     let PreparedUpload { form, upload, pairs, ndjson, blank_secrets } = prepared;
+    if (args.format.documents.is_some() || !args.format.profile.is_empty())
+        && !matches!(form, Form::Yaml | Form::Properties)
+    {
+        let problem =
+            "--profile and --documents apply only to YAML and properties; add --from yaml or --from properties";
+        return Err(CliError::Usage(problem.to_owned()));
+    }
     if args.format.separator != "/" && (form.is_export() || form == Form::Env) {
         print_warning(&format!("--separator has no effect on the format {}", form_name(form)));
     }
@@ -182,12 +182,12 @@ pub(crate) async fn import(session: &mut Session, args: &Import) -> Result<(), C
     session.out.print_line(format!("imported {imported}, skipped {skipped}, revision {revision}"))
 }
 
-fn reject_incomplete(args: &Import, shown: &str, ending: &Ending) -> Result<(), CliError> {
-    // A failed export leaves nothing, just as an export of no keys does.
-    if *ending == Ending::Empty && !args.allow_empty {
-        return Err(empty_source_error(shown));
+/// An import deletes nothing, so it takes a source that lacks keys.
+fn report_ending(args: &Import, shown: &str, ending: &Ending) -> Result<(), CliError> {
+    match ending {
+        Ending::Empty => Gaps::Warn.accept_if(args.allow_empty).report_empty(shown),
+        _ => Gaps::Warn.accept_if(args.format.allow_partial).report_ending(shown, ending),
     }
-    reject_cut_export(shown, ending, &args.format)
 }
 
 fn form_name(form: Form) -> String {
@@ -226,7 +226,7 @@ async fn prepare_upload(
             // Other lines say nothing about their end, so there is no reason to wait for it.
             None => (Ending::Whole, Box::new(Cursor::new(bytes).chain(reader))),
         };
-        reject_incomplete(args, shown, &ending)?;
+        report_ending(args, shown, &ending)?;
         let upload = Upload::from_reader(ProgressReader::new(reader, length));
         return Ok(PreparedUpload { upload, ..PreparedUpload::from_lines(Form::Ndjson, Bytes::new(), Vec::new()) });
     }
@@ -240,7 +240,7 @@ async fn prepare_upload(
         return Err(refused(format!("it is too long, {limit}")));
     }
     if is_streamable {
-        reject_incomplete(args, shown, &Ending::from_bytes(&bytes))?;
+        report_ending(args, shown, &Ending::from_bytes(&bytes))?;
         return Ok(PreparedUpload::from_lines(Form::Ndjson, bytes, Vec::new()));
     }
     let warn = |text| print_warning(&format!("{shown}: {text}"));
@@ -251,7 +251,7 @@ async fn prepare_upload(
     }
     let form = named.map_or_else(|| formats::detect_by_content(&text), Ok).map_err(refused)?;
     if form == Form::Ndjson {
-        reject_incomplete(args, shown, &Ending::from_bytes(text.as_bytes()))?;
+        report_ending(args, shown, &Ending::from_bytes(text.as_bytes()))?;
         return Ok(PreparedUpload::from_lines(form, text, Vec::new()));
     }
     let layout =
@@ -264,7 +264,11 @@ async fn prepare_upload(
             error.with_hint("to read it as another format, use --from".to_owned())
         }
     })?;
-    reject_partial_listing(shown, &converted, &args.format)?;
+    if converted.is_partial {
+        Gaps::Warn.accept_if(args.format.allow_partial).report_partial_listing(shown)?;
+    } else if converted.pairs.is_empty() {
+        report_ending(args, shown, &Ending::Empty)?;
+    }
     // The member would refuse this only after it has stored the entries before it.
     if let Some(pair) = converted.pairs.iter().find(|pair| pair.key.is_empty()) {
         return Err(refused(format!("line {}: the name is empty; write one, or remove the entry", pair.line)));
@@ -286,8 +290,8 @@ fn prepare_manifest(args: &Import, form: Form, shown: &str, manifest: Manifest) 
     }
     let mut keys = ManifestKeys::default();
     let pairs = keys.add_manifest(manifest, shown)?;
-    if pairs.is_empty() && !args.allow_empty {
-        return Err(keys.empty_error(shown));
+    if pairs.is_empty() {
+        report_ending(args, shown, &Ending::Empty)?;
     }
     Ok(PreparedUpload { blank_secrets: keys.blank_secrets, ..PreparedUpload::from_pairs(form, pairs) })
 }

@@ -7,6 +7,7 @@
 
 pub mod claim;
 pub mod discover;
+pub mod fences;
 pub mod follow;
 pub(crate) mod freshness;
 pub mod http;

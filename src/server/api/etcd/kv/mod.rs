@@ -58,7 +58,7 @@ impl GrpcHandler {
     }
 
     pub(super) async fn put(&self, request: Request<pb::PutRequest>) -> Result<ChunkedResponse, Status> {
-        let context = self.unary_context(&request)?;
+        let context = self.key_write_context(&request)?;
         let request = request.into_inner();
         let admission = self.reserve_byte_budget(self.check_request_size(&request)?)?;
         let (header, result) = self.run_write_op(&context, convert::parse_put_request(request)?).await?;
@@ -71,7 +71,7 @@ impl GrpcHandler {
         &self,
         request: Request<pb::DeleteRangeRequest>,
     ) -> Result<ChunkedResponse, Status> {
-        let context = self.unary_context(&request)?;
+        let context = self.key_write_context(&request)?;
         let request = request.into_inner();
         let admission = self.reserve_byte_budget(self.check_request_size(&request)?)?;
         let (header, result) = self.run_write_op(&context, convert::parse_delete_request(request)?).await?;
@@ -85,7 +85,7 @@ impl GrpcHandler {
         let _tree_memory = tree.map_err(|failure| failure_to_status(&failure))?;
         let (metadata, extensions, Undecoded(message)) = request.into_parts();
         let request = Request::from_parts(metadata, extensions, pb::TxnRequest::from_message(message)?);
-        let context = self.unary_context(&request)?;
+        let context = self.key_write_context(&request)?;
         let request = request.into_inner();
         let admission = self.reserve_byte_budget(self.check_request_size(&request)?)?;
         let txn = convert::parse_txn_request(request, self.service().settings().txn_ops_max())?;

@@ -66,10 +66,11 @@ impl Query {
 }
 
 impl Call {
-    /// Returns the revision that has the state of a point. Returns 0, meaning the newest, if there is no point.
+    /// Returns the revision that has the state of a point. Returns 0, meaning the newest, if there is no point. Before
+    /// its first write, the store is empty.
     ///
     /// # Errors
-    /// `compacted` for a time before the history.
+    /// `compacted` if the state of that time has been discarded.
     pub(crate) async fn resolve_revision(
         &self,
         context: &Context,
@@ -81,25 +82,23 @@ impl Call {
             Some(Point::Revision(revision)) => Ok(revision),
             Some(time) => {
                 let resolved = self.resolve_point(context, read, time).await?;
-                resolved.before_history.map_or(Ok(resolved.revision), |before| Err(before_history_error(before)))
+                let before = resolved.before_history.filter(|_| resolved.is_compacted());
+                before.map_or(Ok(resolved.revision), |before| Err(before_history_error(before)))
             }
         }
     }
 
-    /// Returns the revision after which all changes since a point follow. Unlike `resolve_revision`, it accepts a time
-    /// before the first write, as long as no change has been discarded.
+    /// Returns the revision that a write goes back to.
     ///
     /// # Errors
-    /// `compacted` if some of those changes may be missing.
-    pub(crate) async fn resolve_start_of_changes(
+    /// `compacted` for any time before the history. Going back to before the first write would delete all keys.
+    pub(crate) async fn resolve_revision_to_restore(
         &self,
         context: &Context,
-        read: ReadOptions,
         point: Point,
     ) -> Result<Revision, Problem> {
-        let resolved = self.resolve_point(context, read, point).await?;
-        let before = resolved.before_history.filter(|_| resolved.is_compacted());
-        before.map_or(Ok(resolved.revision), |before| Err(before_history_error(before)))
+        let resolved = self.resolve_point(context, ReadOptions::default(), point).await?;
+        resolved.before_history.map_or(Ok(resolved.revision), |before| Err(before_history_error(before)))
     }
 
     /// Resolves a time before the history to the oldest revision. Only a listing of changes may go on with that.

@@ -48,7 +48,7 @@ pub(crate) async fn get(call: &mut Call) -> Outcome {
     if let (WatchStart::Now, Some(point)) = (request.start, query.get_revision_or_time("after")?) {
         let read = ReadOptions { min_revision: request.min_revision, ..ReadOptions::default() };
         request.start = WatchStart::After(match request.on_compacted {
-            OnCompacted::Fail => call.resolve_start_of_changes(&context, read, point).await?,
+            OnCompacted::Fail => call.resolve_revision(&context, read, Some(point)).await?,
             OnCompacted::Resync => {
                 // A start below the oldest revision makes the watch begin with a reset.
                 let resolved = call.resolve_point(&context, read, point).await?;

@@ -133,6 +133,14 @@ impl Client {
         Self { options: Arc::new(Options { namespace: None, ..Options::clone(&self.options) }), ..self.clone() }
     }
 
+    /// Returns a client for another namespace, with the same login.
+    #[must_use]
+    pub fn with_namespace(&self, namespace: String) -> Self {
+        let credentials = self.options.credentials.clone().with_namespace(Some(namespace.clone()));
+        let options = Options { namespace: Some(namespace), credentials, ..Options::clone(&self.options) };
+        Self { options: Arc::new(options), ..self.clone() }
+    }
+
     /// Makes the client load its TLS files again when they change.
     #[must_use]
     pub fn follow_tls_files(self, files: &ClientFiles) -> Self {
