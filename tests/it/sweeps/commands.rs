@@ -1,6 +1,7 @@
-//! Sweeps the commands, for secrets and for common options that they accept and then ignore.
+//! Sweeps the commands, for secrets and for the rules that hold for all of them.
 
 use super::{SCHEMA, Vault};
+use crate::cli::configuration::{self as cli, start_shop, write_file};
 use crate::released::flags::parse_subcommands;
 use crate::support::binary_path;
 use std::collections::BTreeSet;
@@ -120,13 +121,10 @@ async fn no_command_shows_a_secret_unless_it_is_asked_for_values() {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow: scripts/test-long.sh runs it"]
-async fn common_options_take_effect_or_are_refused() {
+async fn common_options_take_effect_wherever_they_apply() {
     let mut vault = start_vault().await;
-    let (url, dir, mut rows) = (vault.node.url(), vault.path(""), read_rows());
-    // The options of `context` are what it saves or shows.
-    let mut seen = BTreeSet::from(["context set", "context ls", "context show"].map(str::to_owned));
-    rows.retain(|row| seen.insert(row.command.clone()));
-    for row in &rows {
+    let (url, dir) = (vault.node.url(), vault.path(""));
+    for row in &read_first_rows() {
         for options in [
             &["--curl"][..],
             &["--verbose"],
@@ -135,22 +133,101 @@ async fn common_options_take_effect_or_are_refused() {
             &["--timeout", "1ms", "--endpoints", "127.0.0.1:1"],
             &["--message", "why-so"],
         ] {
-            let before = vault.read_audit_log().await.len();
+            let before = vault.read_revision().await;
+            let logged = vault.read_audit_log().await.len();
             let Output { stdout, stderr, code } = run(build_command(&url, &dir).args(options), &dir, row).await;
-            let has_effect = match options[0] {
-                "--curl" => stdout.contains("curl "),
-                "--verbose" => stderr.contains(": status "),
-                // Once the backup has caught up, a restore has no write that could carry the message.
-                "--message" if stdout.contains("wrote 0 keys, deleted 0 keys") => true,
-                "--message" => vault.read_audit_log().await[before..].contains("why-so"),
-                _ => false,
-            };
+            // Reading the audit log is a write too.
+            let has_written = vault.read_revision().await > before + 1;
             // What a command that fails would have done with the option is not known.
-            if code == Some(0) && !has_effect && !stderr.contains(&format!("{} has no effect", options[0])) {
+            let has_asked_member = code == Some(0) && !is_local(row);
+            let is_ignored = match options[0] {
+                "--curl" => has_written || (has_asked_member && !stdout.contains("curl ")),
+                "--verbose" => has_asked_member && !stderr.contains(": status ") && row.command != "login",
+                "--message" => has_written && !vault.read_audit_log().await[logged..].contains("why-so"),
+                "--ca" => has_asked_member && !stderr.contains("--ca has no effect"),
+                _ => has_asked_member && !stderr.contains("cannot be registered for now"),
+            };
+            if is_ignored {
                 vault.failures.push(format!("{}{} ignores {}", row.command, row.arguments, options[0]));
             }
             vault.plant().await;
         }
     }
     vault.finish().await;
+}
+
+/// Returns the first row of each command.
+fn read_first_rows() -> Vec<Row> {
+    let mut seen = BTreeSet::new();
+    read_rows().into_iter().filter(|row| seen.insert(row.command.clone())).collect()
+}
+
+/// Whether the row contacts no member.
+fn is_local(row: &Row) -> bool {
+    let commands = "serve,dev,config check,schema check,cert,context,completion,man,version,openapi,snapshot inspect,\
+                    snapshot restore,recover,backup status,auth reset-root";
+    commands.split(',').any(|name| format!("{} ", row.command).starts_with(&format!("{name} ")))
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow: scripts/test-long.sh runs it"]
+async fn every_command_has_the_same_exit_codes_for_a_denial_and_an_outage() {
+    let vault = start_vault().await;
+    let (url, dir, mut wrong) = (vault.node.url(), vault.path(""), Vec::new());
+    let enable = build_command(&url, &dir).args(["auth", "enable", "--user", "root:pw"]).output().await.unwrap();
+    assert!(enable.status.success());
+    // These need no login, log in by themselves, or read a backup first.
+    let own_logins = ["health", "doctor", "login", "logout", "passwd", "auth status", "auth enable", "restore"];
+    for row in read_first_rows().iter().filter(|row| !is_local(row) && !own_logins.contains(&&*row.command)) {
+        for (endpoint, expected) in [(&*url, 6), ("127.0.0.1:1", 7)] {
+            let output = run(build_command(endpoint, &dir).env("TENURE_TOKEN", "revoked"), &dir, row).await;
+            let expected = if row.arguments.contains("-- ") && row.command != "watch" { 125 } else { expected };
+            // A command that serves waits for an outage to end, and `register` runs its command meanwhile.
+            let outlasts_outage = output.code.is_none() || output.stderr.contains("cannot be registered for now");
+            if output.code != Some(expected) && (endpoint == url || !outlasts_outage) {
+                wrong.push(format!("{}{}: {:?} {}", row.command, row.arguments, output.code, output.stderr));
+            }
+        }
+    }
+    assert!(wrong.is_empty(), "\n{}", wrong.join("\n"));
+}
+
+/// A new command with a prefix must be added to one of these lists.
+#[test]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
+fn no_command_takes_a_folder_for_its_neighbours_too() {
+    const ASKING: [&str; 10] = [
+        "del --prefix app",
+        "cp --prefix app new",
+        "mv --prefix app new",
+        "export app",
+        "get --prefix app -o env",
+        "run --prefix app -- true",
+        "watch --prefix app -- true",
+        "guard app --lock deploy",
+        "render --prefix app --to files --once",
+        "import a.env --prefix app",
+    ];
+    // These show their plan and need --yes, are tested with a backup, only list, or take a name that is no key.
+    const OTHERS: &str = "apply,revert,undo,restore,ls,log,diff,schema,lock,sem,elect,lease ls,discover,role,can,\
+                          auth can-i,bench,config show";
+    let (_node, shell) = start_shop();
+    write_file(&shell, "a.env", "A=1\n");
+    ["app", "app/color"].into_iter().for_each(|key| _ = shell.put(key, "blue"));
+    cli::run(&shell, "export app", 0);
+    for neighbour in ["app-staging/color", "apple"] {
+        shell.put(neighbour, "green");
+        for line in ASKING {
+            let refusal = cli::run(&shell, line, if line.starts_with("run") { 125 } else { 2 });
+            assert!(refusal.contains("app/") || refusal.contains("must end in a slash"), "{line}: {refusal}");
+        }
+        cli::run(&shell, &format!("del {neighbour}"), 0);
+    }
+    shell.put("apple", "green");
+    assert!(cli::run(&shell, "--yes del --prefix app", 0).starts_with("deleted 3"));
+    for Row { command, .. } in read_first_rows().into_iter().filter(|row| !is_local(row)) {
+        let is_listed = ASKING.iter().any(|line| line.starts_with(&format!("{command} ")))
+            || OTHERS.split(',').any(|name| format!("{command} ").starts_with(&format!("{name} ")));
+        assert!(is_listed || !cli::run(&shell, &format!("{command} --help"), 0).contains("PREFIX"), "{command}");
+    }
 }
