@@ -94,7 +94,7 @@ done
 load=()
 for scenario in 'put --rate 200' 'put --rate 200 --grpc' 'lease --leases 50' lock 'watch --streams 10'; do
     # shellcheck disable=SC2086
-    "$TENURE_BIN" bench $scenario --duration 4s --endpoints "$endpoints" >"$made/bench-${#load[@]}" 2>&1 &
+    "$TENURE_BIN" bench $scenario --in-place --duration 4s --endpoints "$endpoints" >"$made/bench-${#load[@]}" 2>&1 &
     load+=($!)
 done
 for i in "${!load[@]}"; do

@@ -115,7 +115,8 @@ pub(crate) struct SourceFormat {
     /// Encoding of the files, such as gbk, shift_jis or latin1 [default: UTF-8 or UTF-16]
     #[arg(long, value_name = "NAME", value_parser = parse_encoding)]
     pub(crate) encoding: Option<&'static Encoding>,
-    /// Accept an export that lacks its last line, as after grep, or a listing that has left out keys
+    /// Neither refuse nor warn about an export that lacks its last line, as after grep, or a listing that has left out
+    /// keys
     #[arg(long)]
     pub(crate) allow_partial: bool,
 }

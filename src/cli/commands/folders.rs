@@ -1,5 +1,5 @@
-//! What commands do when the user names a folder in another way than they take it: `app/` for a key, `app` for a prefix,
-//! or `app/*` for either.
+//! What commands do when the user names a folder in another way than they take it: `app/` for a key, or `app` for a
+//! prefix.
 //!
 //! Invariant: without `--yes`, no command writes, deletes or delivers both the keys in a folder and those beside it,
 //! because its prefix lacks the slash. This module must not know what a command does with the keys.
@@ -39,14 +39,23 @@ pub(super) fn reject_neighbours(
 }
 
 /// Like `reject_neighbours`, for a command that does not read the keys. It passes if the user may not list them.
-pub(super) async fn look_for_neighbours(session: &mut Session, prefix: &[u8]) -> Result<(), CliError> {
+pub(super) async fn reject_stored_neighbours(session: &mut Session, prefix: &[u8]) -> Result<(), CliError> {
+    reject_listed_neighbours(session, prefix, Request::new(Method::Get, "/v1/kv")).await
+}
+
+/// Like `reject_stored_neighbours`. `listing` says how and at which revision to read.
+pub(super) async fn reject_listed_neighbours(
+    session: &mut Session,
+    prefix: &[u8],
+    listing: Request,
+) -> Result<(), CliError> {
     if !needs_check(session, prefix) || session.is_curl_mode() {
         return Ok(());
     }
     let (end, mut keys) = (KeyRange::prefix(prefix.to_vec()).end.unwrap_or_default(), Vec::new());
     // The first keys from these three places on are before the folder, in it, and after it.
     for start in [b"\0", b"/", b"0"] {
-        let listing = Request::new(Method::Get, "/v1/kv").with("start", [prefix, start].concat());
+        let listing = listing.clone().with("start", [prefix, start].concat());
         match find_first_key(session, if end.is_empty() { listing } else { listing.with("end", &end) }).await {
             Err(error) if error.exit_code() == DENIED => return Ok(()),
             first => keys.extend(first?),

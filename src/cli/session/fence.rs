@@ -20,11 +20,17 @@ pub(crate) struct Fence {
 }
 
 impl Fence {
-    /// Returns the fences for a command without `--fence`: those of the enclosing claims in its cluster and namespace.
-    pub(crate) fn inherited() -> Self {
+    /// Returns the fences for a command that has no `--fence`.
+    pub(crate) fn from_environment() -> Self {
+        Self { fence: std::env::var("TENURE_FENCE").ok() }
+    }
+
+    /// Returns only those of the enclosing claims that were taken through these endpoints and in this namespace.
+    pub(crate) fn in_scope() -> Self {
         Self { fence: None }
     }
 
+    /// Whether the option or its variable is set.
     pub(crate) fn is_set(&self) -> bool {
         self.fence.is_some()
     }

@@ -15,8 +15,8 @@ const HOLD_HELP: &str = "\
 Your hold on NAME is called a claim. \
 COMMAND and every process that it started are stopped if the claim is lost or cannot be renewed in time, or if \
 tenure is killed. COMMAND gets these environment variables: TENURE_LOCK_NAME, TENURE_SEMAPHORE_NAME or \
-TENURE_ELECTION_NAME; TENURE_FENCING_TOKEN; TENURE_LEASE; and TENURE_FENCE, which makes `tenure` commands write \
-only while the claim is held.
+TENURE_ELECTION_NAME; TENURE_FENCING_TOKEN; TENURE_LEASE; and TENURE_FENCE, which makes `tenure` commands and the \
+client libraries write only while this claim and all enclosing ones are held.
 
 Exit codes: that of COMMAND; 3 if your claim is deleted while it waits; 5 if another client holds the claim and you \
 do not wait for it; 125 if the claim is lost or the cluster is unreachable; 126 or 127 if COMMAND cannot be run. \

@@ -1,8 +1,8 @@
 //! `cert`: a simple CA in a directory of its own, for users who have none.
 //!
 //! Invariants: an existing CA is never replaced. A certificate and its key are replaced only for the same holder, one
-//! after the other and each atomically. The replaced certificate is kept, so that it can be revoked. New private keys are
-//! readable only by their owner.
+//! after the other and each atomically. The replaced certificate is kept, so that it can be revoked. A private key is
+//! readable only by its owner, and by the group that could read its predecessor.
 
 use crate::args::{CA_VALIDITY, CertCommand, CertIssue, CertRevoke, CertShow};
 use crate::client::quote;
@@ -11,7 +11,7 @@ use crate::exit::{CONDITION_FAILED, CliError};
 use crate::output::{Mode, Printer};
 use crate::session::print_note;
 use serde_json::{Value, json};
-use std::os::unix::fs::MetadataExt as _;
+use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use tenure_dial::internal::replace_file;
@@ -83,7 +83,7 @@ fn load_ca(dir: &Path) -> Result<Authority, CliError> {
     loaded.map_err(|error| CliError::from(error).with_hint("create a CA with `tenure cert init`".to_owned()))
 }
 
-fn read_facts(certificate: &Path) -> Option<CertificateInfo> {
+fn read_certificate_info(certificate: &Path) -> Option<CertificateInfo> {
     parse_certificate(read_certificates(certificate).ok()?.first()?).ok()
 }
 
@@ -112,7 +112,7 @@ fn issue_certificate(args: &CertIssue) -> Result<(), CliError> {
     }
     let authority = load_ca(dir)?;
     let (certificate, key) = (dir.join(format!("{file}.crt")), dir.join(format!("{file}.key")));
-    let former = read_facts(&certificate);
+    let former = read_certificate_info(&certificate);
     let former_hosts = former.as_ref().map(subject_alt_names).unwrap_or_default();
     if let Some(former) = &former
         && (former.common_name.as_deref() != Some(name) || former_hosts.is_empty() != args.server.is_none())
@@ -158,9 +158,9 @@ fn revoke_certificates(args: &CertRevoke) -> Result<(), CliError> {
     let former = Some(list.as_path()).filter(|list| list.exists());
     let mut files = args.files.clone();
     for file in &args.files {
-        let issuer = read_facts(file).map(|facts| facts.issuer);
+        let issuer = read_certificate_info(file).map(|facts| facts.issuer);
         for earlier in std::fs::read_dir(find_predecessors_dir(file)).into_iter().flatten().flatten() {
-            if read_facts(&earlier.path()).is_some_and(|facts| Some(facts.issuer) == issuer) {
+            if read_certificate_info(&earlier.path()).is_some_and(|facts| Some(facts.issuer) == issuer) {
                 print_note(&format!("also revoking {}, which it has replaced", earlier.path().display()));
                 files.push(earlier.path());
             }
@@ -248,13 +248,14 @@ fn save_certificate_and_key(issued: &Issued, certificate: &Path, key: &Path) -> 
 }
 
 /// Writes the file atomically, because a member may read it at any time. A file that exists keeps its owner and
-/// permissions, if we may set them.
+/// the permissions of its group, if we may set them.
 fn write_atomically(path: &Path, text: &str, mode: u32) -> Result<(), CliError> {
     let path = &follow_links(path);
     let former = std::fs::metadata(path).ok();
     let keep_access = |former: std::fs::Metadata| {
+        let permissions = std::fs::Permissions::from_mode(mode | former.mode() & 0o070);
         std::os::unix::fs::chown(path, Some(former.uid()), Some(former.gid()))
-            .map_or(Ok(()), |()| std::fs::set_permissions(path, former.permissions()))
+            .map_or(Ok(()), |()| std::fs::set_permissions(path, permissions))
     };
     std::fs::create_dir_all(path.parent().unwrap_or(Path::new(".")))
         .and_then(|()| replace_file(path, &path.with_added_extension("new"), mode, text.as_bytes()))

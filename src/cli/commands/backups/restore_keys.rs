@@ -271,9 +271,13 @@ pub(super) async fn restore_lost_values(
     })
 }
 
+/// Sends a fence that may be of another namespace or cluster only if a guard asks for one.
 async fn send_write(session: &Session, request: Request) -> Result<Answer, CliError> {
     let needs_fence = |error: &Error| error.has_code("fence-required");
-    let answer = session.client.send(&Fence::inherited().add_to_request(request)).await;
+    let mut answer = session.client.send(&Fence::in_scope().add_to_request(request.clone())).await;
+    if answer.as_ref().is_err_and(needs_fence) {
+        answer = session.client.send(&Fence::from_environment().add_to_request(request)).await;
+    }
     let hint = "hold it while you restore, as in `tenure lock NAME -- tenure restore …`, or set TENURE_FENCE to its \
                 holder's NAME=TOKEN. Use `sem:NAME` for a semaphore and `election:NAME` for an election";
     match answer {

@@ -6,7 +6,7 @@ use super::layers::warn_about_slashes;
 use super::sources::{Merged, Target, merge_files, read_schema};
 use crate::args::SchemaCheck;
 use crate::commands::listing::format_count;
-use crate::commands::transfer::refusals::Gaps;
+use crate::commands::transfer::refusals::GapPolicy;
 use crate::exit::{CliError, OTHER};
 use crate::formats::prefix_schema::{PrefixSchema, to_key_value};
 use crate::output::{Mode, Printer, escape_bytes};
@@ -22,7 +22,7 @@ pub(crate) fn check_files(args: &SchemaCheck, mode: Mode, out: &mut Printer) -> 
         return Err(CliError::Usage("--prefix must end in a slash, as in shop/".to_owned()));
     }
     let schema = read_schema(&args.schema)?.schema;
-    let merged = Merged::new(Gaps::Accept, Gaps::Warn.accept_if(args.format.allow_partial));
+    let merged = Merged::new(GapPolicy::Accept, GapPolicy::Warn.accept_if(args.format.allow_partial));
     let target = Target { prefix: &prefix, outside: args.outside_prefix };
     let sources = merge_files(merged, &args.paths, &args.format, target)?;
     if let Some((key, _)) = sources.keys.iter().find(|(_, entry)| entry.is_masked()) {

@@ -192,14 +192,14 @@ async fn list_secrets(session: &mut Session) -> Result<(), CliError> {
 
 async fn put_rule(session: &mut Session, request: Request, done: &str) -> Result<(), CliError> {
     let mode = session.mode.require_one_of(Mode::WITH_VALUE)?;
-    let request = Fence::inherited().add_to_request(request);
+    let request = Fence::from_environment().add_to_request(request);
     let Some(answer) = session.send_or_print_curl(&request).await? else { return Ok(()) };
     print_response(session, mode, &answer, |result| summarize(done, &result))
 }
 
 async fn remove_rule(session: &mut Session, key: &[u8], done: &str, missing: String) -> Result<(), CliError> {
     let mode = session.mode.require_one_of(Mode::WITH_VALUE)?;
-    let request = Fence::inherited().add_to_request(Request::for_key(Method::Delete, KV, key));
+    let request = Fence::from_environment().add_to_request(Request::for_key(Method::Delete, KV, key));
     let Some(answer) = session.send_or_print_curl(&request).await? else {
         return Ok(());
     };

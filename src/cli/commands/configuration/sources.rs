@@ -11,7 +11,7 @@ use crate::commands::masking::{flag_secrets, has_secret_item};
 use crate::commands::transfer::manifests::{
     ManifestKeys, has_manifest_extension, kustomization_error, parse_if_manifest, reject_kustomization_name, show_path,
 };
-use crate::commands::transfer::refusals::{Gaps, reject_glued_prefix};
+use crate::commands::transfer::refusals::{GapPolicy, reject_glued_prefix};
 use crate::exit::CliError;
 use crate::formats::export_marks::Ending;
 use crate::formats::manifest::{Manifest, ManifestError, has_secret, read_manifest};
@@ -75,7 +75,7 @@ pub(super) async fn read_sources(
 ) -> Result<Sources, CliError> {
     let other_store = args.from_context.as_ref().or(args.from_ns.as_ref());
     let is_single = args.paths.ordered.len() + usize::from(other_store.is_some()) == 1;
-    let gaps = if args.keep_extra && is_single { Gaps::Warn } else { Gaps::Refuse };
+    let gaps = if args.keep_extra && is_single { GapPolicy::Warn } else { GapPolicy::Refuse };
     let mut merged = Merged::new(gaps.accept_if(args.allow_empty), gaps.accept_if(args.format.allow_partial));
     let mut revision = None;
     if let Some(name) = other_store {
@@ -106,12 +106,12 @@ pub(super) struct Merged {
     all: Layer,
     secret_keys: BTreeSet<Vec<u8>>,
     leased_keys: BTreeSet<Vec<u8>>,
-    if_empty: Gaps,
-    if_partial: Gaps,
+    if_empty: GapPolicy,
+    if_partial: GapPolicy,
 }
 
 impl Merged {
-    pub(super) fn new(if_empty: Gaps, if_partial: Gaps) -> Self {
+    pub(super) fn new(if_empty: GapPolicy, if_partial: GapPolicy) -> Self {
         Self { if_empty, if_partial, ..Self::default() }
     }
 
@@ -161,7 +161,7 @@ pub(super) fn merge_files(
             Contents::Manifests(manifests) => {
                 // Without -f, such a file may be meant as settings, whose keys would then be deleted.
                 if !paths.has_file_option() && manifests.iter().all(|(_, manifest)| manifest.objects.is_empty()) {
-                    ManifestKeys::default().report_empty(&shown, Gaps::Refuse)?;
+                    ManifestKeys::default().report_empty(&shown, GapPolicy::Refuse)?;
                 }
                 let layer = convert_manifests(manifests, &mut manifest_keys, prefix)?;
                 // A manifest with only other kinds may stand beside those with data.
@@ -424,7 +424,7 @@ fn convert_file(
     shown: &str,
     args: &SourceFormat,
     target: Target<'_>,
-    if_partial: Gaps,
+    if_partial: GapPolicy,
     unknown_profiles: &mut Option<BTreeMap<String, String>>,
 ) -> Result<Layer, CliError> {
     let refused = |why: String| CliError::other(format!("{shown}: {why}"));

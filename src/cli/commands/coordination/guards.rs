@@ -4,7 +4,7 @@ use crate::args::GuardArgs;
 use crate::client::replies::WriteResult;
 use crate::client::{Body, Method, Request, bytes_to_json_field};
 use crate::commands::configuration::rules::find_rule_name;
-use crate::commands::folders::look_for_neighbours;
+use crate::commands::folders::reject_stored_neighbours;
 use crate::commands::keys::pages::Pager;
 use crate::commands::keys::write::{Summary, print_response};
 use crate::exit::{self, CliError};
@@ -23,7 +23,7 @@ pub(crate) async fn run_guard_command(session: &mut Session, args: &GuardArgs) -
     match names.into_iter().find_map(|(kind, name)| Some(ClaimName::new(kind, name.as_ref()?))) {
         Some(claim) => {
             if prefix == typed.0 {
-                look_for_neighbours(session, prefix).await?;
+                reject_stored_neighbours(session, prefix).await?;
             }
             set_guard(session, prefix, &claim).await
         }
@@ -40,7 +40,7 @@ async fn set_guard(session: &mut Session, prefix: &[u8], claim: &ClaimName) -> R
     let mode = session.mode.require_one_of(Mode::WITH_VALUE)?;
     let request =
         Request::for_key(Method::Put, "/v1/kv/", &Guard::key(prefix)).body(Body::Inline(claim.to_tagged().into()));
-    let Some(answer) = session.send_or_print_curl(&Fence::inherited().add_to_request(request)).await? else {
+    let Some(answer) = session.send_or_print_curl(&Fence::from_environment().add_to_request(request)).await? else {
         return Ok(());
     };
     let shown = describe_prefix(prefix);
@@ -52,7 +52,7 @@ async fn set_guard(session: &mut Session, prefix: &[u8], claim: &ClaimName) -> R
 async fn remove_guard(session: &mut Session, prefix: &[u8]) -> Result<(), CliError> {
     let mode = session.mode.require_one_of(Mode::WITH_VALUE)?;
     let request = Request::for_key(Method::Delete, "/v1/kv/", &Guard::key(prefix));
-    let Some(answer) = session.send_or_print_curl(&Fence::inherited().add_to_request(request)).await? else {
+    let Some(answer) = session.send_or_print_curl(&Fence::from_environment().add_to_request(request)).await? else {
         return Ok(());
     };
     if answer.json::<WriteResult>()?.deleted == Some(0) {

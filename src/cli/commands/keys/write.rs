@@ -4,7 +4,7 @@ use crate::args::{Del, Incr, Patch, Put, RawBytes, Separator};
 use crate::client::replies::Items;
 use crate::client::{self, Answer, Body, Entry, Method, Request, format_api_duration, from_text_or_base64};
 use crate::commands::access::rights::can_read_key;
-use crate::commands::folders::{look_for_neighbours, note_folder_hint};
+use crate::commands::folders::{note_folder_hint, reject_stored_neighbours};
 use crate::commands::history::approval::{can_prompt, require_approval};
 use crate::commands::listing::format_count;
 use crate::commands::masking::{hide_secret_counter, mask_secrets};
@@ -203,7 +203,7 @@ pub(crate) async fn del(session: &mut Session, args: &Del) -> Result<(), CliErro
         }
         KeyOrPrefix::Prefix(_) if args.target.all => (range.flag("all", true), Some("all keys".to_owned())),
         KeyOrPrefix::Prefix(prefix) => {
-            look_for_neighbours(session, prefix).await?;
+            reject_stored_neighbours(session, prefix).await?;
             (range.with("prefix", prefix), Some(format!("all keys that begin with {}", escape_bytes(prefix))))
         }
     };

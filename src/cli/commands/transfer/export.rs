@@ -2,7 +2,7 @@
 
 use crate::args::Export;
 use crate::client::{Entry, Lines, Method, Request};
-use crate::commands::folders::look_for_neighbours;
+use crate::commands::folders::reject_listed_neighbours;
 use crate::commands::keys::write::format_key_count;
 use crate::commands::masking::flag_secrets;
 use crate::exit::{CliError, NOT_FOUND};
@@ -33,7 +33,8 @@ pub(crate) async fn export(session: &mut Session, args: &Export) -> Result<(), C
     if session.print_if_curl(&printed)? {
         return Ok(());
     }
-    look_for_neighbours(session, prefix).await?;
+    reject_listed_neighbours(session, prefix, with_read_options(Request::new(Method::Get, "/v1/kv"), &args.read))
+        .await?;
     let stream = session.open_stream(&flag_secrets(request)).await?;
     let revision = stream.header("tenure-revision").map(str::to_owned);
     // On a terminal, the white space that holds the count would show as gaps.

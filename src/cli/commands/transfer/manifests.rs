@@ -3,7 +3,7 @@
 //! Invariants: no two objects give the same key. Each key of a Secret says that it is secret. This module must not know
 //! YAML.
 
-use super::refusals::Gaps;
+use super::refusals::GapPolicy;
 use crate::client::{Entry, Method, Request, quote};
 use crate::exit::{CliError, DENIED, NOT_FOUND};
 use crate::formats::manifest::{Manifest, ManifestError, read_manifest};
@@ -122,8 +122,8 @@ impl ManifestKeys {
         Ok(pairs)
     }
 
-    /// Returns the error for sources that have given no key.
-    pub(in crate::commands) fn report_empty(&self, shown: &str, gaps: Gaps) -> Result<(), CliError> {
+    /// Reports sources that have given no key.
+    pub(in crate::commands) fn report_empty(&self, shown: &str, gaps: GapPolicy) -> Result<(), CliError> {
         let hint = "only the ConfigMaps and Secrets of a manifest give keys. To store a whole file, use \
                     `tenure put KEY @FILE`";
         gaps.report_empty(shown)

@@ -15,7 +15,7 @@ fn reject_broken_export(shown: &str, ending: &Ending) -> Result<(), CliError> {
 
 /// What a command does with a source that lacks keys.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
-pub(in crate::commands) enum Gaps {
+pub(in crate::commands) enum GapPolicy {
     /// The command would delete those keys, or take their values from another source.
     #[default]
     Refuse,
@@ -24,7 +24,7 @@ pub(in crate::commands) enum Gaps {
     Accept,
 }
 
-impl Gaps {
+impl GapPolicy {
     pub(in crate::commands) fn accept_if(self, is_intended: bool) -> Self {
         if is_intended { Self::Accept } else { self }
     }

@@ -8,7 +8,7 @@ mod show;
 use super::follow::Feed;
 use crate::args::{BARE_PREFIX, RawBytes, RunMode, Watch};
 use crate::client::{Method, Request};
-use crate::commands::folders::{look_for_neighbours, note_folder_hint};
+use crate::commands::folders::{note_folder_hint, reject_stored_neighbours};
 use crate::exit::{COMPACTED, CliError};
 use crate::output::Mode;
 use crate::parse_time::RevisionOrTime;
@@ -40,7 +40,7 @@ pub(crate) async fn watch(session: &mut Session, args: &Watch) -> Result<(), Cli
     }
     let bare_prefixes = args.keys.iter().filter(|_| has_bare_prefix(args));
     for prefix in bare_prefixes.chain(&args.prefixes).filter(|_| !args.command.is_empty()) {
-        match look_for_neighbours(session, &prefix.0).await {
+        match reject_stored_neighbours(session, &prefix.0).await {
             // The watch itself waits out an outage, or reports the error.
             Err(CliError::Client(_)) => break,
             checked => checked?,

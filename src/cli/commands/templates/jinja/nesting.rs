@@ -69,7 +69,8 @@ impl<'a> Scanner<'a> {
                 '\'' if !self.is_shell && previous.is_alphanumeric() => {}
                 '"' | '\'' => self.closers.push(c),
                 '#' if previous.is_whitespace() => return self.is_shell && rest.contains(LINE_BREAK_MARK),
-                '<' if self.is_shell && previous != '<' => {
+                // In `((…))`, this is a shift.
+                '<' if self.is_shell && previous != '<' && !self.closers.ends_with(&[')', ')']) => {
                     self.here_document = parse_here_document(rest).or(self.here_document.take());
                 }
                 _ => {}
@@ -86,7 +87,7 @@ impl<'a> Scanner<'a> {
 fn parse_here_document(rest: &str) -> Option<HereDocument<'_>> {
     let word = rest.strip_prefix('<')?.trim_start_matches('-').trim_start();
     let name = word.trim_start_matches(['\'', '"', '\\']);
-    let last_line = name.split(|c: char| !c.is_alphanumeric() && c != '_').next()?;
+    let last_line = name.split(|c: char| c.is_whitespace() || "'\";|&<>()".contains(c)).next()?;
     last_line.starts_with(char::is_alphabetic).then_some(HereDocument { last_line, is_expanded: name == word })
 }
 
@@ -108,6 +109,7 @@ mod tests {
             "echo \"$(echo @)\" $((1<<2)) @",
             "echo \"$(echo \"@\")\"",
             "cat <<EOF\nv=@\nEOF",
+            "n=1; echo $((1<<n))\ncat <<END-1\nx\nEND-1\necho @",
             "cat <<-'EOF'\nit's v=@\nEOF\necho @",
         ] {
             let output = std::process::Command::new("sh").args(["-c", &script.replace('@', &quoted)]).output().unwrap();

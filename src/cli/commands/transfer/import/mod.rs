@@ -5,7 +5,7 @@ mod read_ahead;
 
 use super::export::{NDJSON, ProgressReader, open_with_length};
 use super::manifests::{ManifestKeys, parse_if_manifest, reject_emptied_secret, reject_kustomization_name, show_path};
-use super::refusals::{Gaps, reject_glued_prefix};
+use super::refusals::{GapPolicy, reject_glued_prefix};
 use crate::args::{Import, OnConflict};
 use crate::client::{Body, Error, Method, Request, Upload};
 use crate::commands::keys::write::format_key_count;
@@ -185,8 +185,8 @@ pub(crate) async fn import(session: &mut Session, args: &Import) -> Result<(), C
 /// An import deletes nothing, so it takes a source that lacks keys.
 fn report_ending(args: &Import, shown: &str, ending: &Ending) -> Result<(), CliError> {
     match ending {
-        Ending::Empty => Gaps::Warn.accept_if(args.allow_empty).report_empty(shown),
-        _ => Gaps::Warn.accept_if(args.format.allow_partial).report_ending(shown, ending),
+        Ending::Empty => GapPolicy::Warn.accept_if(args.allow_empty).report_empty(shown),
+        _ => GapPolicy::Warn.accept_if(args.format.allow_partial).report_ending(shown, ending),
     }
 }
 
@@ -265,7 +265,7 @@ async fn prepare_upload(
         }
     })?;
     if converted.is_partial {
-        Gaps::Warn.accept_if(args.format.allow_partial).report_partial_listing(shown)?;
+        GapPolicy::Warn.accept_if(args.format.allow_partial).report_partial_listing(shown)?;
     } else if converted.pairs.is_empty() {
         report_ending(args, shown, &Ending::Empty)?;
     }

@@ -77,7 +77,7 @@ function PastDifferences({ prefix, point, onRestore }) {
     : html`
       <div class="row folder-footer">
         <p>${more && "At least "}${plural(changes.length, "key differs", "keys differ")} from ${describeRevision(from)}.</p>
-        ${onRestore && html`<${Button} icon="rotate-ccw" onClick=${() => onRestore(from.revision)}>Restore that state<//>`}
+        ${onRestore && from.revision > 1 && html`<${Button} icon="rotate-ccw" onClick=${() => onRestore(from.revision)}>Restore that state<//>`}
       </div>
       <${Differences} changes=${changes} more=${more} />
     `}<//>`;

@@ -101,7 +101,7 @@ impl Call {
         resolved.before_history.map_or(Ok(resolved.revision), |before| Err(before_history_error(before)))
     }
 
-    /// Resolves a time before the history to the oldest revision. Only a listing of changes may go on with that.
+    /// Resolves a time before the history to the oldest revision. The caller decides whether that will do.
     pub(crate) async fn resolve_point(
         &self,
         context: &Context,
