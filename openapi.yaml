@@ -10474,8 +10474,8 @@ components:
                 semaphore: builders
     Compacted:
       description: |
-        The requested revision has been compacted, the requested time is before the history, or a long poll is ahead of
-        the store.
+        The requested revision or time has been compacted, a revert asks for a time before the first write, or a long
+        poll is ahead of the store.
         `code` is `compacted`. The problem always has `compacted_revision`.
       headers:
         Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
@@ -11920,7 +11920,7 @@ components:
           type: string
         at:
           description: |
-            The time of the change, by the store's clock, which never goes backward. Absent for changes stored by
+            The time of the change, by the leader's clock, which may have been set back. Absent for changes stored by
             releases before 0.2.
           type: string
           format: date-time
@@ -12031,7 +12031,7 @@ components:
           enum: [deleted, expired, lease_revoked]
         at:
           description: |
-            The time of the change, by the store's clock, which never goes backward. Absent for changes stored by
+            The time of the change, by the leader's clock, which may have been set back. Absent for changes stored by
             releases before 0.2.
           type: string
           format: date-time
@@ -12082,7 +12082,7 @@ components:
           enum: [deleted, expired, lease_revoked]
         at:
           description: |
-            The time of the change, by the store's clock, which never goes backward. Absent for changes stored by
+            The time of the change, by the leader's clock, which may have been set back. Absent for changes stored by
             releases before 0.2.
           type: string
           format: date-time

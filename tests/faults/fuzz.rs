@@ -91,7 +91,7 @@ fn random_batch(rng: &mut StdRng) -> Batch {
             Proposal { idempotency, ..Proposal::new(caller, command) }
         })
         .collect();
-    Batch { proposed_at_ms: rng.random(), wall_ms: rng.random(), proposals }
+    Batch { proposed_at_ms: rng.random(), elapsed_ms: rng.random(), proposals }
 }
 
 fn generate_encoded_batch(rng: &mut StdRng) -> Vec<u8> {
@@ -222,7 +222,7 @@ fn generate_image(rng: &mut StdRng) -> Vec<u8> {
         NamespaceLimits { bytes: 1 << 20, keys: None, leases: None, history_ms: None, requests: None, watches: None };
     let beside = NamespaceCommand::Create { name: "beside".into(), limits, hosts: Vec::new() };
     let proposals = vec![proposal(Asked::RaiseFeatureLevel { level: 3 }), proposal(Asked::Namespace(beside))];
-    let first = Batch { proposed_at_ms: 1, wall_ms: 1, proposals };
+    let first = Batch { proposed_at_ms: 1, elapsed_ms: 1, proposals };
     machine.apply_batch(LogPosition { term: 1, node: 1, index: 1 }, &first).expect("a sound batch");
     for index in 2..7 {
         // Most of the random proposals are rejected, which is fine. The extra put adds some data.

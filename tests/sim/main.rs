@@ -136,6 +136,12 @@ fn idle_groups_cost_the_bucket_little() {
 }
 
 #[test]
+fn times_keep_their_meaning_when_clocks_step() {
+    let reports = run_seeds("clocks", 3, backups::clocks::run_seed);
+    assert!(reports.iter().any(|report| report.states > 0), "no moment was checked");
+}
+
+#[test]
 fn backups_restore_what_their_status_says() {
     let reports = run_seeds("backups", 4, backups::run_seed);
     let restores: u64 = reports.iter().map(|report| report.states).sum();

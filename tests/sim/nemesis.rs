@@ -121,7 +121,11 @@ impl Nemesis {
                 world.hang_disk(victim, until_us);
             }
             Fault::WallStep => {
-                let offset_ms = i64::try_from(self.rng.below(7_200_000)).unwrap_or(0) - 3_600_000;
+                let offset_ms = 60_000 * (i64::try_from(self.rng.below(120)).unwrap_or(0) - 60);
+                if self.rng.percent_chance(30) {
+                    world.set_all_wall_clock_offsets(offset_ms);
+                    return Some(format!("all members by {offset_ms} ms"));
+                }
                 world.set_wall_clock_offset(victim, offset_ms);
                 // Usually isolate it too: a leader that relied on the wall clock would wrongly keep leading.
                 if self.rng.percent_chance(75) {

@@ -65,7 +65,7 @@ impl Client {
         let Some(at_ms) = self.ledger.lock_records().revisions.get(&newest).map(|told| told.events.stamp.at_ms) else {
             return;
         };
-        let at_ms = at_ms.saturating_add(self.rng.below(200));
+        let at_ms = at_ms.saturating_add(self.rng.below(300).saturating_sub(100));
         let Some(member) = self.pick_running_member() else { return };
         let (context, who, floor) =
             (self.random_timeout_context(), self.unique_name("finds"), self.ledger.highest_acked_revision());

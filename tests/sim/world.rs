@@ -255,6 +255,11 @@ impl World {
         }
     }
 
+    /// Includes the members that are stopped.
+    pub(crate) fn set_all_wall_clock_offsets(&mut self, offset_ms: i64) {
+        self.hosts.values_mut().for_each(|host| host.set_wall_clock_offset(offset_ms));
+    }
+
     /// Shifts a member's wall clock. No guarantee depends on wall clocks, so each member's may be wrong in its own way.
     pub(crate) fn set_wall_clock_offset(&mut self, id: MemberId, offset_ms: i64) {
         if let Some(host) = self.hosts.get_mut(&id) {

@@ -152,7 +152,7 @@ impl Api {
 
     /// Returns a log time that is later than all writes so far, and earlier than all that follow.
     ///
-    /// Backups and history use log time. It only approaches the wall clock, so the test's own clock cannot stand in for it.
+    /// Below feature level 10, log time may differ from the wall clock, so the test's own clock cannot stand in for it.
     pub async fn mark_log_time(&self) -> String {
         eventually("history has times, which a new cluster turns on by itself", 2 * TIMEOUT, async || {
             self.send("GET /v1/status", "").await.1["feature_level"].as_u64() >= Some(3)

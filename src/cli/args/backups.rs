@@ -55,6 +55,9 @@ pub(crate) struct Restore {
     /// Point in time to restore, such as 1h (ago) or '2026-12-18 09:14:59' [default: the latest]
     #[arg(long, value_name = "TIME", value_parser = RevisionOrTime::parse)]
     pub(crate) at: Option<RevisionOrTime>,
+    /// Which state to restore if the clock was changed, so that --at can mean several. The error lists them
+    #[arg(long, value_name = "NUMBER", requires = "at")]
+    pub(crate) occurrence: Option<usize>,
     /// Id of the cluster to restore, if the location has backups of several [default: the running cluster]
     #[arg(long, value_name = "ID", value_parser = parse_cluster_id)]
     pub(crate) cluster: Option<u64>,

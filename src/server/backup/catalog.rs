@@ -7,8 +7,10 @@
 //! - `markers` lists the other small objects in `image/`.
 //! - `log/FIRST-LAST-TERM-TIME.log` is a segment: a range of log entries.
 //!
-//! TIME is the log time of the object's last entry, in milliseconds since 1970. An encrypted object has the suffix
+//! TIME is the time of day of the object's last entry, in milliseconds since 1970. An encrypted object has the suffix
 //! `.age`. All numbers are zero-padded, so that names sort in numeric order.
+//!
+//! If the clock was set back, times do not ascend with the log. So they are compared only after `order_time`.
 
 use super::error::BackupError;
 use super::location::{MARKER_SUFFIX, Place};
@@ -20,6 +22,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::time::Duration;
 use tenure_model::backup_periods::{GroupCoverage, IdleNotice, Period};
+use tenure_model::time::{ClockStep, Occurrence, find_occurrences};
 use tenure_model::{Revision, to_millis};
 
 /// A run of small segments is merged once it has this many, or reaches half of `MERGED_BYTES_MAX`. Without merging
@@ -69,6 +72,25 @@ pub struct Catalog {
     pub(super) markers: Markers,
     /// Set only by those who need to know the newest restorable time, because it takes further requests.
     pub(super) idle_notice: Option<IdleNotice>,
+    /// The moment that a restore looks for, if it has chosen one.
+    pub(super) target: Option<Target>,
+}
+
+/// A time of day, and the part of the log in which it is meant.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct Target {
+    pub(super) at_ms: u64,
+    pub(super) within: Occurrence,
+}
+
+impl Target {
+    pub(super) fn is_certainly_after(self, index: u64) -> bool {
+        self.within.after.is_some_and(|step| index < step.index)
+    }
+
+    pub(super) fn is_certainly_before(self, index: u64) -> bool {
+        self.within.before.is_some_and(|step| index >= step.index)
+    }
 }
 
 /// The ids of the clusters that have a folder in `place`.
@@ -249,6 +271,34 @@ impl Catalog {
         Ok(fresh)
     }
 
+    /// Returns the parts of the log that a time can mean, oldest first. `now_ms` is the current time of day.
+    pub fn list_occurrences(&self, at_ms: u64, now_ms: u64) -> Vec<Occurrence> {
+        let (index, from_ms) = self.images.first().map_or((0, 0), |oldest| (oldest.index, oldest.at_ms));
+        let steps: Vec<ClockStep> = self.list_steps_after(index).copied().collect();
+        find_occurrences(&steps, Period { from_ms, to_ms: self.newest_log_time_ms().max(now_ms) }, at_ms)
+    }
+
+    fn list_steps_after(&self, index: u64) -> impl Iterator<Item = &ClockStep> {
+        self.markers.steps.range(index.saturating_add(1)..).map(|(_, step)| step)
+    }
+
+    /// Returns how often the clock was set back after this occurrence. That is the same in every group.
+    pub(super) fn count_later_setbacks(&self, occurrence: Occurrence) -> usize {
+        let index = occurrence.after.map_or(self.images.first().map_or(0, |oldest| oldest.index), |step| step.index);
+        self.list_steps_after(index).filter(|step| step.distance_ms() < 0).count()
+    }
+
+    /// Returns the time of the entry at `index`, moved so that it compares with the target as their places in the log do.
+    /// Without a target, an entry counts as no later than any time to which the clock was set afterwards.
+    pub(super) fn order_time(&self, index: u64, at_ms: u64) -> u64 {
+        match self.target {
+            Some(target) if target.is_certainly_after(index) => at_ms.min(target.at_ms),
+            Some(target) if target.is_certainly_before(index) => at_ms.max(target.at_ms.saturating_add(1)),
+            Some(_) => at_ms,
+            None => self.list_steps_after(index).map(|step| step.to_ms).fold(at_ms, u64::min),
+        }
+    }
+
     /// Returns the index of the newest log entry in any object.
     pub(super) fn newest_index(&self) -> Option<u64> {
         self.segments.iter().map(|segment| segment.last).chain(self.images.last().map(|image| image.index)).max()
@@ -278,11 +328,12 @@ impl Catalog {
         chain.filter(|segment| segment.first <= last).map(|segment| segment.bytes).sum()
     }
 
-    /// Returns the size of an image plus that of the log that leads from it to the log time `at_ms`.
+    /// Returns the size of an image plus that of the log that leads from it to the time `at_ms`.
     pub fn count_bytes_to_rebuild(&self, image: &Image, at_ms: u64) -> u64 {
         let chain = self.contiguous_segments_after(image.index);
         // The first segment that ends later may still begin with entries that are needed.
-        let needed = chain.iter().take_while(|segment| segment.at_ms <= at_ms).count() + 1;
+        let needed =
+            chain.iter().take_while(|segment| self.order_time(segment.last, segment.at_ms) <= at_ms).count() + 1;
         chain.iter().take(needed).map(|segment| segment.bytes).fold(image.bytes, u64::saturating_add)
     }
 
@@ -304,19 +355,22 @@ impl Catalog {
         chain
     }
 
-    /// Returns the first log time that can be restored from this image, if there is one yet. Up to 0.3.0, an image from
+    /// Returns the first time that can be restored from this image, if there is one yet. Up to 0.3.0, an image from
     /// before the first write was dated 1970. Its period begins with the earliest time in the backup.
     pub fn first_restorable_ms(&self, image: &Image) -> Option<u64> {
         let times = self.images.iter().map(|image| image.at_ms).chain(self.segments.iter().map(|part| part.at_ms));
-        if image.at_ms > 0 { Some(image.at_ms) } else { times.filter(|at_ms| *at_ms > 0).min() }
+        let at_ms = if image.at_ms > 0 { image.at_ms } else { times.filter(|at_ms| *at_ms > 0).min()? };
+        Some(self.order_time(image.index, at_ms))
     }
 
-    /// Returns the index and log time of the last entry that can be restored from this image and the log after it.
+    /// Returns the index and time of the last entry that can be restored from this image and the log after it.
     #[must_use]
     pub fn last_restorable_entry(&self, image: &Image) -> (u64, u64) {
         let (index, at_ms) = self.last_contiguous_entry(image);
         match self.markers.breaks.iter().find(|marker| marker.index > image.index) {
-            Some(marker) if marker.index - 1 <= index => (marker.index - 1, marker.at_ms.saturating_sub(1)),
+            Some(marker) if marker.index - 1 <= index => {
+                (marker.index - 1, self.order_time(marker.index, marker.at_ms).saturating_sub(1))
+            }
             _ => (index, at_ms),
         }
     }
@@ -325,12 +379,14 @@ impl Catalog {
     pub(super) fn last_contiguous_entry(&self, image: &Image) -> (u64, u64) {
         let chain = self.contiguous_segments_after(image.index);
         let (index, at_ms) = chain.last().map_or((image.index, image.at_ms), |last| (last.last, last.at_ms));
-        (index, at_ms.max(self.find_idle_time_ms(index)))
+        (index, self.order_time(index, at_ms).max(self.find_idle_time_ms(index)))
     }
 
-    /// Returns a log time up to which the group is known to have no entry after `index`, or 0.
+    /// Returns a time up to which the group is known to have no entry after `index`, or 0.
     fn find_idle_time_ms(&self, index: u64) -> u64 {
-        self.idle_notice.filter(|notice| notice.index <= index).map_or(0, |notice| notice.until_ms)
+        let is_current =
+            |notice: &IdleNotice| notice.index <= index && self.list_steps_after(notice.index).next().is_none();
+        self.idle_notice.filter(is_current).map_or(0, |notice| notice.until_ms)
     }
 
     /// Returns the newest image from which the state at `at_ms` can be built, or the latest state if that is `None`.
@@ -352,12 +408,13 @@ impl Catalog {
         exact.or_else(|| candidates.find(|image| reaches(self.last_contiguous_entry(image))))
     }
 
-    /// Returns the log time of the newest image or segment.
+    /// Returns the time of the newest image or segment.
     #[must_use]
     pub(crate) fn newest_log_time_ms(&self) -> u64 {
-        let images = self.images.iter().map(|image| image.at_ms);
+        let image = self.images.last().map(|image| self.order_time(image.index, image.at_ms));
+        let segment = self.segments.last().map(|segment| self.order_time(segment.last, segment.at_ms));
         let idle_ms = self.newest_index().map(|index| self.find_idle_time_ms(index));
-        images.chain(self.segments.iter().map(|segment| segment.at_ms)).chain(idle_ms).max().unwrap_or(0)
+        image.max(segment).max(idle_ms).unwrap_or(0)
     }
 
     /// Returns the runs of adjacent segments that should each be merged into one. No run crosses an image, because the
@@ -386,12 +443,25 @@ impl Catalog {
     }
 
     /// Returns the stored names of the objects that can be deleted: those that are needed neither to restore a moment
-    /// within `keep` nor for the newest `count` images.
-    pub(super) fn list_expired_objects(&self, now_ms: u64, keep: Duration, count: usize) -> Vec<String> {
-        let since_ms = now_ms.saturating_sub(to_millis(keep));
+    /// within `keep` nor for the newest `count` images. `steps` are those up to `now_ms` that the store knows. No step
+    /// counts towards an age.
+    pub(super) fn list_expired_objects(
+        &self,
+        now_ms: u64,
+        steps: &[ClockStep],
+        keep: Duration,
+        count: usize,
+    ) -> Vec<String> {
+        let mut all_steps = self.markers.steps.clone();
+        all_steps.extend(steps.iter().map(|step| (step.index, *step)));
+        let is_old = |image: &&Image| {
+            let later = all_steps.range(image.index.saturating_add(1)..);
+            let at_ms = later.fold(image.at_ms, |at_ms, (_, step)| at_ms.saturating_add_signed(step.distance_ms()));
+            at_ms.saturating_add(to_millis(keep)) <= now_ms
+        };
         let proved: Vec<&Image> = self.images.iter().filter(|image| image.is_proved).collect();
         // Keep the newest image that is old enough to restore every moment within `keep`, and at least `count` images.
-        let by_age = proved.iter().rposition(|image| image.at_ms <= since_ms);
+        let by_age = proved.iter().rposition(is_old);
         let by_count = proved.len().checked_sub(count.max(1));
         let (Some(by_age), Some(by_count)) = (by_age, by_count) else { return Vec::new() };
         let oldest = proved[by_age.min(by_count)];
@@ -536,12 +606,13 @@ mod tests {
     #[test]
     fn retention_keeps_every_object_needed_within_its_window() {
         let catalog = sample_catalog();
-        let gone =
-            |now_ms, keep_ms, count| catalog.list_expired_objects(now_ms, Duration::from_millis(keep_ms), count).len();
+        let gone = |now_ms, keep_ms, count| {
+            catalog.list_expired_objects(now_ms, &[], Duration::from_millis(keep_ms), count).len()
+        };
         assert_eq!(gone(10_000, 4_000, 1), 4, "the first image, its proof, and two segments");
         assert_eq!(gone(10_000, 5_001, 1), 0, "the moments before the second are still wanted");
         assert_eq!(gone(10_000, 4_000, 2), 0, "two are to be kept");
         assert_eq!(gone(u64::MAX, 0, 0), 4, "one that is not proved lets none go");
-        assert_eq!(Catalog::default().list_expired_objects(1, Duration::ZERO, 0), [""; 0]);
+        assert_eq!(Catalog::default().list_expired_objects(1, &[], Duration::ZERO, 0), [""; 0]);
     }
 }

@@ -29,7 +29,9 @@ pub use encryption::snapshot_file::{decrypt_snapshot, encrypt_snapshot, is_encry
 pub use encryption::{EncryptingWriter, check_key_file, find_key_problem, read_key_id};
 pub use error::BackupError;
 pub use location::Place;
-pub use rebuild::{Rebuilt, RestorePoint, rebuild_groups, rebuild_with_summary, uncovered_time_error};
+pub use rebuild::{
+    OccurrenceChoice, Rebuilt, RestorePoint, rebuild_groups, rebuild_with_summary, uncovered_time_error,
+};
 pub use shipper::Retention;
 pub use shipper::{AuditState, GroupShipper};
 pub use verify::remove_scratch_dir;

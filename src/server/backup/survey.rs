@@ -14,6 +14,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use tenure_model::backup_periods::{Layout, Period, Restorable, TimelineCoverage};
 use tenure_model::group::{GROUP_0, GroupId};
+use tenure_model::time::ClockStep;
 use tenure_storage::mutant::PlantedBug;
 
 /// The catalogs of all groups in one timeline.
@@ -67,10 +68,11 @@ impl Survey {
             let newest_ms = self.list_catalogs().map(|(_, catalog)| catalog.newest_log_time_ms()).max().unwrap_or(0);
             groups.values_mut().for_each(|coverage| coverage.extend_if_current(0, newest_ms));
         }
-        TimelineCoverage { timeline: self.timeline.number, groups, lifetimes: self.group_0.markers.list_lifetimes() }
+        let lifetimes = self.group_0.markers.list_lifetimes(self.group_0.newest_log_time_ms());
+        TimelineCoverage { timeline: self.timeline.number, groups, lifetimes }
     }
 
-    /// Returns the version of the table that the newest layout shows, and its log time.
+    /// Returns the version of the table that the newest layout shows, and its time.
     pub fn find_layout_time(&self) -> Option<(u64, u64)> {
         self.group_0.markers.layouts.last().map(|layout| (layout.version, layout.at_ms))
     }
@@ -115,6 +117,8 @@ pub struct TimelineStatus {
     pub cluster: u64,
     pub restorable: Restorable,
     pub images: Vec<ImageStatus>,
+    /// Those of group 0.
+    pub clock_steps: Vec<ClockStep>,
 }
 
 #[derive(Debug, Clone)]
@@ -152,13 +156,14 @@ pub async fn describe_location(place: &Place, key_file: Option<&Path>) -> Result
                 }));
             }
             let restorable = survey.find_coverage().find_restorable(&survey.fetch_layout(place, key_file).await);
-            all.push(TimelineStatus { cluster, restorable, images });
+            let clock_steps = survey.group_0.markers.steps.values().copied().collect();
+            all.push(TimelineStatus { cluster, restorable, images, clock_steps });
         }
     }
     Ok(all)
 }
 
-/// Returns the newest restorable log time of each group, in the timeline that a restore used.
+/// Returns the newest restorable time of each group, in the timeline that a restore used.
 ///
 /// # Errors
 /// If the store does not respond.

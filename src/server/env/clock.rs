@@ -38,7 +38,7 @@ impl Clock for SystemClock {
 
     #[expect(clippy::disallowed_methods, reason = "the one home of the real clock")]
     fn wall_ms(&self) -> u64 {
-        // A host clock before 1970 reads as 0. That is harmless, because log time is only adjusted gradually.
+        // A host clock before 1970 reads as 0. An entry with that time keeps the time of its predecessor.
         let since_epoch = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         u64::try_from(since_epoch.as_millis()).unwrap_or(u64::MAX)
     }

@@ -33,17 +33,17 @@ pub struct Usage {
 }
 
 impl View {
-    /// Applies a proposal as a dry run, at `wall_ms` or the current log time, whichever is later.
+    /// Applies a proposal as a dry run, once the log's elapsed time has reached `elapsed_ms`.
     ///
     /// # Errors
     /// A fault of the block store.
-    pub fn simulate(&self, proposal: &Proposal, wall_ms: u64) -> Result<DryRunOutcome, Fault> {
-        Ok(self.preview_proposal(proposal, wall_ms)?.0)
+    pub fn simulate(&self, proposal: &Proposal, elapsed_ms: u64) -> Result<DryRunOutcome, Fault> {
+        Ok(self.preview_proposal(proposal, elapsed_ms)?.0)
     }
 
     /// Like `simulate`, and also returns the state that the proposal would leave.
-    pub fn preview_proposal(&self, proposal: &Proposal, wall_ms: u64) -> Result<(DryRunOutcome, Preview), Fault> {
-        let (mut machine, mut events) = (self.copy_machine(wall_ms), Vec::new());
+    pub fn preview_proposal(&self, proposal: &Proposal, elapsed_ms: u64) -> Result<(DryRunOutcome, Preview), Fault> {
+        let (mut machine, mut events) = (self.copy_machine(elapsed_ms), Vec::new());
         let outcome = machine.apply_proposal(self.scope.as_ref(), proposal, &mut events)?;
         let growth = Usage {
             bytes: machine.root.used_bytes().saturating_sub(self.root.used_bytes()),
@@ -68,9 +68,11 @@ impl View {
         ReadSource { mask, ..self.read_source() }.read_scope(scope, true)
     }
 
-    fn copy_machine(&self, wall_ms: u64) -> Machine {
+    fn copy_machine(&self, elapsed_ms: u64) -> Machine {
         let mut root = (*self.root).clone();
-        root.numbers.now_ms = root.numbers.now_ms.max(wall_ms);
+        let time = self.time_at(elapsed_ms);
+        root.numbers.now_ms = time.elapsed_ms;
+        root.clock.assume(time);
         root.values = Arc::new(ValueCache::new_untracked(Arc::clone(&root.values.store)));
         if let Some(scope) = &self.scope {
             root.numbers.feature_level = scope.cluster.feature_level;

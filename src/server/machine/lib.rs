@@ -38,7 +38,7 @@ pub use image::restore::verify::{Spill, Verified};
 pub use image::salvage::SalvagedImage;
 pub use image::{BlockCopies, Image};
 pub use namespaces::{Changes, Machines, Readers};
-pub use namespaces::{DetachedEntry, EntryResult, Images, SINGLE_GROUP, must_wait_for, recovery};
+pub use namespaces::{DetachedEntry, EntryResult, Images, SINGLE_GROUP, recovery};
 pub use new_history::LeftOut;
 pub use read::{
     AccountChange, Coverage, LeaseInfo, LimitUsage, Mask, MaskedView, NamedTokenInfo, NarrowRight, NeedsRights,

@@ -50,6 +50,21 @@ impl View {
     }
 }
 
+impl Root {
+    /// Gives this backup the clocks of the store that it replaces, advanced to the restore's entry. Any tokens that it
+    /// has by now are that store's.
+    fn continue_time_of(&mut self, former: &Self, at: LogPosition, batch: &Batch) {
+        let mut running = former.clone();
+        running.advance_time(at, batch);
+        if running.clock.is_unused() && self.clock.is_unused() {
+            self.numbers.now_ms = self.numbers.now_ms.max(running.numbers.now_ms);
+            return;
+        }
+        self.idempotency.restart_clock(at.term, &mut self.sum);
+        (self.numbers.now_ms, self.clock) = (running.numbers.now_ms, running.clock);
+    }
+}
+
 impl Machine {
     /// Checks that a restore of this store keeps the namespace `target` within its limits. As with a write, what is over
     /// its limit already may stay, but not grow.
@@ -113,6 +128,7 @@ impl Machine {
         self.raise_revision(1)?;
         self.root.auth.revoke_all_login_tokens(&mut self.root.sum);
         self.root.membership = Some((Some(at), membership));
+        self.root.clock = self.root.clock.without_steps();
         let revision = self.forget_history(at);
         self.publish();
         Ok(revision)
@@ -159,7 +175,7 @@ impl Machine {
         let started = started.map(|(id, lease)| LeaseChange::Started { id, ttl_ms: lease.ttl_ms });
         let leases = ended.chain(started).collect();
         root.membership.clone_from(&former.membership);
-        root.numbers.now_ms = root.numbers.now_ms.max(former.numbers.now_ms).max(batch.proposed_at_ms);
+        root.continue_time_of(former, at, batch);
         root.numbers.quota_bytes = former.numbers.quota_bytes;
         root.numbers.placement_version = former.numbers.placement_version;
         root.set_max_value_size(former.value_bytes_max);
@@ -224,6 +240,6 @@ impl Machine {
         let proposals = commands.into_iter().map(propose).collect();
         let next = self.root.applied.map_or(1, |applied| applied.index + 1);
         let at = LogPosition { index: next, ..self.root.applied.unwrap_or_default() };
-        self.apply_batch(at, &Batch { proposed_at_ms: 0, wall_ms: 0, proposals }).map(drop)
+        self.apply_batch(at, &Batch { proposed_at_ms: 0, elapsed_ms: 0, proposals }).map(drop)
     }
 }

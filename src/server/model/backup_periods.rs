@@ -1,4 +1,4 @@
-//! The periods of log time that the continuous backups can restore. Every status takes its answer from here.
+//! The periods of time that the continuous backups can restore. Every status takes its answer from here.
 //!
 //! Invariant: where the backups do not tell, a moment counts as not restorable. This module must not know how backups
 //! are stored.
@@ -7,7 +7,7 @@ use super::group::{GROUP_0, GroupId};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// A span of log time that includes both ends.
+/// A span of time that includes both ends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Period {
     pub from_ms: u64,
@@ -60,11 +60,18 @@ impl Periods {
     }
 }
 
-/// Says that a group had no entry after `index` up to the log time `until_ms`. A backup with that entry reaches that time.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+/// Says that a group had no entry after `index` up to the time `until_ms`. A backup with that entry reaches that time.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct IdleNotice {
     pub until_ms: u64,
     pub index: u64,
+}
+
+impl IdleNotice {
+    /// The index counts first, because the clock may have been set back.
+    pub fn is_newer_than(self, other: Self) -> bool {
+        (self.index, self.until_ms) > (other.index, other.until_ms)
+    }
 }
 
 pub type IdleNotices = BTreeMap<GroupId, IdleNotice>;
@@ -91,7 +98,7 @@ impl GroupCoverage {
 /// The namespaces of the groups other than 0.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Layout {
-    /// A log time that is not before the last move.
+    /// A time that is not before the last move.
     pub at_ms: u64,
     pub namespaces: BTreeMap<GroupId, Vec<String>>,
 }

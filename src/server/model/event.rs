@@ -46,7 +46,7 @@ pub struct EventPage {
 /// The author and time of a revision. Revisions stored by earlier releases have neither.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Stamp {
-    /// Log time, which never goes backwards. 0 if unknown.
+    /// The time of day. It goes back if the clock is set back. 0 if unknown.
     pub at_ms: u64,
     /// The user who made the change. `None` if unknown or if there was none, as for an expiry or an anonymous request.
     pub author: Option<Arc<str>>,

@@ -26,6 +26,7 @@ pub mod rate;
 pub mod read;
 pub mod reply;
 mod shell;
+pub mod time;
 
 pub use auth::{Access, Permission, ROOT};
 pub use auth::{AuthRefusal, BuiltinRole, NamedTokenId, Need, PasswordHash, TokenHash};
@@ -51,6 +52,7 @@ pub use read::{ChangesOp, ChangesPage, Delimiter, DiffPage, HistoryItem, History
 pub use reply::KeyValue;
 pub use reply::RangeReply;
 pub use shell::quote;
+pub use time::LogTime;
 
 /// A store-wide revision. 1 is the empty store, every write transaction adds one, so the first
 /// write is revision 2 (as in etcd). A restore, or a put of `key::REVISION_KEY`, can skip revisions.

@@ -247,6 +247,15 @@ impl Core {
         if self.is_default() { 0 } else { self.view().placement_version() }
     }
 
+    /// Estimates the log's elapsed time, which stands still while nothing is written.
+    pub(super) fn estimate_elapsed_ms(&self) -> u64 {
+        self.parts().consensus.reads().estimate_elapsed_ms()
+    }
+
+    pub(super) fn estimate_time_of_day_ms(&self) -> u64 {
+        self.view().time_at(self.estimate_elapsed_ms()).time_of_day_ms
+    }
+
     /// Waits until this member has applied everything that a linearizable read must see.
     pub(super) async fn read_barrier(&self, context: &Context) -> Result<(), Failure> {
         self.parts().consensus.read_barrier_in(self.namespace.id, context.timeout).await?;
@@ -450,7 +459,7 @@ impl Core {
             let valid = Box::pin(self.simulate_and_validate(context, proposal, Purpose::DryRun)).await?;
             (valid.result, valid.seen)
         } else {
-            (view.simulate(proposal, self.parts().clock.wall_ms())?, view.revision())
+            (view.simulate(proposal, self.estimate_elapsed_ms())?, view.revision())
         };
         if let Err(over @ Rejection::ReplyOverLimit(_)) = &trial.outcome.result {
             return Err(over.clone().into());

@@ -254,7 +254,7 @@ impl Service {
             role_plans: PlanLock::default(),
             shares,
             sums: PrefixSizeCache::default(),
-            tokens: TokenState::new(options.token_ttl, started),
+            tokens: TokenState::new(options.token_ttl),
             watch_buffers,
             root: Arc::new(Core::new(parts, options.member, None, root, schemas)),
         })
@@ -284,7 +284,7 @@ impl Service {
             role_plans: PlanLock::default(),
             shares,
             sums: PrefixSizeCache::default(),
-            tokens: TokenState::new(member.tokens.idle_ttl, parts.clock.monotonic()),
+            tokens: TokenState::new(member.tokens.idle_ttl),
             watch_buffers: Arc::clone(&member.watch_buffers),
             root: Arc::new(Core::new(
                 parts,

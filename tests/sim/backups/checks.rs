@@ -44,11 +44,14 @@ pub(super) fn restore(
     at_ms: Option<u64>,
 ) -> Result<[Option<Contents>; 3], String> {
     let request = RestoreRequest::new(place.clone(), setup.key_file.clone());
-    let request =
-        RestoreRequest { cluster: Some(CLUSTER_ID), at_ms, timeline: TimelineChoice::Exactly(timeline), ..request };
+    let timeline = TimelineChoice::Exactly(timeline);
+    run_restore(setup, &RestoreRequest { cluster: Some(CLUSTER_ID), at_ms, timeline, ..request })
+}
+
+pub(super) fn run_restore(setup: &BackupSetup, request: &RestoreRequest) -> Result<[Option<Contents>; 3], String> {
     let dir = tempfile::tempdir_in(setup.dir.path()).unwrap();
     let state = build_paused_runtime(0, Default::default()).block_on(Box::pin(RebuiltState::load(
-        &request,
+        request,
         dir.path(),
         &TaskSet::new(),
     )));

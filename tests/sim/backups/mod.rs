@@ -6,6 +6,7 @@
 
 mod bucket;
 mod checks;
+pub(crate) mod clocks;
 pub(crate) mod costs;
 mod faults;
 mod oracle;
@@ -135,7 +136,11 @@ pub(crate) fn run_seed(seed: u64) -> Report {
 impl Run {
     fn start(seed: u64) -> Self {
         let mut rng = Rng::new(!seed);
-        let setup = Arc::new(BackupSetup::new(&mut rng));
+        Self::start_with(seed, BackupSetup::new(&mut rng), rng)
+    }
+
+    fn start_with(seed: u64, setup: BackupSetup, rng: Rng) -> Self {
+        let setup = Arc::new(setup);
         let world = World::start(seed, |swarm| RunParameters {
             members: 3,
             groups: true,
@@ -192,7 +197,7 @@ impl Run {
     fn newest_log_time(&self) -> u64 {
         let members = self.list_members();
         let replicas = members.iter().flat_map(|member| [0, 1].map(|group| crate::groups::find_replica(member, group)));
-        replicas.flatten().map(|replica| replica.reader().view().now_ms()).max().unwrap_or(0)
+        replicas.flatten().map(|replica| replica.reader().view().time_of_day_ms()).max().unwrap_or(0)
     }
 
     fn has_settled(&self) -> bool {

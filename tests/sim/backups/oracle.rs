@@ -30,7 +30,7 @@ struct Version {
 #[derive(Debug, Clone, Default)]
 pub(super) struct History {
     versions: BTreeMap<&'static str, Vec<Version>>,
-    /// The log time at which the disks were rolled back.
+    /// The time at which the disks were rolled back.
     pub(super) end_ms: Option<u64>,
 }
 
@@ -58,7 +58,8 @@ impl History {
         for revision in (known + 1).max(view.compacted_revision())..=view.revision() {
             let follows_restore = revision == view.compacted_revision();
             let time = |revision| view.find_revision_time(revision).unwrap();
-            let since_ms = if follows_restore { time(revision + 1) } else { time(revision) }.unwrap_or(view.now_ms());
+            let since_ms =
+                if follows_restore { time(revision + 1) } else { time(revision) }.unwrap_or(view.time_of_day_ms());
             versions.push(Version { since_ms, contents: read_contents(view, revision).unwrap(), follows_restore });
         }
     }

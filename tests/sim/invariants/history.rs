@@ -1,16 +1,17 @@
-//! History queries are correct: diffs, the revision at a given time, and reverts. Log time never decreases, whatever
-//! the clocks do.
+//! History queries are correct: diffs, the revision at a given time, and reverts. Timestamps go back only with the
+//! clocks, which step by whole minutes.
 
 use super::replay::Replay;
 use crate::ledger::{HistoryQuery, Records};
 use bytes::Bytes;
 use std::collections::BTreeSet;
+use tenure_model::time::CLOCK_TOLERANCE_MS;
 use tenure_model::{KeyRange, Revision};
 
 pub(crate) fn check(book: &Records, replay: &Replay) -> Vec<String> {
     let times = book.revisions.iter().map(|(revision, told)| (*revision, told.events.stamp.at_ms));
     let times: Vec<(Revision, u64)> = times.collect();
-    let back = times.windows(2).filter(|pair| pair[1].1 < pair[0].1);
+    let back = times.windows(2).filter(|pair| (1..=CLOCK_TOLERANCE_MS).contains(&pair[0].1.saturating_sub(pair[1].1)));
     let mut found: Vec<String> = back.map(|pair| format!("history: log time went back: {pair:?}")).collect();
     found.extend(book.history_queries.iter().filter_map(|look| check_query(look, &times, replay)));
     found
@@ -29,6 +30,13 @@ fn check_query(look: &HistoryQuery, times: &[(Revision, u64)], replay: &Replay) 
         HistoryQuery::Find { who, at_ms, found, floor, compacted } => {
             let by_then = |(_, time): &&(Revision, u64)| *time <= *at_ms;
             let time = times.iter().find(|(revision, _)| revision == found).map_or(0, |(_, time)| *time);
+            if !times.is_sorted_by_key(|(_, time)| time) {
+                // The clocks were set back. Only a time that some revision has is sure to have been shown.
+                let exact = times
+                    .iter()
+                    .rfind(|(revision, time)| time == at_ms && revision <= floor && revision > compacted)?;
+                return (time != *at_ms).then(|| format!("history: {who} {found} of time {time}, and not {exact:?}"));
+            }
             // Revisions in the format of earlier releases have no timestamp, so lookups among them are approximate.
             let first = times.iter().find(|(_, time)| *time != 0)?.1;
             let known = times.iter().filter(|(revision, _)| revision <= floor).rfind(by_then)?.0;

@@ -23,14 +23,17 @@ use crate::temp_dir::TempDir;
 use serde_json::{Map, Value, json};
 use std::sync::atomic::Ordering;
 use std::time::Duration;
+use tenure_backup::rebuild::OccurrenceChoice;
 use tenure_backup::rebuild::RestoreRequest;
 use tenure_backup::rebuild::summary::RestoreSummary;
-use tenure_backup::survey::describe_location;
+use tenure_backup::survey::{TimelineStatus, describe_location};
 use tenure_backup::timeline::TimelineChoice;
 use tenure_env::{Clock as _, SystemClock, TaskSet, format_timestamp};
 use tenure_messages::cluster::Status;
+use tenure_model::backup_periods::Period;
 use tenure_model::namespace::CLUSTER_NAME;
 use tenure_model::namespace::DEFAULT_NAME;
+use tenure_model::time::find_occurrences;
 use tenure_node::backups::{Place, list_cluster_ids};
 use tenure_node::recovery::point_in_time::{self, PresentFrom};
 use tenure_node::restore::Outcome;
@@ -90,6 +93,8 @@ async fn choose_backup(args: &Restore, namespace: Option<String>, global: &Globa
             chosen => chosen,
         },
         at_ms,
+        occurrence: args.occurrence.map_or(OccurrenceChoice::Obvious, OccurrenceChoice::Number),
+        now_ms: SystemClock::new().wall_ms(),
         namespace,
         timeline: args.timeline.map_or(TimelineChoice::Obvious, TimelineChoice::Exactly),
         ..RestoreRequest::new(place, args.backups.backup_key_file.clone())
@@ -98,13 +103,19 @@ async fn choose_backup(args: &Restore, namespace: Option<String>, global: &Globa
 
 /// A mistyped date or time zone would restore the newest state, which has the damage that the user wants to undo.
 async fn reject_future_time(at_ms: u64, place: &Place, args: &Restore) -> Result<(), CliError> {
-    if at_ms <= SystemClock::new().wall_ms() {
+    let now_ms = SystemClock::new().wall_ms();
+    if at_ms <= now_ms {
         return Ok(());
     }
-    // The cluster's clock may be ahead of this host's.
+    // The cluster's clock may be ahead of this host's, or may have been.
     let found = describe_location(place, args.backups.backup_key_file.as_deref()).await;
     let timelines = found.map_err(|error| restore_error_to_cli(error.into()))?;
-    if timelines.iter().flat_map(|timeline| &timeline.images).any(|image| at_ms <= image.period.to_ms) {
+    let has_shown = |TimelineStatus { images, clock_steps, .. }: &TimelineStatus| {
+        let log = Period { from_ms: images.first().map_or(0, |oldest| oldest.image.at_ms), to_ms: now_ms };
+        images.iter().any(|image| at_ms <= image.period.to_ms)
+            || find_occurrences(clock_steps, log, at_ms).iter().any(|found| found.before.is_some())
+    };
+    if timelines.iter().any(has_shown) {
         return Ok(());
     }
     let problem = format!("nothing was restored: --at {} is in the future", format_timestamp(at_ms));

@@ -2,10 +2,12 @@
 
 mod groups;
 mod images;
+mod occurrences;
 pub mod summary;
 
+pub use self::occurrences::OccurrenceChoice;
 use self::summary::{Ending, GroupMoment, RestoreSummary};
-use super::catalog::{Catalog, Image, Segment, list_cluster_ids};
+use super::catalog::{Catalog, Image, Segment, Target, list_cluster_ids};
 use super::encryption::Seal;
 use super::error::BackupError;
 use super::location::Place;
@@ -44,8 +46,11 @@ pub struct RestoreRequest {
     pub key_file: Option<PathBuf>,
     /// The cluster's id. `None` selects the only cluster in the backup.
     pub cluster: Option<u64>,
-    /// The log time to restore to. `None` selects the newest state.
+    /// The time of day to restore to. `None` selects the newest state.
     pub at_ms: Option<u64>,
+    pub occurrence: OccurrenceChoice,
+    /// The current time of day. Up to then, the store's clock may have gone on after its last write.
+    pub now_ms: u64,
     /// If set, only this namespace is rebuilt, as a store of its own.
     pub namespace: Option<String>,
     pub timeline: TimelineChoice,
@@ -58,7 +63,8 @@ impl RestoreRequest {
     #[must_use]
     pub fn new(place: Place, key_file: Option<PathBuf>) -> Self {
         let (timeline, bytes_done) = (TimelineChoice::Obvious, Arc::default());
-        Self { place, key_file, cluster: None, at_ms: None, namespace: None, timeline, bytes_done }
+        let (occurrence, now_ms) = (OccurrenceChoice::Obvious, u64::MAX);
+        Self { place, key_file, cluster: None, at_ms: None, occurrence, now_ms, namespace: None, timeline, bytes_done }
     }
 }
 
@@ -73,7 +79,7 @@ pub struct Rebuilt {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct RestorePoint {
     pub revision: Revision,
-    /// The log time of the last entry in the state.
+    /// The time of the last entry in the state.
     pub at_ms: u64,
     /// The number of log entries that were applied on top of the image.
     pub entries: u64,
@@ -172,27 +178,32 @@ async fn try_to_rebuild(
     tasks: &TaskSet,
 ) -> Result<(Rebuilt, RestoreSummary), BackupError> {
     let (timeline, catalog, had_choice) = select_timeline(request).await?;
-    let rebuilder = Rebuilder { request, timeline, dir, tasks, damage: Mutex::default() };
-    let mut state = rebuilder.rebuild_group(GROUP_0, &catalog, request.at_ms, dir).await?;
-    rebuilder.add_other_groups(&mut state, only).await?;
-    let (namespaces, missing) = summary::list_namespaces(&state, only);
-    let summary = RestoreSummary {
-        cluster: timeline.cluster,
-        timeline: timeline.number,
-        has_other_timelines: had_choice,
-        marks_idle_groups: !catalog.markers.added_ms.is_empty(),
-        at_ms: state.reached_ms,
-        namespaces,
-        missing,
-        damage: rebuilder.damage.into_inner(),
-        is_cluster_auth_enabled: state.machines.reader().view().auth_status().0,
+    let rebuild = async |later_setbacks: usize, dir: &Path| {
+        let rebuilder = Rebuilder { request, timeline, later_setbacks, dir, tasks, damage: Mutex::default() };
+        let mut state = rebuilder.rebuild_group(GROUP_0, &catalog, request.at_ms, dir).await?;
+        rebuilder.add_other_groups(&mut state, only).await?;
+        let (namespaces, missing) = summary::list_namespaces(&state, only);
+        let summary = RestoreSummary {
+            cluster: timeline.cluster,
+            timeline: timeline.number,
+            has_other_timelines: had_choice,
+            marks_idle_groups: !catalog.markers.added_ms.is_empty(),
+            at_ms: state.reached_ms,
+            namespaces,
+            missing,
+            damage: rebuilder.damage.into_inner(),
+            is_cluster_auth_enabled: state.machines.reader().view().auth_status().0,
+        };
+        Ok((Rebuilt { machines: state.machines, cluster: timeline.cluster, moment: state.moment }, summary))
     };
-    Ok((Rebuilt { machines: state.machines, cluster: timeline.cluster, moment: state.moment }, summary))
+    occurrences::rebuild_chosen(request, &catalog, dir, rebuild).await
 }
 
 struct Rebuilder<'a> {
     request: &'a RestoreRequest,
     timeline: Timeline,
+    /// Which occurrence of the time is meant, as `Catalog::count_later_setbacks` gives it.
+    later_setbacks: usize,
     dir: &'a Path,
     tasks: &'a TaskSet,
     /// The error of each damaged image for which an older one was used.
@@ -219,7 +230,8 @@ impl Rebuilder<'_> {
         dir: &Path,
     ) -> Result<GroupState, BackupError> {
         let Self { request: RestoreRequest { place, .. }, tasks, .. } = *self;
-        let group = self.timeline.group_folder(id);
+        let (group, target) = (self.timeline.group_folder(id), at_ms.map(|at_ms| self.choose_target(catalog, at_ms)));
+        let catalog = &Catalog { target, ..catalog.clone() };
         let (image, seal, mut machines) = self.load_usable_image(id, catalog, at_ms, dir).await?;
         let image = &image;
         if let Some(weakness) = seal.weak_key_warning.as_ref().filter(|_| id == GROUP_0) {
@@ -239,7 +251,7 @@ impl Rebuilder<'_> {
         while let Some((content, segment)) = fetched.next().await {
             let content = content?;
             if content.departs_from(history, index) && !PlantedBug::BackupSplicesHistories.is_active() {
-                let at_ms = machines.now_ms();
+                let at_ms = machines.log_time().time_of_day_ms;
                 place.warn(&format!(
                     "group {id} is restored only up to {}, because the log after that is of another history",
                     format_timestamp(at_ms)
@@ -248,7 +260,7 @@ impl Rebuilder<'_> {
                 break;
             }
             (history, index) = (content.find_history_at(segment.last).or(history), segment.last);
-            let applied = tasks.run_blocking(move || replay_entries(machines, content.entries, at_ms)).await;
+            let applied = tasks.run_blocking(move || replay_entries(machines, content.entries, target)).await;
             let applied = applied.unwrap_or_else(panic_fault)?;
             (machines, entries) = (applied.machines, entries + applied.count);
             self.request.bytes_done.fetch_add(segment.bytes, Ordering::Relaxed);
@@ -280,8 +292,9 @@ impl Rebuilder<'_> {
             break;
         }
         let view = machines.reader().view();
-        let moment = RestorePoint { revision: view.revision(), at_ms: view.now_ms(), entries };
-        let end_ms = catalog.last_restorable_entry(image).1.max(moment.at_ms);
+        let moment = RestorePoint { revision: view.revision(), at_ms: view.time_of_day_ms(), entries };
+        let index = view.applied().map_or(0, |at| at.index);
+        let end_ms = catalog.last_restorable_entry(image).1.max(catalog.order_time(index, moment.at_ms));
         let (ending, as_of_ms) = stop.unwrap_or(match at_ms {
             Some(at_ms) if at_ms <= end_ms => (Ending::Reached, at_ms),
             _ => (last_ending, end_ms),
@@ -303,13 +316,14 @@ pub fn uncovered_time_error(catalog: &Catalog, at_ms: Option<u64>) -> BackupErro
     if at_ms < first_ms {
         return BackupError::Wanted(format!("the backups begin at {}", format_timestamp(first_ms)));
     }
+    let time_of = |image: &Image| catalog.order_time(image.index, image.at_ms);
     let before = catalog
         .images
         .iter()
-        .filter(|image| image.at_ms <= at_ms)
+        .filter(|image| time_of(image) <= at_ms)
         .map(|image| catalog.last_restorable_entry(image).1)
         .max();
-    let after = catalog.images.iter().map(|image| image.at_ms).filter(|image_ms| *image_ms > at_ms).min();
+    let after = catalog.images.iter().map(time_of).filter(|image_ms| *image_ms > at_ms).min();
     let choices = [(before, "earlier"), (after, "later")].into_iter();
     let choices: Vec<_> =
         choices.filter_map(|(at_ms, side)| Some(format!("{} or {side}", format_timestamp(at_ms?)))).collect();
@@ -385,20 +399,28 @@ enum ReplayEnd {
     },
 }
 
-/// Applies the entries that are not in the state yet, up to log time `at_ms`.
-fn replay_entries(mut machines: Machines, entries: Vec<WalEntry>, at_ms: Option<u64>) -> Result<ReplayOutcome, Fault> {
+/// Applies the entries that are not in the state yet, up to the target.
+fn replay_entries(
+    mut machines: Machines,
+    entries: Vec<WalEntry>,
+    target: Option<Target>,
+) -> Result<ReplayOutcome, Fault> {
     let mut count = 0;
     for entry in entries {
         if machines.applied().is_some_and(|applied| entry.index <= applied.index) {
             continue;
         }
-        match replay_entry(&mut machines, &entry.bytes, at_ms)? {
+        let until_ms = target.filter(|target| !target.is_certainly_after(entry.index)).map(|target| target.at_ms);
+        let is_later = target.is_some_and(|target| target.is_certainly_before(entry.index));
+        match if is_later { Replayed::Later } else { replay_entry(&mut machines, &entry.bytes, until_ms)? } {
             Replayed::Applied => count += 1,
             Replayed::Later => return Ok(ReplayOutcome { machines, count, end: Some(ReplayEnd::TimeReached) }),
             Replayed::Restores => {
                 let end = match find_adoption_time(&entry.bytes) {
                     Some(at_ms) => ReplayEnd::Move { at_ms },
-                    None => ReplayEnd::Restore { at_ms: log_time(&[entry])?.unwrap_or(machines.now_ms()) },
+                    None => {
+                        ReplayEnd::Restore { at_ms: log_time(&[entry])?.unwrap_or(machines.log_time().time_of_day_ms) }
+                    }
                 };
                 return Ok(ReplayOutcome { machines, count, end: Some(end) });
             }

@@ -25,7 +25,7 @@ pub enum Ending {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct GroupMoment {
     pub group: GroupId,
-    /// The state has every write up to this log time.
+    /// The state has every write up to this time.
     pub as_of_ms: u64,
     pub ending: Ending,
 }

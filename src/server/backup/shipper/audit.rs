@@ -102,7 +102,7 @@ impl GroupShipper {
 
             let (progress, mut lag) = (*self.consensus.reads().watch_applied().borrow(), self.audit.lag.lock());
             // There is nothing to back up before the first command.
-            if let Some(applied) = progress.applied.filter(|_| progress.now_ms > 0) {
+            if let Some(applied) = progress.applied.filter(|_| progress.time.elapsed_ms > 0) {
                 lag.record_applied(applied.index, now);
             }
             // Another member's uploads do not advance the end that is known here, so they would later count as lag.

@@ -34,9 +34,12 @@ impl GroupShipper {
     }
 
     pub(super) async fn merge_and_delete_objects(&self, work: &TermState, seal: &Seal, catalog: &Catalog) {
-        let now_ms = self.consensus.reads().watch_applied().borrow().now_ms;
+        let (now_ms, steps) = {
+            let view = self.consensus.reader().view();
+            (view.time_of_day_ms(), view.clock_steps().to_vec())
+        };
         let merged = self.merge_small_segments(work, seal, catalog).await;
-        let superfluous = catalog.list_expired_objects(now_ms, self.retention.age, self.retention.images);
+        let superfluous = catalog.list_expired_objects(now_ms, &steps, self.retention.age, self.retention.images);
         self.delete_objects(work, &superfluous, |name| work.full_object_name(name, false)).await;
         let to_name = |segment: &Segment| work.full_object_name(&segment.object_name(), segment.is_sealed);
         self.delete_objects(work, &catalog.redundant_segments, to_name).await;

@@ -57,7 +57,9 @@ impl GroupShipper {
         // A group that has stalled keeps its last notice, so that no moment ceases to be restorable.
         let mut all = before.clone();
         for (group, notice) in notices {
-            all.entry(group).and_modify(|known| *known = notice.max(*known)).or_insert(notice);
+            if all.get(&group).is_none_or(|known| notice.is_newer_than(*known)) {
+                all.insert(group, notice);
+            }
         }
         if all == before {
             return Ok(Some((number, all)));

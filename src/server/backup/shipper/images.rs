@@ -35,7 +35,7 @@ const CHUNKS_AHEAD: usize = 8;
 impl GroupShipper {
     pub(super) async fn run_image_loop(&self, work: &TermState) {
         // Log time is 0 until the first command, and an image of that state would be dated 1970.
-        if self.consensus.reads().watch_applied().wait_for(|applied| applied.now_ms > 0).await.is_err() {
+        if self.consensus.reads().watch_applied().wait_for(|applied| applied.time.elapsed_ms > 0).await.is_err() {
             return;
         }
         let mut backoff = Backoff::new(RETRY_PAUSE_FIRST, CHECK_INTERVAL);
@@ -174,8 +174,8 @@ impl GroupShipper {
     }
 
     fn is_outdated(&self, image: &Image) -> bool {
-        let now_ms = self.consensus.reads().watch_applied().borrow().now_ms;
-        Duration::from_millis(now_ms.saturating_sub(image.at_ms)) >= self.retention.image_every
+        let now_ms = self.consensus.reads().watch_applied().borrow().time.time_of_day_ms;
+        Duration::from_millis(now_ms.abs_diff(image.at_ms)) >= self.retention.image_every
     }
 
     /// Takes a snapshot of the current state, uploads it and verifies it.
@@ -191,8 +191,9 @@ impl GroupShipper {
         let expected = self.consensus.storage().recorded_state_hash(at);
         let last_write = self.find_last_write(at.index).await?;
         let at_ms = log_time(last_write.as_slice())?;
+        self.mark_clock_steps(work).await?;
         self.record_layout(work).await?;
-        let at_ms = at_ms.unwrap_or_else(|| self.consensus.reads().watch_applied().borrow().now_ms);
+        let at_ms = at_ms.unwrap_or_else(|| self.consensus.reads().watch_applied().borrow().time.time_of_day_ms);
         let (store, id) = (self.snapshots.clone(), SnapshotId { index: at.index, term: at.term });
         let opened = self.tasks.run_blocking(move || Ok((store.read(id)?.meta().revision, store.read_raw(id)?))).await;
         let (revision, raw) = opened.unwrap_or_else(panic_fault)?;

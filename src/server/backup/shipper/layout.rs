@@ -57,7 +57,7 @@ impl GroupShipper {
         Ok(())
     }
 
-    /// Returns the earliest log time at which something can have happened that the backup lacks.
+    /// Returns the earliest time at which something can have happened that the backup lacks.
     async fn find_first_unshipped_time(&self, work: &TermState) -> Result<Option<u64>, BackupError> {
         for index in work.shipped_index().saturating_add(1).. {
             let entries = self.consensus.storage().read_log(index, 1).await?.unwrap_or_default();

@@ -25,7 +25,7 @@ use super::catalog::{Catalog, Segment};
 use super::encryption::Seal;
 use super::error::BackupError;
 use super::location::Place;
-use super::markers::{Break, Markers};
+use super::markers::{Break, Markers, step_name};
 use super::names;
 use super::rebuild;
 use super::segment::{HistoryDigest, SegmentContent};
@@ -42,7 +42,8 @@ use tenure_env::{Clock, TaskSet, block_in_place_if};
 use tenure_model::backup_periods::IdleNotices;
 use tenure_model::backup_policy::{BackupAlarm, ListedEnd};
 use tenure_model::group::GroupId;
-use tenure_raft::{Consensus, Progress, is_restore, log_time};
+use tenure_model::time::ClockStep;
+use tenure_raft::{Consensus, is_restore, log_time};
 use tenure_storage::mutant::PlantedBug;
 use tenure_storage::snapshot::SnapshotStore;
 use tenure_storage::wal::WalEntry;
@@ -93,7 +94,7 @@ pub struct GroupShipper {
     pub tasks: TaskSet,
     /// Gets the current backup alarm, or `None` if there is none.
     pub on_alarm: Box<dyn Fn(Option<BackupAlarm>) + Send + Sync>,
-    /// Gets the log time since which the group's backup has no gap.
+    /// Gets the time since which the group's backup has no gap.
     pub on_chain_start: Box<dyn Fn(u64) + Send + Sync>,
     /// Gets the result of each of group 0's audits.
     pub on_listing: Box<dyn Fn(Option<ListedEnd>) + Send + Sync>,
@@ -296,6 +297,19 @@ impl GroupShipper {
         Ok(indexes)
     }
 
+    /// Marks the steps of the clock in the part of the log that is not shipped yet.
+    async fn mark_clock_steps(&self, work: &TermState) -> Result<(), BackupError> {
+        let mut known = work.markers.lock().await;
+        let is_new = |step: &&ClockStep| step.index > work.shipped_index() && !known.steps.contains_key(&step.index);
+        let steps: Vec<ClockStep> =
+            self.consensus.reader().view().clock_steps().iter().filter(is_new).copied().collect();
+        for step in steps {
+            self.put_marker(work, &step_name(&step), bytes::Bytes::new()).await?;
+            known.steps.insert(step.index, step);
+        }
+        Ok(())
+    }
+
     /// Reads the entries between the newest verified image and the end of the backup. A leader of 0.3.0 may have
     /// shipped them, which marks no breaks. If this member no longer has them all, it assumes that there is one.
     async fn find_breaks_in_shipped_log(&self, work: &TermState, found: &Catalog) {
@@ -343,8 +357,11 @@ impl GroupShipper {
 
     /// Sends one segment of entries, starting at `next`.
     async fn ship_segment(&self, work: &TermState, next: u64, bytes_max: usize) -> Result<ShipOutcome, BackupError> {
-        let progress = self.measure_default_namespace_progress();
-        let applied = progress.applied.map_or(0, |at| at.index);
+        // The position and the revision of `default` always match, even while it applies a long command.
+        let (applied, revision, now_ms) = {
+            let view = self.consensus.reader().view();
+            (view.applied().map_or(0, |at| at.index), view.revision(), view.time_of_day_ms())
+        };
         let Some(mut entries) = self.consensus.storage().read_log(next, bytes_max).await? else {
             // The log was purged before it could be sent. No retry can fill the gap, and a restore gets past it only
             // from a newer image.
@@ -370,27 +387,22 @@ impl GroupShipper {
         // The markers go before the segment. If this leader stopped in between, the backup would otherwise seem
         // restorable past an entry that cannot be replayed, or without a group that it needs.
         let breaks = self.mark_breaks(work, &entries).await?;
+        self.mark_clock_steps(work).await?;
         self.record_layout(work).await?;
 
         let before = match next.checked_sub(1) {
             Some(index) => self.find_last_write(index).await?,
             None => None,
         };
-        let at_ms = log_time(&entries)?.unwrap_or(progress.now_ms);
+        let at_ms = log_time(&entries)?.unwrap_or(now_ms);
         let segment = Segment { first: next, last, term: work.term, at_ms, bytes: 0, is_sealed: false };
-        let (continues, revision) = (before.as_ref().map(HistoryDigest::from_entry), Some(progress.revision));
+        let (continues, revision) = (before.as_ref().map(HistoryDigest::from_entry), Some(revision));
         let content = SegmentContent { continues, entries, revision: revision.filter(|_| last == applied) };
 
         self.upload_segment(work, seal, &segment, &content).await?;
         self.audit.lag.lock().record_upload(ShippedRange { first: next, last, breaks });
         work.shipped_index.store(last, Ordering::Relaxed);
         Ok(ShipOutcome { last, has_more: applied > last })
-    }
-
-    /// Returns the progress of `default`. Its position and revision always match, even while it applies a long command.
-    fn measure_default_namespace_progress(&self) -> Progress {
-        let view = self.consensus.reader().view();
-        Progress { applied: view.applied(), revision: view.revision(), now_ms: view.now_ms() }
     }
 
     async fn upload_segment(

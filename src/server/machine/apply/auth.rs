@@ -36,7 +36,8 @@ impl Machine {
             return Err(Rejection::from(AuthRefusal::NotEnabled).into());
         }
         let (before, sum_before) = (root.auth.clone(), root.sum);
-        root.auth.apply_command(command, numbers, &mut root.sum).map_err(Rejection::from)?;
+        let now = root.time();
+        root.auth.apply_command(command, numbers, now, &mut root.sum).map_err(Rejection::from)?;
         if numbers.feature_level >= levels::BYTE_ALLOWANCES
             && let Err(refusal) = root.auth.require_within_allowance(&before, numbers.quota_bytes)
         {

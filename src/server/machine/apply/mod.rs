@@ -75,8 +75,7 @@ impl Machine {
     /// Starts a log entry by advancing log time and the term. Call it before the first proposal.
     pub(super) fn begin_entry(&mut self, at: LogPosition, batch: &Batch) {
         let root = &mut self.root;
-        let passed_ms = batch.proposed_at_ms.saturating_sub(root.numbers.now_ms);
-        root.numbers.now_ms += passed_ms;
+        let passed_ms = root.advance_time(at, batch);
         root.idempotency.skip_time_jump_on_new_term(at.term, passed_ms, &mut root.sum);
         self.term = at.term;
     }

@@ -1,9 +1,9 @@
-//! Rate limits: GCRA with integer arithmetic, on log time. The stored value is the time at which the bucket will be
+//! Rate limits: GCRA with integer arithmetic, on elapsed time. The stored value is the time at which the bucket will be
 //! full again, in nanoseconds. From feature level 4 on it also has the time and rate of the last take. A bucket without
 //! a stored value is full.
 //!
 //! Invariants: any span of time allows at most the burst plus one permit per interval. A refusal or a zero-cost check
-//! writes nothing. The decision depends only on log time, never on when the stored value's lease expires. A client that
+//! writes nothing. The decision depends only on elapsed time, never on when the stored value's lease expires. A client that
 //! waits as long as a refusal says gets its permit, unless another client takes it.
 
 use super::txn_in_progress::OpenTxn;
@@ -61,7 +61,7 @@ fn compute_bucket_full_time(rate: Rate, stored: &str, now_ns: u64) -> u64 {
             let debt_ns = u128::from(full_at_ns.saturating_sub(taken_at_ns));
             let debt_ns = (debt_ns * u128::from(rate.interval_ns)).div_ceil(u128::from(interval_ns));
             let debt_ns = u64::try_from(debt_ns).unwrap_or(u64::MAX).min(refill_ns);
-            // A value from a backup or an import can lie ahead of this cluster's log time.
+            // A value from a backup or an import can lie ahead of this cluster's elapsed time.
             if taken_at_ns > now_ns { 0 } else { full_at_ns.min(taken_at_ns.saturating_add(debt_ns)) }
         }
         // A value from before level 4 cannot be converted. It counts only if this rate could have produced it.
@@ -83,7 +83,9 @@ impl OpenTxn<'_> {
         let stored = live.map(|key| self.read_source().read_current_value(key)).transpose()?.unwrap_or_default();
         // Any other value under this key counts as a full bucket.
         let stored = std::str::from_utf8(&stored).unwrap_or_default();
-        let now_ns = self.machine.root.numbers.now_ms.saturating_mul(NS_PER_MS);
+        // A bucket refills during a downtime too, or a client that has waited as it was told would be refused.
+        let root = &self.machine.root;
+        let now_ns = root.numbers.now_ms.saturating_add(root.clock.downtime_ms()).saturating_mul(NS_PER_MS);
         let stores_rate = self.machine.root.numbers.feature_level >= levels::STORED_RATES;
         let full_at_ns =
             if stores_rate { compute_bucket_full_time(rate, stored, now_ns) } else { stored.parse().unwrap_or(0) };

@@ -124,7 +124,7 @@ impl<'m> OpenTxn<'m> {
         if numbers.feature_level < levels::AUTHORS {
             return Stamp::default();
         }
-        Stamp { at_ms: numbers.now_ms, author: self.machine.author.clone() }
+        Stamp { at_ms: self.machine.root.time().time_of_day_ms, author: self.machine.author.clone() }
     }
 
     /// Returns the sub-revision of the next write.

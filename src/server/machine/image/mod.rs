@@ -50,7 +50,7 @@ pub(super) const BLOCK_LENGTH_BYTES: usize = 4;
 pub(super) const LEASES: u8 = 8;
 /// The auth tables. Omitted if unused, so that images without users match those of releases without them.
 pub(super) const AUTH: u8 = 9;
-/// The offset of the idempotency records' clock. Absent in images from builds that aged records by log time.
+/// The offset of the idempotency records' clock. Absent in images from builds that aged records by elapsed time.
 pub(super) const CLOCK_OFFSET: u8 = 10;
 /// The block kinds for lease owners and the value size limit. Written only if set, at a feature level that supports
 /// them.
@@ -75,6 +75,8 @@ pub(super) const MESSAGES: u8 = 20;
 pub(super) const LOST: u8 = 21;
 /// The instances that wait for the end of their maintenance. Written only if there are any, from feature level 9 on.
 pub(super) const PARKED: u8 = 22;
+/// The time of day and its steps. Written from feature level 10 on.
+pub(super) const CLOCK: u8 = 23;
 
 /// The target size of a block. One huge record may take a block of its own.
 const BLOCK_BYTES: usize = 256 << 10;
@@ -221,6 +223,9 @@ impl Image {
         // The end block has no counts for these tables. Its state hash covers them.
         if let Some(steps) = root.idempotency.clock_offset() {
             emit(&encode_image_block(CLOCK_OFFSET, &steps)?)?;
+        }
+        if !root.clock.is_unused() {
+            emit(&encode_image_block(CLOCK, &root.clock)?)?;
         }
         write_table(AUTH, root.auth.to_image_entries(), PortableAuth::estimate_bytes, emit)?;
         if let Some(bytes) = root.value_bytes_max {

@@ -236,6 +236,10 @@ impl Machines {
             let keep = |store: &mut Machine| {
                 if keeps_accounts {
                     store.keep_accounts(present.accounts());
+                    let Root { auth, numbers, clock, sum, .. } = &mut store.root;
+                    if !(clock.is_unused() && later.root.clock.is_unused()) {
+                        auth.move_to_elapsed_time(later.root.numbers.now_ms, numbers.now_ms, sum);
+                    }
                 }
                 if !present.is_blank() {
                     store.keep_decisions(&present, true)?;

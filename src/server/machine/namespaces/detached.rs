@@ -43,12 +43,13 @@ impl Readers {
     }
 }
 
-/// Whether this entry must wait until the namespace `away` is reattached.
-pub fn must_wait_for(batch: &Batch, away: NamespaceId) -> bool {
-    batch.proposals.iter().any(|proposal| proposal.namespace == away || affects_all_namespaces(&proposal.command))
-}
-
 impl Machines {
+    /// Whether this entry must wait until the namespace `away` is reattached.
+    pub fn must_wait_for(&self, batch: &Batch, away: NamespaceId) -> bool {
+        let affects_it = |proposal: &Proposal| proposal.namespace == away || affects_all_namespaces(&proposal.command);
+        batch.proposals.iter().any(affects_it) || self.cluster.is_clock_changed_by(batch)
+    }
+
     /// Takes out the store that this entry concerns, if it concerns only one. The entry then counts as applied for all
     /// other namespaces.
     ///
@@ -58,6 +59,7 @@ impl Machines {
         let [proposal] = &*batch.proposals else { return Ok(None) };
         let namespace = proposal.namespace;
         if modifies_cluster_state(proposal)
+            || self.cluster.is_clock_changed_by(batch)
             || self.interrupted.is_some()
             || self.get(namespace).is_none_or(|machine| machine.root.is_stopped)
         {

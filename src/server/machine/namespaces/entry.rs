@@ -8,6 +8,7 @@
 
 use super::{Machines, TermStart};
 use crate::levels;
+use crate::state::clock::StoreFacts;
 use crate::state::cluster::NamespaceScope;
 use crate::state::root::Root;
 use crate::writer::{LeaseChange, Machine, require_increasing_index};
@@ -161,7 +162,7 @@ impl Machines {
                 missed.iter().for_each(|start| {
                     root.idempotency.skip_time_jump_on_new_term(start.term, start.passed_ms, &mut root.sum)
                 });
-                root.numbers.now_ms = cluster.now_ms;
+                (root.numbers.now_ms, root.clock) = (cluster.now_ms, cluster.clock.clone());
                 root.applied = cluster.applied;
                 root.membership.clone_from(&cluster.membership);
                 default.publish();
@@ -211,9 +212,20 @@ impl Machines {
         let (applied_before, outcomes) = (self.cluster.applied, Vec::with_capacity(batch.proposals.len()));
         let mut entry =
             Entry { at, batch, done: EntryProgress { applied_before, outcomes, ..EntryProgress::default() } };
+        let changes_clock = self.cluster.is_clock_changed_by(batch);
         match self.stores.get_mut(&DEFAULT_ID) {
             Some(default) => drop(entry.begin_in_namespace(DEFAULT_ID, &mut default.machine)),
             None => self.advance_without_default(at, batch)?,
+        }
+        if changes_clock {
+            // A restore or an adoption has applied the entry to its store already.
+            let is_open = |root: &Root| !root.is_closed && !root.is_stopped && root.applied != Some(at);
+            for (id, store) in
+                self.stores.iter_mut().filter(|(id, store)| **id != DEFAULT_ID && is_open(&store.machine.root))
+            {
+                store.machine.root.clock.copy_term(&self.cluster.clock);
+                entry.begin_in_namespace(*id, &mut store.machine);
+            }
         }
         Ok(entry)
     }
@@ -226,8 +238,10 @@ impl Machines {
     fn advance_without_default(&mut self, at: LogPosition, batch: &Batch) -> Result<(), Fault> {
         require_increasing_index(self.cluster.applied, at)?;
         let cluster = Arc::make_mut(&mut self.cluster);
-        let passed_ms = batch.proposed_at_ms.saturating_sub(cluster.now_ms);
-        cluster.now_ms += passed_ms;
+        // No step is recorded here, because such an entry waits for every store.
+        let facts = StoreFacts { feature_level: cluster.feature_level, ..StoreFacts::default() };
+        let passed_ms = cluster.clock.advance(cluster.now_ms, at, batch, facts);
+        cluster.now_ms = cluster.now_ms.saturating_add(passed_ms);
         cluster.applied = Some(at);
         if self.missed_terms.last().is_none_or(|last| last.term != at.term) {
             self.missed_terms.push(TermStart { term: at.term, passed_ms });

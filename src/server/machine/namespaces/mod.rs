@@ -17,7 +17,7 @@ pub mod recovery;
 mod scratch;
 mod skipped;
 
-pub use detached::{DetachedEntry, must_wait_for};
+pub use detached::DetachedEntry;
 pub use entry::Changes;
 pub use entry::EntryResult;
 pub use gather::SINGLE_GROUP;
@@ -40,7 +40,7 @@ use std::fmt;
 use std::sync::Arc;
 use tenure_model::log::{LeasePolicy, NamespaceLimits};
 use tenure_model::namespace::DEFAULT_ID;
-use tenure_model::{Fault, LogPosition, NamespaceId, Revision};
+use tenure_model::{Fault, LogPosition, LogTime, NamespaceId, Revision};
 use tenure_storage::blocks::{BlockExport, BlockStore};
 use tenure_storage::snapshot::SnapshotBytes;
 
@@ -220,9 +220,9 @@ impl Machines {
         self.cluster.membership.clone()
     }
 
-    /// Log time.
-    pub fn now_ms(&self) -> u64 {
-        self.cluster.now_ms
+    /// The times of the last entry that had any.
+    pub fn log_time(&self) -> LogTime {
+        self.cluster.log_time()
     }
 
     /// The hash of all stores. It is incomplete while a namespace is detached.
@@ -249,12 +249,15 @@ impl Machines {
 
     /// Creates an empty store that shares the storage engines and the value cache with the others.
     fn create_store(&self) -> Result<Machine, Fault> {
-        let Root { values, numbers, idempotency, namespaces, .. } =
+        let Root { values, numbers, clock, idempotency, namespaces, .. } =
             &self.get(DEFAULT_ID).ok_or_else(default_detached_error)?.root;
         let mut root = Root::empty(Arc::new(values.new_sibling()), numbers.quota_bytes, idempotency.max_records());
         // Nothing counts as compacted: a watch from revision 1 must still get the whole history.
         root.numbers.revision = namespaces.revision_floor().saturating_add(1);
         root.numbers.placement_version = self.find_placement_version().unwrap_or(0);
+        if !clock.is_unused() {
+            (root.numbers.now_ms, root.clock) = (numbers.now_ms, clock.without_steps());
+        }
         Ok(Machine::from_root(root))
     }
 
@@ -356,7 +359,10 @@ impl Machines {
         self.forget_groups(|_| false);
         // The lost history may have had namespaces that the backup lacks.
         self.raise_revision_floor(self.cluster.namespaces.revision_floor().saturating_add(bump));
+        let cluster = Arc::clone(&self.cluster);
         for id in self.readers.ids() {
+            // The stores may come from several groups.
+            self.update_store(id, |machine| machine.join_log(&cluster));
             // Only the first store, `default`, records the membership.
             let membership = std::mem::take(&mut membership);
             self.update_store(id, |machine| machine.start_new_history(policy, bump, at, membership)).transpose()?;
@@ -373,6 +379,13 @@ impl Machines {
 }
 
 impl Machine {
+    /// Lets a store from another log continue in that of `cluster`.
+    fn join_log(&mut self, cluster: &ClusterState) {
+        if cluster.feature_level >= levels::TWO_CLOCKS {
+            self.root.clock.join_log(self.root.numbers.now_ms, cluster.log_time().elapsed_ms);
+        }
+    }
+
     /// Copies the cluster-wide settings into this store.
     fn copy_cluster_settings(&mut self, cluster: &ClusterState) {
         self.root.numbers.feature_level = cluster.feature_level;

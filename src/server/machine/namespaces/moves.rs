@@ -48,6 +48,7 @@ impl Machines {
         let mut copy = image.remove_store(DEFAULT_ID).ok_or_else(default_detached_error)?;
         // Its position was one in the source's log.
         copy.root.applied = Some(at);
+        copy.join_log(&self.cluster);
         // A source that lagged may have created the store at a version that this group has not seen.
         let above_source = copy.root.numbers.placement_version + 1;
         copy.root.numbers.placement_version = self.find_placement_version().map_or(0, |own| own.max(above_source));

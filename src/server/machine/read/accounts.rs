@@ -18,7 +18,9 @@ use tenure_model::auth::qualified_names::{SEPARATOR, format_deleted_owner, is_sa
 use tenure_model::auth::rule::{Action, CLAIM_KINDS, Rule, Target, list_rules};
 use tenure_model::key::union;
 use tenure_model::log::AuthCommand;
-use tenure_model::{Access, BuiltinRole, Caller, ClaimName, KeyRange, LeaseId, NamedTokenId, Need, ROOT, TokenHash};
+use tenure_model::{
+    Access, BuiltinRole, Caller, ClaimName, KeyRange, LeaseId, LogTime, NamedTokenId, Need, ROOT, TokenHash,
+};
 
 /// How much of a right a role gives.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -207,7 +209,7 @@ impl View {
     }
 
     pub fn find_named_token(&self, hash: &TokenHash) -> Option<NamedTokenInfo> {
-        self.root.auth.find_named_token(hash, 0).map(|key| NamedTokenInfo::new(hash.id(), key))
+        self.root.auth.find_named_token(hash).map(|key| NamedTokenInfo::new(hash.id(), key, self.time()))
     }
 
     pub(crate) fn has_named_tokens(&self) -> bool {
@@ -235,14 +237,14 @@ impl View {
             .auth
             .named_tokens()
             .filter(|(_, key)| *key.user == *user)
-            .map(|(id, key)| NamedTokenInfo::new(id, key));
+            .map(|(id, key)| NamedTokenInfo::new(id, key, self.time()));
         UserResources { tokens: tokens.collect(), claims: claims.map(|(name, _)| name).collect(), leases }
     }
 
     /// Returns what a command would change in this state, and the revision of users and roles after it.
     pub fn preview_auth_change(&self, command: &AuthCommand) -> Option<(Vec<AccountChange>, i64)> {
         let (old, mut new, mut sum) = (&self.root.auth, self.root.auth.clone(), self.root.sum);
-        new.apply_command(command, self.root.numbers, &mut sum).ok()?;
+        new.apply_command(command, self.root.numbers, self.time(), &mut sum).ok()?;
         let mut changes = Vec::new();
         let roles = old.role_names().chain(new.role_names()).filter(|name| old.role(name) != new.role(name));
         for name in roles.collect::<BTreeSet<_>>() {
@@ -263,14 +265,21 @@ impl View {
                 changes.extend(self.list_guest_entries(name).into_iter().map(lose_roles));
             }
         }
-        changes.extend(list_tokens_missing_from(&new, old).map(AccountChange::TokenCreated));
-        changes.extend(list_tokens_missing_from(old, &new).map(AccountChange::TokenRevoked));
+        changes.extend(list_tokens_missing_from(&new, old, self.time()).map(AccountChange::TokenCreated));
+        changes.extend(list_tokens_missing_from(old, &new, self.time()).map(AccountChange::TokenRevoked));
         Some((changes, new.revision()))
     }
 }
 
 /// The named tokens that `tables` has and `other` lacks.
-fn list_tokens_missing_from(tables: &AuthState, other: &AuthState) -> impl Iterator<Item = NamedTokenInfo> {
+fn list_tokens_missing_from(
+    tables: &AuthState,
+    other: &AuthState,
+    now: LogTime,
+) -> impl Iterator<Item = NamedTokenInfo> {
     let known: BTreeSet<_> = other.named_tokens().map(|(id, _)| id).collect();
-    tables.named_tokens().filter(move |(id, _)| !known.contains(id)).map(|(id, key)| NamedTokenInfo::new(id, key))
+    tables
+        .named_tokens()
+        .filter(move |(id, _)| !known.contains(id))
+        .map(move |(id, key)| NamedTokenInfo::new(id, key, now))
 }

@@ -211,7 +211,8 @@ impl View {
     }
 
     /// Whether no writer that has lost an earlier race for these scopes is still waiting to retry.
-    pub fn is_turn_of(&self, writer: u64, scopes: &BTreeSet<Scope>, wall_ms: u64) -> bool {
-        !self.root.writer_queue.has_writer_before(writer, |scope| scopes.contains(scope), self.now_ms().max(wall_ms))
+    pub fn is_turn_of(&self, writer: u64, scopes: &BTreeSet<Scope>, elapsed_ms: u64) -> bool {
+        let now_ms = self.time_at(elapsed_ms).elapsed_ms;
+        !self.root.writer_queue.has_writer_before(writer, |scope| scopes.contains(scope), now_ms)
     }
 }

@@ -15,17 +15,19 @@ use bytes::Bytes;
 use std::fmt;
 use std::sync::Arc;
 use tenure_model::auth::qualified_names::Author;
-use tenure_model::backup_periods::Layout;
+use tenure_model::backup_periods::{Layout, Period};
 use tenure_model::event::PrevRef;
 use tenure_model::group::GroupTable;
 use tenure_model::group::moves::MoveStage;
 use tenure_model::log::{NamespaceLimits, ReplyBudget};
 use tenure_model::namespace::DEFAULT_ID;
 use tenure_model::namespace::NamespaceColor;
+use tenure_model::time::{ClockStep, Occurrence, find_occurrences};
 use tenure_model::{
     Access, AuthRefusal, BuiltinRole, Caller, ChangesOp, ChangesPage, DiffOp, DiffPage, EventPage, Failure, Fault,
-    HistoryOp, HistoryPage, KeyRange, KeyValue, LeaseId, LeaseLabel, ListOp, ListPage, LogPosition, NamedTokenId,
-    NamespaceId, Need, PasswordHash, Permission, ROOT, RangeOp, RangeReply, Rejection, Revision, TokenHash,
+    HistoryOp, HistoryPage, KeyRange, KeyValue, LeaseId, LeaseLabel, ListOp, ListPage, LogPosition, LogTime,
+    NamedTokenId, NamespaceId, Need, PasswordHash, Permission, ROOT, RangeOp, RangeReply, Rejection, Revision,
+    TokenHash,
 };
 
 /// A handle to the newest state. It stays valid when an image replaces the machine.
@@ -119,16 +121,25 @@ pub struct TokenInfo {
     pub life: TokenLife,
 }
 
-/// The data that decides whether a use of a token is worth recording. Times are in log time.
+/// The data that decides whether a use of a token is allowed, and worth recording. It has times of day.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum TokenLife {
     /// A login token, which expires unless it is used.
     Renewed { ttl_ms: u64, ends_ms: u64 },
     /// A named token, whose last use is tracked.
-    Named { used_ms: Option<u64> },
+    Named { used_ms: Option<u64>, ends_ms: Option<u64> },
 }
 
-/// A named token as an administrator sees it; times are log time.
+impl TokenLife {
+    pub fn ends_ms(self) -> Option<u64> {
+        match self {
+            Self::Renewed { ends_ms, .. } => Some(ends_ms),
+            Self::Named { ends_ms, .. } => ends_ms,
+        }
+    }
+}
+
+/// A named token as an administrator sees it, with times of day.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NamedTokenInfo {
     pub id: NamedTokenId,
@@ -156,8 +167,9 @@ pub struct Credentials {
 }
 
 impl NamedTokenInfo {
-    pub(super) fn new(id: NamedTokenId, key: &NamedToken) -> Self {
-        let NamedToken { created_ms, ends_ms, used_ms, .. } = *key;
+    pub(super) fn new(id: NamedTokenId, key: &NamedToken, now: LogTime) -> Self {
+        let (created_ms, ends_ms, used_ms) =
+            (key.created_ms.saturating_add_signed(key.offset_ms), key.find_end(now), key.used_ms);
         Self { id, name: key.name.to_string(), user: key.user.to_string(), created_ms, ends_ms, used_ms }
     }
 }
@@ -203,11 +215,29 @@ impl View {
         self.root.numbers.compacted
     }
 
-    /// Returns the log time of the last applied batch, in any namespace.
-    #[must_use]
-    pub fn now_ms(&self) -> u64 {
-        let cluster = self.scope.as_ref().map_or(0, |scope| scope.cluster.now_ms);
-        self.root.numbers.now_ms.max(cluster)
+    /// Returns this store's times as of the last applied batch, in any namespace.
+    pub fn time(&self) -> LogTime {
+        let own = self.root.time();
+        let Some(log) = self.scope.as_ref().map(|scope| scope.cluster.log_time()) else { return own };
+        match self.root.clock.measure_passed_ms(own.elapsed_ms, log.elapsed_ms) {
+            0 => own,
+            passed_ms => LogTime { elapsed_ms: own.after(passed_ms).elapsed_ms, ..log },
+        }
+    }
+
+    /// Like `time`, for when the log's elapsed time has reached `elapsed_ms`. The clocks stand still between batches.
+    pub fn time_at(&self, elapsed_ms: u64) -> LogTime {
+        let last = self.time();
+        last.after(self.root.clock.measure_passed_ms(last.elapsed_ms, elapsed_ms))
+    }
+
+    pub fn time_of_day_ms(&self) -> u64 {
+        self.time().time_of_day_ms
+    }
+
+    /// Returns the steps of the time of day, oldest first.
+    pub fn clock_steps(&self) -> &[ClockStep] {
+        self.root.clock.steps()
     }
 
     /// Returns the namespaces other than `default`, ordered by name.
@@ -317,7 +347,7 @@ impl View {
             names
         };
         Layout {
-            at_ms: self.now_ms(),
+            at_ms: self.time_of_day_ms(),
             namespaces: table.groups.keys().map(|group| (*group, list_names(*group))).collect(),
         }
     }
@@ -433,15 +463,26 @@ impl View {
             .into())
     }
 
-    /// Returns the newest revision at a log time, or the oldest retained revision if the time is earlier than that.
+    /// Returns the revisions that a time of day can mean, in ascending order. There are several only if the clock has
+    /// stepped. A time before the history gives the oldest retained revision. `now_ms` is the current time of day.
     ///
     /// # Errors
     /// A fault of the store.
-    pub fn revision_at(&self, at_ms: u64) -> Result<Revision, Fault> {
-        self.read_source().revision_at_time(at_ms)
+    pub fn find_revisions_at(&self, at_ms: u64, now_ms: u64) -> Result<Vec<Revision>, Fault> {
+        let (oldest, steps) = (self.root.numbers.compacted.max(1), self.clock_steps());
+        let (gone, steps) = steps.split_at(steps.partition_point(|step| step.revision <= oldest));
+        let from_ms = match gone.last() {
+            Some(step) => step.to_ms,
+            None => self.find_history_start_time()?.unwrap_or(0),
+        };
+        let occurrences = find_occurrences(steps, Period { from_ms, to_ms: now_ms }, at_ms);
+        let find = |occurrence: Occurrence| self.read_source().revision_at_time(at_ms, occurrence);
+        let mut revisions = occurrences.into_iter().map(find).collect::<Result<Vec<_>, _>>()?;
+        revisions.dedup();
+        Ok(revisions)
     }
 
-    /// Returns the earliest log time whose state is known, or `None` if nothing was written since the history began.
+    /// Returns the earliest time of day whose state is known, or `None` if nothing was written since the history began.
     ///
     /// A store's creation and a restore leave no time, so after them this is the time of the first write.
     ///
@@ -450,10 +491,13 @@ impl View {
     pub fn find_history_start_time(&self) -> Result<Option<u64>, Fault> {
         let oldest = self.root.numbers.compacted.max(1);
         let written_ms = self.root.values.store.first_write_time_from(oldest)?.map(|(_, at_ms)| at_ms);
-        Ok(written_ms.filter(|at_ms| *at_ms != 0).or_else(|| self.root.timeline.find_start_time(oldest)))
+        let start_ms = written_ms.filter(|at_ms| *at_ms != 0).or_else(|| self.root.timeline.find_start_time(oldest));
+        // The clock may have been set back while that revision was the current one.
+        let steps = self.clock_steps().iter().filter(|step| step.revision == oldest);
+        Ok(start_ms.map(|start_ms| steps.map(|step| step.to_ms).fold(start_ms, u64::min)))
     }
 
-    /// Returns the log time at which a revision was created, or `None` if that time is not stored.
+    /// Returns the time of day at which a revision was created, or `None` if that time is not stored.
     ///
     /// # Errors
     /// A fault of the store.
@@ -470,6 +514,11 @@ impl View {
         self.root.namespaces.find_color(self.find_namespace_id(name)?)
     }
 
+    /// Checks no rights.
+    pub fn has_key_with_prefix(&self, prefix: &[u8]) -> bool {
+        self.root.iter_live(&KeyRange::prefix(prefix.to_vec())).next().is_some()
+    }
+
     /// Checks whether the stored history lacks this revision but has later ones.
     pub fn is_revision_skipped(&self, revision: Revision) -> bool {
         revision > 1
@@ -477,7 +526,7 @@ impl View {
             && matches!(self.root.values.store.first_write_time_from(revision), Ok(Some((next, _))) if next > revision)
     }
 
-    /// Returns the newest revision that was certainly reached by a log time, at the granularity that compaction uses.
+    /// Returns the newest revision that was certainly reached by an elapsed time, at the granularity that compaction uses.
     /// `None` if history does not go back that far.
     #[must_use]
     pub fn revision_reached_by(&self, at_ms: u64) -> Option<Revision> {
@@ -554,14 +603,14 @@ impl View {
     /// Looks up a login token or a named token. Returns `None` if it is unknown or has expired.
     #[must_use]
     pub fn token(&self, hash: &TokenHash) -> Option<TokenInfo> {
-        let now_ms = self.now_ms();
-        let token = self.root.auth.find_login_token(hash, now_ms).map(|token| TokenInfo {
+        let time = self.time();
+        let token = self.root.auth.find_login_token(hash, time).map(|token| TokenInfo {
             caller: self.caller(token.user.to_string(), token.revision),
-            life: TokenLife::Renewed { ttl_ms: token.ttl_ms, ends_ms: token.ends_ms },
+            life: TokenLife::Renewed { ttl_ms: token.ttl_ms, ends_ms: token.find_end(time) },
         });
         token.or_else(|| {
-            let key = self.root.auth.find_named_token(hash, now_ms)?;
-            let life = TokenLife::Named { used_ms: key.used_ms };
+            let key = self.root.auth.find_named_token(hash).filter(|key| key.is_valid_at(time))?;
+            let life = TokenLife::Named { used_ms: key.used_ms, ends_ms: key.find_end(time) };
             Some(TokenInfo { caller: self.caller(key.user.to_string(), key.revision), life })
         })
     }
@@ -572,7 +621,7 @@ impl View {
     /// As `check_access`.
     pub fn list_named_tokens(&self, caller: &Caller) -> Result<Vec<NamedTokenInfo>, Rejection> {
         self.require_access(caller, &Need::Administer)?;
-        Ok(self.root.auth.named_tokens().map(|(id, key)| NamedTokenInfo::new(id, key)).collect())
+        Ok(self.root.auth.named_tokens().map(|(id, key)| NamedTokenInfo::new(id, key, self.time())).collect())
     }
 
     /// # Errors
@@ -583,10 +632,12 @@ impl View {
         Ok(UserInfo { name: name.to_owned(), roles, has_password })
     }
 
-    /// Returns the log time at which the next login token expires.
+    /// Returns the elapsed time at which the next token ends, unless the store has recorded that already.
     #[must_use]
     pub fn next_token_expiry_ms(&self) -> Option<u64> {
-        self.root.auth.next_token_expiry_ms()
+        let named = self.root.auth.named_tokens().filter_map(|(_, key)| key.ends_ms);
+        let now_ms = self.time().elapsed_ms;
+        named.filter(|ends_ms| *ends_ms > now_ms).chain(self.root.auth.next_token_expiry_ms()).min()
     }
 
     /// Returns a user's credentials, or `None` if there is no such user.

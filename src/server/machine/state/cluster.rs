@@ -4,18 +4,21 @@
 //! the result is copied here. Other namespaces see only this copy, and so never wait for `default`.
 
 use super::auth::AuthState;
+use super::clock::Clock;
 use super::namespaces::Namespaces;
 use super::root::Root;
 use bytes::Bytes;
 use std::sync::Arc;
-use tenure_model::{LogPosition, NamespaceId};
+use tenure_model::log::Batch;
+use tenure_model::{LogPosition, LogTime, NamespaceId};
 
 #[derive(Debug, Clone)]
 pub(crate) struct ClusterState {
     pub(crate) applied: Option<LogPosition>,
     pub(crate) membership: Option<(Option<LogPosition>, Bytes)>,
-    /// Log time.
+    /// The elapsed time of `default`, which every entry advances.
     pub(crate) now_ms: u64,
+    pub(crate) clock: Clock,
     pub(crate) feature_level: u32,
     pub(crate) value_bytes_max: Option<u64>,
     pub(crate) txn_limit: Option<u64>,
@@ -31,12 +34,22 @@ impl ClusterState {
             applied: root.applied,
             membership: root.membership.clone(),
             now_ms: root.numbers.now_ms,
+            clock: root.clock.clone(),
             feature_level: root.numbers.feature_level,
             value_bytes_max: root.value_bytes_max,
             txn_limit: root.numbers.txn_limit,
             auth: root.auth.clone(),
             namespaces: root.namespaces.clone(),
         })
+    }
+
+    pub(crate) fn log_time(&self) -> LogTime {
+        self.clock.read_for_log(self.now_ms)
+    }
+
+    /// Whether every store must take part in this entry, so that an idle one knows when the clock has stepped.
+    pub(crate) fn is_clock_changed_by(&self, batch: &Batch) -> bool {
+        self.clock.is_changed_by(self.now_ms, batch, self.feature_level)
     }
 }
 

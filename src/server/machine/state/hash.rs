@@ -68,6 +68,7 @@ pub(crate) enum ItemKind {
     Message,
     Color,
     Parked,
+    Clock,
 }
 
 /// The encoding of one hashed item. Each table defines the hash of its own entries.
@@ -105,6 +106,7 @@ impl ItemHasher {
             ItemKind::Message => 20,
             ItemKind::Color => 21,
             ItemKind::Parked => 22,
+            ItemKind::Clock => 23,
         };
         let mut bytes = Vec::with_capacity(1 + room);
         bytes.push(kind);
@@ -121,6 +123,11 @@ impl ItemHasher {
         self.bytes.extend_from_slice(&u64::try_from(field.len()).unwrap_or(u64::MAX).to_le_bytes());
         self.bytes.extend_from_slice(field);
         self
+    }
+
+    /// Adds a last field that earlier releases lack.
+    pub(crate) fn add_number_unless_zero(self, number: i64) -> Self {
+        if number == 0 { self } else { self.add_number(number) }
     }
 
     pub(crate) fn finish(self) -> u128 {

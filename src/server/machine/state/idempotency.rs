@@ -1,8 +1,7 @@
 //! The stored outcomes of requests that carried an idempotency key.
 //!
-//! Records age by log time, excluding its jump at the start of a term. That jump may be time without a leader, but it
-//! may also come from one wrong clock that started the previous term in the past. A record that expires early lets a
-//! request run twice.
+//! Records age by elapsed time, excluding what the first entry of a term adds to it. Below `levels::TWO_CLOCKS`, that
+//! may be a jump that comes from a wrong clock. A record that expires early lets a request run twice.
 //!
 //! Invariants: `order` lists exactly the records, oldest first. Their clock never goes back, so the oldest are at the
 //! front. Records are removed at a fixed rate per proposal, never per batch, so members agree however proposals were
@@ -42,7 +41,7 @@ pub(crate) struct Table {
     clock_offset: Steps,
 }
 
-/// How far the records' clock is behind log time.
+/// How far the records' clock is behind elapsed time.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Steps {
     /// The term of the newest batch, or 0 if none has been applied.
@@ -128,13 +127,18 @@ impl Table {
         self.records.len() >= self.max_records || (feature_level >= levels::BYTE_ALLOWANCES && self.bytes >= bytes_max)
     }
 
-    /// Excludes the jump in log time from the records' clock if `term` is new. Call it before each batch's proposals,
-    /// with the amount by which the batch advances log time.
+    /// Excludes the jump in elapsed time from the records' clock if `term` is new. Call it before each batch's proposals,
+    /// with the amount by which the batch advances elapsed time.
     pub(crate) fn skip_time_jump_on_new_term(&mut self, term: u64, passed_ms: u64, sum: &mut HashSum) {
         if term != self.clock_offset.term {
             let step_ms = if PlantedBug::StepsAgeRequests.is_active() { 0 } else { passed_ms };
             self.set_clock_offset(Steps { term, sum_ms: self.clock_offset.sum_ms.saturating_add(step_ms) }, sum);
         }
+    }
+
+    /// For an empty table whose store has got another elapsed time. That may be less than the jumps so far.
+    pub(crate) fn restart_clock(&mut self, term: u64, sum: &mut HashSum) {
+        self.set_clock_offset(Steps { term, sum_ms: 0 }, sum);
     }
 
     /// Returns the clock offset. `None` before the first batch, and in states from builds that aged records by log
@@ -151,7 +155,7 @@ impl Table {
         sum.add(steps.hash());
     }
 
-    /// Converts log time to the records' clock.
+    /// Converts elapsed time to the records' clock.
     fn to_record_clock_ms(&self, now_ms: u64) -> u64 {
         now_ms.saturating_sub(self.clock_offset.sum_ms)
     }

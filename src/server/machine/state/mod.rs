@@ -4,6 +4,7 @@
 //! know requests, rights, or how a state is produced.
 
 pub(super) mod auth;
+pub(crate) mod clock;
 pub(super) mod cluster;
 pub(super) mod hash;
 pub(super) mod idempotency;

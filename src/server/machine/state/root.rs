@@ -5,6 +5,7 @@
 //! indexes it is still held (`PublishedRoot::min_trimmed_revision`).
 
 use super::auth::AuthState;
+use super::clock::{Clock, StoreFacts};
 use super::hash::{HashSum, ItemHasher, ItemKind};
 use super::idempotency;
 use super::index::Index;
@@ -24,8 +25,8 @@ use serde::{Deserialize, Serialize};
 use std::sync::{Arc, Weak};
 use tenure_model::key::rules::SECRET_PREFIX;
 use tenure_model::key::rules::Scope;
-use tenure_model::log::NamespaceLimits;
-use tenure_model::{KeyRange, LogPosition, Revision, limits};
+use tenure_model::log::{Batch, NamespaceLimits};
+use tenure_model::{KeyRange, LogPosition, LogTime, Revision, limits};
 use tenure_storage::blocks::MissingRecord;
 use tenure_storage::record::Place;
 
@@ -47,6 +48,7 @@ pub(crate) struct Root {
     pub(crate) writer_queue: WriterQueue,
     pub(crate) auth: AuthState,
     pub(crate) numbers: Numbers,
+    pub(crate) clock: Clock,
     /// The maximum size of a value. `None` until a leader has set it.
     pub(crate) value_bytes_max: Option<u64>,
     /// The namespace's limits, such as the number of keys and leases and how long history is kept.
@@ -124,6 +126,7 @@ impl Root {
                 placement_version: 0,
                 txn_limit: None,
             },
+            clock: Clock::default(),
             value_bytes_max: None,
             limits: Limits::default(),
             is_stopped: false,
@@ -136,6 +139,18 @@ impl Root {
             trimmed_revision: 0,
             values,
         }
+    }
+
+    pub(crate) fn time(&self) -> LogTime {
+        self.clock.read(self.numbers.now_ms)
+    }
+
+    /// Advances both clocks to those of an entry, and returns the time that has elapsed.
+    pub(crate) fn advance_time(&mut self, at: LogPosition, batch: &Batch) -> u64 {
+        let Numbers { now_ms, feature_level, revision, compacted, .. } = self.numbers;
+        let passed_ms = self.clock.advance(now_ms, at, batch, StoreFacts { feature_level, revision, compacted });
+        self.numbers.now_ms = now_ms.saturating_add(passed_ms);
+        passed_ms
     }
 
     /// Logical bytes that count for the quota.
@@ -218,8 +233,10 @@ impl Root {
             self.lease_starts,
             numbers.txn_limit.unwrap_or(0),
         ];
+        let mut sum = self.sum;
+        sum.add(self.clock.hash());
         // The limit counts only once it is set, so that earlier states keep their hash.
-        self.sum.finish(&scalars[..scalars.len() - usize::from(numbers.txn_limit.is_none())])
+        sum.finish(&scalars[..scalars.len() - usize::from(numbers.txn_limit.is_none())])
     }
 
     /// Returns the scopes of all schemas, in order.

@@ -86,7 +86,7 @@ pub(crate) struct WriterQueue(Arc<Vec<QueuedWriter>>);
 struct QueuedWriter {
     writer: u64,
     scope: Scope,
-    /// The log time after which the writer is assumed to have given up.
+    /// The elapsed time after which the writer is assumed to have given up.
     until_ms: u64,
 }
 

@@ -9,6 +9,7 @@ pub(crate) struct Numbers {
     pub(crate) revision: Revision,
     /// The compacted revision, or 0 if there has been no compaction.
     pub(crate) compacted: Revision,
+    /// Elapsed time. `Clock` has the time of day.
     pub(crate) now_ms: u64,
     pub(crate) feature_level: u32,
     pub(crate) quota_bytes: u64,

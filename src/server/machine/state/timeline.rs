@@ -2,7 +2,7 @@
 //!
 //! Invariants: buckets ascend by revision and by time. Each covers the revisions from its own first up to the next
 //! bucket's first. `bytes` is the sum over all buckets. The quota depends on the timeline, so it is replicated state:
-//! only log time and revisions decide when buckets are opened, merged and released.
+//! only elapsed time and revisions decide when buckets are opened, merged and released.
 
 use imbl::Vector;
 use serde::{Deserialize, Serialize};
@@ -18,7 +18,7 @@ const BUCKET_SHARE: u64 = 1024;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 struct Bucket {
     first: Revision,
-    /// Log time of the first and of the last revision in it.
+    /// Elapsed time of the first and of the last revision in it.
     first_ms: u64,
     last_ms: u64,
     /// Logical bytes that these revisions superseded, their tombstones included.
@@ -124,7 +124,7 @@ impl Timeline {
         None
     }
 
-    /// Returns the newest revision known to have been reached by log time `at_ms`.
+    /// Returns the newest revision known to have been reached by elapsed time `at_ms`.
     pub(crate) fn revision_at_time(&self, at_ms: u64, current: Revision) -> Option<Revision> {
         let after = match self.buckets.binary_search_by(|bucket| {
             if bucket.first_ms <= at_ms { std::cmp::Ordering::Less } else { std::cmp::Ordering::Greater }
@@ -136,7 +136,7 @@ impl Timeline {
         Some(if bucket.last_ms <= at_ms { self.bucket_last_revision(at, current) } else { bucket.first })
     }
 
-    /// Returns the earliest log time by which `oldest`, the oldest retained revision, is known to have been reached.
+    /// Returns the earliest elapsed time by which `oldest`, the oldest retained revision, is known to have been reached.
     pub(crate) fn find_start_time(&self, oldest: Revision) -> Option<u64> {
         self.buckets.front().map(|bucket| if bucket.first >= oldest { bucket.first_ms } else { bucket.last_ms })
     }

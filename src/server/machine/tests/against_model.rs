@@ -388,7 +388,7 @@ fn apply_log(
         for chunk in at_one_time.chunks(most) {
             index += 1;
             let proposals = chunk.iter().map(|(_, proposal)| proposal.clone()).collect();
-            let batch = Batch { proposed_at_ms: chunk[0].0, wall_ms: index, proposals };
+            let batch = Batch { proposed_at_ms: chunk[0].0, elapsed_ms: 0, proposals };
             let at = LogPosition { term: 1 + chunk[0].0 / 50_000 % 2, node: 1, index };
             outcomes.extend(machine.apply_batch(at, &batch).unwrap().outcomes);
             if disturbed && dice.one_in(20) {

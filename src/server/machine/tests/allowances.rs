@@ -51,7 +51,7 @@ fn idempotency_records_of_deletes_cannot_outgrow_a_small_quota_from_level_5() {
         let delete = Command::Txn(build_txn(Vec::new(), vec![delete_op("missing")], Vec::new()));
         let proposals = (0..3_000).map(|number| idempotent_proposal(&format!("{number:0255}"), 0, delete.clone()));
         let (at, batch) =
-            (log.next_position(), Batch { proposed_at_ms: 1_000, wall_ms: 0, proposals: proposals.collect() });
+            (log.next_position(), Batch { proposed_at_ms: 1_000, elapsed_ms: 0, proposals: proposals.collect() });
         let last = log.machines.apply_batch(at, &batch).unwrap().outcomes.pop().unwrap();
         assert_eq!(last.result == Err(Rejection::IdempotencyTableFull), is_bounded);
         assert!(log.apply(delete).is_ok(), "a delete without a key");

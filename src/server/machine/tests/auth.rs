@@ -504,7 +504,7 @@ fn restoring_a_backup_keeps_its_users_and_ends_all_sessions() {
     let before = Caller::User { name: "ann".into(), auth_revision: current_view(&rig).auth_status().1 };
     rig.index += 1;
     let at = LogPosition { term: 1, node: 1, index: rig.index };
-    let batch = Batch { proposed_at_ms: rig.now_ms, wall_ms: 0, proposals: Vec::new() };
+    let batch = Batch { proposed_at_ms: rig.now_ms, elapsed_ms: 0, proposals: Vec::new() };
     let copy = restore_machine(&backup.options, backup.image_blocks()).unwrap();
     rig.machine.continue_from_backup(copy, at, &batch).unwrap();
     let view = current_view(&rig);

@@ -286,7 +286,7 @@ fn an_unknown_feature_level_is_a_fault() {
     assert_eq!(rig.apply_command(Command::RaiseFeatureLevel { level: 1 }), Ok(Reply::FeatureLevel { level: 1 }));
     let batch = tenure_model::log::Batch {
         proposed_at_ms: 0,
-        wall_ms: 0,
+        elapsed_ms: 0,
         proposals: vec![anonymous_proposal(Command::RaiseFeatureLevel { level: 99 })],
     };
     let at = tenure_model::LogPosition { term: 1, node: 1, index: 100 };

@@ -77,7 +77,7 @@ fn encode_put_batches_of_size(size: u64, keys: impl Iterator<Item = u64>, fill: 
                 anonymous_proposal(Command::Txn(Txn { success: vec![put], ..Txn::default() }))
             })
             .collect();
-        Some(Batch { proposed_at_ms: 1, wall_ms: 1, proposals }.encode().unwrap())
+        Some(Batch { proposed_at_ms: 1, elapsed_ms: 1, proposals }.encode().unwrap())
     })
 }
 
@@ -145,7 +145,7 @@ fn of_a_million_keys() {
     let start = CpuInstant::now();
     let revision = machine.reader().view().revision();
     let batch =
-        Batch { proposed_at_ms: 2, wall_ms: 2, proposals: vec![anonymous_proposal(Command::Compact { revision })] };
+        Batch { proposed_at_ms: 2, elapsed_ms: 2, proposals: vec![anonymous_proposal(Command::Compact { revision })] };
     machine.apply_batch(LogPosition { term: 1, node: 1, index: loader.index + 1 }, &batch).unwrap();
     let (mut steps, mut longest) = (0, 0);
     loop {
@@ -195,8 +195,11 @@ fn of_a_large_revert() {
                 (0..keys).map(|n| Reverted { key: scattered_key(n * 97 + round), value: value() }).collect();
             changes.sort_by(|one, next| one.key.cmp(&next.key));
             let revert = Revert { range: KeyRange::prefix("app/"), seen, leased: false, changes };
-            let batch =
-                Batch { proposed_at_ms: 1, wall_ms: 1, proposals: vec![anonymous_proposal(Command::Revert(revert))] };
+            let batch = Batch {
+                proposed_at_ms: 1,
+                elapsed_ms: 1,
+                proposals: vec![anonymous_proposal(Command::Revert(revert))],
+            };
             let bytes = batch.encode().unwrap();
             loader.index += 1;
             let start = CpuInstant::now();
@@ -214,7 +217,7 @@ fn of_a_large_revert() {
     let view = machine.reader().view();
     let start = CpuInstant::now();
     for at_ms in 0..1000 {
-        view.revision_at(at_ms).unwrap();
+        view.find_revisions_at(at_ms, 1000).unwrap();
     }
     println!("revision at a time: {} us", start.elapsed().as_micros() / 1000);
 }
@@ -234,7 +237,7 @@ fn of_a_million_leases() {
         let proposals = (first..first + BATCH).map(set).collect();
         loader.index += 1;
         let start = CpuInstant::now();
-        let batch = Batch { proposed_at_ms: 1, wall_ms: 1, proposals };
+        let batch = Batch { proposed_at_ms: 1, elapsed_ms: 1, proposals };
         let applied = machine.apply_batch(LogPosition { term: 1, node: 1, index: loader.index }, &batch).unwrap();
         ns += start.elapsed().as_nanos();
         assert!(applied.outcomes.iter().all(|outcome| outcome.result.is_ok()));

@@ -4,7 +4,7 @@ use super::generate::{TestRng, random_next_time_ms, random_proposal};
 use super::support::{
     Rig, assert_verify_agrees_with_restore, new_block_store, put_op, single_key_range, write_snapshot_file,
 };
-use crate::{DetachedEntry, EntryResult, LeaseChange, Machine, Machines, Options, must_wait_for};
+use crate::{DetachedEntry, EntryResult, LeaseChange, Machine, Machines, Options};
 use bytes::Bytes;
 use std::collections::BTreeMap;
 use tenure_model::failure::TooMany;
@@ -92,7 +92,7 @@ impl Fixture {
         self.index += 1;
         let at = LogPosition { term: self.term, node: 1, index: self.index };
         let now_ms = self.now_ms;
-        let batch = |proposals| Batch { proposed_at_ms: now_ms, wall_ms: 0, proposals };
+        let batch = |proposals| Batch { proposed_at_ms: now_ms, elapsed_ms: 0, proposals };
         let all = self.apply_inline_or_detached(at, &batch(proposals.clone()));
         let mut of_default = Vec::new();
         let mut theirs: BTreeMap<NamespaceId, Vec<(usize, Proposal)>> = BTreeMap::new();
@@ -138,7 +138,7 @@ impl Fixture {
     fn apply_without_references(&mut self, proposals: Vec<Proposal>) -> Vec<Outcome> {
         self.index += 1;
         let at = LogPosition { term: self.term, node: 1, index: self.index };
-        let batch = Batch { proposed_at_ms: self.now_ms, wall_ms: 0, proposals };
+        let batch = Batch { proposed_at_ms: self.now_ms, elapsed_ms: 0, proposals };
         self.all.apply_batch(at, &batch).unwrap().outcomes
     }
 
@@ -205,7 +205,7 @@ impl Fixture {
     fn restore_backup(&mut self, backup: &Backup) {
         self.index += 1;
         let at = LogPosition { term: self.term, node: 1, index: self.index };
-        let batch = Batch { proposed_at_ms: self.now_ms, wall_ms: 0, proposals: Vec::new() };
+        let batch = Batch { proposed_at_ms: self.now_ms, elapsed_ms: 0, proposals: Vec::new() };
         self.all.restore_backup(None, restore_machines(&self.options, &backup.all).unwrap(), at, &batch).unwrap();
         let load = |blocks: &[Bytes]| super::support::restore_machine(&self.options, blocks.to_vec()).unwrap();
         let mut former: BTreeMap<String, Machine> = std::mem::take(&mut self.references).into_values().collect();
@@ -309,11 +309,18 @@ fn each_namespace_behaves_like_a_standalone_store() {
 fn detaching_a_namespace_for_several_entries_changes_no_result() {
     for seed in 0..short_or_long(4, 25) {
         let mut dice = TestRng(seed);
-        let [mut inline, mut apart] = [(); 2].map(|()| Fixture::new(Options::default()));
+        let ([mut inline, mut apart], has_two_clocks) =
+            ([(); 2].map(|()| Fixture::new(Options::default())), seed % 2 == 1);
         for world in [&mut inline, &mut apart] {
             assert_eq!(["a", "b"].map(|name| world.create_namespace(name)), [1, 2]);
+            if has_two_clocks {
+                let raise = Command::RaiseFeatureLevel { level: crate::levels::TWO_CLOCKS };
+                let at = LogPosition { term: 1, node: 1, index: 9 };
+                let batch = Batch { proposed_at_ms: 0, elapsed_ms: 0, proposals: vec![system_proposal(raise)] };
+                world.all.apply_batch(at, &batch).unwrap();
+            }
         }
-        let (mut term, mut now_ms) = (inline.term, inline.now_ms);
+        let (mut term, mut now_ms, mut offset_ms) = (inline.term, inline.now_ms, 0);
         let mut away: Option<(DetachedEntry, Vec<Outcome>)> = None;
         for index in 10..300 {
             term += u64::from(dice.one_in(4));
@@ -326,8 +333,12 @@ fn detaching_a_namespace_for_several_entries_changes_no_result() {
                 continue;
             }
             let proposals = vec![random_proposal(&mut dice, 9).in_namespace(dice.below(4))];
-            let batch = Batch { proposed_at_ms: now_ms, wall_ms: 0, proposals };
-            if let Some((away, expected)) = away.take_if(|(away, _)| must_wait_for(&batch, away.namespace())) {
+            if has_two_clocks && dice.one_in(20) {
+                offset_ms = dice.below(100_000);
+            }
+            let batch = Batch { proposed_at_ms: now_ms + offset_ms, elapsed_ms: now_ms, proposals };
+            if let Some((away, expected)) = away.take_if(|(away, _)| apart.all.must_wait_for(&batch, away.namespace()))
+            {
                 let back = { away }.run().unwrap();
                 assert_eq!(back.outcomes, expected);
                 apart.all.reattach_store(back);
@@ -478,7 +489,8 @@ fn users_are_per_namespace_and_cluster_root_can_access_all() {
 fn namespaces_are_rejected_below_their_feature_level() {
     let mut machines = Machines::new(new_block_store(), &Options::default());
     let create = NamespaceCommand::Create { name: "a".into(), limits: LIMITS, hosts: Vec::new() };
-    let batch = Batch { proposed_at_ms: 0, wall_ms: 0, proposals: vec![system_proposal(Command::Namespace(create))] };
+    let batch =
+        Batch { proposed_at_ms: 0, elapsed_ms: 0, proposals: vec![system_proposal(Command::Namespace(create))] };
     let applied = machines.apply_batch(LogPosition { term: 1, node: 1, index: 1 }, &batch).unwrap();
     assert!(matches!(applied.outcomes[0].result, Err(Rejection::Invalid { .. })));
     assert_eq!(machines.readers().ids(), [0]);
@@ -491,7 +503,7 @@ fn image_and_hash_without_namespaces_match_a_standalone_machine() {
     for index in 1..=20 {
         let proposals = vec![put_in_namespace(0, &["a", "b"])];
         rig.apply(proposals.clone());
-        let batch = Batch { proposed_at_ms: rig.now_ms, wall_ms: 0, proposals };
+        let batch = Batch { proposed_at_ms: rig.now_ms, elapsed_ms: 0, proposals };
         machines.apply_batch(LogPosition { term: 1, node: 1, index }, &batch).unwrap();
     }
     assert_eq!(machines.state_hash(), rig.machine.state_hash());
@@ -552,7 +564,7 @@ fn fault_makes_only_its_own_namespace_read_only() {
     let loaded =
         Machines::restore_with_shared_storage(&world.all.reader(), &world.options, backup.into_iter().map(Ok)).unwrap();
     let at = LogPosition { term: 1, node: 1, index: world.index + 1 };
-    let batch = Batch { proposed_at_ms: world.now_ms, wall_ms: 0, proposals: Vec::new() };
+    let batch = Batch { proposed_at_ms: world.now_ms, elapsed_ms: 0, proposals: Vec::new() };
     world.all.restore_backup(Some(a), loaded, at, &batch).unwrap();
     world.index += 1;
     assert_eq!((view(&world).is_stopped(), view(&world).stats().keys), (false, 1));

@@ -59,7 +59,7 @@ impl Scenario {
 
     fn apply(&mut self, command: Command) -> Result<Reply, Rejection> {
         let applied = self.rig.apply(vec![anonymous_proposal(command)]);
-        let now_ms = self.rig.machine.reader().view().now_ms();
+        let now_ms = self.rig.machine.reader().view().time_of_day_ms();
         for revision in &applied.events {
             self.record.times.push(now_ms);
             assert_eq!(revision.revision, self.current_revision());
@@ -135,7 +135,11 @@ impl Scenario {
         let oldest = self.compacted.max(1);
         let times = &self.record.times;
         let at_ms = times[self.dice.below(times.len() as u64) as usize] + self.dice.below(3) - 1;
-        assert_eq!(view.revision_at(at_ms).unwrap(), self.record.revision_at_time(at_ms, oldest), "at {at_ms}");
+        assert_eq!(
+            view.find_revisions_at(at_ms, view.time_of_day_ms()).unwrap(),
+            [self.record.revision_at_time(at_ms, oldest)],
+            "at {at_ms}"
+        );
         let (range, from, to) = (self.random_range(), self.random_readable_revision(), self.random_readable_revision());
         let told = self.read_paged_diff(&range, from, to);
         assert_eq!(told, self.record.expected_diff(&range, from, to), "{range:?} from {from} to {to}");

@@ -109,7 +109,7 @@ fn writers_that_lost_a_race_go_first_in_order() {
     }
     let turns = |rig: &Rig, later_ms| {
         let view = rig.machine.reader().view();
-        [1, 2, 3].map(|writer| view.is_turn_of(writer, &[Scope("p/".into())].into(), view.now_ms() + later_ms))
+        [1, 2, 3].map(|writer| view.is_turn_of(writer, &[Scope("p/".into())].into(), view.time().elapsed_ms + later_ms))
     };
     assert_eq!(turns(&rig, 0), [false, true, false]);
     rig.apply_proposal(check(&rig, &command, 2)).unwrap();

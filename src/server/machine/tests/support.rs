@@ -43,7 +43,7 @@ impl Rig {
     pub(super) fn apply(&mut self, proposals: Vec<Proposal>) -> AppliedBatch {
         self.index += 1;
         let at = LogPosition { term: self.term, node: 1, index: self.index };
-        let batch = Batch { proposed_at_ms: self.now_ms, wall_ms: 0, proposals };
+        let batch = Batch { proposed_at_ms: self.now_ms, elapsed_ms: 0, proposals };
         self.machine.apply_batch(at, &batch).unwrap()
     }
 

@@ -128,7 +128,7 @@ pub const ENGINE_WATCHDOG_S: u64 = 10;
 /// they exceed the cache size, and the reader does at four times that size.
 pub const ENGINE_CACHE_BYTES: u64 = 4 << 20;
 /// Idempotency records: retention, maximum count, and maximum sizes of the stored reply and the key. The retention
-/// lasts ten minutes even if log time runs 10% fast.
+/// lasts ten minutes even if a leader's clock runs 10% fast.
 pub const IDEMPOTENCY_KEPT_MS: u64 = 660_000;
 pub const IDEMPOTENCY_RECORDS_MAX: usize = 1_000_000;
 pub const IDEMPOTENCY_REPLY_BYTES_MAX: usize = 4096;
@@ -140,7 +140,7 @@ pub const IDEMPOTENCY_OVERDRAFT_BYTES: u64 = 1 << 20;
 pub const MAINTENANCE_OVERDRAFT_BYTES: u64 = 1 << 20;
 /// Default quota on the store's logical bytes. Growth beyond it is refused (`storage-full`).
 pub const QUOTA_BYTES_DEFAULT: u64 = 2 << 30;
-/// How long, in log time, a write refused by the quota keeps the alarm on. After that it takes another refusal.
+/// How long, in elapsed time, a write refused by the quota keeps the alarm on. After that it takes another refusal.
 pub const QUOTA_REFUSAL_KEPT_MS: u64 = 600_000;
 /// Share of the quota (in percent) above which automatic compaction shortens its retention.
 pub const QUOTA_PRESSURE_PERCENT: u64 = 75;

@@ -53,7 +53,7 @@ pub enum AuthCommand {
     TokensRenew {
         hashes: Vec<TokenHash>,
     },
-    /// Removes expired tokens. It also advances log time when nothing else is being written.
+    /// Removes expired tokens. It also advances elapsed time when nothing else is being written.
     TokensExpire,
     /// Applies all of these changes or none. They cannot issue, renew or end a token, and cannot contain another `All`.
     All {

@@ -13,13 +13,14 @@ use crate::{
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-/// One Raft log entry: many proposals at one log time.
+/// One Raft log entry: many proposals at one time.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Batch {
-    /// Log time in ms. Apply uses `max(last, this)`, and bases every time-dependent decision on it.
+    /// The time of day, in ms since 1970.
     pub proposed_at_ms: u64,
-    /// The leader's wall clock in ms since 1970. Only used for display and audit.
-    pub wall_ms: u64,
+    /// Elapsed time, of which apply uses `max(last, this)`. If it is 0, and always below feature level 10,
+    /// `proposed_at_ms` stands for both clocks.
+    pub elapsed_ms: u64,
     pub proposals: Vec<Proposal>,
 }
 

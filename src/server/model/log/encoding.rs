@@ -81,19 +81,19 @@ impl Proposal {
 impl Batch {
     pub fn encode(&self) -> Result<Vec<u8>, Fault> {
         let encoded = self.proposals.iter().map(Proposal::encode).collect::<Result<Vec<_>, _>>()?;
-        join_proposals(self.proposed_at_ms, self.wall_ms, encoded.iter().map(Vec::as_slice))
+        join_proposals(self.proposed_at_ms, self.elapsed_ms, encoded.iter().map(Vec::as_slice))
     }
 
     pub fn decode(mut bytes: &[u8]) -> Result<Self, Fault> {
         let rest = &mut bytes;
         let is_first_version = codec::take_version("batch", rest)? == codec::FIRST_VERSION;
-        let (proposed_at_ms, wall_ms, count): (_, _, usize) = codec::take("batch", rest)?;
+        let (proposed_at_ms, elapsed_ms, count): (_, _, usize) = codec::take("batch", rest)?;
         let mut proposals = Vec::with_capacity(count.min(limits::BATCH_PROPOSALS_MAX));
         for _ in 0..count {
             proposals.push(if is_first_version { Proposal::take_fields(rest) } else { Proposal::take(rest) }?);
         }
         codec::require_end("batch", rest)?;
-        let batch = Self { proposed_at_ms, wall_ms, proposals };
+        let batch = Self { proposed_at_ms, elapsed_ms, proposals };
         if is_first_version { level4::reveal_batch(batch) } else { Ok(batch) }
     }
 }
@@ -101,10 +101,10 @@ impl Batch {
 /// Builds the bytes of a batch from the results of `Proposal::encode`.
 pub fn join_proposals<'a>(
     proposed_at_ms: u64,
-    wall_ms: u64,
+    elapsed_ms: u64,
     proposals: impl ExactSizeIterator<Item = &'a [u8]> + Clone,
 ) -> Result<Vec<u8>, Fault> {
-    let mut bytes = codec::encode_from(OWN_TAGS, &(proposed_at_ms, wall_ms, proposals.len()))?;
+    let mut bytes = codec::encode_from(OWN_TAGS, &(proposed_at_ms, elapsed_ms, proposals.len()))?;
     bytes.reserve_exact(proposals.clone().map(<[u8]>::len).sum());
     proposals.for_each(|proposal| bytes.extend_from_slice(proposal));
     Ok(bytes)
@@ -196,7 +196,10 @@ mod tests {
         let encoded = [vec![1, 1, 0, 3, 9], quota.encode().unwrap(), vec![1, 1, 0, 3, 9]];
         assert_eq!(encoded[0][0], codec::FIRST_VERSION);
         let mut bytes = join_proposals(1, 2, encoded.iter().map(Vec::as_slice)).unwrap();
-        assert_eq!(Batch::decode(&bytes).unwrap(), Batch { proposed_at_ms: 1, wall_ms: 2, proposals: vec![quota; 3] });
+        assert_eq!(
+            Batch::decode(&bytes).unwrap(),
+            Batch { proposed_at_ms: 1, elapsed_ms: 2, proposals: vec![quota; 3] }
+        );
         assert!((0..bytes.len()).all(|length| Batch::decode(&bytes[..length]).is_err()));
         bytes.push(0);
         assert!(Batch::decode(&bytes).is_err());

@@ -45,7 +45,7 @@ pub enum Op {
         lease: LeaseChoice,
     },
     Txn(Box<Txn>),
-    /// Takes `cost` permits from a rate limit at the batch's log time. A cost of 0 only reads. The stored state is
+    /// Takes `cost` permits from a rate limit at the batch's elapsed time. A cost of 0 only reads. The stored state is
     /// attached to the implicit lease `lease`, which expires once the limit has refilled.
     RateTake {
         key: Bytes,

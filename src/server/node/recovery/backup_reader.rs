@@ -14,7 +14,8 @@ use tenure_backup::rebuild::RestoreRequest;
 use tenure_backup::survey::Survey;
 use tenure_backup::timeline::{Timeline, TimelineChoice};
 use tenure_backup::{
-    BackupError, Catalog, Image, Place, Rebuilt, rebuild_groups, remove_scratch_dir, uncovered_time_error,
+    BackupError, Catalog, Image, OccurrenceChoice, Place, Rebuilt, rebuild_groups, remove_scratch_dir,
+    uncovered_time_error,
 };
 use tenure_env::{TaskSet, format_timestamp};
 use tenure_machine::Machines;
@@ -121,9 +122,17 @@ impl LocationReader {
         std::fs::create_dir_all(&self.scratch)
             .map_err(|error| RestoreDryRunError::Unreachable(format!("{}: {error}", self.scratch.display())))?;
         let only = job.namespace.as_deref().or(Some(DEFAULT_NAME));
+        // The time of the newest write stands for a later one, even if the clock has shown it before.
+        let is_clear = |wanted_ms| wanted_ms > at_ms && catalog.list_occurrences(wanted_ms, job.now_ms).len() == 1;
+        let (at_ms, occurrence) = match job.at_ms {
+            Some(wanted_ms) if !is_clear(wanted_ms) => (wanted_ms, OccurrenceChoice::Obvious),
+            _ => (at_ms, OccurrenceChoice::Last),
+        };
         let request = RestoreRequest {
             cluster: Some(self.cluster_id),
             at_ms: Some(at_ms),
+            occurrence,
+            now_ms: job.now_ms,
             timeline: TimelineChoice::Exactly(job.timeline),
             ..RestoreRequest::new(place, self.key_file.clone())
         };
@@ -173,8 +182,8 @@ impl BackupReader for LocationReader {
         let (target_ms, rebuilt) = outcome.ok_or(Failure::not_proposed(Why::ShuttingDown))??;
         let machines = select_namespace(rebuilt.machines, job)?;
         let backup = machines.reader().view();
-        let settled = job.current.revision_at(job.now_ms.saturating_sub(END_TOLERANCE_MS));
-        if job.at_ms.is_none() && settled.is_ok_and(|revision| revision > backup.revision()) {
+        let settled = job.current.find_revisions_at(job.now_ms.saturating_sub(END_TOLERANCE_MS), job.now_ms);
+        if job.at_ms.is_none() && settled.is_ok_and(|revisions| revisions.last() > Some(&backup.revision())) {
             return Err(RestoreDryRunError::NotCovered(format!(
                 "this member's backups end at {}, but the namespace was written after that",
                 format_timestamp(rebuilt.moment.at_ms)
@@ -185,7 +194,7 @@ impl BackupReader for LocationReader {
     }
 }
 
-/// Returns the log time to rebuild, if the backups cover it and the state is small enough.
+/// Returns the time to rebuild, if the backups cover it and the state is small enough.
 fn choose_time(catalog: &Catalog, job: &RestoreDryRunJob) -> Result<u64, RestoreDryRunError> {
     let mut coverage = catalog.find_coverage().ok_or(RestoreDryRunError::NoImage)?;
     let last_write_ms = coverage.periods.span().map_or(0, |span| span.to_ms);

@@ -27,7 +27,7 @@ pub struct NamespaceContents {
 #[derive(Debug, Clone, Copy)]
 pub struct StoreContents {
     pub revision: Revision,
-    /// The log time of the last command.
+    /// The time of the last command.
     pub at_ms: u64,
     pub keys: u64,
     pub leases: u64,
@@ -59,7 +59,7 @@ fn list_contents(machines: &Machines) -> Vec<NamespaceContents> {
     let table = machines.reader().view().group_table().clone();
     let describe = |view: View| StoreContents {
         revision: view.revision(),
-        at_ms: view.now_ms(),
+        at_ms: view.time_of_day_ms(),
         keys: view.stats().keys,
         leases: view.stats().leases,
         data_leases: view.count_data_leases(),

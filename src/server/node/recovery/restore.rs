@@ -123,7 +123,7 @@ impl Source {
 
     pub(crate) fn new(cluster_id: u64, state: &Machines) -> Self {
         let view = state.reader().view();
-        let moment = RestorePoint { revision: view.revision(), at_ms: view.now_ms(), entries: 0 };
+        let moment = RestorePoint { revision: view.revision(), at_ms: view.time_of_day_ms(), entries: 0 };
         let (last, missing_namespaces) = (state.applied().unwrap_or_default(), state.list_missing_namespaces());
         let lost_keys = state.readers().list_lost_keys();
         Self {

@@ -4,7 +4,11 @@
 use crate::handle::replica::Replica;
 use crate::link::barrier::Barrier;
 use crate::link::read_index::{FollowerReadIndex, Requester};
+use crate::proposals::batcher::Log as _;
+use crate::proposals::log_clock::ClockOffset;
+use crate::proposals::timekeeper::build_empty_proposal;
 use crate::state::applier::Progress;
+use parking_lot::Mutex;
 use std::sync::Arc;
 #[cfg(feature = "planted-bugs")]
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -24,6 +28,8 @@ pub struct Reads {
     barrier: Barrier,
     /// The barrier used while another member leads.
     remote_barrier: Barrier,
+    /// This member's wall clock when `confirm_time` last asked the leader.
+    confirmed_clock: Mutex<Option<ClockOffset>>,
     #[cfg(feature = "planted-bugs")]
     lease_until_ms: AtomicU64,
 }
@@ -39,9 +45,32 @@ impl Reads {
                 &replica.request_tasks,
             ),
             replica,
+            confirmed_clock: Mutex::default(),
             #[cfg(feature = "planted-bugs")]
             lease_until_ms: AtomicU64::new(0),
         }
+    }
+
+    /// Estimates the log's elapsed time, for `View::time_at`.
+    pub fn estimate_elapsed_ms(&self) -> u64 {
+        self.replica.link.applied_time().now.elapsed_ms
+    }
+
+    /// Brings the log's time of day up to date if this member's clock suggests that it has missed a step or a downtime.
+    /// That clock may be the wrong one, so the leader is asked only once for each of its settings.
+    ///
+    /// # Errors
+    /// If there is no leader to ask.
+    pub async fn confirm_time(&self, timeout: Duration) -> Result<(), Failure> {
+        let (clock, log) = (self.replica.clock(), self.replica.link.applied_time().now);
+        let own = ClockOffset::new(clock.wall_ms(), clock.monotonic());
+        let is_confirmed = self.confirmed_clock.lock().is_some_and(|confirmed| confirmed.agrees_with(own));
+        if !is_confirmed && !log.agrees_with(clock.wall_ms()) {
+            self.replica.batcher.propose(&build_empty_proposal(), timeout).await?;
+            self.wait_for_barrier(timeout).await?;
+            *self.confirmed_clock.lock() = Some(own);
+        }
+        Ok(())
     }
 
     pub(super) async fn wait_for_barrier(&self, mut timeout: Duration) -> Result<(), Failure> {

@@ -12,6 +12,7 @@ use crate::handle::leadership::Leadership;
 use crate::handle::replica::Replica;
 use crate::handle::roster::Roster;
 use crate::handle::uncommitted::{UncommittedRecords, find_revision};
+use crate::proposals::batcher::Log as _;
 use crate::protocol::message::Call;
 use crate::protocol::transport::{Lane, Peer};
 use crate::protocol::types::MemberId;
@@ -197,7 +198,7 @@ impl Repairs {
             return None;
         }
         let view = self.replica.link.applier.readers().get(proposal.namespace)?.view();
-        let simulate = || view.simulate(proposal, self.replica.clock().wall_ms());
+        let simulate = || view.simulate(proposal, self.replica.link.applied_time().now.elapsed_ms);
         let simulated = block_in_place_if(!proposal.command.touches_only_single_keys(), simulate);
         simulated.err().filter(Fault::is_value_damaged)
     }

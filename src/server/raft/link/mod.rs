@@ -19,7 +19,7 @@ use crate::link::stall::TransferLeadership;
 use crate::log::store::LogStore;
 use crate::proposals::answer::ProposalResult;
 use crate::proposals::batcher::{self, Route};
-use crate::proposals::log_clock::median;
+use crate::proposals::log_clock::{AppliedTime, ClockOffset};
 use crate::protocol::message::{Call, Forwarded};
 use crate::protocol::transport::{Lane, Peer, Transport, TransportError, to_transport_error};
 use crate::protocol::types::{Callback, LogBatch, MemberId, Membership, Types};
@@ -39,7 +39,7 @@ use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tenure_model::log::Proposal;
-use tenure_model::{Failure, Fault, Outcome, Why, codec};
+use tenure_model::{Failure, Outcome, Why, codec};
 
 /// The timeout for asking a member for its wall clock, after which all members are asked again. The first batch of a
 /// term waits for these responses.
@@ -244,31 +244,26 @@ impl batcher::Log for Link {
         drop(self.raft.client_write_ff(batch, Some(answer)).await);
     }
 
-    fn applied_log_time_ms(&self) -> u64 {
-        self.applier.progress().now_ms
-    }
-
-    fn report_fatal(&self, fault: Fault) {
-        drop(self.applier.report_fatal(fault));
+    fn applied_time(&self) -> AppliedTime {
+        let progress = self.applier.progress();
+        AppliedTime {
+            now: progress.estimate_time(self.applier.clock.monotonic()),
+            has_two_clocks: progress.has_two_clocks,
+        }
     }
 
     fn is_long_command(&self, proposal: &Proposal) -> bool {
         self.applier.readers().is_long_command(proposal)
     }
 
-    async fn fetch_median_wall_ms(&self, own_ms: u64) -> Option<u64> {
-        let Some(cluster) = self.cluster_clocks.get().filter(|_| self.is_leader_and_sole_voter()) else {
-            return median(self.fetch_quorum_walls_ms(own_ms).await?);
-        };
-        // A group begins with its founder as the only voter, and log time never goes back.
-        let Some(mut walls_ms) = cluster.link.fetch_quorum_walls_ms(own_ms).await else {
-            return (cluster.is_alone_for_good)().then_some(own_ms);
-        };
-        // Of two clocks, one that is far behind would win. Group 0's log time breaks the tie.
-        if walls_ms.len() % 2 == 0 {
-            walls_ms.push(cluster.link.applied_log_time_ms());
+    async fn fetch_agreed_clock(&self, own: ClockOffset) -> Option<ClockOffset> {
+        // A group begins with its founder as the only voter.
+        match self.cluster_clocks.get().filter(|_| self.is_leader_and_sole_voter()) {
+            Some(cluster) => {
+                cluster.link.compare_clocks(own).await.or_else(|| (cluster.is_alone_for_good)().then_some(own))
+            }
+            None => self.compare_clocks(own).await,
         }
-        median(walls_ms)
     }
 
     fn route(&self) -> Route {
@@ -289,22 +284,28 @@ impl batcher::Log for Link {
 }
 
 impl Link {
-    /// Returns the wall clocks of a quorum, given that this member's reads `own_ms`.
-    async fn fetch_quorum_walls_ms(&self, own_ms: u64) -> Option<Vec<u64>> {
+    /// Returns the median of the voters' wall clocks, if a quorum answers.
+    async fn compare_clocks(&self, own: ClockOffset) -> Option<ClockOffset> {
         let others = self.other_voters(self.server_metrics.borrow_watched().membership_config.membership());
-        let quorum = others.len().div_ceil(2) + 1;
+        let (quorum, clock) = (others.len().div_ceil(2) + 1, &self.applier.clock);
+        let asked_at = clock.monotonic();
         let asked =
             others.into_iter().map(|peer| self.call::<u64>(peer, Lane::Control, &Call::WallClock, WALL_CLOCK_TIMEOUT));
         let mut asked: FuturesUnordered<_> = asked.collect();
 
-        // Stop at a quorum, so that a member that is down does not delay the first write of the term.
-        let mut walls_ms = vec![own_ms];
-        while walls_ms.len() < quorum {
-            if let Ok(wall_ms) = asked.next().await? {
-                walls_ms.push(wall_ms);
-            }
+        // Stop once a quorum agrees, so that a member that is down does not delay the first write of the term.
+        let mut offsets = vec![own];
+        while offsets.iter().filter(|offset| offset.agrees_with(own)).count() < quorum {
+            let Some(answer) = asked.next().await else {
+                let so_far = ClockOffset::new(batcher::Log::applied_time(self).now.time_of_day_ms, clock.monotonic());
+                return (offsets.len() >= quorum).then(|| ClockOffset::find_median(offsets, so_far))?;
+            };
+            // The clock was read at some moment of the call. A slow answer must not look like a clock that is behind.
+            let measure =
+                |wall_ms| own.clamp(ClockOffset::new(wall_ms, clock.monotonic()), ClockOffset::new(wall_ms, asked_at));
+            offsets.extend(answer.ok().map(measure));
         }
-        Some(walls_ms)
+        Some(own)
     }
 
     fn other_voters(&self, membership: &Membership) -> Vec<Peer> {

@@ -1,168 +1,204 @@
-//! Log time: the only clock that replicated decisions use.
+//! The leader's source of the two times in each entry. `tenure_model::time` explains them.
 //!
-//! It advances with the leader's monotonic clock and is slewed towards wall time by at most 10 %. It never jumps within
-//! a term, so a wrong wall clock cannot expire anything suddenly.
+//! Elapsed time follows the monotonic clock, and goes on from the last applied entry. The time of day is the leader's wall
+//! clock, unless most voters disagree with it. They are asked before a term's first entry, whenever the leader's own clock
+//! has stepped, and from time to time. A group with one voter, as every new one is, asks the voters of group 0.
 //!
-//! At the start of a term it may jump forward to the median of a quorum's wall clocks. So time spent without a leader
-//! counts, and one member's wrong clock does not. The exception is a quorum of two: the clock that is behind wins, and
-//! the next term may jump. That is why requests do not age by jumps (`machine::state::idempotency`). A term issues no
-//! timestamp until a quorum's clocks are known. Otherwise history and tokens stamped too early would age by the whole
-//! of the next term's jump. A group with one voter, as every new one is, asks a quorum of group 0.
+//! Below `levels::TWO_CLOCKS` an entry has one time for both, which jumps forward to the voters' at the start of a term.
 //!
-//! Invariants: log time never goes back, within or across terms; between two timestamps of one term it advances by 90
-//! to 110 % of the elapsed time.
+//! Invariant: elapsed time never goes back, and with two clocks it never passes faster than a monotonic clock.
 
 use std::time::Duration;
+use tenure_env::Clock;
+use tenure_model::time::CLOCK_TOLERANCE_MS;
+use tenure_model::{LogTime, to_millis};
 
-/// Differences below the wall clock's own resolution are not corrected.
-const DEAD_BAND_US: i128 = 1_000;
-const SLEW_DIVISOR: i128 = 10;
+/// How often the voters are asked while the leader's clock agrees with theirs.
+const COMPARISON_INTERVAL: Duration = Duration::from_secs(10);
+
+/// A wall clock, as its distance from this process's monotonic clock. It changes only when that wall clock steps.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct ClockOffset(i64);
+
+impl ClockOffset {
+    pub(crate) fn new(time_of_day_ms: u64, monotonic: Duration) -> Self {
+        Self(time_of_day_ms.wrapping_sub(to_millis(monotonic)).cast_signed())
+    }
+
+    pub(crate) fn measure(clock: &dyn Clock) -> Self {
+        Self::new(clock.wall_ms(), clock.monotonic())
+    }
+
+    pub(crate) fn agrees_with(self, other: Self) -> bool {
+        self.0.abs_diff(other.0) <= CLOCK_TOLERANCE_MS
+    }
+
+    /// Returns the median. Of two in the middle, it takes the one that is closer to the time that the log has had so far.
+    pub(crate) fn find_median(mut offsets: Vec<Self>, so_far: Self) -> Option<Self> {
+        offsets.sort_unstable();
+        let middle = offsets.get(offsets.len().checked_sub(1)? / 2..=offsets.len() / 2)?;
+        middle.iter().copied().min_by_key(|offset| offset.0.abs_diff(so_far.0))
+    }
+}
+
+/// What this member has applied.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct AppliedTime {
+    /// The times of the last entry, plus what has passed here since.
+    pub(crate) now: LogTime,
+    pub(crate) has_two_clocks: bool,
+}
+
+/// The result of asking the voters for their clocks.
+#[derive(Debug, Clone, Copy)]
+struct Comparison {
+    term: u64,
+    at: Duration,
+    own: ClockOffset,
+    agreed: ClockOffset,
+}
 
 #[derive(Debug, Default)]
 pub(crate) struct LogClock {
-    term: Option<u64>,
-    /// The latest log time. It is kept in microseconds so that many small steps lose nothing to rounding.
-    now_us: i128,
+    comparison: Option<Comparison>,
+    /// It is finer than a millisecond, so that many small advances lose nothing to rounding.
+    elapsed: Duration,
     read_at: Duration,
+    time_of_day_ms: u64,
 }
 
 impl LogClock {
-    /// Whether `term` has no timestamp yet.
-    pub(crate) fn is_new_term(&self, term: u64) -> bool {
-        self.term != Some(term)
+    /// Whether the voters must be asked before an entry of `term` gets its time.
+    pub(crate) fn needs_comparison(&self, term: u64, own: ClockOffset) -> bool {
+        self.comparison.is_none_or(|last| last.term != term || !last.own.agrees_with(own))
     }
 
-    /// Returns the log time in ms for an entry of `term`, given the clock readings `monotonic` and `wall_ms`. It is
-    /// never below `applied_ms`, the time of the newest applied entry.
-    pub(crate) fn next_timestamp(&mut self, term: u64, applied_ms: u64, monotonic: Duration, wall_ms: u64) -> u64 {
-        let wall_us = i128::from(wall_ms) * 1_000;
-        let applied_us = i128::from(applied_ms) * 1_000;
-        if self.term == Some(term) {
-            // Within a term, only slew towards the wall clock. If it were stepped forward, following it would expire
-            // things suddenly.
-            let passed = to_micros(monotonic.saturating_sub(self.read_at));
-            let behind = wall_us - (self.now_us + passed);
-            let slew_max = passed / SLEW_DIVISOR;
-            let slew = if behind.abs() < DEAD_BAND_US { 0 } else { behind.clamp(-slew_max, slew_max) };
-            self.now_us += passed + slew;
-        } else {
-            // A new term jumps forward, so that the time without a leader counts.
-            self.term = Some(term);
-            self.now_us = self.now_us.max(wall_us);
+    /// Whether it is time to find out if the other voters' clocks have stepped.
+    pub(crate) fn is_comparison_old(&self, monotonic: Duration) -> bool {
+        self.comparison
+            .is_some_and(|last| !last.own.agrees_with(last.agreed) || monotonic >= last.at + COMPARISON_INTERVAL)
+    }
+
+    /// `agreed` is `None` if no quorum has answered. A term then goes on with the time that it had, but none can begin,
+    /// and this returns `false`.
+    pub(crate) fn record_comparison(
+        &mut self,
+        term: u64,
+        own: ClockOffset,
+        agreed: Option<ClockOffset>,
+        applied: AppliedTime,
+        clock: &dyn Clock,
+    ) -> bool {
+        let current = self.comparison.filter(|last| last.term == term);
+        let Some(agreed) = agreed.or(current.map(|last| last.agreed)) else { return false };
+        if self.comparison.is_none_or(|last| last.own.agrees_with(last.agreed)) && !own.agrees_with(agreed) {
+            let ahead_ms = own.0.saturating_sub(agreed.0);
+            tracing::warn!(ahead_ms, "this member's clock disagrees with most voters, so writes get their time");
         }
-
-        self.read_at = self.read_at.max(monotonic);
-        // An earlier leader's entry that was applied in the meantime may be ahead of this clock.
-        self.now_us = self.now_us.max(applied_us);
-        u64::try_from(self.now_us / 1_000).unwrap_or(u64::MAX)
+        self.comparison = Some(Comparison { term, at: clock.monotonic(), own, agreed });
+        self.advance(applied.now, clock.monotonic());
+        if current.is_none() && (!applied.has_two_clocks || applied.now.elapsed_ms == 0) {
+            self.elapsed = self.elapsed.max(Duration::from_millis(self.read_agreed_time(clock)));
+        }
+        true
     }
-}
 
-/// Returns the median of a quorum's wall clocks. For an even count it takes the lower middle value, because log time
-/// can catch up later but can never go back.
-pub(crate) fn median(mut walls_ms: Vec<u64>) -> Option<u64> {
-    walls_ms.sort_unstable();
-    walls_ms.get(walls_ms.len().checked_sub(1)? / 2).copied()
-}
+    fn advance(&mut self, applied: LogTime, monotonic: Duration) {
+        if !self.elapsed.is_zero() {
+            self.elapsed = self.elapsed.saturating_add(monotonic.saturating_sub(self.read_at));
+        }
+        self.read_at = monotonic;
+        // An earlier leader's entry may have been applied in the meantime.
+        self.elapsed = self.elapsed.max(Duration::from_millis(applied.elapsed_ms));
+    }
 
-fn to_micros(duration: Duration) -> i128 {
-    i128::try_from(duration.as_micros()).unwrap_or(i128::MAX)
+    /// Returns this member's wall clock if it agrees with the voters', because it is exact and theirs is a measurement.
+    fn read_agreed_time(&self, clock: &dyn Clock) -> u64 {
+        let (wall_ms, monotonic) = (clock.wall_ms(), clock.monotonic());
+        let agreed = self.comparison.map(|last| last.agreed);
+        let others = agreed.filter(|agreed| !agreed.agrees_with(ClockOffset::new(wall_ms, monotonic)));
+        others.map_or(wall_ms, |agreed| to_millis(monotonic).saturating_add_signed(agreed.0))
+    }
+
+    /// Returns the times for the next entry. With one clock, its elapsed time is 0.
+    pub(crate) fn read(&mut self, applied: AppliedTime, clock: &dyn Clock) -> LogTime {
+        self.advance(applied.now, clock.monotonic());
+        let elapsed_ms = to_millis(self.elapsed);
+        if !applied.has_two_clocks {
+            return LogTime { elapsed_ms: 0, time_of_day_ms: elapsed_ms };
+        }
+        // A small correction backwards is waited out, so that it makes no time ambiguous.
+        let agreed_ms = self.read_agreed_time(clock);
+        if !(agreed_ms..=agreed_ms + CLOCK_TOLERANCE_MS).contains(&self.time_of_day_ms) {
+            self.time_of_day_ms = agreed_ms;
+        }
+        LogTime { elapsed_ms, time_of_day_ms: self.time_of_day_ms }
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use proptest::prelude::*;
-    use tenure_env::{Clock, ManualClock};
+    use tenure_env::ManualClock;
 
-    fn take_timestamp(log: &mut LogClock, clock: &ManualClock, term: u64, applied_ms: u64) -> u64 {
-        log.next_timestamp(term, applied_ms, clock.monotonic(), clock.wall_ms())
+    const HOUR: u64 = 3_600_000;
+
+    fn applied_at(at_ms: u64, has_two_clocks: bool) -> AppliedTime {
+        AppliedTime { now: LogTime { elapsed_ms: at_ms, time_of_day_ms: at_ms }, has_two_clocks }
     }
 
-    #[test]
-    fn a_term_starts_at_the_wall_clock_but_never_before_the_applied_time() {
-        let clock = ManualClock::new(1_000_000);
-        let mut log = LogClock::default();
-        assert_eq!(take_timestamp(&mut log, &clock, 1, 5_000), 1_000_000);
-        let mut log = LogClock::default();
-        assert_eq!(take_timestamp(&mut log, &clock, 1, 9_000_000), 9_000_000);
-    }
-
-    #[test]
-    fn median_ignores_one_wrong_clock_of_three() {
-        assert_eq!(median(vec![3_600_000, 1_000, 1_002]), Some(1_002));
-        assert_eq!(median(vec![1_001, 3_600_000]), Some(1_001));
-        assert_eq!(median(vec![5]), Some(5));
-        assert_eq!(median(vec![]), None);
-    }
-
-    #[test]
-    fn log_time_slews_ten_percent_towards_a_stepped_wall_clock() {
-        let clock = ManualClock::new(1_000_000);
-        let mut log = LogClock::default();
-        take_timestamp(&mut log, &clock, 1, 0);
-        clock.step_wall(4_600_000);
-        clock.advance(Duration::from_secs(10));
-        assert_eq!(take_timestamp(&mut log, &clock, 1, 0), 1_011_000);
-        clock.step_wall(500_000);
-        clock.advance(Duration::from_secs(10));
-        assert_eq!(take_timestamp(&mut log, &clock, 1, 0), 1_020_000);
-    }
-
-    #[test]
-    fn a_new_term_steps_forward_and_not_back() {
-        let clock = ManualClock::new(1_000_000);
-        let mut log = LogClock::default();
-        take_timestamp(&mut log, &clock, 1, 0);
-        clock.step_wall(7_000_000);
-        assert_eq!(take_timestamp(&mut log, &clock, 2, 0), 7_000_000);
-        clock.step_wall(1_000);
-        assert_eq!(take_timestamp(&mut log, &clock, 3, 0), 7_000_000);
-    }
-
-    #[test]
-    fn many_small_steps_lose_no_time_to_rounding() {
-        let clock = ManualClock::new(1_000_000);
-        let mut log = LogClock::default();
-        take_timestamp(&mut log, &clock, 1, 0);
-        clock.step_wall(1_001_500);
-        for _ in 0..100_000 {
-            clock.advance(Duration::from_micros(300));
+    /// Reads the clock as a sole voter does.
+    fn read(log: &mut LogClock, clock: &ManualClock, term: u64, applied: AppliedTime) -> (u64, u64) {
+        let own = ClockOffset::measure(clock);
+        if log.needs_comparison(term, own) {
+            assert!(log.record_comparison(term, own, Some(own), applied, clock));
         }
-        // ManualClock's wall clock moves in whole ms, so steps of 300 us do not advance it. This checks that the log
-        // clock slows down by 10 % and no more.
-        let before = take_timestamp(&mut log, &clock, 1, 0);
+        let time = log.read(applied, clock);
+        (time.elapsed_ms, time.time_of_day_ms)
+    }
+
+    #[test]
+    fn only_the_time_of_day_follows_a_step() {
+        let (clock, mut log, applied) = (ManualClock::new(9 * HOUR), LogClock::default(), applied_at(HOUR, true));
+        assert_eq!(read(&mut log, &clock, 1, applied), (HOUR, 9 * HOUR));
+        for (term, wall_ms) in [(1, 20 * HOUR), (1, 2 * HOUR), (2, 30 * HOUR)] {
+            clock.step_wall(wall_ms);
+            assert_eq!(read(&mut log, &clock, term, applied), (HOUR, wall_ms));
+        }
+        clock.step_wall(30 * HOUR - 900);
+        assert_eq!(read(&mut log, &clock, 2, applied), (HOUR, 30 * HOUR));
         for _ in 0..10_000 {
             clock.advance(Duration::from_micros(300));
-            take_timestamp(&mut log, &clock, 1, 0);
+            read(&mut log, &clock, 2, applied);
         }
-        let passed = take_timestamp(&mut log, &clock, 1, 0) - before;
-        assert!((2_699..=3_001).contains(&passed), "{passed} ms in 3000");
+        assert_eq!(read(&mut log, &clock, 2, applied).0, HOUR + 3_000);
     }
 
-    proptest! {
-        #[test]
-        fn log_time_is_monotonic_and_slews_at_most_ten_percent(
-            steps in proptest::collection::vec((0u64..5_000_000, any::<u32>(), 0u64..3, 0u64..100_000), 1..200)
-        ) {
-            let mut log = LogClock::default();
-            let (mut monotonic, mut term, mut last) = (Duration::ZERO, 1, 0);
-            for (passed_us, wall_ms, new_term, applied) in steps {
-                monotonic += Duration::from_micros(passed_us);
-                let same_term = new_term > 0 && last > 0;
-                if new_term == 0 {
-                    term += 1;
-                }
-                let now = log.next_timestamp(term, applied, monotonic, u64::from(wall_ms));
-                prop_assert!(now >= last);
-                prop_assert!(now >= applied);
-                if same_term && now > applied {
-                    let moved = now - last;
-                    prop_assert!(moved <= passed_us * 11 / 10_000 + 1, "{} ms in {} us", moved, passed_us);
-                    prop_assert!(moved + 1 >= passed_us * 9 / 10_000, "{} ms in {} us", moved, passed_us);
-                }
-                last = now;
-            }
+    #[test]
+    fn single_clock_jumps_forward_at_the_start_of_a_term_and_never_back() {
+        let (clock, mut log, applied) = (ManualClock::new(9 * HOUR), LogClock::default(), applied_at(HOUR, false));
+        assert_eq!(read(&mut log, &clock, 1, applied), (0, 9 * HOUR));
+        for (term, wall_ms, expected_ms) in [(1, 20 * HOUR, 9 * HOUR), (2, 20 * HOUR, 20 * HOUR), (3, HOUR, 20 * HOUR)]
+        {
+            clock.step_wall(wall_ms);
+            assert_eq!(read(&mut log, &clock, term, applied), (0, expected_ms));
         }
+        assert_eq!(read(&mut log, &clock, 3, applied_at(HOUR, true)), (20 * HOUR, HOUR));
+    }
+
+    #[test]
+    fn leader_with_a_wrong_clock_uses_that_of_the_others() {
+        let (clock, mut log, applied) = (ManualClock::new(9 * HOUR), LogClock::default(), applied_at(HOUR, true));
+        let (own, right) = (ClockOffset::measure(&clock), ClockOffset::new(2 * HOUR, clock.monotonic()));
+        assert!(!log.record_comparison(1, own, None, applied, &clock));
+        for agreed in [ClockOffset::find_median(vec![own, right, right], own), None] {
+            assert!(log.record_comparison(1, own, agreed, applied, &clock));
+            assert_eq!(log.read(applied, &clock).time_of_day_ms, 2 * HOUR);
+            assert!(log.is_comparison_old(clock.monotonic()));
+        }
+        assert_eq!(
+            [own, right].map(|so_far| ClockOffset::find_median(vec![own, right], so_far)),
+            [own, right].map(Some)
+        );
     }
 }

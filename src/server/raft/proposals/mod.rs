@@ -5,3 +5,4 @@ pub(super) mod batcher;
 mod fair_queue;
 pub(super) mod log_clock;
 mod queue;
+pub(crate) mod timekeeper;

@@ -127,13 +127,13 @@ pub(super) fn replay_until_restore(
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Replayed {
     Applied,
-    /// The entry was not applied, because its log time is after the limit.
+    /// The entry was not applied, because its time is after the limit.
     Later,
     /// The entry was not applied, because it restores a backup, whose data is not in the log.
     Restores,
 }
 
-/// Applies one encoded log entry, unless its log time is later than `until_ms`.
+/// Applies one encoded log entry, unless its time is later than `until_ms`.
 ///
 /// # Errors
 /// If the entry cannot be decoded or applied.
@@ -177,12 +177,12 @@ pub fn is_restore(logged: &Bytes) -> bool {
     RestoreEntry::parse(logged).is_some()
 }
 
-/// Whether this encoded log entry has commands. Only those have a log time.
+/// Whether this encoded log entry has commands. Only those have a time.
 pub fn has_commands(logged: &Bytes) -> bool {
     entry::is_batch(logged)
 }
 
-/// Returns the log time of this encoded entry, if it adopts a moving namespace.
+/// Returns the time of this encoded entry, if it adopts a moving namespace.
 pub fn find_adoption_time(logged: &Bytes) -> Option<u64> {
     let RestoreEntry { batch, .. } = RestoreEntry::parse(logged)?;
     matches!(batch.restore_kind(), RestoreKind::Adoption(_)).then_some(batch.proposed_at_ms)
@@ -218,7 +218,7 @@ pub(crate) fn find_restore_digests(log: &LogStore) -> Result<Vec<Digest>, Fault>
     Ok(digests)
 }
 
-/// Returns the log time of the last of these entries that has one.
+/// Returns the time of the last of these entries that has one.
 ///
 /// # Errors
 /// If an entry cannot be decoded.

@@ -19,12 +19,11 @@ use std::fmt::{self, Debug};
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 use tenure_env::{Clock, block_in_place_if};
-use tenure_machine::{
-    Changes, DetachedEntry, EntryResult, LeaseChange, Machine, Machines, Reader, Readers, must_wait_for,
-};
+use tenure_machine::{Changes, DetachedEntry, EntryResult, LeaseChange, Machine, Machines, Reader, Readers, levels};
 use tenure_model::log::{Batch, Command, Op, Outcome, RestoreKind};
-use tenure_model::{Fault, LogPosition, NamespaceId, Revision};
+use tenure_model::{Fault, LogPosition, LogTime, NamespaceId, Revision, to_millis};
 use tenure_storage::Fatal;
 use tenure_storage::blocks::BlockStore;
 use tenure_storage::mutant::PlantedBug;
@@ -47,11 +46,20 @@ pub struct Progress {
     pub applied: Option<LogPosition>,
     /// The revision of `default`. It lags behind `applied` while that namespace applies a long command.
     pub revision: Revision,
-    /// Log time of the newest applied batch.
-    pub now_ms: u64,
+    /// The times of the newest applied batch.
+    pub time: LogTime,
+    /// The monotonic time at which `time` was first seen.
+    timed_at: Duration,
+    pub(crate) has_two_clocks: bool,
 }
 
 impl Progress {
+    /// Adds what has passed since the newest batch, because the log's clocks stand still while nothing is written.
+    pub(crate) fn estimate_time(&self, monotonic: Duration) -> LogTime {
+        let idle_ms = if self.time.elapsed_ms == 0 { 0 } else { to_millis(monotonic.saturating_sub(self.timed_at)) };
+        self.time.after(idle_ms)
+    }
+
     #[must_use]
     pub fn covers(&self, index: u64) -> bool {
         self.applied.is_some_and(|applied| applied.index >= index)
@@ -103,7 +111,7 @@ pub(crate) struct Applier {
     /// The block store under the machine.
     store: ArcSwap<BlockStore>,
     publisher: Arc<dyn Publisher>,
-    clock: Arc<dyn Clock>,
+    pub(crate) clock: Arc<dyn Clock>,
     metrics: Metrics,
     fatal: Fatal,
     /// Cancelled once Raft has shut down. openraft's shutdown does not stop its worker, which would go on applying.
@@ -133,7 +141,7 @@ impl Applier {
         let Restored { machine, store } = restored;
         let ApplierOptions { flush_tracker, tail, health, voided, mutant, publisher, clock, metrics, fatal } = options;
         let readers = machine.readers();
-        let progress = measure_applied_progress(&machine, &readers);
+        let progress = measure_applied_progress(&machine, &readers, clock.monotonic());
         for (namespace, reader) in readers.all().iter() {
             // The lessor loads the leases itself when this member becomes the leader.
             publisher.notify(&describe_replacement(*namespace, reader, Vec::new()));
@@ -485,7 +493,7 @@ impl Applier {
         let away = *self.detached_namespace.borrow();
         // An entry may overtake the long command only if the result is the same as in log order. Otherwise the state
         // would depend on timing, and members would diverge.
-        if away.is_some_and(|away| must_wait_for(batch, away)) {
+        if away.is_some_and(|away| machine.must_wait_for(batch, away)) {
             return Ok(Step::WaitForLongCommand);
         }
 
@@ -545,7 +553,9 @@ impl Applier {
 
     /// Must be called with the machine locked, because a long command reports its progress from another thread.
     fn update_progress(&self, machine: &Machines) {
-        self.progress.send_replace(measure_applied_progress(machine, &self.readers));
+        let last = self.progress();
+        let timed_at = if machine.log_time() == last.time { last.timed_at } else { self.clock.monotonic() };
+        self.progress.send_replace(measure_applied_progress(machine, &self.readers, timed_at));
     }
 
     pub(crate) fn apply_raft_entry(&self, at: LogPosition, membership: Option<Vec<u8>>) -> Result<Step, Fault> {
@@ -579,11 +589,15 @@ fn corrupt_put_values(batch: &mut Batch) {
     }
 }
 
-fn measure_applied_progress(machine: &Machines, readers: &Readers) -> Progress {
+fn measure_applied_progress(machine: &Machines, readers: &Readers, timed_at: Duration) -> Progress {
+    let default = readers.default_reader().view();
+    let has_two_clocks = default.feature_level() >= levels::TWO_CLOCKS;
     Progress {
         applied: machine.applied(),
-        revision: readers.default_reader().view().revision(),
-        now_ms: machine.now_ms(),
+        revision: default.revision(),
+        time: machine.log_time(),
+        timed_at,
+        has_two_clocks,
     }
 }
 

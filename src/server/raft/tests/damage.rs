@@ -574,7 +574,7 @@ async fn rebuilt_member_reports_what_the_interrupted_and_the_skipped_entries_did
     leader.put("leader", "is ready").await.unwrap();
     let delete_namespace = Command::Namespace(NamespaceCommand::Delete { id: deleted });
     let proposals = [grant(interrupted), delete_namespace, delete_if_unchanged(7)].map(build_system_proposal).into();
-    let bytes = Batch { proposed_at_ms: 0, wall_ms: 0, proposals }.encode().unwrap().into();
+    let bytes = Batch { proposed_at_ms: 0, elapsed_ms: 0, proposals }.encode().unwrap().into();
     leader.consensus.raft().client_write(LogBatch { bytes }).await.unwrap();
     let created = create_namespace(leader, "created").await;
     for command in [revoke(revoked), revoke(restarted), grant(restarted)] {

@@ -60,7 +60,7 @@ impl Fixture {
 
     /// Whether the committed entry 0 is applied although this disk holds no entry yet.
     async fn applies_before_flush(&mut self) -> bool {
-        let batch = Batch { proposed_at_ms: 1, wall_ms: 1, proposals: vec![build_put_proposal("k", "v")] };
+        let batch = Batch { proposed_at_ms: 1, elapsed_ms: 1, proposals: vec![build_put_proposal("k", "v")] };
         let bytes = batch.encode().unwrap().into();
         let log_id = to_log_id(LogPosition { term: 1, node: 1, index: 0 });
         let entry = openraft::Entry { log_id, payload: EntryPayload::Normal(LogBatch { bytes }) };

@@ -37,7 +37,7 @@ pub struct OpenToken {
     home: Service,
     hash: TokenHash,
     caller: Caller,
-    /// The log time at which a login token expires, as last seen. `u64::MAX` for a named token.
+    /// The time of day at which a login token expires, as last seen. `u64::MAX` for a named token.
     idle_end_ms: AtomicU64,
     was_missing: AtomicBool,
     revoked: CancellationToken,
@@ -62,7 +62,7 @@ impl OpenToken {
     fn look_up(&self) -> Lookup {
         let view = self.home.core.view();
         let Some(token) = view.token(&self.hash) else {
-            let has_expired = self.idle_end_ms.load(Ordering::Relaxed) <= view.now_ms();
+            let has_expired = self.idle_end_ms.load(Ordering::Relaxed) <= view.time_of_day_ms();
             let is_missing = !has_expired && view.auth_status().0 && self.home.core.ensure_exists().is_ok();
             return if is_missing { Lookup::Missing } else { Lookup::Lapsed };
         };

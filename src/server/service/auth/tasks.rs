@@ -35,14 +35,6 @@ async fn notify_rights_changes(service: &Service) {
         applied.mark_unchanged();
         let readers = service.core.parts().consensus.readers();
         let now = (service.auth().local_status(), readers.account_change_count());
-        let now_ms = service.core.view().now_ms();
-        let clock = &service.core.parts().clock;
-        {
-            let mut log_time = service.tokens().state.log_time.lock();
-            if log_time.0 != now_ms {
-                *log_time = (now_ms, clock.monotonic());
-            }
-        }
         let changed = service.auth().state.changes.send_if_modified(|told| {
             *told != now && {
                 *told = now;
@@ -84,8 +76,8 @@ async fn renew_used_tokens(service: &Service) {
     }
 }
 
-/// Removes expired tokens while this member leads. Log time stands still while nothing is written, so the leader
-/// estimates it, and the proposal then advances it.
+/// Removes expired tokens while this member leads. Elapsed time stands still while nothing is written, so the leader
+/// estimates it, and the proposal then advances it. That also ends a named token for good.
 async fn expire_tokens(service: &Service) {
     let mut looks = tokio::time::interval(CHECK_INTERVAL);
     loop {
@@ -93,8 +85,11 @@ async fn expire_tokens(service: &Service) {
         if !service.core.is_leader() {
             continue;
         }
-        let (readers, now_ms) = (service.core.parts().consensus.readers(), service.tokens().estimate_log_time_ms());
-        let has_ended = |id: &NamespaceId| readers.get(*id)?.view().next_token_expiry_ms().filter(|end| *end <= now_ms);
+        let (readers, elapsed_ms) = (service.core.parts().consensus.readers(), service.core.estimate_elapsed_ms());
+        let has_ended = |id: &NamespaceId| {
+            let view = readers.get(*id)?.view();
+            view.next_token_expiry_ms().filter(|end_ms| *end_ms <= view.time_at(elapsed_ms).elapsed_ms)
+        };
         for due in readers.ids().into_iter().filter(|id| has_ended(id).is_some()) {
             if let Ok(of) = service.namespace_table().find_by_id(due) {
                 try_propose(&of, AuthCommand::TokensExpire).await;

@@ -12,10 +12,9 @@ use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use parking_lot::Mutex;
 use std::collections::BTreeSet;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tenure_machine::{NamedTokenInfo, TokenInfo, TokenLife};
-use tenure_model::log::{AuthCommand, Command};
+use tenure_model::log::AuthCommand;
 use tenure_model::namespace::DEFAULT_NAME;
 use tenure_model::{Account, AuthRefusal, Caller, Failure, NamedTokenId, NamespaceId, TokenHash, limits, to_millis};
 use tokio::sync::Notify;
@@ -50,28 +49,22 @@ impl std::fmt::Debug for Token {
 pub(crate) struct TokenState {
     /// How long a token stays valid after its last use.
     pub(crate) idle_ttl: Duration,
-    /// The last applied log time, and the monotonic time at which it was seen.
-    pub(super) log_time: Mutex<(u64, Duration)>,
     /// Tokens waiting to be renewed, with their namespaces.
     pending_renewals: Mutex<BTreeSet<(NamespaceId, TokenHash)>>,
     pub(super) renewal_requested: Notify,
     pub(super) open: OpenTokens,
     /// Users whose login is waiting to be recorded.
     pub(super) pending_logins: Mutex<BTreeSet<(NamespaceId, String)>>,
-    /// Whether `log_time` is known to include the time that this member was down.
-    is_time_current: AtomicBool,
 }
 
 impl TokenState {
-    pub(crate) fn new(promised: Duration, now: Duration) -> Self {
+    pub(crate) fn new(promised: Duration) -> Self {
         Self {
             idle_ttl: promised,
-            log_time: Mutex::new((0, now)),
             pending_renewals: Mutex::default(),
             renewal_requested: Notify::new(),
             open: OpenTokens::default(),
             pending_logins: Mutex::default(),
-            is_time_current: AtomicBool::new(false),
         }
     }
 
@@ -98,7 +91,7 @@ pub(super) fn issued_ttl_ms(promised_ms: u64) -> u64 {
 }
 
 /// Returns the remaining time below which a use renews the token. It is somewhat more than the promised time, because
-/// log time may run 10% fast. For a token issued for no longer than that, it is nearly the whole TTL.
+/// this member only estimates the time. For a token issued for no longer than that, it is nearly the whole TTL.
 fn renewal_threshold_ms(promised_ms: u64, issued_ms: u64) -> u64 {
     promised_ms.saturating_add(promised_ms / 8).min(issued_ms - issued_ms / 32)
 }
@@ -152,7 +145,7 @@ impl Tokens<'_> {
             }
         };
         // This member can only estimate the creation time.
-        let created_ms = self.estimate_log_time_ms();
+        let created_ms = self.core.estimate_time_of_day_ms();
         let ends_ms = ttl_ms.map(|ttl_ms| created_ms.saturating_add(ttl_ms));
         let info = NamedTokenInfo { id: hash.id(), name, user, created_ms, ends_ms, used_ms: None };
         Ok(Answer::new(header, (info, token)))
@@ -177,21 +170,28 @@ impl Tokens<'_> {
 
     pub(super) async fn identify(self, token: &str) -> Result<Bearer, Failure> {
         let hash = TokenHash::from_token(token);
-        let found = match self.core.view().token(&hash) {
-            Some(found) => Some(found),
-            None => {
-                self.core.read_barrier(&Context::system(AUTHENTICATE_TIMEOUT)).await?;
-                self.core.view().token(&hash)
-            }
-        };
+        let (look_up, clock) = (|| self.core.view().token(&hash), &self.core.parts().clock);
+        let mut found = look_up();
+        if found.as_ref().and_then(|token| token.life.ends_ms()).is_some_and(|ends_ms| ends_ms <= clock.wall_ms()) {
+            Box::pin(self.core.parts().consensus.reads().confirm_time(AUTHENTICATE_TIMEOUT)).await?;
+            found = look_up();
+        }
+        // This member may lack the token, or its renewal. Without a leader nothing is renewed, so a login goes on.
+        let has_leader = || self.core.parts().consensus.leader().term_and_leader().1.is_some();
+        let needs_renewal = |token: &TokenInfo| self.is_idle_too_long(token) && has_leader();
+        if found.as_ref().is_none_or(needs_renewal) {
+            self.core.read_barrier(&Context::system(AUTHENTICATE_TIMEOUT)).await?;
+            found = look_up().filter(|token| !self.is_idle_too_long(token));
+        }
         let Some(token) = found else { return reject_auth(AuthRefusal::InvalidToken) };
-        let named_end = match token.life {
-            TokenLife::Named { .. } => self.core.view().find_named_token(&hash).and_then(|named| named.ends_ms),
-            TokenLife::Renewed { .. } => None,
-        };
-        let ends_ms = match named_end {
-            Some(ends_ms) => Some(self.check_expiry(ends_ms).await?),
-            None => None,
+        let ends_ms = match token.life {
+            TokenLife::Named { ends_ms: Some(ends_ms), .. } => {
+                match ends_ms.saturating_sub(self.core.estimate_time_of_day_ms()) {
+                    0 => return reject_auth(AuthRefusal::InvalidToken),
+                    left_ms => Some(clock.wall_ms().saturating_add(left_ms)),
+                }
+            }
+            _ => None,
         };
         self.record_use(hash, &token);
         Ok(Bearer { caller: token.caller, ends_ms })
@@ -205,24 +205,11 @@ impl Tokens<'_> {
 
     /// Whether a login token's time has run out, unless it was renewed in an entry that this member lacks.
     pub(super) fn is_past_idle_time(self, token: &str) -> bool {
-        let life = self.core.view().token(&TokenHash::from_token(token)).map(|token| token.life);
-        matches!(life, Some(TokenLife::Renewed { ends_ms, .. }) if ends_ms <= self.estimate_log_time_ms())
+        self.core.view().token(&TokenHash::from_token(token)).is_some_and(|token| self.is_idle_too_long(&token))
     }
 
-    /// Converts a named token's expiry from log time to wall time, and refuses the token if it has expired.
-    async fn check_expiry(self, ends_ms: u64) -> Result<u64, Failure> {
-        let (wall_ms, is_current) = (self.core.parts().clock.wall_ms(), &self.state.is_time_current);
-        // After a restart, log time lacks the downtime until something is written.
-        if wall_ms >= ends_ms && !is_current.load(Ordering::Relaxed) {
-            let (root, system) = (self.service.root_handle(), Context::system(AUTHENTICATE_TIMEOUT));
-            Box::pin(root.core.propose(&system, Command::Auth(AuthCommand::TokensExpire), None)).await?;
-            root.core.read_barrier(&system).await?;
-            is_current.store(true, Ordering::Relaxed);
-        }
-        match ends_ms.saturating_sub(self.estimate_log_time_ms().max(self.core.view().now_ms())) {
-            0 => reject_auth(AuthRefusal::InvalidToken),
-            left_ms => Ok(wall_ms.saturating_add(left_ms)),
-        }
+    fn is_idle_too_long(self, token: &TokenInfo) -> bool {
+        matches!(token.life, TokenLife::Renewed { ends_ms, .. } if ends_ms <= self.core.estimate_time_of_day_ms())
     }
 
     /// Has the keeper record that a user authenticated, unless that was recorded within the last hour.
@@ -242,26 +229,20 @@ impl Tokens<'_> {
     pub(super) fn should_record_login(self, user: &str) -> bool {
         let view = self.core.view();
         view.last_login_ms(user)
-            .is_none_or(|at_ms| self.estimate_log_time_ms().saturating_sub(at_ms) >= RECORD_USE_INTERVAL_MS)
+            .is_none_or(|at_ms| self.core.estimate_time_of_day_ms().abs_diff(at_ms) >= RECORD_USE_INTERVAL_MS)
             && !view.is_stopped()
-    }
-
-    /// Estimates the current log time, which stands still while nothing is written.
-    pub(super) fn estimate_log_time_ms(self) -> u64 {
-        let (ms, at) = *self.state.log_time.lock();
-        ms.saturating_add(to_millis(self.core.parts().clock.monotonic().saturating_sub(at)))
     }
 
     /// Whether a use of the token has to be recorded in the log.
     pub(super) fn is_renewal_due(self, token: &TokenInfo) -> bool {
-        let now_ms = self.estimate_log_time_ms();
+        let now_ms = self.core.estimate_time_of_day_ms();
         match token.life {
             TokenLife::Renewed { ttl_ms, ends_ms } => {
                 let below_ms = renewal_threshold_ms(to_millis(self.state.idle_ttl), ttl_ms);
                 ends_ms.saturating_sub(now_ms) < below_ms
             }
-            TokenLife::Named { used_ms } => {
-                used_ms.is_none_or(|used_ms| now_ms.saturating_sub(used_ms) >= RECORD_USE_INTERVAL_MS)
+            TokenLife::Named { used_ms, .. } => {
+                used_ms.is_none_or(|used_ms| now_ms.abs_diff(used_ms) >= RECORD_USE_INTERVAL_MS)
             }
         }
     }

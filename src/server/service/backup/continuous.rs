@@ -72,7 +72,7 @@ pub struct BackupListing {
     /// The newest images, newest first.
     pub images: Vec<BackupImage>,
     pub coverage: TimelineCoverage,
-    /// The version of the table of groups that the backups last recorded, and the log time of that.
+    /// The version of the table of groups that the backups last recorded, and the time of that.
     pub layout_time: Option<(u64, u64)>,
 }
 
@@ -108,7 +108,7 @@ pub struct RestoreDryRunJob {
 pub struct RestoreDryRun {
     /// The time with which a real restore gets the same state.
     pub target_ms: u64,
-    /// The log time of the last entry in the rebuilt state.
+    /// The time of the last entry in the rebuilt state.
     pub at_ms: u64,
     pub revision: Revision,
     pub written: u64,
@@ -168,7 +168,7 @@ pub(crate) struct ContinuousBackupState {
     /// The lock is held during a listing, so that concurrent requests share it.
     listing: Arc<Mutex<Option<CachedListing>>>,
     dry_run_permit: Arc<Semaphore>,
-    /// The latest log time at which the backup of a group that this member has led began anew.
+    /// The latest time at which the backup of a group that this member has led began anew.
     pub(super) chain_start_ms: AtomicU64,
     pub(super) idle_notices: watch::Sender<IdleNotices>,
     /// What this member last found in its location, and the monotonic time at which that was recorded.

@@ -23,7 +23,7 @@ use tokio::sync::watch;
 
 /// Well below the ten seconds after which a group counts as behind.
 const INTERVAL: Duration = Duration::from_secs(3);
-/// How far the log time of a group with a notice may fall behind. Its images become due and expire by that time.
+/// How far the time of a group with a notice may fall behind. Its images become due and expire by that time.
 const LOG_TIME_LAG_MAX_MS: u64 = 3_600_000;
 
 /// How far a group is, as its leader reports it.
@@ -31,7 +31,7 @@ const LOG_TIME_LAG_MAX_MS: u64 = 3_600_000;
 pub(crate) struct GroupProgress {
     pub(crate) group: GroupId,
     pub(crate) applied: u64,
-    /// The log time that the other groups must reach. It is not before the newest write to any of its namespaces.
+    /// The time that the other groups must reach. It is not before the newest write to any of its namespaces.
     needed_ms: u64,
     /// Whether the log up to `applied` has been uploaded.
     #[serde(with = "Since::<6>")]
@@ -59,12 +59,13 @@ pub async fn run(service: Service) {
         let groups = service.reports().collect_group_progress().await;
         let newest_ms = groups.iter().map(|group| group.needed_ms).max().unwrap_or(0);
         // A write from the last moments may not be applied yet, so the notices reach only to the previous round.
-        let notices = build_idle_notices(&groups, std::mem::replace(&mut previous_ms, newest_ms));
+        let until_ms = std::mem::replace(&mut previous_ms, newest_ms);
+        let notices = build_idle_notices(&groups, until_ms.min(newest_ms));
         if service.core.is_leader() {
             service.continuous_backup().state.idle_notices.send_replace(notices);
         }
 
-        led.retain(|replica| replica.core.view().now_ms() < newest_ms.saturating_sub(LOG_TIME_LAG_MAX_MS));
+        led.retain(|replica| replica.core.view().time_of_day_ms() < newest_ms.saturating_sub(LOG_TIME_LAG_MAX_MS));
         let advance = async |replica: &Service| {
             let (context, command) = (Context::system(INTERVAL), Command::Group(GroupCommand::AdvanceTime));
             if let Err(failure) = replica.core.propose(&context, command, None).await {
@@ -122,11 +123,13 @@ fn measure_progress(replica: &Service) -> GroupProgress {
     let chain_start_ms = replica.continuous_backup().state.chain_start_ms.load(Ordering::Relaxed);
     let applied = root.applied().map_or(0, |at| at.index);
     let has_listed_end = replica.core.group_id() == GROUP_0 && root.feature_level() >= levels::LISTED_BACKUP_ENDS;
+    let written_ms = others.map(|reader| reader.view().time_of_day_ms()).fold(in_root_ms.max(chain_start_ms), u64::max);
     GroupProgress {
         group: replica.core.group_id(),
         listed_end: replica.continuous_backup().read_listed_end().filter(|_| has_listed_end),
         applied,
         is_shipped: replica.core.parts().consensus.storage().backup_work().has_shipped(applied),
-        needed_ms: others.map(|reader| reader.view().now_ms()).fold(in_root_ms.max(chain_start_ms), u64::max),
+        // The clock may have been set back since those writes.
+        needed_ms: written_ms.min(replica.core.view().time_of_day_ms()),
     }
 }

@@ -75,7 +75,7 @@ pub struct RestoreOptions {
 #[derive(Debug)]
 pub struct Restored {
     pub revision: Revision,
-    /// The log time of the backup's last write.
+    /// The time of the backup's last write.
     pub backup_ms: u64,
     pub left_out: LeftOut,
     /// The namespaces that got the backup's users and roles.
@@ -349,7 +349,7 @@ impl<'a> Backups<'a> {
             let (has_accounts, rules) = (saved.has_had_accounts(), saved.list_guards_and_schemas());
             namespaces.push(InspectedNamespace { name, has_accounts, rules });
         }
-        let (facts, backup_ms) = (BackupFacts::new(trial.meta(), backup), backup.reader().view().now_ms());
+        let (facts, backup_ms) = (BackupFacts::new(trial.meta(), backup), backup.reader().view().time_of_day_ms());
         Inspection { facts, backup_ms, left_out, namespaces, has_presence, fits }
     }
 
@@ -405,7 +405,7 @@ impl<'a> Backups<'a> {
 
     pub(super) async fn activate_as_leader(self, namespace: NamespaceId, restore: Restore) -> Result<Bytes, Failure> {
         let parts = self.core.parts();
-        let revision = parts.consensus.restores().propose_restore(namespace, restore, parts.clock.wall_ms()).await?;
+        let revision = parts.consensus.restores().propose_restore(namespace, restore).await?;
         Ok(codec::encode(&revision)?.into())
     }
 }

@@ -66,9 +66,9 @@ impl Past<'_> {
     /// Lists the instances that are absent at a revision which this member has reached. `scope` is empty for all
     /// services, or has the form `web/`.
     pub async fn list_absences(self, context: &Context, scope: &str, revision: Revision) -> Result<Absences, Failure> {
-        let wall_ms = self.core.parts().clock.wall_ms();
+        let now_ms = self.core.estimate_time_of_day_ms();
         let search = |view: &View| -> Result<Absences, Failure> {
-            let found = Absences { now_ms: view.now_ms().max(wall_ms), ..Absences::default() };
+            let found = Absences { now_ms: now_ms.max(view.time_of_day_ms()), ..Absences::default() };
             let masked = self.core.mask_view(view, &context.caller);
             let mut search = Search { view, masked, scope, revision, found, bytes: 0 };
             search.add_departures()?;

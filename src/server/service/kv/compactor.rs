@@ -36,7 +36,7 @@ fn choose_target(setting: AutoCompact, min_age: Duration, view: &View, pressed: 
             None
         }
         AutoCompact::KeepRevisions(keep) if !pressed && !min_age.is_zero() => {
-            let by_age = view.revision_reached_by(view.now_ms().saturating_sub(to_millis(min_age)))?;
+            let by_age = view.revision_reached_by(view.time().elapsed_ms.saturating_sub(to_millis(min_age)))?;
             let oldest = by_age.min(view.revision().saturating_sub(keep));
             (oldest > view.compacted_revision()).then_some(CompactTarget::Revision(oldest))
         }
@@ -55,7 +55,7 @@ fn history_budget_bytes(quota_bytes: u64, used_bytes: u64, retained_bytes: u64) 
 
 /// Returns the revision to compact to, so that history fits its size and age limits. The last minute is always kept.
 fn find_oldest_revision_to_keep(view: &View) -> Option<Revision> {
-    let reached = |age_ms: u64| view.revision_reached_by(view.now_ms().saturating_sub(age_ms));
+    let reached = |age_ms: u64| view.revision_reached_by(view.time().elapsed_ms.saturating_sub(age_ms));
     let stats = view.stats();
     let by_size = view.compaction_target_for_size(history_budget_bytes(
         stats.quota_bytes,

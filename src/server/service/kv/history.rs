@@ -3,6 +3,7 @@
 use crate::{Answer, ChangePlan, CompactTarget, Consistency, Context, Past, ReadOptions};
 use std::sync::Arc;
 use std::time::Duration;
+use tenure_env::format_timestamp;
 use tenure_machine::View;
 use tenure_model::log::{Command, Reply};
 use tenure_model::{
@@ -21,8 +22,6 @@ pub enum Point {
 
 pub struct ResolvedPoint {
     pub revision: Revision,
-    /// The time in ms since 1970, if the point was given as a time.
-    at_ms: Option<u64>,
     /// Set if the time is before the history. `revision` is then only the oldest that is left.
     pub before_history: Option<BeforeHistory>,
 }
@@ -55,6 +54,15 @@ pub struct RevertReply {
 pub(super) const STALE_READ: ReadOptions =
     ReadOptions { consistency: Consistency::Stale { max_staleness: None }, min_revision: None };
 
+fn ambiguous_time_error(at_ms: u64, revisions: &[Revision]) -> Rejection {
+    let revisions: Vec<String> = revisions.iter().map(Revision::to_string).collect();
+    let (time, revisions) = (format_timestamp(at_ms), revisions.join(" or "));
+    Rejection::invalid(
+        "time",
+        format!("the clock was changed, so {time} can mean revision {revisions}: give one of them instead"),
+    )
+}
+
 impl Past<'_> {
     /// Resolves a point to a revision. A time before the retained history gives the oldest retained revision.
     pub async fn find_revision(self, context: &Context, read: ReadOptions, point: Point) -> Result<Revision, Failure> {
@@ -62,9 +70,9 @@ impl Past<'_> {
     }
 
     /// Returns the revision that divides history at a point: it and all later ones were written after the point.
-    pub fn find_first_revision_after(self, ResolvedPoint { revision, at_ms, .. }: ResolvedPoint) -> Revision {
+    pub fn find_first_revision_after(self, ResolvedPoint { revision, before_history }: ResolvedPoint) -> Revision {
         // A time before the retained history resolves to a revision that was written after it.
-        let is_later = at_ms.is_some_and(|at_ms| self.find_time(revision).is_some_and(|written| written > at_ms));
+        let is_later = before_history.is_some() && self.find_time(revision).is_some();
         if is_later { revision } else { revision.saturating_add(1) }
     }
 
@@ -75,22 +83,29 @@ impl Past<'_> {
         point: Point,
     ) -> Result<ResolvedPoint, Failure> {
         let (at_ms, ago_ms) = match point {
-            Point::Revision(revision) => return Ok(ResolvedPoint { revision, at_ms: None, before_history: None }),
+            Point::Revision(revision) => return Ok(ResolvedPoint { revision, before_history: None }),
             Point::At(at_ms) => (Some(at_ms), 0),
             Point::Ago(ago) => (None, to_millis(ago)),
         };
+        if at_ms.is_none() && matches!(read.consistency, Consistency::Linearizable) {
+            Box::pin(self.core.parts().consensus.reads().confirm_time(context.timeout)).await?;
+        }
         let (_, view) = self.core.read_view(context, read).await?;
-        // Log time stands still while nothing is written, and never goes back if the wall clock does.
-        let now_ms = view.now_ms().max(self.core.parts().clock.wall_ms());
+        let (log, wall_ms) = (view.time_at(self.core.estimate_elapsed_ms()), self.core.parts().clock.wall_ms());
+        // The estimate lags by the time that the last entry took to get here.
+        let now_ms = if log.agrees_with(wall_ms) { log.time_of_day_ms.max(wall_ms) } else { log.time_of_day_ms };
         let at_ms = at_ms.unwrap_or_else(|| now_ms.saturating_sub(ago_ms));
-        let revision = view.revision_at(at_ms)?;
+        let revision = match view.find_revisions_at(at_ms, now_ms)?[..] {
+            [revision] => revision,
+            ref several => return Err(ambiguous_time_error(at_ms, several).into()),
+        };
         let mut before_history = None;
         if revision <= view.compacted_revision().max(1) {
             let oldest_ms = view.find_history_start_time()?;
             let before = BeforeHistory { requested_ms: at_ms, oldest_revision: revision, oldest_ms };
             before_history = (at_ms < oldest_ms.unwrap_or(now_ms)).then_some(before);
         }
-        Ok(ResolvedPoint { revision, at_ms: Some(at_ms), before_history })
+        Ok(ResolvedPoint { revision, before_history })
     }
 
     /// Returns when a revision was written, if that is known.
@@ -217,8 +232,8 @@ impl Past<'_> {
             CompactTarget::Revision(revision) => revision,
             CompactTarget::KeepRevisions(keep) => current.saturating_sub(keep),
             CompactTarget::KeepAge(age) => {
-                // Log time stands still while nothing is written, as when the store is full.
-                let now_ms = view.now_ms().max(self.core.parts().clock.wall_ms());
+                // Elapsed time stands still while nothing is written, as when the store is full.
+                let now_ms = view.time_at(self.core.estimate_elapsed_ms()).elapsed_ms;
                 view.revision_reached_by(now_ms.saturating_sub(to_millis(age))).unwrap_or(compacted)
             }
         };

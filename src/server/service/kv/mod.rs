@@ -327,7 +327,7 @@ impl Kv<'_> {
         let is_name = str::from_utf8(&put.value).is_ok() && is_valid_name(&claim.name);
         let (field, problem) = if prefix.starts_with(HIDDEN_PREFIX) {
             ("key", "keys below _tenure/ cannot be guarded")
-        } else if prefix.contains(&b'*') {
+        } else if prefix.contains(&b'*') && !self.core.view().has_key_with_prefix(&prefix) {
             ("key", "a guard takes a prefix such as shop/, and no pattern: with *, it would protect nothing")
         } else if !is_name {
             (

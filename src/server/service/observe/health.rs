@@ -228,7 +228,8 @@ impl<'a> Health<'a> {
 
     /// Returns how far log time is ahead of this member's clock, in the group where it is furthest ahead.
     pub fn log_time_ahead(self) -> Duration {
-        let newest_ms = self.list_replicas().iter().map(|replica| replica.core.view().now_ms()).max().unwrap_or(0);
+        let newest_ms =
+            self.list_replicas().iter().map(|replica| replica.core.view().time_of_day_ms()).max().unwrap_or(0);
         Duration::from_millis(newest_ms.saturating_sub(self.core.parts().clock.wall_ms()))
     }
 

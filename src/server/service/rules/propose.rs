@@ -70,7 +70,7 @@ impl Core {
     /// The wait is bounded, because an earlier writer may have given up.
     async fn wait_for_turn(&self, writer: u64, scopes: &BTreeSet<Scope>, timeout: Duration) {
         let mut applied = self.parts().consensus.reads().watch_applied();
-        let turn = applied.wait_for(|_| self.view().is_turn_of(writer, scopes, self.parts().clock.wall_ms()));
+        let turn = applied.wait_for(|_| self.view().is_turn_of(writer, scopes, self.estimate_elapsed_ms()));
         tokio::time::timeout(timeout.min(Duration::from_millis(SCHEMA_TURN_MS)), turn).await.ok();
     }
 }

@@ -214,7 +214,7 @@ impl Validation {
                     "a schema needs a key or a prefix outside _tenure/, such as shop/".to_owned(),
                 ));
             }
-            if scope.0.contains(&b'*') {
+            if scope.0.contains(&b'*') && !self.view.has_key_with_prefix(&scope.0) {
                 let problem =
                     "a schema takes a key or a folder such as shop/, and no pattern: with *, it would check nothing";
                 return Err(invalid("key", problem.to_owned()));
@@ -249,9 +249,9 @@ impl Core {
         proposal: &Proposal,
         purpose: Purpose,
     ) -> Result<ValidTrial, Failure> {
-        let (proposal, wall_ms) = (proposal.clone(), self.parts().clock.wall_ms());
+        let (proposal, elapsed_ms) = (proposal.clone(), self.estimate_elapsed_ms());
         let work = move |validation: &Validation| {
-            let (result, preview) = validation.view.preview_proposal(&proposal, wall_ms)?;
+            let (result, preview) = validation.view.preview_proposal(&proposal, elapsed_ms)?;
             validation.check(&preview, purpose, &[])?;
             Ok(ValidTrial { result, seen: validation.view.revision(), digest: preview.digest() })
         };

@@ -9,8 +9,9 @@ pub(crate) mod verify;
 
 use super::file::BlockOffsets;
 use crate::image::{
-    ATTACHMENTS, AUTH, CLOCK_OFFSET, CLOSED, END, End, GROUPS, HEADER, Header, IDEMPOTENCY, LEASES, LIMITS, LOST,
-    MESSAGES, NAMESPACE, NAMESPACES, OWNERS, PARKED, PortableLease, RECORDS, REVISION_FLOOR, STOPPED, VALUE_LIMIT,
+    ATTACHMENTS, AUTH, CLOCK, CLOCK_OFFSET, CLOSED, END, End, GROUPS, HEADER, Header, IDEMPOTENCY, LEASES, LIMITS,
+    LOST, MESSAGES, NAMESPACE, NAMESPACES, OWNERS, PARKED, PortableLease, RECORDS, REVISION_FLOOR, STOPPED,
+    VALUE_LIMIT,
 };
 use crate::levels;
 use crate::state::auth::PortableAuth;
@@ -270,6 +271,10 @@ impl ImageLoader {
             IDEMPOTENCY => codec::decode::<Vec<Portable>>("the image's idempotency records", &content)?
                 .into_iter()
                 .try_for_each(|record| self.root.idempotency.restore_record(record, &mut self.root.sum)),
+            CLOCK => {
+                self.root.clock = codec::decode("the image's clock", &content)?;
+                Ok(())
+            }
             CLOCK_OFFSET => {
                 let steps = codec::decode("the image's steps of time", &content)?;
                 self.root.idempotency.restore_clock_offset(steps, &mut self.root.sum)

@@ -38,19 +38,20 @@ pub(super) fn hash_role(name: &str, permissions: &[Permission]) -> u128 {
 }
 
 pub(super) fn hash_login_token(hash: &TokenHash, token: &LoginToken) -> u128 {
-    let LoginToken { user, revision, ttl_ms, ends_ms } = token;
+    let LoginToken { user, revision, ttl_ms, ends_ms, offset_ms } = token;
     ItemHasher::new(ItemKind::Token)
         .add_bytes(hash.as_bytes())
         .add_bytes(user.as_bytes())
         .add_number(*revision)
         .add_number(ttl_ms.cast_signed())
         .add_number(ends_ms.cast_signed())
+        .add_number_unless_zero(*offset_ms)
         .finish()
 }
 
 pub(super) fn hash_named_token(hash: &TokenHash, key: &NamedToken) -> u128 {
-    let NamedToken { name, user, revision, created_ms, ends_ms, used_ms } = key;
-    // Log time is never 0, so 0 can stand for `None`.
+    let NamedToken { name, user, revision, created_ms, ends_ms, offset_ms, used_ms } = key;
+    // These times are never 0, so 0 can stand for `None`.
     let moment = |ms: Option<u64>| ms.unwrap_or_default().cast_signed();
     ItemHasher::new(ItemKind::Key)
         .add_bytes(hash.as_bytes())
@@ -60,6 +61,7 @@ pub(super) fn hash_named_token(hash: &TokenHash, key: &NamedToken) -> u128 {
         .add_number(created_ms.cast_signed())
         .add_number(moment(*ends_ms))
         .add_number(moment(*used_ms))
+        .add_number_unless_zero(*offset_ms)
         .finish()
 }
 

@@ -37,6 +37,8 @@ pub(crate) enum PortableAuth {
         revision: i64,
         ttl_ms: u64,
         ends_ms: u64,
+        #[serde(with = "Since::<10>")]
+        offset_ms: i64,
     },
     Key {
         hash: TokenHash,
@@ -46,6 +48,8 @@ pub(crate) enum PortableAuth {
         created_ms: u64,
         ends_ms: Option<u64>,
         used_ms: Option<u64>,
+        #[serde(with = "Since::<10>")]
+        offset_ms: i64,
     },
     Login {
         user: Arc<str>,
@@ -81,12 +85,12 @@ impl AuthState {
             PortableAuth::User { name: name.clone(), password, roles, since, created }
         });
         let tokens = self.tokens.iter().map(|(hash, token)| {
-            let LoginToken { user, revision, ttl_ms, ends_ms } = LoginToken::clone(token);
-            PortableAuth::Token { hash: *hash, user, revision, ttl_ms, ends_ms }
+            let LoginToken { user, revision, ttl_ms, ends_ms, offset_ms } = LoginToken::clone(token);
+            PortableAuth::Token { hash: *hash, user, revision, ttl_ms, ends_ms, offset_ms }
         });
         let keys = self.named_tokens.iter().map(|(hash, key)| {
-            let NamedToken { name, user, revision, created_ms, ends_ms, used_ms } = NamedToken::clone(key);
-            PortableAuth::Key { hash: *hash, name, user, revision, created_ms, ends_ms, used_ms }
+            let NamedToken { name, user, revision, created_ms, ends_ms, used_ms, offset_ms } = NamedToken::clone(key);
+            PortableAuth::Key { hash: *hash, name, user, revision, created_ms, ends_ms, used_ms, offset_ms }
         });
         let logins =
             self.last_logins.iter().map(|(user, at_ms)| PortableAuth::Login { user: user.clone(), at_ms: *at_ms });
@@ -119,17 +123,21 @@ impl AuthState {
                 }
                 self.put_user(name, User { password, roles, since, created }, sum);
             }
-            PortableAuth::Token { hash, user, revision, ttl_ms, ends_ms } => {
+            PortableAuth::Token { hash, user, revision, ttl_ms, ends_ms, offset_ms } => {
                 if self.tokens.contains_key(&hash) || !self.users.contains_key(&user) {
                     return Err("a token twice, or of no user");
                 }
-                self.put_login_token(hash, LoginToken { user, revision, ttl_ms, ends_ms }, sum);
+                self.put_login_token(hash, LoginToken { user, revision, ttl_ms, ends_ms, offset_ms }, sum);
             }
-            PortableAuth::Key { hash, name, user, revision, created_ms, ends_ms, used_ms } => {
+            PortableAuth::Key { hash, name, user, revision, created_ms, ends_ms, used_ms, offset_ms } => {
                 if self.named_tokens.contains_key(&hash) || !self.users.contains_key(&user) {
                     return Err("a named token twice, or of no user");
                 }
-                self.put_named_token(hash, NamedToken { name, user, revision, created_ms, ends_ms, used_ms }, sum);
+                self.put_named_token(
+                    hash,
+                    NamedToken { name, user, revision, created_ms, ends_ms, used_ms, offset_ms },
+                    sum,
+                );
             }
             PortableAuth::Login { user, at_ms } => {
                 if self.last_logins.contains_key(&user) || !self.users.contains_key(&user) {

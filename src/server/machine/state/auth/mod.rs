@@ -25,7 +25,7 @@ use tenure_model::auth::{ACCOUNT_BYTES, ON_CALL};
 use tenure_model::key::{COMPACT_KEY, union};
 use tenure_model::log::AuthCommand;
 use tenure_model::{
-    AuthRefusal, BuiltinRole, KeyRange, NamedTokenId, PasswordHash, Permission, ROOT, TokenHash, limits,
+    AuthRefusal, BuiltinRole, KeyRange, LogTime, NamedTokenId, PasswordHash, Permission, ROOT, TokenHash, limits,
 };
 
 /// The auth revision before any change.
@@ -42,15 +42,23 @@ pub(crate) struct NamedToken {
     pub(crate) user: Arc<str>,
     /// The auth revision at which the token was created.
     pub(crate) revision: i64,
-    /// The creation time. This and the other times are in log time.
+    /// This and `ends_ms` are in elapsed time.
     pub(crate) created_ms: u64,
     pub(crate) ends_ms: Option<u64>,
+    /// How far the time of day was ahead of elapsed time when the token was created.
+    pub(crate) offset_ms: i64,
+    /// A time of day.
     pub(crate) used_ms: Option<u64>,
 }
 
 impl NamedToken {
-    pub(crate) fn is_valid_at(&self, now_ms: u64) -> bool {
-        self.ends_ms.is_none_or(|ends_ms| ends_ms > now_ms)
+    /// Returns the time of day at which it ends.
+    pub(crate) fn find_end(&self, now: LogTime) -> Option<u64> {
+        self.ends_ms.map(|ends_ms| now.find_end(ends_ms, self.offset_ms))
+    }
+
+    pub(crate) fn is_valid_at(&self, now: LogTime) -> bool {
+        self.find_end(now).is_none_or(|ends_ms| ends_ms > now.time_of_day_ms)
     }
 }
 
@@ -67,7 +75,7 @@ pub(crate) struct AuthState {
     tokens_by_user: OrdSet<(Arc<str>, u64, TokenHash)>,
     /// Named tokens.
     named_tokens: OrdMap<TokenHash, Arc<NamedToken>>,
-    /// When each user last authenticated, in log time.
+    /// When each user last authenticated, as a time of day.
     last_logins: OrdMap<Arc<str>, u64>,
     guests: guests::Guests,
     /// The logical size of all users and roles.
@@ -112,7 +120,17 @@ pub(crate) struct LoginToken {
     /// The auth revision at which the token was issued.
     pub(crate) revision: i64,
     pub(crate) ttl_ms: u64,
+    /// In elapsed time. The token is removed then.
     pub(crate) ends_ms: u64,
+    /// How far the time of day was ahead of elapsed time when the token was last renewed.
+    pub(crate) offset_ms: i64,
+}
+
+impl LoginToken {
+    /// Returns the time of day at which it ends.
+    pub(crate) fn find_end(&self, now: LogTime) -> u64 {
+        now.find_end(self.ends_ms, self.offset_ms)
+    }
 }
 
 impl Default for AuthState {
@@ -200,8 +218,8 @@ impl AuthState {
     }
 
     /// Returns the login token with this hash, unless it has expired.
-    pub(crate) fn find_login_token(&self, hash: &TokenHash, now_ms: u64) -> Option<&LoginToken> {
-        self.tokens.get(hash).map(|token| &**token).filter(|token| token.ends_ms > now_ms)
+    pub(crate) fn find_login_token(&self, hash: &TokenHash, now: LogTime) -> Option<&LoginToken> {
+        self.tokens.get(hash).map(|token| &**token).filter(|token| token.find_end(now) > now.time_of_day_ms)
     }
 
     pub(crate) fn find_login_token_hash(&self, id: NamedTokenId) -> Option<TokenHash> {
@@ -288,9 +306,10 @@ impl AuthState {
         &mut self,
         command: &AuthCommand,
         numbers: Numbers,
+        now: LogTime,
         sum: &mut HashSum,
     ) -> Result<(), AuthRefusal> {
-        let (now_ms, has_builtin_roles) = (numbers.now_ms, numbers.feature_level >= levels::BUILTIN_ROLES);
+        let has_builtin_roles = numbers.feature_level >= levels::BUILTIN_ROLES;
         let is_on_call = |role: &str| self.is_builtin_on_call_role(role, numbers.feature_level);
         match command {
             AuthCommand::RequireRevision { revision } if *revision == self.revision => Ok(()),
@@ -327,30 +346,33 @@ impl AuthState {
             AuthCommand::RoleGrant { role, permission } => self.grant_permission(role, permission, sum),
             AuthCommand::RoleRevoke { role, range } => self.revoke_permission(role, range, sum),
             AuthCommand::TokenIssue { hash, user, since, ttl_ms } => {
-                self.issue_login_token(*hash, *ttl_ms, user, *since, numbers, sum)?;
+                let name = self.make_room_for_login(user, *since, numbers, sum)?;
+                let (revision, ends_ms) = (self.revision, now.after(*ttl_ms).elapsed_ms);
+                let token = LoginToken { user: name, revision, ttl_ms: *ttl_ms, ends_ms, offset_ms: now.offset_ms() };
+                self.put_login_token(*hash, token, sum);
                 if numbers.feature_level >= levels::LOGIN_RECORDS {
-                    self.record_login(user, now_ms, sum);
+                    self.record_login(user, now.time_of_day_ms, sum);
                 }
                 Ok(())
             }
             AuthCommand::RecordLogin { user } => {
-                self.record_login(user, now_ms, sum);
+                self.record_login(user, now.time_of_day_ms, sum);
                 Ok(())
             }
             AuthCommand::TokensRenew { hashes } => {
                 hashes.iter().for_each(|hash| {
-                    self.renew_login_token(hash, now_ms, sum);
-                    self.record_named_token_use(hash, now_ms, sum);
+                    self.renew_login_token(hash, now, sum);
+                    self.record_named_token_use(hash, now, sum);
                 });
                 Ok(())
             }
             AuthCommand::TokensExpire => {
-                self.expire_login_tokens(now_ms, usize::MAX, sum);
+                self.expire_login_tokens(now.elapsed_ms, usize::MAX, sum);
                 Ok(())
             }
             AuthCommand::All { changes } => {
                 let (mut tables, mut changed) = (self.clone(), *sum);
-                changes.iter().try_for_each(|change| tables.apply_command(change, numbers, &mut changed))?;
+                changes.iter().try_for_each(|change| tables.apply_command(change, numbers, now, &mut changed))?;
                 if numbers.feature_level >= levels::KEPT_ACCOUNT_REVISIONS {
                     tables.keep_account_revisions(self, changes, &mut changed);
                 }
@@ -358,7 +380,7 @@ impl AuthState {
                 Ok(())
             }
             AuthCommand::KeyCreate { hash, name, user, ttl_ms } => {
-                self.create_named_token(*hash, name, user, *ttl_ms, now_ms, sum)
+                self.create_named_token(*hash, name, user, *ttl_ms, now, sum)
             }
             AuthCommand::KeyDelete { id } => self.revoke_named_token(*id, sum),
             AuthCommand::TokenEnd { hash } => {
@@ -617,15 +639,14 @@ fn permission_bytes(permission: &Permission) -> usize {
 
 /// Login tokens.
 impl AuthState {
-    fn issue_login_token(
+    /// Checks that the user may get another token, and returns its name.
+    fn make_room_for_login(
         &mut self,
-        hash: TokenHash,
-        ttl_ms: u64,
         name: &str,
         since: i64,
         numbers: Numbers,
         sum: &mut HashSum,
-    ) -> Result<(), AuthRefusal> {
+    ) -> Result<Arc<str>, AuthRefusal> {
         let now_ms = numbers.now_ms;
         let user = self.user(name).filter(|user| user.since == since).ok_or(AuthRefusal::OldRevision)?;
         if user.password.is_none() {
@@ -643,9 +664,7 @@ impl AuthState {
         if self.tokens.len() >= limits::AUTH_TOKENS_MAX + spare {
             return Err(too_many_error("the cluster", "tokens", limits::AUTH_TOKENS_MAX + spare));
         }
-        let ends_ms = now_ms.saturating_add(ttl_ms);
-        self.put_login_token(hash, LoginToken { user: name, revision: self.revision, ttl_ms, ends_ms }, sum);
-        Ok(())
+        Ok(name)
     }
 
     /// Returns a user's login tokens, earliest expiry first.
@@ -655,9 +674,26 @@ impl AuthState {
         self.tokens_by_user.range(first..).take_while(move |(user, _, _)| *user == name).map(|(_, _, hash)| hash)
     }
 
-    fn renew_login_token(&mut self, hash: &TokenHash, now_ms: u64, sum: &mut HashSum) {
-        if let Some(token) = self.find_login_token(hash, now_ms).cloned() {
-            self.put_login_token(*hash, LoginToken { ends_ms: now_ms.saturating_add(token.ttl_ms), ..token }, sum);
+    fn renew_login_token(&mut self, hash: &TokenHash, now: LogTime, sum: &mut HashSum) {
+        if let Some(token) = self.find_login_token(hash, now).cloned() {
+            let (ends_ms, offset_ms) = (now.after(token.ttl_ms).elapsed_ms, now.offset_ms());
+            self.put_login_token(*hash, LoginToken { ends_ms, offset_ms, ..token }, sum);
+        }
+    }
+
+    /// Converts all tokens from a store whose elapsed time is `from_ms` to one where it is `to_ms`. Each keeps the rest
+    /// of its lifetime, and its end by the time of day.
+    pub(crate) fn move_to_elapsed_time(&mut self, from_ms: u64, to_ms: u64, sum: &mut HashSum) {
+        let distance_ms = to_ms.wrapping_sub(from_ms).cast_signed();
+        let shift = |at_ms: u64| at_ms.saturating_add_signed(distance_ms);
+        for (hash, token) in &self.tokens.clone() {
+            let (ends_ms, offset_ms) = (shift(token.ends_ms), token.offset_ms.saturating_sub(distance_ms));
+            self.put_login_token(*hash, LoginToken { ends_ms, offset_ms, ..LoginToken::clone(token) }, sum);
+        }
+        for (hash, key) in &self.named_tokens.clone() {
+            let (created_ms, ends_ms) = (shift(key.created_ms), key.ends_ms.map(shift));
+            let offset_ms = key.offset_ms.saturating_sub(distance_ms);
+            self.put_named_token(*hash, NamedToken { created_ms, ends_ms, offset_ms, ..NamedToken::clone(key) }, sum);
         }
     }
 

@@ -7,12 +7,12 @@
 use super::{AuthState, NamedToken, hashes, too_many_error};
 use crate::state::hash::HashSum;
 use std::sync::Arc;
-use tenure_model::{AuthRefusal, NamedTokenId, TokenHash, limits};
+use tenure_model::{AuthRefusal, LogTime, NamedTokenId, TokenHash, limits};
 
 impl AuthState {
-    /// Returns the named token with this hash, unless it has expired.
-    pub(crate) fn find_named_token(&self, hash: &TokenHash, now_ms: u64) -> Option<&NamedToken> {
-        self.named_tokens.get(hash).map(|key| &**key).filter(|key| key.is_valid_at(now_ms))
+    /// Returns the named token with this hash, even if it has expired.
+    pub(crate) fn find_named_token(&self, hash: &TokenHash) -> Option<&NamedToken> {
+        self.named_tokens.get(hash).map(|key| &**key)
     }
 
     /// Returns all named tokens, including expired ones.
@@ -26,16 +26,16 @@ impl AuthState {
         name: &str,
         user: &str,
         ttl_ms: Option<u64>,
-        now_ms: u64,
+        now: LogTime,
         sum: &mut HashSum,
     ) -> Result<(), AuthRefusal> {
         let user = self.shared_user_name(user).ok_or_else(|| AuthRefusal::UserNotFound(user.to_owned()))?;
         if self.named_tokens.len() >= limits::AUTH_NAMED_TOKENS_MAX {
             return Err(too_many_error("the cluster", "named tokens", limits::AUTH_NAMED_TOKENS_MAX));
         }
-        let ends_ms = ttl_ms.map(|ttl_ms| now_ms.saturating_add(ttl_ms));
-        let (name, revision) = (name.into(), self.revision);
-        let key = NamedToken { name, user, revision, created_ms: now_ms, ends_ms, used_ms: None };
+        let ends_ms = ttl_ms.map(|ttl_ms| now.after(ttl_ms).elapsed_ms);
+        let (name, revision, offset_ms) = (name.into(), self.revision, now.offset_ms());
+        let key = NamedToken { name, user, revision, created_ms: now.elapsed_ms, ends_ms, offset_ms, used_ms: None };
         self.put_named_token(hash, key, sum);
         Ok(())
     }
@@ -47,9 +47,9 @@ impl AuthState {
         Ok(())
     }
 
-    pub(super) fn record_named_token_use(&mut self, hash: &TokenHash, now_ms: u64, sum: &mut HashSum) {
-        if let Some(key) = self.find_named_token(hash, now_ms).cloned() {
-            self.put_named_token(*hash, NamedToken { used_ms: Some(now_ms), ..key }, sum);
+    pub(super) fn record_named_token_use(&mut self, hash: &TokenHash, now: LogTime, sum: &mut HashSum) {
+        if let Some(key) = self.find_named_token(hash).filter(|key| key.is_valid_at(now)).cloned() {
+            self.put_named_token(*hash, NamedToken { used_ms: Some(now.time_of_day_ms), ..key }, sum);
         }
     }
 

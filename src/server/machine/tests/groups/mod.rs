@@ -1,5 +1,6 @@
 //! Tests the table of Raft groups, and how a group's own state follows it.
 
+mod clocks;
 mod moves;
 
 use super::namespaces::{LIMITS, image_blocks, put_in_namespace, restore_machines, system_proposal};
@@ -36,7 +37,7 @@ impl Log {
     /// Also checks that the resulting state survives a snapshot.
     pub(super) fn propose(&mut self, proposal: Proposal) -> Result<Reply, Rejection> {
         let (at, batch) =
-            (self.next_position(), Batch { proposed_at_ms: 1_000, wall_ms: 0, proposals: vec![proposal] });
+            (self.next_position(), Batch { proposed_at_ms: 1_000, elapsed_ms: 0, proposals: vec![proposal] });
         let result = self.machines.apply_batch(at, &batch).unwrap().outcomes.remove(0).result;
         assert_eq!(self.take_backup().state_hash(), self.machines.state_hash());
         result
@@ -258,7 +259,8 @@ fn restore_onto_a_running_cluster_keeps_its_groups() {
     cluster.add_formed_group();
     let groups = cluster.table().groups.len();
     for backup in [without_groups, with_namespace] {
-        let (at, batch) = (cluster.next_position(), Batch { proposed_at_ms: 1_000, wall_ms: 0, proposals: Vec::new() });
+        let (at, batch) =
+            (cluster.next_position(), Batch { proposed_at_ms: 1_000, elapsed_ms: 0, proposals: Vec::new() });
         let rights_version = cluster.table().rights_version;
         cluster.machines.restore_backup(None, backup, at, &batch).unwrap();
         assert_eq!((cluster.table().groups.len(), cluster.machines.reader().view().namespaces()), (groups, Vec::new()));

@@ -97,7 +97,7 @@ impl Cluster {
         let blocks = image.iter().cloned().map(Ok);
         let copy = Machines::restore_with_shared_storage(&log.machines.reader(), &Options::default(), blocks).unwrap();
         let proposals = vec![system_proposal(restore).in_namespace(namespace)];
-        let (at, batch) = (log.next_position(), Batch { proposed_at_ms: 1_000, wall_ms: 0, proposals });
+        let (at, batch) = (log.next_position(), Batch { proposed_at_ms: 1_000, elapsed_ms: 0, proposals });
         let result = log.machines.restore_backup(Some(namespace), copy, at, &batch).unwrap().outcomes.remove(0).result;
         assert_eq!(log.take_backup().state_hash(), log.machines.state_hash());
         result
@@ -173,7 +173,7 @@ fn outcome_names_its_placement_from_level_6_on() {
         cluster.decide_and_follow(GroupCommand::FinishMove { id });
         let placement_version = cluster.view(1).unwrap().placement_version();
         let proposals = vec![put_in_namespace(cluster.namespace, &["k"])];
-        let (log, batch) = (cluster.log(1), Batch { proposed_at_ms: 1_000, wall_ms: 0, proposals });
+        let (log, batch) = (cluster.log(1), Batch { proposed_at_ms: 1_000, elapsed_ms: 0, proposals });
         let at = log.next_position();
         let outcome = log.machines.apply_batch(at, &batch).unwrap().outcomes.remove(0);
 
@@ -252,7 +252,7 @@ fn idempotency_keys_move_and_leases_stop_while_closed() {
     let granted = cluster.log(0).propose(grant.clone());
     let mut apply = |command: GroupCommand| {
         let (log, proposals) = (cluster.log(0), vec![system_proposal(Command::Group(command))]);
-        let (at, batch) = (log.next_position(), Batch { proposed_at_ms: 1_000, wall_ms: 0, proposals });
+        let (at, batch) = (log.next_position(), Batch { proposed_at_ms: 1_000, elapsed_ms: 0, proposals });
         let changes = log.machines.apply_batch(at, &batch).unwrap().changes;
         (log.table().current_move, changes.into_iter().flat_map(|changes| changes.leases).collect::<Vec<_>>())
     };
@@ -276,7 +276,7 @@ fn backup_from_the_middle_of_a_move_opens_its_store_and_is_not_restored_during_o
             .start_new_history(tenure_model::log::LeasePolicy::Drop, 0, cluster.log(0).next_position(), Bytes::new())
             .unwrap();
         let log = cluster.log(0);
-        let (at, batch) = (log.next_position(), Batch { proposed_at_ms: 1_000, wall_ms: 0, proposals: Vec::new() });
+        let (at, batch) = (log.next_position(), Batch { proposed_at_ms: 1_000, elapsed_ms: 0, proposals: Vec::new() });
         let refused = log.machines.restore_backup(None, restored, at, &batch).unwrap().outcomes.remove(0).result;
         assert_eq!(refused, Err(Rejection::ChangeInProgress));
         let closed: Vec<_> = founded.readers().all().values().skip(1).map(|store| store.view().is_closed()).collect();

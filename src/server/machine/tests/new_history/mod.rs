@@ -148,7 +148,7 @@ pub(super) fn restore_onto(
     let at = LogPosition { term: 1, node: 1, index: rig.index };
     let present = Some(KeptPresent { keeps_accounts: true, is_same_cluster });
     let proposals = vec![anonymous_proposal(Command::Restore(Restore { leases, present, ..Restore::default() }))];
-    let batch = Batch { proposed_at_ms: rig.now_ms, wall_ms: 0, proposals };
+    let batch = Batch { proposed_at_ms: rig.now_ms, elapsed_ms: 0, proposals };
     let applied = rig.machine.continue_from_backup(backup.restore_copy().machine, at, &batch).unwrap();
     assert_eq!(rig.restore_copy().machine.state_hash(), rig.machine.state_hash());
     applied.leases

@@ -37,7 +37,7 @@ impl Recorder {
     /// Returns the reply to the last proposal, unless it was rejected.
     fn append_entry(&mut self, group: usize, proposals: Vec<Proposal>) -> Option<Reply> {
         self.now_ms = random_next_time_ms(&mut self.dice, self.now_ms);
-        let batch = Batch { proposed_at_ms: self.now_ms, wall_ms: self.now_ms + 7, proposals };
+        let batch = Batch { proposed_at_ms: self.now_ms, elapsed_ms: self.now_ms + 7, proposals };
         self.entries.push((group, batch.encode().unwrap().into()));
         self.replay.apply(group, &batch).pop()?.result.ok().inspect(|_| self.accepted += 1)
     }

@@ -8,7 +8,7 @@ use tenure_model::log::{Batch, Command};
 use tenure_model::{KeyRange, LogPosition};
 
 fn build_batch(commands: impl IntoIterator<Item = Command>) -> Batch {
-    Batch { proposed_at_ms: 0, wall_ms: 0, proposals: commands.into_iter().map(anonymous_proposal).collect() }
+    Batch { proposed_at_ms: 0, elapsed_ms: 0, proposals: commands.into_iter().map(anonymous_proposal).collect() }
 }
 
 #[test]

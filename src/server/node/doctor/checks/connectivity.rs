@@ -472,7 +472,7 @@ pub(super) fn check_clock_skew(examined: &ClusterFacts) -> Vec<Finding> {
     clocks.iter().filter_map(wrong).collect()
 }
 
-/// Reports log time that is ahead of the clocks. It never goes back, so it stays ahead after a clock was corrected.
+/// Reports a time of day in the log that is ahead of the clocks. Below feature level 10, it cannot go back.
 pub(super) fn check_log_time(examined: &ClusterFacts) -> Vec<Finding> {
     let leads =
         examined.member_reports().map(|(name, own)| (Duration::from_secs(own.vitals.log_time_ahead_seconds), name));
@@ -489,12 +489,9 @@ pub(super) fn check_log_time(examined: &ClusterFacts) -> Vec<Finding> {
          you expect",
         join_with_and(&members)
     );
-    // Log time runs at least 90 % as fast as the leader's clock.
-    let advice = format!(
-        "check NTP on every member. Once the clocks are correct, the timestamps will adjust gradually over about {}. In \
-         the meantime, find the last write that you want to include in `tenure log`, and pass its timestamp to `--at`",
-        format_rough_duration(lead_ms.saturating_mul(10))
-    );
+    let advice = "check NTP on every member, and finish any upgrade: from 0.9.0 on, timestamps follow a corrected clock at \
+                  once. Until then, find the last write that you want to include in `tenure log`, and pass its \
+                  timestamp to `--at`";
     vec![Finding::new(Level::Soon, "log-time", problem).with_members(members).with_advice(advice)]
 }
 

@@ -20,6 +20,6 @@ impl Restores {
             return Err(Failure::not_proposed(Why::NotStaged));
         }
         let adopt = Restore { digest: image.digest, kind: RestoreKind::Adoption(id), ..Restore::default() };
-        self.propose_restore(image.namespace, adopt, self.replica.clock().wall_ms()).await.map(drop)
+        self.propose_restore(image.namespace, adopt).await.map(drop)
     }
 }

@@ -15,6 +15,7 @@ use crate::handle::reads::Reads;
 use crate::handle::replica::Replica;
 use crate::handle::roster::Roster;
 use crate::link::send_snapshot;
+use crate::proposals::batcher::Log as _;
 use crate::protocol::message::{Call, Meta, Purpose};
 use crate::protocol::transport::{Lane, Peer};
 use crate::protocol::types::{LogBatch, MemberId};
@@ -29,15 +30,13 @@ use std::time::Duration;
 use tenure_machine::{Machines, levels};
 use tenure_model::group::GroupCommand;
 use tenure_model::group::restores::{OpenRestore, RestoreId};
-use tenure_model::log::{Batch, Command, Proposal, Reply, Restore, Txn};
+use tenure_model::log::{Batch, Command, Proposal, Reply, Restore};
 use tenure_model::namespace::DEFAULT_ID;
-use tenure_model::{Caller, Failure, Fault, NamespaceId, Outcome, Rejection, Revision, Why};
+use tenure_model::{Caller, Failure, Fault, LogTime, NamespaceId, Outcome, Rejection, Revision, Why};
 use tenure_storage::snapshot::{SnapshotMeta, VerifiedImport};
 
 /// The time limit for sending a backup to a member, and for verifying and loading it there.
 const STAGE_TIMEOUT: Duration = Duration::from_secs(600);
-/// How long the first entry of a term may take, which a restore waits for.
-const CLOCK_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a trial-loaded state is kept if it is not activated. Its file stays after that.
 const PREPARED_STATE_TTL: Duration = Duration::from_secs(120);
 
@@ -291,34 +290,23 @@ impl Restores {
         }
     }
 
-    /// Returns the current log time. A restore with an earlier one would hide the moments before it from later restores.
-    async fn find_log_time(&self, wall_ms: u64) -> Result<u64, Failure> {
-        let (applier, batcher) = (&self.replica.link.applier, &self.replica.batcher);
+    /// Returns the current times. A restore with earlier ones would hide the moments before it from later restores.
+    async fn find_log_time(&self) -> Result<LogTime, Failure> {
+        let (link, timekeeper) = (&*self.replica.link, &self.replica.batcher.timekeeper);
         let term = self.leadership.watch_term().borrow().ok_or(Failure::not_proposed(Why::NoLeader))?;
-        let read_clock = || batcher.log_time(term, applier.progress().now_ms, wall_ms);
-        if let Some(now_ms) = read_clock() {
-            return Ok(now_ms);
-        }
-        let nothing = Proposal::new(Caller::System, Command::Txn(Txn::default()));
-        // The empty transaction only starts the term's clock, so its outcome does not matter.
-        drop(batcher.propose(&nothing, CLOCK_TIMEOUT).await);
-        read_clock().ok_or(Failure::not_proposed(Why::NoLeader))
+        let is_ready = timekeeper.prepare(link, term).await;
+        is_ready.then(|| timekeeper.read(link.applied_time())).ok_or(Failure::not_proposed(Why::NoLeader))
     }
 
     /// On the leader, writes the entry that activates a staged file. Returns the new revision.
     ///
     /// # Errors
     /// If this member does not lead, or an unknown outcome if the entry may have been appended.
-    pub async fn propose_restore(
-        &self,
-        namespace: NamespaceId,
-        restore: Restore,
-        wall_ms: u64,
-    ) -> Result<Revision, Failure> {
+    pub async fn propose_restore(&self, namespace: NamespaceId, restore: Restore) -> Result<Revision, Failure> {
         self.replica.ensure_writable()?;
         let proposals = vec![Proposal::new(Caller::System, Command::Restore(restore)).in_namespace(namespace)];
-        let proposed_at_ms = self.find_log_time(wall_ms).await?;
-        let bytes = Batch { proposed_at_ms, wall_ms, proposals }.encode()?;
+        let LogTime { elapsed_ms, time_of_day_ms: proposed_at_ms } = self.find_log_time().await?;
+        let bytes = Batch { proposed_at_ms, elapsed_ms, proposals }.encode()?;
 
         // It bypasses the batcher, so that nothing else is in its entry.
         let write = self.replica.link.raft.client_write(LogBatch { bytes: bytes.into() });

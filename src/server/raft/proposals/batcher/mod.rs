@@ -10,8 +10,9 @@
 
 use crate::proposals::answer::{ProposalResult, ResultReceiver, result_channel};
 use crate::proposals::fair_queue::QueuedProposal;
-use crate::proposals::log_clock::LogClock;
+use crate::proposals::log_clock::{AppliedTime, ClockOffset};
 use crate::proposals::queue::{InFlightGuard, Queue};
+use crate::proposals::timekeeper::Timekeeper;
 use crate::protocol::message::Forwarded;
 use crate::protocol::transport::{Peer, TransportError};
 use crate::protocol::types::{Callback, LogBatch, Types};
@@ -19,7 +20,6 @@ use bytes::Bytes;
 use futures_util::future::join_all;
 use openraft::errors::ClientWriteError;
 use openraft::raft::ClientWriteResult;
-use parking_lot::Mutex;
 use std::fmt::{self, Debug};
 use std::future::Future;
 use std::sync::Arc;
@@ -28,7 +28,6 @@ use tenure_dial::internal::Backoff;
 use tenure_env::{Clock, TaskSet};
 use tenure_model::log::{Proposal, join_proposals};
 use tenure_model::{Failure, Fault, Outcome, Why, limits, to_millis};
-use tenure_storage::mutant::PlantedBug;
 use tenure_telemetry::metrics::Metrics;
 use tokio::sync::{mpsc, watch};
 
@@ -40,14 +39,11 @@ const BACKOFF: Backoff = Backoff::new(Duration::from_millis(1), Duration::from_m
 pub(crate) trait Log: Send + Sync + 'static {
     /// Submits a batch to Raft. `answer` is called once, or dropped if Raft stops.
     fn write(&self, batch: LogBatch, answer: Callback<ClientWriteResult<Types>>) -> impl Future<Output = ()> + Send;
-    /// The log time of the newest applied entry.
-    fn applied_log_time_ms(&self) -> u64;
-    /// Stops the member.
-    fn report_fatal(&self, fault: Fault);
+    fn applied_time(&self) -> AppliedTime;
     /// Whether the command takes so long to apply that other namespaces should not wait for it.
     fn is_long_command(&self, proposal: &Proposal) -> bool;
-    /// Returns the median of a quorum's wall clocks, given that this member's reads `own_ms`.
-    fn fetch_median_wall_ms(&self, own_ms: u64) -> impl Future<Output = Option<u64>> + Send;
+    /// Returns the wall clock that most voters have, or `None` if no quorum answers. `own` is this member's.
+    fn fetch_agreed_clock(&self, own: ClockOffset) -> impl Future<Output = Option<ClockOffset>> + Send;
     /// Returns where to send the next batch.
     fn route(&self) -> Route;
     /// Sends a batch to the leader. Returns one result per proposal, or an error for the whole batch.
@@ -83,7 +79,7 @@ pub(crate) struct Batcher {
     queue: Arc<Queue>,
     is_long: Arc<dyn Fn(&Proposal) -> bool + Send + Sync>,
     clock: Arc<dyn Clock>,
-    log_clock: Arc<Mutex<LogClock>>,
+    pub(crate) timekeeper: Arc<Timekeeper>,
     metrics: Metrics,
 }
 
@@ -97,14 +93,13 @@ impl Batcher {
     pub(crate) fn start(log: Arc<impl Log>, clock: Arc<dyn Clock>, metrics: Metrics, tasks: &TaskSet) -> Self {
         let queue = Arc::new(Queue::default());
         let (refuse, refused) = mpsc::channel(limits::BATCHES_IN_FLIGHT_MAX + 1);
-        let (gauge, log_clock) = (log.clone(), Arc::<Mutex<LogClock>>::default());
+        let (gauge, timekeeper) = (log.clone(), Arc::new(Timekeeper::new(clock.clone())));
 
         let worker = Worker {
-            log,
+            log: log.clone(),
             clock: clock.clone(),
             metrics: metrics.clone(),
-            log_clock: log_clock.clone(),
-            appended_ms: 0,
+            timekeeper: timekeeper.clone(),
             queue: queue.clone(),
             retry_sender: refuse,
             retry_receiver: refused,
@@ -112,15 +107,11 @@ impl Batcher {
         };
         tasks.spawn_until_stop("batcher", worker.run());
 
-        Self { queue, is_long: Arc::new(move |proposal| gauge.is_long_command(proposal)), clock, log_clock, metrics }
-    }
-
-    /// Returns the current log time, for an entry of `term` that bypasses the batcher. It is `None` before the term's
-    /// first batch, whose timestamp must come from a quorum's wall clocks.
-    pub(crate) fn log_time(&self, term: u64, applied_ms: u64, wall_ms: u64) -> Option<u64> {
-        let mut log_clock = self.log_clock.lock();
-        (!log_clock.is_new_term(term))
-            .then(|| log_clock.next_timestamp(term, applied_ms, self.clock.monotonic(), wall_ms))
+        let is_long = Arc::new(move |proposal: &Proposal| gauge.is_long_command(proposal));
+        let batcher = Self { queue, is_long, clock, timekeeper, metrics };
+        let own = batcher.clone();
+        tasks.spawn_until_stop("timekeeper", async move { own.timekeeper.record_steps(&*log, &own).await });
+        batcher
     }
 
     /// Refuses new and queued proposals, then waits up to `within` for the batches in flight.
@@ -227,9 +218,7 @@ struct Worker<L> {
     log: Arc<L>,
     clock: Arc<dyn Clock>,
     metrics: Metrics,
-    log_clock: Arc<Mutex<LogClock>>,
-    /// The log time of the last batch that this member has appended.
-    appended_ms: u64,
+    timekeeper: Arc<Timekeeper>,
     queue: Arc<Queue>,
     retry_sender: mpsc::Sender<RejectedBatch>,
     retry_receiver: mpsc::Receiver<RejectedBatch>,
@@ -270,32 +259,17 @@ impl<L: Log> Worker<L> {
         }
 
         match route {
-            Route::Here { term } => self.append_batch(live, flight, attempt, now, term).await,
+            Route::Here { term } => self.append_batch(live, flight, attempt, term).await,
             Route::To(leader) => self.forward_batch(live, flight, attempt, now, leader),
             Route::Nowhere => queue_for_retry(live, flight, attempt, &self.retry_sender),
         }
     }
 
-    async fn append_batch(
-        &mut self,
-        mut live: Vec<QueuedProposal>,
-        flight: InFlightGuard,
-        attempt: u32,
-        now: Duration,
-        term: u64,
-    ) {
-        let (applied_ms, wall_ms) = (self.log.applied_log_time_ms(), self.clock.wall_ms());
-        let target_ms = if self.log_clock.lock().is_new_term(term) {
-            // A term must not begin without a quorum's wall clocks. The next term would jump over the difference, and
-            // history and tokens would age by that much at once. Nothing could be committed without a quorum anyway.
-            match self.log.fetch_median_wall_ms(wall_ms).await {
-                Some(agreed_ms) => agreed_ms,
-                None if PlantedBug::TermBeginsUnasked.is_active() => applied_ms,
-                None => return queue_for_retry(live, flight, attempt, &self.retry_sender),
-            }
-        } else {
-            wall_ms
-        };
+    async fn append_batch(&mut self, mut live: Vec<QueuedProposal>, flight: InFlightGuard, attempt: u32, term: u64) {
+        // Nothing could be committed without a quorum anyway.
+        if !self.timekeeper.prepare(&*self.log, term).await {
+            return queue_for_retry(live, flight, attempt, &self.retry_sender);
+        }
 
         // Mark after the wait for the clocks, so that a timeout during it still counts as not proposed. Mark before the
         // entry is built, or it could hold a write whose caller was told that it failed.
@@ -303,15 +277,8 @@ impl<L: Log> Worker<L> {
             return;
         }
 
-        let at = self.log_clock.lock().next_timestamp(term, applied_ms, now, target_ms);
-        // Only the leader checks this. Apply must accept an earlier time, because a former leader may have been ahead.
-        if at < self.appended_ms.max(applied_ms) {
-            let fault = Fault::Invariant("log time must not go back".into());
-            self.log.report_fatal(fault.clone());
-            return fail_all(live, &Failure::from(fault));
-        }
-        self.appended_ms = at;
-        let bytes = match join_proposals(at, wall_ms, live.iter().map(|item| &*item.encoded)) {
+        let time = self.timekeeper.read(self.log.applied_time());
+        let bytes = match join_proposals(time.time_of_day_ms, time.elapsed_ms, live.iter().map(|item| &*item.encoded)) {
             Ok(bytes) => bytes,
             Err(fault) => return fail_all(live, &Failure::from(fault)),
         };

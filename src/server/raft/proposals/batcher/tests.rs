@@ -30,7 +30,6 @@ struct FakeLog {
     /// How many more requests for a quorum's wall clocks will fail.
     wall_clock_failures_left: AtomicU64,
     forwards: Mutex<VecDeque<Forward>>,
-    faults: Mutex<Vec<String>>,
 }
 
 impl Log for FakeLog {
@@ -39,25 +38,21 @@ impl Log for FakeLog {
         self.arrived.notify_one();
     }
 
-    fn applied_log_time_ms(&self) -> u64 {
-        0
-    }
-
-    fn report_fatal(&self, fault: Fault) {
-        self.faults.lock().push(fault.to_string());
+    fn applied_time(&self) -> AppliedTime {
+        AppliedTime::default()
     }
 
     fn is_long_command(&self, _: &Proposal) -> bool {
         false
     }
 
-    async fn fetch_median_wall_ms(&self, own_ms: u64) -> Option<u64> {
+    async fn fetch_agreed_clock(&self, own: ClockOffset) -> Option<ClockOffset> {
         if self.wall_clocks_hang.load(Ordering::Relaxed) {
             std::future::pending::<()>().await;
         }
         let unheard =
             self.wall_clock_failures_left.try_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(1));
-        unheard.is_err().then_some(own_ms)
+        unheard.is_err().then_some(own)
     }
 
     fn route(&self) -> Route {
@@ -502,18 +497,4 @@ async fn first_entry_of_a_term_waits_for_a_quorum_of_clocks() {
     commit_write(write);
     assert_eq!(unwrap_quota_bytes(&late.await.unwrap()), 2);
     assert!(bench.tasks.stop(LONG).await);
-}
-
-#[tokio::test(start_paused = true)]
-async fn log_time_that_goes_back_stops_the_member_before_it_appends() {
-    let bench = Fixture::new();
-    bench.batcher.log_clock.lock().next_timestamp(1, 60_000, Duration::ZERO, 0);
-    let first = bench.spawn_proposal(1, LONG);
-    commit_write(bench.log.next_write().await);
-    assert_eq!(unwrap_quota_bytes(&first.await.unwrap()), 1);
-
-    *bench.batcher.log_clock.lock() = LogClock::default();
-    assert!(bench.spawn_proposal(2, LONG).await.unwrap().is_err());
-    assert!(bench.log.writes.lock().is_empty());
-    assert!(bench.log.faults.lock()[0].contains("log time must not go back"));
 }
