@@ -1,8 +1,10 @@
 //! Parses revisions and informally written times into the form that the API takes.
 
+use crate::client::format_api_duration;
 use jiff::civil::{Date, DateTime, Time, Weekday};
 use jiff::tz::TimeZone;
 use jiff::{Timestamp, ZonedDateTime};
+use std::time::Duration;
 use tenure_env::parse_duration;
 use tenure_env::{Clock as _, SystemClock};
 
@@ -10,24 +12,36 @@ const SYNTAX_ERROR: &str = "expected a revision, or a time such as 2h (ago), 'ye
 
 /// A revision number, or a time in RFC 3339.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct RevisionOrTime(String);
+pub(crate) struct RevisionOrTime {
+    text: String,
+    /// Set if the user has typed the time as an age.
+    pub(crate) age: Option<Duration>,
+}
 
 impl RevisionOrTime {
     pub(crate) fn parse(text: &str) -> Result<Self, String> {
         let wall_ms = i64::try_from(SystemClock::new().wall_ms()).unwrap_or(i64::MAX);
         let now = Timestamp::from_millisecond(wall_ms).map_err(|_| SYNTAX_ERROR.to_owned())?;
-        resolve_revision_or_time(text.trim(), &now.to_zoned_datetime(TimeZone::system())).map(Self)
+        let resolved = resolve_revision_or_time(text.trim(), &now.to_zoned_datetime(TimeZone::system()))?;
+        let age = parse_age(text.trim()).ok().filter(|_| resolved.parse::<u64>().is_err());
+        Ok(Self { text: resolved, age })
+    }
+
+    /// Returns it for a request that reads one state. An age stays one, because only the member knows whether the clock
+    /// was set back since.
+    pub(crate) fn to_parameter(&self) -> String {
+        self.age.map_or_else(|| self.text.clone(), format_api_duration)
     }
 
     /// Returns the revision, or `None` if the user typed a time.
     pub(crate) fn revision(&self) -> Option<i64> {
-        self.0.parse().ok()
+        self.text.parse().ok()
     }
 }
 
 impl std::fmt::Display for RevisionOrTime {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str(&self.0)
+        f.write_str(&self.text)
     }
 }
 
@@ -38,13 +52,15 @@ fn resolve_revision_or_time(text: &str, now: &ZonedDateTime) -> Result<String, S
     let at = if let Some(at) = parse_absolute_time(text, now) {
         at
     } else {
-        let age = text.strip_suffix("ago").unwrap_or(text).trim();
-        // The duration's own error explains that `5M` could mean minutes or months.
-        let age =
-            parse_duration(age).map_err(|error| if age.ends_with('M') { error } else { SYNTAX_ERROR.to_owned() })?;
-        now.timestamp().checked_sub(age).map_err(|_| SYNTAX_ERROR.to_owned())?
+        now.timestamp().checked_sub(parse_age(text)?).map_err(|_| SYNTAX_ERROR.to_owned())?
     };
     Ok(format!("{at:.3}"))
+}
+
+fn parse_age(text: &str) -> Result<Duration, String> {
+    let age = text.strip_suffix("ago").unwrap_or(text).trim();
+    // The duration's own error explains that `5M` could mean minutes or months.
+    parse_duration(age).map_err(|error| if age.ends_with('M') { error } else { SYNTAX_ERROR.to_owned() })
 }
 
 /// Parses an absolute time. It is in the local time zone unless it has an offset.

@@ -233,7 +233,8 @@ pub(crate) fn print_warning(text: &str) {
 
 /// Adds the options that all reads share to the request.
 pub(crate) fn with_read_options(request: Request, read: &ReadFrom) -> Request {
-    let request = request.with_optional_param("revision", read.rev.as_ref());
+    let request =
+        request.with_optional_param("revision", read.rev.as_ref().map(crate::parse_time::RevisionOrTime::to_parameter));
     if read.stale { request.with("consistency", "stale") } else { request }
 }
 

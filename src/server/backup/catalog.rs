@@ -22,7 +22,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::time::Duration;
 use tenure_model::backup_periods::{GroupCoverage, IdleNotice, Period};
-use tenure_model::time::{ClockStep, Occurrence, find_occurrences};
+use tenure_model::time::{ClockStep, Occurrence, find_by_age, find_occurrences};
 use tenure_model::{Revision, to_millis};
 
 /// A run of small segments is merged once it has this many, or reaches half of `MERGED_BYTES_MAX`. Without merging
@@ -84,11 +84,11 @@ pub(super) struct Target {
 }
 
 impl Target {
-    pub(super) fn is_certainly_after(self, index: u64) -> bool {
+    pub(super) fn is_after_entry(self, index: u64) -> bool {
         self.within.after.is_some_and(|step| index < step.index)
     }
 
-    pub(super) fn is_certainly_before(self, index: u64) -> bool {
+    pub(super) fn is_before_entry(self, index: u64) -> bool {
         self.within.before.is_some_and(|step| index >= step.index)
     }
 }
@@ -278,11 +278,17 @@ impl Catalog {
         find_occurrences(&steps, Period { from_ms, to_ms: self.newest_log_time_ms().max(now_ms) }, at_ms)
     }
 
+    /// Like `time::find_by_age`.
+    pub(super) fn find_by_age(&self, at_ms: u64) -> Option<Target> {
+        let steps: Vec<ClockStep> = self.list_steps_after(self.images.first()?.index).copied().collect();
+        find_by_age(&steps, at_ms).map(|(within, at_ms)| Target { at_ms, within })
+    }
+
     fn list_steps_after(&self, index: u64) -> impl Iterator<Item = &ClockStep> {
         self.markers.steps.range(index.saturating_add(1)..).map(|(_, step)| step)
     }
 
-    /// Returns how often the clock was set back after this occurrence. That is the same in every group.
+    /// Returns how often the clock was set back after this occurrence. That tells the same one in other groups.
     pub(super) fn count_later_setbacks(&self, occurrence: Occurrence) -> usize {
         let index = occurrence.after.map_or(self.images.first().map_or(0, |oldest| oldest.index), |step| step.index);
         self.list_steps_after(index).filter(|step| step.distance_ms() < 0).count()
@@ -292,8 +298,8 @@ impl Catalog {
     /// Without a target, an entry counts as no later than any time to which the clock was set afterwards.
     pub(super) fn order_time(&self, index: u64, at_ms: u64) -> u64 {
         match self.target {
-            Some(target) if target.is_certainly_after(index) => at_ms.min(target.at_ms),
-            Some(target) if target.is_certainly_before(index) => at_ms.max(target.at_ms.saturating_add(1)),
+            Some(target) if target.is_after_entry(index) => at_ms.min(target.at_ms.saturating_sub(1)),
+            Some(target) if target.is_before_entry(index) => at_ms.max(target.at_ms.saturating_add(1)),
             Some(_) => at_ms,
             None => self.list_steps_after(index).map(|step| step.to_ms).fold(at_ms, u64::min),
         }

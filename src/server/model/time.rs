@@ -100,13 +100,30 @@ pub fn find_occurrences(steps: &[ClockStep], log: Period, at_ms: u64) -> Vec<Occ
         found.push(last);
     } else if found.is_empty() {
         let earlier = runs.clone().filter(|run| end(run) < at_ms).max_by_key(end);
-        found.extend(earlier.map(|run| Occurrence { after: run.before, ..run }));
+        // Without an earlier run, the moment may be before the log.
+        found.extend(earlier.map(|run| Occurrence { after: run.before, ..run }).or(runs.clone().next()));
         let later = runs.filter(|run| start(run) > at_ms).min_by_key(start);
         found.extend(later.map(|run| Occurrence { before: run.after.or(run.before), ..run }));
         found.sort_by_key(|occurrence| occurrence.after);
         found.dedup();
     }
     found
+}
+
+/// Finds a moment that was given as an age, if the steps make it more certain than its time of day `at_ms`. Returns its
+/// run, and what the clock showed then. A clock that has been set back since was further ahead.
+pub fn find_by_age(steps: &[ClockStep], at_ms: u64) -> Option<(Occurrence, u64)> {
+    let (mut run, mut ahead_ms) = (Occurrence::default(), 0_u64);
+    for step in steps.iter().rev() {
+        if at_ms.saturating_add(ahead_ms) >= step.to_ms {
+            run.after = Some(*step);
+            break;
+        } else if step.is_upgrade {
+            return None;
+        }
+        (run.before, ahead_ms) = (Some(*step), ahead_ms.saturating_sub_signed(step.distance_ms()));
+    }
+    (ahead_ms > 0 || run.before.is_none()).then_some((run, at_ms.saturating_add(ahead_ms)))
 }
 
 #[cfg(test)]
@@ -140,6 +157,21 @@ mod tests {
         let set_back = |at| find(&[(20, 16)], false, (10, 18), at);
         assert_eq!([15, 19].map(set_back), [[(0, 1)]; 2]);
         assert_eq!(set_back(17), [(0, 1), (1, 0)]);
+        assert_eq!(find(&[(9002, 30)], false, (9000, 60), 25), [(0, 1), (1, 1)], "it may be before the log");
+    }
+
+    #[test]
+    fn age_reaches_across_a_setback() {
+        let step = |index, from_ms, to_ms| ClockStep { index, revision: 0, from_ms, to_ms, is_upgrade: false };
+        let find = |steps: &[ClockStep], at_ms| {
+            find_by_age(steps, at_ms).map(|(run, at_ms)| (run.before.map(|it| it.index), at_ms))
+        };
+        assert_eq!(
+            [121, 119].map(|at_ms| find(&[step(1, 140, 120)], at_ms)),
+            [Some((None, 121)), Some((Some(1), 139))]
+        );
+        let wrong_start = [step(1, 100, 9_000), step(2, 9_010, 120)];
+        assert_eq!([115, 90].map(|at_ms| find(&wrong_start, at_ms)), [Some((Some(2), 9_005)), None]);
     }
 
     #[test]

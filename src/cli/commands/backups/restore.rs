@@ -93,7 +93,11 @@ async fn choose_backup(args: &Restore, namespace: Option<String>, global: &Globa
             chosen => chosen,
         },
         at_ms,
-        occurrence: args.occurrence.map_or(OccurrenceChoice::Obvious, OccurrenceChoice::Number),
+        occurrence: match args.occurrence {
+            Some(number) => OccurrenceChoice::Number(number),
+            None if args.at.as_ref().is_some_and(|at| at.age.is_some()) => OccurrenceChoice::ByAge,
+            None => OccurrenceChoice::Obvious,
+        },
         now_ms: SystemClock::new().wall_ms(),
         namespace,
         timeline: args.timeline.map_or(TimelineChoice::Obvious, TimelineChoice::Exactly),

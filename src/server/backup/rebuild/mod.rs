@@ -178,7 +178,7 @@ async fn try_to_rebuild(
     tasks: &TaskSet,
 ) -> Result<(Rebuilt, RestoreSummary), BackupError> {
     let (timeline, catalog, had_choice) = select_timeline(request).await?;
-    let rebuild = async |later_setbacks: usize, dir: &Path| {
+    let rebuild = async |later_setbacks: Option<usize>, dir: &Path| {
         let rebuilder = Rebuilder { request, timeline, later_setbacks, dir, tasks, damage: Mutex::default() };
         let mut state = rebuilder.rebuild_group(GROUP_0, &catalog, request.at_ms, dir).await?;
         rebuilder.add_other_groups(&mut state, only).await?;
@@ -202,8 +202,9 @@ async fn try_to_rebuild(
 struct Rebuilder<'a> {
     request: &'a RestoreRequest,
     timeline: Timeline,
-    /// Which occurrence of the time is meant, as `Catalog::count_later_setbacks` gives it.
-    later_setbacks: usize,
+    /// Which occurrence of the time is meant, as `Catalog::count_later_setbacks` gives it. `None` if group 0
+    /// has left no choice.
+    later_setbacks: Option<usize>,
     dir: &'a Path,
     tasks: &'a TaskSet,
     /// The error of each damaged image for which an older one was used.
@@ -230,9 +231,12 @@ impl Rebuilder<'_> {
         dir: &Path,
     ) -> Result<GroupState, BackupError> {
         let Self { request: RestoreRequest { place, .. }, tasks, .. } = *self;
-        let (group, target) = (self.timeline.group_folder(id), at_ms.map(|at_ms| self.choose_target(catalog, at_ms)));
+        let group = self.timeline.group_folder(id);
+        let target = at_ms.map(|at_ms| self.choose_target(catalog, at_ms)).transpose()?;
+        // For an age, the clock may have shown another time than the one that was asked for.
+        let shown_ms = target.map(|target| target.at_ms);
         let catalog = &Catalog { target, ..catalog.clone() };
-        let (image, seal, mut machines) = self.load_usable_image(id, catalog, at_ms, dir).await?;
+        let (image, seal, mut machines) = self.load_usable_image(id, catalog, shown_ms, dir).await?;
         let image = &image;
         if let Some(weakness) = seal.weak_key_warning.as_ref().filter(|_| id == GROUP_0) {
             place.warn(weakness);
@@ -296,7 +300,7 @@ impl Rebuilder<'_> {
         let index = view.applied().map_or(0, |at| at.index);
         let end_ms = catalog.last_restorable_entry(image).1.max(catalog.order_time(index, moment.at_ms));
         let (ending, as_of_ms) = stop.unwrap_or(match at_ms {
-            Some(at_ms) if at_ms <= end_ms => (Ending::Reached, at_ms),
+            Some(at_ms) if shown_ms <= Some(end_ms) => (Ending::Reached, at_ms),
             _ => (last_ending, end_ms),
         });
         let own = GroupMoment { group: id, as_of_ms, ending };
@@ -410,8 +414,8 @@ fn replay_entries(
         if machines.applied().is_some_and(|applied| entry.index <= applied.index) {
             continue;
         }
-        let until_ms = target.filter(|target| !target.is_certainly_after(entry.index)).map(|target| target.at_ms);
-        let is_later = target.is_some_and(|target| target.is_certainly_before(entry.index));
+        let until_ms = target.filter(|target| !target.is_after_entry(entry.index)).map(|target| target.at_ms);
+        let is_later = target.is_some_and(|target| target.is_before_entry(entry.index));
         match if is_later { Replayed::Later } else { replay_entry(&mut machines, &entry.bytes, until_ms)? } {
             Replayed::Applied => count += 1,
             Replayed::Later => return Ok(ReplayOutcome { machines, count, end: Some(ReplayEnd::TimeReached) }),

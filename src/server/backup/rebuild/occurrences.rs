@@ -9,6 +9,7 @@ use crate::catalog::{Catalog, Target};
 use crate::error::BackupError;
 use std::path::Path;
 use tenure_env::format_timestamp;
+use tenure_model::Fault;
 
 /// How many namespaces an error lists for each state.
 const SHOWN_NAMESPACES_MAX: usize = 3;
@@ -20,6 +21,8 @@ pub enum OccurrenceChoice {
     /// The oldest is 1.
     Number(usize),
     Last,
+    /// The time was given as an age. That decides if it can, and otherwise this is like `Obvious`.
+    ByAge,
 }
 
 type State = (Rebuilt, RestoreSummary);
@@ -29,16 +32,19 @@ pub(super) async fn rebuild_chosen(
     request: &RestoreRequest,
     catalog: &Catalog,
     dir: &Path,
-    rebuild: impl AsyncFn(usize, &Path) -> Result<State, BackupError>,
+    rebuild: impl AsyncFn(Option<usize>, &Path) -> Result<State, BackupError>,
 ) -> Result<State, BackupError> {
-    let Some(at_ms) = request.at_ms else { return rebuild(0, dir).await };
+    let Some(at_ms) = request.at_ms else { return rebuild(None, dir).await };
     let occurrences = catalog.list_occurrences(at_ms, request.now_ms);
-    let choices: Vec<usize> = occurrences.into_iter().map(|found| catalog.count_later_setbacks(found)).collect();
+    if occurrences.len() == 1 || find_by_age(request, catalog, at_ms).is_some() {
+        return rebuild(None, dir).await;
+    }
+    let choices: Vec<_> = occurrences.into_iter().map(|found| Some(catalog.count_later_setbacks(found))).collect();
     let (time, count) = (format_timestamp(at_ms), choices.len());
     let number = match request.occurrence {
         OccurrenceChoice::Number(number) => Some(number),
-        OccurrenceChoice::Obvious if count > 1 => None,
-        OccurrenceChoice::Obvious | OccurrenceChoice::Last => Some(count),
+        OccurrenceChoice::Obvious | OccurrenceChoice::ByAge => None,
+        OccurrenceChoice::Last => Some(count),
     };
     if let Some(number) = number {
         let unknown = || BackupError::Wanted(format!("--occurrence must be from 1 to {count} for {time}"));
@@ -79,12 +85,32 @@ fn describe_state(number: usize, own: &[String], all: &[Vec<String>]) -> String 
     }
 }
 
+fn find_by_age(request: &RestoreRequest, catalog: &Catalog, at_ms: u64) -> Option<Target> {
+    let is_age = request.occurrence == OccurrenceChoice::ByAge && request.at_ms == Some(at_ms);
+    catalog.find_by_age(at_ms).filter(|_| is_age)
+}
+
 impl Rebuilder<'_> {
-    /// Each group notices a step at its own moment, so near one it may have other occurrences than group 0.
-    pub(super) fn choose_target(&self, catalog: &Catalog, at_ms: u64) -> Target {
-        let occurrences = catalog.list_occurrences(at_ms, self.request.now_ms).into_iter();
-        let nearest =
-            occurrences.min_by_key(|found| catalog.count_later_setbacks(*found).abs_diff(self.later_setbacks));
-        Target { at_ms, within: nearest.unwrap_or_default() }
+    /// A group notices a step at its own moment, and may have other voters, so its occurrences can differ from group 0's.
+    pub(super) fn choose_target(&self, catalog: &Catalog, at_ms: u64) -> Result<Target, BackupError> {
+        if let Some(target) = find_by_age(self.request, catalog, at_ms).filter(|_| self.later_setbacks.is_none()) {
+            return Ok(target);
+        }
+        let found = catalog.list_occurrences(at_ms, self.request.now_ms);
+        let within = match (self.later_setbacks, self.request.occurrence) {
+            (Some(count), _) => found.iter().min_by_key(|one| catalog.count_later_setbacks(**one).abs_diff(count)),
+            (None, OccurrenceChoice::Number(number)) => found.get(number.wrapping_sub(1)).or(found.last()),
+            (None, OccurrenceChoice::Last) => found.last(),
+            (None, OccurrenceChoice::Obvious | OccurrenceChoice::ByAge) => found.last().filter(|_| found.len() == 1),
+        };
+        // With `Wanted`, the restore would go on without this group.
+        let within = *within.ok_or_else(|| {
+            let (time, count) = (format_timestamp(at_ms), found.len());
+            Fault::Invariant(format!(
+                "the clock was changed, so {time} can mean several states of one Raft group. Choose one with \
+                 --occurrence, from 1 for the oldest to {count}"
+            ))
+        })?;
+        Ok(Target { at_ms, within })
     }
 }

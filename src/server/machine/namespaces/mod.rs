@@ -2,9 +2,9 @@
 //!
 //! Invariants: each store behaves like a standalone store that got only its own commands. Every log entry advances the
 //! log time and position of `default`, because its store also records the cluster's state; other stores advance only
-//! when an entry has a command for them. While `default` is the only namespace, snapshots and hashes equal those of a
-//! standalone store. In a group other than 0, the store in the place of `default` has no keys, only the group's copy of
-//! the cluster's state.
+//! when an entry has a command for them, or when the clock steps. While `default` is the only namespace, snapshots and
+//! hashes equal those of a standalone store. In a group other than 0, the store in the place of `default` has no keys,
+//! only the group's copy of the cluster's state.
 
 mod backup;
 mod detached;

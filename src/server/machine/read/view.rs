@@ -22,7 +22,7 @@ use tenure_model::group::moves::MoveStage;
 use tenure_model::log::{NamespaceLimits, ReplyBudget};
 use tenure_model::namespace::DEFAULT_ID;
 use tenure_model::namespace::NamespaceColor;
-use tenure_model::time::{ClockStep, Occurrence, find_occurrences};
+use tenure_model::time::{ClockStep, Occurrence, find_by_age, find_occurrences};
 use tenure_model::{
     Access, AuthRefusal, BuiltinRole, Caller, ChangesOp, ChangesPage, DiffOp, DiffPage, EventPage, Failure, Fault,
     HistoryOp, HistoryPage, KeyRange, KeyValue, LeaseId, LeaseLabel, ListOp, ListPage, LogPosition, LogTime,
@@ -469,8 +469,7 @@ impl View {
     /// # Errors
     /// A fault of the store.
     pub fn find_revisions_at(&self, at_ms: u64, now_ms: u64) -> Result<Vec<Revision>, Fault> {
-        let (oldest, steps) = (self.root.numbers.compacted.max(1), self.clock_steps());
-        let (gone, steps) = steps.split_at(steps.partition_point(|step| step.revision <= oldest));
+        let (gone, steps) = self.split_clock_steps();
         let from_ms = match gone.last() {
             Some(step) => step.to_ms,
             None => self.find_history_start_time()?.unwrap_or(0),
@@ -480,6 +479,24 @@ impl View {
         let mut revisions = occurrences.into_iter().map(find).collect::<Result<Vec<_>, _>>()?;
         revisions.dedup();
         Ok(revisions)
+    }
+
+    /// Like `find_revisions_at`, for an age. Also returns what the clock showed then.
+    ///
+    /// # Errors
+    /// A fault of the store.
+    pub fn find_revisions_by_age(&self, age_ms: u64, now_ms: u64) -> Result<(Vec<Revision>, u64), Fault> {
+        let at_ms = now_ms.saturating_sub(age_ms);
+        match find_by_age(self.split_clock_steps().1, at_ms) {
+            Some((run, shown_ms)) => Ok((vec![self.read_source().revision_at_time(shown_ms, run)?], shown_ms)),
+            None => Ok((self.find_revisions_at(at_ms, now_ms)?, at_ms)),
+        }
+    }
+
+    /// Returns the steps before the retained history, and those within it.
+    fn split_clock_steps(&self) -> (&[ClockStep], &[ClockStep]) {
+        let (oldest, steps) = (self.root.numbers.compacted.max(1), self.clock_steps());
+        steps.split_at(steps.partition_point(|step| step.revision <= oldest))
     }
 
     /// Returns the earliest time of day whose state is known, or `None` if nothing was written since the history began.

@@ -265,6 +265,10 @@ impl Consensus {
         let Replica { link, tasks, snapshots, metrics, options, .. } = &*replica;
         let reads = Arc::new(Reads::start(replica.clone()));
         tasks.spawn_until_stop("recovery", report_recovery(link.clone(), recovered));
+        let own = replica.clone();
+        replica.request_tasks.spawn_until_stop("timekeeper", async move {
+            own.batcher.timekeeper.record_steps(&*own.link, &own.batcher, || own.ensure_writable().is_ok()).await;
+        });
         tasks.spawn_until_stop("trimmer", trimmer::run(link.applier.clone(), replica.clock().clone(), tasks.clone()));
         let limit_purge = {
             let (replica, wal) = (replica.clone(), wal.clone());

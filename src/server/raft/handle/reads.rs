@@ -66,6 +66,7 @@ impl Reads {
         let own = ClockOffset::new(clock.wall_ms(), clock.monotonic());
         let is_confirmed = self.confirmed_clock.lock().is_some_and(|confirmed| confirmed.agrees_with(own));
         if !is_confirmed && !log.agrees_with(clock.wall_ms()) {
+            self.replica.ensure_writable()?;
             self.replica.batcher.propose(&build_empty_proposal(), timeout).await?;
             self.wait_for_barrier(timeout).await?;
             *self.confirmed_clock.lock() = Some(own);

@@ -53,14 +53,20 @@ impl Timekeeper {
 
     /// Has each step of the clock recorded when it happens. The next write could not tell when that was, and until then
     /// tokens would go by the old time.
-    pub(crate) async fn record_steps(&self, log: &impl Log, batcher: &Batcher) {
+    pub(crate) async fn record_steps(&self, log: &impl Log, batcher: &Batcher, can_write: impl Fn() -> bool) {
         loop {
             tokio::time::sleep(CHECK_INTERVAL).await;
             let Route::Here { term } = log.route() else { continue };
             let is_old = self.log_clock.lock().is_comparison_old(self.clock.monotonic());
             let is_ready = if is_old { self.compare_clocks(log, term).await } else { self.prepare(log, term).await };
             let applied = log.applied_time();
-            if is_ready && applied.now.elapsed_ms > 0 && !applied.now.agrees_with(self.read(applied).time_of_day_ms) {
+            if !is_ready || !applied.has_two_clocks || applied.now.elapsed_ms == 0 || !can_write() {
+                continue;
+            }
+            // This is apply's own test, so it does not depend on how long an entry takes to commit.
+            let next = self.read(applied);
+            let expected = applied.now.after(next.elapsed_ms.saturating_sub(applied.now.elapsed_ms));
+            if !expected.agrees_with(next.time_of_day_ms) {
                 // If this fails, the next round finds the same difference.
                 drop(batcher.propose(&build_empty_proposal(), PROPOSE_TIMEOUT).await);
             }

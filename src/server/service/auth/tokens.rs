@@ -172,7 +172,8 @@ impl Tokens<'_> {
         let hash = TokenHash::from_token(token);
         let (look_up, clock) = (|| self.core.view().token(&hash), &self.core.parts().clock);
         let mut found = look_up();
-        if found.as_ref().and_then(|token| token.life.ends_ms()).is_some_and(|ends_ms| ends_ms <= clock.wall_ms()) {
+        // The log may have missed a downtime, or the correction of a clock that was ahead.
+        if found.as_ref().is_none_or(|token| token.life.ends_ms().is_some_and(|ends_ms| ends_ms <= clock.wall_ms())) {
             Box::pin(self.core.parts().consensus.reads().confirm_time(AUTHENTICATE_TIMEOUT)).await?;
             found = look_up();
         }

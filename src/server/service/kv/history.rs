@@ -94,8 +94,11 @@ impl Past<'_> {
         let (log, wall_ms) = (view.time_at(self.core.estimate_elapsed_ms()), self.core.parts().clock.wall_ms());
         // The estimate lags by the time that the last entry took to get here.
         let now_ms = if log.agrees_with(wall_ms) { log.time_of_day_ms.max(wall_ms) } else { log.time_of_day_ms };
-        let at_ms = at_ms.unwrap_or_else(|| now_ms.saturating_sub(ago_ms));
-        let revision = match view.find_revisions_at(at_ms, now_ms)?[..] {
+        let (revisions, at_ms) = match at_ms {
+            Some(at_ms) => (view.find_revisions_at(at_ms, now_ms)?, at_ms),
+            None => view.find_revisions_by_age(ago_ms, now_ms)?,
+        };
+        let revision = match revisions[..] {
             [revision] => revision,
             ref several => return Err(ambiguous_time_error(at_ms, several).into()),
         };

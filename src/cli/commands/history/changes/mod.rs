@@ -251,7 +251,8 @@ pub(crate) async fn show_diff(session: &mut Session, args: &Diff) -> Result<(), 
 /// Prints the differences, and returns whether there are any.
 async fn compare_revisions(session: &mut Session, mode: Mode, args: &Diff) -> Result<bool, CliError> {
     let request = with_key_or_prefix(Request::new(Method::Get, "/v1/diff"), &args.below);
-    let request = request.with_optional_param("from", args.from.as_ref()).with_optional_param("to", args.to.as_ref());
+    let [from, to] = [&args.from, &args.to].map(|point| point.as_ref().map(RevisionOrTime::to_parameter));
+    let request = request.with_optional_param("from", from).with_optional_param("to", to);
     let mut request = args.secrets.mask_unless_set(request).flag("keys_only", args.keys);
     if session.print_if_curl(&request)? {
         return Ok(false);
@@ -328,7 +329,7 @@ pub(crate) async fn revert(session: &mut Session, args: &Revert) -> Result<(), C
         return Err(CliError::Usage("specify a key, a directory like app/, --prefix, or --all".to_owned()));
     }
     let request = with_key_or_prefix(Request::new(Method::Post, "/v1/revert"), &args.below).flag("all", args.all);
-    let mut request = request.with("to", args.to.to_string()).flag("leased", args.leased);
+    let mut request = request.with("to", args.to.to_parameter()).flag("leased", args.leased);
     let choice = args.inclusion.includes_secrets();
     // Without a choice, the plan only shows whether one is needed. A curl line leaves that to the member.
     if choice.is_some() || !session.is_curl_mode() {

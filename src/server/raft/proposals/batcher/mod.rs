@@ -96,7 +96,7 @@ impl Batcher {
         let (gauge, timekeeper) = (log.clone(), Arc::new(Timekeeper::new(clock.clone())));
 
         let worker = Worker {
-            log: log.clone(),
+            log,
             clock: clock.clone(),
             metrics: metrics.clone(),
             timekeeper: timekeeper.clone(),
@@ -108,10 +108,7 @@ impl Batcher {
         tasks.spawn_until_stop("batcher", worker.run());
 
         let is_long = Arc::new(move |proposal: &Proposal| gauge.is_long_command(proposal));
-        let batcher = Self { queue, is_long, clock, timekeeper, metrics };
-        let own = batcher.clone();
-        tasks.spawn_until_stop("timekeeper", async move { own.timekeeper.record_steps(&*log, &own).await });
-        batcher
+        Self { queue, is_long, clock, timekeeper, metrics }
     }
 
     /// Refuses new and queued proposals, then waits up to `within` for the batches in flight.
