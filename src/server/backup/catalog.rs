@@ -22,7 +22,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::time::Duration;
 use tenure_model::backup_periods::{GroupCoverage, IdleNotice, Period};
-use tenure_model::time::{ClockStep, Occurrence, find_by_age, find_occurrences};
+use tenure_model::log::time::{ClockStep, Occurrence, find_by_age, find_occurrences};
 use tenure_model::{Revision, to_millis};
 
 /// A run of small segments is merged once it has this many, or reaches half of `MERGED_BYTES_MAX`. Without merging
@@ -288,10 +288,13 @@ impl Catalog {
         self.markers.steps.range(index.saturating_add(1)..).map(|(_, step)| step)
     }
 
-    /// Returns how often the clock was set back after this occurrence. That tells the same one in other groups.
-    pub(super) fn count_later_setbacks(&self, occurrence: Occurrence) -> usize {
-        let index = occurrence.after.map_or(self.images.first().map_or(0, |oldest| oldest.index), |step| step.index);
-        self.list_steps_after(index).filter(|step| step.distance_ms() < 0).count()
+    /// Ranks an occurrence by how often the clock was set back after it, which tells the same one in other groups. The
+    /// state at such a step ranks between the runs on either side.
+    pub(super) fn rank_occurrence(&self, Occurrence { after, before }: Occurrence) -> usize {
+        let is_setback = |step: &&ClockStep| step.distance_ms() < 0;
+        let index = after.map_or(self.images.first().map_or(0, |oldest| oldest.index), |step| step.index);
+        let is_at_setback = after == before && after.iter().any(|step| is_setback(&step));
+        2 * self.list_steps_after(index).filter(is_setback).count() + usize::from(is_at_setback)
     }
 
     /// Returns the time of the entry at `index`, moved so that it compares with the target as their places in the log do.
@@ -417,10 +420,9 @@ impl Catalog {
     /// Returns the time of the newest image or segment.
     #[must_use]
     pub(crate) fn newest_log_time_ms(&self) -> u64 {
-        let image = self.images.last().map(|image| self.order_time(image.index, image.at_ms));
-        let segment = self.segments.last().map(|segment| self.order_time(segment.last, segment.at_ms));
-        let idle_ms = self.newest_index().map(|index| self.find_idle_time_ms(index));
-        image.max(segment).max(idle_ms).unwrap_or(0)
+        let image = self.images.last().map(|image| (image.index, image.at_ms));
+        let newest = image.max(self.segments.last().map(|segment| (segment.last, segment.at_ms)));
+        newest.map_or(0, |(index, at_ms)| self.order_time(index, at_ms).max(self.find_idle_time_ms(index)))
     }
 
     /// Returns the runs of adjacent segments that should each be merged into one. No run crosses an image, because the

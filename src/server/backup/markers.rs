@@ -12,7 +12,7 @@ use super::names::{ENCRYPTED_SUFFIX, parse_name_numbers, strip_encryption_suffix
 use std::collections::{BTreeMap, BTreeSet};
 use tenure_model::backup_periods::Period;
 use tenure_model::group::GroupId;
-use tenure_model::time::ClockStep;
+use tenure_model::log::time::ClockStep;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Break {

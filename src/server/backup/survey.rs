@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use tenure_model::backup_periods::{Layout, Period, Restorable, TimelineCoverage};
 use tenure_model::group::{GROUP_0, GroupId};
-use tenure_model::time::ClockStep;
+use tenure_model::log::time::ClockStep;
 use tenure_storage::mutant::PlantedBug;
 
 /// The catalogs of all groups in one timeline.

@@ -26,7 +26,6 @@ pub mod rate;
 pub mod read;
 pub mod reply;
 mod shell;
-pub mod time;
 
 pub use auth::{Access, Permission, ROOT};
 pub use auth::{AuthRefusal, BuiltinRole, NamedTokenId, Need, PasswordHash, TokenHash};
@@ -44,6 +43,7 @@ pub use failure::{Rejection, Violation};
 pub use guard::Guard;
 pub use key::HIDDEN_PREFIX;
 pub use key::KeyRange;
+pub use log::time::LogTime;
 pub use pattern::KeyPattern;
 pub use position::LogPosition;
 pub use rate::Rate;
@@ -52,7 +52,6 @@ pub use read::{ChangesOp, ChangesPage, Delimiter, DiffPage, HistoryItem, History
 pub use reply::KeyValue;
 pub use reply::RangeReply;
 pub use shell::quote;
-pub use time::LogTime;
 
 /// A store-wide revision. 1 is the empty store, every write transaction adds one, so the first
 /// write is revision 2 (as in etcd). A restore, or a put of `key::REVISION_KEY`, can skip revisions.

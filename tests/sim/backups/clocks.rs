@@ -158,6 +158,7 @@ impl ClockRun {
         let wrong = |what: String| format!("clocks: {at_ms}, shown at {true_ms}: {what}");
         self.check_history(at_ms, now_ms, true_ms, is_clear).map_err(wrong)?;
         self.check_restore(at_ms, now_ms, true_ms, is_clear).map_err(wrong)?;
+        self.compare_choices(EPOCH_MS + true_ms, now_ms).map_err(wrong)?;
         Ok(1)
     }
 
@@ -174,6 +175,20 @@ impl ClockRun {
             }
         }
         Ok(())
+    }
+
+    /// A time that the clocks may never have shown has no right answer. But a restore must refuse it if the history does.
+    fn compare_choices(&self, at_ms: u64, now_ms: u64) -> Result<(), String> {
+        let (setup, view) = (&self.run.setup, self.run.list_members()[0].consensus.reader().view());
+        let [before, revisions, after] = [at_ms - SETTLING_MS, at_ms, at_ms + SETTLING_MS]
+            .map(|at_ms| view.find_revisions_at(at_ms, now_ms).unwrap());
+        let request = RestoreRequest::new(setup.bucket.copy(), setup.key_file.clone());
+        match checks::run_restore(setup, &RestoreRequest { at_ms: Some(at_ms), now_ms, ..request }) {
+            Ok(restored) if [&before, &revisions, &after].iter().all(|found| found.len() > 1 && found[0] > 1) => {
+                Err(format!("at {at_ms}, the history has {revisions:?}, but a restore gives {restored:?}"))
+            }
+            _ => Ok(()),
+        }
     }
 
     fn check_restore(&self, at_ms: u64, now_ms: u64, true_ms: u64, is_clear: bool) -> Result<(), String> {

@@ -5,7 +5,7 @@ use super::replay::Replay;
 use crate::ledger::{HistoryQuery, Records};
 use bytes::Bytes;
 use std::collections::BTreeSet;
-use tenure_model::time::CLOCK_TOLERANCE_MS;
+use tenure_model::log::time::CLOCK_TOLERANCE_MS;
 use tenure_model::{KeyRange, Revision};
 
 pub(crate) fn check(book: &Records, replay: &Replay) -> Vec<String> {

@@ -178,8 +178,8 @@ async fn try_to_rebuild(
     tasks: &TaskSet,
 ) -> Result<(Rebuilt, RestoreSummary), BackupError> {
     let (timeline, catalog, had_choice) = select_timeline(request).await?;
-    let rebuild = async |later_setbacks: Option<usize>, dir: &Path| {
-        let rebuilder = Rebuilder { request, timeline, later_setbacks, dir, tasks, damage: Mutex::default() };
+    let rebuild = async |rank: Option<usize>, dir: &Path| {
+        let rebuilder = Rebuilder { request, timeline, rank, dir, tasks, damage: Mutex::default() };
         let mut state = rebuilder.rebuild_group(GROUP_0, &catalog, request.at_ms, dir).await?;
         rebuilder.add_other_groups(&mut state, only).await?;
         let (namespaces, missing) = summary::list_namespaces(&state, only);
@@ -202,9 +202,9 @@ async fn try_to_rebuild(
 struct Rebuilder<'a> {
     request: &'a RestoreRequest,
     timeline: Timeline,
-    /// Which occurrence of the time is meant, as `Catalog::count_later_setbacks` gives it. `None` if group 0
+    /// Which occurrence of the time is meant, as `Catalog::rank_occurrence` gives it. `None` if group 0
     /// has left no choice.
-    later_setbacks: Option<usize>,
+    rank: Option<usize>,
     dir: &'a Path,
     tasks: &'a TaskSet,
     /// The error of each damaged image for which an older one was used.
@@ -282,7 +282,7 @@ impl Rebuilder<'_> {
                 // Group 0 says which namespaces exist, so no other group can be restored past this point either.
                 Some(ReplayEnd::Restore { .. }) if id == GROUP_0 => {
                     let why = "a backup was restored at that time: choose an earlier time, or one a few minutes later";
-                    return Err(Fault::Invariant(why.to_owned()).into());
+                    return Err(BackupError::Wanted(why.to_owned()));
                 }
                 Some(ReplayEnd::Restore { at_ms }) => {
                     place.warn(&format!(

@@ -27,7 +27,7 @@ pub enum OccurrenceChoice {
 
 type State = (Rebuilt, RestoreSummary);
 
-/// `catalog` is that of group 0. `rebuild` takes the value of `Rebuilder::later_setbacks`, and a directory.
+/// `catalog` is that of group 0. `rebuild` takes the value of `Rebuilder::rank`, and a directory.
 pub(super) async fn rebuild_chosen(
     request: &RestoreRequest,
     catalog: &Catalog,
@@ -39,7 +39,7 @@ pub(super) async fn rebuild_chosen(
     if occurrences.len() == 1 || find_by_age(request, catalog, at_ms).is_some() {
         return rebuild(None, dir).await;
     }
-    let choices: Vec<_> = occurrences.into_iter().map(|found| Some(catalog.count_later_setbacks(found))).collect();
+    let choices: Vec<_> = occurrences.into_iter().map(|found| Some(catalog.rank_occurrence(found))).collect();
     let (time, count) = (format_timestamp(at_ms), choices.len());
     let number = match request.occurrence {
         OccurrenceChoice::Number(number) => Some(number),
@@ -93,12 +93,12 @@ fn find_by_age(request: &RestoreRequest, catalog: &Catalog, at_ms: u64) -> Optio
 impl Rebuilder<'_> {
     /// A group notices a step at its own moment, and may have other voters, so its occurrences can differ from group 0's.
     pub(super) fn choose_target(&self, catalog: &Catalog, at_ms: u64) -> Result<Target, BackupError> {
-        if let Some(target) = find_by_age(self.request, catalog, at_ms).filter(|_| self.later_setbacks.is_none()) {
+        if let Some(target) = find_by_age(self.request, catalog, at_ms).filter(|_| self.rank.is_none()) {
             return Ok(target);
         }
         let found = catalog.list_occurrences(at_ms, self.request.now_ms);
-        let within = match (self.later_setbacks, self.request.occurrence) {
-            (Some(count), _) => found.iter().min_by_key(|one| catalog.count_later_setbacks(**one).abs_diff(count)),
+        let within = match (self.rank, self.request.occurrence) {
+            (Some(rank), _) => found.iter().min_by_key(|one| catalog.rank_occurrence(**one).abs_diff(rank)),
             (None, OccurrenceChoice::Number(number)) => found.get(number.wrapping_sub(1)).or(found.last()),
             (None, OccurrenceChoice::Last) => found.last(),
             (None, OccurrenceChoice::Obvious | OccurrenceChoice::ByAge) => found.last().filter(|_| found.len() == 1),

@@ -42,7 +42,7 @@ use tenure_env::{Clock, TaskSet, block_in_place_if};
 use tenure_model::backup_periods::IdleNotices;
 use tenure_model::backup_policy::{BackupAlarm, ListedEnd};
 use tenure_model::group::GroupId;
-use tenure_model::time::ClockStep;
+use tenure_model::log::time::ClockStep;
 use tenure_raft::{Consensus, is_restore, log_time};
 use tenure_storage::mutant::PlantedBug;
 use tenure_storage::snapshot::SnapshotStore;

@@ -2,7 +2,7 @@
 
 use super::ReadSource;
 use crate::state::scalars::Numbers;
-use tenure_model::time::Occurrence;
+use tenure_model::log::time::Occurrence;
 use tenure_model::{Fault, Revision};
 
 impl ReadSource<'_> {

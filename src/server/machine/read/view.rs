@@ -19,10 +19,10 @@ use tenure_model::backup_periods::{Layout, Period};
 use tenure_model::event::PrevRef;
 use tenure_model::group::GroupTable;
 use tenure_model::group::moves::MoveStage;
+use tenure_model::log::time::{ClockStep, Occurrence, find_by_age, find_occurrences};
 use tenure_model::log::{NamespaceLimits, ReplyBudget};
 use tenure_model::namespace::DEFAULT_ID;
 use tenure_model::namespace::NamespaceColor;
-use tenure_model::time::{ClockStep, Occurrence, find_by_age, find_occurrences};
 use tenure_model::{
     Access, AuthRefusal, BuiltinRole, Caller, ChangesOp, ChangesPage, DiffOp, DiffPage, EventPage, Failure, Fault,
     HistoryOp, HistoryPage, KeyRange, KeyValue, LeaseId, LeaseLabel, ListOp, ListPage, LogPosition, LogTime,

@@ -1,5 +1,5 @@
 //! How a store's elapsed time (`Numbers::now_ms`) relates to the time of day and to the log, and the steps of the time of
-//! day. `tenure_model::time` explains the two clocks.
+//! day. `tenure_model::log::time` explains the two clocks.
 //!
 //! A store counts elapsed time on its own scale, because it may move to a group whose log has seen more or less of it.
 //!
@@ -11,7 +11,7 @@ use crate::levels;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use tenure_model::log::Batch;
-use tenure_model::time::ClockStep;
+use tenure_model::log::time::ClockStep;
 use tenure_model::{LogPosition, LogTime, Revision};
 
 /// Every downtime is a step, so there is a limit.

@@ -11,6 +11,7 @@ mod level4;
 mod namespace;
 mod reply;
 mod reply_limit;
+pub mod time;
 mod txn;
 
 pub use auth::AuthCommand;

@@ -252,6 +252,11 @@ impl batcher::Log for Link {
         }
     }
 
+    async fn wait_for_earlier_terms(&self, term: u64) {
+        let mut progress = self.applier.watch_progress();
+        drop(progress.wait_for(|progress| progress.applied.is_some_and(|at| at.term >= term)).await);
+    }
+
     fn is_long_command(&self, proposal: &Proposal) -> bool {
         self.applier.readers().is_long_command(proposal)
     }

@@ -1,4 +1,4 @@
-//! The leader's source of the two times in each entry. `tenure_model::time` explains them.
+//! The leader's source of the two times in each entry. `tenure_model::log::time` explains them.
 //!
 //! Elapsed time follows the monotonic clock, and goes on from the last applied entry. The time of day is the leader's wall
 //! clock, unless most voters disagree with it. They are asked before a term's first entry, whenever the leader's own clock
@@ -6,11 +6,11 @@
 //!
 //! Below `levels::TWO_CLOCKS` an entry has one time for both, which jumps forward to the voters' at the start of a term.
 //!
-//! Invariant: elapsed time never goes back, and with two clocks it never passes faster than a monotonic clock.
+//! Invariant: elapsed time never goes back within a term, and with two clocks it never passes faster than a monotonic clock.
 
 use std::time::Duration;
 use tenure_env::Clock;
-use tenure_model::time::CLOCK_TOLERANCE_MS;
+use tenure_model::log::time::CLOCK_TOLERANCE_MS;
 use tenure_model::{LogTime, to_millis};
 
 /// How often the voters are asked while the leader's clock agrees with theirs.
@@ -95,7 +95,17 @@ impl LogClock {
             let ahead_ms = own.0.saturating_sub(agreed.0);
             tracing::warn!(ahead_ms, "this member's clock disagrees with most voters, so writes get their time");
         }
+        let so_far = ClockOffset::new(applied.now.time_of_day_ms, clock.monotonic());
+        let is_new = current.is_none_or(|last| !last.agreed.agrees_with(agreed));
+        if is_new && applied.now.elapsed_ms > 0 && !so_far.agrees_with(agreed) {
+            let step_ms = agreed.0.saturating_sub(so_far.0);
+            tracing::info!(step_ms, "the time of day has stepped, because of a downtime or a change of the clock");
+        }
         self.comparison = Some(Comparison { term, at: clock.monotonic(), own, agreed });
+        if current.is_none() && applied.has_two_clocks {
+            // Other leaders may have seen less time pass. Making up for that would look like a clock that was set back.
+            self.elapsed = Duration::ZERO;
+        }
         self.advance(applied.now, clock.monotonic());
         if current.is_none() && (!applied.has_two_clocks || applied.now.elapsed_ms == 0) {
             self.elapsed = self.elapsed.max(Duration::from_millis(self.read_agreed_time(clock)));

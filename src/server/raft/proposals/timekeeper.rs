@@ -14,6 +14,7 @@ use tenure_model::{Caller, LogTime};
 use tenure_storage::mutant::PlantedBug;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+const CATCH_UP_TIMEOUT: Duration = Duration::from_millis(500);
 const PROPOSE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Returns a proposal that only brings the log's clocks up to date.
@@ -40,7 +41,10 @@ impl Timekeeper {
 
     async fn compare_clocks(&self, log: &impl Log, term: u64) -> bool {
         let own = ClockOffset::measure(&*self.clock);
-        let (agreed, applied) = (log.fetch_agreed_clock(own).await, log.applied_time());
+        // Elapsed time goes on from the log's last entry. If apply is stuck, a time that is a little off must do.
+        let caught_up = tokio::time::timeout(CATCH_UP_TIMEOUT, log.wait_for_earlier_terms(term));
+        let (agreed, _) = tokio::join!(log.fetch_agreed_clock(own), caught_up);
+        let applied = log.applied_time();
         let unasked = ClockOffset::new(applied.now.time_of_day_ms, self.clock.monotonic());
         let agreed = agreed.or(PlantedBug::TermBeginsUnasked.is_active().then_some(unasked));
         self.log_clock.lock().record_comparison(term, own, agreed, applied, &*self.clock)

@@ -59,7 +59,9 @@ fn ambiguous_time_error(at_ms: u64, revisions: &[Revision]) -> Rejection {
     let (time, revisions) = (format_timestamp(at_ms), revisions.join(" or "));
     Rejection::invalid(
         "time",
-        format!("the clock was changed, so {time} can mean revision {revisions}: give one of them instead"),
+        format!(
+            "the clock was changed, so {time} can mean revision {revisions}. Give one of them instead, or another from the log"
+        ),
     )
 }
 

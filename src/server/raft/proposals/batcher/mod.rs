@@ -40,6 +40,8 @@ pub(crate) trait Log: Send + Sync + 'static {
     /// Submits a batch to Raft. `answer` is called once, or dropped if Raft stops.
     fn write(&self, batch: LogBatch, answer: Callback<ClientWriteResult<Types>>) -> impl Future<Output = ()> + Send;
     fn applied_time(&self) -> AppliedTime;
+    /// Returns once the entries before `term` are applied.
+    fn wait_for_earlier_terms(&self, term: u64) -> impl Future<Output = ()> + Send;
     /// Whether the command takes so long to apply that other namespaces should not wait for it.
     fn is_long_command(&self, proposal: &Proposal) -> bool;
     /// Returns the wall clock that most voters have, or `None` if no quorum answers. `own` is this member's.

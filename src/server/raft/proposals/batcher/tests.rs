@@ -42,6 +42,8 @@ impl Log for FakeLog {
         AppliedTime::default()
     }
 
+    async fn wait_for_earlier_terms(&self, _: u64) {}
+
     fn is_long_command(&self, _: &Proposal) -> bool {
         false
     }

@@ -86,6 +86,8 @@ pub fn find_occurrences(steps: &[ClockStep], log: Period, at_ms: u64) -> Vec<Occ
     let bounds = steps.iter().copied().map(Some);
     let runs = once(None).chain(bounds.clone()).zip(bounds.chain([None]));
     let runs = runs.map(|(after, before)| Occurrence { after, before });
+    let setbacks_ms = steps.iter().map(|step| step.from_ms.saturating_sub(step.to_ms)).fold(0, u64::saturating_add);
+    let first = Occurrence { after: None, before: steps.first().copied() };
     let last = Occurrence { after: steps.last().copied(), before: None };
     let now_ms = log.to_ms.max(last.after.map_or(0, |step| step.to_ms)).saturating_add(CLIENT_SKEW_MS);
     let end = |run: &Occurrence| match run.before {
@@ -98,10 +100,13 @@ pub fn find_occurrences(steps: &[ClockStep], log: Period, at_ms: u64) -> Vec<Occ
     let mut found: Vec<_> = runs.clone().filter(|run| (start(run)..=end(run)).contains(&at_ms)).collect();
     if found.is_empty() && at_ms > now_ms {
         found.push(last);
+    } else if found.is_empty() && at_ms.saturating_add(setbacks_ms) < start(&first) {
+        // It is before the log, even if the clock was ahead then.
+        found.push(first);
     } else if found.is_empty() {
         let earlier = runs.clone().filter(|run| end(run) < at_ms).max_by_key(end);
         // Without an earlier run, the moment may be before the log.
-        found.extend(earlier.map(|run| Occurrence { after: run.before, ..run }).or(runs.clone().next()));
+        found.extend(earlier.map(|run| Occurrence { after: run.before, ..run }).or(Some(first)));
         let later = runs.filter(|run| start(run) > at_ms).min_by_key(start);
         found.extend(later.map(|run| Occurrence { before: run.after.or(run.before), ..run }));
         found.sort_by_key(|occurrence| occurrence.after);
@@ -151,13 +156,14 @@ mod tests {
     fn time_is_found_where_the_clock_showed_it() {
         let year_ahead = |at| find(&[(20, 9000), (9002, 30), (40, 50)], false, (10, 60), at);
         assert_eq!([5, 15].map(year_ahead), [[(0, 1)]; 2]);
+        assert_eq!(find(&[(40, 20), (21, 41)], false, (35, 60), 10), [(0, 1)]);
         assert_eq!([9001, 35, 45, 55, 70].map(year_ahead), [[(1, 2)], [(2, 3)], [(3, 3)], [(3, 0)], [(3, 0)]]);
         assert_eq!(year_ahead(25), [(1, 1), (2, 2)], "the writes with the wrong date may have been before it");
 
         let set_back = |at| find(&[(20, 16)], false, (10, 18), at);
         assert_eq!([15, 19].map(set_back), [[(0, 1)]; 2]);
         assert_eq!(set_back(17), [(0, 1), (1, 0)]);
-        assert_eq!(find(&[(9002, 30)], false, (9000, 60), 25), [(0, 1), (1, 1)], "it may be before the log");
+        assert_eq!(find(&[(9002, 30)], false, (9000, 60), 29), [(0, 1), (1, 1)], "it may be before the log");
     }
 
     #[test]
